@@ -7,6 +7,7 @@
 
 #include "broker/node.h"
 #include "broker/peer_link.h"
+#include "broker/topic_settings_cache.h"
 #include "protocol/frame.h"
 #include "protocol/own_tags.h"
 #include "replication/scrub.h"
@@ -59,6 +60,7 @@ struct scrubber {
     struct loop_timer timer;
     struct message start, end, *ended;
     struct loop *ended_loop;
+    struct topic_settings_cache *settings;
     /* sums */
     struct list tasks;
     int task_count;
@@ -337,13 +339,11 @@ static bool is_compared(const struct scrubber *s, const struct image *i,
     const struct broker_image *me = image_broker(i, node_id);
     const struct broker_image *leader = p != NULL ? image_broker(i, p->leader) : NULL;
     const struct endpoint_image *at = leader != NULL ? node_peer_endpoint(s->home, leader) : NULL;
-    struct topic_settings settings;
 
     if (at == NULL || me == NULL || p->leader == node_id || !in_isr(p, node_id) ||
         p->leader_recovery == LEADER_RECOVERING)
         return false;
-    config_topic_settings(s->home->config, i, t->name, &settings);
-    if (settings.log.cleanup_compact)
+    if (topic_settings_cache_get(s->settings, i, t)->compacted)
         return false;
     *out = (struct compared){.topic_id = t->id,
                              .partition = partition,
@@ -702,6 +702,7 @@ struct scrubber *scrubber_new(struct node *n, struct loop *loop)
 
     s->home = n;
     s->loop = loop;
+    s->settings = topic_settings_cache_new(n->config, 0); /* no client chooses a topic's id */
     s->start.run = on_start;
     s->end.run = on_end;
     s->wait_ns = UINT64_MAX; /* only what others ask for, until the node has joined */
@@ -735,6 +736,7 @@ void scrubber_free(struct scrubber *s)
 {
     if (s == NULL)
         return;
+    topic_settings_cache_free(s->settings);
     mutex_deinit(&s->lock);
     free(s);
 }

@@ -591,7 +591,7 @@ static void put(struct writer *w, const void *ptr, size_t size)
     w->bytes += size;
 }
 
-static void put_be(struct writer *w, uint64_t v, size_t size)
+static ALWAYS_INLINE void put_be(struct writer *w, uint64_t v, size_t size)
 {
     if (w->at != NULL) {
         uint64_t big_endian = __builtin_bswap64(v << (64 - 8 * size));
@@ -612,7 +612,7 @@ static void put_uvarint(struct writer *w, uint32_t v)
     w->bytes += size;
 }
 
-static void put_length(struct writer *w, bool compact, size_t wide, int32_t length)
+static ALWAYS_INLINE void put_length(struct writer *w, bool compact, size_t wide, int32_t length)
 {
     if (compact)
         put_uvarint(w, (uint32_t)length + 1);
@@ -652,8 +652,8 @@ static enum err write_records(struct writer *w, bool compact, bool null_allowed,
     return ERR_NONE;
 }
 
-static enum err write_sized(struct writer *w, bool compact, size_t wide, bool null_allowed,
-                            const void *ptr, int32_t length)
+static ALWAYS_INLINE enum err write_sized(struct writer *w, bool compact, size_t wide,
+                                          bool null_allowed, const void *ptr, int32_t length)
 {
     if (length < (null_allowed ? -1 : 0))
         return ERR_INVALID_REQUEST;
@@ -663,8 +663,8 @@ static enum err write_sized(struct writer *w, bool compact, size_t wide, bool nu
     return ERR_NONE;
 }
 
-static enum err write_scalar(struct writer *w, enum codec_type type, bool compact,
-                             bool null_allowed, const void *p)
+static ALWAYS_INLINE enum err write_scalar(struct writer *w, enum codec_type type, bool compact,
+                                           bool null_allowed, const void *p)
 {
     switch (type) {
     case CODEC_STRING: {
@@ -682,6 +682,15 @@ static enum err write_scalar(struct writer *w, enum codec_type type, bool compac
     case CODEC_UUID:
         put(w, p, sizeof(struct uuid));
         return ERR_NONE;
+    case CODEC_INT16:
+    case CODEC_UINT16:
+        put_be(w, *(const uint16_t *)p, 2);
+        return ERR_NONE;
+    case CODEC_INT32:
+    case CODEC_UINT32:
+        put_be(w, *(const uint32_t *)p, 4);
+        return ERR_NONE;
+    case CODEC_INT64:
     case CODEC_FLOAT64: {
         uint64_t bits;
         memcpy(&bits, p, sizeof bits);
@@ -689,7 +698,7 @@ static enum err write_scalar(struct writer *w, enum codec_type type, bool compac
         return ERR_NONE;
     }
     default:
-        put_be(w, (uint64_t)load_number(type, p), wire_min_of_type[type]);
+        put_be(w, (uint64_t)load_number(type, p), 1);
         return ERR_NONE;
     }
 }
@@ -727,7 +736,8 @@ static enum err write_pointer(struct writer *w, const struct codec_field *f, con
     return message == NULL ? ERR_NONE : write_struct(w, f->of, message);
 }
 
-static enum err write_field(struct writer *w, const struct codec_field *f, const void *p)
+static ALWAYS_INLINE enum err write_field(struct writer *w, const struct codec_field *f,
+                                          const void *p)
 {
     bool compact = w->flexible && !(f->flags & CODEC_NEVER_COMPACT);
 

@@ -30,17 +30,21 @@ static int compare(struct bytes a, struct bytes b)
 /* Numbers in the order of their keys, but for those that begin alike. */
 static uint64_t prefix_of(struct bytes key)
 {
-    uint8_t b[8] = {0};
+    uint64_t prefix = 0;
 
-    if (key.len > 0)
-        memcpy(b, key.ptr, (size_t)MIN(key.len, 8));
-    return load_be64(b);
+    if (key.len >= 8)
+        return load_be64(key.ptr);
+    for (int32_t i = 0; i < key.len; i++)
+        prefix |= (uint64_t)key.ptr[i] << (56 - 8 * i);
+    return prefix;
 }
 
 static int compare_at(struct bytes key, uint64_t prefix, const struct pmap_node *n)
 {
     if (prefix != n->prefix)
         return prefix < n->prefix ? -1 : 1;
+    if (key.len <= 8 && key.len == n->item->key.len)
+        return 0;
     return compare(key, n->item->key);
 }
 

@@ -178,8 +178,8 @@ struct quorum_view {
     int32_t leader_id; /* -1: unknown */
     int32_t leader_epoch;
     int64_t high_watermark;
-    struct quorum_voter_view voters[QUORUM_VOTERS_MAX], observers[QUORUM_OBSERVERS_MAX];
     int voter_count, observer_count;
+    struct quorum_voter_view voters[QUORUM_VOTERS_MAX], observers[QUORUM_OBSERVERS_MAX];
 };
 void raft_node_quorum(struct raft_node *n, struct quorum_view *out);
 int raft_node_port(const struct raft_node *n); /* of the controller listener, -1: none */

@@ -342,6 +342,14 @@ static void fill_from_image(const struct raft_node *n, struct quorum_view *v)
     }
 }
 
+/* Only the places that are taken: this is done at each turn, and most of them never are. */
+static void copy_view(struct quorum_view *to, const struct quorum_view *from)
+{
+    memcpy(to, from, offsetof(struct quorum_view, voters));
+    memcpy(to->voters, from->voters, (size_t)from->voter_count * sizeof *to->voters);
+    memcpy(to->observers, from->observers, (size_t)from->observer_count * sizeof *to->observers);
+}
+
 /* The leader knows; the others repeat what it told last, and until then the members alone. */
 static void make_view(const struct raft_node *n, struct quorum_view *v)
 {
@@ -350,7 +358,7 @@ static void make_view(const struct raft_node *n, struct quorum_view *v)
 
     if (!leads && n->leader_id >= 0 && n->leader_view_term == n->leader_term &&
         n->leader_view.leader_id == n->leader_id) {
-        *v = n->leader_view;
+        copy_view(v, &n->leader_view);
     } else {
         *v = (struct quorum_view){.leader_id = n->leader_id};
         for (unsigned i = 0; n->guard != NULL && i < c->n; i++) {
@@ -485,7 +493,7 @@ void quorum_update(struct raft_node *n)
     quorum_refresh_leader(n);
     make_view(n, &v);
     mutex_lock(&n->view_lock);
-    n->view = v;
+    copy_view(&n->view, &v);
     mutex_unlock(&n->view_lock);
     if (n->transport == NULL)
         return;
