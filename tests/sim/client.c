@@ -506,7 +506,10 @@ static void fill(uint8_t *p, size_t size, uint64_t value)
         /* Half of it repeats, so that codecs have something to do. */
         uint64_t next = (i & 64) != 0 ? value : x;
 
-        memcpy(p + i, &next, MIN(size - i, sizeof next));
+        if (size - i >= sizeof next)
+            memcpy(p + i, &next, sizeof next);
+        else
+            memcpy(p + i, &next, size - i);
         x = mix(x);
     }
 }

@@ -333,7 +333,7 @@ static uint64_t hash_of_range(const struct handle *h, uint64_t offset, size_t si
         size_t n = MIN(size, sizeof bytes);
 
         inode_read(h->inode, offset, bytes, n);
-        hash = hash_bytes(hash, bytes, n);
+        hash = hash * 31 + hash_bytes(0, bytes, n);
         offset += n;
         size -= n;
     }
@@ -367,11 +367,13 @@ static bool in_window(const struct handle *h, uint64_t offset, size_t size)
  * changed later is seen to change. */
 static const uint8_t *mapped(const struct handle *h, uint64_t offset, size_t size)
 {
-    const uint8_t *page = inode_page(h->inode, (size_t)(offset / PAGE));
+    const uint8_t *page;
 
-    if (page == NULL || size == 0 || offset / VOLUME_CHUNK != (offset + size - 1) / VOLUME_CHUNK)
+    if (size == 0 || offset / VOLUME_CHUNK != (offset + size - 1) / VOLUME_CHUNK ||
+        !in_window(h, offset, size))
         return NULL;
-    return in_window(h, offset, size) ? page + offset % PAGE : NULL;
+    page = inode_page(h->inode, (size_t)(offset / PAGE));
+    return page != NULL ? page + offset % PAGE : NULL;
 }
 
 static enum err sim_view(struct file *file, uint64_t offset, size_t size, struct iobuf **out)

@@ -10,9 +10,11 @@
 #include "tests/sim/trace.h"
 
 #define COUNTS_MAX       256
+#define RECENT_COUNTS    251
 #define DEATHS_MAX       16
 #define SWITCH_US_MAX    20   /* a fiber that is switched comes back after so long ... */
 #define PREEMPTED_US_MAX 2000 /* ... or, now and then, after so long */
+#define SOON_NS          SIM_MS(2)
 
 /* What is to be done at a time: go on with a fiber, or call a function. */
 struct event {
@@ -29,6 +31,7 @@ struct event {
 struct events {
     struct event *v; /* a binary heap */
     size_t count, capacity;
+    bool tells_places; /* to the fibers of its events */
 };
 
 enum fiber_state { FIBER_RUNNING, FIBER_SLEEPS, FIBER_SLEEPS_ON /* not to be woken */, FIBER_DUE };
@@ -40,6 +43,7 @@ struct fiber {
     struct context context;
     enum fiber_state state;
     uint64_t generation;
+    size_t place; /* of its one event in `later`, from 1 on; 0: it has none there */
     bool woken, timed_out, over;
     void *local;
     const char *who; /* "m1/fluxmq-meta" */
@@ -64,7 +68,6 @@ struct process {
 };
 
 struct count {
-    const char *literal; /* of a check, or NULL */
     char what[64];
     uint64_t count;
     bool check;
@@ -78,10 +81,12 @@ struct who {
 
 struct sim {
     struct sim_options options;
-    uint64_t now, sequence, ran;
+    uint64_t now, until, sequence, ran;
     uint64_t dice[DICE_COUNT];
     uint64_t switch_chance; /* of 2^32, at each yield point */
-    struct events events;
+    /* One queue in two parts. Nearly all that happens was scheduled microseconds before, and nearly
+     * all that is scheduled for later is a deadline that the next one replaces. */
+    struct events soon, later;
     struct stack_pool stacks;
     struct context scheduler;
     struct fiber *current;
@@ -91,6 +96,10 @@ struct sim {
     struct net *net;
     struct count counts[COUNTS_MAX];
     int count_count;
+    struct {
+        const char *what;
+        struct count *count;
+    } recent[RECENT_COUNTS]; /* by the address of the text: there are millions of checks */
     bool stopped;
 };
 
@@ -145,35 +154,58 @@ static bool earlier(const struct event *a, const struct event *b)
     return a->tie != b->tie ? a->tie < b->tie : a->sequence < b->sequence;
 }
 
+static void events_set(struct events *h, size_t i, const struct event *e)
+{
+    h->v[i] = *e;
+    if (h->tells_places && e->fiber != NULL)
+        e->fiber->place = i + 1;
+}
+
+/* `e` instead of what is at `i`, and from there up or down to where it belongs. */
+static void events_replace(struct events *h, size_t i, const struct event *e)
+{
+    size_t child;
+
+    for (; i > 0 && earlier(e, &h->v[(i - 1) / 2]); i = (i - 1) / 2)
+        events_set(h, i, &h->v[(i - 1) / 2]);
+    for (; (child = 2 * i + 1) < h->count; i = child) {
+        if (child + 1 < h->count && earlier(&h->v[child + 1], &h->v[child]))
+            child++;
+        if (!earlier(&h->v[child], e))
+            break;
+        events_set(h, i, &h->v[child]);
+    }
+    events_set(h, i, e);
+}
+
 static void events_push(struct events *h, const struct event *e)
 {
-    size_t i = h->count++;
-
-    if (h->count > h->capacity) {
+    if (++h->count > h->capacity) {
         h->capacity = MAX(h->capacity * 2, (size_t)256);
         h->v = xrealloc(h->v, h->capacity * sizeof *h->v);
     }
-    for (; i > 0 && earlier(e, &h->v[(i - 1) / 2]); i = (i - 1) / 2)
-        h->v[i] = h->v[(i - 1) / 2];
-    h->v[i] = *e;
+    events_replace(h, h->count - 1, e);
 }
 
 static struct event events_pop(struct events *h)
 {
-    struct event first = h->v[0], last = h->v[--h->count];
-    size_t i = 0, child;
+    struct event first = h->v[0];
 
-    while ((child = 2 * i + 1) < h->count) {
-        if (child + 1 < h->count && earlier(&h->v[child + 1], &h->v[child]))
-            child++;
-        if (!earlier(&h->v[child], &last))
-            break;
-        h->v[i] = h->v[child];
-        i = child;
-    }
-    if (h->count > 0)
-        h->v[i] = last;
+    if (h->tells_places && first.fiber != NULL)
+        first.fiber->place = 0;
+    if (--h->count > 0)
+        events_replace(h, 0, &h->v[h->count]);
     return first;
+}
+
+/* The part whose first event is the next of this sim_run(); NULL: there is none. */
+static struct events *due_events(struct sim *s)
+{
+    struct events *h = &s->soon;
+
+    if (h->count == 0 || (s->later.count > 0 && earlier(s->later.v, h->v)))
+        h = &s->later;
+    return !s->stopped && h->count > 0 && h->v[0].when <= s->until ? h : NULL;
 }
 
 static void schedule(struct sim *s, struct event e)
@@ -181,7 +213,12 @@ static void schedule(struct sim *s, struct event e)
     e.when = MAX(e.when, s->now);
     e.tie = (uint32_t)sim_random(s, DICE_SCHEDULE);
     e.sequence = s->sequence++;
-    events_push(&s->events, &e);
+    if (e.when - s->now < SOON_NS)
+        events_push(&s->soon, &e);
+    else if (e.fiber != NULL && e.fiber->place > 0) /* of an earlier sleep, and so void */
+        events_replace(&s->later, e.fiber->place - 1, &e);
+    else
+        events_push(&s->later, &e);
 }
 
 void sim_at(struct sim *s, struct process *p, uint64_t when, void (*fn)(void *arg), void *arg)
@@ -206,6 +243,7 @@ struct sim *sim_new(const struct sim_options *o)
     uint64_t seed = o->seed;
 
     s->options = *o;
+    s->later.tells_places = true;
     for (int i = 0; i < DICE_COUNT; i++)
         s->dice[i] = splitmix(&seed);
     list_init(&s->processes);
@@ -231,11 +269,19 @@ void sim_shuffle_heap(uint64_t seed)
     free(blocks); /* the rest stays where it is */
 }
 
-static void resume(struct sim *s, struct fiber *f)
+static void switch_to(struct sim *s, struct context *from, struct fiber *f)
 {
+    f->timed_out = f->state == FIBER_SLEEPS;
     f->state = FIBER_RUNNING;
     s->current = f;
-    context_switch(&s->scheduler, &f->context, false);
+    if (from != &f->context)
+        context_switch(from, &f->context, false);
+}
+
+static void resume(struct sim *s, struct fiber *f)
+{
+    switch_to(s, &s->scheduler, f);
+    f = s->current; /* fibers hand over to each other: this one came back */
     s->current = NULL;
     if (f->over) { /* void events may still name it */
         context_deinit(&f->context, &s->stacks);
@@ -253,38 +299,39 @@ static void defer(struct process *p, const struct event *e)
     p->deferred[p->deferred_count++] = *e;
 }
 
-/* The fibers of a dead process are not there any more: the process is asked first. */
-static void run_event(struct sim *s, const struct event *e)
+/* Moves the clock to the first event of `h`. False: it is void, or waits for its process. */
+static bool take_event(struct sim *s, struct events *h, struct event *e)
 {
-    struct process *p = e->process;
-
-    if (p != NULL && !p->alive)
-        return;
+    *e = events_pop(h);
+    s->now = e->when;
+    if (e->process != NULL && !e->process->alive)
+        return false;
     if (e->fiber != NULL && e->fiber->generation != e->generation)
-        return;
-    if (p != NULL && p->paused) {
-        defer(p, e);
-        return;
+        return false;
+    if (e->process != NULL && e->process->paused) {
+        defer(e->process, e);
+        return false;
     }
     s->ran++;
     trace_number(s->trace, e->when ^ (e->sequence << 20));
-    if (e->fiber == NULL) {
-        e->fn(e->arg);
-        return;
-    }
-    e->fiber->timed_out = e->fiber->state == FIBER_SLEEPS;
-    resume(s, e->fiber);
+    return true;
 }
 
 void sim_run(struct sim *s, uint64_t until)
 {
+    struct events *h;
+    struct event e;
+
     CHECK(s->current == NULL);
     s->stopped = false;
-    while (!s->stopped && s->events.count > 0 && s->events.v[0].when <= until) {
-        struct event e = events_pop(&s->events);
-
-        s->now = e.when;
-        run_event(s, &e);
+    s->until = until;
+    while ((h = due_events(s)) != NULL) {
+        if (!take_event(s, h, &e))
+            continue;
+        if (e.fiber != NULL)
+            resume(s, e.fiber);
+        else
+            e.fn(e.arg);
     }
     if (!s->stopped)
         s->now = MAX(s->now, until);
@@ -348,7 +395,8 @@ void sim_free(struct sim *s)
     }
     stack_pool_deinit(&s->stacks);
     trace_free(s->trace);
-    free(s->events.v);
+    free(s->soon.v);
+    free(s->later.v);
     free(s);
 }
 
@@ -486,10 +534,20 @@ void *fiber_local(const struct fiber *f)
     return f->local;
 }
 
-/* To the scheduler, until an event of this generation. */
+/* Until an event of this generation. Straight to the fiber that is next, which often is the same;
+ * functions are called by the scheduler. */
 static void leave(struct sim *s, struct fiber *f, enum fiber_state state)
 {
+    struct events *h;
+    struct event e;
+
     f->state = state;
+    while ((h = due_events(s)) != NULL && h->v[0].fiber != NULL) {
+        if (take_event(s, h, &e)) {
+            switch_to(s, &f->context, e.fiber);
+            return;
+        }
+    }
     context_switch(&f->context, &s->scheduler, false);
 }
 
@@ -609,22 +667,29 @@ void sim_violation(struct sim *s, const char *invariant, const char *format, ...
     _Exit(1);
 }
 
+static struct count *count_of(struct sim *s, const char *what, bool check)
+{
+    struct count *c;
+
+    for (c = s->counts; c < s->counts + s->count_count; c++)
+        if (c->check == check && strcmp(c->what, what) == 0)
+            return c;
+    CHECK(s->count_count < COUNTS_MAX);
+    s->count_count++;
+    (void)snprintf(c->what, sizeof c->what, "%s", what);
+    c->check = check;
+    return c;
+}
+
+/* Invariants are named by literals; another text may have changed where it is. */
 static void count(struct sim *s, const char *what, bool check)
 {
-    struct count *c = NULL;
+    size_t at = (uintptr_t)what % RECENT_COUNTS;
+    struct count *c = s->recent[at].count;
 
-    for (int i = 0; i < s->count_count && check && c == NULL; i++) /* millions */
-        if (s->counts[i].literal == what)
-            c = &s->counts[i];
-    for (int i = 0; i < s->count_count && c == NULL; i++)
-        if (s->counts[i].check == check && strcmp(s->counts[i].what, what) == 0)
-            c = &s->counts[i];
-    if (c == NULL) {
-        CHECK(s->count_count < COUNTS_MAX);
-        c = &s->counts[s->count_count++];
-        (void)snprintf(c->what, sizeof c->what, "%s", what);
-        c->check = check;
-        c->literal = check ? what : NULL;
+    if (s->recent[at].what != what || c->check != check || (!check && strcmp(c->what, what) != 0)) {
+        s->recent[at].what = what;
+        s->recent[at].count = c = count_of(s, what, check);
     }
     c->count++;
 }

@@ -8,9 +8,11 @@
 #include "protocol/base/check.h"
 #include "protocol/base/hmap.h"
 
-#define EVENTS_KEPT  256
-#define PACKED_BYTES 320
-#define STRING_MAX   200 /* kept of one string; the hash takes all of it */
+#define EVENTS_KEPT   256
+#define FORMATS_KEPT  251
+#define ARGUMENTS_MAX 16
+#define PACKED_BYTES  320
+#define STRING_MAX    200 /* kept of one string; the hash takes all of it */
 
 /* Arguments one behind the other: integers as 8 bytes, strings as a length byte and bytes. */
 struct event {
@@ -20,10 +22,24 @@ struct event {
     uint8_t packed[PACKED_BYTES];
 };
 
+struct argument {
+    char kind;    /* 'd' signed, 'u' unsigned, 'c', 's'; 0: none */
+    uint8_t size; /* as passed: 4 or 8 */
+    bool star;    /* %.*s */
+};
+
+/* A format that has been read. */
+struct format {
+    const char *text;
+    uint64_t hash;
+    struct argument arguments[ARGUMENTS_MAX + 1];
+};
+
 struct trace {
     uint64_t hash;
     uint64_t count;
     struct event events[EVENTS_KEPT];
+    struct format formats[FORMATS_KEPT]; /* by the address of the text */
 };
 
 struct trace *trace_new(void)
@@ -45,7 +61,7 @@ void trace_number(struct trace *t, uint64_t v)
 
 void trace_bytes(struct trace *t, const void *p, size_t size)
 {
-    trace_number(t, hash_bytes(t->hash, p, size));
+    trace_number(t, hash_bytes(0, p, size));
 }
 
 uint64_t trace_hash(const struct trace *t)
@@ -57,15 +73,13 @@ uint64_t trace_hash(const struct trace *t)
 
 struct conversion {
     const char *begin, *end; /* of its text, from the % on */
-    char kind; /* 'd' signed, 'u' unsigned, 'c', 's'; 0: none, plain text to the end */
-    int size;  /* of the argument as passed: 4 or 8 */
-    bool star; /* %.*s */
+    struct argument of;      /* none: plain text to the end */
 };
 
 /* The next conversion at or behind `p`; "%%" is plain text. */
 static struct conversion next_conversion(const char *p)
 {
-    struct conversion c = {.size = 4};
+    struct conversion c = {.of.size = 4};
 
     while (*p != '\0' && (p[0] != '%' || p[1] == '%'))
         p += p[0] == '%' ? 2 : 1;
@@ -75,13 +89,28 @@ static struct conversion next_conversion(const char *p)
         return c;
     }
     for (p++; strchr("0123456789.-+ #*", *p) != NULL; p++)
-        c.star = c.star || *p == '*';
+        c.of.star = c.of.star || *p == '*';
     for (; strchr("lhzjt", *p) != NULL; p++)
-        c.size = *p == 'h' ? 4 : 8;
-    c.kind = *p == 'i' || *p == 'd' ? 'd' : *p == 's' || *p == 'c' ? *p : 'u';
+        c.of.size = *p == 'h' ? 4 : 8;
+    c.of.kind = *p == 'i' || *p == 'd' ? 'd' : *p == 's' || *p == 'c' ? *p : 'u';
     CHECK(strchr("idsucxXo", *p) != NULL);
     c.end = p + 1;
     return c;
+}
+
+static const struct format *format_of(struct trace *t, const char *text)
+{
+    struct format *f = &t->formats[(uintptr_t)text % FORMATS_KEPT];
+    struct conversion c;
+
+    if (f->text == text)
+        return f;
+    *f = (struct format){.text = text, .hash = hash_bytes(0, text, strlen(text))};
+    for (int i = 0; (c = next_conversion(text)).of.kind != 0; text = c.end) {
+        CHECK(i < ARGUMENTS_MAX);
+        f->arguments[i++] = c.of;
+    }
+    return f;
 }
 
 /* ---- adding ---- */
@@ -110,27 +139,27 @@ static void pack_string(struct trace *t, struct event *e, const char *s, size_t 
 void trace_add(struct trace *t, uint64_t now_ns, const char *who, const char *format, va_list ap)
 {
     struct event *e = &t->events[t->count++ % EVENTS_KEPT];
-    struct conversion c;
+    const struct format *f = format_of(t, format);
 
     e->now_ns = now_ns;
     e->who = who;
     e->format = format;
     e->size = 0;
     trace_number(t, now_ns);
-    trace_bytes(t, format, strlen(format));
-    for (const char *p = format; (c = next_conversion(p)).kind != 0; p = c.end) {
-        int precision = c.star ? va_arg(ap, int) : -1;
+    trace_number(t, f->hash);
+    for (const struct argument *a = f->arguments; a->kind != 0; a++) {
+        int precision = a->star ? va_arg(ap, int) : -1;
         uint64_t v;
 
-        if (c.kind == 's') {
+        if (a->kind == 's') {
             const char *s = va_arg(ap, const char *);
 
             pack_string(t, e, s, precision >= 0 ? strnlen(s, (size_t)precision) : strlen(s));
             continue;
         }
-        if (c.size == 8)
+        if (a->size == 8)
             v = va_arg(ap, uint64_t);
-        else if (c.kind == 'u')
+        else if (a->kind == 'u')
             v = va_arg(ap, unsigned);
         else
             v = (uint64_t)(int64_t)va_arg(ap, int);
@@ -159,7 +188,7 @@ static void print_number(const struct conversion *c, uint64_t v, FILE *to)
     for (const char *p = c->begin; p < c->end - 1 && n < 24; p++)
         if (strchr("lhzjt", *p) == NULL)
             spec[n++] = *p;
-    if (c->kind != 'c') {
+    if (c->of.kind != 'c') {
         spec[n++] = 'l';
         spec[n++] = 'l';
     }
@@ -167,7 +196,7 @@ static void print_number(const struct conversion *c, uint64_t v, FILE *to)
     spec[n] = '\0';
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wformat-nonliteral"
-    if (c->kind == 'c')
+    if (c->of.kind == 'c')
         fprintf(to, spec, (int)v);
     else
         fprintf(to, spec, (unsigned long long)v);
@@ -182,8 +211,8 @@ static void print_event(const struct event *e, FILE *to)
 
     fprintf(to, "%5" PRIu64 ".%06" PRIu64 " %-18s ", e->now_ns / 1000000000u,
             e->now_ns / 1000 % 1000000, e->who);
-    for (; (c = next_conversion(p)).kind != 0; p = c.end) {
-        size_t need = c.kind == 's' ? 1 : 8;
+    for (; (c = next_conversion(p)).of.kind != 0; p = c.end) {
+        size_t need = c.of.kind == 's' ? 1 : 8;
         uint64_t v;
 
         print_plain(p, c.begin, to);
@@ -191,7 +220,7 @@ static void print_event(const struct event *e, FILE *to)
             fputs("...", to);
             break;
         }
-        if (c.kind == 's') {
+        if (c.of.kind == 's') {
             fprintf(to, "%.*s", e->packed[at], (const char *)e->packed + at + 1);
             at += 1u + e->packed[at];
         } else {
@@ -200,7 +229,7 @@ static void print_event(const struct event *e, FILE *to)
             at += sizeof v;
         }
     }
-    if (c.kind == 0)
+    if (c.of.kind == 0)
         print_plain(p, c.end, to);
     fputc('\n', to);
 }

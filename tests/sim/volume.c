@@ -151,21 +151,36 @@ static void grow_pages(struct inode *i, size_t pages)
 /* NULL: zeros. */
 static uint8_t *page_bytes(const struct inode *i, size_t page)
 {
-    uint8_t *c = page < i->page_count ? i->chunks[page / PAGES_PER_CHUNK] : NULL;
+    size_t count = i->is_small ? 1 : i->page_count;
+    uint8_t *c = page < count ? i->chunks[page / PAGES_PER_CHUNK] : NULL;
 
     return c != NULL ? c + page % PAGES_PER_CHUNK * PAGE : NULL;
 }
 
-const uint8_t *inode_page(const struct inode *i, size_t page)
+static void make_large(struct inode *i)
 {
+    if (!i->is_small)
+        return;
+    i->chunks[0] = xrealloc(i->chunks[0], CHUNK);
+    memset(i->chunks[0] + PAGE, 0, CHUNK - PAGE);
+    i->is_small = false;
+}
+
+const uint8_t *inode_page(struct inode *i, size_t page)
+{
+    make_large(i);
     return page_bytes(i, page);
 }
 
 static uint8_t *page_make(struct inode *i, size_t page)
 {
     grow_pages(i, page + 1);
-    if (i->chunks[page / PAGES_PER_CHUNK] == NULL)
-        i->chunks[page / PAGES_PER_CHUNK] = xcalloc(1, CHUNK);
+    if (page > 0)
+        make_large(i);
+    if (i->chunks[page / PAGES_PER_CHUNK] == NULL) {
+        i->is_small = page == 0 && i->page_count == PAGES_PER_CHUNK;
+        i->chunks[page / PAGES_PER_CHUNK] = xcalloc(1, i->is_small ? PAGE : CHUNK);
+    }
     return page_bytes(i, page);
 }
 

@@ -39,6 +39,7 @@ struct inode {
     bool failed; /* a write-back failed, and no sync has told so yet */
     /* a file */
     uint8_t **chunks; /* NULL: zeros */
+    bool is_small;    /* as most are: it has one chunk, and of that only the first page */
     struct page *pages;
     size_t page_count;                 /* of both arrays */
     size_t changed_first, changed_end; /* all pages that the disk has not lie in between */
@@ -90,7 +91,7 @@ void inode_read(const struct inode *i, uint64_t offset, void *p, size_t size);
 /* The size becomes `size`, with zeros beyond. */
 void inode_cut(struct inode *i, uint64_t size);
 /* The memory in which a page lies as long as its file is open; NULL: it is a hole. */
-const uint8_t *inode_page(const struct inode *i, size_t page);
+const uint8_t *inode_page(struct inode *i, size_t page);
 
 /* Pages that are not in the page cache. */
 bool inode_is_cold(const struct inode *i, uint64_t offset, size_t size);
