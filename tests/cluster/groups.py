@@ -502,11 +502,33 @@ def flood_groups(a):
     return (first, second) == ({"MEMBER_ID_REQUIRED": JOINS}, {"NONE": JOINS}), (first, second)
 
 
+def long_topics(a):
+    for i in range(LONG_TOPICS):
+        a.cluster.create("%s%03d" % ("ab" * 100, i), 1, 1)
+
+
+def patterns(a, rounds, plant):
+    """A measurement, for a quiet machine: what hostile patterns cost others, beside as many harmless ones."""
+    long_topics(a)
+    kinds = {"no": lambda _: time.sleep(2), "harmless": flood_members_by_pattern, "hostile": flood_hostile_patterns}
+    beating, spans, p99 = Beating(a), {kind: [] for kind in kinds}, {}
+    for kind, flood in list(kinds.items()) * rounds:
+        began = time.monotonic()
+        flood(a)
+        spans[kind].append((began, time.monotonic()))
+    beats = beating.end()
+    for kind in kinds:
+        took = sorted(1000 * t for at, t, _ in beats if any(since <= at < until for since, until in spans[kind]))
+        p99[kind] = took[len(took) * 99 // 100] + (1000 * BEAT_S if plant == "beat" and kind == "hostile" else 0)
+        say("%d heartbeats beside %s patterns: median %.2f ms, p99 %.2f ms" % (
+            len(took), kind, took[len(took) // 2], p99[kind]))
+    check(p99["hostile"] <= 2 * p99["harmless"], "hostile patterns at most double the p99 of others' heartbeats", p99)
+
+
 def floods(a, rounds, plant):
     def rss():
         return [b.rss_kb() / 1024 for b in a.cluster.nodes.values()]
-    for i in range(LONG_TOPICS):
-        a.cluster.create("%s%03d" % ("ab" * 100, i), 1, 1)
+    long_topics(a)
     beating, before, marks = Beating(a), rss(), [(time.monotonic(), "calm")]
     time.sleep(1)
     for flood in (flood_members_by_pattern, flood_hostile_patterns, flood_topics, flood_one, flood_members, flood_groups) * rounds:
@@ -555,6 +577,7 @@ def main():
     brokers.add_broker_options(p)
     p.add_argument("--nodes", type=int, help="(default: 3; of the control 1)")
     p.add_argument("--rounds", type=int, default=1, help="of 10,000 joins of each kind")
+    p.add_argument("--patterns", type=int, metavar="ROUNDS", help="instead of the joins: what hostile patterns cost")
     p.add_argument("--plant", choices=("code", "beat"), help="falsify one thing: must fail")
     o = p.parse_args()
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
@@ -565,7 +588,9 @@ def main():
         c.create(TOPIC, 3, nodes)
         a = Asked(c)
         exact(a, o.plant)
-        if not o.kafka_broker:
+        if o.patterns:
+            patterns(a, o.patterns, o.plant)
+        elif not o.kafka_broker:
             floods(a, o.rounds, o.plant)
         if checks.failed and not o.plant:
             for i, b in c.nodes.items():

@@ -253,7 +253,7 @@ class Broker:
             return f.read()
 
     def metric(self, name):
-        """A metric without labels."""
+        """name: with its labels, as /metrics has them."""
         with urllib.request.urlopen("http://127.0.0.1:%d/metrics" % self.metrics_port) as f:
             for line in f.read().decode().splitlines():
                 if line.startswith(name + " "):
@@ -270,10 +270,10 @@ class Broker:
                 return f.read()
         return since
 
-    def rss_kb(self):
+    def rss_kb(self, peak=False):
         with open("/proc/%d/status" % self.pid) as f:
             for line in f:
-                if line.startswith("VmRSS:"):
+                if line.startswith("VmHWM:" if peak else "VmRSS:"):
                     return int(line.split()[1])
         return 0
 
