@@ -8,7 +8,9 @@
  * Each seed draws 1, 3 or 5 servers and its faults: lost messages, cuts (one-way too), crashes that
  * lose what was not synced or keep a part of it, orderly closes, slow and stalled disks, pauses,
  * changes of members, transfers of leadership, false evidence that the leader is gone. After 30 s
- * of that all is healed, and all servers must become equal and have a leader.
+ * of that all is healed, and within 9 s all servers must be equal and have a leader that serves.
+ * Half of the seeds are stormy: each leader is struck soon after its election, and those struck
+ * before come back at once, so that logs part again and again; and logs are kept very short.
  *
  * Members change in two ways: roles at random, of five servers; or as the product does it
  * (raft_change.c), from one or three to any number: new servers with empty logs, which come with
@@ -18,7 +20,10 @@
  * committed (leader completeness); equal (index, term) is equal content, for what is committed (log
  * matching); all servers apply the same commands in the same order, each once (state machine
  * safety); what was acknowledged is applied; no server becomes unavailable; no disk is given a log
- * with a hole. Messages go through raft_wire, bytes and all.
+ * with a hole. And what these rest on, which breaks far more often than it does harm: one vote in a
+ * term; a follower acknowledges only what its disk has of that leader's log; a leader commits by
+ * counting only entries of its own term, and changes no members before that. Messages go through
+ * raft_wire, bytes and all.
  */
 #include <raft.h>
 #include <inttypes.h>
@@ -39,6 +44,7 @@
 #define FAULTS_MS        30000
 #define CALM_MS          9000
 #define CLIENTS_END_MS   2000 /* before the end */
+#define CALM_COMMANDS    20   /* acknowledged after healing: enough */
 #define SNAPSHOT_ENTRIES 60
 #define TRAIL_ENTRIES    20
 #define LATENCY_MAX_MS   25
@@ -103,6 +109,9 @@ struct server {
     int disk_ms;
     raft_io_tick_cb tick;
     uint64_t applied, hash; /* the state machine */
+    raft_term vote_term;    /* of the last vote that it gave away, in any life */
+    raft_id vote;
+    raft_index commit_index; /* at the last look */
     bool leads;
     bool applying; /* a client's command is in flight */
     char address[WIRE_ADDRESS_MAX];
@@ -116,6 +125,7 @@ enum event_kind {
     EVENT_SNAPSHOT_GET,
     EVENT_SENT,
     EVENT_NEMESIS,
+    EVENT_STORM,
     EVENT_CLIENT
 };
 
@@ -143,7 +153,9 @@ struct world {
     uint64_t seed, random, now, order;
     int n;
     int first; /* servers that form the cluster */
-    bool verbose, quiet, slow, members, joins, lossy, pauses, evidence, transfers;
+    bool verbose, quiet, slow, members, joins, lossy, pauses, evidence, transfers, stormy;
+    unsigned snapshot_entries, trail_entries;
+    uint64_t acked_in_calm;
     bool settled;  /* the members are those that are wished */
     raft_term led; /* the greatest term in which somebody has led */
     struct server servers[SERVERS_MAX];
@@ -346,16 +358,6 @@ static struct committed *committed_at(struct world *w, raft_index index)
     return &w->committed[index];
 }
 
-static const struct raft_entry *entry_of(const struct raft *r, raft_index index)
-{
-    const struct raft_log *l = &r->log;
-    size_t count = l->size > 0 ? (l->back + l->size - l->front) % l->size : 0;
-
-    if (index <= l->offset || index > l->offset + count)
-        return NULL;
-    return &l->entries[(l->front + (size_t)(index - l->offset - 1)) % l->size];
-}
-
 static uint64_t chain(uint64_t hash, uint64_t id)
 {
     return (hash ^ id) * 0x9e3779b97f4a7c15ull + (hash >> 29);
@@ -392,7 +394,7 @@ static void check_committed(struct server *s)
     raft_index last = s->raft.last_applied;
 
     for (raft_index i = last; i > 0; i--) {
-        const struct raft_entry *e = entry_of(&s->raft, i);
+        const struct raft_entry *e = guard_entry(s->guard, i);
         struct committed *c = committed_at(w, i);
         uint64_t id = 0;
 
@@ -426,18 +428,75 @@ static void check_leader(struct server *s)
         violation(w, "servers %d and %d lead in term %llu", w->leaders[term], s->number + 1, term);
     if (w->leaders[term] == 0) {
         w->elections++;
+        if (w->stormy)
+            post_own(s, between(w, 0, one_in(w, 2) ? 60 : 900), EVENT_STORM, NULL);
         say(w, "server %d leads in term %llu", s->number + 1, term);
     }
     w->leaders[term] = s->number + 1;
     /* Of an earlier term it may have been elected late; then it commits nothing. */
     for (raft_index i = s->raft.log.offset + 1; i <= w->committed_last; i++) {
-        const struct raft_entry *e = entry_of(&s->raft, i);
+        const struct raft_entry *e = guard_entry(s->guard, i);
         const struct committed *c = committed_at(w, i);
 
         if (c->term != 0 && c->by < term && (e == NULL || e->term != c->term))
             violation(w, "leader %d of term %llu lacks what was committed at %llu in term %llu",
                       s->number + 1, term, i, c->by);
     }
+}
+
+/* Raft 5.4.2 */
+static void check_counted(const struct server *s)
+{
+    const struct raft_entry *e = guard_entry(s->guard, s->raft.commit_index);
+
+    if (e != NULL && e->term != s->raft.current_term)
+        violation(s->w, "leader %d of term %llu commits index %llu of term %llu by counting",
+                  s->number + 1, s->raft.current_term, s->raft.commit_index, e->term);
+}
+
+/* Else two leaders may each have made a change whose majorities do not meet. */
+static void check_change(const struct server *s)
+{
+    const struct raft *r = &s->raft;
+    const struct raft_entry *change = guard_entry(s->guard, r->configuration_uncommitted_index);
+    const struct raft_entry *committed = guard_entry(s->guard, r->commit_index);
+
+    if (change != NULL && committed != NULL && change->term == r->current_term &&
+        committed->term != r->current_term)
+        violation(s->w, "leader %d changes the members before it has committed anything",
+                  s->number + 1);
+}
+
+static void check_vote(struct server *s, raft_id to, const struct raft_request_vote_result *v)
+{
+    if (!v->vote_granted || v->pre_vote == raft_tribool_true)
+        return;
+    if (v->term < s->vote_term || (v->term == s->vote_term && to != s->vote))
+        violation(s->w, "server %d votes for %llu in term %llu, and did for %llu in term %llu",
+                  s->number + 1, to, v->term, s->vote, s->vote_term);
+    s->vote_term = v->term;
+    s->vote = to;
+}
+
+static bool is_same(const struct stored *a, const struct raft_entry *b)
+{
+    return a->term == b->term && a->type == b->type &&
+           (a->type != RAFT_COMMAND || memcmp(a->bytes, b->buf.base, sizeof(uint64_t)) == 0);
+}
+
+static void check_acknowledgement(const struct server *s, const struct server *to,
+                                  const struct raft_append_entries_result *a)
+{
+    const struct disk_image *d = &s->disk;
+    raft_index index = a->last_log_index;
+    const struct raft_entry *e;
+
+    if (a->rejected != 0 || !to->leads || to->closing || to->raft.current_term != a->term ||
+        index <= d->snapshot_index || (e = guard_entry(to->guard, index)) == NULL)
+        return;
+    if (index >= d->start + d->count || !is_same(&d->entries[index - d->start], e))
+        violation(s->w, "server %d acknowledges index %llu of term %llu, which its disk has not",
+                  s->number + 1, index, e->term);
 }
 
 static void look(struct server *s)
@@ -450,10 +509,15 @@ static void look(struct server *s)
         violation(s->w, "server %d is unavailable: %s", s->number + 1, raft_errmsg(&s->raft));
     check_committed(s);
     leads = raft_state(&s->raft) == RAFT_LEADER;
-    if (leads)
+    if (leads) {
         s->w->led = MAX(s->w->led, s->raft.current_term);
+        check_change(s);
+    }
     if (leads && !s->leads)
         check_leader(s);
+    else if (leads && s->raft.commit_index > s->commit_index)
+        check_counted(s);
+    s->commit_index = s->raft.commit_index;
     s->leads = leads;
 }
 
@@ -717,8 +781,8 @@ static int io_append(struct raft_io *io, struct raft_io_append *request,
     struct op *o = xcalloc(1, sizeof *o);
     uint64_t ms = between(w, 1, (uint64_t)s->disk_ms);
 
-    if (w->slow && !w->quiet && one_in(w, 60))
-        ms = between(w, 300, 3000);
+    if (w->slow && !w->quiet && one_in(w, w->stormy ? 15 : 60))
+        ms = between(w, 300, w->stormy ? 1000 : 3000);
     request->cb = cb;
     *o = (struct op){.kind = OP_APPEND,
                      .append = request,
@@ -844,6 +908,10 @@ static int send_message(void *ctx, const struct raft_message *m)
 
     if (to >= s->w->n)
         return RAFT_NOCONNECTION;
+    if (m->type == RAFT_IO_REQUEST_VOTE_RESULT)
+        check_vote(s, m->server_id, &m->request_vote_result);
+    if (m->type == RAFT_IO_APPEND_ENTRIES_RESULT)
+        check_acknowledgement(s, &s->w->servers[to], &m->append_entries_result);
     ioqueue_init(&q);
     if (m->type == RAFT_IO_APPEND_ENTRIES) {
         unsigned next = 0;
@@ -1000,8 +1068,8 @@ static void boot(struct server *s)
     raft_set_heartbeat_timeout(&s->raft, HEARTBEAT_MS);
     raft_set_install_snapshot_timeout(&s->raft, GUARD_INSTALL_SNAPSHOT_MS);
     raft_set_pre_vote(&s->raft, true);
-    raft_set_snapshot_threshold(&s->raft, SNAPSHOT_ENTRIES);
-    raft_set_snapshot_trailing(&s->raft, TRAIL_ENTRIES);
+    raft_set_snapshot_threshold(&s->raft, s->w->snapshot_entries);
+    raft_set_snapshot_trailing(&s->raft, s->w->trail_entries);
     if (first) {
         s->disk.start = 1;
         if (s->number < s->w->first)
@@ -1090,6 +1158,7 @@ static void on_command(struct raft_apply *a, int status, void *result)
             violation(w, "command %" PRIu64 " is acknowledged and was not applied", c->id);
         w->fate[c->id] |= 2;
         w->acked++;
+        w->acked_in_calm += w->quiet;
     }
     c->server->applying = false;
     raft_free(c);
@@ -1275,10 +1344,36 @@ static void toggle(struct world *w, struct server *s)
         kill_server(s);
 }
 
+static void bring_all_back(struct world *w)
+{
+    memset(w->cut, 0, sizeof w->cut);
+    for (int i = 0; i < w->n; i++) {
+        if (!w->servers[i].up)
+            toggle(w, &w->servers[i]);
+    }
+}
+
+static void strike_leader(struct world *w, struct server *s)
+{
+    bring_all_back(w);
+    if (w->members)
+        change_members(w);
+    if (w->transfers && !s->closing && one_in(w, 2))
+        guard_transfer(s->guard);
+    if (one_in(w, 2))
+        set_cuts(w, s->number, one_in(w, 3));
+    else
+        toggle(w, s);
+    if (w->evidence)
+        give_evidence(w);
+}
+
 static void nemesis(struct world *w)
 {
     struct server *s = &w->servers[draw(w) % (uint64_t)w->n];
 
+    if (w->stormy && one_in(w, 2))
+        bring_all_back(w);
     switch (draw(w) % 9) {
     case 0:
     case 1:
@@ -1381,8 +1476,12 @@ static void dispatch(struct world *w, struct event *e)
         post(w, (struct event){
                     .at = w->now + between(w, 50, 900), .kind = EVENT_NEMESIS, .server = -1});
         break;
+    case EVENT_STORM:
+        if (live && !w->quiet)
+            strike_leader(w, s);
+        break;
     case EVENT_CLIENT:
-        if (w->now + CLIENTS_END_MS < FAULTS_MS + CALM_MS)
+        if (w->now + CLIENTS_END_MS < FAULTS_MS + CALM_MS && w->acked_in_calm < CALM_COMMANDS)
             client(w);
         if (w->joins)
             step_members(w);
@@ -1401,9 +1500,11 @@ static void heal(struct world *w)
     say(w, "healed");
 }
 
-static void after_event(struct world *w)
+static void after_event(struct world *w, const struct event *e)
 {
-    for (int i = 0; i < w->n; i++) {
+    bool of_one = e->server >= 0 && e->kind != EVENT_STORM;
+
+    for (int i = of_one ? e->server : 0; i < (of_one ? e->server + 1 : w->n); i++) {
         struct server *s = &w->servers[i];
 
         if (s->up && s->restart) {
@@ -1420,24 +1521,44 @@ static void after_event(struct world *w)
     }
 }
 
-static void check_end(struct world *w)
+static const struct server *leader_of(const struct world *w)
 {
-    const struct server *leader = NULL;
-
-    for (int i = 0; i < w->n; i++) {
-        if (w->servers[i].leads && guard_leads(w->servers[i].guard))
-            leader = &w->servers[i];
+    for (const struct server *s = w->servers; s < w->servers + w->n; s++) {
+        if (s->leads && guard_leads(s->guard) && s->raft.current_term == w->led)
+            return s;
     }
-    if (leader == NULL)
-        violation(w, "nobody leads %d ms after the last fault", CALM_MS);
+    return NULL;
+}
+
+/* NULL: all that follow have applied what the leader has. */
+static const struct server *one_behind(const struct server *leader)
+{
     for (unsigned i = 0; i < leader->raft.configuration.n; i++) {
         const struct raft_server *m = &leader->raft.configuration.servers[i];
-        const struct server *s = &w->servers[m->id - 1];
+        const struct server *s = &leader->w->servers[m->id - 1];
 
         if (m->role != RAFT_SPARE && (s->applied != leader->applied || s->hash != leader->hash))
-            violation(w, "server %llu applied %" PRIu64 " commands, the leader %" PRIu64, m->id,
-                      s->applied, leader->applied);
+            return s;
     }
+    return NULL;
+}
+
+static bool has_converged(const struct world *w)
+{
+    const struct server *leader = w->acked_in_calm >= CALM_COMMANDS ? leader_of(w) : NULL;
+
+    return leader != NULL && w->settled && one_behind(leader) == NULL;
+}
+
+static void check_end(struct world *w)
+{
+    const struct server *leader = leader_of(w), *s;
+
+    if (leader == NULL || w->acked_in_calm == 0)
+        violation(w, "nobody serves %d ms after the last fault", CALM_MS);
+    if ((s = one_behind(leader)) != NULL)
+        violation(w, "server %d applied %" PRIu64 " commands, the leader %" PRIu64, s->number + 1,
+                  s->applied, leader->applied);
     for (uint64_t id = 1; id < w->next_id; id++) {
         if (w->fate[id] == 2)
             violation(w, "command %" PRIu64 " was acknowledged and is gone", id);
@@ -1460,6 +1581,9 @@ static void draw_world(struct world *w)
     w->transfers = one_in(w, 2);
     w->joins = w->n < 5 && one_in(w, 3);
     w->n = w->joins ? SERVERS_MAX : w->n;
+    w->stormy = one_in(w, 2);
+    w->snapshot_entries = w->stormy ? (unsigned)between(w, 3, SNAPSHOT_ENTRIES) : SNAPSHOT_ENTRIES;
+    w->trail_entries = w->stormy ? (unsigned)between(w, 1, TRAIL_ENTRIES / 2) : TRAIL_ENTRIES;
     w->settled = true;
     w->next_id = 1;
     for (int i = 0; i < w->n; i++) {
@@ -1516,7 +1640,8 @@ static void run(uint64_t seed, bool verbose, struct totals *t)
     w->allocations.next = w->allocations.prev = &w->allocations;
     raft_heap_set(&heap);
     draw_world(w);
-    say(w, "%d servers%s%s%s%s%s%s", w->first, w->slow ? ", slow disks" : "",
+    say(w, "%d servers%s%s%s%s%s%s%s", w->first, w->stormy ? ", stormy" : "",
+        w->slow ? ", slow disks" : "",
         w->members ? ", members change"
         : w->joins ? ", servers join"
                    : "",
@@ -1526,7 +1651,7 @@ static void run(uint64_t seed, bool verbose, struct totals *t)
         boot(&w->servers[i]);
     post(w, (struct event){.at = 10, .kind = EVENT_CLIENT, .server = -1});
     post(w, (struct event){.at = between(w, 300, 1000), .kind = EVENT_NEMESIS, .server = -1});
-    while (w->event_count > 0 && w->events[0].at <= FAULTS_MS + CALM_MS) {
+    while (w->event_count > 0 && w->events[0].at <= FAULTS_MS + CALM_MS && !has_converged(w)) {
         struct event e = take(w);
 
         w->now = e.at;
@@ -1534,7 +1659,7 @@ static void run(uint64_t seed, bool verbose, struct totals *t)
         if (w->now >= FAULTS_MS && !w->quiet)
             heal(w);
         dispatch(w, &e);
-        after_event(w);
+        after_event(w, &e);
     }
     check_end(w);
     t->seeds++;
