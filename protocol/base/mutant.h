@@ -10,11 +10,9 @@
 #include <stdbool.h>
 
 /* Number, the plan (tests/sim/farm.h) that brings about what shows it, and what is broken. A number
- * above 100 is a second way to break the same rule: 112 is another M12. One above 1000 leaves out a
- * rule of raft_io_guard.h, for the raft-only simulator: 1025 is G25.
- *
- * Not listed, for whole clusters have not shown them: 27 (members of a proposal are not fenced) and
- * 32 (a log is cut in place). They fail fsm_test and log_test. */
+ * above 100 is a second way to break the same rule: 112 is another M12. Those of the quorum (18,
+ * 24) are listed in tests/sim/raft_only/mutants.py, and so are those above 1000, which leave out a
+ * rule of raft_io_guard.h: 1025 is G25. */
 #define MUTANTS(X)                                                                                 \
     X(1, "n=3", "acks=all is answered before anybody has replicated it")                           \
     X(2, "n=3", "min.insync.replicas counts as 1")                                                 \
@@ -35,6 +33,7 @@
     X(119, "n=1", "checksums are not verified on produce")                                         \
     X(20, "n=1", "a failed fsync is taken for a success")                                          \
     X(21, "n=1", "a full disk leaves half a batch in the log")                                     \
+    X(22, "n=3,w=5,f=1800", "sessions of nodes go by the wall clock")                              \
     X(23, "n=3", "an unclean leader is elected although that is disabled")                         \
     X(25, "n=3,w=5,f=2000003", "a machine that was replaced takes up its old vote")                \
     X(26, "n=3", "the high watermark moves while the ISR is too small")                            \
@@ -43,7 +42,7 @@
     X(29, "n=3,w=8d,f=300013,m=1", "the ELR is kept when the min ISR changes")                     \
     X(30, "n=3,w=d,f=5", "the boot id alone says that no page cache was lost")                     \
     X(31, "n=3,w=2001,f=180010", "a deposed coordinator tells committed offsets")                  \
-    X(32, "n=3,w=5,f=380000", "a log is cut in place under a queued answer")                       \
+    X(32, "n=3,w=7,f=80000,e=40", "a log is cut in place under a queued answer")                   \
     X(33, "n=3,w=2001,f=180010", "a commit whose time is over is tried again, behind newer ones")  \
     X(34, "n=1", "the directory of a deleted topic is used again")                                 \
     X(35, "n=3,w=2005", "members hear of a group's decision before it is stored")                  \

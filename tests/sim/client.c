@@ -415,6 +415,12 @@ void client_await(struct client *c)
 enum err client_call(struct client *c, int16_t api_key, const void *request, uint64_t wait_ns,
                      void **response)
 {
+    return client_call_slowly(c, api_key, request, wait_ns, 0, response);
+}
+
+enum err client_call_slowly(struct client *c, int16_t api_key, const void *request,
+                            uint64_t wait_ns, uint64_t unread_ns, void **response)
+{
     enum err e;
 
     CHECK(c->link->in_flight_count == 0);
@@ -422,7 +428,11 @@ enum err client_call(struct client *c, int16_t api_key, const void *request, uin
         return ERR_CLOSED;
     if (c->versions[api_key] < 0)
         sim_violation(c->run->sim, "P9", "%s is not offered", api_find(api_key)->name);
-    e = client_send(c, api_key, request, wait_ns);
+    e = client_send(c, api_key, request, wait_ns + unread_ns);
+    if (e == ERR_NONE && unread_ns > 0) {
+        sim_count(c->run->sim, "answer left unread");
+        fiber_sleep(c->run->sim, unread_ns);
+    }
     return e != ERR_NONE ? e : client_receive(c, response);
 }
 

@@ -106,6 +106,9 @@ void client_await(struct client *c);
 /* Both; nothing may be in flight. Connects first. */
 MUST_USE enum err client_call(struct client *c, int16_t api_key, const void *request,
                               uint64_t wait_ns, void **response);
+/* The same, and nothing is read for `unread_ns`. */
+MUST_USE enum err client_call_slowly(struct client *c, int16_t api_key, const void *request,
+                                     uint64_t wait_ns, uint64_t unread_ns, void **response);
 /* Raw bytes, for the hostile. */
 MUST_USE enum err client_write(struct client *c, const void *p, size_t size);
 

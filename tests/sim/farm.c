@@ -115,6 +115,7 @@ _Noreturn static void child_main(const struct plan *p, const struct farm_options
 #ifdef FLUXMQ_MUTANTS
     mutant_chosen = o->mutant;
 #endif
+    (void)machine_force_crc32c(o->crc_path - 1);
     catch_signals(o->limit_s);
     run_seed(&c->run, p,
              &(struct sim_options){

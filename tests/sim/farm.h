@@ -32,8 +32,9 @@ void seed_result_deinit(struct seed_result *r);
 
 struct farm_options {
     int jobs;
-    int mutant; /* 0: none */
-    bool trace; /* the child prints as it goes */
+    int mutant;   /* 0: none */
+    int crc_path; /* crc32c_path() + 1, where this processor has it; 0: the fastest */
+    bool trace;   /* the child prints as it goes */
     unsigned limit_s;
 };
 

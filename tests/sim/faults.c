@@ -8,6 +8,7 @@
 
 #define READY_WITHIN_NS    SIM_S(60)
 #define STOPPED_WITHIN_NS  SIM_S(60)
+#define FAULTS_LEAST       5 /* of a run, before it heals */
 #define POLL_NS            SIM_MS(5)
 #define WHOLE_WITHIN_NS    SIM_S(10)
 #define REPLACED_WITHIN_NS SIM_S(30) /* with the session of the machine before it */
@@ -25,8 +26,10 @@ struct patient {
 struct faults {
     struct run *run;
     uint64_t until;
-    int fibers;                             /* that still run */
-    int in_force;                           /* for run_was_quiet() */
+    int fibers;   /* that still run */
+    int in_force; /* for run_was_quiet() */
+    int clocks;   /* of them */
+    int begun;
     int errands;                            /* under way */
     bool over;                              /* the nodes are being stopped */
     bool replacing;                         /* a machine has not got everything back yet */
@@ -99,17 +102,27 @@ static void wait_about(const struct faults *f, uint64_t typical)
     fiber_sleep(sim_of(f), MIN(sim_delay_ns(sim_of(f), DICE_FAULTS, typical), typical * 4));
 }
 
-static void disturb(struct faults *f, bool begins)
+static void disturb_by(struct faults *f, bool begins, bool by_clock)
 {
     f->in_force += begins ? 1 : -1;
+    if (!by_clock)
+        f->run->harmed_ns = f->in_force > f->clocks ? UINT64_MAX : sim_now(sim_of(f));
+    else
+        f->clocks += begins ? 1 : -1;
     f->run->disturbed_ns = f->in_force > 0 ? UINT64_MAX : sim_now(sim_of(f));
     oracle_disturbed(f->run->oracle, f->run->disturbed_ns);
 }
 
-static void began(const struct faults *f, enum fault_kind kind)
+static void disturb(struct faults *f, bool begins)
+{
+    disturb_by(f, begins, false);
+}
+
+static void began(struct faults *f, enum fault_kind kind)
 {
     char what[80];
 
+    f->begun++;
     snprintf(what, sizeof what, "fault: %s", fault_name(kind));
     sim_trace(sim_of(f), "%s", what);
     sim_count(sim_of(f), what);
@@ -408,6 +421,8 @@ static void disk_fault(struct faults *f, int node, enum fault_kind kind)
     wait_about(f, SIM_S(1));
     machine_set_disk_fault(machine_at(f, node), &none);
     p->disk_bad = false;
+    if (machine_exit_code(machine_at(f, node)) < 0) /* else ended_by_itself() judges */
+        sim_checked(sim_of(f), "P10");
     if (!p->eio)
         return;
     /* What went offline stays so until a restart. */
@@ -849,10 +864,21 @@ static void pass_time(struct faults *f, bool of_the_world)
     }
 }
 
+/* Where the gaps were long, until there have been enough. A plan that was shrunk may have none. */
+static bool goes_on(struct faults *f)
+{
+    uint64_t now = sim_now(sim_of(f));
+
+    if (now >= f->until && f->begun < FAULTS_LEAST && now < 5 * f->run->plan.faults_ns)
+        f->until = now + 2 * f->run->plan.fault_gap_ns;
+    return now < f->until;
+}
+
 static void run_fiber(struct faults *f, bool of_the_world)
 {
-    while (sim_now(sim_of(f)) < f->until) {
+    while (goes_on(f)) {
         enum fault_kind kind = pick(f, of_the_world);
+        bool is_clock = kind == FAULT_CLOCK_SKEW || kind == FAULT_CLOCK_JUMP;
         int node;
 
         pass_time(f, of_the_world);
@@ -861,14 +887,15 @@ static void run_fiber(struct faults *f, bool of_the_world)
         node = pick_node(f);
         if (node == 0)
             continue;
-        disturb(f, true);
+        disturb_by(f, true, is_clock);
         if (of_the_world)
             world_fault(f, node, kind);
         else if (machine_exit_code(machine_at(f, node)) < 0)
             strike(f, node, kind);
-        disturb(f, false);
+        disturb_by(f, false, is_clock);
     }
-    f->fibers--;
+    if (--f->fibers == 0 && f->begun < FAULTS_LEAST)
+        sim_count(sim_of(f), "fewer than 5 faults");
 }
 
 static void run_machine_faults(void *arg)

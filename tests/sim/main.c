@@ -19,8 +19,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "protocol/base/mutant.h"
+#include "protocol/crc32c.h"
 #include "tests/sim/farm.h"
 
 #define CHUNK            100 /* seeds of one line in the ledger */
@@ -88,14 +90,15 @@ static const char *const expected_later[] = {
     "written with one node down",
     "observers from the start",
     "election: unclean",
+    "answer left unread",
 };
 
 /* An invariant that was never compared with anything proves nothing, either. */
 static const char *const checked[] = {
-    "H48e", "H48f", "H48g", "H48h", "H48n", "H48o", "P1", "P2", "P4", "P5", "P8", "P9",
+    "H48e", "H48f", "H48g", "H48h", "H48n", "H48o", "P1", "P2", "P4", "P5", "P8", "P9", "P10",
 };
 static const char *const checked_of_clusters[] = {
-    "H48a", "H48b", "H48c", "H48d", "H48i", "H48j", "H48k", "H48m", "H48p", "P3", "R2", "R6",
+    "H40", "H48a", "H48b", "H48c", "H48d", "H48i", "H48j", "H48k", "H48m", "H48p", "P3", "R2", "R6",
 };
 static const char *const checked_later[] = {"G1", "G2", "G3", "P6"};
 
@@ -109,6 +112,7 @@ struct totals {
     struct total v[TOTALS_MAX];
     size_t count;
     uint64_t seeds, failed, operations, virtual_ns, compared;
+    uint64_t hash; /* the sum of all trace hashes */
 };
 
 struct arguments {
@@ -133,6 +137,7 @@ static struct total *total_of(struct totals *t, const char *what, bool is_check)
 static void add_up(struct totals *t, const struct seed_result *r)
 {
     t->seeds++;
+    t->hash += r->hash;
     t->operations += r->operations;
     t->virtual_ns += r->virtual_ns;
     for (size_t i = 0; i < r->count; i++) {
@@ -268,10 +273,12 @@ struct many {
     uint64_t chunk_failed;
 };
 
-/* The same seed gives the same hash: for one in a hundred. */
+/* The same seed gives the same hash: for one in a hundred, on each path of the CRC in turn. */
 static void compare_hash(struct many *m, const struct seed_result *r)
 {
-    struct farm_options o = {.jobs = 1, .limit_s = m->a->limit_s};
+    struct farm_options o = {.jobs = 1,
+                             .limit_s = m->a->limit_s,
+                             .crc_path = 1 + (int)(r->plan.seed / 100 % CRC32C_PATH_COUNT)};
     struct seed_result again;
 
     if (r->end != SEED_OK || r->plan.seed % 100 != 7)
@@ -308,8 +315,6 @@ static void take_one(struct many *m)
 
 static void run_chunk(struct many *m, struct ledger *l, uint64_t first, uint64_t count)
 {
-    if (ledger_has(l, first, count))
-        return;
     m->chunk_failed = 0;
     for (uint64_t i = 0; i < count; i++) {
         struct plan p;
@@ -338,6 +343,16 @@ static int check_total(struct totals *t, const char *what, bool is_check)
     printf("too rare: %s\"%s\" in %" PRIu64 " seeds of %" PRIu64 "\n",
            is_check ? "a check of " : "", what, seeds, t->seeds);
     return 1;
+}
+
+/* 1: there were seeds that are too little to count as one. */
+static int check_never(struct totals *t, const char *what)
+{
+    uint64_t seeds = total_of(t, what, false)->seeds;
+
+    if (seeds > 0)
+        printf("%" PRIu64 " seeds had %s\n", seeds, what);
+    return seeds > 0;
 }
 
 static int check_one(struct totals *t, const char *kind, const char *name)
@@ -375,6 +390,7 @@ static int check_rare(struct totals *t, const char *plan)
         rare += check_all(t, checked_of_clusters, ARRAY_COUNT(checked_of_clusters), true);
     }
     if (plan == NULL) {
+        rare += check_never(t, "fewer than 5 faults") + check_never(t, "fewer than 300 operations");
         rare += check_all(t, expected_later, ARRAY_COUNT(expected_later), false);
         rare += check_all(t, checked_later, ARRAY_COUNT(checked_later), true);
     }
@@ -403,6 +419,7 @@ static void print_totals(struct totals *t, double seconds)
            " operations, %" PRIu64 " compared with themselves, %" PRIu64 " failed\n",
            t->seeds, seconds, (double)t->seeds / MAX(seconds, 0.001), (double)t->virtual_ns / 1e9,
            t->operations, t->compared, t->failed);
+    printf("trace hash %" PRIx64 "\n", t->hash);
 }
 
 static int run_many(const struct arguments *a)
@@ -412,12 +429,21 @@ static int run_many(const struct arguments *a)
     struct many m = {.a = a, .farm = farm, .totals = t};
     struct ledger l;
     double begin = wall_s();
+    uint64_t skipped = 0;
     int rare = 0;
 
     ledger_open(&l, a);
-    for (uint64_t done = 0; done < a->seeds; done += CHUNK)
-        run_chunk(&m, &l, a->first + done, MIN(a->seeds - done, (uint64_t)CHUNK));
+    for (uint64_t done = 0; done < a->seeds; done += CHUNK) {
+        uint64_t count = MIN(a->seeds - done, (uint64_t)CHUNK);
+
+        if (ledger_has(&l, a->first + done, count))
+            skipped += count;
+        else
+            run_chunk(&m, &l, a->first + done, count);
+    }
     print_totals(t, wall_s() - begin);
+    if (skipped > 0)
+        printf("%" PRIu64 " seeds more had passed before, by the ledger\n", skipped);
     if (t->seeds >= CHUNK)
         rare = check_rare(t, a->plan);
     ledger_close(&l);
@@ -477,7 +503,6 @@ static int run_one(const struct arguments *a)
         print_failure(&r, a->mutant);
     else
         print_totals(t, wall_s() - begin);
-    printf("trace hash %" PRIx64 "\n", r.hash);
     code = r.end == SEED_OK ? 0 : 1;
     seed_result_deinit(&r);
     free(t);
@@ -566,7 +591,12 @@ static bool passes_without(const struct arguments *a, const struct plan *p)
     return well;
 }
 
-/* Caught is what breaks a promise to clients; that it crashes does not count. */
+/* Caught is what breaks a promise to clients; that a node crashes or gives up does not count. */
+static bool is_harm(const struct seed_result *r)
+{
+    return r->end == SEED_VIOLATION && strcmp(r->invariant, "P10") != 0;
+}
+
 static bool catch_mutant(const struct arguments *a, const struct planted *m, uint64_t *caught_by)
 {
     struct farm *farm = farm_new(
@@ -588,8 +618,8 @@ static bool catch_mutant(const struct arguments *a, const struct planted *m, uin
         }
         farm_wait(farm, &r);
         tried++;
-        crashes += r.end == SEED_CRASH || r.end == SEED_HANG;
-        if (r.end == SEED_VIOLATION && !caught && passes_without(a, &r.plan)) {
+        crashes += r.end != SEED_OK && !is_harm(&r);
+        if (is_harm(&r) && !caught && passes_without(a, &r.plan)) {
             caught = true;
             *caught_by = r.plan.seed;
             printf("M%-4d %-58s seed %" PRIu64 " (%s) after %" PRIu64 ": %s: %s\n", m->number,
@@ -613,7 +643,7 @@ static int run_mutants(const struct arguments *a)
 #undef MUTANT_ROW_
     };
     struct ledger l;
-    int survived = 0;
+    int survived = 0, planted = 0;
 
     ledger_open(&l, a);
     for (size_t i = 0; i < ARRAY_COUNT(all); i++) {
@@ -621,6 +651,7 @@ static int run_mutants(const struct arguments *a)
 
         if (a->only != 0 && a->only != all[i].number)
             continue;
+        planted++;
         if (l.mutants[all[i].number] > 0) {
             printf("M%-4d %-58s seed %" PRIu64 " (ledger)\n", all[i].number, all[i].what,
                    l.mutants[all[i].number] - 1);
@@ -632,7 +663,7 @@ static int run_mutants(const struct arguments *a)
             survived++;
     }
     ledger_close(&l);
-    printf("%d of %zu survived\n", survived, ARRAY_COUNT(all));
+    printf("%d of %d survived\n", survived, planted);
     return survived > 0 ? 1 : 0;
 }
 
@@ -705,7 +736,8 @@ static bool parse_option(struct arguments *a, const char *name, const char *valu
 
 static bool parse_arguments(struct arguments *a, int argc, char **argv)
 {
-    *a = (struct arguments){.jobs = 2, .limit_s = 120, .tree = "unknown"};
+    *a = (struct arguments){
+        .jobs = (int)MIN(sysconf(_SC_NPROCESSORS_ONLN), 64L), .limit_s = 120, .tree = "unknown"};
     for (int i = 1; i < argc; i++) {
         if (strcmp(argv[i], "--trace") == 0) {
             a->trace = true;

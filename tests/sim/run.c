@@ -543,10 +543,10 @@ static void drive(void *arg)
     make_topics(r, &c);
     client_close(&c);
     start_clients(r);
-    end = sim_now(r->sim) + r->plan.faults_ns;
-    faults_begin(r->faults, end);
+    faults_begin(r->faults, sim_now(r->sim) + r->plan.faults_ns);
     while (!faults_are_over(r->faults))
         fiber_sleep(r->sim, SIM_MS(20));
+    end = sim_now(r->sim);
     sim_trace(r->sim, "healing");
     faults_heal(r->faults);
     fiber_sleep(r->sim, run_has(r, EXTRA_PEACE) ? LONG_PEACE_NS : PEACE_NS);

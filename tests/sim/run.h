@@ -95,7 +95,8 @@ const char *fault_name(enum fault_kind f);
     X(TIMERS, "short timers")                                                                      \
     X(OBSERVERS, "nodes that do not vote")                                                         \
     X(UNCLEAN, "unclean elections allowed for some topics")                                        \
-    X(BESIDE, "faults beside a replacement")
+    X(BESIDE, "faults beside a replacement")                                                       \
+    X(SLOW_READERS, "consumers that leave answers unread")
 
 enum extra {
 #define EXTRA_ENUM_(name, text) EXTRA_##name,
@@ -156,6 +157,7 @@ struct run {
     int next_client;
     uint64_t operations;
     uint64_t disturbed_ns; /* when a fault was last in force; UINT64_MAX: one is */
+    uint64_t harmed_ns;    /* the same of all but those of wall clocks */
 };
 
 /* Runs the seed to its end; a violation does not return. */

@@ -9,8 +9,9 @@
 #include "storage/log.h"
 
 #define LOOK_NS           SIM_MS(40)
-#define DIGEST_ONE_IN     8  /* looks */
-#define DIGESTS_MAX       64 /* of the newest indexes */
+#define UNHARMED_NS       SIM_S(10) /* longer than any session */
+#define DIGEST_ONE_IN     8         /* looks */
+#define DIGESTS_MAX       64        /* of the newest indexes */
 #define PARTITIONS_MAX    4096
 #define REQUEST_BYTES_MAX ((int64_t)1 << 20) /* no client here sends a larger one */
 
@@ -46,6 +47,7 @@ struct watched {
 struct digest {
     uint64_t index, value;
     int node;
+    int lives[NODES_MAX + 1]; /* whose image has been compared; an image does not change */
 };
 
 /* What a node shows now; NULL image: it cannot be looked at. */
@@ -63,6 +65,7 @@ struct watch {
     int life[NODES_MAX + 1];
     struct process *process[NODES_MAX + 1];
     struct view views[NODES_MAX + 1];
+    uint64_t unfenced_ns[NODES_MAX + 1]; /* since when in this life; 0: it is fenced */
     int64_t unclean_elections;
     char complaint[500];
 };
@@ -103,7 +106,7 @@ static void take_views(struct watch *w)
         if (machine_process(m) != w->process[i]) {
             w->process[i] = machine_process(m);
             w->life[i]++;
-            w->index[i] = 0;
+            w->index[i] = w->unfenced_ns[i] = 0;
         }
         if (machine_node(m) == NULL || !machine_is_ready(m) || !machine_is_quiet(m))
             continue;
@@ -142,14 +145,16 @@ static void check_digest(struct watch *w, int node)
 {
     const struct image *i = w->views[node].image;
     struct digest *d = &w->digests[image_index(i) % DIGESTS_MAX];
-    uint64_t value = snapshot_digest(i);
 
-    if (d->index == image_index(i) && d->node != node)
+    if (d->index != image_index(i) || d->node == 0) {
+        *d = (struct digest){.index = image_index(i), .value = snapshot_digest(i), .node = node};
+    } else if (d->lives[node] != w->life[node]) {
         sim_checked(sim_of(w), "H48j");
-    if (d->index == image_index(i) && d->value != value)
-        sim_violation(sim_of(w), "H48j", "at index %llu the images of nodes %d and %d differ",
-                      (unsigned long long)d->index, d->node, node);
-    *d = (struct digest){image_index(i), value, node};
+        if (d->value != snapshot_digest(i))
+            sim_violation(sim_of(w), "H48j", "at index %llu the images of nodes %d and %d differ",
+                          (unsigned long long)d->index, d->node, node);
+    }
+    d->lives[node] = w->life[node];
 }
 
 /* ---- replicas ---- */
@@ -462,6 +467,24 @@ static int topic_of(const struct watch *w, const struct uuid *id)
     return -1;
 }
 
+/* While nothing goes wrong, nobody loses what it leads, whatever the wall clocks do. */
+static void check_session(struct watch *w, const struct image *image, int node)
+{
+    const struct broker_image *b = image_broker(image, node);
+    uint64_t now = sim_now(sim_of(w)), since = MAX(w->unfenced_ns[node], w->run->harmed_ns);
+    bool fenced = b == NULL || b->fenced;
+
+    if (w->unfenced_ns[node] != 0 && now - MIN(since, now) > UNHARMED_NS &&
+        is_registered(w, image, node) && !w->run->stopping) {
+        sim_checked(sim_of(w), "H40");
+        if (fenced)
+            sim_violation(sim_of(w), "H40", "node %d is fenced, and nothing was done to anybody",
+                          node);
+    }
+    if (fenced || w->unfenced_ns[node] == 0)
+        w->unfenced_ns[node] = fenced ? 0 : now;
+}
+
 static void watch_once(struct watch *w, bool digests)
 {
     struct image *image;
@@ -469,6 +492,8 @@ static void watch_once(struct watch *w, bool digests)
     take_views(w);
     image = newest_image(w);
     if (image != NULL) {
+        for (int node = 1; node <= w->run->node_count; node++)
+            check_session(w, image, node);
         for (; w->unclean_elections < image_unclean_elections(image); w->unclean_elections++)
             sim_count(sim_of(w), "election: of a last known leader");
         for (const struct topic_image *t = image_topic_next(image, STR_NULL); t != NULL;

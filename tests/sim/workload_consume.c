@@ -38,6 +38,7 @@ struct consumer {
     struct cursor cursors[CURSORS_MAX];
     int count;
     bool session, debugging;
+    bool slow; /* its answers wait at the node, while logs are cut and deleted under them [H10] */
     char rack[16];                          /* "": none */
     struct session sessions[NODES_MAX + 1]; /* by node */
     int node;                               /* that is asked now */
@@ -392,7 +393,7 @@ static void check_woken(const struct consumer *k, uint64_t sent_ns)
 {
     struct sim *s = k->c->run->sim;
 
-    if (k->min_bytes > 1 || !run_was_quiet(k->c->run, sent_ns))
+    if (k->min_bytes > 1 || k->slow || !run_was_quiet(k->c->run, sent_ns))
         return;
     for (int i = 0; i < k->count; i++) {
         const struct cursor *at = &k->cursors[i];
@@ -437,7 +438,8 @@ static enum err fetch(struct consumer *k)
         q.rack_id = str_from(k->rack);
     fill_topics(k, &q);
     fill_forgotten(k, &q);
-    e = client_call(c, API_FETCH, &q, (uint64_t)k->max_wait_ms * 1000000u, &answer);
+    e = client_call_slowly(c, API_FETCH, &q, SIM_MS(k->max_wait_ms),
+                           k->slow ? SIM_MS(client_below(c, 4000)) : 0, &answer);
     if (e != ERR_NONE) {
         session_interrupted(k);
         return e;
@@ -465,7 +467,10 @@ static void choose_side(struct consumer *k)
     if (c->run->node_count == 1)
         return;
     kind = client_below(c, 10);
-    k->debugging = kind == 0;
+    k->slow = run_has(c->run, EXTRA_SLOW_READERS) && client_chance(c, 0.5);
+    if (k->slow) /* more than the network holds */
+        k->max_bytes = k->partition_max_bytes = 1 << 20;
+    k->debugging = kind == 0 || (k->slow && kind > 4);
     k->rack[0] = '\0';
     if (kind < 5 && !k->debugging && client_version(c, API_FETCH) >= 11)
         snprintf(k->rack, sizeof k->rack, "r%d",
