@@ -107,7 +107,7 @@ static void try_close(struct guard *g);
 
 static void fail(struct guard *g, const char *what, int rv)
 {
-    if (g->failed)
+    if (g->failed || MUTANT(1003))
         return;
     g->failed = true;
     g->options.on_fatal(g->options.ctx, what, rv);
@@ -122,7 +122,7 @@ static void ask_disk(struct guard *g)
 /* G5. Its errmsg is not told: it may be of an earlier matter, and the usual cause leaves none. */
 static void ask_library(struct guard *g)
 {
-    if (g->closing == CLOSING_NO && raft_state(g->raft) == RAFT_UNAVAILABLE)
+    if (g->closing == CLOSING_NO && raft_state(g->raft) == RAFT_UNAVAILABLE && !MUTANT(1005))
         fail(g, "agreeing with the quorum's log", RAFT_CORRUPT);
 }
 
@@ -144,11 +144,12 @@ static void restart(struct guard *g)
 const struct raft_entry *guard_entry(const struct guard *g, raft_index index)
 {
     const struct raft_log *l = &g->raft->log;
-    size_t count = l->size > 0 ? (l->back + l->size - l->front) % l->size : 0;
+    size_t count = l->back - l->front + (l->back < l->front ? l->size : 0);
+    size_t at = l->front + (size_t)(index - l->offset - 1);
 
     if (index <= l->offset || index > l->offset + count)
         return NULL;
-    return &l->entries[(l->front + (size_t)(index - l->offset - 1)) % l->size];
+    return &l->entries[at < l->size ? at : at - l->size];
 }
 
 /* The term of an entry that is in memory, else 0. */
@@ -273,16 +274,17 @@ static int send_snapshot(struct guard *g, struct raft_io_send *request,
 /* What a successful AppendEntriesResult may claim (G1, G11, G21). */
 static void cap_result(struct guard *g, struct raft_append_entries_result *a)
 {
-    if (g->delivering_entries && a->last_log_index > g->delivered_last) {
+    if (g->delivering_entries && a->last_log_index > g->delivered_last && !MUTANT(1001)) {
         a->last_log_index = g->delivered_last;
         g->counts.capped++;
     }
     /* G21: our snapshot is newer than the one we were sent, and all of it is committed. */
-    if (g->delivering_snapshot && a->last_log_index < g->raft->log.snapshot.last_index)
+    if (g->delivering_snapshot && a->last_log_index < g->raft->log.snapshot.last_index &&
+        !MUTANT(1021))
         a->last_log_index = g->raft->log.snapshot.last_index;
     if (g->append_in_cb == NULL)
         return;
-    if (g->append_in_cb->term != g->raft->current_term) {
+    if (g->append_in_cb->term != g->raft->current_term && !MUTANT(1011)) {
         a->rejected = g->append_in_cb->last + 1;
         g->counts.rejected++;
     } else if (a->last_log_index > g->append_in_cb->last) {
@@ -299,6 +301,8 @@ static int complete_send(struct guard *g, struct raft_io_send *request, raft_io_
 
     s->over = s->inner_done = true;
     s->status = status;
+    if (MUTANT(1009))
+        reap_sends(g);
     return 0;
 }
 
@@ -330,7 +334,7 @@ static int guard_send(struct raft_io *io, struct raft_io_send *request,
     struct guard *g = guard_of(io);
     struct raft_message copy = *m;
 
-    if (m->server_id == 0 || m->server_address == NULL) { /* G13 */
+    if ((m->server_id == 0 || m->server_address == NULL) && !MUTANT(1013)) { /* G13 */
         g->counts.unsent++;
         return complete_send(g, request, cb, RAFT_NOCONNECTION);
     }
@@ -341,13 +345,13 @@ static int guard_send(struct raft_io *io, struct raft_io_send *request,
         return complete_send(g, request, cb, RAFT_NOCONNECTION);
     if (m->type == RAFT_IO_APPEND_ENTRIES)
         note_told(g, m);
-    if (m->type == RAFT_IO_INSTALL_SNAPSHOT)
+    if (m->type == RAFT_IO_INSTALL_SNAPSHOT && !MUTANT(1015))
         return send_snapshot(g, request, m, cb);
     if (m->type == RAFT_IO_APPEND_ENTRIES_RESULT && m->append_entries_result.rejected == 0)
         cap_result(g, &copy.append_entries_result);
     if (m->type == RAFT_IO_REQUEST_VOTE_RESULT && !m->request_vote_result.vote_granted &&
         m->request_vote_result.pre_vote == raft_tribool_true &&
-        m->request_vote_result.term < g->raft->current_term) /* G18 */
+        m->request_vote_result.term < g->raft->current_term && !MUTANT(1018)) /* G18 */
         copy.request_vote_result.term = g->raft->current_term;
     if (g->options.send != NULL)
         return complete_send(g, request, cb, g->options.send(g->options.ctx, &copy));
@@ -440,7 +444,7 @@ static void rebase_entries(struct guard *g, struct raft_append_entries *a)
     const struct raft_log *l = &g->raft->log;
     raft_index skip;
 
-    if (g->installing || a->term < g->raft->current_term ||
+    if (MUTANT(1021) || g->installing || a->term < g->raft->current_term ||
         a->prev_log_index >= l->snapshot.last_index || a->prev_log_index > l->offset ||
         (a->prev_log_index == 0 && l->offset == 0))
         return;
@@ -503,11 +507,11 @@ static void deliver(struct guard *g, struct raft_message *m)
     struct raft_append_entries *a = &m->append_entries;
 
     if (m->type == RAFT_IO_APPEND_ENTRIES) {
-        if (must_wait(g, a)) {
+        if (must_wait(g, a) && !MUTANT(1012)) {
             free_entries(a);
             g->counts.stripped++;
         }
-        if (rolls_back_members(g, a)) {
+        if (rolls_back_members(g, a) && !MUTANT(1019)) {
             drop_message(m);
             restart(g);
             return;
@@ -540,6 +544,12 @@ static void deliver(struct guard *g, struct raft_message *m)
 static bool disk_is_busy(const struct guard *g)
 {
     return g->appends != NULL || g->putting || g->installing;
+}
+
+/* G14, G22: no election while the log is being replaced, or written. */
+static bool may_campaign(const struct guard *g)
+{
+    return !g->installing && (g->appends == NULL || MUTANT(1022));
 }
 
 /* G14: the newest one waits. */
@@ -610,7 +620,7 @@ static void on_recv(struct raft_io *inner, struct raft_message *m)
     }
     after_event(g, true);
     if (m->type == RAFT_IO_APPEND_ENTRIES_RESULT) {
-        if (g->holds_acks) /* G2 */
+        if (g->holds_acks && !MUTANT(1002)) /* G2 */
             return;
         if (g->leads) {
             note_follower(g, m);
@@ -620,17 +630,17 @@ static void on_recv(struct raft_io *inner, struct raft_message *m)
     if (m->server_id == g->gone_leader &&
         (m->type == RAFT_IO_APPEND_ENTRIES || m->type == RAFT_IO_INSTALL_SNAPSHOT))
         g->gone_term = 0;
-    if (m->type == RAFT_IO_TIMEOUT_NOW && (g->installing || g->appends != NULL)) { /* G14, G22 */
+    if (m->type == RAFT_IO_TIMEOUT_NOW && !may_campaign(g)) {
         hold_timeout_now(g, m);
         return;
     }
-    if (would_vote_twice(g, m))
+    if (would_vote_twice(g, m) && !MUTANT(1023))
         return;
-    if (!find_room(g, m)) {
+    if (!MUTANT(1024) && !find_room(g, m)) {
         drop_message(m);
         return;
     }
-    if (m->type == RAFT_IO_INSTALL_SNAPSHOT && disk_is_busy(g)) {
+    if (m->type == RAFT_IO_INSTALL_SNAPSHOT && disk_is_busy(g) && !MUTANT(1014)) {
         hold_snapshot(g, m);
         return;
     }
@@ -708,11 +718,10 @@ static void on_tick(struct raft_io *inner)
     after_event(g, true);
     if (g->closing == CLOSING_NO && !is_dead(g))
         check_own_disk(g);
-    /* G14, G22: no election while the log is being replaced, or written. */
     if (g->closing != CLOSING_NO || g->restart_pending || is_dead(g) ||
-        ((g->installing || g->appends != NULL) && raft_state(g->raft) == RAFT_FOLLOWER))
+        (!may_campaign(g) && raft_state(g->raft) == RAFT_FOLLOWER))
         return;
-    if (g->has_handover && !g->installing && g->appends == NULL)
+    if (g->has_handover && may_campaign(g))
         obey_timeout_now(g);
     g->tick(&g->io);
     after_event(g, true);
@@ -742,7 +751,7 @@ static void remove_append(struct guard *g, struct guard_append *a)
 /* G28 */
 static void note_cut(struct guard *g, raft_index index)
 {
-    if (g->failed || g->options.on_cut == NULL)
+    if (g->failed || g->options.on_cut == NULL || MUTANT(1028))
         return;
     g->cut_noted = index != 0;
     if (!g->options.on_cut(g->options.ctx, index))
@@ -805,6 +814,8 @@ static int guard_append(struct raft_io *io, struct raft_io_append *request,
     if (g->failed)
         return 0;
     make_room(g);
+    if (MUTANT(18)) /* the library frees its list when it is told */
+        entries = memcpy(xcalloc(n, sizeof *entries), entries, n * sizeof *entries);
     rv = g->inner->append(g->inner, &a->inner, entries, n, on_append);
     if (rv != 0)
         fail(g, "append", rv);
@@ -816,7 +827,7 @@ static int guard_truncate(struct raft_io *io, raft_index index)
     struct guard *g = guard_of(io);
     int rv;
 
-    if (index <= g->loaded_change)
+    if (index <= g->loaded_change && !MUTANT(1019))
         g->restart_pending = true; /* G19, once the disk is done */
     make_room(g);
     note_cut(g, index);
@@ -967,7 +978,7 @@ static int guard_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
         memcpy(io->errmsg, g->inner->errmsg, sizeof io->errmsg);
         return rv;
     }
-    for (size_t i = 0; i < *count; i++) {
+    for (size_t i = 0; i < *count && !MUTANT(1010); i++) {
         struct raft_entry *e = &(*entries)[i];
         void *batch = e->batch, *own = raft_malloc(MAX(e->buf.len, (size_t)8));
 
@@ -1004,7 +1015,7 @@ static void on_inner_closed(struct raft_io *inner)
 {
     struct guard *g = inner->data;
 
-    if (g->closing == CLOSING_DONE) /* G27 */
+    if (g->closing == CLOSING_DONE && !MUTANT(1027)) /* G27 */
         return;
     g->closing = CLOSING_DONE;
     for (struct guard_send *s = g->sends; s != NULL; s = s->next) {
@@ -1019,7 +1030,7 @@ static void on_inner_closed(struct raft_io *inner)
 
 static void try_close(struct guard *g)
 {
-    if (g->closing != CLOSING_WAITS || (!g->failed && disk_is_busy(g)))
+    if (g->closing != CLOSING_WAITS || (!g->failed && disk_is_busy(g) && !MUTANT(1016)))
         return;
     g->closing = CLOSING_INNER;
     g->inner->close(g->inner, on_inner_closed);
@@ -1235,13 +1246,13 @@ bool guard_leads(const struct guard *g)
 
 bool guard_may_change(const struct guard *g)
 {
-    return guard_leads(g);
+    return MUTANT(1017) ? g->leads : guard_leads(g);
 }
 
 bool guard_may_snapshot(const struct guard *g)
 {
-    return g->raft->configuration_uncommitted_index == 0 &&
-           g->raft->configuration_index <= g->raft->last_applied;
+    return MUTANT(1020) || (g->raft->configuration_uncommitted_index == 0 &&
+                            g->raft->configuration_index <= g->raft->last_applied);
 }
 
 bool guard_has_failed(const struct guard *g)
@@ -1302,7 +1313,7 @@ static int guard_set_term(struct raft_io *io, raft_term term)
     int rv;
 
     make_room(g);
-    rv = g->failed || MUTANT(118) ? 0 : g->inner->set_term(g->inner, term);
+    rv = g->failed ? 0 : g->inner->set_term(g->inner, term);
     if (rv != 0)
         fail(g, "set_term", rv);
     return 0;

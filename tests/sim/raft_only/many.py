@@ -16,7 +16,7 @@ import sys
 import time
 
 CHUNK = 1000
-LIMIT_S = 600  # for a chunk, which takes some 15 s: a seed that never ends has failed too
+LIMIT_S = 600  # for a chunk, which takes some 5 s: a seed that never ends has failed too
 
 
 def passed_before(ledger, tree):
