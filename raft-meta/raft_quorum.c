@@ -94,7 +94,7 @@ void quorum_refresh_leader(struct raft_node *n)
         n->seen_leader = guard_leader(n->guard);
         n->seen_term = term;
         if (n->seen_leader != 0)
-            n->led_ns = node_now_ns(n);
+            n->led_ns = node_now_ns(n) - guard_leader_age_ms(n->guard) * 1000000;
     }
     if (node_observes(n) && feed_id >= 0 && (id < 0 || feed_term > term)) {
         id = feed_id;
