@@ -90,7 +90,7 @@ struct guard {
     raft_id gone_leader;
     raft_term gone_term; /* 0: no mark */
 
-    raft_index loaded_change; /* index of the last configuration that load() gave (G19) */
+    raft_index loaded_change; /* index of the last configuration that load() gave (G19, G20) */
     bool restart_pending, restarting, failed, busy;
     enum closing closing;
     struct guard_counts counts;
@@ -431,11 +431,20 @@ static bool rolls_back_members(const struct guard *g, const struct raft_append_e
     const struct raft *r = g->raft;
     raft_index conflict;
 
-    if (r->configuration_uncommitted_index == 0 || r->configuration_index > r->log.offset ||
-        a->term < r->current_term)
+    if (r->configuration_uncommitted_index == 0 || a->term < r->current_term)
         return false;
     conflict = conflict_of(g, a);
-    return conflict != 0 && conflict <= r->configuration_uncommitted_index;
+    if (conflict == 0 || conflict > r->configuration_uncommitted_index)
+        return false;
+    /* The library goes back to the one that it has applied last, which must be the last that stays.
+     */
+    if (r->configuration_index <= r->log.offset)
+        return true;
+    for (raft_index i = r->configuration_index + 1; i < conflict; i++) {
+        if (guard_entry(g, i)->type == RAFT_CHANGE)
+            return true;
+    }
+    return false;
 }
 
 /* G21: what precedes our snapshot is committed; the entries begin behind it. */
@@ -850,7 +859,8 @@ static void on_snapshot_put(struct raft_io_snapshot_put *inner, int status)
     if (p->is_install) {
         g->installing = false;
         g->install = NULL;
-        g->raft->configuration_uncommitted_index = 0; /* G20: it has gone with the log */
+        /* G20: they have gone with the log. */
+        g->raft->configuration_uncommitted_index = g->loaded_change = 0;
     } else {
         g->putting = false;
         g->put = NULL;
@@ -1251,8 +1261,12 @@ bool guard_may_change(const struct guard *g)
 
 bool guard_may_snapshot(const struct guard *g)
 {
-    return MUTANT(1020) || (g->raft->configuration_uncommitted_index == 0 &&
-                            g->raft->configuration_index <= g->raft->last_applied);
+    const struct raft *r = g->raft;
+
+    /* Of a configuration that it has loaded the library does not note that it may be uncommitted,
+     * and forgets its index when it applies an earlier one. */
+    return MUTANT(1020) || (r->configuration_uncommitted_index == 0 && !g->restart_pending &&
+                            MAX(r->configuration_index, g->loaded_change) <= r->last_applied);
 }
 
 bool guard_has_failed(const struct guard *g)

@@ -29,10 +29,11 @@
  *      callbacks.
  *  G17 No change of members before this term's barrier is committed: guard_may_change().
  *  G18 A refused pre-vote tells the true term, else elections can deadlock.
- *  G19 A conflict that rolls back an uncommitted change of members whose predecessor is compacted
- *      needs a restart: on_restart.
- *  G20 No snapshot holds an uncommitted configuration: guard_may_snapshot(). So an installed one
- *      leaves none, which the library forgets to note: it would change no members any more.
+ *  G19 A conflict that rolls back an uncommitted change of members whose predecessor is compacted,
+ *      or not applied yet, needs a restart: on_restart.
+ *  G20 No snapshot holds an uncommitted configuration, nor one that was loaded and is not applied
+ *      yet (seen: two servers with other voters, for good): guard_may_snapshot(). So an installed
+ *      one leaves none, which the library forgets to note: it would change no members any more.
  *  G21 A leader's log that begins below our own snapshot is joined to it, not rejected for ever.
  *  G22 No election begins over an append in flight: the library campaigns with entries that are not
  *      on its disk, but with the configuration of before them; two changes behind, its majority

@@ -618,6 +618,23 @@ static void refused_pre_vote_tells_the_term(void **state)
     assert_int_equal(f->sent.request_vote_result.term, 2);
 }
 
+/* G19: of two changes of members that are not known to be committed the second is cut off. The
+ * library would go back to before the first. */
+static void members_are_not_rolled_back_too_far(void **state)
+{
+    struct fixture *f = *state;
+    struct raft_entry change = {.term = 1, .type = RAFT_CHANGE}, log[4] = {change, change, change};
+    struct raft_message m = append_entries(3, 2, 1);
+
+    f->raft.log = (struct raft_log){.entries = log, .size = 4, .back = 3};
+    f->raft.configuration_index = 1;
+    f->raft.configuration_uncommitted_index = 3;
+    m.append_entries.entries[0].term = 3;
+    f->recv(&f->inner, &m);
+    assert_int_equal(f->received, 0);
+    assert_int_equal(f->restarts, 1);
+}
+
 /* G20: no snapshot while a change of members is not committed. */
 static void no_snapshot_of_uncommitted_members(void **state)
 {
@@ -879,6 +896,7 @@ int main(void)
         TEST(snapshot_waits_for_the_disk),
         TEST(close_waits_for_the_disk),
         TEST(refused_pre_vote_tells_the_term),
+        TEST(members_are_not_rolled_back_too_far),
         TEST(no_snapshot_of_uncommitted_members),
         TEST(entries_are_joined_to_our_snapshot),
         TEST(no_election_over_an_append),

@@ -22,8 +22,8 @@
  * safety); what was acknowledged is applied; no server becomes unavailable; no disk is given a log
  * with a hole. And what these rest on, which breaks far more often than it does harm: one vote in a
  * term; a follower acknowledges only what its disk has of that leader's log; a leader commits by
- * counting only entries of its own term, and changes no members before that. Messages go through
- * raft_wire, bytes and all.
+ * counting only entries of its own term, and changes no members before that; servers and their
+ * snapshots have the members that their logs say. Messages go through raft_wire, bytes and all.
  */
 #include <raft.h>
 #include <inttypes.h>
@@ -467,6 +467,57 @@ static void check_change(const struct server *s)
                   s->number + 1);
 }
 
+static void add_member(void *sum, raft_id id, const char *address, int role)
+{
+    (void)address;
+    *(uint64_t *)sum += (uint64_t)(role + 1) << 4 * id;
+}
+
+/* A hex digit for each id: its role + 1. */
+static uint64_t members_of(const struct raft_configuration *c)
+{
+    uint64_t members = 0;
+
+    for (unsigned i = 0; i < c->n; i++)
+        add_member(&members, c->servers[i].id, NULL, c->servers[i].role);
+    return members;
+}
+
+/* By the newest configuration up to `index`, which is not below the snapshot's. */
+static uint64_t members_at(const struct disk_image *d, raft_index index)
+{
+    uint64_t members = 0;
+
+    for (; index >= d->start && members == 0; index--) {
+        const struct stored *e = &d->entries[index - d->start];
+
+        if (e->type == RAFT_CHANGE)
+            CHECK(wire_read_configuration(e->bytes, e->size, add_member, &members) == ERR_NONE);
+    }
+    return members != 0 ? members : members_of(&d->configuration);
+}
+
+static void check_snapshot(const struct server *s, const struct raft_snapshot *own)
+{
+    if (own->index >= s->disk.start + s->disk.count ||
+        members_of(&own->configuration) != members_at(&s->disk, own->index))
+        violation(s->w, "server %d writes other members into snapshot %llu than its log has there",
+                  s->number + 1, own->index);
+}
+
+/* Raft 4.1: a server goes by the newest configuration in its log. Asked when its disk has all. */
+static void check_members(const struct server *s)
+{
+    if (s->ops != NULL || s->restart || s->closing)
+        return;
+
+    uint64_t members = members_at(&s->disk, s->disk.start + s->disk.count - 1);
+
+    if (members != members_of(&s->raft.configuration))
+        violation(s->w, "server %d goes by the members %" PRIx64 ", its log says %" PRIx64,
+                  s->number + 1, members_of(&s->raft.configuration), members);
+}
+
 static void check_vote(struct server *s, raft_id to, const struct raft_request_vote_result *v)
 {
     if (!v->vote_granted || v->pre_vote == raft_tribool_true)
@@ -658,6 +709,8 @@ static void end_op(struct server *s)
     else if (o->kind == OP_SNAPSHOT)
         o->put->cb(o->put, 0);
     free(o);
+    if (s->w->members || s->w->joins)
+        check_members(s);
 }
 
 static void end_own_snapshot(struct server *s)
@@ -823,6 +876,7 @@ static int io_snapshot_put(struct raft_io *io, unsigned trailing,
     *o = (struct op){
         .kind = OP_SNAPSHOT, .put = request, .snapshot = snapshot, .trailing = trailing};
     if (trailing != 0) { /* once all that was appended before is on the disk */
+        check_snapshot(s, snapshot);
         s->own_snapshot = o;
         post_own(s, MAX(s->disk_free_at, s->w->now) + ms - s->w->now, EVENT_SNAPSHOT_PUT, NULL);
         return 0;
