@@ -1,10 +1,10 @@
 /* broker/handlers/produce.c -- Produce, versions 3 to 13.
  *
- * The partitions of a request are appended one after the other, in the order in which they stand
- * there; what would have to wait (validation of large compressed batches, room in the log) goes to
- * the pool and the walk continues from that partition. So appends of one connection to one
- * partition happen in request order [H11]. Then the request waits, if its acks ask for it, until
- * every partition is acknowledged or the timeout is over.
+ * The partitions of a request are appended one after the other; what would have to wait (validation
+ * of large compressed batches, room in the log) goes to the pool and the walk continues from that
+ * partition. A request names a partition once, and the next one begins when all are appended: so
+ * appends of one connection to one partition happen in request order [H11]. Then the request waits,
+ * if its acks ask for it, until every partition is acknowledged or the timeout is over.
  *
  * Errors are Kafka's, partition by partition; a request whose acks are none of 0, 1 and -1, or
  * whose batches are transactional while it names no transactional id, is refused for all of them.
@@ -21,6 +21,9 @@
 #define POOL_BYTES_MIN (128 * 1024)
 /* A small batch may decompress to much: beyond this the worker lets the pool begin again. */
 #define WORKER_DECOMPRESSED_BYTES_MAX (1024 * 1024)
+/* Logs at rest make room together. One by one, each would wait for a turn of the worker in which
+ * followers ask for all their partitions. Not all of them: each takes descriptors. */
+#define ROOMS_MAX 32
 
 enum append_state {
     APPEND_NEW,
@@ -45,15 +48,18 @@ struct append {
     struct iobuf *rewritten;
     int64_t required_offset;
     int32_t leader_epoch;
+    struct log_room_waiter room;
+    struct produce *room_for; /* NULL: it has not had to wait yet */
 };
 
 struct produce {
     struct waiter waiter; /* first: waiter_of() */
     int16_t acks;
     struct append *appends;
-    int32_t count, next; /* `next`: the one that is being appended */
-    int32_t waiting;     /* how many are APPEND_WAITS */
-    struct log_room_waiter room;
+    int32_t count, next;                  /* `next`: the one that is being appended */
+    int32_t waiting;                      /* how many are APPEND_WAITS */
+    int32_t cramped_first, cramped_count; /* before `next`, without room: still APPEND_VALIDATED */
+    atomic_int rooms_awaited;
     struct request *request;
     bool failed;
 };
@@ -350,7 +356,25 @@ static void validate_on_pool(struct request *r)
 
 static void on_room(struct log_room_waiter *w)
 {
-    request_post(CONTAINER_OF(w, struct produce, room)->request, walk);
+    struct produce *s = CONTAINER_OF(w, struct append, room)->room_for;
+
+    if (atomic_fetch_sub(&s->rooms_awaited, 1) == 1)
+        request_post(s->request, walk);
+}
+
+/* For all that had none; then the walk begins again with the first of them. */
+static void wait_for_room(struct produce *s)
+{
+    s->next = s->cramped_first;
+    atomic_store(&s->rooms_awaited, s->cramped_count);
+    for (struct append *a = &s->appends[s->next]; s->cramped_count > 0; a++) {
+        if (a->state != APPEND_VALIDATED)
+            continue;
+        s->cramped_count--;
+        a->room.ready = on_room;
+        a->room_for = s;
+        log_wait_for_room(replica_log(a->replica), (size_t)a->verdict->batch.size_bytes, &a->room);
+    }
 }
 
 /* Transactions do not exist yet: no partition can have been added to one. */
@@ -374,7 +398,7 @@ static void count_append(struct request *r, const struct append *a, bool duplica
     counter_add(&m->messages_in, (uint64_t)a->verdict->batch.record_count);
 }
 
-/* False: there is no room yet, and walk() will be called again. */
+/* False: there is no room yet. */
 static bool append(struct request *r, struct produce *s, struct append *a)
 {
     struct replica_append_result result;
@@ -388,11 +412,8 @@ static bool append(struct request *r, struct produce *s, struct append *a)
                                 },
                                 &result);
 
-    if (e == ERR_AGAIN) {
-        s->room.ready = on_room;
-        log_wait_for_room(replica_log(a->replica), (size_t)a->verdict->batch.size_bytes, &s->room);
+    if (e == ERR_AGAIN)
         return false;
-    }
     if (e != ERR_NONE) {
         /* Kafka tells the start offset only with errors that concern the batch. */
         if (e != ERR_NOT_LEADER_OR_FOLLOWER && e != ERR_KAFKA_STORAGE_ERROR &&
@@ -474,19 +495,27 @@ static void walk(struct request *r)
 {
     struct produce *s = produce_of(r);
 
-    while (s->next < s->count) {
+    for (; s->next < s->count; s->next++) {
         struct append *a = &s->appends[s->next];
 
         if (a->state == APPEND_NEW && !prepare(r, s, a))
             return;
         if (a->state == APPEND_VALIDATED)
             judge(r, a);
-        if (a->state == APPEND_VALIDATED && !append(r, s, a))
-            return;
-        drop_rewritten(a);
-        s->next++;
+        if (a->state != APPEND_VALIDATED || append(r, s, a)) {
+            drop_rewritten(a);
+            continue;
+        }
+        if (s->cramped_count++ == 0)
+            s->cramped_first = s->next;
+        /* Rewritten copies do not pile up, and who lost its room to others gets it alone. */
+        if (s->cramped_count == ROOMS_MAX || a->rewritten != NULL || a->room_for != NULL)
+            break;
     }
-    all_appended(r);
+    if (s->cramped_count > 0)
+        wait_for_room(s);
+    else
+        all_appended(r);
 }
 
 /* ---- the request ---- */

@@ -131,26 +131,32 @@ static void topics_may_be_known_by_id(void **state)
     expect_error(f, 2, ERR_UNKNOWN_TOPIC_OR_PARTITION);
 }
 
-/* While the log makes room the walk stands still: what follows in the request is appended later. */
-static void no_room_holds_what_follows(void **state)
+static void make_room(struct fixture *f, int log, enum err then)
+{
+    struct log_room_waiter *w = f->logs[log].room;
+
+    assert_non_null(w);
+    f->logs[log].room = NULL;
+    f->logs[log].append_err = then;
+    w->ready(w);
+    fixture_run(f);
+}
+
+/* The walk goes on when all have room; who has lost it by then is waited for alone. */
+static void logs_make_room_together(void **state)
 {
     struct fixture *f = *state;
 
-    f->logs[0].append_err = ERR_AGAIN;
+    f->logs[0].append_err = f->logs[1].append_err = ERR_AGAIN;
     request(f, 9, 1);
     add(f, "a", 1, 0, batch(f));
     add(f, "a", 1, 1, batch(f));
     produce(f);
+    make_room(f, 1, ERR_NONE);
+    make_room(f, 0, ERR_AGAIN);
     expect_end(f, PENDING);
     assert_int_equal(f->logs[1].end, 100);
-
-    struct log_room_waiter *w = f->logs[0].room;
-
-    assert_non_null(w);
-    f->logs[0].room = NULL;
-    f->logs[0].append_err = ERR_NONE;
-    w->ready(w);
-    fixture_run(f);
+    make_room(f, 0, ERR_NONE);
     expect_end(f, SENT);
     assert_int_equal(answer(f, 0)->base_offset, 100);
     assert_int_equal(answer(f, 1)->base_offset, 100);
@@ -511,7 +517,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         fixture_test(records_are_appended_and_acknowledged),
         fixture_test(topics_may_be_known_by_id),
-        fixture_test(no_room_holds_what_follows),
+        fixture_test(logs_make_room_together),
         fixture_test(large_compressed_batches_go_to_the_pool),
         fixture_test(a_bad_batch_is_refused_alone),
         fixture_test(the_topics_rules_hold),
