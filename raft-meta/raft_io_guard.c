@@ -1,4 +1,4 @@
-/* raft-meta/raft_io_guard.c -- see raft_io_guard.h for the rules G1-G28. */
+/* raft-meta/raft_io_guard.c -- see raft_io_guard.h for the rules G1-G29. */
 #include "raft-meta/raft_io_guard.h"
 
 #include <stdlib.h>
@@ -62,6 +62,7 @@ struct guard {
     struct raft_barrier barrier;
 
     bool delivering_entries, delivering_snapshot;
+    raft_term snapshot_term;   /* the true one of the snapshot being delivered (G29) */
     raft_index delivered_last; /* of the AppendEntries being delivered (G1) */
 
     struct guard_append *appends, *append_in_cb;
@@ -511,6 +512,16 @@ static bool has_forgotten_leader(const struct guard *g)
            g->inner->time(g->inner) - g->led_at >= g->raft->election_timeout;
 }
 
+/* G29: the library is told a term for which it installs; guard_snapshot_put() puts that right. */
+static void outbid_own_entry(struct guard *g, struct raft_install_snapshot *s)
+{
+    raft_term own = term_of(g, s->last_index);
+
+    g->snapshot_term = s->last_term;
+    if (own > s->last_term && !MUTANT(1029))
+        s->last_term = own + 1;
+}
+
 static void deliver(struct guard *g, struct raft_message *m)
 {
     struct raft_append_entries *a = &m->append_entries;
@@ -530,6 +541,8 @@ static void deliver(struct guard *g, struct raft_message *m)
         a->leader_commit =
             MUTANT(24) ? g->delivered_last : MIN(a->leader_commit, g->delivered_last); /* G1 */
     }
+    if (m->type == RAFT_IO_INSTALL_SNAPSHOT)
+        outbid_own_entry(g, &m->install_snapshot);
     if (m->type == RAFT_IO_REQUEST_VOTE && (guard_leader_is_marked(g) || has_forgotten_leader(g)))
         m->request_vote.disrupt_leader = true; /* [H15] */
     g->delivering_entries = m->type == RAFT_IO_APPEND_ENTRIES;
@@ -887,6 +900,10 @@ static int guard_snapshot_put(struct raft_io *io, unsigned trailing,
     p->cb = cb;
     p->is_install = trailing == 0; /* an own snapshot always leaves a trail */
     request->cb = cb;
+    if (p->is_install && g->delivering_snapshot) { /* G29 */
+        ((struct raft_snapshot *)(uintptr_t)snapshot)->term = g->snapshot_term;
+        g->raft->log.snapshot.last_term = g->snapshot_term;
+    }
     if (p->is_install) {
         g->installing = true;
         g->install = p;

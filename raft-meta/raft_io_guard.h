@@ -52,6 +52,8 @@
  *  G28 Where the log is cut is noted before: on_cut. A crash in between leaves a gap, which cannot
  *      be told from a lost file otherwise. The note goes before the first acknowledgement behind
  *      the cut: while it is there, nobody relies on what follows that index.
+ *  G29 A snapshot is installed also over an own entry of a later term at its index, which was never
+ *      committed: the library answers that it has it, and then rejects all that follows.
  *
  * And what the library lacks:
  *

@@ -60,8 +60,8 @@ static const char *const expected[] = {
 };
 
 /* The same where there are several nodes. Not "not enough replicas after the append": the high
- * watermark stands still while the ISR is too small, so that the ISR has to shrink within the
- * microseconds between its last step and the answer. */
+ * watermark stands still while the ISR is too small, so that the ISR has to shrink between its last
+ * step and the answer, as it does in one seed of 500. */
 static const char *const expected_of_clusters[] = {
     "election: clean",
     "election: from the ELR",

@@ -881,6 +881,9 @@ static int io_snapshot_put(struct raft_io *io, unsigned trailing,
         post_own(s, MAX(s->disk_free_at, s->w->now) + ms - s->w->now, EVENT_SNAPSHOT_PUT, NULL);
         return 0;
     }
+    if (committed_at(s->w, snapshot->index)->term != snapshot->term)
+        violation(s->w, "server %d installs snapshot %llu under a wrong term", s->number + 1,
+                  snapshot->index);
     s->next_index = snapshot->index + 1;
     s->w->installs++;
     begin_op(s, o, ms);
