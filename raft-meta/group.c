@@ -158,7 +158,11 @@ enum err group_on_consumer_heartbeat(struct group *g, const struct consumer_hear
         c = as_consumer(g, i, now_ns);
     if (c == NULL) {
         *answer = (struct consumer_answer){.member = NULL};
-        errmsg_set(&answer->why, "The group is not a consumer group.");
+        errmsg_set(&answer->why, "The group is not a consumer group%s.",
+                   h->epoch == CONSUMER_EPOCH_JOIN && may_become_consumer(g)
+                       ? ", and cannot become one while its members use an assignor that tells "
+                         "them more than partitions"
+                       : "");
         return ERR_GROUP_ID_NOT_FOUND;
     }
     e = consumer_on_heartbeat(c, h, i, now_ns, answer);

@@ -424,7 +424,9 @@ def migrations(c, rounds):
         with kafka_wire.Connection(host, int(port)) as conn:
             types.append(group_wire.list_groups(conn)[name][1].lower())
 
-    group(c, GROUPS[c.name][0], ("+a +b", *groups.MIGRATIONS * rounds), rested=note)
+    # librdkafka's sticky assignor puts user data into assignments: such a group stays classic, on Kafka, too.
+    classic = "range" if c.name == "confluent-kafka" else GROUPS[c.name][0]
+    group(c, classic, ("+a +b", *groups.MIGRATIONS * rounds), rested=note)
     changes = sum(a != b for a, b in zip(types, types[1:]))
     must(changes == 2 * rounds, f"the group was {types}")
     c.migrations += changes
