@@ -843,8 +843,10 @@ static void a_follower_behind_the_leaders_start_begins_anew(void **state)
     hold_threads(c, JOB_SHORT);
     publish(c);
     tell_all(c);
-    wait_until(c, look(c, 3).log_start_offset == start_offset);
+    /* First there, then where that batch begins; to append it takes one of those threads. */
+    wait_until(c, look(c, 3).log_start_offset > 0 && look(c, 3).log_start_offset < start_offset);
     release_threads(c);
+    wait_until(c, look(c, 3).log_start_offset == start_offset);
     wait_until(c, isr_count(c) == 3 && has_settled(c));
     expect_equal_logs(c);
 }
