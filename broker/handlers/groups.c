@@ -165,8 +165,9 @@ static void run_join(struct group_call *call, struct live_group *g)
 static struct str draw_member_id(struct request *r, struct str instance_id)
 {
     struct str name = str_is_null(instance_id) ? r->client_id : instance_id;
+    struct str uuid = group_draw_uuid(r);
 
-    return arena_printf(&r->arena, "%.*s-%.*s", STR_ARG(name), STR_ARG(group_draw_uuid(r)));
+    return arena_printf(&r->arena, "%.*s-%.*s", STR_ARG(name), STR_ARG(uuid));
 }
 
 void handle_join_group(struct request *r)

@@ -14,6 +14,14 @@ static void random_bytes(struct client *c, uint8_t *p, size_t size)
         p[i] = (uint8_t)sim_random(c->run->sim, DICE_CLIENTS);
 }
 
+/* Two draws in one expression would be made in the compiler's order. */
+static void flip_bit(struct client *c, uint8_t *p, size_t size)
+{
+    uint8_t bit = (uint8_t)(1u << client_below(c, 8));
+
+    p[client_below(c, size)] ^= bit;
+}
+
 /* Whatever comes, until it ends or it takes too long. */
 static void drain(struct client *c, uint64_t patience_ns)
 {
@@ -79,7 +87,7 @@ static void send_mutated(struct client *c)
 
     /* Key and version stay: a mutation must not become a request with effects. */
     for (int i = 0; i < flips; i++)
-        p[8 + client_below(c, size - 8)] ^= (uint8_t)(1u << client_below(c, 8));
+        flip_bit(c, p + 8, size - 8);
     if (client_write(c, p, size) == ERR_NONE)
         drain(c, SIM_MS(500));
 }
@@ -138,8 +146,7 @@ static void send_corrupt(struct client *c)
         .by_name = client_version(c, API_PRODUCE) < 13,
     };
     bytes = client_make_batch(c, &b, client_version(c, API_PRODUCE));
-    iobuf_bytes(bytes)[21 + client_below(c, bytes->len - 21)] ^=
-        (uint8_t)(1u << client_below(c, 8));
+    flip_bit(c, iobuf_bytes(bytes) + 21, bytes->len - 21);
     codec_init(&produce_request_desc, &q);
     codec_init(&produce_request_topic_produce_data_desc, &t);
     codec_init(&produce_request_partition_produce_data_desc, &p);
