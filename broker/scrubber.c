@@ -408,8 +408,11 @@ static void choose(struct scrubber *s)
 
     for (int n = 0; n < CHOOSE_MAX && !s->busy && !over; n++) {
         over = s->visited++ >= image_partition_count(i);
-        if (!over)
-            s->busy = is_compared(s, i, next_partition(s, i), s->partition, &s->at);
+        if (!over) {
+            const struct topic_image *t = next_partition(s, i); /* moves s->partition */
+
+            s->busy = is_compared(s, i, t, s->partition, &s->at);
+        }
     }
     image_unref(i);
     if (over)
