@@ -47,7 +47,6 @@ struct watched {
 struct digest {
     uint64_t index, value;
     int node;
-    int lives[NODES_MAX + 1]; /* whose image has been compared; an image does not change */
 };
 
 /* What a node shows now; NULL image: it cannot be looked at. */
@@ -145,16 +144,14 @@ static void check_digest(struct watch *w, int node)
 {
     const struct image *i = w->views[node].image;
     struct digest *d = &w->digests[image_index(i) % DIGESTS_MAX];
+    uint64_t value = snapshot_digest(i);
 
-    if (d->index != image_index(i) || d->node == 0) {
-        *d = (struct digest){.index = image_index(i), .value = snapshot_digest(i), .node = node};
-    } else if (d->lives[node] != w->life[node]) {
+    if (d->index == image_index(i) && d->node != node)
         sim_checked(sim_of(w), "H48j");
-        if (d->value != snapshot_digest(i))
-            sim_violation(sim_of(w), "H48j", "at index %llu the images of nodes %d and %d differ",
-                          (unsigned long long)d->index, d->node, node);
-    }
-    d->lives[node] = w->life[node];
+    if (d->index == image_index(i) && d->value != value)
+        sim_violation(sim_of(w), "H48j", "at index %llu the images of nodes %d and %d differ",
+                      (unsigned long long)d->index, d->node, node);
+    *d = (struct digest){image_index(i), value, node};
 }
 
 /* ---- replicas ---- */
