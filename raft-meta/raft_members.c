@@ -305,7 +305,7 @@ static void lead_members(struct raft_node *n)
         return;
     for (const struct voter_image *v = image_voter_next(n->image, 0);
          v != NULL && count <= QUORUM_VOTERS_MAX; v = image_voter_next(n->image, v->raft_id)) {
-        wire_address(addresses[count], v->node_id, &v->directory_id);
+        quorum_address(n, v->node_id, &v->directory_id, addresses[count]);
         wishes[count] =
             (struct change_wish){v->raft_id, addresses[count], v->stage != VOTER_LEAVING};
         count++;

@@ -227,7 +227,9 @@ bool proposals_on_frame(struct raft_node *n, const struct peer_identity *from,
 void quorum_prepare(struct raft_node *n); /* before anything else */
 MUST_USE enum err quorum_init(struct raft_node *n, struct errmsg *why);
 void quorum_deinit(struct raft_node *n);
-/* wire_address_parse(), once for each address: each turn asks for those of all voters. */
+/* wire_address() and its parser, once for each address: each turn asks for those of all voters. */
+void quorum_address(const struct raft_node *n, int32_t node_id, const struct uuid *directory_id,
+                    char out[WIRE_ADDRESS_MAX]);
 MUST_USE bool quorum_parse_address(const struct raft_node *n, const char *address, int32_t *node_id,
                                    struct uuid *directory_id);
 /* guard_options.send */

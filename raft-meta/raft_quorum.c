@@ -41,16 +41,39 @@ struct address_book {
         int32_t node_id;
         struct uuid directory_id;
     } known[ADDRESSES_MAX];
-    size_t parsed; /* so many in all: a new one takes the place of the oldest */
+    size_t noted; /* so many in all: a new one takes the place of the oldest */
 };
+
+static const char *note_address(struct address_book *b, int32_t node_id,
+                                const struct uuid *directory_id)
+{
+    size_t i = b->noted++ % ADDRESSES_MAX;
+
+    wire_address(b->known[i].text, node_id, directory_id);
+    b->known[i].node_id = node_id;
+    b->known[i].directory_id = *directory_id;
+    return b->known[i].text;
+}
+
+void quorum_address(const struct raft_node *n, int32_t node_id, const struct uuid *directory_id,
+                    char out[WIRE_ADDRESS_MAX])
+{
+    struct address_book *b = n->addresses;
+    const char *text = NULL;
+
+    for (size_t i = 0; text == NULL && i < MIN(b->noted, (size_t)ADDRESSES_MAX); i++) {
+        if (b->known[i].node_id == node_id && uuid_eq(&b->known[i].directory_id, directory_id))
+            text = b->known[i].text;
+    }
+    memcpy(out, text != NULL ? text : note_address(b, node_id, directory_id), WIRE_ADDRESS_MAX);
+}
 
 bool quorum_parse_address(const struct raft_node *n, const char *address, int32_t *node_id,
                           struct uuid *directory_id)
 {
     struct address_book *b = n->addresses;
-    size_t i;
 
-    for (i = 0; i < MIN(b->parsed, (size_t)ADDRESSES_MAX); i++) {
+    for (size_t i = 0; i < MIN(b->noted, (size_t)ADDRESSES_MAX); i++) {
         if (strcmp(b->known[i].text, address) == 0) {
             *node_id = b->known[i].node_id;
             *directory_id = b->known[i].directory_id;
@@ -59,10 +82,7 @@ bool quorum_parse_address(const struct raft_node *n, const char *address, int32_
     }
     if (!wire_address_parse(address, node_id, directory_id))
         return false;
-    i = b->parsed++ % ADDRESSES_MAX;
-    (void)snprintf(b->known[i].text, WIRE_ADDRESS_MAX, "%s", address);
-    b->known[i].node_id = *node_id;
-    b->known[i].directory_id = *directory_id;
+    (void)note_address(b, *node_id, directory_id);
     return true;
 }
 
@@ -241,7 +261,7 @@ static bool deliver(struct raft_node *n, const struct peer_identity *from,
 {
     char address[WIRE_ADDRESS_MAX];
 
-    wire_address(address, from->node_id, &from->directory_id);
+    quorum_address(n, from->node_id, &from->directory_id, address);
     if (n->guard == NULL || !may_speak(n, from, e, address, m)) {
         counter_add(&n->dropped_messages, 1);
         wire_drop(m);
@@ -378,7 +398,7 @@ static void make_view(const struct raft_node *n, struct quorum_view *v)
 void raft_node_quorum(struct raft_node *n, struct quorum_view *out)
 {
     mutex_lock(&n->view_lock);
-    *out = n->view;
+    copy_view(out, &n->view);
     mutex_unlock(&n->view_lock);
 }
 

@@ -776,7 +776,7 @@ static void read_some(struct peer_conn *c)
         size_t n = 0;
         enum err e;
 
-        if (c->in_capacity - c->in_size < READ_BYTES) {
+        if (c->in_capacity - c->in_size < READ_BYTES / 2) {
             c->in_capacity = MAX(2 * c->in_capacity, c->in_size + READ_BYTES);
             c->in = xrealloc(c->in, c->in_capacity);
         }
