@@ -90,6 +90,12 @@ struct effects {
     int count;
 };
 
+/* Where no event may come. An initializer would clear kilobytes, for each fetch. */
+static inline void effects_init(struct effects *e)
+{
+    e->count = 0;
+}
+
 struct partition;
 
 MUST_USE struct partition *partition_new(int32_t node_id, int64_t high_watermark_checkpoint);

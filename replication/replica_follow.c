@@ -113,8 +113,9 @@ static enum err take(struct replica *r, const struct replica_take *t, size_t *ta
 
 enum err replica_take(struct replica *r, const struct replica_take *t, size_t *taken, size_t *room)
 {
-    struct effects effects = {.count = 0};
+    struct effects effects;
 
+    effects_init(&effects);
     *taken = 0;
     *room = 0;
     mutex_lock(&r->lock);
@@ -151,9 +152,11 @@ static enum err begin_cut(struct replica *r, const struct replica_cut *c, bool *
 static void end_cut(struct replica *r, bool unsaved)
 {
     const struct replica_follower_observer *o = &r->manager->follower;
-    struct effects effects = {.count = 0}, later = {.count = 0};
+    struct effects effects, later;
     struct partition_state *pending;
 
+    effects_init(&effects);
+    effects_init(&later);
     mutex_lock(&r->lock);
 
     struct log_view view = replica_log_view(r);

@@ -431,8 +431,9 @@ void replica_take_state(struct replica *r, const struct partition_state *s, stru
 void replica_set_state(struct replica *r, const struct partition_state *s)
 {
     const struct replica_follower_observer *o = &r->manager->follower;
-    struct effects effects = {.count = 0};
+    struct effects effects;
 
+    effects_init(&effects);
     mutex_lock(&r->lock);
     bool later = r->cutting;
 
@@ -751,8 +752,9 @@ enum err replica_on_fetch(struct replica *r, const struct replica_fetch *f,
 {
     const struct replica_read q = {.log = {.offset = f->fetch_offset},
                                    .last_fetched_epoch = last_fetched_epoch};
-    struct effects effects = {.count = 0};
+    struct effects effects;
 
+    effects_init(&effects);
     mutex_lock(&r->lock);
 
     enum err e = check_leader(r, f->leader_epoch);
