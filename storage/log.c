@@ -14,7 +14,10 @@ struct log *log_new(struct log_dir *dir, const struct log_identity *id,
                     const struct log_config *config)
 {
     struct log *l = xcalloc(1, sizeof *l);
+    char folder[LOG_PATH_MAX];
 
+    (void)snprintf(folder, sizeof folder, "%s/%s-%d", dir->path, id->topic, id->partition);
+    l->folder = xstrdup(folder);
     l->refs = 1;
     l->env = dir->env;
     l->logger = dir->logger;
@@ -64,6 +67,7 @@ void log_unref(struct log *l)
     mutex_deinit(&l->structure);
     mutex_deinit(&l->sync_lock);
     log_manager_unref(l->dir->manager);
+    free(l->folder);
     free(l);
 }
 
@@ -79,10 +83,11 @@ struct log_dir *log_directory(const struct log *l)
 
 void log_path(const struct log *l, const char *name, char out[LOG_PATH_MAX])
 {
-    int n = snprintf(out, LOG_PATH_MAX, "%s/%s-%d%s%s", l->dir->path, l->id.topic, l->id.partition,
-                     name[0] != '\0' ? "/" : "", name);
-
-    CHECK(n > 0 && n < LOG_PATH_MAX); /* the directory's own length was checked at start */
+    /* The directory's own length was checked at start. */
+    CHECK(strlen(l->folder) + 1 + strlen(name) < LOG_PATH_MAX);
+    out = stpcpy(out, l->folder);
+    if (name[0] != '\0')
+        (void)stpcpy(stpcpy(out, "/"), name);
 }
 
 void log_name(const struct log *l, char out[288])

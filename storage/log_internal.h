@@ -75,6 +75,7 @@ struct log {
     struct logger *logger;
     struct log_dir *dir;
     struct log_identity id;
+    char *folder; /* its path */
 
     _Atomic int64_t start_offset, end_offset, recovery_point;
     _Atomic(const char *) offline; /* NULL: whole */

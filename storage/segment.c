@@ -43,16 +43,24 @@ void segment_unref(struct segment *s)
     free(s);
 }
 
+#define NAME_DIGITS 20
+
 void segment_file_name(int64_t base_offset, const char *suffix, char out[SEGMENT_NAME_SIZE])
 {
-    (void)snprintf(out, SEGMENT_NAME_SIZE, "%020lld%s", (long long)base_offset, suffix);
+    char *digit = out + NAME_DIGITS;
+
+    CHECK(NAME_DIGITS + strlen(suffix) < SEGMENT_NAME_SIZE);
+    memset(out, '0', NAME_DIGITS);
+    for (uint64_t rest = (uint64_t)base_offset; rest > 0; rest /= 10)
+        *--digit = (char)('0' + rest % 10);
+    (void)stpcpy(out + NAME_DIGITS, suffix);
 }
 
 bool segment_name_offset(const char *name, const char *suffix, int64_t *offset)
 {
-    if (strspn(name, "0123456789") != 20 || strcmp(name + 20, suffix) != 0)
+    if (strspn(name, "0123456789") != NAME_DIGITS || strcmp(name + NAME_DIGITS, suffix) != 0)
         return false;
-    return parse_int64((struct str){name, 20}, offset);
+    return parse_int64((struct str){name, NAME_DIGITS}, offset);
 }
 
 /* ---- appending ---- */
