@@ -207,13 +207,21 @@ const struct config_synonyms *config_broker_synonyms(const char *broker_key)
 
 /* ---- finding a key in its table ---- */
 
+/* Most steps of a search end at the first letter. */
+static int compare_name(struct str name, const char *key)
+{
+    if (name.len > 0 && name.ptr[0] != key[0])
+        return (uint8_t)name.ptr[0] - (uint8_t)key[0];
+    return str_cmp(name, str_from(key));
+}
+
 static int find(const struct config_key *keys, int count, struct str name)
 {
     int low = 0, high = count;
 
     while (low < high) {
         int middle = low + (high - low) / 2;
-        int order = str_cmp(name, str_from(keys[middle].name));
+        int order = compare_name(name, keys[middle].name);
 
         if (order == 0)
             return middle;
