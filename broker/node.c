@@ -599,9 +599,6 @@ static void start_fetchers(struct node *n)
 
     if (c->is_alone && !c->hears_peers)
         return;
-    if (!c->is_alone)
-        log_warn(n->logger, "node",
-                 "clusters of several nodes are under test: keep no data that matter on this one");
     for (int i = 0; i < count; i++)
         loops[i] = n->workers[i]->loop;
     n->fetchers = fetchers_new(&(struct fetchers_options){
