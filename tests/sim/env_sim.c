@@ -11,6 +11,7 @@
 #define COST_LEAST_NS     SIM_US(2)     /* of a turn or a job */
 #define COST_MOST_NS      SIM_US(50)
 #define TIMER_LATE_NS     SIM_MS(1)
+#define STARVED_NS        SIM_MS(60)
 #define TURNS_MAX         12000 /* in a second: who never sleeps has about 40,000 */
 #define READS_CUT_ONE_IN  8
 #define FILE_SEND_BYTES   ((size_t)32 << 10)
@@ -45,6 +46,7 @@ struct env_sim {
     struct sim *sim;
     struct pool pools[JOB_CLASSES];
     int held; /* locks, of all threads */
+    bool starved;
 };
 
 /* Something that a loop looks at: a stream or a listener. */
@@ -138,6 +140,11 @@ bool env_sim_is_worker(struct env *env)
 bool env_sim_is_quiet(struct env *env)
 {
     return of(env)->held == 0;
+}
+
+void env_sim_starve(struct env *env, bool on)
+{
+    of(env)->starved = on;
 }
 
 static void yield(struct env *env)
@@ -534,6 +541,8 @@ static void run_turn(struct sim_loop *l)
 {
     bool messages_first = sim_below(l->env->sim, DICE_SCHEDULE, 2) == 0;
 
+    if (l->env->starved && env_sim_is_worker(&l->env->env))
+        fiber_sleep(l->env->sim, sim_below(l->env->sim, DICE_SCHEDULE, STARVED_NS));
     l->now_ns = l->turn_began_ns = env_now_ns(&l->env->env);
     count_turn(l);
     run_timers(l);

@@ -26,6 +26,8 @@ struct env_sim_options {
 struct env *env_sim_new(const struct env_sim_options *o);
 /* After all loops have been stopped, on a fiber of the process: returns when all jobs have run. */
 void env_sim_drain(struct env *env);
+/* Each turn of a worker waits for a core, up to 60 ms; the other threads go on. */
+void env_sim_starve(struct env *env, bool on);
 
 struct sim *env_sim_sim(struct env *env);
 struct process *env_sim_process(struct env *env);

@@ -492,6 +492,14 @@ static void pause_node(struct faults *f, int node)
         process_pause(p, false);
 }
 
+void faults_starve(struct faults *f, int node, bool on)
+{
+    if (on)
+        sim_count(sim_of(f), "workers starved");
+    disturb(f, on);
+    machine_starve(machine_at(f, node), on);
+}
+
 static void move_clock(struct faults *f, int node, enum fault_kind kind)
 {
     int64_t range = kind == FAULT_CLOCK_SKEW ? 5000 : 9 * 3600 * INT64_C(1000);

@@ -16,6 +16,9 @@ struct faults *faults_new(struct run *r);
 /* Starts both fibers; they end by themselves at `until`. */
 void faults_begin(struct faults *f, uint64_t until);
 bool faults_are_over(const struct faults *f);
+/* For a client that knows the moment: the workers of a node are short of cores, until it says no
+ * more. */
+void faults_starve(struct faults *f, int node, bool on);
 /* Takes everything back; starts anew who is down or has an error of its disk. */
 void faults_heal(struct faults *f);
 

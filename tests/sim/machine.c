@@ -316,6 +316,12 @@ void machine_start(struct machine *m)
     i->main = fiber_spawn(i->process, "main", process_main, i);
 }
 
+void machine_starve(struct machine *m, bool on)
+{
+    if (m->now != NULL)
+        env_sim_starve(m->now->env, on);
+}
+
 void machine_upgrade(struct machine *m)
 {
     m->o.outdated = false;

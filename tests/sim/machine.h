@@ -72,6 +72,8 @@ void machine_keep_log_short(struct machine *m, bool on);
 /* ---- clocks ---- */
 
 void machine_set_wall_skew_ms(struct machine *m, int64_t skew);
+/* env_sim_starve() of the process that runs now, if one does. */
+void machine_starve(struct machine *m, bool on);
 
 /* ---- faults of the disk; each until it is taken back ---- */
 

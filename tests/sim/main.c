@@ -59,9 +59,7 @@ static const char *const expected[] = {
     "disk: failed sync",
 };
 
-/* The same where there are several nodes. Not "not enough replicas after the append": the high
- * watermark stands still while the ISR is too small, so that the ISR has to shrink between its last
- * step and the answer, as it does in one seed of 500. */
+/* The same where there are several nodes. */
 static const char *const expected_of_clusters[] = {
     "election: clean",
     "election: from the ELR",
@@ -91,6 +89,7 @@ static const char *const expected_later[] = {
     "observers from the start",
     "election: unclean",
     "answer left unread",
+    "not enough replicas after the append",
 };
 
 /* An invariant that was never compared with anything proves nothing, either. */

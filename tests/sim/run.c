@@ -169,7 +169,7 @@ static void draw_extras(struct plan *p)
     uint64_t x = p->seed * UINT64_C(0xc2b2ae3d27d4eb4f) + 4;
 
     for (int i = 0; i < EXTRA_COUNT; i++)
-        if (draw_chance(&x, i == EXTRA_BESIDE ? 75 : 25))
+        if (draw_chance(&x, i == EXTRA_BESIDE || i == EXTRA_WAVERING ? 75 : 25))
             p->extras |= 1u << i;
 }
 

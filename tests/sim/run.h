@@ -96,7 +96,8 @@ const char *fault_name(enum fault_kind f);
     X(OBSERVERS, "nodes that do not vote")                                                         \
     X(UNCLEAN, "unclean elections allowed for some topics")                                        \
     X(BESIDE, "faults beside a replacement")                                                       \
-    X(SLOW_READERS, "consumers that leave answers unread")
+    X(SLOW_READERS, "consumers that leave answers unread")                                         \
+    X(WAVERING, "min.insync.replicas that wavers")
 
 enum extra {
 #define EXTRA_ENUM_(name, text) EXTRA_##name,

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "tests/sim/client.h"
+#include "tests/sim/faults.h"
 
 #define TIMEOUT_MS  4000
 #define CONFIGS_MAX 12
@@ -452,30 +453,55 @@ static void change_config(struct client *c, int topic, const struct change *g)
         check_shown(c, topic, g);
 }
 
-/* Fewer than two replicas of some partition are in sync, as one node shows it. */
-static bool lacks_replicas(struct client *c, int topic)
+/* The fewest replicas in sync of a partition, and its leader, as one node shows it; 0: unknown. */
+static int smallest_isr(struct client *c, int topic, int *leader)
 {
     const struct metadata_response *a;
     void *answer = NULL;
+    int fewest = 0;
 
     arena_reset(&c->arena);
     if (!client_connect(c, SIM_S(1)) ||
         !client_ask_metadata(c, oracle_topic_name(oracle_of(c), topic), &answer))
-        return false;
+        return 0;
     a = answer;
-    for (int32_t i = 0; a->topics.n == 1 && i < a->topics.v[0].partitions.n; i++)
-        if (a->topics.v[0].partitions.v[i].isr_nodes.n == 1)
-            return true;
-    return false;
+    for (int32_t i = 0; a->topics.n == 1 && i < a->topics.v[0].partitions.n; i++) {
+        int count = a->topics.v[0].partitions.v[i].isr_nodes.n;
+
+        if (count > 0 && (fewest == 0 || count < fewest)) {
+            fewest = count;
+            *leader = a->topics.v[0].partitions.v[i].leader_id;
+        }
+    }
+    return fewest;
 }
 
-static void set_min_isr(struct client *c, int topic, int replicas, bool two)
+static void set_min_isr(struct client *c, int topic, int replicas, int least)
 {
-    const struct change to = {"min.insync.replicas", two ? "2" : "1", -1, false};
+    static const char *const texts[] = {"1", "2", "3"};
+    const struct change to = {"min.insync.replicas", texts[least - 1], -1, false};
 
-    oracle_replication(oracle_of(c), topic, replicas, two ? 2 : 1); /* the least ever counts */
+    oracle_replication(oracle_of(c), topic, replicas, least); /* the least ever counts */
     change_config(c, topic, &to);
     sim_count(c->run->sim, "min.insync.replicas changed");
+}
+
+/* As many as are in sync, and one more, in turn: so there are too few between a step of the high
+ * watermark and the answer, which the leader's workers are slow to give. */
+static void waver(struct client *c, int topic, int replicas, int in_sync, int leader)
+{
+    client_close(c);
+    c->shunned = leader;
+    faults_starve(c->run->faults, leader, true);
+    for (int i = 0; i < 6 && !faults_are_over(c->run->faults); i++) {
+        set_min_isr(c, topic, replicas, in_sync);
+        fiber_sleep(c->run->sim, SIM_MS(i == 0 ? 0 : 100));
+        set_min_isr(c, topic, replicas, in_sync + 1);
+        fiber_sleep(c->run->sim, SIM_MS(40));
+    }
+    faults_starve(c->run->faults, leader, false);
+    c->shunned = 0;
+    set_min_isr(c, topic, replicas, in_sync);
 }
 
 /* Who is asked for two replicas and has one asks for less, until all is well. */
@@ -486,10 +512,19 @@ static void follow_min_isr(struct client *c, int topic)
 
     if (replicas < 2)
         return;
-    set_min_isr(c, topic, replicas, true);
+    set_min_isr(c, topic, replicas, 2);
     while (!c->run->stopping && sim_now(c->run->sim) < until) {
-        if (lacks_replicas(c, topic)) {
-            set_min_isr(c, topic, replicas, false);
+        int leader = -1, in_sync = smallest_isr(c, topic, &leader);
+
+        if (in_sync == 1 && !c->run->plan.min_isr_moves)
+            return;
+        if (leader > 0 && in_sync < MIN(replicas, 3) && run_has(c->run, EXTRA_WAVERING) &&
+            !faults_are_over(c->run->faults)) {
+            waver(c, topic, replicas, in_sync, leader);
+            return;
+        }
+        if (in_sync == 1) {
+            set_min_isr(c, topic, replicas, 1);
             return;
         }
         fiber_sleep(c->run->sim, SIM_MS(30));
@@ -511,7 +546,8 @@ void workload_configs(struct client *c)
         client_think(c);
         client_pause(c, SIM_MS(800));
         topic = client_pick_lasting(c);
-        if (topic >= 0 && c->run->node_count > 1 && c->run->plan.min_isr_moves &&
+        if (topic >= 0 && c->run->node_count > 1 &&
+            (c->run->plan.min_isr_moves || run_has(c->run, EXTRA_WAVERING)) &&
             client_chance(c, 0.3)) {
             follow_min_isr(c, topic);
         } else if (topic >= 0) {
