@@ -566,6 +566,7 @@ struct iobuf *client_make_batch(struct client *c, const struct oracle_batch *b,
 
     record_batch_builder_init(&builder, 0);
     builder.codec = pick_codec(c, produce_version);
+    builder.compression_level = 1; /* the fastest of each */
     builder.producer_id = b->producer_id;
     builder.producer_epoch = b->producer_epoch;
     builder.base_sequence = b->base_sequence;

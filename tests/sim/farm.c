@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <openssl/hmac.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -28,6 +29,9 @@ void seed_result_deinit(struct seed_result *r)
 }
 
 /* ---- the child ---- */
+
+/* Of a build that counts its branches. */
+void __gcov_dump(void) __attribute__((weak));
 
 /* What signal handlers need; a child runs one seed. */
 struct child {
@@ -125,6 +129,8 @@ _Noreturn static void child_main(const struct plan *p, const struct farm_options
     report_line(report, "E %llx %llu %llu", (unsigned long long)sim_trace_hash(c->run.sim),
                 (unsigned long long)c->run.operations, (unsigned long long)sim_now(c->run.sim));
     fflush(NULL);
+    if (__gcov_dump != NULL)
+        __gcov_dump();
     _exit(0);
 }
 
@@ -147,7 +153,10 @@ struct farm {
 struct farm *farm_new(const struct farm_options *o)
 {
     struct farm *f = xcalloc(1, sizeof *f);
+    uint8_t mac[EVP_MAX_MD_SIZE];
 
+    /* OpenSSL builds its tables at the first call: here, and not in each child. */
+    CHECK(HMAC(EVP_sha256(), "", 0, NULL, 0, mac, NULL) != NULL);
     f->o = *o;
     f->o.jobs = MIN(MAX(o->jobs, 1), JOBS_MAX);
     return f;

@@ -43,6 +43,7 @@ static struct stack *stack_take(struct stack_pool *pool)
     CHECK(mprotect(p, GUARD_BYTES, PROT_NONE) == 0);
     s = xmalloc(sizeof *s);
     *s = (struct stack){.memory = (uint8_t *)p + GUARD_BYTES, .size = STACK_BYTES};
+    s->size -= pool->made++ * 5 % 64 * 64; /* or all tops would share a few sets of the cache */
     return s;
 }
 
@@ -59,7 +60,7 @@ void stack_pool_deinit(struct stack_pool *pool)
 {
     for (struct stack *s = pool->free, *next; s != NULL; s = next) {
         next = s->next;
-        (void)munmap((uint8_t *)s->memory - GUARD_BYTES, s->size + GUARD_BYTES);
+        (void)munmap((uint8_t *)s->memory - GUARD_BYTES, STACK_BYTES + GUARD_BYTES);
         free(s);
     }
     pool->free = NULL;

@@ -19,6 +19,7 @@ struct stack {
 
 struct stack_pool {
     struct stack *free;
+    size_t made;
 };
 
 struct context {

@@ -20,6 +20,7 @@ struct pipe {
     uint8_t *ring; /* `window` bytes, from the first write on */
     size_t window;
     uint64_t written, pushed, delivered, read;
+    uint64_t origin;          /* at the ring's first byte */
     struct segment *segments; /* on their way, a ring */
     size_t segment_head, segment_count, segment_capacity;
     uint64_t last_when;
@@ -407,7 +408,7 @@ enum err net_end_read(struct net_end *e, void *p, size_t size, size_t *n)
     if (take == 0)
         return in->fin_delivered ? ERR_NONE : ERR_AGAIN;
 
-    size_t at = (size_t)(in->read % in->window), first = MIN(take, in->window - at);
+    size_t at = (size_t)((in->read - in->origin) % in->window), first = MIN(take, in->window - at);
 
     memcpy(p, in->ring + at, first);
     memcpy((uint8_t *)p + first, in->ring, take - first);
@@ -440,8 +441,11 @@ enum err net_end_put(struct net_end *e, const void *p, size_t size, size_t *n)
         return ERR_AGAIN;
     if (out->ring == NULL)
         out->ring = xmalloc(out->window);
+    if (out->read == out->written) /* so that most of it is never touched */
+        out->origin = out->written;
 
-    size_t at = (size_t)(out->written % out->window), first = MIN(take, out->window - at);
+    size_t at = (size_t)((out->written - out->origin) % out->window),
+           first = MIN(take, out->window - at);
 
     memcpy(out->ring + at, p, first);
     memcpy(out->ring, (const uint8_t *)p + first, take - first);

@@ -278,16 +278,21 @@ static void switch_to(struct sim *s, struct context *from, struct fiber *f)
         context_switch(from, &f->context, false);
 }
 
+/* Its stack is for the next one; void events may still name it. */
+static void retire(struct sim *s, struct fiber *f)
+{
+    context_deinit(&f->context, &s->stacks);
+    f->generation++;
+    list_push_back(&s->ended, &f->node);
+}
+
 static void resume(struct sim *s, struct fiber *f)
 {
     switch_to(s, &s->scheduler, f);
     f = s->current; /* fibers hand over to each other: this one came back */
     s->current = NULL;
-    if (f->over) { /* void events may still name it */
-        context_deinit(&f->context, &s->stacks);
-        f->generation++;
-        list_push_back(&s->ended, &f->node);
-    }
+    if (f->over)
+        retire(s, f);
 }
 
 static void defer(struct process *p, const struct event *e)
@@ -433,7 +438,14 @@ void process_kill(struct process *p, bool silent)
     p->deferred_count = 0;
     for (int i = p->death_count - 1; i >= 0; i--)
         p->deaths[i].fn(p->deaths[i].arg, silent);
-    /* Their stacks stay as they are: what lies there may be linked from somewhere. */
+    list_for_each_safe (n, &p->fibers) {
+        struct fiber *f = list_entry(n, struct fiber, node);
+
+        if (f != s->current) {
+            list_remove(n);
+            retire(s, f);
+        }
+    }
     if (s->current != NULL && s->current->process == p) {
         s->current->state = FIBER_SLEEPS_ON;
         context_switch(&s->current->context, &s->scheduler, true);

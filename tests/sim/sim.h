@@ -92,7 +92,8 @@ struct process *process_new(struct sim *s, int machine, const char *name);
  * not return). */
 void process_kill(struct process *p, bool silent);
 bool process_alive(const struct process *p);
-/* Called by process_kill() when all of it is gone; the newest first. */
+/* Called by process_kill() when all of it is gone; the newest first. After them nothing may
+ * point into its stacks. */
 void process_on_death(struct process *p, void (*fn)(void *arg, bool silent), void *arg);
 /* SIGSTOP and SIGCONT: nothing of it runs meanwhile. */
 void process_pause(struct process *p, bool paused);
