@@ -162,6 +162,25 @@ static void logs_make_room_together(void **state)
     assert_int_equal(answer(f, 1)->base_offset, 100);
 }
 
+/* Rewritten copies do not pile up: the next partition is not begun. */
+static void a_rewritten_batch_waits_for_room_alone(void **state)
+{
+    struct fixture *f = *state;
+
+    f->settings.compression_type = COMPRESSION_ZSTD;
+    f->logs[0].append_err = f->logs[1].append_err = ERR_AGAIN;
+    request(f, 9, 1);
+    add(f, "a", 1, 0, batch(f));
+    add(f, "a", 1, 1, batch(f));
+    produce(f);
+    assert_null(f->logs[1].room);
+    make_room(f, 0, ERR_NONE);
+    make_room(f, 1, ERR_NONE);
+    expect_end(f, SENT);
+    assert_int_equal(answer(f, 0)->base_offset, 100);
+    assert_int_equal(answer(f, 1)->base_offset, 100);
+}
+
 /* A large compressed batch is looked into on the pool; order and answer are the same. */
 static void large_compressed_batches_go_to_the_pool(void **state)
 {
@@ -518,6 +537,7 @@ int main(void)
         fixture_test(records_are_appended_and_acknowledged),
         fixture_test(topics_may_be_known_by_id),
         fixture_test(logs_make_room_together),
+        fixture_test(a_rewritten_batch_waits_for_room_alone),
         fixture_test(large_compressed_batches_go_to_the_pool),
         fixture_test(a_bad_batch_is_refused_alone),
         fixture_test(the_topics_rules_hold),

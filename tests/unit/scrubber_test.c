@@ -479,6 +479,20 @@ static void only_replicas_in_sync_are_compared(void **state)
     assert_int_equal(f->sums, 0);
 }
 
+/* The topic before it has more partitions, none of them here. */
+static void no_partition_is_left_out(void **state)
+{
+    struct fixture *f = *state;
+    MetaCommand *c = create_topic("a", -1, -1);
+
+    add_manual(c, 0, 1, 1);
+    add_manual(c, 1, 1, 1);
+    assert_int_equal(meta_do(f->meta, c), ERR_NONE);
+    image_slot_publish(&f->node.images, f->meta->image);
+    pass_ms(f, 80000);
+    assert_true(scraped(f, "fluxmq_replica_scrub_partitions_total 1\n"));
+}
+
 static void a_compacted_log_is_left_out(void **state)
 {
     struct fixture *f = *state;
@@ -572,6 +586,7 @@ int main(void)
         TEST(what_the_leader_has_deleted_is_skipped),
         TEST(nonsense_is_refused),
         TEST(only_replicas_in_sync_are_compared),
+        TEST(no_partition_is_left_out),
         TEST(a_compacted_log_is_left_out),
         TEST(a_topic_may_go_in_the_middle),
         TEST(others_share_the_budget),
