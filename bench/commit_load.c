@@ -47,6 +47,7 @@ struct load {
     struct str topic;
     struct node nodes[NODES_MAX];
     int node_count, group_count;
+    int groups_heard; /* with an acknowledged commit */
     int64_t *offsets; /* by group: the last that was committed */
     uint32_t *times_us;
     size_t time_count;
@@ -155,7 +156,7 @@ static void take_answer(struct load *l, struct conn *c)
             fail("a commit was refused");
     }
     c->in_size = 0;
-    l->offsets[c->group]++;
+    l->groups_heard += l->offsets[c->group]++ == 0;
     if (l->time_count < TIMES_MAX)
         l->times_us[l->time_count++] = (uint32_t)(now_us() - c->sent_us);
     arena_reset(&l->arena);
@@ -186,9 +187,11 @@ static double run(struct load *l, struct conn *conns, int count, int seconds)
 static void check(const struct load *l, int group,
                   const struct offset_fetch_response_offset_fetch_response_group *g)
 {
-    if (l->offsets[group] > 0 &&
-        (g->topics.n != 1 || g->topics.v[0].partitions.n != PARTITIONS ||
-         g->topics.v[0].partitions.v[0].committed_offset < l->offsets[group]))
+    bool kept = g->topics.n == 1 && g->topics.v[0].partitions.n == PARTITIONS;
+
+    for (int i = 0; kept && i < PARTITIONS; i++)
+        kept = g->topics.v[0].partitions.v[i].committed_offset >= l->offsets[group];
+    if (l->offsets[group] > 0 && !kept)
         fail("an acknowledged commit is not read back");
 }
 
@@ -264,7 +267,7 @@ int main(int argc, char **argv)
         conns[i].node = i % l.node_count;
         conns[i].fd = dial(l.nodes[conns[i].node].host, l.nodes[conns[i].node].port);
         conns[i].at = conns[i].first = i / l.node_count;
-        conns[i].step = (count + l.node_count - 1) / l.node_count;
+        conns[i].step = (count - conns[i].node + l.node_count - 1) / l.node_count;
         if (conns[i].first >= l.nodes[conns[i].node].group_count)
             fail("more connections than groups");
         conns[i].in = xmalloc(65536);
@@ -275,9 +278,10 @@ int main(int argc, char **argv)
         close(conns[i].fd);
     if (!read_back(&l))
         fail("a coordinator has moved");
-    printf("{\"commits_per_s\": %.0f, \"requests\": %zu, \"p50\": %u, \"p99\": %u, \"max\": %u}\n",
-           (double)l.time_count * PARTITIONS / seconds, l.time_count, l.times_us[l.time_count / 2],
-           l.times_us[l.time_count * 99 / 100], l.times_us[l.time_count - 1]);
+    printf("{\"commits_per_s\": %.0f, \"groups\": %d, \"p50\": %u, \"p99\": %u, \"max\": %u}\n",
+           (double)l.time_count * PARTITIONS / seconds, l.groups_heard,
+           l.times_us[l.time_count / 2], l.times_us[l.time_count * 99 / 100],
+           l.times_us[l.time_count - 1]);
     fflush(stdout);
     while (getchar() == '\n') {
         read_again(&l, host, port);

@@ -53,7 +53,7 @@ def snapshots(node):
 
 def many_groups(report, c, program, groups, connections):
     seconds = math.ceil(groups * PARTITIONS / COMMITS_S)
-    if load(c, program, groups, connections, seconds)["requests"] < groups:
+    if load(c, program, groups, connections, seconds)["groups"] < groups:
         sys.exit("not all of %d groups have committed" % groups)
     before = {node: snapshots(node) for node in c.nodes.values()}
 
