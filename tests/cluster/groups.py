@@ -502,6 +502,49 @@ def flood_groups(a):
     return (first, second) == ({"MEMBER_ID_REQUIRED": JOINS}, {"NONE": JOINS}), (first, second)
 
 
+def calm(_):
+    """Nothing happens."""
+    time.sleep(1)
+    return True, None
+
+
+def stall(a):
+    """Planted: a node stands still."""
+    a.cluster.pause(1)
+    time.sleep(2 * BEAT_S)
+    a.cluster.resume(1)
+    return True, None
+
+
+def rss_mb(a):
+    return [b.rss_kb() / 1024 for b in a.cluster.nodes.values()]
+
+
+def beside_heartbeats(a, events):
+    """One after the other. -> {event: p99 of others' heartbeats meanwhile, ms}"""
+    beating, spans, p99 = Beating(a), {event: [] for event in events}, {}
+    for event in events:
+        began = time.monotonic()
+        ok, detail = event(a)
+        spans[event].append((began, time.monotonic()))
+        if event is not calm:
+            check(ok, "%s (%.1f s; memory of the nodes: %s MB)" % (
+                " ".join(event.__doc__.split()), time.monotonic() - began,
+                ", ".join("%.0f" % r for r in rss_mb(a))), detail)
+    beats = beating.end()
+    for event, times in spans.items():
+        took = sorted(1000 * t for at, t, _ in beats if any(since <= at < until for since, until in times))
+        took = took or [float("nan")]
+        p99[event] = took[len(took) * 99 // 100]
+        say("heartbeats, %-25s %5d: median %.1f ms, 99th percentile %.1f ms, longest %.1f ms" % (
+            event.__name__ + ":", len(took), took[len(took) // 2], p99[event], took[-1]))
+    wrong = Counter(wire.error_name(e) for _, _, e in beats if e)
+    late = [round(t, 2) for _, t, _ in beats if t > BEAT_S]
+    check(beats and not wrong and not late, "no other group notices: %d heartbeats, each answered "
+          "without error within %.0f s" % (len(beats), BEAT_S), (wrong, late[:10]))
+    return p99
+
+
 def long_topics(a):
     for i in range(LONG_TOPICS):
         a.cluster.create("%s%03d" % ("ab" * 100, i), 1, 1)
@@ -510,50 +553,18 @@ def long_topics(a):
 def patterns(a, rounds, plant):
     """A measurement, for a quiet machine: what hostile patterns cost others, beside as many harmless ones."""
     long_topics(a)
-    kinds = {"no": lambda _: time.sleep(2), "harmless": flood_members_by_pattern, "hostile": flood_hostile_patterns}
-    beating, spans, p99 = Beating(a), {kind: [] for kind in kinds}, {}
-    for kind, flood in list(kinds.items()) * rounds:
-        began = time.monotonic()
-        flood(a)
-        spans[kind].append((began, time.monotonic()))
-    beats = beating.end()
-    for kind in kinds:
-        took = sorted(1000 * t for at, t, _ in beats if any(since <= at < until for since, until in spans[kind]))
-        p99[kind] = took[len(took) * 99 // 100] + (1000 * BEAT_S if plant == "beat" and kind == "hostile" else 0)
-        say("%d heartbeats beside %s patterns: median %.2f ms, p99 %.2f ms" % (
-            len(took), kind, took[len(took) // 2], p99[kind]))
-    check(p99["hostile"] <= 2 * p99["harmless"], "hostile patterns at most double the p99 of others' heartbeats", p99)
+    hostile = stall if plant == "beat" else flood_hostile_patterns
+    p99 = beside_heartbeats(a, [calm, flood_members_by_pattern, hostile] * rounds)
+    check(p99[hostile] <= 2 * p99[flood_members_by_pattern],
+          "hostile patterns at most double the p99 of others' heartbeats", p99[hostile])
 
 
 def floods(a, rounds, plant):
-    def rss():
-        return [b.rss_kb() / 1024 for b in a.cluster.nodes.values()]
     long_topics(a)
-    beating, before, marks = Beating(a), rss(), [(time.monotonic(), "calm")]
-    time.sleep(1)
-    for flood in (flood_members_by_pattern, flood_hostile_patterns, flood_topics, flood_one, flood_members, flood_groups) * rounds:
-        began = time.monotonic()
-        marks.append((began, flood.__name__))
-        ok, detail = flood(a)
-        check(ok, "%s (%.1f s; memory of the nodes: %s MB)" % (
-            " ".join(flood.__doc__.split()), time.monotonic() - began,
-            ", ".join("%.0f" % r for r in rss())), detail)
-    marks.append((time.monotonic(), "afterwards"))
-    if plant == "beat":
-        a.cluster.pause(1)
-        time.sleep(2 * BEAT_S)
-        a.cluster.resume(1)
-    time.sleep(1)
-    beats = beating.end()
-    for (since, what), (until, _) in zip(marks, marks[1:] + [(time.monotonic(), "")]):
-        took = sorted(1000 * t for at, t, _ in beats if since <= at < until) or [float("nan")]
-        say("heartbeats, %-25s %5d: median %.1f ms, 99th percentile %.1f ms, longest %.1f ms" % (
-            what + ":", len(took), took[len(took) // 2], took[len(took) * 99 // 100], took[-1]))
-    wrong = Counter(wire.error_name(e) for _, _, e in beats if e)
-    late = [round(t, 2) for _, t, _ in beats if t > BEAT_S]
-    check(beats and not wrong and not late, "no other group notices: %d heartbeats, each answered "
-          "without error within %.0f s" % (len(beats), BEAT_S), (wrong, late[:10]))
-    grown = max(now - then for now, then in zip(rss(), before))
+    before = rss_mb(a)
+    kinds = [flood_members_by_pattern, flood_hostile_patterns, flood_topics, flood_one, flood_members, flood_groups]
+    beside_heartbeats(a, [calm, *kinds * rounds, stall if plant == "beat" else calm])
+    grown = max(now - then for now, then in zip(rss_mb(a), before))
     check(grown < RSS_GROWTH_MB, "no node has grown by more than %d MB" % RSS_GROWTH_MB, grown)
 
 
