@@ -702,9 +702,11 @@ static void add_end(struct membership *m, struct own_proposal *o, const struct t
         *id = t->id;
         item->topic_id = binary_of(id);
         item->partition = partition;
-        item->last_epoch = v.log_end_offset > v.log_start_offset
-                               ? log_leader_epoch_at(replica_log(r), v.log_end_offset - 1)
-                               : -1;
+        /* Of a log whose records are all deleted the epoch that it ends in, if it knows. */
+        item->last_epoch =
+            v.log_end_offset > 0
+                ? log_leader_epoch_at(replica_log(r), MAX(v.log_end_offset - 1, v.log_start_offset))
+                : -1;
         item->end_offset = v.log_end_offset;
         item->reached = log_reached_before(replica_log(r));
         e->items[e->n_items++] = item;

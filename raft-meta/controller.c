@@ -271,6 +271,33 @@ static int16_t latest(const struct image *i, const struct partition_image *p)
     return (int16_t)(p->last_known_elr_count - 1);
 }
 
+/* A log whose records are all deleted may know no epoch, but all below its end was committed. Who
+ * ends there or before has nothing that counts, and would give those offsets out again. Unless they
+ * were, after an unclean election that the emptied one has missed; the last who left missed none.
+ */
+static int32_t emptied_beyond(const struct image *i, const struct partition_image *p,
+                              int32_t longest)
+{
+    struct last_known_end best;
+    int16_t k = 0;
+
+    while (p->last_known_elr[k] != longest)
+        k++;
+    best = p->last_known_ends[k];
+    for (k = 0; k < p->last_known_elr_count && best.last_epoch >= 0; k++) {
+        const struct last_known_end *e = last_known_told(i, p, k);
+
+        if (e == NULL || e->last_epoch >= 0 || e->end_offset < best.end_offset)
+            continue;
+        if (p->recovering_epoch == 0 || best.last_epoch < p->recovering_epoch ||
+            k == p->last_known_elr_count - 1) {
+            best.end_offset = e->end_offset;
+            longest = p->last_known_elr[k];
+        }
+    }
+    return longest;
+}
+
 /* Who is to lead, -1: it is not time yet. */
 static int32_t recovered_leader(const struct image *i, const struct partition_image *p, bool waited)
 {
@@ -280,7 +307,7 @@ static int32_t recovered_leader(const struct image *i, const struct partition_im
         if (last_known_told(i, p, k) == NULL && !waited && is_awaited(i, p, k))
             return -1;
     }
-    return last_known_longest(i, p);
+    return emptied_beyond(i, p, last_known_longest(i, p));
 }
 
 static void add_recovery(MetaPartitionChange *c, const struct topic_image *t, int32_t partition,

@@ -46,9 +46,9 @@ MetaCommand *controller_balance(const struct image *i);
 MetaCommand *controller_elect_unclean(const struct image *i, bool by_default);
 
 /* Leaders for partitions that have last known members alone [H3]: the one with the longest log (by
- * the epoch of its last record, then by its end), once all of them have told, or the latest of them
- * has and the others have been `waited` for. A command for at most RECOVER_MAX of them; NULL: it is
- * nobody's time. */
+ * the epoch of its last record, then by its end; an emptied one by its end alone), once all of them
+ * have told, or the latest of them has and the others have been `waited` for. A command for at most
+ * RECOVER_MAX of them; NULL: it is nobody's time. */
 #define RECOVER_MAX 1000
 MetaCommand *controller_recover(const struct image *i, bool waited);
 

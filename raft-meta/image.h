@@ -109,7 +109,7 @@ enum leader_recovery { LEADER_RECOVERED = 0, LEADER_RECOVERING = 1 };
 #define ENDS_NOT_AWAITED (-2)
 struct last_known_end {
     int64_t broker_epoch;
-    int64_t last_epoch; /* of the last record, -1: there is none */
+    int64_t last_epoch; /* of the last record; -1: there is none, or it is deleted and forgotten */
     int64_t end_offset;
     int64_t reached; /* published up to here, or further, before this life; -1: it was not there */
 };

@@ -533,6 +533,38 @@ static void the_longest_log_leads_when_all_have_lost_something(void **state)
     assert_int_equal(p->recovering_epoch, p->leader_epoch);
 }
 
+/* Retention has emptied two logs; the third still has records. */
+static void an_emptied_log_counts_by_its_end(void **state)
+{
+    static const struct {
+        int32_t recovering_epoch;
+        int64_t ends[3];
+        int32_t leader;
+    } cases[] = {
+        {0, {779, 1132, 1000}, 2}, {0, {1132, 1132, 1000}, 2}, {0, {1133, 1132, 1000}, 1},
+        {3, {779, 1132, 700}, 2},  {2, {779, 1132, 700}, 1},   {2, {779, 1132, 1000}, 3},
+    };
+    struct meta *m = *state;
+
+    lose_all(m);
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct partition_image p;
+        struct image *image;
+        MetaCommand *c;
+
+        for (int32_t n = 1; n <= 3; n++)
+            assert_int_equal(tell_end(m, n, n == 1 ? 2 : -1, cases[i].ends[n - 1]), ERR_NONE);
+        p = *partition_of(m, "t", 0);
+        p.recovering_epoch = cases[i].recovering_epoch;
+        image = image_edit(m->image);
+        image_put_partition(image, &image_topic(m->image, STR_LIT("t"))->id, 0, &p);
+        c = controller_recover(image, false);
+        assert_int_equal(c->partition_change->items[0]->leader, cases[i].leader);
+        meta_command__free_unpacked(c, NULL);
+        image_unref(image);
+    }
+}
+
 /* An operator who does not wait gets the longest log of those that have told, where all nodes
  * decide so; else the first replica that lives. */
 static void an_unclean_election_takes_the_longest_log(void **state)
@@ -1203,6 +1235,7 @@ int main(void)
         THREE(missing_members_are_waited_for),
         THREE(a_replaced_disk_leads_once_it_was_told_of),
         THREE(an_empty_disk_is_not_the_latest),
+        THREE(an_emptied_log_counts_by_its_end),
         THREE(an_unclean_election_takes_the_longest_log),
         THREE(who_left_in_time_may_have_the_longest_log),
         THREE(isr_proposals_are_fenced),
