@@ -204,9 +204,13 @@ int64_t log_start_soon(struct log *l, int64_t now_unix_ms);
 /* DeleteRecords [H34]: moves the start to `offset` (<= log_end_offset; segments that lie wholly
  * below go on the pool). ERR_OFFSET_OUT_OF_RANGE. */
 MUST_USE enum err log_advance_start(struct log *l, int64_t offset);
-/* Whether a crash would bring nothing below `offset` back, once log_manager_save_starts() has
- * succeeded after the start had moved. */
-bool log_start_is_settled(struct log *l, int64_t offset);
+/* Removes what lies below the start, and syncs, so that the start may be written down: a start that
+ * is found before records that should be gone, or behind the log's end, is then known to be wrong
+ * (S13). [pool] */
+void log_settle_start(struct log *l);
+/* After that: writes it down, with all that are settled in its directory. True: no crash brings
+ * anything below `offset` back. [pool] */
+MUST_USE bool log_save_start(struct log *l, int64_t offset);
 /* A start that moved is written down at once; on_start_offset follows when it is. For replicas that
  * somebody waits for. */
 void log_keep_start(struct log *l);

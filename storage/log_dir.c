@@ -1157,28 +1157,45 @@ static void settle_start(void *ctx, struct log *l)
     log_settle_start(l);
 }
 
-enum err log_manager_save_starts(struct log_manager *m, struct errmsg *why)
+static enum err save_starts(struct log_dir *d, struct errmsg *why)
+{
+    enum err e = ERR_NONE;
+
+    mutex_lock(&d->checkpoint_lock); /* who comes second finds it done by the first */
+    mutex_lock(&d->lock);
+    bool dirty = d->starts_dirty && !d->stopped && atomic_load(&d->offline) == NULL;
+
+    if (dirty)
+        d->starts_dirty = false;
+    mutex_unlock(&d->lock);
+    if (dirty)
+        e = write_starts(d, why);
+    if (e != ERR_NONE)
+        log_dir_start_moved(d); /* still to be done */
+    mutex_unlock(&d->checkpoint_lock);
+    return e;
+}
+
+static enum err save_all_starts(struct log_manager *m, struct errmsg *why)
 {
     enum err e = ERR_NONE;
 
     log_manager_each(m, settle_start, NULL); /* not under a lock that who changes a log may want */
-    for (int i = 0; i < m->dir_count && e == ERR_NONE; i++) {
-        struct log_dir *d = &m->dirs[i];
-
-        mutex_lock(&d->checkpoint_lock); /* who comes second finds it done by the first */
-        mutex_lock(&d->lock);
-        bool dirty = d->starts_dirty && !d->stopped && atomic_load(&d->offline) == NULL;
-
-        if (dirty)
-            d->starts_dirty = false;
-        mutex_unlock(&d->lock);
-        if (dirty)
-            e = write_starts(d, why);
-        if (e != ERR_NONE)
-            log_dir_start_moved(d); /* still to be done */
-        mutex_unlock(&d->checkpoint_lock);
-    }
+    for (int i = 0; i < m->dir_count && e == ERR_NONE; i++)
+        e = save_starts(&m->dirs[i], why);
     return e;
+}
+
+bool log_save_start(struct log *l, int64_t offset)
+{
+    struct errmsg why;
+
+    if (log_kept_start_offset(l) >= offset)
+        return true;
+    log_dir_start_moved(l->dir); /* another thread may have settled it, and not said so yet */
+    if (save_starts(l->dir, &why) != ERR_NONE)
+        log_error(l->logger, "storage", "log start offsets cannot be saved: %s", why.text);
+    return log_kept_start_offset(l) >= offset;
 }
 
 int64_t log_kept_start_offset(const struct log *l)
@@ -1230,7 +1247,7 @@ static void run_starts(struct job *j)
     struct errmsg why;
 
     while (take_starts_wanted(m)) {
-        if (log_manager_save_starts(m, &why) != ERR_NONE)
+        if (save_all_starts(m, &why) != ERR_NONE)
             log_warn(m->logger, "storage", "log start offsets cannot be saved: %s", why.text);
         log_manager_tell_starts(m);
     }

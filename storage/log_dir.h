@@ -68,9 +68,6 @@ void log_manager_open_all(struct log_manager *m, struct loop *loop, struct messa
 void log_manager_on_registered(struct log_manager *m);
 /* Starts retention, checkpoints and the sync behind the tail. */
 void log_manager_start(struct log_manager *m);
-/* The log start offsets as they are now are on stable storage when it returns: what DeleteRecords
- * has answered survives a crash [H34]. [pool] */
-MUST_USE enum err log_manager_save_starts(struct log_manager *m, struct errmsg *why);
 /* Clean stop: everything synced, trimmed, checkpointed, the marker written. The manager is gone for
  * the caller; logs that are still borrowed stay readable. [pool or stop] */
 void log_manager_close(struct log_manager *m);

@@ -277,10 +277,6 @@ bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_beh
 MUST_USE enum err log_roll(struct log *l, uint64_t want, struct errmsg *why);
 /* Removes the segments that lie wholly below the start offset; under `structure`. */
 int log_delete_below_start(struct log *l);
-/* Removes what lies below the start, and syncs, so that the start may be written down: a start that
- * is found before records that should be gone, or behind the log's end, is then known to be wrong
- * (S13). Without `structure`. */
-void log_settle_start(struct log *l);
 /* An error that is not a lack of space takes the log offline. */
 void log_failed(struct log *l, enum err e, const struct errmsg *why);
 

@@ -222,15 +222,6 @@ void log_settle_start(struct log *l)
         log_sync(l);
 }
 
-bool log_start_is_settled(struct log *l, int64_t offset)
-{
-    mutex_lock(&l->lock);
-    bool settled = l->settled_start >= offset;
-
-    mutex_unlock(&l->lock);
-    return settled;
-}
-
 enum err log_advance_start(struct log *l, int64_t offset)
 {
     mutex_lock(&l->lock);

@@ -105,7 +105,7 @@ enum err log_truncate(struct log *l, int64_t offset)
     return ERR_NONE;
 }
 
-bool log_start_is_settled(struct log *l, int64_t offset)
+bool log_save_start(struct log *l, int64_t offset)
 {
     return l->start >= offset;
 }
@@ -280,11 +280,9 @@ enum err log_advance_start(struct log *l, int64_t offset)
     return ERR_NONE;
 }
 
-enum err log_manager_save_starts(struct log_manager *m, struct errmsg *why)
+void log_settle_start(struct log *l)
 {
-    (void)m;
-    (void)why;
-    return ERR_NONE;
+    (void)l;
 }
 
 #endif

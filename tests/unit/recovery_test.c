@@ -621,6 +621,13 @@ static void deleted_records_may_be_missing(void **state)
     assert_int_equal(log_fixture_read(f, 99, INT64_MAX, 100), 3);
 }
 
+static void delete_below(struct log_fixture *f, int64_t offset)
+{
+    assert_int_equal(log_advance_start(f->log, offset), ERR_NONE);
+    log_settle_start(f->log);
+    assert_true(log_save_start(f->log, offset));
+}
+
 /* S13: a start that was written down has nothing before it but the segment that holds it, lies
  * within the log, and the epochs begin with it. One that says more is damaged, and hides nothing.
  */
@@ -650,19 +657,16 @@ static void deleted_start_survives_a_crash(void **state)
 {
     struct log_fixture *f = *state;
     static const int64_t starts[] = {3, 120, 250, 299, 300};
-    struct errmsg why;
 
     fill(f, 30); /* of one segment, too */
-    assert_int_equal(log_advance_start(f->log, 2), ERR_NONE);
-    assert_int_equal(log_manager_save_starts(f->manager, &why), ERR_NONE);
+    delete_below(f, 2);
     reopen(f);
     assert_int_equal(log_start_offset(f->log), 2);
     f->config.segment_bytes = 10000;
     log_configure(f->log, &f->config);
     fill(f, 270);
     for (size_t i = 0; i < ARRAY_COUNT(starts); i++) {
-        assert_int_equal(log_advance_start(f->log, starts[i]), ERR_NONE);
-        assert_int_equal(log_manager_save_starts(f->manager, &why), ERR_NONE);
+        delete_below(f, starts[i]);
         reopen(f);
         assert_null(log_offline_reason(f->log));
         assert_int_equal(log_start_offset(f->log), starts[i]);
@@ -1183,10 +1187,10 @@ static void deleted_segments_come_back(void **state)
         remove_file(f, bases[i], ".log");
     log_fixture_open(f);
     log_request_sync(f->log);
-    assert_true(log_start_is_settled(f->log, start));
+    assert_true(f->log->settled_start >= start);
     reopen(f);
     assert_int_equal(log_start_offset(f->log), start);
-    assert_false(log_start_is_settled(f->log, start));
+    assert_false(f->log->settled_start >= start);
     assert_int_equal(log_save_checkpoints(f->log), ERR_NONE);
     log_fixture_crash(f);
     overwrite(f, FIRST, "torn");
@@ -1550,14 +1554,11 @@ static void deletion_keeps_producers(void **state)
 static void identity_is_synced_before_a_number_counts(void **state)
 {
     struct log_fixture *f = *state;
-    struct errmsg why;
 
     fill(f, 10);
     reopen(f);
     assert_true(f->log->metadata_dirty);
-    assert_int_equal(log_advance_start(f->log, 10), ERR_NONE);
-    assert_int_equal(log_manager_save_starts(f->manager, &why), ERR_NONE);
-    assert_true(log_start_is_settled(f->log, 10));
+    delete_below(f, 10);
     assert_false(f->log->metadata_dirty);
     reopen(f);
     assert_false(f->log->metadata_dirty);
