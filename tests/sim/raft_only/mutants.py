@@ -5,8 +5,8 @@
 
 A seed of the raft-only simulation must fail that passes without the bug. A planted bug must break a
 promise there; a rule may also be one against a crash. Where that simulation does not show what a rule
-is for (its disk never fails, and is not raft_uv), a unit test must fail instead. G4 is M25, of whole
-clusters. Exits with 1 when one survives.
+is for (its disk never fails, and is not raft_uv), a seed of whole clusters must fail instead, or
+else a unit test. G4 is M25. Exits with 1 when one survives.
 """
 import argparse
 import concurrent.futures
@@ -18,9 +18,10 @@ import sys
 SEEDS = 10000
 RULE = 1000  # protocol/base/mutant.h
 BUGS = (18, 118, 24)
-SIMULATED = (1, 2, 11, 12, 14, 15, 17, 19, 20, 23, 25, 26, 29)
+SIMULATED = (1, 2, 3, 11, 12, 14, 15, 17, 19, 20, 23, 25, 26, 29)
 FIRST_SEED = {RULE + 29: 134941}  # what only one seed in 100,000 shows
-TESTED = {5: "raft_voter_test", **dict.fromkeys((3, 9, 10, 13, 16, 18, 21, 22, 24, 27, 28), "raft_guard_test")}
+PLANS = {RULE + 3: "n=3,c=1,w=a5,f=147"}  # of whole clusters
+TESTED = {5: "raft_voter_test", **dict.fromkeys((9, 10, 13, 16, 18, 21, 22, 24, 27, 28), "raft_guard_test")}
 
 
 def run(*command, **environment):
@@ -30,12 +31,13 @@ def run(*command, **environment):
 
 def by_seeds(build, mutant):
     """-> how it was caught, or None"""
-    simulator = os.path.join(build, "fluxmq_raft_sim")
+    name, arguments = ("fluxmq_sim", ("--plan", PLANS[mutant])) if mutant in PLANS else ("fluxmq_raft_sim", (1,))
+    simulator = os.path.join(build, name)
     first = FIRST_SEED.get(mutant, 1)
     for seed in range(first, first + SEEDS):
-        r = run(simulator, seed, 1, "--mutant", mutant)
-        harm = re.search(r"VIOLATION (seed .*)", r.stdout)
-        if (harm or r.returncode != 0 and mutant > RULE) and run(simulator, seed, 1).returncode == 0:
+        r = run(simulator, seed, *arguments, "--mutant", mutant)
+        harm = re.search(r"((?<=VIOLATION )seed .*|seed \d+ broke a promise.*)", r.stdout)
+        if (harm or r.returncode != 0 and mutant > RULE) and run(simulator, seed, *arguments).returncode == 0:
             return harm[1] if harm else "seed %d: a crash" % seed
     return None
 
