@@ -258,17 +258,24 @@ static bool is_awaited(const struct image *i, const struct partition_image *p, i
            replica_is_live(i, p, p->last_known_elr[k]);
 }
 
-/* The last who left. An empty log on a disk that has replaced a lost one knows nothing of what the
- * others have, and would have them cut it all: it counts only where everybody's is one. */
+/* The last who left. An empty log that knows of no record may lie on a disk that has replaced a
+ * lost one (after a restart nothing tells), and would have the others cut all that they have: it
+ * counts only once everybody has told. No other empty one takes its place, nor one on its way in.
+ */
 static int16_t latest(const struct image *i, const struct partition_image *p)
 {
-    for (int16_t k = (int16_t)(p->last_known_elr_count - 1); k >= 0; k--) {
-        const struct last_known_end *e = last_known_told(i, p, k);
+    int16_t last = (int16_t)(p->last_known_elr_count - 1);
+    const struct last_known_end *e = last_known_told(i, p, last);
 
-        if (e == NULL || e->end_offset > 0 || e->reached >= 0)
+    if (e == NULL || e->end_offset > 0 || e->reached > 0)
+        return last;
+    for (int16_t k = (int16_t)(last - 1); k >= 0; k--) {
+        e = last_known_told(i, p, k);
+        if (e == NULL ||
+            (e->end_offset > 0 && !contains(p->adding, p->adding_count, p->last_known_elr[k])))
             return k;
     }
-    return (int16_t)(p->last_known_elr_count - 1);
+    return last;
 }
 
 /* A log whose records are all deleted may know no epoch, but all below its end was committed. Who
@@ -301,10 +308,14 @@ static int32_t emptied_beyond(const struct image *i, const struct partition_imag
 /* Who is to lead, -1: it is not time yet. */
 static int32_t recovered_leader(const struct image *i, const struct partition_image *p, bool waited)
 {
-    if (last_known_told(i, p, latest(i, p)) == NULL)
+    int16_t deciding = latest(i, p);
+    /* Then any of those who had left before may have the most. */
+    bool disk_is_lost = deciding < p->last_known_elr_count - 1;
+
+    if (last_known_told(i, p, deciding) == NULL)
         return -1;
     for (int16_t k = 0; k < p->last_known_elr_count; k++) {
-        if (last_known_told(i, p, k) == NULL && !waited && is_awaited(i, p, k))
+        if (last_known_told(i, p, k) == NULL && !waited && (disk_is_lost || is_awaited(i, p, k)))
             return -1;
     }
     return emptied_beyond(i, p, last_known_longest(i, p));

@@ -607,8 +607,14 @@ static void who_left_in_time_may_have_the_longest_log(void **state)
     }
     assert_ids(partition_of(m, "t", 0), last_known_elr, 1, 2, 3);
     assert_int_equal(tell_end(m, 2, -1, 0), ERR_NONE);
+    /* Who knows of no record may have a new disk. */
     assert_int_equal(tell_end(m, 3, -1, 0), ERR_NONE);
-    /* It is not there: nobody waits for it. */
+    assert_null(controller_recover(m->image, true));
+    assert_int_equal(tell_end(m, 2, 5, 10), ERR_NONE);
+    assert_null(controller_recover(m->image, false));
+    assert_int_equal(tell_end(m, 2, -1, 0), ERR_NONE);
+    assert_int_equal(tell(m, 3, -1, 0, 200), ERR_NONE);
+    /* Else it is not there, and nobody waits for it. */
     c = controller_recover(m->image, false);
     assert_non_null(c);
     assert_int_equal(c->partition_change->items[0]->leader, 3);
