@@ -198,11 +198,12 @@ static void lead_leaderless(struct raft_node *n, uint64_t now_ns)
         elect_unclean(n);
 }
 
-/* As its follower this node has heard when the leader before it fell silent. No more of that counts
- * than an election takes: beyond it, this node may have been away itself. */
+/* As its follower this node has heard when the leader before it fell silent, however many rounds
+ * the election took. It may have been away itself: so a third of the session is left to be heard
+ * in. */
 static void begin_sessions(struct raft_node *n, uint64_t now_ns)
 {
-    uint64_t most_ns = 2 * (uint64_t)MAX(n->o.election_timeout_ms, 1) * MS;
+    uint64_t most_ns = (uint64_t)n->o.session_timeout_ms * MS * 2 / 3;
 
     sessions_begin(n->sessions, n->image, now_ns);
     sessions_count_silence(n->sessions, n->led_by,
