@@ -36,7 +36,7 @@ static bool ballast_exists(struct raft_space *s)
 }
 
 /* Room beyond the end of an empty file: nothing has to be written for it. What has the name is
- * whole. */
+ * whole, also after a power failure. */
 static void work_reserve(struct job *j)
 {
     struct raft_space *s = CONTAINER_OF(j, struct raft_space, job);
@@ -48,6 +48,8 @@ static void work_reserve(struct job *j)
     s->error = file_open(s->env, temporary, FILE_CREATE, &f, &why);
     if (s->error == ERR_NONE) {
         s->error = file_ready(f, s->ballast_bytes, &why);
+        if (s->error == ERR_NONE)
+            s->error = file_sync(f, &why);
         file_unref(f);
     }
     if (s->error == ERR_NONE)
