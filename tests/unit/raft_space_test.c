@@ -20,6 +20,7 @@ struct fixture {
     struct file file;
     struct file_ops file_ops;
     uint64_t free_bytes, now_ns, ballast_size;
+    uint64_t synced_size, named_size; /* of the ballast; the latter: synced when it got its name */
     bool ballast_exists;
     struct raft_space *space;
 };
@@ -58,7 +59,10 @@ static enum err fake_open(struct env *env, const char *path, unsigned flags, str
 
 static enum err fake_rename(struct env *env, const char *from, const char *to, struct errmsg *why)
 {
-    (void)env, (void)from, (void)to, (void)why;
+    struct fixture *f = fixture_of(env);
+
+    (void)from, (void)to, (void)why;
+    f->named_size = f->synced_size;
     return ERR_NONE;
 }
 
@@ -101,6 +105,15 @@ static enum err fake_ready(struct file *f, uint64_t end, struct errmsg *why)
     return ERR_NONE;
 }
 
+static enum err fake_sync(struct file *f, struct errmsg *why)
+{
+    struct fixture *x = fixture_of(f->env);
+
+    (void)why;
+    x->synced_size = x->ballast_size;
+    return ERR_NONE;
+}
+
 static int setup(void **state)
 {
     struct fixture *f = xcalloc(1, sizeof *f);
@@ -108,7 +121,7 @@ static int setup(void **state)
     f->ops = (struct env_ops){.now_ns = now_ns, .pool_submit = pool_submit};
     f->disk = (struct disk_ops){
         .open = fake_open, .rename = fake_rename, .unlink = fake_unlink, .space = fake_space};
-    f->file_ops = (struct file_ops){.unref = fake_unref, .ready = fake_ready};
+    f->file_ops = (struct file_ops){.unref = fake_unref, .ready = fake_ready, .sync = fake_sync};
     f->env = (struct env){.ops = &f->ops, .disk = &f->disk};
     f->file = (struct file){.ops = &f->file_ops, .env = &f->env};
     f->free_bytes = 500 * MIB;
@@ -149,6 +162,14 @@ static void ballast_is_given_up_first(void **state)
     assert_false(f->ballast_exists);
     assert_int_equal(check(f, 400 * MIB), ROOM_ENOUGH);
     assert_true(f->ballast_exists);
+}
+
+/* Else a power failure could leave the name, and no room behind it. */
+static void ballast_is_synced_before_it_is_named(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_int_equal(f->named_size, 16 * MIB);
 }
 
 /* Then what makes room still goes on, and nothing once the last of it is used. */
@@ -192,6 +213,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(ballast_is_given_up_first, setup, teardown),
+        cmocka_unit_test_setup_teardown(ballast_is_synced_before_it_is_named, setup, teardown),
         cmocka_unit_test_setup_teardown(what_makes_room_goes_on, setup, teardown),
         cmocka_unit_test_setup_teardown(snapshots_are_reckoned_with, setup, teardown),
         cmocka_unit_test_setup_teardown(ballast_of_an_earlier_life_is_given_up, setup, teardown),
