@@ -1160,9 +1160,10 @@ static enum err set_numbers(struct recovery *r, int64_t start_offset)
     l->start_offset = MAX(start_offset, first);
     if (l->start_offset > l->end_offset)
         e = begin_at(l, l->start_offset, &r->why);
-    l->settled_start = l->segment_count > 1 && l->segments[1]->base_offset <= l->start_offset
-                           ? first
-                           : l->start_offset;
+    l->settled_start =
+        l->dir->adopted && l->segment_count > 1 && l->segments[1]->base_offset <= l->start_offset
+            ? first
+            : l->start_offset;
     /* The names before the first segment may be gone from the page cache alone: a power failure
      * would bring them back, with what was never synced of them. */
     l->settled_start = MIN(l->settled_start, start_offset);
@@ -1252,7 +1253,8 @@ static int64_t check_start(struct recovery *r, const struct folder *f, int64_t s
 
     if (r->l->dir->adopted || f->segment_count == 0 || start_offset <= f->segments[0])
         return start_offset;
-    if (f->segment_count > 1 && f->segments[1] <= start_offset)
+    /* At it, it may have been written down as the log's end, before the roll. */
+    if (f->segment_count > 1 && f->segments[1] < start_offset)
         return refuse_start(r, start_offset, f->segments[0],
                             "behind the second segment's first offset", f->segments[1]);
     if (!r->l->epochs_saved)
