@@ -335,10 +335,13 @@ void oracle_directory_lost(struct oracle *o, int node)
     o->has_lost_disks[node] = true;
 }
 
-void oracle_lost_with_directory(struct oracle *o, int topic, int32_t partition)
+void oracle_lost_with_directory(struct oracle *o, int topic, int32_t partition, int node)
 {
-    if (topic_at(o, topic)->replicas <= 1)
-        part_at(o, topic, partition)->damaged = true;
+    struct part *p = part_at(o, topic, partition);
+    uint32_t whole_elsewhere = p->replicas & ~p->damaged_on & ~(1u << node);
+
+    if (topic_at(o, topic)->replicas <= 1 || (p->damaged_on != 0 && whole_elsewhere == 0))
+        p->damaged = true;
 }
 
 void oracle_gone_with_disk(struct oracle *o, int topic, int32_t partition, int node)

@@ -233,9 +233,9 @@ void oracle_wiped(struct oracle *o, int node);
 void oracle_gone_with_disk(struct oracle *o, int topic, int32_t partition, int node);
 /* One of the node's two log directories is gone, */
 void oracle_directory_lost(struct oracle *o, int node);
-/* and with it a replica of this partition. The others have all that it had; if there are none,
- * nothing of it is believed any more. */
-void oracle_lost_with_directory(struct oracle *o, int topic, int32_t partition);
+/* and with it a replica of this partition. The others have all that it had; if there are none, or
+ * only damaged ones, nothing of it is believed any more. */
+void oracle_lost_with_directory(struct oracle *o, int topic, int32_t partition, int node);
 /* The clean stop is done; with no error of the disk in this life everything is on stable storage.
  */
 void oracle_stopped(struct oracle *o, int node);

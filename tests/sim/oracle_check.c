@@ -518,6 +518,20 @@ static void a_damaged_replica_takes_nothing_from_others(void **state)
     read_all(f, 0, 0);
 }
 
+static void a_lost_directory_may_have_had_the_last_whole_replica(void **state)
+{
+    struct fixture *f = *state;
+
+    replicate(f);
+    oracle_moved(f->o, f->topic, 0, 1u << 1 | 1u << 2, 1u << 1 | 1u << 2);
+    oracle_killed(f->o, 1);
+    assert_true(oracle_damaged(f->o, 1, "/data/r-0/00000000000000000000.log"));
+    oracle_lost_with_directory(f->o, f->topic, 0, 1);
+    assert_false(oracle_is_damaged(f->o, f->topic, 0));
+    oracle_lost_with_directory(f->o, f->topic, 0, 2);
+    assert_true(oracle_is_damaged(f->o, f->topic, 0));
+}
+
 #define test(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -526,6 +540,7 @@ int main(void)
         test(a_lost_record),
         test(a_wounded_replica_takes_nothing_from_others),
         test(a_damaged_replica_takes_nothing_from_others),
+        test(a_lost_directory_may_have_had_the_last_whole_replica),
         test(another_record_in_its_place),
         test(a_power_failure_takes_a_suffix),
         test(a_power_failure_leaves_no_hole),

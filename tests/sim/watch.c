@@ -678,7 +678,7 @@ void watch_directory_goes(struct watch *w, int node)
             if (r == NULL)
                 continue;
             if (log_directory_index(log_directory(replica_log(r))) > 0)
-                oracle_lost_with_directory(w->run->oracle, topic, i);
+                oracle_lost_with_directory(w->run->oracle, topic, i, node);
             replica_unref(r);
         }
     }
