@@ -646,6 +646,23 @@ static enum err posix_sync(struct file *file, struct errmsg *why)
     return r == 0 ? ERR_NONE : fail(why, "fdatasync failed", posix(file)->path);
 }
 
+/* msync() is Linux's fdatasync() of a range. No page of the map is touched. */
+static enum err posix_sync_from(struct file *file, uint64_t offset, struct errmsg *why)
+{
+    struct posix_file *f = posix(file);
+    uint64_t from = page_floor(offset);
+    size_t size = (size_t)(posix_size(file) - from);
+    void *p = mmap(NULL, size, PROT_READ, MAP_SHARED, f->fd, (off_t)from);
+
+    if (p == MAP_FAILED)
+        return posix_sync(file, why);
+
+    enum err e = msync(p, size, MS_SYNC) == 0 ? ERR_NONE : fail(why, "msync failed", f->path);
+
+    (void)munmap(p, size);
+    return e;
+}
+
 static void posix_sync_begin(struct file *file)
 {
     (void)sync_file_range(posix(file)->fd, 0, 0, SYNC_FILE_RANGE_WRITE);
@@ -763,6 +780,7 @@ static const struct file_ops posix_file_ops = {
     .resident = posix_resident,
     .load = posix_load,
     .sync = posix_sync,
+    .sync_from = posix_sync_from,
     .sync_begin = posix_sync_begin,
     .sync_all = posix_sync_all,
     .ask_errors = posix_ask_errors,

@@ -580,8 +580,32 @@ static void give_up_claim(struct log *l, const struct cut *c) REQUIRES(l->openin
     mutex_unlock(&l->lock);
 }
 
-/* Without a copy, and without a sync of what was not synced before: a power failure may bring back
- * what was cut, as any tail above the recovery point. Below it a file must end where it says. */
+/* What is cut must be gone for good before anything takes its place: after a power failure an old
+ * batch could stand before newer ones, and no epoch would tell that this log has parted from its
+ * leader's (S14). Until that is synced the file ends inside a batch, behind its base offset: so a
+ * start after kill -9 cuts there, and syncs. What lies before is not waited for, unless it is below
+ * the recovery point, where a file must end as it says. */
+static enum err cut_file(struct log *l, const struct cut *c, struct errmsg *why)
+{
+    struct file *f = c->view.file;
+    uint64_t stump_end = MIN(c->position + sizeof(int64_t), file_size(f));
+    enum err e = file_truncate(f, stump_end, why);
+
+    if (e != ERR_NONE)
+        return e;
+    if (stump_end > c->position)
+        e = file_sync_from(f, c->position, why);
+    if (e == ERR_NONE)
+        e = file_truncate(f, c->position, why);
+    mutex_lock(&l->lock);
+    bool synced = l->recovery_point >= c->end;
+
+    mutex_unlock(&l->lock);
+    if (e == ERR_NONE && synced)
+        e = file_sync(f, why);
+    return e == ERR_NONE ? e : ERR_IO; /* final, also where it is for lack of space (S3) */
+}
+
 static enum err cut_in_place(struct log *l, const struct cut *c, struct errmsg *why)
     REQUIRES(l->opening)
 {
@@ -591,13 +615,7 @@ static enum err cut_in_place(struct log *l, const struct cut *c, struct errmsg *
     if (e == ERR_NONE) /* before what cannot be undone: it may find the disk full */
         e = account_rest(l, fresh, c, why);
     if (e == ERR_NONE)
-        e = file_truncate(c->view.file, c->position, why);
-    mutex_lock(&l->lock);
-    bool synced = l->recovery_point >= c->end;
-
-    mutex_unlock(&l->lock);
-    if (e == ERR_NONE && synced && file_sync(c->view.file, why) != ERR_NONE)
-        e = ERR_IO; /* final, also where it is for lack of space (S3) */
+        e = cut_file(l, c, why);
     if (e == ERR_NONE && keep_aborted(l, fresh, c->segment, c->end, why) != ERR_NONE)
         e = ERR_IO; /* final: the records are gone */
     if (e != ERR_NONE) {

@@ -250,6 +250,12 @@ enum err file_sync(struct file *f, struct errmsg *why)
     return f->ops->sync(f, why);
 }
 
+enum err file_sync_from(struct file *f, uint64_t offset, struct errmsg *why)
+{
+    CHECK(offset < file_size(f));
+    return f->ops->sync_from != NULL ? f->ops->sync_from(f, offset, why) : file_sync(f, why);
+}
+
 void file_sync_begin(struct file *f)
 {
     if (f->ops->sync_begin != NULL)

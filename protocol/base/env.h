@@ -255,6 +255,9 @@ bool file_resident(struct file *f, uint64_t offset, size_t size);
 MUST_USE enum err file_load(struct file *f, uint64_t offset, size_t size);
 /* Data and size on stable storage. A failure is final: never retry, take the file out of use. */
 MUST_USE enum err file_sync(struct file *f, struct errmsg *why); /* [pool] */
+/* As file_sync(), but only for the size and the bytes from `offset` on, which is below it: it does
+ * not wait for all that was written before them. [pool] */
+MUST_USE enum err file_sync_from(struct file *f, uint64_t offset, struct errmsg *why);
 /* Starts writing to the disk what file_sync() will wait for, so that the syncs of many files share
  * the disk's work. A hint: nothing is promised. [pool] */
 void file_sync_begin(struct file *f);
@@ -411,8 +414,9 @@ struct file_ops {
     bool (*resident)(struct file *f, uint64_t offset, size_t size);
     enum err (*load)(struct file *f, uint64_t offset, size_t size);
     enum err (*sync)(struct file *f, struct errmsg *why);
-    void (*sync_begin)(struct file *f);                       /* may be NULL */
-    enum err (*sync_all)(struct file *f, struct errmsg *why); /* may be NULL */
+    enum err (*sync_from)(struct file *f, uint64_t offset, struct errmsg *why); /* may be NULL */
+    void (*sync_begin)(struct file *f);                                         /* may be NULL */
+    enum err (*sync_all)(struct file *f, struct errmsg *why);                   /* may be NULL */
     enum err (*ask_errors)(struct file *f, struct errmsg *why);
     enum err (*make_cells)(struct file *f, uint64_t end, struct errmsg *why);
     enum err (*store)(struct file *f, uint64_t offset, uint64_t value, struct errmsg *why);

@@ -468,7 +468,7 @@ bool disk_sim_peek(struct file *f, uint64_t offset, void *p, size_t size)
 
 /* What is dirty when it begins is durable when it ends; the seed says at which of the two it
  * becomes so. */
-static enum err sim_sync(struct file *file, struct errmsg *why)
+static enum err sim_sync_from(struct file *file, uint64_t offset, struct errmsg *why)
 {
     struct handle *h = handle_of(file);
     struct disk *d = disk_of(file->env);
@@ -483,12 +483,17 @@ static enum err sim_sync(struct file *file, struct errmsg *why)
         return io_error(why, "fdatasync failed", h->path);
     }
     if (early)
-        inode_commit(h->inode);
+        inode_commit_from(h->inode, offset);
     wait_for_disk(file->env, "fdatasync", d->sync_ns);
     if (!early)
-        inode_commit(h->inode);
-    sim_trace(d->sim, "sync %s", h->path);
+        inode_commit_from(h->inode, offset);
+    sim_trace(d->sim, "sync %s from %llu", h->path, (unsigned long long)offset);
     return ERR_NONE;
+}
+
+static enum err sim_sync(struct file *file, struct errmsg *why)
+{
+    return sim_sync_from(file, 0, why);
 }
 
 static enum err sim_sync_all(struct file *file, struct errmsg *why)
@@ -595,6 +600,7 @@ static const struct file_ops file_sim_ops = {
     .resident = sim_resident,
     .load = sim_load,
     .sync = sim_sync,
+    .sync_from = sim_sync_from,
     .sync_all = sim_sync_all,
     .ask_errors = sim_ask_errors,
     .make_cells = sim_make_cells,

@@ -338,20 +338,25 @@ void inode_evict(struct inode *i)
     }
 }
 
-/* All that was written reaches the disk. */
-void inode_commit(struct inode *i)
+void inode_commit_from(struct inode *i, uint64_t offset)
 {
-    bool lost = false;
+    size_t first = (size_t)(offset / PAGE);
+    bool left = first > i->changed_first;
 
-    for (size_t p = i->changed_first; p < i->changed_end; p++) {
+    for (size_t p = MAX(first, i->changed_first); p < i->changed_end; p++) {
         if (i->pages[p].lost)
-            lost = true;
+            left = true;
         else if (i->pages[p].changed)
             page_is_durable(&i->pages[p]);
     }
-    if (!lost)
+    if (!left)
         i->changed_first = i->changed_end = 0;
     i->durable_size = i->size;
+}
+
+void inode_commit(struct inode *i)
+{
+    inode_commit_from(i, 0);
 }
 
 /* Writing back fails: the pages count as clean, and the disk has what it had. */

@@ -100,6 +100,8 @@ void inode_evict(struct inode *i); /* all that are clean */
 
 /* All that was written reaches the disk. */
 void inode_commit(struct inode *i);
+/* The size does, and the pages from that of `offset` on. */
+void inode_commit_from(struct inode *i, uint64_t offset);
 /* Writing back has failed: the pages count as clean, and the disk keeps what it had. */
 void inode_lose(struct inode *i);
 void volume_commit(struct volume *v); /* names too */

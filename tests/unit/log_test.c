@@ -929,6 +929,37 @@ static void what_a_failed_cut_left_is_synced(void **state)
     assert_int_equal(file_syncs, 1);
 }
 
+static enum err fail_with_a_stump(struct file *file, uint64_t offset, struct errmsg *why)
+{
+    assert_in_range(file_size(file) - offset, 1, RECORD_BATCH_HEADER_SIZE - 1);
+    errmsg_set(why, "no room");
+    return ERR_NO_SPACE;
+}
+
+/* S14: nothing takes the place of what was cut before that is on the disk, neither in this life nor
+ * in the next. */
+static void a_cut_is_synced_before_anything_follows(void **state)
+{
+    struct log_fixture *f = *state;
+    char path[1024];
+
+    for (int i = 0; i < 6; i++)
+        assert_int_equal(log_fixture_append(f, .records = 1), ERR_NONE);
+
+    struct file *file = log_active(f->log)->file;
+
+    f->broken = *file->ops;
+    f->broken.sync_from = fail_with_a_stump;
+    file->ops = &f->broken;
+    assert_int_equal(log_truncate(f->log, 3), ERR_KAFKA_STORAGE_ERROR);
+    assert_non_null(log_offline_reason(f->log));
+    log_fixture_crash(f);
+    log_fixture_open(f);
+    assert_int_equal(log_end_offset(f->log), 3);
+    assert_int_equal(access(log_fixture_path(f, path, "00000000000000000000.3.unsynced.cut"), F_OK),
+                     0);
+}
+
 /* A segment that somebody looks at, as a cut does, keeps its file: it may be waiting for the disk.
  */
 static void who_looks_at_a_segment_keeps_its_file(void **state)
@@ -1253,6 +1284,7 @@ int main(void)
         TEST(a_reader_during_a_cut_misleads_nobody),
         TEST(what_nobody_has_read_is_cut_in_place),
         TEST(what_a_failed_cut_left_is_synced),
+        TEST(a_cut_is_synced_before_anything_follows),
         TEST(a_cut_makes_any_number_of_index_entries),
         TEST(a_log_of_an_earlier_life_is_cut_in_place),
         TEST(producers_roll_back_with_a_large_segment),
