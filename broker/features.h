@@ -27,9 +27,10 @@ struct supported_feature {
  *   5  a reassignment drops no replica that may hold what others lack, and ends when all of its
  *      target is in sync; an unclean election by hand lets an empty log lead on a disk that has
  *      replaced another; an unclean leader is known as one also where it was the only replica
+ *   6  a cancelled reassignment leaves what was acknowledged on as many replicas as the min ISR
  */
 static const struct supported_feature supported_features[] = {
-    {"fluxmq.version", 1, 5},
+    {"fluxmq.version", 1, 6},
 };
 #define SUPPORTED_FEATURE_COUNT ((int32_t)ARRAY_COUNT(supported_features))
 

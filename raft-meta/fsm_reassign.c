@@ -7,6 +7,8 @@
  *
  * A new target takes the place of the old one. Who came for the old one alone goes at once, unless
  * it may hold what others lack: then it is in both lists, and stays until the new ones are in sync.
+ * A cancellation drops who has come, as in Kafka; but where fewer than the min ISR would be left
+ * with what was acknowledged it is such a new target: the replicas of before.
  *
  * While it goes on, neither who comes nor who goes raises the effective min ISR: no acks=all write
  * is refused because replicas move.
@@ -18,6 +20,8 @@
 /* Of fluxmq.version. Before, a new target dropped all who had come for the old one, or forgot on
  * which disk they were, and those who go went when the min ISR and all who come were in sync. */
 #define HOLDERS_LEVEL 5
+/* Before, a cancellation that left one of them dropped all the others. */
+#define WAY_BACK_LEVEL 6
 
 static bool keeps_holders(const struct image *i)
 {
@@ -189,6 +193,17 @@ static bool would_be_unclean(const struct fsm_step *s, const struct partition_im
     return true;
 }
 
+/* Whether some who have what was acknowledged are dropped, and fewer than the min ISR stay (P1). */
+static bool leaves_too_few(const struct partition_image *p, const struct assignment *to)
+{
+    int32_t stay = 0;
+
+    for (int16_t r = 0; r < to->replica_count; r++)
+        stay += contains(p->isr, p->isr_count, to->replicas[r]) ||
+                contains(p->elr, p->elr_count, to->replicas[r]);
+    return stay < MIN(p->isr_count + p->elr_count, p->effective_min_isr);
+}
+
 static bool check_target(const struct fsm_step *s, const struct partition_image *p,
                          const MetaAlterReassignments__Item *in, bool keep_factor,
                          MetaItemOutcome *item)
@@ -251,12 +266,21 @@ static void alter_reassignment(struct fsm_step *s, const MetaAlterReassignments_
     else
         return;
     change.to = &to;
-    if (would_be_unclean(s, p, &to) && !unclean_allowed(s->after, t->name, false)) {
+
+    bool unclean = would_be_unclean(s, p, &to);
+
+    if (unclean && !unclean_allowed(s->after, t->name, false)) {
         item_set(item, ERR_INVALID_REPLICA_ASSIGNMENT,
                  "Unable to revert partition assignment for %.*s:%d because it would require an "
                  "unclean leader election.",
                  STR_ARG(t->name), in->partition);
         return;
+    }
+    if (in->cancel && !unclean && leaves_too_few(p, &to) &&
+        image_feature(s->after, "fluxmq.version") >= WAY_BACK_LEVEL) {
+        struct assignment back = to;
+
+        plan(s->after, p, back.replicas, back.replica_count, &to);
     }
     (void)partition_apply(s, t, in->partition, &change);
 }

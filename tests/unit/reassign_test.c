@@ -6,7 +6,7 @@ static int nodes(void **state, int count)
 {
     struct meta *m = *state = meta_new(count);
 
-    image_put_feature(m->image, STR_LIT("fluxmq.version"), 5);
+    image_put_feature(m->image, STR_LIT("fluxmq.version"), 6);
     return 0;
 }
 
@@ -283,6 +283,25 @@ static void cancelling_goes_back(void **state)
     assert_settled(m);
     assert_int_equal(now(m)->leader, 1);
     assert_int_equal(now(m)->leader_epoch, 1);
+}
+
+/* What 1 and 3 have acknowledged would be on 1 alone, and its power failure the end of it. */
+static void cancelling_leaves_the_min_isr(void **state)
+{
+    struct meta *m = *state;
+
+    create_on(m, 2, 1, 2, 0);
+    assert_int_equal(meta_do(m, fence(m, 2)), ERR_NONE);
+    assert_int_equal(meta_do(m, to(m, 2, 3, 4)), ERR_NONE);
+    in_sync(m, 2, 1, 3);
+    assert_int_equal(meta_do(m, cancel(m)), ERR_NONE);
+    assert_replicas(m, 1, 2, 3);
+    assert_ids(now(m), isr, 1, 3);
+    assert_ids(now(m), removing, 3);
+    assert_int_equal(meta_do(m, unfence(m, 2)), ERR_NONE);
+    in_sync(m, 3, 1, 2, 3);
+    assert_replicas(m, 1, 2);
+    assert_settled(m);
 }
 
 /* A new target takes the place of the old one: what that was adding leaves again. */
@@ -574,6 +593,7 @@ int main(void)
         FOUR(members_went_when_enough_stayed),
         FOUR(order_changes_at_once),
         FOUR(cancelling_goes_back),
+        FOUR(cancelling_leaves_the_min_isr),
         FOUR(new_target_replaces_the_old),
         SEVEN(new_target_keeps_who_is_in_sync),
         FOUR(lost_partition_keeps_its_last_members),
