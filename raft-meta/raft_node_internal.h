@@ -110,6 +110,7 @@ struct raft_node {
     int32_t leader_id; /* -1: none */
     int32_t led_by;    /* the last other node that led; -1: none */
     uint64_t leader_term, link;
+    uint64_t told_term;  /* of the newest leader that was logged and counted */
     raft_id seen_leader; /* what libraft said of it when that was last looked at */
     raft_term seen_term;
 

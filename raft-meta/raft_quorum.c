@@ -122,7 +122,9 @@ void quorum_refresh_leader(struct raft_node *n)
     }
     if (id == n->leader_id && term == n->leader_term)
         return;
-    if (id >= 0) {
+    /* A voter that is cut off asks the others, and may be told of one that is long gone. */
+    if (id >= 0 && term > n->told_term) {
+        n->told_term = term;
         counter_add(&n->elections, 1);
         log_info(n->o.logger, "raft", "node %d leads the quorum in term %" PRIu64, id, term);
     }
