@@ -27,10 +27,9 @@ import time
 import trial
 from trial import TROUBLE, check, checks, netns, now, patiently, say, wire
 
-sys.path.insert(0, os.path.join(trial.ROOT, "tests", "cluster", "clients"))
-import group_wire as groups  # noqa: E402
-import toolchains  # noqa: E402
-from stock_group import StockGroup, silence_after  # noqa: E402
+import group_wire as groups
+import toolchains
+from stock_group import StockGroup, silence_after
 
 MEMBERS = os.path.join(trial.ROOT, "tests", "cluster", "consumers")
 TOPIC = trial.CLIENTS[0]

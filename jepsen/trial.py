@@ -26,7 +26,7 @@ import tempfile
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path.insert(0, os.path.join(ROOT, "tests", "support"))
+sys.path[:0] = [os.path.join(ROOT, "tests", *d) for d in (["support"], ["cluster", "clients"])]
 import checks  # noqa: E402
 import kafka_wire as wire  # noqa: E402
 import netns  # noqa: E402
@@ -34,6 +34,7 @@ from broker import BootId, NotReady, help_formatter  # noqa: E402
 from checks import check, say  # noqa: E402,F401
 from cluster import SECRET, Cluster, patiently  # noqa: E402,F401
 from noted_load import NotedLoad, NotedReader, Tools, check_logs, plant  # noqa: E402
+from toolchains import Cache, newest_librdkafka  # noqa: E402
 
 CLIENTS = ("raw", "librdkafka")
 PLANTS = ("error", "offset", "replica", "given")
@@ -63,7 +64,9 @@ class Trial(Cluster):
         properties = {**(properties or {}), **dict(x.split("=", 1) for x in options.set)}
         super().__init__(place=self.net.place, fluxmq=options.fluxmq, properties=properties)
         build = os.path.join(ROOT, "build", "release")
-        self.tools = Tools(self.work.name, build, clients=CLIENTS)
+        # Before 2.3.0 it counts a batch that timed out as stored, and gives up when the next leader
+        # rightly refuses the one behind it (librdkafka's pull request 4438).
+        self.tools = Tools(self.work.name, build, clients=CLIENTS, librdkafka=newest_librdkafka(Cache()))
         self.loads, self.reader = [], None
 
     def own_boot_ids(self):
