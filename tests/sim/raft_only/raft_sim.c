@@ -257,6 +257,8 @@ static void heap_free(void *data, void *p)
     a--;
     a->prev->next = a->next;
     a->next->prev = a->prev;
+    memset(p, 0x5a, a->size); /* who still reads it goes wrong at once */
+    __asm__ volatile("" : : "r"(p) : "memory");
     free(a);
 }
 
@@ -731,8 +733,17 @@ static int io_init(struct raft_io *io, raft_id id, const char *address)
     return 0;
 }
 
+/* As raft_uv does, it cancels the appends that wait. */
 static void io_close(struct raft_io *io, raft_io_close_cb cb)
 {
+    struct server *s = server_of(io);
+
+    for (struct op *o = s->ops; o != NULL; o = s->ops) {
+        s->ops = o->next;
+        if (o->kind == OP_APPEND)
+            o->append->cb(o->append, RAFT_CANCELED);
+        free(o);
+    }
     cb(io);
 }
 
@@ -963,6 +974,8 @@ static int send_message(void *ctx, const struct raft_message *m)
                               .installing = guard_is_installing(s->guard)};
     struct ioqueue q;
 
+    if (to < 0 || m->server_address == NULL)
+        violation(s->w, "server %d sends a message to nobody", s->number + 1);
     if (to >= s->w->n)
         return RAFT_NOCONNECTION;
     if (m->type == RAFT_IO_REQUEST_VOTE_RESULT)
@@ -1177,15 +1190,7 @@ static void kill_server(struct server *s)
 
 static void on_closed(struct raft *r)
 {
-    for (struct server *s = r->data; s != NULL; s = NULL) {
-        while (s->ops != NULL) {
-            struct op *o = s->ops;
-
-            s->ops = o->next;
-            free(o);
-        }
-        s->restart = true; /* freed from the loop */
-    }
+    ((struct server *)r->data)->restart = true; /* freed from the loop */
 }
 
 static void close_server(struct server *s)
