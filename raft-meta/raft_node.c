@@ -550,6 +550,8 @@ static void on_sweep(struct loop_timer *t)
     if (n->state != STATE_CLOSING && n->state != STATE_FAILED) {
         proposals_sweep(n, now_ns);
         quorum_sweep(n, now_ns);
+        if (n->space != NULL)
+            raft_space_renew(n->space, n->snapshot_bytes);
     }
     node_post_pump(n);
     if (n->transport != NULL || proposals_waiting(n))

@@ -158,6 +158,12 @@ enum raft_room raft_space_check(struct raft_space *s, size_t entry_bytes, size_t
                                                                          : ROOM_NONE;
 }
 
+void raft_space_renew(struct raft_space *s, size_t snapshot_bytes)
+{
+    if (s->ballast_bytes > 0 && !s->has_ballast)
+        (void)raft_space_check(s, 0, snapshot_bytes);
+}
+
 bool raft_space_is_busy(const struct raft_space *s)
 {
     return s->reserving;

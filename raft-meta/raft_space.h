@@ -29,6 +29,8 @@ void raft_space_free(struct raft_space *s);
 
 /* Whether an entry of `entry_bytes` may be appended, given the size of the last snapshot. */
 enum raft_room raft_space_check(struct raft_space *s, size_t entry_bytes, size_t snapshot_bytes);
+/* Now and then: a ballast that was given up comes back also while nothing is written. */
+void raft_space_renew(struct raft_space *s, size_t snapshot_bytes);
 /* The ballast is being reserved: who can wait with its first files has it to fall back on soon. */
 bool raft_space_is_busy(const struct raft_space *s);
 

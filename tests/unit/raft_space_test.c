@@ -164,6 +164,19 @@ static void ballast_is_given_up_first(void **state)
     assert_true(f->ballast_exists);
 }
 
+/* A voter that is cut off writes nothing, and its next vote may meet a disk that is full again. */
+static void ballast_comes_back_without_entries(void **state)
+{
+    struct fixture *f = *state;
+
+    (void)check(f, 1 * MIB);
+    raft_space_renew(f->space, 0);
+    assert_false(f->ballast_exists);
+    f->free_bytes = 400 * MIB;
+    raft_space_renew(f->space, 0);
+    assert_true(f->ballast_exists);
+}
+
 /* Else a power failure could leave the name, and no room behind it. */
 static void ballast_is_synced_before_it_is_named(void **state)
 {
@@ -213,6 +226,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(ballast_is_given_up_first, setup, teardown),
+        cmocka_unit_test_setup_teardown(ballast_comes_back_without_entries, setup, teardown),
         cmocka_unit_test_setup_teardown(ballast_is_synced_before_it_is_named, setup, teardown),
         cmocka_unit_test_setup_teardown(what_makes_room_goes_on, setup, teardown),
         cmocka_unit_test_setup_teardown(snapshots_are_reckoned_with, setup, teardown),
