@@ -45,6 +45,7 @@ static void begin(struct request *r, struct delete_records *s, struct str topic,
         e = target_is_internal(topic)
                 ? ERR_INVALID_TOPIC_EXCEPTION
                 : replica_delete_records(d->replica, offset, &d->requested, &d->out->low_watermark);
+        e = target_just_found(e);
     }
     if (e != ERR_NONE || d->out->low_watermark >= d->requested) {
         settle(s, d, e);

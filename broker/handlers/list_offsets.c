@@ -109,7 +109,7 @@ static void look(struct request *r, struct list_offsets *s, const struct topic_i
     int64_t start = log_start_offset(log);
 
     if (e != ERR_NONE && e != ERR_OFFSET_NOT_AVAILABLE) {
-        answer_error(r, out, e);
+        answer_error(r, out, target_just_found(e));
     } else if (in->timestamp == TIMESTAMP_EARLIEST || in->timestamp == TIMESTAMP_EARLIEST_LOCAL) {
         answer(r, out, -1, start, log_leader_epoch_at(log, start));
     } else if (in->timestamp == TIMESTAMP_LATEST_TIERED ||
@@ -295,8 +295,8 @@ static void look_epoch(struct request *r, struct str topic,
     out->partition = in->partition;
     /* Authorization, once it exists: DESCRIBE on the topic, or CLUSTER_ACTION. */
     if (e == ERR_NONE)
-        e = replica_epoch_end(replica, in->current_leader_epoch, in->leader_epoch,
-                              &out->leader_epoch, &out->end_offset);
+        e = target_just_found(replica_epoch_end(replica, in->current_leader_epoch, in->leader_epoch,
+                                                &out->leader_epoch, &out->end_offset));
     out->error_code = err_to_wire(e);
     replica_unref(replica);
 }

@@ -33,6 +33,11 @@ enum err target_removed(const struct request *r, struct replica *replica, bool b
     return by_id ? ERR_UNKNOWN_TOPIC_ID : ERR_UNKNOWN_TOPIC_OR_PARTITION;
 }
 
+enum err target_just_found(enum err e)
+{
+    return e == ERR_UNKNOWN_TOPIC_OR_PARTITION ? ERR_NOT_LEADER_OR_FOLLOWER : e;
+}
+
 enum err target_whole_replica(const struct request *r, const struct topic_image *t,
                               int32_t partition, struct replica **out)
 {

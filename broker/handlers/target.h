@@ -30,6 +30,9 @@ MUST_USE enum err target_named_replica(const struct request *r, struct str topic
 /* What to tell of a replica that was removed while it was held: its topic was deleted [H19], or it
  * moved to other nodes. */
 enum err target_removed(const struct request *r, struct replica *replica, bool by_id);
+/* What to tell of the error of one that was found just now: if it was removed in between, what
+ * target_replica() would have said a moment later. Any thread. */
+enum err target_just_found(enum err e);
 
 /* Node ids of the image into an answer; false without memory. */
 MUST_USE bool target_copy_ids(struct request *r, struct int32_array *out, const int32_t *ids,
