@@ -247,8 +247,9 @@ void oracle_moved(struct oracle *o, int topic, int32_t partition, uint32_t nodes
         cut(p);
     p->replicas = nodes;
     p->eligible = eligible;
-    p->wounded &= nodes;
-    p->damaged_on &= nodes;
+    /* Who goes and comes back may not have heard of it in between, and has its folder still. */
+    p->damaged_on = p->ever_damaged_on & nodes;
+    p->wounded = (p->wounded & nodes) | p->damaged_on;
     if (!was_at_risk && oracle_is_at_risk(o, topic, partition))
         cut(p);
 }
@@ -396,6 +397,7 @@ static void damage(struct oracle *o, int topic, int32_t partition, int node)
         return;
     }
     p->damaged_on |= 1u << node;
+    p->ever_damaged_on |= 1u << node;
     wound(o, t, p, node);
     p->wounded_in[node] = o->lives[node] - 1;
 }

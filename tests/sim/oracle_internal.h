@@ -46,6 +46,7 @@ struct part {
     uint32_t replicas;                      /* bits by node; 0: not known */
     uint32_t wounded;                       /* of them */
     uint32_t damaged_on;                    /* of the wounded: for ever */
+    uint32_t ever_damaged_on;               /* also of who is no replica any more */
     uint32_t eligible;                      /* in the ISR or the ELR; 0: not known, or nobody */
     uint32_t movers;                        /* who may have come, or gone */
     uint32_t target;                        /* where they are in the end; 0: not certain */
