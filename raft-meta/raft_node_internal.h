@@ -151,7 +151,7 @@ struct raft_node {
     raft_index unsettled_match;
     uint64_t dialed_epoch; /* image_voters_epoch() of the voters that are dialed */
     bool dials_recalled;   /* those of the last life, too, until it has caught up */
-    uint64_t led_ns;       /* libraft heard a leader then */
+    uint64_t led_ns;       /* libraft heard a leader then that it can answer */
 
     struct sessions *sessions; /* NULL: this node has none */
     struct loop_timer beat;

@@ -100,6 +100,14 @@ static raft_id leader_raft_id(const struct raft_node *n, const char **address)
     return *address != NULL ? id : 0;
 }
 
+/* A leader that became a voter while this one was away is heard, and not dialed: it is never told
+ * where this log ends. Its address must come by the feed, as if nobody led. */
+static bool can_answer(const struct raft_node *n, int32_t leader)
+{
+    return leader == n->o.node_id ||
+           (leader >= 0 && n->transport != NULL && transport_peer(n->transport, leader) != NULL);
+}
+
 void quorum_refresh_leader(struct raft_node *n)
 {
     struct uuid directory;
@@ -113,7 +121,7 @@ void quorum_refresh_leader(struct raft_node *n)
         term = n->raft.current_term;
         n->seen_leader = guard_leader(n->guard);
         n->seen_term = term;
-        if (n->seen_leader != 0)
+        if (can_answer(n, id))
             n->led_ns = node_now_ns(n) - guard_leader_age_ms(n->guard) * 1000000;
     }
     if (node_observes(n) && feed_id >= 0 && (id < 0 || feed_term > term)) {
