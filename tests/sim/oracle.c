@@ -545,6 +545,19 @@ static void check_epoch(struct oracle *o, const struct sent *v, struct entry *e,
                       epoch);
 }
 
+/* One of these cuts is known to have taken the offset, and another came after it: then a replica
+ * may have led that had missed the first, and has what that took. */
+static bool may_be_back(const struct oracle *o, const struct sent *v, int from, int until,
+                        int64_t offset)
+{
+    const struct part *p = part_at(o, v->topic, v->partition);
+
+    for (int i = from; i + 1 < until && topic_at(o, v->topic)->replicas > 1; i++)
+        if (p->cuts[i].most <= offset)
+            return true;
+    return false;
+}
+
 /* `value` was at `offset` at a time when there had been `cuts` cuts, in a batch of this epoch (-1:
  * not known). */
 static void learn(struct oracle *o, uint64_t value, int64_t offset, int cuts, int32_t epoch)
@@ -559,7 +572,10 @@ static void learn(struct oracle *o, uint64_t value, int64_t offset, int cuts, in
         check_replaced(o, v, value, e, offset, cuts);
     /* Unless it was sent again since: then it may have been lost, and stored anew in its place. */
     if (e->value == value && v->last_cuts <= MIN(e->cuts, cuts)) {
-        survived(o, v->topic, v->partition, MIN(e->cuts, cuts), MAX(e->cuts, cuts), offset + 1);
+        int from = MIN(e->cuts, cuts), until = MAX(e->cuts, cuts);
+
+        if (!may_be_back(o, v, from, until, offset))
+            survived(o, v->topic, v->partition, from, until, offset + 1);
         check_epoch(o, v, e, offset, epoch);
     }
     /* Appended after the last cut, so the log ended here or below. */
