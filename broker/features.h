@@ -27,7 +27,8 @@ struct supported_feature {
  *   5  a reassignment drops no replica that may hold what others lack, and ends when all of its
  *      target is in sync; an unclean election by hand lets an empty log lead on a disk that has
  *      replaced another; an unclean leader is known as one also where it was the only replica
- *   6  a cancelled reassignment leaves what was acknowledged on as many replicas as the min ISR
+ *   6  a cancelled reassignment leaves what was acknowledged on as many replicas as the min ISR; a
+ *      new min ISR that the ISR does not reach leaves the ELR as it is
  */
 static const struct supported_feature supported_features[] = {
     {"fluxmq.version", 1, 6},

@@ -20,6 +20,8 @@
  * replica's disk was replaced. */
 #define LONGEST_LOG_LEVEL 4
 #define LOST_LOG_LEVEL    5
+/* Before, every change of the effective min ISR ended the ELR. */
+#define ELR_STAYS_LEVEL 6
 
 /* A partition's state taken apart; `pub` points into the arrays once it is put together. */
 struct partition_edit {
@@ -312,6 +314,16 @@ static bool drops_replica(const struct partition_image *before, const struct par
     return false;
 }
 
+/* [H6] Whether the leader may acknowledge, under the new min ISR of `n`, what a member of the ELR
+ * has not got. Else those still have all, and may soon be the only ones (P1). */
+static bool new_min_isr_ends_elr(const struct image *i, const struct partition_image *n,
+                                 int16_t isr_count)
+{
+    return n->leader >= 0 && !MUTANT(29) &&
+           (isr_count >= n->effective_min_isr ||
+            image_feature(i, "fluxmq.version") < ELR_STAYS_LEVEL);
+}
+
 bool partition_apply(struct fsm_step *s, const struct topic_image *t, int32_t partition,
                      const struct replica_change *c)
 {
@@ -346,8 +358,9 @@ bool partition_apply(struct fsm_step *s, const struct topic_image *t, int32_t pa
     } else if (c->recovery >= 0) {
         n.leader_recovery = (uint8_t)c->recovery;
     }
-    if (n.leader >= 0 && n.effective_min_isr != p->effective_min_isr && !MUTANT(29))
-        e.elr_count = 0; /* H6 */
+    if (n.effective_min_isr != p->effective_min_isr &&
+        new_min_isr_ends_elr(s->after, &n, e.isr_count))
+        e.elr_count = 0;
     if (c->durable >= 0)
         n.durable = c->durable != 0 && e.elr_count == 0;
     settle_last_known(p, c, n.leader, unclean, &e);
@@ -395,9 +408,7 @@ void topic_recompute_min_isr(struct fsm_step *s, struct str topic)
         if (effective == p->effective_min_isr)
             continue;
         n.effective_min_isr = effective;
-        /* H6: under the new value a leader may acknowledge what an ELR member has not got. While
-         * there is no leader nobody acknowledges, and the members stay the only safe choice. */
-        if (n.leader >= 0 && !MUTANT(29))
+        if (new_min_isr_ends_elr(s->after, &n, n.isr_count))
             n.elr_count = 0;
         partition_store(s, &id, i, &n);
         /* Before level 5 a reassignment may have waited for more members than are asked for now. */

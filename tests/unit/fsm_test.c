@@ -345,6 +345,26 @@ static void min_isr_change_ends_elr(void **state)
         "Broker-level min.insync.replicas cannot be altered while ELR is enabled.");
 }
 
+/* Nothing is acknowledged under a min ISR that is not reached: who had everything has it still, and
+ * leads when the leader has lost its page cache. */
+static void raised_min_isr_leaves_elr(void **state)
+{
+    struct meta *m = *state;
+
+    image_put_feature(m->image, STR_LIT("fluxmq.version"), 6);
+    create_on_three(m);
+    assert_int_equal(meta_do(m, fence(m, 1)), ERR_NONE);
+    assert_int_equal(meta_do(m, fence(m, 2)), ERR_NONE);
+    assert_int_equal(meta_do(m, set_config(CONFIG_TOPIC, "t", "min.insync.replicas",
+                                           META_SET_CONFIGS__OP__SET, "3")),
+                     ERR_NONE);
+    assert_ids(partition_of(m, "t", 0), elr, 2);
+    assert_int_equal(meta_do(m, set_config(CONFIG_TOPIC, "t", "min.insync.replicas",
+                                           META_SET_CONFIGS__OP__SET, "1")),
+                     ERR_NONE);
+    assert_int_equal(partition_of(m, "t", 0)->elr_count, 0);
+}
+
 /* One node, one replica: a restart leads again at once, with a new leader epoch [H3, H21b]. */
 static void single_replica_leads_after_restart(void **state)
 {
@@ -1232,6 +1252,7 @@ int main(void)
         THREE(leader_moves_when_its_node_is_fenced),
         THREE(elr_keeps_those_who_leave_below_min_isr),
         THREE(min_isr_change_ends_elr),
+        THREE(raised_min_isr_leaves_elr),
         ONE(single_replica_leads_after_restart),
         ONE(suspect_single_replica_leads_and_is_counted),
         ONE(synced_topics_lose_nothing_with_the_page_cache),
