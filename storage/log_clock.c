@@ -108,17 +108,27 @@ static struct removal *take_due(struct log_manager *m)
     return due;
 }
 
+static bool lies_in(const struct log_dir *d, const char *path)
+{
+    size_t size = strlen(d->path);
+
+    return strncmp(path, d->path, size) == 0 && path[size] == '/';
+}
+
 /* A folder is emptied only under its last name: after a power failure it would otherwise stand
- * under the old one again, without what says whose it is. */
-static bool sync_names(struct log_manager *m)
+ * under the old one again, without what says whose it is. In a directory that has failed no name is
+ * certain: that is for the next start. */
+static bool may_empty(struct log_manager *m, const char *path)
 {
     struct errmsg why;
 
     for (int i = 0; i < m->dir_count; i++) {
         struct log_dir *d = &m->dirs[i];
+        bool offline = atomic_load(&d->offline) != NULL;
 
-        if (atomic_load(&d->offline) == NULL &&
-            log_dir_sync_names(d, atomic_load(&d->names_changed), &why) != ERR_NONE) {
+        if (offline && lies_in(d, path))
+            return false;
+        if (!offline && log_dir_sync_names(d, atomic_load(&d->names_changed), &why) != ERR_NONE) {
             log_warn(m->logger, "storage", "%s", why.text);
             return false;
         }
@@ -167,7 +177,7 @@ static void removal_job(struct job *j)
             log_manager_unref(m);
             return;
         }
-        if (sync_names(m) && remove_folder(m, r->path, &why) != ERR_NONE)
+        if (may_empty(m, r->path) && remove_folder(m, r->path, &why) != ERR_NONE)
             log_warn(m->logger, "storage", "%s", why.text);
         free(r->path);
         free(r);
