@@ -214,9 +214,11 @@ static bool stop_node(struct faults *f, int node)
     }
     if (machine_exit_code(m) > 0)
         ended_by_itself(f, node);
-    else
+    else if (machine_stopped_cleanly(m))
         oracle_stopped(f->run->oracle, node);
-    return machine_exit_code(m) <= 0;
+    else
+        oracle_killed(f->run->oracle, node);
+    return machine_stopped_cleanly(m);
 }
 
 void faults_stop(struct faults *f)

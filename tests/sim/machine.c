@@ -48,6 +48,7 @@ struct machine {
     int64_t skew_ms;
     struct incarnation *now; /* NULL: it is not running */
     int exit_code;
+    bool stopped_cleanly; /* with that code */
     uint64_t exit_ns;
     char exit_reason[512];
 };
@@ -78,6 +79,7 @@ static void end(struct incarnation *i, int code, const char *why)
     struct machine *m = i->machine;
 
     m->exit_code = code;
+    m->stopped_cleanly = i->stopped;
     m->exit_ns = sim_now(m->sim);
     (void)snprintf(m->exit_reason, sizeof m->exit_reason, "%s", why);
     sim_trace(m->sim, "%s exits with %d: %s", m->name, code, why);
@@ -376,6 +378,11 @@ void machine_stop(struct machine *m)
 int machine_exit_code(const struct machine *m)
 {
     return m->exit_code;
+}
+
+bool machine_stopped_cleanly(const struct machine *m)
+{
+    return m->exit_code == 0 && m->stopped_cleanly;
 }
 
 uint64_t machine_exit_ns(const struct machine *m)

@@ -57,6 +57,8 @@ bool machine_is_outdated(const struct machine *m); /* as it runs now */
 /* The node ended by itself (fatal error of the quorum's directory): exit code, -1 while it runs or
  * after a crash. */
 int machine_exit_code(const struct machine *m);
+/* A node that is told to stop before it is ready ends with 0 too, but syncs nothing (main.c). */
+bool machine_stopped_cleanly(const struct machine *m);
 uint64_t machine_exit_ns(const struct machine *m); /* when, in virtual time */
 /* What the node logged when it ended so. */
 const char *machine_exit_reason(const struct machine *m);
