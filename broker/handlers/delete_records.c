@@ -2,6 +2,10 @@
  *
  * The leader moves its own start at once; the answer waits until every live replica has moved too
  * (the low watermark), or the timeout is over, and until the new start is on stable storage.
+ *
+ * A follower that has moved shows that we still lead. But one that is away and eligible all the
+ * same (KIP-966) is not waited for, and may lead by now without our knowing: then the answer needs
+ * a linearizable check [H48h].
  */
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/target.h"
@@ -12,11 +16,14 @@ struct deletion {
     struct delete_records_response_delete_records_partition_result *out;
     struct replica *replica;
     int64_t requested;
-    bool waits;
+    int32_t leader_epoch; /* before the check */
+    bool waits, needs_check;
 };
 
 struct delete_records {
     struct waiter waiter; /* first: waiter_of() */
+    struct barrier_wait barrier;
+    struct request *request;
     struct deletion *deletions;
     int32_t count, waiting;
 };
@@ -26,8 +33,19 @@ static void release_replica(void *p)
     replica_unref(p);
 }
 
+/* NULL when its topic is gone. */
+static const struct partition_image *partition_of(const struct request *r, const struct deletion *d)
+{
+    const struct log_identity *id = log_identity(replica_log(d->replica));
+    const struct topic_image *t = image_topic_by_id(request_image(r), &id->topic_id);
+
+    return t != NULL ? topic_partition(t, id->partition) : NULL;
+}
+
 static void settle(struct delete_records *s, struct deletion *d, enum err e)
 {
+    if (e == ERR_UNKNOWN_TOPIC_OR_PARTITION && d->replica != NULL)
+        e = target_removed(s->request, d->replica, false);
     d->out->error_code = err_to_wire(e);
     if (d->waits)
         s->waiting--;
@@ -45,7 +63,6 @@ static void begin(struct request *r, struct delete_records *s, struct str topic,
         e = target_is_internal(topic)
                 ? ERR_INVALID_TOPIC_EXCEPTION
                 : replica_delete_records(d->replica, offset, &d->requested, &d->out->low_watermark);
-        e = target_just_found(e);
     }
     if (e != ERR_NONE || d->out->low_watermark >= d->requested) {
         settle(s, d, e);
@@ -59,12 +76,8 @@ static void look(struct delete_records *s, struct deletion *d)
 {
     enum err e = ERR_NONE;
 
-    if (!d->waits || !replica_deleted(d->replica, d->requested, &d->out->low_watermark, &e))
-        return;
-    settle(s, d,
-           e == ERR_UNKNOWN_TOPIC_OR_PARTITION
-               ? target_removed(s->waiter.request, d->replica, false)
-               : e);
+    if (d->waits && replica_deleted(d->replica, d->requested, &d->out->low_watermark, &e))
+        settle(s, d, e);
 }
 
 /* [pool] The new starts outlive a crash before anyone hears of them. */
@@ -85,9 +98,50 @@ static void save(struct request *r)
     }
 }
 
+static void on_checked(struct barrier_wait *w)
+{
+    struct delete_records *s = CONTAINER_OF(w, struct delete_records, barrier);
+    struct request *r = s->request;
+
+    for (int32_t i = 0; i < s->count; i++) {
+        struct deletion *d = &s->deletions[i];
+
+        if (!d->needs_check)
+            continue;
+
+        const struct partition_image *p = partition_of(r, d);
+
+        if (w->err != ERR_NONE)
+            settle(s, d, ERR_REQUEST_TIMED_OUT);
+        else if (p == NULL)
+            settle(s, d, ERR_UNKNOWN_TOPIC_OR_PARTITION);
+        else if (p->leader != r->home->config->node_id || p->leader_epoch != d->leader_epoch)
+            settle(s, d, ERR_NOT_LEADER_OR_FOLLOWER);
+        if (d->out->error_code != ERR_NONE)
+            d->out->low_watermark = -1;
+    }
+    request_on_pool(r, JOB_SYNC, save, request_send);
+}
+
 static void finish(struct request *r)
 {
-    request_on_pool(r, JOB_SYNC, save, request_send);
+    struct delete_records *s = r->handler_state;
+    bool any = false;
+
+    for (int32_t i = 0; i < s->count; i++) {
+        struct deletion *d = &s->deletions[i];
+        const struct partition_image *p =
+            d->out->error_code == ERR_NONE ? partition_of(r, d) : NULL;
+
+        if (p != NULL && p->elr_count + p->last_known_elr_count > 0) {
+            d->leader_epoch = p->leader_epoch;
+            d->needs_check = any = true;
+        }
+    }
+    if (any)
+        raft_node_barrier(r->home->raft, &s->barrier);
+    else
+        on_checked(&s->barrier);
 }
 
 static void check(struct request *r)
@@ -135,6 +189,12 @@ void handle_delete_records(struct request *r)
         return;
     }
     r->handler_state = s;
+    s->request = r;
+    s->barrier = (struct barrier_wait){
+        .loop = r->worker->loop,
+        .done = on_checked,
+        .deadline_ns = request_now_ns(r) + (uint64_t)MAX(in->timeout_ms, 0) * 1000000u,
+    };
     REQUEST_ARRAY(r, out->topics, in->topics.n,
                   delete_records_response_delete_records_topic_result);
     for (int32_t t = 0; t < in->topics.n; t++) {
@@ -158,7 +218,6 @@ void handle_delete_records(struct request *r)
         request_overflow(r);
         return;
     }
-    waiter_set_deadline(&s->waiter,
-                        request_now_ns(r) + (uint64_t)MAX(in->timeout_ms, 0) * 1000000u);
+    waiter_set_deadline(&s->waiter, s->barrier.deadline_ns);
     check(r); /* nothing stands in a list yet: it looks at all */
 }

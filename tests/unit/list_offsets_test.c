@@ -459,6 +459,43 @@ static void deletion_waits_for_live_replicas(void **state)
     assert_int_equal(f->logs[0].start, 30);
 }
 
+static struct barrier_wait *check_asked;
+
+void raft_node_barrier(struct raft_node *n, struct barrier_wait *w)
+{
+    (void)n;
+    check_asked = w;
+}
+
+/* An eligible replica that is away may lead by now [H48h]. */
+static void deletion_asks_the_quorum_who_leads(void **state)
+{
+    static const struct {
+        enum err check;
+        int32_t leader;
+        enum err answer;
+    } cases[] = {{ERR_NONE, 1, ERR_NONE},
+                 {ERR_REQUEST_TIMED_OUT, 1, ERR_REQUEST_TIMED_OUT},
+                 {ERR_NONE, 2, ERR_NOT_LEADER_OR_FOLLOWER}};
+    struct fixture *f = *state;
+
+    f->config.node_id = 1;
+    f->image.here.elr_count = 1;
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        const struct delete_records_response_delete_records_partition_result *p =
+            trim(f, "a", 0, 30);
+
+        expect_end(f, PENDING);
+        f->image.here.leader = cases[i].leader;
+        check_asked->err = cases[i].check;
+        check_asked->done(check_asked);
+        fixture_run(f);
+        expect_end(f, SENT);
+        assert_int_equal(p->error_code, cases[i].answer);
+        assert_int_equal(p->low_watermark, cases[i].answer == ERR_NONE ? 30 : -1);
+    }
+}
+
 /* ---- InitProducerId ---- */
 
 static void ask_for_id(struct fixture *f)
@@ -579,6 +616,7 @@ int main(void)
         fixture_test(records_are_deleted),
         fixture_test(what_cannot_be_deleted_is_refused),
         fixture_test(deletion_waits_for_live_replicas),
+        fixture_test(deletion_asks_the_quorum_who_leads),
         fixture_test(ids_come_from_blocks),
         fixture_test(without_a_block_producers_try_again),
         fixture_test(identities_are_checked),
