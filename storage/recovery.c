@@ -269,7 +269,8 @@ static enum err walk(struct recovery *r, struct segment *s, struct file *f, uint
     struct batch_reader reader;
     struct record_batch b;
     int32_t epoch = w->epochs ? r->epoch : INT32_MIN;
-    int64_t doubtful = -1; /* the batch just accounted for, if it left a gap or began an epoch */
+    int64_t last = -1;                          /* position of the batch just accounted for */
+    bool left_gap = false, began_epoch = false; /* what it did that its successor may contradict */
     enum err e;
 
     w->doubtful = -1;
@@ -279,10 +280,13 @@ static enum err walk(struct recovery *r, struct segment *s, struct file *f, uint
                       w->check_crc ? BATCH_READER_LARGE : BATCH_READER_SMALL);
     while ((e = batch_reader_next(&reader, w->check_crc && !MUTANT(19), &b, &r->why)) == ERR_NONE) {
         bool gap = b.base_offset != s->next_offset;
-        bool new_epoch = epoch != INT32_MIN && b.partition_leader_epoch > epoch;
 
         if (!fits(r, s, &b, w, epoch)) {
-            w->doubtful = doubtful;
+            /* A lost page may take the base offset alone of the first batch that was not synced.
+             * That says nothing of the epoch before it, nor against the recovery point. */
+            if ((began_epoch && b.partition_leader_epoch < epoch) ||
+                (left_gap && gap && s->next_offset != r->recovery_point))
+                w->doubtful = last;
             return ERR_CORRUPT;
         }
         e = store_when_large(r, s);
@@ -291,7 +295,9 @@ static enum err walk(struct recovery *r, struct segment *s, struct file *f, uint
         if (w->unsynced == UINT64_MAX && record_batch_last_offset(&b) >= r->recovery_point)
             w->unsynced = s->size_bytes;
         r->gaps = r->gaps || gap || b.record_count != b.last_offset_delta + 1;
-        doubtful = gap || new_epoch ? (int64_t)s->size_bytes : -1;
+        last = (int64_t)s->size_bytes;
+        left_gap = gap;
+        began_epoch = epoch != INT32_MIN && b.partition_leader_epoch > epoch;
         epoch = b.partition_leader_epoch;
         if (w->epochs && epoch > leader_epochs_latest(&r->l->epochs))
             leader_epochs_assign(&r->l->epochs, epoch, b.base_offset);

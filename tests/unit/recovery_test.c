@@ -587,6 +587,34 @@ static void epoch_that_goes_back_ends_the_log(void **state)
     assert_int_equal(log_latest_epoch(f->log), 5);
 }
 
+/* A page ends eight bytes into the first batch that was not synced, and is not written again: the
+ * CRC of that batch is right, and its base offset is not the fault of the one before. */
+static void lost_base_offset_ends_the_log(void **state)
+{
+    struct log_fixture *f = *state;
+    static const uint8_t zeros[8];
+    char path[1024];
+
+    assert_int_equal(log_fixture_append(f, .leader_epoch = 1), ERR_NONE);
+    assert_int_equal(log_fixture_append(f, .leader_epoch = 2), ERR_NONE);
+    sync_and_checkpoint(f);
+
+    int64_t synced = log_end_offset(f->log);
+    off_t position = (off_t)log_active(f->log)->size_bytes;
+
+    assert_int_equal(log_fixture_append(f, .leader_epoch = 2), ERR_NONE);
+    log_fixture_crash(f);
+
+    int fd = open(log_fixture_path(f, path, FIRST), O_WRONLY);
+
+    assert_int_equal(pwrite(fd, zeros, sizeof zeros, position), sizeof zeros);
+    assert_int_equal(close(fd), 0);
+    log_fixture_open(f);
+    assert_null(log_offline_reason(f->log));
+    assert_int_equal(log_end_offset(f->log), synced);
+    assert_int_equal(log_latest_epoch(f->log), 2);
+}
+
 /* ---- hints of another log, or of another time ---- */
 
 static void checkpoint(struct log_fixture *f, const char *name, long long offset)
@@ -1738,6 +1766,7 @@ int main(void)
         TEST(overlap_below_is_noticed),
         TEST(empty_overlap_is_removed),
         TEST(epoch_that_goes_back_ends_the_log),
+        TEST(lost_base_offset_ends_the_log),
         TEST(recovery_point_behind_the_end_is_noticed),
         TEST(index_of_another_segment_misleads_nobody),
         TEST(snapshot_ahead_of_the_log_is_passed_over),
