@@ -13,6 +13,7 @@
 #include "raft-meta/fsm.h"
 
 #define AUTO_CREATE_TIMEOUT_MS 5000
+#define LINGER_MS              1000
 #define METADATA_TOPIC         "__cluster_metadata"
 
 /* Without an authorizer everything is allowed; Kafka then answers every operation of the resource
@@ -37,6 +38,17 @@ static int32_t shown_count(const struct image *i, const char *listener, bool fen
          b = image_broker_next(i, b->id))
         n += shown(b, listener, fenced_too);
     return n;
+}
+
+/* Who asks where its topics are is told of a node that has just died a moment longer, as one that
+ * leads nothing. librdkafka, when one answer both moves partitions and drops their former leader,
+ * may leave them with no broker until its next tick of a second. */
+static bool lingers(const struct request *r, const struct broker_image *b)
+{
+    const struct metadata_request *in = r->body;
+
+    return b->fenced && !b->in_controlled_shutdown && !str_is_null(b->fence_cause) &&
+           in->topics.n > 0 && llabs(request_unix_ms(r) - b->state_ms) < LINGER_MS;
 }
 
 /* [H36]: a live broker: the one whose raft member leads, when clients can reach it. */
@@ -229,20 +241,21 @@ static bool fill_metadata(struct request *r, const struct image *i)
     out->controller_id = controller_of(r, i);
     if (in->include_cluster_authorized_operations)
         out->cluster_authorized_operations = CLUSTER_OPERATIONS;
-    if (!CODEC_ARRAY(&r->arena, out->brokers, shown_count(i, listener, false),
+    if (!CODEC_ARRAY(&r->arena, out->brokers, shown_count(i, listener, true),
                      metadata_response_metadata_response_broker))
         return false;
     for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
          b = image_broker_next(i, b->id)) {
         const struct endpoint_image *e = node_endpoint(b, listener);
 
-        if (!shown(b, listener, false))
+        if (!shown(b, listener, lingers(r, b)))
             continue;
         out->brokers.v[n].node_id = b->id;
         out->brokers.v[n].host = e->host;
         out->brokers.v[n].port = e->port;
         out->brokers.v[n++].rack = b->rack;
     }
+    out->brokers.n = n;
     if (wants_all(r))
         return fill_all(r, i, out);
     if (!CODEC_ARRAY(&r->arena, out->topics, in->topics.n,

@@ -93,9 +93,11 @@ int64_t node_broker_epoch(const struct node *n)
 
 const struct endpoint_image *node_endpoint(const struct broker_image *b, const char *listener)
 {
+    static const struct endpoint_image endpoint = {.port = 9092};
+
     (void)b;
     (void)listener;
-    return NULL;
+    return &endpoint;
 }
 
 void node_after_transitions(struct node *n, struct loop *loop, struct message *m)
@@ -480,6 +482,36 @@ static void syncs_name_their_protocol(void **state)
     }
 }
 
+static int32_t brokers_told(struct fixture *f, bool of_a_topic)
+{
+    struct metadata_request *in = request(f, API_METADATA, 12);
+
+    in->topics.n = 0;
+    if (of_a_topic) {
+        assert_true(
+            CODEC_ARRAY(&f->r.arena, in->topics, 1, metadata_request_metadata_request_topic));
+        in->topics.v[0].name = STR_LIT("t");
+    }
+    return ((const struct metadata_response *)ask(f, handle_metadata))->brokers.n;
+}
+
+static void a_dead_node_is_listed_a_moment_longer(void **state)
+{
+    struct fixture *f = *state;
+    struct image *i = image_edit(f->m->image);
+    struct broker_image dead = *image_broker(i, 2);
+
+    dead.fence_cause = STR_LIT("its process is gone");
+    dead.state_ms = f->t.unix_ms;
+    image_put_broker(i, &dead);
+    image_unref(f->m->image);
+    f->m->image = i;
+    assert_int_equal(brokers_told(f, true), 2);
+    assert_int_equal(brokers_told(f, false), 1); /* a tool would go on to ask each of them */
+    f->t.unix_ms += 1000;
+    assert_int_equal(brokers_told(f, true), 1);
+}
+
 /* A list of all that a large cluster has takes long, in which the worker serves others. */
 static void long_lists_are_made_on_the_pool(void **state)
 {
@@ -569,6 +601,7 @@ int main(void)
         T(old_versions_know_no_past),
         T(transactions_are_refused_for_good),
         T(syncs_name_their_protocol),
+        T(a_dead_node_is_listed_a_moment_longer),
         T(long_lists_are_made_on_the_pool),
         T(offsets_of_all_groups_are_told),
     };
