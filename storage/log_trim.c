@@ -29,9 +29,9 @@ enum order { OLDEST_FIRST, YOUNGEST_FIRST };
 /* To free a large file takes the file system long, and whoever makes room, rolls or syncs waits for
  * `structure`. So the files are only moved away here; the clock removes them. Views hold the inode;
  * they read on. ERR_IO, which is final: one stays, and with it those that were to go after it, or
- * the next start would find a hole. */
+ * the next start would find a hole. `spared`: the offset of a snapshot that stays, or -1. */
 static enum err remove_segments(struct log *l, struct segment **gone, int count, enum order order,
-                                struct errmsg *why)
+                                int64_t spared, struct errmsg *why)
 {
     /* The records first: what a crash leaves behind is a hint without them, which the next start
      * removes. */
@@ -47,10 +47,11 @@ static enum err remove_segments(struct log *l, struct segment **gone, int count,
     log_wait_for_openers(l);
     for (int i = 0; i < count; i++) {
         struct segment *s = gone[order == OLDEST_FIRST ? i : count - 1 - i];
+        size_t hint_count = ARRAY_COUNT(hints) - (s->base_offset == spared); /* it is the last */
 
         if (e == ERR_NONE && (!can_move || !move_file(l, s->base_offset, ".log", trash)))
             e = log_remove_file(l, s->base_offset, ".log", why);
-        for (size_t k = 0; e == ERR_NONE && k < ARRAY_COUNT(hints); k++) {
+        for (size_t k = 0; e == ERR_NONE && k < hint_count; k++) {
             if (!can_move || !move_file(l, s->base_offset, hints[k], trash))
                 log_discard_file(l, s->base_offset, hints[k]);
         }
@@ -180,7 +181,7 @@ int log_delete_below_start(struct log *l)
         l->directory_dirty = true;
     }
     mutex_unlock(&l->lock);
-    e = remove_segments(l, gone, count, OLDEST_FIRST, &why);
+    e = remove_segments(l, gone, count, OLDEST_FIRST, -1, &why);
     free(gone);
     if (e == ERR_NONE)
         e = keep_identity(l, count > 0, &why);
@@ -321,7 +322,7 @@ int log_maintain(struct log *l, int64_t offset_limit, int64_t now_unix_ms)
 
 /* ---- truncation ---- */
 
-static enum err take_out(struct log *l, int from, struct errmsg *why)
+static enum err take_out(struct log *l, int from, int64_t spared, struct errmsg *why)
 {
     struct segment **gone;
     int count;
@@ -337,7 +338,8 @@ static enum err take_out(struct log *l, int from, struct errmsg *why)
         l->segment_count = from;
     mutex_unlock(&l->lock);
 
-    enum err e = remove_segments(l, gone, count, YOUNGEST_FIRST, why); /* a crash leaves no hole */
+    /* In this order a crash leaves no hole. */
+    enum err e = remove_segments(l, gone, count, YOUNGEST_FIRST, spared, why);
 
     free(gone);
     return e;
@@ -743,7 +745,8 @@ static enum err truncate_files(struct log *l, int64_t offset, const struct cut *
     *renamed = l->segment_count > c->keep;
     mutex_unlock(&l->lock);
 
-    enum err e = take_out(l, c->keep, why);
+    /* Where no segment stays, the first one's snapshot alone knows who wrote before it (S5). */
+    enum err e = take_out(l, c->keep, c->keep == 0 && offset > 0 ? offset : -1, why);
 
     set_cut_end(l, c->segment != NULL ? c->segment->next_offset : offset);
     if (c->segment == NULL || e != ERR_NONE)
@@ -920,7 +923,7 @@ enum err log_restart(struct log *l, int64_t offset, const uint8_t *producers, si
     if (may) {
         e = lower_checkpoints(l, offset, &why);
         if (e == ERR_NONE) {
-            e = take_out(l, 0, &why);
+            e = take_out(l, 0, -1, &why);
             set_empty(l, offset);
             if (e == ERR_NONE)
                 e = begin_empty(l, offset, producers, size, &why);

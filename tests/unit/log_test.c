@@ -1155,6 +1155,34 @@ static void a_log_that_begins_anew_knows_the_producers(void **state)
     assert_int_equal(log_end_offset(f->log), 6);
 }
 
+/* P5: a log that is cut to its start may lead next, and has nobody to ask who wrote before it. */
+static void a_log_cut_to_its_start_knows_the_producers(void **state)
+{
+    struct log_fixture *f = *state;
+    const struct batch_spec deleted = {.records = 2, .producer_id = 7};
+    struct log_append_result r;
+    size_t size;
+    uint8_t *told;
+
+    assert_int_equal(log_fixture_append_spec(f, deleted, &r), ERR_NONE);
+    told = log_producers_before(f->log, 2, &size);
+    assert_int_equal(log_restart(f->log, 2, told, size), ERR_NONE);
+    free(told);
+    assert_int_equal(log_fixture_append(f, .records = 2, .producer_id = 7, .sequence = 2),
+                     ERR_NONE);
+    assert_int_equal(log_truncate(f->log, 2), ERR_NONE);
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(log_fixture_append_spec(f, deleted, &r), ERR_NONE);
+        assert_true(r.duplicate);
+        assert_int_equal(r.base_offset, 0);
+        log_fixture_crash(f);
+        log_fixture_open(f);
+    }
+    assert_int_equal(log_fixture_append(f, .records = 2, .producer_id = 7, .sequence = 2),
+                     ERR_NONE);
+    assert_int_equal(log_end_offset(f->log), 4); /* what was cut is stored anew */
+}
+
 /* P5: what a clean stop wrote down of the producers is not taken for what the leader has to tell:
  * others have written since. */
 static void a_log_that_begins_anew_forgets_its_own_snapshots(void **state)
@@ -1292,6 +1320,7 @@ int main(void)
         TEST(a_cut_at_the_end_drops_epochs_without_records),
         TEST(a_log_begins_anew),
         TEST(a_log_that_begins_anew_knows_the_producers),
+        TEST(a_log_cut_to_its_start_knows_the_producers),
         TEST(a_log_that_begins_anew_forgets_its_own_snapshots),
         TEST(timestamps_are_found_by_record),
         TEST(batches_without_records_to_walk_are_found),
