@@ -33,15 +33,6 @@ static void release_replica(void *p)
     replica_unref(p);
 }
 
-/* NULL when its topic is gone. */
-static const struct partition_image *partition_of(const struct request *r, const struct deletion *d)
-{
-    const struct log_identity *id = log_identity(replica_log(d->replica));
-    const struct topic_image *t = image_topic_by_id(request_image(r), &id->topic_id);
-
-    return t != NULL ? topic_partition(t, id->partition) : NULL;
-}
-
 static void settle(struct delete_records *s, struct deletion *d, enum err e)
 {
     if (e == ERR_UNKNOWN_TOPIC_OR_PARTITION && d->replica != NULL)
@@ -109,7 +100,7 @@ static void on_checked(struct barrier_wait *w)
         if (!d->needs_check)
             continue;
 
-        const struct partition_image *p = partition_of(r, d);
+        const struct partition_image *p = target_partition_of(r, d->replica);
 
         if (w->err != ERR_NONE)
             settle(s, d, ERR_REQUEST_TIMED_OUT);
@@ -131,7 +122,7 @@ static void finish(struct request *r)
     for (int32_t i = 0; i < s->count; i++) {
         struct deletion *d = &s->deletions[i];
         const struct partition_image *p =
-            d->out->error_code == ERR_NONE ? partition_of(r, d) : NULL;
+            d->out->error_code == ERR_NONE ? target_partition_of(r, d->replica) : NULL;
 
         if (p != NULL && p->elr_count + p->last_known_elr_count > 0) {
             d->leader_epoch = p->leader_epoch;

@@ -23,12 +23,17 @@ enum err target_replica(const struct request *r, const struct topic_image *t, bo
     return *out != NULL ? ERR_NONE : ERR_NOT_LEADER_OR_FOLLOWER;
 }
 
-enum err target_removed(const struct request *r, struct replica *replica, bool by_id)
+const struct partition_image *target_partition_of(const struct request *r, struct replica *replica)
 {
     const struct log_identity *id = log_identity(replica_log(replica));
     const struct topic_image *t = image_topic_by_id(request_image(r), &id->topic_id);
 
-    if (t != NULL && topic_partition(t, id->partition) != NULL)
+    return t != NULL ? topic_partition(t, id->partition) : NULL;
+}
+
+enum err target_removed(const struct request *r, struct replica *replica, bool by_id)
+{
+    if (target_partition_of(r, replica) != NULL)
         return ERR_NOT_LEADER_OR_FOLLOWER;
     return by_id ? ERR_UNKNOWN_TOPIC_ID : ERR_UNKNOWN_TOPIC_OR_PARTITION;
 }

@@ -27,6 +27,8 @@ MUST_USE enum err target_whole_replica(const struct request *r, const struct top
 /* The same for a topic that is named. */
 MUST_USE enum err target_named_replica(const struct request *r, struct str topic, int32_t partition,
                                        struct replica **out);
+/* What the image says of a replica's partition now; NULL when its topic is gone. */
+const struct partition_image *target_partition_of(const struct request *r, struct replica *replica);
 /* What to tell of a replica that was removed while it was held: its topic was deleted [H19], or it
  * moved to other nodes. */
 enum err target_removed(const struct request *r, struct replica *replica, bool by_id);
