@@ -209,7 +209,9 @@ static bool has_replica(const struct part *p, int node)
  * elected who has it. */
 static bool over_budget(const struct topic *t, const struct part *p)
 {
-    return __builtin_popcount(p->wounded) >= t->min_isr && (p->eligible & ~p->wounded) == 0;
+    int budget = p->left_eligible > 0 ? MIN(p->left_eligible, t->min_isr) : t->min_isr;
+
+    return __builtin_popcount(p->wounded) >= budget && (p->eligible & ~p->wounded) == 0;
 }
 
 static void wound(const struct oracle *o, const struct topic *t, struct part *p, int node)
@@ -247,9 +249,21 @@ void oracle_moved(struct oracle *o, int topic, int32_t partition, uint32_t nodes
         cut(p);
     p->replicas = nodes;
     p->eligible = eligible;
+    if (__builtin_popcount(eligible) >= topic_at(o, topic)->min_isr)
+        p->left_eligible = 0;
     /* Who goes and comes back may not have heard of it in between, and has its folder still. */
     p->damaged_on = p->ever_damaged_on & nodes;
     p->wounded = (p->wounded & nodes) | p->damaged_on;
+    if (!was_at_risk && oracle_is_at_risk(o, topic, partition))
+        cut(p);
+}
+
+void oracle_elr_dropped(struct oracle *o, int topic, int32_t partition, int isr_count)
+{
+    struct part *p = part_at(o, topic, partition);
+    bool was_at_risk = oracle_is_at_risk(o, topic, partition);
+
+    p->left_eligible = isr_count;
     if (!was_at_risk && oracle_is_at_risk(o, topic, partition))
         cut(p);
 }

@@ -112,6 +112,9 @@ void oracle_move_answered(struct oracle *o, int topic, int32_t partition, uint32
 /* Where they are now, and who of them is in the ISR or the ELR, by the newest image (bits). */
 void oracle_moved(struct oracle *o, int topic, int32_t partition, uint32_t nodes,
                   uint32_t eligible);
+/* Before fluxmq.version 6 a new min ISR ends the ELR, however small the ISR is: until enough are
+ * eligible again, a record is lost when these `isr_count` lose it (P1). */
+void oracle_elr_dropped(struct oracle *o, int topic, int32_t partition, int isr_count);
 /* The same of a leader; -1: none, or of an unknown epoch (H48d). */
 void oracle_leader(struct oracle *o, int topic, int32_t partition, int32_t leader, int32_t epoch);
 /* The replica of this node is in the ISR, in the node's present life. */

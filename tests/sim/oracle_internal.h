@@ -48,6 +48,7 @@ struct part {
     uint32_t damaged_on;                    /* of the wounded: for ever */
     uint32_t ever_damaged_on;               /* also of who is no replica any more */
     uint32_t eligible;                      /* in the ISR or the ELR; 0: not known, or nobody */
+    int left_eligible;                      /* by oracle_elr_dropped(); 0: enough are again */
     uint32_t movers;                        /* who may have come, or gone */
     uint32_t target;                        /* where they are in the end; 0: not certain */
     int moves_open;                         /* asked for without an answer */

@@ -34,7 +34,7 @@ struct watched {
     struct uuid topic_id;
     int32_t partition;
     int32_t partition_epoch; /* of the newest image so far, and what that said: */
-    int32_t leader, leader_epoch;
+    int32_t leader, leader_epoch, min_isr;
     unsigned isr, elr, last_known; /* bits by node */
     int cuts;               /* of the oracle: what counted before the last one counts no more */
     int32_t cut_epoch;      /* who led before it may have known what is lost */
@@ -349,7 +349,17 @@ static void note_replicas(const struct watch *w, int topic, int32_t partition,
                  bits_of(s->isr, s->isr_count) | bits_of(s->elr, s->elr_count));
 }
 
-static void note_change(struct watch *w, struct watched *p, int topic,
+static void note_min_isr(const struct watch *w, struct watched *p, int topic,
+                         const struct image *image, const struct partition_image *s)
+{
+    if (p->min_isr != 0 && s->effective_min_isr != p->min_isr && s->leader >= 0 &&
+        s->elr_count == 0 && s->isr_count < s->effective_min_isr &&
+        image_feature(image, "fluxmq.version") < 6)
+        oracle_elr_dropped(w->run->oracle, topic, p->partition, s->isr_count);
+    p->min_isr = s->effective_min_isr;
+}
+
+static void note_change(struct watch *w, struct watched *p, int topic, const struct image *image,
                         const struct partition_image *s)
 {
     unsigned isr = bits_of(s->isr, s->isr_count);
@@ -360,6 +370,7 @@ static void note_change(struct watch *w, struct watched *p, int topic,
     if (s->leader >= 0 && (p->isr & 1u << s->leader) == 0)
         oracle_deleted_may_return(w->run->oracle, topic, p->partition);
     note_replicas(w, topic, p->partition, s);
+    note_min_isr(w, p, topic, image, s);
     p->partition_epoch = s->partition_epoch;
     p->leader = s->leader;
     p->leader_epoch = s->leader_epoch;
@@ -428,7 +439,7 @@ static void watch_partition(struct watch *w, const struct image *image, const st
     int cuts = oracle_cuts(w->run->oracle, topic, partition);
 
     oracle_replicas(w->run->oracle, topic, partition, state->replicas, state->replica_count);
-    note_change(w, p, topic, state);
+    note_change(w, p, topic, image, state);
     if (cuts != p->cuts || oracle_is_at_risk(w->run->oracle, topic, partition)) {
         p->cuts = cuts;
         p->cut_epoch = state->leader_epoch;
