@@ -1,7 +1,8 @@
 /* tests/sim/workload_quorum.c -- who changes which nodes vote in the metadata quorum, while they
  * come and go (KIP-853): a voter is removed, goes on as an observer, and gets its vote back.
  *
- * Never fewer vote than a majority of all nodes.
+ * It asks for no fewer voters than a majority of all nodes. But a removal that had no answer may be
+ * carried out after later ones.
  */
 #include "tests/sim/client.h"
 
@@ -90,6 +91,12 @@ static int add_once(struct client *c, const struct member *who)
     return a->error_code;
 }
 
+static bool is_refused_as_last(const struct client *c, const struct remove_raft_voter_response *a)
+{
+    return c->unanswered && a->error_code == ERR_INVALID_REQUEST &&
+           str_eq_lit(a->error_message, "The last voter cannot be removed.");
+}
+
 static int remove_once(struct client *c, const struct member *who)
 {
     struct remove_raft_voter_request q;
@@ -103,7 +110,8 @@ static int remove_once(struct client *c, const struct member *who)
     if (client_call(c, API_REMOVE_RAFT_VOTER, &q, SIM_MS(REMOVE_TIMEOUT_MS), &answer) != ERR_NONE)
         return -1000;
     a = answer;
-    client_check_error(c, API_REMOVE_RAFT_VOTER, a->error_code);
+    if (!is_refused_as_last(c, a))
+        client_check_error(c, API_REMOVE_RAFT_VOTER, a->error_code);
     return a->error_code;
 }
 
