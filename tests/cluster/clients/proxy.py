@@ -6,6 +6,7 @@ What it does with a frame is decided by a policy: cut a connection, hold an answ
 record batches. Everything runs on one asyncio loop in one thread per proxy.
 """
 import asyncio
+import contextlib
 import socket
 import struct
 import threading
@@ -337,7 +338,8 @@ class Proxy:
             pass
         for pump in pumps:
             pump.cancel()
-        await asyncio.gather(*pumps, return_exceptions=True)
+        with contextlib.suppress(asyncio.CancelledError):  # the proxy is closed just now
+            await asyncio.gather(*pumps, return_exceptions=True)
         for w in writers:
             w.transport.abort()
 
