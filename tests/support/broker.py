@@ -42,7 +42,7 @@ class NotReady(Exception):
     """The broker ended, or did not answer in time."""
 
 
-given_ports = set()
+port_claims = []  # kept open as long as this process lives
 
 
 def free_ports(count):
@@ -52,16 +52,19 @@ def free_ports(count):
         low = int(f.read().split()[0])
     ports = []
     rng = random.SystemRandom()
-    while len(ports) < count:  # of those that were given out before, some are to be listened on yet
+    while len(ports) < count:
         port = rng.randrange(10240, max(low, 10500))
-        with socket.socket() as s:
-            try:
+        # One that was given out, also to a test that runs beside, may not be listened on just now.
+        claim = socket.socket(socket.AF_UNIX)
+        try:
+            claim.bind("\0fluxmq-test-port-%d" % port)
+            with socket.socket() as s:
                 s.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-        if port not in given_ports:
-            given_ports.add(port)
-            ports.append(port)
+        except OSError:
+            claim.close()
+            continue
+        port_claims.append(claim)
+        ports.append(port)
     return ports
 
 
