@@ -1119,12 +1119,26 @@ static void a_log_begins_anew(void **state)
     }
 }
 
+/* Now, and after a crash. */
+static void assert_stays_duplicate(struct log_fixture *f, struct batch_spec retry, int64_t offset)
+{
+    struct log_append_result r;
+
+    for (int i = 0; i < 2; i++) {
+        assert_false(log_wants_producers(f->log));
+        assert_int_equal(log_fixture_append_spec(f, retry, &r), ERR_NONE);
+        assert_true(r.duplicate);
+        assert_int_equal(r.base_offset, offset);
+        log_fixture_crash(f);
+        log_fixture_open(f);
+    }
+}
+
 /* P5: a replica that begins behind what was deleted learns who had written it, and a retry of that
  * is still a duplicate; also after a crash. */
 static void a_log_that_begins_anew_knows_the_producers(void **state)
 {
     struct log_fixture *f = *state;
-    struct log_append_result r;
     size_t size;
     uint8_t *told;
 
@@ -1139,17 +1153,8 @@ static void a_log_that_begins_anew_knows_the_producers(void **state)
     assert_true(log_wants_producers(f->log));
     assert_int_equal(log_restart(f->log, 4, told, size), ERR_NONE);
     free(told);
-    for (int i = 0; i < 2; i++) {
-        assert_false(log_wants_producers(f->log));
-        assert_int_equal(
-            log_fixture_append_spec(
-                f, (struct batch_spec){.records = 2, .producer_id = 7, .sequence = 2}, &r),
-            ERR_NONE);
-        assert_true(r.duplicate);
-        assert_int_equal(r.base_offset, 2);
-        log_fixture_crash(f);
-        log_fixture_open(f);
-    }
+    assert_stays_duplicate(f, (struct batch_spec){.records = 2, .producer_id = 7, .sequence = 2},
+                           2);
     assert_int_equal(log_fixture_append(f, .records = 2, .producer_id = 7, .sequence = 4),
                      ERR_NONE);
     assert_int_equal(log_end_offset(f->log), 6);
@@ -1171,13 +1176,7 @@ static void a_log_cut_to_its_start_knows_the_producers(void **state)
     assert_int_equal(log_fixture_append(f, .records = 2, .producer_id = 7, .sequence = 2),
                      ERR_NONE);
     assert_int_equal(log_truncate(f->log, 2), ERR_NONE);
-    for (int i = 0; i < 2; i++) {
-        assert_int_equal(log_fixture_append_spec(f, deleted, &r), ERR_NONE);
-        assert_true(r.duplicate);
-        assert_int_equal(r.base_offset, 0);
-        log_fixture_crash(f);
-        log_fixture_open(f);
-    }
+    assert_stays_duplicate(f, deleted, 0);
     assert_int_equal(log_fixture_append(f, .records = 2, .producer_id = 7, .sequence = 2),
                      ERR_NONE);
     assert_int_equal(log_end_offset(f->log), 4); /* what was cut is stored anew */
