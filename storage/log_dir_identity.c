@@ -189,21 +189,37 @@ static enum err take_dir(struct log_dir *d, struct errmsg *why)
 
 /* ---- what Kafka leaves behind ---- */
 
-static bool is_marker_ours(struct log_dir *d)
+/* Kafka's has the epoch that it was registered with, in the place of our -1. */
+static bool is_marker_of_kafka(const uint8_t *p, size_t size)
+{
+    size_t front = strlen(CLEAN_MARKER_FRONT), at = front;
+
+    if (size <= front || memcmp(p, CLEAN_MARKER_FRONT, front) != 0)
+        return false;
+    while (at < size && p[at] >= '0' && p[at] <= '9')
+        at++;
+    return at > front && at + 1 == size && p[at] == '}';
+}
+
+/* To be Kafka's is to be forgiven missing offsets (S7), so damage must not pass for that. Kafka
+ * before 3.7 leaves an empty marker: that is believed only of a directory that was never ours. */
+static enum marker read_marker(struct log_dir *d)
 {
     char path[LOG_PATH_MAX];
     struct errmsg ignored;
+    enum marker m = MARKER_DAMAGED;
     uint8_t *p;
     size_t size;
 
     (void)log_dir_path(d, FILE_CLEAN_MARKER, path);
-    if (file_slurp(d->env, path, META_BYTES_MAX, &p, &size, &ignored) != ERR_NONE)
-        return false;
-
-    bool ours = size == strlen(CLEAN_MARKER) && memcmp(p, CLEAN_MARKER, size) == 0;
-
-    free(p);
-    return ours;
+    if (file_slurp(d->env, path, META_BYTES_MAX, &p, &size, &ignored) == ERR_NONE) {
+        if (size == strlen(CLEAN_MARKER) && memcmp(p, CLEAN_MARKER, size) == 0)
+            m = MARKER_OURS;
+        else if (is_marker_of_kafka(p, size))
+            m = MARKER_KAFKA;
+        free(p);
+    }
+    return m == MARKER_DAMAGED && !d->ours ? MARKER_KAFKA : m;
 }
 
 struct open_transactions {
@@ -304,8 +320,8 @@ enum err log_dir_open(struct log_dir *d, bool adopt, struct errmsg *why)
     d->clean = s.clean;
     d->ours = s.ours;
     d->adopted = s.kafka_data && !s.ours;
-    d->left_by_kafka = s.clean && !is_marker_ours(d);
-    if (d->adopted || d->left_by_kafka)
+    d->marker = s.clean ? read_marker(d) : MARKER_NONE;
+    if (d->adopted || d->marker == MARKER_KAFKA)
         e = refuse_open_transactions(d, why);
     if (e == ERR_NONE && m->cluster_id[0] == '\0')
         (void)snprintf(m->cluster_id, sizeof m->cluster_id, "%s", d->meta.cluster_id);

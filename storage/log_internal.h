@@ -160,6 +160,8 @@ struct log {
 
 #define SYNCERS_PER_DIR 2
 
+enum marker { MARKER_NONE, MARKER_OURS, MARKER_KAFKA, MARKER_DAMAGED };
+
 struct log_dir {
     struct log_manager *manager;
     struct env *env;
@@ -169,9 +171,9 @@ struct log_dir {
     struct meta_properties meta;
     struct file *lock_file;
     bool clean;         /* it had a marker at start */
+    enum marker marker; /* who had left that, adopted or not */
     bool adopted;       /* it was Kafka's until this start */
     bool ours;          /* it has FILE_FORMAT */
-    bool left_by_kafka; /* whose marker of a clean stop it has, adopted or not */
     bool has_meta;
 
     _Atomic(const char *) offline;

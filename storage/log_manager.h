@@ -36,7 +36,8 @@ struct unnamed {
 #define FILE_START_OFFSETS "log-start-offset-checkpoint"
 
 /* What we write into the marker; Kafka writes the epoch that it was registered with. */
-#define CLEAN_MARKER "{\"version\":0,\"brokerEpoch\":-1}"
+#define CLEAN_MARKER_FRONT "{\"version\":0,\"brokerEpoch\":"
+#define CLEAN_MARKER       CLEAN_MARKER_FRONT "-1}"
 
 struct log_manager {
     atomic_int refs; /* one of the owner, one of each log, one of each job */

@@ -518,7 +518,7 @@ static enum err take_marker(struct survey *s, struct errmsg *why)
     enum err e = ERR_NONE;
 
     (void)log_dir_path(d, FILE_CLEAN_STATE, path);
-    if (d->clean && !d->left_by_kafka && /* else the state is from before Kafka had it */
+    if (d->marker == MARKER_OURS && /* else the state may be from before Kafka had it */
         file_slurp(d->env, path, CLEAN_STATE_BYTES_MAX, &s->clean_bytes, &size, why) == ERR_NONE &&
         !clean_reader_init(&s->clean, s->clean_bytes, size))
         log_warn(d->logger, "storage", "%s: cannot be used; every partition is looked at", path);

@@ -146,7 +146,7 @@ static enum err found_corrupt(struct recovery *r, const struct segment *s, const
  * compacted log have them in the active segment too. */
 static bool may_have_gaps(struct recovery *r)
 {
-    r->gaps = r->gaps || r->l->dir->left_by_kafka;
+    r->gaps = r->gaps || r->l->dir->marker == MARKER_KAFKA;
     return r->gaps;
 }
 
@@ -243,9 +243,11 @@ static bool fits(struct recovery *r, const struct segment *s, const struct recor
 {
     bool gap = b->base_offset != s->next_offset;
 
-    /* Who leaps over a gap into the next segment is contradicted by that one; and behind one that
+    /* A gap at the front is what the records of another segment look like under this one's name.
+     * Who leaps over a gap into the next segment is contradicted by that one; and behind one that
      * is too wide for a segment's offsets a batch stands alone. */
-    if (b->base_offset < s->next_offset || (w->dense && gap && !may_have_gaps(r)) ||
+    if (b->base_offset < s->next_offset ||
+        (gap && (w->dense || s->size_bytes == 0) && !may_have_gaps(r)) ||
         (gap && record_batch_last_offset(b) >= w->next_base) ||
         (s->size_bytes > 0 && !segment_can_hold(s, record_batch_last_offset(b)))) {
         errmsg_set(&r->why, "position %llu: found base offset %lld, expected %lld",
@@ -331,6 +333,8 @@ static enum err first_timestamp(struct recovery *r, struct segment *s, struct fi
 
     if (e == ERR_NONE)
         s->first_timestamp_ms = b.max_timestamp;
+    if (e == ERR_NONE && b.base_offset > s->base_offset)
+        (void)may_have_gaps(r); /* if Kafka's cleaner did that, later starts must know */
     return e == ERR_NOT_FOUND ? ERR_NONE : e;
 }
 
@@ -1212,21 +1216,30 @@ static enum err recover_epochs(struct recovery *r)
     return e;
 }
 
+/* The first offset in [from, to) of which an index is there and no segment; -1: none. */
+static int64_t first_orphan(const struct folder *f, int64_t from, int64_t to)
+{
+    int64_t found = -1, offset;
+
+    for (int i = 0; i < f->leftover_count; i++) {
+        if ((segment_name_offset(f->leftovers[i], ".index", &offset) ||
+             segment_name_offset(f->leftovers[i], ".timeindex", &offset)) &&
+            offset >= from && offset < to && (found < 0 || offset < found))
+            found = offset;
+    }
+    return found;
+}
+
 /* The first offset >= the log's end at which a segment must have begun, for its index or the
  * snapshot of its roll are there; -1: none. (A clean stop leaves a snapshot at its end too, but
  * then everything before it is synced.) */
 static int64_t missing_segment(const struct recovery *r, const struct folder *f)
 {
-    int64_t end = log_end_offset(r->l), found = -1, offset;
+    int64_t end = log_end_offset(r->l), found = first_orphan(f, end, INT64_MAX);
 
-    for (int i = 0; i < f->leftover_count; i++) {
-        if ((segment_name_offset(f->leftovers[i], ".index", &offset) ||
-             segment_name_offset(f->leftovers[i], ".timeindex", &offset)) &&
-            offset >= end && (found < 0 || offset < found))
-            found = offset;
-    }
     for (int i = 0; i < f->snapshot_count; i++) {
-        offset = f->snapshots[i];
+        int64_t offset = f->snapshots[i];
+
         if (offset >= end && offset > r->recovery_point && !has_segment(f, offset) &&
             (found < 0 || offset < found))
             found = offset;
@@ -1249,6 +1262,23 @@ static void tell_missing_segment(struct recovery *r, const struct folder *f)
         "%s ends at offset %lld: found files of a segment %020lld, expected its .log; what was "
         "in it had not been synced and is lost",
         name, (long long)log_end_offset(r->l), (long long)missing);
+}
+
+/* Deletion takes a segment before its indexes, and both before the start is written down: nothing
+ * tells a crash in that moment from a first segment that was lost. */
+static void tell_missing_front(struct recovery *r, const struct folder *f)
+{
+    int64_t start = log_start_offset(r->l);
+    int64_t missing = start > r->start_offset ? first_orphan(f, 0, start) : -1;
+    char name[288];
+
+    if (missing < 0)
+        return;
+    log_name(r->l, name);
+    log_warn(r->l->logger, "storage",
+             "%s begins at offset %lld, not %lld: found files of a segment %020lld, expected its "
+             ".log; it was being deleted when the node ended, or is lost",
+             name, (long long)start, (long long)r->start_offset, (long long)missing);
 }
 
 /* The start, unless something contradicts it. */
@@ -1294,6 +1324,7 @@ static enum err recover(struct recovery *r, const struct folder *f, int64_t star
         e = set_numbers(r, start_offset);
     if (e != ERR_NONE)
         return e;
+    tell_missing_front(r, f);
     tell_missing_segment(r, f);
     e = log_reload_producers(r->l, &r->why);
     r->l->snapshot_gone = true; /* the life before may have removed one */
@@ -1342,7 +1373,7 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
         l->gaps = r.gaps = f.gaps;
         remove_leftovers(l, &f);
         e = recover(&r, &f, start_offset);
-        if (e == ERR_NONE && r.gaps && l->dir->left_by_kafka) /* no later start knows that it was */
+        if (e == ERR_NONE && r.gaps && l->dir->marker == MARKER_KAFKA) /* no later start knows */
             e = log_note_gaps(l, &r.why);
         free(r.buffer);
     }

@@ -438,6 +438,31 @@ static void missing_active_segment_below_is_noticed(void **state)
     assert_non_null(log_offline_reason(f->log));
 }
 
+/* Whole batches, whose offsets fit between its neighbours, under the name of a segment that held
+ * more: whoever reads the offsets before them would skip those without a word. */
+static void segment_without_its_front_is_noticed(void **state)
+{
+    struct log_fixture *f = *state;
+    char path[1024], name[SEGMENT_NAME_SIZE];
+    struct errmsg why;
+    uint8_t *bytes;
+    size_t size;
+
+    fill_segments(f, 3);
+    sync_and_checkpoint(f);
+    name_of(base_of(f, 1), ".log", name);
+    log_fixture_crash(f);
+    log_fixture_path(f, path, name);
+    assert_int_equal(file_slurp(&f->t.env, path, 1 << 20, &bytes, &size, &why), ERR_NONE);
+
+    size_t first = 12 + load_be32(bytes + 8);
+
+    assert_int_equal(file_replace(&f->t.env, path, bytes + first, size - first, &why), ERR_NONE);
+    free(bytes);
+    log_fixture_open(f);
+    assert_non_null(log_offline_reason(f->log));
+}
+
 /* A hole in the tail ends the log before it; what lies behind is kept. */
 static void missing_middle_segment_above_ends_the_log(void **state)
 {
@@ -829,6 +854,35 @@ static void copied_gaps_are_no_damage(void **state)
     assert_int_equal(truncate(log_fixture_path(f, path, FIRST), (off_t)(size / 4 * 3)), 0);
     log_fixture_open(f);
     assert_non_null(log_offline_reason(f->log));
+}
+
+/* Only a log that Kafka has left is forgiven missing offsets: a marker that is not ours any more is
+ * not Kafka's for that. */
+static void damaged_marker_excuses_no_gap(void **state)
+{
+    static const char *const markers[] = {
+        "",
+        "{\"version\":0,\"brokerEpoch\":-3}",
+        "{\"version\":0,\"brokerEpoch\":7",
+        "{\"version\":0,\"brokerEpoch\":7}}",
+        "{\"version\":0,\"brokerEpoch\":}",
+        "{\"version\":0,\"brokerEpoch\":-1}garbage",
+    };
+    struct log_fixture *f = *state;
+    char path[1024];
+
+    fill(f, 800);
+    assert_true(log_segment_count(f->log) >= 3);
+    log_fixture_close(f);
+    assert_int_equal(truncate(log_fixture_path(f, path, FIRST), 0), 0);
+    for (size_t i = 0; i < ARRAY_COUNT(markers); i++) {
+        overwrite(f, "../.kafka_cleanshutdown", markers[i]);
+        log_fixture_open(f);
+        assert_non_null(log_offline_reason(f->log));
+        assert_false(log_fixture_exists(f, FILE_GAPS));
+        log_fixture_close(f);
+    }
+    log_fixture_open(f);
 }
 
 /* A batch behind a gap that is too wide for its segment's indexes is alone there. */
@@ -1724,6 +1778,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(kill_loses_nothing),
         TEST(copied_gaps_are_no_damage),
+        TEST(damaged_marker_excuses_no_gap),
         TEST(a_wide_gap_is_no_damage),
         TEST(a_follower_takes_batches_larger_than_a_segment),
         TEST(unsynced_tail_is_written_again),
@@ -1760,6 +1815,7 @@ int main(void)
         TEST(missing_active_segment_below_is_noticed),
         TEST(missing_middle_segment_above_ends_the_log),
         TEST(missing_middle_segment_below_is_noticed),
+        TEST(segment_without_its_front_is_noticed),
         TEST(no_segment_at_all_is_noticed),
         TEST(no_segment_of_an_empty_log_is_no_news),
         TEST(overlap_above_ends_the_log),
