@@ -5,10 +5,13 @@
 #include <pthread.h>
 #include <raft/uv.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
+
+#include "raft-meta/raft_files.h"
 
 /* Two of them are made ahead; small ones keep a small disk usable, and a start after a crash, which
  * reads what was made ahead, short. An entry that is larger gets a segment of its own size. */
@@ -31,7 +34,11 @@ struct raft_disk_uv {
     struct raft_io io;
     struct raft_uv_transport transport;
     struct raft_tracer tracer;
-    char *dir_end; /* the last letter of raft_uv's directory */
+    char *dir_end;        /* the last letter of raft_uv's directory */
+    struct raft_io plain; /* raft_uv's functions, of those that `io` has others for */
+    struct env *env;
+    char *dir;
+    bool marked; /* the log was loaded, and has only grown since */
 };
 
 /* ---- io_destroy off the loop ----
@@ -178,10 +185,57 @@ static bool look_behind(struct raft_disk_uv *d, const struct uv_loop_s *loop, co
     return true;
 }
 
+/* ---- where the closed segments end: raft_files_mark_end() ---- */
+
+/* Loading closes every segment that was open. */
+static int load_and_mark(struct raft_io *io, raft_term *term, raft_id *voted_for,
+                         struct raft_snapshot **snapshot, raft_index *start,
+                         struct raft_entry *entries[], size_t *count)
+{
+    struct raft_disk_uv *d = CONTAINER_OF(io, struct raft_disk_uv, io);
+    int rv = d->plain.load(io, term, voted_for, snapshot, start, entries, count);
+
+    d->marked = rv == 0;
+    if (d->marked)
+        raft_files_mark_end(d->env, d->dir);
+    return rv;
+}
+
+static int unmark(struct raft_disk_uv *d)
+{
+    struct errmsg why;
+
+    if (d->marked && raft_files_unmark_end(d->env, d->dir, &why) != ERR_NONE) {
+        (void)snprintf(d->io.errmsg, sizeof d->io.errmsg, "%.*s", (int)sizeof d->io.errmsg - 1,
+                       why.text);
+        return RAFT_IOERR;
+    }
+    d->marked = false;
+    return 0;
+}
+
+static int unmark_and_truncate(struct raft_io *io, raft_index index)
+{
+    struct raft_disk_uv *d = CONTAINER_OF(io, struct raft_disk_uv, io);
+    int rv = unmark(d);
+
+    return rv != 0 ? rv : d->plain.truncate(io, index);
+}
+
+/* No trailing entries: it is installed, in the place of the whole log. */
+static int unmark_and_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *put,
+                          const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
+{
+    struct raft_disk_uv *d = CONTAINER_OF(io, struct raft_disk_uv, io);
+    int rv = trailing == 0 ? unmark(d) : 0;
+
+    return rv != 0 ? rv : d->plain.snapshot_put(io, trailing, put, snapshot, cb);
+}
+
 /* ---- the disk ---- */
 
-enum err raft_disk_uv_new(struct uv_loop_s *loop, const char *dir, struct raft_disk_uv **out,
-                          struct errmsg *why)
+enum err raft_disk_uv_new(struct env *env, struct uv_loop_s *loop, const char *dir,
+                          struct raft_disk_uv **out, struct errmsg *why)
 {
     struct raft_disk_uv *d = xcalloc(1, sizeof *d);
     int rv;
@@ -200,6 +254,12 @@ enum err raft_disk_uv_new(struct uv_loop_s *loop, const char *dir, struct raft_d
         raft_disk_uv_free(d);
         return ERR_CONFIG;
     }
+    d->env = env;
+    d->dir = xstrdup(dir);
+    d->plain = d->io;
+    d->io.load = load_and_mark;
+    d->io.truncate = unmark_and_truncate;
+    d->io.snapshot_put = unmark_and_put;
     d->io.version = 2; /* 0.15.0 has asynchronous work and forgets to say so */
     raft_uv_set_segment_size(&d->io, SEGMENT_BYTES);
     raft_uv_set_auto_recovery(&d->io, false); /* it moves on past a corrupt segment */
@@ -216,6 +276,9 @@ struct raft_io *raft_disk_uv_io(struct raft_disk_uv *d)
 
 void raft_disk_uv_free(struct raft_disk_uv *d)
 {
+    if (d->marked && !raft_disk_uv_has_failed(d))
+        raft_files_mark_end(d->env, d->dir);
     raft_uv_close(&d->io);
+    free(d->dir);
     free(d);
 }

@@ -12,11 +12,12 @@
 
 #include "protocol/base/err.h"
 
+struct env;
 struct uv_loop_s;
 struct raft_disk_uv;
 
 /* `dir` exists and is ours alone. */
-MUST_USE enum err raft_disk_uv_new(struct uv_loop_s *loop, const char *dir,
+MUST_USE enum err raft_disk_uv_new(struct env *env, struct uv_loop_s *loop, const char *dir,
                                    struct raft_disk_uv **out, struct errmsg *why);
 struct raft_io *raft_disk_uv_io(struct raft_disk_uv *d);
 /* A segment could not be closed, cut or made. raft_uv tells nobody and goes on: what it stores from

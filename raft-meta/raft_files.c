@@ -22,6 +22,7 @@
 #define FILES_MAX         65536
 #define ZEROS_CHUNK       (64u << 10)
 #define FORMING_NAME      "forming"
+#define END_MARK          "closed-"
 #define BEFORE_CUT        "a crash came before the log was cut"
 #define ENTRY_CHANGE      3 /* libraft's: its data is a configuration */
 
@@ -48,6 +49,7 @@ struct checker {
     int snapshot_count;
     bool metadata[2];
     uint64_t next_index, last_term;
+    uint64_t marked_end;             /* of the closed segments; 0: there is no mark */
     uint64_t cut;                    /* the log was being cut from there on; 0: it was not */
     struct segment *corrupt_segment; /* the first one, for the repair */
     uint64_t corrupt_offset, corrupt_kept_last;
@@ -208,6 +210,30 @@ static bool note_segment(struct checker *c, const char *name)
     return true;
 }
 
+static bool note_end_mark(struct checker *c, const char *name)
+{
+    uint64_t end;
+
+    if (!take_text(&name, END_MARK) || *name == '0' || !take_number(&name, &end) || *name != 0)
+        return false;
+    c->marked_end = MAX(c->marked_end, end);
+    return true;
+}
+
+static void end_mark_name(uint64_t end, char out[NAME_BYTES_MAX])
+{
+    (void)snprintf(out, NAME_BYTES_MAX, END_MARK "%" PRIu64, end);
+}
+
+static uint64_t closed_end(const struct checker *c)
+{
+    uint64_t end = 0;
+
+    for (int i = 0; i < c->segment_count; i++)
+        end = MAX(end, c->segments[i].last);
+    return end;
+}
+
 static void on_dir_entry(void *ctx, const struct dir_entry *e)
 {
     struct checker *c = ctx;
@@ -219,6 +245,8 @@ static void on_dir_entry(void *ctx, const struct dir_entry *e)
         c->report->forming = true;
         return;
     }
+    if (note_end_mark(c, e->name))
+        return;
     if (strcmp(e->name, "metadata1") == 0 || strcmp(e->name, "metadata2") == 0)
         c->metadata[e->name[8] - '1'] = true;
     else if (!note_snapshot(c, e->name) && !note_segment(c, e->name))
@@ -914,9 +942,28 @@ static int first_used_segment(const struct checker *c)
     return first;
 }
 
+/* A cut that is under way beside a mark is that of older software, which knows no marks. */
+static bool lacks_closed_end(const struct checker *c)
+{
+    return c->marked_end > MAX(closed_end(c), c->report->snapshot_index) && c->cut == 0 &&
+           !c->corrupt_snapshot;
+}
+
+/* The open segments, from `open` on, belong behind the one that is missing. */
+static void find_missing_end(struct checker *c, int open)
+{
+    char name[NAME_BYTES_MAX];
+
+    end_mark_name(c->marked_end, name);
+    find(c, RAFT_CORRUPT_FILE, name, 0, "the segment that ends at this index is missing");
+    if (c->corrupt_segment == NULL && open < c->segment_count)
+        c->corrupt_segment = &c->segments[open];
+}
+
 static enum err check_segments(struct checker *c, struct errmsg *why)
 {
-    int first = first_used_segment(c);
+    int first = first_used_segment(c), i = first;
+    bool lacks_end = lacks_closed_end(c);
     uint64_t start = c->report->snapshot_index + 1;
     struct crc_tables table;
     enum err e = ERR_NONE;
@@ -931,12 +978,16 @@ static enum err check_segments(struct checker *c, struct errmsg *why)
     }
     c->report->first_index = c->next_index;
     c->last_term = c->next_index > start ? c->last_term : 0;
-    for (int i = first; go_on && e == ERR_NONE && i < c->segment_count; i++) {
+    for (; go_on && e == ERR_NONE && i < c->segment_count; i++) {
+        if (c->segments[i].is_open && lacks_end)
+            break;
         if (c->segments[i].is_open && begins_behind_cut(c, c->next_index))
             e = drop_segments(c, i, c->segment_count - i, BEFORE_CUT, why);
         else
             e = check_segment(c, i, &table, &go_on, why);
     }
+    if (lacks_end)
+        find_missing_end(c, i);
     if (e == ERR_NONE && c->report->corrupt_count == 0 && c->last_term > c->report->term) {
         find(c, RAFT_CORRUPT_FILE, "metadata1", 16, "its term is less than that of the log");
         c->corrupt_metadata = true;
@@ -983,6 +1034,72 @@ enum err raft_files_check(const struct raft_files_options *o, struct raft_files_
 
     *report = (struct raft_files_report){.any = false};
     e = run_check(&c, why);
+    checker_deinit(&c);
+    return e;
+}
+
+/* ---- the mark of the closed segments' end ---- */
+
+static void end_mark_path(const struct checker *c, uint64_t end, char out[PATH_BYTES_MAX])
+{
+    char name[NAME_BYTES_MAX];
+
+    end_mark_name(end, name);
+    path_of(c, name, out);
+}
+
+/* The names that it vouches for are on the disk before it. */
+static void move_end_mark(const struct checker *c, uint64_t end)
+{
+    char from[PATH_BYTES_MAX], to[PATH_BYTES_MAX];
+    struct errmsg ignored;
+    struct file *f;
+
+    if (dir_sync(c->o->env, c->o->dir, &ignored) != ERR_NONE)
+        return;
+    end_mark_path(c, c->marked_end, from);
+    end_mark_path(c, end, to);
+    if (c->marked_end != 0)
+        (void)!disk_rename(c->o->env, from, to, &ignored);
+    else if (file_open(c->o->env, to, FILE_CREATE, &f, &ignored) == ERR_NONE)
+        file_unref(f);
+}
+
+static enum err remove_end_mark(const struct checker *c, struct errmsg *why)
+{
+    char path[PATH_BYTES_MAX];
+
+    if (c->marked_end == 0)
+        return ERR_NONE;
+    end_mark_path(c, c->marked_end, path);
+
+    enum err e = disk_unlink(c->o->env, path, why);
+
+    return e == ERR_NONE ? dir_sync(c->o->env, c->o->dir, why) : e;
+}
+
+void raft_files_mark_end(struct env *env, const char *dir)
+{
+    struct raft_files_report report = {.any = false};
+    struct checker c = {.o = &(struct raft_files_options){.env = env, .dir = dir},
+                        .report = &report};
+    struct errmsg ignored;
+
+    if (dir_list(env, dir, on_dir_entry, &c, &ignored) == ERR_NONE && closed_end(&c) != 0 &&
+        closed_end(&c) != c.marked_end)
+        move_end_mark(&c, closed_end(&c));
+    checker_deinit(&c);
+}
+
+enum err raft_files_unmark_end(struct env *env, const char *dir, struct errmsg *why)
+{
+    struct raft_files_report report = {.any = false};
+    struct checker c = {.o = &(struct raft_files_options){.env = env, .dir = dir},
+                        .report = &report};
+    enum err e = dir_list(env, dir, on_dir_entry, &c, why);
+
+    if (e == ERR_NONE)
+        e = remove_end_mark(&c, why);
     checker_deinit(&c);
     return e;
 }
@@ -1275,6 +1392,8 @@ enum err raft_files_repair(const struct raft_files_options *o, bool act,
         e = repair_metadata(&r, why);
     if (e == ERR_NONE && act)
         e = dir_sync(o->env, o->dir, why);
+    if (e == ERR_NONE && act && !c.corrupt_snapshot)
+        e = remove_end_mark(&c, why);
 
 done:
     checker_deinit(&c);

@@ -12,6 +12,7 @@
  *   snapshot-TERM-INDEX-TIME, and .meta: u64 format 1, u64 crc, u64 configuration index, u64
  *                          size, configuration
  *   forming                ours: the first bootstrap has begun and may not have ended
+ *   closed-INDEX           ours, empty: closed segments reach that far (raft_files_mark_end())
  *
  * All numbers are little endian; the CRC is CRC-32 with the polynomial 04C11DB7, most significant
  * bit first, begun with 0 and not inverted.
@@ -89,6 +90,14 @@ struct raft_files_options {
  * Errors: ERR_IO. Corruption is in the report. */
 MUST_USE enum err raft_files_check(const struct raft_files_options *o,
                                    struct raft_files_report *report, struct errmsg *why);
+
+/* Nothing in libraft's files says where the last closed segment ended, nor where an open one
+ * begins: without that segment the log would be shorter, or its end be read in the wrong place. The
+ * mark says it, as of the last start or clean stop. Not while a cut or an install is unfinished.
+ * A mark that cannot be made is done without. Blocks. */
+void raft_files_mark_end(struct env *env, const char *dir);
+/* Durably, before the log is cut or replaced by a snapshot. Blocks. */
+MUST_USE enum err raft_files_unmark_end(struct env *env, const char *dir, struct errmsg *why);
 
 /* [pool] The notes: one that is damaged is found as that. */
 void raft_notes_check(const struct raft_files_options *o, struct raft_files_report *report);

@@ -1012,7 +1012,7 @@ static enum err open_disk(struct raft_node *n, raft_id id, struct errmsg *why)
     if (n->o.disk_new != NULL) {
         n->inner = n->o.disk_new(n->o.disk_ctx, n);
     } else {
-        e = raft_disk_uv_new(n->o.uv_loop, n->raft_dir, &n->disk, why);
+        e = raft_disk_uv_new(n->o.env, n->o.uv_loop, n->raft_dir, &n->disk, why);
         if (e != ERR_NONE)
             return e;
         n->inner = raft_disk_uv_io(n->disk);

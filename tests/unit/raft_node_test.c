@@ -849,6 +849,7 @@ static void log_before_an_installed_snapshot_is_removed(void **state)
     for (int i = 0; i < 5; i++)
         (void)register_and_unfence(f, (uint8_t)(3 + i));
     stop(f);
+    assert_int_equal(raft_files_unmark_end(f->env, f->raft_dir, &f->why), ERR_NONE);
     assert_int_equal(dir_list(f->env, f->raft_dir, remove_closed, f, &f->why), ERR_NONE);
     assert_int_equal(file_replace(f->env, path, p, size, &f->why), ERR_NONE);
     free(p);
@@ -976,6 +977,40 @@ static void corrupt_closed_segment_is_reported_and_repaired(void **state)
     stop(f);
 }
 
+/* Without the last closed segment the log looks whole, only shorter; after a crash the open one
+ * would be read in its place. */
+static void missing_last_segment_is_reported_and_repaired(void **state)
+{
+    struct fixture *f = *state;
+    char path[300];
+
+    assert_int_equal(start(f), ERR_NONE);
+    stop(f);
+    for (int crashed = 0; crashed < 2; crashed++) {
+        unsigned long long first = last_closed(f) + 1, last;
+
+        assert_int_equal(start(f), ERR_NONE);
+        create_topics(f, 3);
+        stop(f);
+        last = last_closed(f);
+        if (crashed) {
+            assert_int_equal(start(f), ERR_NONE);
+            for (int i = 0; i < 10; i++)
+                (void)register_and_unfence(f, (uint8_t)(2 + i));
+            crash(f);
+        }
+        (void)snprintf(path, sizeof path, "%s/%016llu-%016llu", f->raft_dir, first, last);
+        assert_int_equal(disk_unlink(f->env, path, &f->why), ERR_NONE);
+        assert_int_equal(start(f), ERR_CORRUPT);
+        assert_non_null(strstr(f->why.text, "is missing"));
+        stop(f);
+        repair(f);
+        assert_int_equal(start(f), ERR_NONE);
+        assert_int_equal(topic_count(f), 0);
+        stop(f);
+    }
+}
+
 static void corrupt_metadata_is_reported_and_repaired(void **state)
 {
     struct fixture *f = *state;
@@ -1100,6 +1135,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(state_survives_a_kill, setup, teardown),
         cmocka_unit_test_setup_teardown(torn_tail_is_cut, setup, teardown),
         cmocka_unit_test_setup_teardown(preallocated_zeros_are_given_back, setup, teardown),
+        cmocka_unit_test_setup_teardown(missing_last_segment_is_reported_and_repaired, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(corrupt_batch_is_reported_and_repaired, setup, teardown),
         cmocka_unit_test_setup_teardown(corrupt_closed_segment_is_reported_and_repaired, setup,
                                         teardown),

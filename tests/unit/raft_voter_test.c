@@ -12,6 +12,7 @@
 
 #include "broker/env_uv.h"
 #include "raft-meta/raft_disk_uv.h"
+#include "raft-meta/raft_files.h"
 
 struct fixture {
     struct env *env;
@@ -82,7 +83,7 @@ static void start(struct fixture *f, bool first)
     struct errmsg why;
 
     assert_int_equal(uv_loop_init(&f->loop), 0);
-    assert_int_equal(raft_disk_uv_new(&f->loop, f->dir, &f->disk, &why), ERR_NONE);
+    assert_int_equal(raft_disk_uv_new(f->env, &f->loop, f->dir, &f->disk, &why), ERR_NONE);
     f->guard = guard_new(&(struct guard_options){.inner = raft_disk_uv_io(f->disk),
                                                  .raft = &f->raft,
                                                  .on_fatal = on_fatal,
@@ -205,6 +206,27 @@ static void log_is_cut_after_an_own_snapshot(void **state)
         assert_int_equal(guard_entry(f->guard, i)->term, i < 8 ? 1 : 2);
 }
 
+/* A log that a leader has cut below the end of its closed segments lacks nothing. */
+static void cut_of_a_closed_segment_is_no_damage(void **state)
+{
+    struct fixture *f = *state;
+    struct raft_files_options o = {.env = f->env, .dir = f->dir};
+    struct raft_files_report r;
+    struct errmsg why;
+
+    hear(f, 1, 1, 1, 9, 1);
+    await(f, 10);
+    stop(f);
+    start(f, false);
+    while (f->acknowledged != 4) {
+        hear(f, 2, 3, 1, 1, 1);
+        (void)uv_run(&f->loop, UV_RUN_ONCE);
+    }
+    assert_int_equal(raft_files_check(&o, &r, &why), ERR_NONE); /* as after a kill */
+    assert_int_equal(r.corrupt_count, 0);
+    assert_int_equal(r.last_index, 4);
+}
+
 /* G5: whoever holds something else than the leader where both have committed is out of the quorum
  * for good, and says so. */
 static void contradicted_commit_is_fatal(void **state)
@@ -257,6 +279,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(log_is_cut_after_an_own_snapshot, setup, teardown),
+        cmocka_unit_test_setup_teardown(cut_of_a_closed_segment_is_no_damage, setup, teardown),
         cmocka_unit_test_setup_teardown(contradicted_commit_is_fatal, setup, teardown),
         cmocka_unit_test_setup_teardown(installed_snapshot_leaves_nothing_uncommitted, setup,
                                         teardown),
