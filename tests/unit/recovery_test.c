@@ -1772,6 +1772,30 @@ static void seen_start_outlives_a_clean_stop(void **state)
     }
 }
 
+/* The start was written down as the log's end, the roll came later, and a clean stop before the old
+ * segment went. The next life must not write down less (S13). */
+static void written_start_is_not_taken_back(void **state)
+{
+    struct log_fixture *f = *state;
+    char checkpoint[64];
+
+    fill_segments(f, 2);
+
+    int64_t start = base_of(f, 1);
+
+    f->t.pool_at_once = false;
+    assert_int_equal(log_advance_start(f->log, start), ERR_NONE);
+    log_fixture_close(f);
+    f->t.pool_at_once = true;
+    assert_true(log_fixture_exists(f, FIRST));
+    (void)snprintf(checkpoint, sizeof checkpoint, "0\n1\norders 0 %lld\n", (long long)start);
+    overwrite(f, "../log-start-offset-checkpoint", checkpoint);
+    log_fixture_open(f);
+    assert_int_equal(log_save_checkpoints(f->log), ERR_NONE);
+    reopen(f);
+    assert_int_equal(log_start_offset(f->log), start);
+}
+
 int main(void)
 {
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
@@ -1834,6 +1858,7 @@ int main(void)
         TEST(what_was_cut_goes_when_in_sync),
         TEST(what_was_cut_stays_with_a_single_replica),
         TEST(seen_start_outlives_a_clean_stop),
+        TEST(written_start_is_not_taken_back),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
