@@ -16,9 +16,11 @@ each partition that takes one, and it is stopped.
       another batch, or another offset is never served;
   M3  a partition serves all that it held; or it is offline, which DescribeLogDirs and the log say;
       or records are missing that lay above its recovery point, and a line of the log names it;
+      or its first segment was removed, which looks like a deletion, and a line says where it begins now;
   M4  a partition none of whose files were changed serves all that it held;
-  M5  who asks for an offset or a time is answered as before the damage (a damaged log-start-offset-checkpoint
-      may bring deleted records back: it must hide none);
+  M5  who asks for an offset or a time is answered as before the damage (a damaged log-start-offset-checkpoint,
+      or a leader-epoch-checkpoint that contradicts it, may bring deleted records back: it must hide none but
+      those of a DeleteRecords that the kill overtook);
   M6  what is written to a partition afterwards is there;
   M7  the stop after it ends with 0.
 
@@ -29,6 +31,7 @@ each partition that takes one, and it is stopped.
 
 import argparse
 import collections
+import copy
 import fnmatch
 import os
 import random
@@ -186,8 +189,9 @@ def damage(rng, data):
 class Truth:
     """What one partition served before any damage."""
 
-    def __init__(self, start, recovery_point):
+    def __init__(self, start, recovery_point, deleted_to):
         self.start, self.end, self.recovery_point = start, start, recovery_point
+        self.deleted_to = deleted_to  # above start: a DeleteRecords was under way, and not answered
         self.batches = {}  # base offset -> bytes
         self.next = {}     # base offset -> offset behind the batch
         self.times = {}    # timestamp asked for -> offset answered
@@ -195,6 +199,12 @@ class Truth:
     def add(self, b):
         self.batches[b.base_offset] = b.data
         self.end = self.next[b.base_offset] = b.last_offset + 1
+
+    def from_offset(self, start):
+        t = copy.copy(self)
+        t.start = start
+        t.times = {time_: offset for time_, offset in self.times.items() if not 0 <= offset < start}
+        return t
 
     def holder(self, offset):
         """The base offset of the batch that has it."""
@@ -232,7 +242,18 @@ class Survey:
     def __init__(self, broker, conn, complain, rng):
         self.broker, self.conn, self.complain, self.rng = broker, conn, complain, rng
         self.batches = self.lookups = 0
-        self.start_damaged = False  # then deleted records may come back
+        self.damaged = set()  # paths below the data directory
+
+    def start_damaged(self, name):
+        """Then deleted records may come back."""
+        return self.damaged & {"log-start-offset-checkpoint", name + "/leader-epoch-checkpoint"}
+
+    def may_begin_at(self, name, truth, start):
+        if "log-start-offset-checkpoint" in self.damaged and start <= truth.deleted_to:
+            return True
+        said = re.search(r"WARN .* %s begins at offset %d, .* a segment (\d+)," % (name, start),
+                         self.broker.log_since_start())
+        return said and "%s/%s.log" % (name, said.group(1)) in self.damaged
 
     def offset(self, partition, time_):
         """-> (error, offset); waits while the start is in progress."""
@@ -259,6 +280,8 @@ class Survey:
         error, start = self.offset(partition, wire.EARLIEST)
         if error == STORAGE_ERROR:
             return Served("offline", -1)
+        if start > truth.start and self.may_begin_at(name, truth, start):
+            truth = truth.from_offset(start)
         if start > truth.start or end > truth.end:
             self.complain("M3", "%s: is %d..%d, was %d..%d" % (name, start, end, truth.start, truth.end))
         position = truth.start
@@ -309,7 +332,7 @@ class Survey:
             if error == STORAGE_ERROR:
                 return Served("offline", -1)
             self.lookups += 1
-            if not error and self.start_damaged and 0 <= offset < truth.start:
+            if not error and self.start_damaged(name) and 0 <= offset < truth.start:
                 continue
             if error or (offset != right and (end == truth.end or 0 <= right < end)):
                 self.complain("M5", "%s: time %d is at %d (%s), was at %d" % (
@@ -323,13 +346,24 @@ def read_recovery_points(data):
     return {(topic, int(index)): int(offset) for topic, index, offset in lines}
 
 
-def read_truth(broker, partitions, points, rng):
-    """-> {partition: Truth} of a server that runs on undamaged files"""
+def read_first_epoch_offset(data, partition):
+    """A deletion moves this before it writes down the new start (S13)."""
+    try:
+        with open(os.path.join(data, "%s-%d" % partition, "leader-epoch-checkpoint")) as f:
+            return int(f.read().splitlines()[2].split()[1])
+    except (FileNotFoundError, IndexError):
+        return 0
+
+
+def read_truth(broker, partitions, original, rng):
+    """-> {partition: Truth} of a server that runs on an undamaged copy of the original"""
     out = {}
+    points = read_recovery_points(original)
     with broker.connect() as conn:
         survey = Survey(broker, conn, None, rng)
         for p in partitions:
-            t = out[p] = Truth(survey.offset(p, wire.EARLIEST)[1], points.get(p, 0))
+            t = out[p] = Truth(survey.offset(p, wire.EARLIEST)[1], points.get(p, 0),
+                               read_first_epoch_offset(original, p))
             end = survey.offset(p, wire.LATEST)[1]
             times = set()
             while t.end < end:
@@ -408,10 +442,10 @@ class Originals:
 
     def read(self):
         for name in ("clean", "killed"):
-            points = read_recovery_points(os.path.join(self.folder, name))
-            self.test.place(os.path.join(self.folder, name))
+            original = os.path.join(self.folder, name)
+            self.test.place(original)
             self.test.broker.start()
-            self.truth[name] = read_truth(self.test.broker, self.partitions, points, random.Random(1))
+            self.truth[name] = read_truth(self.test.broker, self.partitions, original, random.Random(1))
             self.test.broker.kill()
 
 
@@ -528,7 +562,7 @@ class Mutated:
         served = {}
         with self.broker.connect() as conn:
             survey = Survey(self.broker, conn, self.complain, rng)
-            survey.start_damaged = any(os.path.basename(d.path) == "log-start-offset-checkpoint" for d in done)
+            survey.damaged = {d.path for d in done}
             for partition, t in truth.items():
                 served[partition] = survey.read(partition, t)
             self.totals["batches"] += survey.batches
