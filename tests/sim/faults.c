@@ -879,7 +879,7 @@ static bool goes_on(struct faults *f)
 {
     uint64_t now = sim_now(sim_of(f));
 
-    if (now >= f->until && f->begun < FAULTS_LEAST && now < 5 * f->run->plan.faults_ns)
+    if (now >= f->until && f->begun < FAULTS_LEAST && now < 12 * f->run->plan.faults_ns)
         f->until = now + 2 * f->run->plan.fault_gap_ns;
     return now < f->until;
 }
@@ -905,7 +905,7 @@ static void run_fiber(struct faults *f, bool of_the_world)
         disturb_by(f, false, is_clock);
     }
     if (--f->fibers == 0 && f->begun < FAULTS_LEAST)
-        sim_count(sim_of(f), "fewer than 5 faults");
+        sim_count(sim_of(f), TOO_FEW_FAULTS);
 }
 
 static void run_machine_faults(void *arg)

@@ -294,12 +294,25 @@ static void compare_hash(struct many *m, const struct seed_result *r)
     seed_result_deinit(&again);
 }
 
+static void name_if_small(const struct seed_result *r)
+{
+    for (size_t i = 0; i < r->count; i++) {
+        const char *what = r->counts[i].what;
+
+        if (strcmp(what, TOO_FEW_FAULTS) == 0 || strcmp(what, TOO_FEW_OPERATIONS) == 0)
+            printf("seed %" PRIu64 " had %s\n", r->plan.seed, what);
+    }
+    fflush(stdout);
+}
+
 static void take_one(struct many *m)
 {
     struct seed_result r;
 
     farm_wait(m->farm, &r);
     add_up(m->totals, &r);
+    if (m->a->plan == NULL)
+        name_if_small(&r);
     if (r.end != SEED_OK) {
         m->chunk_failed++;
         if (m->totals->failed++ < SHOWN_FAILURES)
@@ -389,7 +402,7 @@ static int check_rare(struct totals *t, const char *plan)
         rare += check_all(t, checked_of_clusters, ARRAY_COUNT(checked_of_clusters), true);
     }
     if (plan == NULL) {
-        rare += check_never(t, "fewer than 5 faults") + check_never(t, "fewer than 300 operations");
+        rare += check_never(t, TOO_FEW_FAULTS) + check_never(t, TOO_FEW_OPERATIONS);
         rare += check_all(t, expected_later, ARRAY_COUNT(expected_later), false);
         rare += check_all(t, checked_later, ARRAY_COUNT(checked_later), true);
     }

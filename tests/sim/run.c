@@ -13,6 +13,7 @@
 #define DRIVER_MACHINE       99
 /* After healing everybody must be done, and everything read, within this virtual time. */
 #define CONVERGE_NS      SIM_S(90)
+#define MORE_WORK_NS     SIM_S(360)
 #define DISK_BYTES       (INT64_C(2) << 30)
 #define OPERATIONS_LEAST 300
 /* A cluster that has healed takes a batch, and has it on all replicas, within this time. */
@@ -551,7 +552,7 @@ static void drive(void *arg)
     faults_heal(r->faults);
     fiber_sleep(r->sim, run_has(r, EXTRA_PEACE) ? LONG_PEACE_NS : PEACE_NS);
     /* Where most of the time was an outage the clients get some more. */
-    while (r->operations < OPERATIONS_LEAST && sim_now(r->sim) < end + CONVERGE_NS)
+    while (r->operations < OPERATIONS_LEAST && sim_now(r->sim) < end + MORE_WORK_NS)
         fiber_sleep(r->sim, SIM_MS(100));
     r->stopping = true;
     sim_trace(r->sim, "clients finish");
@@ -589,5 +590,5 @@ void run_seed(struct run *r, const struct plan *p, const struct sim_options *o)
     if (!r->stopping || r->clients_running > 0)
         sim_violation(r->sim, "H48o", "the run is not over after 600 virtual seconds");
     if (r->operations < OPERATIONS_LEAST)
-        sim_count(r->sim, "fewer than 300 operations");
+        sim_count(r->sim, TOO_FEW_OPERATIONS);
 }

@@ -16,6 +16,10 @@
 #include "tests/sim/oracle.h"
 #include "tests/sim/sim.h"
 
+/* What is counted of a run that is too small to count as a seed. */
+#define TOO_FEW_FAULTS     "fewer than 5 faults"
+#define TOO_FEW_OPERATIONS "fewer than 300 operations"
+
 #define WORKLOADS(X)                                                                               \
     X(IDEMPOTENT, "idempotent producer")                                                           \
     X(PLAIN, "plain producer")                                                                     \
