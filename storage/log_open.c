@@ -484,9 +484,12 @@ static bool open_clean(struct survey *s, const char *folder)
         log_unref(l);
         return false;
     }
-    /* Written down as the log's end, before the roll: it is not taken back (S13). */
-    if (checked_offset(&d->checks, folder, CHECK_START) == l->start_offset)
-        l->settled_start = l->kept_start = l->start_offset;
+
+    int64_t written = checked_offset(&d->checks, folder, CHECK_START);
+
+    /* Segments are still to go, yet a start within the first is not taken back (S13). */
+    if (written > l->settled_start && written <= l->start_offset)
+        l->settled_start = l->kept_start = written;
     log_manager_insert(d->dir->manager, l);
     d->clean_count++;
     return true;

@@ -1796,6 +1796,26 @@ static void written_start_is_not_taken_back(void **state)
     assert_int_equal(log_start_offset(f->log), start);
 }
 
+/* So it is with a start within a segment, when the stop came before a later one was written. */
+static void written_start_outlives_an_unwritten_one(void **state)
+{
+    struct log_fixture *f = *state;
+
+    fill_segments(f, 2);
+    assert_int_equal(log_advance_start(f->log, 1), ERR_NONE);
+    log_settle_start(f->log);
+    assert_true(log_save_start(f->log, 1));
+    f->t.pool_at_once = false;
+    assert_int_equal(log_advance_start(f->log, base_of(f, 1)), ERR_NONE);
+    log_fixture_close(f);
+    assert_true(log_fixture_exists(f, FIRST));
+    f->t.pool_at_once = true;
+    log_fixture_open(f);
+    assert_int_equal(log_save_checkpoints(f->log), ERR_NONE);
+    reopen(f);
+    assert_true(log_start_offset(f->log) >= 1);
+}
+
 int main(void)
 {
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
@@ -1859,6 +1879,7 @@ int main(void)
         TEST(what_was_cut_stays_with_a_single_replica),
         TEST(seen_start_outlives_a_clean_stop),
         TEST(written_start_is_not_taken_back),
+        TEST(written_start_outlives_an_unwritten_one),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
