@@ -59,6 +59,9 @@ struct broker_image {
     int32_t feature_count;
 };
 
+/* The one fence_cause which says that connects to the node are refused at once [H9]. */
+#define FENCE_CAUSE_GONE "its process is gone: the connection died and two connects were refused"
+
 static inline bool broker_has_directory(const struct broker_image *b, const struct uuid *id)
 {
     for (int32_t d = 0; d < b->directory_count; d++)

@@ -222,7 +222,7 @@ static bool should_fence(struct sessions *s, struct session *e, const struct bro
     uint64_t silence = since(now_ns, e->heard_ns), lag = since(now_ns, e->caught_up_ns);
 
     if (e->has_gone && uuid_eq(&e->gone, &b->incarnation) && now_ns >= e->ignore_until_ns) {
-        say(d, "its process is gone: the connection died and two connects were refused");
+        say(d, FENCE_CAUSE_GONE);
         e->fenced_by_evidence = true;
         counter_add(&s->counts.by_evidence, 1);
     } else if (silence > s->o.timeout_ns) {

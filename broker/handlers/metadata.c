@@ -42,13 +42,15 @@ static int32_t shown_count(const struct image *i, const char *listener, bool fen
 
 /* Who asks where its topics are is told of a node that has just died a moment longer, as one that
  * leads nothing. librdkafka, when one answer both moves partitions and drops their former leader,
- * may leave them with no broker until its next tick of a second. */
+ * may leave them with no broker until its next tick of a second. One that hangs is dropped at once:
+ * librdkafka would connect to that coordinator again, and wait for another time-out. */
 static bool lingers(const struct request *r, const struct broker_image *b)
 {
     const struct metadata_request *in = r->body;
 
-    return b->fenced && !b->in_controlled_shutdown && !str_is_null(b->fence_cause) &&
-           in->topics.n > 0 && llabs(request_unix_ms(r) - b->state_ms) < LINGER_MS;
+    return b->fenced && !b->in_controlled_shutdown &&
+           str_eq_lit(b->fence_cause, FENCE_CAUSE_GONE) && in->topics.n > 0 &&
+           llabs(request_unix_ms(r) - b->state_ms) < LINGER_MS;
 }
 
 /* [H36]: a live broker: the one whose raft member leads, when clients can reach it. */

@@ -495,17 +495,25 @@ static int32_t brokers_told(struct fixture *f, bool of_a_topic)
     return ((const struct metadata_response *)ask(f, handle_metadata))->brokers.n;
 }
 
+static void fence_now(struct fixture *f, const char *cause)
+{
+    struct image *i = image_edit(f->m->image);
+    struct broker_image fenced = *image_broker(i, 2);
+
+    fenced.fence_cause = str_from(cause);
+    fenced.state_ms = f->t.unix_ms;
+    image_put_broker(i, &fenced);
+    image_unref(f->m->image);
+    f->m->image = i;
+}
+
 static void a_dead_node_is_listed_a_moment_longer(void **state)
 {
     struct fixture *f = *state;
-    struct image *i = image_edit(f->m->image);
-    struct broker_image dead = *image_broker(i, 2);
 
-    dead.fence_cause = STR_LIT("its process is gone");
-    dead.state_ms = f->t.unix_ms;
-    image_put_broker(i, &dead);
-    image_unref(f->m->image);
-    f->m->image = i;
+    fence_now(f, "silent for 3004 ms");
+    assert_int_equal(brokers_told(f, true), 1);
+    fence_now(f, FENCE_CAUSE_GONE);
     assert_int_equal(brokers_told(f, true), 2);
     assert_int_equal(brokers_told(f, false), 1); /* a tool would go on to ask each of them */
     f->t.unix_ms += 1000;
