@@ -63,7 +63,7 @@ static void cut(struct part *p)
     CHECK(p->cut_count < CUTS_MAX);
     /* What only a damaged log has may be there, or not, and is not believed. */
     p->damaged = p->damaged || p->damaged_on != 0;
-    p->cuts[p->cut_count++] = (struct bounds){p->durable_end, INT64_MAX};
+    p->cuts[p->cut_count++] = (struct bounds){p->durable_end, INT64_MAX, INT64_MAX};
     p->kept_end = p->durable_end;
     /* Of which nothing was ever synced may be gone as a whole, its start too. */
     if (p->durable_end == 0)
@@ -559,15 +559,16 @@ static void check_epoch(struct oracle *o, const struct sent *v, struct entry *e,
                       epoch);
 }
 
-/* One of these cuts is known to have taken the offset, and another came after it: then a replica
- * may have led that had missed the first, and has what that took. */
+/* One of these cuts has taken the offset, or the log may have been written anew up to it, and
+ * another came after it: then a replica may have led that had missed the first, and has what that
+ * took. */
 static bool may_be_back(const struct oracle *o, const struct sent *v, int from, int until,
                         int64_t offset)
 {
     const struct part *p = part_at(o, v->topic, v->partition);
 
     for (int i = from; i + 1 < until && topic_at(o, v->topic)->replicas > 1; i++)
-        if (p->cuts[i].most <= offset)
+        if (MIN(p->cuts[i].most, p->cuts[i].resent) <= offset)
             return true;
     return false;
 }
@@ -592,6 +593,8 @@ static void learn(struct oracle *o, uint64_t value, int64_t offset, int cuts, in
             survived(o, v->topic, v->partition, from, until, offset + 1);
         check_epoch(o, v, e, offset, epoch);
     }
+    if (v->last_cuts > v->first_cuts && v->last_cuts <= cuts)
+        p->cuts[v->last_cuts - 1].resent = MIN(p->cuts[v->last_cuts - 1].resent, offset);
     /* Appended after the last cut, so the log ended here or below. */
     if (v->first_cuts == p->cut_count && p->cut_count > 0) {
         int last = p->cut_count - 1;

@@ -19,6 +19,7 @@ struct entry {
 /* After a cut the log ended somewhere in [least, most]. */
 struct bounds {
     int64_t least, most;
+    int64_t resent; /* the lowest offset of a record that was sent again after the cut */
 };
 
 /* What a node has told of a partition in its present life. */
