@@ -497,7 +497,7 @@ static enum err remove_snapshot(struct checker *c, const struct snapshot_name *s
     return e == ERR_NONE ? disk_unlink(c->o->env, path, why) : e;
 }
 
-/* The power may fail before a snapshot is synced: then it is torn, like the end of a log. */
+/* raft_uv names a snapshot when it is synced; a damaged one goes if the log can do without it. */
 static enum err check_newest_snapshot(struct checker *c, struct snapshot_name **newest,
                                       struct errmsg *why)
 {

@@ -814,6 +814,18 @@ void raft_store_close(struct raft_store *d)
 
 /* ---- snapshots ---- */
 
+/* As raft_uv does it: the name comes when the bytes are on the disk. */
+static enum err make_snapshot_file(struct raft_store *d, const char *name, const void *p,
+                                   size_t size, struct errmsg *why)
+{
+    char from[PATH_BYTES_MAX], to[PATH_BYTES_MAX];
+    enum err e = make_file(d, "tmp-snapshot", p, size, why);
+
+    if (e != ERR_NONE)
+        return e;
+    return disk_rename(d->env, path_of(d, "tmp-snapshot", from), path_of(d, name, to), why);
+}
+
 static enum err write_snapshot_meta(struct raft_store *d, const struct raft_snapshot *snapshot,
                                     const struct snapshot_name *s, struct errmsg *why)
 {
@@ -832,7 +844,7 @@ static enum err write_snapshot_meta(struct raft_store *d, const struct raft_snap
     crc = crc_of(d, p + 16, 16, 0);
     put_le(p + 8, crc_of(d, p + 32, conf.len, crc), 8);
     snapshot_file(s, true, name);
-    e = make_file(d, name, p, 32 + conf.len, why);
+    e = make_snapshot_file(d, name, p, 32 + conf.len, why);
     raft_free(conf.base);
     free(p);
     return e;
@@ -855,7 +867,7 @@ static enum err write_snapshot_data(struct raft_store *d, const struct raft_snap
         size += snapshot->bufs[i].len;
     }
     snapshot_file(s, false, name);
-    e = make_file(d, name, p, size, why);
+    e = make_snapshot_file(d, name, p, size, why);
     free(p);
     return e;
 }
