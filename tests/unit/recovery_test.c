@@ -1772,15 +1772,9 @@ static void seen_start_outlives_a_clean_stop(void **state)
     }
 }
 
-/* The start was written down as the log's end, the roll came later, and a clean stop before the old
- * segment went. The next life must not write down less (S13). */
-static void written_start_is_not_taken_back(void **state)
+/* The start moves to the second segment, and a clean stop comes before the first one went. */
+static int64_t stop_amid_a_deletion(struct log_fixture *f)
 {
-    struct log_fixture *f = *state;
-    char checkpoint[64];
-
-    fill_segments(f, 2);
-
     int64_t start = base_of(f, 1);
 
     f->t.pool_at_once = false;
@@ -1788,12 +1782,30 @@ static void written_start_is_not_taken_back(void **state)
     log_fixture_close(f);
     f->t.pool_at_once = true;
     assert_true(log_fixture_exists(f, FIRST));
-    (void)snprintf(checkpoint, sizeof checkpoint, "0\n1\norders 0 %lld\n", (long long)start);
-    overwrite(f, "../log-start-offset-checkpoint", checkpoint);
+    return start;
+}
+
+/* Where the log starts after a life that wrote its checkpoints, did nothing else, and crashed. */
+static int64_t start_two_lives_later(struct log_fixture *f)
+{
     log_fixture_open(f);
     assert_int_equal(log_save_checkpoints(f->log), ERR_NONE);
     reopen(f);
-    assert_int_equal(log_start_offset(f->log), start);
+    return log_start_offset(f->log);
+}
+
+/* The start was written down as the log's end, the roll came later, and a clean stop before the old
+ * segment went. The next life must not write down less (S13). */
+static void written_start_is_not_taken_back(void **state)
+{
+    struct log_fixture *f = *state;
+
+    fill_segments(f, 2);
+
+    int64_t start = stop_amid_a_deletion(f);
+
+    checkpoint(f, "log-start-offset-checkpoint", start);
+    assert_int_equal(start_two_lives_later(f), start);
 }
 
 /* So it is with a start within a segment, when the stop came before a later one was written. */
@@ -1805,15 +1817,24 @@ static void written_start_outlives_an_unwritten_one(void **state)
     assert_int_equal(log_advance_start(f->log, 1), ERR_NONE);
     log_settle_start(f->log);
     assert_true(log_save_start(f->log, 1));
-    f->t.pool_at_once = false;
-    assert_int_equal(log_advance_start(f->log, base_of(f, 1)), ERR_NONE);
-    log_fixture_close(f);
-    assert_true(log_fixture_exists(f, FIRST));
-    f->t.pool_at_once = true;
+    (void)stop_amid_a_deletion(f);
+    assert_true(start_two_lives_later(f) >= 1);
+}
+
+/* A checkpoint that claims a later start than the clean stop knew of is damaged. It hides nothing,
+ * and does not count as kept: a DeleteRecords up to there has all its work still to do. */
+static void damaged_start_after_a_clean_stop_is_not_kept(void **state)
+{
+    struct log_fixture *f = *state;
+
+    fill_segments(f, 3);
+
+    int64_t start = stop_amid_a_deletion(f);
+
+    checkpoint(f, "log-start-offset-checkpoint", start + 1);
     log_fixture_open(f);
-    assert_int_equal(log_save_checkpoints(f->log), ERR_NONE);
-    reopen(f);
-    assert_true(log_start_offset(f->log) >= 1);
+    assert_int_equal(log_start_offset(f->log), start);
+    assert_true(log_kept_start_offset(f->log) <= start);
 }
 
 int main(void)
@@ -1880,6 +1901,7 @@ int main(void)
         TEST(seen_start_outlives_a_clean_stop),
         TEST(written_start_is_not_taken_back),
         TEST(written_start_outlives_an_unwritten_one),
+        TEST(damaged_start_after_a_clean_stop_is_not_kept),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
