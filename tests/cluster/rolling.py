@@ -12,6 +12,10 @@ every replica is in sync. In each round one node, another each time, is killed i
 What must hold: no application is told of an error, but for those of a kill; none waits as long as
 for a node that falls silent (of the control that is only shown); every stop ends with exit code 0;
 and the logs are as acknowledged (rules L1 to L4 in tests/support/noted_load.py).
+
+librdkafka doubles its pause with each connection to a node, up to 10 s, and nodes come back here
+within a second. So with its defaults it may wait that long after each restart, whatever the cluster
+does. A second one, whose pause is 0.2 s at most, is held to the same bound as the other clients.
 """
 
 import argparse
@@ -19,6 +23,7 @@ import os
 import sys
 import tempfile
 import time
+from collections import namedtuple
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 import broker as brokers
@@ -31,8 +36,11 @@ PARTITIONS, INTERVAL_MS = 60, 10
 RATE_MIN = 5000
 KILL_ERRORS_S = 10.0  # after a kill, errors for the application may be its
 SESSION_S = 3.0       # broker.session.timeout.ms
-# librdkafka connects to a node that was away after a back-off of its own: reconnect.backoff.max.ms
-GAP_S = {"raw": SESSION_S, "java": SESSION_S, "librdkafka": SESSION_S + 10}
+Application = namedtuple("Application", "client settings backoff_s")  # backoff_s: beyond the bound
+APPLICATIONS = {"raw": Application("raw", [], 0),
+                "java": Application("java", [], 0),
+                "librdkafka": Application("librdkafka", [], 10),
+                "librdkafka-eager": Application("librdkafka", ["reconnect.backoff.max.ms=200"], 0)}
 
 
 def restart(c, node, kill):
@@ -57,22 +65,24 @@ def judge(c, loads, steps, options):
     kills = [at for at, _, kill in steps if kill]
     ends = [at for at, _, _ in steps[1:]] + [float("inf")]
     for load in loads:
+        backoff_s = APPLICATIONS[load.topic].backoff_s
         for (at, node, kill), end in zip(steps, ends):
-            gap, partition = load.gap(at, end)
-            check(gap < GAP_S[load.client] or c.nodes[node].jars,
+            # A restart may move a partition from one node's back-off into that of the next.
+            gap, partition = load.gap(at, end, counted_from=at if backoff_s else 0)
+            check(gap < SESSION_S + backoff_s or c.nodes[node].jars,
                   "%s, node %d %s: no acknowledgement for %.0f ms at most" % (
-                      load.client, node, "killed" if kill else "stopped", 1000 * gap),
+                      load.topic, node, "killed" if kill else "stopped", 1000 * gap),
                   "partition %d" % partition)
         if options.plant:
             plant(options.plant, c, load)
         late = [e for e in load.errors if not any(0 <= e[0] - at < KILL_ERRORS_S for at in kills)]
         check(not late, "%s: the application is told of no error (%d by kills)" % (
-            load.client, len(load.errors) - len(late)), late[:5])
+            load.topic, len(load.errors) - len(late)), late[:5])
         check(load.rate() >= RATE_MIN, "%s: %d records, %.0f a second" % (
-            load.client, load.records(), load.rate()), "at least %d" % RATE_MIN)
+            load.topic, load.records(), load.rate()), "at least %d" % RATE_MIN)
         wrong = check_logs(c, load)
         check(not wrong, "%s: what was acknowledged is there, once, in order, on all replicas" %
-              load.client, wrong[:5])
+              load.topic, wrong[:5])
 
 
 def main():
@@ -87,14 +97,16 @@ def main():
     options = parser.parse_args()
     kind = brokers.broker_choice(options)
     build = os.path.dirname(os.path.abspath(kind.get("fluxmq", "")))
+    chosen = {name: a for name, a in APPLICATIONS.items() if a.client in options.clients}
     with tempfile.TemporaryDirectory(prefix="rolling-") as work, Cluster(**kind) as c:
         tools = Tools(work, build, options.kafka or options.kafka_broker, options.clients)
         c.start()
         loads = []
         try:
-            for client in options.clients:
-                c.create(client, PARTITIONS)
-                loads.append(NotedLoad(tools, client, c, client, PARTITIONS, INTERVAL_MS))
+            for name, a in chosen.items():
+                c.create(name, PARTITIONS)
+                loads.append(NotedLoad(tools, a.client, c, name, PARTITIONS, INTERVAL_MS,
+                                       a.settings))
             for load in loads:
                 load.wait_ready()
             steps = []
@@ -102,7 +114,8 @@ def main():
                 for node in c.nodes:
                     kill = node == k % len(c.nodes) + 1
                     steps.append((restart(c, node, kill), node, kill))
-            time.sleep(1)
+            # Until each back-off is over: to wait for one with the load ended would lower the rate.
+            time.sleep(1 + max(a.backoff_s for a in chosen.values()))
             for load in loads:
                 load.end()
             judge(c, loads, steps, options)

@@ -133,13 +133,14 @@ class NotedLoad:
         """Acknowledged records a second, from the moment when all partitions had some."""
         return self.records() / max(self.acks[-1][0] - self.acks[0][0], 1e-9) if self.acks else 0
 
-    def gap(self, since=0.0, until=float("inf")):
+    def gap(self, since=0.0, until=float("inf"), counted_from=0.0):
         """The longest time in which some partition acknowledged nothing, of those that ended in
-        [since, until] (time.monotonic()). -> (seconds, partition)"""
+        [since, until] (time.monotonic()), without what lay before `counted_from`.
+        -> (seconds, partition)"""
         last, longest = {}, (0.0, -1)
         for at, partition, _, _, _ in self.acks:
             if partition in last and since <= at <= until:
-                longest = max(longest, (at - last[partition], partition))
+                longest = max(longest, (at - max(last[partition], counted_from), partition))
             last[partition] = at
         return longest
 
