@@ -1814,9 +1814,7 @@ static void written_start_outlives_an_unwritten_one(void **state)
     struct log_fixture *f = *state;
 
     fill_segments(f, 2);
-    assert_int_equal(log_advance_start(f->log, 1), ERR_NONE);
-    log_settle_start(f->log);
-    assert_true(log_save_start(f->log, 1));
+    delete_below(f, 1);
     (void)stop_amid_a_deletion(f);
     assert_true(start_two_lives_later(f) >= 1);
 }
