@@ -70,8 +70,10 @@ def judge(c, loads, steps, options):
             # A restart may move a partition from one node's back-off into that of the next.
             gap, partition = load.gap(at, end, counted_from=at if backoff_s else 0)
             check(gap < SESSION_S + backoff_s or c.nodes[node].jars,
-                  "%s, node %d %s: no acknowledgement for %.0f ms at most" % (
-                      load.topic, node, "killed" if kill else "stopped", 1000 * gap),
+                  "%s, node %d %s: no acknowledgement for %.0f ms at most%s" % (
+                      load.topic, node, "killed" if kill else "stopped", 1000 * gap,
+                      " since then (%.0f ms in all)" % (1000 * load.gap(at, end)[0])
+                      if backoff_s else ""),
                   "partition %d" % partition)
         if options.plant:
             plant(options.plant, c, load)
