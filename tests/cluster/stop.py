@@ -261,12 +261,14 @@ class Stop:
             silent = "main: fluxmq" not in log
             early, late = early + silent, late + ("ready after" in log)
             starting += not silent and "ready after" not in log
+            if "ready after" in log:  # the start that was timed may have been a slow one
+                ready = min(ready, at)
             if code != 0 and not (silent and code in (-signal.SIGTERM, -signal.SIGINT)) or \
                     took > self.options.seconds or " ERROR " in log:
                 check(False, "starting: %.0f ms after the start" % (at * 1000), "%s after %.2f s\n%s" % (
                     code, took, log))
-        check(starting >= self.options.starts // 4, "starting: %d signals in the first %.0f ms: %d before the first "
-              "line, %d before it was ready, %d after" % (self.options.starts, ready * 1200, early, starting, late))
+        check(starting >= self.options.starts // 4, "starting: %d signals, a start takes %.0f ms: %d before the first "
+              "line, %d before it was ready, %d after" % (self.options.starts, ready * 1000, early, starting, late))
         self.broker.start()
         self.check_data("starting")
 
