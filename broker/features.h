@@ -29,9 +29,10 @@ struct supported_feature {
  *      replaced another; an unclean leader is known as one also where it was the only replica
  *   6  a cancelled reassignment leaves what was acknowledged on as many replicas as the min ISR; a
  *      new min ISR that the ISR does not reach leaves the ELR as it is
+ *   7  the changes that docs/upgrades.md lists under this level
  */
 static const struct supported_feature supported_features[] = {
-    {"fluxmq.version", 1, 6},
+    {"fluxmq.version", 1, 7},
 };
 #define SUPPORTED_FEATURE_COUNT ((int32_t)ARRAY_COUNT(supported_features))
 
