@@ -35,6 +35,8 @@ void cluster_count(const struct image *i, int32_t node_id, struct cluster_counts
     }
     for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
          b = image_broker_next(i, b->id)) {
+        if (b->controller_only)
+            continue;
         out->active_brokers += !b->fenced;
         out->fenced_brokers += b->fenced;
     }

@@ -105,6 +105,8 @@ struct config {
     int voter_count;  /* controller.quorum.voters, bootstrap.servers, or this node [H27] */
     bool is_alone;    /* it forms a cluster of one voter; others may join later */
     bool hears_peers; /* the controller listener is opened */
+    /* A dedicated controller: process.roles=controller, and no listener is for clients. */
+    bool controller_only;
     const char *rack; /* NULL: none */
     int32_t socket_request_max_bytes;
     int64_t connections_max_idle_ms;

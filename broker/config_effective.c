@@ -452,11 +452,11 @@ static enum err describe_cluster(struct describer *d, struct config_described *o
 /* default.replication.factor left to us: the number that a topic created now would get. */
 static struct str replication_factor(const struct describer *d, struct str value)
 {
-    int32_t nodes = MAX(d->c->voter_count, image_broker_count(d->i));
+    int32_t nodes = image_default_replication_factor(d->i, d->c->voter_count);
 
     if (!str_eq_lit(value, "0"))
         return value;
-    return nodes >= 3 ? STR_LIT("3") : nodes == 2 ? STR_LIT("2") : STR_LIT("1");
+    return nodes == 3 ? STR_LIT("3") : nodes == 2 ? STR_LIT("2") : STR_LIT("1");
 }
 
 static bool describe_unknown(struct describer *d, const struct config_entry *e,

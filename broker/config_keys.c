@@ -496,8 +496,8 @@ const struct config_key config_broker_keys[] = {
         "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder", "", NULL, 0,
         "A Java class that makes a principal of a connection; fluxmq cannot load Java classes."),
     WORKS("process.roles", LIST, NULL, "list:broker|controller", NULL, 0,
-          "broker, controller or both. Every fluxmq node is a broker, and a controller when it "
-          "votes, whatever stands here."),
+          "broker, controller or both. With controller alone and no client listener, the node "
+          "holds no replicas and serves no clients (docs/roles.md)."),
     WORKS("producer.id.expiration.ms", INT, "86400000", "[1,]", NULL, DYNAMIC,
           "How long the sequence numbers of a silent producer are remembered."),
     ACCEPTED("producer.purgatory.purge.interval.requests", INT, "1000", "", NULL, 0,

@@ -396,6 +396,39 @@ static enum err choose_inter_broker(struct config *c, struct errmsg *why)
     return ERR_NONE;
 }
 
+/* ---- process.roles ---- */
+
+static bool has_only_role(const struct config *c, const char *role, const char *other)
+{
+    struct str roles = config_static_text(c, "process.roles");
+
+    return list_has(roles, role) && !list_has(roles, other);
+}
+
+/* A file that says process.roles=controller and has a client listener has always started a node
+ * that is a broker too. That node may hold replicas, so it stays a broker. */
+static enum err resolve_roles(struct config *c, struct errmsg *why)
+{
+    const struct listener_config *client = first_client_listener(c);
+    bool asks_for_controller = has_only_role(c, "controller", "broker");
+    char where[512];
+
+    if (client == NULL && (!asks_for_controller || c->listener_count == 0))
+        return bad(c, "listeners", why,
+                   "expected at least one listener that controller.listener.names does not name; "
+                   "only a node with process.roles=controller needs none");
+    c->controller_only = client == NULL;
+    if (asks_for_controller && client != NULL)
+        config_warn(c->store, LOG_WARN,
+                    "%s: this node is also a broker, because it has the client listener %s; for "
+                    "a dedicated controller, set listeners to the controller listener alone",
+                    config_where(c, "process.roles", where), client->name);
+    if (c->controller_only && c->adopt_log_dirs)
+        return bad(c, "process.roles", why,
+                   "a dedicated controller holds no replicas, so it cannot use --adopt-log-dirs");
+    return ERR_NONE;
+}
+
 enum err config_resolve_listeners(struct config *c, struct errmsg *why)
 {
     struct str list = config_static_text(c, "listeners"), item;
@@ -410,9 +443,9 @@ enum err config_resolve_listeners(struct config *c, struct errmsg *why)
             return err;
         any_controller |= c->listeners[c->listener_count - 1].controller;
     }
-    if (first_client_listener(c) == NULL)
-        return bad(c, "listeners", why,
-                   "expected at least one listener that controller.listener.names does not name");
+    err = resolve_roles(c, why);
+    if (err != ERR_NONE)
+        return err;
     /* A file for a broker alone has the controller's name, but its listener elsewhere. */
     if (!any_controller && config_is_set(c, "controller.listener.names") &&
         list_has(config_static_text(c, "process.roles"), "controller"))
@@ -422,7 +455,7 @@ enum err config_resolve_listeners(struct config *c, struct errmsg *why)
     err = apply_host_and_port(c, why);
     if (err == ERR_NONE)
         err = advertise(c, why);
-    if (err == ERR_NONE)
+    if (err == ERR_NONE && !c->controller_only)
         err = choose_inter_broker(c, why);
     return err;
 }
@@ -557,6 +590,8 @@ static enum err resolve_bootstrap_servers(struct config *c, struct str list, str
 {
     const char *key = "controller.quorum.bootstrap.servers";
     const struct listener_config *l = config_controller_listener(c);
+    /* A controller on the machine of a broker without a controller listener is another node. */
+    bool may_be_named = l != NULL || !has_only_role(c, "broker", "controller");
     struct str item;
     char host[256];
     int port;
@@ -564,7 +599,7 @@ static enum err resolve_bootstrap_servers(struct config *c, struct str list, str
     while (config_list_next(&list, &item)) {
         if (!config_parse_host_port(item, host, sizeof host, &port) || host[0] == '\0')
             return bad(c, key, why, "found %.*s, expected host:port", STR_ARG(item));
-        if (names_this_machine(c, host) &&
+        if (may_be_named && names_this_machine(c, host) &&
             (l == NULL || l->port == 0 || port == l->port || port == l->advertised_port))
             continue;
         if (c->voter_count == CONFIG_VOTERS_MAX)

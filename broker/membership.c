@@ -227,12 +227,49 @@ static void on_registered(struct proposal *p)
     own_free(o);
 }
 
+/* The cluster would refuse this dedicated controller until an operator acts, so the start fails
+ * with the remedy instead of trying again. */
+static bool role_is_refused(const struct membership *m, struct errmsg *why)
+{
+    const struct config *c = m->node->config;
+
+    if (!c->controller_only)
+        return false;
+
+    struct image *image = image_slot_acquire(&m->node->images);
+    int16_t level = image_feature(image, "fluxmq.version");
+    int64_t replicas = image_replica_count_of(image, c->node_id);
+
+    image_unref(image);
+    if (replicas > 0)
+        errmsg_set(why,
+                   "process.roles: node %d cannot become a dedicated controller, because it has "
+                   "replicas of %lld partition(s); start it as a broker again, move them away "
+                   "with kafka-reassign-partitions, and then change its role",
+                   c->node_id, (long long)replicas);
+    else if (level < DEDICATED_CONTROLLER_LEVEL)
+        errmsg_set(why,
+                   "process.roles: a dedicated controller needs fluxmq.version %d, and this "
+                   "cluster is at %d; run node %d with a client listener until every node is "
+                   "upgraded and you have raised the level with kafka-features",
+                   DEDICATED_CONTROLLER_LEVEL, level, c->node_id);
+    return replicas > 0 || level < DEDICATED_CONTROLLER_LEVEL;
+}
+
 static void register_broker(struct membership *m)
 {
+    struct errmsg why;
+
+    if (role_is_refused(m, &why)) {
+        failed(m, ERR_CONFIG, why.text);
+        return;
+    }
+
     struct own_proposal *o = own_new(m, NODE_LANE_SELF, on_registered);
     MetaRegisterBroker *r = own_array(o, 1, sizeof *r);
 
     meta_register_broker__init(r);
+    r->controller_only = m->node->config->controller_only;
     r->node = m->node->config->node_id;
     r->incarnation = binary_of(&m->incarnation);
     r->metadata_directory = binary_of(log_manager_metadata_directory_id(m->node->logs));
@@ -1138,7 +1175,7 @@ static void on_leave_followed(struct message *msg)
     image = image_slot_acquire(&m->node->images);
     for (const struct broker_image *b = image_broker_next(image, -1); b != NULL;
          b = image_broker_next(image, b->id))
-        moved = moved || (b->id != m->node->config->node_id && !b->fenced);
+        moved = moved || (b->id != m->node->config->node_id && !b->fenced && !b->controller_only);
     image_unref(image);
     if (l->led == 0 || !moved) {
         leave_over(m, l->led == 0 ? "it led nothing" : "nobody could take over");

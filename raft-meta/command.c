@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raft-meta/image.h"
+
 bool command_is_control(const MetaCommand *c)
 {
     switch (c->body_case) {
@@ -53,6 +55,8 @@ static bool has_newer_fields(const MetaCommand *c)
 
 int16_t command_level(const MetaCommand *c)
 {
+    if (c->body_case == META_COMMAND__BODY_REGISTER_BROKER && c->register_broker->controller_only)
+        return DEDICATED_CONTROLLER_LEVEL;
     if (has_newer_fields(c))
         return 4;
     switch (c->body_case) {

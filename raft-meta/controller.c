@@ -23,9 +23,7 @@ void controller_random_uuid(const struct controller *k, struct uuid *out)
 
 int32_t controller_default_replication_factor(const struct controller *k, const struct image *i)
 {
-    int32_t nodes = MAX(image_broker_count(i), (int32_t)k->voter_count);
-
-    return nodes < 1 ? 1 : MIN(3, nodes);
+    return image_default_replication_factor(i, k->voter_count);
 }
 
 static MetaAssignment **assignments_new(const int32_t *replicas, int32_t count, int32_t factor)

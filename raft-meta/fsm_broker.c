@@ -272,6 +272,20 @@ static MetaOutcome *check_incarnation(const struct fsm_step *s, const MetaRegist
     return NULL;
 }
 
+/* Invariant: a dedicated controller is in no replica list. This check keeps it when a broker
+ * changes its role, and image_may_hold_replicas() keeps it when replicas are assigned. */
+static MetaOutcome *check_role(const struct fsm_step *s, const MetaRegisterBroker *c)
+{
+    int64_t replicas = c->controller_only ? image_replica_count_of(s->after, c->node) : 0;
+
+    if (replicas == 0)
+        return NULL;
+    return outcome_new(ERR_INVALID_REGISTRATION,
+                       "Node %d cannot become a dedicated controller while it has replicas of %lld "
+                       "partition(s).",
+                       c->node, (long long)replicas);
+}
+
 static void store_registration(struct fsm_step *s, const MetaRegisterBroker *c,
                                const struct broker_image *old, bool same_incarnation,
                                struct broker_image *b)
@@ -292,6 +306,7 @@ static void store_registration(struct fsm_step *s, const MetaRegisterBroker *c,
                                               .min = (int16_t)c->features[i]->min,
                                               .max = (int16_t)c->features[i]->max};
     b->id = c->node;
+    b->controller_only = c->controller_only;
     b->epoch = same_incarnation ? old->epoch : (int64_t)s->index;
     b->fenced = same_incarnation ? old->fenced : true;
     b->in_controlled_shutdown = same_incarnation && old->in_controlled_shutdown;
@@ -321,7 +336,7 @@ static MetaOutcome *register_broker(struct fsm_step *s, const MetaRegisterBroker
             return outcome_new(ERR_INVALID_REGISTRATION, "A directory id is not 16 bytes long");
     }
     if ((o = check_directories(s, c, r->directories)) != NULL ||
-        (o = check_features(s, c)) != NULL ||
+        (o = check_features(s, c)) != NULL || (o = check_role(s, c)) != NULL ||
         (o = check_incarnation(s, c, &b.incarnation, &b.metadata_directory)) != NULL)
         return o;
 

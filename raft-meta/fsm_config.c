@@ -361,10 +361,13 @@ static bool feature_refused(const struct fsm_step *s, int32_t node,
         }
         if (u->level >= min && u->level <= max)
             continue;
+
+        const char *role = b->controller_only ? "Controller" : "Broker";
+
         if (max == 0)
-            errmsg_set(&why, "Broker %d does not support this feature.", b->id);
+            errmsg_set(&why, "%s %d does not support this feature.", role, b->id);
         else
-            errmsg_set(&why, "Broker %d only supports versions %d-%d", b->id, min, max);
+            errmsg_set(&why, "%s %d only supports versions %d-%d", role, b->id, min, max);
         problem = why.text;
     }
     if (problem == NULL)

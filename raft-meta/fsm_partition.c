@@ -73,7 +73,7 @@ bool broker_is_active(const struct image *i, int32_t node)
 {
     const struct broker_image *b = image_broker(i, node);
 
-    return b != NULL && !b->fenced && !b->in_controlled_shutdown;
+    return b != NULL && !b->controller_only && !b->fenced && !b->in_controlled_shutdown;
 }
 
 bool replica_is_live(const struct image *i, const struct partition_image *p, int32_t node)

@@ -71,10 +71,10 @@ bool assignment_is_bad(const struct fsm_step *s, const int32_t *replicas, size_t
     sorted = xcalloc(count, sizeof *sorted);
     memcpy(sorted, replicas, count * sizeof *sorted);
     sort_ids(sorted, count);
-    while (i < count && image_broker(s->after, sorted[i]) != NULL &&
+    while (i < count && image_may_hold_replicas(s->after, sorted[i]) &&
            (i == 0 || sorted[i] != sorted[i - 1]))
         i++;
-    if (i < count && image_broker(s->after, sorted[i]) == NULL)
+    if (i < count && !image_may_hold_replicas(s->after, sorted[i]))
         errmsg_set(why,
                    "The manual partition assignment includes broker %d, but no such broker is "
                    "registered.",
@@ -101,7 +101,7 @@ static bool placement_is_stale(const struct fsm_step *s, const MetaAssignment *a
     if (a->n_replicas == 0 || a->n_replicas > REPLICAS_MAX || a->n_replicas != factor)
         return true;
     for (size_t i = 0; i < a->n_replicas; i++) {
-        if (image_broker(s->after, a->replicas[i]) == NULL)
+        if (!image_may_hold_replicas(s->after, a->replicas[i]))
             return true;
         for (size_t k = 0; k < i; k++) {
             if (a->replicas[k] == a->replicas[i])

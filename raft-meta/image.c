@@ -194,6 +194,37 @@ int32_t image_broker_count(const struct image *i)
     return pmap_count(&i->brokers);
 }
 
+bool image_may_hold_replicas(const struct image *i, int32_t node)
+{
+    const struct broker_image *b = image_broker(i, node);
+
+    return b != NULL && !b->controller_only;
+}
+
+int64_t image_replica_count_of(const struct image *i, int32_t node)
+{
+    int64_t count = 0;
+
+    for (const struct topic_image *t = image_topic_next(i, STR_NULL); t != NULL;
+         t = image_topic_next(i, t->name)) {
+        for (int32_t p = 0; p < t->partition_count; p++)
+            count += replica_directory(topic_partition(t, p), node) != NULL;
+    }
+    return count;
+}
+
+int32_t image_default_replication_factor(const struct image *i, int32_t voter_count)
+{
+    int32_t brokers = 0;
+
+    for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
+         b = image_broker_next(i, b->id))
+        brokers += !b->controller_only;
+    if (brokers == image_broker_count(i))
+        brokers = MAX(brokers, voter_count);
+    return brokers < 1 ? 1 : MIN(brokers, 3);
+}
+
 /* ---- voters ---- */
 
 struct voter_item {

@@ -51,6 +51,9 @@ struct broker_image {
     int32_t endpoint_count;
     struct uuid *directories; /* its log dirs' ids, in order of log.dirs */
     int32_t directory_count;
+    /* A dedicated controller. It registers for its session and its feature levels, but it has no
+     * endpoints, is in no replica list and coordinates no groups. */
+    bool controller_only;
     bool fenced, in_controlled_shutdown;
     int64_t state_ms;       /* when these two last changed, by the time of the commands */
     struct str fence_cause; /* in words; null: it has registered and was not unfenced since */
@@ -73,7 +76,18 @@ static inline bool broker_has_directory(const struct broker_image *b, const stru
 const struct broker_image *image_broker(const struct image *i, int32_t id);
 /* The broker with the least id greater than `after`; start with -1; NULL ends. */
 const struct broker_image *image_broker_next(const struct image *i, int32_t after);
-int32_t image_broker_count(const struct image *i);
+int32_t image_broker_count(const struct image *i); /* with dedicated controllers */
+
+/* The level of fluxmq.version from which a dedicated controller may register. */
+#define DEDICATED_CONTROLLER_LEVEL 7
+/* Whether the node is registered and is not a dedicated controller. */
+bool image_may_hold_replicas(const struct image *i, int32_t node);
+/* The number of partitions with a replica on the node. It visits every partition. */
+int64_t image_replica_count_of(const struct image *i, int32_t node);
+/* The replication factor of a topic when neither the request nor the configuration gives one: the
+ * number of brokers, from 1 to 3. Voters count as brokers before they have registered, unless the
+ * cluster has a dedicated controller. */
+int32_t image_default_replication_factor(const struct image *i, int32_t voter_count);
 
 /* ---- who votes in the metadata quorum ---- */
 

@@ -60,6 +60,8 @@ static void gather(struct placement *p, const struct image *i, uint64_t seed)
          b = image_broker_next(i, b->id)) {
         bool fenced = b->fenced || b->in_controlled_shutdown;
 
+        if (b->controller_only)
+            continue;
         p->brokers[p->broker_count++] = (struct candidate){b->id, b->rack, fenced};
         p->unfenced_count += fenced ? 0 : 1;
     }

@@ -157,6 +157,7 @@ static void put_broker(struct encoder *e, const struct broker_image *b)
     m.directories = directories;
     m.n_features = f;
     m.features = feature_list;
+    m.controller_only = b->controller_only;
     m.fenced = b->fenced;
     m.in_controlled_shutdown = b->in_controlled_shutdown;
     m.state_ms = b->state_ms;
@@ -604,6 +605,7 @@ static bool take_broker(struct decoder *d, const MetaSnapshotBroker *m)
     struct broker_image b = {.id = m->id,
                              .epoch = m->epoch,
                              .rack = m->has_rack ? str_from(m->rack) : STR_NULL,
+                             .controller_only = m->controller_only,
                              .fenced = m->fenced,
                              .in_controlled_shutdown = m->in_controlled_shutdown,
                              .state_ms = m->state_ms,

@@ -327,7 +327,7 @@ static void list_type(struct listing *l, enum config_resource type)
     case CONFIG_BROKER_LOGGER:
         for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
              b = image_broker_next(i, b->id))
-            if (!b->fenced)
+            if (!b->fenced && !b->controller_only)
                 list_one(l, l->out != NULL ? request_text(l->r, "%d", (int)b->id) : STR_EMPTY,
                          type);
         break;
