@@ -248,6 +248,13 @@ int32_t group_setting(const struct live_group *g, const char *key)
                                (struct str){g->id, g->id_size}, key);
 }
 
+void group_follow_settings(struct live_group *g)
+{
+    if (g->core.consumer != NULL)
+        consumer_set_assignment_interval(g->core.consumer,
+                                         group_setting(g, "consumer.assignment.interval.ms"));
+}
+
 /* The first of the node's list. */
 static enum assignor default_assignor(const struct config *config)
 {
@@ -277,6 +284,7 @@ static struct group_options options_of(const struct live_group *g)
         .consumer =
             {
                 .session_timeout_ms = group_setting(g, "consumer.session.timeout.ms"),
+                .assignment_interval_ms = group_setting(g, "consumer.assignment.interval.ms"),
                 .size_max = (int32_t)config_number(config, i, "group.consumer.max.size"),
                 .assignor = default_assignor(config),
                 .seed = c->worker->seed,
@@ -401,7 +409,9 @@ static void on_refreshed(struct topic_search *s)
         } else if (group_of(g)->consumer != NULL) {
             struct classic_output *out = group_output(g);
 
-            out->store = consumer_on_topics(group_of(g)->consumer, &s->pattern, group_image_now(g));
+            group_follow_settings(g);
+            out->store = consumer_on_topics(group_of(g)->consumer, &s->pattern, group_image_now(g),
+                                            group_now_ns(g));
             group_carry_out(g);
         }
     }

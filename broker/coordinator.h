@@ -89,6 +89,9 @@ const struct image *group_image_now(const struct live_group *g);
 /* The group's number, as config_group_number() gives it. */
 int32_t group_setting(const struct live_group *g, const char *key);
 
+/* Tells the core of settings that may have changed since the group came to life. */
+void group_follow_settings(struct live_group *g);
+
 /* What a call of the core is to leave its answers in; then group_carry_out() stores what must be
  * stored (output->store) and gives each answer to group_fill_answer(). */
 struct classic_output *group_output(struct live_group *g);

@@ -197,16 +197,30 @@ static void keep(struct uniform *u)
     }
 }
 
-/* Of those who read the topic the one with the least to do. */
-static int32_t least_loaded(const struct uniform *u, int32_t topic)
-{
-    int32_t best = u->subscribers[u->starts[topic]];
+/* How far the search for the least loaded subscriber of a topic has come. No subscriber has less
+ * than `load`, and those before `at` have more. That stays true while partitions go to the member
+ * that was found, so the next search goes on from there. */
+struct search {
+    int32_t topic; /* -1: none yet */
+    int32_t at, load;
+};
 
-    for (int32_t i = u->starts[topic] + 1; i < u->starts[topic + 1]; i++) {
-        if (u->load[u->subscribers[i]] < u->load[best])
-            best = u->subscribers[i];
+/* The first of the topic's subscribers with the fewest partitions. */
+static int32_t least_loaded(const struct uniform *u, int32_t topic, struct search *s)
+{
+    int32_t end = u->starts[topic + 1];
+
+    while (s->topic == topic && s->at < end) {
+        if (u->load[u->subscribers[s->at]] == s->load)
+            return u->subscribers[s->at];
+        s->at++;
     }
-    return best;
+    *s = (struct search){topic, u->starts[topic], INT32_MAX};
+    for (int32_t i = u->starts[topic]; i < end; i++) {
+        if (u->load[u->subscribers[i]] < s->load)
+            *s = (struct search){topic, i, u->load[u->subscribers[i]]};
+    }
+    return u->subscribers[s->at];
 }
 
 static void give(struct uniform *u, struct piece *p, int32_t member)
@@ -222,6 +236,7 @@ static void give(struct uniform *u, struct piece *p, int32_t member)
 static void balance(struct uniform *u)
 {
     for (bool moved = true; moved;) {
+        struct search search = {.topic = -1};
         int32_t lowest = u->load[0];
 
         moved = false;
@@ -233,7 +248,7 @@ static void balance(struct uniform *u)
 
             if (u->load[p->owner] - lowest < 2)
                 continue;
-            to = least_loaded(u, p->topic);
+            to = least_loaded(u, p->topic, &search);
             if (u->load[p->owner] - u->load[to] < 2)
                 continue;
             give(u, p, to);
@@ -254,13 +269,14 @@ static void assign_uniform(const struct assignor_topic *topics, int32_t topic_co
         .load = xcalloc((size_t)member_count + 1, sizeof *u.load),
         .starts = xcalloc((size_t)topic_count + 2, sizeof *u.starts),
     };
+    struct search search = {.topic = -1};
 
     list_subscribers(&u);
     list_pieces(&u);
     keep(&u);
     for (int32_t i = 0; i < u.piece_count; i++) {
         if (u.pieces[i].owner < 0)
-            give(&u, &u.pieces[i], least_loaded(&u, u.pieces[i].topic));
+            give(&u, &u.pieces[i], least_loaded(&u, u.pieces[i].topic, &search));
     }
     balance(&u);
     for (int32_t i = 0; i < u.piece_count; i++)

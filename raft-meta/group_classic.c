@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "meta_group.pb-c.h"
+#include "protocol/base/heap.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/list.h"
 #include "raft-meta/consumer_protocol.h"
@@ -22,9 +23,10 @@ struct member {
     struct classic_member pub; /* all that it points to is in `memory`, but for the assignment */
     struct list_node node;     /* in g->members or g->promised, in the order in which they came */
     struct text_node by_id, by_instance;
-    void *join, *sync; /* tokens of those that wait; NULL: none */
-    uint64_t deadline_ns;
-    uint64_t stored; /* hash of its record */
+    void *join, *sync;         /* tokens of those that wait; NULL: none */
+    struct heap_node deadline; /* in g->deadlines, unless its session is suspended */
+    struct list_node changed;  /* in g->changed, if its record may be out of date */
+    uint64_t stored;           /* hash of its record */
     bool promised;
     bool is_new;            /* has not been answered yet: it may time out while it waits */
     bool awaits_sync;       /* of this generation */
@@ -40,14 +42,15 @@ struct group_classic {
     int32_t generation;
     struct str protocol_type, protocol; /* null: none */
     struct member *leader;
-    struct list members, promised;
+    struct list members, promised, changed;
+    struct heap deadlines;
     struct hmap ids, instances;
     int32_t member_count, promised_count, joined_count; /* joined: whose JoinGroup waits */
     uint64_t join_deadline_ns, sync_deadline_ns, next_ns;
     int64_t delay_left_ms;         /* of the first rebalance, before it is due in any case */
     bool joined_since;             /* somebody new came since the delay began */
     bool members_left;             /* since the last rebalance() or generation */
-    struct protocol_choice choice; /* of all members, or to be counted anew */
+    struct protocol_choice choice; /* of all members */
     uint64_t stored;               /* hash of the group's record */
     int64_t state_ms;              /* when that was stored first */
     struct hmap topics;            /* struct text_node: to which members subscribe */
@@ -100,8 +103,10 @@ static void wake_by(struct group_classic *g, uint64_t deadline_ns)
 
 static void extend(struct group_classic *g, struct member *m, uint64_t now_ns, int32_t timeout_ms)
 {
-    m->deadline_ns = after_ms(now_ns, timeout_ms);
-    wake_by(g, m->deadline_ns);
+    if (heap_contains(&m->deadline))
+        heap_remove(&g->deadlines, &m->deadline);
+    heap_push(&g->deadlines, &m->deadline, after_ms(now_ns, timeout_ms));
+    wake_by(g, m->deadline.key);
 }
 
 /* ---- texts of the group's own ---- */
@@ -165,6 +170,12 @@ static void forget_topics(struct group_classic *g)
     g->topics_known = false;
 }
 
+static void mark_changed(struct group_classic *g, struct member *m)
+{
+    if (!m->promised && !list_linked(&m->changed))
+        list_push_back(&g->changed, &m->changed);
+}
+
 /* Replaces what the member said of itself; `said` may point into the old memory. */
 static void describe(struct group_classic *g, struct member *m, const struct classic_member *said)
 {
@@ -193,6 +204,7 @@ static void describe(struct group_classic *g, struct member *m, const struct cla
     g->text_bytes += size - m->text_bytes;
     m->text_bytes = size;
     m->pub = next;
+    mark_changed(g, m);
 }
 
 static void assign(struct member *m, struct bytes assignment)
@@ -206,6 +218,8 @@ static void assign(struct member *m, struct bytes assignment)
 
 static void enter_maps(struct group_classic *g, struct member *m)
 {
+    if (!m->promised)
+        protocol_choice_add(&g->choice, m->pub.protocols, m->pub.protocol_count);
     hmap_insert_text(&g->ids, &m->by_id, m->pub.id);
     if (!str_is_null(m->pub.instance_id))
         hmap_insert_text(&g->instances, &m->by_instance, m->pub.instance_id);
@@ -213,6 +227,8 @@ static void enter_maps(struct group_classic *g, struct member *m)
 
 static void leave_maps(struct group_classic *g, struct member *m)
 {
+    if (!m->promised)
+        protocol_choice_remove(&g->choice, m->pub.protocols, m->pub.protocol_count);
     hmap_remove(&g->ids, &m->by_id.node);
     if (!str_is_null(m->pub.instance_id))
         hmap_remove(&g->instances, &m->by_instance.node);
@@ -226,7 +242,7 @@ static struct member *member_new(struct group_classic *g, const struct classic_m
 
     m->promised = promised;
     m->replaced_id = STR_NULL;
-    m->deadline_ns = NEVER;
+    heap_node_init(&m->deadline);
     describe(g, m, said);
     enter_maps(g, m);
     list_push_back(promised ? &g->promised : &g->members, &m->node);
@@ -234,8 +250,6 @@ static struct member *member_new(struct group_classic *g, const struct classic_m
         g->promised_count++;
         return m;
     }
-    if (g->choice.member_count == g->member_count)
-        protocol_choice_add(&g->choice, m->pub.protocols, m->pub.protocol_count);
     g->member_count++;
     return m;
 }
@@ -263,12 +277,15 @@ static void member_remove(struct group_classic *g, struct member *m)
         group_changes_remove(&g->gone, GROUP_RECORD_CLASSIC_MEMBER, m->pub.id);
     leave_maps(g, m);
     list_remove(&m->node);
+    if (list_linked(&m->changed))
+        list_remove(&m->changed);
+    if (heap_contains(&m->deadline))
+        heap_remove(&g->deadlines, &m->deadline);
     if (m->promised) {
         g->promised_count--;
     } else {
         g->member_count--;
         g->members_left = true;
-        protocol_choice_clear(&g->choice);
     }
     if (g->leader == m)
         g->leader = first_member(g);
@@ -312,33 +329,19 @@ static enum err check_member(const struct group_classic *g, struct str id, struc
 
 /* ---- protocols ---- */
 
-/* Counted anew only after somebody has left, or knows others now. */
-static struct protocol_choice *choice_of(struct group_classic *g)
-{
-    if (g->choice.member_count == g->member_count)
-        return &g->choice;
-    protocol_choice_clear(&g->choice);
-    list_for_each (n, &g->members) {
-        const struct classic_member *m = &list_entry(n, struct member, node)->pub;
-
-        protocol_choice_add(&g->choice, m->protocols, m->protocol_count);
-    }
-    return &g->choice;
-}
-
 static bool is_compatible(struct group_classic *g, const struct classic_join *j)
 {
     if (g->member_count == 0)
         return j->protocol_type.len > 0 && j->protocol_count > 0;
     return str_eq(j->protocol_type, g->protocol_type) &&
-           protocol_choice_shares(choice_of(g), j->protocols, j->protocol_count);
+           protocol_choice_shares(&g->choice, j->protocols, j->protocol_count);
 }
 
 /* Among equals the one wins that the member prefers who is here for longest. */
 static struct str elect_protocol(struct group_classic *g)
 {
     const struct classic_member *first = &first_member(g)->pub;
-    struct protocol_choice *c = choice_of(g);
+    struct protocol_choice *c = &g->choice;
     struct str best;
 
     list_for_each (n, &g->members) {
@@ -426,6 +429,8 @@ static void begin_generation(struct group_classic *g, uint64_t now_ns, struct cl
 
         m->awaits_sync = true;
         m->is_new = false;
+        if (m->pub.epoch != 0)
+            mark_changed(g, m);
         m->pub.epoch = 0;
         extend(g, m, now_ns, m->pub.session_timeout_ms);
         if (m->join != NULL)
@@ -581,8 +586,6 @@ static void take_join(struct group_classic *g, struct member *m, const struct cl
     said.instance_id = m->pub.instance_id;
     if (m->join != NULL)
         (void)answer(out, m->join, ERR_REBALANCE_IN_PROGRESS);
-    if (!names_the_same(m, j))
-        protocol_choice_clear(&g->choice);
     leave_maps(g, m);
     describe(g, m, &said);
     enter_maps(g, m);
@@ -611,6 +614,7 @@ static void join_replacing(struct group_classic *g, struct member *m, const stru
 {
     struct classic_member said = described(j, j->new_id);
     enum classic_state state = g->state;
+    bool same_vote = names_the_same(m, j);
 
     if (m->join != NULL)
         (void)answer(out, m->join, ERR_FENCED_INSTANCE_ID);
@@ -621,8 +625,6 @@ static void join_replacing(struct group_classic *g, struct member *m, const stru
         group_changes_remove(&g->gone, GROUP_RECORD_CLASSIC_MEMBER, m->pub.id);
     m->stored = 0;
     set_text(&m->replaced_id, m->pub.id);
-    if (!names_the_same(m, j))
-        protocol_choice_clear(&g->choice);
     leave_maps(g, m);
     describe(g, m, &said);
     enter_maps(g, m);
@@ -633,7 +635,7 @@ static void join_replacing(struct group_classic *g, struct member *m, const stru
     if (state == CLASSIC_COMPLETING) {
         /* The leader may be assigning to the old id already. */
         prepare(g, "a static member is back while the leader assigns", now_ns, out);
-    } else if (state == CLASSIC_STABLE && str_eq(elect_protocol(g), g->protocol)) {
+    } else if (state == CLASSIC_STABLE && (same_vote || str_eq(elect_protocol(g), g->protocol))) {
         /* It goes on where it was. It may lead, but must not assign: an old client is told that
          * another leads, a new one to skip it (KIP-814). */
         struct classic_answer *a = answer(out, m->join, ERR_NONE);
@@ -736,6 +738,7 @@ static void take_assignments(struct group_classic *g, const struct classic_sync 
     list_for_each (n, &g->members) {
         struct member *m = list_entry(n, struct member, node);
 
+        mark_changed(g, m);
         if (m->sync == NULL)
             continue;
         answer_assigned(m, m->sync, out);
@@ -856,15 +859,14 @@ static bool is_waiting(const struct member *m)
     return !m->is_new && (m->join != NULL || m->sync != NULL);
 }
 
-static void expire_members(struct group_classic *g, struct list *members, uint64_t now_ns,
-                           struct classic_output *out)
+static void expire_members(struct group_classic *g, uint64_t now_ns, struct classic_output *out)
 {
-    list_for_each_safe (n, members) {
-        struct member *m = list_entry(n, struct member, node);
+    for (struct heap_node *n; (n = heap_min(&g->deadlines)) != NULL && n->key <= now_ns;) {
+        struct member *m = CONTAINER_OF(n, struct member, deadline);
 
-        if (m->deadline_ns <= now_ns && is_waiting(m))
-            m->deadline_ns = NEVER; /* begins anew with the answer */
-        if (m->deadline_ns <= now_ns)
+        if (is_waiting(m))
+            heap_remove(&g->deadlines, n); /* its session begins anew with the answer */
+        else
             drop_member(g, m, out);
     }
 }
@@ -896,19 +898,18 @@ static void joining_is_due(struct group_classic *g, uint64_t now_ns, struct clas
 
 static void find_next(struct group_classic *g)
 {
+    const struct heap_node *first = heap_min(&g->deadlines);
+
     g->next_ns = MIN(g->join_deadline_ns, g->sync_deadline_ns);
-    list_for_each (n, &g->members)
-        wake_by(g, list_entry(n, struct member, node)->deadline_ns);
-    list_for_each (n, &g->promised)
-        wake_by(g, list_entry(n, struct member, node)->deadline_ns);
+    if (first != NULL)
+        wake_by(g, first->key);
 }
 
 void classic_on_time(struct group_classic *g, uint64_t now_ns, struct classic_output *out)
 {
     if (now_ns < g->next_ns)
         return;
-    expire_members(g, &g->promised, now_ns, out);
-    expire_members(g, &g->members, now_ns, out);
+    expire_members(g, now_ns, out);
     if (g->sync_deadline_ns <= now_ns)
         expire_syncs(g, out);
     after_departures(g, "members have fallen silent", now_ns, out);
@@ -1061,8 +1062,8 @@ void classic_store(struct group_classic *g, int64_t now_ms, struct group_changes
     r.leader = g->leader != NULL ? view_str(g->leader->pub.id) : view(NULL, 0);
     r.state_ms = g->state_ms;
     group_changes_put(c, GROUP_RECORD_CLASSIC, STR_EMPTY, &r.base, &g->stored);
-    list_for_each (n, &g->members)
-        store_member(list_entry(n, struct member, node), c);
+    for (struct list_node *n; (n = list_pop_front(&g->changed)) != NULL;)
+        store_member(list_entry(n, struct member, changed), c);
     group_changes_move_removed(c, &g->gone);
 }
 
@@ -1134,6 +1135,8 @@ struct group_classic *classic_new(const struct classic_options *o)
     protocol_choice_init(&g->choice, o->seed);
     list_init(&g->members);
     list_init(&g->promised);
+    list_init(&g->changed);
+    heap_init(&g->deadlines);
     hmap_init(&g->ids, o->seed);
     hmap_init(&g->instances, o->seed);
     hmap_init(&g->topics, o->seed);
@@ -1251,6 +1254,7 @@ void classic_free(struct group_classic *g)
         member_free(list_entry(n, struct member, node));
     while ((n = list_pop_front(&g->promised)) != NULL)
         member_free(list_entry(n, struct member, node));
+    heap_deinit(&g->deadlines);
     protocol_choice_deinit(&g->choice);
     forget_topics(g);
     hmap_deinit(&g->topics);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "meta_group.pb-c.h"
+#include "protocol/base/heap.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/list.h"
 #include "protocol/base/mutant.h"
@@ -19,8 +20,11 @@ struct member {
     struct list_node node;      /* in g->members, in the order in which they came */
     struct text_node by_id, by_instance;
     uint64_t session_ns, rebalance_ns; /* deadlines */
+    struct heap_node deadline;         /* in g->deadlines, never later than the two */
     uint64_t stored;                   /* hash of its record */
-    bool changed;                      /* since it was stored */
+    struct list_node changed;          /* in g->changed, if it has changed since it was stored */
+    bool settled;                      /* it counts in g->settled_count */
+    bool resubscribed; /* its target may hold topics to which it no longer subscribes */
     void *memory;
     size_t text_bytes;
 };
@@ -38,18 +42,24 @@ struct pattern {
     struct text_node node;
     struct topic_pattern pub;
     int32_t users;
+    struct list_node changed; /* in g->changed_patterns, if it is to be stored or removed */
     uint64_t stored;
     char text[];
 };
 
 struct group_consumer {
     struct consumer_options o;
-    int32_t epoch, target_epoch, member_count;
-    uint64_t topics_hash;  /* of the topics that the targets were made for */
-    uint64_t topics_index; /* of the image that they were compared with last */
-    struct list members;
+    int32_t epoch, target_epoch, stored_target_epoch, member_count;
+    uint64_t topics_hash;          /* of the topics that the targets were made for */
+    uint64_t topics_index;         /* of the image that they were compared with last */
+    uint64_t patterns_index;       /* of an image in which all patterns were looked up; 0: none */
+    uint64_t assigned_ns;          /* when targets were made last; NEVER: the next need not wait */
+    int32_t settled_count;         /* members that are stable in the target epoch */
+    struct protocol_choice choice; /* of the members that speak the classic protocol */
+    struct list members, changed, changed_patterns;
+    struct heap deadlines;
     struct hmap ids, instances, holdings, patterns;
-    uint64_t next_ns, stored;
+    uint64_t stored;
     size_t text_bytes;         /* that members have said */
     struct group_changes gone; /* the records of members that left, since it was stored */
 };
@@ -63,11 +73,18 @@ struct str consumer_state_name(enum consumer_state s)
 
 /* ---- times ---- */
 
+static void schedule(struct group_consumer *g, struct member *m)
+{
+    if (heap_contains(&m->deadline))
+        heap_remove(&g->deadlines, &m->deadline);
+    heap_push(&g->deadlines, &m->deadline, MIN(m->session_ns, m->rebalance_ns));
+}
+
 static void extend(struct group_consumer *g, struct member *m, uint64_t now_ns)
 {
     m->session_ns = after_ms(now_ns, m->pub.classic_session_ms > 0 ? m->pub.classic_session_ms
                                                                    : g->o.session_timeout_ms);
-    g->next_ns = MIN(g->next_ns, m->session_ns);
+    schedule(g, m);
 }
 
 /* ---- who holds which partition (G1) ---- */
@@ -130,6 +147,21 @@ static struct member *member_at(const struct list_node *n)
     return list_entry((struct list_node *)(uintptr_t)n, struct member, node);
 }
 
+static void mark_changed(struct group_consumer *g, struct member *m)
+{
+    if (!list_linked(&m->changed))
+        list_push_back(&g->changed, &m->changed);
+}
+
+/* Must follow each change of the member's state or epoch, and of the target epoch. */
+static void count_settled(struct group_consumer *g, struct member *m)
+{
+    bool settled = m->pub.state == MEMBER_STABLE && m->pub.epoch == g->target_epoch;
+
+    g->settled_count += settled - m->settled;
+    m->settled = settled;
+}
+
 static struct member *find(const struct group_consumer *g, struct str id)
 {
     struct text_node *n = hmap_find_text(&g->ids, id);
@@ -168,6 +200,12 @@ static void pattern_free(struct group_consumer *g, struct pattern *p)
     free(p);
 }
 
+static void mark_pattern_changed(struct group_consumer *g, struct pattern *p)
+{
+    if (!list_linked(&p->changed))
+        list_push_back(&g->changed_patterns, &p->changed);
+}
+
 /* Who subscribes by name alone uses none. */
 static void use_pattern(struct group_consumer *g, struct str text, int32_t users)
 {
@@ -178,6 +216,8 @@ static void use_pattern(struct group_consumer *g, struct str text, int32_t users
     p = find_pattern(g, text);
     if (p == NULL)
         p = pattern_new(g, text);
+    if (p->users == 0 || p->users + users == 0)
+        mark_pattern_changed(g, p);
     p->users += users;
 }
 
@@ -192,6 +232,8 @@ static struct topic_pattern pattern_of(const struct group_consumer *g,
 static void enter_maps(struct group_consumer *g, struct member *m)
 {
     use_pattern(g, m->pub.regex, 1);
+    if (m->pub.classic_session_ms > 0)
+        protocol_choice_add(&g->choice, m->pub.protocols, m->pub.protocol_count);
     hmap_insert_text(&g->ids, &m->by_id, m->pub.id);
     if (!str_is_null(m->pub.instance_id))
         hmap_insert_text(&g->instances, &m->by_instance, m->pub.instance_id);
@@ -200,6 +242,8 @@ static void enter_maps(struct group_consumer *g, struct member *m)
 static void leave_maps(struct group_consumer *g, struct member *m)
 {
     use_pattern(g, m->pub.regex, -1);
+    if (m->pub.classic_session_ms > 0)
+        protocol_choice_remove(&g->choice, m->pub.protocols, m->pub.protocol_count);
     hmap_remove(&g->ids, &m->by_id.node);
     if (!str_is_null(m->pub.instance_id))
         hmap_remove(&g->instances, &m->by_instance.node);
@@ -274,14 +318,15 @@ static void describe(struct group_consumer *g, struct member *m, const struct co
     m->pub.topic_count = said->topic_count > 0 ? n + 1 : 0;
     g->text_bytes += size - m->text_bytes;
     m->text_bytes = size;
-    m->changed = true;
+    mark_changed(g, m);
 }
 
 static struct member *member_new(struct group_consumer *g, const struct consumer_member *said)
 {
     struct member *m = xcalloc(1, sizeof *m);
 
-    m->rebalance_ns = NEVER;
+    m->session_ns = m->rebalance_ns = NEVER;
+    heap_node_init(&m->deadline);
     describe(g, m, said);
     enter_maps(g, m);
     list_push_back(&g->members, &m->node);
@@ -306,7 +351,13 @@ static void member_remove(struct group_consumer *g, struct member *m)
     release_all(g, m);
     leave_maps(g, m);
     list_remove(&m->node);
-    g->member_count--;
+    if (list_linked(&m->changed))
+        list_remove(&m->changed);
+    if (heap_contains(&m->deadline))
+        heap_remove(&g->deadlines, &m->deadline);
+    g->settled_count -= m->settled;
+    if (--g->member_count == 0)
+        g->assigned_ns = NEVER;
     g->epoch++;
     g->text_bytes -= m->text_bytes;
     member_free(m);
@@ -470,26 +521,38 @@ static void make_targets(struct group_consumer *g, struct known_topics *k)
         n++;
     }
     assignor_assign(consumer_assignor(g), topics, k->n, members, n);
+    g->target_epoch = g->epoch;
     n = 0;
     list_for_each (at, &g->members) {
         struct member *m = member_at(at);
 
-        m->changed = m->changed || !partition_set_eq(&m->pub.target, &members[n].target);
+        if (!partition_set_eq(&m->pub.target, &members[n].target))
+            mark_changed(g, m);
+        m->resubscribed = false;
+        count_settled(g, m);
         partition_set_move(&m->pub.target, &members[n].target);
         free(places[n++]);
     }
     free(places);
     free(members);
     free(topics);
-    g->target_epoch = g->epoch;
 }
 
-/* Begins an epoch when the topics are others than those that the targets were made for. */
-static void follow_topics(struct group_consumer *g, const struct image *i)
+static bool may_assign(const struct group_consumer *g, uint64_t now_ns)
+{
+    return g->assigned_ns == NEVER ||
+           now_ns >= after_ms(g->assigned_ns, g->o.assignment_interval_ms);
+}
+
+/* Begins an epoch when the topics are others than those that the targets were made for. Makes
+ * the targets for the newest epoch, if the assignment interval has passed. */
+static void follow_topics(struct group_consumer *g, const struct image *i, uint64_t now_ns)
 {
     struct known_topics k;
     uint64_t hash;
 
+    if (g->epoch > g->target_epoch && !may_assign(g, now_ns))
+        return;
     if (g->epoch == g->target_epoch && g->topics_index != 0 &&
         g->topics_index == image_topics_index(i))
         return;
@@ -498,19 +561,51 @@ static void follow_topics(struct group_consumer *g, const struct image *i)
     g->epoch += hash != g->topics_hash && g->epoch == g->target_epoch ? 1 : 0;
     g->topics_hash = hash;
     g->topics_index = image_topics_index(i);
-    if (g->epoch > g->target_epoch)
+    if (g->epoch > g->target_epoch && may_assign(g, now_ns)) {
         make_targets(g, &k);
+        g->assigned_ns = g->member_count > 0 ? now_ns : NEVER;
+    }
     free(k.v);
+}
+
+void consumer_set_assignment_interval(struct group_consumer *g, int32_t interval_ms)
+{
+    g->o.assignment_interval_ms = interval_ms;
+}
+
+static bool names(const struct str *list, int32_t count, struct str topic)
+{
+    return count > 0 && bsearch(&topic, list, (size_t)count, sizeof topic, by_text) != NULL;
+}
+
+/* A member stops reading a topic as soon as it unsubscribes, even if the next targets have to
+ * wait. True: its target is smaller now. */
+static bool trim_target(struct group_consumer *g, struct member *m, const struct image *i)
+{
+    struct topic_pattern p = pattern_of(g, &m->pub);
+    struct partition_set *s = &m->pub.target;
+    int32_t kept = 0, before = s->n;
+
+    for (int32_t at = 0; at < before; at++) {
+        const struct topic_image *t = image_topic_by_id(i, &s->v[at].topic);
+
+        if (t != NULL && (names(m->pub.topics, m->pub.topic_count, t->name) ||
+                          names(p.topics, p.topic_count, t->name)))
+            s->v[kept++] = s->v[at];
+    }
+    s->n = kept;
+    m->resubscribed = false;
+    return kept < before;
 }
 
 /* ---- reconciliation ---- */
 
-static void enter_epoch(struct member *m, int32_t epoch)
+static void enter_epoch(struct group_consumer *g, struct member *m, int32_t epoch)
 {
     if (m->pub.epoch != epoch)
         m->pub.previous_epoch = m->pub.epoch;
     m->pub.epoch = epoch;
-    m->changed = true;
+    mark_changed(g, m);
 }
 
 /* Nobody else holds them. */
@@ -539,15 +634,15 @@ static void step(struct group_consumer *g, struct member *m, int32_t epoch,
     struct partition_set before = partition_set_either(&p->assigned, &p->revoking), gone, held;
 
     if (revoke.n > 0 && (owned == NULL || partition_set_meets(owned, &revoke))) {
-        enter_epoch(m, epoch);
+        enter_epoch(g, m, epoch);
         p->state = MEMBER_REVOKING;
         partition_set_move(&p->assigned, &keep);
         partition_set_move(&p->revoking, &revoke);
         m->rebalance_ns = after_ms(now_ns, p->rebalance_timeout_ms);
-        g->next_ns = MIN(g->next_ns, m->rebalance_ns);
+        schedule(g, m);
     } else {
         gets = those_free(g, m, &wanted);
-        enter_epoch(m, g->target_epoch);
+        enter_epoch(g, m, g->target_epoch);
         p->state = gets.n == wanted.n ? MEMBER_STABLE : MEMBER_WAITING;
         partition_set_clear(&p->assigned);
         p->assigned = partition_set_either(&keep, &gets);
@@ -555,6 +650,7 @@ static void step(struct group_consumer *g, struct member *m, int32_t epoch,
         partition_set_clear(&gets);
         m->rebalance_ns = NEVER;
     }
+    count_settled(g, m);
     held = partition_set_either(&p->assigned, &p->revoking);
     gone = partition_set_without(&before, &held);
     release(g, &gone);
@@ -579,20 +675,22 @@ static bool waits_in_vain(const struct group_consumer *g, const struct member *m
 }
 
 static void reconcile(struct group_consumer *g, struct member *m, const struct partition_set *owned,
-                      uint64_t now_ns)
+                      const struct image *i, uint64_t now_ns)
 {
+    bool trimmed = m->resubscribed && trim_target(g, m, i);
+
     switch (m->pub.state) {
     case MEMBER_STABLE:
-        if (m->pub.epoch != g->target_epoch)
+        if (m->pub.epoch != g->target_epoch || trimmed)
             step(g, m, m->pub.epoch, owned, now_ns);
         break;
     case MEMBER_REVOKING:
         /* What it does not name any more it has given up. */
         if (MUTANT(17) || (owned != NULL && !partition_set_meets(owned, &m->pub.revoking)))
-            step(g, m, m->pub.epoch + 1, owned, now_ns);
+            step(g, m, MIN(m->pub.epoch + 1, g->target_epoch), owned, now_ns);
         break;
     case MEMBER_WAITING:
-        if (!waits_in_vain(g, m))
+        if (trimmed || !waits_in_vain(g, m))
             step(g, m, m->pub.epoch, owned, now_ns);
         break;
     }
@@ -652,8 +750,9 @@ static void begin_anew(struct group_consumer *g, struct member *m)
     partition_set_clear(&m->pub.revoking);
     m->pub.epoch = m->pub.previous_epoch = 0;
     m->pub.state = MEMBER_WAITING;
+    count_settled(g, m);
     m->rebalance_ns = NEVER;
-    m->changed = true;
+    mark_changed(g, m);
 }
 
 /* A static member that had left for a while is back under a new id, and has its target still. */
@@ -738,7 +837,8 @@ static enum err leave(struct group_consumer *g, const struct consumer_heartbeat 
     partition_set_clear(&m->pub.revoking);
     m->rebalance_ns = NEVER;
     m->pub.state = MEMBER_STABLE;
-    enter_epoch(m, CONSUMER_EPOCH_AWAY);
+    enter_epoch(g, m, CONSUMER_EPOCH_AWAY);
+    count_settled(g, m);
     return ERR_NONE;
 }
 
@@ -749,13 +849,8 @@ static bool same_topics(const struct consumer_member *a, const struct consumer_m
 
 static bool is_changed(const struct group_consumer *g, int32_t epoch)
 {
-    if (g->epoch != epoch || g->gone.change.n_removed > 0)
-        return true;
-    list_for_each (at, &g->members) {
-        if (member_at(at)->changed)
-            return true;
-    }
-    return false;
+    return g->epoch != epoch || g->target_epoch != g->stored_target_epoch ||
+           g->gone.change.n_removed > 0 || !list_empty(&g->changed);
 }
 
 /* Whoever subscribes by it has another subscription when it names other topics. */
@@ -766,15 +861,20 @@ static void learn(struct group_consumer *g, const struct topic_pattern *found)
     if (p == NULL)
         return;
     p->pub.topics_index = found->topics_index;
+    if (found->topics_index != g->patterns_index)
+        g->patterns_index = 0;
     if (str_list_eq(p->pub.topics, p->pub.topic_count, found->topics, found->topic_count))
         return;
     topic_pattern_clear(&p->pub);
     topic_pattern_copy(&p->pub, found);
+    mark_pattern_changed(g, p);
     g->epoch++;
 }
 
-bool consumer_stale_pattern(const struct group_consumer *g, const struct image *i, struct str *text)
+bool consumer_stale_pattern(struct group_consumer *g, const struct image *i, struct str *text)
 {
+    if (g->patterns_index != 0 && g->patterns_index == image_topics_index(i))
+        return false;
     for (struct hmap_node *n = hmap_begin(&g->patterns); n != NULL;
          n = hmap_after(&g->patterns, n)) {
         const struct pattern *p = CONTAINER_OF(n, struct pattern, node.node);
@@ -784,16 +884,17 @@ bool consumer_stale_pattern(const struct group_consumer *g, const struct image *
         *text = p->pub.text;
         return true;
     }
+    g->patterns_index = image_topics_index(i);
     return false;
 }
 
 bool consumer_on_topics(struct group_consumer *g, const struct topic_pattern *found,
-                        const struct image *i)
+                        const struct image *i, uint64_t now_ns)
 {
     int32_t epoch = g->epoch;
 
     learn(g, found);
-    follow_topics(g, i);
+    follow_topics(g, i, now_ns);
     return is_changed(g, epoch);
 }
 
@@ -807,8 +908,10 @@ static void restate(struct group_consumer *g, struct member *m, const struct con
     m->memory = NULL; /* kept until it is compared */
     describe(g, m, said);
     enter_maps(g, m);
-    if (!same_topics(&before, &m->pub) || !str_eq(before.regex, m->pub.regex))
+    if (!same_topics(&before, &m->pub) || !str_eq(before.regex, m->pub.regex)) {
         g->epoch++;
+        m->resubscribed = true;
+    }
     free(memory);
 }
 
@@ -873,9 +976,9 @@ enum err consumer_on_heartbeat(struct group_consumer *g, const struct consumer_h
         return e;
     if (h->pattern != NULL)
         learn(g, h->pattern);
-    follow_topics(g, i);
+    follow_topics(g, i, now_ns);
     before = partition_set_copy(&m->pub.assigned);
-    reconcile(g, m, h->owned, now_ns);
+    reconcile(g, m, h->owned, i, now_ns);
     extend(g, m, now_ns);
     out->member = &m->pub;
     out->assignment = h->epoch == CONSUMER_EPOCH_JOIN || says_all(h) ||
@@ -916,22 +1019,10 @@ bool consumer_has_held(const struct group_consumer *g, struct str member_id, int
 /* All members of the classic protocol must share one, for the day on which they are alone. */
 static bool is_compatible(const struct group_consumer *g, const struct classic_join *j)
 {
-    struct protocol_choice c;
-    bool shares;
-
-    if (!str_eq_lit(j->protocol_type, CONSUMER_PROTOCOL))
+    if (!str_eq_lit(j->protocol_type, CONSUMER_PROTOCOL) || j->protocol_count <= 0)
         return false;
-    protocol_choice_init(&c, g->o.seed);
-    protocol_choice_add(&c, j->protocols, j->protocol_count);
-    list_for_each (n, &g->members) {
-        const struct consumer_member *m = &member_at(n)->pub;
-
-        if (m->classic_session_ms > 0)
-            protocol_choice_add(&c, m->protocols, m->protocol_count);
-    }
-    shares = protocol_choice_shares(&c, j->protocols, j->protocol_count);
-    protocol_choice_deinit(&c);
-    return shares;
+    return g->choice.member_count == 0 ||
+           protocol_choice_shares(&g->choice, j->protocols, j->protocol_count);
 }
 
 static enum err admit_classic(struct group_consumer *g, const struct classic_join *j,
@@ -999,11 +1090,11 @@ enum err consumer_on_join(struct group_consumer *g, const struct classic_join *j
                           &m);
     arena_deinit(&a);
     if (e == ERR_NONE) {
-        follow_topics(g, i);
-        reconcile(g, m, &said.owned, now_ns);
+        follow_topics(g, i, now_ns);
+        reconcile(g, m, &said.owned, i, now_ns);
         extend(g, m, now_ns);
         m->rebalance_ns = after_ms(now_ns, m->pub.rebalance_timeout_ms); /* to ask with SyncGroup */
-        g->next_ns = MIN(g->next_ns, m->rebalance_ns);
+        schedule(g, m);
         out->member = &m->pub;
         out->store = is_changed(g, epoch);
     }
@@ -1023,12 +1114,18 @@ static enum err find_classic(const struct group_consumer *g, struct str id, stru
     return generation == (*out)->pub.epoch ? ERR_NONE : ERR_ILLEGAL_GENERATION;
 }
 
+/* There is a newer target for it, or its next JoinGroup would make one. */
+static bool is_behind(const struct group_consumer *g, const struct member *m, uint64_t now_ns)
+{
+    return m->pub.epoch < (may_assign(g, now_ns) ? g->epoch : g->target_epoch);
+}
+
 /* It is to join again, and has so long for that. */
 static enum err call_back(struct group_consumer *g, struct member *m, uint64_t now_ns)
 {
     if (m->rebalance_ns == NEVER)
         m->rebalance_ns = after_ms(now_ns, m->pub.rebalance_timeout_ms);
-    g->next_ns = MIN(g->next_ns, m->rebalance_ns);
+    schedule(g, m);
     return ERR_REBALANCE_IN_PROGRESS;
 }
 
@@ -1044,7 +1141,7 @@ enum err consumer_on_sync(struct group_consumer *g, const struct classic_sync *s
     if ((!str_is_null(s->protocol_type) && !str_eq_lit(s->protocol_type, CONSUMER_PROTOCOL)) ||
         (!str_is_null(s->protocol) && !str_eq(s->protocol, m->pub.protocols[0].name)))
         return ERR_INCONSISTENT_GROUP_PROTOCOL;
-    if (g->epoch > m->pub.epoch && m->pub.state != MEMBER_REVOKING)
+    if (is_behind(g, m, now_ns) && m->pub.state != MEMBER_REVOKING)
         return call_back(g, m, now_ns);
     m->rebalance_ns = NEVER;
     extend(g, m, now_ns);
@@ -1071,7 +1168,7 @@ enum err consumer_on_classic_heartbeat(struct group_consumer *g, struct str memb
     if (e != ERR_NONE)
         return e;
     extend(g, m, now_ns);
-    if (m->pub.epoch < g->epoch || m->pub.state == MEMBER_REVOKING ||
+    if (is_behind(g, m, now_ns) || m->pub.state == MEMBER_REVOKING ||
         (m->pub.state == MEMBER_WAITING && can_get_more(g, m)))
         return call_back(g, m, now_ns);
     return ERR_NONE;
@@ -1096,11 +1193,7 @@ enum err consumer_on_classic_leave(struct group_consumer *g, struct str member_i
 
 bool consumer_is_left_to_classic(const struct group_consumer *g)
 {
-    list_for_each (n, &g->members) {
-        if (member_at(n)->pub.classic_session_ms == 0)
-            return false;
-    }
-    return g->member_count > 0;
+    return g->member_count > 0 && g->choice.member_count == g->member_count;
 }
 
 static bool take_over(struct group_consumer *g, const struct group_classic *from,
@@ -1133,6 +1226,7 @@ static bool take_over(struct group_consumer *g, const struct group_classic *from
         m->pub.epoch = m->pub.previous_epoch = c->epoch > 0 ? c->epoch : classic_generation(from);
         m->pub.target = partition_set_copy(&assigned);
         partition_set_move(&m->pub.assigned, &assigned);
+        count_settled(g, m);
         extend(g, m, now_ns);
     }
     partition_set_clear(&said.owned);
@@ -1200,17 +1294,14 @@ bool consumer_on_time(struct group_consumer *g, uint64_t now_ns)
 {
     bool any = false;
 
-    if (now_ns < g->next_ns)
-        return false;
-    g->next_ns = NEVER;
-    list_for_each_safe (n, &g->members) {
-        struct member *m = member_at(n);
+    for (struct heap_node *n; (n = heap_min(&g->deadlines)) != NULL && n->key <= now_ns;) {
+        struct member *m = CONTAINER_OF(n, struct member, deadline);
 
         if (m->session_ns <= now_ns || m->rebalance_ns <= now_ns) {
             member_remove(g, m);
             any = true;
         } else {
-            g->next_ns = MIN(g->next_ns, MIN(m->session_ns, m->rebalance_ns));
+            schedule(g, m);
         }
     }
     return any;
@@ -1218,7 +1309,9 @@ bool consumer_on_time(struct group_consumer *g, uint64_t now_ns)
 
 uint64_t consumer_next_ns(const struct group_consumer *g)
 {
-    return g->next_ns;
+    const struct heap_node *first = heap_min(&g->deadlines);
+
+    return first != NULL ? first->key : NEVER;
 }
 
 /* ---- what others may know ---- */
@@ -1229,13 +1322,7 @@ enum consumer_state consumer_group_state(const struct group_consumer *g)
         return CONSUMER_EMPTY;
     if (g->epoch > g->target_epoch)
         return CONSUMER_ASSIGNING;
-    list_for_each (n, &g->members) {
-        const struct consumer_member *m = &member_at(n)->pub;
-
-        if (m->state != MEMBER_STABLE || m->epoch != g->target_epoch)
-            return CONSUMER_RECONCILING;
-    }
-    return CONSUMER_STABLE;
+    return g->settled_count == g->member_count ? CONSUMER_STABLE : CONSUMER_RECONCILING;
 }
 
 int32_t consumer_epoch(const struct group_consumer *g)
@@ -1276,11 +1363,6 @@ const struct consumer_member *consumer_member_next(const struct group_consumer *
                                     : g->members.head.next;
 
     return n != &g->members.head ? &member_at(n)->pub : NULL;
-}
-
-static bool names(const struct str *list, int32_t count, struct str topic)
-{
-    return count > 0 && bsearch(&topic, list, (size_t)count, sizeof topic, by_text) != NULL;
 }
 
 bool consumer_subscribes(const struct group_consumer *g, struct str topic)
@@ -1385,17 +1467,15 @@ static void store_member(const struct group_consumer *g, struct member *m, struc
     free_partitions(r.assigned, r.n_assigned);
     free_partitions(r.revoking, r.n_revoking);
     free_partitions(r.target, r.n_target);
-    m->changed = false;
 }
 
 /* What nobody uses any more goes. */
 static void store_patterns(struct group_consumer *g, struct group_changes *c)
 {
-    for (struct hmap_node *n = hmap_begin(&g->patterns), *next; n != NULL; n = next) {
-        struct pattern *p = CONTAINER_OF(n, struct pattern, node.node);
+    for (struct list_node *n; (n = list_pop_front(&g->changed_patterns)) != NULL;) {
+        struct pattern *p = list_entry(n, struct pattern, changed);
         MetaTopicPattern r = META_TOPIC_PATTERN__INIT;
 
-        next = hmap_after(&g->patterns, n);
         if (p->users == 0) {
             if (p->stored != 0)
                 group_changes_remove(c, GROUP_RECORD_PATTERN, p->pub.text);
@@ -1416,14 +1496,12 @@ void consumer_store(struct group_consumer *g, int64_t now_ms, struct group_chang
     MetaConsumerGroup r = META_CONSUMER_GROUP__INIT;
 
     r.epoch = g->epoch;
-    r.target_epoch = g->target_epoch;
+    r.target_epoch = g->stored_target_epoch = g->target_epoch;
     r.topics_hash = g->topics_hash;
     r.state_ms = now_ms;
     group_changes_put(c, GROUP_RECORD_CONSUMER, STR_EMPTY, &r.base, &g->stored);
-    list_for_each (n, &g->members) {
-        if (member_at(n)->changed)
-            store_member(g, member_at(n), c);
-    }
+    for (struct list_node *n; (n = list_pop_front(&g->changed)) != NULL;)
+        store_member(g, list_entry(n, struct member, changed), c);
     store_patterns(g, c);
     group_changes_move_removed(c, &g->gone);
 }
@@ -1505,7 +1583,7 @@ static bool load_member(struct group_consumer *g, struct str id, const MetaConsu
     extend(g, m, now_ns);
     if (m->pub.state == MEMBER_REVOKING)
         m->rebalance_ns = after_ms(now_ns, m->pub.rebalance_timeout_ms);
-    g->next_ns = MIN(g->next_ns, m->rebalance_ns);
+    schedule(g, m);
     return true;
 }
 
@@ -1559,8 +1637,12 @@ struct group_consumer *consumer_new(const struct consumer_options *o)
 
     g->o = *o;
     g->epoch = 1; /* as Kafka: the first member makes it 2 */
-    g->next_ns = NEVER;
+    g->assigned_ns = NEVER;
     list_init(&g->members);
+    list_init(&g->changed);
+    list_init(&g->changed_patterns);
+    heap_init(&g->deadlines);
+    protocol_choice_init(&g->choice, o->seed);
     hmap_init(&g->ids, o->seed);
     hmap_init(&g->instances, o->seed);
     hmap_init(&g->holdings, o->seed);
@@ -1586,7 +1668,9 @@ enum err consumer_load(const struct consumer_options *o, const struct group_imag
         return ERR_CORRUPT;
     }
     g->epoch = r->epoch;
-    g->target_epoch = r->target_epoch;
+    g->target_epoch = g->stored_target_epoch = r->target_epoch;
+    list_for_each (n, &g->members)
+        count_settled(g, member_at(n));
     g->topics_hash = r->topics_hash;
     meta_consumer_group__free_unpacked(r, NULL);
     *out = g;
@@ -1604,6 +1688,8 @@ void consumer_free(struct group_consumer *g)
         pattern_free(g, CONTAINER_OF(h, struct pattern, node.node));
     while ((n = list_pop_front(&g->members)) != NULL)
         member_free(member_at(n));
+    heap_deinit(&g->deadlines);
+    protocol_choice_deinit(&g->choice);
     hmap_deinit(&g->ids);
     hmap_deinit(&g->instances);
     hmap_deinit(&g->holdings);

@@ -5,6 +5,10 @@
  * by its heartbeats: it gives up what is not in its target, and gets what nobody holds any more. So
  * a partition has at most one owner at any time (G1), and nobody stops for whom nothing changes.
  *
+ * Targets are made at most once in `assignment_interval_ms` (KIP-1263), by the first heartbeat or
+ * join after the interval. Until then the group is Assigning and members follow their last targets.
+ * Only making targets visits all members; a heartbeat, a join, a departure or a timeout does not.
+ *
  * A pure core, like group_classic.h: what changed must be stored before the answer leaves. That
  * holds partitions that wait to be given up, too: a new coordinator must not give them to anyone
  * else [H22].
@@ -30,9 +34,10 @@ enum consumer_state { CONSUMER_EMPTY, CONSUMER_ASSIGNING, CONSUMER_RECONCILING, 
 struct str consumer_state_name(enum consumer_state s); /* Kafka's */
 
 struct consumer_options {
-    int32_t size_max;           /* group.consumer.max.size */
-    int32_t session_timeout_ms; /* of the group, else group.consumer.session.timeout.ms */
-    enum assignor assignor;     /* where no member asks for one */
+    int32_t size_max;               /* group.consumer.max.size */
+    int32_t session_timeout_ms;     /* of the group, else group.consumer.session.timeout.ms */
+    int32_t assignment_interval_ms; /* of the group, else group.consumer.assignment.interval.ms */
+    enum assignor assignor;         /* where no member asks for one */
     uint64_t seed;
 };
 
@@ -67,6 +72,8 @@ struct group_consumer *consumer_new(const struct consumer_options *o);
 MUST_USE enum err consumer_load(const struct consumer_options *o, const struct group_image *stored,
                                 uint64_t now_ns, struct group_consumer **out);
 void consumer_free(struct group_consumer *g);
+/* The interval counts from the last assignment, also when it changes. */
+void consumer_set_assignment_interval(struct group_consumer *g, int32_t interval_ms);
 
 struct consumer_heartbeat {
     struct str member_id, instance_id; /* null: a dynamic member */
@@ -96,10 +103,9 @@ MUST_USE enum err consumer_on_heartbeat(struct group_consumer *g,
                                         uint64_t now_ns, struct consumer_answer *out);
 /* A regular expression by which somebody subscribes, and which was looked up in another image; its
  * text is the group's. What it names now is told with the second: true: consumer_store() is due. */
-bool consumer_stale_pattern(const struct group_consumer *g, const struct image *i,
-                            struct str *text);
+bool consumer_stale_pattern(struct group_consumer *g, const struct image *i, struct str *text);
 bool consumer_on_topics(struct group_consumer *g, const struct topic_pattern *found,
-                        const struct image *i);
+                        const struct image *i, uint64_t now_ns);
 
 /* ---- members of the classic protocol ---- */
 

@@ -5,7 +5,8 @@
 
 struct name {
     struct text_node node;
-    int32_t known_by; /* the first so many members, without a gap */
+    uint64_t change;  /* that counted it last: a member may name a protocol twice */
+    int32_t known_by; /* so many members */
     int32_t votes;
     char text[];
 };
@@ -14,18 +15,13 @@ void protocol_choice_init(struct protocol_choice *c, uint64_t seed)
 {
     hmap_init(&c->names, seed);
     c->member_count = 0;
-}
-
-void protocol_choice_clear(struct protocol_choice *c)
-{
-    for (struct hmap_node *n; (n = hmap_pop(&c->names)) != NULL;)
-        free(CONTAINER_OF(n, struct name, node.node));
-    c->member_count = 0;
+    c->change = 0;
 }
 
 void protocol_choice_deinit(struct protocol_choice *c)
 {
-    protocol_choice_clear(c);
+    for (struct hmap_node *n; (n = hmap_pop(&c->names)) != NULL;)
+        free(CONTAINER_OF(n, struct name, node.node));
     hmap_deinit(&c->names);
 }
 
@@ -57,15 +53,34 @@ static struct name *name_new(struct protocol_choice *c, struct str text)
 void protocol_choice_add(struct protocol_choice *c, const struct classic_protocol *list,
                          int32_t count)
 {
+    c->change++;
     for (int32_t i = 0; i < count; i++) {
         struct name *n = find(c, list[i].name);
 
-        if (n == NULL && c->member_count == 0)
+        if (n == NULL)
             n = name_new(c, list[i].name);
-        if (n != NULL && n->known_by == c->member_count) /* it may name one twice */
-            n->known_by++;
+        n->known_by += n->change != c->change;
+        n->change = c->change;
     }
     c->member_count++;
+}
+
+void protocol_choice_remove(struct protocol_choice *c, const struct classic_protocol *list,
+                            int32_t count)
+{
+    c->change++;
+    for (int32_t i = 0; i < count; i++) {
+        struct name *n = find(c, list[i].name);
+
+        if (n == NULL || n->change == c->change)
+            continue;
+        n->change = c->change;
+        if (--n->known_by > 0)
+            continue;
+        hmap_remove(&c->names, &n->node.node);
+        free(n);
+    }
+    c->member_count--;
 }
 
 bool protocol_choice_shares(const struct protocol_choice *c, const struct classic_protocol *list,

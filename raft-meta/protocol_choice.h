@@ -16,17 +16,20 @@ struct classic_protocol {
 };
 
 struct protocol_choice {
-    struct hmap names; /* that the first member knows */
+    struct hmap names; /* that at least one member knows */
     int32_t member_count;
+    uint64_t change; /* counts the calls that add or remove a member */
 };
 
 void protocol_choice_init(struct protocol_choice *c, uint64_t seed);
-void protocol_choice_clear(struct protocol_choice *c); /* no members */
 void protocol_choice_deinit(struct protocol_choice *c);
 
 /* One more member, who knows these. */
 void protocol_choice_add(struct protocol_choice *c, const struct classic_protocol *list,
                          int32_t count);
+/* Takes back one protocol_choice_add() of the same names. */
+void protocol_choice_remove(struct protocol_choice *c, const struct classic_protocol *list,
+                            int32_t count);
 /* Whether all members know one of these. */
 bool protocol_choice_shares(const struct protocol_choice *c, const struct classic_protocol *list,
                             int32_t count);

@@ -151,6 +151,7 @@ static void run_join(struct group_call *call, struct live_group *g)
         .token = call,
     };
 
+    group_follow_settings(g);
     group_for_classic(group_of(g));
     if (group_of(g)->consumer != NULL) {
         e = consumer_on_join(group_of(g)->consumer, &join, group_image_now(g), group_now_ns(g), &a);
@@ -341,6 +342,7 @@ static void run_heartbeat(struct group_call *call, struct live_group *g)
     const struct heartbeat_request *in = call->request->body;
     const struct group *core = group_of(g);
 
+    group_follow_settings(g);
     refuse_heartbeat(call->request,
                      core->consumer != NULL
                          ? consumer_on_classic_heartbeat(core->consumer, in->member_id,

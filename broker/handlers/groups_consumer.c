@@ -83,9 +83,10 @@ static void run_heartbeat(struct group_call *call, struct live_group *g)
         .owned = in->topic_partitions.n >= 0 ? &b->owned : NULL,
     };
     struct consumer_answer a;
-    enum err e =
-        group_on_consumer_heartbeat(group_of(g), &h, group_image_now(g), group_now_ns(g), o, &a);
+    enum err e;
 
+    group_follow_settings(g);
+    e = group_on_consumer_heartbeat(group_of(g), &h, group_image_now(g), group_now_ns(g), o, &a);
     o->store = o->store || a.store;
     if (e != ERR_NONE) {
         refuse_because(r, e, a.why.text);

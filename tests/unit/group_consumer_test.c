@@ -404,7 +404,7 @@ static void regex_finds_new_topics(void **state)
     assert_true(consumer_stale_pattern(f->g, f->meta->image, &text));
     assert_true(str_eq_lit(text, "b|b-[0-9]+"));
     assert_int_equal(look(f, text, &found), ERR_NONE);
-    assert_true(consumer_on_topics(f->g, &found, f->meta->image));
+    assert_true(consumer_on_topics(f->g, &found, f->meta->image, f->now_ns));
     topic_pattern_clear(&found);
     assert_false(consumer_stale_pattern(f->g, f->meta->image, &text));
     settle(f);
@@ -516,10 +516,84 @@ static void classic_members_share_a_protocol(void **state)
     assert_int_equal(join_classic(f, "y", "range"), ERR_NONE);
 }
 
-/* [H22] At any moment another coordinator may go on. */
-static void any_history_keeps_one_owner(void **state)
+static void assignments_keep_their_interval(void **state)
 {
     struct fixture *f = *state;
+
+    consumer_set_assignment_interval(f->g, 1000);
+    join(f, 0); /* the first assignment does not wait */
+    assert_int_equal(f->clients[0].owned.n, 7);
+    f->now_ns += 999 * MS;
+    join(f, 1);
+    join(f, 2);
+    assert_int_equal(beat(f, 0), ERR_NONE);
+    assert_int_equal(f->clients[0].told.n, 7);
+    assert_int_equal(f->clients[2].epoch, 2);
+    assert_int_equal(consumer_epoch(f->g), 4);
+    assert_int_equal(consumer_group_state(f->g), CONSUMER_ASSIGNING);
+
+    f->now_ns += MS;
+    assert_int_equal(beat(f, 0), ERR_NONE);
+    assert_int_equal(f->clients[0].told.n, 3);
+    assert_int_equal(consumer_target_epoch(f->g), 4);
+    settle(f);
+    check_shares(f);
+
+    for (int i = 0; i < 3; i++)
+        leave(f, i, CONSUMER_EPOCH_LEAVE);
+    join(f, 0); /* nor does the first one after the group was empty */
+    assert_int_equal(f->clients[0].owned.n, 7);
+}
+
+static void unsubscribing_does_not_wait_for_the_interval(void **state)
+{
+    struct fixture *f = *state;
+    struct client *c = &f->clients[0];
+
+    consumer_set_assignment_interval(f->g, 1000);
+    c->reads_b = true;
+    join(f, 0);
+    assert_int_equal(c->owned.n, 12);
+    c->reads_b = c->said = false;
+    assert_int_equal(beat(f, 0), ERR_NONE);
+    assert_int_equal(c->told.n, 7);
+    assert_int_equal(c->epoch, 2);
+}
+
+/* Such a member makes targets only by joining, so it must be asked to join when they are due. */
+static void classic_member_joins_again_after_the_interval(void **state)
+{
+    struct fixture *f = *state;
+
+    consumer_set_assignment_interval(f->g, 1000);
+    join(f, 0);
+    assert_int_equal(join_classic(f, "x", "range"), ERR_NONE);
+    assert_int_equal(consumer_on_classic_heartbeat(f->g, STR_LIT("x"), STR_NULL, 2, f->now_ns),
+                     ERR_NONE);
+    f->now_ns += 1000 * MS;
+    assert_int_equal(consumer_on_classic_heartbeat(f->g, STR_LIT("x"), STR_NULL, 2, f->now_ns),
+                     ERR_REBALANCE_IN_PROGRESS);
+    assert_int_equal(join_classic(f, "x", "range"), ERR_NONE);
+    assert_int_equal(consumer_target_epoch(f->g), 3);
+}
+
+/* The group counts its settled members. This looks at each of them instead. */
+static void check_state(const struct fixture *f)
+{
+    bool settled =
+        consumer_member_count(f->g) > 0 && consumer_epoch(f->g) == consumer_target_epoch(f->g);
+
+    for (const struct consumer_member *m = consumer_member_next(f->g, NULL); m != NULL;
+         m = consumer_member_next(f->g, m)) {
+        assert_true(m->epoch <= consumer_target_epoch(f->g));
+        settled = settled && m->state == MEMBER_STABLE && m->epoch == consumer_target_epoch(f->g);
+    }
+    assert_int_equal(consumer_group_state(f->g) == CONSUMER_STABLE, settled);
+}
+
+/* [H22] At any moment another coordinator may go on. */
+static void run_history(struct fixture *f, int32_t interval_ms)
+{
     uint64_t x = 88172645463325252ull;
 
     for (int step = 0; step < 20000; step++) {
@@ -529,6 +603,7 @@ static void any_history_keeps_one_owner(void **state)
         x ^= x >> 7;
         x ^= x << 17;
         i = (int)(x % CLIENTS);
+        consumer_set_assignment_interval(f->g, interval_ms);
         switch ((x >> 8) % 40) {
         case 0:
             if (f->clients[i].epoch >= 0)
@@ -555,8 +630,17 @@ static void any_history_keeps_one_owner(void **state)
             store(f);
             break;
         case 4:
+            for (int k = 0; k < CLIENTS; k++) { /* each says what it subscribes to by now */
+                if (f->clients[k].epoch >= 0)
+                    assert_int_equal(beat(f, k), ERR_NONE);
+            }
+            f->now_ns += (uint64_t)interval_ms * MS;
             settle(f);
             check_shares(f);
+            break;
+        case 5:
+            f->clients[i].reads_b = !f->clients[i].reads_b;
+            f->clients[i].said = false;
             break;
         default:
             if (f->clients[i].epoch < 0)
@@ -567,7 +651,18 @@ static void any_history_keeps_one_owner(void **state)
             break;
         }
         f->now_ns += MS;
+        check_state(f);
     }
+}
+
+static void any_history_keeps_one_owner(void **state)
+{
+    run_history(*state, 0);
+}
+
+static void any_history_with_an_interval_keeps_one_owner(void **state)
+{
+    run_history(*state, 30);
 }
 
 /* ---- assignors ---- */
@@ -649,7 +744,11 @@ int main(void)
         T(hostile_regexes_are_refused),
         T(joining_again_begins_no_epoch),
         T(classic_members_share_a_protocol),
+        T(assignments_keep_their_interval),
+        T(unsubscribing_does_not_wait_for_the_interval),
+        T(classic_member_joins_again_after_the_interval),
         T(any_history_keeps_one_owner),
+        T(any_history_with_an_interval_keeps_one_owner),
         cmocka_unit_test(range_shares_out_alike),
         cmocka_unit_test(uniform_moves_little),
     };
