@@ -62,6 +62,7 @@ debian_library(zlib zlib)
 debian_library(protobufc libprotobuf-c)
 debian_library(crypto libcrypto)
 debian_library(re2 re2)
+debian_library(event libevent)
 if(FLUXMQ_STATIC)
     target_link_libraries(dep_snappy INTERFACE -l:libstdc++.a m)
 endif()
@@ -115,11 +116,7 @@ room(storage fluxmq_protocol)
 room(replication fluxmq_storage)
 room(raft-meta fluxmq_protocol dep_raft dep_uv dep_crypto dep_re2)
 # raft-meta reaches the disk through env alone; tests of it bring storage/disk_posix themselves.
-room(broker fluxmq_replication fluxmq_raft_meta dep_uv)
-
-# Always shared: Debian's archive of it wants all of gnutls.
-find_library(MICROHTTPD microhttpd REQUIRED)
-target_link_libraries(fluxmq_broker PUBLIC ${MICROHTTPD})
+room(broker fluxmq_replication fluxmq_raft_meta dep_uv dep_event)
 
 add_executable(fluxmq broker/main.c)
 target_link_libraries(fluxmq PRIVATE fluxmq_warnings fluxmq_broker)

@@ -32,6 +32,7 @@ PROTO_ROOMS = {"raft-meta", "broker"}
 # The doors to the system. Everything else goes through protocol/base/env.h.
 SYSTEM_FILES = {
     "broker/env_uv.c", "broker/env_uv.h", "broker/main.c", "broker/http/http.c",
+    "broker/http/http_connections.c",
     "storage/disk_posix.c", "storage/disk_posix.h",
     "raft-meta/raft_disk_uv.c", "raft-meta/raft_disk_uv.h",
 }

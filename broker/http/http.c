@@ -1,113 +1,224 @@
 #include "broker/http/http.h"
 
 #include <errno.h>
-#include <microhttpd.h>
+#include <event2/buffer.h>
+#include <event2/event.h>
+#include <event2/http.h>
+#include <event2/listener.h>
 #include <netdb.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
 
-#define CONNECTIONS_MAX      64
-#define CONNECTION_IDLE_S    10
-#define REQUEST_MEMORY_BYTES 16384
+#include "broker/http/http_connections.h"
+
+#define CONNECTION_IDLE_S 10
+#define HEADER_BYTES_MAX  16384
+#define BODY_BYTES_MAX    16384
+#define BACKLOG           1024
+#define ACCEPT_RETRY_US   100000
 
 struct http_server {
-    struct MHD_Daemon *daemon;
     struct node *node;
+    struct event_base *base;
+    struct evhttp *http;
+    struct http_connections *connections;
+    int stop_fd;
+    struct event *stop;
+    pthread_t thread;
     int port;
 };
 
-static enum MHD_Result answer(struct MHD_Connection *c, unsigned status, const char *type,
-                              char *text, size_t size, enum MHD_ResponseMemoryMode mode)
-{
-    struct MHD_Response *r = MHD_create_response_from_buffer(size, text, mode);
-    enum MHD_Result ok;
+/* ---- requests ---- */
 
-    if (r == NULL) {
-        if (mode == MHD_RESPMEM_MUST_FREE)
-            free(text);
-        return MHD_NO;
-    }
-    (void)MHD_add_response_header(r, MHD_HTTP_HEADER_CONTENT_TYPE, type);
-    ok = MHD_queue_response(c, status, r);
-    MHD_destroy_response(r);
-    return ok;
+static void answer(struct evhttp_request *r, int status, const char *type, const char *text,
+                   size_t size)
+{
+    struct evkeyvalq *headers = evhttp_request_get_output_headers(r);
+    char length[24];
+
+    (void)snprintf(length, sizeof length, "%zu", size);
+    (void)evhttp_add_header(headers, "Content-Type", type);
+    (void)evhttp_add_header(headers, "Content-Length", length);
+    if (evhttp_request_get_command(r) != EVHTTP_REQ_HEAD)
+        CHECK(evbuffer_add(evhttp_request_get_output_buffer(r), text, size) == 0);
+    evhttp_send_reply(r, status, NULL, NULL);
 }
 
-static enum MHD_Result answer_text(struct MHD_Connection *c, unsigned status, const char *text)
+static void answer_text(struct evhttp_request *r, int status, const char *text)
 {
-    return answer(c, status, "text/plain; charset=utf-8", (char *)(uintptr_t)text, strlen(text),
-                  MHD_RESPMEM_PERSISTENT);
+    answer(r, status, "text/plain; charset=utf-8", text, strlen(text));
 }
 
-static enum MHD_Result on_request(void *ctx, struct MHD_Connection *c, const char *url,
-                                  const char *method, const char *version, const char *body,
-                                  size_t *body_size, void **state)
+static void answer_metrics(struct http_server *s, struct evhttp_request *r)
+{
+    size_t size = 0;
+    char *text = metrics_scrape(s->node->metrics, &size);
+
+    answer(r, HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", text, size);
+    free(text);
+}
+
+static void on_request(struct evhttp_request *r, void *ctx)
 {
     struct http_server *s = ctx;
+    enum evhttp_cmd_type method = evhttp_request_get_command(r);
+    const char *path = evhttp_uri_get_path(evhttp_request_get_evhttp_uri(r));
 
-    (void)version;
-    (void)body;
-    (void)state;
-    if (*body_size > 0) {
-        *body_size = 0;
-        return MHD_YES; /* nobody asked for a body: read past it */
-    }
-    if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
-        return answer_text(c, MHD_HTTP_METHOD_NOT_ALLOWED, "GET only\n");
-    if (strcmp(url, "/metrics") == 0) {
-        size_t size = 0;
-        char *text = metrics_scrape(s->node->metrics, &size);
-
-        return answer(c, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", text, size,
-                      MHD_RESPMEM_MUST_FREE);
-    }
-    if (strcmp(url, "/live") == 0)
-        return answer_text(c, MHD_HTTP_OK, "live\n");
-    if (strcmp(url, "/ready") == 0)
-        return node_is_ready(s->node) ? answer_text(c, MHD_HTTP_OK, "ready\n")
-                                      : answer_text(c, MHD_HTTP_SERVICE_UNAVAILABLE, "not ready\n");
-    return answer_text(c, MHD_HTTP_NOT_FOUND, "try /metrics, /live or /ready\n");
+    http_connections_on_request(s->connections, r);
+    if (path == NULL)
+        path = "";
+    if (method != EVHTTP_REQ_GET && method != EVHTTP_REQ_HEAD)
+        answer_text(r, HTTP_BADMETHOD, "GET only\n");
+    else if (strcmp(path, "/metrics") == 0)
+        answer_metrics(s, r);
+    else if (strcmp(path, "/live") == 0)
+        answer_text(r, HTTP_OK, "live\n");
+    else if (strcmp(path, "/ready") != 0)
+        answer_text(r, HTTP_NOTFOUND, "try /metrics, /live or /ready\n");
+    else if (node_is_ready(s->node))
+        answer_text(r, HTTP_OK, "ready\n");
+    else
+        answer_text(r, HTTP_SERVUNAVAIL, "not ready\n");
 }
 
-enum err http_server_start(struct node *n, const char *host, int port, struct http_server **out,
-                           struct errmsg *why)
+/* ---- the listener ---- */
+
+static void on_accept_again(evutil_socket_t fd, short events, void *listener)
+{
+    (void)fd;
+    (void)events;
+    (void)evconnlistener_enable(listener);
+}
+
+/* Without a free file descriptor, accept() fails at once and the listener stays readable. */
+static void on_accept_failed(struct evconnlistener *listener, void *ctx)
+{
+    const struct timeval pause = {.tv_usec = ACCEPT_RETRY_US};
+
+    (void)ctx;
+    if (event_base_once(evconnlistener_get_base(listener), -1, EV_TIMEOUT, on_accept_again,
+                        listener, &pause) == 0)
+        (void)evconnlistener_disable(listener);
+}
+
+static int bound_port(struct evconnlistener *listener)
+{
+    union {
+        struct sockaddr any;
+        struct sockaddr_in v4;
+        struct sockaddr_in6 v6;
+    } address = {0};
+    socklen_t size = sizeof address;
+
+    CHECK(getsockname(evconnlistener_get_fd(listener), &address.any, &size) == 0);
+    return ntohs(address.any.sa_family == AF_INET6 ? address.v6.sin6_port : address.v4.sin_port);
+}
+
+static struct evconnlistener *listen_on(struct event_base *base, const char *host, int port,
+                                        struct errmsg *why)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE};
     struct addrinfo *found = NULL;
+    struct evconnlistener *listener;
     char service[16];
 
     (void)snprintf(service, sizeof service, "%d", port);
     if (getaddrinfo(host[0] != '\0' ? host : NULL, service, &hints, &found) != 0) {
         errmsg_set(why, "metrics listener %s:%d: cannot resolve", host, port);
-        return ERR_IO;
+        return NULL;
     }
-
-    struct http_server *s = xcalloc(1, sizeof *s);
-    unsigned flags = MHD_USE_EPOLL_INTERNAL_THREAD;
-
-    if (found->ai_family == AF_INET6)
-        flags |= MHD_USE_IPv6;
-    s->node = n;
-    s->daemon = MHD_start_daemon(flags, (uint16_t)port, NULL, NULL, on_request, s,
-                                 MHD_OPTION_SOCK_ADDR, found->ai_addr, MHD_OPTION_CONNECTION_LIMIT,
-                                 (unsigned)CONNECTIONS_MAX, MHD_OPTION_CONNECTION_TIMEOUT,
-                                 (unsigned)CONNECTION_IDLE_S, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
-                                 (size_t)REQUEST_MEMORY_BYTES, MHD_OPTION_END);
-
-    int saved = errno;
-
+    listener = evconnlistener_new_bind(
+        base, NULL, NULL, LEV_OPT_CLOSE_ON_FREE | LEV_OPT_CLOSE_ON_EXEC | LEV_OPT_REUSEABLE,
+        BACKLOG, found->ai_addr, (int)found->ai_addrlen);
+    if (listener == NULL)
+        errmsg_set(why, "metrics listener %s:%d: %s", host, port, strerror(errno));
     freeaddrinfo(found);
-    if (s->daemon == NULL) {
-        errmsg_set(why, "metrics listener %s:%d: %s", host, port, strerror(saved));
-        free(s);
-        return ERR_IO;
+    return listener;
+}
+
+/* ---- the thread ---- */
+
+static void on_stop(evutil_socket_t fd, short events, void *base)
+{
+    (void)fd;
+    (void)events;
+    (void)event_base_loopbreak(base);
+}
+
+static void *serve(void *ctx)
+{
+    struct http_server *s = ctx;
+
+    (void)pthread_setname_np(pthread_self(), "fluxmq-http");
+    (void)event_base_dispatch(s->base);
+    return NULL;
+}
+
+/* libevent would write a line to standard error for some of the things that clients do. */
+static void drop_log_line(int severity, const char *text)
+{
+    (void)severity;
+    (void)text;
+}
+
+static void server_free(struct http_server *s)
+{
+    if (s->http != NULL) {
+        evhttp_free(s->http);
+        http_connections_free(s->connections);
+        event_free(s->stop);
     }
+    if (s->base != NULL)
+        event_base_free(s->base);
+    if (s->stop_fd >= 0)
+        close(s->stop_fd);
+    free(s);
+}
 
-    const union MHD_DaemonInfo *info = MHD_get_daemon_info(s->daemon, MHD_DAEMON_INFO_BIND_PORT);
+static void set_up(struct http_server *s, struct evconnlistener *listener)
+{
+    s->port = bound_port(listener);
+    s->http = evhttp_new(s->base);
+    s->stop = event_new(s->base, s->stop_fd, EV_READ, on_stop, s->base);
+    CHECK(s->http != NULL && s->stop != NULL);
+    CHECK(event_add(s->stop, NULL) == 0);
+    CHECK(evhttp_bind_listener(s->http, listener) != NULL);
+    evconnlistener_set_error_cb(listener, on_accept_failed);
+    evhttp_set_timeout(s->http, CONNECTION_IDLE_S);
+    evhttp_set_max_headers_size(s->http, HEADER_BYTES_MAX);
+    evhttp_set_max_body_size(s->http, BODY_BYTES_MAX);
+    evhttp_set_allowed_methods(s->http, UINT16_MAX); /* on_request() refuses the others */
+    evhttp_set_gencb(s->http, on_request, s);
+    s->connections = http_connections_new(s->base, s->http);
+}
 
-    s->port = info != NULL ? info->port : port;
-    *out = s;
-    return ERR_NONE;
+enum err http_server_start(struct node *n, const char *host, int port, struct http_server **out,
+                           struct errmsg *why)
+{
+    struct http_server *s = xcalloc(1, sizeof *s);
+    struct evconnlistener *listener = NULL;
+
+    event_set_log_callback(drop_log_line);
+    s->node = n;
+    s->stop_fd = eventfd(0, EFD_CLOEXEC);
+    s->base = s->stop_fd >= 0 ? event_base_new() : NULL;
+    if (s->base == NULL)
+        errmsg_set(why, "metrics listener %s:%d: %s", host, port, strerror(errno));
+    else
+        listener = listen_on(s->base, host, port, why);
+    if (listener != NULL) {
+        set_up(s, listener);
+        if (pthread_create(&s->thread, NULL, serve, s) == 0) {
+            *out = s;
+            return ERR_NONE;
+        }
+        errmsg_set(why, "metrics listener %s:%d: cannot start a thread", host, port);
+    }
+    server_free(s);
+    return ERR_IO;
 }
 
 int http_server_port(const struct http_server *s)
@@ -117,6 +228,7 @@ int http_server_port(const struct http_server *s)
 
 void http_server_stop(struct http_server *s)
 {
-    MHD_stop_daemon(s->daemon);
-    free(s);
+    CHECK(eventfd_write(s->stop_fd, 1) == 0);
+    CHECK(pthread_join(s->thread, NULL) == 0);
+    server_free(s);
 }

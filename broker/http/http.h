@@ -1,7 +1,7 @@
 /* broker/http/http.h -- /metrics, /live, /ready on a listener of their own (loopback by default).
  *
- * A thread of libmicrohttpd: it reads counters and the published image, and never touches the
- * data path.
+ * One thread runs the HTTP server of libevent. It reads counters and the published image, and never
+ * touches the data path.
  *
  *   GET /metrics  Prometheus text
  *   GET /live     200 while the process runs

@@ -1,0 +1,137 @@
+#include "broker/http/http_connections.h"
+
+#include <event2/buffer.h>
+#include <event2/bufferevent.h>
+#include <event2/event.h>
+#include <event2/http.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+
+#include "protocol/base/check.h"
+
+#define INPUT_BYTES_MAX 65536
+
+struct slot {
+    struct evhttp_connection *connection; /* NULL: the slot is free */
+    uint64_t last_use;
+    bool is_responding;
+};
+
+struct http_connections {
+    struct slot slots[HTTP_CONNECTIONS_MAX];
+    uint64_t uses;
+    /* libevent asks for a connection's buffers before it makes the connection. So the newest one
+     * gets its slot afterwards: by the event, or when the next one is accepted. */
+    struct bufferevent *newest;
+    struct event *give_slot;
+};
+
+static void on_close(struct evhttp_connection *connection, void *ctx)
+{
+    (void)connection;
+    *(struct slot *)ctx = (struct slot){0};
+}
+
+static bool goes_before(const struct slot *a, const struct slot *b)
+{
+    return a->is_responding != b->is_responding ? b->is_responding : a->last_use < b->last_use;
+}
+
+static struct slot *free_slot(struct http_connections *all)
+{
+    struct slot *first = &all->slots[0];
+
+    for (int i = 1; i < HTTP_CONNECTIONS_MAX; i++) {
+        if (goes_before(&all->slots[i], first)) /* a free slot goes before all others */
+            first = &all->slots[i];
+    }
+    if (first->connection != NULL)
+        evhttp_connection_free(first->connection);
+    return first;
+}
+
+static void give_slot(struct http_connections *all)
+{
+    void *connection = NULL;
+
+    if (all->newest == NULL)
+        return;
+    /* The HTTP server has made the connection the argument of its callbacks. */
+    bufferevent_getcb(all->newest, NULL, NULL, NULL, &connection);
+    bufferevent_decref(all->newest);
+    all->newest = NULL;
+    if (connection == NULL)
+        return;
+
+    struct slot *s = free_slot(all);
+
+    *s = (struct slot){.connection = connection, .last_use = ++all->uses};
+    evhttp_connection_set_closecb(connection, on_close, s);
+}
+
+static void on_give_slot(evutil_socket_t fd, short events, void *ctx)
+{
+    (void)fd;
+    (void)events;
+    give_slot(ctx);
+}
+
+/* The server goes on reading while a response waits to be sent. A client that sends without reading
+ * is disconnected. */
+static void on_input(struct evbuffer *input, const struct evbuffer_cb_info *change, void *ctx)
+{
+    if (change->n_added > 0 && evbuffer_get_length(input) > INPUT_BYTES_MAX)
+        (void)shutdown(bufferevent_getfd(ctx), SHUT_RDWR);
+}
+
+static struct bufferevent *on_accept(struct event_base *base, void *ctx)
+{
+    struct http_connections *all = ctx;
+    struct bufferevent *buffers = bufferevent_socket_new(base, -1, 0);
+
+    CHECK(buffers != NULL);
+    CHECK(evbuffer_add_cb(bufferevent_get_input(buffers), on_input, buffers) != NULL);
+    give_slot(all);
+    bufferevent_incref(buffers);
+    all->newest = buffers;
+    event_active(all->give_slot, 0, 0);
+    return buffers;
+}
+
+static void on_sent(struct evhttp_request *request, void *ctx)
+{
+    (void)request;
+    ((struct slot *)ctx)->is_responding = false;
+}
+
+void http_connections_on_request(struct http_connections *all, struct evhttp_request *request)
+{
+    for (int i = 0; i < HTTP_CONNECTIONS_MAX; i++) {
+        struct slot *s = &all->slots[i];
+
+        if (s->connection != evhttp_request_get_connection(request))
+            continue;
+        s->last_use = ++all->uses;
+        s->is_responding = true;
+        evhttp_request_set_on_complete_cb(request, on_sent, s);
+    }
+}
+
+struct http_connections *http_connections_new(struct event_base *base, struct evhttp *http)
+{
+    struct http_connections *all = xcalloc(1, sizeof *all);
+
+    all->give_slot = event_new(base, -1, 0, on_give_slot, all);
+    CHECK(all->give_slot != NULL);
+    evhttp_set_bevcb(http, on_accept, all);
+    return all;
+}
+
+void http_connections_free(struct http_connections *all)
+{
+    if (all->newest != NULL)
+        bufferevent_decref(all->newest);
+    event_free(all->give_slot);
+    free(all);
+}

@@ -1,0 +1,26 @@
+/* broker/http/http_connections.h -- bounds on the connections of the HTTP listener.
+ *
+ * libevent's HTTP server accepts any number of connections and buffers any amount of input. This
+ * adds the two bounds. A new connection is always accepted: at the limit, it replaces the one that
+ * has been idle for longest. Idle connections therefore cannot keep a health probe waiting.
+ *
+ * Thread: the HTTP thread, or another one while that does not run.
+ */
+#ifndef FLUXMQ_BROKER_HTTP_CONNECTIONS_H
+#define FLUXMQ_BROKER_HTTP_CONNECTIONS_H
+
+#define HTTP_CONNECTIONS_MAX 64
+
+struct event_base;
+struct evhttp;
+struct evhttp_request;
+struct http_connections;
+
+struct http_connections *http_connections_new(struct event_base *base, struct evhttp *http);
+/* Call it after evhttp_free(), which closes the connections. */
+void http_connections_free(struct http_connections *all);
+
+/* Until the response has been sent, the request's connection is the last to be replaced. */
+void http_connections_on_request(struct http_connections *all, struct evhttp_request *request);
+
+#endif
