@@ -14,7 +14,6 @@
 
 #define AUTO_CREATE_TIMEOUT_MS 5000
 #define LINGER_MS              1000
-#define METADATA_TOPIC         "__cluster_metadata"
 
 /* Without an authorizer everything is allowed; Kafka then answers every operation of the resource
  * as a bit set of AclOperation numbers, and only when asked. */
@@ -337,7 +336,7 @@ static bool may_create(const struct image *i,
                        const struct metadata_request_metadata_request_topic *t)
 {
     return !str_is_null(t->name) && topic_name_ok(t->name) && image_topic(i, t->name) == NULL &&
-           !target_is_internal(t->name) && !str_eq_lit(t->name, METADATA_TOPIC);
+           !admin_topic_is_reserved(t->name);
 }
 
 /* NULL: nothing to create, or no memory for it. */
@@ -472,6 +471,35 @@ static bool names_to_describe(struct request *r, const struct image *i, int32_t 
     return true;
 }
 
+/* A cursor must point at a partition index from 0 on. If the request lists topics, the cursor must
+ * name one of them. */
+static bool cursor_is_valid(const struct describe_topic_partitions_request *in)
+{
+    if (in->cursor == NULL)
+        return true;
+    if (in->cursor->partition_index < 0)
+        return false;
+    for (int32_t k = 0; k < in->topics.n; k++)
+        if (str_eq(in->topics.v[k].name, in->cursor->topic_name))
+            return true;
+    return in->topics.n == 0;
+}
+
+/* The response has no error code of its own, so each requested topic carries the error. */
+static void refuse_cursor(struct request *r)
+{
+    const struct describe_topic_partitions_request *in = r->body;
+    struct describe_topic_partitions_response *out = r->response;
+
+    REQUEST_ARRAY(r, out->topics, in->topics.n,
+                  describe_topic_partitions_response_describe_topic_partitions_response_topic);
+    for (int32_t k = 0; k < in->topics.n; k++) {
+        out->topics.v[k].name = in->topics.v[k].name;
+        out->topics.v[k].error_code = err_to_wire(ERR_INVALID_REQUEST);
+    }
+    request_send(r);
+}
+
 void handle_describe_topic_partitions(struct request *r)
 {
     const struct describe_topic_partitions_request *in = r->body;
@@ -482,6 +510,10 @@ void handle_describe_topic_partitions(struct request *r)
     int32_t count = 0, n = 0;
     struct str *names = NULL;
 
+    if (!cursor_is_valid(in)) {
+        refuse_cursor(r);
+        return;
+    }
     if (!names_to_describe(r, i, room, &names, &count)) {
         request_overflow(r);
         return;
@@ -497,8 +529,8 @@ void handle_describe_topic_partitions(struct request *r)
             out->topics.v[n].error_code =
                 err_to_wire(topic_name_ok(names[n]) ? ERR_UNKNOWN_TOPIC_OR_PARTITION
                                                     : ERR_INVALID_TOPIC_EXCEPTION);
-        } else if (!describe_topic(r, i, t, resumed ? MAX(in->cursor->partition_index, 0) : 0,
-                                   &room, &out->topics.v[n])) {
+        } else if (!describe_topic(r, i, t, resumed ? in->cursor->partition_index : 0, &room,
+                                   &out->topics.v[n])) {
             request_overflow(r);
             return;
         }

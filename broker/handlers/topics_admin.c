@@ -10,8 +10,11 @@
 #include "broker/config.h"
 #include "broker/handlers/admin.h"
 #include "broker/handlers/handlers.h"
+#include "broker/handlers/target.h"
 #include "broker/node.h"
 #include "raft-meta/fsm.h"
+
+#define METADATA_TOPIC "__cluster_metadata"
 
 /* What a handler keeps while its command is on its way. */
 struct pending {
@@ -82,11 +85,29 @@ static enum err check_configs(struct request *r,
     return config_check_topic(entries, in->configs.n, why);
 }
 
+bool admin_topic_is_reserved(struct str name)
+{
+    return target_is_internal(name) || str_eq_lit(name, METADATA_TOPIC) ||
+           str_eq_lit(name, "__remote_log_metadata");
+}
+
 /* A topic that cannot be made under its name says so before anything is wrong with its configs. */
 static enum err check_topic(struct request *r,
                             const struct create_topics_request_creatable_topic *in,
                             struct errmsg *why)
 {
+    /* Refused here and not by the state machine, whose decisions must match those of older nodes.
+     * The state machine does refuse the metadata log's name, and reports a topic that an older
+     * release created as existing. */
+    if (admin_topic_is_reserved(in->name) && !str_eq_lit(in->name, METADATA_TOPIC) &&
+        image_topic(request_image(r), in->name) == NULL) {
+        errmsg_set(why,
+                   "Creation of internal topic %.*s is prohibited. fluxmq keeps this state in its "
+                   "metadata quorum; see docs/compatibility.md.",
+                   STR_ARG(in->name));
+        return ERR_INVALID_REQUEST;
+    }
+
     enum err e = check_configs(r, in, why);
 
     if (e != ERR_INVALID_CONFIG)
