@@ -813,6 +813,13 @@ static enum err posix_mkdir(struct env *env, const char *path, struct errmsg *wh
         part[i] = '\0';
         if (mkdir(part, 0755) != 0 && errno != EEXIST)
             return fail(why, "cannot be made", part);
+        if (access(part, F_OK) != 0 && errno == ENOENT) {
+            errmsg_set(why,
+                       "%s: is a symbolic link whose target is missing; mount the disk or correct "
+                       "the link",
+                       part);
+            return ERR_NOT_FOUND;
+        }
         part[i] = was;
     }
 
@@ -867,25 +874,33 @@ static int by_name(const void *a, const void *b)
     return strcmp(((const struct dir_entry *)a)->name, ((const struct dir_entry *)b)->name);
 }
 
-/* Directories are told by their type alone; a stat of each is spared (10,000 partitions). What is
- * there and cannot be examined stays in the list, as a file that holds something: whoever opens it
- * learns what is wrong. */
+/* The entry's d_type is not used, because some file systems give DT_UNKNOWN. An entry that cannot
+ * be examined stays in the list as a file that holds something, and opening it reports the cause.
+ * False: the entry was removed meanwhile. */
 static bool examine(int dir_fd, const struct dirent *d, struct dir_entry *out)
 {
     struct stat st;
+    bool known = fstatat(dir_fd, d->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0;
 
-    *out = (struct dir_entry){.is_dir = d->d_type == DT_DIR};
-    if (!out->is_dir) {
-        if (fstatat(dir_fd, d->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
-            if (errno == ENOENT)
-                return false; /* gone meanwhile */
-            st = (struct stat){.st_size = 1};
-        }
-        out->is_dir = S_ISDIR(st.st_mode);
-        out->size_bytes = (uint64_t)st.st_size;
-        out->modified_unix_ms = (int64_t)st.st_mtim.tv_sec * 1000 + st.st_mtim.tv_nsec / 1000000;
-    }
-    out->name = xstrdup(d->d_name);
+    if (!known && errno == ENOENT)
+        return false;
+
+    bool is_link = known && S_ISLNK(st.st_mode);
+
+    if (is_link)
+        known = fstatat(dir_fd, d->d_name, &st, 0) == 0;
+    if (!known)
+        st = (struct stat){.st_size = 1};
+    *out = (struct dir_entry){
+        .name = xstrdup(d->d_name),
+        .is_dir = S_ISDIR(st.st_mode),
+        .is_link = is_link,
+        .size_bytes = S_ISDIR(st.st_mode) ? 0 : (uint64_t)st.st_size,
+        .modified_unix_ms = (int64_t)st.st_mtim.tv_sec * 1000 + st.st_mtim.tv_nsec / 1000000,
+        .changed_unix_ms = (int64_t)st.st_ctim.tv_sec * 1000 + st.st_ctim.tv_nsec / 1000000,
+        .device = st.st_dev,
+        .inode = st.st_ino,
+    };
     return true;
 }
 

@@ -7,6 +7,7 @@
 #include "storage/clean_state.h"
 #include "storage/cleaner.h"
 #include "storage/log_manager.h"
+#include "storage/recovery.h"
 
 #define TICK_NS           UINT64_C(1000000000)
 #define RESERVE_BYTES_MAX (INT64_C(1) << 30)
@@ -141,6 +142,15 @@ struct emptying {
     const char *path;
 };
 
+/* Whether a broker writes a file of this name into a partition directory. The name of a segment, an
+ * index or a snapshot begins with an offset of 20 digits. */
+static bool is_partition_file(const char *name)
+{
+    return (strspn(name, "0123456789") == 20 && name[20] == '.') ||
+           strcmp(name, "partition.metadata") == 0 ||
+           strcmp(name, "leader-epoch-checkpoint") == 0 || strcmp(name, FILE_GAPS) == 0;
+}
+
 /* What cannot be removed, disk_remove_tree() tells of. */
 static void remove_file(void *ctx, const struct dir_entry *e)
 {
@@ -148,21 +158,29 @@ static void remove_file(void *ctx, const struct dir_entry *e)
     char path[LOG_PATH_MAX];
     struct errmsg ignored;
 
-    if (!e->is_dir && !x->manager->closing &&
+    if (!e->is_dir && is_partition_file(e->name) && !x->manager->closing &&
         snprintf(path, sizeof path, "%s/%s", x->path, e->name) < (int)sizeof path)
         (void)!disk_unlink(x->manager->env, path, &ignored);
 }
 
 /* A folder may hold a thousand large files: a stop waits for one of them, and leaves the others to
- * the next start. */
+ * the next start. If `path` is a symbolic link, only the partition's own files and the link are
+ * removed, because the target directory belongs to the operator. */
 static enum err remove_folder(struct log_manager *m, const char *path, struct errmsg *why)
 {
     struct emptying x = {.manager = m, .path = path};
     enum err e = dir_list(m->env, path, remove_file, &x, why);
 
-    if (e == ERR_NOT_FOUND || m->closing)
+    if (m->closing)
         return ERR_NONE;
-    return e == ERR_NONE ? disk_remove_tree(m->env, path, why) : e;
+    if (e != ERR_NONE && e != ERR_NOT_FOUND)
+        return e;
+    e = disk_rmdir(m->env, path, why);
+    if (e == ERR_NOT_FOUND) /* it is no directory, or it is gone */
+        e = disk_unlink(m->env, path, why);
+    else if (e != ERR_NONE)
+        e = disk_remove_tree(m->env, path, why);
+    return e == ERR_NOT_FOUND ? ERR_NONE : e;
 }
 
 static void removal_job(struct job *j)
@@ -348,7 +366,7 @@ static void sync_together(struct log_dir *d, struct log **all, size_t count)
 
     for (size_t i = 0; i < count; i++)
         unsynced += all[i]->dir == d && log_stop_writing(all[i]);
-    if (unsynced > SYNCS_EACH_MAX) {
+    if (unsynced > SYNCS_EACH_MAX && !atomic_load(&d->manager->spans_file_systems)) {
         int slot = log_dir_io_begin(d);
         enum err e = file_sync_all(d->lock_file, &why);
 

@@ -137,8 +137,10 @@ void log_dir_ask_errors(struct log_dir *d, const char *folder, int64_t recovery_
 
 void log_dir_miss_folder(struct log_dir *d, const char *name)
 {
-    log_dir_doubt(d, "the folder of %s is gone", name);
+    log_dir_doubt(d, "the directory of %s is gone or was replaced", name);
+    mutex_lock(&d->lock); /* several threads recover partitions */
     d->synced.count = 0;
+    mutex_unlock(&d->lock);
 }
 
 /* ---- the two files ---- */
@@ -260,6 +262,9 @@ static void check_missing(struct log_dir *d, struct witness *w)
         uuid_format(&w->v[i].topic_id, id);
         (void)snprintf(name, sizeof name, "partition %d of the topic with id %s", w->v[i].partition,
                        id);
+        log_warn(d->logger, "storage",
+                 "%s: %s held records up to offset %lld here, and is not found here now", d->path,
+                 name, (long long)w->v[i].end_offset);
         log_dir_miss_folder(d, name);
     }
 }
@@ -301,14 +306,15 @@ static struct log **own_logs(struct log_dir *d, size_t *count)
 
 static void tell_verdict(const struct log_dir *d, size_t log_count)
 {
-    if (d->clean || log_count == 0)
+    /* A directory without partitions has nothing to lose; check_missing() reports what it had. */
+    if (log_count == 0 || (d->clean && d->doubt.text[0] == '\0') || !d->ours)
         return;
     if (d->doubt.text[0] == '\0')
-        log_info(d->logger, "storage", "%s: the page cache was kept, nothing published is missing",
-                 d->path);
+        log_info(d->logger, "storage",
+                 "%s: the page cache was kept, so the unclean stop lost no record", d->path);
     else
-        log_warn(d->logger, "storage", "%s: records that had not been synced may be missing: %s",
-                 d->path, d->doubt.text);
+        log_warn(d->logger, "storage", "%s: records %smay be missing: %s", d->path,
+                 d->clean ? "" : "that had not been synced ", d->doubt.text);
 }
 
 /* Behind the recovery point there may stand again what the log was cut of to follow another leader,

@@ -34,6 +34,7 @@ struct unnamed {
 #define FILE_RECOVERY      "recovery-point-offset-checkpoint"
 #define FILE_REPLICATION   "replication-offset-checkpoint"
 #define FILE_START_OFFSETS "log-start-offset-checkpoint"
+#define RAFT_FOLDER        "fluxmq-raft" /* in metadata.log.dir; raft-meta owns it */
 
 /* What we write into the marker; Kafka writes the epoch that it was registered with. */
 #define CLEAN_MARKER_FRONT "{\"version\":0,\"brokerEpoch\":"
@@ -50,6 +51,9 @@ struct log_manager {
     struct log_dir *metadata_apart; /* one that holds no partitions */
     char cluster_id[64];
     bool started_clean;
+    /* A partition may have files on another file system than its log directory, through a link or a
+     * mount. A sync of the log directory's file system does not cover them. */
+    _Atomic bool spans_file_systems;
 
     struct mutex lock;
     struct hmap by_id;    /* struct log, one reference each */
@@ -78,6 +82,18 @@ MUST_USE enum err log_dir_open(struct log_dir *d, bool adopt, struct errmsg *why
 MUST_USE enum err log_dir_format(struct log_dir *d, struct errmsg *why);
 MUST_USE enum err log_manager_open_metadata_dir(struct log_manager *m, const char *path,
                                                 struct errmsg *why);
+
+/* ---- log_folder.c ---- */
+
+/* Describes one entry of the log directory, without its name. False: there is no such entry. */
+bool log_dir_find_entry(const struct log_dir *d, const char *name, struct dir_entry *out);
+/* Compares the partition directory with `l`, which was read from the clean state.
+ * `folder_changed_ms` is the directory's change time and `stopped_ms` is when the clean state was
+ * written. False: they differ, `why` says how, and the log must be recovered from its files. */
+bool log_matches_folder(const struct log *l, int64_t folder_changed_ms, int64_t stopped_ms,
+                        struct errmsg *why);
+/* Whether the recovered log `now` holds the last record of `then`, which the clean stop left. */
+bool log_continues(struct log *now, struct log *then);
 
 /* ---- log_life.c: at the start, in this order ---- */
 

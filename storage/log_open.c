@@ -5,6 +5,7 @@
 
 #include "storage/clean_state.h"
 #include "storage/log_manager.h"
+#include "storage/verify.h"
 
 #define CLEAN_STATE_BYTES_MAX ((size_t)1 << 30)
 #define METADATA_BYTES_MAX    ((size_t)4 << 10)
@@ -12,15 +13,11 @@
 
 bool folder_name_parse(const char *name, struct log_identity *out)
 {
-    const char *dash = strrchr(name, '-');
-    int32_t partition;
+    struct log_identity id = {.partition = -1};
 
-    if (dash == NULL || dash == name || (size_t)(dash - name) >= sizeof out->topic ||
-        strspn(dash + 1, "0123456789") != strlen(dash + 1) ||
-        !parse_int32(str_from(dash + 1), &partition))
+    if (!partition_folder_parse(name, id.topic, &id.partition)) /* as `fluxmq verify` does */
         return false;
-    *out = (struct log_identity){.partition = partition};
-    memcpy(out->topic, name, (size_t)(dash - name));
+    *out = id;
     return true;
 }
 
@@ -45,6 +42,7 @@ enum { CHECK_RECOVERY, CHECK_REPLICATION, CHECK_START, CHECK_KINDS };
 struct checked {
     struct hmap_node node;
     int64_t offsets[CHECK_KINDS]; /* -1: nothing */
+    bool accounted_for; /* the survey has found the directory, or has reported it missing */
     char folder[];
 };
 
@@ -89,6 +87,7 @@ static bool check_line(void *ctx, struct str line)
         k = xmalloc(sizeof *k + size);
         for (int i = 0; i < CHECK_KINDS; i++)
             k->offsets[i] = -1;
+        k->accounted_for = false;
         memcpy(k->folder, folder, size);
         hmap_insert(&c->by_folder, &k->node, hmap_hash(&c->by_folder, folder, size - 1));
     }
@@ -153,12 +152,19 @@ struct opening {
     _Atomic uint64_t reported_ns;
 };
 
+/* A partition directory that must be recovered. */
+struct pending {
+    char *name;
+    struct log *at_stop; /* what the clean state said before the files changed, or NULL */
+};
+
 struct dir_opening {
     struct opening *opening;
     struct log_dir *dir;
     struct job job; /* the survey; then freed by the last worker */
     struct checks checks;
-    char **folders; /* that must be recovered */
+    struct checks moved; /* the start offsets in the other log directories; see read_moved() */
+    struct pending *folders;
     size_t folder_count, folder_capacity;
     _Atomic size_t next;
     atomic_int workers_left;
@@ -195,7 +201,8 @@ static void remove_deleted(void *ctx, const struct dir_entry *e)
     struct log_dir *d = ctx;
     char path[LOG_PATH_MAX];
 
-    if (e->is_dir && stem_of_aside(e->name, "-delete") > 0 && log_dir_path(d, e->name, path))
+    if ((e->is_dir || e->is_link) && stem_of_aside(e->name, "-delete") > 0 &&
+        log_dir_path(d, e->name, path))
         log_manager_remove_later(d->manager, path, 0);
 }
 
@@ -230,14 +237,18 @@ static void job_ended(struct opening *o)
 
 static void dir_ended(struct dir_opening *d)
 {
-    for (size_t i = 0; i < d->folder_count; i++)
-        free(d->folders[i]);
+    for (size_t i = 0; i < d->folder_count; i++) {
+        free(d->folders[i].name);
+        if (d->folders[i].at_stop != NULL)
+            log_unref(d->folders[i].at_stop);
+    }
     free(d->folders);
     /* The life before may have deleted what they name. */
     for (struct hmap_node *n = hmap_begin(&d->checks.by_folder); n != NULL;
          n = hmap_after(&d->checks.by_folder, n))
         log_dir_name_left(d->dir, CONTAINER_OF(n, struct checked, node)->folder);
     checks_deinit(&d->checks);
+    checks_deinit(&d->moved);
     log_dir_begin_life(d->dir);
 
     struct opening *o = d->opening;
@@ -338,18 +349,30 @@ static void note_unnamed(struct dir_opening *d, const char *folder, const struct
     struct unnamed *u = xcalloc(1, sizeof *u);
     struct log_manager *m = d->dir->manager;
     char path[LOG_PATH_MAX];
-    struct errmsg ignored;
+    struct errmsg unreadable = {""};
     bool records = false;
 
     *u = (struct unnamed){.dir = d->dir, .id = *id, .why = *why};
     u->recovery_point = MAX(checked_offset(&d->checks, folder, CHECK_RECOVERY), (int64_t)0);
     u->start_offset = MAX(checked_offset(&d->checks, folder, CHECK_START), (int64_t)0);
     (void)log_dir_path(d->dir, folder, path);
-    if (dir_list(d->dir->env, path, look_for_records, &records, &ignored) != ERR_NONE)
-        records = true;
-    u->held_records = u->recovery_point > 0 || u->start_offset > 0 || (records && !blank);
+    if (dir_list(d->dir->env, path, look_for_records, &records, &unreadable) != ERR_NONE) {
+        u->held_records = true; /* D7: what cannot be read is not "no data" */
+        errmsg_set(&u->why,
+                   "%s. Expected a readable directory or a link to one. Stop the node, then mount "
+                   "the disk, correct the link or the permissions, or remove the entry to give up "
+                   "this replica's records",
+                   unreadable.text);
+    } else {
+        u->held_records = u->recovery_point > 0 || u->start_offset > 0 || (records && !blank);
+        if (u->held_records)
+            errmsg_set(&u->why,
+                       "%s. Stop the node, then restore that file from another partition of the "
+                       "topic, or remove the directory to give up this replica's records",
+                       why->text);
+    }
     log_error(d->dir->logger, "storage", "%s is left as it is and not served: %s", folder,
-              why->text);
+              u->why.text);
     mutex_lock(&m->lock);
     list_push_back(&m->unnamed, &u->node);
     mutex_unlock(&m->lock);
@@ -381,8 +404,33 @@ static void renew_identity(struct log *l)
     l->name_change = atomic_fetch_add(&l->dir->names_changed, 1) + 1;
 }
 
-static void recover_folder(struct dir_opening *d, const char *folder)
+/* The files were changed after a clean stop, and `l` was recovered from them. If it is not the log
+ * that the stop left, the cluster must not count on this replica having all it acknowledged. */
+static void compare_with_stop(struct log *l, struct log *at_stop, const char *folder)
 {
+    bool same_topic = uuid_eq(&l->id.topic_id, &at_stop->id.topic_id);
+
+    if (same_topic && log_offline_reason(l) != NULL)
+        return; /* it leaves the ISR as an offline replica */
+    if (!log_continues(l, at_stop)) {
+        log_warn(
+            l->logger, "storage", "%s was replaced while the node was stopped: it %s", l->folder,
+            same_topic ? "no longer holds the record that it ended with" : "has another topic id");
+        log_dir_miss_folder(l->dir, folder);
+        l->checkpointed_high_watermark = -1;
+    } else if (log_start_offset(l) != log_start_offset(at_stop) ||
+               log_end_offset(l) != log_end_offset(at_stop)) {
+        log_warn(l->logger, "storage",
+                 "%s now has log start offset %lld and log end offset %lld; when the node stopped "
+                 "they were %lld and %lld",
+                 folder, (long long)log_start_offset(l), (long long)log_end_offset(l),
+                 (long long)log_start_offset(at_stop), (long long)log_end_offset(at_stop));
+    }
+}
+
+static void recover_folder(struct dir_opening *d, const struct pending *p)
+{
+    const char *folder = p->name;
     struct log_manager *m = d->dir->manager;
     struct errmsg why = {""};
     struct log_identity id;
@@ -399,8 +447,17 @@ static void recover_folder(struct dir_opening *d, const char *folder)
     int64_t recovery_point = checked_offset(&d->checks, folder, CHECK_RECOVERY);
     int64_t start = checked_offset(&d->checks, folder, CHECK_START);
 
+    if (recovery_point < 0 && start < 0)
+        start = checked_offset(&d->moved, folder, CHECK_START);
+    if (p->at_stop != NULL && uuid_eq(&p->at_stop->id.topic_id, &id.topic_id)) {
+        /* The checkpoints may have been deleted too. */
+        recovery_point = MAX(recovery_point, log_end_offset(p->at_stop));
+        start = start >= 0 ? start : p->at_stop->settled_start;
+    }
     l->checkpointed_high_watermark = checked_offset(&d->checks, folder, CHECK_REPLICATION);
     log_recover(l, MAX(recovery_point, (int64_t)0), MAX(start, (int64_t)0));
+    if (p->at_stop != NULL)
+        compare_with_stop(l, p->at_stop, folder);
     l->synced_at_start = log_durable_end_offset(l);
     if (recovery_point <= 0 && start <= 0 && log_offline_reason(l) == NULL)
         renew_identity(l);
@@ -422,7 +479,7 @@ static void run_worker(struct job *j)
 
         if (i >= d->folder_count)
             break;
-        recover_folder(d, d->folders[i]);
+        recover_folder(d, &d->folders[i]);
         atomic_fetch_add(&d->recovered, 1);
         say_progress(d);
     }
@@ -437,22 +494,70 @@ struct survey {
     struct dir_opening *d;
     struct clean_reader clean;
     uint8_t *clean_bytes; /* NULL: none to trust */
+    int64_t stopped_ms;   /* when the clean state was written */
+    uint64_t device;      /* of the log directory */
 };
 
-static void push_folder(struct dir_opening *d, const char *name)
+static void push_folder(struct dir_opening *d, const char *name, struct log *at_stop)
 {
     if (d->folder_count == d->folder_capacity) {
         d->folder_capacity = MAX(d->folder_capacity * 2, (size_t)64);
-        d->folders = xrealloc(d->folders, d->folder_capacity * sizeof(char *));
+        d->folders = xrealloc(d->folders, d->folder_capacity * sizeof *d->folders);
     }
-    d->folders[d->folder_count++] = xstrdup(name);
+    d->folders[d->folder_count++] = (struct pending){.name = xstrdup(name), .at_stop = at_stop};
+}
+
+static void account_for(struct dir_opening *d, const char *folder)
+{
+    struct checked *k = check_find(&d->checks, folder);
+
+    if (k != NULL)
+        k->accounted_for = true;
+}
+
+static void report_missing(struct dir_opening *d, const char *folder)
+{
+    log_warn(d->dir->logger, "storage",
+             "%s: the directory %s was here when the node stopped, and is gone", d->dir->path,
+             folder);
+    log_dir_miss_folder(d->dir, folder);
+    account_for(d, folder);
+}
+
+/* The clean state leaves out some logs, such as offline ones. The checkpoints of our own clean stop
+ * name them all. */
+static void report_missing_checked(struct dir_opening *d)
+{
+    for (struct hmap_node *n = hmap_begin(&d->checks.by_folder); n != NULL;
+         n = hmap_after(&d->checks.by_folder, n)) {
+        const struct checked *k = CONTAINER_OF(n, struct checked, node);
+
+        if (!k->accounted_for && k->offsets[CHECK_RECOVERY] >= 0)
+            report_missing(d, k->folder);
+    }
+}
+
+/* A partition that the checkpoints do not name may have been moved here by hand. Its log start
+ * offset is then in the checkpoint of another log directory, and without it deleted records would
+ * be served again. Recovery uses it only if the partition's own files agree (S13). */
+static void read_moved(struct dir_opening *d)
+{
+    struct log_manager *m = d->dir->manager;
+    bool unknown = false;
+
+    for (size_t i = 0; i < d->folder_count && !unknown; i++)
+        unknown = check_find(&d->checks, d->folders[i].name) == NULL;
+    for (int i = 0; unknown && i < m->dir_count; i++) {
+        d->moved.dir = &m->dirs[i];
+        if (d->moved.dir != d->dir && atomic_load(&d->moved.dir->offline) == NULL)
+            read_checkpoint(&d->moved, CHECK_START, FILE_START_OFFSETS);
+    }
 }
 
 /* The clean state has its entries in the order of folder names, as the listing has. Tells of those
  * before `folder` (NULL: of all that are left) that they have none. True: the next one is its. */
 static bool find_clean(struct survey *s, const char *folder, struct log_identity *id)
 {
-    struct log_dir *d = s->d->dir;
     char name[288];
 
     while (clean_reader_peek(&s->clean, id)) {
@@ -462,27 +567,27 @@ static bool find_clean(struct survey *s, const char *folder, struct log_identity
 
         if (order >= 0)
             return order == 0;
-        log_error(d->logger, "storage", "%s: the folder %s is gone", d->path, name);
-        log_dir_miss_folder(d, name);
+        report_missing(s->d, name);
         clean_reader_skip(&s->clean);
     }
     return false;
 }
 
-static bool open_clean(struct survey *s, const char *folder)
+/* The log as the clean state has it, or NULL. */
+static struct log *read_clean(struct survey *s, const char *folder)
 {
     struct dir_opening *d = s->d;
     struct log_identity id;
 
     if (!find_clean(s, folder, &id))
-        return false;
+        return NULL;
 
     struct log *l = log_new(d->dir, &id, &d->dir->manager->options.default_config);
 
     l->checkpointed_high_watermark = checked_offset(&d->checks, folder, CHECK_REPLICATION);
     if (!clean_reader_next(&s->clean, l)) {
         log_unref(l);
-        return false;
+        return NULL;
     }
 
     int64_t written = checked_offset(&d->checks, folder, CHECK_START);
@@ -490,9 +595,36 @@ static bool open_clean(struct survey *s, const char *folder)
     /* Segments are still to go, yet a start within the first is not taken back (S13). */
     if (written > l->settled_start && written <= l->start_offset)
         l->settled_start = l->kept_start = written;
-    log_manager_insert(d->dir->manager, l);
-    d->clean_count++;
-    return true;
+    return l;
+}
+
+/* D7: the files outrank the clean state. */
+static bool is_unchanged(const struct survey *s, const struct dir_entry *e, const struct log *l)
+{
+    struct log_identity id = l->id;
+    struct errmsg why = {""};
+    bool blank;
+
+    if (read_identity(l->dir, e->name, &id, &blank, &why) != ERR_NONE)
+        return false; /* recover_folder() reports it */
+    if (!uuid_eq(&id.topic_id, &l->id.topic_id))
+        errmsg_set(&why, "partition.metadata has another topic id");
+    else if (log_matches_folder(l, e->changed_unix_ms, s->stopped_ms, &why))
+        return true;
+    log_info(l->logger, "storage", "%s has changed since the clean stop and is recovered: %s",
+             l->folder, why.text);
+    return false;
+}
+
+static void report_unknown(struct log_dir *d, const struct dir_entry *e)
+{
+    if (!e->is_dir || strcmp(e->name, "lost+found") == 0 ||
+        strncmp(e->name, RAFT_FOLDER, strlen(RAFT_FOLDER)) == 0 || ends_with(e->name, "-stray") ||
+        stem_of_aside(e->name, "-delete") > 0)
+        return;
+    log_warn(d->logger, "storage",
+             "%s/%s is ignored, because its name is not of the form TOPIC-PARTITION", d->path,
+             e->name);
 }
 
 static void survey_entry(void *ctx, const struct dir_entry *e)
@@ -501,18 +633,38 @@ static void survey_entry(void *ctx, const struct dir_entry *e)
     struct dir_opening *d = s->d;
     struct log_identity id;
 
-    if (!e->is_dir)
+    /* Whatever has a partition's name counts as that partition, even if it is no directory. */
+    if (!folder_name_parse(e->name, &id)) {
+        report_unknown(d->dir, e);
         return;
-    if (ends_with(e->name, "-stray") || ends_with(e->name, "-delete") ||
-        !folder_name_parse(e->name, &id))
-        return;
+    }
+    account_for(d, e->name);
     if (topic_is_internal(&id)) {
         log_info(d->dir->logger, "storage", "%s/%s: Kafka's internal log is left untouched",
                  d->dir->path, e->name);
         return;
     }
-    if (!open_clean(s, e->name))
-        push_folder(d, e->name);
+    if (e->is_dir && e->device != s->device)
+        atomic_store(&d->dir->manager->spans_file_systems, true);
+
+    struct log *l = read_clean(s, e->name);
+
+    if (l != NULL && is_unchanged(s, e, l)) {
+        log_manager_insert(d->dir->manager, l);
+        d->clean_count++;
+    } else {
+        push_folder(d, e->name, l);
+    }
+}
+
+static void note_own_files(void *ctx, const struct dir_entry *e)
+{
+    struct survey *s = ctx;
+
+    if (strcmp(e->name, FILE_CLEAN_STATE) == 0)
+        s->stopped_ms = e->modified_unix_ms;
+    else if (strcmp(e->name, FILE_FORMAT) == 0)
+        s->device = e->device;
 }
 
 /* D2: the marker goes, durably, before anything is written. */
@@ -560,9 +712,24 @@ static void start_workers(struct dir_opening *d)
 static void ask_tails(struct dir_opening *d)
 {
     for (size_t i = 0; i < d->folder_count; i++)
-        log_dir_ask_errors(d->dir, d->folders[i],
-                           checked_offset(&d->checks, d->folders[i], CHECK_RECOVERY));
+        log_dir_ask_errors(d->dir, d->folders[i].name,
+                           checked_offset(&d->checks, d->folders[i].name, CHECK_RECOVERY));
     log_dir_keep_life(d->dir);
+}
+
+static void report_survey(const struct dir_opening *d)
+{
+    const struct log_dir *dir = d->dir;
+
+    if (!dir->ours && !dir->adopted && d->folder_count == 0)
+        log_info(dir->logger, "storage", "%s: new log directory", dir->path);
+    else if (dir->clean)
+        log_info(dir->logger, "storage",
+                 "%s: stopped cleanly, %zu partitions unchanged, %zu to look at", dir->path,
+                 d->clean_count, d->folder_count);
+    else
+        log_info(dir->logger, "storage", "%s: not stopped cleanly, recovering %zu partitions",
+                 dir->path, d->folder_count);
 }
 
 static void run_survey(struct job *j)
@@ -574,24 +741,29 @@ static void run_survey(struct job *j)
     bool clean = d->dir->clean;
 
     checks_init(&d->checks, d->dir);
+    hmap_init(&d->moved.by_folder, d->checks.by_folder.seed);
     log_dir_read_life(d->dir);
     if (clean) /* what it vouches for holds in this page cache too: before the marker goes */
         log_dir_keep_life(d->dir);
 
-    enum err e = take_marker(&s, &why);
+    enum err e = dir_list(d->dir->env, d->dir->path, note_own_files, &s, &why);
 
+    if (e == ERR_NONE)
+        e = take_marker(&s, &why);
     if (e == ERR_NONE)
         e = dir_list(d->dir->env, d->dir->path, survey_entry, &s, &why);
     if (e == ERR_NONE)
         (void)find_clean(&s, NULL, &ignored);
+    if (e == ERR_NONE && d->dir->marker == MARKER_OURS)
+        report_missing_checked(d);
     free(s.clean_bytes);
+    read_moved(d);
     if (e != ERR_NONE)
         log_dir_set_offline(d->dir, why.text);
     else if (!clean)
         ask_tails(d);
-    log_info(d->dir->logger, "storage", "%s: %s, %zu partitions as they were left, %zu to look at",
-             d->dir->path, clean ? "stopped cleanly" : "not stopped cleanly", d->clean_count,
-             d->folder_count);
+    if (e == ERR_NONE)
+        report_survey(d);
     start_workers(d);
 }
 

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
-#include "storage/log_internal.h"
+#include "storage/log_manager.h"
 
 #define SMALL_FILE_BYTES_MAX ((size_t)256 << 20)
 
@@ -44,10 +44,12 @@ static void sort_entry(void *ctx, const struct dir_entry *e)
     struct folder *f = ctx;
     int64_t offset;
 
-    if (e->is_dir)
-        return;
+    f->links = f->links || e->is_link;
+    /* Whatever has a segment's name counts as one: if it is no file, opening it says so. */
     if (segment_name_offset(e->name, ".log", &offset))
         push_offset(&f->segments, &f->segment_count, offset); /* the list is sorted by name */
+    else if (e->is_dir)
+        return;
     else if (segment_name_offset(e->name, ".snapshot", &offset))
         push_offset(&f->snapshots, &f->snapshot_count, offset);
     else if (ends_with(e->name, LOG_CUT_SUFFIX))
@@ -1371,6 +1373,8 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
         r.folder = &f;
         l->cut_kept = f.cut_count > 0;
         l->gaps = r.gaps = f.gaps;
+        if (f.links)
+            atomic_store(&l->dir->manager->spans_file_systems, true);
         remove_leftovers(l, &f);
         e = recover(&r, &f, start_offset);
         if (e == ERR_NONE && r.gaps && l->dir->marker == MARKER_KAFKA) /* no later start knows */
@@ -1380,7 +1384,14 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
     if (e != ERR_NONE) {
         if (r.why.text[0] == '\0')
             errmsg_set(&r.why, "%s: cannot be read", path);
-        log_set_offline(l, "%s", r.why.text);
+        if (e == ERR_CORRUPT)
+            log_set_offline(
+                l,
+                "%s. Stop the node, then put the right files back or run `fluxmq repair "
+                "%s`",
+                r.why.text, l->dir->path);
+        else
+            log_set_offline(l, "%s", r.why.text);
         if (e == ERR_IO)
             log_dir_doubt(l->dir, "%s", r.why.text);
         numbers_of_offline(l, recovery_point, start_offset);

@@ -36,7 +36,8 @@ struct folder {
     int leftover_count;
     char **cuts; /* names of what an earlier recovery cut */
     int cut_count;
-    bool gaps; /* it has FILE_GAPS */
+    bool gaps;  /* it has FILE_GAPS */
+    bool links; /* one of its entries is a symbolic link */
 };
 MUST_USE enum err folder_read(struct env *env, const char *path, struct folder *out,
                               struct errmsg *why);

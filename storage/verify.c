@@ -273,7 +273,7 @@ static void list_file(void *ctx, const struct dir_entry *e)
     struct listing *l = ctx;
     int64_t offset;
 
-    if (e->is_dir) {
+    if (e->is_dir && !segment_name_offset(e->name, ".log", &offset)) {
         note_stray(l, e->name, "a directory in a partition's folder");
         return;
     }

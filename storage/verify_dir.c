@@ -360,6 +360,8 @@ static const char *stray_reason(const struct dir_entry *e)
         return "a partition that was set aside: the cluster does not know it";
     if (ends_with(e->name, "-future"))
         return "a partition that was moving to this directory";
+    if (strcmp(e->name, "lost+found") == 0)
+        return NULL;
     if (e->is_dir)
         return "no partition's folder";
     for (size_t i = 0; i < ARRAY_COUNT(files); i++) {
@@ -380,7 +382,8 @@ static void on_entry(void *ctx, const struct dir_entry *e)
     char path[VERIFY_PATH_MAX], topic[250];
     int32_t partition;
 
-    if (e->is_dir && partition_folder_parse(e->name, topic, &partition)) {
+    /* As at a start, whatever has a partition's name counts as that partition (D7). */
+    if (partition_folder_parse(e->name, topic, &partition)) {
         f->folders = xrealloc(f->folders, (f->folder_count + 1) * sizeof *f->folders);
         f->folders[f->folder_count++] = xstrdup(e->name);
         return;

@@ -420,7 +420,8 @@ static void remove_entry(void *ctx, const struct dir_entry *e)
         r->err = ERR_IO;
         return;
     }
-    r->err = e->is_dir ? disk_remove_tree(r->env, path, r->why) : disk_unlink(r->env, path, r->why);
+    r->err = e->is_dir && !e->is_link ? disk_remove_tree(r->env, path, r->why)
+                                      : disk_unlink(r->env, path, r->why);
 }
 
 enum err disk_clear_dir(struct env *env, const char *path, const char *keep, struct errmsg *why)

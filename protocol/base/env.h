@@ -220,11 +220,16 @@ struct disk_space {
     uint64_t total_bytes, free_bytes; /* free to an unprivileged process */
 };
 
+/* A symbolic link is described by its target. An entry that cannot be examined, such as a dangling
+ * link, is listed as a file of one byte, so that it is never taken for "no data". */
 struct dir_entry {
     const char *name;
-    bool is_dir;
+    bool is_dir, is_link;
     uint64_t size_bytes;
     int64_t modified_unix_ms;
+    /* These are 0 where they are not known. */
+    int64_t changed_unix_ms; /* the inode's change time, which a copy cannot preserve */
+    uint64_t device, inode;
 };
 
 /* [pool] ERR_NOT_FOUND, ERR_EXISTS, ERR_NO_SPACE, ERR_IO. */
@@ -295,6 +300,7 @@ MUST_USE enum err disk_rename(struct env *env, const char *from, const char *to,
                               struct errmsg *why);
 MUST_USE enum err disk_unlink(struct env *env, const char *path, struct errmsg *why);
 MUST_USE enum err disk_rmdir(struct env *env, const char *path, struct errmsg *why); /* if empty */
+/* A symbolic link inside the tree is removed, and its target is left alone. */
 MUST_USE enum err disk_remove_tree(struct env *env, const char *path, struct errmsg *why);
 /* Removes what is in a directory, but for the entry `keep`. */
 MUST_USE enum err disk_clear_dir(struct env *env, const char *path, const char *keep,
