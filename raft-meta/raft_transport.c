@@ -5,6 +5,7 @@
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -28,8 +29,10 @@
 #define PING_NS          (500 * MS)
 #define RETRY_FIRST_NS   (20 * MS)
 #define RETRY_MAX_NS     (1000 * MS)
-#define RETRY_REFUSED_US 5000 /* jitter of the first retry, on top: refusals >= 20 ms apart */
-#define TRIES_PER_PLACE  4    /* before the node's other address is tried */
+#define RETRY_LOCAL_NS   (50 * MS) /* an empty node on this machine listens only briefly for us */
+#define RETRY_REFUSED_US 5000      /* jitter of the first retry, on top: refusals >= 20 ms apart */
+#define FAILURES_SLOWEST 8         /* from so many on the longest pause applies */
+#define TRIES_PER_PLACE  4         /* before the node's other address is tried */
 #define PEERS_MAX        (2 * TRANSPORT_VOTERS_MAX)
 #define ADDRESSES_MAX    2
 #define DIALER_LABEL     "fluxmq peer, dialer"
@@ -77,7 +80,8 @@ static const struct refusal_text refusal_texts[REFUSAL_COUNT] = {
     [REFUSED_SLOW] = {"slow", "does not take what it is sent"},
 };
 
-enum phase { PHASE_HELLO, PHASE_PROOF, PHASE_OPEN };
+/* PHASE_FOREIGN: a peer of another cluster has proved the secret. Only its state is read. */
+enum phase { PHASE_HELLO, PHASE_PROOF, PHASE_FOREIGN, PHASE_OPEN };
 
 struct hello_bytes {
     uint8_t bytes[PEER_HELLO_BYTES_MAX];
@@ -98,6 +102,7 @@ struct peer_conn {
     struct peer *peer; /* whom we dialed, or NULL */
     enum phase phase;
     bool dead;
+    bool foreign; /* it belongs to another cluster */
     struct peer_identity who;
     uint64_t voters_digest;
     struct hello_bytes mine, theirs;
@@ -126,6 +131,7 @@ struct peer {
     struct peer_conn *conn;
     struct peer_identity last; /* whom the last connection had reached */
     bool has_last;
+    bool is_closed_port; /* the last attempt was refused by the machine */
     int failures;
     uint64_t lost_ns;    /* when that connection was lost; 0: no evidence is being gathered */
     uint64_t refused_ns; /* the first refusal since */
@@ -195,6 +201,8 @@ static void conn_close(struct peer_conn *c)
         p->refused_ns = 0;
         if (was_open) /* at once, but not again and again to one that hangs up each time */
             p->failures = now_ns(t) - c->began_ns < RETRY_MAX_NS ? 1 : 0;
+        if (was_open && c->foreign)
+            p->failures = FAILURES_SLOWEST;
     }
     node_id = c->who.node_id;
     free(c);
@@ -481,6 +489,7 @@ static void send_state(struct peer_conn *c)
 {
     const struct peer_state *s = &c->t->state;
     struct peer_state_message_peer_voter voters[TRANSPORT_VOTERS_MAX];
+    struct peer_state_message_peer_known_voter known[TRANSPORT_VOTERS_MAX];
     struct peer_state_message m;
 
     codec_init(&peer_state_message_desc, &m);
@@ -494,6 +503,18 @@ static void send_state(struct peer_conn *c)
                                                    .directory_id = s->voters[i].directory_id};
     m.voters.v = voters;
     m.voters.n = s->voter_count;
+    m.served = s->served;
+    m.knows_history = s->knows_history;
+    for (int i = 0; i < s->known_count; i++)
+        known[i] = (struct peer_state_message_peer_known_voter){
+            .raft_id = (int64_t)s->known[i].raft_id,
+            .node_id = s->known[i].address.node_id,
+            .directory_id = s->known[i].directory_id,
+            .host = str_from(s->known[i].address.host),
+            .port = (uint16_t)s->known[i].address.port,
+            .has_registered = s->known[i].has_registered};
+    m.known.v = known;
+    m.known.n = s->known_count;
     send_message(c, PEER_STATE, &peer_state_message_desc, &m);
 }
 
@@ -538,10 +559,11 @@ static void on_hello(struct peer_conn *c, struct bytes payload)
     c->who = (struct peer_identity){
         .node_id = h.node_id, .directory_id = h.directory_id, .incarnation = h.incarnation};
     c->voters_digest = (uint64_t)h.voters_digest;
+    c->foreign = is_other_cluster(c->t, h.cluster_id);
     if (h.protocol_version != PROTOCOL_VERSION)
         conn_refuse(c, REFUSED_VERSION);
-    else if (is_other_cluster(c->t, h.cluster_id))
-        conn_refuse(c, REFUSED_CLUSTER);
+    else if (c->foreign) /* its node id says nothing about the nodes of this cluster */
+        c->phase = PHASE_PROOF;
     else if (c->peer != NULL && c->peer->node_id != VOTER_ANY && h.node_id != c->peer->node_id)
         conn_refuse(c, REFUSED_OTHER_NODE);
     else if (takes_used_id(c))
@@ -567,6 +589,12 @@ static bool proof_fits(const struct peer_conn *c, struct bytes mac)
     return CRYPTO_memcmp(mac.ptr, expected, MAC_SIZE) == 0;
 }
 
+static void note_reached(struct peer_conn *c)
+{
+    c->peer->last = c->who;
+    c->peer->has_last = true;
+}
+
 static void conn_opened(struct peer_conn *c)
 {
     struct transport *t = c->t;
@@ -579,8 +607,7 @@ static void conn_opened(struct peer_conn *c)
         send_proof(c);
         c->peer->failures = 0;
         c->peer->lost_ns = 0;
-        c->peer->last = c->who;
-        c->peer->has_last = true;
+        note_reached(c);
     }
     counter_add(&t->connections, 1);
     log_debug(t->o.logger, "peer", "%s: node %d, %s", stream_peer(c->stream), c->who.node_id,
@@ -599,6 +626,21 @@ static bool is_second_way(const struct peer_conn *c)
            !p->conn->dead;
 }
 
+static void close_second_way(struct peer_conn *c)
+{
+    note_reached(c);
+    conn_kill(c);
+}
+
+/* Each side tells its state and refuses the other when it has read the other's. */
+static void meet_foreigner(struct peer_conn *c)
+{
+    c->phase = PHASE_FOREIGN;
+    if (c->peer != NULL)
+        send_proof(c);
+    send_state(c);
+}
+
 static void on_proof(struct peer_conn *c, struct bytes payload)
 {
     struct peer_proof p;
@@ -609,11 +651,13 @@ static void on_proof(struct peer_conn *c, struct bytes payload)
     if (codec_decode(&peer_proof_desc, 0, payload.ptr, (size_t)payload.len, &a, &p, &used) !=
             ERR_NONE ||
         !proof_fits(c, p.mac))
-        conn_refuse(c, REFUSED_PROOF);
+        conn_refuse(c, c->foreign ? REFUSED_CLUSTER : REFUSED_PROOF);
+    else if (c->foreign)
+        meet_foreigner(c);
     else if (takes_used_id(c)) /* another one proved itself meanwhile */
         conn_refuse(c, REFUSED_USED_ID);
     else if (is_second_way(c))
-        conn_kill(c);
+        close_second_way(c);
     else
         conn_opened(c);
     arena_deinit(&a);
@@ -645,6 +689,39 @@ static void on_refusal(struct peer_conn *c, struct bytes payload)
     conn_kill(c);
 }
 
+/* False: the list cannot be right. */
+static bool read_known_voters(const struct peer_state_message *m, struct peer_state *s)
+{
+    if (m->known.n > TRANSPORT_VOTERS_MAX)
+        return false;
+    for (int i = 0; i < m->known.n; i++) {
+        const struct peer_state_message_peer_known_voter *from = &m->known.v[i];
+        struct known_voter *to = &s->known[s->known_count++];
+
+        if (from->node_id < 0 || from->raft_id < 0 || from->host.len < 0 ||
+            (size_t)from->host.len >= sizeof to->address.host)
+            return false;
+        *to = (struct known_voter){.raft_id = (uint64_t)from->raft_id,
+                                   .directory_id = from->directory_id,
+                                   .address = {.node_id = from->node_id, .port = from->port},
+                                   .has_registered = from->has_registered};
+        (void)snprintf(to->address.host, sizeof to->address.host, "%.*s", STR_ARG(from->host));
+    }
+    return true;
+}
+
+static void take_state(struct peer_conn *c, const struct peer_state *s)
+{
+    const struct transport_options *o = &c->t->o;
+    bool fits = o->check_cluster == NULL || o->check_cluster(o->ctx, &c->who, c->peer != NULL, s);
+
+    c->foreign = c->foreign || !fits || is_other_cluster(c->t, str_from(s->cluster_id));
+    if (c->foreign)
+        conn_refuse(c, REFUSED_CLUSTER);
+    else
+        o->on_state(o->ctx, &c->who, s);
+}
+
 static void on_state_message(struct peer_conn *c, struct bytes payload)
 {
     struct peer_state s = {.voters_digest = c->voters_digest};
@@ -656,20 +733,20 @@ static void on_state_message(struct peer_conn *c, struct bytes payload)
     arena_init(&a, PEER_FRAME_HEADER_SIZE * 4096);
     e = codec_decode(&peer_state_message_desc, 0, payload.ptr, (size_t)payload.len, &a, &m, &used);
     if (e != ERR_NONE || m.cluster_id.len < 0 || m.cluster_id.len >= CLUSTER_ID_TEXT_MAX ||
-        m.voters.n < 0 || m.voters.n > TRANSPORT_VOTERS_MAX) {
+        m.voters.n < 0 || m.voters.n > TRANSPORT_VOTERS_MAX || !read_known_voters(&m, &s)) {
         conn_refuse(c, REFUSED_MESSAGE);
-    } else if (is_other_cluster(c->t, m.cluster_id)) {
-        conn_refuse(c, REFUSED_CLUSTER);
     } else {
         memcpy(s.cluster_id, m.cluster_id.ptr, (size_t)m.cluster_id.len);
         s.formed = m.formed;
         s.first = m.first;
+        s.served = m.served;
+        s.knows_history = m.knows_history;
         s.voter_count = m.voters.n;
         for (int i = 0; i < s.voter_count; i++)
             s.voters[i] = (struct quorum_member){.raft_id = (uint64_t)m.voters.v[i].raft_id,
                                                  .node_id = m.voters.v[i].node_id,
                                                  .directory_id = m.voters.v[i].directory_id};
-        c->t->o.on_state(c->t->o.ctx, &c->who, &s);
+        take_state(c, &s);
     }
     arena_deinit(&a);
 }
@@ -720,6 +797,8 @@ static void on_frame(struct peer_conn *c, enum peer_frame_type type, struct byte
         on_hello(c, payload);
     else if (c->phase == PHASE_PROOF && type == PEER_PROOF)
         on_proof(c, payload);
+    else if (c->phase == PHASE_FOREIGN && type == PEER_STATE)
+        on_state_message(c, payload);
     else if (c->phase == PHASE_OPEN)
         on_open_frame(c, type, payload);
     else
@@ -741,7 +820,7 @@ static void parse(struct peer_conn *c)
     while (!c->dead && at < c->in_size) {
         const uint8_t *ptr = c->in + at;
         struct peer_frame f;
-        enum err e = peer_frame_read(ptr, c->in_size - at, c->phase == PHASE_OPEN, &f);
+        enum err e = peer_frame_read(ptr, c->in_size - at, c->phase >= PHASE_FOREIGN, &f);
 
         if (e == ERR_AGAIN)
             break;
@@ -888,6 +967,7 @@ static void on_connected(struct connecting *connecting, enum err e, struct strea
     struct peer *p = CONTAINER_OF(connecting, struct peer, connecting);
     struct transport *t = p->t;
 
+    p->is_closed_port = e == ERR_REFUSED;
     if (e == ERR_REFUSED)
         on_refused(p);
     else
@@ -909,10 +989,24 @@ static void on_connected(struct connecting *connecting, enum err e, struct strea
     send_hello(p->conn);
 }
 
+/* An address without a node id has led to a node that is now dialed by its id. */
+static bool is_alias(const struct peer *p)
+{
+    const struct peer *named =
+        p->node_id == VOTER_ANY && p->has_last ? peer_of(p->t, p->last.node_id) : NULL;
+
+    return named != NULL && named->node_id != VOTER_ANY;
+}
+
 static void dial(struct peer *p)
 {
     if (p->conn != NULL || p->connecting.attempt != NULL)
         return;
+    if (is_alias(p)) {
+        p->lost_ns = 0;
+        loop_timer_set(&p->retry, now_ns(p->t) + RETRY_MAX_NS);
+        return;
+    }
     counter_add(&p->t->connects, 1);
     if (p->failures >= TRIES_PER_PLACE)
         p->address++;
@@ -936,6 +1030,15 @@ static void on_retry(struct loop_timer *timer)
     dial(CONTAINER_OF(timer, struct peer, retry));
 }
 
+static uint64_t retry_max_ns(const struct peer *p)
+{
+    const char *host = p->addresses[p->address].host;
+
+    return p->is_closed_port && (is_loopback(host) || strcmp(host, "localhost") == 0)
+               ? RETRY_LOCAL_NS
+               : RETRY_MAX_NS;
+}
+
 static void retry_later(struct peer *p)
 {
     struct transport *t = p->t;
@@ -946,7 +1049,7 @@ static void retry_later(struct peer *p)
     if (p->failures == 1) {
         wait_ns = RETRY_FIRST_NS + env_random_u64(t->o.env) % (RETRY_REFUSED_US * 1000ull);
     } else if (p->failures > 1) {
-        wait_ns = MIN(RETRY_MAX_NS, RETRY_FIRST_NS << MIN(p->failures - 1, 10));
+        wait_ns = MIN(retry_max_ns(p), RETRY_FIRST_NS << MIN(p->failures - 1, 10));
         wait_ns = wait_ns / 2 + env_random_u64(t->o.env) % (wait_ns / 2);
     }
     loop_timer_set(&p->retry, now_ns(t) + wait_ns);
@@ -1104,6 +1207,8 @@ void transport_set_voters(struct transport *t, const struct voter *voters, int c
     for (int i = 0; i < PEERS_MAX; i++) {
         struct peer *p = &t->peers[i];
 
+        if (p->used && p->conn != NULL && is_alias(p))
+            conn_kill(p->conn);
         if (!p->used || p->wanted)
             continue;
         stop_dialing(p);

@@ -16,7 +16,11 @@
  * wrong proof, impossible lengths, unknown types) is refused: counted, told to the log once per
  * peer and reason, and the connection closed; nothing else happens.
  *
+ * A peer with another cluster id is refused only after the proofs and its STATE, so that a node can
+ * find out that it has founded a second cluster by accident (raft_founding.c).
+ *
  * A dialed connection that is lost is dialed again at once, then after 20 ms ... 1 s, with jitter.
+ * A loopback address where nothing listens is dialed at least every 50 ms.
  * Two refusals at least 20 ms apart after a loss, when it has no connection to us either, are
  * evidence that its process is gone: on_gone [H9].
  *
@@ -62,6 +66,14 @@ struct quorum_member {
     struct uuid directory_id;
 };
 
+/* A voter as the metadata of a node records it. */
+struct known_voter {
+    uint64_t raft_id; /* 0: only the node id and the address are known */
+    struct uuid directory_id;
+    struct voter address; /* port 0: unknown */
+    bool has_registered;  /* with this directory id */
+};
+
 /* What a node tells its peers of itself, again whenever it changes. */
 struct peer_state {
     char cluster_id[CLUSTER_ID_TEXT_MAX]; /* "" while it has none */
@@ -70,6 +82,11 @@ struct peer_state {
     uint64_t voters_digest; /* of its configured voter list */
     struct quorum_member voters[TRANSPORT_VOTERS_MAX];
     int voter_count;
+    /* Older software sends none of the rest. */
+    bool served;        /* it has been part of its cluster, as a voter or as an observer */
+    bool knows_history; /* `has_registered` is up to date */
+    struct known_voter known[TRANSPORT_VOTERS_MAX];
+    int known_count;
 };
 
 struct transport_options {
@@ -87,6 +104,11 @@ struct transport_options {
      * dialed. Payload valid during the call. False: it makes no sense, the connection is closed. */
     bool (*on_frame)(void *ctx, const struct peer_identity *from, bool answer,
                      enum peer_frame_type type, struct bytes payload);
+    /* Sees each state before on_state(), also that of a peer with another cluster id, which is
+     * refused in any case. The peer has proved the secret. `dialed`: we dialed it. If it returns
+     * false, the peer is refused as a node of another cluster. May be NULL. */
+    bool (*check_cluster)(void *ctx, const struct peer_identity *from, bool dialed,
+                          const struct peer_state *s);
     void (*on_state)(void *ctx, const struct peer_identity *from, const struct peer_state *s);
     /* The connection that we dial to that node is there, or lost. */
     void (*on_link)(void *ctx, int32_t node_id, bool up);

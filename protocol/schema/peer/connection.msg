@@ -25,3 +25,12 @@ data PeerStateMessage 0 flexible 0+
         RaftId       int64  0+
         NodeId       int32  0+
         DirectoryId  uuid   0+
+    Served        bool  0+  tag 0    # it has been part of its cluster, as a voter or as an observer
+    KnowsHistory  bool  0+  tag 1    # HasRegistered is up to date
+    Known         []PeerKnownVoter  0+  tag 2    # the voters of its metadata, with their addresses
+        RaftId         int64   0+    # 0: it knows only the node id and the address
+        NodeId         int32   0+
+        DirectoryId    uuid    0+
+        Host           string  0+
+        Port           uint16  0+    # 0: the address is unknown
+        HasRegistered  bool    0+
