@@ -93,8 +93,8 @@ const struct config_key config_topic_keys[] = {
 const int config_topic_key_count = (int)ARRAY_COUNT(config_topic_keys);
 
 const struct config_key config_group_keys[] = {
-    ACCEPTED("consumer.assignment.interval.ms", INT, "1000", "[0,]", NULL, DYNAMIC,
-             "Least time between two assignments of this group."),
+    WORKS("consumer.assignment.interval.ms", INT, "1000", "[0,]", NULL, DYNAMIC,
+          "Least time between two assignments of this group."),
     WORKS("consumer.heartbeat.interval.ms", INT, "5000", "[1,]", NULL, DYNAMIC,
           "Heartbeat interval told to this group's members."),
     WORKS("consumer.session.timeout.ms", INT, "45000", "[1,]", NULL, DYNAMIC,
