@@ -76,8 +76,19 @@ READ(active_brokers)
 READ(fenced_brokers)
 READ(unclean_elections)
 READ(index)
-READ(time_ms)
 #undef READ
+
+/* The metric is a wall time, as in Kafka. */
+static double read_time_ms(void *ctx)
+{
+    const struct node *n = ((const struct cluster_metrics *)ctx)->home;
+    int64_t time_ms = counts(ctx).time_ms;
+
+    if (time_ms == 0)
+        return 0;
+    return (double)(env_unix_ms(n->env) -
+                    cluster_time_age_ms(&n->images.time, time_ms, env_now_ns(n->env)));
+}
 
 static struct quorum_view quorum(const struct cluster_metrics *m)
 {

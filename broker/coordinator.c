@@ -37,9 +37,6 @@ struct coordinator {
     bool expiring; /* this look is for offsets that nobody needs any more, too */
     int warned;    /* in it, of what retention takes from groups */
     struct loop_timer expiry;
-    int64_t clock_ms;  /* the least that wall clock and monotonic clock were ever apart */
-    int64_t quorum_ms; /* the time of the last command, and when it was noticed */
-    int64_t noticed_ms;
 };
 
 /* A group while somebody belongs to it or asks for it. */
@@ -85,6 +82,14 @@ static uint64_t deadline_ns(const struct coordinator *c, const struct image *i)
 
     return env_now_ns(n->env) +
            (uint64_t)config_number(n->config, i, "offsets.commit.timeout.ms") * 1000000u;
+}
+
+/* In a quiet cluster the time of the last command, which the image has, can be long ago. */
+static int64_t cluster_now_ms(const struct coordinator *c)
+{
+    struct node *n = c->worker->node;
+
+    return cluster_time_now_ms(&n->images.time, env_now_ns(n->env));
 }
 
 /* Not by an image that tells of an earlier life: what that one decided later is not in it [H22]. */
@@ -470,12 +475,13 @@ static void on_decided(struct group_ticket *t, enum err e)
 
 static void decide(struct live_group *g)
 {
-    const struct image *i = group_image_now(g);
     struct decision *d = xcalloc(1, sizeof *d);
 
     g->undecided = false;
     group_changes_init(&d->changes);
-    group_store(&g->core, image_time_ms(i), &d->changes);
+    group_store(&g->core,
+                MUTANT(140) ? image_time_ms(group_image_now(g)) : cluster_now_ms(g->owner),
+                &d->changes);
     d->changes.change.group = g->id;
     d->changes.change.coordinator_epoch = g->epoch;
     d->group = g;
@@ -682,21 +688,6 @@ static void list_removed(struct forgetting *f)
     f->body.removed = f->list;
 }
 
-/* A clock that is set forward while the node runs makes nothing older, and the time of the commands
- * must agree [H40]: where none come it goes on by itself. */
-static int64_t sober_ms(struct coordinator *c, const struct image *i)
-{
-    struct env *env = c->worker->node->env;
-    int64_t steady_ms = (int64_t)(env_now_ns(env) / 1000000u);
-
-    c->clock_ms = MIN(c->clock_ms, env_unix_ms(env) - steady_ms);
-    if (c->quorum_ms != image_time_ms(i)) {
-        c->quorum_ms = image_time_ms(i);
-        c->noticed_ms = steady_ms;
-    }
-    return steady_ms + MIN(c->quorum_ms - c->noticed_ms, c->clock_ms);
-}
-
 static void expire(struct coordinator *c, const struct image *i, const struct group_image *g)
 {
     const struct config *config = c->worker->node->config;
@@ -707,7 +698,7 @@ static void expire(struct coordinator *c, const struct image *i, const struct gr
 
     if (group_batch_concerns(c->batch, id)) /* a commit may be among it: next time */
         return;
-    offsets_expire(i, g, live != NULL ? &live->core : NULL, sober_ms(c, i),
+    offsets_expire(i, g, live != NULL ? &live->core : NULL, cluster_now_ms(c),
                    config_number(config, i, "offsets.retention.minutes") * 60000, &expired);
     expired.group_is_over = expired.group_is_over && live == NULL;
     if (expired.due.n == 0 && !expired.group_is_over)
@@ -859,7 +850,6 @@ struct coordinator *coordinator_new(struct worker *w)
     struct coordinator *c = xcalloc(1, sizeof *c);
 
     c->worker = w;
-    c->clock_ms = INT64_MAX;
     c->batch = group_batch_new(w);
     hmap_init(&c->groups, w->seed);
     list_init(&c->all);

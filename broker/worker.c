@@ -152,8 +152,12 @@ static void on_tick(struct loop_timer *t)
         return;
     }
     conn_check_idle(w, now_ns);
-    if (w->index == 0)
-        commit_history_add(w->node->commit_history, worker_image(w));
+    if (w->index == 0) {
+        struct image *i = worker_image(w);
+
+        commit_history_add(w->node->commit_history, i,
+                           cluster_time_age_ms(&w->node->images.time, image_time_ms(i), now_ns));
+    }
     loop_timer_set(&w->tick, now_ns + TICK_NS);
 }
 

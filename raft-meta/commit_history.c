@@ -7,10 +7,20 @@
 /* If every offset changes between two of them, each costs as much as the table. */
 #define BYTES_MAX (128ll << 20)
 
+/* A smaller change of the wall clock is ignored. Clients page through the history by the times that
+ * it returns, so these must not jitter. */
+#define WALL_STEP_MS 100
+
+struct kept {
+    struct image *image;
+    int64_t monotonic_ms; /* of its last command */
+};
+
 struct commit_history {
     struct env *env;
     struct mutex lock;
-    struct image **images GUARDED_BY(lock); /* by age, the oldest first */
+    struct kept *kept GUARDED_BY(lock);      /* by age, the oldest first */
+    int64_t wall_offset_ms GUARDED_BY(lock); /* wall time minus monotonic time */
     int count GUARDED_BY(lock), count_max;
 };
 
@@ -20,7 +30,7 @@ struct commit_history *commit_history_new(struct env *env, int count_max)
 
     h->env = env;
     h->count_max = count_max;
-    h->images = xcalloc((size_t)count_max + 1, sizeof(void *));
+    h->kept = xcalloc((size_t)count_max + 1, sizeof(struct kept));
     mutex_init(&h->lock, env);
     return h;
 }
@@ -30,8 +40,8 @@ void commit_history_free(struct commit_history *h) NO_LOCK_CHECK
     if (h == NULL)
         return;
     for (int i = 0; i < h->count; i++)
-        image_unref(h->images[i]);
-    free(h->images);
+        image_unref(h->kept[i].image);
+    free(h->kept);
     mutex_deinit(&h->lock);
     free(h);
 }
@@ -56,10 +66,10 @@ static void drop(struct commit_history *h, int at) REQUIRES(h->lock)
     struct dropped *d = xcalloc(1, sizeof *d);
 
     d->job.work = free_dropped;
-    d->image = h->images[at];
+    d->image = h->kept[at].image;
     env_pool_submit(h->env, JOB_LONG, &d->job);
     h->count--;
-    memmove(&h->images[at], &h->images[at + 1], (size_t)(h->count - at) * sizeof *h->images);
+    memmove(&h->kept[at], &h->kept[at + 1], (size_t)(h->count - at) * sizeof *h->kept);
 }
 
 /* The one whose neighbours are nearest to each other, for its age: so the distances grow with it.
@@ -70,8 +80,8 @@ static int least_missed(const struct commit_history *h, int64_t now_ms) REQUIRES
     int at = 0;
 
     for (int i = 1; i + 1 < h->count; i++) {
-        int64_t gap = image_time_ms(h->images[i + 1]) - image_time_ms(h->images[i - 1]);
-        double missed = (double)gap / (double)(now_ms - image_time_ms(h->images[i]) + 1);
+        int64_t gap = image_time_ms(h->kept[i + 1].image) - image_time_ms(h->kept[i - 1].image);
+        double missed = (double)gap / (double)(now_ms - image_time_ms(h->kept[i].image) + 1);
 
         if (missed < least) {
             least = missed;
@@ -83,7 +93,7 @@ static int least_missed(const struct commit_history *h, int64_t now_ms) REQUIRES
 
 static bool is_due(const struct commit_history *h, const struct image *i) REQUIRES(h->lock)
 {
-    const struct image *last = h->count > 0 ? h->images[h->count - 1] : NULL;
+    const struct image *last = h->count > 0 ? h->kept[h->count - 1].image : NULL;
 
     if (last == NULL)
         return image_groups(i)->groups.root != NULL;
@@ -91,14 +101,19 @@ static bool is_due(const struct commit_history *h, const struct image *i) REQUIR
            image_groups(i)->groups.root != image_groups(last)->groups.root;
 }
 
-void commit_history_add(struct commit_history *h, struct image *i)
+static int64_t monotonic_ms(const struct commit_history *h)
+{
+    return (int64_t)(env_now_ns(h->env) / 1000000u);
+}
+
+void commit_history_add(struct commit_history *h, struct image *i, int64_t age_ms)
 {
     int64_t now_ms = image_time_ms(i);
 
     mutex_lock(&h->lock);
     if (h->count_max > 0 && is_due(h, i)) {
-        h->images[h->count++] = image_ref(i);
-        while (h->count > 1 && now_ms - image_time_ms(h->images[0]) > AGE_MAX_MS)
+        h->kept[h->count++] = (struct kept){image_ref(i), monotonic_ms(h) - age_ms};
+        while (h->count > 1 && now_ms - image_time_ms(h->kept[0].image) > AGE_MAX_MS)
             drop(h, 0);
         while (h->count > h->count_max ||
                (h->count > 2 && h->count * image_groups(i)->bytes > BYTES_MAX))
@@ -107,14 +122,19 @@ void commit_history_add(struct commit_history *h, struct image *i)
     mutex_unlock(&h->lock);
 }
 
-struct image *commit_history_find(struct commit_history *h, int64_t ms)
+struct image *commit_history_find(struct commit_history *h, int64_t unix_ms, int64_t *found_unix_ms)
 {
+    int64_t wall_offset_ms = env_unix_ms(h->env) - monotonic_ms(h);
     struct image *found = NULL;
 
     mutex_lock(&h->lock);
+    if (llabs(wall_offset_ms - h->wall_offset_ms) > WALL_STEP_MS)
+        h->wall_offset_ms = wall_offset_ms;
     for (int i = h->count - 1; i >= 0 && found == NULL; i--) {
-        if (image_time_ms(h->images[i]) <= ms)
-            found = image_ref(h->images[i]);
+        if (h->kept[i].monotonic_ms + h->wall_offset_ms <= unix_ms) {
+            found = image_ref(h->kept[i].image);
+            *found_unix_ms = h->kept[i].monotonic_ms + h->wall_offset_ms;
+        }
     }
     mutex_unlock(&h->lock);
     return found;

@@ -6,7 +6,11 @@
  * alone, and no state of the cluster [H24]: other nodes have others, and a process begins without
  * any.
  *
- * Thread: any. Times are those of the commands (image_time_ms()).
+ * Each image is kept with the monotonic time of its last command. That is turned into wall time
+ * when a client asks, so the answers are right again as soon as a wrong wall clock has been
+ * corrected.
+ *
+ * Thread: any.
  */
 #ifndef FLUXMQ_RAFT_META_COMMIT_HISTORY_H
 #define FLUXMQ_RAFT_META_COMMIT_HISTORY_H
@@ -21,9 +25,12 @@ struct commit_history *commit_history_new(struct env *env, int count_max);
 void commit_history_free(struct commit_history *h);
 
 #define COMMIT_HISTORY_INTERVAL_MS 60000
-/* Keeps this image, too, when the last one was kept so long ago and offsets have changed since. */
-void commit_history_add(struct commit_history *h, struct image *i);
-/* A reference to the newest that is not newer than `ms`; NULL: there is none. */
-struct image *commit_history_find(struct commit_history *h, int64_t ms);
+/* Keeps this image, too, when the last one was kept so long ago and offsets have changed since.
+ * `age_ms` is the time since the image's last command. */
+void commit_history_add(struct commit_history *h, struct image *i, int64_t age_ms);
+/* A reference to the newest image that is not newer than the wall time `unix_ms`, with its own wall
+ * time in `found_unix_ms`. Returns NULL, and leaves that as it is, if there is none. */
+struct image *commit_history_find(struct commit_history *h, int64_t unix_ms,
+                                  int64_t *found_unix_ms);
 
 #endif

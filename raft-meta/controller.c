@@ -370,10 +370,10 @@ MetaCommand *controller_recover(const struct image *i, bool waited)
 
 /* ---- every command ---- */
 
-void controller_complete(const struct controller *k, const struct image *i, int64_t now_unix_ms,
+void controller_complete(const struct controller *k, const struct image *i, int64_t time_ms,
                          MetaCommand *c)
 {
-    c->time_ms = now_unix_ms;
+    c->time_ms = time_ms;
     switch (c->body_case) {
     case META_COMMAND__BODY_CREATE_TOPICS:
         complete_create_topics(k, i, c->create_topics);

@@ -26,7 +26,7 @@ struct controller {
 
 /* Completes `c` in place against the newest image. What cannot be decided (too few brokers) is
  * noted in the command, for the state machine to answer in the order of Kafka's checks. */
-void controller_complete(const struct controller *k, const struct image *i, int64_t now_unix_ms,
+void controller_complete(const struct controller *k, const struct image *i, int64_t time_ms,
                          MetaCommand *c);
 
 /* The replication factor of topics that ask for the default and whose cluster has none set:

@@ -1104,6 +1104,7 @@ void image_slot_init(struct image_slot *s, struct env *env)
     s->current = image_new();
     mutex_unlock(&s->lock);
     atomic_init(&s->version, 1);
+    s->time = (struct cluster_time){0};
 }
 
 void image_slot_deinit(struct image_slot *s)

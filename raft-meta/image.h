@@ -17,6 +17,7 @@
 
 #include "protocol/base/bytes.h"
 #include "protocol/base/env.h"
+#include "raft-meta/cluster_time.h"
 #include "raft-meta/group_table.h"
 
 struct image;
@@ -25,7 +26,7 @@ struct image *image_ref(struct image *i);
 void image_unref(struct image *i);
 
 uint64_t image_index(const struct image *i);        /* of the last applied raft entry */
-int64_t image_time_ms(const struct image *i);       /* of the last command; never goes back [H40] */
+int64_t image_time_ms(const struct image *i);       /* of the last command; see cluster_time.h */
 struct str image_cluster_id(const struct image *i); /* empty before the first command */
 
 /* ---- brokers ---- */
@@ -258,6 +259,7 @@ struct image_slot {
     struct mutex lock;
     struct image *current GUARDED_BY(lock);
     _Atomic uint64_t version;
+    struct cluster_time time; /* the clock that the times in the image are compared with */
 };
 void image_slot_init(struct image_slot *s, struct env *env);
 void image_slot_deinit(struct image_slot *s);

@@ -233,7 +233,7 @@ bool packing_add(struct packing *k, struct submission *s)
         k->o.answer(k->o.ctx, s, ERR_NO_SPACE, NULL);
         return true;
     }
-    controller_complete(k->o.controller, k->o.image, k->o.unix_ms, c);
+    controller_complete(k->o.controller, k->o.image, k->o.time_ms, c);
     if (s->origin == k->o.node_id) {
         lane = lane_of(k, c->lane);
         submission_number(s, k->o.image, lane->count);

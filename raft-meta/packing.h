@@ -54,7 +54,7 @@ struct packing_options {
     int32_t node_id;
     const struct image *image;
     const struct controller *controller;
-    int64_t unix_ms;
+    int64_t time_ms; /* for its commands; see cluster_time.h */
     enum raft_room room;
     uint64_t snapshot_bytes; /* of the last one */
     /* What gets no place in the entry: `outcome` is handed over, or NULL. `s` is no longer needed:

@@ -21,7 +21,13 @@
 #define LEADERLESS_LOOK_NS (10ull * SWEEP_NS)
 #define MS                 ((uint64_t)1000000)
 
-enum decided_kind { DECIDED_SESSION, DECIDED_BALANCE, DECIDED_RECOVERY, DECIDED_UNCLEAN };
+enum decided_kind {
+    DECIDED_SESSION,
+    DECIDED_BALANCE,
+    DECIDED_RECOVERY,
+    DECIDED_UNCLEAN,
+    DECIDED_TIME
+};
 
 /* A command of the controller's own on its way. */
 struct decided {
@@ -210,6 +216,25 @@ static void begin_sessions(struct raft_node *n, uint64_t now_ns)
                            MIN(transport_silence_ns(n->transport, n->led_by), most_ns));
 }
 
+/* A quiet cluster stores how much time has passed, so that offsets still expire if all its nodes
+ * restart more often than it has commands. */
+static void record_time(struct raft_node *n)
+{
+    MetaNoOp nothing = META_NO_OP__INIT;
+    MetaCommand c = META_COMMAND__INIT;
+    struct decided *d;
+
+    if (group_table_next(image_groups(n->image), STR_NULL) == NULL ||
+        !cluster_time_needs_record(&n->o.slot->time, node_now_ns(n)))
+        return;
+    c.body_case = META_COMMAND__BODY_NO_OP;
+    c.no_op = &nothing;
+    d = xcalloc(1, sizeof *d);
+    d->kind = DECIDED_TIME;
+    d->proposal.done = on_decided;
+    proposals_decide(n, &c, &d->proposal);
+}
+
 static void look(struct raft_node *n)
 {
     struct session_decision decisions[DECISIONS_PER_LOOK];
@@ -234,6 +259,7 @@ static void look(struct raft_node *n)
         carry_out(n, &decisions[i]);
     balance(n, node_now_ns(n));
     lead_leaderless(n, node_now_ns(n));
+    record_time(n);
 }
 
 bool node_session_is_over(void *ctx, int32_t node_id)

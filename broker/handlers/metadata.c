@@ -39,6 +39,12 @@ static int32_t shown_count(const struct image *i, const char *listener, bool fen
     return n;
 }
 
+/* For how long the broker has been fenced, or unfenced. */
+static int64_t in_state_for_ms(const struct request *r, const struct broker_image *b)
+{
+    return cluster_time_age_ms(&r->home->images.time, b->state_ms, env_now_ns(r->home->env));
+}
+
 /* Who asks where its topics are is told of a node that has just died a moment longer, as one that
  * leads nothing. librdkafka, when one answer both moves partitions and drops their former leader,
  * may leave them with no broker until its next tick of a second. One that hangs is dropped at once:
@@ -49,7 +55,7 @@ static bool lingers(const struct request *r, const struct broker_image *b)
 
     return b->fenced && !b->in_controlled_shutdown &&
            str_eq_lit(b->fence_cause, FENCE_CAUSE_GONE) && in->topics.n > 0 &&
-           llabs(request_unix_ms(r) - b->state_ms) < LINGER_MS;
+           in_state_for_ms(r, b) < LINGER_MS;
 }
 
 /* [H36]: a live broker: the one whose raft member leads, when clients can reach it. */
@@ -563,7 +569,7 @@ static bool tell_state(struct request *r, const struct broker_image *b,
         return true;
     codec_init(&peer_node_state_desc, &s);
     s.shutting_down = b->in_controlled_shutdown;
-    s.for_ms = MAX(request_unix_ms(r) - b->state_ms, (int64_t)0);
+    s.for_ms = in_state_for_ms(r, b);
     s.cause = b->fence_cause;
     return own_tag_put(&r->arena, &out->unknown_tags, OWN_TAG_NODE_STATE, &peer_node_state_desc,
                        &s);

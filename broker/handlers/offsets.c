@@ -171,7 +171,8 @@ static struct commit *make_commit(struct request *r)
         return NULL;
     meta_commit_offsets__init(&c->body);
     c->call.group_text = admin_text(r, in->group_id);
-    c->body.retention_ms = in->retention_time_ms;
+    /* The state machine adds it to the time of the commit, which must not overflow. */
+    c->body.retention_ms = MIN(in->retention_time_ms, INT64_MAX / 2);
     c->body.topics = arena_array(&r->arena, count, sizeof *c->body.topics);
     if (c->call.group_text == NULL || c->body.topics == NULL)
         return NULL;
@@ -481,13 +482,11 @@ static void answer_past(struct fetch *f, int64_t ms)
     struct peer_as_of as_of;
 
     codec_init(&peer_as_of_desc, &as_of);
-    f->past = commit_history_find(r->home->commit_history, ms);
-    if (f->past != NULL) {
+    f->past = commit_history_find(r->home->commit_history, ms, &as_of.time_ms);
+    if (f->past != NULL)
         arena_hold(&r->arena, f->past, unref_image);
-        as_of.time_ms = image_time_ms(f->past);
-    } else {
+    else
         f->group_count = 0;
-    }
     if (own_tag_put(&r->arena, &out->unknown_tags, OWN_TAG_AS_OF, &peer_as_of_desc, &as_of))
         answer_fetch(f);
     else

@@ -47,7 +47,9 @@
     X(34, "n=1", "the directory of a deleted topic is used again")                                 \
     X(35, "n=3,w=2005", "members hear of a group's decision before it is stored")                  \
     X(36, "n=3,w=2005", "a new coordinator forgets who has to give up what")                       \
-    X(37, "n=3,w=2001,f=180010", "a commit that could not be stored is acknowledged")
+    X(37, "n=3,w=2001,f=180010", "a commit that could not be stored is acknowledged")              \
+    X(40, "n=3,w=2005,f=1800", "commands carry the leader's wall clock")                           \
+    X(140, "n=3,w=2001,f=0", "a group's state carries the time of the last command")
 
 #ifdef FLUXMQ_MUTANTS
 /* 0: none. Set once, before the first thread; the one mutable datum that all nodes of a process

@@ -219,7 +219,7 @@ static void nothing_is_placed_behind_a_fence(void **state)
     packing_init(&k, &(struct packing_options){.node_id = 1,
                                                .image = m->image,
                                                .controller = &m->controller,
-                                               .unix_ms = 1,
+                                               .time_ms = 1,
                                                .room = ROOM_ENOUGH,
                                                .answer = no_answer});
     for (int i = 0; i < 4; i++) {

@@ -503,12 +503,23 @@ static void offsets_of_an_empty_group_have_time(void **state)
 /* How many minutes before the last command the newest state that is not newer than `age` is. */
 static int64_t remembered(struct commit_history *h, const struct meta *m, int64_t age)
 {
-    struct image *i = commit_history_find(h, image_time_ms(m->image) - age * 60000);
+    int64_t found_ms = -1;
+    struct image *i = commit_history_find(h, image_time_ms(m->image) - age * 60000, &found_ms);
     int64_t minutes = i != NULL ? (image_time_ms(m->image) - image_time_ms(i)) / 60000 : -1;
 
-    if (i != NULL)
+    if (i != NULL) {
+        assert_int_equal(found_ms, image_time_ms(i));
         image_unref(i);
+    }
     return minutes;
+}
+
+/* Both clocks of the node show the time of the last command. */
+static void remember(struct commit_history *h, struct test_env *t, const struct meta *m)
+{
+    t->unix_ms = image_time_ms(m->image);
+    t->now_ns = (uint64_t)t->unix_ms * 1000000;
+    commit_history_add(h, m->image, 0);
 }
 
 /* A commit a minute for a week: eight states are near where one looks for them. */
@@ -521,15 +532,15 @@ static void history_reaches_back(void **state)
 
     test_env_init(&t);
     h = commit_history_new(&t.env, 8);
-    commit_history_add(h, m->image); /* no group yet */
+    remember(h, &t, m); /* no group yet */
     assert_int_equal(remembered(h, m, 0), -1);
     for (int minute = 0; minute < 7 * 24 * 60; minute++) {
         m->now_ms += 60000;
         assert_int_equal(meta_do(m, commit(m, "g", 0, minute, "")), ERR_NONE);
-        commit_history_add(h, m->image);
+        remember(h, &t, m);
         m->now_ms += 100;
         assert_int_equal(meta_do(m, commit(m, "g", 1, minute, "")), ERR_NONE);
-        commit_history_add(h, m->image); /* too soon */
+        remember(h, &t, m); /* too soon */
     }
     for (int64_t age = 1; age < 3 * 24 * 60; age *= 4) {
         int64_t found = remembered(h, m, age);
@@ -539,6 +550,12 @@ static void history_reaches_back(void **state)
         before = found;
     }
     assert_int_equal(remembered(h, m, 8 * 24 * 60), -1);
+
+    /* While the wall clock is a year ahead, so is the history. Afterwards it is right again. */
+    t.unix_ms += 365 * 24 * 3600000ll;
+    assert_int_equal(remembered(h, m, 0), -1);
+    t.unix_ms -= 365 * 24 * 3600000ll;
+    assert_int_equal(remembered(h, m, 0), 0);
     commit_history_free(h);
     test_env_deinit(&t);
 }

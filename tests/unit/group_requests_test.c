@@ -262,11 +262,12 @@ static void *ask(struct fixture *f, void (*handler)(struct request *r))
 }
 
 /* By nobody, as an operator's: the group exists from now on. */
-static void commit(struct fixture *f, const char *group)
+static void commit_for(struct fixture *f, const char *group, int64_t retention_ms)
 {
-    struct offset_commit_request *in = request(f, API_OFFSET_COMMIT, 8);
+    struct offset_commit_request *in = request(f, API_OFFSET_COMMIT, retention_ms < 0 ? 8 : 4);
     const struct offset_commit_response *out;
 
+    in->retention_time_ms = retention_ms;
     in->group_id = str_from(group);
     assert_true(
         CODEC_ARRAY(&f->r.arena, in->topics, 1, offset_commit_request_offset_commit_request_topic));
@@ -275,6 +276,11 @@ static void commit(struct fixture *f, const char *group)
                             offset_commit_request_offset_commit_request_partition));
     out = ask(f, handle_offset_commit);
     assert_int_equal(out->topics.v[0].partitions.v[0].error_code, ERR_NONE);
+}
+
+static void commit(struct fixture *f, const char *group)
+{
+    commit_for(f, group, -1);
 }
 
 /* The group that a request is about may end with it. */
@@ -319,6 +325,66 @@ static int32_t heartbeat(struct fixture *f, int32_t epoch)
 
     assert_int_equal(out->error_code, ERR_NONE);
     return out->member_epoch;
+}
+
+#define DAY_MS 86400000ll
+
+/* Days pass without a command; the coordinator looks for expired offsets at their end. */
+static bool has_offset_after(struct fixture *f, const char *group, int64_t ms)
+{
+    const struct group_image *g;
+    struct topic_partition at = TOPIC_PARTITION_FIRST;
+    struct committed_offset o;
+
+    f->m->now_ms += ms;
+    test_env_advance_ms(&f->t, ms);
+    (void)test_env_run(&f->t);
+    g = group_table_find(image_groups(f->m->image), str_from(group));
+    return g != NULL && group_image_offset_next(g, &at, &o);
+}
+
+static void start_expiry(struct fixture *f)
+{
+    cluster_time_follow(&f->node.images.time, f->m->now_ms, f->t.now_ns);
+    coordinator_shards_moved(f->worker.coordinator);
+    (void)test_env_run(&f->t);
+}
+
+/* KIP-211, also when the cluster has had no command for longer than the retention. */
+static void retention_counts_from_when_the_last_member_left(void **state)
+{
+    struct fixture *f = *state;
+
+    start_expiry(f);
+    commit(f, "c");
+    (void)heartbeat(f, 0);
+    /* As if the member had sent heartbeats for ten days. */
+    f->m->now_ms += 10 * DAY_MS;
+    cluster_time_follow(&f->node.images.time, f->m->now_ms, f->t.now_ns);
+    (void)heartbeat(f, -1);
+    assert_true(has_offset_after(f, "c", 6 * DAY_MS));
+    assert_false(has_offset_after(f, "c", 2 * DAY_MS));
+}
+
+static void expiry_ignores_the_wall_clock(void **state)
+{
+    struct fixture *f = *state;
+
+    start_expiry(f);
+    commit(f, "g");
+    f->t.unix_ms += 400 * DAY_MS;
+    assert_true(has_offset_after(f, "g", DAY_MS));
+    f->t.unix_ms -= 800 * DAY_MS;
+    assert_false(has_offset_after(f, "g", 7 * DAY_MS));
+}
+
+static void the_longest_retention_does_not_overflow(void **state)
+{
+    struct fixture *f = *state;
+
+    start_expiry(f);
+    commit_for(f, "g", INT64_MAX);
+    assert_true(has_offset_after(f, "g", 400 * DAY_MS));
 }
 
 /* A deposed coordinator that does not know it keeps members alive for as long as its successor
@@ -501,7 +567,7 @@ static void fence_now(struct fixture *f, const char *cause)
     struct broker_image fenced = *image_broker(i, 2);
 
     fenced.fence_cause = str_from(cause);
-    fenced.state_ms = f->t.unix_ms;
+    fenced.state_ms = cluster_time_now_ms(&f->node.images.time, f->t.now_ns);
     image_put_broker(i, &fenced);
     image_unref(f->m->image);
     f->m->image = i;
@@ -516,7 +582,9 @@ static void a_dead_node_is_listed_a_moment_longer(void **state)
     fence_now(f, FENCE_CAUSE_GONE);
     assert_int_equal(brokers_told(f, true), 2);
     assert_int_equal(brokers_told(f, false), 1); /* a tool would go on to ask each of them */
-    f->t.unix_ms += 1000;
+    f->t.unix_ms += 3600000;                     /* a step of the wall clock changes nothing */
+    assert_int_equal(brokers_told(f, true), 2);
+    f->t.now_ns += 1000000000;
     assert_int_equal(brokers_told(f, true), 1);
 }
 
@@ -601,6 +669,9 @@ int main(void)
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(deleted_groups_are_gone),
+        T(retention_counts_from_when_the_last_member_left),
+        T(expiry_ignores_the_wall_clock),
+        T(the_longest_retention_does_not_overflow),
         T(heartbeats_are_checked_now_and_then),
         T(decisions_on_their_way_are_waited_for),
         T(late_decision_takes_nobody_away),
