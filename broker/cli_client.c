@@ -17,6 +17,7 @@
 
 struct cli_client {
     int fd;
+    int answer_ms;
     int32_t correlation_id;
     int16_t version_min[API_KEYS_MAX], version_max[API_KEYS_MAX]; /* max -1: not offered */
 };
@@ -201,7 +202,7 @@ static uint8_t *receive_frame(struct cli_client *c, struct arena *a, size_t *siz
 static void *ask(struct cli_client *c, const struct api_desc *api, int16_t version,
                  const void *request, struct arena *a, struct errmsg *why)
 {
-    int64_t deadline_ms = now_ms() + CLIENT_ANSWER_MS;
+    int64_t deadline_ms = now_ms() + c->answer_ms;
     size_t size = 0, head = 0, body = 0;
     int32_t correlation_id = 0;
     uint8_t *frame;
@@ -263,6 +264,12 @@ static bool learn_versions(struct cli_client *c, struct errmsg *why)
 
 struct cli_client *cli_client_open(const char *host, int port, struct errmsg *why)
 {
+    return cli_client_open_within(host, port, CLIENT_ANSWER_MS, why);
+}
+
+struct cli_client *cli_client_open_within(const char *host, int port, int answer_ms,
+                                          struct errmsg *why)
+{
     int fd = connect_to(host, port, why);
     struct cli_client *c;
 
@@ -270,6 +277,7 @@ struct cli_client *cli_client_open(const char *host, int port, struct errmsg *wh
         return NULL;
     c = xcalloc(1, sizeof *c);
     c->fd = fd;
+    c->answer_ms = answer_ms;
     if (learn_versions(c, why))
         return c;
     cli_client_close(c);

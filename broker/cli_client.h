@@ -31,6 +31,9 @@ struct cli_client;
 
 /* Connects and asks which APIs there are. NULL: `why` says what stood in the way. */
 struct cli_client *cli_client_open(const char *host, int port, struct errmsg *why);
+/* The same, but each response is awaited for `answer_ms` only. */
+struct cli_client *cli_client_open_within(const char *host, int port, int answer_ms,
+                                          struct errmsg *why);
 void cli_client_close(struct cli_client *c); /* NULL is allowed */
 bool cli_client_has(const struct cli_client *c, int16_t api_key);
 /* Newer versions than this one are of no use to the caller. */

@@ -4,11 +4,14 @@
  * One node, the first that answers and knows who leads the quorum, tells of cluster, quorum and
  * partitions; then each node that should serve tells of its own disks. All of it comes by Kafka's
  * APIs; what they have no field for stands in tagged fields (protocol/own_tags.h).
+ *
+ * Every other address is asked which cluster it belongs to.
  */
 #include "broker/cli.h"
 
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "broker/cli_client.h"
 #include "broker/cluster_status.h"
@@ -18,11 +21,15 @@
 #define ANSWERS_BYTES_MAX ((size_t)2 << 30)
 #define CONFIG_TOPIC_TYPE 2
 #define CONFIGS_PER_ASK   1000
+#define IDENTITY_MS       2000 /* a node that hangs delays the report by this much */
+#define SECOND_LOOK_US    500000
 
 struct gathering {
     struct cli_addresses addresses;
-    struct arena a;    /* every answer stays until the end */
-    struct errmsg why; /* of what was tried last */
+    int given_count;                /* the first addresses are those of the command line */
+    bool failed[CLI_ADDRESSES_MAX]; /* the address did not respond, and that is reported */
+    struct arena a;                 /* every answer stays until the end */
+    struct errmsg why;              /* of what was tried last */
     struct cluster_status s;
     int64_t partition_capacity;
     int32_t trouble_capacity;
@@ -45,13 +52,12 @@ static struct status_voter *take_voters(struct gathering *g,
     return out;
 }
 
-/* False: it has not answered. A node that knows no leader answers too. */
-static bool ask_quorum(struct gathering *g, struct cli_client *c)
+static const struct describe_quorum_response *describe_quorum(struct gathering *g,
+                                                              struct cli_client *c)
 {
     struct describe_quorum_request_topic_data topic;
     struct describe_quorum_request_partition_data partition;
     struct describe_quorum_request q;
-    const struct describe_quorum_response *r;
 
     codec_init(&describe_quorum_request_desc, &q);
     codec_init(&describe_quorum_request_topic_data_desc, &topic);
@@ -61,15 +67,26 @@ static bool ask_quorum(struct gathering *g, struct cli_client *c)
     topic.partitions.n = 1;
     q.topics.v = &topic;
     q.topics.n = 1;
-    g->s.quorum_leader = -1;
-    r = cli_client_ask(c, API_DESCRIBE_QUORUM, &q, &g->a, &g->why);
-    if (r == NULL)
-        return false;
+    return cli_client_ask(c, API_DESCRIBE_QUORUM, &q, &g->a, &g->why);
+}
+
+static const struct describe_quorum_response_partition_data *quorum_of(
+    const struct describe_quorum_response *r)
+{
     if (r->topics.n != 1 || r->topics.v[0].partitions.n != 1)
-        return true;
+        return NULL;
+    return &r->topics.v[0].partitions.v[0];
+}
 
-    const struct describe_quorum_response_partition_data *p = &r->topics.v[0].partitions.v[0];
+/* False: it has not answered. A node that knows no leader answers too. */
+static bool ask_quorum(struct gathering *g, struct cli_client *c)
+{
+    const struct describe_quorum_response *r = describe_quorum(g, c);
+    const struct describe_quorum_response_partition_data *p = r != NULL ? quorum_of(r) : NULL;
 
+    g->s.quorum_leader = -1;
+    if (p == NULL)
+        return r != NULL;
     g->s.quorum_leader = p->error_code == 0 ? p->leader_id : -1;
     g->s.quorum_epoch = p->leader_epoch;
     g->s.voters = take_voters(g, p->current_voters.v, p->current_voters.n);
@@ -98,16 +115,52 @@ static void take_node(struct gathering *g,
                                 .silence = STR_NULL};
 }
 
-static bool ask_cluster(struct gathering *g, struct cli_client *c)
+static const struct describe_cluster_response *describe_cluster(struct gathering *g,
+                                                                struct cli_client *c,
+                                                                struct peer_members *members)
 {
     struct describe_cluster_request q;
     const struct describe_cluster_response *r;
 
     codec_init(&describe_cluster_request_desc, &q);
     q.include_fenced_brokers = true;
+    CHECK(own_tag_add(&g->a, &q.unknown_tags, OWN_TAG_MEMBERS, "", 0));
     r = cli_client_ask(c, API_DESCRIBE_CLUSTER, &q, &g->a, &g->why);
+    if (r != NULL)
+        (void)own_tag_get(&g->a, r->unknown_tags, OWN_TAG_MEMBERS, &peer_members_desc, members);
+    return r;
+}
+
+static void take_controllers(struct gathering *g, const struct peer_members *all)
+{
+    g->s.controller_count = 0;
+    g->s.controllers =
+        arena_array(&g->a, (size_t)MAX(all->members.n, 0) + 1, sizeof *g->s.controllers);
+    CHECK(g->s.controllers != NULL);
+    for (int32_t i = 0; i < all->members.n; i++) {
+        const struct peer_members_peer_member *m = &all->members.v[i];
+
+        if (!m->controller_only)
+            continue;
+        g->s.controllers[g->s.controller_count++] =
+            (struct status_node){.id = m->node_id,
+                                 .host = STR_NULL,
+                                 .fenced = m->fenced,
+                                 .shutting_down = m->shutting_down,
+                                 .for_ms = m->for_ms,
+                                 .cause = m->cause,
+                                 .silence = STR_NULL};
+    }
+}
+
+static bool ask_cluster(struct gathering *g, struct cli_client *c)
+{
+    struct peer_members members;
+    const struct describe_cluster_response *r = describe_cluster(g, c, &members);
+
     if (r == NULL)
         return false;
+    take_controllers(g, &members);
     g->s.cluster_id = r->cluster_id;
     g->s.node_count = MAX(r->brokers.n, 0);
     g->s.nodes = arena_array(&g->a, (size_t)g->s.node_count + 1, sizeof *g->s.nodes);
@@ -137,8 +190,13 @@ static struct cli_client *find_witness(struct gathering *g)
         const struct cli_address *at = &g->addresses.v[i];
         struct cli_client *c = cli_client_open(at->host, at->port, &g->why);
 
-        if (!is_witness(g, c, at))
+        g->failed[i] = !is_witness(g, c, at);
+        if (g->failed[i])
             continue;
+        if (g->s.quorum_leader >= 0 || second == NULL) {
+            g->s.host = str_from(at->host);
+            g->s.port = at->port;
+        }
         if (g->s.quorum_leader >= 0) {
             cli_client_close(second);
             return c;
@@ -154,6 +212,71 @@ static struct cli_client *find_witness(struct gathering *g)
                 arena_printf(&g->a, "%.*s:%d", STR_ARG(g->s.nodes[n].host), g->s.nodes[n].port));
     }
     return second;
+}
+
+/* ---- other clusters ---- */
+
+static bool ask_identity(struct gathering *g, struct cli_client *c, struct status_identity *out)
+{
+    const struct describe_quorum_response *quorum = describe_quorum(g, c);
+    const struct describe_cluster_response *cluster =
+        quorum != NULL ? describe_cluster(g, c, &out->members) : NULL;
+
+    if (cluster == NULL)
+        return false;
+
+    const struct describe_quorum_response_partition_data *p = quorum_of(quorum);
+
+    out->cluster_id = cluster->cluster_id;
+    out->knows_leader = p != NULL && p->error_code == 0 && p->leader_id >= 0;
+    return true;
+}
+
+static bool is_known_foreign(const struct gathering *g, struct str host, int32_t port)
+{
+    for (int32_t i = 0; i < g->s.foreign_count; i++)
+        if (g->s.foreign[i].port == port && str_eq(g->s.foreign[i].host, host))
+            return true;
+    return false;
+}
+
+/* Notes the address if the node `other` there is not of the cluster of `witness`. A registration
+ * takes a moment to reach every node, so two nodes with one cluster id get a second look. False:
+ * one of them did not respond. */
+static bool compare_clusters(struct gathering *g, struct cli_client *witness,
+                             struct cli_client *other, struct str host, int32_t port)
+{
+    struct status_identity ours, theirs;
+
+    if (is_known_foreign(g, host, port))
+        return true;
+    for (int look = 0;; look++) {
+        if (!ask_identity(g, other, &theirs) || !ask_identity(g, witness, &ours))
+            return false;
+        if (!status_clusters_differ(&ours, &theirs))
+            return true;
+        if (look > 0 || !str_eq(ours.cluster_id, theirs.cluster_id))
+            break;
+        (void)usleep(SECOND_LOOK_US);
+    }
+    g->s.foreign = xrealloc(g->s.foreign, ((size_t)g->s.foreign_count + 1) * sizeof *g->s.foreign);
+    g->s.foreign[g->s.foreign_count++] = (struct status_foreign){host, port, theirs.cluster_id};
+    return true;
+}
+
+static void compare_given_addresses(struct gathering *g, struct cli_client *witness)
+{
+    for (int i = 0; i < g->given_count; i++) {
+        const struct cli_address *at = &g->addresses.v[i];
+        struct cli_client *c;
+
+        if (g->failed[i] || (at->port == g->s.port && str_eq_lit(g->s.host, at->host)))
+            continue;
+        c = cli_client_open_within(at->host, at->port, IDENTITY_MS, &g->why);
+        if (c == NULL || !compare_clusters(g, witness, c, str_from(at->host), at->port))
+            fprintf(stderr, "fluxmq status: %s:%d: %s\n", at->host, at->port, g->why.text);
+        cli_client_close(c);
+    }
 }
 
 /* ---- partitions ---- */
@@ -332,7 +455,7 @@ static void take_directory(struct gathering *g, int32_t node,
 
 /* Asked for no partition a node tells of its directories alone. One that does not answer though it
  * should serve is told of. */
-static void ask_node(struct gathering *g, struct status_node *n)
+static void ask_node(struct gathering *g, struct cli_client *witness, struct status_node *n)
 {
     char *host = proto_str(n->host);
     struct cli_client *c = cli_client_open(host, n->port, &g->why);
@@ -340,8 +463,12 @@ static void ask_node(struct gathering *g, struct status_node *n)
     struct describe_log_dirs_request q;
 
     codec_init(&describe_log_dirs_request_desc, &q);
-    if (c != NULL)
-        r = cli_client_ask(c, API_DESCRIBE_LOG_DIRS, &q, &g->a, &g->why);
+    if (c != NULL && compare_clusters(g, witness, c, n->host, n->port)) {
+        if (is_known_foreign(g, n->host, n->port))
+            errmsg_set(&g->why, "a node of another cluster responds there");
+        else
+            r = cli_client_ask(c, API_DESCRIBE_LOG_DIRS, &q, &g->a, &g->why);
+    }
     if (r == NULL)
         n->silence = arena_printf(&g->a, "%s", g->why.text);
     for (int32_t i = 0; r != NULL && i < r->results.n; i++)
@@ -359,7 +486,8 @@ static bool gather(struct gathering *g, struct cli_client *c)
         return false;
     for (int32_t i = 0; i < g->s.node_count; i++)
         if (!g->s.nodes[i].fenced && !g->s.nodes[i].shutting_down)
-            ask_node(g, &g->s.nodes[i]);
+            ask_node(g, c, &g->s.nodes[i]);
+    compare_given_addresses(g, c);
     return true;
 }
 
@@ -415,6 +543,7 @@ static int parse(int argc, char **argv, struct gathering *g, int32_t *limit, boo
     }
     if (g->addresses.n == 0)
         (void)cli_addresses_add(&g->addresses, STR_LIT("localhost"));
+    g->given_count = g->addresses.n;
     return EXIT_OK;
 }
 
@@ -435,6 +564,7 @@ int cli_status(int argc, char **argv)
         code = run(g, limit, json);
     free(g->s.partitions);
     free(g->s.troubles);
+    free(g->s.foreign);
     arena_deinit(&g->a);
     free(g);
     return code;

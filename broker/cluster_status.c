@@ -1,6 +1,7 @@
 #include "broker/cluster_status.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* A voter that had everything less than this before the leader's last word keeps up. */
@@ -11,6 +12,9 @@ static const struct status_node *find_node(const struct cluster_status *s, int32
     for (int32_t i = 0; i < s->node_count; i++)
         if (s->nodes[i].id == id)
             return &s->nodes[i];
+    for (int32_t i = 0; i < s->controller_count; i++)
+        if (s->controllers[i].id == id)
+            return &s->controllers[i];
     return NULL;
 }
 
@@ -29,6 +33,27 @@ static bool missing(const struct int32_array *ids, const struct int32_array *the
         if (!among(there, ids->v[i]))
             return true;
     return false;
+}
+
+/* ---- one cluster or several ---- */
+
+/* `a` has a current list of its cluster's processes, and the process of `b` is not in it. */
+static bool disowns(const struct status_identity *a, const struct status_identity *b)
+{
+    if (!a->knows_leader || a->members.node_id < 0 || b->members.node_id < 0)
+        return false;
+    for (int32_t i = 0; i < a->members.members.n; i++) {
+        const struct peer_members_peer_member *m = &a->members.members.v[i];
+
+        if (m->node_id == b->members.node_id && m->process == b->members.process)
+            return false;
+    }
+    return true;
+}
+
+bool status_clusters_differ(const struct status_identity *a, const struct status_identity *b)
+{
+    return !str_eq(a->cluster_id, b->cluster_id) || disowns(a, b) || disowns(b, a);
 }
 
 /* ---- words ---- */
@@ -80,23 +105,40 @@ static void add_node_state(struct text *t, const struct status_node *n)
         text_add(t, ": %.*s", STR_ARG(n->cause));
 }
 
-/* The partition's own, or one of a directory; a full one explains only what nothing else does. */
+/* A finding about the partition itself comes first. A failed directory explains only a replica
+ * that is offline, and a full one only a replica that is not. */
 static const struct status_trouble *find_trouble(const struct cluster_status *s, int32_t node,
                                                  const struct status_partition *p)
 {
-    const struct status_trouble *full = NULL;
+    const struct status_trouble *of_directory = NULL;
 
     for (int32_t i = 0; i < s->trouble_count; i++) {
         const struct status_trouble *x = &s->troubles[i];
 
         if (x->node != node)
             continue;
-        if (x->is_full)
-            full = x;
-        else if (str_is_null(x->topic) || (x->partition == p->index && str_eq(x->topic, p->topic)))
+        if (!str_is_null(x->topic) && x->partition == p->index && str_eq(x->topic, p->topic))
             return x;
+        if (str_is_null(x->topic) && x->is_full != among(&p->offline, node))
+            of_directory = x;
     }
-    return among(&p->offline, node) ? NULL : full;
+    return of_directory;
+}
+
+static bool serves(const struct cluster_status *s, int32_t node)
+{
+    const struct status_node *n = find_node(s, node);
+
+    return n != NULL && !is_away(n);
+}
+
+/* The replica is offline, although its node serves and reports no fault. The node was started
+ * without the directory in which the cluster knows the replica. */
+static bool directory_is_gone(const struct cluster_status *s, const struct status_partition *p,
+                              int32_t replica)
+{
+    return serves(s, replica) && among(&p->offline, replica) &&
+           find_trouble(s, replica, p) == NULL && s->more_troubles == 0;
 }
 
 /* Why a replica neither leads nor is in sync. */
@@ -107,7 +149,7 @@ static void add_replica_state(struct text *t, const struct cluster_status *s,
     const struct status_trouble *x = find_trouble(s, replica, p);
 
     if (n == NULL) {
-        text_add(t, "node %d is not registered", replica);
+        text_add(t, "node %d is not registered, or lacks the listener that was asked", replica);
     } else if (is_away(n)) {
         add_node_state(t, n);
     } else if (x != NULL && x->is_full) {
@@ -115,12 +157,19 @@ static void add_replica_state(struct text *t, const struct cluster_status *s,
     } else if (x != NULL && str_is_null(x->topic)) {
         text_add(t, "node %d has lost %.*s: %.*s", replica, STR_ARG(x->directory),
                  STR_ARG(x->text));
+    } else if (directory_is_gone(s, p, replica)) {
+        text_add(t,
+                 "node %d serves, but the log directory that held its replica is gone (a replaced "
+                 "disk, or a change of log.dirs)",
+                 replica);
     } else if (among(&p->offline, replica)) {
         text_add(t, "its log on node %d is out of use", replica);
         if (x != NULL)
             text_add(t, ": %.*s", STR_ARG(x->text));
     } else if (x != NULL) {
         text_add(t, "node %d %.*s", replica, STR_ARG(x->text));
+    } else if (p->leader < 0) {
+        text_add(t, "node %d serves, but its replica may lack acknowledged records", replica);
     } else {
         text_add(t, "node %d is catching up", replica);
     }
@@ -167,23 +216,71 @@ static enum standing standing_of(const struct status_partition *p)
     return p->adding.n + p->removing.n > 0 ? REASSIGNING : WELL;
 }
 
-/* Who has all that was acknowledged may lead: the ELR; else the last members that are known. */
+static void add_unclean_election(struct text *t, const struct status_partition *p)
+{
+    text_add(t,
+             "an unclean election: kafka-leader-election --election-type unclean --topic %.*s "
+             "--partition %d",
+             STR_ARG(p->topic), p->index);
+}
+
+/* Every node that could lead is running, so starting a node does not help. */
+static void add_remedy(struct text *t, const struct cluster_status *s,
+                       const struct status_partition *p, const struct int32_array *candidates)
+{
+    bool any_usable = false, any_directory = false;
+
+    for (int32_t i = 0; i < p->replicas.n; i++)
+        any_usable |= serves(s, p->replicas.v[i]) && !among(&p->offline, p->replicas.v[i]);
+    for (int32_t i = 0; i < candidates->n; i++) {
+        const struct status_trouble *x = find_trouble(s, candidates->v[i], p);
+
+        any_directory |= directory_is_gone(s, p, candidates->v[i]) ||
+                         (x != NULL && str_is_null(x->topic) && !x->is_full);
+    }
+    if (any_usable) {
+        text_add(t, "; if no leader is elected, accept the possible loss of records with ");
+        add_unclean_election(t, p);
+    } else if (any_directory) {
+        text_add(t, "; restart the node with the original directory, or, once it runs on a new "
+                    "disk, give up the records with ");
+        add_unclean_election(t, p);
+    } else {
+        text_add(t, "; stop the node and run `fluxmq repair` on its log directory");
+    }
+}
+
+/* The candidates for leader are the ISR, else the ELR, else the last known members. The partition
+ * waits only for candidates whose nodes do not serve. */
 static void add_why_offline(struct text *t, const struct cluster_status *s,
                             const struct status_partition *p)
 {
-    const struct int32_array *heirs = p->isr.n > 0 ? &p->isr : &p->elr;
-    bool whole = heirs->n > 0;
+    const struct int32_array *candidates = p->isr.n > 0 ? &p->isr : &p->elr;
+    bool complete = candidates->n > 0;
+    struct int32_array awaited = {.n = 0};
 
-    if (!whole)
-        heirs = p->last_known_elr.n > 0 ? &p->last_known_elr : &p->replicas;
-    text_add(t, "no leader: it waits for %s ", heirs->n > 1 ? "one of the nodes" : "node");
-    add_ids(t, heirs);
-    if (whole)
-        text_add(t, ", which %s all that was acknowledged", heirs->n > 1 ? "have" : "has");
-    else if (heirs != &p->replicas)
-        text_add(t, ", in sync last");
-    text_add(t, "; ");
-    add_replica_states(t, s, p, heirs, NULL);
+    if (!complete)
+        candidates = p->last_known_elr.n > 0 ? &p->last_known_elr : &p->replicas;
+    awaited.v = xcalloc((size_t)MAX(candidates->n, 0) + 1, sizeof *awaited.v);
+    for (int32_t i = 0; i < candidates->n; i++)
+        if (!serves(s, candidates->v[i]))
+            awaited.v[awaited.n++] = candidates->v[i];
+    text_add(t, "no leader: ");
+    if (awaited.n > 0) {
+        text_add(t, "it waits for %s ",
+                 awaited.n == 1 ? "node"
+                 : complete     ? "one of the nodes"
+                                : "the nodes");
+        add_ids(t, &awaited);
+        if (complete)
+            text_add(t, ", which %s all that was acknowledged; ", awaited.n > 1 ? "have" : "has");
+        else
+            text_add(t, ", which may have the most records; ");
+    }
+    add_replica_states(t, s, p, candidates, NULL);
+    if (awaited.n == 0)
+        add_remedy(t, s, p, candidates);
+    free(awaited.v);
 }
 
 static void add_reassignment(struct text *t, const struct cluster_status *s,
@@ -276,7 +373,8 @@ static void add_voter_state(struct text *t, const struct cluster_status *s,
 
 void status_count(const struct cluster_status *s, struct status_totals *out)
 {
-    *out = (struct status_totals){.well = s->trouble_count == 0 && s->quorum_leader >= 0};
+    *out = (struct status_totals){.well = s->trouble_count + s->foreign_count == 0 &&
+                                          s->quorum_leader >= 0};
     for (int64_t i = 0; i < s->partition_count; i++) {
         const struct status_partition *p = &s->partitions[i];
 
@@ -287,6 +385,8 @@ void status_count(const struct cluster_status *s, struct status_totals *out)
     }
     for (int32_t i = 0; i < s->node_count; i++)
         out->nodes_away += is_away(&s->nodes[i]);
+    for (int32_t i = 0; i < s->controller_count; i++)
+        out->nodes_away += is_away(&s->controllers[i]);
     for (int32_t i = 0; i < s->voter_count; i++)
         out->voters_behind += is_behind(s, &s->voters[i]);
     out->well = out->well && out->offline + out->under_replicated + out->under_min_isr == 0 &&
@@ -319,22 +419,53 @@ static void print_quorum(const struct cluster_status *s, struct text *t)
     }
 }
 
-static void print_nodes(const struct cluster_status *s, int limit, struct text *t)
+static void print_nodes(const char *title, const struct status_node *nodes, int32_t count,
+                        int limit, struct text *t)
 {
     int64_t away = 0;
 
-    for (int32_t i = 0; i < s->node_count; i++)
-        away += is_away(&s->nodes[i]);
-    text_add(t, "nodes: %" PRId64 " of %d serve\n", s->node_count - away, s->node_count);
+    for (int32_t i = 0; i < count; i++)
+        away += is_away(&nodes[i]);
+    text_add(t, "%s: %" PRId64 " of %d serve\n", title, count - away, count);
     away = 0;
-    for (int32_t i = 0; i < s->node_count; i++) {
-        if (!is_away(&s->nodes[i]) || away++ >= limit)
+    for (int32_t i = 0; i < count; i++) {
+        if (!is_away(&nodes[i]) || away++ >= limit)
             continue;
         text_add(t, "  ");
-        add_node_state(t, &s->nodes[i]);
+        add_node_state(t, &nodes[i]);
         text_add(t, "\n");
     }
     add_more(t, away, limit);
+}
+
+static void add_foreign(struct text *t, const struct cluster_status *s,
+                        const struct status_foreign *x)
+{
+    text_add(t, "%.*s:%d ", STR_ARG(x->host), x->port);
+    if (str_eq(x->cluster_id, s->cluster_id))
+        text_add(t,
+                 "has the same cluster id as %.*s:%d, but belongs to a separate quorum; one of "
+                 "them is a restored copy or was formed again",
+                 STR_ARG(s->host), s->port);
+    else
+        text_add(t, "belongs to cluster %.*s, but %.*s:%d belongs to cluster %.*s",
+                 STR_ARG(x->cluster_id), STR_ARG(s->host), s->port, STR_ARG(s->cluster_id));
+}
+
+/* No limit applies: there is at most one line for each address, and each is urgent. */
+static void print_foreign(const struct cluster_status *s, struct text *t)
+{
+    if (s->foreign_count == 0)
+        return;
+    text_add(t,
+             "different clusters: clients that use these addresses together split their records; "
+             "the rest of this report describes the cluster of %.*s:%d\n",
+             STR_ARG(s->host), s->port);
+    for (int32_t i = 0; i < s->foreign_count; i++) {
+        text_add(t, "  ");
+        add_foreign(t, s, &s->foreign[i]);
+        text_add(t, "\n");
+    }
 }
 
 static void add_trouble(struct text *t, const struct status_trouble *x)
@@ -392,8 +523,11 @@ void status_print(const struct cluster_status *s, int limit, struct text *out)
              " being reassigned\n",
              STR_ARG(s->cluster_id), s->node_count, s->topics_total, s->partitions_total, n.offline,
              n.under_min_isr, n.under_replicated, n.reassigning);
+    print_foreign(s, out);
     print_quorum(s, out);
-    print_nodes(s, limit, out);
+    if (s->controller_count > 0)
+        print_nodes("controllers", s->controllers, s->controller_count, limit, out);
+    print_nodes("nodes", s->nodes, s->node_count, limit, out);
     print_troubles(s, limit, out);
     for (enum standing k = OFFLINE; k > WELL; k--)
         print_partitions(s, k, limit, out);
@@ -465,23 +599,46 @@ static void print_json_quorum(const struct cluster_status *s, struct text *t)
     text_add(t, "]}");
 }
 
-static void print_json_nodes(const struct cluster_status *s, struct text *t)
+static void print_json_nodes(const char *key, const struct status_node *nodes, int32_t count,
+                             struct text *t)
 {
     struct text words = {.ptr = NULL};
 
-    text_add(t, ",\"nodes\":[");
-    for (int32_t i = 0; i < s->node_count; i++) {
-        const struct status_node *n = &s->nodes[i];
+    text_add(t, ",\"%s\":[", key);
+    for (int32_t i = 0; i < count; i++) {
+        const struct status_node *n = &nodes[i];
 
         text_add(t, "%s{\"id\":%d,", i > 0 ? "," : "", n->id);
-        add_json_str(t, "host", n->host);
-        text_add(t, ",\"port\":%d,\"fenced\":%s,\"shutting_down\":%s,\"serves\":%s", n->port,
+        if (!str_is_null(n->host)) {
+            add_json_str(t, "host", n->host);
+            text_add(t, ",\"port\":%d,", n->port);
+        }
+        text_add(t, "\"fenced\":%s,\"shutting_down\":%s,\"serves\":%s",
                  n->fenced ? "true" : "false", n->shutting_down ? "true" : "false",
                  is_away(n) ? "false" : "true");
         if (is_away(n)) {
             add_node_state(&words, n);
             add_json_why(t, &words);
         }
+        text_add(t, "}");
+    }
+    text_add(t, "]");
+}
+
+static void print_json_foreign(const struct cluster_status *s, struct text *t)
+{
+    struct text words = {.ptr = NULL};
+
+    text_add(t, ",\"other_clusters\":[");
+    for (int32_t i = 0; i < s->foreign_count; i++) {
+        const struct status_foreign *x = &s->foreign[i];
+
+        text_add(t, "%s{", i > 0 ? "," : "");
+        add_json_str(t, "host", x->host);
+        text_add(t, ",\"port\":%d,", x->port);
+        add_json_str(t, "cluster", x->cluster_id);
+        add_foreign(&words, s, x);
+        add_json_why(t, &words);
         text_add(t, "}");
     }
     text_add(t, "]");
@@ -553,8 +710,10 @@ void status_print_json(const struct cluster_status *s, int limit, struct text *o
              s->topics_total, s->partitions_total, n.offline, n.under_min_isr, n.under_replicated,
              n.reassigning);
     print_json_quorum(s, out);
-    print_json_nodes(s, out);
+    print_json_nodes("nodes", s->nodes, s->node_count, out);
     print_json_troubles(s, limit, out);
     print_json_partitions(s, limit, out);
+    print_json_nodes("controllers", s->controllers, s->controller_count, out);
+    print_json_foreign(s, out);
     text_add(out, "}\n");
 }

@@ -8,6 +8,7 @@
 #ifndef FLUXMQ_BROKER_CLUSTER_STATUS_H
 #define FLUXMQ_BROKER_CLUSTER_STATUS_H
 
+#include "protocol/api.h"
 #include "protocol/codec.h"
 #include "storage/checkpoint.h"
 
@@ -44,6 +45,24 @@ struct status_partition {
     int32_t min_isr; /* min.insync.replicas; 0: unknown */
 };
 
+/* What the node at one address says about the cluster that it belongs to. */
+struct status_identity {
+    struct str cluster_id;
+    bool knows_leader;           /* of the quorum; without one, `members` may be out of date */
+    struct peer_members members; /* node_id is -1 if the node's software does not send them */
+};
+
+/* Whether two nodes belong to different clusters. A restored copy has the cluster id of its
+ * original, but neither cluster has registered the running processes of the other. */
+bool status_clusters_differ(const struct status_identity *a, const struct status_identity *b);
+
+/* An address at which a node of another cluster responds. */
+struct status_foreign {
+    struct str host;
+    int32_t port;
+    struct str cluster_id;
+};
+
 struct cluster_status {
     struct str cluster_id;
     int32_t quorum_leader, quorum_epoch; /* leader -1: the node that was asked knows none */
@@ -51,6 +70,12 @@ struct cluster_status {
     int32_t voter_count, observer_count;
     struct status_node *nodes;
     int32_t node_count;
+    struct status_node *controllers; /* dedicated ones; they have no address for clients */
+    int32_t controller_count;
+    struct str host; /* of the node that described the cluster */
+    int32_t port;
+    struct status_foreign *foreign;
+    int32_t foreign_count;
     struct status_trouble *troubles;
     int32_t trouble_count;
     int64_t more_troubles; /* that were not listed */

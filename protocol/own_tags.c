@@ -1,5 +1,6 @@
 #include "protocol/own_tags.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 bool own_tag_add(struct arena *a, struct unknown_tags **tags, uint32_t tag, const void *value,
@@ -34,11 +35,19 @@ bool own_tag_put(struct arena *a, struct unknown_tags **tags, enum own_tag tag,
     bool ok;
 
     ioqueue_init(&q);
-    ok = codec_encode(d, 0, message, &q) == ERR_NONE && q.count == 1;
+    ok = codec_encode(d, 0, message, &q) == ERR_NONE;
     if (ok) {
-        const struct ioslice *s = ioqueue_at(&q, 0);
+        uint8_t *flat = xmalloc(q.bytes_total + 1);
+        size_t size = 0;
 
-        ok = own_tag_add(a, tags, tag, s->buf->ptr + s->offset, s->len);
+        for (size_t i = 0; i < q.count; i++) {
+            const struct ioslice *s = ioqueue_at(&q, i);
+
+            memcpy(flat + size, s->buf->ptr + s->offset, s->len);
+            size += s->len;
+        }
+        ok = own_tag_add(a, tags, tag, flat, size);
+        free(flat);
     }
     ioqueue_deinit(&q);
     return ok;

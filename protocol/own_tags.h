@@ -6,6 +6,7 @@
  *     DescribeLogDirs, directory    28011         PeerLogDirState: what is wrong in it
  *     OffsetForLeaderEpoch          28012         PeerSumQuestion, PeerSum: broker/scrubber.h
  *     OffsetFetch                   28013         PeerAsOf: raft-meta/commit_history.h
+ *     DescribeCluster               28020         PeerMembers: the registered processes
  *
  * Thread: any.
  */
@@ -19,6 +20,7 @@ enum own_tag {
     OWN_TAG_LOG_DIR_STATE = 28011,
     OWN_TAG_SUM = 28012,
     OWN_TAG_AS_OF = 28013,
+    OWN_TAG_MEMBERS = 28020,
 };
 
 /* Bytes as a tag, in the order of their numbers. False without memory. */

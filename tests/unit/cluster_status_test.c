@@ -151,9 +151,107 @@ static void a_partition_without_leader_says_whom_it_waits_for(void **state)
            "acknowledged; node 2 is fenced (for 12 s): its process is gone\n");
     p->elr.n = 0;
     p->last_known_elr = IDS(2, 3);
-    expect(f, false, "it waits for one of the nodes 2, 3, in sync last; node 2 is fenced");
+    expect(f, false, "it waits for node 2, which may have the most records; node 2 is fenced");
+    expect(f, false, "; node 3 serves, but its replica may lack acknowledged records\n");
     p->last_known_elr.n = 0;
-    expect(f, false, "it waits for one of the nodes 1, 2, 3; ");
+    fence(f, 1, "its process is gone");
+    expect(f, false, "it waits for the nodes 1, 2, which may have the most records; ");
+}
+
+static void a_partition_never_waits_for_a_node_that_serves(void **state)
+{
+    struct fixture *f = *state;
+    struct status_partition *p = add(f, -1, (struct int32_array){NULL, 0});
+
+    p->replicas = p->last_known_elr = p->offline = IDS(3);
+    expect(
+        f, false,
+        "orders-0: no leader: node 3 serves, but the log directory that held its replica is gone");
+    expect(f, false, "--election-type unclean --topic orders --partition 0\n");
+
+    /* An unclean election cannot put a damaged log back into use. */
+    f->troubles[f->s.trouble_count++] = (struct status_trouble){
+        .node = 3, .topic = STR_LIT("orders"), .text = STR_LIT("CRC mismatch")};
+    expect(f, false,
+           "no leader: its log on node 3 is out of use: CRC mismatch; stop the node and run "
+           "`fluxmq repair`");
+
+    /* After a power failure, with unclean.recovery.strategy=none. */
+    f->s.trouble_count = p->offline.n = 0;
+    p->replicas = p->last_known_elr = IDS(2, 3);
+    expect(f, false, "no leader: node 2 serves, but its replica may lack acknowledged records; ");
+    expect(f, false,
+           "if no leader is elected, accept the possible loss of records with an unclean");
+}
+
+static void a_failed_directory_does_not_explain_replicas_elsewhere(void **state)
+{
+    struct fixture *f = *state;
+
+    (void)add(f, 1, IDS(1, 2));
+    f->troubles[f->s.trouble_count++] = (struct status_trouble){
+        .node = 3, .directory = STR_LIT("/other"), .topic = STR_NULL, .text = STR_LIT("EIO")};
+    expect(f, false, "2 of 3 replicas in sync; node 3 is catching up\n");
+}
+
+static void a_dedicated_controller_that_is_away_is_a_finding(void **state)
+{
+    struct fixture *f = *state;
+    struct status_node controller = {
+        .id = 7, .host = STR_NULL, .for_ms = -1, .cause = STR_LIT("silent"), .silence = STR_NULL};
+
+    f->s.controllers = &controller;
+    f->s.controller_count = 1;
+    expect(f, true, "controllers: 1 of 1 serve\nnodes: 3 of 3 serve\n");
+    controller.fenced = true;
+    expect(f, false, "controllers: 0 of 1 serve\n  node 7 is fenced: silent\n");
+}
+
+static void clusters_are_told_apart(void **state)
+{
+    struct peer_members_peer_member of_a[] = {{.node_id = 1, .process = 11},
+                                              {.node_id = 2, .process = 22}};
+    struct peer_members_peer_member of_b[] = {{.node_id = 1, .process = 11},
+                                              {.node_id = 2, .process = 22}};
+    struct status_identity a = {
+        STR_LIT("abc"), true, {.node_id = 1, .process = 11, .members = {of_a, 2}}};
+    struct status_identity b = {
+        STR_LIT("abc"), true, {.node_id = 2, .process = 22, .members = {of_b, 2}}};
+
+    (void)state;
+    assert_false(status_clusters_differ(&a, &b));
+
+    /* Node 2 is cut off and has missed a restart of node 1. */
+    of_b[0].process = 10;
+    b.knows_leader = false;
+    assert_false(status_clusters_differ(&a, &b));
+
+    /* A copy of node 2 has registered in its own quorum, and still lists the original node 1. */
+    of_b[0].process = 11;
+    of_b[1].process = b.members.process = 23;
+    b.knows_leader = true;
+    assert_true(status_clusters_differ(&a, &b));
+    assert_true(status_clusters_differ(&b, &a));
+
+    /* Of older software only the cluster id is known. */
+    b.members = (struct peer_members){.node_id = -1};
+    assert_false(status_clusters_differ(&a, &b));
+    b.cluster_id = STR_LIT("xyz");
+    assert_true(status_clusters_differ(&a, &b));
+}
+
+static void an_address_of_another_cluster_is_a_finding(void **state)
+{
+    struct fixture *f = *state;
+    struct status_foreign other = {STR_LIT("two"), 9092, STR_LIT("xyz")};
+
+    f->s.host = STR_LIT("one");
+    f->s.port = 9092;
+    f->s.foreign = &other;
+    f->s.foreign_count = 1;
+    expect(f, false, "  two:9092 belongs to cluster xyz, but one:9092 belongs to cluster abc\n");
+    other.cluster_id = STR_LIT("abc");
+    expect(f, false, "  two:9092 has the same cluster id as one:9092, but belongs to a separate");
 }
 
 static void a_failed_disk_is_the_reason_where_it_is(void **state)
@@ -162,7 +260,9 @@ static void a_failed_disk_is_the_reason_where_it_is(void **state)
 
     (void)add(f, 1, IDS(1, 2));
     f->partitions[0].offline = IDS(3);
+    f->s.more_troubles = 1; /* its finding may be among those that the node did not list */
     expect(f, false, "its log on node 3 is out of use\n");
+    f->s.more_troubles = 0;
     f->troubles[0] = (struct status_trouble){.node = 3,
                                              .directory = STR_LIT("/data"),
                                              .topic = STR_LIT("orders"),
@@ -290,7 +390,7 @@ static void json_says_the_same(void **state)
         "\"partitions\":[{\"topic\":\"orders\",\"partition\":0,\"state\":\"under_replicated\","
         "\"leader\":1,\"replicas\":[1,2,3],\"isr\":[1,2],"
         "\"why\":\"2 of 3 replicas in sync; node 3 is fenced (for 12 s): "
-        "a \\\"quote\\\"\\u000a\"}]}\n");
+        "a \\\"quote\\\"\\u000a\"}],\"controllers\":[],\"other_clusters\":[]}\n");
     text_deinit(&out);
 }
 
@@ -310,6 +410,15 @@ int main(void)
         cmocka_unit_test_setup_teardown(nodes_say_how_they_are_away, setup, teardown),
         cmocka_unit_test_setup_teardown(a_reassignment_is_no_fault, setup, teardown),
         cmocka_unit_test_setup_teardown(the_quorum_is_told_of, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_partition_never_waits_for_a_node_that_serves, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(a_failed_directory_does_not_explain_replicas_elsewhere,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(a_dedicated_controller_that_is_away_is_a_finding, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(clusters_are_told_apart, setup, teardown),
+        cmocka_unit_test_setup_teardown(an_address_of_another_cluster_is_a_finding, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(lists_are_bounded, setup, teardown),
         cmocka_unit_test_setup_teardown(json_says_the_same, setup, teardown),
     };

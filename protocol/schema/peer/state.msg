@@ -6,6 +6,21 @@ data PeerNodeState 0 flexible 0+
     ForMs         int64   0+  = -1            # how long it has been so; -1: unknown
     Cause         string  0+  null = null     # why it was fenced; null: it has not served yet
 
+# In DescribeCluster, when the request has the same tag: every registered node, also the dedicated
+# controllers. Process is a short hash of the node's incarnation. It differs between a cluster and a
+# copy of that cluster.
+data PeerMembers 0 flexible 0+
+    NodeId   int32          0+  = -1    # the node that responds
+    Process  uint32         0+
+    Members  []PeerMember   0+
+        NodeId          int32   0+
+        Process         uint32  0+
+        ControllerOnly  bool    0+
+        Fenced          bool    0+
+        ShuttingDown    bool    0+
+        ForMs           int64   0+
+        Cause           string  0+  null = null
+
 # Of a directory in DescribeLogDirs.
 data PeerLogDirState 0 flexible 0+
     Reason    string             0+  null = null    # why it is offline, or, without an error, refuses writes
