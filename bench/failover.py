@@ -17,6 +17,10 @@ The clients: `raw` repeats at once and follows what answers say; librdkafka (the
 system: the distribution's, which does not know the hints of KIP-951) and Java have their
 default retries, and requests that time out after 3 s (tests/cluster/producers/README.md).
 
+The client `ordinary` is that librdkafka with one partition, which the victim leads, and 200 records
+a second. It has no other traffic that would refresh its metadata, so it depends on the first
+Metadata response after the disconnect. It runs the faults kill and raft.
+
 Exit 1 when a bound is broken, or a log (rules L1 to L4 in tests/support/noted_load.py).
 """
 import argparse
@@ -39,6 +43,7 @@ from toolchains import Cache, newest_librdkafka  # noqa: E402
 
 LED, FOLLOWED = 100, 20  # partitions of a trial's topic
 INTERVAL_MS = {"raw": 20, "librdkafka": 50, "java": 50}  # what two cores carry without a wait
+ORDINARY, ORDINARY_INTERVAL_MS, ORDINARY_FAULTS = "ordinary", 5, ("kill", "raft")
 SESSION_S = 3.0          # broker.session.timeout.ms
 REQUEST_S = 3.0          # request time-out of librdkafka and Java
 FAULTS = ("kill", "raft", "pause", "cut", "stop")
@@ -50,6 +55,8 @@ BOUNDS = {
     **{("raft", c): (0.6, 1.2) for c in CLIENTS},
     **{(f, c): (None, SESSION_S + 1 + (0 if c == "raw" else REQUEST_S))
        for f in ("pause", "cut") for c in CLIENTS},
+    ("kill", ORDINARY): (0.4, 1.2),
+    ("raft", ORDINARY): (0.4, 1.2),
     ("stop", "raw"): (None, 0.1),
     ("stop", "librdkafka"): (None, 0.25),
 }
@@ -69,14 +76,14 @@ class Trials:
             return leader
         return self.random.choice([i for i in self.cluster.nodes if fault != "kill" or i != leader])
 
-    def create(self, victim):
+    def create(self, victim, partitions):
         """A topic with its first partitions led by the victim, the others by those that remain."""
         self.made += 1
         name = "trial-%d" % self.made
         a, b = (i for i in self.cluster.nodes if i != victim)
         replicas = [[victim, a, b], [victim, b, a]] * (LED // 2)
         replicas += [[a, b, victim], [b, a, victim]] * (FOLLOWED // 2)
-        self.cluster.create(name, replicas=replicas)
+        self.cluster.create(name, replicas=replicas[:partitions])
         return name
 
     def strike(self, fault, victim):
@@ -101,9 +108,12 @@ class Trials:
         """-> the longest gap in seconds, and the longest one before the fault"""
         c = self.cluster
         victim = self.victim(fault)
-        topic = self.create(victim)
+        program, partitions, interval_ms = (
+            ("librdkafka", 1, ORDINARY_INTERVAL_MS) if client == ORDINARY
+            else (client, LED + FOLLOWED, INTERVAL_MS[client]))
+        topic = self.create(victim, partitions)
         others = [i for i in c.nodes if i != victim]
-        load = NotedLoad(self.tools, client, c, topic, LED + FOLLOWED, INTERVAL_MS[client])
+        load = NotedLoad(self.tools, program, c, topic, partitions, interval_ms)
 
         def moved():
             """other leaders for the victim's partitions"""
@@ -111,7 +121,8 @@ class Trials:
                        for p in c.partitions([topic], by=others[0]).values())
         try:
             load.wait_ready()
-            time.sleep(0.7 + self.random.random() * 0.3)
+            # The ordinary client must meet the fault at any phase of librdkafka's 1 s timer.
+            time.sleep(0.7 + self.random.random() * (1.0 if client == ORDINARY else 0.3))
             marks = {i: b.log_mark_here() for i, b in c.nodes.items()}
             began = time.monotonic()
             self.strike(fault, victim)
@@ -144,6 +155,8 @@ class Trials:
     def all(self):
         for fault in self.options.faults:
             for client in self.options.clients:
+                if client == ORDINARY and fault not in ORDINARY_FAULTS:
+                    continue
                 gaps = []
                 for k in range(self.options.trials):
                     gap, before, rate = self.run(fault, client)
@@ -173,8 +186,9 @@ def show(name, gaps, bounded):
 
 
 def one_side(o, kind, net, work):
-    newest = "librdkafka" in o.clients and o.librdkafka == "newest"
-    tools = Tools(work, os.path.dirname(os.path.abspath(o.fluxmq)), o.kafka, o.clients,
+    programs = {"librdkafka" if client == ORDINARY else client for client in o.clients}
+    newest = "librdkafka" in programs and o.librdkafka == "newest"
+    tools = Tools(work, os.path.dirname(os.path.abspath(o.fluxmq)), o.kafka, programs,
                   newest_librdkafka(Cache()) if newest else None)
     with Cluster(place=net and net.place, **kind) as c:
         c.start()
@@ -201,7 +215,7 @@ def main():
     p.add_argument("--beside", type=int, default=0, metavar="N", help="N trials of each with Apache Kafka too")
     p.add_argument("--trials", type=int, default=20)
     p.add_argument("--faults", nargs="+", choices=FAULTS, default=list(FAULTS))
-    p.add_argument("--clients", nargs="+", choices=CLIENTS, default=list(CLIENTS))
+    p.add_argument("--clients", nargs="+", choices=[*CLIENTS, ORDINARY], default=[*CLIENTS, ORDINARY])
     p.add_argument("--librdkafka", choices=("newest", "system"), default="newest")
     p.add_argument("--seed", type=int, default=1)
     p.add_argument("--plant", choices=PLANTS, help="falsify one thing: must fail")

@@ -10,6 +10,7 @@
 #ifndef FLUXMQ_BROKER_FETCHERS_H
 #define FLUXMQ_BROKER_FETCHERS_H
 
+#include "broker/lost_links.h"
 #include "protocol/base/env.h"
 #include "protocol/base/logger.h"
 #include "protocol/base/metrics.h"
@@ -29,6 +30,7 @@ struct fetchers_options {
     struct replica_fetcher_config fetch; /* replica.fetch.*, replica.socket.timeout.ms */
     size_t request_bytes_max; /* socket.request.max.bytes: no batch of a leader's log is larger */
     uint64_t connect_timeout_ns;
+    struct lost_links *lost_links; /* learns of lost connections to leaders; may be NULL */
 };
 
 /* Before the first replica is added. */

@@ -11,6 +11,7 @@
 
 #include "broker/config.h"
 #include "broker/connection_limits.h"
+#include "broker/lost_links.h"
 #include "broker/offences.h"
 #include "broker/worker.h"
 #include "protocol/base/env.h"
@@ -48,6 +49,7 @@ struct node {
     struct commit_history *commit_history;
     struct connection_limits connections;
     struct offences offences;
+    struct lost_links lost_links;
     struct raft_node *raft;
     struct loop *meta_loop;
     struct worker **workers;

@@ -32,6 +32,7 @@ struct peer_fetch {
     struct str client_id;
     char client_id_text[32];
     struct peer_link link;
+    bool leader_responded; /* on the current connection */
     struct loop_timer timer;
     bool driving;
     /* what is under way */
@@ -71,10 +72,27 @@ static struct replica *find_replica(const struct peer_fetch *f, const struct fet
 
 /* ---- the connection ---- */
 
+/* A process that is being killed may still accept a connection, so only a response shows that the
+ * leader lives. The end of an idle connection says nothing about the leader. */
+static void note_leader_responds(struct peer_fetch *f, bool responds)
+{
+    struct lost_links *lost = f->options.lost_links;
+
+    if (responds == f->leader_responded || lost == NULL)
+        return;
+    f->leader_responded = responds;
+    if (responds)
+        lost_links_on_heard(lost, f->options.leader);
+    else if (replica_fetcher_count(f->core) > 0)
+        lost_links_on_lost(lost, f->options.leader, now_ns(f));
+}
+
 static void on_link(void *ctx, bool up)
 {
     struct peer_fetch *f = ctx;
 
+    if (!up)
+        note_leader_responds(f, false);
     if (up)
         replica_fetcher_on_connected(f->core, now_ns(f));
     else
@@ -246,6 +264,7 @@ static enum err take_frame(void *ctx, const uint8_t *frame, size_t size)
     size_t used, body;
     enum err e = response_header_read(f->api, f->version, frame, size, &correlation_id, &used);
 
+    note_leader_responds(f, true);
     if (e != ERR_NONE)
         return e;
     arena_init(&a, ARENA_BYTES_MAX);

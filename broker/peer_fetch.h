@@ -14,6 +14,7 @@
 #ifndef FLUXMQ_BROKER_PEER_FETCH_H
 #define FLUXMQ_BROKER_PEER_FETCH_H
 
+#include "broker/lost_links.h"
 #include "protocol/base/env.h"
 #include "protocol/base/logger.h"
 #include "replication/replica_fetcher.h"
@@ -32,6 +33,7 @@ struct peer_fetch_options {
     struct replica_fetcher_config fetch;
     size_t answer_bytes_max; /* a longer one ends the connection */
     uint64_t connect_timeout_ns;
+    struct lost_links *lost_links; /* may be NULL */
 };
 
 struct peer_fetch *peer_fetch_new(const struct peer_fetch_options *o);
