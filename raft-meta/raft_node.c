@@ -367,7 +367,7 @@ static int on_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigne
     *count = 0;
     if (n->frozen != NULL || !guard_may_snapshot(n->guard) ||
         image_index(n->image) > raft_last_applied(&n->raft) || /* the feed was ahead */
-        raft_space_check(n->space, 0, n->snapshot_bytes) != ROOM_ENOUGH)
+        !raft_space_fits_snapshot(n->space, n->snapshot_bytes))
         return RAFT_BUSY;
     n->frozen = image_ref(n->image);
     /* libraft counts entries, we bytes: by the average since the last snapshot. */
@@ -960,10 +960,8 @@ static bool has_room(void *ctx, size_t bytes, bool snapshot)
 {
     struct raft_node *n = ctx;
 
-    enum raft_room room =
-        raft_space_check(n->space, snapshot ? 0 : bytes, snapshot ? bytes : n->snapshot_bytes);
-
-    return room == ROOM_ENOUGH || (room == ROOM_RESERVED && !snapshot);
+    return snapshot ? raft_space_fits_snapshot(n->space, bytes)
+                    : raft_space_check(n->space, bytes, n->snapshot_bytes) != ROOM_NONE;
 }
 
 /* A disk that is not raft_uv tells its failures itself. */
@@ -994,8 +992,10 @@ static bool note_cut(void *ctx, raft_index index)
 
 static void open_space(struct raft_node *n)
 {
-    if (n->space == NULL)
-        n->space = raft_space_new(n->o.env, n->o.loop, n->o.logger, n->dir, n->o.ballast_bytes);
+    if (n->space != NULL)
+        return;
+    n->space = raft_space_new(n->o.env, n->o.loop, n->o.logger, n->dir, n->o.ballast_bytes);
+    raft_space_publish_to(n->space, n->o.reserve_bytes);
 }
 
 bool node_has_room(struct raft_node *n)

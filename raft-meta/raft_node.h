@@ -71,6 +71,8 @@ struct raft_node_options {
     /* As the controller: unclean.leader.election.enable where neither topic nor cluster has it. */
     bool unclean_leader_election;
     int64_t ballast_bytes; /* a file that is released first when the disk is full [H8] */
+    /* Receives how much of the disk records must leave free for the quorum; may be NULL. */
+    _Atomic uint64_t *reserve_bytes;
     /* Makes the raft_io under the guard: raft_disk_uv, or the simulator's. NULL: raft_disk_uv. */
     struct raft_io *(*disk_new)(void *ctx, struct raft_node *n);
     void *disk_ctx;

@@ -6,21 +6,47 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define PATH_BYTES_MAX 4096
-#define SEGMENT_BYTES  (1u << 23)
-#define SEGMENTS_BYTES (3 * SEGMENT_BYTES) /* the open one and those that raft_uv makes ahead */
-#define LAST_BYTES     (4u << 20)          /* kept for what makes room: deletions, fencing */
+#define PATH_BYTES_MAX   4096
+#define ENTRY_ROOM_BYTES (8u << 20) /* the largest entry, which gets a segment of its own size */
+#define LAST_BYTES       (4u << 20) /* the three open segments of raft_uv, and small files */
+#define CONTROL_BYTES    (8u << 20) /* kept for what makes room: deletions, fencing */
+/* Between two snapshots the log grows by up to four times the last snapshot, and as much again is
+ * kept for lagging peers (raft_node.c). Whole segments round that up. */
+#define LOG_BYTES_MIN (UINT64_C(4) << 20)
+#define LOG_BYTES_MAX (UINT64_C(52) << 20)
 
 struct raft_space {
     struct env *env;
     struct logger *logger;
     char dir[PATH_BYTES_MAX], path[PATH_BYTES_MAX];
     uint64_t ballast_bytes;
-    uint64_t free_bytes; /* as of the last look */
+    uint64_t free_bytes;             /* as of the last look */
+    _Atomic uint64_t *reserve_bytes; /* NULL: the records have no reserve to keep for the quorum */
+    size_t snapshot_bytes;           /* as of the last check */
     bool has_ballast, reserving, closing, was_low;
     enum err error;
     struct job job;
 };
+
+/* Below this, only control commands and deletions are written. */
+static uint64_t needed_bytes(size_t entry_bytes, size_t snapshot_bytes)
+{
+    return ENTRY_ROOM_BYTES + LAST_BYTES + CONTROL_BYTES + 2 * (uint64_t)snapshot_bytes +
+           2 * (uint64_t)entry_bytes;
+}
+
+/* With this much free, the log can go through its whole cycle of growth and snapshots without
+ * falling below needed_bytes(). Two snapshots are kept, and both may still be smaller than the
+ * next ones. The space of a missing ballast is kept free too. */
+static void publish_reserve(const struct raft_space *s)
+{
+    uint64_t snapshot = s->snapshot_bytes;
+
+    if (s->reserve_bytes != NULL)
+        atomic_store(s->reserve_bytes, needed_bytes(0, s->snapshot_bytes) + 2 * snapshot +
+                                           MIN(LOG_BYTES_MIN + 8 * snapshot, LOG_BYTES_MAX) +
+                                           (s->has_ballast ? 0 : s->ballast_bytes));
+}
 
 /* ---- the ballast ---- */
 
@@ -66,6 +92,8 @@ static void on_reserved(struct job *j)
     s->has_ballast = s->error == ERR_NONE;
     if (s->closing)
         free(s);
+    else
+        publish_reserve(s);
 }
 
 static void reserve_ballast(struct raft_space *s)
@@ -89,6 +117,12 @@ struct raft_space *raft_space_new(struct env *env, struct loop *loop, struct log
     if (s->ballast_bytes > 0 && !s->has_ballast)
         reserve_ballast(s);
     return s;
+}
+
+void raft_space_publish_to(struct raft_space *s, _Atomic uint64_t *reserve_bytes)
+{
+    s->reserve_bytes = reserve_bytes;
+    publish_reserve(s);
 }
 
 void raft_space_free(struct raft_space *s)
@@ -118,6 +152,7 @@ static void release_ballast(struct raft_space *s)
     if (!s->has_ballast)
         return;
     s->has_ballast = false;
+    publish_reserve(s); /* first, or records could take the bytes that become free */
     if (disk_unlink(s->env, s->path, &why) == ERR_NONE)
         log_warn(s->logger, "raft",
                  "the disk of %s is nearly full: gave up the ballast of %" PRIu64 " bytes", s->dir,
@@ -139,8 +174,10 @@ static void note_low(struct raft_space *s, bool low)
 
 enum raft_room raft_space_check(struct raft_space *s, size_t entry_bytes, size_t snapshot_bytes)
 {
-    uint64_t need = SEGMENTS_BYTES + LAST_BYTES + 2 * (uint64_t)snapshot_bytes + 2 * entry_bytes;
+    uint64_t need = needed_bytes(entry_bytes, snapshot_bytes);
 
+    s->snapshot_bytes = snapshot_bytes;
+    publish_reserve(s);
     /* The disk is asked each time, about 2 us: others fill it within milliseconds. */
     if (!look(s))
         return ROOM_ENOUGH; /* what cannot be asked is found out by writing */
@@ -154,8 +191,14 @@ enum raft_room raft_space_check(struct raft_space *s, size_t entry_bytes, size_t
         return ROOM_ENOUGH;
     }
     /* Any entry may need the next segment, which is made whole. */
-    return s->free_bytes >= SEGMENT_BYTES + LAST_BYTES + 2 * entry_bytes ? ROOM_RESERVED
-                                                                         : ROOM_NONE;
+    return s->free_bytes >= ENTRY_ROOM_BYTES + LAST_BYTES + 2 * entry_bytes ? ROOM_RESERVED
+                                                                            : ROOM_NONE;
+}
+
+bool raft_space_fits_snapshot(struct raft_space *s, size_t snapshot_bytes)
+{
+    return raft_space_check(s, 0, snapshot_bytes) == ROOM_ENOUGH ||
+           s->free_bytes >= ENTRY_ROOM_BYTES + LAST_BYTES + 2 * (uint64_t)snapshot_bytes;
 }
 
 void raft_space_renew(struct raft_space *s, size_t snapshot_bytes)

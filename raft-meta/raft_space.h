@@ -24,11 +24,17 @@ enum raft_room {
  */
 struct raft_space *raft_space_new(struct env *env, struct loop *loop, struct logger *logger,
                                   const char *dir, int64_t ballast_bytes);
+/* From now on *reserve_bytes says how much of the disk records must leave free for the quorum. It
+ * may be NULL, and must otherwise outlive `s`. */
+void raft_space_publish_to(struct raft_space *s, _Atomic uint64_t *reserve_bytes);
 /* The pool may still be reserving the ballast: freed when it is done. */
 void raft_space_free(struct raft_space *s);
 
 /* Whether an entry of `entry_bytes` may be appended, given the size of the last snapshot. */
 enum raft_room raft_space_check(struct raft_space *s, size_t entry_bytes, size_t snapshot_bytes);
+/* Whether a snapshot of about this size may be written. It may use the room that is kept for
+ * control commands, because only a snapshot lets the log shrink. */
+bool raft_space_fits_snapshot(struct raft_space *s, size_t snapshot_bytes);
 /* Now and then: a ballast that was given up comes back also while nothing is written. */
 void raft_space_renew(struct raft_space *s, size_t snapshot_bytes);
 /* The ballast is being reserved: who can wait with its first files has it to fall back on soon. */

@@ -9,46 +9,13 @@
 #include "storage/log_manager.h"
 #include "storage/recovery.h"
 
-#define TICK_NS           UINT64_C(1000000000)
-#define RESERVE_BYTES_MAX (INT64_C(1) << 30)
-#define RESERVE_PART      20 /* 5 % */
-#define SYNCS_EACH_MAX    32 /* unsynced logs at a stop; more are synced as one */
-#define REMOVALS_AT_ONCE  64 /* folders; then other jobs of the pool have their turn */
+#define TICK_NS          UINT64_C(1000000000)
+#define SYNCS_EACH_MAX   32 /* unsynced logs at a stop; more are synced as one */
+#define REMOVALS_AT_ONCE 64 /* folders; then other jobs of the pool have their turn */
 
 /* ---- the clock's work ---- */
 
-static void look_at_space(struct log_dir *d, bool *is_short)
-{
-    int64_t reserve = d->manager->options.reserve_bytes;
-    struct disk_space space;
-    struct errmsg why;
-
-    *is_short = false;
-    if (disk_space(d->env, d->path, &space, &why) != ERR_NONE)
-        return; /* whoever writes next will learn of it */
-    if (reserve < 0)
-        reserve = MIN(RESERVE_BYTES_MAX, (int64_t)(space.total_bytes / RESERVE_PART));
-    atomic_store(&d->reserve_bytes, reserve);
-    *is_short = (int64_t)space.free_bytes < reserve * 2 || space.free_bytes == 0;
-    if ((int64_t)space.free_bytes < reserve) {
-        if (!atomic_exchange(&d->below_reserve, true))
-            log_warn(d->logger, "storage",
-                     "log directory %s: %llu MiB free, below the reserve of %lld MiB; appends are "
-                     "refused",
-                     d->path, (unsigned long long)(space.free_bytes >> 20),
-                     (long long)(reserve >> 20));
-        return;
-    }
-    if (space.free_bytes > 0) {
-        if (atomic_exchange(&d->below_reserve, false))
-            log_info(d->logger, "storage", "log directory %s: there is room again", d->path);
-        /* Logs that found no room try again; 0 means "there is room" and is skipped. */
-        if (atomic_fetch_add(&d->space_epoch, 1) == UINT32_MAX)
-            atomic_store(&d->space_epoch, 1);
-    }
-}
-
-static struct log **active_logs(struct log_dir *d, size_t *count)
+struct log **log_dir_active_logs(struct log_dir *d, size_t *count)
 {
     struct log **v = NULL;
     size_t n = 0, capacity = 0;
@@ -74,9 +41,9 @@ static void tick_dir(struct log_dir *d)
 
     if (atomic_load(&d->offline) != NULL)
         return;
-    look_at_space(d, &is_short);
+    is_short = log_space_tick(d);
 
-    struct log **active = active_logs(d, &count);
+    struct log **active = log_dir_active_logs(d, &count);
     int64_t most = d->manager->options.open_logs_max / d->manager->dir_count;
 
     crowded = atomic_exchange(&d->crowded, false) || (most > 0 && (int64_t)count > most);
@@ -215,6 +182,15 @@ static bool take_starts_dirty(struct log_manager *m)
     return dirty;
 }
 
+/* While appends are refused, deleted partitions do not wait for file.delete.delay.ms. */
+static void hasten_removals(struct log_manager *m)
+{
+    mutex_lock(&m->lock);
+    list_for_each_safe (n, &m->removals)
+        list_entry(n, struct removal, node)->due_ns = 0;
+    mutex_unlock(&m->lock);
+}
+
 static void tick_job(struct job *j)
 {
     struct log_manager *m = CONTAINER_OF(j, struct log_manager, tick_job);
@@ -254,7 +230,12 @@ static void maintain_job(struct job *j)
     struct log_manager *m = CONTAINER_OF(j, struct log_manager, maintain_job);
     uint64_t now = env_now_ns(m->env);
 
-    if (!m->closing && now >= m->retention_due_ns) {
+    /* While appends are refused, a shorter retention takes effect at once. */
+    bool needs_space = atomic_exchange(&m->needs_space, false);
+
+    if (needs_space)
+        hasten_removals(m);
+    if (!m->closing && (needs_space || now >= m->retention_due_ns)) {
         m->retention_due_ns = after_ms(now, m->options.retention_check_ms);
         retain(m, env_unix_ms(m->env));
     }

@@ -307,6 +307,7 @@ void log_dir_init(struct log_dir *d, struct log_manager *m, int i, const char *p
     d->index = i;
     d->path = xstrdup(path);
     d->meta.node_id = -1;
+    d->budget = &d->own_budget;
     atomic_store(&d->space_epoch, 1);
     atomic_store(&d->names_changed, 1); /* by the life before, for all we know */
     mutex_init(&d->checkpoint_lock, m->env);
@@ -388,6 +389,7 @@ enum err log_manager_new(const struct log_manager_options *o, bool adopt, struct
         log_manager_unref(m);
         return e;
     }
+    log_space_open(m);
     *out = m;
     return ERR_NONE;
 }

@@ -39,7 +39,7 @@ struct log_manager_options {
     const char *metadata_dir; /* metadata.log.dir; NULL: the first of `dirs` */
     int32_t node_id;
     const char *cluster_id;         /* NULL: take it from meta.properties, or none yet */
-    int64_t reserve_bytes;          /* -1: min(1 GiB, 5 %) per directory */
+    int64_t reserve_bytes;          /* -1: min(1 GiB, 5 %) per file system */
     int recovery_threads_per_dir;   /* num.recovery.threads.per.data.dir */
     int64_t retention_check_ms;     /* log.retention.check.interval.ms */
     int64_t checkpoint_interval_ms; /* log.flush.offset.checkpoint.interval.ms */
@@ -47,6 +47,9 @@ struct log_manager_options {
     /* With more logs than these open (1-3 descriptors each), those not in use are closed sooner,
      * and recovery closes the further ones at once; 0: no limit. */
     int64_t open_logs_max;
+    /* What the quorum needs free on the file system of metadata.log.dir. It may change at any time,
+     * and the reserve there grows to cover it. NULL: nothing. */
+    const _Atomic uint64_t *quorum_reserve_bytes;
     struct uuid incarnation;          /* of this process */
     struct log_config default_config; /* until log_configure() */
     /* The high watermark, for retention and for the checkpoint; pool thread. */

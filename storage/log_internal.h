@@ -19,6 +19,7 @@
 #include "storage/leader_epoch.h"
 #include "storage/log.h"
 #include "storage/log_dir.h"
+#include "storage/log_space.h"
 #include "storage/producer_state.h"
 #include "storage/published.h"
 #include "storage/segment.h"
@@ -87,6 +88,10 @@ struct log {
     struct mutex opening;
     struct mutex lock;
 
+    /* Its part of the budget's preallocation. Appends do not lower it, so it is an upper bound.
+     * Changed under `structure`. */
+    _Atomic uint64_t preallocated_bytes;
+
     /* ---- under `lock` ---- */
     struct log_config config;
     int64_t roll_jitter_ms;
@@ -104,6 +109,8 @@ struct log {
     uint64_t room_wanted;
     uint64_t step_bytes, rate_bytes; /* of the last growth; appended since */
     uint64_t rate_began_ns;
+    uint64_t
+        burst_bytes; /* appended between the last release of preallocation and the last growth */
     unsigned no_space_epoch; /* log_dir.space_epoch in which there was no room; 0: there is */
     unsigned work;           /* enum log_work wanted */
     bool working;            /* the job is queued or runs */
@@ -184,7 +191,8 @@ struct log_dir {
     /* Folders made, deleted or set aside, and how many of these changes the disk has;
      * log_dir_sync_names(). */
     _Atomic uint64_t names_changed, names_synced;
-    _Atomic int64_t reserve_bytes;
+    /* Directories on one file system all use the `own_budget` of the first of them. */
+    struct space_budget *budget, own_budget;
 
     /* What this start vouches for (log_life.c); of the thread that opens the directory, then under
      * checkpoint_lock. */

@@ -62,6 +62,7 @@ struct log_manager {
     uint64_t retention_due_ns, checkpoint_due_ns;
     bool ticking, maintaining, removing; /* the job is queued or runs */
     _Atomic bool closing;
+    _Atomic bool needs_space; /* appends were refused since retention was last checked */
 
     struct loop *loop; /* the clock; NULL until started */
     struct loop_timer timer;
@@ -107,6 +108,11 @@ void log_dir_keep_life(struct log_dir *d);
 void log_dir_miss_folder(struct log_dir *d, const char *name);
 /* Every log is recovered: the verdict, and a life of its own begins. */
 void log_dir_begin_life(struct log_dir *d);
+
+/* ---- log_clock.c ---- */
+
+/* The logs with open files or unsynced records, each with a reference; malloc'ed. */
+struct log **log_dir_active_logs(struct log_dir *d, size_t *count);
 
 /* ---- log_dir.c ---- */
 

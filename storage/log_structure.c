@@ -281,28 +281,44 @@ enum err log_write_snapshot(struct log *l, int64_t offset, const uint8_t *p, siz
 
 /* ---- room ---- */
 
-/* One second of this partition's rate. */
+/* One second of this partition's rate. A short burst has a high rate too, so a step is also at most
+ * half of what was appended since the log last released its preallocation. */
 static uint64_t next_step(struct log *l) REQUIRES(l->lock)
 {
     uint64_t now = env_now_ns(l->env);
     uint64_t elapsed_ms = MAX((now - l->rate_began_ns) / 1000000u, (uint64_t)1);
     uint64_t step = l->rate_began_ns == 0 ? 0 : l->rate_bytes * 1000u / elapsed_ms;
 
+    l->burst_bytes += l->rate_bytes;
     l->rate_bytes = 0;
     l->rate_began_ns = now;
-    step = MIN(MAX(step, STEP_BYTES_MIN), STEP_BYTES_MAX);
+    step = MIN(MAX(MIN(step, l->burst_bytes / 2), STEP_BYTES_MIN), STEP_BYTES_MAX);
     l->step_bytes = step;
     return step;
 }
 
-/* A whole step, or when the disk has no room for it what is needed now. */
-static enum err ready(struct file *f, uint64_t end, uint64_t end_needed, struct errmsg *why)
+/* Allocates all that was claimed. If another process has taken the space, the needed part will do.
+ */
+static enum err ready(struct file *f, const struct space_claim *claim, uint64_t end_needed,
+                      struct errmsg *why)
 {
-    enum err e = file_ready(f, end, why);
+    enum err e = file_ready(f, claim->end, why);
 
-    if (e == ERR_NO_SPACE && end_needed < end)
+    if (e == ERR_NO_SPACE && end_needed < claim->end)
         e = file_ready(f, end_needed, why);
     return e;
+}
+
+/* Tells the budget how much of the active segment is preallocated beyond the `want` bytes that a
+ * waiting append takes. Under `structure`. */
+static void count_preallocation(struct log *l, uint64_t want)
+{
+    mutex_lock(&l->lock);
+    const struct segment *s = log_active(l);
+    uint64_t left = s != NULL && s->file != NULL ? file_ready_end(s->file) - s->size_bytes : 0;
+
+    mutex_unlock(&l->lock);
+    log_space_lower_preallocation(l, left - MIN(left, want));
 }
 
 /* `f` is NULL when the segment was at rest. The room may be there again after a power failure:
@@ -312,9 +328,9 @@ static void trim_sealed(struct log *l, struct segment *s, struct file *f)
     struct errmsg why = {""};
     enum err e = log_store_indexes(l, s, &why);
 
-    if (e == ERR_NONE && f != NULL)
-        e = file_trim(f, &why);
     log_failed(l, e, &why);
+    if ((e == ERR_NONE || e == ERR_NO_SPACE || e == ERR_NO_DESCRIPTORS) && f != NULL)
+        log_failed(l, file_trim(f, &why), &why);
 }
 
 /* A new segment's file that is not needed. The log may go on in the one before it: beside a file
@@ -333,8 +349,8 @@ static enum err remove_unused(struct log *l, int64_t base, enum err e, struct er
     return ERR_IO;
 }
 
-static enum err new_segment_file(struct log *l, int64_t base, uint64_t want, struct file **out,
-                                 struct errmsg *why)
+static enum err create_segment_file(struct log *l, int64_t base, const struct space_claim *claim,
+                                    uint64_t want, struct file **out, struct errmsg *why)
 {
     char path[LOG_PATH_MAX];
 
@@ -344,11 +360,25 @@ static enum err new_segment_file(struct log *l, int64_t base, uint64_t want, str
 
     if (e != ERR_NONE)
         return e == ERR_NO_DESCRIPTORS ? remove_unused(l, base, e, why) : e;
-    e = want == 0 ? ERR_NONE : ready(*out, MAX(STEP_BYTES_MIN, want), want, why);
+    e = want == 0 ? ERR_NONE : ready(*out, claim, want, why);
     if (e != ERR_NONE) {
         file_unref(*out);
         e = remove_unused(l, base, e, why);
     }
+    return e;
+}
+
+/* An empty segment takes no space, so retention and truncation can make one on a full disk. */
+static enum err new_segment_file(struct log *l, int64_t base, uint64_t want, struct file **out,
+                                 struct errmsg *why)
+{
+    struct space_claim claim = {.end = 0};
+    enum err e = want == 0 ? ERR_NONE : log_space_claim(l, 0, want, STEP_BYTES_MIN, &claim, why);
+
+    if (e != ERR_NONE)
+        return e;
+    e = create_segment_file(l, base, &claim, want, out, why);
+    log_space_end_claim(l, &claim);
     return e;
 }
 
@@ -440,6 +470,7 @@ enum err log_roll(struct log *l, uint64_t want, struct errmsg *why)
     }
     if (old_file != NULL)
         file_unref(old_file);
+    count_preallocation(l, 0);
     return ERR_NONE;
 }
 
@@ -487,6 +518,25 @@ void log_forget_producers(struct log *l, int64_t offset)
     l->remembered_at = 0;
 }
 
+static enum err extend(struct log *l, struct file *f, uint64_t needed, uint64_t wanted,
+                       struct errmsg *why)
+{
+    uint64_t there = file_ready_end(f);
+    struct space_claim claim;
+    enum err e = log_space_claim(l, there, needed, wanted, &claim, why);
+
+    if (e != ERR_NONE)
+        return e;
+    e = ready(f, &claim, needed, why);
+    log_space_end_claim(l, &claim);
+    if (claim.end < wanted) { /* the next step is asked for when half of this smaller one is left */
+        mutex_lock(&l->lock);
+        l->step_bytes = claim.end - MIN(claim.end, MAX(there, needed));
+        mutex_unlock(&l->lock);
+    }
+    return e;
+}
+
 static enum err grow(struct log *l, struct segment *s, uint64_t want, struct errmsg *why)
 {
     enum err e = open_segment(l, s, why);
@@ -506,8 +556,9 @@ static enum err grow(struct log *l, struct segment *s, uint64_t want, struct err
     uint64_t there = file_ready_end(f), needed = size + want;
     uint64_t end = MAX(needed, MIN(there + step, MAX(limit, needed)));
 
+    count_preallocation(l, want);
     if (needed > there || there - size < step / 2)
-        e = ready(f, end, needed, why);
+        e = extend(l, f, needed, end, why);
     file_unref(f);
     return e;
 }
@@ -532,7 +583,9 @@ enum err log_note_gaps(struct log *l, struct errmsg *why)
     return e;
 }
 
-static void make_room(struct log *l)
+/* Returns false if there was no space and `may_refuse` is false. The waiters go on waiting then,
+ * and the caller tries again after all preallocation was released (B3). */
+static bool make_room(struct log *l, bool may_refuse)
 {
     struct errmsg why = {""};
     enum err e = ERR_NONE;
@@ -550,7 +603,9 @@ static void make_room(struct log *l)
     l->room_closed = roll && !dead;
     mutex_unlock(&l->lock);
 
-    if (!dead) {
+    if (dead) {
+        log_space_lower_preallocation(l, 0); /* it is never used or released again */
+    } else {
         int slot = log_dir_io_begin(l->dir);
 
         if (gaps)
@@ -558,8 +613,16 @@ static void make_room(struct log *l)
         if (e == ERR_NONE)
             e = roll ? log_roll(l, want, &why) : grow(l, s, want, &why);
         log_dir_io_end(l->dir, slot);
+        if (e != ERR_NONE)
+            count_preallocation(l, 0);
         mutex_lock(&l->lock);
         l->room_closed = false;
+        if (e == ERR_NO_SPACE && !may_refuse) {
+            l->room_wanted = MAX(l->room_wanted, want);
+            l->gaps_wanted = l->gaps_wanted || (gaps && !l->gaps);
+            mutex_unlock(&l->lock);
+            return false;
+        }
         l->roll_wanted = false;
         bool refused = e == ERR_NO_SPACE || e == ERR_NO_DESCRIPTORS;
 
@@ -569,11 +632,18 @@ static void make_room(struct log *l)
             e == ERR_NONE && s != NULL && s->offsets.tail_count >= INDEX_TAIL_ENTRIES_MAX / 2;
 
         mutex_unlock(&l->lock);
-        if (full)
-            e = log_store_indexes(l, s, &why);
-        log_failed(l, e, &why);
+        if (e == ERR_NO_SPACE)
+            log_space_refuse(l, want);
+        else
+            log_failed(l, full ? log_store_indexes(l, s, &why) : e, &why);
     }
     wake_waiters(l);
+    return true;
+}
+
+static void make_room_or_refuse(struct log *l)
+{
+    (void)make_room(l, true);
 }
 
 /* ---- giving back ---- */
@@ -591,21 +661,32 @@ static void give_back(struct log *l)
         l->room_closed = true;
         l->step_bytes = 0;
         l->rate_began_ns = 0;
-        l->rate_bytes = 0;
+        l->rate_bytes = l->burst_bytes = 0;
     }
     mutex_unlock(&l->lock);
-    if (f == NULL)
+    if (f == NULL) {
+        log_space_lower_preallocation(l, 0);
         return;
+    }
 
     int slot = log_dir_io_begin(l->dir);
     enum err e = file_trim(f, &why);
 
     log_dir_io_end(l->dir, slot);
+    log_space_lower_preallocation(l, 0);
     log_failed(l, e, &why);
     file_unref(f);
     mutex_lock(&l->lock);
     l->room_closed = false;
     mutex_unlock(&l->lock);
+}
+
+/* For another log's append. The files of a log that is offline, deleted or stopping stay as they
+ * are. */
+static void give_back_if_in_use(struct log *l)
+{
+    if (log_offline_reason(l) == NULL && !l->closed && !l->stopping)
+        give_back(l);
 }
 
 /* Takes the descriptors of a segment that holds nothing unsynced. */
@@ -1172,6 +1253,7 @@ static void report_offline(struct log *l)
     struct log_observer observer;
 
     log_dir_end_life(l->dir);
+    log_space_lower_preallocation(l, 0);
     mutex_lock(&l->lock);
     observer = l->observer;
     mutex_unlock(&l->lock);
@@ -1180,14 +1262,10 @@ static void report_offline(struct log *l)
     wake_waiters(l);
 }
 
-static void do_work(struct log *l, unsigned work)
+static void do_upkeep(struct log *l, unsigned work)
 {
     struct errmsg why = {""};
 
-    if (work & LOG_WORK_REPORT_OFFLINE)
-        report_offline(l);
-    if (work & LOG_WORK_ROOM)
-        make_room(l);
     if (log_offline_reason(l) != NULL || l->closed || l->stopping)
         return;
     if ((work & LOG_WORK_STORE_INDEXES) && log_active(l) != NULL)
@@ -1217,8 +1295,15 @@ void log_work(struct job *j)
         if (work == 0)
             break;
         mutex_lock(&l->structure);
-        do_work(l, work);
+        if (work & LOG_WORK_REPORT_OFFLINE)
+            report_offline(l);
+
+        bool lacks_space = (work & LOG_WORK_ROOM) && !make_room(l, false);
+
+        do_upkeep(l, work);
         mutex_unlock(&l->structure);
+        if (lacks_space) /* it takes the `structure` of other logs, so ours must be free */
+            log_space_reclaim(l, give_back_if_in_use, make_room_or_refuse);
     }
     log_unref(l);
 }

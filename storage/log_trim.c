@@ -647,8 +647,14 @@ static enum err cut_by_copy(struct log *l, const struct cut *c, struct errmsg *w
     segment_file_name(base_offset, ".log.fluxmq-cut", name);
     log_path(l, name, fresh_path);
 
-    enum err e = write_prefix(l, c->view.file, c->position, fresh_path, &f, why);
+    /* The copy is made of records, so it stays out of the reserve (B1). */
+    struct space_claim space;
+    enum err e = log_space_claim(l, 0, c->position, c->position, &space, why);
 
+    if (e != ERR_NONE)
+        return e;
+    e = write_prefix(l, c->view.file, c->position, fresh_path, &f, why);
+    log_space_end_claim(l, &space);
     if (e != ERR_NONE) {
         if (f != NULL)
             file_unref(f);

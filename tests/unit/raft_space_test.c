@@ -222,10 +222,58 @@ static void ballast_of_an_earlier_life_is_given_up(void **state)
     assert_int_equal(f->free_bytes, 16 * MIB);
 }
 
+/* Records that leave the published reserve free never make the quorum refuse anything. */
+static void published_reserve_is_enough(void **state)
+{
+    struct fixture *f = *state;
+    static _Atomic uint64_t reserve;
+
+    raft_space_publish_to(f->space, &reserve);
+    for (size_t snapshot = 0; snapshot <= 64 * MIB; snapshot = snapshot * 2 + MIB / 4) {
+        uint64_t log_growth = MIN(2 * MIB + 8 * snapshot, 48 * MIB);
+
+        f->free_bytes = 1000 * MIB;
+        (void)raft_space_check(f->space, 0, snapshot);
+        f->free_bytes = reserve - log_growth;
+        assert_int_equal(raft_space_check(f->space, 256 << 10, snapshot), ROOM_ENOUGH);
+        assert_true(f->ballast_exists);
+    }
+}
+
+static void released_ballast_is_added_to_the_reserve(void **state)
+{
+    struct fixture *f = *state;
+    static _Atomic uint64_t reserve;
+
+    raft_space_publish_to(f->space, &reserve);
+
+    uint64_t with_ballast = reserve;
+
+    (void)check(f, 1 * MIB);
+    assert_int_equal(reserve, with_ballast + 16 * MIB);
+    (void)check(f, 400 * MIB);
+    assert_int_equal(reserve, with_ballast);
+}
+
+/* Without a snapshot the log would never shrink, and the quorum would never recover by itself. */
+static void snapshot_may_use_the_room_of_control_commands(void **state)
+{
+    struct fixture *f = *state;
+
+    (void)check(f, 1 * MIB);
+    assert_int_equal(check(f, 16 * MIB), ROOM_RESERVED);
+    assert_true(raft_space_fits_snapshot(f->space, 1 * MIB));
+    assert_false(raft_space_fits_snapshot(f->space, 3 * MIB));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(ballast_is_given_up_first, setup, teardown),
+        cmocka_unit_test_setup_teardown(published_reserve_is_enough, setup, teardown),
+        cmocka_unit_test_setup_teardown(released_ballast_is_added_to_the_reserve, setup, teardown),
+        cmocka_unit_test_setup_teardown(snapshot_may_use_the_room_of_control_commands, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(ballast_comes_back_without_entries, setup, teardown),
         cmocka_unit_test_setup_teardown(ballast_is_synced_before_it_is_named, setup, teardown),
         cmocka_unit_test_setup_teardown(what_makes_room_goes_on, setup, teardown),

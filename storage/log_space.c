@@ -1,0 +1,276 @@
+/* storage/log_space.c -- see log_space.h. */
+#include "storage/log_space.h"
+
+#include <stdlib.h>
+
+#include "storage/log_manager.h"
+
+#define BLOCK_BYTES               UINT64_C(4096)
+#define DEFAULT_RESERVE_BYTES_MAX (UINT64_C(1) << 30)
+#define DEFAULT_RESERVE_PART      20 /* 5 % */
+/* A log may write two indexes, a producer snapshot and its leader epochs after its last append. */
+#define SMALL_FILES_BYTES (4 * BLOCK_BYTES)
+/* A full directory takes appends again when this much is free above the reserve. It is more than a
+ * batch of the default maximum size, so that the state does not change every second. */
+#define RESUME_BYTES     (UINT64_C(2) << 20)
+#define WARN_INTERVAL_MS 60000
+
+/* ---- file systems ---- */
+
+/* 0 if it is unknown. Such directories share one budget, which errs on the safe side. */
+static uint64_t device_of(const struct log_dir *d)
+{
+    struct disk_identity identity = {.device = 0};
+    struct errmsg ignored;
+
+    (void)!disk_identify(d->env, d->path, &identity, &ignored);
+    return identity.device;
+}
+
+void log_space_open(struct log_manager *m)
+{
+    uint64_t *devices = xcalloc((size_t)m->dir_count, sizeof *devices);
+    uint64_t metadata_device = device_of(m->metadata);
+
+    for (int i = 0; i < m->dir_count; i++) {
+        int first = 0;
+
+        devices[i] = device_of(&m->dirs[i]);
+        while (devices[first] != devices[i])
+            first++;
+        m->dirs[i].budget = &m->dirs[first].own_budget;
+        m->dirs[i].budget->holds_metadata = devices[i] == metadata_device;
+    }
+    free(devices);
+}
+
+/* ---- the reserve ---- */
+
+/* What the node itself may have to write while the disk is full. */
+static uint64_t own_need_bytes(const struct log_dir *d)
+{
+    const struct log_manager *m = d->manager;
+    uint64_t bytes = 0;
+
+    /* After the manager has closed, the owner of that number may be gone. */
+    if (d->budget->holds_metadata && m->options.quorum_reserve_bytes != NULL && !m->closing)
+        bytes = atomic_load(m->options.quorum_reserve_bytes);
+    for (int i = 0; i < m->dir_count; i++) {
+        if (m->dirs[i].budget == d->budget)
+            bytes += SMALL_FILES_BYTES * (uint64_t)atomic_load(&m->dirs[i].log_count);
+    }
+    return bytes;
+}
+
+struct space_reading {
+    uint64_t free_bytes, reserve_bytes;
+    uint64_t usable_bytes; /* free above the reserve */
+};
+
+/* Returns false if the file system does not report its space. Nothing is refused then: a write
+ * that does not fit fails by itself. */
+static bool read_space(const struct log_dir *d, struct space_reading *out)
+{
+    int64_t configured = d->manager->options.reserve_bytes;
+    struct disk_space space;
+    struct errmsg ignored;
+
+    *out = (struct space_reading){.usable_bytes = INT64_MAX};
+    if (disk_space(d->env, d->path, &space, &ignored) != ERR_NONE || space.total_bytes == 0)
+        return false;
+
+    uint64_t reserve =
+        configured >= 0 ? (uint64_t)configured
+                        : MIN(DEFAULT_RESERVE_BYTES_MAX, space.total_bytes / DEFAULT_RESERVE_PART);
+
+    /* The need is read after the free space: the quorum raises it before it releases its reserve
+     * file, so records never get that file's bytes. */
+    out->reserve_bytes = MAX(reserve, MIN(own_need_bytes(d), space.total_bytes / 2));
+    out->free_bytes = space.free_bytes;
+    out->usable_bytes = space.free_bytes - MIN(space.free_bytes, out->reserve_bytes);
+    return true;
+}
+
+/* ---- claims ---- */
+
+static uint64_t block_ceiling(uint64_t bytes)
+{
+    return (bytes + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES;
+}
+
+/* Adds at most `wanted` bytes to the log's preallocation, in whole blocks (B2). Returns how many. A
+ * log gets no more than an equal share, so that the first busy logs leave some to later ones. */
+static uint64_t grant_preallocation(struct log *l, uint64_t wanted, uint64_t usable_bytes)
+{
+    struct space_budget *b = l->dir->budget;
+    uint64_t own = atomic_load(&l->preallocated_bytes), sum = atomic_load(&b->preallocated_bytes);
+    uint64_t bound = log_space_preallocation_max(usable_bytes);
+    uint64_t share = bound / ((uint64_t)atomic_load(&b->preallocating_logs) + (own == 0));
+    uint64_t granted;
+
+    do {
+        granted = MIN(wanted, MIN(share - MIN(share, own), bound - MIN(bound, sum)));
+        granted -= granted % BLOCK_BYTES;
+        if (granted == 0 || atomic_load(&b->reclaims) > 0)
+            return 0;
+    } while (!atomic_compare_exchange_weak(&b->preallocated_bytes, &sum, sum + granted));
+    if (atomic_fetch_add(&l->preallocated_bytes, granted) == 0)
+        atomic_fetch_add(&b->preallocating_logs, 1);
+    return granted;
+}
+
+void log_space_lower_preallocation(struct log *l, uint64_t bytes)
+{
+    uint64_t own = atomic_load(&l->preallocated_bytes);
+
+    if (own <= bytes)
+        return;
+    atomic_store(&l->preallocated_bytes, bytes);
+    atomic_fetch_sub(&l->dir->budget->preallocated_bytes, own - bytes);
+    if (bytes == 0)
+        atomic_fetch_sub(&l->dir->budget->preallocating_logs, 1);
+}
+
+/* Registers a claim of `bytes`, and returns how much was usable before it. The claim is registered
+ * before the free space is read. So of two concurrent claims the later one counts the earlier one,
+ * either as a claim or as allocated space (B1). */
+static uint64_t register_claim(struct log *l, uint64_t bytes)
+{
+    uint64_t others = atomic_fetch_add(&l->dir->budget->claimed_bytes, bytes);
+    struct space_reading space;
+
+    (void)read_space(l->dir, &space);
+    return space.usable_bytes - MIN(space.usable_bytes, others);
+}
+
+enum err log_space_claim(struct log *l, uint64_t allocated_end, uint64_t needed_end,
+                         uint64_t wanted_end, struct space_claim *out, struct errmsg *why)
+{
+    /* The rest of a block costs no space, and saves small appends a claim each. */
+    uint64_t end = block_ceiling(MAX(allocated_end, needed_end));
+    uint64_t needed = end - block_ceiling(allocated_end);
+    uint64_t usable = register_claim(l, needed);
+
+    *out = (struct space_claim){.end = end, .claimed_bytes = needed};
+    if (needed > usable) {
+        log_space_end_claim(l, out);
+        errmsg_set(why, "%s: %llu more bytes do not fit above the reserve of the disk", l->folder,
+                   (unsigned long long)needed);
+        return ERR_NO_SPACE;
+    }
+
+    uint64_t before = atomic_load(&l->preallocated_bytes);
+    uint64_t extra =
+        grant_preallocation(l, MAX(block_ceiling(wanted_end), end) - end, usable - needed);
+
+    /* The needed bytes are registered already, so they count among the other claims here. */
+    if (extra > 0 && register_claim(l, extra) < extra) {
+        atomic_fetch_sub(&l->dir->budget->claimed_bytes, extra);
+        log_space_lower_preallocation(l, before);
+        extra = 0;
+    }
+    out->claimed_bytes += extra;
+    out->end = MIN(end + extra, MAX(wanted_end, needed_end));
+    return ERR_NONE;
+}
+
+void log_space_end_claim(struct log *l, const struct space_claim *c)
+{
+    atomic_fetch_sub(&l->dir->budget->claimed_bytes, c->claimed_bytes);
+}
+
+/* ---- a full disk ---- */
+
+static void under_structure(struct log *l, void (*fn)(struct log *l))
+{
+    mutex_lock(&l->structure);
+    fn(l);
+    mutex_unlock(&l->structure);
+}
+
+/* A log with preallocation has an open file, so it is among the active ones. */
+static void release_in(struct log_dir *d, void (*release)(struct log *l))
+{
+    size_t count;
+    struct log **active = log_dir_active_logs(d, &count);
+
+    for (size_t i = 0; i < count; i++) {
+        if (atomic_load(&active[i]->preallocated_bytes) > 0) {
+            under_structure(active[i], release);
+            log_kick(active[i]); /* the release may have failed, which must be reported */
+        }
+        log_unref(active[i]);
+    }
+    free(active);
+}
+
+void log_space_reclaim(struct log *l, void (*release)(struct log *l), void (*retry)(struct log *l))
+{
+    struct log_manager *m = l->dir->manager;
+    struct space_budget *b = l->dir->budget;
+
+    atomic_fetch_add(&b->reclaims, 1);
+    for (int i = 0; i < m->dir_count && atomic_load(&b->preallocated_bytes) > 0; i++) {
+        if (m->dirs[i].budget == b)
+            release_in(&m->dirs[i], release);
+    }
+    under_structure(l, retry);
+    atomic_fetch_sub(&b->reclaims, 1);
+}
+
+static void set_full(struct log_dir *d, const struct space_reading *space)
+{
+    if (!atomic_exchange(&d->below_reserve, true))
+        log_warn(d->logger, "storage",
+                 "log directory %s is full: %llu MiB are free and the reserve is %llu MiB; appends "
+                 "are refused until you free space, shorten the retention or delete records",
+                 d->path, (unsigned long long)(space->free_bytes >> 20),
+                 (unsigned long long)(space->reserve_bytes >> 20));
+}
+
+void log_space_refuse(struct log *l, uint64_t bytes)
+{
+    struct space_budget *b = l->dir->budget;
+    uint64_t now_ns = env_now_ns(l->env);
+    struct space_reading space;
+    char name[288];
+
+    atomic_store(&b->refused, true);
+    (void)read_space(l->dir, &space);
+    if (space.usable_bytes < RESUME_BYTES) {
+        set_full(l->dir, &space);
+    } else if (now_ns >= atomic_load(&b->warn_after_ns)) {
+        atomic_store(&b->warn_after_ns, after_ms(now_ns, WARN_INTERVAL_MS));
+        log_name(l, name);
+        log_warn(l->logger, "storage",
+                 "%s: an append of %llu bytes was refused, because log directory %s has no space "
+                 "for it; free some space or check the disk quota (logged once a minute)",
+                 name, (unsigned long long)bytes, l->dir->path);
+    }
+}
+
+bool log_space_tick(struct log_dir *d)
+{
+    struct space_reading space;
+    bool known = read_space(d, &space);
+    uint64_t preallocated = atomic_load(&d->budget->preallocated_bytes);
+
+    /* If releasing the preallocation is enough to restore the reserve, nothing is refused (B3). */
+    if (known && space.free_bytes + preallocated <= space.reserve_bytes)
+        set_full(d, &space);
+    else if (space.usable_bytes >= RESUME_BYTES && atomic_exchange(&d->below_reserve, false))
+        log_info(d->logger, "storage", "log directory %s: there is room again", d->path);
+
+    bool full = atomic_load(&d->below_reserve);
+
+    if (atomic_exchange(&d->budget->refused, false) || full)
+        atomic_store(&d->manager->needs_space, true);
+    if (full)
+        return true;
+    /* Logs whose append was refused may try again. Epoch 0 means "not refused" and is skipped. */
+    if (atomic_fetch_add(&d->space_epoch, 1) == UINT32_MAX)
+        atomic_store(&d->space_epoch, 1);
+    /* The bound falls as the disk fills. Twice the bound keeps busy logs from releasing and
+     * preallocating every second. */
+    return preallocated > 2 * log_space_preallocation_max(space.usable_bytes);
+}

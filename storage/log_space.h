@@ -1,0 +1,70 @@
+/* storage/log_space.h -- one space budget for each file system that holds log directories.
+ *
+ * Every byte of a segment is claimed here before it is allocated. A claim has two parts: the bytes
+ * that a waiting append needs, and preallocation for later appends. docs/disk-space.md explains the
+ * rules to operators.
+ *
+ * Invariants
+ *  B1  A claim is granted only if the reserve stays free after it and after all claims in progress.
+ *  B2  Preallocation is granted only while the sum over all logs of the file system stays within
+ *      log_space_preallocation_max().
+ *  B3  Before an append is refused for lack of space, all logs of the file system release their
+ *      preallocation and the claim is tried again.
+ *
+ * Thread: pool threads. The budget has no lock, so that a slow statvfs delays only its caller.
+ */
+#ifndef FLUXMQ_STORAGE_LOG_SPACE_H
+#define FLUXMQ_STORAGE_LOG_SPACE_H
+
+#include "protocol/base/env.h"
+
+struct log;
+struct log_dir;
+struct log_manager;
+
+struct space_budget {
+    bool holds_metadata;                 /* metadata.log.dir is on this file system */
+    _Atomic uint64_t claimed_bytes;      /* granted, and perhaps not yet allocated */
+    _Atomic uint64_t preallocated_bytes; /* the sum of log.preallocated_bytes */
+    _Atomic int preallocating_logs;      /* logs that have a part in that sum */
+    _Atomic int reclaims;                /* in progress; no preallocation is granted meanwhile */
+    _Atomic bool refused;                /* an append was refused since the last tick */
+    _Atomic uint64_t warn_after_ns;      /* limits the warnings about batches that do not fit */
+};
+
+struct space_claim {
+    uint64_t end;           /* the file may be allocated up to here */
+    uint64_t claimed_bytes; /* this claim's part of space_budget.claimed_bytes */
+};
+
+/* The bound of B2, given how many bytes records may still take, preallocated ones included. */
+static inline uint64_t log_space_preallocation_max(uint64_t usable_bytes)
+{
+    return MIN(usable_bytes / 8, UINT64_C(1) << 30);
+}
+
+/* Gives directories on the same file system the same budget. Called once, before any log is open.
+ */
+void log_space_open(struct log_manager *m);
+
+/* Claims the space to extend a file of the log from `allocated_end` to at least `needed_end`, and
+ * to at most `wanted_end`. Returns ERR_NO_SPACE if `needed_end` would break B1. After a success the
+ * caller allocates and then calls log_space_end_claim(). Under `structure`. */
+MUST_USE enum err log_space_claim(struct log *l, uint64_t allocated_end, uint64_t needed_end,
+                                  uint64_t wanted_end, struct space_claim *out, struct errmsg *why);
+void log_space_end_claim(struct log *l, const struct space_claim *c);
+/* The log now has at most `bytes` of preallocation. Under `structure`. */
+void log_space_lower_preallocation(struct log *l, uint64_t bytes);
+
+/* B3: calls release() for each log that has preallocation on the file system of `l`, and then
+ * retry() for `l`, each under that log's `structure`. The caller holds no lock. */
+void log_space_reclaim(struct log *l, void (*release)(struct log *l), void (*retry)(struct log *l));
+/* An append of `bytes` was refused. The directory becomes full, unless smaller batches still fit.
+ */
+void log_space_refuse(struct log *l, uint64_t bytes);
+
+/* Once a second: decides whether the directory is full. Returns true if its logs must release
+ * their preallocation. */
+bool log_space_tick(struct log_dir *d);
+
+#endif

@@ -1,0 +1,313 @@
+/* The space budget of a file system (storage/log_space.h). The files are real; the disk's size is
+ * made up, and its free space follows from the blocks that the files take. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include <cmocka.h>
+
+#include "storage/log_manager.h"
+#include "tests/support/log_fixture.h"
+
+#define MIB         (UINT64_C(1) << 20)
+#define LOG_COUNT   8
+#define BATCH_BYTES 100000
+#define RESERVE     (8 * MIB)
+
+struct fixture {
+    struct log_fixture base;
+    char second_dir[512];
+    struct log *logs[LOG_COUNT]; /* in both directories; base.log is one of them */
+    uint64_t total_bytes, foreign_bytes;
+};
+
+struct walk {
+    struct env *env;
+    const char *path;
+    uint64_t allocated_bytes;
+};
+
+/* Counts segments only, so that the tests can say to the byte what records take. */
+static void add_entry(void *ctx, const struct dir_entry *e)
+{
+    struct walk *w = ctx;
+    char path[1024];
+    struct errmsg why;
+    struct stat st;
+
+    (void)snprintf(path, sizeof path, "%s/%s", w->path, e->name);
+    if (e->is_dir) {
+        struct walk below = {.env = w->env, .path = path};
+
+        assert_int_equal(dir_list(w->env, path, add_entry, &below, &why), ERR_NONE);
+        w->allocated_bytes += below.allocated_bytes;
+    } else if (strstr(e->name, ".log") != NULL && stat(path, &st) == 0) {
+        w->allocated_bytes += (uint64_t)st.st_blocks * 512;
+    }
+}
+
+static uint64_t allocated_bytes(struct fixture *f)
+{
+    struct walk w = {.env = &f->base.t.env, .path = f->base.t.dir};
+    struct errmsg why;
+
+    assert_int_equal(dir_list(w.env, w.path, add_entry, &w, &why), ERR_NONE);
+    return w.allocated_bytes;
+}
+
+static uint64_t free_bytes(struct fixture *f)
+{
+    return f->total_bytes - MIN(f->total_bytes, allocated_bytes(f) + f->foreign_bytes);
+}
+
+static enum err small_disk(struct env *env, const char *path, struct disk_space *out,
+                           struct errmsg *why)
+{
+    struct fixture *f = CONTAINER_OF(env, struct fixture, base.t.env);
+
+    (void)path;
+    (void)why;
+    *out = (struct disk_space){.total_bytes = f->total_bytes, .free_bytes = free_bytes(f)};
+    return ERR_NONE;
+}
+
+static uint64_t preallocated_bytes(const struct fixture *f)
+{
+    uint64_t bytes = 0;
+
+    for (int i = 0; i < LOG_COUNT; i++) {
+        const struct segment *s = log_active(f->logs[i]);
+
+        if (s != NULL && s->file != NULL)
+            bytes += file_ready_end(s->file) - s->size_bytes;
+    }
+    return bytes;
+}
+
+static int setup(void **state)
+{
+    struct fixture *f = xcalloc(1, sizeof *f);
+    struct log_fixture *b = &f->base;
+    struct errmsg why;
+
+    log_fixture_init(b);
+    b->dirs[1] = test_env_path(&b->t, f->second_dir, "second");
+    b->dir_count = 2;
+    b->config.segment_bytes = 1 << 30;
+    b->reserve_bytes = RESERVE;
+    b->t.disk.space = small_disk;
+    f->total_bytes = 32 * MIB;
+    log_fixture_open(b);
+    for (int i = 0; i < LOG_COUNT; i++) {
+        struct log_identity id = b->id;
+
+        id.partition = i;
+        assert_int_equal(log_manager_create(b->manager, &id, &b->config, &f->logs[i], &why),
+                         ERR_NONE);
+    }
+    *state = f;
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    struct fixture *f = *state;
+
+    f->base.log = f->logs[0];
+    for (int i = 0; i < LOG_COUNT; i++)
+        log_unref(f->logs[i]);
+    log_fixture_deinit(&f->base);
+    free(f);
+    return 0;
+}
+
+static enum err append(struct fixture *f, int log, uint64_t bytes)
+{
+    f->base.log = f->logs[log];
+    return log_fixture_append(&f->base, .records = 1, .value_bytes = (int)bytes,
+                              .timestamp_ms = f->base.t.unix_ms);
+}
+
+static void pass_seconds(struct fixture *f, int seconds)
+{
+    for (int i = 0; i < seconds; i++) {
+        test_env_advance_ms(&f->base.t, 1000);
+        (void)test_env_run(&f->base.t);
+    }
+}
+
+static bool is_full(const struct fixture *f, int log)
+{
+    return atomic_load(&f->logs[log]->dir->below_reserve);
+}
+
+/* Appends to all logs in turn. Returns the log whose append was refused. */
+static int fill(struct fixture *f)
+{
+    for (int i = 0;; i++) {
+        assert_in_range(i, 0, f->total_bytes / BATCH_BYTES);
+        if (append(f, i % LOG_COUNT, BATCH_BYTES) != ERR_NONE)
+            return i % LOG_COUNT;
+        assert_true(free_bytes(f) >= RESERVE);
+    }
+}
+
+static void write_rounds(struct fixture *f, int rounds)
+{
+    for (int i = 0; i < rounds * LOG_COUNT; i++)
+        assert_int_equal(append(f, i % LOG_COUNT, BATCH_BYTES), ERR_NONE);
+}
+
+/* The clock stands still here, so the rate is as high as it can be. */
+static void burst_preallocates_less_than_it_wrote(void **state)
+{
+    struct fixture *f = *state;
+
+    f->total_bytes = 1000000 * MIB;
+    write_rounds(f, 5);
+    assert_in_range(preallocated_bytes(f), 1, 5 * LOG_COUNT * BATCH_BYTES);
+}
+
+/* B2: the two directories are on one file system, so they have one bound. */
+static void preallocation_is_bounded_per_file_system(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_ptr_not_equal(f->logs[0]->dir, f->logs[1]->dir);
+    for (int i = 0; i < 25 * LOG_COUNT; i++) {
+        assert_int_equal(append(f, i % LOG_COUNT, BATCH_BYTES), ERR_NONE);
+        assert_true(preallocated_bytes(f) <= log_space_preallocation_max(f->total_bytes - RESERVE));
+    }
+    assert_ptr_equal(f->logs[0]->dir->budget, f->logs[1]->dir->budget);
+    pass_seconds(f, 2 * IDLE_TICKS_MAX);
+    assert_int_equal(atomic_load(&f->logs[0]->dir->budget->preallocated_bytes), 0);
+    assert_int_equal(atomic_load(&f->logs[0]->dir->budget->preallocating_logs), 0);
+}
+
+/* B1, B3: no tick comes in between, and the records get all the space above the reserve. */
+static void records_fill_the_disk_up_to_the_reserve(void **state)
+{
+    struct fixture *f = *state;
+    int refused = fill(f);
+
+    assert_true(is_full(f, refused));
+    assert_in_range(free_bytes(f), RESERVE, RESERVE + BATCH_BYTES + 4096);
+    assert_true(preallocated_bytes(f) < LOG_COUNT * UINT64_C(4096));
+    pass_seconds(f, 3);
+    assert_true(is_full(f, refused));
+    f->total_bytes += 4 * MIB;
+    pass_seconds(f, 1);
+    assert_int_equal(append(f, refused, BATCH_BYTES), ERR_NONE);
+}
+
+/* B3 */
+static void preallocation_of_other_logs_is_released_for_an_append(void **state)
+{
+    struct fixture *f = *state;
+
+    f->total_bytes = 1000 * MIB;
+    write_rounds(f, 20);
+    assert_true(preallocated_bytes(f) > 2 * MIB);
+
+    uint64_t batch_bytes = preallocated_bytes(f) - BATCH_BYTES;
+
+    f->foreign_bytes = free_bytes(f) - RESERVE;
+    assert_int_equal(append(f, 0, batch_bytes), ERR_NONE);
+    assert_true(free_bytes(f) >= RESERVE);
+}
+
+static void batch_that_does_not_fit_stops_no_smaller_ones(void **state)
+{
+    struct fixture *f = *state;
+
+    f->foreign_bytes = free_bytes(f) - RESERVE - 3 * MIB;
+    assert_int_equal(append(f, 0, 4 * MIB), ERR_KAFKA_STORAGE_ERROR);
+    assert_ptr_equal(f->logs[0]->dir, f->logs[2]->dir);
+    assert_int_equal(append(f, 2, BATCH_BYTES), ERR_NONE);
+    pass_seconds(f, 1);
+    assert_int_equal(append(f, 0, BATCH_BYTES), ERR_NONE);
+}
+
+static void follower_stays_out_of_the_reserve(void **state)
+{
+    struct fixture *f = *state;
+
+    f->foreign_bytes = free_bytes(f) - RESERVE;
+    assert_int_equal(log_fixture_follow(&f->base, 0), ERR_KAFKA_STORAGE_ERROR);
+    assert_int_equal(free_bytes(f), RESERVE);
+}
+
+static void reserve_grows_with_the_need_of_the_quorum(void **state)
+{
+    struct fixture *f = *state;
+    static const _Atomic uint64_t quorum_bytes = 12 * MIB;
+
+    f->base.manager->options.quorum_reserve_bytes = &quorum_bytes;
+    (void)fill(f);
+    assert_in_range(free_bytes(f), 12 * MIB, 13 * MIB);
+}
+
+/* The next regular check is 300 s away. */
+static void full_disk_applies_a_shorter_retention_at_once(void **state)
+{
+    struct fixture *f = *state;
+
+    pass_seconds(f, 31);
+
+    int refused = fill(f);
+
+    f->base.config.retention_ms = 1;
+    log_configure(f->logs[3], &f->base.config);
+    pass_seconds(f, 5);
+    assert_int_equal(append(f, refused, BATCH_BYTES), ERR_NONE);
+}
+
+/* file.delete.delay.ms is 60 s. */
+static void full_disk_removes_a_deleted_partition_at_once(void **state)
+{
+    struct fixture *f = *state;
+    int refused = fill(f);
+
+    log_manager_delete(f->base.manager, f->logs[(refused + 1) % LOG_COUNT]);
+    pass_seconds(f, 5);
+    assert_int_equal(append(f, refused, BATCH_BYTES), ERR_NONE);
+}
+
+/* A reader was given the bytes that go, so the truncation has to copy what stays. */
+static void truncation_by_copy_stays_out_of_the_reserve(void **state)
+{
+    struct fixture *f = *state;
+
+    for (int i = 0; i < 10; i++)
+        assert_int_equal(append(f, 0, BATCH_BYTES), ERR_NONE);
+    assert_int_equal(log_fixture_read(&f->base, 0, INT64_MAX, 10 * MIB), 10);
+    f->foreign_bytes = free_bytes(f) - RESERVE;
+    assert_int_equal(log_truncate(f->logs[0], 9), ERR_KAFKA_STORAGE_ERROR);
+    assert_null(log_offline_reason(f->logs[0]));
+    f->foreign_bytes = 0;
+    assert_int_equal(log_truncate(f->logs[0], 9), ERR_NONE);
+    assert_int_equal(log_end_offset(f->logs[0]), 9);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(burst_preallocates_less_than_it_wrote),
+        TEST(preallocation_is_bounded_per_file_system),
+        TEST(records_fill_the_disk_up_to_the_reserve),
+        TEST(preallocation_of_other_logs_is_released_for_an_append),
+        TEST(batch_that_does_not_fit_stops_no_smaller_ones),
+        TEST(follower_stays_out_of_the_reserve),
+        TEST(reserve_grows_with_the_need_of_the_quorum),
+        TEST(full_disk_applies_a_shorter_retention_at_once),
+        TEST(full_disk_removes_a_deleted_partition_at_once),
+        TEST(truncation_by_copy_stays_out_of_the_reserve),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
