@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "broker/cli.h"
+#include "broker/cli_predecessor.h"
 #include "broker/config.h"
 #include "broker/env_uv.h"
 #include "broker/http/http.h"
@@ -341,6 +342,7 @@ static int run(struct process *p, const struct config_arguments *a)
     CHECK(sem_init(&p->stopped, 0, 0) == 0);
 
     o.env = p->env;
+    wait_for_predecessor(p->config, &p->logger);
 
     enum err e = node_start(&o, &p->node, &why);
 

@@ -24,7 +24,8 @@
 /* Controlled shutdown: asked, carried out, followed, told. */
 struct leaving {
     bool begun, over;
-    int64_t led; /* partitions, when it began */
+    bool handed_over; /* it only waits for clients to hear of the new leaders */
+    int64_t led;      /* partitions, when it began */
     uint64_t deadline_ns, leader_seen_ns;
     struct loop_timer timer;
     struct message followed;
@@ -1155,9 +1156,10 @@ static void on_leave_tick(struct loop_timer *t)
     if (quorum.leader_id >= 0)
         m->leaving.leader_seen_ns = now_ns;
     if (now_ns >= m->leaving.deadline_ns)
-        leave_over(m, "its time is over");
+        leave_over(m,
+                   m->leaving.handed_over ? "complete" : "timed out before the leaders were moved");
     else if (now_ns - m->leaving.leader_seen_ns >= LEADERLESS_NS)
-        leave_over(m, "nobody leads the quorum");
+        leave_over(m, "not possible, because the metadata quorum has no leader");
     else
         loop_timer_set(t, now_ns + LEAVE_TICK_NS);
 }
@@ -1178,11 +1180,13 @@ static void on_leave_followed(struct message *msg)
         moved = moved || (b->id != m->node->config->node_id && !b->fenced && !b->controller_only);
     image_unref(image);
     if (l->led == 0 || !moved) {
-        leave_over(m, l->led == 0 ? "it led nothing" : "nobody could take over");
+        leave_over(m, l->led == 0 ? "complete; this node led no partition"
+                                  : "no other broker is available to lead its partitions");
         return;
     }
     log_info(m->node->logger, "node", "controlled shutdown: %lld leaders given up",
              (long long)l->led);
+    l->handed_over = true;
     l->deadline_ns = env_now_ns(m->node->env) + LINGER_NS;
 }
 

@@ -205,6 +205,15 @@ static void join_when_loaded(struct node *n)
     membership_join(p->membership);
 }
 
+static void report_metadata(struct node *n)
+{
+    struct image *i = image_slot_acquire(&n->images);
+
+    log_info(n->logger, "node", "cluster metadata: %d topics, %" PRId64 " partitions, %d brokers",
+             image_topic_count(i), image_partition_count(i), image_broker_count(i));
+    image_unref(i);
+}
+
 static void on_joined(void *ctx)
 {
     struct node *n = ctx;
@@ -212,6 +221,7 @@ static void on_joined(void *ctx)
 
     if (n->config->adopt_log_dirs)
         log_manager_set_aside_strays(n->logs, claim_folder, n);
+    report_metadata(n);
     log_manager_start(n->logs);
     loop_post(n->workers[0]->loop, &p->accept_listeners);
     atomic_store(&p->ready, true);

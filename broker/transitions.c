@@ -178,6 +178,22 @@ static bool is_on_failed_disk(const struct node *n, const struct partition_image
     return failed;
 }
 
+/* D7: a replica that the metadata places in a log directory never begins again without a word. */
+static void report_if_new(const struct node *n, const struct partition_image *p, struct log *l)
+{
+    const struct log_identity *id = log_identity(l);
+
+    if (log_reached_before(l) >= 0 || log_offline_reason(l) != NULL ||
+        uuid_is_zero(replica_directory(p, n->config->node_id)))
+        return;
+    log_warn(n->logger, "node",
+             "%s-%d is in none of log.dirs, so this replica begins empty. Unless it was assigned "
+             "while the node was stopped, its directory was removed or its disk is missing, and %s",
+             id->topic, id->partition,
+             p->replica_count > 1 ? "its records are fetched again from the leader"
+                                  : "no other replica has its records");
+}
+
 static void follow_partition(struct node *n, const struct transition *x,
                              const struct topic_image *t, int32_t partition, bool is_new,
                              const struct topic_rules *rules)
@@ -205,6 +221,8 @@ static void follow_partition(struct node *n, const struct transition *x,
         }
         if (x->again)
             log_info(n->logger, "node", "%s-%d is created now", id.topic, partition);
+        if (x->before == NULL && !x->again)
+            report_if_new(n, p, l);
         log_configure(l, &rules->settings.log);
         r = replica_manager_add(n->replicas, l, log_checkpointed_high_watermark(l));
         configure_replica(r, partition, rules);

@@ -161,6 +161,57 @@ static void sync_parents(struct log_dir *d)
     }
 }
 
+/* The i-th log directory, if it is not `d` and this node holds its lock; else NULL. */
+static const struct log_dir *other_held(const struct log_dir *d, int i)
+{
+    const struct log_dir *other = &d->manager->dirs[i];
+
+    return other != d && other->lock_file != NULL ? other : NULL;
+}
+
+/* The lock is taken: either by this node under another path, or by another process (D1). */
+static enum err explain_lock(const struct log_dir *d, struct errmsg *why)
+{
+    struct dir_entry mine, theirs;
+    bool known = log_dir_find_entry(d, FILE_LOCK, &mine) && mine.inode != 0;
+
+    for (int i = 0; known && i < d->manager->dir_count; i++) {
+        const struct log_dir *other = other_held(d, i);
+
+        if (other == NULL || !log_dir_find_entry(other, FILE_LOCK, &theirs) ||
+            theirs.device != mine.device || theirs.inode != mine.inode)
+            continue;
+        errmsg_set(why, "%s and %s are the same directory: %s", other->path, d->path,
+                   d->index >= 0 ? "list it once in log.dirs"
+                                 : "give metadata.log.dir the path that log.dirs uses");
+        return ERR_CONFIG;
+    }
+    errmsg_set(why,
+               "%s/" FILE_LOCK
+               ": locked by another process. Stop the broker or tool that uses this "
+               "directory, or give this node a directory of its own",
+               d->path);
+    return ERR_IO; /* nothing is wrong with the configuration */
+}
+
+/* The cluster knows where a replica is by the directory id, so two directories cannot share one. */
+static enum err refuse_copy(const struct log_dir *d, struct errmsg *why)
+{
+    for (int i = 0; d->index >= 0 && i < d->manager->dir_count; i++) {
+        const struct log_dir *other = other_held(d, i);
+
+        if (other == NULL || uuid_is_zero(&d->meta.directory_id) ||
+            !uuid_eq(&other->meta.directory_id, &d->meta.directory_id))
+            continue;
+        errmsg_set(why,
+                   "%s and %s have the same directory.id in " FILE_META
+                   ", so one is a copy of the other: keep only one of them in log.dirs",
+                   other->path, d->path);
+        return ERR_CONFIG;
+    }
+    return ERR_NONE;
+}
+
 /* Makes it, takes its lock (D1) and reads whose it is. */
 static enum err take_dir(struct log_dir *d, struct errmsg *why)
 {
@@ -177,11 +228,13 @@ static enum err take_dir(struct log_dir *d, struct errmsg *why)
     (void)log_dir_path(d, FILE_LOCK, path);
     e = disk_lock(d->env, path, &d->lock_file, why);
     if (e == ERR_EXISTS)
-        return ERR_IO; /* D1: another process has it: nothing is wrong with the configuration */
+        return explain_lock(d, why);
     if (e == ERR_NONE)
         e = read_meta(d, why);
     if (e == ERR_NONE && d->has_meta)
         e = check_meta(d->manager, d, why);
+    if (e == ERR_NONE && d->has_meta)
+        e = refuse_copy(d, why);
     if (e == ERR_NONE && !d->has_meta)
         sync_parents(d);
     return e;
@@ -359,7 +412,7 @@ static bool same_path(const char *a, const char *b)
     return x.len == 0 && y.len == 0;
 }
 
-enum err log_manager_open_metadata_dir(struct log_manager *m, const char *path, struct errmsg *why)
+static enum err take_metadata_dir(struct log_manager *m, const char *path, struct errmsg *why)
 {
     struct log_dir *d;
 
@@ -387,6 +440,35 @@ enum err log_manager_open_metadata_dir(struct log_manager *m, const char *path, 
     if (e == ERR_NONE && m->cluster_id[0] == '\0')
         (void)snprintf(m->cluster_id, sizeof m->cluster_id, "%s", d->meta.cluster_id);
     return e;
+}
+
+/* metadata.log.dir defaults to the first of log.dirs, so a change of their order moves it. */
+static enum err refuse_moved_metadata(const struct log_manager *m, struct errmsg *why)
+{
+    struct dir_entry e;
+
+    if (!log_manager_had_raft_files(m) || (m->dir_count == 1 && m->metadata_apart == NULL) ||
+        log_dir_find_entry(m->metadata, RAFT_FOLDER, &e))
+        return ERR_NONE;
+    for (int i = 0; i < m->dir_count; i++) {
+        const struct log_dir *d = other_held(m->metadata, i);
+
+        if (d == NULL || !log_dir_find_entry(d, RAFT_FOLDER, &e))
+            continue;
+        errmsg_set(why,
+                   "the metadata log (" RAFT_FOLDER ") is in %s, but metadata.log.dir, which "
+                   "defaults to the first of log.dirs, is %s: set metadata.log.dir=%s",
+                   d->path, m->metadata->path, d->path);
+        return ERR_CONFIG;
+    }
+    return ERR_NONE;
+}
+
+enum err log_manager_open_metadata_dir(struct log_manager *m, const char *path, struct errmsg *why)
+{
+    enum err e = take_metadata_dir(m, path, why);
+
+    return e == ERR_NONE ? refuse_moved_metadata(m, why) : e;
 }
 
 const struct uuid *log_manager_metadata_directory_id(const struct log_manager *m)
