@@ -7,8 +7,10 @@
 
 #include "broker/handlers/admin.h"
 #include "broker/handlers/handlers.h"
+#include "broker/handlers/metadata_hold.h"
 #include "broker/handlers/target.h"
 #include "broker/node.h"
+#include "protocol/base/hmap.h"
 #include "protocol/own_tags.h"
 #include "raft-meta/fsm.h"
 
@@ -389,7 +391,7 @@ void handle_metadata(struct request *r)
     if (command != NULL)
         request_propose(r, command, AUTO_CREATE_TIMEOUT_MS, on_auto_created);
     else
-        send_metadata(r);
+        metadata_hold(r, wants_all(r), send_metadata);
 }
 
 /* ---- DescribeTopicPartitions (KIP-966): pages of topics sorted by name ---- */
@@ -575,6 +577,44 @@ static bool tell_state(struct request *r, const struct broker_image *b,
                        &s);
 }
 
+/* Only 32 bits are shown, because the incarnation also authenticates the node's fetches. */
+static uint32_t process_of(const struct uuid *incarnation)
+{
+    return (uint32_t)hash_bytes(0, incarnation->b, sizeof incarnation->b);
+}
+
+/* For `fluxmq status`, which sends the same tag. False: there is no memory. */
+static bool add_members(struct request *r, const struct image *i)
+{
+    const struct describe_cluster_request *in = r->body;
+    struct describe_cluster_response *out = r->response;
+    struct peer_members all;
+    int32_t n = 0;
+
+    if (own_tag_find(in->unknown_tags, OWN_TAG_MEMBERS) == NULL)
+        return true;
+    codec_init(&peer_members_desc, &all);
+    if (!CODEC_ARRAY(&r->arena, all.members, image_broker_count(i), peer_members_peer_member))
+        return false;
+    for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
+         b = image_broker_next(i, b->id)) {
+        struct peer_members_peer_member *m = &all.members.v[n++];
+
+        m->node_id = b->id;
+        m->process = process_of(&b->incarnation);
+        m->controller_only = b->controller_only;
+        m->fenced = b->fenced;
+        m->shutting_down = b->in_controlled_shutdown;
+        m->for_ms = MAX(request_unix_ms(r) - b->state_ms, (int64_t)0);
+        m->cause = b->fence_cause;
+        if (b->id == r->home->config->node_id) {
+            all.node_id = b->id;
+            all.process = m->process;
+        }
+    }
+    return own_tag_put(&r->arena, &out->unknown_tags, OWN_TAG_MEMBERS, &peer_members_desc, &all);
+}
+
 void handle_describe_cluster(struct request *r)
 {
     const struct describe_cluster_request *in = r->body;
@@ -620,5 +660,8 @@ void handle_describe_cluster(struct request *r)
             return;
         }
     }
-    request_send(r);
+    if (add_members(r, i))
+        request_send(r);
+    else
+        request_overflow(r);
 }

@@ -4,6 +4,7 @@
  * change of voters is one command that says what is wanted, and the quorum's leader carries it out
  * (raft-meta/raft_members.c): the answer waits until this node's image shows how it ended.
  */
+#include <string.h>
 #include <strings.h>
 
 #include "broker/handlers/admin.h"
@@ -19,8 +20,17 @@
 static struct str controller_listener_name(const struct request *r)
 {
     const struct listener_config *l = config_controller_listener(r->home->config);
+    struct str names = config_value(r->home->config, NULL, "controller.listener.names");
+    const char *comma = names.len > 0 ? memchr(names.ptr, ',', (size_t)names.len) : NULL;
 
-    return l != NULL ? str_from(l->name) : STR_LIT("CONTROLLER");
+    if (l != NULL)
+        return str_from(l->name);
+    /* A broker that is not a controller has only the name. */
+    if (comma != NULL)
+        names.len = (int32_t)(comma - names.ptr);
+    while (names.len > 0 && names.ptr[names.len - 1] == ' ')
+        names.len--;
+    return names.len > 0 ? names : STR_LIT("CONTROLLER");
 }
 
 /* ---- DescribeQuorum: our raft group under the name of Kafka's metadata partition ---- */

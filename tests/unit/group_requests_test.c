@@ -39,6 +39,12 @@ void request_propose(struct request *r, MetaCommand *command, int32_t timeout_ms
     fail();
 }
 
+void request_park(struct request *r, uint64_t deadline_ns, void (*resume)(struct request *r))
+{
+    fixture_of(r)->t.now_ns = deadline_ns;
+    request_post(r, resume);
+}
+
 const struct image *request_image(const struct request *r)
 {
     return fixture_of(r)->m->image;
@@ -588,6 +594,22 @@ static void a_dead_node_is_listed_a_moment_longer(void **state)
     assert_int_equal(brokers_told(f, true), 1);
 }
 
+/* metadata_hold_test.c has the rules. */
+static void metadata_waits_for_a_lost_leader(void **state)
+{
+    struct fixture *f = *state;
+    struct metadata_request *in = request(f, API_METADATA, 12);
+    uint64_t began_ns = f->t.now_ns;
+
+    assert_int_equal(meta_do(f->m, unfence(f->m, 2)), ERR_NONE);
+    assert_int_equal(meta_do(f->m, create_topic("spread", 4, 1)), ERR_NONE);
+    in->topics.n = -1;
+    f->r.conn = (struct conn *)f;
+    lost_links_on_lost(&f->node.lost_links, 2, began_ns);
+    (void)ask(f, handle_metadata);
+    assert_int_equal(f->t.now_ns - began_ns, LOST_LINK_NS);
+}
+
 /* A list of all that a large cluster has takes long, in which the worker serves others. */
 static void long_lists_are_made_on_the_pool(void **state)
 {
@@ -681,6 +703,7 @@ int main(void)
         T(transactions_are_refused_for_good),
         T(syncs_name_their_protocol),
         T(a_dead_node_is_listed_a_moment_longer),
+        T(metadata_waits_for_a_lost_leader),
         T(long_lists_are_made_on_the_pool),
         T(offsets_of_all_groups_are_told),
     };
