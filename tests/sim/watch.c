@@ -7,6 +7,7 @@
 #include "raft-meta/snapshot.h"
 #include "replication/replica_manager.h"
 #include "storage/log.h"
+#include "tests/sim/watch_time.h"
 
 #define LOOK_NS           SIM_MS(40)
 #define UNHARMED_NS       SIM_S(10) /* longer than any session */
@@ -66,6 +67,7 @@ struct watch {
     struct view views[NODES_MAX + 1];
     uint64_t unfenced_ns[NODES_MAX + 1]; /* since when in this life; 0: it is fenced */
     int64_t unclean_elections;
+    struct time_watch time;
     char complaint[500];
 };
 
@@ -502,6 +504,7 @@ static void watch_once(struct watch *w, bool digests)
     if (image != NULL) {
         for (int node = 1; node <= w->run->node_count; node++)
             check_session(w, image, node);
+        time_watch_look(&w->time, w->run, image);
         for (; w->unclean_elections < image_unclean_elections(image); w->unclean_elections++)
             sim_count(sim_of(w), "election: of a last known leader");
         for (const struct topic_image *t = image_topic_next(image, STR_NULL); t != NULL;
