@@ -445,6 +445,9 @@ const struct config_key config_broker_keys[] = {
              "Age to which Kafka trims the metadata log and its snapshots."),
     ACCEPTED("metric.reporters", LIST, "org.apache.kafka.common.metrics.JmxReporter", "", NULL,
              DYNAMIC, "Java classes that report metrics; see metrics.listener instead."),
+    WORKS("metrics.consumergroup.series.max", INT, "10000", "[1,]", NULL, OURS,
+          "The most series that a node exports for each consumer group metric. The sum of each "
+          "group's lag is always exported."),
     WORKS("metrics.listener", STRING, "127.0.0.1:9644", "", NULL, OURS,
           "host:port of /metrics, /live and /ready; none turns them off."),
     ACCEPTED("metrics.num.samples", INT, "2", "[1,]", NULL, 0, "Samples of Kafka's rates."),

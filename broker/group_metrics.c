@@ -3,23 +3,27 @@
 #include "broker/node.h"
 #include "raft-meta/group.h"
 
-/* Clients make as many groups as they like; a scrape stays readable. */
-#define SERIES_MAX 10000
+/* Clients make as many groups as they like, so each metric but the sum per group has a limit. */
+#define SERIES_MAX_KEY "metrics.consumergroup.series.max"
 
 struct writing {
     struct node *node;
     struct metric_lines *out;
     const struct image *image;
-    int left;
+    int64_t left;
     char group[2 * METRIC_LABEL_MAX + 1];
 };
 
-static void write_all(void *ctx, struct metric_lines *out,
+static int64_t series_max(const struct node *n)
+{
+    return config_number(n->config, NULL, SERIES_MAX_KEY);
+}
+
+static void write_all(struct node *n, struct metric_lines *out,
                       void (*write)(struct writing *w, const struct group_image *g))
 {
-    struct node *n = ctx;
     struct image *i = image_slot_acquire(&n->images);
-    struct writing w = {.node = n, .out = out, .image = i, .left = SERIES_MAX};
+    struct writing w = {.node = n, .out = out, .image = i, .left = series_max(n)};
 
     for (const struct group_image *g = group_table_next(image_groups(i), STR_NULL);
          g != NULL && w.left > 0; g = group_table_next(image_groups(i), group_image_id(g))) {
@@ -35,7 +39,9 @@ static void write_all(void *ctx, struct metric_lines *out,
 struct led_offset {
     struct topic_partition at;
     struct str topic;
-    int64_t offset, lag, expiring;
+    int64_t offset, lag;
+    bool wants_expiring; /* set by the caller; it costs a look at the log's segments */
+    int64_t expiring;
 };
 
 static bool next_led(struct node *n, const struct image *i, const struct group_image *g,
@@ -58,8 +64,9 @@ static bool next_led(struct node *n, const struct image *i, const struct group_i
         out->topic = t->name;
         out->offset = o.offset;
         out->lag = MAX(view.high_watermark - o.offset, 0);
-        out->expiring =
-            MIN(log_start_soon(replica_log(r), env_unix_ms(n->env)) - o.offset, out->lag);
+        if (out->wants_expiring)
+            out->expiring =
+                MIN(log_start_soon(replica_log(r), env_unix_ms(n->env)) - o.offset, out->lag);
         replica_unref(r);
         return true;
     }
@@ -89,9 +96,24 @@ static void write_offset(struct writing *w, const struct group_image *g)
         write_led(w, &o, o.offset);
 }
 
-static void write_unread(struct writing *w, const struct group_image *g)
+/* It uses up none of the limit, so every group is written. */
+static void write_lag_sum(struct writing *w, const struct group_image *g)
 {
     struct led_offset o = {.at = TOPIC_PARTITION_FIRST};
+    bool leads_any = false;
+    double sum = 0;
+
+    while (next_led(w->node, w->image, g, &o)) {
+        leads_any = true;
+        sum += (double)o.lag;
+    }
+    if (leads_any)
+        metric_line(w->out, sum, "consumergroup=\"%s\"", w->group);
+}
+
+static void write_unread(struct writing *w, const struct group_image *g)
+{
+    struct led_offset o = {.at = TOPIC_PARTITION_FIRST, .wants_expiring = true};
 
     while (w->left > 0 && next_led(w->node, w->image, g, &o)) {
         if (o.expiring > 0)
@@ -101,7 +123,7 @@ static void write_unread(struct writing *w, const struct group_image *g)
 
 int64_t group_expiring_records(struct node *n, const struct image *i, const struct group_image *g)
 {
-    struct led_offset o = {.at = TOPIC_PARTITION_FIRST};
+    struct led_offset o = {.at = TOPIC_PARTITION_FIRST, .wants_expiring = true};
     int64_t records = 0;
 
     while (next_led(n, i, g, &o))
@@ -117,6 +139,11 @@ static void write_expiring(void *ctx, struct metric_lines *out)
 static void write_lags(void *ctx, struct metric_lines *out)
 {
     write_all(ctx, out, write_lag);
+}
+
+static void write_lag_sums(void *ctx, struct metric_lines *out)
+{
+    write_all(ctx, out, write_lag_sum);
 }
 
 static void write_current_offsets(void *ctx, struct metric_lines *out)
@@ -180,8 +207,52 @@ static void write_generations(void *ctx, struct metric_lines *out)
     write_all(ctx, out, write_generation);
 }
 
+/* ---- what the limit leaves out ---- */
+
+static void write_omitted_of(struct node *n, struct metric_lines *out, const char *per,
+                             int64_t count)
+{
+    int64_t omitted = MAX(count - series_max(n), (int64_t)0);
+
+    metric_line(out, (double)omitted, "per=\"%s\"", per);
+    if (omitted > 0 && offences_first(&n->offences, SERIES_MAX_KEY, per))
+        log_warn(n->logger, "metrics",
+                 "%lld of %lld series are left out of each consumer group metric that has one per "
+                 "%s. fluxmq_consumergroup_lag_sum still has every group. To get all series, "
+                 "raise " SERIES_MAX_KEY,
+                 (long long)omitted, (long long)count, per);
+}
+
+static void write_omitted(void *ctx, struct metric_lines *out)
+{
+    struct node *n = ctx;
+    struct image *i = image_slot_acquire(&n->images);
+    struct writing w = {.node = n, .image = i};
+    int64_t offsets = 0, groups = 0;
+
+    for (const struct group_image *g = group_table_next(image_groups(i), STR_NULL); g != NULL;
+         g = group_table_next(image_groups(i), group_image_id(g))) {
+        struct led_offset o = {.at = TOPIC_PARTITION_FIRST};
+
+        groups += is_ours(&w, g);
+        while (next_led(n, i, g, &o))
+            offsets++;
+    }
+    image_unref(i);
+    write_omitted_of(n, out, "group", groups);
+    write_omitted_of(n, out, "partition", offsets);
+}
+
 void group_metrics_register(struct node *n)
 {
+    metrics_add_family(
+        n->metrics, METRIC_GAUGE, "fluxmq_consumergroup_lag_sum",
+        "Lag of a group over all partitions that this node leads; no group is left out",
+        write_lag_sums, n);
+    metrics_add_family(n->metrics, METRIC_GAUGE, "fluxmq_group_metric_series_omitted",
+                       "Series that " SERIES_MAX_KEY
+                       " leaves out of each metric that has one per group, or per partition",
+                       write_omitted, n);
     metrics_add_family(n->metrics, METRIC_GAUGE, "kafka_consumergroup_lag",
                        "Records below the high watermark that a group has not committed",
                        write_lags, n);

@@ -10,7 +10,8 @@
 
 #include "protocol/base/check.h"
 
-#define INPUT_BYTES_MAX 65536
+#define INPUT_BYTES_MAX  65536
+#define UNSENT_BYTES_MAX (64U << 20) /* of all responses but the oldest and the newest */
 
 struct slot {
     struct evhttp_connection *connection; /* NULL: the slot is free */
@@ -81,8 +82,13 @@ static void on_give_slot(evutil_socket_t fd, short events, void *ctx)
  * is disconnected. */
 static void on_input(struct evbuffer *input, const struct evbuffer_cb_info *change, void *ctx)
 {
-    if (change->n_added > 0 && evbuffer_get_length(input) > INPUT_BYTES_MAX)
-        (void)shutdown(bufferevent_getfd(ctx), SHUT_RDWR);
+    /* Without a reset, a client that has filled the window would not learn of the close. */
+    const struct linger reset = {.l_onoff = 1, .l_linger = 0};
+
+    if (change->n_added == 0 || evbuffer_get_length(input) <= INPUT_BYTES_MAX)
+        return;
+    (void)setsockopt(bufferevent_getfd(ctx), SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+    (void)shutdown(bufferevent_getfd(ctx), SHUT_RDWR);
 }
 
 static struct bufferevent *on_accept(struct event_base *base, void *ctx)
@@ -105,8 +111,36 @@ static void on_sent(struct evhttp_request *request, void *ctx)
     ((struct slot *)ctx)->is_responding = false;
 }
 
+static size_t unsent_bytes(const struct slot *s)
+{
+    if (!s->is_responding)
+        return 0;
+    return evbuffer_get_length(
+        bufferevent_get_output(evhttp_connection_get_bufferevent(s->connection)));
+}
+
+/* A scrape of many groups is large. Clients that do not read theirs are disconnected, oldest first.
+ */
+static void bound_unsent(struct http_connections *all)
+{
+    for (;;) {
+        struct slot *oldest = NULL;
+        size_t unsent = 0;
+
+        for (struct slot *s = all->slots; s < all->slots + HTTP_CONNECTIONS_MAX; s++) {
+            unsent += unsent_bytes(s);
+            if (s->is_responding && (oldest == NULL || s->last_use < oldest->last_use))
+                oldest = s;
+        }
+        if (oldest == NULL || unsent - unsent_bytes(oldest) <= UNSENT_BYTES_MAX)
+            return;
+        evhttp_connection_free(oldest->connection);
+    }
+}
+
 void http_connections_on_request(struct http_connections *all, struct evhttp_request *request)
 {
+    bound_unsent(all);
     for (int i = 0; i < HTTP_CONNECTIONS_MAX; i++) {
         struct slot *s = &all->slots[i];
 

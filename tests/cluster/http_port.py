@@ -10,6 +10,8 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 import checks
+import group_wire
+import kafka_wire as wire
 from broker import Broker
 from checks import check
 
@@ -73,6 +75,38 @@ def is_disconnected(b, first_bytes, endless):
     return False
 
 
+def many_groups(b):
+    """60 groups with 200 offsets each. The long names make a scrape of about 11 MB."""
+    topic = "t" * 249
+    with b.connect() as conn:
+        wire.create_topics(conn, [wire.Topic(topic, 200)])
+        wire.produce(conn, topic, 7, wire.encode_batch([(None, b"v", [])] * 3))
+        for g in range(60):
+            errors = group_wire.commit(conn, f"{g:0250}", {(topic, p): 0 for p in range(200)})
+            assert not any(errors.values()), errors
+    lines = ask(b, "/metrics")[1].decode().splitlines()
+    sums = [line for line in lines if line.startswith("fluxmq_consumergroup_lag_sum{")]
+    check(len(sums) == 60 and all(line.endswith(" 3") for line in sums), "every group has its sum", len(sums))
+    check(sum(line.startswith("kafka_consumergroup_lag{") for line in lines) == 10000
+          and 'fluxmq_group_metric_series_omitted{per="partition"} 2000' in lines
+          and 'fluxmq_group_metric_series_omitted{per="group"} 0' in lines,
+          "the scrape says how many series the limit left out")
+    check(b.log_since_start().count("2000 of 12000 series are left out") == 1, "the log says so once")
+
+
+def unread_scrapes(b):
+    before = len(os.listdir(f"/proc/{b.pid}/fd"))
+    crowd = []
+    for _ in range(30):
+        crowd.append(connect(b))
+        crowd[-1].sendall(SCRAPE)
+        crowd[-1].recv(1)
+    kept = len(os.listdir(f"/proc/{b.pid}/fd")) - before
+    check(kept < 25, "the node does not keep every large scrape that is not read", kept)
+    for s in crowd:
+        s.close()
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--fluxmq", required=True)
@@ -85,6 +119,8 @@ def main():
         check(is_disconnected(b, b"POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n", b"0" * 65536),
               "an endless chunk header is refused")
         check(is_disconnected(b, b"", SCRAPE * 2000), "a client that never reads is disconnected")
+        many_groups(b)
+        unread_scrapes(b)
         check(ask(b, "/live")[0] == 200, "/live still answers")
         with connect(b):
             check(b.stop() == 0, "the node stops cleanly with a connection open")

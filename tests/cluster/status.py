@@ -114,6 +114,7 @@ def part_group(c, _):
         ((_, _, end),) = wire.list_offsets(conn, [(TOPIC, [(0, wire.LATEST)])]).values()
     check(not error and not any(left.values()), "a member joins and commits", (error, left))
     expected = ['fluxmq_consumergroup_generation{consumergroup="g",type="classic"} 1',
+                'fluxmq_consumergroup_lag_sum{consumergroup="g"} %d' % (end - 10),
                 'fluxmq_consumergroup_state{consumergroup="g",state="Stable"} 1',
                 'kafka_consumergroup_current_offset{consumergroup="g",topic="%s",partition="0"} 10' % TOPIC,
                 'kafka_consumergroup_lag{consumergroup="g",topic="%s",partition="0"} %d' % (TOPIC, end - 10),
