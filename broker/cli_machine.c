@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 enum err cli_read_file(const char *path, size_t bytes_max, char **out, size_t *size,
                        struct errmsg *why)
@@ -30,6 +31,30 @@ enum err cli_read_file(const char *path, size_t bytes_max, char **out, size_t *s
     *out = bytes;
     return ERR_NONE;
 }
+
+static enum err real_path(const char *path, char **out, struct errmsg *why)
+{
+    *out = realpath(path, NULL);
+    if (*out != NULL)
+        return ERR_NONE;
+    errmsg_set(why, "%s: %s", path, strerror(errno));
+    return ERR_IO;
+}
+
+/* A pipe or a device could block the start, or the SIGHUP that reads the configuration again. */
+static enum err read_regular_file(const char *path, size_t bytes_max, char **out, size_t *size,
+                                  struct errmsg *why)
+{
+    struct stat status;
+
+    if (stat(path, &status) == 0 && !S_ISREG(status.st_mode)) {
+        errmsg_set(why, "%s: not a regular file", path);
+        return ERR_IO;
+    }
+    return cli_read_file(path, bytes_max, out, size, why);
+}
+
+const struct config_files cli_config_files = {.real_path = real_path, .read = read_regular_file};
 
 int cli_core_count(void)
 {

@@ -8,12 +8,15 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "broker/config.h"
 #include "protocol/base/err.h"
 
 /* Up to bytes_max + 1 bytes, so that a file that is too long can be seen; *out is malloc'ed.
  * ERR_IO with "path: reason". */
 MUST_USE enum err cli_read_file(const char *path, size_t bytes_max, char **out, size_t *size,
                                 struct errmsg *why);
+
+extern const struct config_files cli_config_files;
 
 /* Cores that this process may run on, at least 1. */
 int cli_core_count(void);

@@ -1,9 +1,9 @@
 /* broker/config.c -- loading the static configuration: file, environment, command line.
  *
- * Each source only notes text (set_value); what is wrong is judged once all have spoken, so that
+ * Each source only notes text (config_set); what is wrong is judged once all have spoken, so that
  * a flag can put right what a file says. Then the values that code reads by name are filled in.
  */
-#include "broker/config_keys.h"
+#include "broker/config_sources.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -15,7 +15,6 @@
 
 /* Far more than PROPERTIES_FILE_BYTES_MAX and an argument list can need. */
 #define ARENA_BYTES_MAX ((size_t)64 * 1024 * 1024)
-#define UNKNOWN_MAX     1000
 
 /* ---- the store ---- */
 
@@ -76,23 +75,25 @@ bool config_static_bool(const struct config *c, const char *name)
     return str_eq_nocase(config_static_text(c, name), "true");
 }
 
+const char *config_source_name(const struct config *c, const struct config_static_value *v,
+                               char out[256])
+{
+    if (v->origin == ORIGIN_FILE)
+        snprintf(out, 256, "%s:%d", c->store->file, v->line);
+    else if (v->origin == ORIGIN_ENVIRONMENT)
+        snprintf(out, 256, "%s", v->variable);
+    else
+        snprintf(out, 256, "%s", v->origin == ORIGIN_OVERRIDE ? "command line" : "");
+    return out;
+}
+
 static const char *where(const struct config *c, const struct config_static_value *v,
                          const char *name, char out[512])
 {
-    switch (v->origin) {
-    case ORIGIN_FILE:
-        snprintf(out, 512, "%s:%d: %s", c->store->file, v->line, name);
-        break;
-    case ORIGIN_ENVIRONMENT:
-        snprintf(out, 512, "%s: %s", v->variable, name);
-        break;
-    case ORIGIN_OVERRIDE:
-        snprintf(out, 512, "command line: %s", name);
-        break;
-    default:
-        snprintf(out, 512, "%s", name);
-        break;
-    }
+    char source[256];
+
+    snprintf(out, 512, "%s%s%s", config_source_name(c, v, source),
+             v->origin == ORIGIN_DEFAULT ? "" : ": ", name);
     return out;
 }
 
@@ -108,51 +109,21 @@ static int by_key(const void *a, const void *b)
     return str_cmp(((const struct config_entry *)a)->key, ((const struct config_entry *)b)->key);
 }
 
-static struct config_entry *find_unknown(struct config_store *s, struct str key)
-{
-    for (int i = 0; i < s->unknown_count; i++)
-        if (str_eq(s->unknown[i].key, key))
-            return &s->unknown[i];
-    return NULL;
-}
-
-/* A key that nobody knows, or one of a listener's own: a warning, and DescribeConfigs shows that
- * it stands there. */
-static void note_unknown(struct config *c, const char *key, const char *value,
-                         const struct config_static_value *from)
+enum err config_set(struct config *c, const struct config_setting *setting, struct errmsg *why)
 {
     struct config_store *s = c->store;
-    struct config_entry *e = find_unknown(s, str_from(key));
-    char place[512];
+    struct config_static_value from = setting->from;
+    int i = config_key_index(config_trim(str_from(setting->key)));
 
-    if (e == NULL && s->unknown_count < UNKNOWN_MAX) {
-        e = &s->unknown[s->unknown_count++];
-        e->key = str_from(config_keep(s, str_from(key)));
-        where(c, from, key, place);
-        if (strncmp(key, "listener.name.", 14) == 0)
-            config_warn(s, LOG_WARN, "%s: settings of single listeners have no effect yet", place);
-        else
-            config_warn(s, LOG_WARN, "%s: unknown key, ignored", place);
-    }
-    if (e != NULL)
-        e->value = str_from(config_keep(s, str_from(value)));
-}
-
-static void set_value(struct config *c, const char *key, const char *value,
-                      struct config_static_value from)
-{
-    struct config_store *s = c->store;
-    int i = config_key_index(config_trim(str_from(key)));
-
-    if (i < 0) {
-        note_unknown(c, key, value, &from);
-        return;
-    }
+    if (i < 0)
+        return config_note_unknown(c, setting, why);
     if (from.origin == ORIGIN_FILE && s->values[i].origin == ORIGIN_FILE)
         config_warn(s, LOG_WARN, "%s:%d: %s: stands in line %d too; the last one counts", s->file,
                     from.line, config_broker_keys[i].name, s->values[i].line);
-    from.text = config_keep(s, config_trim(str_from(value)));
+    from.text = config_keep(s, config_trim(str_from(setting->value)));
     s->values[i] = from;
+    s->after_secret = config_broker_keys[i].sensitive;
+    return ERR_NONE;
 }
 
 static enum err load_file(struct config *c, const char *path, struct errmsg *why)
@@ -172,14 +143,20 @@ static enum err load_file(struct config *c, const char *path, struct errmsg *why
         errmsg_set(why, "%s: %.400s", path, reason.text);
         return ERR_CONFIG;
     }
-    for (size_t i = 0; i < p.count; i++)
-        set_value(c, p.items[i].key, p.items[i].value,
-                  (struct config_static_value){.origin = ORIGIN_FILE, .line = p.items[i].line});
+    for (size_t i = 0; err == ERR_NONE && i < p.count; i++) {
+        struct config_setting setting = {.key = p.items[i].key,
+                                         .value = p.items[i].value,
+                                         .from = {.origin = ORIGIN_FILE, .line = p.items[i].line},
+                                         .no_equals_sign = !p.items[i].has_separator};
+
+        err = config_set(c, &setting, why);
+    }
     properties_deinit(&p);
-    return ERR_NONE;
+    return err;
 }
 
-static void load_environment(struct config *c, const char *(*environment)(const char *name))
+static enum err load_environment(struct config *c, const char *(*environment)(const char *name),
+                                 struct errmsg *why)
 {
     static const char *const variables[][2] = {
         {"FLUXMQ_HOST", "host"},
@@ -200,10 +177,16 @@ static void load_environment(struct config *c, const char *(*environment)(const 
                         variables[i][0], value);
             continue;
         }
-        set_value(c, variables[i][1], value,
-                  (struct config_static_value){.origin = ORIGIN_ENVIRONMENT,
-                                               .variable = variables[i][0]});
+
+        struct config_setting setting = {
+            .key = variables[i][1],
+            .value = value,
+            .from = {.origin = ORIGIN_ENVIRONMENT, .variable = variables[i][0]}};
+
+        if (config_set(c, &setting, why) != ERR_NONE)
+            return ERR_CONFIG;
     }
+    return ERR_NONE;
 }
 
 static enum err load_overrides(struct config *c, const struct config_arguments *a,
@@ -214,13 +197,19 @@ static enum err load_overrides(struct config *c, const struct config_arguments *
         struct str key = {a->overrides[i], 0};
 
         if (equals == NULL || equals == a->overrides[i]) {
-            errmsg_set(why, "command line: found --override %.200s, expected key=value",
-                       a->overrides[i]);
+            /* The text is not repeated: it may be a secret that has lost its key. */
+            errmsg_set(why, "command line: found an --override without a key and an equals sign, "
+                            "expected key=value");
             return ERR_CONFIG;
         }
         key.len = (int32_t)(equals - a->overrides[i]);
-        set_value(c, config_keep(c->store, key), equals + 1,
-                  (struct config_static_value){.origin = ORIGIN_OVERRIDE});
+
+        struct config_setting setting = {.key = config_keep(c->store, key),
+                                         .value = equals + 1,
+                                         .from = {.origin = ORIGIN_OVERRIDE}};
+
+        if (config_set(c, &setting, why) != ERR_NONE)
+            return ERR_CONFIG;
     }
     return ERR_NONE;
 }
@@ -294,6 +283,8 @@ static enum err judge_value(const struct config *c, int i, struct errmsg *why)
     struct config_fault f;
     char place[512];
 
+    if (config_check_typing(c, i, why) != ERR_NONE)
+        return ERR_CONFIG;
     where(c, v, k->name, place);
     if (!config_check_value(k, str_from(v->text), &f)) {
         errmsg_set(why, "%s: found %s, expected %s", place,
@@ -408,6 +399,7 @@ static enum err resolve_metrics(struct config *c, struct errmsg *why)
     struct str text = config_static_text(c, "metrics.listener");
 
     c->metrics_port = -1;
+    c->metrics_is_configured = config_is_set(c, "metrics.listener");
     if (str_eq_nocase(text, "none"))
         return ERR_NONE;
     if (!config_parse_host_port(text, c->metrics_host, sizeof c->metrics_host, &c->metrics_port))
@@ -565,7 +557,7 @@ static struct config *config_new(const struct config_arguments *a)
     c->store = s;
     arena_init(&s->arena, ARENA_BYTES_MAX);
     s->values = xcalloc((size_t)config_broker_key_count, sizeof *s->values);
-    s->unknown = xcalloc(UNKNOWN_MAX, sizeof *s->unknown);
+    s->unknown = xcalloc(CONFIG_UNKNOWN_MAX, sizeof *s->unknown);
     s->warnings_end = &s->warnings;
     s->hostname = config_keep(
         s, str_from(a->hostname != NULL && a->hostname[0] != '\0' && strlen(a->hostname) < 256
@@ -581,15 +573,20 @@ enum err config_load(const struct config_arguments *a, struct config **out, stru
     struct config *c = config_new(a);
     enum err err = a->file != NULL ? load_file(c, a->file, why) : ERR_NONE;
 
-    if (err == ERR_NONE) {
-        load_environment(c, a->environment);
+    if (err == ERR_NONE)
+        err = config_load_kafka_variables(c, a->variables, why);
+    if (err == ERR_NONE)
+        err = load_environment(c, a->environment, why);
+    if (err == ERR_NONE)
         err = load_overrides(c, a, why);
-    }
+    if (err == ERR_NONE)
+        err = config_resolve_placeholders(c, a, why);
     if (err == ERR_NONE)
         err = judge(c, why);
     if (err == ERR_NONE)
         err = resolve(c, why);
     if (err != ERR_NONE) {
+        config_conceal(c, why);
         config_free(c);
         return err;
     }
@@ -620,27 +617,20 @@ void config_print(const struct config *c, FILE *out)
     for (int i = 0; i < config_broker_key_count; i++) {
         const struct config_key *k = &config_broker_keys[i];
         const struct config_static_value *v = &c->store->values[i];
-        const char *text = v->text == NULL ? "" : v->text;
-        char place[512];
+        char source[256];
 
         if (k->unlisted && v->origin == ORIGIN_DEFAULT)
             continue;
-        switch (v->origin) {
-        case ORIGIN_FILE:
-            snprintf(place, sizeof place, "%s:%d", c->store->file, v->line);
-            break;
-        case ORIGIN_ENVIRONMENT:
-            snprintf(place, sizeof place, "%s", v->variable);
-            break;
-        case ORIGIN_OVERRIDE:
-            snprintf(place, sizeof place, "command line");
-            break;
-        default:
-            snprintf(place, sizeof place, "%s%s", v->text == NULL ? "not set" : "default",
+        if (v->origin == ORIGIN_DEFAULT)
+            snprintf(source, sizeof source, "%s%s", v->text == NULL ? "not set" : "default",
                      k->deviates ? ", not Kafka's" : "");
-            break;
-        }
-        fprintf(out, "%s=%s  # %s%s\n", k->name, k->sensitive && text[0] ? "[hidden]" : text, place,
+        else
+            config_source_name(c, v, source);
+        fprintf(out, "%s=%s  # %s%s%s\n", k->name, config_printable(c, i), source,
+                v->written != NULL ? ", from a config provider" : "",
                 k->effect == CONFIG_ACCEPTED ? ", no effect" : "");
     }
+    if (c->cluster_id != NULL)
+        fprintf(out, "cluster.id=%s  # CLUSTER_ID, for a new data directory\n", c->cluster_id);
+    config_print_unknown(c, out);
 }

@@ -1,7 +1,8 @@
 /* broker/config.h -- configuration: where each value comes from, what it is, who may change it.
  *
  * Three sources make the static configuration, each stronger than the one before: the file
- * (server.properties), the environment (FLUXMQ_*), the command line (--override and the flags).
+ * (server.properties), the environment (KAFKA_*, then FLUXMQ_*), the command line (--override and
+ * the flags). Config providers then replace the placeholders in the values (config_sources.h).
  * On it lie the dynamic values of the metadata image: cluster-wide defaults, this broker's, the
  * topic's. One table (config_keys) has every key that Kafka 4.4 has, with type, default, rule,
  * documentation and how we treat it; everything else (defaults, validation, DescribeConfigs,
@@ -83,6 +84,8 @@ struct listener_config {
     int advertised_port; /* 0: the bound port (listeners with :0) */
 };
 
+#define CONFIG_CLUSTER_ID_BYTES_MAX 63
+
 #define CONFIG_LISTENERS_MAX 16
 #define CONFIG_DIRS_MAX      64
 #define CONFIG_VOTERS_MAX    16
@@ -129,7 +132,9 @@ struct config {
     const char *cluster_secret; /* NULL: none */
     bool allow_insecure_peers;
     char metrics_host[256];
-    int metrics_port; /* -1: off */
+    int metrics_port;           /* -1: off */
+    bool metrics_is_configured; /* false: the default address, which another node may have taken */
+    const char *cluster_id;     /* CLUSTER_ID, for directories that have no id yet; NULL: none */
     enum log_level log_level;
     bool log_json;
     bool rack_aware_readers; /* replica.selector.class is Kafka's RackAwareReplicaSelector */
@@ -137,11 +142,21 @@ struct config {
     struct config_store *store; /* every key's value and where it came from */
 };
 
+/* How config providers reach files. Both return ERR_IO with "path: reason", and malloc *out. */
+struct config_files {
+    enum err (*real_path)(const char *path, char **out, struct errmsg *why);
+    /* Reads up to bytes_max + 1 bytes of a regular file. */
+    enum err (*read)(const char *path, size_t bytes_max, char **out, size_t *size,
+                     struct errmsg *why);
+};
+
 struct config_arguments {
     const char *file; /* --config, or NULL */
     int override_count;
     const char *const *overrides;                 /* "key=value", in order */
     const char *(*environment)(const char *name); /* getenv, or a test's; NULL: none */
+    const char *const *variables;     /* environ, for KAFKA_* and ${env:...}; NULL: none */
+    const struct config_files *files; /* &cli_config_files; NULL: providers read no files */
     const char *hostname; /* advertised where a listener has no host of its own; NULL: localhost */
 };
 

@@ -68,9 +68,9 @@ const struct config_key config_broker_keys[] = {
           "broker rewrite those that differ."),
     WORKS("compression.zstd.level", INT, "3", "[-131072,22]", "compression.zstd.level", DYNAMIC,
           "Level of zstd when compression.type makes the broker compress with it."),
-    REFUSED("config.providers", LIST, "", "", NULL, 0,
-            "Java classes that replace ${...} in values; fluxmq takes values as they stand, so a "
-            "file that needs them is refused."),
+    WORKS("config.providers", LIST, "", "", NULL, 0,
+          "Names of the config providers that replace ${provider:path:key} in values. Kafka's "
+          "EnvVarConfigProvider, FileConfigProvider and DirectoryConfigProvider are built in."),
     ACCEPTED("connection.failed.authentication.delay.ms", INT, "100", "[0,]", NULL, 0,
              "How long the answer to a failed authentication is held back."),
     WORKS("connection.inflight.bytes.max", LONG, "104857600", "[1024,]", NULL, OURS,
@@ -449,7 +449,8 @@ const struct config_key config_broker_keys[] = {
           "The most series that a node exports for each consumer group metric. The sum of each "
           "group's lag is always exported."),
     WORKS("metrics.listener", STRING, "127.0.0.1:9644", "", NULL, OURS,
-          "host:port of /metrics, /live and /ready; none turns them off."),
+          "host:port of /metrics, /live and /ready; none turns them off. If the key is not set and "
+          "the default port is taken, the node warns and runs without them."),
     ACCEPTED("metrics.num.samples", INT, "2", "[1,]", NULL, 0, "Samples of Kafka's rates."),
     ACCEPTED("metrics.recording.level", STRING, "INFO", "", NULL, 0,
              "How many of Kafka's metrics are recorded."),

@@ -108,6 +108,7 @@ struct config_static_value {
     enum config_origin origin;
     int line;             /* ORIGIN_FILE */
     const char *variable; /* ORIGIN_ENVIRONMENT */
+    const char *written;  /* the text with its placeholders; NULL: it had none */
 };
 
 struct config_warning {
@@ -121,7 +122,10 @@ struct config_store {
     struct config_static_value *values; /* one per key of config_broker_keys */
     struct config_entry *unknown;       /* keys that nobody knows, in the order of the file */
     int unknown_count;
-    const char *file;     /* NULL: none */
+    struct config_unknown *unknown_lines; /* those, and the ones that may not be shown */
+    int unknown_line_count;
+    bool after_secret; /* the last setting was a secret, so the next line may be the rest of it */
+    const char *file;  /* NULL: none */
     const char *hostname; /* never NULL */
     struct config_warning *warnings, **warnings_end;
 };

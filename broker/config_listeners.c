@@ -517,7 +517,8 @@ static enum err check_peers_protected(const struct config *c, const char *key, s
         return bad(c, key, why,
                    "names the other host %s, and no secret protects the cluster from whoever "
                    "reaches this port; add the line cluster.secret=SECRET, the same on each node, "
-                   "or allow.insecure.peers=true",
+                   "or allow.insecure.peers=true (as variables: KAFKA_CLUSTER_SECRET, "
+                   "KAFKA_ALLOW_INSECURE_PEERS)",
                    c->voters[i].host);
     }
     return ERR_NONE;

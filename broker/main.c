@@ -19,6 +19,7 @@
 
 #include "broker/cli.h"
 #include "broker/cli_predecessor.h"
+#include "broker/cli_machine.h"
 #include "broker/config.h"
 #include "broker/env_uv.h"
 #include "broker/http/http.h"
@@ -185,7 +186,13 @@ static int take_flag(struct arguments *a, const char *flag, const char *value)
     enum err e = config_flag_to_override(flag, value, &takes_value, text, &why);
 
     if (e == ERR_NOT_FOUND) {
-        errmsg_set(&why, "unknown argument %s", flag);
+        /* Only the name of a flag is repeated: other text may be a part of a secret. */
+        if (strncmp(flag, "--", 2) == 0 || strlen(flag) <= 2)
+            errmsg_set(&why, "unknown argument %.*s%s", (int)strcspn(flag, "=: "), flag,
+                       strchr(flag, '=') != NULL ? "=...; a flag and its value are two arguments"
+                                                 : "");
+        else
+            errmsg_set(&why, "unknown argument that is not a flag; quote values with spaces");
         return -usage(why.text);
     }
     if (e != ERR_NONE)
@@ -217,6 +224,9 @@ static int parse(int argc, char **argv, struct arguments *a)
             else if (add_override(a, value) != EXIT_OK)
                 return EXIT_USAGE;
         } else if (flag[0] != '-' && a->file == NULL) {
+            if ((a->override_count > 0 || strchr(flag, '=') != NULL) && access(flag, F_OK) != 0)
+                return usage("an argument is neither a flag nor a file that exists; each key=value "
+                             "needs its own --override, and quotes if it has spaces");
             a->file = flag; /* as kafka-server-start.sh takes it */
             used = 1;
         } else if ((used = take_flag(a, flag, value)) < 0) {
@@ -303,6 +313,21 @@ static void bound_queued_bytes(struct config *c)
         c->queued_max_request_bytes = memory < INT64_MAX ? memory / 4 : QUEUED_BYTES_FALLBACK;
 }
 
+/* Nodes that share a machine share the default port. Only a port that was asked for must open. */
+static enum err start_metrics(struct process *p, struct errmsg *why)
+{
+    const struct config *c = p->config;
+    enum err e = http_server_start(p->node, c->metrics_host, c->metrics_port, &p->http, why);
+
+    if (e == ERR_NONE || c->metrics_is_configured)
+        return e;
+    log_warn(&p->logger, "main",
+             "%s; this node runs without /metrics, /live and /ready. To get them, set "
+             "metrics.listener to a free port",
+             why->text);
+    return ERR_NONE;
+}
+
 static int run(struct process *p, const struct config_arguments *a)
 {
     struct node_options o = {.logger = &p->logger,
@@ -347,8 +372,7 @@ static int run(struct process *p, const struct config_arguments *a)
     enum err e = node_start(&o, &p->node, &why);
 
     if (e == ERR_NONE && p->config->metrics_port >= 0)
-        e = http_server_start(p->node, p->config->metrics_host, p->config->metrics_port, &p->http,
-                              &why);
+        e = start_metrics(p, &why);
     if (e != ERR_NONE) {
         log_error(&p->logger, "main", "%s", why.text);
         return e == ERR_CONFIG ? EXIT_USAGE : EXIT_FINDING;
@@ -392,7 +416,9 @@ static int load_and_run(struct arguments *a)
                                  .hostname = resolvable_hostname(hostname),
                                  .override_count = a->override_count,
                                  .overrides = a->overrides,
-                                 .environment = environment};
+                                 .environment = environment,
+                                 .variables = (const char *const *)environ,
+                                 .files = &cli_config_files};
     int code = EXIT_OK;
 
     if (config_load(&c, &p.config, &why) != ERR_NONE) {
@@ -448,6 +474,7 @@ int main(int argc, char **argv)
     for (size_t i = 0; i < ARRAY_COUNT(commands); i++)
         if (strcmp(argv[1], commands[i].name) == 0)
             return commands[i].run(argc - 1, argv + 1);
-    fprintf(stderr, "fluxmq: no command %s (see `fluxmq --help`)\n", argv[1]);
+    fprintf(stderr, "fluxmq: no command %.*s (see `fluxmq --help`)\n", (int)strcspn(argv[1], "="),
+            argv[1]);
     return EXIT_USAGE;
 }

@@ -161,8 +161,9 @@ static bool read_text(struct parser *s, bool key, const char **reason)
     return true;
 }
 
-/* Between key and value: blanks, at most one '=' or ':', blanks; any of them may be continued. */
-static void skip_separator(struct parser *s)
+/* Between key and value: blanks, at most one '=' or ':', blanks; any of them may be continued.
+ * Returns whether there was a '=' or ':'. */
+static bool skip_separator(struct parser *s)
 {
     bool seen = false;
 
@@ -173,15 +174,18 @@ static void skip_separator(struct parser *s)
             seen = true;
             s->p++;
         } else if (!skip_continuation(s)) {
-            return;
+            break;
         }
     }
+    return seen;
 }
 
 /* To the first character of the next logical line that says something. */
 static bool next_logical_line(struct parser *s)
 {
     for (;;) {
+        while (s->end - s->p >= 3 && memcmp(s->p, "\xef\xbb\xbf", 3) == 0)
+            s->p += 3;
         skip_blank(s);
         if (s->p == s->end)
             return false;
@@ -204,6 +208,15 @@ static struct property *add_item(struct properties *p, size_t *capacity)
     return &p->items[p->count++];
 }
 
+/* With a byte-order mark, or with the zero bytes that ASCII characters have in it. */
+static bool is_utf16(const uint8_t *p, size_t size)
+{
+    if (size < 4)
+        return false;
+    return (p[0] == 0xff && p[1] == 0xfe) || (p[0] == 0xfe && p[1] == 0xff) ||
+           (p[0] == 0 && p[2] == 0) || (p[1] == 0 && p[3] == 0);
+}
+
 enum err properties_parse(const void *bytes, size_t size, struct properties *out,
                           struct errmsg *why)
 {
@@ -216,6 +229,10 @@ enum err properties_parse(const void *bytes, size_t size, struct properties *out
         errmsg_set(why, "%zu bytes, expected at most %d", size, PROPERTIES_FILE_BYTES_MAX);
         return ERR_TOO_LARGE;
     }
+    if (is_utf16(bytes, size)) {
+        errmsg_set(why, "line 1: the file is in UTF-16 or UTF-32; save it as UTF-8");
+        return ERR_MALFORMED;
+    }
     s.end = size > 0 ? s.p + size : s.p; /* `bytes` may be NULL then */
     /* A line of n bytes and its end become at most n bytes and two terminators; the last line may
      * have no end. */
@@ -227,7 +244,7 @@ enum err properties_parse(const void *bytes, size_t size, struct properties *out
         *item = (struct property){.key = s.out, .value = "", .line = s.line};
         if (!read_text(&s, true, &reason))
             goto fail;
-        skip_separator(&s);
+        item->has_separator = skip_separator(&s);
         item->value = s.out;
         if (!read_text(&s, false, &reason))
             goto fail;

@@ -7,7 +7,8 @@
  * \uXXXX (UTF-16, surrogates in pairs), and any other character stands for itself.
  *
  * One difference: Java reads ISO 8859-1, we keep the bytes of the file, which are UTF-8 in
- * practice. A zero character is refused.
+ * practice. A zero character is refused. A UTF-8 byte-order mark is skipped, also at the start of a
+ * later line, where joining two files leaves it.
  */
 #ifndef FLUXMQ_BROKER_PROPERTIES_H
 #define FLUXMQ_BROKER_PROPERTIES_H
@@ -22,6 +23,7 @@
 struct property {
     const char *key, *value; /* terminated, never NULL */
     int line;                /* where the logical line begins, from 1 */
+    bool has_separator;      /* '=' or ':' follows the key, and not only blanks */
 };
 
 struct properties {

@@ -1,0 +1,186 @@
+/* broker/config_environment.c -- the KAFKA_* variables, read as the apache/kafka image reads them.
+ *
+ * The image turns every KAFKA_* variable into a key, except for a short list. A process also gets
+ * variables with this prefix from shells and from Kubernetes. Those configure nothing, and must
+ * not stop a start.
+ */
+#include "broker/config_sources.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+
+#define PREFIX         "KAFKA_"
+#define PREFIX_LEN     (sizeof PREFIX - 1)
+#define NAME_BYTES_MAX 256
+
+static bool starts_with(const char *text, const char *start)
+{
+    return strncmp(text, start, strlen(start)) == 0;
+}
+
+static bool ends_with(const char *text, const char *end)
+{
+    size_t size = strlen(text), end_size = strlen(end);
+
+    return size >= end_size && strcmp(text + size - end_size, end) == 0;
+}
+
+/* Variables for the JVM, for log4j and for Kafka's scripts. */
+static bool is_for_java(const char *name)
+{
+    return ends_with(name, "_OPTS") || starts_with(name, "KAFKA_LOG4J_") ||
+           starts_with(name, "KAFKA_TOOLS_LOG4J_") || starts_with(name, "KAFKA_JMX_") ||
+           config_list_has(STR_LIT("KAFKA_VERSION,KAFKA_HOME,KAFKA_DEBUG"), name);
+}
+
+/* Kubernetes describes each Service to each pod. For one named kafka-x it sets KAFKA_X_PORT=tcp://,
+ * KAFKA_X_PORT_9092_TCP*, KAFKA_X_SERVICE_HOST and KAFKA_X_SERVICE_PORT*. */
+static bool is_service_link(const char *name, const char *value)
+{
+    if (ends_with(name, "_SERVICE_HOST") || strstr(name, "_SERVICE_PORT") != NULL)
+        return true;
+    for (const char *p = strstr(name, "_PORT_"); p != NULL; p = strstr(p + 1, "_PORT_"))
+        if (isdigit((unsigned char)p[6]))
+            return true;
+    return ends_with(name, "_PORT") && strstr(value, "://") != NULL;
+}
+
+/* Lower case; "___" becomes '-', "__" becomes '_', and '_' becomes '.'. */
+static void key_of(const char *name, char out[NAME_BYTES_MAX])
+{
+    for (const char *p = name + PREFIX_LEN; *p != '\0'; out++) {
+        size_t underscores = MIN(strspn(p, "_"), (size_t)3);
+
+        *out = underscores > 0 ? "._-"[underscores - 1] : (char)tolower((unsigned char)*p);
+        p += MAX(underscores, (size_t)1);
+    }
+    *out = '\0';
+}
+
+/* Some keys of fluxmq's own have names that applications use for their Kafka clients. The image
+ * ignores these variables, so they must neither move a listener nor stop the start. */
+static bool is_for_another_program(const char *key, const char *value)
+{
+    struct config_fault fault;
+
+    if (config_list_has(STR_LIT("host,port"), key))
+        return true;
+    return config_list_has(STR_LIT("log.level,log.format,workers"), key) &&
+           !config_check_value(config_key_find(str_from(key)), config_trim(str_from(value)),
+                               &fault);
+}
+
+/* The image's start script makes the key store's location and passwords from these. */
+static bool asks_for_tls(const char *name)
+{
+    return starts_with(name, "KAFKA_SSL_") &&
+           (ends_with(name, "_FILENAME") || ends_with(name, "_CREDENTIALS"));
+}
+
+static enum err load_variable(struct config *c, const char *name, const char *value,
+                              struct errmsg *why)
+{
+    char key[NAME_BYTES_MAX];
+
+    if (is_for_java(name) || is_service_link(name, value))
+        return ERR_NONE;
+    if (asks_for_tls(name)) {
+        errmsg_set(why, "%s: TLS is not built yet, so a node that is asked for it does not start",
+                   name);
+        return ERR_CONFIG;
+    }
+    key_of(name, key);
+    if (is_for_another_program(key, value)) {
+        config_warn(c->store, LOG_INFO,
+                    "%s: ignored, because it is not a setting of a Kafka broker", name);
+        return ERR_NONE;
+    }
+
+    struct config_setting s = {
+        .key = key,
+        .value = value,
+        .from = {.origin = ORIGIN_ENVIRONMENT, .variable = config_keep(c->store, str_from(name))}};
+
+    return config_set(c, &s, why);
+}
+
+/* Without listeners, the image listens on all addresses at the advertised ports. */
+static void derive_listeners(struct config *c)
+{
+    const struct config_static_value *advertised = config_static(c, "advertised.listeners");
+    struct str list = str_from(advertised->text), item;
+    char *text = NULL;
+    size_t size = 0;
+
+    if (advertised->origin != ORIGIN_ENVIRONMENT || config_is_set(c, "listeners"))
+        return;
+
+    FILE *out = open_memstream(&text, &size);
+
+    CHECK(out != NULL);
+    for (int i = 0; config_list_next(&list, &item); i++) {
+        const char *mark = item.len > 0 ? memmem(item.ptr, (size_t)item.len, "://", 3) : NULL;
+        const char *port = item.len > 0 ? memrchr(item.ptr, ':', (size_t)item.len) : NULL;
+
+        (void)fputs(i > 0 ? "," : "", out);
+        if (mark == NULL || port == mark)
+            (void)fprintf(out, "%.*s", STR_ARG(item)); /* a placeholder, or refused later */
+        else
+            (void)fprintf(out, "%.*s://0.0.0.0%.*s", (int)(mark - item.ptr), item.ptr,
+                          (int)(item.ptr + item.len - port), port);
+    }
+    CHECK(fclose(out) == 0);
+
+    struct config_static_value *listeners =
+        &c->store->values[config_key_index(STR_LIT("listeners"))];
+
+    *listeners = *advertised;
+    listeners->text = config_keep(c->store, str_from(text));
+    free(text);
+}
+
+/* Other software also sets CLUSTER_ID. It counts if it has the form of Kafka's ids, or if the node
+ * is configured as the image is. */
+static void take_cluster_id(struct config *c, const char *value)
+{
+    static const char allowed[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
+    size_t size = strlen(value);
+    bool meant = size == UUID_TEXT_SIZE - 1;
+
+    for (int i = 0; i < config_broker_key_count; i++)
+        meant |= c->store->values[i].origin == ORIGIN_ENVIRONMENT;
+    if (!meant)
+        config_warn(c->store, LOG_INFO,
+                    "CLUSTER_ID: ignored, because it is not a Kafka cluster id");
+    else if (size > CONFIG_CLUSTER_ID_BYTES_MAX || strspn(value, allowed) != size)
+        config_warn(c->store, LOG_WARN,
+                    "CLUSTER_ID: ignored; expected at most %d letters, digits, '.', '_' or '-'",
+                    CONFIG_CLUSTER_ID_BYTES_MAX);
+    else
+        c->cluster_id = config_keep(c->store, str_from(value));
+}
+
+enum err config_load_kafka_variables(struct config *c, const char *const *variables,
+                                     struct errmsg *why)
+{
+    const char *cluster_id = NULL;
+
+    for (; variables != NULL && *variables != NULL; variables++) {
+        const char *equals = strchr(*variables, '=');
+        char name[NAME_BYTES_MAX];
+
+        /* An empty variable counts as not set: Compose makes one from every unset ${NAME}. */
+        if (equals == NULL || equals[1] == '\0' || equals - *variables >= NAME_BYTES_MAX)
+            continue;
+        (void)snprintf(name, sizeof name, "%.*s", (int)(equals - *variables), *variables);
+        if (strcmp(name, "CLUSTER_ID") == 0)
+            cluster_id = equals + 1;
+        else if (starts_with(name, PREFIX) && load_variable(c, name, equals + 1, why) != ERR_NONE)
+            return ERR_CONFIG;
+    }
+    derive_listeners(c);
+    if (cluster_id != NULL)
+        take_cluster_id(c, cluster_id);
+    return ERR_NONE;
+}

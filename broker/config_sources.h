@@ -1,0 +1,64 @@
+/* broker/config_sources.h -- the steps of config_load() that read and check what people wrote.
+ *
+ * Included only by broker/config*.c and their tests. docs/configuration-sources.md has the rules
+ * as users see them.
+ *
+ * Invariant: no message, warning or printed line contains a secret. A secret is the value of a
+ * password key, the value of an unknown key, and any text that may be a stray part of either.
+ */
+#ifndef FLUXMQ_BROKER_CONFIG_SOURCES_H
+#define FLUXMQ_BROKER_CONFIG_SOURCES_H
+
+#include "broker/config_keys.h"
+
+#define CONFIG_UNKNOWN_MAX        1000
+#define CONFIG_PLACEHOLDERS_MAX   64          /* in one value */
+#define CONFIG_PROVIDED_BYTES_MAX (64 * 1024) /* of a value after its placeholders are replaced */
+
+/* One key and value as a source gives them. */
+struct config_setting {
+    const char *key, *value;
+    struct config_static_value from; /* without its text */
+    bool no_equals_sign;             /* a line of the file in which only blanks follow the key */
+};
+
+/* ---- config.c ---- */
+
+/* Stores a setting; a later one replaces an earlier one. The value is checked only after all
+ * sources are read. ERR_CONFIG: see config_note_unknown(). */
+MUST_USE enum err config_set(struct config *c, const struct config_setting *s, struct errmsg *why);
+/* "server.properties:12", "KAFKA_NODE_ID" or "command line"; empty for a default. */
+const char *config_source_name(const struct config *c, const struct config_static_value *v,
+                               char out[256]);
+
+/* ---- config_environment.c ---- */
+
+/* Reads the KAFKA_* variables and CLUSTER_ID from "NAME=value" strings, which end with NULL. */
+MUST_USE enum err config_load_kafka_variables(struct config *c, const char *const *variables,
+                                              struct errmsg *why);
+
+/* ---- config_providers.c ---- */
+
+/* Whether a key is the class or a known parameter of a config provider. */
+bool config_is_provider_key(const char *key);
+/* Replaces the placeholders in the values of all known keys. */
+MUST_USE enum err config_resolve_placeholders(struct config *c, const struct config_arguments *a,
+                                              struct errmsg *why);
+
+/* ---- config_typos.c ---- */
+
+/* Records a key that the table does not have, with a warning. ERR_CONFIG if it is a known key in a
+ * form that would be ignored unnoticed: with an invisible character, in quotes, or after `export`.
+ */
+MUST_USE enum err config_note_unknown(struct config *c, const struct config_setting *s,
+                                      struct errmsg *why);
+/* The lines of --print-config for the keys that the table does not have. */
+void config_print_unknown(const struct config *c, FILE *out);
+/* Refuses a value that holds quotes, a comment, an invisible character or the following line. */
+MUST_USE enum err config_check_typing(const struct config *c, int key_index, struct errmsg *why);
+/* The value as --print-config may show it. */
+const char *config_printable(const struct config *c, int key_index);
+/* If `why` quotes a value that config_printable() would not show, takes the value out. */
+void config_conceal(const struct config *c, struct errmsg *why);
+
+#endif

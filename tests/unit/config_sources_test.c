@@ -1,0 +1,459 @@
+/* Where the static configuration comes from: KAFKA_* variables, config providers, and files as
+ * people type them. No test may find SECRET in anything that a user is shown. */
+#include "broker/config_sources.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+#include <cmocka.h>
+
+#include "broker/cli_machine.h"
+#include "raft-meta/image_edit.h"
+#include "tests/support/test_env.h"
+
+#define SECRET    "hunter2"
+#define LIST(...) ((const char *const[]){__VA_ARGS__, NULL})
+#define PACKAGE   "org.apache.kafka.common.config.provider."
+#define PROVIDERS                                                                                  \
+    "config.providers=env,file,dir\n"                                                              \
+    "config.providers.env.class=" PACKAGE "EnvVarConfigProvider\n"                                 \
+    "config.providers.file.class=" PACKAGE "FileConfigProvider\n"                                  \
+    "config.providers.dir.class=" PACKAGE "DirectoryConfigProvider\n"
+
+/* Each test runs in a temporary directory of its own. */
+struct fixture {
+    char dir[64];
+    struct config *config; /* NULL: refused */
+    char *shown;           /* the refusal, or the warnings and --print-config */
+};
+
+static void write_bytes(const char *path, const char *bytes, size_t size)
+{
+    FILE *f = fopen(path, "we");
+
+    assert_non_null(f);
+    assert_int_equal(fwrite(bytes, 1, size, f), size);
+    assert_int_equal(fclose(f), 0);
+}
+
+static void write_file(const char *path, const char *text)
+{
+    write_bytes(path, text, strlen(text));
+}
+
+static int setup(void **state)
+{
+    struct fixture *f = xcalloc(1, sizeof *f);
+
+    (void)snprintf(f->dir, sizeof f->dir, "/tmp/config_sources_test.XXXXXX");
+    assert_non_null(mkdtemp(f->dir));
+    assert_int_equal(chdir(f->dir), 0);
+    assert_int_equal(mkdir("safe", 0700), 0);
+    assert_int_equal(mkdir("safe-not", 0700), 0);
+    write_file("safe/all", "rack=west\nrack=east\nsecret=" SECRET "\n");
+    write_file("safe/secret", SECRET "\n");
+    write_file("safe-not/all", "secret=" SECRET "\n");
+    assert_int_equal(symlink("../safe-not/all", "safe/link"), 0);
+    *state = f;
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    struct fixture *f = *state;
+
+    for (const char *const *p = LIST("safe/all", "safe/secret", "safe/link", "safe/odd",
+                                     "safe-not/all", "safe", "safe-not", "s.properties", f->dir);
+         *p != NULL; p++)
+        (void)remove(*p);
+    config_free(f->config);
+    free(f->shown);
+    free(f);
+    return 0;
+}
+
+static void write_log_line(void *ctx, const char *line, size_t size)
+{
+    (void)fwrite(line, 1, size, ctx);
+}
+
+/* `text` NULL: the file as it is. Fails if the secret is shown. */
+static void load(struct fixture *f, const char *text, const char *const *variables,
+                 const char *override)
+{
+    struct config_arguments a = {.file = "s.properties",
+                                 .variables = variables,
+                                 .files = &cli_config_files,
+                                 .overrides = &override,
+                                 .override_count = override != NULL,
+                                 .hostname = "this-machine"};
+    struct errmsg why = {""};
+    size_t size = 0;
+
+    config_free(f->config);
+    free(f->shown);
+    f->config = NULL;
+    if (text != NULL)
+        write_file(a.file, text);
+
+    FILE *out = open_memstream(&f->shown, &size);
+
+    if (config_load(&a, &f->config, &why) == ERR_NONE) {
+        struct test_env env;
+        struct logger l;
+
+        test_env_init(&env);
+        logger_init(&l, &env.env, LOG_TRACE, false, write_log_line, out);
+        config_report(f->config, &l);
+        test_env_deinit(&env);
+        config_print(f->config, out);
+    }
+    (void)fputs(why.text, out);
+    assert_int_equal(fclose(out), 0);
+    if (strcasestr(f->shown, SECRET) != NULL)
+        fail_msg("the secret is shown for %s: %.200s", text, strcasestr(f->shown, SECRET));
+}
+
+static void assert_shown(const struct fixture *f, const char *part)
+{
+    if (strstr(f->shown, part) == NULL)
+        fail_msg("expected \"%s\" in \"%.1500s\"", part, f->shown);
+}
+
+static void accepts(struct fixture *f, const char *text, const char *const *variables)
+{
+    load(f, text, variables, NULL);
+    if (f->config == NULL)
+        fail_msg("refused: %s", f->shown);
+}
+
+static void refuses(struct fixture *f, const char *text, const char *const *variables,
+                    const char *cause)
+{
+    load(f, text, variables, NULL);
+    if (f->config != NULL)
+        fail_msg("accepted: %s %s", text, variables != NULL ? variables[0] : "");
+    assert_shown(f, cause);
+}
+
+/* ---- KAFKA_* ---- */
+
+static void a_container_is_configured_by_variables(void **state)
+{
+    struct fixture *f = *state;
+
+    accepts(f, "node.id=9\nnum.partitions=4\n",
+            LIST("KAFKA_NODE_ID=1", "KAFKA_PROCESS_ROLES=broker,controller",
+                 "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,"
+                 "PLAINTEXT_HOST:PLAINTEXT",
+                 "KAFKA_LISTENERS=CONTROLLER://:29093,PLAINTEXT_HOST://:9092,PLAINTEXT://:19092",
+                 "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT_HOST://localhost:9092,PLAINTEXT://b:19092",
+                 "KAFKA_CONTROLLER_QUORUM_VOTERS=1@b:29093",
+                 "KAFKA_INTER_BROKER_LISTENER_NAME=PLAINTEXT",
+                 "KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER", "CLUSTER_ID=dGVzdC1jbHVzdGVyLTAwMA",
+                 "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1", "KAFKA_NUM_PARTITIONS=",
+                 "KAFKA_CLUSTER_SECRET=" SECRET "-and-long-enough-for-a-cluster"));
+    assert_int_equal(f->config->node_id, 1);
+    assert_int_equal(f->config->num_partitions, 4);
+    assert_int_equal(f->config->listener_count, 3);
+    assert_string_equal(f->config->cluster_id, "dGVzdC1jbHVzdGVyLTAwMA");
+    assert_shown(f, "\nnode.id=1  # KAFKA_NODE_ID\n");
+    assert_shown(f, "\ncluster.secret=[hidden]  # KAFKA_CLUSTER_SECRET\n");
+    assert_null(strstr(f->shown, "WARN"));
+
+    load(f, "", LIST("KAFKA_NODE_ID=2"), "node.id=3");
+    assert_int_equal(f->config->node_id, 3);
+}
+
+static void underscores_become_dots_underscores_and_dashes(void **state)
+{
+    struct fixture *f = *state;
+
+    accepts(f, "", LIST("KAFKA_A_B__C___D____E=" SECRET, "KAFKA_CFG_NODE_ID=4", "KAFKA_=x"));
+    assert_shown(f, "\na.b_c-d-.e=[hidden]  # KAFKA_A_B__C___D____E, unknown key");
+    assert_shown(f, "KAFKA_CFG_NODE_ID, unknown key, ignored; the nearest known key is node.id");
+}
+
+static void listeners_follow_the_advertised_ones(void **state)
+{
+    struct fixture *f = *state;
+
+    accepts(f, "", LIST("KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://[::1]:29092"));
+    assert_shown(f, "\nlisteners=PLAINTEXT://0.0.0.0:29092  # KAFKA_ADVERTISED_LISTENERS\n");
+    accepts(f, "listeners=PLAINTEXT://:5000", LIST("KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://b:1"));
+    assert_int_equal(f->config->listeners[0].port, 5000);
+}
+
+static void variables_that_are_no_configuration_change_nothing(void **state)
+{
+    struct fixture *f = *state;
+
+    accepts(f, "listeners=PLAINTEXT://127.0.0.1:5000",
+            LIST("KAFKA_HOME=/opt/kafka", "KAFKA_HEAP_OPTS=-Xmx1G", "KAFKA_OPTS=-Dp=" SECRET,
+                 "KAFKA_LOG4J_ROOT_LOGLEVEL=WARN", "KAFKA_JMX_PORT=9101", "KAFKA_VERSION=4.1.0",
+                 "KAFKA_PORT=tcp://10.96.0.12:9092", "KAFKA_SERVICE_HOST=10.96.0.12",
+                 "KAFKA_SERVICE_PORT_CLIENTS=9092", "KAFKA_PORT_9092_TCP_ADDR=10.96.0.12",
+                 "KAFKA_SSL_PORT=tcp://10.96.0.13:9093", "KAFKA_HOST=kafka", "KAFKA_PORT=9092",
+                 "KAFKA_LOG_LEVEL=WARNING", "KAFKA_WORKERS=many", "CLUSTER_ID=prod-eu",
+                 "NO_VALUE"));
+    assert_string_equal(f->config->listeners[0].host, "127.0.0.1");
+    assert_int_equal(f->config->listeners[0].port, 5000);
+    assert_null(f->config->cluster_id);
+    assert_null(strstr(f->shown, "WARN"));
+    assert_null(strstr(f->shown, "# KAFKA_"));
+}
+
+static void variables_that_ask_for_protection_are_refused(void **state)
+{
+    struct fixture *f = *state;
+
+    refuses(f, "", LIST("KAFKA_AUTHORIZER_CLASS_NAME=a.B"), "KAFKA_AUTHORIZER_CLASS_NAME: auth");
+    refuses(f, "", LIST("KAFKA_SSL_KEY_PASSWORD=" SECRET), "TLS is not built");
+    refuses(f, "", LIST("KAFKA_SSL_KEYSTORE_FILENAME=k.jks"), "TLS is not built");
+    refuses(f, "", LIST("KAFKA_ADVERTISED_LISTENERS=SSL://b:1"), "asks for SSL");
+    refuses(f, "", LIST("KAFKA_LISTENER_NAME_SASL__SSL_SCRAM___SHA___256_SASL_JAAS_CONFIG=" SECRET),
+            "listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config: TLS and SASL");
+}
+
+/* ---- config providers ---- */
+
+static void providers_replace_placeholders(void **state)
+{
+    struct fixture *f = *state;
+
+    accepts(f,
+            PROVIDERS "cluster.secret=${env:S}\nbroker.rack=${file:safe/all:rack}-${env:N}\n"
+                      "node.id=${env:N}\nlog.dirs=/d/${env:AGAIN}\n",
+            LIST("SS=other", "S=" SECRET, "N=7", "AGAIN=${env:S}"));
+    assert_string_equal(f->config->cluster_secret, SECRET);
+    assert_string_equal(f->config->rack, "east-7");
+    assert_string_equal(f->config->log_dirs[0], "/d/${env:S}");
+    assert_int_equal(f->config->node_id, 7);
+    assert_shown(f, "\nnode.id=${env:N}  # s.properties:7, from a config provider\n");
+    assert_shown(f, "\nconfig.providers.env.class=" PACKAGE "EnvVarConfigProvider  # s.prop");
+    assert_null(strstr(f->shown, "unknown key"));
+
+    accepts(f, PROVIDERS "cluster.secret=${dir:safe:secret}", NULL);
+    assert_string_equal(f->config->cluster_secret, SECRET);
+    accepts(f, "",
+            LIST("KAFKA_CONFIG_PROVIDERS=f", "KAFKA_CLUSTER_SECRET=${f:safe/all:secret}",
+                 "KAFKA_CONFIG_PROVIDERS_F_CLASS=" PACKAGE "FileConfigProvider"));
+    assert_string_equal(f->config->cluster_secret, SECRET);
+    accepts(f, "cluster.secret=a${b$c}{d${", NULL);
+    assert_string_equal(f->config->cluster_secret, "a${b$c}{d${");
+}
+
+static void an_unresolved_placeholder_is_an_error(void **state)
+{
+    static const char *const cases[][2] = {
+        {"cluster.secret=${env:S}", "set config.providers.env.class=" PACKAGE "EnvVar"},
+        {"cluster.secret=x${" SECRET ":y}", "names no provider"},
+        {"log.dirs=${DATA}/kafka", "write ${env:NAME}"},
+        {"config.providers=v\nconfig.providers.v.class=a.Vault", "cannot load other Java classes"},
+        {PROVIDERS "cluster.secret=${env:UNSET}", "${env:UNSET}: the environment variable is not"},
+        {PROVIDERS "cluster.secret=${env:EMPTY}", "gave an empty value"},
+        {PROVIDERS "cluster.secret=${env:UNSET:-" SECRET "}", "no path or default"},
+        {PROVIDERS "cluster.secret=${file:safe/all}", "needs a path and a key"},
+        {PROVIDERS "cluster.secret=${file:safe/all:other}", "has no such key"},
+        {PROVIDERS "cluster.secret=${file:missing:secret}", "No such file"},
+        {PROVIDERS "cluster.secret=${file:safe:secret}", "not a regular file"},
+        {PROVIDERS "cluster.secret=${dir:safe:../safe-not/all}", "must not contain '/'"},
+        {PROVIDERS "num.partitions=${env:S}", "found the value of ${env:S}, expected a number"},
+        {PROVIDERS "listeners=${env:S}", "found the value of ${env:S}, expected NAME://"},
+        {PROVIDERS "super.users=${env:S}", "which is not supported yet"},
+    };
+    struct fixture *f = *state;
+    char *large = xmalloc(CONFIG_PROVIDED_BYTES_MAX + 1);
+
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++)
+        refuses(f, cases[i][0], LIST("S=" SECRET, "EMPTY= "), cases[i][1]);
+    write_bytes("safe/odd", "a\0b", 3);
+    refuses(f, PROVIDERS "cluster.secret=${dir:safe:odd}", NULL, "zero byte");
+    memset(large, 'x', CONFIG_PROVIDED_BYTES_MAX + 1);
+    write_bytes("safe/odd", large, CONFIG_PROVIDED_BYTES_MAX + 1);
+    refuses(f, PROVIDERS "cluster.secret=${dir:safe:odd}", NULL, "longer than 65536 bytes");
+    free(large);
+}
+
+static void providers_keep_to_what_they_are_allowed(void **state)
+{
+#define PATTERN PROVIDERS "config.providers.env.param.allowlist.pattern=APP_[A-Z]\n"
+    struct fixture *f = *state;
+    const char *const *variables = LIST("APP_S=" SECRET, "APP_SS=" SECRET);
+    char allowed[200];
+
+    accepts(f, PATTERN "cluster.secret=${env:APP_S}", variables);
+    refuses(f, PATTERN "cluster.secret=${env:APP_SS}", variables, "does not match");
+    refuses(f, PROVIDERS "config.providers.env.param.allowlist.pattern=(\nbroker.rack=${env:APP_S}",
+            variables, "not a regular expression");
+
+    (void)snprintf(allowed, sizeof allowed,
+                   "KAFKA_CONFIG_PROVIDERS_FILE_PARAM_ALLOWED_PATHS=%s/safe", f->dir);
+    accepts(f, PROVIDERS "cluster.secret=${file:safe/all:secret}", LIST(allowed));
+    refuses(f, PROVIDERS "cluster.secret=${file:safe-not/all:secret}", LIST(allowed), "outside");
+    refuses(f, PROVIDERS "cluster.secret=${file:safe/link:secret}", LIST(allowed), "outside");
+    refuses(f, PROVIDERS "cluster.secret=${file:safe/../safe-not/all:secret}", LIST(allowed),
+            "outside");
+    refuses(f, PROVIDERS "config.providers.dir.param.allowed.paths=safe\nbroker.rack=${dir:safe:x}",
+            NULL, "absolute paths");
+}
+
+static void describe_configs_hides_secrets(void **state)
+{
+    struct fixture *f = *state;
+    struct image *image = image_new();
+    struct config_described *all = NULL;
+    struct arena arena;
+    int32_t count = 0;
+
+    accepts(f, PROVIDERS "my.plugin=${env:S}\ncluster.secret=${env:S}\n" SECRET,
+            LIST("S=" SECRET, "KAFKA_PASSWORD=" SECRET));
+    arena_init(&arena, 4 << 20);
+    assert_int_equal(
+        config_describe(f->config, image, CONFIG_BROKER, STR_LIT("1"), &arena, &all, &count),
+        ERR_NONE);
+    assert_true(count > 300);
+    for (int32_t i = 0; i < count; i++) {
+        assert_false(str_eq_lit(all[i].name, SECRET) || str_eq_lit(all[i].value, SECRET));
+        for (int32_t s = 0; s < all[i].synonym_count; s++)
+            assert_false(str_eq_lit(all[i].synonyms[s].value, SECRET));
+    }
+    arena_deinit(&arena);
+    image_unref(image);
+}
+
+/* ---- files as people type them ---- */
+
+static void byte_order_marks_are_skipped(void **state)
+{
+    struct fixture *f = *state;
+
+    accepts(f, "\ufeffnode.id=7\r\n\ufeff# joined\r\n\ufeffbroker.rack=a \r\n", NULL);
+    assert_int_equal(f->config->node_id, 7);
+    assert_string_equal(f->config->rack, "a");
+    assert_null(strstr(f->shown, "WARN"));
+    write_bytes("s.properties", "\xff\xfen\0o\0", 6);
+    refuses(f, NULL, NULL, "save it as UTF-8");
+    write_bytes("s.properties", "\0#\0 ", 4);
+    refuses(f, NULL, NULL, "save it as UTF-8");
+}
+
+static void typing_mistakes_are_refused_with_their_cause(void **state)
+{
+    static const char *const cases[][2] = {
+        {"log.dirs=\"/data\"", ":1: log.dirs: the value is in quotes"},
+        {"log.dirs=/a, '/b'", "in quotes"},
+        {"broker.rack=\u201ceast\u201d", "in quotes"},
+        {"num.io.threads=\"8\"", "in quotes"},
+        {"log.dirs=/data # fast disk", "a comment after the value"},
+        {"node.id=7 ; seven", "a comment after the value"},
+        {"log.dirs=/data\u00a0", "invisible character"},
+        {"log.dirs==/data", "second equals sign"},
+        {"node.id\u00a0=\u00a07", "the key node.id has a quote or an invisible character"},
+        {"\u00a0 node.id=7", "the key node.id has"},
+        {"\u200bnode.id=7", "the key node.id has"},
+        {"\"node.id\": 7", "the key node.id is in quotes"},
+        {"export node.id=7", "`export` stands before the key node.id"},
+    };
+    struct fixture *f = *state;
+
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++)
+        refuses(f, cases[i][0], NULL, cases[i][1]);
+    refuses(f, "", LIST("KAFKA_LOG_DIRS=\"/data\""), "KAFKA_LOG_DIRS: log.dirs: the value is in q");
+    accepts(f, "log.dirs=/mnt/disk #2,/mnt/bob's,/a#b\nssl.protocol=\"TLS\"", NULL);
+    accepts(f, "cluster.secret=\"" SECRET "\"", NULL);
+    assert_string_equal(f->config->cluster_secret, "\"" SECRET "\"");
+    assert_shown(f, "cluster.secret: the value is in quotes");
+}
+
+static void unknown_keys_are_shown_with_the_nearest_known_one(void **state)
+{
+    static const char *const cases[][2] = {
+        {"log.dris", "log.dirs"},
+        {"num.partition", "num.partitions"},
+        {"Node_Id", "node.id"},
+        {"KAFKA_LOG_DIRS", "log.dirs"},
+        {"retention.ms", "log.retention.ms"},
+        {"cluster.secert", "cluster.secret"},
+        {"auto.create.topics", "auto.create.topics.enable"},
+    };
+    struct fixture *f = *state;
+    char text[200];
+
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        (void)snprintf(text, sizeof text, "%s=" SECRET, cases[i][0]);
+        accepts(f, text, NULL);
+        (void)snprintf(text, sizeof text,
+                       ":1: %s: unknown key, ignored; the nearest known key is %s", cases[i][0],
+                       cases[i][1]);
+        assert_shown(f, text);
+        (void)snprintf(
+            text, sizeof text,
+            "\n%s=[hidden]  # s.properties:1, unknown key, ignored; the nearest known key is %s\n",
+            cases[i][0], cases[i][1]);
+        assert_shown(f, text);
+    }
+    accepts(f, "bogus=1\ncom.example.plugin=x", NULL);
+    assert_shown(f, "\nbogus=[hidden]  # s.properties:1, unknown key, ignored\n");
+    assert_shown(f, "\ncom.example.plugin=[hidden]  # s.properties:2, unknown key, ignored\n");
+}
+
+/* load() fails if the secret is shown. */
+static void a_misplaced_secret_is_not_shown(void **state)
+{
+    static const char *const files[] = {
+        "cluster.secret=\n" SECRET,
+        "cluster.secret=first half\n  " SECRET " and more",
+        "cluster.secret=a\\ \nx." SECRET " y",
+        "cluster.secert=abc\n" SECRET "==",
+        "cluster.secret" SECRET,
+        "cluster.secret" SECRET "=x",
+        "cluster.secret\uff1d" SECRET,
+        "cluster.secret\u00a0" SECRET,
+        "export cluster.secret=" SECRET,
+        "num.partitions=3\\\ncluster.secret=" SECRET,
+        "log.dirs=/data\\\ncluster.secret: " SECRET,
+        "log.dirs=/data\\\ncluster.secrett=" SECRET,
+        "node.id=1 ssl.key.pasword=x password=" SECRET,
+        "sasl.jaas.config=a.Module required\n  password=\"" SECRET "\";",
+        "my.jaas=a.Module required\n  user_admin=\"" SECRET "\"\n  \"" SECRET "\";",
+        "listener.name.a.plain.sasl.jaas.config=password=\"" SECRET "\";",
+        "cluster.secret=" SECRET "\ncluster.secret=" SECRET "\\u12",
+    };
+    struct fixture *f = *state;
+
+    for (size_t i = 0; i < ARRAY_COUNT(files); i++)
+        load(f, files[i], NULL, NULL);
+    for (const char *const *o = LIST(SECRET, "cluster.secret:" SECRET, "=" SECRET,
+                                     "cluster.secret " SECRET "==", "port=cluster.secret=" SECRET);
+         *o != NULL; o++)
+        load(f, "", NULL, *o);
+    accepts(f, files[0], NULL);
+    assert_shown(f, "s.properties:2: [hidden]: unknown key");
+    refuses(f, "log.dirs=/data\\\ncluster.secret=" SECRET, NULL, "check for a backslash");
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(a_container_is_configured_by_variables),
+        TEST(underscores_become_dots_underscores_and_dashes),
+        TEST(listeners_follow_the_advertised_ones),
+        TEST(variables_that_are_no_configuration_change_nothing),
+        TEST(variables_that_ask_for_protection_are_refused),
+        TEST(providers_replace_placeholders),
+        TEST(an_unresolved_placeholder_is_an_error),
+        TEST(providers_keep_to_what_they_are_allowed),
+        TEST(describe_configs_hides_secrets),
+        TEST(byte_order_marks_are_skipped),
+        TEST(typing_mistakes_are_refused_with_their_cause),
+        TEST(unknown_keys_are_shown_with_the_nearest_known_one),
+        TEST(a_misplaced_secret_is_not_shown),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
