@@ -649,6 +649,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     n->private = p;
     p->node = n;
     p->options = *o;
+    n->group_part_bytes = o->group_part_bytes;
     connection_limits_init(&n->connections, n->env);
     offences_init(&n->offences, n->env);
     image_slot_init(&n->images, n->env);

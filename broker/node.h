@@ -54,6 +54,7 @@ struct node {
     struct loop *meta_loop;
     struct worker **workers;
     int worker_count;
+    size_t group_part_bytes; /* see node_options */
     struct node_private *private;
 };
 
@@ -72,6 +73,9 @@ struct node_options {
      * max.connections, so that a flood of them takes none from partitions and quorum. 0: no limit
      */
     int64_t descriptors;
+    /* A group's decision that is larger goes to the quorum in parts of this size. 0: the default.
+     * The simulator sets a small size, so that its small groups take that path. */
+    size_t group_part_bytes;
     /* On the meta thread. */
     void (*on_ready)(void *ctx); /* registered, unfenced, accepting */
     void (*on_failed)(void *ctx, enum err err, const char *why); /* the process must end */

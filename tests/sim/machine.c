@@ -12,13 +12,14 @@
 #include "tests/sim/net.h"
 #include "tests/sim/raft_disk_sim.h"
 
-#define PORT           9092
-#define QUORUM_PORT    9093
-#define DATA_DIR       "/data"
-#define OVERRIDES_MAX  64
-#define QUEUED_BYTES   ((int64_t)64 << 20) /* queued.max.request.bytes=-1 */
-#define OWN_OVERRIDES  8
-#define EXIT_CODE_USER 2 /* as broker/main.c: a configuration that must not start */
+#define PORT             9092
+#define QUORUM_PORT      9093
+#define DATA_DIR         "/data"
+#define OVERRIDES_MAX    64
+#define GROUP_PART_BYTES 150                 /* about one member's record */
+#define QUEUED_BYTES     ((int64_t)64 << 20) /* queued.max.request.bytes=-1 */
+#define OWN_OVERRIDES    8
+#define EXIT_CODE_USER   2 /* as broker/main.c: a configuration that must not start */
 
 /* One life of the node's process. */
 struct incarnation {
@@ -137,6 +138,7 @@ static enum err boot(struct incarnation *i, struct errmsg *why)
                              .raft_disk_new = raft_disk,
                              .raft_disk_ctx = i,
                              .features = i->features,
+                             .group_part_bytes = m->o.number % 2 == 1 ? GROUP_PART_BYTES : 0,
                              .on_ready = on_ready,
                              .on_failed = on_failed,
                              .on_stopped = on_stopped,
