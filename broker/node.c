@@ -319,6 +319,14 @@ static bool knows_features(void *ctx, const struct image *i, struct errmsg *why)
     return true;
 }
 
+/* The id in the directories outranks CLUSTER_ID: older versions ignored that variable. */
+static const char *cluster_id_to_form_with(const struct node *n)
+{
+    const char *stored = log_manager_cluster_id(n->logs);
+
+    return stored[0] == '\0' && n->config->cluster_id != NULL ? n->config->cluster_id : stored;
+}
+
 static void on_raft_ready(struct message *m)
 {
     struct node_private *p = CONTAINER_OF(m, struct node_private, raft_ready);
@@ -329,6 +337,11 @@ static void on_raft_ready(struct message *m)
     struct errmsg why;
 
     (void)snprintf(text, sizeof text, "%.*s", STR_ARG(cluster_id));
+    if (n->config->cluster_id != NULL && strcmp(n->config->cluster_id, text) != 0)
+        log_warn(n->logger, "node",
+                 "CLUSTER_ID is %s, but this node's data belongs to cluster %s and keeps that id; "
+                 "correct the variable before you start a node with empty directories",
+                 n->config->cluster_id, text);
     if (log_manager_set_cluster_id(n->logs, text, &why) != ERR_NONE)
         start_failed(n, ERR_IO, why.text);
     else
@@ -440,7 +453,7 @@ static void fill_raft_options(struct node *n, struct voter *voters, struct raft_
             str_eq_lit(config_value(c, NULL, "controller.quorum.auto.join.enable"), "true"),
         .secret = c->cluster_secret,
         .allow_insecure_peers = c->allow_insecure_peers,
-        .cluster_id = log_manager_cluster_id(n->logs),
+        .cluster_id = cluster_id_to_form_with(n),
         .had_raft_files = log_manager_had_raft_files(n->logs),
         .ballast_bytes = RAFT_BALLAST_BYTES,
         .election_timeout_ms = c->election_timeout_ms,
