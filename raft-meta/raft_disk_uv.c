@@ -2,6 +2,7 @@
 #include "raft-meta/raft_disk_uv.h"
 
 #include <errno.h>
+#include <linux/aio_abi.h>
 #include <pthread.h>
 #include <raft/uv.h>
 #include <stdarg.h>
@@ -9,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 #include "raft-meta/raft_files.h"
@@ -86,6 +88,88 @@ static bool destroy_elsewhere(long context)
     return ok;
 }
 
+/* ---- without kernel AIO ----
+ *
+ * A seccomp filter, a sandbox or a used-up fs.aio-max-nr can make io_setup() fail, and raft_uv has
+ * no other way to write. It then gets a context of ours, which refuses every write that must not
+ * block. raft_uv answers that as it does on tmpfs and ZFS: it submits the write again on libuv's
+ * pool and waits there. That write is a plain pwritev().
+ *
+ * Invariant: a write is as durable as with kernel AIO. raft_uv opens its segments with O_DSYNC, and
+ * the result that it gets is that of a pwritev() that has returned.
+ *
+ * raft_uv has one write at a time in a context, and collects it on the thread that submitted it.
+ */
+
+/* The kernel's contexts are page-aligned addresses, so the lowest bit tells ours apart. */
+#define PLAIN_CONTEXT_BIT 1L
+
+struct plain_context {
+    struct io_event event;
+    bool has_event;
+};
+
+static long plain_submit(struct plain_context *c, long count, struct iocb *const *requests)
+{
+    if (count != 1 || c->has_event)
+        return -EINVAL;
+
+    const struct iocb *r = requests[0];
+    long result = -EAGAIN;
+
+    if ((r->aio_flags & IOCB_FLAG_RESFD) != 0)
+        return -EAGAIN; /* from the loop, after the kernel has given earlier contexts */
+    if ((r->aio_rw_flags & RWF_NOWAIT) == 0) {
+        if (r->aio_lio_opcode != IOCB_CMD_PWRITEV || r->aio_rw_flags != 0)
+            return -EINVAL;
+        do
+            result = pwritev((int)r->aio_fildes, (const struct iovec *)(uintptr_t)r->aio_buf,
+                             (int)r->aio_nbytes, r->aio_offset);
+        while (result < 0 && errno == EINTR);
+        result = result < 0 ? -errno : result;
+    }
+    c->event = (struct io_event){.data = r->aio_data, .obj = (uintptr_t)r, .res = result};
+    c->has_event = true;
+    return 1;
+}
+
+/* io_submit(), io_getevents() or io_destroy() on a context of ours. */
+static long plain_call(long number, const long a[6])
+{
+    struct plain_context *c = (struct plain_context *)(intptr_t)(a[0] & ~PLAIN_CONTEXT_BIT);
+
+    if (number == SYS_io_submit)
+        return plain_submit(c, a[1], (struct iocb *const *)(intptr_t)a[2]);
+    if (number == SYS_io_destroy) {
+        free(c);
+        return 0;
+    }
+    if (!c->has_event)
+        return -EINVAL;
+    *(struct io_event *)(intptr_t)a[3] = c->event;
+    c->has_event = false;
+    return 1;
+}
+
+static long dispatch(long number, const long a[6])
+{
+    bool has_context =
+        number == SYS_io_submit || number == SYS_io_getevents || number == SYS_io_destroy;
+
+    if (has_context && (a[0] & PLAIN_CONTEXT_BIT) != 0)
+        return plain_call(number, a);
+    if (number == SYS_io_destroy && destroy_elsewhere(a[0]))
+        return 0;
+
+    long result = raw_syscall(number, a);
+
+    if (number != SYS_io_setup || result == 0 || result == -EFAULT || result == -EINVAL)
+        return result;
+    *(aio_context_t *)(intptr_t)a[1] =
+        (uintptr_t)xcalloc(1, sizeof(struct plain_context)) | PLAIN_CONTEXT_BIT;
+    return 0;
+}
+
 long syscall(long number, ...)
 {
     long a[6], result;
@@ -95,14 +179,37 @@ long syscall(long number, ...)
     for (int i = 0; i < 6; i++)
         a[i] = va_arg(ap, long);
     va_end(ap);
-    if (number == SYS_io_destroy && destroy_elsewhere(a[0]))
-        return 0;
-    result = raw_syscall(number, a);
+    result = dispatch(number, a);
     if (result < 0 && result > -4096) {
         errno = (int)-result;
         return -1;
     }
     return result;
+}
+
+static enum err check_aio(struct errmsg *why)
+{
+    (void)why;
+    return ERR_NONE;
+}
+
+#else
+
+/* On other processors libraft's calls go straight to the kernel. */
+static enum err check_aio(struct errmsg *why)
+{
+    aio_context_t context = 0;
+
+    if (syscall(SYS_io_setup, 1, &context) == 0) {
+        (void)syscall(SYS_io_destroy, context);
+        return ERR_NONE;
+    }
+    errmsg_set(why, "the metadata log needs kernel AIO, and io_setup failed (%s): %s",
+               strerror(errno),
+               errno == EAGAIN ? "raise the sysctl fs.aio-max-nr on the host"
+                               : "allow io_setup, io_submit, io_getevents and io_destroy in the "
+                                 "seccomp profile or sandbox, on a kernel with CONFIG_AIO");
+    return ERR_IO;
 }
 
 #endif
@@ -237,10 +344,13 @@ static int unmark_and_put(struct raft_io *io, unsigned trailing, struct raft_io_
 enum err raft_disk_uv_new(struct env *env, struct uv_loop_s *loop, const char *dir,
                           struct raft_disk_uv **out, struct errmsg *why)
 {
+    *out = NULL;
+    if (check_aio(why) != ERR_NONE)
+        return ERR_IO;
+
     struct raft_disk_uv *d = xcalloc(1, sizeof *d);
     int rv;
 
-    *out = NULL;
     d->transport = (struct raft_uv_transport){
         .init = null_init, .listen = null_listen, .connect = null_connect, .close = null_close};
     rv = raft_uv_init(&d->io, loop, dir, &d->transport);
