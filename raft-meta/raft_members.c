@@ -129,7 +129,7 @@ static bool remember(struct raft_node *n, const struct voter *voters, int count)
 }
 
 /* Those of the last life: the configuration may name nobody who votes any more. */
-static int recall(const struct raft_node *n, struct voter *out, int most)
+int members_recall(const struct raft_node *n, struct voter *out, int most)
 {
     struct errmsg why;
     char *text, *line;
@@ -150,7 +150,7 @@ static int recall(const struct raft_node *n, struct voter *out, int most)
 bool members_remember_others(const struct raft_node *n)
 {
     struct voter voters[TRANSPORT_ADDRESSES_MAX];
-    int count = recall(n, voters, TRANSPORT_ADDRESSES_MAX);
+    int count = members_recall(n, voters, TRANSPORT_ADDRESSES_MAX);
     bool others = false;
 
     for (int i = 0; i < count; i++)
@@ -175,8 +175,43 @@ int members_addresses(const struct raft_node *n, struct voter out[TRANSPORT_ADDR
             out[count++] = n->voters[i];
     }
     if (image_next_raft_id(n->image) == 0)
-        count += recall(n, out + count, TRANSPORT_ADDRESSES_MAX - count);
+        count += members_recall(n, out + count, TRANSPORT_ADDRESSES_MAX - count);
     return count;
+}
+
+static int add_unless_dialed(struct voter *out, int count, const struct voter *v)
+{
+    for (int i = 0; i < count; i++) {
+        if (v->node_id != VOTER_ANY ? out[i].node_id == v->node_id
+                                    : out[i].port == v->port && strcmp(out[i].host, v->host) == 0)
+            return count;
+    }
+    if (count < TRANSPORT_ADDRESSES_MAX)
+        out[count++] = *v;
+    return count;
+}
+
+/* Q30: a configured node is dialed even when it no longer votes. If an empty machine replaces it,
+ * that machine's file lets it found a cluster, and only our call tells it that there is one. */
+int members_add_configured(const struct raft_node *n, struct voter out[TRANSPORT_ADDRESSES_MAX],
+                           int count)
+{
+    for (int i = 0; i < n->voter_count; i++)
+        count = add_unless_dialed(out, count, &n->voters[i]);
+    for (int i = 0; i < n->bootstrap_server_count; i++)
+        count = add_unless_dialed(out, count, &n->bootstrap_servers[i]);
+    return count;
+}
+
+void members_dial_also(struct raft_node *n, const struct voter *voters, int count)
+{
+    struct voter all[TRANSPORT_ADDRESSES_MAX];
+    int dialed = members_addresses(n, all);
+
+    (void)remember(n, voters, count);
+    for (int i = 0; i < count && dialed < TRANSPORT_ADDRESSES_MAX; i++)
+        all[dialed++] = voters[i];
+    transport_set_voters(n->transport, all, members_add_configured(n, all, dialed));
 }
 
 static void follow_addresses(struct raft_node *n)
@@ -189,12 +224,10 @@ static void follow_addresses(struct raft_node *n)
         return;
     n->dialed_epoch = image_voters_epoch(n->image);
     count = members_addresses(n, voters);
-    transport_set_voters(n->transport, voters, count);
     n->dials_recalled = !remember(n, voters, count);
-    if (!n->dials_recalled)
-        return;
-    count += recall(n, voters + count, TRANSPORT_ADDRESSES_MAX - count);
-    transport_set_voters(n->transport, voters, count);
+    if (n->dials_recalled)
+        count += members_recall(n, voters + count, TRANSPORT_ADDRESSES_MAX - count);
+    transport_set_voters(n->transport, voters, members_add_configured(n, voters, count));
 }
 
 /* ---- as the leader ---- */
@@ -476,6 +509,12 @@ static void retire(struct raft_node *n)
     node_end_raft(n);
 }
 
+static void begin_voting(struct raft_node *n, const struct voter_image *own)
+{
+    if (founding_may_vote_as(n, own))
+        node_begin(n, own->raft_id, NULL);
+}
+
 void members_update(struct raft_node *n)
 {
     const struct voter_image *own;
@@ -499,7 +538,7 @@ void members_update(struct raft_node *n)
     if (ends)
         retire(n);
     else if (begins)
-        node_begin(n, own->raft_id, NULL);
+        begin_voting(n, own);
     else if (own == NULL)
         ask_to_vote(n);
     else if (own->stage == VOTER_MEMBER)

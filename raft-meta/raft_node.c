@@ -904,6 +904,9 @@ static struct raft_node *node_new(const struct raft_node_options *o, struct loop
     n->voter_count = MIN(o->voter_count, QUORUM_VOTERS_MAX);
     for (int i = 0; i < n->voter_count; i++)
         n->voters[i] = o->voters[i];
+    n->bootstrap_server_count = MIN(o->bootstrap_server_count, QUORUM_VOTERS_MAX);
+    for (int i = 0; i < n->bootstrap_server_count; i++)
+        n->bootstrap_servers[i] = o->bootstrap_servers[i];
     n->controller = (struct controller){.voter_count = MAX(n->voter_count, 1),
                                         .is_voter = is_voter,
                                         .majority_is_left = members_majority_is_left,
@@ -919,7 +922,7 @@ static struct raft_node *node_new(const struct raft_node_options *o, struct loop
     loop_timer_init(&n->sweep, o->loop, on_sweep);
     mutex_init(&n->view_lock, o->env);
     choose_cluster_id(n);
-    n->o.voters = NULL; /* borrowed only until here */
+    n->o.voters = n->o.bootstrap_servers = NULL; /* borrowed only until here */
     n->advertised = (struct voter){.node_id = o->node_id, .port = o->advertised_port};
     if (o->advertised_host != NULL)
         (void)snprintf(n->advertised.host, sizeof n->advertised.host, "%s", o->advertised_host);
@@ -953,6 +956,7 @@ static void node_free(struct raft_node *n)
     node_sessions_free(n);
     feed_free(n);
     free(n->addresses);
+    free(n->founding);
     free(n);
 }
 
@@ -1160,6 +1164,16 @@ void node_end_raft(struct raft_node *n)
 
 static void on_raft_closed(struct raft *r);
 
+/* Whether an empty node may belong to a cluster that exists already, or needs others to form one.
+ */
+static bool must_listen_first(const struct raft_node *n)
+{
+    if (!only_self_is_configured(n) || n->retired_id != 0)
+        return true;
+    return n->transport != NULL &&
+           (n->o.founding_wait_ms > 0 || n->o.never_founds || members_remember_others(n));
+}
+
 /* An empty voter among several waits for the others; every other one starts now. */
 static enum err begin_now(struct raft_node *n, bool fresh, struct errmsg *why)
 {
@@ -1189,13 +1203,12 @@ enum err raft_node_new(const struct raft_node_options *o, struct loop *ready_loo
 
     *out = NULL;
     if ((e = check_voters(n, why)) != ERR_NONE || (e = look_at_files(n, &fresh, why)) != ERR_NONE ||
-        (e = quorum_init(n, why)) != ERR_NONE) {
+        (e = founding_init(n, fresh, why)) != ERR_NONE || (e = quorum_init(n, why)) != ERR_NONE) {
         node_free(n);
         return e;
     }
     node_sessions_init(n);
-    if (fresh && (!only_self_is_configured(n) || n->retired_id != 0 ||
-                  (n->transport != NULL && members_remember_others(n)))) {
+    if (fresh && must_listen_first(n)) {
         n->state = STATE_OUTSIDE;
         open_space(n); /* its ballast is written while the others are waited for */
         image_slot_publish(n->o.slot, n->image);

@@ -52,8 +52,17 @@ struct raft_node_options {
     bool allow_insecure_peers;
     const char *cluster_id; /* to form with: from a formatted dir, or "" for a random one */
     bool had_raft_files;    /* meta.properties says that this voter has had them [H1] */
-    bool replaces_voter;    /* one of this node id that has lost its disk, by itself */
-    bool joins_voters;      /* by itself: controller.quorum.auto.join.enable */
+    /* The operator chose the directory id (--initial-controllers), so an earlier disk may have had
+     * the same one. */
+    bool directory_id_was_chosen;
+    bool never_founds; /* it was formatted to join a cluster (--no-initial-controllers) */
+    /* Further addresses at which a cluster may be found, beside `voters`. Copied. */
+    const struct voter *bootstrap_servers;
+    int bootstrap_server_count;
+    /* How long an empty node with a listener waits to be dialed before it founds a cluster. */
+    int32_t founding_wait_ms;
+    bool replaces_voter; /* one of this node id that has lost its disk, by itself */
+    bool joins_voters;   /* by itself: controller.quorum.auto.join.enable */
     /* What a cluster formed here begins with: finalized features, and cluster-wide dynamic configs.
      * NULL: no features, and min.insync.replicas=2 [H6]. Borrowed during raft_node_new(). */
     const struct feature_image *form_features;

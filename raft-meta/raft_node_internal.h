@@ -4,6 +4,7 @@
  *     raft_proposals.c  the way of commands and barriers: lists, lanes, the leader, the entry
  *     raft_quorum.c     the other voters: forming [H1], whose message is heard (G4), evidence
  *                       [H15], the view
+ *     raft_founding.c   what keeps a node from founding or joining the wrong cluster
  *     raft_feed.c       the committed log, to and from nodes that do not vote
  *     raft_members.c    who votes, at run time
  *     raft_sessions.c   heartbeats; as the controller: sessions, leaders that go home
@@ -59,6 +60,9 @@ struct raft_node {
     struct voter voters[QUORUM_VOTERS_MAX]; /* as configured */
     int voter_count;
     uint64_t voters_digest;
+    struct voter bootstrap_servers[QUORUM_VOTERS_MAX];
+    int bootstrap_server_count;
+    struct founding *founding;
 
     struct transport *transport; /* NULL: a single voter without a listener */
     struct seen_peer seen[TRANSPORT_VOTERS_MAX];
@@ -66,7 +70,7 @@ struct raft_node {
     struct peer_state told; /* what the peers know of us */
     struct loop_timer jump; /* [H15] */
     struct address_book *addresses;
-    uint64_t complained_ns;
+    uint64_t complained_ns, hindered_ns;
 
     struct raft_disk_uv *disk; /* NULL: the simulator's */
     struct raft_io *inner;
@@ -240,6 +244,25 @@ void quorum_update(struct raft_node *n);
 void quorum_sweep(struct raft_node *n, uint64_t now_ns);
 void quorum_refresh_leader(struct raft_node *n);
 
+/* ---- raft_founding.c ---- */
+
+/* Before quorum_init(). `fresh`: there are no raft files. free() releases n->founding.
+ * ERR_CONFIG: an earlier run has found that these raft files are those of a second cluster. */
+MUST_USE enum err founding_init(struct raft_node *n, bool fresh, struct errmsg *why);
+/* Whether this empty node may write a first configuration. If not, `why` is empty while the node is
+ * still listening, and else names the cluster that it has heard of. */
+bool founding_may_begin(const struct raft_node *n, struct errmsg *why);
+/* Whether this empty node may become the voter that the peer lists under its directory id. If that
+ * voter has run before, the node fails. */
+bool founding_may_resume(struct raft_node *n, const struct peer_state *s);
+/* The same for a node that finds its directory id in its own image. */
+bool founding_may_vote_as(struct raft_node *n, const struct voter_image *own);
+void founding_fill_state(const struct raft_node *n, struct peer_state *s);
+/* transport_options.check_cluster */
+bool founding_check_cluster(void *ctx, const struct peer_identity *from, bool dialed,
+                            const struct peer_state *s);
+void founding_sweep(struct raft_node *n);
+
 /* ---- raft_feed.c ---- */
 
 void feed_init(struct raft_node *n);
@@ -263,6 +286,14 @@ bool feed_on_frame(struct raft_node *n, const struct peer_identity *from, enum p
 MUST_USE enum err members_load(struct raft_node *n, struct errmsg *why);
 /* Whom to dial: the voters of the image, those of the configuration, those of the last life. */
 int members_addresses(const struct raft_node *n, struct voter out[TRANSPORT_ADDRESSES_MAX]);
+/* Appends the configured addresses that are not among the `count` in `out`; returns the new count.
+ */
+int members_add_configured(const struct raft_node *n, struct voter out[TRANSPORT_ADDRESSES_MAX],
+                           int count);
+/* The voters that the last run noted; returns how many. */
+int members_recall(const struct raft_node *n, struct voter *out, int most);
+/* For a node without an image: notes these voters on the disk and dials them. */
+void members_dial_also(struct raft_node *n, const struct voter *voters, int count);
 /* The last life knew other voters. */
 bool members_remember_others(const struct raft_node *n);
 void members_update(struct raft_node *n);

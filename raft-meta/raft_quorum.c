@@ -13,7 +13,8 @@
  *  - All others are there, empty, and have the same voter list: the one with the lowest node id,
  *    and only that one, writes the first configuration, with the pair of each as it knows it from
  *    the connections that are open at this moment; then the first rule holds for the others. One
- *    author, so there are never two first configurations.
+ *    author, so there are never two first configurations. Before that it waits to be dialed by a
+ *    cluster that exists already (raft_founding.c).
  *
  * Raft ids are 1..n in the order of node ids.
  */
@@ -29,6 +30,7 @@
 #define ENTRIES_BACKLOG_MAX (4 << 20) /* to one follower; the rest it is sent as it answers */
 #define RANK_NS             100000000u
 #define COMPLAIN_NS         5000000000u
+#define HINDERED_NS         500000000u
 #define DIGEST_SEED         0x766f74657273ull
 
 /* ---- addresses ---- */
@@ -487,7 +489,7 @@ static bool on_view(struct raft_node *n, const struct peer_identity *from, struc
 
 /* ---- what the peers know of us ---- */
 
-static void fill_state(const struct raft_node *n, struct peer_state *s)
+static void fill_configuration(const struct raft_node *n, struct peer_state *s)
 {
     struct str id = image_cluster_id(n->image);
 
@@ -511,6 +513,12 @@ static void fill_state(const struct raft_node *n, struct peer_state *s)
         m->raft_id = server->id;
         s->voter_count++;
     }
+}
+
+static void fill_state(const struct raft_node *n, struct peer_state *s)
+{
+    fill_configuration(n, s);
+    founding_fill_state(n, s);
 }
 
 void quorum_update(struct raft_node *n)
@@ -546,6 +554,15 @@ static void complain(struct raft_node *n, const char *text)
     log_warn(n->o.logger, "raft", "%s", text);
 }
 
+/* Not at the first look: the voters that a peer has just told of are still being dialed. */
+static void complain_if_it_lasts(struct raft_node *n, const char *text)
+{
+    if (n->hindered_ns == 0)
+        n->hindered_ns = node_now_ns(n);
+    if (node_now_ns(n) - n->hindered_ns >= HINDERED_NS)
+        complain(n, text);
+}
+
 /* The raft id that a cluster has for this very voter; 0: none. */
 static raft_id own_id_in(const struct raft_node *n, const struct peer_state *s)
 {
@@ -579,12 +596,18 @@ static void begin_as_peer(struct raft_node *n, raft_id id, const struct peer_sta
 /* True when a peer has a cluster: then nothing is formed here. */
 static bool join_formed(struct raft_node *n)
 {
+    bool listed = false;
+
     for (int i = 0; i < n->seen_count; i++) {
         const struct seen_peer *s = &n->seen[i];
         raft_id id = s->heard && s->state.formed ? own_id_in(n, &s->state) : 0;
 
         if (id > n->retired_id) {
-            if (!node_has_room(n))
+            if (!founding_may_resume(n, &s->state)) {
+                listed = true; /* another peer may know more */
+                continue;
+            }
+            if (n->state == STATE_FAILED || !node_has_room(n))
                 return true; /* soon */
             log_info(n->o.logger, "raft", "joining cluster %s as voter %llu, known from node %d",
                      s->state.cluster_id[0] != 0 ? s->state.cluster_id : "(forming)", id,
@@ -599,10 +622,15 @@ static bool join_formed(struct raft_node *n)
             return true;
         }
     }
+    if (listed) {
+        if (n->state != STATE_FAILED)
+            complain(n, "waiting for the other voters to elect a leader before this one joins");
+        return true;
+    }
     for (int i = 0; i < n->seen_count; i++) {
         const struct seen_peer *s = &n->seen[i];
 
-        if (!s->heard || !s->state.formed)
+        if (!s->heard || !s->state.formed || transport_peer(n->transport, s->node_id) == NULL)
             continue;
         log_info(n->o.logger, "raft", "following cluster %s as an observer, known from node %d",
                  s->state.cluster_id, s->node_id);
@@ -632,8 +660,9 @@ static bool may_form(struct raft_node *n, struct errmsg *why)
         }
         if (s->state.voters_digest != n->voters_digest) {
             errmsg_set(why,
-                       "forming a cluster: node %d has another controller.quorum.voters; it must "
-                       "be the same on all nodes",
+                       "forming a cluster: node %d has another controller.quorum.voters, or was "
+                       "formatted with other --initial-controllers; the list must be the same on "
+                       "all nodes",
                        s->node_id);
             return false;
         }
@@ -667,8 +696,9 @@ static void form(struct raft_node *n)
         rv = raft_configuration_add(&c, (raft_id)i + 1, address, RAFT_VOTER);
         CHECK(rv == 0);
     }
-    log_info(n->o.logger, "raft", "all %d voters are here and empty: forming a cluster",
-             n->voter_count);
+    if (n->voter_count > 1)
+        log_info(n->o.logger, "raft", "all %d voters are here and empty: forming a cluster",
+                 n->voter_count);
     node_begin(n, 1, &c);
     raft_configuration_close(&c);
 }
@@ -678,7 +708,7 @@ static void form(struct raft_node *n)
  * then they are to be found, not left. */
 static bool is_named(const struct raft_node *n)
 {
-    if (node_is_alone(n) && members_remember_others(n))
+    if (n->o.never_founds || (node_is_alone(n) && members_remember_others(n)))
         return false;
     for (int i = 0; i < n->voter_count && n->retired_id == 0; i++) {
         if (n->voters[i].node_id == n->o.node_id)
@@ -693,16 +723,28 @@ static void consider(struct raft_node *n)
 
     if (n->state != STATE_OUTSIDE || n->begins_no_more || join_formed(n))
         return;
+
+    bool may_begin = founding_may_begin(n, &why);
+
+    if (why.text[0] != '\0') {
+        complain_if_it_lasts(n, why.text);
+        return;
+    }
     if (!is_named(n)) {
-        complain(n, "waiting for a cluster: none of the nodes that are configured as voters has "
-                    "one yet");
+        complain(n,
+                 n->o.never_founds
+                     ? "waiting for a cluster: this node was formatted to join one, and none of "
+                       "controller.quorum.bootstrap.servers has one yet. A new cluster begins "
+                       "on nodes formatted with --standalone or --initial-controllers"
+                     : "waiting for a cluster: none of the nodes that are configured as voters has "
+                       "one yet");
         return;
     }
     if (!may_form(n, &why)) {
         complain(n, why.text);
         return;
     }
-    if (n->voters[0].node_id == n->o.node_id && node_has_room(n)) /* they are sorted */
+    if (may_begin && n->voters[0].node_id == n->o.node_id && node_has_room(n)) /* they are sorted */
         form(n);
 }
 
@@ -799,7 +841,7 @@ static void on_link(void *ctx, int32_t node_id, bool up)
 
     if (n->state == STATE_CLOSING || n->state == STATE_FAILED)
         return;
-    if (!up && s != NULL)
+    if (!up && s != NULL && transport_peer(n->transport, node_id) == NULL)
         s->heard = false;
     if (!up && n->guard != NULL)
         guard_peer_lost(n->guard, raft_id_of(n, node_id));
@@ -906,7 +948,7 @@ void quorum_prepare(struct raft_node *n)
 enum err quorum_init(struct raft_node *n, struct errmsg *why)
 {
     struct voter voters[TRANSPORT_ADDRESSES_MAX];
-    int count = members_addresses(n, voters);
+    int count = members_add_configured(n, voters, members_addresses(n, voters));
 
     n->voters_digest = digest_of(n);
     if (n->o.listen_host == NULL && node_is_alone(n))
@@ -924,6 +966,7 @@ enum err quorum_init(struct raft_node *n, struct errmsg *why)
                                     .secret = n->o.secret,
                                     .allow_insecure = n->o.allow_insecure_peers,
                                     .on_frame = on_frame,
+                                    .check_cluster = founding_check_cluster,
                                     .on_state = on_state,
                                     .on_link = on_link,
                                     .on_snapshot_sent = on_snapshot_sent,
@@ -945,6 +988,7 @@ void quorum_deinit(struct raft_node *n)
 void quorum_sweep(struct raft_node *n, uint64_t now_ns)
 {
     consider(n);
+    founding_sweep(n);
     quorum_update(n);
     if (n->transport == NULL || !node_leads(n) || now_ns - n->view_told_ns < VIEW_MS * 1000000ull)
         return;
