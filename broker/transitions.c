@@ -178,13 +178,12 @@ static bool is_on_failed_disk(const struct node *n, const struct partition_image
     return failed;
 }
 
-/* D7: a replica that the metadata places in a log directory never begins again without a word. */
+/* D7: a start never creates an empty replica without saying so. */
 static void report_if_new(const struct node *n, const struct partition_image *p, struct log *l)
 {
     const struct log_identity *id = log_identity(l);
 
-    if (log_reached_before(l) >= 0 || log_offline_reason(l) != NULL ||
-        uuid_is_zero(replica_directory(p, n->config->node_id)))
+    if (log_reached_before(l) >= 0 || log_offline_reason(l) != NULL)
         return;
     log_warn(n->logger, "node",
              "%s-%d is in none of log.dirs, so this replica begins empty. Unless it was assigned "
@@ -259,8 +258,9 @@ enum log_claim transitions_claim(const struct image *i, int32_t node_id,
 
     if (by_id != NULL && by_id == by_name)
         return is_assigned(by_id, folder->partition, node_id) ? LOG_OURS : LOG_STRAY;
-    if (!is_assigned(by_name, folder->partition, node_id) ||
-        (by_id == NULL && !resembles(&by_name->id, &folder->topic_id)))
+    if (!is_assigned(by_name, folder->partition, node_id))
+        return is_assigned(by_id, folder->partition, node_id) ? LOG_MISNAMED : LOG_STRAY;
+    if (by_id == NULL && !resembles(&by_name->id, &folder->topic_id))
         return LOG_STRAY; /* an earlier topic of this name [H19] */
     *right_id = by_name->id;
     return LOG_WRONG_ID;

@@ -902,14 +902,31 @@ static void reject_id(struct log_manager *m, struct log *l, const struct uuid *r
     let_go(l);
 }
 
+/* If the partition's own directory is gone, this one was renamed by hand. Recovery found its
+ * records by their topic id and missed nothing, but the replica is about to begin empty (L3). */
+static void set_misnamed_aside(struct log_manager *m, struct log *l)
+{
+    set_aside(m, l);
+
+    struct log *own = log_manager_find(m, &l->id.topic_id, l->id.partition);
+
+    if (own == NULL)
+        log_dir_forget_earlier_lives(l->dir);
+    else
+        log_unref(own);
+}
+
 /* Two directories hold the same partition: neither is served, and neither is touched. */
 static void reject_both(struct log_manager *m, struct log *first, struct log *second)
 {
     char name[288];
 
     log_name(first, name);
-    log_set_offline(first, "%s: found in %s and in %s, expected one: move one away", name,
-                    first->dir->path, second->dir->path);
+    log_set_offline(first,
+                    "%s: found in %s (log end offset %lld) and in %s (log end offset %lld), "
+                    "expected one: stop the node and move one away",
+                    name, first->dir->path, (long long)log_end_offset(first), second->dir->path,
+                    (long long)log_end_offset(second));
     take_out_of_table(m, second);
     let_go(second);
 }
@@ -930,6 +947,8 @@ void log_manager_set_aside_strays(struct log_manager *m,
 
         if (c == LOG_STRAY || (c == LOG_WRONG_ID && log_end_offset(l) == 0)) {
             set_aside(m, l);
+        } else if (c == LOG_MISNAMED) {
+            set_misnamed_aside(m, l);
         } else if (c == LOG_WRONG_ID) {
             reject_id(m, l, &right_id);
         } else if (before != NULL && by_name_and_id(before, l) == 0) {

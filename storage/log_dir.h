@@ -106,6 +106,7 @@ void log_manager_delete(struct log_manager *m, struct log *l);
 enum log_claim {
     LOG_OURS,     /* this topic id has this name, and the partition is assigned here */
     LOG_STRAY,    /* neither its id nor its name is one of ours, or another topic had this name */
+    LOG_MISNAMED, /* a stray with the id of a partition that is assigned here: renamed or copied */
     LOG_WRONG_ID, /* the name is one of ours, and the id in the folder is a damaged one */
 };
 /* After the image has caught up: sets aside every folder that is a stray (D3). One whose topic id

@@ -53,7 +53,9 @@ struct survey {
     struct log_dir *dir;
     bool ours, clean;
     bool kafka_data;
+    bool broker_files; /* beside the partitions: a broker has run on this directory */
     char example[256];
+    char dangling[256]; /* a link with a partition's name that leads to no directory */
 };
 
 static void look_for_records(void *ctx, const struct dir_entry *e)
@@ -85,6 +87,12 @@ static void survey_entry(void *ctx, const struct dir_entry *e)
     struct survey *s = ctx;
     struct log_identity id;
 
+    if (e->is_link && !e->is_dir && folder_name_parse(e->name, &id))
+        (void)snprintf(s->dangling, sizeof s->dangling, "%s", e->name);
+    s->broker_files = s->broker_files || strcmp(e->name, FILE_RECOVERY) == 0 ||
+                      strcmp(e->name, FILE_REPLICATION) == 0 ||
+                      strcmp(e->name, FILE_CLEAN_MARKER) == 0 ||
+                      (folder_name_parse(e->name, &id) && topic_is_internal(&id));
     if (strcmp(e->name, FILE_FORMAT) == 0)
         s->ours = true;
     else if (strcmp(e->name, FILE_CLEAN_MARKER) == 0)
@@ -346,6 +354,19 @@ static enum err refuse_open_transactions(struct log_dir *d, struct errmsg *why)
     return e == ERR_NONE && t.found ? ERR_CONFIG : e;
 }
 
+/* A new log directory of a node that has run before, into which partitions were moved by hand. */
+static bool is_filled_by_hand(const struct survey *s)
+{
+    const struct log_manager *m = s->dir->manager;
+    struct dir_entry e;
+
+    for (int i = 0; !s->ours && !s->broker_files && i < m->dir_count; i++) {
+        if (&m->dirs[i] != s->dir && log_dir_find_entry(&m->dirs[i], FILE_FORMAT, &e))
+            return true;
+    }
+    return false;
+}
+
 enum err log_dir_open(struct log_dir *d, bool adopt, struct errmsg *why)
 {
     struct log_manager *m = d->manager;
@@ -356,10 +377,20 @@ enum err log_dir_open(struct log_dir *d, bool adopt, struct errmsg *why)
         e = dir_list(m->env, d->path, survey_entry, &s, why);
     if (e != ERR_NONE)
         return e;
+    if (!s.ours && s.broker_files && s.dangling[0] != '\0') { /* adoption happens only once */
+        errmsg_set(why,
+                   "%s/%s: is a symbolic link whose target is missing, so this directory cannot be "
+                   "adopted: mount the disk, or correct or remove the link",
+                   d->path, s.dangling);
+        return ERR_CONFIG;
+    }
+    if (s.kafka_data && is_filled_by_hand(&s))
+        s.kafka_data = false;
     if (s.kafka_data && !s.ours && !adopt) {
         errmsg_set(why,
                    "%s holds data that another program wrote (%s): found no " FILE_FORMAT
-                   "; --adopt-log-dirs takes it over",
+                   "; --adopt-log-dirs takes it over. If you moved partitions here from another "
+                   "log directory of this node, move only their directories and no checkpoint file",
                    d->path, s.example);
         return ERR_CONFIG;
     }
@@ -442,13 +473,22 @@ static enum err take_metadata_dir(struct log_manager *m, const char *path, struc
     return e;
 }
 
-/* metadata.log.dir defaults to the first of log.dirs, so a change of their order moves it. */
+/* A metadata log that is only out of reach must not be reported as lost. metadata.log.dir defaults
+ * to the first of log.dirs, so a change of their order moves it. */
 static enum err refuse_moved_metadata(const struct log_manager *m, struct errmsg *why)
 {
     struct dir_entry e;
 
-    if (!log_manager_had_raft_files(m) || (m->dir_count == 1 && m->metadata_apart == NULL) ||
-        log_dir_find_entry(m->metadata, RAFT_FOLDER, &e))
+    bool found = log_dir_find_entry(m->metadata, RAFT_FOLDER, &e);
+
+    if (found && !e.is_dir) {
+        errmsg_set(why,
+                   "%s/" RAFT_FOLDER ": expected a directory. If it is a symbolic link, its target "
+                   "is missing: mount the disk or correct the link",
+                   m->metadata->path);
+        return ERR_CONFIG;
+    }
+    if (found || !log_manager_had_raft_files(m))
         return ERR_NONE;
     for (int i = 0; i < m->dir_count; i++) {
         const struct log_dir *d = other_held(m->metadata, i);

@@ -383,8 +383,7 @@ void log_dir_end_life(struct log_dir *d)
     mutex_unlock(&d->checkpoint_lock);
 }
 
-/* The incarnations before are of no interest any more: the cluster knows this one. */
-static void forget_earlier_lives(struct log_dir *d)
+void log_dir_forget_earlier_lives(struct log_dir *d)
 {
     struct errmsg why = {""};
 
@@ -422,7 +421,7 @@ static void registered_job(struct job *j)
     for (int i = 0; i < m->dir_count && !m->closing; i++) {
         if (atomic_load(&m->dirs[i].offline) != NULL)
             continue;
-        forget_earlier_lives(&m->dirs[i]);
+        log_dir_forget_earlier_lives(&m->dirs[i]);
         sync_once_more(&m->dirs[i]);
     }
     log_manager_unref(m);

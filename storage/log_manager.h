@@ -108,6 +108,9 @@ void log_dir_keep_life(struct log_dir *d);
 void log_dir_miss_folder(struct log_dir *d, const char *name);
 /* Every log is recovered: the verdict, and a life of its own begins. */
 void log_dir_begin_life(struct log_dir *d);
+/* From now on the directory answers only for this incarnation: either the cluster has registered
+ * it, or records of earlier ones turned out to be missing. */
+void log_dir_forget_earlier_lives(struct log_dir *d);
 
 /* ---- log_clock.c ---- */
 

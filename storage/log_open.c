@@ -721,8 +721,9 @@ static void report_survey(const struct dir_opening *d)
 {
     const struct log_dir *dir = d->dir;
 
-    if (!dir->ours && !dir->adopted && d->folder_count == 0)
-        log_info(dir->logger, "storage", "%s: new log directory", dir->path);
+    if (!dir->ours && !dir->adopted)
+        log_info(dir->logger, "storage", "%s: new log directory with %zu partitions", dir->path,
+                 d->folder_count);
     else if (dir->clean)
         log_info(dir->logger, "storage",
                  "%s: stopped cleanly, %zu partitions unchanged, %zu to look at", dir->path,

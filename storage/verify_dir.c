@@ -393,6 +393,9 @@ static void on_entry(void *ctx, const struct dir_entry *e)
     const char *reason = strncmp(e->name, "raft", 4) == 0 ? NULL : stray_reason(e);
 
     path_in(f->path, e->name, path);
+    if (!e->is_dir && strcmp(e->name, "fluxmq-raft") == 0)
+        verify_report_add(l->r, FINDING_IO, FINDING_DAMAGE, path, 0, -1, -1,
+                          "expected a directory or a link to one");
     if (reason != NULL)
         verify_report_add(l->r, FINDING_STRAY, FINDING_NOTE, path, 0, -1, -1, "%s", reason);
 }

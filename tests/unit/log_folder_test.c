@@ -1,0 +1,259 @@
+/* D7: partition directories that were changed by hand while the node was stopped. These tests check
+ * what the log directory tells the cluster; tests/cluster/directories.py checks what clients see.
+ */
+#include <fcntl.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "storage/log_manager.h"
+#include "tests/support/log_fixture.h"
+
+#define FIRST_SEGMENT "00000000000000000000.log"
+#define MANY          40 /* more unsynced logs than a stop syncs one by one */
+
+static int setup(void **state)
+{
+    struct log_fixture *f = xcalloc(1, sizeof *f);
+
+    log_fixture_init(f);
+    log_fixture_open(f);
+    *state = f;
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    log_fixture_deinit(*state);
+    free(*state);
+    return 0;
+}
+
+static void fill(struct log_fixture *f, int batches, int32_t leader_epoch)
+{
+    for (int i = 0; i < batches; i++)
+        assert_int_equal(log_fixture_append(f, .value_bytes = 200, .leader_epoch = leader_epoch),
+                         ERR_NONE);
+}
+
+static const char *path_of(const struct log_fixture *f, char out[1024], const char *name)
+{
+    (void)snprintf(out, 1024, "%s/%s", f->dir, name);
+    return out;
+}
+
+static void move(const struct log_fixture *f, const char *from, const char *to)
+{
+    char a[1024], b[1024];
+
+    assert_int_equal(rename(path_of(f, a, from), path_of(f, b, to)), 0);
+}
+
+static void remove_partition(struct log_fixture *f)
+{
+    char path[1024];
+    struct errmsg why;
+
+    assert_int_equal(disk_remove_tree(&f->t.env, path_of(f, path, "orders-0"), &why), ERR_NONE);
+}
+
+/* Makes the clean state older than every change, however coarse the file system's clock is. */
+static void age_clean_state(const struct log_fixture *f)
+{
+    const struct timespec long_ago[2] = {{.tv_sec = 1000}, {.tv_sec = 1000}};
+    char path[1024];
+
+    assert_int_equal(utimensat(AT_FDCWD, path_of(f, path, FILE_CLEAN_STATE), long_ago, 0), 0);
+}
+
+/* Whether the log directory claims to have everything that the previous run had synced. */
+static bool claims_previous_run(const struct log_fixture *f)
+{
+    struct log_dir_view v;
+
+    log_manager_dir_view(f->manager, 0, &v);
+    for (int i = 0; i < v.synced->count; i++) {
+        if (v.synced->v[i].b[0] == f->life - 1)
+            return true;
+    }
+    return false;
+}
+
+/* chown -R or cp -a changes every inode and no record. */
+static void touched_files_lose_nothing(void **state)
+{
+    struct log_fixture *f = *state;
+
+    fill(f, 100, 1);
+    log_fixture_close(f);
+    age_clean_state(f);
+    log_fixture_open(f);
+    assert_true(claims_previous_run(f));
+    assert_int_equal(log_checkpointed_high_watermark(f->log), 100);
+    assert_int_equal(log_fixture_read(f, 0, INT64_MAX, 1000), 100);
+}
+
+static void deleted_oldest_segment_moves_the_start(void **state)
+{
+    struct log_fixture *f = *state;
+    char path[1024];
+
+    fill(f, 100, 1);
+
+    int64_t second = f->log->segments[1]->base_offset;
+
+    log_fixture_close(f);
+    assert_int_equal(unlink(log_fixture_path(f, path, FIRST_SEGMENT)), 0);
+    log_fixture_open(f);
+    assert_int_equal(log_start_offset(f->log), second);
+    assert_true(claims_previous_run(f));
+}
+
+/* The copy has the same names and sizes, and other records. */
+static void copy_of_a_diverged_replica_is_noticed(void **state)
+{
+    struct log_fixture *f = *state;
+
+    fill(f, 10, 1);
+    log_fixture_close(f);
+    move(f, "orders-0", "../copy");
+    log_fixture_open(f);
+    fill(f, 10, 2);
+    log_fixture_close(f);
+    remove_partition(f);
+    move(f, "../copy", "orders-0");
+    age_clean_state(f);
+    log_fixture_open(f);
+    assert_int_equal(log_latest_epoch(f->log), 1);
+    assert_int_equal(log_checkpointed_high_watermark(f->log), -1);
+    assert_false(claims_previous_run(f));
+    assert_int_equal(log_fixture_read(f, 0, INT64_MAX, 1000), 10);
+}
+
+/* The clean state does not name an offline log. */
+static void removed_offline_partition_is_missed(void **state)
+{
+    struct log_fixture *f = *state;
+    char path[1024];
+
+    fill(f, 10, 1);
+    log_fixture_close(f);
+    assert_int_equal(truncate(log_fixture_path(f, path, FIRST_SEGMENT), 100), 0);
+    log_fixture_open(f);
+    assert_non_null(log_offline_reason(f->log));
+    log_fixture_close(f);
+    remove_partition(f);
+    log_fixture_open(f);
+    assert_false(claims_previous_run(f));
+}
+
+static enum log_claim claim_misnamed(void *ctx, const struct log_identity *id,
+                                     struct uuid *right_id)
+{
+    (void)ctx;
+    (void)id;
+    (void)right_id;
+    return LOG_MISNAMED;
+}
+
+/* After a crash the partitions are recognized by their topic id, which a rename keeps. */
+static void renamed_partition_is_missed(void **state)
+{
+    struct log_fixture *f = *state;
+
+    fill(f, 10, 1);
+    log_fixture_crash(f);
+    move(f, "orders-0", "old-orders-0");
+    log_fixture_open(f);
+    log_manager_set_aside_strays(f->manager, claim_misnamed, NULL);
+    assert_int_equal(log_fixture_strays(f), 1);
+    assert_false(claims_previous_run(f));
+}
+
+static enum err refuse_sync_all(struct file *file, struct errmsg *why)
+{
+    (void)file;
+    errmsg_set(why, "a sync of this file system does not cover a linked segment");
+    return ERR_IO;
+}
+
+static void linked_segments_are_synced_one_by_one(void **state)
+{
+    struct log_fixture *f = *state;
+    char path[1024];
+    struct errmsg why;
+
+    fill(f, 1, 1);
+    log_fixture_close(f);
+    move(f, "orders-0/" FIRST_SEGMENT, "../segment");
+    assert_int_equal(symlink("../../segment", log_fixture_path(f, path, FIRST_SEGMENT)), 0);
+    log_fixture_open(f);
+    for (f->id.partition = 1; f->id.partition <= MANY; f->id.partition++) {
+        log_unref(f->log);
+        assert_int_equal(log_manager_create(f->manager, &f->id, &f->config, &f->log, &why),
+                         ERR_NONE);
+        fill(f, 1, 1);
+    }
+
+    struct file *lock = f->manager->dirs[0].lock_file;
+
+    f->broken = *lock->ops;
+    f->broken.sync_all = refuse_sync_all;
+    lock->ops = &f->broken;
+    log_fixture_close(f);
+    assert_int_equal(access(path_of(f, path, FILE_CLEAN_MARKER), F_OK), 0);
+}
+
+static void removing_a_tree_does_not_follow_links(void **state)
+{
+    struct log_fixture *f = *state;
+    char path[1024];
+    struct errmsg why;
+
+    fill(f, 1, 1);
+    assert_int_equal(mkdir(path_of(f, path, "../tree"), 0755), 0);
+    assert_int_equal(symlink(f->dir, path_of(f, path, "../tree/link")), 0);
+    assert_int_equal(disk_remove_tree(&f->t.env, path_of(f, path, "../tree"), &why), ERR_NONE);
+    assert_true(log_fixture_exists(f, FIRST_SEGMENT));
+}
+
+/* Committed offsets that are out of reach would be left out of the adoption for good. */
+static void dangling_link_is_not_adopted(void **state)
+{
+    struct log_fixture *f = *state;
+    struct log_manager_options o = {
+        .env = &f->t.env, .dirs = f->dirs, .dir_count = 1, .node_id = 1};
+    struct log_manager *m;
+    char path[1024];
+    struct errmsg why = {""};
+
+    log_fixture_close(f);
+    assert_int_equal(unlink(path_of(f, path, FILE_FORMAT)), 0);
+    assert_int_equal(symlink("unmounted", path_of(f, path, "__consumer_offsets-3")), 0);
+    assert_int_equal(log_manager_new(&o, true, &m, &why), ERR_CONFIG);
+    assert_non_null(strstr(why.text, "__consumer_offsets-3: is a symbolic link"));
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(touched_files_lose_nothing),
+        TEST(deleted_oldest_segment_moves_the_start),
+        TEST(copy_of_a_diverged_replica_is_noticed),
+        TEST(removed_offline_partition_is_missed),
+        TEST(renamed_partition_is_missed),
+        TEST(linked_segments_are_synced_one_by_one),
+        TEST(dangling_link_is_not_adopted),
+        TEST(removing_a_tree_does_not_follow_links),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
