@@ -1077,12 +1077,10 @@ static enum err start_raft(struct raft_node *n, bool first,
     e = check_identity(n, why);
     if (e != ERR_NONE)
         return e;
-    log_info(n->o.logger, "raft",
-             "loaded metadata up to index %" PRIu64 " in %.1f ms: %d topics, %" PRId64
-             " partitions, %d brokers",
-             image_index(n->image), (double)(node_now_ns(n) - began_ns) / 1e6,
-             image_topic_count(n->image), image_partition_count(n->image),
-             image_broker_count(n->image));
+    /* The image is not described here: entries are applied once they are known to be committed. */
+    log_info(n->o.logger, "raft", "loaded the metadata log up to index %llu in %.1f ms",
+             (unsigned long long)raft_last_index(&n->raft),
+             (double)(node_now_ns(n) - began_ns) / 1e6);
     return ERR_NONE;
 }
 
