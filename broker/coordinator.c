@@ -9,6 +9,8 @@
 #include "broker/topic_search.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/mutant.h"
+#include "raft-meta/command.h"
+#include "raft-meta/group_parts.h"
 #include "raft-meta/offset_expiry.h"
 
 #define OWNER_SEED        0x6f776e6572ull
@@ -20,6 +22,14 @@
 /* So long after a linearizable check heartbeats are answered without another [H7]. A coordinator
  * may have been deposed meanwhile: its successor gives every member this time, too. */
 #define TRUST_NS (3000ull * 1000 * 1000)
+/* Of one part of a decision. Other groups of the worker wait for one part, not for the whole. */
+#define PART_BYTES ((size_t)1 << 20)
+/* A group that lists more than this is large. Descriptions of large groups are limited to a rate.
+ */
+#define LISTING_BYTES_SMALL   ((size_t)8 << 20)
+#define DESCRIBED_NS_PER_BYTE 4 /* 250 MB a second */
+#define DESCRIBED_BURST_NS    (1000ull * 1000 * 1000)
+#define REFUSALS_LOGGED_NS    (1000ull * 1000 * 1000) /* at most one line in this time */
 
 struct coordinator {
     struct worker *worker;
@@ -32,7 +42,9 @@ struct coordinator {
     _Atomic bool told; /* `moved` is on its way */
     bool walking, closing;
     uint64_t trusted_until_ns;
-    char *walked; /* the last id */
+    uint64_t described_until_ns; /* until when the large descriptions so far use up their rate */
+    uint64_t refusal_quiet_ns;   /* no refusal is logged before then */
+    char *walked;                /* the last id */
     int32_t walked_size;
     bool expiring; /* this look is for offsets that nobody needs any more, too */
     int warned;    /* in it, of what retention takes from groups */
@@ -65,6 +77,7 @@ struct live_group {
 struct decision {
     struct group_ticket ticket;
     struct group_changes changes;
+    struct group_parts parts;
     struct live_group *group;
     uint64_t number;
 };
@@ -92,6 +105,11 @@ static int64_t cluster_now_ms(const struct coordinator *c)
     return cluster_time_now_ms(&n->images.time, env_now_ns(n->env));
 }
 
+static bool is_wide(const struct image *i)
+{
+    return image_feature(i, "fluxmq.version") >= WIDE_GROUPS_LEVEL;
+}
+
 /* Not by an image that tells of an earlier life: what that one decided later is not in it [H22]. */
 static bool coordinates(const struct coordinator *c, const struct image *i, int32_t shard)
 {
@@ -109,6 +127,8 @@ static void on_send(struct request *r)
         request_overflow(r);
     else if (call->next != NULL)
         call->next(r);
+    else if (call->large)
+        request_send_large(r);
     else
         request_send(r);
 }
@@ -185,6 +205,37 @@ void group_overflow(struct group_call *call)
     group_reply(call, false);
 }
 
+static size_t listing_bytes(const struct live_group *g)
+{
+    return group_said_bytes(&g->core) +
+           (g->core.classic != NULL ? classic_assignment_bytes(g->core.classic) : 0);
+}
+
+void group_allow_listing(struct group_call *call, struct live_group *g)
+{
+    size_t bytes = listing_bytes(g);
+
+    if (bytes <= LISTING_BYTES_SMALL)
+        return;
+    call->request->arena.bytes_max += 2 * bytes; /* each text is padded */
+    call->large = true;
+}
+
+bool group_allow_description(struct group_call *call, struct live_group *g)
+{
+    struct coordinator *c = g->owner;
+    uint64_t now_ns = group_now_ns(g);
+    size_t bytes = listing_bytes(g);
+
+    if (bytes <= LISTING_BYTES_SMALL)
+        return true;
+    if (c->described_until_ns > now_ns + DESCRIBED_BURST_NS)
+        return false;
+    c->described_until_ns = MAX(c->described_until_ns, now_ns) + bytes * DESCRIBED_NS_PER_BYTE;
+    group_allow_listing(call, g);
+    return true;
+}
+
 /* ---- the life of a group here ---- */
 
 static void free_if_over(struct live_group *g)
@@ -255,6 +306,8 @@ int32_t group_setting(const struct live_group *g, const char *key)
 
 void group_follow_settings(struct live_group *g)
 {
+    if (!g->core.o.classic.wide && is_wide(group_image_now(g)))
+        group_widen(&g->core);
     if (g->core.consumer != NULL)
         consumer_set_assignment_interval(g->core.consumer,
                                          group_setting(g, "consumer.assignment.interval.ms"));
@@ -285,6 +338,7 @@ static struct group_options options_of(const struct live_group *g)
                     (int32_t)config_number(config, i, "group.initial.rebalance.delay.ms"),
                 .size_max = (int32_t)config_number(config, i, "group.max.size"),
                 .seed = c->worker->seed,
+                .wide = is_wide(i),
             },
         .consumer =
             {
@@ -293,6 +347,7 @@ static struct group_options options_of(const struct live_group *g)
                 .size_max = (int32_t)config_number(config, i, "group.consumer.max.size"),
                 .assignor = default_assignor(config),
                 .seed = c->worker->seed,
+                .wide = is_wide(i),
             },
     };
 }
@@ -449,17 +504,63 @@ static void refresh_patterns(struct live_group *g)
 
 static void decide(struct live_group *g);
 
+/* Below WIDE_GROUPS_LEVEL a decision is one command, however large. */
+static void send_part(struct decision *d)
+{
+    const struct live_group *g = d->group;
+    size_t part_bytes = g->owner->worker->node->group_part_bytes;
+
+    if (part_bytes == 0)
+        part_bytes = PART_BYTES;
+    group_parts_next(&d->parts, &d->changes.change,
+                     is_wide(group_image_now(g)) ? part_bytes : SIZE_MAX);
+    group_ticket_change(&d->ticket, &d->parts.part);
+    group_batch_add(g->owner->batch, &d->ticket);
+}
+
+static void log_refusal(const struct live_group *g, const char *why)
+{
+    struct coordinator *c = g->owner;
+
+    if (group_now_ns(g) < c->refusal_quiet_ns)
+        return;
+    c->refusal_quiet_ns = group_now_ns(g) + REFUSALS_LOGGED_NS;
+    log_warn(c->worker->node->logger, "group",
+             "%.*s: a member is refused with GROUP_MAX_SIZE_REACHED. %s", g->id_size, g->id, why);
+}
+
+static const char *why_not_stored(const struct decision *d)
+{
+    /* The command around the change takes far less than the margin. */
+    if (protobuf_c_message_get_packed_size(&d->parts.part.base) < COMMAND_BYTES_MAX - 1024)
+        return "The groups and offsets of this cluster fill their 512 MiB. Delete unused groups, "
+               "or shorten offsets.retention.minutes.";
+    if (!is_wide(group_image_now(d->group)))
+        return "The group's subscriptions and assignments are larger than 4 MiB together. To allow "
+               "more, raise the feature fluxmq.version to 7.";
+    return "The subscription and assignment of one member are larger than 4 MiB. Add members, or "
+           "subscribe to fewer topics.";
+}
+
 static void on_decided(struct group_ticket *t, enum err e)
 {
     struct decision *d = CONTAINER_OF(t, struct decision, ticket);
     struct live_group *g = d->group;
 
+    /* A part follows only one that was applied, and never follows the group's deletion. */
+    if (e == ERR_NONE && !g->dropped && !group_parts_are_sent(&d->parts)) {
+        send_part(d);
+        return;
+    }
     g->applied = d->number;
     if (e == ERR_NONE && !g->dropped) {
         if (g->undecided)
             decide(g);
         release_held(g);
         drop_if_idle(g);
+    } else if (!g->dropped && e == ERR_GROUP_MAX_SIZE_REACHED) {
+        log_refusal(g, why_not_stored(d));
+        drop(g, e);
     } else if (!g->dropped) {
         log_warn(g->owner->worker->node->logger, "group",
                  "%.*s: its state could not be stored (%s): the members look for the coordinator "
@@ -487,8 +588,7 @@ static void decide(struct live_group *g)
     d->group = g;
     d->number = ++g->decided;
     d->ticket.done = on_decided;
-    group_ticket_change(&d->ticket, &d->changes.change);
-    group_batch_add(g->owner->batch, &d->ticket);
+    send_part(d);
 }
 
 static void log_rebalance(const struct live_group *g, const char *reason)
@@ -518,6 +618,8 @@ void group_carry_out(struct live_group *g)
         log_info(g->owner->worker->node->logger, "group", "%.*s: speaks the classic protocol again",
                  g->id_size, g->id);
 
+    if (out->refusal != NULL)
+        log_refusal(g, out->refusal);
     if (out->reason != NULL)
         log_rebalance(g, out->reason);
     g->undecided = g->undecided || out->store;
@@ -740,11 +842,6 @@ static void warn_of_unread(struct coordinator *c, const struct image *i,
              STR_ARG(group_image_id(g)), (long long)records);
 }
 
-static bool has_members(const struct group_image *g)
-{
-    return group_image_record_count(g) > 1; /* beside its own record */
-}
-
 /* Groups with members that are this worker's, some at a time. */
 static void on_walk(struct message *m)
 {
@@ -772,7 +869,7 @@ static void on_walk(struct message *m)
             warn_of_unread(c, i, g);
         if (!coordinates(c, i, group_shard_of(id)))
             continue;
-        if (has_members(g) && find(c, id) == NULL)
+        if (find(c, id) == NULL && group_stored_member_count(g) > 0)
             (void)bring_to_life(c, i, id);
         if (c->expiring)
             expire(c, i, g);

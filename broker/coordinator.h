@@ -60,6 +60,7 @@ struct group_call {
     int32_t epoch;
     uint64_t arrived, due; /* what had been decided before it came, and before its answer */
     bool confirm, overflow;
+    bool large; /* the answer is encoded on the pool */
 };
 
 /* To the group's worker, if this node coordinates it: else it is refused. Empty ids are for
@@ -99,6 +100,13 @@ void group_carry_out(struct live_group *g);
 /* Brought by handlers/groups.c. False: no answer could be built within one request's memory. */
 MUST_USE bool group_fill_answer(struct group_call *call, struct live_group *g,
                                 const struct classic_answer *a);
+
+/* Before an answer that lists all members is filled: if the group is large, the request gets the
+ * memory for it. */
+void group_allow_listing(struct group_call *call, struct live_group *g);
+/* The same for a description, which any client may ask for again and again. False: this worker has
+ * described too much lately, and the client is to retry (ERR_COORDINATOR_LOAD_IN_PROGRESS). */
+MUST_USE bool group_allow_description(struct group_call *call, struct live_group *g);
 
 /* The answer is filled and leaves as soon as it is true; `confirm`: members act on it, so that a
  * check from before the request does not do. */

@@ -51,7 +51,7 @@ static enum err error_of(const struct proposal *p, size_t i)
     if (e == ERR_NONE && i < p->outcome->n_items)
         e = (enum err)p->outcome->items[i]->error;
     if (e == ERR_TOO_LARGE)
-        return ERR_UNKNOWN_SERVER_ERROR;
+        return ERR_GROUP_MAX_SIZE_REACHED;
     return e == ERR_NONE || e == ERR_NOT_COORDINATOR || e == ERR_GROUP_MAX_SIZE_REACHED
                ? e
                : ERR_COORDINATOR_NOT_AVAILABLE;

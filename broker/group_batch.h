@@ -22,9 +22,8 @@ struct group_batch;
 struct group_ticket {
     struct list_node node; /* the batch's */
     MetaGroupBatch__Item item;
-    /* ERR_NOT_COORDINATOR; ERR_UNKNOWN_SERVER_ERROR: more than a command holds, as Kafka;
-     * ERR_GROUP_MAX_SIZE_REACHED: more than the cluster holds; ERR_COORDINATOR_NOT_AVAILABLE: its
-     * fate is not known. */
+    /* ERR_NOT_COORDINATOR; ERR_GROUP_MAX_SIZE_REACHED: more than a command or the cluster holds;
+     * ERR_COORDINATOR_NOT_AVAILABLE: its fate is not known. */
     void (*done)(struct group_ticket *t, enum err e);
 };
 void group_ticket_change(struct group_ticket *t, MetaGroupChange *change);

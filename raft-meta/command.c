@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raft-meta/group_changes.h"
 #include "raft-meta/image.h"
 
 bool command_is_control(const MetaCommand *c)
@@ -53,8 +54,22 @@ static bool has_newer_fields(const MetaCommand *c)
     return false;
 }
 
+static bool has_group_parts(const MetaCommand *c)
+{
+    for (size_t i = 0;
+         c->body_case == META_COMMAND__BODY_GROUP_BATCH && i < c->group_batch->n_items; i++) {
+        const MetaGroupBatch__Item *item = c->group_batch->items[i];
+
+        if (item->body_case == META_GROUP_BATCH__ITEM__BODY_CHANGE && item->change->part != 0)
+            return true;
+    }
+    return false;
+}
+
 int16_t command_level(const MetaCommand *c)
 {
+    if (has_group_parts(c))
+        return WIDE_GROUPS_LEVEL;
     if (c->body_case == META_COMMAND__BODY_REGISTER_BROKER && c->register_broker->controller_only)
         return DEDICATED_CONTROLLER_LEVEL;
     if (has_newer_fields(c))

@@ -19,18 +19,6 @@ static void add_partitions(struct partition_set *s, const struct image *i, struc
     }
 }
 
-bool consumer_subscription_topics(struct bytes bytes, struct arena *a, struct str_array *out)
-{
-    struct consumer_protocol_subscription said;
-    size_t used;
-
-    if (bytes.len < 2 || codec_decode(&consumer_protocol_subscription_desc, 0, bytes.ptr + 2,
-                                      (size_t)bytes.len - 2, a, &said, &used) != ERR_NONE)
-        return false;
-    *out = said.topics;
-    return true;
-}
-
 bool consumer_subscription_read(struct bytes bytes, const struct image *i, struct arena *a,
                                 struct consumer_subscription *out)
 {

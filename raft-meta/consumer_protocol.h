@@ -23,10 +23,6 @@ struct consumer_subscription {
     struct partition_set owned; /* of topics that exist; the caller's to clear */
 };
 
-/* The topics alone, of any version: some clients (kafka-go) declare one whose later fields they
- * leave out. False: it is none. Texts point into `bytes`. */
-MUST_USE bool consumer_subscription_topics(struct bytes bytes, struct arena *a,
-                                           struct str_array *out);
 /* All of it, as its version has it. */
 MUST_USE bool consumer_subscription_read(struct bytes bytes, const struct image *i, struct arena *a,
                                          struct consumer_subscription *out);

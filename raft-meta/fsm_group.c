@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
+#include "raft-meta/group_parts.h"
 
 #define GROUPS_LEVEL     3 /* of fluxmq.version */
 #define GROUP_ID_MAX     32767
@@ -100,6 +101,8 @@ static enum err change_group(struct fsm_step *s, int32_t node, const MetaGroupCh
 
     if (e != ERR_NONE)
         return e;
+    if (c->part != 0)
+        return group_parts_apply(t, id, c);
     if (c->forget)
         group_table_remove(t, id);
     for (size_t i = 0; i < c->n_removed; i++)
@@ -225,6 +228,8 @@ static enum err apply_within_bounds(struct fsm_step *s, int32_t node, const Meta
         t->bytes > (is_known(&before, i) ? GROUPS_BYTES_MAX / 4 * 5 : GROUPS_BYTES_MAX)) {
         group_table_drop(t);
         *t = before;
+        if (i->body_case == META_GROUP_BATCH__ITEM__BODY_CHANGE && i->change->part != 0)
+            group_parts_discard(t, proto_view(i->change->group));
         return ERR_GROUP_MAX_SIZE_REACHED;
     }
     group_table_drop(&before);

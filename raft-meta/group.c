@@ -113,6 +113,21 @@ void group_deinit(struct group *g)
     g->consumer = NULL;
 }
 
+static struct group_texts *texts_of(const struct group *g)
+{
+    return g->consumer != NULL ? consumer_texts(g->consumer) : classic_texts(g->classic);
+}
+
+void group_widen(struct group *g)
+{
+    g->o.classic.wide = g->o.consumer.wide = texts_of(g)->wide = true;
+}
+
+size_t group_said_bytes(const struct group *g)
+{
+    return texts_of(g)->said_bytes;
+}
+
 static void replace(struct group *g, struct group_classic *classic, struct group_consumer *consumer)
 {
     group_deinit(g);

@@ -31,6 +31,10 @@ struct group {
 MUST_USE enum err group_init(struct group *g, const struct group_options *o,
                              const struct group_image *stored, uint64_t now_ns);
 void group_deinit(struct group *g);
+/* The cluster has reached WIDE_GROUPS_LEVEL; it never goes back. */
+void group_widen(struct group *g);
+/* What the members have said together, with each one's topics counted in full. */
+size_t group_said_bytes(const struct group *g);
 
 /* For one who is about to join by the classic protocol. A group of the other one stays as it is,
  * when it has members: `consumer` is set then, and takes both. */

@@ -37,21 +37,13 @@ static ProtobufCBinaryData make_key(enum group_record_kind kind, struct str id)
     return (ProtobufCBinaryData){.len = size, .data = key};
 }
 
-void group_changes_put(struct group_changes *c, enum group_record_kind kind, struct str id,
-                       const ProtobufCMessage *m, uint64_t *hash)
+/* Takes over `packed`. */
+static void add_record(struct group_changes *c, enum group_record_kind kind, struct str id,
+                       uint8_t *packed, size_t size)
 {
     MetaGroupChange *change = &c->change;
-    size_t size = protobuf_c_message_get_packed_size(m);
-    uint8_t *packed = xmalloc(size + 1);
     MetaGroupChange__Record *r;
-    uint64_t before = *hash;
 
-    (void)protobuf_c_message_pack(m, packed);
-    *hash = hash_bytes(HASH_SEED, packed, size) | 1;
-    if (*hash == before) {
-        free(packed);
-        return;
-    }
     if (change->n_records == c->record_capacity) {
         c->record_capacity = 2 * c->record_capacity + 8;
         change->records = xrealloc(change->records, c->record_capacity * sizeof *change->records);
@@ -62,6 +54,29 @@ void group_changes_put(struct group_changes *c, enum group_record_kind kind, str
     r->value = (ProtobufCBinaryData){.len = size, .data = packed};
     change->records[change->n_records++] = r;
     c->bytes += r->key.len + size;
+}
+
+void group_changes_put(struct group_changes *c, enum group_record_kind kind, struct str id,
+                       const ProtobufCMessage *m, uint64_t *hash)
+{
+    size_t size = protobuf_c_message_get_packed_size(m);
+    uint8_t *packed = xmalloc(size + 1);
+    uint64_t before = *hash;
+
+    (void)protobuf_c_message_pack(m, packed);
+    *hash = hash_bytes(HASH_SEED, packed, size) | 1;
+    if (*hash == before)
+        free(packed);
+    else
+        add_record(c, kind, id, packed, size);
+}
+
+void group_changes_put_bytes(struct group_changes *c, enum group_record_kind kind, struct str id,
+                             struct bytes value)
+{
+    size_t size = (size_t)value.len;
+
+    add_record(c, kind, id, memcpy(xmalloc(size + 1), value.ptr, size), size);
 }
 
 static void add_removed(struct group_changes *c, ProtobufCBinaryData key)

@@ -17,11 +17,12 @@ enum group_record_kind {
     GROUP_RECORD_CONSUMER = 'G', /* without id */
     GROUP_RECORD_CONSUMER_MEMBER = 'M',
     GROUP_RECORD_PATTERN = 'R', /* read after the members: records come by their keys */
+    GROUP_RECORD_TOPIC_LIST = 'S',
 };
 
-/* What the members of a group say of themselves; with what they are to read it must fit into one
- * command (COMMAND_BYTES_MAX). */
-#define GROUP_TEXT_BYTES_MAX (3 << 20)
+/* From this level of fluxmq.version on, topic lists are records of their own (group_texts.h), and a
+ * decision may take several commands (group_parts.h). */
+#define WIDE_GROUPS_LEVEL 7
 
 struct group_changes {
     MetaGroupChange change; /* group and epoch are the caller's to set */
@@ -35,6 +36,8 @@ void group_changes_deinit(struct group_changes *c);
 /* `hash` is that of the record as it was stored last, 0 for never: what is the same is left out. */
 void group_changes_put(struct group_changes *c, enum group_record_kind kind, struct str id,
                        const ProtobufCMessage *m, uint64_t *hash);
+void group_changes_put_bytes(struct group_changes *c, enum group_record_kind kind, struct str id,
+                             struct bytes value);
 void group_changes_remove(struct group_changes *c, enum group_record_kind kind, struct str id);
 
 /* What `from` removes is removed by `c`. */

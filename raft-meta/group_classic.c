@@ -15,12 +15,10 @@
 #define NEW_MEMBER_TIMEOUT_MS 300000
 /* Ids that were given and not used yet; the oldest goes first. */
 #define PROMISED_MAX 1000
-/* Decoding subscriptions, which clients write. */
-#define SUBSCRIPTION_BYTES_MAX (4u << 20)
 
 /* One who belongs to the group, or (`promised`) has been given an id to join with. */
 struct member {
-    struct classic_member pub; /* all that it points to is in `memory`, but for the assignment */
+    struct classic_member pub; /* its ids are in `memory` */
     struct list_node node;     /* in g->members or g->promised, in the order in which they came */
     struct text_node by_id, by_instance;
     void *join, *sync;         /* tokens of those that wait; NULL: none */
@@ -33,7 +31,7 @@ struct member {
     struct str replaced_id; /* what this static member was called before */
     uint8_t *assignment;
     void *memory;
-    size_t text_bytes;
+    struct member_size size;
 };
 
 struct group_classic {
@@ -55,8 +53,8 @@ struct group_classic {
     int64_t state_ms;              /* when that was stored first */
     struct hmap topics;            /* struct text_node: to which members subscribe */
     bool topics_known;
-    bool reads_all;            /* for all that is known: somebody's subscription cannot be read */
-    size_t text_bytes;         /* that members have said */
+    bool reads_all; /* for all that is known: somebody's subscription cannot be read */
+    struct group_texts texts;
     struct group_changes gone; /* the records of members that left, since it was stored */
 };
 
@@ -74,7 +72,7 @@ void classic_output_reset(struct classic_output *o)
 {
     o->count = 0;
     o->store = false;
-    o->reason = NULL;
+    o->reason = o->refusal = NULL;
 }
 
 void classic_output_deinit(struct classic_output *o)
@@ -150,16 +148,15 @@ static struct member *find_instance(const struct group_classic *g, struct str id
     return n != NULL ? CONTAINER_OF(n, struct member, by_instance) : NULL;
 }
 
+static size_t size_of_ids(const struct classic_member *said)
+{
+    return (size_t)MAX(said->id.len, 0) + (size_t)MAX(said->instance_id.len, 0) +
+           (size_t)MAX(said->client_id.len, 0) + (size_t)MAX(said->client_host.len, 0);
+}
+
 static size_t size_of(const struct classic_member *said)
 {
-    size_t size = (size_t)said->protocol_count * sizeof *said->protocols +
-                  (size_t)MAX(said->id.len, 0) + (size_t)MAX(said->instance_id.len, 0) +
-                  (size_t)MAX(said->client_id.len, 0) + (size_t)MAX(said->client_host.len, 0);
-
-    for (int32_t i = 0; i < said->protocol_count; i++)
-        size += (size_t)MAX(said->protocols[i].name.len, 0) +
-                (size_t)MAX(said->protocols[i].metadata.len, 0);
-    return size;
+    return size_of_ids(said) + protocols_size(said->protocols, said->protocol_count);
 }
 
 /* Before what members have said goes, or they speak another protocol. */
@@ -179,30 +176,22 @@ static void mark_changed(struct group_classic *g, struct member *m)
 /* Replaces what the member said of itself; `said` may point into the old memory. */
 static void describe(struct group_classic *g, struct member *m, const struct classic_member *said)
 {
-    size_t size = size_of(said);
-    struct classic_protocol *protocols = xmalloc(size + 1);
-    char *at = (char *)(protocols + said->protocol_count);
+    struct member_size size = {.said = size_of(said), .own = size_of_ids(said)};
+    char *memory = xmalloc(size.own + 1), *at = memory;
     struct classic_member next = *said;
 
     next.id = str_put(&at, said->id);
     next.instance_id = str_put(&at, said->instance_id);
     next.client_id = str_put(&at, said->client_id);
     next.client_host = str_put(&at, said->client_host);
-    for (int32_t i = 0; i < said->protocol_count; i++) {
-        struct bytes metadata = said->protocols[i].metadata;
-        struct str copy = str_put(&at, (struct str){(const char *)metadata.ptr, metadata.len});
-
-        protocols[i].name = str_put(&at, said->protocols[i].name);
-        protocols[i].metadata = (struct bytes){(const uint8_t *)copy.ptr, copy.len};
-    }
-    next.protocols = protocols;
+    next.protocols = protocols_copy(&g->texts, said->protocols, said->protocol_count, &size.own);
     next.assignment = m->pub.assignment;
     next.epoch = m->pub.epoch;
     forget_topics(g);
     free(m->memory);
-    m->memory = protocols;
-    g->text_bytes += size - m->text_bytes;
-    m->text_bytes = size;
+    m->memory = memory;
+    protocols_free(&g->texts, m->pub.protocols, m->pub.protocol_count);
+    group_texts_resize(&g->texts, &m->size, size);
     m->pub = next;
     mark_changed(g, m);
 }
@@ -254,8 +243,10 @@ static struct member *member_new(struct group_classic *g, const struct classic_m
     return m;
 }
 
-static void member_free(struct member *m)
+static void member_free(struct group_classic *g, struct member *m)
 {
+    protocols_free(&g->texts, m->pub.protocols, m->pub.protocol_count);
+    group_texts_resize(&g->texts, &m->size, (struct member_size){0, 0});
     set_text(&m->replaced_id, STR_NULL);
     free(m->assignment);
     free(m->memory);
@@ -289,9 +280,8 @@ static void member_remove(struct group_classic *g, struct member *m)
     }
     if (g->leader == m)
         g->leader = first_member(g);
-    g->text_bytes -= m->text_bytes;
     forget_topics(g);
-    member_free(m);
+    member_free(g, m);
 }
 
 /* Gone from the group; it joins anew if it is alive after all. */
@@ -370,9 +360,7 @@ static bool says_the_same(const struct member *m, const struct classic_join *j)
     if (!names_the_same(m, j))
         return false;
     for (int32_t i = 0; i < j->protocol_count; i++) {
-        struct bytes a = m->pub.protocols[i].metadata, b = j->protocols[i].metadata;
-
-        if (a.len != b.len || (a.len > 0 && memcmp(a.ptr, b.ptr, (size_t)a.len) != 0))
+        if (!protocol_metadata_eq(&m->pub.protocols[i], j->protocols[i].metadata))
             return false;
     }
     return true;
@@ -650,12 +638,15 @@ static void join_replacing(struct group_classic *g, struct member *m, const stru
     }
 }
 
-static bool has_room(const struct group_classic *g, const struct member *m,
-                     const struct classic_join *j)
+/* NULL: there is room. A static member that returns takes the place of its earlier self. */
+static const char *size_refusal(const struct group_classic *g, const struct member *m,
+                                const struct classic_join *j)
 {
-    struct classic_member said = described(j, j->member_id);
+    struct classic_member said = described(j, j->member_id.len > 0 ? j->member_id : j->new_id);
 
-    return g->text_bytes - (m != NULL ? m->text_bytes : 0) + size_of(&said) <= GROUP_TEXT_BYTES_MAX;
+    if (m == NULL && !str_is_null(j->instance_id))
+        m = find_instance(g, j->instance_id);
+    return group_texts_refusal(&g->texts, m != NULL ? m->size.said : 0, size_of(&said));
 }
 
 static bool is_full(const struct group_classic *g, const struct member *m)
@@ -686,9 +677,11 @@ void classic_on_join(struct group_classic *g, const struct classic_join *j, uint
     struct member *m = j->member_id.len > 0 ? find(g, j->member_id) : NULL;
     enum err e = ERR_NONE;
 
-    if (!has_room(g, m, j)) {
-        e = ERR_UNKNOWN_SERVER_ERROR;
+    out->refusal = size_refusal(g, m, j);
+    if (out->refusal != NULL) {
+        e = ERR_GROUP_MAX_SIZE_REACHED;
     } else if (is_full(g, m)) {
+        out->refusal = "The group has as many members as group.max.size allows.";
         if (m != NULL) {
             drop_member(g, m, out);
             after_departures(g, "there is no room for a member", now_ns, out);
@@ -958,39 +951,61 @@ const struct classic_member *classic_member_next(const struct group_classic *g,
     return n != &g->members.head ? &list_entry(n, const struct member, node)->pub : NULL;
 }
 
-struct bytes classic_metadata(const struct group_classic *g, const struct classic_member *m)
+static const struct classic_protocol *chosen_protocol(const struct group_classic *g,
+                                                      const struct classic_member *m)
 {
+    static const struct classic_protocol none;
+
     for (int32_t i = 0; i < m->protocol_count; i++) {
         if (str_eq(m->protocols[i].name, g->protocol))
-            return m->protocols[i].metadata;
+            return &m->protocols[i];
     }
-    return (struct bytes){NULL, 0};
+    return &none;
+}
+
+bool classic_metadata(const struct group_classic *g, const struct classic_member *m,
+                      struct arena *a, struct bytes *out)
+{
+    return protocol_metadata(chosen_protocol(g, m), a, out);
+}
+
+size_t classic_assignment_bytes(const struct group_classic *g)
+{
+    size_t bytes = 0;
+
+    list_for_each (n, &g->members)
+        bytes += (size_t)list_entry(n, struct member, node)->pub.assignment.len;
+    return bytes;
+}
+
+struct group_texts *classic_texts(struct group_classic *g)
+{
+    return &g->texts;
 }
 
 /* For all who ask until somebody says something else: there may be thousands of members, of topics
  * and of questions. */
 static void learn_topics(struct group_classic *g)
 {
-    struct str_array topics;
-    struct arena a;
+    const struct topic_list *before = NULL;
+    struct str name;
 
     g->topics_known = true;
     g->reads_all = false;
-    arena_init(&a, SUBSCRIPTION_BYTES_MAX);
     list_for_each (n, &g->members) {
-        const struct classic_member *m = &list_entry(n, struct member, node)->pub;
+        const struct topic_list *l =
+            chosen_protocol(g, &list_entry(n, struct member, node)->pub)->topics;
 
-        arena_reset(&a);
-        if (!consumer_subscription_topics(classic_metadata(g, m), &a, &topics)) {
+        if (l == NULL) {
             g->reads_all = true;
             break;
         }
-        for (int32_t i = 0; i < topics.n; i++) {
-            if (hmap_find_text(&g->topics, topics.v[i]) == NULL)
-                hmap_insert_text(&g->topics, xcalloc(1, sizeof(struct text_node)), topics.v[i]);
+        for (int32_t at = 0; l != before && topic_list_next(l, &at, &name);) {
+            if (hmap_find_text(&g->topics, name) == NULL)
+                hmap_insert_text(&g->topics, xcalloc(1, sizeof(struct text_node)), name);
         }
+        before = l;
     }
-    arena_deinit(&a);
 }
 
 bool classic_may_subscribe(struct group_classic *g, struct str topic)
@@ -1021,33 +1036,22 @@ static ProtobufCBinaryData view_str(struct str s)
     return view(s.ptr, s.len);
 }
 
-static void store_member(struct member *m, struct group_changes *c)
+static void store_member(struct group_classic *g, struct member *m, struct group_changes *c)
 {
     const struct classic_member *pub = &m->pub;
-    size_t count = (size_t)pub->protocol_count;
     MetaClassicMember r = META_CLASSIC_MEMBER__INIT;
-    MetaClassicMember__Protocol *protocols = xcalloc(count + 1, sizeof *protocols);
-    MetaClassicMember__Protocol **list = xcalloc(count + 1, sizeof *list);
 
-    for (size_t i = 0; i < count; i++) {
-        meta_classic_member__protocol__init(&protocols[i]);
-        protocols[i].name = view_str(pub->protocols[i].name);
-        protocols[i].metadata =
-            view(pub->protocols[i].metadata.ptr, pub->protocols[i].metadata.len);
-        list[i] = &protocols[i];
-    }
     r.instance_id = view_str(pub->instance_id);
     r.client_id = view_str(pub->client_id);
     r.client_host = view_str(pub->client_host);
     r.session_timeout_ms = pub->session_timeout_ms;
     r.rebalance_timeout_ms = pub->rebalance_timeout_ms;
-    r.n_protocols = count;
-    r.protocols = list;
+    r.n_protocols = (size_t)pub->protocol_count;
+    r.protocols = protocols_store(&g->texts, pub->protocols, pub->protocol_count, c);
     r.assignment = view(pub->assignment.ptr, pub->assignment.len);
     r.epoch = pub->epoch;
     group_changes_put(c, GROUP_RECORD_CLASSIC_MEMBER, pub->id, &r.base, &m->stored);
-    free(protocols);
-    free(list);
+    free(r.protocols);
 }
 
 void classic_store(struct group_classic *g, int64_t now_ms, struct group_changes *c)
@@ -1063,8 +1067,9 @@ void classic_store(struct group_classic *g, int64_t now_ms, struct group_changes
     r.state_ms = g->state_ms;
     group_changes_put(c, GROUP_RECORD_CLASSIC, STR_EMPTY, &r.base, &g->stored);
     for (struct list_node *n; (n = list_pop_front(&g->changed)) != NULL;)
-        store_member(list_entry(n, struct member, changed), c);
+        store_member(g, list_entry(n, struct member, changed), c);
     group_changes_move_removed(c, &g->gone);
+    group_changes_move_removed(c, &g->texts.gone);
 }
 
 static struct bytes classic_key(void)
@@ -1079,10 +1084,11 @@ static struct str text_of(const ProtobufCBinaryData *b)
     return (struct str){(const char *)b->data, (int32_t)b->len};
 }
 
-static void load_member(struct group_classic *g, struct str id, const MetaClassicMember *r,
-                        uint64_t now_ns)
+static bool load_member(struct group_classic *g, const struct group_image *stored, struct str id,
+                        const MetaClassicMember *r, uint64_t now_ns)
 {
-    struct classic_protocol *protocols = xcalloc(r->n_protocols + 1, sizeof *protocols);
+    const struct classic_protocol *protocols =
+        protocols_load(&g->texts, stored, r->protocols, (int32_t)r->n_protocols);
     struct classic_member said = {
         .id = id,
         .instance_id = r->instance_id.len > 0 ? text_of(&r->instance_id) : STR_NULL,
@@ -1095,23 +1101,23 @@ static void load_member(struct group_classic *g, struct str id, const MetaClassi
     };
     struct member *m;
 
-    for (size_t i = 0; i < r->n_protocols; i++)
-        protocols[i] = (struct classic_protocol){
-            text_of(&r->protocols[i]->name),
-            {r->protocols[i]->metadata.data, (int32_t)r->protocols[i]->metadata.len}};
+    if (protocols == NULL)
+        return false;
     m = member_new(g, &said, false);
     m->pub.epoch = r->epoch;
     m->awaits_sync = g->state == CLASSIC_COMPLETING;
     assign(m, (struct bytes){r->assignment.data, (int32_t)r->assignment.len});
     extend(g, m, now_ns, said.session_timeout_ms);
-    free(protocols);
+    protocols_free(&g->texts, protocols, said.protocol_count);
+    return true;
 }
 
 static bool load_members(struct group_classic *g, const struct group_image *stored, uint64_t now_ns)
 {
     struct bytes key = BYTES_NULL, value;
+    bool ok = true;
 
-    while (group_image_record_next(stored, key, &key, &value)) {
+    while (ok && group_image_record_next(stored, key, &key, &value)) {
         MetaClassicMember *r;
 
         if (key.len < 2 || key.ptr[0] != GROUP_RECORD_CLASSIC_MEMBER)
@@ -1119,10 +1125,11 @@ static bool load_members(struct group_classic *g, const struct group_image *stor
         r = meta_classic_member__unpack(NULL, (size_t)value.len, value.ptr);
         if (r == NULL)
             return false;
-        load_member(g, (struct str){(const char *)key.ptr + 1, key.len - 1}, r, now_ns);
+        ok =
+            load_member(g, stored, (struct str){(const char *)key.ptr + 1, key.len - 1}, r, now_ns);
         meta_classic_member__free_unpacked(r, NULL);
     }
-    return true;
+    return ok;
 }
 
 struct group_classic *classic_new(const struct classic_options *o)
@@ -1141,6 +1148,7 @@ struct group_classic *classic_new(const struct classic_options *o)
     hmap_init(&g->instances, o->seed);
     hmap_init(&g->topics, o->seed);
     group_changes_init(&g->gone);
+    group_texts_init(&g->texts, o->wide, o->seed);
     return g;
 }
 
@@ -1251,9 +1259,9 @@ void classic_free(struct group_classic *g)
     struct list_node *n;
 
     while ((n = list_pop_front(&g->members)) != NULL)
-        member_free(list_entry(n, struct member, node));
+        member_free(g, list_entry(n, struct member, node));
     while ((n = list_pop_front(&g->promised)) != NULL)
-        member_free(list_entry(n, struct member, node));
+        member_free(g, list_entry(n, struct member, node));
     heap_deinit(&g->deadlines);
     protocol_choice_deinit(&g->choice);
     forget_topics(g);
@@ -1263,5 +1271,6 @@ void classic_free(struct group_classic *g)
     hmap_deinit(&g->ids);
     hmap_deinit(&g->instances);
     group_changes_deinit(&g->gone);
+    group_texts_deinit(&g->texts);
     free(g);
 }

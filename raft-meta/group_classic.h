@@ -23,7 +23,7 @@
 #include "protocol/base/err.h"
 #include "raft-meta/group_changes.h"
 #include "raft-meta/group_table.h"
-#include "raft-meta/protocol_choice.h"
+#include "raft-meta/group_texts.h"
 
 struct group_classic;
 
@@ -40,6 +40,7 @@ struct classic_options {
     int32_t initial_delay_ms; /* group.initial.rebalance.delay.ms */
     int32_t size_max;         /* group.max.size */
     uint64_t seed;            /* of what it hashes */
+    bool wide;                /* the cluster is at WIDE_GROUPS_LEVEL */
 };
 
 struct classic_member {
@@ -68,9 +69,10 @@ struct classic_answer {
 struct classic_output {
     struct classic_answer *answers;
     int32_t count, capacity;
-    bool store;         /* classic_store() is due, and all answers come after it */
-    const char *reason; /* why a rebalance begins now; NULL: none does */
-    int32_t generation; /* that it ends */
+    bool store;          /* classic_store() is due, and all answers come after it */
+    const char *reason;  /* why a rebalance begins now; NULL: none does */
+    int32_t generation;  /* that it ends */
+    const char *refusal; /* which limit has refused a member, for the log; NULL: none has */
 };
 void classic_output_reset(struct classic_output *o);
 void classic_output_deinit(struct classic_output *o);
@@ -81,6 +83,7 @@ struct group_classic *classic_new(const struct classic_options *o);
 MUST_USE enum err classic_load(const struct classic_options *o, const struct group_image *stored,
                                uint64_t now_ns, struct group_classic **out);
 void classic_free(struct group_classic *g);
+struct group_texts *classic_texts(struct group_classic *g);
 
 /* ---- what members and operators ask ---- */
 
@@ -143,8 +146,11 @@ int32_t classic_member_count(const struct group_classic *g);
 /* In the order in which they came; NULL to start; NULL ends. */
 const struct classic_member *classic_member_next(const struct group_classic *g,
                                                  const struct classic_member *after);
-/* What the member said for the group's protocol. */
-struct bytes classic_metadata(const struct group_classic *g, const struct classic_member *m);
+/* A copy of what the member said for the group's protocol. False: the arena's budget is used up. */
+MUST_USE bool classic_metadata(const struct group_classic *g, const struct classic_member *m,
+                               struct arena *a, struct bytes *out);
+/* What the members' assignments take together. */
+size_t classic_assignment_bytes(const struct group_classic *g);
 /* Whether it may read the topic: false only when the group's subscriptions are known [expiry]. */
 bool classic_may_subscribe(struct group_classic *g, struct str topic);
 /* The protocol type of one that does not live, from what is stored; null: none. False without

@@ -13,10 +13,10 @@
 
 #define NEVER UINT64_MAX
 /* Decoding subscriptions, which clients write. */
-#define SUBSCRIPTION_BYTES_MAX (4u << 20)
+#define SUBSCRIPTION_BYTES_MAX (MEMBER_BYTES_MAX + (4u << 20))
 
 struct member {
-    struct consumer_member pub; /* texts lie in `memory` */
+    struct consumer_member pub; /* its short texts lie in `memory` */
     struct list_node node;      /* in g->members, in the order in which they came */
     struct text_node by_id, by_instance;
     uint64_t session_ns, rebalance_ns; /* deadlines */
@@ -26,7 +26,8 @@ struct member {
     bool settled;                      /* it counts in g->settled_count */
     bool resubscribed; /* its target may hold topics to which it no longer subscribes */
     void *memory;
-    size_t text_bytes;
+    struct topic_list *list; /* of pub.topics */
+    struct member_size size;
 };
 
 /* A partition that a member reads, or has yet to give up. */
@@ -60,7 +61,7 @@ struct group_consumer {
     struct heap deadlines;
     struct hmap ids, instances, holdings, patterns;
     uint64_t stored;
-    size_t text_bytes;         /* that members have said */
+    struct group_texts texts;
     struct group_changes gone; /* the records of members that left, since it was stored */
 };
 
@@ -259,42 +260,33 @@ static int by_text(const void *a, const void *b)
     return str_cmp(*(const struct str *)a, *(const struct str *)b);
 }
 
+static size_t size_of_ids(const struct consumer_member *said)
+{
+    return text_size(said->id) + text_size(said->instance_id) + text_size(said->rack) +
+           text_size(said->client_id) + text_size(said->client_host) + text_size(said->assignor) +
+           text_size(said->regex);
+}
+
 static size_t size_of(const struct consumer_member *said)
 {
-    size_t size = (size_t)said->topic_count * sizeof *said->topics + text_size(said->id) +
-                  text_size(said->instance_id) + text_size(said->rack) +
-                  text_size(said->client_id) + text_size(said->client_host) +
-                  text_size(said->assignor) + text_size(said->regex);
+    size_t size = size_of_ids(said) + (size_t)said->topic_count * sizeof *said->topics;
 
     for (int32_t i = 0; i < said->topic_count; i++)
         size += text_size(said->topics[i]);
-    size += (size_t)said->protocol_count * sizeof *said->protocols;
-    for (int32_t i = 0; i < said->protocol_count; i++)
-        size +=
-            text_size(said->protocols[i].name) + (size_t)MAX(said->protocols[i].metadata.len, 0);
-    return size;
+    return size + protocols_size(said->protocols, said->protocol_count);
 }
 
-/* Replaces the member's texts by copies; `said` may point into the old ones. */
-static void describe(struct group_consumer *g, struct member *m, const struct consumer_member *said)
+/* Replaces the member's texts by copies; `said` may point into the old ones. True: it subscribes
+ * to something else than before. */
+static bool describe(struct group_consumer *g, struct member *m, const struct consumer_member *said)
 {
-    size_t size = size_of(said);
-    struct str *topics = xmalloc(size + 1);
-    struct classic_protocol *protocols;
-    char *at;
-    int32_t n = 0;
+    struct member_size size = {.said = size_of(said), .own = size_of_ids(said)};
+    struct topic_list *list = group_texts_names(&g->texts, said->topics, said->topic_count);
+    const struct classic_protocol *protocols =
+        protocols_copy(&g->texts, said->protocols, said->protocol_count, &size.own);
+    bool resubscribed = list != m->list || !str_eq(said->regex, m->pub.regex);
+    char *memory = xmalloc(size_of_ids(said) + 1), *at = memory;
 
-    protocols = (struct classic_protocol *)(topics + said->topic_count);
-    at = (char *)(protocols + said->protocol_count);
-    for (int32_t i = 0; i < said->protocol_count; i++) {
-        struct bytes metadata = said->protocols[i].metadata;
-        struct str copy = str_put(&at, (struct str){(const char *)metadata.ptr, metadata.len});
-
-        protocols[i].name = str_put(&at, said->protocols[i].name);
-        protocols[i].metadata = (struct bytes){(const uint8_t *)copy.ptr, copy.len};
-    }
-    m->pub.protocols = protocols;
-    m->pub.protocol_count = said->protocol_count;
     m->pub.classic_session_ms = said->classic_session_ms;
     m->pub.id = str_put(&at, said->id);
     m->pub.instance_id = str_put(&at, said->instance_id);
@@ -304,21 +296,18 @@ static void describe(struct group_consumer *g, struct member *m, const struct co
     m->pub.assignor = str_put(&at, said->assignor);
     m->pub.regex = str_put(&at, said->regex);
     m->pub.rebalance_timeout_ms = said->rebalance_timeout_ms;
-    for (int32_t i = 0; i < said->topic_count; i++)
-        topics[i] = str_put(&at, said->topics[i]);
-    if (said->topic_count > 0)
-        qsort(topics, (size_t)said->topic_count, sizeof *topics, by_text);
-    for (int32_t i = 1; i < said->topic_count; i++) {
-        if (!str_eq(topics[n], topics[i]))
-            topics[++n] = topics[i];
-    }
     free(m->memory);
-    m->memory = topics;
-    m->pub.topics = topics;
-    m->pub.topic_count = said->topic_count > 0 ? n + 1 : 0;
-    g->text_bytes += size - m->text_bytes;
-    m->text_bytes = size;
+    m->memory = memory;
+    protocols_free(&g->texts, m->pub.protocols, m->pub.protocol_count);
+    m->pub.protocols = protocols;
+    m->pub.protocol_count = said->protocol_count;
+    group_texts_release(&g->texts, m->list);
+    m->list = list;
+    m->pub.topics = list->names;
+    m->pub.topic_count = list->count;
+    group_texts_resize(&g->texts, &m->size, size);
     mark_changed(g, m);
+    return resubscribed;
 }
 
 static struct member *member_new(struct group_consumer *g, const struct consumer_member *said)
@@ -327,15 +316,18 @@ static struct member *member_new(struct group_consumer *g, const struct consumer
 
     m->session_ns = m->rebalance_ns = NEVER;
     heap_node_init(&m->deadline);
-    describe(g, m, said);
+    (void)describe(g, m, said);
     enter_maps(g, m);
     list_push_back(&g->members, &m->node);
     g->member_count++;
     return m;
 }
 
-static void member_free(struct member *m)
+static void member_free(struct group_consumer *g, struct member *m)
 {
+    protocols_free(&g->texts, m->pub.protocols, m->pub.protocol_count);
+    group_texts_release(&g->texts, m->list);
+    group_texts_resize(&g->texts, &m->size, (struct member_size){0, 0});
     partition_set_clear(&m->pub.assigned);
     partition_set_clear(&m->pub.revoking);
     partition_set_clear(&m->pub.target);
@@ -359,80 +351,141 @@ static void member_remove(struct group_consumer *g, struct member *m)
     if (--g->member_count == 0)
         g->assigned_ns = NEVER;
     g->epoch++;
-    g->text_bytes -= m->text_bytes;
-    member_free(m);
+    member_free(g, m);
 }
 
 /* ---- targets ---- */
 
-/* A name that somebody has subscribed to, and what it names. */
+/* A topic that exists and to which a member subscribes. */
 struct known_topic {
-    struct str name;
+    struct text_node by_name;
     const struct topic_image *topic;
     int32_t place; /* in the assignor's list */
 };
 
-struct known_topics {
-    struct known_topic *v; /* by name; only those that exist */
-    int32_t n;
+/* What one or more members subscribe to. Each is looked up once, however many members have it. */
+struct subscription {
+    struct hmap_node node;
+    const struct str *names, *matches; /* by name and by regular expression; the two identify it */
+    int32_t *places; /* in known_topics.v; after place_topics() in the assignor's list, ascending */
+    int32_t count;
 };
 
-static int by_name(const void *a, const void *b)
-{
-    return str_cmp(((const struct known_topic *)a)->name, ((const struct known_topic *)b)->name);
-}
+struct known_topics {
+    struct known_topic **v; /* in the order in which they were found */
+    int32_t n;
+    struct hmap by_name, distinct;
+    struct subscription *subscriptions;
+    int32_t subscription_count;
+    const struct subscription **of_member; /* in the order of g->members */
+};
 
 static const struct topic_pattern *pattern_at(const struct hmap_node *n)
 {
     return &CONTAINER_OF((struct hmap_node *)(uintptr_t)n, struct pattern, node.node)->pub;
 }
 
-static void add_names(struct known_topics *k, const struct str *names, int32_t count)
+static void add_names(struct known_topics *k, const struct image *i, const struct str *names,
+                      int32_t count, struct subscription *s)
 {
-    for (int32_t i = 0; i < count; i++)
-        k->v[k->n++].name = names[i];
-}
+    for (int32_t n = 0; n < count; n++) {
+        struct text_node *known = hmap_find_text(&k->by_name, names[n]);
+        const struct topic_image *topic = known == NULL ? image_topic(i, names[n]) : NULL;
 
-static struct known_topics find_topics(const struct group_consumer *g, const struct image *i)
-{
-    struct known_topics k = {NULL, 0};
-    int32_t count = 0, n = 0;
+        if (topic != NULL) {
+            struct known_topic *t = xcalloc(1, sizeof *t);
 
-    list_for_each (at, &g->members)
-        count += member_at(at)->pub.topic_count;
-    for (struct hmap_node *p = hmap_begin(&g->patterns); p != NULL; p = hmap_after(&g->patterns, p))
-        count += pattern_at(p)->topic_count;
-    k.v = xcalloc((size_t)count + 1, sizeof *k.v);
-    list_for_each (at, &g->members)
-        add_names(&k, member_at(at)->pub.topics, member_at(at)->pub.topic_count);
-    for (struct hmap_node *p = hmap_begin(&g->patterns); p != NULL; p = hmap_after(&g->patterns, p))
-        add_names(&k, pattern_at(p)->topics, pattern_at(p)->topic_count);
-    if (k.n > 0)
-        qsort(k.v, (size_t)k.n, sizeof *k.v, by_name);
-    for (int32_t t = 0; t < k.n; t++) {
-        const struct topic_image *topic;
-
-        if (t > 0 && str_eq(k.v[t].name, k.v[t - 1].name))
-            continue;
-        topic = image_topic(i, k.v[t].name);
-        if (topic != NULL)
-            k.v[n++] = (struct known_topic){topic->name, topic, 0};
+            t->topic = topic;
+            t->place = k->n;
+            known = &t->by_name;
+            hmap_insert_text(&k->by_name, known, topic->name);
+            if ((k->n & (k->n - 1)) == 0) /* full at each power of two */
+                k->v = xrealloc(k->v, (2 * (size_t)k->n + 1) * sizeof(void *));
+            k->v[k->n++] = t;
+        }
+        if (known != NULL)
+            s->places[s->count++] = CONTAINER_OF(known, struct known_topic, by_name)->place;
     }
-    k.n = n;
-    return k;
 }
 
+static const struct subscription *find_subscription(struct known_topics *k, const struct image *i,
+                                                    const struct consumer_member *m,
+                                                    const struct topic_pattern *p)
+{
+    const void *key[2] = {m->topics, p->topics};
+    uint64_t hash = hmap_hash(&k->distinct, key, sizeof key);
+    struct subscription *s;
+
+    for (struct hmap_node *n = hmap_first_with_hash(&k->distinct, hash); n != NULL;
+         n = hmap_next_with_hash(n)) {
+        s = CONTAINER_OF(n, struct subscription, node);
+        if (s->names == m->topics && s->matches == p->topics)
+            return s;
+    }
+    s = &k->subscriptions[k->subscription_count++];
+    s->names = m->topics;
+    s->matches = p->topics;
+    s->places = xcalloc((size_t)m->topic_count + (size_t)p->topic_count + 1, sizeof *s->places);
+    hmap_insert(&k->distinct, &s->node, hash);
+    add_names(k, i, m->topics, m->topic_count, s);
+    add_names(k, i, p->topics, p->topic_count, s);
+    return s;
+}
+
+static void find_topics(const struct group_consumer *g, const struct image *i,
+                        struct known_topics *k)
+{
+    int32_t n = 0;
+
+    *k = (struct known_topics){
+        .subscriptions = xcalloc((size_t)g->member_count + 1, sizeof *k->subscriptions),
+        .of_member = xcalloc((size_t)g->member_count + 1, sizeof(void *)),
+    };
+    hmap_init(&k->by_name, g->o.seed);
+    hmap_init(&k->distinct, g->o.seed);
+    list_for_each (at, &g->members) {
+        struct topic_pattern p = pattern_of(g, &member_at(at)->pub);
+
+        k->of_member[n++] = find_subscription(k, i, &member_at(at)->pub, &p);
+    }
+}
+
+static void free_topics(struct known_topics *k)
+{
+    for (int32_t t = 0; t < k->n; t++)
+        free(k->v[t]);
+    for (int32_t s = 0; s < k->subscription_count; s++)
+        free(k->subscriptions[s].places);
+    hmap_deinit(&k->by_name);
+    hmap_deinit(&k->distinct);
+    free(k->v);
+    free(k->subscriptions);
+    free(k->of_member);
+}
+
+static int by_name(const void *a, const void *b)
+{
+    return str_cmp((*(const struct topic_image *const *)a)->name,
+                   (*(const struct topic_image *const *)b)->name);
+}
+
+/* In the order of their names: the hash is stored. */
 static uint64_t hash_topics(const struct known_topics *k)
 {
+    const struct topic_image **sorted = xcalloc((size_t)k->n + 1, sizeof(void *));
     uint64_t hash = 1;
 
+    for (int32_t t = 0; t < k->n; t++)
+        sorted[t] = k->v[t]->topic;
+    qsort(sorted, (size_t)k->n, sizeof(void *), by_name);
     for (int32_t t = 0; t < k->n; t++) {
         uint8_t bytes[20];
 
-        memcpy(bytes, k->v[t].topic->id.b, 16);
-        store_be32(bytes + 16, (uint32_t)k->v[t].topic->partition_count);
+        memcpy(bytes, sorted[t]->id.b, 16);
+        store_be32(bytes + 16, (uint32_t)sorted[t]->partition_count);
         hash = hash_bytes(hash, bytes, sizeof bytes);
     }
+    free(sorted);
     return hash;
 }
 
@@ -447,15 +500,15 @@ static struct assignor_topic *sort_topics(struct known_topics *k)
     struct assignor_topic *topics = xcalloc((size_t)k->n + 1, sizeof *topics);
 
     for (int32_t t = 0; t < k->n; t++)
-        topics[t] = (struct assignor_topic){k->v[t].topic->id, k->v[t].topic->partition_count};
+        topics[t] = (struct assignor_topic){k->v[t]->topic->id, k->v[t]->topic->partition_count};
     if (k->n > 0)
         qsort(topics, (size_t)k->n, sizeof *topics, by_topic_id);
     for (int32_t t = 0; t < k->n; t++) {
-        struct assignor_topic key = {.id = k->v[t].topic->id};
+        struct assignor_topic key = {.id = k->v[t]->topic->id};
         const struct assignor_topic *at =
             bsearch(&key, topics, (size_t)k->n, sizeof *topics, by_topic_id);
 
-        k->v[t].place = (int32_t)(at - topics);
+        k->v[t]->place = (int32_t)(at - topics);
     }
     return topics;
 }
@@ -467,40 +520,22 @@ static int by_place(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-static int32_t find_places(const struct known_topics *k, const struct str *names, int32_t count,
-                           int32_t *places)
+/* After sort_topics(): each subscription lists its topics as the assignor wants them, each once. */
+static void place_topics(struct known_topics *k)
 {
-    int32_t n = 0;
+    for (int32_t n = 0; n < k->subscription_count; n++) {
+        struct subscription *s = &k->subscriptions[n];
+        int32_t last = 0;
 
-    for (int32_t t = 0; t < count; t++) {
-        struct known_topic key = {.name = names[t]};
-        const struct known_topic *at =
-            k->n > 0 ? bsearch(&key, k->v, (size_t)k->n, sizeof *k->v, by_name) : NULL;
-
-        if (at != NULL)
-            places[n++] = at->place;
+        for (int32_t i = 0; i < s->count; i++)
+            s->places[i] = k->v[s->places[i]]->place;
+        qsort(s->places, (size_t)s->count, sizeof *s->places, by_place);
+        for (int32_t i = 1; i < s->count; i++) {
+            if (s->places[i] != s->places[last])
+                s->places[++last] = s->places[i];
+        }
+        s->count = MIN(s->count, last + 1);
     }
-    return n;
-}
-
-/* What it names and what its regular expression does, each topic once. The list is the caller's to
- * free. */
-static int32_t *list_subscriptions(const struct group_consumer *g, const struct known_topics *k,
-                                   const struct consumer_member *m, int32_t *count)
-{
-    struct topic_pattern p = pattern_of(g, m);
-    int32_t *places = xcalloc((size_t)m->topic_count + (size_t)p.topic_count + 1, sizeof *places);
-    int32_t n = find_places(k, m->topics, m->topic_count, places), last = 0;
-
-    n += find_places(k, p.topics, p.topic_count, places + n);
-    if (n > 0)
-        qsort(places, (size_t)n, sizeof *places, by_place);
-    for (int32_t i = 1; i < n; i++) {
-        if (places[i] != places[last])
-            places[++last] = places[i];
-    }
-    *count = n > 0 ? last + 1 : 0;
-    return places;
 }
 
 /* Targets for the present epoch. */
@@ -508,16 +543,17 @@ static void make_targets(struct group_consumer *g, struct known_topics *k)
 {
     struct assignor_topic *topics = sort_topics(k);
     struct assignor_member *members = xcalloc((size_t)g->member_count + 1, sizeof *members);
-    int32_t **places = xcalloc((size_t)g->member_count + 1, sizeof *places), n = 0;
+    int32_t n = 0;
 
+    place_topics(k);
     list_for_each (at, &g->members) {
         const struct consumer_member *m = &member_at(at)->pub;
 
         members[n].id = m->id;
         members[n].instance_id = m->instance_id;
         members[n].before = &m->target;
-        places[n] = list_subscriptions(g, k, m, &members[n].topic_count);
-        members[n].topics = places[n];
+        members[n].topics = k->of_member[n]->places;
+        members[n].topic_count = k->of_member[n]->count;
         n++;
     }
     assignor_assign(consumer_assignor(g), topics, k->n, members, n);
@@ -530,10 +566,8 @@ static void make_targets(struct group_consumer *g, struct known_topics *k)
             mark_changed(g, m);
         m->resubscribed = false;
         count_settled(g, m);
-        partition_set_move(&m->pub.target, &members[n].target);
-        free(places[n++]);
+        partition_set_move(&m->pub.target, &members[n++].target);
     }
-    free(places);
     free(members);
     free(topics);
 }
@@ -556,7 +590,7 @@ static void follow_topics(struct group_consumer *g, const struct image *i, uint6
     if (g->epoch == g->target_epoch && g->topics_index != 0 &&
         g->topics_index == image_topics_index(i))
         return;
-    k = find_topics(g, i);
+    find_topics(g, i, &k);
     hash = hash_topics(&k);
     g->epoch += hash != g->topics_hash && g->epoch == g->target_epoch ? 1 : 0;
     g->topics_hash = hash;
@@ -565,7 +599,7 @@ static void follow_topics(struct group_consumer *g, const struct image *i, uint6
         make_targets(g, &k);
         g->assigned_ns = g->member_count > 0 ? now_ns : NEVER;
     }
-    free(k.v);
+    free_topics(&k);
 }
 
 void consumer_set_assignment_interval(struct group_consumer *g, int32_t interval_ms)
@@ -770,34 +804,37 @@ static enum err replace(struct group_consumer *g, struct member *m,
     said.id = h->member_id;
     said.classic_session_ms = said.protocol_count = 0;
     leave_maps(g, m);
-    describe(g, m, &said);
+    (void)describe(g, m, &said);
     enter_maps(g, m);
     begin_anew(g, m);
     return ERR_NONE;
 }
 
-static const char too_large[] = "The subscriptions of the group's members are too large.";
-
-static bool has_room(const struct group_consumer *g, const struct member *m,
-                     const struct consumer_member *said)
+/* Whether the member, or a new one (NULL), may say that much. */
+static enum err check_room(const struct group_consumer *g, const struct member *m,
+                           const struct consumer_member *said, struct consumer_answer *out)
 {
-    return g->text_bytes - (m != NULL ? m->text_bytes : 0) + size_of(said) <= GROUP_TEXT_BYTES_MAX;
+    const char *why = group_texts_refusal(&g->texts, m != NULL ? m->size.said : 0, size_of(said));
+
+    if (why == NULL && m == NULL && g->member_count >= g->o.size_max)
+        why = "The consumer group has reached its maximum capacity (group.consumer.max.size).";
+    return why == NULL ? ERR_NONE : refuse(out, ERR_GROUP_MAX_SIZE_REACHED, why);
 }
 
+/* `*is_new`: the member was made from the heartbeat. */
 static enum err join(struct group_consumer *g, const struct consumer_heartbeat *h,
-                     struct member **out, struct consumer_answer *answer)
+                     struct member **out, bool *is_new, struct consumer_answer *answer)
 {
     struct member *m =
         !str_is_null(h->instance_id) ? find_instance(g, h->instance_id) : find(g, h->member_id);
     struct consumer_member said = described(h);
+    enum err e = check_room(g, m, &said, answer);
 
     *out = m;
+    *is_new = m == NULL;
+    if (e != ERR_NONE)
+        return e;
     if (m == NULL) {
-        if (!has_room(g, m, &said))
-            return refuse(answer, ERR_UNKNOWN_SERVER_ERROR, too_large);
-        if (g->member_count >= g->o.size_max)
-            return refuse(answer, ERR_GROUP_MAX_SIZE_REACHED,
-                          "The consumer group has reached its maximum capacity.");
         if (find(g, h->member_id) != NULL) /* as a dynamic member, or another instance */
             return refuse(answer, ERR_FENCED_INSTANCE_ID, "The member id is in use.");
         *out = m = member_new(g, &said);
@@ -840,11 +877,6 @@ static enum err leave(struct group_consumer *g, const struct consumer_heartbeat 
     enter_epoch(g, m, CONSUMER_EPOCH_AWAY);
     count_settled(g, m);
     return ERR_NONE;
-}
-
-static bool same_topics(const struct consumer_member *a, const struct consumer_member *b)
-{
-    return str_list_eq(a->topics, a->topic_count, b->topics, b->topic_count);
 }
 
 static bool is_changed(const struct group_consumer *g, int32_t epoch)
@@ -901,18 +933,12 @@ bool consumer_on_topics(struct group_consumer *g, const struct topic_pattern *fo
 /* What it says now takes the place of what it had said; other topics begin an epoch. */
 static void restate(struct group_consumer *g, struct member *m, const struct consumer_member *said)
 {
-    struct consumer_member before = m->pub;
-    void *memory = m->memory;
-
     leave_maps(g, m);
-    m->memory = NULL; /* kept until it is compared */
-    describe(g, m, said);
-    enter_maps(g, m);
-    if (!same_topics(&before, &m->pub) || !str_eq(before.regex, m->pub.regex)) {
+    if (describe(g, m, said)) {
         g->epoch++;
         m->resubscribed = true;
     }
-    free(memory);
+    enter_maps(g, m);
 }
 
 static enum err listen(struct group_consumer *g, struct member *m,
@@ -920,6 +946,7 @@ static enum err listen(struct group_consumer *g, struct member *m,
 {
     struct consumer_member said = m->pub;
     bool new_topics = h->topic_count >= 0, new_regex = h->pattern != NULL;
+    enum err e;
 
     said.client_id = h->client_id;
     said.client_host = h->client_host;
@@ -939,10 +966,10 @@ static enum err listen(struct group_consumer *g, struct member *m,
         str_eq(said.rack, m->pub.rack) && str_eq(said.assignor, m->pub.assignor) &&
         said.rebalance_timeout_ms == m->pub.rebalance_timeout_ms)
         return ERR_NONE;
-    if (!has_room(g, m, &said))
-        return refuse(out, ERR_UNKNOWN_SERVER_ERROR, too_large);
-    restate(g, m, &said);
-    return ERR_NONE;
+    e = check_room(g, m, &said, out);
+    if (e == ERR_NONE)
+        restate(g, m, &said);
+    return e;
 }
 
 /* It may have missed an answer: it is told all, too. Who subscribes by a regular expression need
@@ -959,6 +986,7 @@ enum err consumer_on_heartbeat(struct group_consumer *g, const struct consumer_h
     struct partition_set before;
     struct member *m;
     int32_t epoch = g->epoch;
+    bool is_new = false;
     enum err e;
 
     *out = (struct consumer_answer){.member = NULL};
@@ -967,10 +995,10 @@ enum err consumer_on_heartbeat(struct group_consumer *g, const struct consumer_h
     if (h->epoch < CONSUMER_EPOCH_JOIN)
         return leave(g, h, out);
     if (h->epoch == CONSUMER_EPOCH_JOIN)
-        e = join(g, h, &m, out);
+        e = join(g, h, &m, &is_new, out);
     else if ((e = find_member(g, h->member_id, h->instance_id, &m)) == ERR_NONE)
         e = check_epoch(m, h, out);
-    if (e == ERR_NONE)
+    if (e == ERR_NONE && !is_new)
         e = listen(g, m, h, out);
     if (e != ERR_NONE)
         return e;
@@ -1026,7 +1054,8 @@ static bool is_compatible(const struct group_consumer *g, const struct classic_j
 }
 
 static enum err admit_classic(struct group_consumer *g, const struct classic_join *j,
-                              const struct consumer_member *said, struct member **out)
+                              const struct consumer_member *said, struct member **out,
+                              struct consumer_answer *answer)
 {
     struct str id = j->member_id.len > 0 ? j->member_id : j->new_id;
     struct member *m =
@@ -1035,10 +1064,8 @@ static enum err admit_classic(struct group_consumer *g, const struct classic_joi
     *out = m;
     if (m != NULL && j->member_id.len > 0 && !str_eq(m->pub.id, j->member_id))
         return ERR_FENCED_INSTANCE_ID;
-    if (m == NULL && g->member_count >= g->o.size_max)
+    if (check_room(g, m, said, answer) != ERR_NONE)
         return ERR_GROUP_MAX_SIZE_REACHED;
-    if (!has_room(g, m, said))
-        return ERR_UNKNOWN_SERVER_ERROR;
     if (m == NULL) {
         *out = m = member_new(g, said);
         begin_anew(g, m);
@@ -1087,7 +1114,7 @@ enum err consumer_on_join(struct group_consumer *g, const struct classic_join *j
                               .protocols = j->protocols,
                               .protocol_count = j->protocol_count,
                           },
-                          &m);
+                          &m, out);
     arena_deinit(&a);
     if (e == ERR_NONE) {
         follow_topics(g, i, now_ns);
@@ -1202,10 +1229,12 @@ static bool take_over(struct group_consumer *g, const struct group_classic *from
     struct consumer_subscription said = {0};
     struct partition_set assigned = {0};
     struct member *m = NULL;
+    struct bytes metadata;
     struct arena a;
 
     arena_init(&a, SUBSCRIPTION_BYTES_MAX);
-    if (consumer_subscription_read(classic_metadata(from, c), i, &a, &said) &&
+    if (classic_metadata(from, c, &a, &metadata) &&
+        consumer_subscription_read(metadata, i, &a, &said) &&
         consumer_assignment_read(c->assignment, i, &assigned)) {
         m = member_new(g, &(struct consumer_member){
                               .id = c->id,
@@ -1263,10 +1292,9 @@ struct group_classic *consumer_to_classic(const struct group_consumer *g,
 
     list_for_each (at, &g->members) {
         const struct consumer_member *m = &member_at(at)->pub;
-        struct bytes metadata = m->protocols[0].metadata;
         size_t size;
         uint8_t *assignment = consumer_assignment_write(
-            &m->assigned, i, metadata.len >= 2 ? (int16_t)load_be16(metadata.ptr) : 0, &size);
+            &m->assigned, i, protocol_metadata_version(&m->protocols[0]), &size);
 
         members[n++] = (struct classic_member){
             .id = m->id,
@@ -1365,14 +1393,15 @@ const struct consumer_member *consumer_member_next(const struct group_consumer *
     return n != &g->members.head ? &member_at(n)->pub : NULL;
 }
 
+struct group_texts *consumer_texts(struct group_consumer *g)
+{
+    return &g->texts;
+}
+
 bool consumer_subscribes(const struct group_consumer *g, struct str topic)
 {
-    list_for_each (n, &g->members) {
-        const struct consumer_member *m = &member_at(n)->pub;
-
-        if (names(m->topics, m->topic_count, topic))
-            return true;
-    }
+    if (group_texts_have_name(&g->texts, topic))
+        return true;
     for (struct hmap_node *p = hmap_begin(&g->patterns); p != NULL; p = hmap_after(&g->patterns, p))
         if (names(pattern_at(p)->topics, pattern_at(p)->topic_count, topic))
             return true;
@@ -1425,11 +1454,10 @@ static void free_partitions(MetaPartitions **list, size_t count)
     free(list);
 }
 
-static void store_member(const struct group_consumer *g, struct member *m, struct group_changes *c)
+static void store_member(struct group_consumer *g, struct member *m, struct group_changes *c)
 {
     const struct consumer_member *pub = &m->pub;
     MetaConsumerMember r = META_CONSUMER_MEMBER__INIT;
-    MetaClassicMember__Protocol *protocols;
 
     r.instance_id = view(pub->instance_id);
     r.rack = view(pub->rack);
@@ -1438,7 +1466,8 @@ static void store_member(const struct group_consumer *g, struct member *m, struc
     r.rebalance_timeout_ms = pub->rebalance_timeout_ms;
     r.assignor = view(pub->assignor);
     r.regex = view(pub->regex);
-    r.n_topics = (size_t)pub->topic_count;
+    r.topic_list = pub->topic_count > 0 ? group_texts_store(&g->texts, m->list, c) : 0;
+    r.n_topics = r.topic_list == 0 ? (size_t)pub->topic_count : 0;
     r.topics = xcalloc(r.n_topics + 1, sizeof *r.topics);
     for (size_t i = 0; i < r.n_topics; i++)
         r.topics[i] = view(pub->topics[i]);
@@ -1450,20 +1479,10 @@ static void store_member(const struct group_consumer *g, struct member *m, struc
     r.target = pack_set(NULL, &pub->target, &r.n_target);
     r.classic_session_ms = pub->classic_session_ms;
     r.n_protocols = (size_t)pub->protocol_count;
-    r.protocols = xcalloc(r.n_protocols + 1, sizeof *r.protocols);
-    protocols = xcalloc(r.n_protocols + 1, sizeof *protocols);
-    for (size_t i = 0; i < r.n_protocols; i++) {
-        struct bytes metadata = pub->protocols[i].metadata;
-
-        meta_classic_member__protocol__init(&protocols[i]);
-        protocols[i].name = view(pub->protocols[i].name);
-        protocols[i].metadata = view((struct str){(const char *)metadata.ptr, metadata.len});
-        r.protocols[i] = &protocols[i];
-    }
+    r.protocols = protocols_store(&g->texts, pub->protocols, pub->protocol_count, c);
     group_changes_put(c, GROUP_RECORD_CONSUMER_MEMBER, pub->id, &r.base, &m->stored);
     free(r.topics);
     free(r.protocols);
-    free(protocols);
     free_partitions(r.assigned, r.n_assigned);
     free_partitions(r.revoking, r.n_revoking);
     free_partitions(r.target, r.n_target);
@@ -1504,6 +1523,7 @@ void consumer_store(struct group_consumer *g, int64_t now_ms, struct group_chang
         store_member(g, list_entry(n, struct member, changed), c);
     store_patterns(g, c);
     group_changes_move_removed(c, &g->gone);
+    group_changes_move_removed(c, &g->texts.gone);
 }
 
 static bool unpack_set(MetaPartitions *const *list, size_t count, struct partition_set *out)
@@ -1540,11 +1560,29 @@ static bool load_held(struct group_consumer *g, struct member *m, MetaPartitions
     return true;
 }
 
-static bool load_member(struct group_consumer *g, struct str id, const MetaConsumerMember *r,
-                        uint64_t now_ns)
+static struct topic_list *load_topics(struct group_consumer *g, const struct group_image *stored,
+                                      const MetaConsumerMember *r)
 {
-    struct str *topics = xcalloc(r->n_topics + 1, sizeof *topics);
-    struct classic_protocol *protocols = xcalloc(r->n_protocols + 1, sizeof *protocols);
+    struct topic_list *list;
+    struct str *topics;
+
+    if (r->topic_list != 0)
+        return group_texts_load(&g->texts, stored, r->topic_list);
+    topics = xcalloc(r->n_topics + 1, sizeof *topics);
+    for (size_t i = 0; i < r->n_topics; i++)
+        topics[i] = text_of(&r->topics[i]);
+    list = group_texts_names(&g->texts, topics, (int32_t)r->n_topics);
+    free(topics);
+    return list;
+}
+
+/* The member with what it has said of itself. NULL: a topic list of it cannot be read. */
+static struct member *load_said(struct group_consumer *g, const struct group_image *stored,
+                                struct str id, const MetaConsumerMember *r)
+{
+    struct topic_list *list = load_topics(g, stored, r);
+    const struct classic_protocol *protocols =
+        protocols_load(&g->texts, stored, r->protocols, (int32_t)r->n_protocols);
     struct consumer_member said = {
         .id = id,
         .instance_id = text_of(&r->instance_id),
@@ -1553,25 +1591,28 @@ static bool load_member(struct group_consumer *g, struct str id, const MetaConsu
         .client_host = text_of(&r->client_host),
         .rebalance_timeout_ms = r->rebalance_timeout_ms,
         .assignor = text_of(&r->assignor),
-        .topics = topics,
-        .topic_count = (int32_t)r->n_topics,
+        .topics = list != NULL ? list->names : NULL,
+        .topic_count = list != NULL ? list->count : 0,
         .regex = text_of(&r->regex),
         .classic_session_ms = r->classic_session_ms,
         .protocols = protocols,
         .protocol_count = (int32_t)r->n_protocols,
     };
-    struct member *m;
+    struct member *m = list != NULL && protocols != NULL ? member_new(g, &said) : NULL;
 
-    for (size_t i = 0; i < r->n_protocols; i++)
-        protocols[i] = (struct classic_protocol){
-            text_of(&r->protocols[i]->name),
-            {r->protocols[i]->metadata.data, (int32_t)r->protocols[i]->metadata.len}};
+    group_texts_release(&g->texts, list);
+    if (protocols != NULL)
+        protocols_free(&g->texts, protocols, said.protocol_count);
+    return m;
+}
 
-    for (size_t i = 0; i < r->n_topics; i++)
-        topics[i] = text_of(&r->topics[i]);
-    m = member_new(g, &said);
-    free(topics);
-    free(protocols);
+static bool load_member(struct group_consumer *g, const struct group_image *stored, struct str id,
+                        const MetaConsumerMember *r, uint64_t now_ns)
+{
+    struct member *m = load_said(g, stored, id, r);
+
+    if (m == NULL)
+        return false;
     m->pub.epoch = r->epoch;
     m->pub.previous_epoch = r->previous_epoch;
     if (r->state < MEMBER_STABLE || r->state > MEMBER_WAITING ||
@@ -1624,7 +1665,7 @@ static bool load_members(struct group_consumer *g, const struct group_image *sto
         if (id.len <= 0 || key.ptr[0] != GROUP_RECORD_CONSUMER_MEMBER)
             continue;
         r = meta_consumer_member__unpack(NULL, (size_t)value.len, value.ptr);
-        ok = r != NULL && load_member(g, id, r, now_ns);
+        ok = r != NULL && load_member(g, stored, id, r, now_ns);
         if (r != NULL)
             meta_consumer_member__free_unpacked(r, NULL);
     }
@@ -1648,6 +1689,7 @@ struct group_consumer *consumer_new(const struct consumer_options *o)
     hmap_init(&g->holdings, o->seed);
     hmap_init(&g->patterns, o->seed);
     group_changes_init(&g->gone);
+    group_texts_init(&g->texts, o->wide, o->seed);
     return g;
 }
 
@@ -1687,7 +1729,7 @@ void consumer_free(struct group_consumer *g)
     while ((h = hmap_begin(&g->patterns)) != NULL)
         pattern_free(g, CONTAINER_OF(h, struct pattern, node.node));
     while ((n = list_pop_front(&g->members)) != NULL)
-        member_free(member_at(n));
+        member_free(g, member_at(n));
     heap_deinit(&g->deadlines);
     protocol_choice_deinit(&g->choice);
     hmap_deinit(&g->ids);
@@ -1695,5 +1737,6 @@ void consumer_free(struct group_consumer *g)
     hmap_deinit(&g->holdings);
     hmap_deinit(&g->patterns);
     group_changes_deinit(&g->gone);
+    group_texts_deinit(&g->texts);
     free(g);
 }

@@ -39,6 +39,7 @@ struct consumer_options {
     int32_t assignment_interval_ms; /* of the group, else group.consumer.assignment.interval.ms */
     enum assignor assignor;         /* where no member asks for one */
     uint64_t seed;
+    bool wide; /* the cluster is at WIDE_GROUPS_LEVEL */
 };
 
 enum consumer_member_state { /* stored: numbers are fixed */
@@ -52,7 +53,7 @@ struct consumer_member {
     struct str rack, client_id, client_host;
     int32_t rebalance_timeout_ms;
     struct str assignor;      /* null: whatever the group uses */
-    const struct str *topics; /* names, ascending */
+    const struct str *topics; /* names, ascending; members with the same names share the array */
     int32_t topic_count;
     struct str regex; /* null: none */
     int32_t epoch, previous_epoch;
@@ -72,6 +73,7 @@ struct group_consumer *consumer_new(const struct consumer_options *o);
 MUST_USE enum err consumer_load(const struct consumer_options *o, const struct group_image *stored,
                                 uint64_t now_ns, struct group_consumer **out);
 void consumer_free(struct group_consumer *g);
+struct group_texts *consumer_texts(struct group_consumer *g);
 /* The interval counts from the last assignment, also when it changes. */
 void consumer_set_assignment_interval(struct group_consumer *g, int32_t interval_ms);
 

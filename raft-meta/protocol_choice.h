@@ -10,9 +10,12 @@
 
 #include "protocol/base/hmap.h"
 
+struct topic_list; /* group_texts.h */
+
 struct classic_protocol {
     struct str name;
-    struct bytes metadata;
+    struct bytes metadata;     /* what follows `topics` */
+    struct topic_list *topics; /* with which the metadata begins; NULL: `metadata` is all of it */
 };
 
 struct protocol_choice {

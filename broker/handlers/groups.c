@@ -11,12 +11,38 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define PROTOCOLS_MAX 1000 /* of one member: the choice among them takes time */
+#define PROTOCOLS_MAX  1000       /* of one member: the choice among them takes time */
+#define SYNC_BYTES_MAX (64 << 20) /* from WIDE_GROUPS_LEVEL on; before, one command */
 
-/* More than can be stored; and it may wait for others as long as its client likes. */
-static bool is_too_large(const struct request *r)
+/* Such a request could never be stored, and might wait for others as long as its client likes. */
+static void log_too_large(struct request *r, struct str group, const char *remedy)
 {
-    return r->frame_bytes > COMMAND_BYTES_MAX;
+    if (worker_first_offence(r->worker, request_peer_host(r), remedy))
+        log_warn(
+            r->home->logger, "group",
+            "%.*s: a %s request of %zu bytes from %s is refused with GROUP_MAX_SIZE_REACHED. %s",
+            STR_ARG(group), r->api->name, r->frame_bytes, request_peer_host(r), remedy);
+}
+
+static enum err check_join_size(struct request *r, struct str group)
+{
+    if (r->frame_bytes <= COMMAND_BYTES_MAX)
+        return ERR_NONE;
+    log_too_large(r, group, "A member's subscription may have 3 MiB. Subscribe to fewer topics.");
+    return ERR_GROUP_MAX_SIZE_REACHED;
+}
+
+static enum err check_sync_size(struct request *r, struct str group)
+{
+    if (r->frame_bytes <= COMMAND_BYTES_MAX)
+        return ERR_NONE;
+    if (r->frame_bytes > SYNC_BYTES_MAX)
+        log_too_large(r, group, "A group's assignments may have 64 MiB. Split the group.");
+    else if (image_feature(request_image(r), "fluxmq.version") < WIDE_GROUPS_LEVEL)
+        log_too_large(r, group, "To allow more than 4 MiB, raise the feature fluxmq.version to 7.");
+    else
+        return ERR_NONE;
+    return ERR_GROUP_MAX_SIZE_REACHED;
 }
 
 /* The call in the request's arena; NULL, and the request has ended. */
@@ -89,12 +115,14 @@ static void answer_migrant(struct group_call *call, struct live_group *g, enum e
                                         const struct consumer_member *m))
 {
     struct request *r = call->request;
+    struct classic_output *out = group_output(g);
 
     if (e != ERR_NONE)
         refuse_join_or_give_id(call, e);
     else
         call->overflow = !fill(r, g, a->member);
-    group_output(g)->store = a->store;
+    out->store = a->store;
+    out->refusal = e == ERR_GROUP_MAX_SIZE_REACHED ? a->why.text : NULL;
     group_carry_out(g);
     group_reply(call, e == ERR_NONE);
 }
@@ -116,10 +144,9 @@ static bool fill_synced_migrant(struct request *r, const struct live_group *g,
                                 const struct consumer_member *m)
 {
     struct sync_group_response *out = r->response;
-    struct bytes said = m->protocols[0].metadata;
     size_t size;
     uint8_t *assignment = consumer_assignment_write(
-        &m->assigned, group_image_now(g), said.len >= 2 ? (int16_t)load_be16(said.ptr) : 0, &size);
+        &m->assigned, group_image_now(g), protocol_metadata_version(&m->protocols[0]), &size);
     bool ok =
         group_copy_bytes(&r->arena, (struct bytes){assignment, (int32_t)size}, &out->assignment);
 
@@ -185,7 +212,7 @@ void handle_join_group(struct request *r)
     }
     for (int32_t i = 0; i < in->protocols.n; i++)
         j->protocols[i] =
-            (struct classic_protocol){in->protocols.v[i].name, in->protocols.v[i].metadata};
+            (struct classic_protocol){in->protocols.v[i].name, in->protocols.v[i].metadata, NULL};
     /* Kafka prints an InetAddress, whose name is empty. */
     j->client_host = arena_printf(&r->arena, "/%s", request_peer_host(r));
     j->new_id = draw_member_id(r, in->group_instance_id);
@@ -201,8 +228,8 @@ void handle_join_group(struct request *r)
         e = ERR_INVALID_SESSION_TIMEOUT;
     else if (in->protocols.n > PROTOCOLS_MAX)
         e = ERR_INCONSISTENT_GROUP_PROTOCOL;
-    else if (is_too_large(r))
-        e = ERR_UNKNOWN_SERVER_ERROR;
+    else
+        e = check_join_size(r, in->group_id);
     if (e != ERR_NONE) {
         refuse_join(r, e);
         request_send(r);
@@ -212,9 +239,11 @@ void handle_join_group(struct request *r)
 }
 
 /* Everything of the core's is copied: the answer may leave after it has changed. */
-static bool fill_joined(struct request *r, const struct group_classic *g,
+static bool fill_joined(struct group_call *call, struct live_group *live,
                         const struct classic_answer *a)
 {
+    const struct group_classic *g = group_of(live)->classic;
+    struct request *r = call->request;
     struct join_group_response *out = r->response;
     struct arena *m = &r->arena;
     bool leads = str_eq(a->leader, a->member->id);
@@ -228,6 +257,7 @@ static bool fill_joined(struct request *r, const struct group_classic *g,
         return false;
     if (!leads)
         return true;
+    group_allow_listing(call, live);
     if (!CODEC_ARRAY(m, out->members, classic_member_count(g),
                      join_group_response_join_group_response_member))
         return false;
@@ -237,7 +267,7 @@ static bool fill_joined(struct request *r, const struct group_classic *g,
 
         if (!arena_str(m, p->id, &to->member_id) ||
             !arena_str(m, p->instance_id, &to->group_instance_id) ||
-            !group_copy_bytes(m, classic_metadata(g, p), &to->metadata))
+            !classic_metadata(g, p, m, &to->metadata))
             return false;
     }
     return true;
@@ -295,10 +325,11 @@ void handle_sync_group(struct request *r)
     /* KIP-559 */
     bool is_vague =
         r->version >= 5 && (str_is_null(in->protocol_type) || str_is_null(in->protocol_name));
+    enum err e = is_vague ? ERR_INCONSISTENT_GROUP_PROTOCOL : check_sync_size(r, in->group_id);
 
-    if (is_vague || is_too_large(r)) {
+    if (e != ERR_NONE) {
         request_response(r);
-        refuse_sync(r, is_vague ? ERR_INCONSISTENT_GROUP_PROTOCOL : ERR_UNKNOWN_SERVER_ERROR);
+        refuse_sync(r, e);
         request_send(r);
         return;
     }
@@ -323,7 +354,7 @@ bool group_fill_answer(struct group_call *call, struct live_group *g,
     if (a->is_sync && a->err == ERR_NONE)
         return fill_assigned(r, group_of(g)->classic, a);
     if (a->err == ERR_NONE)
-        return fill_joined(r, group_of(g)->classic, a);
+        return fill_joined(call, g, a);
     refuse_join_or_give_id(call, a->err);
     return true;
 }

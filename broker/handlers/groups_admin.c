@@ -182,7 +182,10 @@ static void ask_next(struct request *r)
         }
         s->call.refuse(r, ERR_INVALID_GROUP_ID);
     }
-    request_send(r);
+    if (s->call.large)
+        request_send_large(r);
+    else
+        request_send(r);
 }
 
 int32_t group_asked_at(const struct request *r)
@@ -234,15 +237,14 @@ static bool describe_members(struct request *r, const struct group_classic *g,
     for (const struct classic_member *m = classic_member_next(g, NULL); m != NULL;
          m = classic_member_next(g, m)) {
         struct describe_groups_response_described_group_member *to = &out->members.v[n++];
-        struct bytes none = {(const uint8_t *)"", 0};
 
+        to->member_metadata = (struct bytes){(const uint8_t *)"", 0};
         if (!arena_str(&r->arena, m->id, &to->member_id) ||
             !arena_str(&r->arena, m->instance_id, &to->group_instance_id) ||
             !arena_str(&r->arena, str_is_null(m->client_id) ? STR_EMPTY : m->client_id,
                        &to->client_id) ||
             !arena_str(&r->arena, m->client_host, &to->client_host) ||
-            !group_copy_bytes(&r->arena, stable ? classic_metadata(g, m) : none,
-                              &to->member_metadata) ||
+            (stable && !classic_metadata(g, m, &r->arena, &to->member_metadata)) ||
             !group_copy_bytes(&r->arena, m->assignment, &to->member_assignment))
             return false;
     }
@@ -260,6 +262,11 @@ static void run_describe(struct group_call *call, struct live_group *live)
     struct describe_groups_response_described_group *out = &all->groups.v[s->at];
     struct str type;
 
+    if (found && !group_allow_description(call, live)) {
+        refuse_description(r, ERR_COORDINATOR_LOAD_IN_PROGRESS);
+        group_reply(call, false);
+        return;
+    }
     refuse_description(r, found || r->version < 6 ? ERR_NONE : ERR_GROUP_ID_NOT_FOUND);
     if (in->include_authorized_operations && out->error_code == 0)
         out->authorized_operations = GROUP_OPERATIONS;

@@ -89,6 +89,7 @@ static void run_heartbeat(struct group_call *call, struct live_group *g)
     e = group_on_consumer_heartbeat(group_of(g), &h, group_image_now(g), group_now_ns(g), o, &a);
     o->store = o->store || a.store;
     if (e != ERR_NONE) {
+        o->refusal = e == ERR_GROUP_MAX_SIZE_REACHED ? a.why.text : NULL;
         refuse_because(r, e, a.why.text);
         group_carry_out(g);
         group_reply(call, false);
@@ -285,20 +286,47 @@ static bool describe_partitions(struct request *r, const struct image *image,
     return true;
 }
 
+/* The names that were copied for the member before, who is likely to have the same. */
+struct copied_names {
+    const struct str *from;
+    struct str_array copy;
+    size_t bytes;
+};
+
+static bool copy_names(struct arena *a, const struct consumer_member *m, struct copied_names *last)
+{
+    size_t used = a->bytes_used;
+
+    /* The encoded answer repeats them, so they count against the request's budget each time. */
+    if (m->topics == last->from) {
+        if (a->bytes_max - used < last->bytes)
+            return false;
+        a->bytes_max -= last->bytes;
+        return true;
+    }
+    if (!CODEC_ARRAY_PLAIN(a, last->copy, m->topic_count))
+        return false;
+    last->from = m->topics;
+    last->bytes = 0;
+    for (int32_t i = 0; i < m->topic_count; i++) {
+        if (!arena_str(a, m->topics[i], &last->copy.v[i]))
+            return false;
+        last->bytes += 1 + (size_t)m->topics[i].len;
+    }
+    return true;
+}
+
 static bool describe_member(struct request *r, const struct image *image,
-                            const struct consumer_member *m,
+                            const struct consumer_member *m, struct copied_names *names,
                             struct consumer_group_describe_response_member *out)
 {
     struct arena *a = &r->arena;
 
     out->member_epoch = m->epoch;
     out->member_type = m->classic_session_ms > 0 ? 0 : 1;
-    if (!CODEC_ARRAY_PLAIN(a, out->subscribed_topic_names, m->topic_count))
+    if (!copy_names(a, m, names))
         return false;
-    for (int32_t i = 0; i < m->topic_count; i++) {
-        if (!arena_str(a, m->topics[i], &out->subscribed_topic_names.v[i]))
-            return false;
-    }
+    out->subscribed_topic_names = names->copy;
     return arena_str(a, m->id, &out->member_id) &&
            arena_str(a, m->instance_id, &out->instance_id) &&
            arena_str(a, m->rack, &out->rack_id) &&
@@ -317,9 +345,15 @@ static void run_describe(struct group_call *call, struct live_group *live)
     struct consumer_group_describe_response_described_group *out =
         &all->groups.v[group_asked_at(r)];
     const struct group_consumer *g = group_of(live)->consumer;
+    struct copied_names names = {.from = NULL};
     int32_t n = 0;
     bool ok = true;
 
+    if (g != NULL && !group_allow_description(call, live)) {
+        refuse_description(r, ERR_COORDINATOR_LOAD_IN_PROGRESS);
+        group_reply(call, false);
+        return;
+    }
     refuse_description(r, g != NULL && group_exists(live) ? ERR_NONE : ERR_GROUP_ID_NOT_FOUND);
     if (out->error_code != 0) {
         out->error_message = arena_printf(&r->arena,
@@ -339,7 +373,7 @@ static void run_describe(struct group_call *call, struct live_group *live)
                      consumer_group_describe_response_member);
     for (const struct consumer_member *m = consumer_member_next(g, NULL); ok && m != NULL;
          m = consumer_member_next(g, m))
-        ok = describe_member(r, group_image_now(live), m, &out->members.v[n++]);
+        ok = describe_member(r, group_image_now(live), m, &names, &out->members.v[n++]);
     if (ok)
         group_reply(call, false);
     else

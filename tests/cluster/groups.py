@@ -220,8 +220,9 @@ def blob_cases(a):
         return joined.error or groups.sync(a.at(g), g, joined,
                                            {joined.member_id: bytes(BLOB_BYTES)})[0]
 
-    return [("subscription", "UNKNOWN_SERVER_ERROR", subscribe),
-            ("assignment", "UNKNOWN_SERVER_ERROR", assign)]
+    # Kafka's error does not say that a limit was reached.
+    error = "UNKNOWN_SERVER_ERROR" if a.cluster.nodes[1].jars else "GROUP_MAX_SIZE_REACHED"
+    return [("subscription", error, subscribe), ("assignment", error, assign)]
 
 
 def static_cases(a):

@@ -146,6 +146,26 @@ static enum err ask(struct member *m, int16_t api_key, const void *q, uint64_t w
 
 /* ---- joining ---- */
 
+/* A subscription as consumers begin it, with one of three names, which the group shares among its
+ * members (group_texts.h). The last byte is the member's own. */
+static struct bytes subscription(struct client *c, uint8_t news)
+{
+    const uint8_t bytes[] = {0, 0, 0, 0, 0, 1, 0, 1, (uint8_t)('a' + news % 3), news};
+    uint8_t *copy = arena_alloc(&c->arena, sizeof bytes);
+
+    CHECK(copy != NULL);
+    return (struct bytes){memcpy(copy, bytes, sizeof bytes), sizeof bytes};
+}
+
+static void check_subscription(const struct member *m, struct bytes said)
+{
+    struct bytes right = subscription(m->c, said.len > 0 ? said.ptr[said.len - 1] : 0);
+
+    if (said.len != right.len || memcmp(said.ptr, right.ptr, (size_t)right.len) != 0)
+        sim_violation(m->c->run->sim, "P9",
+                      "group %d: the leader gets a subscription that no member has sent", m->group);
+}
+
 struct share_out {
     struct sync_group_request_sync_group_request_assignment *v;
     int32_t n;
@@ -164,6 +184,7 @@ static bool share_out(struct member *m, const struct join_group_response *a, str
         uint8_t *bytes = arena_alloc(&c->arena, SHARE_MAX * ENTRY_SIZE);
 
         CHECK(bytes != NULL);
+        check_subscription(m, a->members.v[i].metadata);
         out->v[i].member_id = a->members.v[i].member_id;
         out->v[i].assignment = (struct bytes){bytes, 0};
     }
@@ -234,7 +255,7 @@ static bool join_group(struct member *m)
     codec_init(&join_group_request_desc, &q);
     codec_init(&join_group_request_join_group_request_protocol_desc, &protocol);
     protocol.name = STR_LIT("even");
-    protocol.metadata = (struct bytes){&m->news, 1};
+    protocol.metadata = subscription(c, m->news);
     q.group_id = str_from(m->name);
     q.member_id = str_from(m->id);
     q.group_instance_id = instance_of(m);

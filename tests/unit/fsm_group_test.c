@@ -475,7 +475,7 @@ static void offsets_of_an_empty_group_have_time(void **state)
 {
     struct meta *m = *state;
     struct group_options o = {.classic = {.size_max = 10}};
-    struct classic_protocol range = {STR_LIT("range"), BYTES_NULL};
+    struct classic_protocol range = {STR_LIT("range"), BYTES_NULL, NULL};
     struct classic_join join = {.instance_id = STR_NULL,
                                 .protocol_type = STR_LIT("consumer"),
                                 .protocols = &range,

@@ -124,10 +124,13 @@ static struct asked join(struct fixture *f, struct asked *a, const struct join *
     for (; n < 3 && o->protocols[n] != NULL; n++)
         p[n] = (struct classic_protocol){
             str_from(o->protocols[n]),
-            {(const uint8_t *)(o->metadata != NULL ? o->metadata : "x"), 1}};
+            {(const uint8_t *)(o->metadata != NULL ? o->metadata : "x"), 1},
+            NULL};
     if (n == 0)
         p[n++] = (struct classic_protocol){
-            STR_LIT("range"), {(const uint8_t *)(o->metadata != NULL ? o->metadata : "x"), 1}};
+            STR_LIT("range"),
+            {(const uint8_t *)(o->metadata != NULL ? o->metadata : "x"), 1},
+            NULL};
     *a = (struct asked){.err = ERR_AGAIN};
     classic_on_join(f->g,
                     &(struct classic_join){
@@ -578,7 +581,7 @@ static void subscriptions_are_read_once(void **state)
     enum { TOPICS = 20000, TOPIC_BYTES = 8 };
     struct fixture *f = *state;
     uint8_t *said = xcalloc(1, 6 + TOPICS * TOPIC_BYTES + 4);
-    struct classic_protocol range = {STR_LIT("range"), {said, 6 + TOPICS * TOPIC_BYTES + 4}};
+    struct classic_protocol range = {STR_LIT("range"), {said, 6 + TOPICS * TOPIC_BYTES + 4}, NULL};
     clock_t began = clock();
     struct asked a;
     char name[16];
@@ -672,7 +675,7 @@ static void too_large_group_becomes_smaller(void **state)
 static void epochs_count_until_members_join(void **state)
 {
     struct fixture *f = *state;
-    struct classic_protocol range = {STR_LIT("range"), {(const uint8_t *)"x", 1}};
+    struct classic_protocol range = {STR_LIT("range"), {(const uint8_t *)"x", 1}, NULL};
     struct classic_member members[2] = {{.id = STR_LIT("a"), .epoch = 5},
                                         {.id = STR_LIT("b"), .epoch = 6}};
     struct asked a, b;

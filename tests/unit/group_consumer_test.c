@@ -477,7 +477,7 @@ static enum err join_classic(struct fixture *f, const char *id, const char *prot
 {
     static const uint8_t subscription[] = {0,   0, 0, 0,   0,    2,    0,    1,
                                            'b', 0, 1, 'a', 0xff, 0xff, 0xff, 0xff};
-    struct classic_protocol p = {str_from(protocol), {subscription, sizeof subscription}};
+    struct classic_protocol p = {str_from(protocol), {subscription, sizeof subscription}, NULL};
     struct classic_join j = {.member_id = str_from(id),
                              .instance_id = STR_NULL,
                              .client_id = STR_LIT("c"),

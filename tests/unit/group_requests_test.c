@@ -7,6 +7,7 @@
 #include "broker/node.h"
 #include "broker/topic_search.h"
 #include "protocol/own_tags.h"
+#include "raft-meta/command.h"
 #include "raft-meta/commit_history.h"
 #include "tests/support/test_env.h"
 
@@ -686,6 +687,188 @@ static void offsets_of_all_groups_are_told(void **state)
     }
 }
 
+/* ---- large groups ---- */
+
+#define WIDE_TOPICS 1000
+
+static void set_level(struct fixture *f, int16_t level)
+{
+    struct image *i = image_edit(f->m->image);
+
+    image_put_feature(i, STR_LIT("fluxmq.version"), level);
+    image_unref(f->m->image);
+    f->m->image = i;
+}
+
+static const struct group_image *stored_group(const struct fixture *f)
+{
+    return group_table_find(image_groups(f->m->image), STR_LIT("c"));
+}
+
+static int count_records(const struct fixture *f, uint8_t kind)
+{
+    struct bytes key = BYTES_NULL, value;
+    int n = 0;
+
+    while (stored_group(f) != NULL && group_image_record_next(stored_group(f), key, &key, &value))
+        n += key.ptr[0] == kind;
+    return n;
+}
+
+/* Member `n` subscribes to WIDE_TOPICS names of 100 bytes that begin with `list`. */
+static void prepare_wide_join(struct fixture *f, int n, int list)
+{
+    struct consumer_group_heartbeat_request *in = request(f, API_CONSUMER_GROUP_HEARTBEAT, 1);
+
+    in->group_id = STR_LIT("c");
+    in->member_id = request_text(&f->r, "m%d", n);
+    in->rebalance_timeout_ms = 1000;
+    in->topic_partitions.n = 0;
+    assert_true(CODEC_ARRAY_PLAIN(&f->r.arena, in->subscribed_topic_names, WIDE_TOPICS));
+    for (int t = 0; t < WIDE_TOPICS; t++)
+        in->subscribed_topic_names.v[t] =
+            request_text(&f->r, "%04d.%095d", list, (t + n) % WIDE_TOPICS);
+}
+
+static const struct consumer_group_heartbeat_response *wide_join(struct fixture *f, int n, int list)
+{
+    prepare_wide_join(f, n, list);
+    return ask(f, handle_consumer_group_heartbeat);
+}
+
+/* As after a failover: the next request makes the group from its records. */
+static void replace_coordinator(struct fixture *f)
+{
+    coordinator_close(f->worker.coordinator);
+    (void)test_env_run(&f->t);
+    coordinator_free(f->worker.coordinator);
+    f->worker.coordinator = coordinator_new(&f->worker);
+    coordinator_start(f->worker.coordinator);
+}
+
+static const struct consumer_group_describe_response *describe_wide(struct fixture *f, int times)
+{
+    struct consumer_group_describe_request *in = request(f, API_CONSUMER_GROUP_DESCRIBE, 1);
+
+    f->r.arena.bytes_max = 8 << 20; /* less than a large group needs */
+    assert_true(CODEC_ARRAY_PLAIN(&f->r.arena, in->group_ids, times));
+    for (int i = 0; i < times; i++)
+        in->group_ids.v[i] = STR_LIT("c");
+    return ask(f, handle_consumer_group_describe);
+}
+
+/* Below level 7 only what older nodes can read is stored, and the refusal names the remedy. */
+static void large_group_grows_once_the_level_is_raised(void **state)
+{
+    struct fixture *f = *state;
+    const struct consumer_group_heartbeat_response *out;
+    const struct consumer_group_describe_response_described_group *g;
+    int n = 0;
+
+    set_level(f, WIDE_GROUPS_LEVEL - 1);
+    while ((out = wide_join(f, n, 0))->error_code == ERR_NONE)
+        assert_true(++n < 100);
+    assert_int_equal(out->error_code, ERR_GROUP_MAX_SIZE_REACHED);
+    assert_non_null(strstr(arena_printf(&f->r.arena, "%.*s%c", STR_ARG(out->error_message), 0).ptr,
+                           "fluxmq.version"));
+    assert_int_equal(count_records(f, GROUP_RECORD_TOPIC_LIST), 0);
+
+    set_level(f, WIDE_GROUPS_LEVEL);
+    for (; n < 100; n++)
+        assert_int_equal(wide_join(f, n, 0)->error_code, ERR_NONE);
+    replace_coordinator(f); /* reads records of both forms */
+    g = describe_wide(f, 1)->groups.v;
+    assert_int_equal(g->members.n, 100);
+    for (n = 0; n < 100; n++) {
+        const struct str_array *names = &g->members.v[n].subscribed_topic_names;
+
+        assert_int_equal(names->n, WIDE_TOPICS);
+        assert_true(str_eq(names->v[7], request_text(&f->r, "0000.%095d", 7)));
+    }
+    assert_int_equal(wide_join(f, 100, 0)->error_code, ERR_NONE);
+    assert_int_equal(count_records(f, GROUP_RECORD_TOPIC_LIST), 1);
+    assert_true(image_groups(f->m->image)->bytes < 200000);
+}
+
+static void topic_list_goes_with_its_last_member(void **state)
+{
+    struct fixture *f = *state;
+
+    set_level(f, WIDE_GROUPS_LEVEL);
+    for (int n = 0; n < 2; n++)
+        assert_int_equal(wide_join(f, n, 0)->error_code, ERR_NONE);
+    for (int n = 0; n < 2; n++) {
+        assert_int_equal(wide_join(f, n, 1)->error_code, ERR_NONE);
+        assert_int_equal(count_records(f, GROUP_RECORD_TOPIC_LIST), 2 - n);
+    }
+    test_env_advance_ms(&f->t, 60000);
+    while (test_env_run(&f->t) > 0)
+        continue;
+    assert_int_equal(group_image_record_count(stored_group(f)), 1);
+}
+
+/* The first decision of a new coordinator stores the whole group: here 6 MB, in parts. */
+static void decision_in_parts_is_all_or_nothing(void **state)
+{
+    struct fixture *f = *state;
+
+    set_level(f, WIDE_GROUPS_LEVEL);
+    for (int n = 0; n < 60; n++)
+        assert_int_equal(wide_join(f, n, n)->error_code, ERR_NONE);
+    replace_coordinator(f);
+    f->holds = true;
+    prepare_wide_join(f, 60, 60);
+    handle_consumer_group_heartbeat(&f->r);
+    for (int part = 1; part <= 3; part++) {
+        while (f->held == NULL)
+            assert_true(test_env_run(&f->t) > 0);
+        assert_int_equal(command_level(f->held_command), WIDE_GROUPS_LEVEL);
+        assert_null(f->posted); /* no answer yet */
+        answer_held(f, part < 3 ? ERR_NONE : ERR_REQUEST_TIMED_OUT);
+        assert_int_equal(group_stored_member_count(stored_group(f)), 60);
+        assert_int_equal(count_records(f, GROUP_RECORD_TOPIC_LIST), 60);
+    }
+    f->posted = NULL;
+    f->holds = false;
+    assert_true(group_image_record_count(stored_group(f)) > 1 + 2 * 60);
+
+    assert_int_equal(wide_join(f, 61, 61)->error_code, ERR_NONE);
+    assert_int_equal(group_image_record_count(stored_group(f)), 1 + 2 * 61);
+    replace_coordinator(f);
+    assert_int_equal(describe_wide(f, 1)->groups.v[0].members.n, 61);
+}
+
+/* A request of a few bytes must not make a worker copy a large group without end. */
+static void large_descriptions_keep_to_a_rate(void **state)
+{
+    struct fixture *f = *state;
+    const struct consumer_group_describe_response *out;
+
+    set_level(f, WIDE_GROUPS_LEVEL);
+    for (int n = 0; n < 100; n++)
+        assert_int_equal(wide_join(f, n, 0)->error_code, ERR_NONE);
+    out = describe_wide(f, 30);
+    assert_int_equal(out->groups.v[0].error_code, ERR_NONE);
+    assert_int_equal(out->groups.v[29].error_code, ERR_COORDINATOR_LOAD_IN_PROGRESS);
+    test_env_advance_ms(&f->t, 1000);
+    assert_int_equal(describe_wide(f, 1)->groups.v[0].error_code, ERR_NONE);
+}
+
+static void group_has_its_own_assignment_interval(void **state)
+{
+    struct fixture *f = *state;
+    struct image *i;
+
+    assert_int_equal(wide_join(f, 0, 0)->member_epoch, 2);
+    assert_int_equal(wide_join(f, 1, 0)->member_epoch, 2); /* the default is one second */
+    i = image_edit(f->m->image);
+    image_put_config(i, CONFIG_GROUP, STR_LIT("c"), STR_LIT("consumer.assignment.interval.ms"),
+                     STR_LIT("0"));
+    image_unref(f->m->image);
+    f->m->image = i;
+    assert_int_equal(wide_join(f, 2, 0)->member_epoch, 4);
+}
+
 int main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -706,6 +889,11 @@ int main(void)
         T(metadata_waits_for_a_lost_leader),
         T(long_lists_are_made_on_the_pool),
         T(offsets_of_all_groups_are_told),
+        T(large_group_grows_once_the_level_is_raised),
+        T(topic_list_goes_with_its_last_member),
+        T(decision_in_parts_is_all_or_nothing),
+        T(large_descriptions_keep_to_a_rate),
+        T(group_has_its_own_assignment_interval),
     };
 #undef T
 

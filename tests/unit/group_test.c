@@ -47,7 +47,7 @@ static int teardown(void **state)
 static void join(struct fixture *f, const char *id)
 {
     static const uint8_t subscription[] = {0, 0, 0, 0, 0, 1, 0, 1, 'a', 0xff, 0xff, 0xff, 0xff};
-    struct classic_protocol range = {STR_LIT("range"), {subscription, sizeof subscription}};
+    struct classic_protocol range = {STR_LIT("range"), {subscription, sizeof subscription}, NULL};
     struct classic_join j = {.member_id = str_from(id),
                              .instance_id = STR_NULL,
                              .client_id = STR_LIT("c"),
