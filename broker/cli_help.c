@@ -9,6 +9,7 @@ static const char program_help[] =
     "Usage: fluxmq COMMAND [OPTION]...\n"
     "\n"
     "  server   run a node\n"
+    "  format   prepare a node's data directories, as kafka-storage format does\n"
     "  dump     print a segment or an index as Kafka's dump tool does\n"
     "  verify   check data directories while no server uses them\n"
     "  repair   show, and on request do, what makes a damaged data directory usable\n"
@@ -72,6 +73,39 @@ static const char server_help[] =
     "SIGHUP reads log.level again. Log lines go to standard error (log.format=text or json).\n"
     "\n"
     "Exit codes: 0 stopped as asked, 1 could not start or had to stop, 2 usage or configuration.\n";
+
+static const char format_help[] =
+    "Usage: fluxmq format --cluster-id ID [--config FILE] [OPTION]...\n"
+    "       fluxmq format --random-uuid\n"
+    "\n"
+    "Prepares a node's empty data directories, as kafka-storage format does. A dynamic quorum\n"
+    "(controller.quorum.bootstrap.servers) needs this. With controller.quorum.voters it is\n"
+    "optional, and keeps the node from joining any other cluster. It never overwrites data.\n"
+    "\n"
+    "  -t, --cluster-id ID           the cluster's id; the same on all nodes\n"
+    "  -c, --config FILE             the node's server.properties\n"
+    "  --override KEY=VALUE          one key of such a file; may be repeated\n"
+    "  -s, --standalone              this node forms the cluster as its only voter\n"
+    "  -I, --initial-controllers L   these voters form the cluster together; L is the same list\n"
+    "                                of ID@HOST:PORT:DIRECTORY-ID on each, separated by commas\n"
+    "  -N, --no-initial-controllers  this node joins a cluster and never forms one\n"
+    "  -g, --ignore-formatted        skip directories that are formatted, instead of failing\n"
+    "  -r, --release-version V       accepted without effect\n"
+    "  --random-uuid                 print a new id, for a cluster or a directory\n"
+    "\n"
+    "The first node of a cluster, and a node that is added or that replaces a lost machine:\n"
+    "\n"
+    "  CLUSTER=$(fluxmq format --random-uuid)\n"
+    "  fluxmq format -c node1.properties -t $CLUSTER --standalone\n"
+    "  fluxmq format -c node2.properties -t $CLUSTER --no-initial-controllers\n"
+    "\n"
+    "Three voters from the start; run this on each, with three ids from --random-uuid:\n"
+    "\n"
+    "  fluxmq format -c server.properties -t $CLUSTER \\\n"
+    "      --initial-controllers 1@host1:9093:$DIR1,2@host2:9093:$DIR2,3@host3:9093:$DIR3\n"
+    "\n"
+    "Exit codes: 0 formatted, 1 a directory is formatted already, holds data or cannot be\n"
+    "written, 2 usage or configuration.\n";
 
 static const char dump_help[] =
     "Usage: fluxmq dump [OPTION]... FILE...\n"
@@ -158,6 +192,7 @@ int cli_print_help(FILE *out, const char *command)
     } texts[] = {
         {"server", server_help}, {"dump", dump_help},     {"verify", verify_help},
         {"repair", repair_help}, {"status", status_help}, {"group", group_help},
+        {"format", format_help},
     };
 
     if (command == NULL) {

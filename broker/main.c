@@ -407,20 +407,26 @@ static const char *resolvable_hostname(char out[256])
     return out;
 }
 
+/* The sources of a configuration that are not on the command line. */
+static struct config_arguments surroundings(char hostname[256])
+{
+    return (struct config_arguments){.hostname = resolvable_hostname(hostname),
+                                     .environment = environment,
+                                     .variables = (const char *const *)environ,
+                                     .files = &cli_config_files};
+}
+
 static int load_and_run(struct arguments *a)
 {
     struct process p = {0};
     struct errmsg why = {""};
     char hostname[256];
-    struct config_arguments c = {.file = a->file,
-                                 .hostname = resolvable_hostname(hostname),
-                                 .override_count = a->override_count,
-                                 .overrides = a->overrides,
-                                 .environment = environment,
-                                 .variables = (const char *const *)environ,
-                                 .files = &cli_config_files};
+    struct config_arguments c = surroundings(hostname);
     int code = EXIT_OK;
 
+    c.file = a->file;
+    c.override_count = a->override_count;
+    c.overrides = a->overrides;
     if (config_load(&c, &p.config, &why) != ERR_NONE) {
         fprintf(stderr, "fluxmq server: %s\n", why.text);
         return EXIT_USAGE;
@@ -450,6 +456,14 @@ static int cli_server(int argc, char **argv)
     return code;
 }
 
+static int run_format(int argc, char **argv)
+{
+    char hostname[256];
+    struct config_arguments c = surroundings(hostname);
+
+    return cli_format(argc, argv, &c);
+}
+
 struct command {
     const char *name;
     int (*run)(int argc, char **argv);
@@ -460,6 +474,7 @@ int main(int argc, char **argv)
     static const struct command commands[] = {
         {"server", cli_server}, {"dump", cli_dump},     {"verify", cli_verify},
         {"repair", cli_repair}, {"status", cli_status}, {"group", cli_group},
+        {"format", run_format},
     };
 
     if (argc < 2 || strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0 ||

@@ -11,6 +11,7 @@
 #include "broker/fetchers.h"
 #include "broker/group_metrics.h"
 #include "broker/membership.h"
+#include "broker/quorum_setup.h"
 #include "broker/scrubber.h"
 #include "broker/transitions.h"
 #include "protocol/api.h"
@@ -377,23 +378,6 @@ static enum err on_note_raft_files(void *ctx, struct errmsg *why)
     return log_manager_note_raft_files(n->logs, why);
 }
 
-static int by_node_id(const void *a, const void *b)
-{
-    const struct voter *x = a, *y = b;
-
-    return (x->node_id > y->node_id) - (x->node_id < y->node_id);
-}
-
-static void fill_voters(const struct config *c, struct voter *voters)
-{
-    for (int i = 0; i < c->voter_count; i++) {
-        voters[i].node_id = c->voters[i].node_id;
-        voters[i].port = c->voters[i].port;
-        (void)snprintf(voters[i].host, sizeof voters[i].host, "%s", c->voters[i].host);
-    }
-    qsort(voters, (size_t)c->voter_count, sizeof *voters, by_node_id);
-}
-
 /* What a heartbeat vouches for beside the meta thread, which sends it [H9]. */
 static void vitals(void *ctx, struct node_vitals *out)
 {
@@ -428,14 +412,13 @@ static int64_t recovery_wait_ms(const struct config *c)
     return MIN(config_number(c, NULL, "unclean.recovery.wait.ms"), (int64_t)INT32_MAX);
 }
 
-static void fill_raft_options(struct node *n, struct voter *voters, struct raft_node_options *o)
+static void fill_raft_options(struct node *n, struct raft_node_options *o)
 {
     const struct config *c = n->config;
     const struct listener_config *l = config_controller_listener(c);
     struct topic_settings defaults;
 
     config_topic_settings(c, NULL, STR_NULL, &defaults);
-    fill_voters(c, voters);
     *o = (struct raft_node_options){
         .env = n->env,
         .loop = n->meta_loop,
@@ -444,8 +427,6 @@ static void fill_raft_options(struct node *n, struct voter *voters, struct raft_
         .node_id = c->node_id,
         .directory_id = *log_manager_metadata_directory_id(n->logs),
         .incarnation = *membership_incarnation(n->private->membership),
-        .voters = voters,
-        .voter_count = c->voter_count,
         .listen_host = c->hears_peers ? l->host : NULL,
         .listen_port = l != NULL ? l->port : 0,
         .replaces_voter = true,
@@ -473,16 +454,6 @@ static void fill_raft_options(struct node *n, struct voter *voters, struct raft_
         .on_fatal = start_failed,
         .ctx = n,
     };
-    if (c->hears_peers) { /* as the list has it, by which the others know this node */
-        o->advertised_host = l->advertised_host;
-        o->advertised_port = l->advertised_port;
-        for (int i = 0; i < c->voter_count; i++) {
-            if (c->voters[i].node_id == c->node_id) {
-                o->advertised_host = c->voters[i].host;
-                o->advertised_port = c->voters[i].port;
-            }
-        }
-    }
     if (n->private->options.uv_loop != NULL)
         o->uv_loop = n->private->options.uv_loop(n->meta_loop);
 }
@@ -491,7 +462,7 @@ static void on_listening(struct message *m)
 {
     struct node_private *p = CONTAINER_OF(m, struct node_private, listening);
     struct node *n = p->node;
-    struct voter voters[CONFIG_VOTERS_MAX];
+    struct quorum_setup setup;
     struct raft_node_options o;
     struct errmsg why = {""};
     struct feature_image features[SUPPORTED_FEATURE_COUNT];
@@ -503,7 +474,7 @@ static void on_listening(struct message *m)
         start_failed(n, ERR_IO, p->listen_error.text);
         return;
     }
-    fill_raft_options(n, voters, &o);
+    fill_raft_options(n, &o);
     for (int32_t i = 0; i < SUPPORTED_FEATURE_COUNT; i++)
         features[i] = (struct feature_image){.name = str_from(n->features[i].name),
                                              .level = n->features[i].max};
@@ -512,8 +483,10 @@ static void on_listening(struct message *m)
     o.form_configs = &min_isr;
     o.form_config_count = 1;
 
-    enum err e = raft_node_new(&o, n->meta_loop, &p->raft_ready, &n->raft, &why);
+    enum err e = quorum_setup(n->config, &setup, &o, &why);
 
+    if (e == ERR_NONE)
+        e = raft_node_new(&o, n->meta_loop, &p->raft_ready, &n->raft, &why);
     if (e != ERR_NONE) {
         start_failed(n, e, why.text);
         return;
