@@ -28,6 +28,8 @@
 struct acceptor;
 
 struct node_private {
+    _Atomic uint64_t
+        quorum_reserve_bytes; /* the quorum sets it, the log directories keep it free */
     struct node_options options;
     struct node *node;
     struct transitions *transitions;
@@ -437,6 +439,7 @@ static void fill_raft_options(struct node *n, struct raft_node_options *o)
         .cluster_id = cluster_id_to_form_with(n),
         .had_raft_files = log_manager_had_raft_files(n->logs),
         .ballast_bytes = RAFT_BALLAST_BYTES,
+        .reserve_bytes = &n->private->quorum_reserve_bytes,
         .election_timeout_ms = c->election_timeout_ms,
         .heartbeat_ms = c->heartbeat_ms,
         .session_timeout_ms = c->broker_session_timeout_ms,
@@ -525,6 +528,7 @@ static enum err open_logs(struct node *n, struct errmsg *why)
         .metadata_dir = c->metadata_log_dir,
         .node_id = c->node_id,
         .reserve_bytes = c->log_dir_reserve_bytes,
+        .quorum_reserve_bytes = &n->private->quorum_reserve_bytes,
         .recovery_threads_per_dir = c->recovery_threads_per_dir,
         .retention_check_ms = c->retention_check_ms,
         .checkpoint_interval_ms = c->checkpoint_interval_ms,
