@@ -658,6 +658,10 @@ static enum err recover_tail(struct recovery *r, struct segment *s, struct file 
         if (s->next_offset < r->recovery_point)
             return found_corrupt(r, s, r->why.text);
         e = cut_tail(r, s, f);
+    } else if (e == ERR_NONE) {
+        /* Preallocation that does not show in the file's size outlives a crash, and the space
+         * budget does not know of it. */
+        e = file_trim(f, &r->why);
     }
     if (e != ERR_NONE)
         return e;

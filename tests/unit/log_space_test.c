@@ -87,19 +87,11 @@ static uint64_t preallocated_bytes(const struct fixture *f)
     return bytes;
 }
 
-static int setup(void **state)
+static void open_logs(struct fixture *f)
 {
-    struct fixture *f = xcalloc(1, sizeof *f);
     struct log_fixture *b = &f->base;
     struct errmsg why;
 
-    log_fixture_init(b);
-    b->dirs[1] = test_env_path(&b->t, f->second_dir, "second");
-    b->dir_count = 2;
-    b->config.segment_bytes = 1 << 30;
-    b->reserve_bytes = RESERVE;
-    b->t.disk.space = small_disk;
-    f->total_bytes = 32 * MIB;
     log_fixture_open(b);
     for (int i = 0; i < LOG_COUNT; i++) {
         struct log_identity id = b->id;
@@ -108,6 +100,21 @@ static int setup(void **state)
         assert_int_equal(log_manager_create(b->manager, &id, &b->config, &f->logs[i], &why),
                          ERR_NONE);
     }
+}
+
+static int setup(void **state)
+{
+    struct fixture *f = xcalloc(1, sizeof *f);
+    struct log_fixture *b = &f->base;
+
+    log_fixture_init(b);
+    b->dirs[1] = test_env_path(&b->t, f->second_dir, "second");
+    b->dir_count = 2;
+    b->config.segment_bytes = 1 << 30;
+    b->reserve_bytes = RESERVE;
+    b->t.disk.space = small_disk;
+    f->total_bytes = 32 * MIB;
+    open_logs(f);
     *state = f;
     return 0;
 }
@@ -292,6 +299,25 @@ static void truncation_by_copy_stays_out_of_the_reserve(void **state)
     assert_int_equal(log_end_offset(f->logs[0]), 9);
 }
 
+/* Large batches are preallocated beyond the file's size, where recovery sees no zeros to remove. */
+static void recovery_releases_preallocation(void **state)
+{
+    struct fixture *f = *state;
+
+    f->total_bytes = 1000 * MIB;
+    for (int i = 0; i < 20; i++)
+        assert_int_equal(append(f, 0, BATCH_BYTES), ERR_NONE);
+
+    uint64_t record_bytes = (uint64_t)log_size_bytes(f->logs[0]);
+
+    assert_true(allocated_bytes(f) > record_bytes + BATCH_BYTES);
+    for (int i = 0; i < LOG_COUNT; i++)
+        log_unref(f->logs[i]);
+    log_fixture_crash(&f->base);
+    open_logs(f);
+    assert_in_range(allocated_bytes(f), record_bytes, record_bytes + 8192);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -307,6 +333,7 @@ int main(void)
         TEST(full_disk_applies_a_shorter_retention_at_once),
         TEST(full_disk_removes_a_deleted_partition_at_once),
         TEST(truncation_by_copy_stays_out_of_the_reserve),
+        TEST(recovery_releases_preallocation),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
