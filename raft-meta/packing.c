@@ -2,6 +2,7 @@
 #include "raft-meta/packing.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "raft-meta/fsm.h"
 #include "raft-meta/image_edit.h"
@@ -87,9 +88,27 @@ static MetaOutcome *size_refusal(const struct packing *k, const MetaCommand *c)
                        "The cluster has as many topics and configs as it can hold: delete some");
 }
 
+/* A shorter retention is the usual remedy for a full disk. */
+static bool only_sets_retention(const MetaCommand *c)
+{
+    if (c->body_case != META_COMMAND__BODY_SET_CONFIGS)
+        return false;
+    for (size_t r = 0; r < c->set_configs->n_resources; r++) {
+        const MetaSetConfigs__Resource *to = c->set_configs->resources[r];
+
+        for (size_t e = 0; e < to->n_entries; e++) {
+            if (strcmp(to->entries[e]->key, "retention.ms") != 0 &&
+                strcmp(to->entries[e]->key, "retention.bytes") != 0)
+                return false;
+        }
+    }
+    return true;
+}
+
 static bool makes_room(const MetaCommand *c)
 {
-    return command_is_control(c) || c->body_case == META_COMMAND__BODY_DELETE_TOPICS ||
+    return command_is_control(c) || only_sets_retention(c) ||
+           c->body_case == META_COMMAND__BODY_DELETE_TOPICS ||
            c->body_case == META_COMMAND__BODY_NO_OP;
 }
 

@@ -165,7 +165,8 @@ static void note_low(struct raft_space *s, bool low)
     if (low && !s->was_low)
         log_error(s->logger, "raft",
                   "the disk of %s is full (%" PRIu64 " bytes free): metadata changes are refused "
-                  "until there is room; deleting topics still works",
+                  "until there is room; deleting topics and changing their retention still work "
+                  "while 12 MiB are free",
                   s->dir, s->free_bytes);
     if (!low && s->was_low)
         log_info(s->logger, "raft", "the disk of %s has room again", s->dir);
