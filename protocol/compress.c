@@ -9,7 +9,8 @@
 
 #include "protocol/base/check.h"
 
-#define GZIP_WINDOW_BITS (15 + 16) /* + 16: a gzip header, nothing else */
+#define GZIP_WINDOW_BITS   (15 + 16) /* + 16: a gzip header, nothing else */
+#define GZIP_FRAMING_BYTES 18        /* a member's header and trailer */
 
 #define LZ4_FRAME_MAGIC 0x184d2204u /* little endian, as is zstd's */
 
@@ -85,19 +86,28 @@ static bool lz4_header_ok(const uint8_t *in, size_t in_left)
 
 static void prepare_lz4(struct decompressor *d)
 {
+    /* A context is reused only after a frame that ended well. The reset of lz4 1.9.4 keeps the
+     * content size that an unfinished frame still owed, and the next frame fails on it. */
+    if (d->lz4_unfinished) {
+        LZ4F_freeDecompressionContext(d->lz4);
+        d->lz4 = NULL;
+    }
     if (d->lz4 == NULL) {
         LZ4F_dctx *context;
         CHECK(!LZ4F_isError(LZ4F_createDecompressionContext(&context, LZ4F_VERSION)));
         d->lz4 = context;
-        return;
     }
-    LZ4F_resetDecompressionContext(d->lz4);
+    d->lz4_unfinished = true;
 }
 
 /* The library may also have been built to read its formats of before version 1. */
-static bool zstd_frame_ok(const uint8_t *in, size_t in_left)
+static bool begin_zstd_frame(struct decompressor *d)
 {
-    return in_left >= 4 && load_le32(in) == ZSTD_MAGICNUMBER;
+    uint32_t magic = d->in_left >= 4 ? load_le32(d->in) : 0;
+    bool skippable = (magic & ZSTD_MAGIC_SKIPPABLE_MASK) == ZSTD_MAGIC_SKIPPABLE_START;
+
+    d->irregular |= skippable;
+    return skippable || magic == ZSTD_MAGICNUMBER;
 }
 
 static void prepare_zstd(struct decompressor *d)
@@ -137,6 +147,7 @@ enum err decompressor_start(struct decompressor *d, int codec, const uint8_t *in
     d->out_left = limit;
     d->failed = ERR_NONE;
     d->frame_open = true;
+    d->irregular = false;
     switch (codec) {
     case COMPRESSION_NONE:
         break;
@@ -153,7 +164,7 @@ enum err decompressor_start(struct decompressor *d, int codec, const uint8_t *in
         break;
     case COMPRESSION_ZSTD:
         prepare_zstd(d);
-        if (!zstd_frame_ok(in, in_size))
+        if (!begin_zstd_frame(d))
             d->failed = ERR_CORRUPT_MESSAGE;
         break;
     default:
@@ -171,6 +182,19 @@ static void take_input(struct decompressor *d, size_t size)
 {
     d->in += size;
     d->in_left -= size;
+}
+
+/* The stream has ended, and Java's reader would not look at the bytes that follow it. */
+static void ignore_rest(struct decompressor *d)
+{
+    d->irregular |= d->in_left > 0;
+    take_input(d, d->in_left);
+}
+
+static bool gzip_member_follows(const struct decompressor *d)
+{
+    return d->in_left > GZIP_FRAMING_BYTES && d->in[0] == 0x1f && d->in[1] == 0x8b &&
+           d->in[2] == Z_DEFLATED;
 }
 
 static enum err read_none(struct decompressor *d, uint8_t *out, size_t size, size_t *got)
@@ -191,8 +215,10 @@ static enum err read_gzip(struct decompressor *d, uint8_t *out, size_t size, siz
     size_t asked = z->avail_out;
     do {
         if (!d->frame_open) {
-            if (d->in_left == 0)
+            if (!gzip_member_follows(d)) {
+                ignore_rest(d);
                 break;
+            }
             CHECK(inflateReset(z) == Z_OK);
             d->frame_open = true;
         }
@@ -221,12 +247,14 @@ static enum err read_lz4(struct decompressor *d, uint8_t *out, size_t size, size
             return ERR_CORRUPT_MESSAGE;
         }
         take_input(d, used);
-        if (hint == 0)
-            d->frame_open = false;
-        else if (used == 0 && *got == 0)
+        if (hint == 0) {
+            d->frame_open = d->lz4_unfinished = false;
+            ignore_rest(d);
+        } else if (used == 0 && *got == 0) {
             return ERR_CORRUPT_MESSAGE; /* cut */
+        }
     }
-    return !d->frame_open && d->in_left > 0 ? ERR_CORRUPT_MESSAGE : ERR_NONE;
+    return ERR_NONE;
 }
 
 static enum err read_zstd(struct decompressor *d, uint8_t *out, size_t size, size_t *got)
@@ -238,7 +266,7 @@ static enum err read_zstd(struct decompressor *d, uint8_t *out, size_t size, siz
             if (d->in_left == 0)
                 break;
             d->frame_open = true;
-            if (!zstd_frame_ok(d->in, d->in_left))
+            if (!begin_zstd_frame(d))
                 return ERR_CORRUPT_MESSAGE;
         }
         ZSTD_inBuffer from = {d->in, d->in_left, 0};
@@ -287,14 +315,16 @@ static enum err next_framed_snappy_block(struct decompressor *d)
 {
     while (d->in_left >= SNAPPY_HEADER_SIZE &&
            memcmp(d->in, snappy_magic, sizeof snappy_magic) == 0) {
-        if (load_be32(d->in + 8) < SNAPPY_VERSION)
-            return ERR_CORRUPT_MESSAGE;
+        d->irregular |= load_be32(d->in + 8) < SNAPPY_VERSION;
         take_input(d, SNAPPY_HEADER_SIZE);
     }
-    if (d->in_left == 0)
+    if (d->in_left < 4) {
+        /* Before the first block, these bytes are a truncated length. */
+        if (d->in_left > 0 && d->block_end == 0)
+            return ERR_CORRUPT_MESSAGE;
+        ignore_rest(d);
         return ERR_NONE;
-    if (d->in_left < 4)
-        return ERR_CORRUPT_MESSAGE;
+    }
     size_t len = load_be32(d->in);
     take_input(d, 4);
     if (len == 0 || len > d->in_left)

@@ -6,9 +6,16 @@
  *           version (two big-endian int32), then blocks of a big-endian int32 length and that many
  *           bytes of raw snappy; a further header may stand where a block could. Without that
  *           header the whole input is one raw snappy block (librdkafka and others send it so).
- *   lz4     one LZ4 frame (v1.6.x) with independent blocks, for Java reads no other; nothing
- *           behind it.
+ *   lz4     one LZ4 frame (v1.6.x) with independent blocks, for Java reads no other.
  *   zstd    RFC 8878 frames; several in a row are one stream.
+ *
+ * Kafka also accepts some input that not every consumer can read. It is decoded here too, and
+ * marked `irregular`: bytes behind the last gzip member or the lz4 frame (further lz4 frames
+ * included), up to three bytes behind the last snappy block, a snappy header of version 0, and
+ * zstd's skippable frames.
+ *
+ * No input affects how the next one is decoded, even if it failed or was not read to its end.
+ * A compressor's context is never reused.
  *
  * Decompression pulls: the caller asks for the next bytes and never needs the whole, and there is
  * a hard limit on what comes out, so that a small input cannot become much work. Memory: the
@@ -48,9 +55,11 @@ struct decompressor {
     int codec;
     const uint8_t *in; /* borrowed since decompressor_start(); what has not been read yet */
     size_t in_left;
-    size_t out_left; /* until the limit */
-    enum err failed; /* stays */
-    bool frame_open; /* inside a frame, or before the first: the input may not end here */
+    size_t out_left;     /* until the limit */
+    enum err failed;     /* stays */
+    bool frame_open;     /* inside a frame, or before the first: the input may not end here */
+    bool irregular;      /* see above; final once the input has been read to its end */
+    bool lz4_unfinished; /* the last lz4 frame was abandoned or failed */
 
     bool snappy_framed;
     uint8_t *block; /* snappy: the decoded block */

@@ -169,6 +169,9 @@ static enum err check_records(const struct record_validation *rules, struct reco
     it.any_deltas = true;
     while ((err = record_iterator_next(&it, &r)) == ERR_NONE)
         look_at_record(&r, rules, index++, &late, v);
+    /* Only what every consumer can decompress is stored. */
+    if (it.decompressor != NULL && it.decompressor->irregular)
+        v->rewrite = RECORD_REWRITE_ALL;
     record_iterator_deinit(&it);
 
     if (err == ERR_TOO_LARGE && hasty)

@@ -1,5 +1,6 @@
 /* Any bytes as input of each codec: no read or write outside, no more output than the limit, the
  * same outcome from reads of every size, and what comes out compresses and comes back.
+ * Whether the input ends well, fails or is abandoned, its context then decodes a valid frame.
  */
 #include <stdlib.h>
 
@@ -31,6 +32,34 @@ static enum err read_all(int codec, const uint8_t *in, size_t in_size, size_t pi
     return err;
 }
 
+/* Reads at most `reads` pieces of the input, and then a valid frame with the same context. */
+static void check_context_survives(int codec, const uint8_t *in, size_t in_size, size_t piece,
+                                   size_t reads, uint8_t *out)
+{
+    static const uint8_t text[] = "a valid frame of another client";
+    struct decompressor d;
+    struct iobuf *valid;
+    size_t got = 1, total = 0;
+
+    if (compress_all(codec, 1, text, sizeof text, &valid) != ERR_NONE)
+        return; /* no such codec */
+    decompressor_init(&d);
+    enum err err = decompressor_start(&d, codec, in, in_size, LIMIT);
+    for (; err == ERR_NONE && got > 0 && reads > 0; reads--)
+        err = decompressor_read(&d, out, piece, &got);
+
+    CHECK(decompressor_start(&d, codec, valid->ptr, valid->len, sizeof text) == ERR_NONE);
+    do {
+        CHECK(decompressor_read(&d, out + total, sizeof text, &got) == ERR_NONE);
+        total += got;
+    } while (got > 0);
+    CHECK(total == sizeof text);
+    CHECK(memcmp(out, text, total) == 0);
+    CHECK(!d.irregular);
+    decompressor_deinit(&d);
+    iobuf_unref(valid);
+}
+
 /* First byte: the codec, and the size of the pieces to read in. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -53,6 +82,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         CHECK(memcmp(out, back, total) == 0);
         iobuf_unref(packed);
     }
+    check_context_survives(codec, data + 1, size - 1, piece, 1, out);
+    check_context_survives(codec, data + 1, size - 1, 4096, SIZE_MAX, out);
     free(out);
     free(back);
     return 0;

@@ -312,19 +312,132 @@ static void concatenated_streams(void **state)
     }
 }
 
-/* Bytes behind the end are refused for every codec that has an end. */
-static void trailing_bytes_are_corrupt(void **state)
+static void assert_irregular_hello(int codec, const uint8_t *in, size_t size)
 {
-    uint8_t with_tail[1000];
+    struct decompressor d;
+    uint8_t out[64];
+    size_t total;
+
+    decompressor_init(&d);
+    assert_int_equal(decompressor_start(&d, codec, in, size, 32), ERR_NONE);
+    assert_int_equal(read_in_pieces(&d, 2, out, &total), ERR_NONE);
+    assert_int_equal(total, 5);
+    assert_memory_equal(out, "hello", 5);
+    assert_true(d.irregular);
+    decompressor_deinit(&d);
+}
+
+/* Bytes behind the end are ignored where Kafka 4.3.1 ignores them, and refused elsewhere. */
+static void trailing_bytes_are_treated_as_by_kafka(void **state)
+{
+    static const char tail[] = "bytes that are no frame of any codec";
+    uint8_t in[1000];
     (void)state;
 
     for (size_t c = 1; c < ARRAY_COUNT(codecs); c++) {
         struct iobuf *b;
         assert_int_equal(compress_all(codecs[c], 1, (const uint8_t *)"hello", 5, &b), ERR_NONE);
-        size_t size = append(with_tail, append(with_tail, 0, b->ptr, b->len), "xyz", 3);
-        assert_int_equal(decompress_error(codecs[c], with_tail, size, LIMIT), ERR_CORRUPT_MESSAGE);
+        for (size_t n = 1; n < sizeof tail; n++) {
+            size_t size = append(in, append(in, 0, b->ptr, b->len), tail, n);
+
+            if (codecs[c] == COMPRESSION_ZSTD || (codecs[c] == COMPRESSION_SNAPPY && n > 3))
+                assert_int_equal(decompress_error(codecs[c], in, size, LIMIT), ERR_CORRUPT_MESSAGE);
+            else
+                assert_irregular_hello(codecs[c], in, size);
+        }
         iobuf_unref(b);
     }
+}
+
+/* zstd's may stand anywhere. Java reads one lz4 frame, so lz4's may only follow it. */
+static void skippable_frames(void **state)
+{
+    static const uint8_t skip[] = {0x5a, 0x2a, 0x4d, 0x18, 3, 0, 0, 0, 'a', 'b', 'c'};
+    uint8_t in[1000];
+    (void)state;
+
+    for (int codec = COMPRESSION_LZ4; codec <= COMPRESSION_ZSTD; codec++) {
+        struct iobuf *b;
+        assert_int_equal(compress_all(codec, 1, (const uint8_t *)"hello", 5, &b), ERR_NONE);
+        size_t size = append(in, append(in, 0, b->ptr, b->len), skip, sizeof skip);
+        assert_irregular_hello(codec, in, size);
+        if (codec == COMPRESSION_ZSTD)
+            assert_int_equal(decompress_error(codec, in, size - 1, LIMIT), ERR_CORRUPT_MESSAGE);
+        size = append(in, append(in, 0, skip, sizeof skip), b->ptr, b->len);
+        if (codec == COMPRESSION_ZSTD)
+            assert_irregular_hello(codec, in, size);
+        else
+            assert_int_equal(decompress_error(codec, in, size, LIMIT), ERR_CORRUPT_MESSAGE);
+        iobuf_unref(b);
+    }
+}
+
+static void snappy_header_of_version_0_is_read(void **state)
+{
+    struct iobuf *b;
+    (void)state;
+
+    assert_int_equal(compress_all(COMPRESSION_SNAPPY, 1, (const uint8_t *)"hello", 5, &b),
+                     ERR_NONE);
+    memset(iobuf_bytes(b) + 8, 0, 8);
+    assert_irregular_hello(COMPRESSION_SNAPPY, b->ptr, b->len);
+    iobuf_unref(b);
+}
+
+/* A frame that states its content size and has checksums, where the codec has such options. */
+static struct iobuf *frame_with_size(int codec, const uint8_t *in, size_t size)
+{
+    const LZ4F_preferences_t options = {.frameInfo = {.blockMode = LZ4F_blockIndependent,
+                                                      .contentChecksumFlag = 1,
+                                                      .contentSize = size}};
+    struct iobuf *b = NULL;
+
+    if (codec == COMPRESSION_LZ4) {
+        b = iobuf_new(2 * size);
+        b->len = LZ4F_compressFrame(iobuf_bytes(b), b->len, in, size, &options);
+    } else if (codec == COMPRESSION_ZSTD) {
+        b = iobuf_new(2 * size);
+        b->len = ZSTD_compress(iobuf_bytes(b), b->len, in, size, 1);
+    } else {
+        assert_int_equal(compress_all(codec, 1, in, size, &b), ERR_NONE);
+    }
+    assert_true(b->len < size);
+    return b;
+}
+
+/* The first input is stopped by the limit or truncated, many times in a row and at many places. */
+static void an_unfinished_input_does_not_affect_the_next(void **state)
+{
+    enum { SIZE = 400000 };
+    uint8_t *in = sample(SIZE), *out = malloc(SIZE + 4096);
+    struct decompressor d;
+    size_t total;
+    (void)state;
+
+    decompressor_init(&d);
+    for (size_t c = 1; c < ARRAY_COUNT(codecs); c++) {
+        struct iobuf *first = frame_with_size(codecs[c], in, SIZE), *next;
+
+        assert_int_equal(compress_all(codecs[c], 1, in, 3000, &next), ERR_NONE);
+        for (size_t n = 0; n < 40; n++) {
+            size_t size = n % 2 == 0 ? first->len : first->len * n / 40 - 7;
+            size_t limit = n % 2 == 0 ? SIZE * n / 40 : SIZE;
+
+            assert_int_equal(decompressor_start(&d, codecs[c], first->ptr, size, limit), ERR_NONE);
+            assert_int_not_equal(read_in_pieces(&d, 4096, out, &total), ERR_NONE);
+            assert_int_equal(decompressor_start(&d, codecs[c], next->ptr, next->len, SIZE),
+                             ERR_NONE);
+            assert_int_equal(read_in_pieces(&d, 4096, out, &total), ERR_NONE);
+            assert_int_equal(total, 3000);
+            assert_memory_equal(out, in, total);
+            assert_false(d.irregular);
+        }
+        iobuf_unref(first);
+        iobuf_unref(next);
+    }
+    decompressor_deinit(&d);
+    free(out);
+    free(in);
 }
 
 /* Java reads LZ4 frames with independent blocks only, so linked ones must not get into a log. */
@@ -414,7 +527,10 @@ int main(void)
         cmocka_unit_test(raw_snappy_is_read),
         cmocka_unit_test(snappy_that_promises_too_much_is_refused),
         cmocka_unit_test(concatenated_streams),
-        cmocka_unit_test(trailing_bytes_are_corrupt),
+        cmocka_unit_test(trailing_bytes_are_treated_as_by_kafka),
+        cmocka_unit_test(skippable_frames),
+        cmocka_unit_test(snappy_header_of_version_0_is_read),
+        cmocka_unit_test(an_unfinished_input_does_not_affect_the_next),
         cmocka_unit_test(linked_lz4_blocks_are_refused),
         cmocka_unit_test(zstd_with_the_largest_window_is_read),
         cmocka_unit_test(bombs_stop_at_the_limit),
