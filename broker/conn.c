@@ -1,5 +1,6 @@
 #include "broker/conn.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "broker/dispatch.h"
@@ -41,6 +42,7 @@ struct conn {
     uint64_t active_ns;
     bool blocked;      /* the socket takes no more for now */
     bool reading_over; /* the peer ended its side, or sent what cannot be followed */
+    bool hung_up;      /* nothing can be sent any more; pump_on() reads what has arrived (C6) */
     bool pumping;
 };
 
@@ -112,16 +114,51 @@ void conn_close(struct conn *c)
     conn_resume_starved(w);
 }
 
-/* The peer sent something that cannot be answered (C4): what came before is still served. */
-static void refuse(struct conn *c, const char *reason)
+void conn_log_refusal(const struct conn *c, const struct refusal *why)
 {
-    struct worker *w = c->worker;
+    char key[96];
 
-    counter_add(&w->metrics.bad_requests, 1);
-    if (worker_first_offence(w, conn_peer_host(c), reason))
-        log_warn(w->node->logger, "conn", "%s: closing: %s (told once for this peer)", conn_peer(c),
-                 reason);
+    /* The key holds nothing that a client can vary without bound. */
+    (void)snprintf(key, sizeof key, "%d %s", why->api != NULL ? why->api->key : -1, why->kind);
+    if (worker_first_offence(c->worker, conn_peer_host(c), key))
+        log_warn(c->worker->node->logger, "conn", "%s: closing: %s (told once for this peer)",
+                 conn_peer(c), why->text.text);
+}
+
+/* The peer sent something that cannot be answered (C4): what came before is still served. */
+static void refuse(struct conn *c, const struct refusal *why)
+{
+    counter_add(&c->worker->metrics.bad_requests, 1);
+    conn_log_refusal(c, why);
     c->reading_over = true;
+}
+
+static void drop_output(struct conn *c)
+{
+    ioqueue_consume(&c->out, c->out.bytes_total);
+}
+
+static void hang_up(struct conn *c)
+{
+    c->hung_up = true;
+    c->blocked = false;
+    drop_output(c);
+}
+
+/* Whether closing would lose nothing. After a hang-up, a request under way can finish as an orphan,
+ * except for a Produce that has not appended its records yet. */
+static bool is_finished(const struct conn *c)
+{
+    if (!c->reading_over || c->out.bytes_total > 0)
+        return false;
+    list_for_each (n, &c->requests) {
+        const struct request *r = list_entry(n, struct request, node);
+
+        if (!c->hung_up || r->state == REQUEST_QUEUED ||
+            (r->state == REQUEST_STARTED && request_is_produce(r)))
+            return false;
+    }
+    return true;
 }
 
 /* ---- sending ---- */
@@ -146,6 +183,8 @@ static void gather(struct conn *c)
         if (r->state != REQUEST_ANSWERED)
             return;
         ioqueue_splice(&c->out, &r->out);
+        if (c->hung_up)
+            drop_output(c);
         if (r->close_after)
             c->reading_over = true;
 
@@ -166,14 +205,12 @@ static bool flush(struct conn *c)
     if (c->out.bytes_total > 0 && !c->blocked) {
         enum err e = stream_send(c->stream, &c->out);
 
-        if (e == ERR_CLOSED) {
-            conn_close(c);
-            return false;
-        }
+        if (e == ERR_CLOSED)
+            hang_up(c);
         c->blocked = e == ERR_AGAIN;
         touch(c);
     }
-    if (c->reading_over && c->out.bytes_total == 0 && list_empty(&c->requests)) {
+    if (is_finished(c)) {
         conn_close(c);
         return false;
     }
@@ -239,6 +276,21 @@ static bool supersede(struct conn *c)
     return true;
 }
 
+/* C6: a Fetch that waits for records would delay the requests behind it. Returns whether it ended.
+ */
+static bool end_long_poll(struct conn *c)
+{
+    int before = c->request_count;
+    struct request *first;
+
+    if (!c->hung_up || before == 0)
+        return false;
+    first = list_entry(list_first(&c->requests), struct request, node);
+    if (first->api->key == API_FETCH && first->state == REQUEST_STARTED)
+        request_expire(first);
+    return c->request_count < before;
+}
+
 static bool may_take_more(const struct conn *c)
 {
     const struct config *config = c->worker->node->config;
@@ -249,6 +301,7 @@ static bool may_take_more(const struct conn *c)
 }
 
 static bool feed_leftover(struct conn *c);
+static bool read_after_hangup(struct conn *c);
 
 static void postpone(struct conn *c)
 {
@@ -278,13 +331,15 @@ static void pump_on(struct conn *c, bool must)
         }
         if (supersede(c))
             continue;
-        if (c->leftover == NULL || !may_take_more(c) || !feed_leftover(c))
+        if (c->leftover != NULL && may_take_more(c) && feed_leftover(c))
+            continue;
+        if (!read_after_hangup(c) && (is_finished(c) || !end_long_poll(c)))
             break;
     }
     c->pumping = false;
     update_interest(c);
-    if (c->reading_over && list_empty(&c->requests) && !c->blocked)
-        schedule_flush(c); /* which closes it once everything is out */
+    if (is_finished(c))
+        schedule_flush(c); /* which closes it */
 }
 
 static void pump(struct conn *c)
@@ -333,16 +388,35 @@ static void frame_whole(struct conn *c)
     account(c, -(int64_t)c->frame_have);
     c->frame_have = 0;
 
-    const char *reason = NULL;
-    struct request *r = dispatch_parse(c, c->worker, c->listener, frame, &reason);
+    struct refusal why;
+    struct request *r = dispatch_parse(c, c->worker, c->listener, frame, &why);
 
     if (r == NULL) {
-        refuse(c, reason);
+        refuse(c, &why);
         return;
     }
     account(c, (int64_t)r->frame_bytes);
     list_push_back(&c->requests, &r->node);
     c->request_count++;
+}
+
+static void refuse_length(struct conn *c, enum err e)
+{
+    struct refusal why = {.kind = not_kafka(c->length)};
+    int32_t length = (int32_t)load_be32(c->length);
+
+    if (why.kind != NULL) {
+        errmsg_set(&why.text, "%s (listener %s)", why.kind, c->listener->name);
+    } else if (e == ERR_TOO_LARGE) {
+        why.kind = "too long";
+        errmsg_set(&why.text,
+                   "a request of %d bytes is longer than socket.request.max.bytes (%lld)", length,
+                   (long long)c->worker->node->config->socket_request_max_bytes);
+    } else {
+        why.kind = "too short";
+        errmsg_set(&why.text, "no Kafka request has a length of %d bytes", length);
+    }
+    refuse(c, &why);
 }
 
 static bool frame_begin(struct conn *c)
@@ -352,12 +426,7 @@ static bool frame_begin(struct conn *c)
                               (size_t)c->worker->node->config->socket_request_max_bytes, &length);
 
     if (e != ERR_NONE) {
-        const char *what = not_kafka(c->length);
-
-        if (what == NULL)
-            what = e == ERR_TOO_LARGE ? "a request longer than socket.request.max.bytes"
-                                      : "a request length that no request can have";
-        refuse(c, what);
+        refuse_length(c, e);
         return false;
     }
     c->frame = worker_frame_new(c->worker, length);
@@ -496,6 +565,19 @@ static bool begin_reading(struct conn *c)
     return true;
 }
 
+/* C6: the socket reports no more events, and the first read that finds nothing is the last. Returns
+ * whether the limits allowed a read. */
+static bool read_after_hangup(struct conn *c)
+{
+    size_t n = 0;
+
+    if (!c->hung_up || !begin_reading(c))
+        return false;
+    if (read_some(c, &n) == ERR_CLOSED || n == 0)
+        c->reading_over = true;
+    return true;
+}
+
 static void on_readable(struct conn *c)
 {
     size_t total = 0, n = 0;
@@ -525,7 +607,9 @@ static void update_interest(struct conn *c)
     else if (!c->reading_over && !list_linked(&c->starved_node) &&
              c->worker->inflight_bytes >= c->worker->inflight_bytes_max)
         list_push_back(&c->worker->starved, &c->starved_node);
-    stream_want(c->stream, want);
+    stream_want(c->stream, c->hung_up ? 0 : want);
+    if (c->hung_up && want != 0 && !list_linked(&c->postponed_node))
+        postpone(c);
 }
 
 void conn_resume_starved(struct worker *w)
@@ -555,7 +639,8 @@ static void on_event(struct stream *s, unsigned events)
     struct conn *c = s->ctx;
 
     if (events & STREAM_HANGUP) {
-        conn_close(c);
+        hang_up(c);
+        pump(c);
         return;
     }
     if (events & STREAM_WRITABLE) {
@@ -585,6 +670,16 @@ void conn_open(struct worker *w, struct stream *s, const struct listener_config 
     update_interest(c);
 }
 
+static void refuse_stalled(struct conn *c)
+{
+    struct refusal why = {.kind = "stalled"};
+
+    errmsg_set(&why.text, "a request stopped arriving for %llu s, after %zu of %zu bytes",
+               FRAME_STALL_NS / 1000000000u, c->length_have + c->frame_have,
+               sizeof c->length + (c->frame != NULL ? c->frame->len : 0));
+    refuse(c, &why);
+}
+
 void conn_check_idle(struct worker *w, uint64_t now_ns)
 {
     uint64_t idle_max_ns = (uint64_t)w->node->config->connections_max_idle_ms * 1000000u;
@@ -597,7 +692,7 @@ void conn_check_idle(struct worker *w, uint64_t now_ns)
             return; /* sorted: the rest has been active since */
         /* What we do not read for now is not the peer's fault. */
         if ((c->frame != NULL || c->length_have > 0) && may_read(c) && idle_ns >= FRAME_STALL_NS) {
-            refuse(c, "a request that began and did not go on");
+            refuse_stalled(c);
             conn_close(c);
         } else if (idle_ns >= idle_max_ns &&
                    (list_empty(&c->requests) || c->blocked || c->reading_over)) {

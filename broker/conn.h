@@ -11,6 +11,9 @@
  *      log line per peer and reason (P9).
  *  C5  Once a turn of the worker is long, what would start waits for the next, in order of arrival:
  *      many small requests sent together do not keep the other connections waiting.
+ *  C6  Every whole request that has arrived is served, in order, even if the peer has since closed
+ *      or reset the connection: a producer with acks=0 waits for nothing before it closes.
+ * Responses that can no longer be sent are dropped, and a Fetch does not wait for records then.
  *
  * Thread: the worker's.
  */
@@ -23,6 +26,7 @@
 
 struct conn;
 struct listener_config;
+struct refusal;
 struct request;
 
 /* Takes over the stream. */
@@ -41,6 +45,7 @@ void conn_resume_starved(struct worker *w);
 /* For request.c. */
 void conn_request_answered(struct conn *c);
 void conn_request_appended(struct conn *c, struct request *r);
+void conn_log_refusal(const struct conn *c, const struct refusal *why);
 const char *conn_peer(const struct conn *c);
 const char *conn_peer_host(const struct conn *c);
 /* The connection in worker->conns. */

@@ -5,12 +5,16 @@
 #include "broker/conn.h"
 #include "broker/handlers/handlers.h"
 #include "broker/node.h"
+#include "protocol/base/utf8.h"
 #include "protocol/frame.h"
+#include "raft-meta/group_table.h"
 
 /* One request's memory beyond its frame: decoded arrays and the answer. What a client sends never
  * takes the answer's room: handlers count on small allocations. */
 #define REQUEST_ARENA_BYTES_MAX (64u * 1024 * 1024)
 #define ANSWER_ROOM_BYTES       (16u * 1024 * 1024)
+
+#define LOGGED_CLIENT_ID_MAX 100
 
 /* What works here, by API key. */
 static handler_fn *const handlers[] = {
@@ -85,30 +89,106 @@ static bool is_unknown_api_versions(const struct frame_header *h)
            (h->api_version > h->api->version_max || h->api_version < h->api->version_min);
 }
 
-static const char *refusal(const struct frame_header *h)
+void dispatch_explain(struct refusal *why, const char *reason, const struct api_desc *api,
+                      int16_t version, struct str client_id)
 {
-    if (h->api == NULL)
-        return "an API key that Kafka does not have";
-    if (!dispatch_has(h->api))
-        return "an API that is not offered here";
-    if (h->api_version < h->api->version_min || h->api_version > h->api->version_max_stable)
-        return "a version of the API that is not offered here";
-    return NULL;
+    struct str client = utf8_prefix(client_id, LOGGED_CLIENT_ID_MAX);
+
+    why->kind = reason;
+    why->api = api;
+    if (str_is_null(client))
+        errmsg_set(&why->text, "%s v%d without a client id: %s", api->name, version, reason);
+    else
+        errmsg_set(&why->text, "%s v%d from client \"%.*s\": %s", api->name, version,
+                   STR_ARG(client), reason);
+}
+
+/* The client id where every current header has it, for an API whose header is not known. */
+static struct str likely_client_id(const struct iobuf *frame)
+{
+    struct byte_reader in = {.ptr = frame->ptr + REQUEST_HEADER_MIN,
+                             .end = frame->ptr + frame->len};
+    int16_t length = take_int16(&in);
+    const uint8_t *id = length >= 0 ? take_span(&in, (size_t)length) : NULL;
+
+    return id != NULL ? (struct str){(const char *)id, length} : STR_NULL;
+}
+
+static bool is_refused(const struct frame_header *h, enum err header_err, const struct iobuf *frame,
+                       struct refusal *why)
+{
+    const struct api_desc *api = h->api;
+    struct errmsg detail;
+
+    if (api == NULL) {
+        struct str client = utf8_prefix(likely_client_id(frame), LOGGED_CLIENT_ID_MAX);
+
+        *why = (struct refusal){.kind = "an API key that Kafka does not have"};
+        errmsg_set(&why->text, "API key %d v%d from client \"%.*s\": Kafka 4 has no such API",
+                   h->api_key, h->api_version, STR_ARG(client));
+    } else if (header_err == ERR_MALFORMED) {
+        dispatch_explain(why, "the request header cannot be decoded", api, h->api_version,
+                         h->client_id);
+    } else if (!dispatch_has(api)) {
+        dispatch_explain(why, "fluxmq does not implement this API (see docs/compatibility.md)", api,
+                         h->api_version, h->client_id);
+    } else if (!is_unknown_api_versions(h) &&
+               (h->api_version < api->version_min || h->api_version > api->version_max_stable)) {
+        errmsg_set(&detail, "this broker supports versions %d to %d; %s", api->version_min,
+                   api->version_max_stable,
+                   h->api_version < api->version_min ? "upgrade the client"
+                                                     : "let the client negotiate versions");
+        dispatch_explain(why, detail.text, api, h->api_version, h->client_id);
+        why->kind = h->api_version < api->version_min ? "too old" : "too new";
+    } else {
+        return false;
+    }
+    return true;
+}
+
+/* T4 of client_text.h: the APIs whose responses name the group, its members or its protocol. */
+static bool echoes_text(const struct api_desc *api)
+{
+    switch (api->key) {
+    case API_FIND_COORDINATOR:
+    case API_JOIN_GROUP:
+    case API_SYNC_GROUP:
+    case API_LEAVE_GROUP:
+    case API_OFFSET_FETCH:
+    case API_DESCRIBE_GROUPS:
+    case API_DELETE_GROUPS:
+    case API_CONSUMER_GROUP_HEARTBEAT:
+    case API_CONSUMER_GROUP_DESCRIBE:
+        return true;
+    default:
+        return false;
+    }
+}
+
+/* T3 of client_text.h: a group that is listed under a shortened id can be named by it. */
+static struct str expand_group_id(struct client_text *t, struct str shortened)
+{
+    const struct request *r = CONTAINER_OF(t, struct request, text);
+    const struct group_table *groups = image_groups(request_image(r));
+
+    for (const struct group_image *g = group_table_next(groups, STR_NULL); g != NULL;
+         g = group_table_next(groups, group_image_id(g)))
+        if (client_text_shortens_to(group_image_id(g), shortened))
+            return group_image_id(g);
+    return STR_NULL;
 }
 
 struct request *dispatch_parse(struct conn *c, struct worker *w,
                                const struct listener_config *listener, struct iobuf *frame,
-                               const char **reason)
+                               struct refusal *why)
 {
     struct frame_header h = {0};
     enum err e = request_header_read(frame->ptr, frame->len, &h);
 
-    if (e == ERR_MALFORMED) {
-        *reason = "a request header that cannot be decoded";
-        goto fail;
+    if (is_refused(&h, e, frame, why)) {
+        iobuf_unref(frame);
+        return NULL;
     }
-    if (!is_unknown_api_versions(&h) && (*reason = refusal(&h)) != NULL)
-        goto fail;
 
     struct request *r = xcalloc(1, sizeof *r);
 
@@ -119,6 +199,7 @@ struct request *dispatch_parse(struct conn *c, struct worker *w,
     r->version = h.api_version;
     r->correlation_id = h.correlation_id;
     r->client_id = h.client_id;
+    r->text = (struct client_text){.echoes = echoes_text(h.api), .expand = expand_group_id};
     r->frame = frame;
     r->frame_bytes = frame->len;
     r->body_offset = h.used;
@@ -128,10 +209,6 @@ struct request *dispatch_parse(struct conn *c, struct worker *w,
     ioqueue_init(&r->out);
     loop_timer_init(&r->timer, w->loop, NULL);
     return r;
-
-fail:
-    iobuf_unref(frame);
-    return NULL;
 }
 
 static bool decode(struct request *r, const char **reason)
@@ -143,14 +220,14 @@ static bool decode(struct request *r, const char **reason)
     CHECK(r->body != NULL);
 
     /* Bytes behind the last field are ignored, as Kafka does: librdkafka 2.0 sends one. */
-    enum err e = codec_decode(d, r->version, r->frame->ptr + r->body_offset, size, &r->arena,
-                              r->body, &used);
+    enum err e = codec_decode_request(d, r->version, r->frame->ptr + r->body_offset, size,
+                                      &r->arena, &r->text, r->body, &used);
 
     r->arena.bytes_max = REQUEST_ARENA_BYTES_MAX;
     if (e == ERR_TOO_LARGE)
-        *reason = "a request that needs more memory than one request may have";
+        *reason = "the request needs more memory than one request may have";
     else if (e != ERR_NONE)
-        *reason = "a request body that cannot be decoded";
+        *reason = "the request body cannot be decoded";
     return e == ERR_NONE;
 }
 

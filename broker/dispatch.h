@@ -8,11 +8,22 @@
 
 #include "broker/request.h"
 
+/* Why a connection is closed. The log has one line for each host, `kind` and `api`. */
+struct refusal {
+    const char *kind;
+    const struct api_desc *api; /* NULL: not known */
+    struct errmsg text;
+};
+
+/* Fills `why` with the reason and the request that it is about. */
+void dispatch_explain(struct refusal *why, const char *reason, const struct api_desc *api,
+                      int16_t version, struct str client_id);
+
 /* A request from a whole frame (whose reference it takes), still undecoded: queued requests keep
  * no more than their bytes. NULL with a reason when it can neither be served nor answered. */
 struct request *dispatch_parse(struct conn *c, struct worker *w,
                                const struct listener_config *listener, struct iobuf *frame,
-                               const char **reason);
+                               struct refusal *why);
 /* Decodes the body and calls the handler. */
 void dispatch_start(struct request *r);
 

@@ -7,6 +7,7 @@
 #include "broker/conn.h"
 #include "broker/dispatch.h"
 #include "broker/node.h"
+#include "protocol/base/utf8.h"
 #include "protocol/frame.h"
 
 /* ---- life ---- */
@@ -71,7 +72,8 @@ void *request_response(struct request *r)
 static void encode(struct request *r)
 {
     /* ApiVersions of an unknown version is answered in version 0 (KIP-511). */
-    r->encode_err = response_encode(r->api, r->version, r->correlation_id, r->response, &r->out);
+    r->encode_err =
+        response_encode_for(&r->text, r->api, r->version, r->correlation_id, r->response, &r->out);
 }
 
 static void end_encoded(struct request *r)
@@ -152,12 +154,13 @@ void request_finish_silent(struct request *r, bool failed)
 
 void request_reject(struct request *r, const char *reason)
 {
-    struct worker *w = r->worker;
+    struct refusal why;
 
-    counter_add(&w->metrics.bad_requests, 1);
-    if (r->conn != NULL && worker_first_offence(w, conn_peer_host(r->conn), reason))
-        log_warn(r->home->logger, "conn", "%s: closing after %s v%d: %s (told once for this peer)",
-                 conn_peer(r->conn), r->api->name, r->version, reason);
+    counter_add(&r->worker->metrics.bad_requests, 1);
+    if (r->conn != NULL) {
+        dispatch_explain(&why, reason, r->api, r->version, r->client_id);
+        conn_log_refusal(r->conn, &why);
+    }
     r->close_after = true;
     request_end(r);
 }
@@ -328,7 +331,8 @@ struct str request_text(struct request *r, const char *fmt, ...)
     va_list ap;
 
     va_start(ap, fmt);
-    (void)vsnprintf(text, sizeof text, fmt, ap);
+    if (vsnprintf(text, sizeof text, fmt, ap) >= (int)sizeof text)
+        utf8_trim(text);
     va_end(ap);
     if (!arena_str(&r->arena, str_from(text), &out))
         return STR_NULL;

@@ -19,6 +19,7 @@
 #include "protocol/base/arena.h"
 #include "protocol/base/env.h"
 #include "protocol/base/list.h"
+#include "protocol/client_text.h"
 #include "raft-meta/raft_node.h"
 
 struct conn;
@@ -39,7 +40,8 @@ struct request {
     void *response;       /* struct x_response from request_response() */
     uint64_t started_ns;  /* when the handler was called; request_now_ns() for later */
     struct arena arena;
-    struct iobuf *frame; /* the receive buffer that body points into; NULL once appended */
+    struct client_text text; /* for strings that are not UTF-8 */
+    struct iobuf *frame;     /* the receive buffer that body points into; NULL once appended */
     enum { REQUEST_QUEUED, REQUEST_STARTED, REQUEST_APPENDED, REQUEST_ANSWERED } state;
     bool silent;        /* answered with nothing (acks=0) */
     bool close_after;   /* close the connection once earlier answers are out */

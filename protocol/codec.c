@@ -17,6 +17,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "protocol/client_text.h"
+
 #define TRY(call)                                                                                  \
     do {                                                                                           \
         enum err try_ = (call);                                                                    \
@@ -220,6 +222,7 @@ static bool struct_is_default(const struct codec_struct *d, const void *message)
 struct reader {
     const uint8_t *end;
     struct arena *arena;
+    struct client_text *text; /* NULL: strings are taken as they are */
     enum err err;
     int16_t version;
     bool flexible;
@@ -354,6 +357,8 @@ static ALWAYS_INLINE const uint8_t *read_value(struct reader *r, const uint8_t *
     case CODEC_STRING:
         at = read_sized(r, at, f, is_element, compact, 2, CODEC_STRING_MAX, &sized);
         *(struct str *)p = (struct str){(const char *)sized.ptr, sized.len};
+        if (at != NULL && r->text != NULL && !client_text_read(r->text, r->arena, p))
+            return fail(r, ERR_TOO_LARGE);
         return at;
     case CODEC_BYTES:
         return read_sized(r, at, f, is_element, compact, 4, INT32_MAX, p);
@@ -550,8 +555,16 @@ static bool has_version(const struct codec_struct *d, int16_t version)
 enum err codec_decode(const struct codec_struct *d, int16_t version, const void *ptr, size_t size,
                       struct arena *a, void *out, size_t *used)
 {
+    return codec_decode_request(d, version, ptr, size, a, NULL, out, used);
+}
+
+enum err codec_decode_request(const struct codec_struct *d, int16_t version, const void *ptr,
+                              size_t size, struct arena *a, struct client_text *text, void *out,
+                              size_t *used)
+{
     struct reader r = {
         .arena = a,
+        .text = text,
         .version = version,
         .flexible = is_flexible(d, version),
     };
@@ -576,6 +589,7 @@ struct writer {
     size_t moved; /* of records queues, which take no room in the buffer */
     int16_t version;
     bool flexible;
+    const struct client_text *text; /* NULL: strings are written as they are */
 
     struct iobuf *buffer;
     size_t pushed; /* so much of the buffer is in `out` already */
@@ -663,12 +677,25 @@ static ALWAYS_INLINE enum err write_sized(struct writer *w, bool compact, size_t
     return ERR_NONE;
 }
 
+static enum err write_wire_form(struct writer *w, bool compact, struct str s)
+{
+    int32_t size = client_text_write(s, NULL);
+
+    put_length(w, compact, 2, size);
+    if (w->at != NULL)
+        w->at += client_text_write(s, (char *)w->at);
+    w->bytes += (size_t)size;
+    return ERR_NONE;
+}
+
 static ALWAYS_INLINE enum err write_scalar(struct writer *w, enum codec_type type, bool compact,
                                            bool null_allowed, const void *p)
 {
     switch (type) {
     case CODEC_STRING: {
         const struct str *s = p;
+        if (w->text != NULL && !client_text_is_verbatim(w->text, *s))
+            return write_wire_form(w, compact, *s);
         if (s->len > CODEC_STRING_MAX)
             return ERR_TOO_LARGE;
         return write_sized(w, compact, 2, null_allowed, s->ptr, s->len);
@@ -761,7 +788,7 @@ static bool is_sent_tagged(const struct codec_field *f, int16_t version, const v
 /* The tag's value is counted first, because its size goes before it. */
 static enum err write_tagged(struct writer *w, const struct codec_field *f, const void *message)
 {
-    struct writer counter = {.version = w->version, .flexible = w->flexible};
+    struct writer counter = {.version = w->version, .flexible = w->flexible, .text = w->text};
     const void *p = (const char *)message + f->offset;
 
     TRY(write_field(&counter, f, p));
@@ -827,9 +854,9 @@ static enum err write_struct(struct writer *w, const struct codec_struct *d, con
 }
 
 static enum err count_message(const struct codec_struct *d, int16_t version, const void *message,
-                              struct writer *w)
+                              const struct client_text *text, struct writer *w)
 {
-    *w = (struct writer){.version = version, .flexible = is_flexible(d, version)};
+    *w = (struct writer){.version = version, .flexible = is_flexible(d, version), .text = text};
     if (!has_version(d, version))
         return ERR_UNSUPPORTED_VERSION;
     TRY(write_struct(w, d, message));
@@ -840,7 +867,7 @@ size_t codec_size(const struct codec_struct *d, int16_t version, const void *mes
 {
     struct writer w;
 
-    return count_message(d, version, message, &w) == ERR_NONE ? w.bytes + w.moved : SIZE_MAX;
+    return count_message(d, version, message, NULL, &w) == ERR_NONE ? w.bytes + w.moved : SIZE_MAX;
 }
 
 /* Writes what `counted` has counted, after `prefix`. */
@@ -856,6 +883,7 @@ static void encode_counted(const struct codec_struct *d, const struct writer *co
     struct writer w = {
         .version = counted->version,
         .flexible = counted->flexible,
+        .text = counted->text,
         .buffer = iobuf_new(size),
         .out = out,
     };
@@ -874,18 +902,19 @@ enum err codec_encode(const struct codec_struct *d, int16_t version, const void 
 {
     struct writer counted;
 
-    TRY(count_message(d, version, message, &counted));
+    TRY(count_message(d, version, message, NULL, &counted));
     encode_counted(d, &counted, message, NULL, 0, NULL, 0, out);
     return ERR_NONE;
 }
 
 enum err codec_encode_framed(const struct codec_struct *d, int16_t version, const void *message,
-                             const void *header, size_t header_size, struct ioqueue *out)
+                             const struct client_text *text, const void *header, size_t header_size,
+                             struct ioqueue *out)
 {
     struct writer counted;
     uint8_t length[4];
 
-    TRY(count_message(d, version, message, &counted));
+    TRY(count_message(d, version, message, text, &counted));
     size_t total = header_size + counted.bytes + counted.moved;
     if (total > INT32_MAX)
         return ERR_TOO_LARGE;

@@ -136,6 +136,8 @@ struct codec_struct {
 
 /* ---- messages ---- */
 
+struct client_text;
+
 /* The schema's defaults; what has none becomes 0, "", an empty array. */
 void codec_init(const struct codec_struct *d, void *message);
 
@@ -146,6 +148,11 @@ void codec_init(const struct codec_struct *d, void *message);
  * error `out` holds nothing to look at. */
 MUST_USE enum err codec_decode(const struct codec_struct *d, int16_t version, const void *ptr,
                                size_t size, struct arena *a, void *out, size_t *used);
+
+/* The same for a client's request, whose strings pass through `text` (protocol/client_text.h). */
+MUST_USE enum err codec_decode_request(const struct codec_struct *d, int16_t version,
+                                       const void *ptr, size_t size, struct arena *a,
+                                       struct client_text *text, void *out, size_t *used);
 
 /* Appends the message to `out`: one buffer of exactly its size, with the slices of records queues
  * moved in between. Nothing is taken or appended when it fails:
@@ -158,10 +165,11 @@ MUST_USE enum err codec_encode(const struct codec_struct *d, int16_t version, co
                                struct ioqueue *out);
 
 /* The same as a frame: int32 length of what follows, `header`, message; but for records all in one
- * buffer. protocol/frame.h knows what goes into the header. */
+ * buffer. protocol/frame.h knows what goes into the header. Unless `text` is NULL, strings are
+ * written in their wire form (protocol/client_text.h). */
 MUST_USE enum err codec_encode_framed(const struct codec_struct *d, int16_t version,
-                                      const void *message, const void *header, size_t header_size,
-                                      struct ioqueue *out);
+                                      const void *message, const struct client_text *text,
+                                      const void *header, size_t header_size, struct ioqueue *out);
 
 /* The bytes that codec_encode would append, records queues included; SIZE_MAX when it would
  * refuse. */

@@ -74,11 +74,19 @@ enum err request_header_read(const void *ptr, size_t size, struct frame_header *
 enum err response_encode(const struct api_desc *api, int16_t version, int32_t correlation_id,
                          const void *message, struct ioqueue *out)
 {
+    return response_encode_for(NULL, api, version, correlation_id, message, out);
+}
+
+enum err response_encode_for(const struct client_text *text, const struct api_desc *api,
+                             int16_t version, int32_t correlation_id, const void *message,
+                             struct ioqueue *out)
+{
     uint8_t header[5] = {0}; /* the fifth: no tagged fields */
     bool has_tags = api_response_header_version(api, version) >= 1;
 
     store_be32(header, (uint32_t)correlation_id);
-    return codec_encode_framed(api->response, version, message, header, has_tags ? 5 : 4, out);
+    return codec_encode_framed(api->response, version, message, text, header, has_tags ? 5 : 4,
+                               out);
 }
 
 enum err request_encode(const struct api_desc *api, int16_t version, int32_t correlation_id,
@@ -99,7 +107,7 @@ enum err request_encode(const struct api_desc *api, int16_t version, int32_t cor
     }
     if (api_request_header_version(api, version) >= 2)
         header[used++] = 0;
-    return codec_encode_framed(api->request, version, message, header, used, out);
+    return codec_encode_framed(api->request, version, message, NULL, header, used, out);
 }
 
 enum err response_header_read(const struct api_desc *api, int16_t version, const void *ptr,

@@ -42,6 +42,10 @@ MUST_USE enum err request_header_read(const void *ptr, size_t size, struct frame
 /* Appends a whole response frame. Errors: those of codec_encode(). */
 MUST_USE enum err response_encode(const struct api_desc *api, int16_t version,
                                   int32_t correlation_id, const void *message, struct ioqueue *out);
+/* The same with strings in their wire form (protocol/client_text.h), as clients are answered. */
+MUST_USE enum err response_encode_for(const struct client_text *text, const struct api_desc *api,
+                                      int16_t version, int32_t correlation_id, const void *message,
+                                      struct ioqueue *out);
 
 /* ---- the client's side: peers, tools and tests ---- */
 

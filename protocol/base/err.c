@@ -3,12 +3,15 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "protocol/base/utf8.h"
+
 void errmsg_set(struct errmsg *m, const char *fmt, ...)
 {
     va_list args;
 
     va_start(args, fmt);
-    vsnprintf(m->text, sizeof m->text, fmt, args);
+    if (vsnprintf(m->text, sizeof m->text, fmt, args) >= (int)sizeof m->text)
+        utf8_trim(m->text);
     va_end(args);
 }
 

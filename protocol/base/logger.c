@@ -8,6 +8,7 @@
 
 #include "protocol/base/bytes.h"
 #include "protocol/base/env.h"
+#include "protocol/base/utf8.h"
 
 #define LINE_BYTES_MAX 2048
 
@@ -92,24 +93,15 @@ static void line_time(struct line *line, int64_t unix_ms)
     line_text(line, text);
 }
 
-/* Control bytes never reach the sink raw: a message may quote what a client sent. */
+/* Control bytes never reach the sink raw: a message may quote what a client sent. A message that
+ * is too long ends with a whole character or escape, so that the line stays valid JSON. */
 static void line_escaped(struct line *line, const char *text, bool json)
 {
-    char code[8];
+    char *end = line->text + line->size;
 
-    for (const char *p = text; *p != '\0'; p++) {
-        unsigned char c = (unsigned char)*p;
-
-        if (json && (c == '"' || c == '\\')) {
-            char pair[2] = {'\\', (char)c};
-            line_append(line, pair, 2);
-        } else if (c < 0x20 || c == 0x7f) {
-            (void)snprintf(code, sizeof code, json ? "\\u%04x" : "\\x%02x", c);
-            line_text(line, code);
-        } else {
-            line_append(line, p, 1);
-        }
-    }
+    (void)utf8_escape(str_from(text), json ? UTF8_JSON : UTF8_PLAIN, end,
+                      LINE_BYTES_MAX - 3 - line->size);
+    line->size += strlen(end);
 }
 
 void logger_write(struct logger *l, enum log_level level, const char *module, const char *fmt, ...)

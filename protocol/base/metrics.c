@@ -6,6 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/hmap.h"
+#include "protocol/base/utf8.h"
+
 struct entry {
     enum metric_kind kind;
     const char *name, *help;
@@ -181,19 +184,17 @@ void metric_line(struct metric_lines *out, double value, const char *fmt, ...)
     fprintf(out->file, "} %.15g\n", value);
 }
 
-/* Beyond ASCII nothing is shown: one byte that is no UTF-8 would spoil the whole scrape. */
+/* One invalid byte or one series that appears twice would spoil the whole scrape. The suffix of a
+ * shortened label starts with an escaped '~', which no printable form contains. */
 const char *metric_label(struct str text, char out[2 * METRIC_LABEL_MAX + 1])
 {
-    char *at = out;
+    enum { SIZE = 2 * METRIC_LABEL_MAX + 1, SUFFIX_BYTES = 5 + 16 };
 
-    for (int32_t i = 0; i < MIN(text.len, METRIC_LABEL_MAX); i++) {
-        char c = text.ptr[i];
-
-        if (c == '"' || c == '\\')
-            *at++ = '\\';
-        *at++ = c >= ' ' && c < 127 ? c : '?';
-    }
-    *at = '\0';
+    if (utf8_escape(text, UTF8_QUOTED, out, SIZE))
+        return out;
+    (void)utf8_escape(text, UTF8_QUOTED, out, SIZE - SUFFIX_BYTES);
+    (void)snprintf(out + strlen(out), SUFFIX_BYTES + 1, "\\\\x7e%016" PRIx64,
+                   hash_bytes(0, text.ptr, (size_t)text.len));
     return out;
 }
 

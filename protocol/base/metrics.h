@@ -66,7 +66,8 @@ void metrics_add_family(struct metrics *m, enum metric_kind kind, const char *na
                         void *ctx);
 /* One series; `fmt` makes its labels. */
 void metric_line(struct metric_lines *out, double value, const char *fmt, ...) PRINTF(3, 4);
-/* What clients chose, as the text of a label: escaped, and cut after METRIC_LABEL_MAX bytes. */
+/* What clients chose, as the text of a label: its printable form (utf8.h), quoted. If that
+ * does not fit, it is truncated and ends in a hash of the text, so labels stay distinct. */
 #define METRIC_LABEL_MAX 255
 const char *metric_label(struct str text, char out[2 * METRIC_LABEL_MAX + 1]);
 

@@ -27,6 +27,7 @@ struct script {
     size_t in_size, in_at;
     size_t read_max; /* bytes a read may return */
     bool eof, closed;
+    bool reset;       /* sending fails */
     size_t send_room; /* bytes the peer takes before the socket is full */
     uint8_t out[BYTES_MAX];
     size_t out_size;
@@ -84,6 +85,8 @@ static enum err script_send(struct stream *stream, struct ioqueue *q)
     struct script *s = script_of(stream);
     const struct ioslice *sl;
 
+    if (s->reset)
+        return ERR_CLOSED;
     while ((sl = ioqueue_at(q, 0)) != NULL) {
         size_t n = MIN(sl->len, s->send_room);
 
@@ -228,6 +231,12 @@ void handle_produce(struct request *r)
         f->t.now_ns += f->work_ns;
         request_finish_silent(r, false);
     }
+}
+
+void handle_fetch(struct request *r) /* a long poll that finds no records */
+{
+    (void)request_response(r);
+    request_park(r, UINT64_MAX, request_send);
 }
 
 void handle_delete_records(struct request *r) /* it waits until the test answers */
@@ -750,6 +759,162 @@ static void a_peer_that_has_ended_does_not_stay(void **state)
     assert_true(f->script->closed);
 }
 
+static void hang_up(struct fixture *f)
+{
+    f->script->reset = true;
+    f->script->stream.on_event(&f->script->stream, STREAM_HANGUP);
+}
+
+/* Ends `count` Produce requests as they start, one after the other; then the connection closes. */
+static void check_produced_then_closed(struct fixture *f, int count)
+{
+    for (int i = 0; i < count; i++) {
+        run(f);
+        assert_false(f->script->closed);
+        assert_int_equal(f->produce_count, i + 1);
+        assert_int_equal(f->produce[i]->correlation_id, i);
+        request_finish_silent(f->produce[i], false);
+    }
+    run(f);
+    assert_true(f->script->closed);
+}
+
+/* C6, with the limit on requests in flight reached and most of them still in the socket. */
+static void requests_that_arrived_are_served_after_a_reset(void **state)
+{
+    struct fixture *f = *state;
+
+    f->config.connection_inflight_requests_max = 2;
+    f->script->read_max = 7;
+    for (int32_t i = 0; i < 6; i++)
+        feed_produce(f, i, 0);
+    feed(f, "\0\0\0\x20 half a request", 19);
+    hang_up(f);
+    check_produced_then_closed(f, 6);
+}
+
+/* C6: the reset is noticed by a send that fails. */
+static void requests_that_arrived_are_served_after_a_failed_send(void **state)
+{
+    struct fixture *f = *state;
+    uint8_t request[REQUEST_BYTES];
+
+    f->script->reset = true;
+    feed(f, request, unknown_versions(request, 99));
+    for (int32_t i = 0; i < 3; i++)
+        feed_produce(f, i, 0);
+    check_produced_then_closed(f, 3);
+}
+
+/* C6: the peer had not read its responses, so the connection was waiting to write. */
+static void requests_that_arrived_are_served_after_back_pressure(void **state)
+{
+    struct fixture *f = *state;
+    uint8_t request[REQUEST_BYTES];
+
+    f->script->send_room = 0;
+    feed(f, request, unknown_versions(request, 99));
+    run(f);
+    assert_true(f->script->wanted & STREAM_WRITABLE);
+    for (int32_t i = 0; i < 3; i++)
+        feed_produce(f, i, 0);
+    hang_up(f);
+    check_produced_then_closed(f, 3);
+}
+
+/* C6: the worker's share of memory is in use when the reset comes, and is released later. */
+static void a_starved_connection_is_read_after_a_reset(void **state)
+{
+    struct fixture *f = *state;
+
+    f->worker->inflight_bytes += f->worker->inflight_bytes_max;
+    feed_produce(f, 0, 0);
+    feed_large(f, 98, WORKER_SCRATCH_BYTES + 100);
+    feed_large(f, 99, WORKER_SCRATCH_BYTES + 100);
+    feed_produce(f, 1, 0);
+    f->worker->finishing = (struct conn *)f; /* stands for another connection; only compared */
+    hang_up(f);
+    f->worker->finishing = NULL;
+    assert_true(f->script->in_at < f->script->in_size);
+    f->worker->inflight_bytes -= f->worker->inflight_bytes_max;
+    conn_resume_starved(f->worker);
+    (void)test_env_run(&f->t);
+    assert_int_equal(f->script->in_at, f->script->in_size);
+    check_produced_then_closed(f, 2);
+}
+
+static void a_long_poll_does_not_delay_requests_after_a_reset(void **state)
+{
+    struct fixture *f = *state;
+    struct fetch_request fetch;
+
+    codec_init(&fetch_request_desc, &fetch);
+    feed_request(f, API_FETCH, 12, 99, &fetch);
+    feed_produce(f, 0, 0);
+    run(f);
+    assert_int_equal(f->produce_count, 0);
+    hang_up(f);
+    check_produced_then_closed(f, 1);
+}
+
+/* A Produce that waits only for its acknowledgements does not keep a reset connection open. */
+static void a_reset_closes_when_nothing_is_left_to_serve(void **state)
+{
+    struct fixture *f = *state;
+
+    feed_produce(f, 0, -1);
+    run(f);
+    request_appended(f->produce[0]);
+    hang_up(f);
+    run(f);
+    assert_true(f->script->closed);
+    answer_produce(f, 0);
+}
+
+static void keep_line(void *ctx, const char *line, size_t size)
+{
+    memcpy(ctx, line, size);
+    ((char *)ctx)[size] = '\0';
+}
+
+static void closes_and_logs(void **state, const void *bytes, size_t size, const char *expected)
+{
+    struct fixture *f = *state;
+    struct logger logger;
+    char line[4096] = "";
+
+    logger_init(&logger, &f->t.env, LOG_WARN, false, keep_line, line);
+    f->node.logger = &logger;
+    closes_on(state, bytes, size);
+    f->node.logger = NULL;
+    if (strstr(line, expected) == NULL)
+        fail_msg("logged: %s", line);
+}
+
+static void the_log_names_a_refused_version(void **state)
+{
+    closes_and_logs(state, "\0\0\0\x0e\0\1\0\2\0\0\0\1\0\4old\x1b", 18,
+                    "Fetch v2 from client \"old\\x1b\": this broker supports versions 4 to ");
+}
+
+static void the_log_names_an_unknown_api(void **state)
+{
+    closes_and_logs(state, "\0\0\0\x0d\x03\xe7\0\2\0\0\0\1\0\3new", 17,
+                    "API key 999 v2 from client \"new\"");
+}
+
+static void the_log_names_a_request_that_cannot_be_decoded(void **state)
+{
+    closes_and_logs(state, "\0\0\0\x0d\0\3\0\1\0\0\0\1\0\3bad", 17,
+                    "Metadata v1 from client \"bad\": the request body");
+}
+
+static void the_log_names_the_size_of_a_request_that_is_too_long(void **state)
+{
+    closes_and_logs(state, "\0\x10\0\0", 4,
+                    "1048576 bytes is longer than socket.request.max.bytes (100000)");
+}
+
 static uint8_t *put_count(uint8_t *p, uint32_t n)
 {
     for (n++; n > 0x7f; n >>= 7)
@@ -926,6 +1091,16 @@ int main(void)
         CASE(large_answers_are_made_one_by_one),
         CASE(a_parked_request_ends_with_its_connection),
         CASE(a_peer_that_has_ended_does_not_stay),
+        CASE(requests_that_arrived_are_served_after_a_reset),
+        CASE(requests_that_arrived_are_served_after_a_failed_send),
+        CASE(requests_that_arrived_are_served_after_back_pressure),
+        CASE(a_starved_connection_is_read_after_a_reset),
+        CASE(a_long_poll_does_not_delay_requests_after_a_reset),
+        CASE(a_reset_closes_when_nothing_is_left_to_serve),
+        CASE(the_log_names_a_refused_version),
+        CASE(the_log_names_an_unknown_api),
+        CASE(the_log_names_a_request_that_cannot_be_decoded),
+        CASE(the_log_names_the_size_of_a_request_that_is_too_long),
         CASE(a_request_leaves_room_for_its_answer),
         CASE(end_of_stream_after_a_request),
         CASE(end_of_stream_with_a_full_socket),
