@@ -128,7 +128,8 @@ static int dump_all(const struct dump_arguments *a)
 int cli_dump(int argc, char **argv)
 {
     char directory[PATH_MAX];
-    struct dump_arguments a = {.options = {.bytes_max = INT32_MAX}};
+    struct dump_arguments a = {
+        .options = {.bytes_max = INT32_MAX, .to_terminal = isatty(STDOUT_FILENO) == 1}};
 
     for (int i = 1; i < argc; i++) {
         if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0)

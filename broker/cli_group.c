@@ -11,6 +11,7 @@
 #include <time.h>
 
 #include "broker/cli_client.h"
+#include "protocol/base/utf8.h"
 #include "protocol/own_tags.h"
 #include "raft-meta/command.h"
 
@@ -273,7 +274,10 @@ static int show(const struct group_command *g)
     char text[32], then[24], after[24];
 
     if (g->count == 0) {
-        printf("Nothing is remembered of group %.*s but where it stands now.\n", STR_ARG(g->group));
+        char name[1024];
+
+        (void)utf8_escape(g->group, UTF8_PLAIN, name, sizeof name);
+        printf("Nothing is remembered of group %s but where it stands now.\n", name);
         return EXIT_OK;
     }
     printf("%-4s %-21s %-30s %-10s %-15s %s\n", "NO", "AS OF", "TOPIC", "PARTITION", "OFFSET",

@@ -15,6 +15,7 @@
 
 #include "broker/cli_client.h"
 #include "broker/cluster_status.h"
+#include "protocol/base/utf8.h"
 #include "protocol/own_tags.h"
 #include "raft-meta/command.h"
 
@@ -491,6 +492,19 @@ static bool gather(struct gathering *g, struct cli_client *c)
     return true;
 }
 
+/* The report quotes paths, host names and messages from the nodes, which may hold any bytes. */
+static void print_lines(struct str rest)
+{
+    char buffer[UTF8_ESCAPE_SIZE];
+
+    while (rest.len > 0) {
+        bool ends_line = rest.ptr[0] == '\n';
+        struct str next = utf8_escape_next(&rest, UTF8_PLAIN, buffer);
+
+        printf("%.*s", STR_ARG(ends_line ? STR_LIT("\n") : next));
+    }
+}
+
 static int report(const struct gathering *g, int limit, bool json)
 {
     struct text out = {.ptr = NULL};
@@ -498,7 +512,10 @@ static int report(const struct gathering *g, int limit, bool json)
 
     status_count(&g->s, &n);
     (json ? status_print_json : status_print)(&g->s, limit, &out);
-    (void)fwrite(out.ptr, 1, out.size, stdout);
+    if (json)
+        (void)fwrite(out.ptr, 1, out.size, stdout);
+    else
+        print_lines((struct str){out.ptr, to_int32_checked((int64_t)out.size)});
     text_deinit(&out);
     return n.well ? EXIT_OK : EXIT_FINDING;
 }

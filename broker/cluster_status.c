@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/utf8.h"
+
 /* A voter that had everything less than this before the leader's last word keeps up. */
 #define VOTER_LAG_MS 5000
 
@@ -539,16 +541,14 @@ void status_print(const struct cluster_status *s, int limit, struct text *out)
 
 static void add_json_string(struct text *t, const char *p, size_t size)
 {
-    text_add(t, "\"");
-    for (size_t i = 0; i < size; i++) {
-        unsigned char c = (unsigned char)p[i];
+    struct str rest = {p, to_int32_checked((int64_t)size)};
+    char buffer[UTF8_ESCAPE_SIZE];
 
-        if (c == '"' || c == '\\')
-            text_add(t, "\\%c", c);
-        else if (c < ' ')
-            text_add(t, "\\u%04x", c);
-        else
-            text_add(t, "%c", c);
+    text_add(t, "\"");
+    while (rest.len > 0) {
+        struct str next = utf8_escape_next(&rest, UTF8_JSON, buffer);
+
+        text_add(t, "%.*s", STR_ARG(next));
     }
     text_add(t, "\"");
 }

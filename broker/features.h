@@ -36,4 +36,18 @@ static const struct supported_feature supported_features[] = {
 };
 #define SUPPORTED_FEATURE_COUNT ((int32_t)ARRAY_COUNT(supported_features))
 
+/* Kafka's features whose behaviour comes with a level of `fluxmq.version`. From that level on they
+ * are reported as finalized at 1, and they cannot be turned off. They are neither stored nor
+ * registered, so nodes that do not report them can stay in the cluster. */
+struct implied_feature {
+    const char *name;
+    int16_t since_level;
+};
+
+static const struct implied_feature implied_features[] = {
+    {"eligible.leader.replicas.version", 1},
+    {"group.version", 3},
+};
+#define IMPLIED_FEATURE_COUNT ((int32_t)ARRAY_COUNT(implied_features))
+
 #endif

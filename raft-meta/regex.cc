@@ -3,6 +3,8 @@
 #include <re2/re2.h>
 
 #include <cstdio>
+#include <string>
+#include <string_view>
 
 namespace
 {
@@ -19,6 +21,51 @@ RE2::Options options()
     return o;
 }
 
+/* The length of the escape, quotation (\Q...\E) or character that starts `s`. */
+size_t token_length(std::string_view s)
+{
+    if (s.substr(0, 2) == "\\Q") {
+        size_t end = s.find("\\E", 2);
+
+        return end == std::string_view::npos ? s.size() : end + 2;
+    }
+    return s[0] == '\\' && s.size() > 1 ? 2 : 1;
+}
+
+/* The length of the character class that starts `s`. A ']' in first place is a member. */
+size_t class_length(std::string_view s)
+{
+    size_t first = s.substr(0, 2) == "[^" ? 2 : 1, at = first;
+
+    while (at < s.size() && (s[at] != ']' || at == first)) {
+        /* A name such as [:alpha:]; the longest is [:^xdigit:]. */
+        std::string_view next = s.substr(at, 11);
+        size_t end = next.substr(0, 2) == "[:" ? next.find(":]", 2) : std::string_view::npos;
+
+        at += end != std::string_view::npos ? end + 2 : token_length(s.substr(at));
+    }
+    return at < s.size() ? at + 1 : s.size();
+}
+
+/* Kafka's RE2/J reads (?<name>...) as a named group. RE2 before 2023 knows only (?P<name>...). */
+std::string with_python_group_names(std::string_view s)
+{
+    std::string out;
+
+    while (!s.empty()) {
+        size_t length = s[0] == '[' ? class_length(s) : token_length(s);
+
+        if (s.substr(0, 3) == "(?<" && s.size() > 3 && s[3] != '=' && s[3] != '!') {
+            out += "(?P";
+            length = 2;
+        } else {
+            out += s.substr(0, length);
+        }
+        s.remove_prefix(length);
+    }
+    return out;
+}
+
 } // namespace
 
 struct regex {
@@ -27,7 +74,7 @@ struct regex {
 
 struct regex *regex_new(const char *pattern, size_t size, char *why, size_t why_size)
 {
-    auto *r = new regex{RE2(re2::StringPiece(pattern, size), options())};
+    auto *r = new regex{RE2(with_python_group_names({pattern, size}), options())};
 
     if (r->re2.ok())
         return r;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/utf8.h"
 #include "protocol/crc32c.h"
 #include "protocol/record_batch.h"
 #include "storage/index.h"
@@ -197,6 +198,23 @@ static void print_utf8(FILE *out, const uint8_t *p, size_t n)
     }
 }
 
+/* What a producer wrote must not be able to control the operator's terminal. */
+static void print_text(const struct dump *d, const uint8_t *p, size_t n)
+{
+    struct str rest = {(const char *)p, to_int32_checked((int64_t)n)};
+    char buffer[UTF8_ESCAPE_SIZE];
+
+    if (!d->o->to_terminal) {
+        print_utf8(d->out, p, n);
+        return;
+    }
+    while (rest.len > 0) {
+        struct str next = utf8_escape_next(&rest, UTF8_PLAIN, buffer);
+
+        (void)fwrite(next.ptr, 1, (size_t)next.len, d->out);
+    }
+}
+
 /* ---- logs ---- */
 
 static const char *time_type(const struct record_batch *b)
@@ -261,7 +279,7 @@ static void print_record_metadata(struct dump *d, const struct record_batch *b,
     for (int32_t i = 0; i < r->header_count && record_header_next(&headers, &key, &value); i++) {
         if (i > 0)
             fputc(',', d->out);
-        print_utf8(d->out, (const uint8_t *)key.ptr, (size_t)MAX(key.len, 0));
+        print_text(d, (const uint8_t *)key.ptr, (size_t)MAX(key.len, 0));
     }
     fputc(']', d->out);
     if (record_batch_is_control(b))
@@ -274,12 +292,12 @@ static void print_record_data(struct dump *d, const struct record *r)
 
     if (r->key.len >= 0) {
         fprintf(d->out, "%skey: ", prefix);
-        print_utf8(d->out, r->key.ptr, (size_t)r->key.len);
+        print_text(d, r->key.ptr, (size_t)r->key.len);
         prefix = " ";
     }
     if (r->value.len >= 0) {
         fprintf(d->out, "%spayload: ", prefix);
-        print_utf8(d->out, r->value.ptr, (size_t)r->value.len);
+        print_text(d, r->value.ptr, (size_t)r->value.len);
     }
 }
 

@@ -26,6 +26,7 @@ struct dump_options {
     bool index_sanity;      /* --index-sanity-check: one line for each index */
     bool verify_index_only; /* --verify-index-only: compare, but print no entries */
     bool skip_metadata;     /* --skip-record-metadata */
+    bool to_terminal;       /* keys and values in their printable form (utf8.h), unlike Kafka */
     int64_t bytes_max;      /* --max-bytes: of a log; INT32_MAX is all, as in Kafka */
     const char *directory;  /* what relative paths in complaints are relative to */
 };

@@ -9,6 +9,7 @@
 #include "broker/config.h"
 #include "broker/handlers/admin.h"
 #include "broker/handlers/handlers.h"
+#include "broker/handlers/topic_defaults.h"
 #include "broker/node.h"
 #include "raft-meta/fsm.h"
 
@@ -22,10 +23,10 @@
 struct description {
     int32_t next; /* of its resources */
     struct arena scratch;
-    struct config_described *plain; /* of a topic without values of its own */
-    int32_t plain_count;
-    /* Answers with all keys that fit further resources: of such a topic, and of a broker. */
-    const struct describe_configs_response_describe_configs_result *plain_topic, *broker;
+    struct topic_defaults *defaults;
+    struct topic_defaults *plain; /* those of the topic that was described last */
+    /* An answer with all keys of a broker, which fits further resources. */
+    const struct describe_configs_response_describe_configs_result *broker;
 };
 
 static int by_name(const void *key, const void *described)
@@ -180,11 +181,16 @@ static enum err find_configs(struct request *r,
     if (in->resource_type != CONFIG_TOPIC)
         return config_describe(c, i, (enum config_resource)in->resource_type, in->resource_name,
                                &d->scratch, all, count);
-    if (d->plain == NULL &&
-        config_describe_plain_topic(c, i, &r->arena, &d->plain, &d->plain_count) != ERR_NONE)
+
+    const struct topic_image *t = image_topic(i, in->resource_name);
+
+    if (t == NULL)
+        return ERR_NOT_FOUND;
+    d->plain = topic_defaults_get(r, &d->defaults, topic_defaults_min_isr(t));
+    if (d->plain == NULL)
         return ERR_TOO_LARGE;
-    *count = d->plain_count;
-    return config_describe_topic(i, in->resource_name, d->plain, &d->scratch, all);
+    *count = d->plain->count;
+    return config_describe_topic(i, in->resource_name, d->plain->lines, &d->scratch, all);
 }
 
 /* Most topics of a cluster have the same to show, and a broker may be named again and again. */
@@ -194,17 +200,20 @@ static bool fill_or_share(struct request *r,
                           struct describe_configs_response_describe_configs_result *out)
 {
     struct description *d = r->handler_state;
+    bool is_plain = d->plain != NULL && all == d->plain->lines;
 
     if (in->configuration_keys.n > 0)
         return fill_configs(r, in, all, count, out);
-    if (all == d->plain && d->plain_topic != NULL) {
-        out->configs = d->plain_topic->configs;
+    if (is_plain && d->plain->response != NULL) {
+        const struct describe_configs_response_describe_configs_result *same = d->plain->response;
+
+        out->configs = same->configs;
         return true;
     }
     if (!fill_configs(r, in, all, count, out))
         return false;
-    if (all == d->plain)
-        d->plain_topic = out;
+    if (is_plain)
+        d->plain->response = out;
     else if (in->resource_type == CONFIG_BROKER)
         d->broker = out;
     return true;

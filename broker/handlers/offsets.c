@@ -10,6 +10,7 @@
 #include "broker/handlers/target.h"
 #include "broker/node.h"
 #include "protocol/base/mutant.h"
+#include "protocol/base/utf8.h"
 #include "protocol/own_tags.h"
 #include "raft-meta/commit_history.h"
 
@@ -107,7 +108,8 @@ static enum err check_partition(
         return ERR_UNKNOWN_TOPIC_ID;
     if (t == NULL || topic_partition(t, p->partition_index) == NULL)
         return ERR_UNKNOWN_TOPIC_OR_PARTITION;
-    if (p->committed_metadata.len >
+    /* Despite its name, Kafka applies this limit to the length of a Java string. */
+    if (utf8_java_length(p->committed_metadata) >
         config_number(r->home->config, request_image(r), "offset.metadata.max.bytes"))
         return ERR_OFFSET_METADATA_TOO_LARGE;
     return ERR_NONE;

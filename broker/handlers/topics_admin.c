@@ -11,6 +11,7 @@
 #include "broker/handlers/admin.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/target.h"
+#include "broker/handlers/topic_defaults.h"
 #include "broker/node.h"
 #include "raft-meta/fsm.h"
 
@@ -22,10 +23,7 @@ struct pending {
     int32_t count;
     /* CreateTopics answers in several turns if they are many. */
     int32_t answered;
-    /* What a topic without values of its own shows, and an answer for such a one. */
-    struct config_described *plain;
-    int32_t plain_count;
-    const struct create_topics_response_creatable_topic_result *plain_topic;
+    struct topic_defaults *defaults;
 };
 
 static struct pending *pending_new(struct request *r, int32_t items)
@@ -203,24 +201,28 @@ static bool describe_created(struct request *r,
 
     if (r->version < 5)
         return true;
-    if (p->plain == NULL &&
-        config_describe_plain_topic(r->home->config, request_image(r), &r->arena, &p->plain,
-                                    &p->plain_count) != ERR_NONE)
+
+    struct topic_defaults *plain = topic_defaults_get(r, &p->defaults, out->replication_factor);
+
+    if (plain == NULL)
         return false;
+
+    const struct create_topics_response_creatable_topic_result *same = plain->response;
+
     own = entries_of(r, in);
     if (own == NULL ||
-        config_describe_new_topic(own, in->configs.n, p->plain, &r->arena, &all) != ERR_NONE)
+        config_describe_new_topic(own, in->configs.n, plain->lines, &r->arena, &all) != ERR_NONE)
         return false;
-    if (all == p->plain && p->plain_topic != NULL) {
-        out->configs = p->plain_topic->configs;
+    if (all == plain->lines && same != NULL) {
+        out->configs = same->configs;
         return true;
     }
-    if (!CODEC_ARRAY(&r->arena, out->configs, p->plain_count,
+    if (!CODEC_ARRAY(&r->arena, out->configs, plain->count,
                      create_topics_response_creatable_topic_configs))
         return false;
-    if (all == p->plain)
-        p->plain_topic = out;
-    for (int32_t i = 0; i < p->plain_count; i++) {
+    if (all == plain->lines)
+        plain->response = out;
+    for (int32_t i = 0; i < plain->count; i++) {
         out->configs.v[i].name = all[i].name;
         out->configs.v[i].value = all[i].value;
         out->configs.v[i].read_only = all[i].read_only;
