@@ -373,6 +373,16 @@ static void on_delta(void *ctx, const struct image_delta *delta)
         coordinator_shards_moved(n->workers[i]->coordinator);
 }
 
+static void on_voter_link(void *ctx, int32_t node_id, bool up)
+{
+    struct node *n = ctx;
+
+    if (up)
+        lost_links_on_heard(&n->lost_links, node_id);
+    else
+        lost_links_on_lost(&n->lost_links, node_id, env_now_ns(n->env));
+}
+
 static enum err on_note_raft_files(void *ctx, struct errmsg *why)
 {
     struct node *n = ctx;
@@ -452,6 +462,7 @@ static void fill_raft_options(struct node *n, struct raft_node_options *o)
         .disk_ctx = n->private->options.raft_disk_ctx,
         .slot = &n->images,
         .on_delta = on_delta,
+        .on_voter_link = on_voter_link,
         .knows_features = knows_features,
         .on_note_raft_files = on_note_raft_files,
         .on_fatal = start_failed,
@@ -620,6 +631,7 @@ static void start_fetchers(struct node *n)
                       (uint64_t)config_number(c, NULL, "replica.socket.timeout.ms") * 1000000u},
         .request_bytes_max = (size_t)c->socket_request_max_bytes,
         .connect_timeout_ns = CONNECT_TIMEOUT_NS,
+        .lost_links = &n->lost_links,
     });
     fetchers_register_metrics(n->fetchers, n->metrics);
     n->scrubber = scrubber_new(n, loops[count - 1]);
