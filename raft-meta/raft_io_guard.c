@@ -1,4 +1,4 @@
-/* raft-meta/raft_io_guard.c -- see raft_io_guard.h for the rules G1-G29. */
+/* raft-meta/raft_io_guard.c -- see raft_io_guard.h for the rules G1-G30. */
 #include "raft-meta/raft_io_guard.h"
 
 #include <stdlib.h>
@@ -522,10 +522,29 @@ static void outbid_own_entry(struct guard *g, struct raft_install_snapshot *s)
         s->last_term = own + 1;
 }
 
+/* G30 */
+static bool is_from_second_leader(const struct guard *g, const struct raft_message *m)
+{
+    const struct raft *r = g->raft;
+
+    if (m->type != RAFT_IO_APPEND_ENTRIES && m->type != RAFT_IO_INSTALL_SNAPSHOT)
+        return false;
+
+    raft_term term =
+        m->type == RAFT_IO_APPEND_ENTRIES ? m->append_entries.term : m->install_snapshot.term;
+
+    return term == r->current_term &&
+           (r->state == RAFT_LEADER || (g->led_term == term && g->led_by != m->server_id));
+}
+
 static void deliver(struct guard *g, struct raft_message *m)
 {
     struct raft_append_entries *a = &m->append_entries;
 
+    if (is_from_second_leader(g, m)) {
+        drop_message(m);
+        return;
+    }
     if (m->type == RAFT_IO_APPEND_ENTRIES) {
         if (must_wait(g, a) && !MUTANT(1012)) {
             free_entries(a);

@@ -54,6 +54,12 @@
  *      the cut: while it is there, nobody relies on what follows that index.
  *  G29 A snapshot is installed also over an own entry of a later term at its index, which was never
  *      committed: the library answers that it has it, and then rejects all that follows.
+ *  G30 Entries and snapshots from a second leader of the current term are dropped. A copy of the
+ *      cluster can elect one. The library excludes this case only by an assert(), which Debian
+ *      compiles out. A leader then stores the sender in follower_state, which shares a union with
+ *      leader_state: the sender's id becomes the pointer `change`, and its address `promotee_id`.
+ *      The next tick aborts that "promotion" and calls change->cb (seen: SIGSEGV in tickCb). A
+ *      follower would mix the two leaders' entries, which index and term cannot tell apart.
  *
  * And what the library lacks:
  *

@@ -875,6 +875,82 @@ static void small_snapshot_is_sent_again(void **state)
     assert_int_equal(f->send_status, RAFT_NOCONNECTION);
 }
 
+static int inner_init(struct raft_io *io, raft_id id, const char *address)
+{
+    (void)io;
+    (void)id;
+    (void)address;
+    return 0;
+}
+
+static int inner_load_nothing(struct raft_io *io, raft_term *term, raft_id *voted_for,
+                              struct raft_snapshot **snapshot, raft_index *start,
+                              struct raft_entry *entries[], size_t *count)
+{
+    (void)io;
+    *term = 3;
+    *voted_for = 0;
+    *snapshot = NULL;
+    *start = 1;
+    *entries = NULL;
+    *count = 0;
+    return 0;
+}
+
+static int inner_random(struct raft_io *io, int min, int max)
+{
+    (void)io;
+    (void)max;
+    return min;
+}
+
+/* G30, against the real library: without the rule, the first tick ends in SIGSEGV. */
+static void leader_survives_a_second_leader_of_its_term(void **state)
+{
+    struct fixture *f = *state;
+    struct raft_fsm fsm = {.version = 1};
+    struct raft_message entries = append_entries(3, 0, 0);
+    struct raft_message snapshot = {.type = RAFT_IO_INSTALL_SNAPSHOT,
+                                    .server_id = 2,
+                                    .server_address = ADDRESS,
+                                    .install_snapshot = {.term = 3}};
+
+    f->inner.init = inner_init;
+    f->inner.load = inner_load_nothing;
+    f->inner.random = inner_random;
+    assert_int_equal(raft_init(&f->raft, f->io, &fsm, 1, "own"), 0);
+    assert_int_equal(raft_configuration_add(&f->raft.configuration, 1, "own", RAFT_VOTER), 0);
+    assert_int_equal(raft_start(&f->raft), 0);
+    assert_int_equal(f->raft.state, RAFT_LEADER);
+    assert_int_equal(f->raft.current_term, 3);
+
+    f->recv(&f->inner, &entries);
+    f->now += 60000;
+    f->tick(&f->inner);
+    f->recv(&f->inner, &snapshot);
+    f->tick(&f->inner);
+    assert_int_equal(f->raft.state, RAFT_LEADER);
+    assert_int_equal(f->sent_count, 0);
+    raft_close(&f->raft, NULL);
+    f->close_cb(&f->inner);
+}
+
+/* G30: a follower listens to one leader in each term. */
+static void follower_ignores_a_second_leader_of_the_term(void **state)
+{
+    struct fixture *f = *state;
+    struct raft_message first = append_entries(3, 0, 0), second = append_entries(3, 0, 1),
+                        next = append_entries(4, 0, 0);
+
+    second.server_id = next.server_id = 5;
+    f->recv(&f->inner, &first);
+    f->recv(&f->inner, &second);
+    assert_int_equal(f->received, 1);
+    assert_int_equal(guard_leader(f->guard), 2);
+    f->recv(&f->inner, &next);
+    assert_int_equal(f->received, 2);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -904,6 +980,8 @@ int main(void)
         TEST(evidence_lets_a_candidate_disrupt),
         TEST(clock_jumps_on_evidence),
         TEST(sends_over_another_way),
+        TEST(leader_survives_a_second_leader_of_its_term),
+        TEST(follower_ignores_a_second_leader_of_the_term),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
