@@ -2,20 +2,16 @@
 #include "raft-meta/raft_transport.h"
 
 #include <inttypes.h>
-#include <openssl/crypto.h>
-#include <openssl/evp.h>
-#include <openssl/hmac.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "protocol/api.h"
 #include "protocol/base/hmap.h"
+#include "raft-meta/peer_handshake.h"
 #include "raft-meta/raft_wire.h"
 
 #define PROTOCOL_VERSION 1
-#define NONCE_SIZE       32
-#define MAC_SIZE         32
 #define READ_BYTES       (64 << 10)
 #define READS_PER_EVENT  16
 #define CONNECTIONS_MAX  1088 /* accepted ones */
@@ -35,8 +31,11 @@
 #define TRIES_PER_PLACE  4         /* before the node's other address is tried */
 #define PEERS_MAX        (2 * TRANSPORT_VOTERS_MAX)
 #define ADDRESSES_MAX    2
-#define DIALER_LABEL     "fluxmq peer, dialer"
-#define ACCEPTOR_LABEL   "fluxmq peer, acceptor"
+#define SECRET_BYTES_MIN 16 /* a shorter cluster.secret gets a warning */
+/* A dead process's connection lasts SILENCE_NS at most. A process that keeps this node's identity
+ * in use for this long, and through this many attempts, is alive. */
+#define IN_USE_NS    (2 * SILENCE_NS)
+#define IN_USE_TIMES 5
 
 enum refusal {
     REFUSED_BYTES,
@@ -53,6 +52,8 @@ enum refusal {
     REFUSED_TOO_MANY,
     REFUSED_LATE,
     REFUSED_SLOW,
+    REFUSED_COPY,
+    REFUSED_LEGACY,
     REFUSAL_COUNT,
 };
 
@@ -78,14 +79,22 @@ static const struct refusal_text refusal_texts[REFUSAL_COUNT] = {
     [REFUSED_TOO_MANY] = {"too_many", "is one connection too many"},
     [REFUSED_LATE] = {"late", "did not introduce itself in time"},
     [REFUSED_SLOW] = {"slow", "does not take what it is sent"},
+    [REFUSED_COPY] = {"copy", "runs on a copy of the directories of a node that is connected "
+                              "already (see docs/backup.md)"},
+    [REFUSED_LEGACY] = {"legacy", "uses the handshake of an older release and is not known to be a "
+                                  "member that runs one (see docs/peer-security.md)"},
 };
 
-/* PHASE_FOREIGN: a peer of another cluster has proved the secret. Only its state is read. */
-enum phase { PHASE_HELLO, PHASE_PROOF, PHASE_FOREIGN, PHASE_OPEN };
+/* PHASE_HELD: a legacy hello stays unanswered until our own connection to that node is open.
+ * PHASE_FOREIGN: a peer of another cluster has proved the secret. Only its state is read. */
+enum phase { PHASE_HELLO, PHASE_HELD, PHASE_PROOF, PHASE_FOREIGN, PHASE_OPEN };
 
-struct hello_bytes {
-    uint8_t bytes[PEER_HELLO_BYTES_MAX];
-    size_t size;
+/* A legacy dialer has proved the secret, so its next connection is sent our incarnation. */
+struct ticket {
+    struct list_node node;
+    struct peer_identity who;
+    char host[64];
+    uint64_t issued_ns;
 };
 
 struct bulk_frame {
@@ -105,7 +114,8 @@ struct peer_conn {
     bool foreign; /* it belongs to another cluster */
     struct peer_identity who;
     uint64_t voters_digest;
-    struct hello_bytes mine, theirs;
+    struct handshake handshake;
+    bool shows_incarnation; /* our hello carries it in the clear */
     uint64_t began_ns, heard_ns, pinged_ns, progress_ns;
     /* in */
     uint8_t *in;
@@ -135,12 +145,16 @@ struct peer {
     int failures;
     uint64_t lost_ns;    /* when that connection was lost; 0: no evidence is being gathered */
     uint64_t refused_ns; /* the first refusal since */
+    bool proved_legacy;  /* the last connection did; the next hello carries our incarnation */
+    int in_use_count;    /* attempts in a row that found this node's identity in use there */
+    uint64_t in_use_ns;  /* the first of them */
 };
 
 struct transport {
     struct transport_options o;
     struct listener *listener;
-    char *secret; /* NULL: none */
+    struct handshake_secret *secret; /* NULL: none */
+    struct list tickets;             /* oldest first; each lasts HANDSHAKE_NS */
     struct peer peers[PEERS_MAX];
     struct list accepted;
     int accepted_count;
@@ -191,6 +205,7 @@ static void conn_close(struct peer_conn *c)
         free(f);
     }
     drop_snapshot(c);
+    handshake_deinit(&c->handshake);
     if (p != NULL) {
         p->conn = NULL;
         p->used = p->wanted;
@@ -420,69 +435,30 @@ static bool may_be_heard(const struct transport *t, struct stream *s)
 
 /* ---- introducing each other ---- */
 
-static void proof_of(const struct peer_conn *c, bool by_dialer, uint8_t mac[MAC_SIZE])
-{
-    const struct hello_bytes *dialer = c->peer != NULL ? &c->mine : &c->theirs;
-    const struct hello_bytes *acceptor = c->peer != NULL ? &c->theirs : &c->mine;
-    const char *label = by_dialer ? DIALER_LABEL : ACCEPTOR_LABEL;
-    uint8_t *text = xmalloc(64 + 2 * PEER_HELLO_BYTES_MAX);
-    unsigned mac_size = MAC_SIZE;
-    size_t at = strlen(label) + 1;
-
-    memcpy(text, label, at);
-    store_be32(text + at, (uint32_t)dialer->size);
-    at += 4;
-    memcpy(text + at, dialer->bytes, dialer->size);
-    at += dialer->size;
-    memcpy(text + at, acceptor->bytes, acceptor->size);
-    at += acceptor->size;
-    CHECK(HMAC(EVP_sha256(), c->t->secret, (int)strlen(c->t->secret), text, at, mac, &mac_size) !=
-          NULL);
-    free(text);
-}
-
-static void send_hello(struct peer_conn *c)
+/* Without a secret every peer that is heard is a member, and there is nothing to hide from it. */
+static void send_hello(struct peer_conn *c, bool has_proved_before)
 {
     struct transport *t = c->t;
-    uint8_t nonce[NONCE_SIZE];
     struct peer_hello h;
-    struct ioqueue payload;
-    enum err e;
 
-    env_random(t->o.env, nonce, sizeof nonce);
+    c->shows_incarnation = has_proved_before || t->secret == NULL;
     codec_init(&peer_hello_desc, &h);
     h.protocol_version = PROTOCOL_VERSION;
     h.cluster_id = str_from(t->state.cluster_id);
     h.node_id = t->o.self.node_id;
     h.directory_id = t->o.self.directory_id;
-    h.incarnation = t->o.self.incarnation;
+    if (c->shows_incarnation)
+        h.incarnation = t->o.self.incarnation;
     h.voters_digest = (int64_t)t->state.voters_digest;
-    h.nonce = (struct bytes){nonce, sizeof nonce};
-    ioqueue_init(&payload);
-    e = codec_encode(&peer_hello_desc, 0, &h, &payload);
-    CHECK(e == ERR_NONE);
-    CHECK(payload.count == 1);
-    c->mine.size = payload.bytes_total;
-    CHECK(c->mine.size <= sizeof c->mine.bytes);
-    memcpy(c->mine.bytes, ioqueue_at(&payload, 0)->buf->ptr + ioqueue_at(&payload, 0)->offset,
-           c->mine.size);
-    peer_frame_write(PEER_HELLO, &payload, &c->out);
-    ioqueue_deinit(&payload);
+    handshake_write_hello(&c->handshake, h, &c->out);
     conn_flush(c);
 }
 
-static void send_proof(struct peer_conn *c)
+static void send_proof(struct peer_conn *c, bool in_use)
 {
-    uint8_t mac[MAC_SIZE];
-    struct peer_proof p;
-
-    codec_init(&peer_proof_desc, &p);
-    p.mac = (struct bytes){mac, 0};
-    if (c->t->secret != NULL) {
-        proof_of(c, c->peer != NULL, mac);
-        p.mac.len = MAC_SIZE;
-    }
-    send_message(c, PEER_PROOF, &peer_proof_desc, &p);
+    handshake_write_proof(&c->handshake, &c->t->o.self.incarnation, in_use, &c->out);
+    counter_add(&c->t->frames_out, 1);
+    conn_flush(c);
 }
 
 static void send_state(struct peer_conn *c)
@@ -539,20 +515,162 @@ static bool takes_used_id(struct peer_conn *c)
     return old != NULL && !uuid_eq(&old->who.directory_id, &c->who.directory_id);
 }
 
+static void note_reached(struct peer_conn *c)
+{
+    c->peer->last = c->who;
+    c->peer->has_last = true;
+}
+
+static bool is_same_process(const struct peer_identity *a, const struct peer_identity *b)
+{
+    return a->node_id == b->node_id && uuid_eq(&a->directory_id, &b->directory_id) &&
+           uuid_eq(&a->incarnation, &b->incarnation);
+}
+
+/* Two processes with one node id and one directory id: one of them runs on a copy. */
+static bool are_twins(const struct peer_identity *a, const struct peer_identity *b)
+{
+    return a->node_id == b->node_id && uuid_eq(&a->directory_id, &b->directory_id) &&
+           !uuid_eq(&a->incarnation, &b->incarnation);
+}
+
+/* Of two twins, the member is the one that answers at the node's known address. If neither does,
+ * it is the one that was connected first. */
+static bool is_copy(const struct peer_conn *c)
+{
+    const struct peer_identity *dialed = transport_peer(c->t, c->who.node_id);
+    const struct peer_conn *first = accepted_of(c->t, c->who.node_id);
+
+    if (dialed != NULL)
+        return are_twins(dialed, &c->who);
+    return first != NULL && are_twins(&first->who, &c->who);
+}
+
+/* ---- peers that run an older release ----
+ *
+ * A legacy peer needs our incarnation in the hello, before it has proved anything. So its first
+ * connection gets a hello without one, and is closed as soon as the peer has proved the secret.
+ * Only the connection that follows at once gets the incarnation. */
+
+/* Drops the tickets that have expired by `now`. */
+static void drop_tickets(struct transport *t, uint64_t now)
+{
+    list_for_each_safe (node, &t->tickets) {
+        struct ticket *k = list_entry(node, struct ticket, node);
+
+        if (now - k->issued_ns <= HANDSHAKE_NS)
+            return;
+        list_remove(node);
+        free(k);
+    }
+}
+
+/* A ticket serves once, and only the process and the host to which it was issued. */
+static bool take_ticket(struct peer_conn *c)
+{
+    list_for_each_safe (node, &c->t->tickets) {
+        struct ticket *k = list_entry(node, struct ticket, node);
+
+        if (is_same_process(&k->who, &c->who) &&
+            strcmp(k->host, stream_peer_host(c->stream)) == 0) {
+            list_remove(node);
+            free(k);
+            return true;
+        }
+    }
+    return false;
+}
+
+static void begin_again(struct peer_conn *c)
+{
+    if (c->peer != NULL) {
+        c->peer->proved_legacy = true;
+    } else {
+        struct ticket *k = xcalloc(1, sizeof *k);
+
+        k->who = c->who;
+        k->issued_ns = now_ns(c->t);
+        (void)snprintf(k->host, sizeof k->host, "%s", stream_peer_host(c->stream));
+        list_push_back(&c->t->tickets, &k->node);
+    }
+    conn_kill(c);
+}
+
+/* Our legacy proof lets its receiver test guesses of the secret offline. A hello in the name of a
+ * voter gets it only while that very process answers our own connection with the legacy handshake,
+ * and so gives such a proof to every caller itself. An observer cannot be dialed, so the owner of
+ * the transport decides. */
+static void answer_legacy_hello(struct peer_conn *c)
+{
+    struct transport *t = c->t;
+    struct peer *p = peer_of(t, c->who.node_id);
+    const struct peer_identity *dialed = transport_peer(t, c->who.node_id);
+
+    if (is_copy(c)) {
+        conn_refuse(c, REFUSED_COPY);
+    } else if (t->secret == NULL ||
+               (dialed != NULL ? p->conn->handshake.is_legacy && is_same_process(dialed, &c->who)
+                               : t->o.may_be_legacy_observer != NULL &&
+                                     t->o.may_be_legacy_observer(t->o.ctx, &c->who))) {
+        c->phase = PHASE_PROOF;
+        send_hello(c, take_ticket(c));
+        send_proof(c, false);
+    } else if (p != NULL && dialed == NULL) {
+        c->phase = PHASE_HELD;
+        loop_timer_set(&p->retry, now_ns(t));
+    } else {
+        conn_refuse(c, REFUSED_LEGACY);
+    }
+}
+
+/* ---- hello, proof, open ---- */
+
+/* An address without a node id leads to a node that another connection has reached. That node
+ * would close the first connection when it reads our proof on the second. */
+static bool is_second_way(const struct peer_conn *c)
+{
+    for (int i = 0; i < PEERS_MAX && c->peer != NULL && c->peer->node_id == VOTER_ANY; i++) {
+        const struct peer_conn *other = c->t->peers[i].conn;
+
+        if (other != NULL && other != c && !other->dead && !other->foreign &&
+            other->phase != PHASE_HELLO && other->who.node_id == c->who.node_id)
+            return true;
+    }
+    return false;
+}
+
+static void close_second_way(struct peer_conn *c)
+{
+    note_reached(c);
+    conn_kill(c);
+}
+
+static void answer_hello(struct peer_conn *c)
+{
+    if (c->peer == NULL && c->handshake.is_legacy) {
+        answer_legacy_hello(c);
+        return;
+    }
+    c->phase = PHASE_PROOF;
+    if (c->peer == NULL)
+        send_hello(c, false);
+    else if (!c->handshake.is_legacy) /* a legacy acceptor must prove first */
+        send_proof(c, false);
+}
+
 static void on_hello(struct peer_conn *c, struct bytes payload)
 {
     struct peer_hello h;
     struct arena a;
-    size_t used;
     enum err e;
 
-    c->theirs.size = (size_t)payload.len;
-    memcpy(c->theirs.bytes, payload.ptr, c->theirs.size);
     arena_init(&a, PEER_HELLO_BYTES_MAX * 4);
-    e = codec_decode(&peer_hello_desc, 0, payload.ptr, (size_t)payload.len, &a, &h, &used);
-    if (e != ERR_NONE || h.node_id < 0 || h.nonce.len != NONCE_SIZE ||
-        h.cluster_id.len >= CLUSTER_ID_TEXT_MAX) {
-        conn_refuse(c, e == ERR_NONE ? REFUSED_MESSAGE : REFUSED_VERSION);
+    e = handshake_read_hello(&c->handshake, payload, &a, &h);
+    if (e != ERR_NONE || h.cluster_id.len >= CLUSTER_ID_TEXT_MAX) {
+        conn_refuse(c, e == ERR_UNSUPPORTED_VERSION           ? REFUSED_VERSION
+                       : e != ERR_INVALID_REQUEST             ? REFUSED_MESSAGE
+                       : is_other_cluster(c->t, h.cluster_id) ? REFUSED_CLUSTER
+                                                              : REFUSED_PROOF);
         arena_deinit(&a);
         return;
     }
@@ -562,37 +680,46 @@ static void on_hello(struct peer_conn *c, struct bytes payload)
     c->foreign = is_other_cluster(c->t, h.cluster_id);
     if (h.protocol_version != PROTOCOL_VERSION)
         conn_refuse(c, REFUSED_VERSION);
+    else if (c->foreign && c->handshake.is_legacy && c->t->secret != NULL)
+        conn_refuse(c, REFUSED_CLUSTER);
     else if (c->foreign) /* its node id says nothing about the nodes of this cluster */
-        c->phase = PHASE_PROOF;
+        answer_hello(c);
     else if (c->peer != NULL && c->peer->node_id != VOTER_ANY && h.node_id != c->peer->node_id)
         conn_refuse(c, REFUSED_OTHER_NODE);
     else if (takes_used_id(c))
         conn_refuse(c, REFUSED_USED_ID);
+    else if (is_second_way(c))
+        close_second_way(c);
     else
-        c->phase = PHASE_PROOF;
+        answer_hello(c);
     arena_deinit(&a);
-    if (c->dead || c->peer != NULL)
-        return;
-    send_hello(c);
-    send_proof(c);
 }
 
-static bool proof_fits(const struct peer_conn *c, struct bytes mac)
+/* Our own connection has shown which process is the member at that node's address. */
+static void review_accepted(struct transport *t, const struct peer_identity *member)
 {
-    uint8_t expected[MAC_SIZE];
+    list_for_each (node, &t->accepted) {
+        struct peer_conn *c = list_entry(node, struct peer_conn, node);
 
-    if (c->t->secret == NULL)
-        return mac.len == 0;
-    if (mac.len != MAC_SIZE)
-        return false;
-    proof_of(c, c->peer == NULL, expected);
-    return CRYPTO_memcmp(mac.ptr, expected, MAC_SIZE) == 0;
+        if (c->phase == PHASE_OPEN && are_twins(&c->who, member))
+            conn_kill(c);
+        else if (c->phase == PHASE_HELD && !c->dead && c->who.node_id == member->node_id)
+            answer_legacy_hello(c);
+    }
 }
 
-static void note_reached(struct peer_conn *c)
+static bool proves_last(const struct peer_conn *c)
 {
-    c->peer->last = c->who;
-    c->peer->has_last = true;
+    return c->handshake.is_legacy ? c->peer != NULL : c->peer == NULL;
+}
+
+/* Each side tells its state and refuses the other when it has read the other's. */
+static void meet_foreigner(struct peer_conn *c)
+{
+    c->phase = PHASE_FOREIGN;
+    if (proves_last(c))
+        send_proof(c, false);
+    send_state(c);
 }
 
 static void conn_opened(struct peer_conn *c)
@@ -603,11 +730,13 @@ static void conn_opened(struct peer_conn *c)
     if (old != NULL)
         conn_kill(old);
     c->phase = PHASE_OPEN;
+    if (proves_last(c))
+        send_proof(c, false);
     if (c->peer != NULL) {
-        send_proof(c);
-        c->peer->failures = 0;
+        c->peer->failures = c->peer->in_use_count = 0;
         c->peer->lost_ns = 0;
         note_reached(c);
+        review_accepted(t, &c->who);
     }
     counter_add(&t->connections, 1);
     log_debug(t->o.logger, "peer", "%s: node %d, %s", stream_peer(c->stream), c->who.node_id,
@@ -617,50 +746,42 @@ static void conn_opened(struct peer_conn *c)
         t->o.on_link(t->o.ctx, c->who.node_id, true);
 }
 
-/* Two addresses, one node: it would hang up on the first connection when the second opens. */
-static bool is_second_way(const struct peer_conn *c)
+/* A member has proved that a twin of this process is connected to it. */
+static void on_in_use(struct peer_conn *c)
 {
-    const struct peer *p = c->peer != NULL ? peer_of(c->t, c->who.node_id) : NULL;
+    struct transport *t = c->t;
+    struct peer *p = c->peer;
 
-    return p != NULL && p != c->peer && p->conn != NULL && p->conn->phase == PHASE_OPEN &&
-           !p->conn->dead;
-}
-
-static void close_second_way(struct peer_conn *c)
-{
-    note_reached(c);
     conn_kill(c);
-}
-
-/* Each side tells its state and refuses the other when it has read the other's. */
-static void meet_foreigner(struct peer_conn *c)
-{
-    c->phase = PHASE_FOREIGN;
-    if (c->peer != NULL)
-        send_proof(c);
-    send_state(c);
+    if (p->in_use_count == 0)
+        p->in_use_ns = now_ns(t);
+    p->in_use_count = MIN(p->in_use_count + 1, IN_USE_TIMES);
+    if (p->in_use_count == IN_USE_TIMES && now_ns(t) - p->in_use_ns > IN_USE_NS &&
+        t->o.on_twin != NULL)
+        t->o.on_twin(t->o.ctx, c->who.node_id);
 }
 
 static void on_proof(struct peer_conn *c, struct bytes payload)
 {
-    struct peer_proof p;
-    struct arena a;
-    size_t used;
+    bool in_use;
 
-    arena_init(&a, PEER_HELLO_BYTES_MAX);
-    if (codec_decode(&peer_proof_desc, 0, payload.ptr, (size_t)payload.len, &a, &p, &used) !=
-            ERR_NONE ||
-        !proof_fits(c, p.mac))
+    if (!handshake_read_proof(&c->handshake, payload, &c->who.incarnation, &in_use)) {
         conn_refuse(c, c->foreign ? REFUSED_CLUSTER : REFUSED_PROOF);
-    else if (c->foreign)
+    } else if (c->foreign) {
         meet_foreigner(c);
-    else if (takes_used_id(c)) /* another one proved itself meanwhile */
+    } else if (takes_used_id(c)) { /* another one proved itself meanwhile */
         conn_refuse(c, REFUSED_USED_ID);
-    else if (is_second_way(c))
-        close_second_way(c);
-    else
+    } else if (c->peer == NULL && is_copy(c)) {
+        if (!c->handshake.is_legacy)
+            send_proof(c, true);
+        conn_refuse(c, REFUSED_COPY);
+    } else if (c->peer != NULL && in_use) {
+        on_in_use(c);
+    } else if (c->handshake.is_legacy && !c->shows_incarnation) {
+        begin_again(c);
+    } else {
         conn_opened(c);
-    arena_deinit(&a);
+    }
 }
 
 /* ---- what comes in ---- */
@@ -896,6 +1017,7 @@ static struct peer_conn *conn_new(struct transport *t, struct stream *s, struct 
     c->began_ns = c->heard_ns = c->pinged_ns = c->progress_ns = now_ns(t);
     ioqueue_init(&c->out);
     list_init(&c->bulk);
+    handshake_init(&c->handshake, t->secret, t->o.env, p != NULL);
     stream_attach(s, t->o.loop, on_event, c);
     stream_want(s, STREAM_READABLE);
     return c;
@@ -966,13 +1088,16 @@ static void on_connected(struct connecting *connecting, enum err e, struct strea
 {
     struct peer *p = CONTAINER_OF(connecting, struct peer, connecting);
     struct transport *t = p->t;
+    bool proved_legacy = p->proved_legacy;
 
+    p->proved_legacy = false;
     p->is_closed_port = e == ERR_REFUSED;
     if (e == ERR_REFUSED)
         on_refused(p);
     else
         p->refused_ns = 0;
     if (s == NULL) {
+        p->in_use_count = 0;
         p->failures++;
         retry_later(p);
         return;
@@ -986,7 +1111,7 @@ static void on_connected(struct connecting *connecting, enum err e, struct strea
     }
     p->failures++; /* until it has opened */
     p->conn = conn_new(t, s, p);
-    send_hello(p->conn);
+    send_hello(p->conn, proved_legacy);
 }
 
 /* An address without a node id has led to a node that is now dialed by its id. */
@@ -1008,7 +1133,7 @@ static void dial(struct peer *p)
         return;
     }
     counter_add(&p->t->connects, 1);
-    if (p->failures >= TRIES_PER_PLACE)
+    if (p->failures >= TRIES_PER_PLACE && !p->proved_legacy)
         p->address++;
     p->address %= p->address_count;
     p->connecting.host = p->addresses[p->address].host;
@@ -1046,7 +1171,9 @@ static void retry_later(struct peer *p)
 
     if (t->closing)
         return;
-    if (p->failures == 1) {
+    if (p->proved_legacy) {
+        wait_ns = 0;
+    } else if (p->failures == 1) {
         wait_ns = RETRY_FIRST_NS + env_random_u64(t->o.env) % (RETRY_REFUSED_US * 1000ull);
     } else if (p->failures > 1) {
         wait_ns = MIN(retry_max_ns(p), RETRY_FIRST_NS << MIN(p->failures - 1, 10));
@@ -1094,6 +1221,7 @@ static void on_sweep(struct loop_timer *timer)
         if (t->peers[i].conn != NULL)
             check_conn(t->peers[i].conn, now);
     }
+    drop_tickets(t, now);
     loop_timer_set(timer, now + SWEEP_NS);
 }
 
@@ -1111,13 +1239,19 @@ enum err transport_new(const struct transport_options *o, const struct peer_stat
     t->o = *o;
     t->state = *state;
     list_init(&t->accepted);
+    list_init(&t->tickets);
     e = o->host != NULL ? env_listen(o->loop, &listen, &t->listener, why) : ERR_NONE;
     if (e != ERR_NONE) {
         free(t);
         return e;
     }
-    if (o->secret != NULL && o->secret[0] != 0)
-        t->secret = xstrdup(o->secret);
+    t->secret = handshake_secret_new(o->secret);
+    if (t->secret != NULL && strlen(o->secret) < SECRET_BYTES_MIN)
+        log_warn(
+            o->logger, "peer",
+            "cluster.secret is too short: a secret of fewer than %d characters can be guessed. "
+            "Use a random one, such as the output of `openssl rand -hex 24`",
+            SECRET_BYTES_MIN);
     t->o.voters = NULL;
     t->o.secret = t->o.host = NULL;
     loop_timer_init(&t->sweep, o->loop, on_sweep);
@@ -1146,9 +1280,8 @@ void transport_free(struct transport *t)
             conn_close(p->conn);
     }
     loop_timer_stop(&t->reap);
-    if (t->secret != NULL)
-        OPENSSL_cleanse(t->secret, strlen(t->secret));
-    free(t->secret);
+    drop_tickets(t, UINT64_MAX);
+    handshake_secret_free(t->secret);
     free(t);
 }
 
@@ -1194,10 +1327,13 @@ void transport_set_voters(struct transport *t, const struct voter *voters, int c
     for (int i = 0; i < PEERS_MAX; i++)
         t->peers[i].wanted = false;
     for (int i = 0; i < count; i++) {
-        struct peer *p = voters[i].node_id != t->o.self.node_id ? place_of(t, &voters[i]) : NULL;
+        bool dials = voters[i].node_id != t->o.self.node_id &&
+                     (t->o.may_dial == NULL || t->o.may_dial(t->o.ctx, &voters[i]));
+        struct peer *p = dials ? place_of(t, &voters[i]) : NULL;
 
         if (p == NULL)
             continue;
+        p->proved_legacy = false; /* it held for one address */
         if (!p->wanted)
             p->address_count = 0;
         p->wanted = true;
@@ -1303,6 +1439,13 @@ const struct peer_identity *transport_peer(const struct transport *t, int32_t no
     return p != NULL && p->conn != NULL && p->conn->phase == PHASE_OPEN && !p->conn->dead
                ? &p->conn->who
                : NULL;
+}
+
+const struct peer_identity *transport_caller(const struct transport *t, int32_t node_id)
+{
+    const struct peer_conn *c = accepted_of(t, node_id);
+
+    return c != NULL ? &c->who : NULL;
 }
 
 size_t transport_backlog(const struct transport *t, int32_t node_id)

@@ -5,13 +5,16 @@
  * answers to its requests the other way; so between two voters there are two, and an observer,
  * whom nobody dials and who needs no listener, has one to each. Frames are those of peer_frame.h.
  *
- *     dialer    HELLO                 who I am, which cluster, a nonce
- *     acceptor  HELLO, PROOF          the same; HMAC-SHA256 by cluster.secret over both hellos
- *     dialer    PROOF, STATE, ...     the same under another label
- *     acceptor  STATE, ...
+ * A connection begins with the handshake of peer_handshake.h, after which each side sends its
+ * STATE. Nothing recorded can be played again. Two rules hold until a peer has proved the secret:
  *
- * So each side has proved the secret for these two nonces and identities, and nothing recorded can
- * be played again. Without a secret only peers that come from loopback are heard, unless
+ *  - It is not sent this process's incarnation.
+ *  - It is not sent a legacy proof, except in the two cases that answer_legacy_hello() states.
+ *
+ * A process that has the node id and the directory id of another process, which is connected, runs
+ * on a copy. It is refused, whatever it proves.
+ *
+ * Without a secret only peers that come from loopback are heard, unless
  * `allow_insecure` [H25]. What does not fit (bytes that are not ours, another cluster, a used id, a
  * wrong proof, impossible lengths, unknown types) is refused: counted, told to the log once per
  * peer and reason, and the connection closed; nothing else happens.
@@ -115,6 +118,14 @@ struct transport_options {
     /* All of the last transport_send_snapshot() to that node is with the kernel. */
     void (*on_snapshot_sent)(void *ctx, int32_t node_id);
     void (*on_gone)(void *ctx, const struct peer_identity *who);
+    /* That node has reported for several seconds that another live process has our identity.
+     * May be NULL. */
+    void (*on_twin)(void *ctx, int32_t reporter);
+    /* Whether this may be an observer of ours that runs an older release. It has proved nothing.
+     * NULL: never. */
+    bool (*may_be_legacy_observer)(void *ctx, const struct peer_identity *who);
+    /* Asked inside transport_set_voters(): false skips that address. May be NULL. */
+    bool (*may_dial)(void *ctx, const struct voter *v);
     void *ctx;
 };
 
@@ -149,6 +160,8 @@ bool transport_send_snapshot(struct transport *t, int32_t node_id, uint64_t last
 uint64_t transport_silence_ns(const struct transport *t, int32_t node_id);
 /* Whom the dialed connection has reached; NULL when there is none. */
 const struct peer_identity *transport_peer(const struct transport *t, int32_t node_id);
+/* The process that has dialed us as that node; NULL when there is none. */
+const struct peer_identity *transport_caller(const struct transport *t, int32_t node_id);
 /* Bytes that wait to go to that node. */
 size_t transport_backlog(const struct transport *t, int32_t node_id);
 

@@ -19,7 +19,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import kafka_wire as wire
 from broker import Broker, NotReady
 
-SECRET = "not-so-secret"
+SECRET = "not-so-secret-but-long"
 PATIENCE = 60.0
 TOPIC_ALREADY_EXISTS = 36
 CREATE_AGAIN = {7, 14, 41}  # REQUEST_TIMED_OUT, COORDINATOR_LOAD_IN_PROGRESS, NOT_CONTROLLER

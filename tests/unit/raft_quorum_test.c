@@ -16,6 +16,7 @@
 #include "broker/env_uv.h"
 #include "protocol/api.h"
 #include "raft-meta/command.h"
+#include "raft-meta/peer_handshake.h"
 #include "raft-meta/raft_node_internal.h"
 #include "raft-meta/snapshot.h"
 
@@ -1802,34 +1803,69 @@ static void a_stopping_node_does_not_wait_for_a_quorum(void **state)
     assert_true(env_now_ns(c->env) - began_ns < WAIT_S / 2 * 1000000000ull);
 }
 
+/* Reads one frame, and returns its payload in `bytes`. */
+static struct bytes read_frame(int fd, enum peer_frame_type type, uint8_t *bytes)
+{
+    struct peer_frame f;
+
+    assert_int_equal(recv(fd, bytes, PEER_FRAME_HEADER_SIZE, MSG_WAITALL), PEER_FRAME_HEADER_SIZE);
+    assert_int_equal(peer_frame_read(bytes, PEER_FRAME_HEADER_SIZE, false, &f), ERR_NONE);
+    assert_int_equal(f.type, type);
+    assert_int_equal(recv(fd, bytes, f.length, MSG_WAITALL), f.length);
+    return (struct bytes){bytes, (int32_t)f.length};
+}
+
 /* What a peer with the secret once said is worth nothing on another connection. */
 static void replay_is_refused(void **state)
 {
     struct cluster *c = *state;
-    uint8_t bytes[8192], said[8192];
-    uint64_t refused;
-    size_t n, used;
+    struct handshake_secret *secret = handshake_secret_new("one");
+    uint8_t recorded[8192], said[8192];
+    struct uuid incarnation = {{5}};
+    struct peer_hello hello;
+    struct handshake h;
+    struct ioqueue out;
+    struct arena a;
+    bool in_use;
 
     for (int i = 0; i < NODES; i++)
         c->members[i].secret = "one";
     start_all(c);
-    /* The node answers a hello with its own and its proof; both are sent back to it. */
-    n = hello_frame(bytes, 9, 9, "", 1);
-    {
-        int fd = dial_port(c->ports[0]);
 
-        assert_int_equal(write(fd, bytes, n), n);
-        for (used = 0; used < PEER_FRAME_HEADER_SIZE ||
-                       used < 2 * PEER_FRAME_HEADER_SIZE + load_be32(said + 8) + 34;)
-            used += (size_t)read(fd, said + used, sizeof said - used);
-        close(fd);
-    }
-    used = PEER_FRAME_HEADER_SIZE + load_be32(said + 8);
-    refused = transport_refused(c->members[0].raft->transport);
-    memcpy(bytes + n, said + used, PEER_FRAME_HEADER_SIZE + load_be32(said + used + 8));
-    (void)speak(c->ports[0], bytes, n + PEER_FRAME_HEADER_SIZE + load_be32(said + used + 8), said,
-                sizeof said);
-    UNTIL(transport_refused(c->members[0].raft->transport) > refused);
+    int fd = dial_port(c->ports[0]);
+
+    ioqueue_init(&out);
+    arena_init(&a, sizeof said);
+    codec_init(&peer_hello_desc, &hello);
+    hello.protocol_version = 1;
+    hello.cluster_id = STR_EMPTY;
+    hello.node_id = 9;
+    handshake_init(&h, secret, c->env, true);
+    handshake_write_hello(&h, hello, &out);
+
+    size_t hello_size = take(&out, recorded);
+
+    assert_int_equal(write(fd, recorded, hello_size), hello_size);
+    assert_int_equal(handshake_read_hello(&h, read_frame(fd, PEER_HELLO, said), &a, &hello),
+                     ERR_NONE);
+    assert_true(uuid_is_zero(&hello.incarnation));
+    ioqueue_init(&out);
+    handshake_write_proof(&h, &incarnation, false, &out);
+
+    size_t proof_size = take(&out, recorded + hello_size);
+
+    assert_int_equal(write(fd, recorded + hello_size, proof_size), proof_size);
+    assert_true(handshake_read_proof(&h, read_frame(fd, PEER_PROOF, said), &incarnation, &in_use));
+    assert_true(uuid_eq(&incarnation, &c->members[0].raft->o.incarnation));
+    close(fd);
+
+    fd = dial_port(c->ports[0]);
+    assert_int_equal(write(fd, recorded, hello_size + proof_size), hello_size + proof_size);
+    (void)read_frame(fd, PEER_HELLO, said);
+    (void)read_frame(fd, PEER_REFUSAL, said);
+    close(fd);
+    arena_deinit(&a);
+    handshake_secret_free(secret);
 }
 
 int main(void)

@@ -5,12 +5,16 @@ data PeerHello 0 flexible 0+
     ClusterId        string  0+    # "" while the node has no cluster
     NodeId           int32   0+
     DirectoryId      uuid    0+
-    Incarnation      uuid    0+
+    Incarnation      uuid    0+    # zero, unless the legacy handshake needs it
     VotersDigest     int64   0+    # of controller.quorum.voters as the node has it
     Nonce            bytes   0+
+    Handshake        int8    0+  tag 0    # 2: raft-meta/peer_handshake.h; absent: the legacy handshake
+    Share            bytes   0+  tag 1    # of SPAKE2; absent without cluster.secret
 
 data PeerProof 0 flexible 0+
-    Mac  bytes  0+    # empty: the sender has no cluster.secret
+    Mac          bytes  0+           # empty: the sender has no cluster.secret
+    Incarnation  uuid   0+  tag 0    # the sender's, encrypted
+    InUse        bool   0+  tag 1    # another process is connected under the dialer's identity
 
 data PeerRefusal 0 flexible 0+
     Reason  string  0+
