@@ -220,6 +220,8 @@ static void conn_close(struct peer_conn *c)
             p->failures = FAILURES_SLOWEST;
     }
     node_id = c->who.node_id;
+    if (p == NULL && was_open && !t->closing && t->o.on_hangup != NULL)
+        t->o.on_hangup(t->o.ctx, &c->who);
     free(c);
     if (p == NULL || t->closing)
         return;
@@ -1423,6 +1425,11 @@ bool transport_send_snapshot(struct transport *t, int32_t node_id, uint64_t last
     c->snapshot_offset = 0;
     c->snapshot_index = last_index;
     return transport_send(t, node_id, begin, false);
+}
+
+bool transport_is_dialed_by(const struct transport *t, int32_t node_id)
+{
+    return accepted_of(t, node_id) != NULL;
 }
 
 uint64_t transport_silence_ns(const struct transport *t, int32_t node_id)

@@ -118,6 +118,8 @@ struct transport_options {
     /* All of the last transport_send_snapshot() to that node is with the kernel. */
     void (*on_snapshot_sent)(void *ctx, int32_t node_id);
     void (*on_gone)(void *ctx, const struct peer_identity *who);
+    /* An open connection that this peer had dialed has ended. It may be NULL. */
+    void (*on_hangup)(void *ctx, const struct peer_identity *who);
     /* That node has reported for several seconds that another live process has our identity.
      * May be NULL. */
     void (*on_twin)(void *ctx, int32_t reporter);
@@ -158,6 +160,8 @@ bool transport_send_snapshot(struct transport *t, int32_t node_id, uint64_t last
 /* How long nothing has come from that node over the connection that it dialed, on which it speaks
  * as the leader; 0 when there is none. */
 uint64_t transport_silence_ns(const struct transport *t, int32_t node_id);
+/* Whether that node has an open connection to this one. */
+bool transport_is_dialed_by(const struct transport *t, int32_t node_id);
 /* Whom the dialed connection has reached; NULL when there is none. */
 const struct peer_identity *transport_peer(const struct transport *t, int32_t node_id);
 /* The process that has dialed us as that node; NULL when there is none. */
