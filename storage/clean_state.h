@@ -1,8 +1,9 @@
 /* storage/clean_state.h -- fluxmq-clean-state: all partitions of a directory in one file.
  *
- * Written at a clean stop and read at the next start, so that 10,000 partitions need neither be
- * listed nor opened. It is trusted only beside a clean-shutdown marker of ours, with which it is
- * removed before anything else is written: Kafka may have had the directory in between.
+ * Written at a clean stop and read at the next start, so that no segment needs to be opened. It is
+ * trusted only beside a clean-shutdown marker of ours, with which it is removed before anything
+ * else is written: Kafka may have had the directory in between. An entry is used only if the
+ * partition's directory still agrees with it (log_folder.c).
  *
  * Format, big endian: "FMQCLEAN", int32 version (1), int32 count, that many entries sorted by
  * folder name, and a CRC-32C of everything before it. An entry: see clean_state.c.

@@ -591,6 +591,25 @@ static void check_identities(const struct log_dir_facts *a, const struct log_dir
                           "has the directory id of %s", a->path);
 }
 
+/* A start takes a partition offline if two log directories of the node hold it (D3). */
+static void check_duplicates(const struct log_dir_facts *a, const struct log_dir_facts *b,
+                             struct verify_report *r)
+{
+    char path[VERIFY_PATH_MAX], topic[250];
+    int32_t partition;
+
+    if (!a->has_meta || !b->has_meta || a->meta.node_id != b->meta.node_id)
+        return;
+    for (size_t i = 0; i < b->folder_count; i++) {
+        if (!partition_folder_parse(b->folders[i], topic, &partition) ||
+            !has_folder(a, topic, partition))
+            continue;
+        path_in(b->path, b->folders[i], path);
+        verify_report_add(r, FINDING_STRAY, FINDING_DAMAGE, path, 0, -1, -1,
+                          "this partition is in %s too: move one of the two away", a->path);
+    }
+}
+
 void verify_together(const struct log_dir_facts *dirs, size_t dir_count,
                      struct partition_summary *all, size_t count, struct verify_report *r)
 {
@@ -599,6 +618,8 @@ void verify_together(const struct log_dir_facts *dirs, size_t dir_count,
             check_lines(&dirs[i], r);
         if (i > 0)
             check_identities(&dirs[0], &dirs[i], r);
+        for (size_t k = 0; k < i; k++)
+            check_duplicates(&dirs[k], &dirs[i], r);
     }
     check_ids(all, count, r);
 }

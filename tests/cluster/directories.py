@@ -133,6 +133,11 @@ class Site:
         self.link_segments()
         self.unmount()
 
+    def dangling_log_dir_link(self):
+        self.link_log_dir()
+        self.unmount()
+        self.broker.properties["log.dirs"] = self.broker.log_dirs.pop()  # Broker would create it
+
     def dangling_metadata_log_link(self):
         self.link_metadata_log()
         self.unmount()
@@ -191,6 +196,16 @@ class Site:
         for name in STATE_FILES[1:]:
             os.remove(os.path.join(self.data, name))
 
+    def delete_partition_metadata(self):
+        os.rename(self.partition + "/partition.metadata", self.away)
+
+    def restore_partition_metadata(self):
+        os.rename(self.away, self.partition + "/partition.metadata")
+
+    def copy_of_an_earlier_topic(self):
+        with open(self.partition + "/partition.metadata", "w") as f:
+            f.write("version: 0\ntopic_id: AQIDBAUGBwgJCgsMDQ4PEA")
+
     def restore_older_copy(self):
         self.delete_partition()
         shutil.copytree(self.older + "/t-0", self.partition)
@@ -232,6 +247,8 @@ class Site:
         self.append_empty_log_dir()
         self.broker.start().stop()
         shutil.copytree(self.partition, self.spare + "/t-0")
+        with open(self.spare + "/recovery-point-offset-checkpoint", "w") as f:
+            f.write("0\n1\nt 0 %d\n" % END)  # as guides for Kafka advise
 
     def list_log_dir_twice(self):
         os.symlink(self.data, self.spare)
@@ -269,6 +286,7 @@ ONE_NODE = [
     Row(Site.dangling_partition_link, Offline(NO_DIRECTORY, lambda s: os.remove(s.partition), EMPTY),
         verify=1),
     Row(Site.dangling_segment_links, Offline("0.log: cannot be opened", Site.mount), verify=1),
+    Row(Site.dangling_log_dir_link, Refuses("target is missing", Site.mount), verify=None),
     Row(Site.dangling_metadata_log_link, Refuses("target is missing", Site.mount), verify=1),
     Row(Site.file_in_place_of_partition, Offline(NO_DIRECTORY, Site.put_partition_back), verify=1),
     Row(Site.directory_in_place_of_segment, Offline("Is a directory", Site.put_segment_back),
@@ -276,21 +294,24 @@ ONE_NODE = [
     Row(Site.unreadable_partition, Offline("Permission denied", Site.make_readable), verify=None),
     Row(Site.delete_partition, EMPTY, verify=1),
     Row(Site.rename_partition, EMPTY, verify=1),
-    Row(Site.delete_oldest_segment, Serves(3, END, "log start offset 3"), Serves(3), verify=None),
+    Row(Site.delete_oldest_segment, Serves(3, END, "log start offset 3"), Serves(3), verify=1),
     Row(Site.delete_middle_segment, Offline(REPAIR, Site.repair, Serves(0, 3)), verify=1),
     Row(Site.delete_newest_segment, Offline(REPAIR, Site.repair, Serves(0, 9)),
         Serves(0, 9, "t-0 ends at offset 9"), verify=1),
     Row(Site.delete_all_segments, Offline(REPAIR, Site.repair, Serves(0, 0)), verify=1),
-    Row(Site.delete_indexes, Serves(), verify=None),
-    Row(Site.delete_checkpoints, Serves(), verify=None),
+    Row(Site.delete_indexes, Serves(), verify=1),
+    Row(Site.delete_checkpoints, Serves(), verify=1),
     Row(Site.restore_older_copy, Offline(REPAIR, Site.repair, Serves(0, OLDER)),
         Serves(0, OLDER, "t-0 ends at offset 7"), verify=1),
     Row(Site.restore_older_copy_without_checkpoints, Offline(REPAIR, Site.repair, Serves(0, OLDER)),
         Serves(0, OLDER, "t-0 ends at offset 7"), verify=1),
-    Row(Site.newer_than_the_state_files, Serves(), verify=None),
-    Row(Site.add_backup_copies, Serves(says="t-0.bak is ignored"), verify=None),
-    Row(Site.move_to_other_log_dir, Serves(), verify=None),
-    Row(Site.move_to_new_log_dir, Serves(), verify=None),
+    Row(Site.delete_partition_metadata, Offline("restore that file", Site.restore_partition_metadata),
+        verify=1),
+    Row(Site.copy_of_an_earlier_topic, EMPTY, verify=1),
+    Row(Site.newer_than_the_state_files, Serves(), verify=1),
+    Row(Site.add_backup_copies, Serves(says="t-0.bak is ignored"), verify=1),
+    Row(Site.move_to_other_log_dir, Serves(), verify=1),
+    Row(Site.move_to_new_log_dir, Serves(), verify=1),
     Row(Site.copy_to_other_log_dir, Offline("move one away", Site.delete_partition), verify=1),
     Row(Site.append_empty_log_dir, Serves(says="spare: new log directory"), verify=None),
     Row(Site.prepend_empty_log_dir, Refuses("set metadata.log.dir=", Site.set_metadata_log_dir),
