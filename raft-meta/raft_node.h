@@ -92,6 +92,9 @@ struct raft_node_options {
      * does. A snapshot of the leader's makes one delta that names every topic and every config of
      * both images, whether or not it changed. */
     void (*on_delta)(void *ctx, const struct image_delta *delta);
+    /* The established connection to a voter was lost, or there is a new one. It may be NULL. Meta
+     * thread. */
+    void (*on_voter_link)(void *ctx, int32_t node_id, bool up);
     /* False: the cluster has finalized features that this software does not know, which may mean
      * other rules for all that comes behind that image. NULL: it knows all. Meta thread. */
     bool (*knows_features)(void *ctx, const struct image *i, struct errmsg *why);
