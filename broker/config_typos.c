@@ -62,8 +62,8 @@ static bool has_invisible(const char *text)
 
 /* ---- the nearest known key ---- */
 
-/* Counts insertions, deletions, replacements and swaps of neighbours. */
-static int edit_distance(const char *a, const char *b)
+/* Counts insertions, deletions, replacements and swaps of neighbours, and stops at `limit`. */
+static int edit_distance(const char *a, const char *b, int limit)
 {
     int rows[3][KEY_BYTES_MAX], a_len = (int)strlen(a), b_len = (int)strlen(b);
 
@@ -72,6 +72,7 @@ static int edit_distance(const char *a, const char *b)
         rows[0][j] = j;
     for (int i = 1; i <= a_len; i++) {
         int *row = rows[i % 3], *above = rows[(i + 2) % 3], *two_above = rows[(i + 1) % 3];
+        int least = i;
 
         row[0] = i;
         for (int j = 1; j <= b_len; j++) {
@@ -80,7 +81,10 @@ static int edit_distance(const char *a, const char *b)
             row[j] = MIN(gap, above[j - 1] + (a[i - 1] != b[j - 1]));
             if (i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1])
                 row[j] = MIN(row[j], two_above[j - 2] + 1);
+            least = MIN(least, row[j]);
         }
+        if (least >= limit)
+            return limit;
     }
     return rows[a_len % 3][b_len];
 }
@@ -125,7 +129,7 @@ static const char *nearest_key(const char *key, int *distance)
         if (abs((int)strlen(known) - size) >= *distance)
             continue;
 
-        int d = edit_distance(normal, known);
+        int d = edit_distance(normal, known, *distance);
 
         if (d < *distance) {
             *distance = d;
@@ -301,7 +305,7 @@ enum err config_note_unknown(struct config *c, const struct config_setting *s, s
         store->unknown_line_count == CONFIG_UNKNOWN_MAX)
         return ERR_NONE;
 
-    const char *nearest = nearest_key(s->key, &distance);
+    const char *nearest = config_is_provider_key(s->key) ? NULL : nearest_key(s->key, &distance);
     bool shown = may_show_key(c, s, nearest != NULL && distance <= TYPO_EDITS);
 
     if (broker_key_of_topic_key(s->key) != NULL)
