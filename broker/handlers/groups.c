@@ -5,6 +5,7 @@
 #include "broker/handlers/group.h"
 #include "broker/handlers/handlers.h"
 #include "broker/node.h"
+#include "protocol/base/utf8.h"
 #include "raft-meta/command.h"
 #include "raft-meta/consumer_protocol.h"
 
@@ -189,12 +190,14 @@ static void run_join(struct group_call *call, struct live_group *g)
     group_carry_out(g);
 }
 
-/* As Kafka's: the instance's or the client's name, and a random UUID. */
+/* As Kafka's: the instance's or the client's name, and a random UUID. The name is truncated so that
+ * the id always fits into a response without being shortened. */
 static struct str draw_member_id(struct request *r, struct str instance_id)
 {
     struct str name = str_is_null(instance_id) ? r->client_id : instance_id;
     struct str uuid = group_draw_uuid(r);
 
+    name = utf8_prefix(name, CLIENT_TEXT_WHOLE_MAX - 1 - uuid.len);
     return arena_printf(&r->arena, "%.*s-%.*s", STR_ARG(name), STR_ARG(uuid));
 }
 
