@@ -523,6 +523,7 @@ static void on_pump(struct message *m)
         return;
     if (n->state == STATE_JOINING)
         join(n);
+    restore_update(n);
     node_sessions_update(n);
     proposals_pump(n);
     feed_update(n);
@@ -955,6 +956,7 @@ static void node_free(struct raft_node *n)
     quorum_deinit(n);
     node_sessions_free(n);
     feed_free(n);
+    restore_free(n);
     free(n->addresses);
     free(n->founding);
     free(n);
@@ -1201,7 +1203,8 @@ enum err raft_node_new(const struct raft_node_options *o, struct loop *ready_loo
 
     *out = NULL;
     if ((e = check_voters(n, why)) != ERR_NONE || (e = look_at_files(n, &fresh, why)) != ERR_NONE ||
-        (e = founding_init(n, fresh, why)) != ERR_NONE || (e = quorum_init(n, why)) != ERR_NONE) {
+        (e = founding_init(n, fresh, why)) != ERR_NONE || (e = restore_init(n, why)) != ERR_NONE ||
+        (e = quorum_init(n, why)) != ERR_NONE) {
         node_free(n);
         return e;
     }

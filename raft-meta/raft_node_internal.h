@@ -7,6 +7,7 @@
  *     raft_founding.c   what keeps a node from founding or joining the wrong cluster
  *     raft_feed.c       the committed log, to and from nodes that do not vote
  *     raft_members.c    who votes, at run time
+ *     raft_restore.c    a start from a copy of the directories, on new addresses
  *     raft_sessions.c   heartbeats; as the controller: sessions, leaders that go home
  */
 #ifndef FLUXMQ_RAFT_META_RAFT_NODE_INTERNAL_H
@@ -136,6 +137,7 @@ struct raft_node {
     uint64_t leader_view_term, view_told_ns;
 
     struct feed *feed;
+    struct restore *restore; /* NULL: no restore is under way */
 
     /* raft_members.c */
     struct voter advertised; /* where the others reach this node; port 0: nowhere */
@@ -301,6 +303,16 @@ void members_update(struct raft_node *n);
 bool members_is_settled(const struct raft_node *n);
 /* For struct controller. */
 bool members_majority_is_left(void *ctx, int32_t without);
+
+/* ---- raft_restore.c ---- */
+
+/* Finds out whether this start begins or continues a restore. Call it before anything is dialed. */
+MUST_USE enum err restore_init(struct raft_node *n, struct errmsg *why);
+void restore_free(struct raft_node *n);
+/* transport_options.may_dial */
+bool restore_may_dial(void *ctx, const struct voter *v);
+/* Call it before proposals_pump(): its commands must precede every registration. */
+void restore_update(struct raft_node *n);
 
 /* ---- raft_sessions.c ---- */
 

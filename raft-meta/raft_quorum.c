@@ -922,6 +922,39 @@ static void on_gone(void *ctx, const struct peer_identity *who)
         raft_node_leader_gone(n, (int64_t)n->raft.current_term);
 }
 
+/* ---- copies and older releases ---- */
+
+/* If it waited instead, it would take the original's place when that next restarts. */
+static void on_twin(void *ctx, int32_t reporter)
+{
+    struct raft_node *n = ctx;
+    struct errmsg why;
+
+    if (n->state != STATE_OUTSIDE && n->state != STATE_JOINING)
+        return;
+    errmsg_set(&why,
+               "another process is connected to node %d as node %d with the same directory id, so "
+               "%s is a copy. To add a node, empty the data directories and choose a new node.id. "
+               "To restore a backup, name only the copy's addresses in the configuration",
+               reporter, n->o.node_id, n->dir);
+    node_fail(n, ERR_CONFIG, why.text);
+}
+
+/* From this level on, no member runs a release that needs the legacy handshake. */
+#define NO_LEGACY_HANDSHAKE_LEVEL 7
+
+static bool may_be_legacy_observer(void *ctx, const struct peer_identity *who)
+{
+    const struct raft_node *n = ctx;
+    const struct broker_image *b = image_broker(n->image, who->node_id);
+
+    /* An image that has not caught up may show an earlier level. */
+    return n->state == STATE_READY &&
+           image_feature(n->image, "fluxmq.version") < NO_LEGACY_HANDSHAKE_LEVEL && b != NULL &&
+           uuid_eq(&b->metadata_directory, &who->directory_id) &&
+           !node_is_member(n, who->node_id) && image_voter_of_node(n->image, who->node_id) == NULL;
+}
+
 /* ---- beginning and end ---- */
 
 static uint64_t digest_of(const struct raft_node *n)
@@ -971,6 +1004,9 @@ enum err quorum_init(struct raft_node *n, struct errmsg *why)
                                     .on_link = on_link,
                                     .on_snapshot_sent = on_snapshot_sent,
                                     .on_gone = on_gone,
+                                    .on_twin = on_twin,
+                                    .may_be_legacy_observer = may_be_legacy_observer,
+                                    .may_dial = restore_may_dial,
                                     .ctx = n},
         &n->told, &n->transport, why);
 }
