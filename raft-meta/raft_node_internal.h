@@ -159,7 +159,8 @@ struct raft_node {
     bool dials_recalled;   /* those of the last life, too, until it has caught up */
     uint64_t led_ns;       /* libraft heard a leader then that it can answer */
 
-    struct sessions *sessions; /* NULL: this node has none */
+    struct sessions *sessions;    /* NULL: this node has none */
+    struct broker_probes *probes; /* NULL until a peer has hung up */
     struct loop_timer beat;
     uint64_t beat_term, beat_link; /* to whom the last heartbeat went */
     bool was_fenced, was_registered;

@@ -25,6 +25,7 @@
 #include "protocol/api.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/mutant.h"
+#include "raft-meta/broker_probe.h"
 #include "raft-meta/raft_node_internal.h"
 
 #define ENTRIES_BACKLOG_MAX (4 << 20) /* to one follower; the rest it is sent as it answers */
@@ -810,8 +811,13 @@ static void on_state(void *ctx, const struct peer_identity *from, const struct p
     struct raft_node *n = ctx;
     struct seen_peer *s;
 
-    if (n->state == STATE_CLOSING || n->state == STATE_FAILED ||
-        (s = place_for(n, from, state)) == NULL)
+    if (n->state == STATE_CLOSING || n->state == STATE_FAILED)
+        return;
+    /* A broker that does not vote is never dialed, so only this refutes evidence against it. */
+    if (n->sessions != NULL)
+        sessions_on_link(n->sessions, from);
+    s = place_for(n, from, state);
+    if (s == NULL)
         return;
     if (!uuid_eq(&s->who.incarnation, &from->incarnation))
         wire_assembly_reset(&s->assembly); /* what another process had begun to send */
@@ -841,6 +847,8 @@ static void on_link(void *ctx, int32_t node_id, bool up)
 
     if (n->state == STATE_CLOSING || n->state == STATE_FAILED)
         return;
+    if (n->o.on_voter_link != NULL)
+        n->o.on_voter_link(n->o.ctx, node_id, up);
     if (!up && s != NULL && transport_peer(n->transport, node_id) == NULL)
         s->heard = false;
     if (!up && n->guard != NULL)
@@ -955,6 +963,28 @@ static bool may_be_legacy_observer(void *ctx, const struct peer_identity *who)
            !node_is_member(n, who->node_id) && image_voter_of_node(n->image, who->node_id) == NULL;
 }
 
+static bool is_connected(void *ctx, int32_t node_id)
+{
+    const struct raft_node *n = ctx;
+
+    return transport_is_dialed_by(n->transport, node_id);
+}
+
+static void on_hangup(void *ctx, const struct peer_identity *who)
+{
+    struct raft_node *n = ctx;
+
+    if (n->state != STATE_READY || n->sessions == NULL)
+        return;
+    if (n->probes == NULL)
+        n->probes = broker_probes_new(&(struct broker_probe_options){.env = n->o.env,
+                                                                     .loop = n->o.loop,
+                                                                     .is_connected = is_connected,
+                                                                     .on_gone = on_gone,
+                                                                     .ctx = n});
+    broker_probes_on_hangup(n->probes, n->image, who);
+}
+
 /* ---- beginning and end ---- */
 
 static uint64_t digest_of(const struct raft_node *n)
@@ -1004,6 +1034,7 @@ enum err quorum_init(struct raft_node *n, struct errmsg *why)
                                     .on_link = on_link,
                                     .on_snapshot_sent = on_snapshot_sent,
                                     .on_gone = on_gone,
+                                    .on_hangup = on_hangup,
                                     .on_twin = on_twin,
                                     .may_be_legacy_observer = may_be_legacy_observer,
                                     .may_dial = restore_may_dial,
@@ -1014,6 +1045,8 @@ enum err quorum_init(struct raft_node *n, struct errmsg *why)
 void quorum_deinit(struct raft_node *n)
 {
     loop_timer_stop(&n->jump);
+    broker_probes_free(n->probes);
+    n->probes = NULL;
     if (n->transport != NULL)
         transport_free(n->transport);
     n->transport = NULL;
