@@ -1,0 +1,98 @@
+#!/usr/bin/env python3
+"""Runs clang-tidy, ruff, mypy and shellcheck on every source file that exempt.txt does not list.
+
+mypy runs only on Python outside tests/. Exits 1 if a tool has a finding.
+"""
+
+import argparse
+import json
+import os
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+ROOT = HERE.parent.parent
+
+
+def exempt_files():
+    lines = (HERE / "exempt.txt").read_text().splitlines()
+    return {line for line in lines if line and not line.startswith("#")}
+
+
+def all_files():
+    """Tracked files, and new ones that are not ignored."""
+    names = subprocess.check_output(["git", "ls-files", "-z", "-co", "--exclude-standard"], cwd=ROOT, text=True)
+    return sorted({n for n in names.split("\0") if (ROOT / n).is_file() and not n.startswith("tests/fuzz/corpus/")})
+
+
+def language(name):
+    if name.endswith((".c", ".cc")):
+        return "c"
+    if name.endswith(".h"):
+        return "header"
+    with open(ROOT / name, "rb") as f:
+        first = f.readline(100).strip()
+    if name.endswith(".py") or (first.startswith(b"#!") and b"python" in first):
+        return "python"
+    if name.endswith((".sh", ".bash")) or (first.startswith(b"#!") and first.endswith(b"sh")):
+        return "shell"
+    return None
+
+
+def python_tools():
+    """The folder with the pinned ruff and mypy. They are installed on first use."""
+    venv = Path(os.environ.get("FLUXMQ_CACHE") or Path.home() / ".cache/fluxmq") / "lint"
+    wanted, installed = HERE / "requirements.txt", venv / "requirements.txt"
+    if not installed.exists() or installed.read_text() != wanted.read_text():
+        subprocess.run([sys.executable, "-m", "venv", "--clear", venv], check=True)
+        subprocess.run([venv / "bin/pip", "install", "-q", "--disable-pip-version-check", "-r", wanted], check=True)
+        installed.write_text(wanted.read_text())
+    return venv / "bin"
+
+
+def commands(files, build):
+    of = {kind: [n for n in files if language(n) == kind] for kind in ("c", "header", "python", "shell")}
+    typed = [n for n in of["python"] if not n.startswith("tests/")]
+    tools = python_tools()
+    only_new = json.dumps([{"name": "/" + n} for n in of["c"] + of["header"]])
+    if of["python"]:
+        yield [tools / "ruff", "check", "--quiet", "--no-cache", "--output-format=concise", *of["python"]]
+    if typed:
+        yield [tools / "mypy", "--cache-dir", build / "mypy", *typed]
+    if of["shell"]:
+        yield ["shellcheck", "--external-sources", *of["shell"]]
+    for name in of["c"]:
+        yield ["clang-tidy-14", "--quiet", "-p", build, "--header-filter=.*", "--line-filter", only_new, name]
+    for name in of["header"]:  # Its own .c file covers a header. The others may hold inline functions.
+        if name[:-1] + "c" not in of["c"]:
+            yield ["clang-tidy-14", "--quiet", "-p", build, "--extra-arg-before=-xc-header",
+                   "--extra-arg=-Wno-unused-function", name]
+
+
+def passes(command):
+    done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    if done.returncode:
+        print(done.stdout, flush=True)
+    return done.returncode == 0
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--build", type=Path, default=ROOT / "build/dev", help="has compile_commands.json")
+    parser.add_argument("files", nargs="*", help="only these files")
+    options = parser.parse_args()
+    present, exempt = all_files(), exempt_files()
+    gone = sorted(exempt - set(present))
+    for name in gone:
+        print(f"tests/lint/exempt.txt lists {name}, which does not exist")
+    files = [n for n in options.files or present if n not in exempt and language(n)]
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
+        failed = list(pool.map(passes, commands(files, options.build.resolve()))).count(False) + len(gone)
+    print(f"lint: {len(files)} files, {failed} checks failed")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
