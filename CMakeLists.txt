@@ -5,6 +5,7 @@ project(fluxmq VERSION 0.1.0 LANGUAGES C CXX)
 # release binary; IDEs and packagers need nothing but CMake.
 option(FLUXMQ_FUZZ "build tests/fuzz with libFuzzer (clang)" OFF)
 option(FLUXMQ_STATIC "link everything but libc statically" OFF)
+option(FLUXMQ_HARDEN "build with stack protection, fortified calls, PIE and full RELRO" OFF)
 option(FLUXMQ_MUTANTS "plant the bugs of docs/consistency.md, for the simulator to find" OFF)
 option(FLUXMQ_MIMALLOC "the simulators allocate by mimalloc, which is faster" OFF)
 set(FLUXMQ_SANITIZE "" CACHE STRING "address,undefined or thread")
@@ -18,6 +19,16 @@ add_compile_options(-g -fno-omit-frame-pointer -fno-common)
 if(FLUXMQ_SANITIZE)
     add_compile_options(-fsanitize=${FLUXMQ_SANITIZE} -fno-sanitize-recover=all)
     add_link_options(-fsanitize=${FLUXMQ_SANITIZE})
+endif()
+if(FLUXMQ_HARDEN)
+    add_compile_options(-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2 -fstack-protector-strong
+        -fstack-clash-protection -Wformat -Wformat-security -fPIE)
+    if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+        add_compile_options(-fcf-protection)
+    elseif(CMAKE_SYSTEM_PROCESSOR STREQUAL aarch64)
+        add_compile_options(-mbranch-protection=standard)
+    endif()
+    add_link_options(-pie LINKER:-z,relro,-z,now,-z,noexecstack)
 endif()
 if(FLUXMQ_FUZZ)
     add_compile_options(-fsanitize=fuzzer-no-link)
@@ -54,6 +65,16 @@ function(debian_library target)
 endfunction()
 
 debian_library(uv libuv)
+# raft-meta/raft_io_guard.h works around faults of this version and reads its private state.
+pkg_check_modules(found_raft QUIET raft)
+if(NOT found_raft_VERSION STREQUAL 0.15.0)
+    if(NOT found_raft_FOUND)
+        set(found_raft_VERSION none)
+    endif()
+    unset(found_raft_FOUND CACHE)
+    message(FATAL_ERROR "fluxmq needs libraft 0.15.0 exactly but found ${found_raft_VERSION}, "
+        "so run `./dev build`, which fetches that version.")
+endif()
 debian_library(raft raft)
 debian_library(zstd libzstd)
 debian_library(lz4 liblz4)
@@ -65,6 +86,7 @@ debian_library(re2 re2)
 debian_library(event libevent)
 if(FLUXMQ_STATIC)
     target_link_libraries(dep_snappy INTERFACE -l:libstdc++.a m)
+    add_link_options(-static-libstdc++ -static-libgcc)
 endif()
 
 # ---- generated: message structs and tables, protobuf-c ----
@@ -120,6 +142,12 @@ room(broker fluxmq_replication fluxmq_raft_meta dep_uv dep_event)
 
 add_executable(fluxmq broker/main.c)
 target_link_libraries(fluxmq PRIVATE fluxmq_warnings fluxmq_broker)
+add_custom_target(commit_header
+    COMMAND ${CMAKE_COMMAND} -DSOURCE=${CMAKE_SOURCE_DIR} -DOUT=${GENERATED}/commit.h
+        -P ${CMAKE_SOURCE_DIR}/broker/packaging/commit.cmake
+    BYPRODUCTS ${GENERATED}/commit.h)
+add_dependencies(fluxmq commit_header)
+include(broker/packaging/packaging.cmake)
 
 # Load for tests/cluster and bench, which run the release build.
 add_executable(raw_producer tests/cluster/producers/raw_producer.c)

@@ -24,6 +24,7 @@
 #include "broker/env_uv.h"
 #include "broker/http/http.h"
 #include "broker/node.h"
+#include "commit.h"
 
 #define OVERRIDES_MAX 256
 #define DESCRIPTORS_WANTED                                                                         \
@@ -360,8 +361,8 @@ static int run(struct process *p, const struct config_arguments *a)
     p->started_ns = env_now_ns(p->env);
     logger_init(&p->logger, p->env, p->config->log_level, p->config->log_json, write_line, NULL);
     bound_queued_bytes(p->config);
-    log_info(&p->logger, "main", "fluxmq %s, node %d, %d workers", FLUXMQ_VERSION,
-             p->config->node_id, p->config->workers);
+    log_info(&p->logger, "main", "fluxmq %s (commit %s), node %d, %d workers", FLUXMQ_VERSION,
+             FLUXMQ_COMMIT, p->config->node_id, p->config->workers);
     o.descriptors = raise_descriptor_limit(&p->logger);
     config_report(p->config, &p->logger);
     CHECK(sem_init(&p->stopped, 0, 0) == 0);
@@ -483,7 +484,7 @@ int main(int argc, char **argv)
         return argc < 2 ? EXIT_USAGE : EXIT_OK;
     }
     if (strcmp(argv[1], "--version") == 0 || strcmp(argv[1], "version") == 0) {
-        printf("fluxmq %s\n", FLUXMQ_VERSION);
+        printf("fluxmq %s (commit %s)\n", FLUXMQ_VERSION, FLUXMQ_COMMIT);
         return EXIT_OK;
     }
     for (size_t i = 0; i < ARRAY_COUNT(commands); i++)

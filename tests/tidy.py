@@ -25,7 +25,7 @@ HOUSE = {
     "raft-meta": ["protocol"],
     "broker": ["protocol", "storage", "replication", "raft-meta"],
 }
-GENERATED = {"messages.h", "meta_command.pb-c.h", "meta_group.pb-c.h",
+GENERATED = {"commit.h", "messages.h", "meta_command.pb-c.h", "meta_group.pb-c.h",
              "meta_snapshot.pb-c.h"}
 PROTO_ROOMS = {"raft-meta", "broker"}
 

@@ -1,8 +1,9 @@
 /* broker/http/http_connections.h -- bounds on the connections of the HTTP listener.
  *
  * libevent's HTTP server accepts any number of connections and buffers any amount of input. This
- * bounds both, and the bytes of unsent responses. A new connection is always accepted: at the limit, it replaces the one that
- * has been idle for longest. Idle connections therefore cannot keep a health probe waiting.
+ * bounds both, and the bytes of unsent responses. A new connection is always accepted: at the
+ * limit, it replaces the one that has been idle for longest. Idle connections therefore cannot keep
+ * a health probe waiting.
  *
  * Thread: the HTTP thread, or another one while that does not run.
  */

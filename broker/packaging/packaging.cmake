@@ -1,0 +1,69 @@
+# What `cmake --install` installs, and how `./dev package` packs it.
+include(GNUInstallDirs)
+set(PACKAGING ${CMAKE_CURRENT_LIST_DIR})
+
+add_custom_command(
+    OUTPUT ${CMAKE_BINARY_DIR}/man/fluxmq.1
+    COMMAND ${Python3_EXECUTABLE} ${PACKAGING}/man_pages.py $<TARGET_FILE:fluxmq> ${CMAKE_BINARY_DIR}/man
+    DEPENDS fluxmq ${PACKAGING}/man_pages.py
+    COMMENT "man pages")
+add_custom_target(man_pages ALL DEPENDS ${CMAKE_BINARY_DIR}/man/fluxmq.1)
+
+install(TARGETS fluxmq)
+install(DIRECTORY ${CMAKE_BINARY_DIR}/man/ DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)
+install(FILES ${PACKAGING}/completion.bash RENAME fluxmq
+    DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
+install(FILES ${PACKAGING}/completion.zsh RENAME _fluxmq
+    DESTINATION ${CMAKE_INSTALL_DATADIR}/zsh/vendor-completions)
+install(FILES ${PACKAGING}/sysusers.conf RENAME fluxmq.conf DESTINATION lib/sysusers.d)
+# As a sample, so that installing again overwrites no configuration.
+install(FILES ${PACKAGING}/server.properties DESTINATION ${CMAKE_INSTALL_DATADIR}/fluxmq)
+install(FILES README.md CHANGELOG.md LICENSE THIRD-PARTY.md TYPE DOC)
+install(DIRECTORY docs TYPE DOC)
+
+# The unit names the binary by its path, and `cmake --install --prefix` sets that only now. The
+# tarball is meant to be unpacked into /usr/local.
+install(CODE "
+    set(BINDIR \"${CMAKE_INSTALL_BINDIR}\")
+    set(prefix \"\${CMAKE_INSTALL_PREFIX}\")
+    if(prefix MATCHES \"/_CPack_Packages/.*/DEB/\")
+        set(prefix /usr)
+    elseif(prefix MATCHES \"/_CPack_Packages/\")
+        set(prefix /usr/local)
+    endif()
+    cmake_path(ABSOLUTE_PATH prefix)
+    cmake_path(ABSOLUTE_PATH BINDIR BASE_DIRECTORY \"\${prefix}\")
+    configure_file(\"${PACKAGING}/fluxmq.service.in\" \"${CMAKE_BINARY_DIR}/fluxmq.service\" @ONLY)")
+install(FILES ${CMAKE_BINARY_DIR}/fluxmq.service DESTINATION lib/systemd/system)
+
+# The notices of what is linked in, as Debian and Ubuntu keep them.
+if(FLUXMQ_STATIC)
+    string(REGEX MATCH "^[0-9]+" gcc_major ${CMAKE_CXX_COMPILER_VERSION})
+    foreach(package libuv1-dev libevent-dev libssl-dev libzstd-dev liblz4-dev libsnappy-dev zlib1g-dev
+            libxxhash-dev libprotobuf-c-dev libre2-dev libabsl-dev libstdc++-${gcc_major}-dev libraft-dev)
+        set(notice /usr/share/doc/${package}/copyright)
+        if(package STREQUAL libraft-dev AND EXISTS ${raft_PREFIX}/copyright)
+            set(notice ${raft_PREFIX}/copyright)
+        endif()
+        install(FILES ${notice} RENAME ${package} DESTINATION ${CMAKE_INSTALL_DOCDIR}/licenses OPTIONAL)
+    endforeach()
+    install(FILES /usr/share/common-licenses/LGPL-3 /usr/share/common-licenses/GPL-3
+        DESTINATION ${CMAKE_INSTALL_DOCDIR}/licenses OPTIONAL)
+endif()
+
+set(CPACK_GENERATOR DEB TGZ)
+set(CPACK_PACKAGE_DIRECTORY ${CMAKE_BINARY_DIR}/packages)
+set(CPACK_PACKAGE_FILE_NAME fluxmq-${PROJECT_VERSION}-linux-${CMAKE_SYSTEM_PROCESSOR})
+set(CPACK_PACKAGE_CONTACT "The fluxmq maintainers")
+set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "message broker that speaks the Kafka protocol")
+set(CPACK_STRIP_FILES ON)
+set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
+set(CPACK_DEBIAN_PACKAGE_DESCRIPTION
+    "A clustered, replicated broker in one binary. Kafka's clients and tools\nwork against it unchanged.")
+set(CPACK_DEBIAN_PACKAGE_SECTION net)
+set(CPACK_DEBIAN_PACKAGE_DEPENDS passwd)
+set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA
+    ${PACKAGING}/debian/postinst ${PACKAGING}/debian/prerm ${PACKAGING}/debian/postrm)
+set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
+include(CPack)
