@@ -638,6 +638,13 @@ static void await_whole(struct faults *f, int node, uint64_t until)
         fiber_sleep(sim_of(f), SIM_MS(20));
 }
 
+static void wipe(struct faults *f, int node)
+{
+    crash(f, node, CRASH_POWER);
+    machine_wipe(machine_at(f, node));
+    oracle_wiped(f->run->oracle, node);
+}
+
 /* Its disk, or one of its log directories, is gone for good, at a moment when the others have all
  * that it had. Until it has that, too, no other machine loses anything: one copy less is what the
  * budget has for this. Without EXTRA_BESIDE nothing at all is done to them. What lies in the other
@@ -658,9 +665,7 @@ static void replace_disk(struct faults *f, int node, enum fault_kind kind)
         keep_others(f, node, true);
     began(f, kind);
     if (kind == FAULT_WIPE) {
-        crash(f, node, CRASH_POWER);
-        machine_wipe(machine_at(f, node));
-        oracle_wiped(f->run->oracle, node);
+        wipe(f, node);
     } else {
         watch_directory_goes(f->run->watch, node);
         crash(f, node, CRASH_PROCESS);
@@ -1012,6 +1017,14 @@ void faults_take_down(struct faults *f, int node)
 {
     disturb(f, true);
     take_down(f, node, next_stop(f));
+}
+
+void faults_replace(struct faults *f, int node)
+{
+    disturb(f, true);
+    wipe(f, node);
+    wait_about(f, chance(f, 0.5) ? SIM_MS(20) : SIM_S(5));
+    faults_bring_back(f, node);
 }
 
 void faults_bring_back(struct faults *f, int node)

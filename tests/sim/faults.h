@@ -26,6 +26,9 @@ void faults_heal(struct faults *f);
 void faults_take_down(struct faults *f, int node);
 void faults_bring_back(struct faults *f, int node);
 
+/* After healing, with all replicas in sync: an empty machine replaces the node, and gets ready. */
+void faults_replace(struct faults *f, int node);
+
 /* Starts the nodes for the first time, and waits until they are ready. */
 void faults_start(struct faults *f);
 /* A clean stop of all; waits for it. */

@@ -43,7 +43,7 @@ struct machine {
     char own[OWN_OVERRIDES][192];
     const char *overrides[OVERRIDES_MAX];
     int override_count;
-    char log_dirs[48];
+    char log_dirs[48], founding_wait[48];
     int second_directory; /* its number: "/data2" at first */
     struct disk *disk;
     int64_t skew_ms;
@@ -221,7 +221,7 @@ static void make_disk(struct machine *m)
 /* What makes several nodes a cluster; returns how many overrides it wrote. */
 static int join_cluster(const struct machine *m, char own[][192])
 {
-    int voters = MAX(m->o.voters, 1), n = 0;
+    int voters = m->o.founder ? 1 : MAX(m->o.voters, 1), n = 0;
     size_t used = 0;
 
     (void)snprintf(own[n++], sizeof own[0], "listeners=PLAINTEXT://%s:%d,CONTROLLER://%s:%d",
@@ -258,6 +258,10 @@ struct machine *machine_new(struct sim *s, const struct machine_options *o)
     for (int i = 0; i < n; i++)
         add_override(m, m->own[i]);
     add_override(m, m->log_dirs);
+    machine_set_founding_wait(m, -1);
+    add_override(m, m->founding_wait);
+    if (o->founder)
+        add_override(m, "controller.quorum.auto.join.enable=true");
     for (int i = 0; i < o->override_count; i++)
         add_override(m, o->overrides[i]);
     make_disk(m);
@@ -324,6 +328,11 @@ void machine_starve(struct machine *m, bool on)
 {
     if (m->now != NULL)
         env_sim_starve(m->now->env, on);
+}
+
+void machine_set_founding_wait(struct machine *m, int ms)
+{
+    (void)snprintf(m->founding_wait, sizeof m->founding_wait, "raft.founding.wait.ms=%d", ms);
 }
 
 void machine_upgrade(struct machine *m)

@@ -19,6 +19,7 @@ struct machine;
 struct machine_options {
     int number;           /* its node id, and "mN" in the network */
     int voters;           /* nodes 1 to N form the quorum; 0 or 1: this one alone */
+    bool founder;         /* node 1 forms it alone instead, and the others join it as voters */
     int workers;          /* of its node */
     bool two_directories; /* log.dirs has two; the first holds the metadata, too */
     int64_t disk_bytes;
@@ -102,6 +103,8 @@ void machine_set_disk_fault(struct machine *m, const struct disk_fault_options *
 bool machine_flip_bit(struct machine *m, const char *pattern, char what[256]);
 /* An empty machine with the same number takes its place. */
 void machine_wipe(struct machine *m);
+/* From its next start on: raft.founding.wait.ms. */
+void machine_set_founding_wait(struct machine *m, int ms);
 /* The second log directory is lost; log.dirs has an empty one in its place. While it is down. */
 void machine_replace_directory(struct machine *m);
 

@@ -87,6 +87,7 @@ static const char *const expected_later[] = {
     "static member replaced",
     "written with one node down",
     "observers from the start",
+    "founder replaced",
     "election: unclean",
     "answer left unread",
     "not enough replicas after the append",
@@ -97,7 +98,8 @@ static const char *const checked[] = {
     "H48e", "H48f", "H48g", "H48h", "H48n", "H48o", "P1", "P2", "P4", "P5", "P8", "P9", "P10",
 };
 static const char *const checked_of_clusters[] = {
-    "H40", "H48a", "H48b", "H48c", "H48d", "H48i", "H48j", "H48k", "H48m", "H48p", "P3", "R2", "R6",
+    "H40",  "H48a", "H48b", "H48c", "H48d", "H48i", "H48j",
+    "H48k", "H48m", "H48p", "P3",   "Q31",  "R2",   "R6",
 };
 static const char *const checked_later[] = {"G1", "G2", "G3", "P6"};
 

@@ -264,6 +264,14 @@ static bool has_observers(const struct plan *p)
     return p->nodes > 1 && (p->extras & (1u << EXTRA_OBSERVERS)) != 0;
 }
 
+/* Nodes that join by themselves would undo what other plans do with voters and observers, and older
+ * software adds no voters. */
+static bool has_founder(const struct plan *p)
+{
+    return p->nodes > 1 && (p->extras & (1u << EXTRA_FOUNDER)) != 0 && !has_observers(p) &&
+           (p->workloads & (1u << WORKLOAD_VOTERS | 1u << WORKLOAD_UPGRADE)) == 0;
+}
+
 static int count_nodes(const struct plan *p)
 {
     return has_observers(p) ? MIN(p->nodes + 1, NODES_MAX) : p->nodes;
@@ -293,6 +301,7 @@ static struct machine *make_machine(struct run *r, int node, struct ballots *bal
         r->sim, &(struct machine_options){
                     .number = node,
                     .voters = has_observers(p) ? 3 : p->nodes,
+                    .founder = has_founder(p),
                     .workers = p->workers,
                     .two_directories = p->nodes > 1 && (p->faults & (1u << FAULT_DIRECTORY)) != 0,
                     .disk_bytes = DISK_BYTES,
@@ -518,11 +527,23 @@ static void serve_without_one(struct run *r, struct client *c)
     sim_count(r->sim, "written with one node down");
 }
 
+/* In peace, the default wait must be enough for the others to reach the empty machine. */
+static void replace_founder(struct run *r)
+{
+    await_cluster(r, watch_all_vote, CONVERGE_NS);
+    machine_set_founding_wait(run_machine(r, 1), -1);
+    faults_replace(r->faults, 1);
+    await_cluster(r, watch_all_vote, CONVERGE_NS);
+    sim_count(r->sim, "founder replaced");
+}
+
 /* After healing: nobody is left behind, and the cluster serves. */
 static void serve(struct run *r, struct client *c)
 {
     if (r->watch != NULL) {
         await_cluster(r, watch_is_whole, CONVERGE_NS);
+        if (has_founder(&r->plan))
+            replace_founder(r);
         if (run_has(r, EXTRA_ONE_DOWN))
             serve_without_one(r, c);
     }
@@ -541,6 +562,11 @@ static void drive(void *arg)
     faults_start(r->faults);
     if (r->node_count > 1)
         r->watch = watch_begin(r);
+    if (has_founder(&r->plan)) {
+        await_cluster(r, watch_all_vote, CONVERGE_NS);
+        /* Faults can keep the others away for any time, and then no default is long enough. */
+        machine_set_founding_wait(run_machine(r, 1), INT32_MAX);
+    }
     make_topics(r, &c);
     client_close(&c);
     start_clients(r);

@@ -68,6 +68,7 @@ struct watch {
     uint64_t unfenced_ns[NODES_MAX + 1]; /* since when in this life; 0: it is fenced */
     int64_t unclean_elections;
     struct time_watch time;
+    char cluster_id[CLUSTER_ID_TEXT_MAX]; /* of the first node that was seen ready */
     char complaint[500];
 };
 
@@ -97,6 +98,19 @@ static void check_memory(struct watch *w, int node)
     }
 }
 
+/* A node accepts clients only when it is ready, and it stays ready for many looks. */
+static void check_cluster_id(struct watch *w, int node)
+{
+    struct str id = image_cluster_id(w->views[node].image);
+
+    if (w->cluster_id[0] == '\0')
+        (void)snprintf(w->cluster_id, sizeof w->cluster_id, "%.*s", STR_ARG(id));
+    sim_checked(sim_of(w), "Q31");
+    if (!str_eq_lit(id, w->cluster_id))
+        sim_violation(sim_of(w), "Q31", "node %d serves cluster %.*s beside cluster %s", node,
+                      STR_ARG(id), w->cluster_id);
+}
+
 static void take_views(struct watch *w)
 {
     for (int i = 1; i <= w->run->node_count; i++) {
@@ -113,6 +127,7 @@ static void take_views(struct watch *w)
             continue;
         v->node = machine_node(m);
         v->image = image_slot_acquire(&v->node->images);
+        check_cluster_id(w, i);
         sim_checked(sim_of(w), "P8");
         if (image_index(v->image) < w->index[i])
             sim_violation(sim_of(w), "P8", "the image of node %d went back from %llu to %llu", i,
@@ -672,6 +687,21 @@ bool watch_can_spare(struct watch *w, int node)
     spare = spare && voters_can_spare(newest_image(w), node);
     drop_views(w);
     return spare;
+}
+
+bool watch_all_vote(struct watch *w)
+{
+    bool all = watch_is_whole(w);
+
+    if (!all)
+        return false;
+    take_views(w);
+    all = image_voter_count(newest_image(w)) == w->run->node_count &&
+          voters_can_spare(newest_image(w), 1);
+    drop_views(w);
+    if (!all)
+        (void)snprintf(w->complaint, sizeof w->complaint, "not every node is a voter");
+    return all;
 }
 
 void watch_directory_goes(struct watch *w, int node)

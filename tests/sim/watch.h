@@ -7,6 +7,7 @@
  *  H48c  the high watermark stands still while the committed ISR is smaller than the min ISR
  *  H48d  one leader in each leader epoch of a partition
  *  H48i  replicas with equal logs know the same producers
+ *  Q31   all nodes that ever serve clients have one cluster id, so only one cluster acknowledges
  *  R2    a leader's high watermark does not go back in its epoch
  *  R6    who leads says where the log ends only once that is all that was committed
  *  P4    the logs of all replicas are equal to the byte up to the lowest high watermark
@@ -30,6 +31,8 @@ bool watch_is_whole(struct watch *w);
 /* All of that now, and the voters of the quorum are a majority without this node: whatever was
  * acknowledged is elsewhere too, but for what has one replica. */
 bool watch_can_spare(struct watch *w, int node);
+/* All of watch_is_whole(), and every node votes with the directory that it has now. */
+bool watch_all_vote(struct watch *w);
 /* The node is about to lose its second log directory: tells the oracle which single replicas go
  * with it. */
 void watch_directory_goes(struct watch *w, int node);
