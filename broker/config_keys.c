@@ -95,8 +95,9 @@ const struct config_key config_broker_keys[] = {
           "Whether a node with a controller listener adds itself to the voters of the quorum. One "
           "whose node id votes with a lost disk takes that voter's place in any case."),
     WORKS("controller.quorum.bootstrap.servers", LIST, "", "", NULL, 0,
-          "Addresses of controllers, host:port. Alone, and naming nothing but this node, it makes "
-          "a cluster of one voter; else this node joins the cluster that it finds there."),
+          "Addresses of controllers, host:port, where a node looks for its cluster. A new cluster "
+          "is formed by the nodes formatted with --standalone or --initial-controllers, or by an "
+          "unformatted node whose list names only itself."),
     ACCEPTED("controller.quorum.election.backoff.max.ms", INT, "1000", "[0,]", NULL, 0,
              "Upper bound of the pause after a lost election."),
     WORKS("controller.quorum.election.timeout.ms", INT, "500", "[0,]", NULL, DEVIATES,
@@ -514,6 +515,10 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("quota.window.num", INT, "11", "[1,]", NULL, 0, "Samples kept for client quotas."),
     ACCEPTED("quota.window.size.seconds", INT, "1", "[1,]", NULL, 0,
              "Length of one sample of client quotas."),
+    WORKS("raft.founding.wait.ms", INT, "-1", "[-1,]", NULL, OURS,
+          "How long an empty node with a controller listener waits for the nodes of an existing "
+          "cluster to call before it forms a new one. -1: 150 without cluster.secret, 1100 if the "
+          "listener is on loopback, else 2500."),
     WORKS("raft.heartbeat.interval.ms", INT, "50", "[1,]", NULL, OURS,
           "How often the quorum's leader tells the voters that it is there; well below "
           "controller.quorum.election.timeout.ms."),

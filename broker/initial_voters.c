@@ -81,7 +81,7 @@ enum err initial_voters_parse(struct str list, struct initial_voters *out, struc
     struct str item;
 
     out->count = 0;
-    while (config_list_next(&list, &item)) {
+    while (list.len > 0 && config_list_next(&list, &item)) {
         struct initial_voter v = {.address.node_id = -1};
 
         if (!parse_one(item, &v)) {

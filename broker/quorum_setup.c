@@ -9,7 +9,7 @@
 
 #define PATH_BYTES_MAX 4096
 
-/* How long an empty node listens before it founds a cluster (Q30). Each wait is longer than the
+/* How long an empty node listens before it founds a cluster (Q31). Each wait is longer than the
  * longest pause between two calls of a running node (raft_transport.h). Without a secret, only
  * nodes on this machine are heard, and they call every 50 ms. A secret says that the node is meant
  * to have peers, so it also waits for those that call once a second. A call from another machine
@@ -20,8 +20,12 @@
 
 static int32_t founding_wait_ms(const struct config *c)
 {
+    int64_t configured = config_number(c, NULL, "raft.founding.wait.ms");
+
     if (!c->hears_peers)
         return 0;
+    if (configured >= 0)
+        return (int32_t)configured;
     if (c->cluster_secret == NULL && !c->allow_insecure_peers)
         return WAIT_WITHOUT_SECRET_MS;
 

@@ -1,4 +1,4 @@
-/* raft-meta/raft_founding.c -- keeps a node from founding or joining the wrong cluster (Q30, Q31).
+/* raft-meta/raft_founding.c -- keeps a node from founding or joining the wrong cluster (Q31, Q32).
  *
  * An empty node cannot tell from its own disk whether it starts for the first time or replaces a
  * lost machine. Only the other nodes know, and they keep dialing its address. Three rules follow.
@@ -14,8 +14,10 @@
  *     not take over the vote of a directory id that has been used before.
  *
  * Two clusters have the same cluster id if a directory was formatted again with it. Their raft ids
- * tell them apart: one cluster gives each raft id to one (node id, directory id), once (Q22).
+ * tell them apart: one cluster gives each raft id to one (node id, directory id), once (Q22). An
+ * observer keeps no log, so the note `.identities` keeps the voters' raft ids for its next start.
  */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,8 +27,10 @@
 #include "raft-meta/raft_files.h"
 #include "raft-meta/raft_node_internal.h"
 
-#define SPLIT_NOTE "split"
-#define REPORT_NS  10000000000u
+#define SPLIT_NOTE         "split"
+#define IDENTITIES_NOTE    "identities" /* a line "RAFT-ID NODE@DIRECTORY" for each voter */
+#define IDENTITY_BYTES_MAX (WIRE_ADDRESS_MAX + 24)
+#define REPORT_NS          10000000000u
 
 struct founding {
     uint64_t listens_until_ns;
@@ -36,6 +40,9 @@ struct founding {
     struct voter voters[TRANSPORT_VOTERS_MAX];
     int voter_count;
     bool voters_were_told;
+    struct quorum_member identities[TRANSPORT_VOTERS_MAX]; /* as the last run noted them */
+    int identity_count;
+    uint64_t noted_epoch; /* image_voters_epoch() when the note was last compared */
     /* The cluster id that the node at the address of each configured voter has answered with. */
     char answered[QUORUM_VOTERS_MAX][CLUSTER_ID_TEXT_MAX];
     uint64_t reported_ns;
@@ -59,6 +66,60 @@ static bool add_voter(struct founding *f, const struct voter *v)
     return true;
 }
 
+/* ---- who the voters were ---- */
+
+/* A note that is missing or damaged only costs the check that it serves. */
+static void recall_identities(struct raft_node *n)
+{
+    struct founding *f = n->founding;
+    struct errmsg ignored;
+    char *text, *rest, *line;
+
+    if (raft_note_read(n->o.env, n->raft_dir, IDENTITIES_NOTE, &text, &ignored) != ERR_NONE)
+        return;
+    rest = text;
+    while ((line = strsep(&rest, "\n")) != NULL && f->identity_count < TRANSPORT_VOTERS_MAX) {
+        struct quorum_member *m = &f->identities[f->identity_count];
+        const char *number = strsep(&line, " ");
+        int64_t id;
+
+        if (line == NULL || !parse_int64(str_from(number), &id) || id <= 0 ||
+            !wire_address_parse(line, &m->node_id, &m->directory_id))
+            continue;
+        m->raft_id = (uint64_t)id;
+        f->identity_count++;
+    }
+    free(text);
+}
+
+static void note_identities(struct raft_node *n)
+{
+    char text[TRANSPORT_VOTERS_MAX * IDENTITY_BYTES_MAX] = "", *old = NULL;
+    struct errmsg why;
+    size_t size = 0;
+
+    if (n->state != STATE_READY || n->guard != NULL ||
+        image_voters_epoch(n->image) == n->founding->noted_epoch)
+        return;
+    n->founding->noted_epoch = image_voters_epoch(n->image);
+    for (const struct voter_image *v = image_voter_next(n->image, 0);
+         v != NULL && size + IDENTITY_BYTES_MAX <= sizeof text;
+         v = image_voter_next(n->image, v->raft_id)) {
+        char address[WIRE_ADDRESS_MAX];
+
+        wire_address(address, v->node_id, &v->directory_id);
+        size += (size_t)snprintf(text + size, IDENTITY_BYTES_MAX, "%" PRIu64 " %s\n", v->raft_id,
+                                 address);
+    }
+
+    bool same = raft_note_read(n->o.env, n->raft_dir, IDENTITIES_NOTE, &old, &why) == ERR_NONE &&
+                strcmp(old, text) == 0;
+
+    if (!same && raft_note_write(n->o.env, n->raft_dir, IDENTITIES_NOTE, text, &why) != ERR_NONE)
+        log_warn(n->o.logger, "raft", "%s", why.text);
+    free(old);
+}
+
 /* ---- the start ---- */
 
 enum err founding_init(struct raft_node *n, bool fresh, struct errmsg *why)
@@ -73,6 +134,8 @@ enum err founding_init(struct raft_node *n, bool fresh, struct errmsg *why)
     f->served_before = count > 0 && n->cluster_id_given;
     for (int i = 0; i < count; i++)
         (void)add_voter(f, &recalled[i]);
+    if (f->served_before && fresh)
+        recall_identities(n);
 
     e = raft_note_read(n->o.env, n->raft_dir, SPLIT_NOTE, &text, why);
     if (e == ERR_NOT_FOUND)
@@ -119,8 +182,17 @@ void founding_fill_state(const struct raft_node *n, struct peer_state *s)
     }
     if (s->known_count > 0 || !s->served)
         return;
-    for (int i = 0; i < f->voter_count; i++)
-        s->known[s->known_count++].address = f->voters[i];
+    for (int i = 0; i < f->voter_count; i++) {
+        struct known_voter *k = &s->known[s->known_count++];
+
+        k->address = f->voters[i];
+        for (int j = 0; j < f->identity_count; j++) {
+            if (f->identities[j].node_id == k->address.node_id) {
+                k->raft_id = f->identities[j].raft_id;
+                k->directory_id = f->identities[j].directory_id;
+            }
+        }
+    }
 }
 
 /* ---- an empty node hears of a cluster ---- */
@@ -276,8 +348,15 @@ static bool is_foreign_voter(const struct raft_node *n, uint64_t raft_id, const 
 
     if (own != NULL)
         return !uuid_eq(&own->directory_id, id);
-    if (n->guard != NULL && raft_id == n->raft.id)
-        return !uuid_eq(&n->o.directory_id, id);
+    /* After a start, the image is empty until there is a leader, but the log is not. */
+    for (int i = 0; i < n->told.voter_count; i++) {
+        if (n->told.voters[i].raft_id == raft_id)
+            return !uuid_eq(&n->told.voters[i].directory_id, id);
+    }
+    for (int i = 0; i < n->founding->identity_count; i++) {
+        if (n->founding->identities[i].raft_id == raft_id)
+            return !uuid_eq(&n->founding->identities[i].directory_id, id);
+    }
     return next != 0 && raft_id >= next && is_only_voter(n);
 }
 
@@ -308,10 +387,11 @@ static void give_way(struct raft_node *n, int32_t node_id, const struct peer_sta
     char note[sizeof why.text + 1];
 
     errmsg_set(&why,
-               "the cluster is split: this node runs a cluster of its own, but node %d of cluster "
-               "%s has it as a voter. To rejoin, move the data directories away and start the "
-               "node; what clients wrote to it since the split is only in those directories. To "
-               "keep it separate, stop the other cluster and delete %s." SPLIT_NOTE,
+               "the cluster is split: node %d of cluster %s has this node as a voter, but this "
+               "node has formed its own cluster. To rejoin, move its data directories away (only "
+               "they hold what clients wrote here) and start it. If it was the only voter, restore "
+               "its old metadata. To keep it separate, stop the other cluster and delete "
+               "%s." SPLIT_NOTE,
                node_id, s->cluster_id, n->raft_dir);
     (void)snprintf(note, sizeof note, "%s\n", why.text);
     if (raft_note_write(n->o.env, n->raft_dir, SPLIT_NOTE, note, &failure) != ERR_NONE)
@@ -347,7 +427,7 @@ bool founding_check_cluster(void *ctx, const struct peer_identity *from, bool di
 
     if (n->state == STATE_CLOSING || n->state == STATE_FAILED || (!s->served && !s->formed))
         return true;
-    if (n->state == STATE_OUTSIDE) {
+    if (n->state == STATE_OUTSIDE && (has_other_id(n, s) || !has_other_history(n, s))) {
         if (dialed)
             note_answer(n, from->node_id, s);
         return hear_of_cluster(n, from->node_id, dialed, s);
@@ -360,6 +440,7 @@ bool founding_check_cluster(void *ctx, const struct peer_identity *from, bool di
 
 void founding_sweep(struct raft_node *n)
 {
+    note_identities(n);
     /* A peer that connected before this node had caught up could not be judged then. */
     for (int i = 0; i < n->seen_count && is_only_voter(n); i++) {
         const struct seen_peer *s = &n->seen[i];

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""How clusters form, and that an empty node never splits or takes over one (Q30, Q31).
+"""How clusters form, and that an empty node never splits or takes over one (Q31, Q32).
 
     forming.py --fluxmq build/release/fluxmq [--kafka JARS] [NAME...]
 
@@ -251,6 +251,23 @@ def late_meeting_same_id(scene):
     late_meeting(scene, formatted=True)
 
 
+def observer_of_lost_voter(scene):
+    """a restarted observer does not follow a new cluster that has its old cluster's id"""
+    a, b = scene.make(1, 2)
+    dynamic([a, b], [a])
+    scene.format(a, "--standalone")
+    start(a, b)
+    patiently(lambda: os.path.exists(os.path.join(b.log_dirs[0], "fluxmq-raft.identities")), PATIENCE)
+    b.kill()
+    wipe(a)
+    scene.format(a, "--standalone")
+    start(a)
+    b.start(wait=False)
+    wait_log(b, "another cluster with the same id")
+    wait_exit(a, "the cluster is split")
+    assert_not_founded(b)
+
+
 def formatted_again(scene):
     """--standalone again: with another cluster id it does not serve, with the same it rejoins"""
     a, b, c = grown(scene, dynamic)
@@ -420,7 +437,8 @@ def format_refuses(scene):
 
 
 SCENARIOS = [late_meeting, late_meeting_same_id, founder, formatted_again, initial_controllers,
-             all_first_voters, removed_founder, only_observers, mistyped_list, mistyped_neighbour,
+             all_first_voters, removed_founder, only_observers, observer_of_lost_voter,
+             mistyped_list, mistyped_neighbour,
              standalone, dedicated_controllers, joiner_alone, format_refuses]
 WITH_KAFKA = [initial_controllers, standalone, dedicated_controllers]
 
