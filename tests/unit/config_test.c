@@ -879,6 +879,43 @@ static void voters_are_this_node_alone(void **state)
         assert_refused(refused[i].text, refused[i].why);
 }
 
+#define CONTROLLER_FILE "controller.listener.names=C\ncontroller.quorum.voters=1@localhost:9093\n"
+
+static void a_dedicated_controller_has_the_role_and_no_client_listener(void **state)
+{
+    struct config *c = load_ok(CONTROLLER_FILE "process.roles=controller\nlisteners=C://:9093\n"
+                                               "inter.broker.listener.name=PLAINTEXT");
+
+    (void)state;
+    assert_true(c->controller_only);
+    assert_true(c->hears_peers);
+    config_free(c);
+
+    /* These two have always started a broker, which may hold replicas. */
+    c = load_ok(CONTROLLER_FILE "process.roles=controller\nlisteners=PLAINTEXT://:9092,C://:9093");
+    assert_false(c->controller_only);
+    config_free(c);
+    c = load_ok(CONTROLLER_FILE "process.roles=controller");
+    assert_false(c->controller_only);
+    config_free(c);
+
+    assert_refused(CONTROLLER_FILE "process.roles=broker,controller\nlisteners=C://:9093",
+                   "only a node with process.roles=controller needs none");
+}
+
+static void a_broker_does_not_take_a_local_controller_for_itself(void **state)
+{
+    struct config *c = load_ok("process.roles=broker\nnode.id=2\ncontroller.listener.names=C\n"
+                               "controller.quorum.bootstrap.servers=localhost:9093\n"
+                               "listeners=PLAINTEXT://localhost:9092");
+
+    (void)state;
+    assert_false(c->is_alone);
+    assert_int_equal(c->voter_count, 1);
+    assert_int_equal(c->voters[0].port, 9093);
+    config_free(c);
+}
+
 /* Named by nobody, or given only where others are: it joins them, with or without a listener of
  * its own. */
 static void others_are_joined(void **state)
@@ -1730,6 +1767,8 @@ int main(int argc, char **argv)
         cmocka_unit_test(several_voters),
         cmocka_unit_test(voters_are_this_node_alone),
         cmocka_unit_test(others_are_joined),
+        cmocka_unit_test(a_dedicated_controller_has_the_role_and_no_client_listener),
+        cmocka_unit_test(a_broker_does_not_take_a_local_controller_for_itself),
         cmocka_unit_test(values_get_kafkas_verdict),
         cmocka_unit_test(offset_reset_takes_words_and_durations),
         cmocka_unit_test(peers_come_in_when_clients_fill_the_limit),
