@@ -112,7 +112,9 @@ static int parse(int argc, char **argv, struct arguments *a)
             return usage("unknown option, or its value is missing: ", name.text);
         }
         if (a->override_count == OVERRIDES_MAX)
-            return usage("too many --override", "");
+            return usage("at most 64 --override options are allowed; put the settings into the "
+                         "properties file",
+                         "");
         a->overrides[a->override_count++] = pair;
     }
     if (a->random_uuid)

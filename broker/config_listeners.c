@@ -17,8 +17,6 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#define MAP_MAX 32
-
 enum security_protocol { PLAINTEXT = 0, SSL = 1, SASL_PLAINTEXT = 2, SASL_SSL = 3 };
 
 static const char *const protocol_names[] = {"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"};

@@ -225,7 +225,8 @@ static bool decode(struct request *r, const char **reason)
 
     r->arena.bytes_max = REQUEST_ARENA_BYTES_MAX;
     if (e == ERR_TOO_LARGE)
-        *reason = "the request needs more memory than one request may have";
+        *reason = "the decoded request exceeds 48 MiB or another limit in docs/limits.md; name "
+                  "fewer topics or partitions in it";
     else if (e != ERR_NONE)
         *reason = "the request body cannot be decoded";
     return e == ERR_NONE;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "broker/node.h"
+#include "raft-meta/command.h"
 
 MetaCommand *admin_command(struct request *r)
 {
@@ -36,9 +37,36 @@ struct str admin_message(struct request *r, const char *message)
 
 enum err admin_command_error(const struct request *r)
 {
+    if (r->proposal.err == ERR_TOO_LARGE)
+        return ERR_POLICY_VIOLATION;
     if (r->proposal.err != ERR_NONE)
         return r->proposal.err;
     return (enum err)r->proposal.outcome->error;
+}
+
+/* The state machine refuses too many partitions in Kafka's words, which give no number. Its
+ * outcomes are stored and must be equal on nodes of all releases, so the number is added here. */
+static bool is_partition_limit(const char *message)
+{
+    return message != NULL &&
+           (strcmp(message, "Excessively large number of partitions per request.") == 0 ||
+            strcmp(message, "Unable to perform excessively large batch operation.") == 0);
+}
+
+struct str admin_outcome_message(struct request *r, const MetaItemOutcome *item)
+{
+    const MetaOutcome *whole = r->proposal.outcome;
+    const char *message = item != NULL ? item->message : whole != NULL ? whole->message : NULL;
+
+    if (r->proposal.err == ERR_TOO_LARGE)
+        return request_text(r,
+                            "The request needs more than %d MiB in the metadata log. Send fewer "
+                            "topics, partitions or configs in one request.",
+                            COMMAND_BYTES_MAX >> 20);
+    if (is_partition_limit(message))
+        return request_text(r, "%s One request changes at most %d partitions; send several.",
+                            message, COMMAND_PARTITIONS_MAX);
+    return admin_message(r, message);
 }
 
 static void on_followed(struct message *m)

@@ -21,6 +21,9 @@ struct str admin_message(struct request *r, const char *message);
 MetaCommand *admin_command(struct request *r);
 /* The proposal as a whole: ERR_NONE when there are outcomes per item to look at. */
 enum err admin_command_error(const struct request *r);
+/* The message for an item's outcome, or for the whole proposal if `item` is NULL. If a limit
+ * refused the command, the message names that limit. */
+struct str admin_outcome_message(struct request *r, const MetaItemOutcome *item);
 /* Sends the answer once this node's replicas have followed what the command changed (P8). */
 void admin_send_when_followed(struct request *r);
 

@@ -223,7 +223,7 @@ static void on_altered(struct request *r)
         if (whole == ERR_NONE)
             o = r->proposal.outcome->items[c->item];
         c->err = o != NULL ? (enum err)o->error : whole;
-        c->message = o != NULL ? admin_message(r, o->message) : STR_NULL;
+        c->message = admin_outcome_message(r, o);
     }
     /* The client has waited for long enough. */
     for (; whole == ERR_REQUEST_TIMED_OUT && a->next < a->count; a->next++)

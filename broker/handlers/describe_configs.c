@@ -19,6 +19,12 @@
 /* Of so many the answer is encoded in a millisecond or two. */
 #define FEW_RESOURCES 8
 
+/* Consoles describe all topics in one request, so the response's memory grows with the number of
+ * topics that exist. One topic with configs of its own and their synonyms needs about half of this.
+ */
+#define RESPONSE_BYTES_PER_TOPIC ((size_t)16 << 10)
+#define RESPONSE_TOPICS_MAX      65536
+
 /* What a request keeps while it is answered, in several turns if it asks for much. */
 struct description {
     int32_t next; /* of its resources */
@@ -290,7 +296,10 @@ void handle_describe_configs(struct request *r)
 {
     const struct describe_configs_request *in = r->body;
     struct describe_configs_response *out = request_response(r);
+    int32_t topics = MIN(in->resources.n, image_topic_count(request_image(r)));
 
+    r->arena.bytes_max +=
+        RESPONSE_BYTES_PER_TOPIC * (size_t)MIN(MAX(topics, 0), RESPONSE_TOPICS_MAX);
     r->handler_state = arena_alloc(&r->arena, sizeof(struct description));
     REQUEST_ARRAY(r, out->results, in->resources.n,
                   describe_configs_response_describe_configs_result);

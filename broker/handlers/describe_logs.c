@@ -249,8 +249,11 @@ static void fill_producers(struct request *r, struct replica *replica,
     size_t count = log_producers(replica_log(replica), &views);
 
     if (!CODEC_ARRAY(&r->arena, out->active_producers, (int64_t)count,
-                     describe_producers_response_producer_state))
-        out->error_code = err_to_wire(ERR_UNKNOWN_SERVER_ERROR);
+                     describe_producers_response_producer_state)) {
+        out->error_code = err_to_wire(ERR_POLICY_VIOLATION);
+        out->error_message = STR_LIT("The producers exceed the 64 MiB of one response. Describe "
+                                     "fewer partitions in one request.");
+    }
     for (int32_t i = 0; i < out->active_producers.n; i++)
         out->active_producers.v[i] = (struct describe_producers_response_producer_state){
             .producer_id = views[i].producer_id,

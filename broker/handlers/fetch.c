@@ -906,7 +906,8 @@ void handle_fetch(struct request *r)
     enum err e = fetch_session_begin(r->home->fetch_sessions, &q, request_now_ns(r), &s->context);
 
     if (e == ERR_TOO_LARGE) {
-        request_reject(r, "a fetch of more partitions than one may ask for");
+        _Static_assert(FETCH_SESSION_PARTITIONS_MAX == 200000, "the message names the limit");
+        request_reject(r, "a Fetch request may name at most 200000 partitions");
         return;
     }
     if (e != ERR_NONE) {

@@ -10,6 +10,7 @@
 #include "broker/handlers/metadata_hold.h"
 #include "broker/handlers/target.h"
 #include "broker/node.h"
+#include "raft-meta/command.h"
 #include "protocol/base/hmap.h"
 #include "protocol/own_tags.h"
 #include "raft-meta/fsm.h"
@@ -23,6 +24,10 @@
 #define CLUSTER_OPERATIONS                                                                         \
     0x1FA0 /* CREATE ALTER DESCRIBE CLUSTER_ACTION *_CONFIGS IDEMPOTENT_WRITE */
 #define OPERATIONS_OMITTED INT32_MIN
+
+/* A Metadata response names each partition at most once, so its memory may grow with the cluster.
+ * This much holds a partition with 16 replicas and a topic of its own. */
+#define RESPONSE_BYTES_PER_PARTITION ((size_t)512)
 
 /* ---- brokers ---- */
 
@@ -246,6 +251,7 @@ static bool fill_metadata(struct request *r, const struct image *i)
     const char *listener = request_listener(r)->name;
     int32_t n = 0;
 
+    r->arena.bytes_max += RESPONSE_BYTES_PER_PARTITION * (size_t)image_partition_count(i);
     out->cluster_id = image_cluster_id(i);
     out->controller_id = controller_of(r, i);
     if (in->include_cluster_authorized_operations)
@@ -354,6 +360,9 @@ static MetaCommand *auto_create_command(struct request *r)
     const struct image *i = request_image(r);
     MetaCommand *command = arena_alloc(&r->arena, sizeof *command);
     MetaCreateTopics *create = arena_alloc(&r->arena, sizeof *create);
+    /* A command with too many partitions creates no topic at all. The topics that do not fit are
+     * created when the client asks again. */
+    size_t most = (size_t)(COMMAND_PARTITIONS_MAX / MAX(r->home->config->num_partitions, 1));
 
     if (command == NULL || create == NULL)
         return NULL;
@@ -363,7 +372,7 @@ static MetaCommand *auto_create_command(struct request *r)
     create->default_replication_factor = r->home->config->default_replication_factor;
     create->topics = arena_array(&r->arena, (size_t)in->topics.n + 1, sizeof *create->topics);
     for (int32_t k = 0; k < in->topics.n && create->topics != NULL; k++) {
-        if (!may_create(i, &in->topics.v[k]) || create->n_topics == ADMIN_ITEMS_MAX)
+        if (!may_create(i, &in->topics.v[k]) || create->n_topics == most)
             continue;
         create->topics[create->n_topics] = admin_create_topic(r, in->topics.v[k].name);
         if (create->topics[create->n_topics] != NULL)

@@ -447,8 +447,12 @@ static bool prepare(struct request *r, struct produce *s, struct append *a)
         a->rules =
             make_rules(r, topic_settings_cache_get(r->worker->topic_settings, request_image(r), t));
         a->verdict = arena_alloc(&r->arena, sizeof *a->verdict);
-        if (a->rules == NULL || a->verdict == NULL)
-            e = ERR_TOO_LARGE;
+        if (a->rules == NULL || a->verdict == NULL) {
+            e = ERR_MESSAGE_TOO_LARGE;
+            if (s->acks != 0)
+                a->out->error_message = STR_LIT(
+                    "The request needs more than 64 MiB. Send fewer partitions in one request.");
+        }
     }
     if (e == ERR_INVALID_TOPIC_EXCEPTION && s->acks != 0)
         a->out->error_message =

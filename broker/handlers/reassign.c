@@ -10,6 +10,7 @@
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/target.h"
 #include "broker/node.h"
+#include "raft-meta/command.h"
 
 /* Where each outcome of the command goes. */
 struct place {
@@ -20,6 +21,10 @@ struct place {
 struct places {
     struct place *v;
     int32_t n;
+    int32_t answered; /* the places before this one have their outcomes */
+    /* ElectLeaders: the command, and the items of all places. */
+    MetaCommand *election;
+    MetaElectLeaders__Item **elections;
 };
 
 static struct places *places_new(struct request *r, int64_t count)
@@ -32,17 +37,22 @@ static struct places *places_new(struct request *r, int64_t count)
     return p;
 }
 
-static void fill_places(struct request *r)
+/* The next `count` places get the outcomes of the last command. If that command failed as a whole,
+ * all remaining places get its error. */
+static void fill_places(struct request *r, int32_t count)
 {
-    const struct places *p = r->handler_state;
+    struct places *p = r->handler_state;
     enum err whole = admin_command_error(r);
-    const char *why = r->proposal.outcome != NULL ? r->proposal.outcome->message : NULL;
+    struct str why = admin_outcome_message(r, NULL);
 
-    for (int32_t i = 0; i < p->n; i++) {
+    if (whole != ERR_NONE)
+        count = p->n - p->answered;
+    for (int32_t i = 0; i < count; i++) {
+        const struct place *to = &p->v[p->answered++];
         const MetaItemOutcome *o = whole == ERR_NONE ? r->proposal.outcome->items[i] : NULL;
 
-        *p->v[i].error_code = err_to_wire(o != NULL ? (enum err)o->error : whole);
-        *p->v[i].error_message = admin_message(r, o != NULL ? o->message : why);
+        *to->error_code = err_to_wire(o != NULL ? (enum err)o->error : whole);
+        *to->error_message = o != NULL ? admin_outcome_message(r, o) : why;
     }
 }
 
@@ -63,12 +73,13 @@ static bool keep_id(struct request *r, const struct topic_image *t, ProtobufCBin
 static void on_altered(struct request *r)
 {
     struct alter_partition_reassignments_response *out = r->response;
+    const struct places *p = r->handler_state;
     enum err whole = admin_command_error(r);
 
-    fill_places(r);
+    fill_places(r, p->n);
     out->error_code = err_to_wire(whole);
-    if (whole != ERR_NONE && r->proposal.outcome != NULL)
-        out->error_message = admin_message(r, r->proposal.outcome->message);
+    if (whole != ERR_NONE)
+        out->error_message = admin_outcome_message(r, NULL);
     admin_send_when_followed(r);
 }
 
@@ -235,11 +246,33 @@ static void set_whole_error(struct request *r)
         out->error_code = err_to_wire(admin_command_error(r));
 }
 
+static void elect_next(struct request *r);
+
 static void on_elected(struct request *r)
 {
+    const struct places *p = r->handler_state;
+
     set_whole_error(r);
-    fill_places(r);
-    admin_send_when_followed(r);
+    fill_places(r, (int32_t)p->election->elect_leaders->n_items);
+    if (p->answered < p->n)
+        elect_next(r);
+    else
+        admin_send_when_followed(r);
+}
+
+/* A tool may name every partition of a large cluster. Elections do not depend on each other, so
+ * they go in several commands, which share the request's timeout. */
+static void elect_next(struct request *r)
+{
+    const struct elect_leaders_request *in = r->body;
+    const struct places *p = r->handler_state;
+    MetaElectLeaders *elect = p->election->elect_leaders;
+    int64_t spent_ms = (int64_t)((request_now_ns(r) - r->started_ns) / 1000000);
+
+    elect->items = p->elections + p->answered;
+    elect->n_items = (size_t)MIN(p->n - p->answered, COMMAND_PARTITIONS_MAX);
+    request_propose(r, p->election, (int32_t)MAX(in->timeout_ms - spent_ms, (int64_t)1),
+                    on_elected);
 }
 
 /* All partitions were asked for: the state machine names those that needed it, topic by topic. */
@@ -343,8 +376,12 @@ void handle_elect_leaders(struct request *r)
             return;
         }
     }
-    if (places->n > 0 || elect->all)
-        request_propose(r, command, in->timeout_ms, elect->all ? on_all_elected : on_elected);
+    places->election = command;
+    places->elections = elect->items;
+    if (elect->all)
+        request_propose(r, command, in->timeout_ms, on_all_elected);
+    else if (places->n > 0)
+        elect_next(r);
     else
         request_send(r);
 }

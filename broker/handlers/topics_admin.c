@@ -245,8 +245,8 @@ static void on_topics_created(struct request *r)
         const MetaItemOutcome *o = whole == ERR_NONE ? r->proposal.outcome->items[i] : NULL;
 
         if (o == NULL) {
-            topic_refuse(r, t, whole,
-                         r->proposal.outcome != NULL ? r->proposal.outcome->message : NULL);
+            topic_refuse(r, t, whole, NULL);
+            t->error_message = admin_outcome_message(r, NULL);
             continue;
         }
         topic_refuse(r, t, (enum err)o->error, o->message);
@@ -341,7 +341,7 @@ static void on_topics_deleted(struct request *r)
         const MetaItemOutcome *o = whole == ERR_NONE ? r->proposal.outcome->items[i] : NULL;
 
         t->error_code = err_to_wire(o != NULL ? (enum err)o->error : whole);
-        t->error_message = o != NULL ? admin_message(r, o->message) : STR_NULL;
+        t->error_message = admin_outcome_message(r, o);
         if (o == NULL || o->error != ERR_NONE)
             continue;
         t->name = request_text(r, "%s", o->name);
@@ -509,7 +509,7 @@ static void on_partitions_created(struct request *r)
         const MetaItemOutcome *o = whole == ERR_NONE ? r->proposal.outcome->items[i] : NULL;
 
         t->error_code = err_to_wire(o != NULL ? (enum err)o->error : whole);
-        t->error_message = o != NULL ? admin_message(r, o->message) : STR_NULL;
+        t->error_message = admin_outcome_message(r, o);
     }
     admin_send_when_followed(r);
 }

@@ -187,6 +187,41 @@ static void items_beyond_the_limit_are_refused(void **state)
     assert_int_equal(altered->responses.v[count - 2].error_code, ERR_POLICY_VIOLATION);
 }
 
+static void a_refusal_names_its_limit(void **state)
+{
+    static const struct {
+        enum err err;
+        const char *outcome, *limit;
+    } cases[] = {
+        {ERR_TOO_LARGE, NULL, "4 MiB"},
+        {ERR_NONE, "Excessively large number of partitions per request.", "10000 partitions"},
+    };
+    struct fixture *f = *state;
+
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct create_topics_request *in = fixture_request(f, API_CREATE_TOPICS, 7);
+
+        in->timeout_ms = 1000;
+        assert_true(CODEC_ARRAY(&f->r.arena, in->topics, 1, create_topics_request_creatable_topic));
+        in->topics.v[0].name = STR_LIT("new");
+        handle_create_topics(&f->r);
+        f->r.proposal.err = cases[i].err;
+        if (cases[i].outcome != NULL)
+            f->r.proposal.outcome = outcome_new(ERR_POLICY_VIOLATION, "%s", cases[i].outcome);
+        f->proposed(&f->r);
+
+        const struct create_topics_response *out = f->r.response;
+        struct str message = out->topics.v[0].error_message;
+
+        assert_int_equal(out->topics.v[0].error_code, ERR_POLICY_VIOLATION);
+        assert_true(message.len > 0);
+        assert_non_null(
+            memmem(message.ptr, (size_t)message.len, cases[i].limit, strlen(cases[i].limit)));
+        if (f->r.proposal.outcome != NULL)
+            meta_outcome__free_unpacked(f->r.proposal.outcome, NULL);
+    }
+}
+
 /* Kafka Connect creates its topics anew at each start, and goes on when they exist. */
 static void a_name_is_judged_before_configs(void **state)
 {
@@ -390,6 +425,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         fixture_test(items_beyond_the_limit_are_refused),
+        fixture_test(a_refusal_names_its_limit),
         fixture_test(a_name_is_judged_before_configs),
         fixture_test(commands_hold_canonical_values),
         fixture_test(a_topic_is_described_without_being_made),

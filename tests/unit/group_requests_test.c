@@ -26,7 +26,8 @@ struct fixture {
     struct proposal *held;     /* the one that waits */
     MetaCommand *held_command; /* it may be applied after its proposer has given up */
     int barriers;
-    bool cut_off; /* no barrier ends well */
+    const MetaCommand *proposed; /* by a request, which then waits */
+    bool cut_off;                /* no barrier ends well */
 };
 
 #include "tests/unit/fake_request.h"
@@ -36,8 +37,8 @@ struct fixture {
 void request_propose(struct request *r, MetaCommand *command, int32_t timeout_ms,
                      void (*done)(struct request *r))
 {
-    (void)r, (void)command, (void)timeout_ms, (void)done;
-    fail();
+    (void)timeout_ms, (void)done;
+    fixture_of(r)->proposed = command;
 }
 
 void request_park(struct request *r, uint64_t deadline_ns, void (*resume)(struct request *r))
@@ -657,6 +658,51 @@ static void long_lists_are_made_on_the_pool(void **state)
     assert_int_equal(f->pool_jobs, 3);
 }
 
+/* With the request's own memory nearly used up, the responses about what exists still fit. */
+static void descriptions_grow_with_the_cluster(void **state)
+{
+    struct fixture *f = *state;
+    struct metadata_request *metadata;
+    struct describe_configs_request *configs;
+    const struct metadata_response *listed;
+    const struct describe_configs_response *described;
+
+    assert_int_equal(meta_do(f->m, create_topic("large", 1000, 1)), ERR_NONE);
+    metadata = request(f, API_METADATA, 12);
+    metadata->topics.n = -1;
+    f->r.arena.bytes_max = f->r.arena.bytes_used + 1024;
+    listed = ask(f, handle_metadata);
+    assert_int_equal(listed->topics.v[0].partitions.n, 1000);
+
+    configs = request(f, API_DESCRIBE_CONFIGS, 4);
+    configs->include_synonyms = true;
+    assert_true(CODEC_ARRAY(&f->r.arena, configs->resources, 2,
+                            describe_configs_request_describe_configs_resource));
+    for (int i = 0; i < 2; i++) {
+        configs->resources.v[i].resource_type = CONFIG_TOPIC;
+        configs->resources.v[i].resource_name = str_from(i == 0 ? "t" : "large");
+    }
+    f->r.arena.bytes_max = f->r.arena.bytes_used + 1024;
+    described = ask(f, handle_describe_configs);
+    assert_true(described->results.v[1].configs.n > 20);
+}
+
+/* A command with more partitions than the limit would create no topic, however often it is sent. */
+static void auto_creation_stays_within_one_command(void **state)
+{
+    struct fixture *f = *state;
+    struct metadata_request *in = request(f, API_METADATA, 12);
+
+    f->config->num_partitions = COMMAND_PARTITIONS_MAX / 2;
+    in->allow_auto_topic_creation = true;
+    assert_true(CODEC_ARRAY(&f->r.arena, in->topics, 3, metadata_request_metadata_request_topic));
+    for (int i = 0; i < 3; i++)
+        in->topics.v[i].name = request_text(&f->r, "new%d", i);
+    handle_metadata(&f->r);
+    assert_non_null(f->proposed);
+    assert_int_equal(f->proposed->create_topics->n_topics, 2);
+}
+
 /* Consoles and MirrorMaker 2 ask for all offsets of all groups: more than a client may make up. */
 static void offsets_of_all_groups_are_told(void **state)
 {
@@ -888,6 +934,8 @@ int main(void)
         T(a_dead_node_is_listed_a_moment_longer),
         T(metadata_waits_for_a_lost_leader),
         T(long_lists_are_made_on_the_pool),
+        T(descriptions_grow_with_the_cluster),
+        T(auto_creation_stays_within_one_command),
         T(offsets_of_all_groups_are_told),
         T(large_group_grows_once_the_level_is_raised),
         T(topic_list_goes_with_its_last_member),

@@ -229,6 +229,57 @@ static void all_elections_are_answered_by_topic(void **state)
     assert_int_equal(elected(f)->replica_election_results.n, 0);
 }
 
+/* Names partition 0 of topic "a" `count` times. */
+static void ask_to_elect_many(struct fixture *f, int32_t count)
+{
+    struct elect_leaders_request *in = fixture_request(f, API_ELECT_LEADERS, 2);
+
+    assert_true(
+        CODEC_ARRAY(&f->r.arena, in->topic_partitions, 1, elect_leaders_request_topic_partitions));
+    in->topic_partitions.v[0].topic = STR_LIT("a");
+    assert_true(CODEC_ARRAY_PLAIN(&f->r.arena, in->topic_partitions.v[0].partitions, count));
+    in->topic_partitions.v[0].partitions.v[count - 1] = 1;
+    handle_elect_leaders(&f->r);
+}
+
+static void answer_full_election(struct fixture *f)
+{
+    MetaOutcome *o = outcome_new(ERR_NONE, NULL);
+
+    assert_int_equal(f->command->elect_leaders->n_items, COMMAND_PARTITIONS_MAX);
+    outcome_set_items(o, COMMAND_PARTITIONS_MAX);
+    f->proposals = 0;
+    f->r.proposal.outcome = o;
+    f->proposed(&f->r);
+    expect_end(f, PENDING);
+    meta_outcome__free_unpacked(o, NULL);
+}
+
+static void many_elections_are_several_commands(void **state)
+{
+    const int32_t most = COMMAND_PARTITIONS_MAX;
+    struct fixture *f = *state;
+    const struct elect_leaders_response_partition_result *results;
+
+    ask_to_elect_many(f, most + 1);
+    answer_full_election(f);
+    assert_int_equal(f->command->elect_leaders->n_items, 1);
+    assert_int_equal(f->command->elect_leaders->items[0]->partition, 1);
+    answer(f, ERR_NONE, 1, (const enum err[]){ERR_ELECTION_NOT_NEEDED});
+    results = elected(f)->replica_election_results.v[0].partition_result.v;
+    assert_int_equal(results[most - 1].error_code, ERR_NONE);
+    assert_int_equal(results[most].error_code, ERR_ELECTION_NOT_NEEDED);
+
+    /* After a command has failed, no partition that was not tried is reported as elected. */
+    ask_to_elect_many(f, 2 * most + 1);
+    answer_full_election(f);
+    answer(f, ERR_REQUEST_TIMED_OUT, 0, NULL);
+    results = elected(f)->replica_election_results.v[0].partition_result.v;
+    assert_int_equal(results[most - 1].error_code, ERR_NONE);
+    assert_int_equal(results[most].error_code, ERR_REQUEST_TIMED_OUT);
+    assert_int_equal(results[most + most].error_code, ERR_REQUEST_TIMED_OUT);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -236,6 +287,7 @@ int main(void)
         fixture_test(a_refused_command_is_told_for_each),
         fixture_test(what_moves_is_listed),
         fixture_test(elections_are_answered),
+        fixture_test(many_elections_are_several_commands),
         fixture_test(all_elections_are_answered_by_topic),
     };
 
