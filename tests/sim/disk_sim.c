@@ -6,6 +6,7 @@
 
 #include "protocol/base/hmap.h"
 #include "tests/sim/env_sim.h"
+#include "tests/sim/small_disk.h"
 #include "tests/sim/volume.h"
 
 #define PAGE             VOLUME_PAGE
@@ -41,6 +42,7 @@ struct disk {
     struct fault faults[FAULT_KINDS];
     struct list stalled; /* fibers that wait for the end of a stall */
     bool gone;           /* wiped: its write-back ends */
+    struct small_disk small;
 };
 
 struct handle {
@@ -170,6 +172,7 @@ void disk_set_fault(struct disk *d, const struct disk_fault_options *o)
               o->pattern != NULL ? o->pattern : "all", o->count, (unsigned long long)o->ns / 1000);
     if (o->kind == DISK_FAULT_NONE) {
         memset(d->faults, 0, sizeof d->faults);
+        small_disk_end(&d->small);
         d->volume.hog = 0;
         release_stalled(d);
         return;
@@ -223,6 +226,7 @@ static enum err sim_open(struct env *env, const char *path, unsigned flags, stru
         inode_cut(i, 0);
         inode_give_back(i, 0);
     }
+    i->is_segment = i->is_segment || small_disk_is_segment(path);
     h = xcalloc(1, sizeof *h);
     h->base = (struct file){.ops = &file_sim_ops, .env = env};
     h->inode = i;
@@ -267,6 +271,17 @@ static uint64_t sim_ready_end(const struct file *file)
 }
 
 /* A step above 64 KB shows in the file's size and is mapped, as disk_posix does it. */
+static bool allocate(struct handle *h, uint64_t end)
+{
+    uint64_t before = h->inode->allocated;
+
+    if (!inode_allocate(h->inode, end))
+        return false;
+    if (h->inode->is_segment && h->inode->allocated > before)
+        small_disk_check_reserve(&disk_of(h->base.env)->small, h->path);
+    return true;
+}
+
 static enum err sim_ready(struct file *file, uint64_t end, struct errmsg *why)
 {
     struct handle *h = handle_of(file);
@@ -275,7 +290,7 @@ static enum err sim_ready(struct file *file, uint64_t end, struct errmsg *why)
     if (end <= begin)
         return ERR_NONE;
     wait_for_disk(file->env, "fallocate", METADATA_NS);
-    if (!inode_allocate(h->inode, end))
+    if (!allocate(h, end))
         return no_space(file->env, h->path, why);
     if (end - begin > STEP_UNMAPPED) {
         h->inode->size = MAX(h->inode->size, end);
@@ -303,7 +318,7 @@ static enum err sim_write(struct file *file, uint64_t offset, const void *p, siz
         switch_point(file->env);
     if (h->read_only || hit(d, DISK_FAULT_WRITE_EIO, h->path))
         return io_error(why, "write failed", h->path);
-    if (!inode_allocate(h->inode, offset + size))
+    if (!allocate(h, offset + size))
         return no_space(file->env, h->path, why);
     sim_trace(d->sim, "write %s %llu+%zu", h->path, (unsigned long long)offset, size);
     sim_trace_bytes(d->sim, p, size);
@@ -763,6 +778,7 @@ static enum err sim_space(struct env *env, const char *path, struct disk_space *
     switch_point(env);
     if (volume_find(&d->volume, path) == NULL)
         return not_found(why, "cannot be examined", path);
+    small_disk_observe(&d->small);
     *out = (struct disk_space){.total_bytes = d->volume.total,
                                .free_bytes = volume_free_bytes(&d->volume)};
     return ERR_NONE;
@@ -818,6 +834,26 @@ const struct disk_ops disk_sim_ops = {
 };
 
 /* ---- the disk's own life ---- */
+
+struct small_disk *disk_make_small(struct disk *d, uint64_t usable_bytes)
+{
+    return small_disk_begin(&d->small, &d->volume, usable_bytes) ? &d->small : NULL;
+}
+
+uint64_t disk_preallocated_bytes(struct disk *d)
+{
+    uint64_t bytes = 0;
+
+    list_for_each (n, &d->handles) {
+        const struct handle *h = list_entry(n, struct handle, node);
+
+        /* A deleted segment that is still being read is not preallocation any more. */
+        if (h->inode != NULL && h->inode->is_segment &&
+            volume_find(&d->volume, h->path) == h->inode)
+            bytes += h->ready_end / PAGE * PAGE - MIN(h->size, h->ready_end / PAGE * PAGE);
+    }
+    return bytes;
+}
 
 static void on_write_back(void *arg);
 

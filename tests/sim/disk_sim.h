@@ -15,6 +15,7 @@
 #include "tests/sim/machine.h"
 
 struct disk;
+struct small_disk;
 
 extern const struct disk_ops disk_sim_ops;
 
@@ -28,6 +29,10 @@ void disk_on_crash(struct disk *d);
 /* After that: what was not durable is, or is not. */
 void disk_on_power_failure(struct disk *d);
 void disk_set_fault(struct disk *d, const struct disk_fault_options *o);
+/* See small_disk_begin(); NULL if it refuses. DISK_FAULT_NONE gives the disk its size back. */
+struct small_disk *disk_make_small(struct disk *d, uint64_t usable_bytes);
+/* What the open segments have allocated beyond their records, without partly filled pages. */
+uint64_t disk_preallocated_bytes(struct disk *d);
 bool disk_flip_bit(struct disk *d, const char *pattern, char what[256]);
 
 /* For sendfile: exactly `size` bytes as the file holds them now; false when it has fewer. */

@@ -35,8 +35,9 @@ struct inode {
     int live;        /* names and open files */
     int kept;        /* durable names, journals */
     bool is_dir;
-    bool locked; /* by a process */
-    bool failed; /* a write-back failed, and no sync has told so yet */
+    bool is_segment; /* it was opened under the name of a partition's segment */
+    bool locked;     /* by a process */
+    bool failed;     /* a write-back failed, and no sync has told so yet */
     /* a file */
     uint8_t **chunks; /* NULL: zeros */
     bool is_small;    /* as most are: it has one chunk, and of that only the first page */
