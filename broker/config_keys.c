@@ -340,7 +340,8 @@ const struct config_key config_broker_keys[] = {
              "How long a broker tries to report a failed directory before it stops."),
     WORKS("log.dir.reserve.bytes", LONG, "-1", "[-1,]", NULL, OURS,
           "Space of each log directory's file system that records may not use, so that the quorum, "
-          "checkpoints and deletion go on when the disk is full; -1 is 5 % of it, at most 1 GiB."),
+          "checkpoints and deletion go on when the disk is full; -1 is 5 % of it, at most 1 GiB. "
+          "The reserve is larger where the quorum needs more (docs/disk-space.md)."),
     WORKS("log.dirs", LIST, NULL, "", NULL, 0,
           "Directories that hold the data, separated by commas; new partitions go to the one with "
           "the fewest. Unset, log.dir counts."),
