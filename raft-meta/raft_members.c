@@ -116,8 +116,9 @@ static bool remember(struct raft_node *n, const struct voter *voters, int count)
     bool same, keeps;
 
     for (int i = 0; i < count; i++)
-        size += (size_t)snprintf(text + size, 300, "%d@%s:%d\n", voters[i].node_id, voters[i].host,
-                                 voters[i].port);
+        if (restore_may_note(n, &voters[i]))
+            size += (size_t)snprintf(text + size, 300, "%d@%s:%d\n", voters[i].node_id,
+                                     voters[i].host, voters[i].port);
     same = raft_note_read(n->o.env, n->raft_dir, "voters", &old, &why) == ERR_NONE &&
            strcmp(old, text) == 0;
     keeps = !same && old != NULL && n->state != STATE_READY && !lists_note(voters, count, old);

@@ -137,7 +137,7 @@ struct raft_node {
     uint64_t leader_view_term, view_told_ns;
 
     struct feed *feed;
-    struct restore *restore; /* NULL: no restore is under way */
+    struct restore *restore; /* NULL: no address is avoided */
 
     /* raft_members.c */
     struct voter advertised; /* where the others reach this node; port 0: nowhere */
@@ -312,6 +312,12 @@ MUST_USE enum err restore_init(struct raft_node *n, struct errmsg *why);
 void restore_free(struct raft_node *n);
 /* transport_options.may_dial */
 bool restore_may_dial(void *ctx, const struct voter *v);
+/* Whether that address may go into the note of the voters. */
+bool restore_may_note(struct raft_node *n, const struct voter *v);
+/* Removes the original's addresses from what the peers are told. */
+void restore_hide_addresses(const struct raft_node *n, struct peer_state *s);
+void restore_on_state(struct raft_node *n, const struct peer_identity *from,
+                      const struct peer_state *s);
 /* Call it before proposals_pump(): its commands must precede every registration. */
 void restore_update(struct raft_node *n);
 

@@ -520,6 +520,7 @@ static void fill_state(const struct raft_node *n, struct peer_state *s)
 {
     fill_configuration(n, s);
     founding_fill_state(n, s);
+    restore_hide_addresses(n, s);
 }
 
 void quorum_update(struct raft_node *n)
@@ -824,6 +825,7 @@ static void on_state(void *ctx, const struct peer_identity *from, const struct p
     s->heard = true;
     s->who = *from;
     s->state = *state;
+    restore_on_state(n, from, state);
     consider(n);
 }
 

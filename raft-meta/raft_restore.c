@@ -5,15 +5,17 @@
  *
  *  1. A restore begins when the configuration names none of the addresses that the last run noted
  *     in `fluxmq-raft.voters`. Those addresses are kept in `fluxmq-raft.restore` until it ends.
- *  2. During a restore the node does not dial those addresses.
+ *  2. During a restore the node neither dials those addresses nor tells its peers of them.
  *  3. If it leads the quorum during a restore, its first commands replace those addresses and fence
  *     the original's brokers. Followers fetch only from leaders, and Metadata omits fenced brokers,
  *     so neither a replica nor a client of the copy is sent to the original.
  *  4. The restore ends when this process's registration is in the image. The registration follows
  *     the commands of rule 3 in the log, so the image names only the copy by then.
+ *  5. A later start may load a snapshot from before the restore. So the addresses stay in
+ *     `fluxmq-raft.restored`, and rule 2 holds at each start until the node has caught up.
  *
- * If the new addresses are only other names for the running cluster, the node registers there, and
- * the restore ends without effect.
+ * The new addresses may be only other names for the running cluster. A voter then reports an old
+ * address as its own, which ends the restore without effect.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,21 +24,27 @@
 #include "raft-meta/raft_files.h"
 #include "raft-meta/raft_node_internal.h"
 
-#define RESTORE_NOTE "restore"
-#define RETRY_NS     200000000u
+#define RESTORE_NOTE      "restore"
+#define RESTORED_NOTE     "restored"
+#define BOOTSTRAP_NOTE    "bootstrap" /* controller.quorum.bootstrap.servers of the last run */
+#define LINE_BYTES_MAX    300
+#define INHERIT_BYTES_MAX (32 << 10) /* of the addresses that earlier restores have left */
+#define RETRY_NS          200000000u
 
+/* Each text consists of lines of NODE@HOST:PORT. */
 struct restore {
-    char *original;     /* lines of NODE@HOST:PORT */
+    char *original;     /* the addresses to avoid */
+    char *last_known;   /* rule 5: except for these. NULL: the restore has not ended yet */
     raft_term led_term; /* in which rule 3 was carried out; 0: none */
     uint64_t retry_ns;  /* after a refused command, when to try again */
 };
 
 static bool names_address(const char *note, const struct voter *v)
 {
-    char text[sizeof v->host + 16];
+    char text[LINE_BYTES_MAX];
 
     (void)snprintf(text, sizeof text, "@%s:%d\n", v->host, v->port);
-    return strstr(note, text) != NULL;
+    return note != NULL && strstr(note, text) != NULL;
 }
 
 static bool names_node(const char *note, int32_t node_id)
@@ -47,73 +55,174 @@ static bool names_node(const char *note, int32_t node_id)
     return strncmp(note, text + 1, size - 1) == 0 || strstr(note, text) != NULL;
 }
 
-/* Rule 1. A list whose nodes have all left the quorum is out of date, and begins no restore. */
-static bool has_moved(const struct raft_node *n, const char *note)
+/* Returns NULL if the note is missing. A damaged one counts as missing, as the note of the voters
+ * does when the node looks for addresses to dial. Any other error is left in `e`. */
+static char *read_note(const struct raft_node *n, const char *name, enum err *e, struct errmsg *why)
 {
-    bool is_noted = names_node(note, n->o.node_id), moved = false;
+    char *text = NULL;
 
-    for (int i = 0; i < n->voter_count; i++) {
-        const struct voter *v = &n->voters[i];
-
-        if (names_address(note, v))
-            return false;
-        moved = moved || names_node(note, v->node_id) || (v->node_id == VOTER_ANY && is_noted);
-    }
-    return moved && !(is_noted && names_address(note, &n->advertised));
+    if (*e == ERR_NONE)
+        *e = raft_note_read(n->o.env, n->raft_dir, name, &text, why);
+    if (*e == ERR_NOT_FOUND || *e == ERR_CORRUPT)
+        *e = ERR_NONE;
+    return text;
 }
 
-static enum err begin_if_moved(struct raft_node *n, char **original, struct errmsg *why)
+/* ---- rule 1 ---- */
+
+/* In a formatted directory, `voters` are the initial voters, which were copied with it. */
+static bool voters_are_stored(const struct raft_node *n)
 {
-    /* A damaged note is ignored here, as it is when the node looks for addresses to dial. */
-    if (raft_note_read(n->o.env, n->raft_dir, "voters", original, why) != ERR_NONE)
-        return ERR_NOT_FOUND;
+    return n->o.directory_id_was_chosen || n->bootstrap_server_count > 0;
+}
 
-    enum err e = has_moved(n, *original)
-                     ? raft_note_write(n->o.env, n->raft_dir, RESTORE_NOTE, *original, why)
-                     : ERR_NOT_FOUND;
+static int configured(const struct raft_node *n, const struct voter **out)
+{
+    *out = voters_are_stored(n) ? n->bootstrap_servers : n->voters;
+    return voters_are_stored(n) ? n->bootstrap_server_count : n->voter_count;
+}
 
-    if (e != ERR_NONE)
-        free(*original);
-    return e;
+/* A voter has moved if its own address is new as well. An observer's own address is not noted, and
+ * its list may just be out of date: so the list must name a known voter, or must have changed. */
+static bool has_moved(const struct raft_node *n, const char *voters, const char *bootstrap)
+{
+    const struct voter *list;
+    int count = configured(n, &list);
+    bool list_is_new = false;
+
+    for (int i = 0; i < count; i++) {
+        if (names_address(voters, &list[i]) || names_address(bootstrap, &list[i]))
+            return false;
+        list_is_new =
+            list_is_new || (list[i].node_id == VOTER_ANY ? bootstrap != NULL
+                                                         : names_node(voters, list[i].node_id));
+    }
+    return names_node(voters, n->o.node_id) ? !names_address(voters, &n->advertised) : list_is_new;
+}
+
+static void note_bootstrap_servers(const struct raft_node *n, const char *noted)
+{
+    char text[QUORUM_VOTERS_MAX * LINE_BYTES_MAX] = "";
+    const struct voter *list;
+    int count = configured(n, &list);
+    struct errmsg why;
+    size_t size = 0;
+
+    for (int i = 0; i < count && list[i].node_id == VOTER_ANY; i++)
+        size +=
+            (size_t)snprintf(text + size, LINE_BYTES_MAX, "@%s:%d\n", list[i].host, list[i].port);
+    if (strcmp(text, noted != NULL ? noted : "") != 0 &&
+        raft_note_write(n->o.env, n->raft_dir, BOOTSTRAP_NOTE, text, &why) != ERR_NONE)
+        log_warn(n->o.logger, "raft", "%s", why.text);
+}
+
+/* The original of a copy may itself be a restored copy. */
+static char *join_addresses(const char *voters, const char *earlier)
+{
+    if (earlier == NULL || strlen(earlier) > INHERIT_BYTES_MAX)
+        earlier = "";
+
+    size_t size = strlen(voters) + strlen(earlier) + 1;
+    char *text = xmalloc(size);
+
+    (void)snprintf(text, size, "%s%s", voters, earlier);
+    return text;
+}
+
+/* Takes over both texts. */
+static void avoid(struct raft_node *n, char *original, char *last_known)
+{
+    n->restore = xcalloc(1, sizeof *n->restore);
+    n->restore->original = original;
+    n->restore->last_known = last_known;
+    if (!voters_are_stored(n))
+        return;
+    /* The initial voters' addresses are the original's. */
+    n->voters[0] = n->advertised;
+    n->voter_count = 1;
+    for (int i = 0; i < n->bootstrap_server_count; i++) {
+        n->voters[i] = n->bootstrap_servers[i];
+        n->voter_count = i + 1;
+    }
 }
 
 enum err restore_init(struct raft_node *n, struct errmsg *why)
 {
-    char *original;
-    enum err e = raft_note_read(n->o.env, n->raft_dir, RESTORE_NOTE, &original, why);
+    enum err e = ERR_NONE;
+    char *voters = read_note(n, "voters", &e, why);
+    char *bootstrap = read_note(n, BOOTSTRAP_NOTE, &e, why);
+    char *original = read_note(n, RESTORE_NOTE, &e, why);
+    char *earlier = read_note(n, RESTORED_NOTE, &e, why);
 
-    if (e == ERR_NOT_FOUND || e == ERR_CORRUPT)
-        e = begin_if_moved(n, &original, why);
-    if (e != ERR_NONE)
-        return e == ERR_NOT_FOUND ? ERR_NONE : e;
-    n->restore = xcalloc(1, sizeof *n->restore);
-    n->restore->original = original;
-    log_info(n->o.logger, "raft",
-             "the configuration names none of the voter addresses that this node used before. It "
-             "starts as part of a restored copy and does not contact the old addresses. To join "
-             "the cluster that runs there, name one of its voters in the configuration");
-    return ERR_NONE;
+    if (e == ERR_NONE && voters != NULL && has_moved(n, voters, bootstrap)) {
+        char *all = join_addresses(voters, original != NULL ? original : earlier);
+
+        free(original);
+        original = all;
+        e = raft_note_write(n->o.env, n->raft_dir, RESTORE_NOTE, original, why);
+    }
+    if (e == ERR_NONE)
+        note_bootstrap_servers(n, bootstrap);
+    if (e == ERR_NONE && original != NULL) {
+        log_info(n->o.logger, "raft",
+                 "the configuration names none of the voter addresses that this node used before. "
+                 "It starts as part of a restored copy and does not contact the old addresses. To "
+                 "join the cluster that runs there, name one of its voters in the configuration");
+        avoid(n, xstrdup(original), NULL);
+    } else if (e == ERR_NONE && earlier != NULL) {
+        avoid(n, xstrdup(earlier), xstrdup(voters != NULL ? voters : ""));
+    }
+    free(voters);
+    free(bootstrap);
+    free(original);
+    free(earlier);
+    return e;
 }
 
 void restore_free(struct raft_node *n)
 {
-    if (n->restore != NULL)
-        free(n->restore->original);
+    if (n->restore == NULL)
+        return;
+    free(n->restore->original);
+    free(n->restore->last_known);
     free(n->restore);
     n->restore = NULL;
 }
 
+/* ---- rule 2 ---- */
+
 bool restore_may_dial(void *ctx, const struct voter *v)
 {
     const struct raft_node *n = ctx;
+    const struct voter *list;
+    int count = configured(n, &list);
 
-    if (n->restore == NULL || !names_address(n->restore->original, v))
+    if (n->restore == NULL || !names_address(n->restore->original, v) ||
+        names_address(n->restore->last_known, v))
         return true;
-    for (int i = 0; i < n->voter_count; i++) {
-        if (n->voters[i].port == v->port && strcmp(n->voters[i].host, v->host) == 0)
+    for (int i = 0; i < count; i++) {
+        if (list[i].port == v->port && strcmp(list[i].host, v->host) == 0)
             return true;
     }
     return false;
+}
+
+/* Rule 5 trusts the note of the voters, so an old snapshot's addresses must stay out of it. */
+bool restore_may_note(struct raft_node *n, const struct voter *v)
+{
+    return n->restore == NULL || n->restore->last_known == NULL || restore_may_dial(n, v);
+}
+
+void restore_hide_addresses(const struct raft_node *n, struct peer_state *s)
+{
+    for (int i = 0; n->restore != NULL && i < s->known_count; i++) {
+        struct voter *address = &s->known[i].address;
+
+        if (!restore_may_dial((void *)(uintptr_t)n, address)) {
+            memset(address->host, 0, sizeof address->host);
+            address->port = 0;
+        }
+    }
 }
 
 /* ---- rule 3 ---- */
@@ -203,15 +312,52 @@ static void take_over(struct raft_node *n)
     fence_originals(n, false);
 }
 
-static void finish(struct raft_node *n)
+/* ---- rules 4 and 5 ---- */
+
+static void stop_avoiding(struct raft_node *n)
+{
+    restore_free(n);
+    n->dialed_epoch = UINT64_MAX; /* the addresses to dial are chosen again */
+    node_post_pump(n);
+}
+
+/* If a note cannot be changed, the next start continues the restore, which does no harm. */
+static void finish(struct raft_node *n, bool was_copy)
 {
     struct errmsg why;
 
-    if (raft_note_remove(n->o.env, n->raft_dir, RESTORE_NOTE, &why) != ERR_NONE)
+    if ((was_copy && raft_note_write(n->o.env, n->raft_dir, RESTORED_NOTE, n->restore->original,
+                                     &why) != ERR_NONE) ||
+        raft_note_remove(n->o.env, n->raft_dir, RESTORE_NOTE, &why) != ERR_NONE)
         log_warn(n->o.logger, "raft", "%s", why.text);
-    restore_free(n);
-    n->dialed_epoch = UINT64_MAX; /* the addresses to dial are chosen again */
-    log_info(n->o.logger, "raft", "this node has registered at its new addresses");
+    log_info(n->o.logger, "raft", "%s",
+             was_copy ? "this node has registered at its new addresses"
+                      : "the configured addresses lead to the cluster that this node was part of, "
+                        "so this start is not a restore");
+    stop_avoiding(n);
+}
+
+void restore_on_state(struct raft_node *n, const struct peer_identity *from,
+                      const struct peer_state *s)
+{
+    const struct peer_identity *dialed = transport_peer(n->transport, from->node_id);
+
+    /* The original may dial us: only the process at a configured address counts. */
+    if (n->restore == NULL || n->restore->last_known != NULL || dialed == NULL ||
+        !uuid_eq(&dialed->incarnation, &from->incarnation))
+        return;
+
+    /* An older release tells no addresses, and would never carry out rule 3. */
+    bool is_original = s->formed && !s->served && s->cluster_id[0] != 0;
+
+    for (int i = 0; i < s->known_count; i++) {
+        const struct voter *address = &s->known[i].address;
+
+        is_original =
+            is_original || (address->node_id == from->node_id && !restore_may_dial(n, address));
+    }
+    if (is_original)
+        finish(n, false);
 }
 
 void restore_update(struct raft_node *n)
@@ -221,8 +367,10 @@ void restore_update(struct raft_node *n)
 
     const struct broker_image *own = image_broker(n->image, n->o.node_id);
 
-    if (own != NULL && uuid_eq(&own->incarnation, &n->o.incarnation))
-        finish(n);
+    if (n->restore->last_known != NULL)
+        stop_avoiding(n);
+    else if (own != NULL && uuid_eq(&own->incarnation, &n->o.incarnation))
+        finish(n, true);
     else if (node_leads(n) && n->restore->led_term != n->raft.current_term &&
              node_now_ns(n) >= n->restore->retry_ns)
         take_over(n);
