@@ -4,7 +4,7 @@
 What real nodes said to each other while the cluster formed is captured on the wire. For the given
 minutes strangers then send the nodes random bytes, frames that are cut short, too long, changed or
 of no known type, what was captured (whole, or from its middle on), introductions under another
-cluster.secret; and on the clients' port Fetch in the name of a broker, without its token (KINDS).
+cluster.secret or with the legacy handshake; and on the clients' port Fetch in the name of a broker, without its token (KINDS).
 
 What must hold: each is refused, with the reason that belongs to it, and told to the log once per
 peer and reason; no node ends; the quorum has the same leader, term and last entry as before; the
@@ -12,8 +12,6 @@ clients wait no longer than GAP_S. At last both followers stand still while stra
 comes next in their names, under every broker epoch that there may be: nothing is acknowledged.
 """
 
-import hashlib
-import hmac
 import os
 import random
 import re
@@ -28,8 +26,9 @@ from collections import Counter, defaultdict
 import trial
 from trial import check, checks, netns, now, say, wire
 
-MAGIC, HEADER = 0xF10C4D51, 16
-HELLO, PROOF, REFUSAL, STATE = 1, 2, 3, 5
+import peer_wire  # importing trial has put tests/support on the path
+from peer_wire import HEADER, HELLO, PROOF, REFUSAL, STATE, frame, frames
+
 HELLO_MAX = 4096
 STRANGER = 7  # the node id that is claimed
 QUIET_S, GAP_S = 20.0, 1.0
@@ -39,35 +38,7 @@ NOT_THE_LEADER = {6, 75}
 REFUSED = "fluxmq_peer_refused_total"
 
 
-# ---------------------------------------------------------------- frames (raft-meta/peer_frame.h)
-
-
-def frame(kind, payload, length=None):
-    head = struct.pack(">IHHI", MAGIC, kind, 0, len(payload) if length is None else length)
-    return head + struct.pack(">I", wire.crc32c(head + payload)) + payload
-
-
-def frames(data):
-    """-> [(type, the whole frame)], but for one that is cut off"""
-    out = []
-    while len(data) >= HEADER:
-        magic, kind, _, length, _ = struct.unpack_from(">IHHII", data)
-        if magic != MAGIC or len(data) < HEADER + length:
-            break
-        out.append((kind, data[:HEADER + length]))
-        data = data[HEADER + length:]
-    return out
-
-
-def hello(cluster_id):
-    w = wire.Writer(True).i16(1).string(cluster_id).i32(STRANGER).raw(os.urandom(32))
-    return w.i64(0).blob(os.urandom(32)).tags().bytes()
-
-
-def proof(secret, mine, theirs):
-    text = b"fluxmq peer, dialer\0" + struct.pack(">I", len(mine)) + mine + theirs
-    mac = hmac.new(secret.encode(), text, hashlib.sha256).digest()
-    return wire.Writer(True).blob(mac).tags().bytes()
+# ---------------------------------------------------------------- what real nodes say
 
 
 class Capture(threading.Thread):
@@ -155,6 +126,10 @@ class Strangers:
         at = rng.randrange(HEADER, HEADER + 80)  # in the hello
         return said[:at] + bytes([said[at] ^ 1 << rng.randrange(8)]) + said[at + 1:], "checksum"
 
+    def legacy(self, *_):
+        hello = peer_wire.hello(self.cluster_id, STRANGER, os.urandom(16))
+        return frame(HELLO, hello), "handshake of an older release"
+
     def replayed(self, _, said):
         return said, "has another cluster.secret"
 
@@ -167,7 +142,7 @@ class Strangers:
         return b"".join(after[rng.randrange(len(after)):]), "unknown or not yet allowed"
 
     KINDS = (random_bytes, cut_short, too_long, no_type, changed, replayed, replayed_elsewhere,
-             replayed_middle)
+             replayed_middle, legacy)
 
     def answer(self, s):
         """What comes until the end: the reason of a refusal, "closed", or what else there was."""
@@ -208,17 +183,17 @@ class Strangers:
 
     def other_secret(self, _):
         node = self.t.nodes[1]
-        mine = hello(self.cluster_id)
+        handshake = peer_wire.Dialer(self.secret, self.cluster_id, STRANGER, os.urandom(16))
         with self.connect(node) as s:
-            s.sendall(frame(HELLO, mine))
+            s.sendall(frame(HELLO, handshake.hello))
             data = b""
-            while len(frames(data)) < 2:
+            while not frames(data):
                 more = s.recv(65536)
                 if not more:
                     self.note("other_secret", "its hello", "closed")
                     return
                 data += more
-            s.sendall(frame(PROOF, proof(self.secret, mine, frames(data)[0][1][HEADER:])))
+            s.sendall(frame(PROOF, handshake.proof(frames(data)[0][1][HEADER:])))
             self.note("other_secret", "has another cluster.secret", self.answer(s))
 
     def posing(self, rng):
