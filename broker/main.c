@@ -172,7 +172,7 @@ static int usage(const char *what)
 static int add_override(struct arguments *a, const char *pair)
 {
     if (a->override_count == OVERRIDES_MAX)
-        return usage("too many --override");
+        return usage("at most 256 --override options and flags are allowed");
     a->overrides[a->override_count++] = pair;
     return EXIT_OK;
 }
@@ -200,7 +200,7 @@ static int take_flag(struct arguments *a, const char *flag, const char *value)
         return -usage(why.text);
     if (text[0] != '\0') {
         if (a->made_count == OVERRIDES_MAX)
-            return -usage("too many flags");
+            return -usage("at most 256 flags are allowed");
         a->made[a->made_count] = xstrdup(text);
         if (add_override(a, a->made[a->made_count++]) != EXIT_OK)
             return -EXIT_USAGE;
