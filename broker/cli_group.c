@@ -507,7 +507,9 @@ static int parse(int argc, char **argv, struct group_command *g)
         } else if ((value = cli_option(argc, argv, i, "--bootstrap", &used)) != NULL ||
                    (value = cli_option(argc, argv, i, "--bootstrap-server", &used)) != NULL) {
             if (!cli_addresses_parse(&g->addresses, value))
-                return usage("--bootstrap: expected HOST:PORT[,HOST:PORT...], found ", value);
+                return usage("--bootstrap: expected HOST:PORT[,HOST:PORT...] with at most 256 "
+                             "addresses, found ",
+                             value);
         } else if (argv[i][0] != '-' && str_is_null(g->group)) {
             g->group = str_from(argv[i]);
         } else {

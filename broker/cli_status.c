@@ -553,7 +553,9 @@ static int parse(int argc, char **argv, struct gathering *g, int32_t *limit, boo
         } else if ((value = cli_option(argc, argv, i, "--bootstrap", &used)) != NULL ||
                    (value = cli_option(argc, argv, i, "--bootstrap-server", &used)) != NULL) {
             if (!cli_addresses_parse(&g->addresses, value))
-                return usage("--bootstrap: expected HOST:PORT[,HOST:PORT...], found ", value);
+                return usage("--bootstrap: expected HOST:PORT[,HOST:PORT...] with at most 256 "
+                             "addresses, found ",
+                             value);
         } else {
             return usage("no option ", argv[i]);
         }

@@ -6,6 +6,7 @@
 
 #include "raft-meta/fsm.h"
 #include "raft-meta/image_edit.h"
+#include "raft-meta/session.h"
 #include "raft-meta/snapshot.h"
 
 /* ---- answering ---- */
@@ -82,6 +83,13 @@ static bool makes_image_grow(const MetaCommand *c)
 /* A snapshot that is larger than any reader takes would be the end of the cluster. */
 static MetaOutcome *size_refusal(const struct packing *k, const MetaCommand *c)
 {
+    /* The controller could not detect the failure of a node that has no session. */
+    if (c->body_case == META_COMMAND__BODY_REGISTER_BROKER &&
+        image_broker_count(k->o.image) >= SESSIONS_MAX &&
+        image_broker(k->o.image, c->register_broker->node) == NULL)
+        return outcome_new(ERR_POLICY_VIOLATION,
+                           "A cluster has at most %d nodes. Unregister one that is gone",
+                           SESSIONS_MAX);
     if (k->o.snapshot_bytes < SNAPSHOT_BYTES_MAX / 4 * 3 || !makes_image_grow(c))
         return NULL;
     return outcome_new(ERR_POLICY_VIOLATION,

@@ -27,7 +27,7 @@
 #include "raft-meta/image.h"
 #include "raft-meta/raft_transport.h"
 
-#define SESSIONS_MAX     1024 /* nodes; the others have none and are never judged */
+#define SESSIONS_MAX     1024 /* nodes; packing.c refuses to register more */
 #define SESSION_LAG_NS   10000000000ull
 #define EVIDENCE_REST_NS 30000000000ull
 

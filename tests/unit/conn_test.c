@@ -936,7 +936,7 @@ static void a_request_leaves_room_for_its_answer(void **state)
     struct iobuf *frame =
         iobuf_new(sizeof head + 6 + topics * topic_bytes + partitions * partition_bytes);
     uint8_t *p = iobuf_bytes(frame);
-    const char *reason = NULL;
+    struct refusal reason;
     struct request *r;
 
     memcpy(p, head, sizeof head);

@@ -2,6 +2,7 @@
 #include "meta_fixture.h"
 
 #include "raft-meta/packing.h"
+#include "raft-meta/session.h"
 
 static int setup(void **state)
 {
@@ -235,6 +236,53 @@ static void nothing_is_placed_behind_a_fence(void **state)
     packing_deinit(&k);
 }
 
+static void note_refusal(void *ctx, struct submission *s, enum err e, MetaOutcome *o)
+{
+    (void)e;
+    *(int *)ctx = o->error;
+    meta_outcome__free_unpacked(o, NULL);
+    submission_free(s);
+}
+
+/* Returns the error with which the leader refuses the node's registration. */
+static int registration_error(struct meta *m, int32_t node)
+{
+    MetaCommand *c = register_broker(node, 2);
+    int error = ERR_NONE;
+    struct packing k;
+
+    packing_init(&k, &(struct packing_options){.node_id = 1,
+                                               .image = m->image,
+                                               .controller = &m->controller,
+                                               .room = ROOM_ENOUGH,
+                                               .answer = note_refusal,
+                                               .ctx = &error});
+    assert_true(packing_add(&k, submission_new(c, NULL, 1)));
+    if (error == ERR_NONE)
+        submission_free(list_entry(list_pop_front(&k.packed), struct submission, node));
+    packing_deinit(&k);
+    meta_command__free_unpacked(c, NULL);
+    return error;
+}
+
+static void no_more_nodes_register_than_have_sessions(void **state)
+{
+    struct meta *m = *state;
+
+    for (int32_t node = image_broker_count(m->image) + 1; node <= SESSIONS_MAX; node++) {
+        struct image *i = image_edit(m->image);
+        struct broker_image another = *image_broker(i, 1);
+
+        assert_int_equal(registration_error(m, node), ERR_NONE);
+        another.id = node;
+        image_put_broker(i, &another);
+        image_unref(m->image);
+        m->image = i;
+    }
+    assert_int_equal(registration_error(m, SESSIONS_MAX + 1), ERR_POLICY_VIOLATION);
+    assert_int_equal(registration_error(m, SESSIONS_MAX), ERR_NONE); /* a restart */
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -246,6 +294,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(leaders_go_home, setup, teardown),
         cmocka_unit_test_setup_teardown(whoever_lives_leads_once_it_may, setup, teardown),
         cmocka_unit_test_setup_teardown(nothing_is_placed_behind_a_fence, setup, teardown),
+        cmocka_unit_test_setup_teardown(no_more_nodes_register_than_have_sessions, setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
