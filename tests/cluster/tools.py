@@ -206,7 +206,6 @@ CASES = [
          "--create --topic c --replica-assignment 7"),
     case("topics create compacted", "topics", "--create --topic compacted --config "
          "cleanup.policy=compact"),
-    case("topics create internal", "topics", "--create --topic __share_group_state"),
     case("topics create metadata", "topics", "--create --topic __cluster_metadata"),
     case("topics list", "topics", "--list"),
     case("topics list exclude-internal", "topics", "--list --exclude-internal"),
@@ -341,6 +340,8 @@ CASES = [
     case("topics delete all", "topics", "--delete --topic .*"),
     case("topics list after delete", "topics", "--list"),
     *GROUP_CASES,
+    # Last, because only Apache Kafka creates it.
+    case("topics create internal", "topics", "--create --topic __share_group_state"),
 ]
 
 
@@ -693,7 +694,7 @@ def compare(results, golden, differences):
 def check_apis(broker, results):
     """What is advertised against kafka-4.4.0-apis.txt. -> (checks passed, [complaint])"""
     with broker.connect() as conn:
-        keys, supported, finalized = wire.api_versions_full(conn)
+        keys, supported, finalized = wire.api_versions_full(conn, version=4)
     passed, complaints, seen = 0, [], set()
     with open(APIS) as f:
         entries = [line.split() for line in f if line.strip() and not line.startswith("#")]
