@@ -93,17 +93,19 @@ static void on_accept(void *ctx, struct stream *s)
     struct worker *w = n->workers[0];
 
     const struct image *image = worker_image(w);
+    int64_t max =
+        connection_limits_max(n->config, image, a->listener, n->private->options.descriptors);
+    int64_t max_per_ip = config_number(n->config, image, "max.connections.per.ip");
 
-    if (!connection_limits_open(
-            &n->connections, stream_peer_host(s),
-            connection_limits_max(n->config, image, a->listener, n->private->options.descriptors),
-            config_number(n->config, image, "max.connections.per.ip"))) {
+    if (!connection_limits_open(&n->connections, stream_peer_host(s), max, max_per_ip)) {
         counter_add(&w->metrics.connections_rejected, 1);
         if (worker_first_offence(w, stream_peer_host(s), "max.connections"))
-            log_warn(n->logger, "conn",
-                     "%s: closing: max.connections, max.connections.per.ip or what the descriptor "
-                     "limit allows is reached (told once for this peer)",
-                     stream_peer(s));
+            log_warn(
+                n->logger, "conn",
+                "%s: closing: too many connections; listener %s accepts %lld in all "
+                "(max.connections, or what the descriptor limit allows) and %lld from one host "
+                "(max.connections.per.ip, unless overridden) (told once for this peer)",
+                stream_peer(s), a->listener->name, (long long)max, (long long)max_per_ip);
         stream_close(s);
         return;
     }

@@ -146,6 +146,34 @@ static void add_leaders(struct request *r, struct produce *s)
     out->node_endpoints.n = n;
 }
 
+/* With acks=0, closing the connection is the only sign of an error that the client gets. */
+static void log_silent_failure(struct request *r)
+{
+    const struct produce_response *out = r->response;
+
+    for (int32_t t = 0; r->conn != NULL && t < out->responses.n; t++) {
+        const struct produce_response_topic_produce_response *topic = &out->responses.v[t];
+
+        for (int32_t p = 0; p < topic->partition_responses.n; p++) {
+            int16_t error = topic->partition_responses.v[p].error_code;
+            char id[UUID_TEXT_SIZE];
+
+            if (error == ERR_NONE)
+                continue;
+            if (!worker_first_offence(r->worker, request_peer_host(r), err_name(error)))
+                return;
+            uuid_format(&topic->topic_id, id);
+            log_info(r->home->logger, "conn",
+                     "%s: closing: Produce v%d with acks=0 from client \"%.*s\" failed for %.*s-%d "
+                     "with %s (told once for this peer)",
+                     request_peer(r), r->version, STR_ARG(r->client_id),
+                     STR_ARG(topic->name.len > 0 ? topic->name : str_from(id)),
+                     topic->partition_responses.v[p].index, err_name(error));
+            return;
+        }
+    }
+}
+
 static void finish(struct request *r)
 {
     struct produce *s = produce_of(r);
@@ -156,6 +184,8 @@ static void finish(struct request *r)
     if (failed)
         counter_add(&r->worker->metrics.failed_produce_requests, 1);
     if (s->acks == 0) {
+        if (failed)
+            log_silent_failure(r);
         request_finish_silent(r, failed);
         return;
     }

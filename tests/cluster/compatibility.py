@@ -113,10 +113,16 @@ def odd_members(broker):
     with broker.connect("client\x1b") as conn:
         conn.send(wire.FETCH, 2, b"")
         check(conn.sock.recv(1) == b"", "Fetch v2 closes the connection")
+    with broker.connect("silent") as conn:
+        batch = wire.encode_batch([(None, b"x", ())])
+        conn.send(wire.PRODUCE, 9, wire.produce_body([("missing", [(3, batch)])], acks=0))
+        check(conn.sock.recv(1) == b"", "a Produce with acks=0 that fails closes the connection")
     with open(broker.log_path, encoding="utf-8") as f:
         messages = [json.loads(line)["message"] for line in f if line.startswith("{")]
     check(any('Fetch v2 from client "client\x1b"' in m for m in messages),
           "the JSON log names the request", messages[-3:])
+    check(any('"silent" failed for missing-3 with UNKNOWN_TOPIC_OR_PARTITION' in m for m in messages),
+          "the log names the partition and the error", messages[-3:])
 
 
 def dump_to_terminal(broker, conn):
