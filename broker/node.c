@@ -213,9 +213,12 @@ static void join_when_loaded(struct node *n)
 static void report_metadata(struct node *n)
 {
     struct image *i = image_slot_acquire(&n->images);
+    struct cluster_counts counts;
 
+    cluster_count(i, n->config->node_id, &counts);
     log_info(n->logger, "node", "cluster metadata: %d topics, %" PRId64 " partitions, %d brokers",
-             image_topic_count(i), image_partition_count(i), image_broker_count(i));
+             image_topic_count(i), image_partition_count(i),
+             (int)(counts.active_brokers + counts.fenced_brokers));
     image_unref(i);
 }
 
