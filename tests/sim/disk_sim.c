@@ -906,6 +906,11 @@ struct disk *disk_new(struct sim *s, int machine, int64_t bytes, uint64_t sync_n
     return d;
 }
 
+struct volume *disk_volume(struct disk *d)
+{
+    return &d->volume;
+}
+
 void disk_make_directory(struct disk *d, const char *path)
 {
     char name[VOLUME_NAME_SIZE];

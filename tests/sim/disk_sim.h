@@ -15,6 +15,7 @@
 #include "tests/sim/machine.h"
 
 struct disk;
+struct volume;
 struct small_disk;
 
 extern const struct disk_ops disk_sim_ops;
@@ -22,6 +23,7 @@ extern const struct disk_ops disk_sim_ops;
 /* A sync takes up to `sync_ns_max`. */
 struct disk *disk_new(struct sim *s, int machine, int64_t bytes, uint64_t sync_ns_max);
 void disk_free(struct disk *d);
+struct volume *disk_volume(struct disk *d);
 /* A directory of the operator's, durable: "/data". */
 void disk_make_directory(struct disk *d, const char *path);
 /* The process that used it is gone: its locks and open files are not any more. */

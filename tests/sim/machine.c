@@ -41,6 +41,7 @@ struct machine {
     struct machine_options o;
     char name[16];
     char own[OWN_OVERRIDES][192];
+    char cloned[2][192]; /* machine_clone(): what replaces the node id and the voters */
     const char *overrides[OVERRIDES_MAX];
     int override_count;
     char log_dirs[48], founding_wait[48];
@@ -266,6 +267,34 @@ struct machine *machine_new(struct sim *s, const struct machine_options *o)
         add_override(m, o->overrides[i]);
     make_disk(m);
     return m;
+}
+
+struct machine *machine_clone(const struct machine *m, int number, int voters_first)
+{
+    struct machine_options o = m->o;
+
+    o.number = number;
+    o.ballots = NULL; /* a copy is not bound by the original's votes */
+
+    struct machine *clone = machine_new(m->sim, &o);
+    char *voters = clone->cloned[1];
+    size_t used = (size_t)snprintf(voters, sizeof clone->cloned[1], "controller.quorum.voters=");
+
+    for (int i = 1; i <= o.voters; i++)
+        used += (size_t)snprintf(voters + used, sizeof clone->cloned[1] - used, "%s%d@m%d:%d",
+                                 i > 1 ? "," : "", i, i == m->o.number ? number : voters_first + i,
+                                 QUORUM_PORT);
+    CHECK(used < sizeof clone->cloned[1]);
+    (void)snprintf(clone->cloned[0], sizeof clone->cloned[0], "node.id=%d", m->o.number);
+    add_override(clone, clone->cloned[0]);
+    add_override(clone, voters);
+    memcpy(clone->log_dirs, m->log_dirs, sizeof clone->log_dirs);
+    return clone;
+}
+
+struct disk *machine_disk(const struct machine *m)
+{
+    return m->disk;
 }
 
 /* ---- which CRC-32C: the linker sends every call of crc32c() here (CMakeLists.txt) ---- */

@@ -14,6 +14,7 @@
 #include "tests/sim/sim.h"
 
 struct ballots;
+struct disk;
 struct machine;
 
 struct machine_options {
@@ -31,6 +32,10 @@ struct machine_options {
 };
 
 struct machine *machine_new(struct sim *s, const struct machine_options *o);
+/* A machine of that number with an empty disk, whose file is that of `m` with other addresses: it
+ * has each other voter N on machine `voters_first` + N. */
+struct machine *machine_clone(const struct machine *m, int number, int voters_first);
+struct disk *machine_disk(const struct machine *m);
 int machine_number(const struct machine *m);
 int machine_port(const struct machine *m); /* of the client listener */
 

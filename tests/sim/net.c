@@ -87,7 +87,7 @@ struct net {
     struct sim *sim;
     uint64_t latency_ns; /* typical, of this run */
     size_t window_bytes;
-    bool cut[MACHINES_MAX][MACHINES_MAX];
+    bool cut[MACHINES_MAX][MACHINES_MAX], dialed[MACHINES_MAX][MACHINES_MAX];
     uint64_t slow_ns[MACHINES_MAX][MACHINES_MAX];
     bool refuses[MACHINES_MAX], off[MACHINES_MAX];
     struct list connections, listeners, processes;
@@ -678,6 +678,7 @@ struct net_attempt *net_attempt(struct net *n, struct process *p, int machine, i
     a->refs = 1;
     a->from = process_machine(p);
     a->to = machine;
+    n->dialed[a->from][a->to] = true;
     a->port = port;
     a->deadline = deadline;
     a->done = done;
@@ -734,6 +735,11 @@ void net_cut(struct net *n, int from, int to, bool cut)
     n->cut[from][to] = cut;
     if (!cut)
         resume_stalled(n);
+}
+
+bool net_has_dialed(const struct net *n, int from, int to)
+{
+    return n->dialed[from][to];
 }
 
 bool net_is_cut(const struct net *n, int from, int to)

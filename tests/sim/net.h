@@ -35,6 +35,9 @@ void net_slow(struct net *n, int from, int to, uint64_t extra_ns);
 /* New connections to this machine are refused (its process is there and answers nothing). */
 void net_refuse(struct net *n, int machine, bool refuse);
 
+/* Whether the machine `from` has ever tried to connect to `to`. */
+bool net_has_dialed(const struct net *n, int from, int to);
+
 /* ---- clients: blocking, each call on a fiber ---- */
 
 /* ERR_CLOSED: refused or reset; ERR_TIMED_OUT at the deadline. */

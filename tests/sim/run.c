@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "tests/sim/client.h"
+#include "tests/sim/copies.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/oracle_group.h"
 #include "tests/sim/raft_disk_sim.h"
@@ -544,6 +545,8 @@ static void serve(struct run *r, struct client *c)
         await_cluster(r, watch_is_whole, CONVERGE_NS);
         if (has_founder(&r->plan))
             replace_founder(r);
+        if (run_has(r, EXTRA_COPIES))
+            copies_try_twin(r);
         if (run_has(r, EXTRA_ONE_DOWN))
             serve_without_one(r, c);
     }
@@ -571,6 +574,8 @@ static void drive(void *arg)
     client_close(&c);
     start_clients(r);
     faults_begin(r->faults, sim_now(r->sim) + r->plan.faults_ns);
+    if (run_has(r, EXTRA_COPIES))
+        copies_begin(r, sim_now(r->sim) + r->plan.faults_ns);
     while (!faults_are_over(r->faults))
         fiber_sleep(r->sim, SIM_MS(20));
     end = sim_now(r->sim);
