@@ -26,7 +26,8 @@
  * `.retired`, the raft id that was given up, and `.cutting`, from which index on the log is being
  * cut: while it is there nobody relies on what begins behind that index, be it what was to go or
  * what was stored since; a start ends the cut. (Older software left a `.cut`, which promises less:
- * nobody heeds it.) Text, with its CRC-32C in the last line.
+ * nobody heeds it.) raft_founding.c adds `.split` and `.identities`. Text, with its CRC-32C in the
+ * last line.
  *
  * Thread: any, while nobody writes the files.
  */

@@ -192,7 +192,7 @@ static int add_unless_dialed(struct voter *out, int count, const struct voter *v
     return count;
 }
 
-/* Q30: a configured node is dialed even when it no longer votes. If an empty machine replaces it,
+/* Q31: a configured node is dialed even when it no longer votes. If an empty machine replaces it,
  * that machine's file lets it found a cluster, and only our call tells it that there is one. */
 int members_add_configured(const struct raft_node *n, struct voter out[TRANSPORT_ADDRESSES_MAX],
                            int count)
