@@ -294,7 +294,7 @@ class ClusterPowerFail:
                           for n in self.nodes)
         for n in self.nodes:
             n.broker.properties = {"node.id": n.number, "controller.quorum.voters": voters,
-                                   "cluster.secret": "not-so-secret"}
+                                   "cluster.secret": "not-so-secret-but-long"}
         self.writers = [Writer(self, t, i) for t in CLUSTER_TOPICS for i in range(CLUSTER_PARTITIONS)]
         self.failures, self.lost, self.longest_s, self.over = [], 0, 0.0, False
 

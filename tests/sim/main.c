@@ -88,6 +88,8 @@ static const char *const expected_later[] = {
     "written with one node down",
     "observers from the start",
     "founder replaced",
+    "a restored copy serves",
+    "a twin of a node gives up",
     "election: unclean",
     "answer left unread",
     "not enough replicas after the append",
