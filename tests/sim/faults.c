@@ -3,7 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/disk_sim.h"
 #include "tests/sim/net.h"
+#include "tests/sim/small_disk.h"
 #include "tests/sim/watch.h"
 
 #define READY_WITHIN_NS    SIM_S(60)
@@ -432,6 +434,43 @@ static void disk_fault(struct faults *f, int node, enum fault_kind kind)
     down_and_up(f, node, next_stop(f));
 }
 
+/* The disk shrinks until little is left above the reserve, and the clients' records take the rest.
+ * The node may be restarted meanwhile. Unlike with FAULT_DISK_FULL, the quorum must not notice. */
+static void fill_with_records(struct faults *f, int node)
+{
+    static const struct disk_fault_options none = {.kind = DISK_FAULT_NONE};
+    struct machine *m = machine_at(f, node);
+    uint64_t until = sim_now(sim_of(f)) + SIM_S(3) + SIM_MS(below(f, 5000));
+    uint64_t restart_ns = chance(f, 0.3) ? until - SIM_MS(below(f, 3000)) : UINT64_MAX;
+    int shortages = machine_quorum_shortages(m);
+    struct small_disk *small = NULL;
+
+    if (machine_is_ready(m) && !f->patients[node].eio && small_disk_may_begin(machine_node(m)))
+        small = disk_make_small(machine_disk(m), UINT64_C(16384) << below(f, 6));
+    if (small == NULL)
+        return;
+    began(f, FAULT_RECORDS_FILL);
+    oracle_disk_failing(f->run->oracle, node);
+    while (sim_now(sim_of(f)) < until && machine_exit_code(m) < 0) {
+        fiber_sleep(sim_of(f), SIM_MS(50));
+        if (sim_now(sim_of(f)) >= restart_ns && machine_exit_code(m) < 0) {
+            restart_ns = UINT64_MAX;
+            down_and_up(f, node, next_stop(f));
+            f->patients[node].changing = is_cluster(f);
+            oracle_disk_failing(f->run->oracle, node);
+        }
+        /* A paused node releases nothing, and nor does a log that went offline for damage. */
+        small_disk_check_node(small, machine_is_ready(m) ? machine_node(m) : NULL,
+                              disk_preallocated_bytes(machine_disk(m)),
+                              f->in_force == 1 &&
+                                  (f->run->plan.faults & (1u << FAULT_BIT_FLIP)) == 0);
+    }
+    sim_checked(sim_of(f), "P10");
+    if (machine_quorum_shortages(m) != shortages)
+        sim_violation(sim_of(f), "P10", "records left the quorum of node %d no space", node);
+    machine_set_disk_fault(m, &none);
+}
+
 /* ---- what surrounds it ---- */
 
 static int client_count(const struct faults *f)
@@ -811,6 +850,9 @@ static void machine_fault(struct faults *f, int node, enum fault_kind kind)
         break;
     case FAULT_POWER_TWICE:
         down_twice(f, node);
+        break;
+    case FAULT_RECORDS_FILL:
+        fill_with_records(f, node);
         break;
     case FAULT_TOGETHER:
         began(f, kind);

@@ -53,6 +53,7 @@ struct machine {
     bool stopped_cleanly; /* with that code */
     uint64_t exit_ns;
     char exit_reason[512];
+    int quorum_shortages;
 };
 
 /* What software says that does not know the newest level yet. */
@@ -72,6 +73,9 @@ static void to_trace(void *ctx, const char *line, size_t size)
 {
     struct machine *m = machine_of_incarnation(ctx);
 
+    static const char shortage[] = "metadata changes are refused";
+
+    m->quorum_shortages += memmem(line, size, shortage, sizeof shortage - 1) != NULL;
     sim_trace(m->sim, "log %.*s", (int)(size > 0 ? size - 1 : 0), line);
 }
 
@@ -445,6 +449,16 @@ void machine_set_wall_skew_ms(struct machine *m, int64_t skew)
 {
     sim_trace(m->sim, "%s: wall clock is off by %lld ms", m->name, (long long)skew);
     m->skew_ms = skew;
+}
+
+struct disk *machine_disk(const struct machine *m)
+{
+    return m->disk;
+}
+
+int machine_quorum_shortages(const struct machine *m)
+{
+    return m->quorum_shortages;
 }
 
 void machine_set_disk_fault(struct machine *m, const struct disk_fault_options *o)

@@ -80,6 +80,7 @@ static const char *const expected_later[] = {
     "voter added",
     "voter removed",
     "cluster upgraded",
+    "small disk filled by records",
     "joined a group",
     "offset committed",
     "committed offset deleted",
@@ -103,7 +104,7 @@ static const char *const checked_of_clusters[] = {
     "H40",  "H48a", "H48b", "H48c", "H48d", "H48i", "H48j",
     "H48k", "H48m", "H48p", "P3",   "Q31",  "R2",   "R6",
 };
-static const char *const checked_later[] = {"G1", "G2", "G3", "P6"};
+static const char *const checked_later[] = {"B1", "B2", "G1", "G2", "G3", "P6"};
 
 struct total {
     char what[72];

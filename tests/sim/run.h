@@ -78,7 +78,8 @@ const char *workload_name(enum workload w);
     X(WIPE, "machine replaced by an empty one")                                                    \
     X(DIRECTORY, "one of two log directories lost") /* where it is drawn each node has two */      \
     X(NAME_EIO, "EIO on names")                     /* from here on with any number of nodes */    \
-    X(DESCRIPTORS, "too many open files")
+    X(DESCRIPTORS, "too many open files")                                                          \
+    X(RECORDS_FILL, "records fill a small disk")
 
 enum fault_kind {
 #define FAULT_ENUM_(name, text) FAULT_##name,
