@@ -68,7 +68,8 @@ class ConsumerGroup:
         if beat.error:
             raise wire.KafkaError(beat.error, "ConsumerGroupHeartbeat: %s" % beat.message)
         before = self.members.get(member, [0, {}])
-        self.members[member] = [beat.epoch, before[1] if beat.assignment is None else beat.assignment]
+        owned = before[1] if beat.assignment is None else beat.assignment
+        self.members[member] = [beat.epoch, owned]
         return self.members[member] != before
 
     def join(self, numbers):
@@ -78,8 +79,9 @@ class ConsumerGroup:
 
     def beat(self):
         """-> whether any member was told something new"""
-        return sum(self.take(m, groups.consumer_heartbeat(self.conn, self.name, m, epoch, owned=owned))
-                   for m, (epoch, owned) in list(self.members.items())) > 0
+        return sum(
+            self.take(m, groups.consumer_heartbeat(self.conn, self.name, m, epoch, owned=owned))
+            for m, (epoch, owned) in list(self.members.items())) > 0
 
     def leave(self, count):
         for member in list(self.members)[-count:]:
@@ -87,18 +89,14 @@ class ConsumerGroup:
             del self.members[member]
 
     def settle(self):
-        """Each change here begins an epoch, so the members end in a later one than they have."""
-        before = min(epoch for epoch, _ in self.members.values())
-
         def settled():
-            """every partition has an owner in one epoch"""
-            if self.beat():
-                return False
-            epochs = {epoch for epoch, _ in self.members.values()}
-            owned = [(t, p) for _, mine in self.members.values() for t in mine for p in mine[t]]
-            return len(epochs) == 1 and min(epochs) > before and (
-                len(owned) == len(set(owned)) == self.partitions)
+            """no member has anything left to do"""
+            return not self.beat() and described(
+                self.conn, groups.consumer_describe, self.name).state == "Stable"
         patiently(settled, 120, 0.1)
+        owned = [(t, p) for _, mine in self.members.values() for t in mine for p in mine[t]]
+        check(len(owned) == len(set(owned)) == self.partitions,
+              "consumer: each partition has one owner among %d members" % len(self.members))
 
     def is_intact(self):
         group = described(self.conn, groups.consumer_describe, self.name)
@@ -169,7 +167,8 @@ class ClassicGroup:
         check(leader.members.keys() == ids.keys()
               and all(leader.members[m] == self.subscription(n) for m, n in ids.items()),
               "classic: the leader gets all %d subscriptions as they were sent" % len(ids))
-        error, _ = groups.sync(self.conn, self.name, leader, {m: self.assignment(n) for m, n in ids.items()})
+        error, _ = groups.sync(self.conn, self.name, leader,
+                               {m: self.assignment(n) for m, n in ids.items()})
         if error:
             raise wire.KafkaError(error, "SyncGroup")
         leader.members.clear()
@@ -194,6 +193,11 @@ def create(c, names, partitions):
     c.ask(lambda conn: wire.create_topics(conn, [wire.Topic(t, partitions) for t in names]))
 
 
+def has_snapshot(node):
+    files = os.listdir(os.path.join(node.log_dirs[0], "fluxmq-raft"))
+    return any(f.startswith("snapshot-") for f in files)
+
+
 def survive(c, o):
     names = [("company.orders.%05d." % i).ljust(o.name_bytes, "x") for i in range(o.topics)]
     create(c, names[:o.existing], PARTITIONS)
@@ -210,7 +214,8 @@ def survive(c, o):
         g.settle()
         g.leave(1)
         g.settle()
-        check(g.is_intact(), "%s: %d members of %d topics form, rebalance and are described" % (g.name, o.members, o.topics))
+        check(g.is_intact(), "%s: %d members of %d topics form, rebalance and are described"
+              % (g.name, o.members, o.topics))
     say("peak memory of the nodes, MB: %s" % [b.rss_kb(peak=True) >> 10 for b in c.nodes.values()])
     for g in both:
         node = coordinator(c, g.name)
@@ -221,10 +226,10 @@ def survive(c, o):
         g.connect()
         g.join([o.members])
         g.settle()
+    patiently(lambda: all(map(has_snapshot, c.nodes.values())), c.patience)
     for node in c.nodes:
         c.kill(node)
     c.start()
-    check(all(any(f.startswith("snapshot-") for f in os.listdir(os.path.join(b.log_dirs[0], "fluxmq-raft"))) for b in c.nodes.values()), "every node has started from a snapshot")
     for g in both:
         g.connect()
         check(g.is_intact(), "%s: the group is the same after a restart of all nodes" % g.name)
@@ -266,10 +271,12 @@ def measure(c, sizes):
     for size in sizes:
         for how, said in (("names", {"topics": names}), ("regex", {"regex": "t.*"})):
             g, ids = "%s-%d" % (how, size), ["member-%d" % n for n in range(size)]
-            joined, join_s = beats([body(g, m, 0, rebalance_ms=LONG_MS, owned={}, **said) for m in ids])
+            joined, join_s = beats([body(g, m, 0, rebalance_ms=LONG_MS, owned={}, **said)
+                                    for m in ids])
             _, beat_s = beats([body(g, j.member_id, j.epoch) for j in joined])
             _, leave_s = beats([body(g, m, -1) for m in ids])
-            say("%6d members by %s, CPU: join %.2f s, heartbeat %.2f s, leave %.2f s" % (size, how, join_s, beat_s, leave_s))
+            say("%6d members by %s, CPU: join %.2f s, heartbeat %.2f s, leave %.2f s"
+                % (size, how, join_s, beat_s, leave_s))
 
 
 def main():

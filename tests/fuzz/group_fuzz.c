@@ -99,6 +99,8 @@ static void live(const struct image *i, struct group_table *t)
         h.epoch = CONSUMER_EPOCH_LEAVE;
         (void)!group_on_consumer_heartbeat(&g, &h, i, 1, &out, &a);
     }
+    if (group_said_bytes(&g) % 2 == 1) /* either stored form is written */
+        group_widen(&g);
     (void)group_settle(&g, i, 1, &out);
     for (int turn = 0; turn < 3 && group_next_ns(&g) != UINT64_MAX; turn++) {
         classic_output_reset(&out);
