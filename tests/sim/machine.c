@@ -451,11 +451,6 @@ void machine_set_wall_skew_ms(struct machine *m, int64_t skew)
     m->skew_ms = skew;
 }
 
-struct disk *machine_disk(const struct machine *m)
-{
-    return m->disk;
-}
-
 int machine_quorum_shortages(const struct machine *m)
 {
     return m->quorum_shortages;

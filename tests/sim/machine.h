@@ -103,7 +103,6 @@ struct disk_fault_options {
     uint64_t ns;
 };
 void machine_set_disk_fault(struct machine *m, const struct disk_fault_options *o);
-struct disk *machine_disk(const struct machine *m);
 /* How often its quorum has logged that it refuses metadata changes for lack of space. */
 int machine_quorum_shortages(const struct machine *m);
 /* Flips a bit in the durable image of a random file that matches, while the node is down. Writes
