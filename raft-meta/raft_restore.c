@@ -21,6 +21,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/mutant.h"
 #include "raft-meta/raft_files.h"
 #include "raft-meta/raft_node_internal.h"
 
@@ -169,7 +170,7 @@ enum err restore_init(struct raft_node *n, struct errmsg *why)
                  "It starts as part of a restored copy and does not contact the old addresses. To "
                  "join the cluster that runs there, name one of its voters in the configuration");
         avoid(n, xstrdup(original), NULL);
-    } else if (e == ERR_NONE && earlier != NULL) {
+    } else if (e == ERR_NONE && earlier != NULL && !MUTANT(63)) {
         avoid(n, xstrdup(earlier), xstrdup(voters != NULL ? voters : ""));
     }
     free(voters);
@@ -198,7 +199,7 @@ bool restore_may_dial(void *ctx, const struct voter *v)
     int count = configured(n, &list);
 
     if (n->restore == NULL || !names_address(n->restore->original, v) ||
-        names_address(n->restore->last_known, v))
+        names_address(n->restore->last_known, v) || MUTANT(60))
         return true;
     for (int i = 0; i < count; i++) {
         if (list[i].port == v->port && strcmp(list[i].host, v->host) == 0)
@@ -288,7 +289,8 @@ static void fence_originals(struct raft_node *n, bool started)
         MetaFenceBroker fence = META_FENCE_BROKER__INIT;
         MetaCommand c = META_COMMAND__INIT;
 
-        if (b->fenced || (caller != NULL && uuid_eq(&caller->incarnation, &b->incarnation)) ||
+        if (b->fenced || MUTANT(62) ||
+            (caller != NULL && uuid_eq(&caller->incarnation, &b->incarnation)) ||
             started != (caller != NULL || b->id == n->o.node_id))
             continue;
         fence.node = b->id;

@@ -8,6 +8,7 @@
 
 #include "protocol/api.h"
 #include "protocol/base/hmap.h"
+#include "protocol/base/mutant.h"
 #include "raft-meta/peer_handshake.h"
 #include "raft-meta/raft_wire.h"
 
@@ -533,7 +534,7 @@ static bool is_same_process(const struct peer_identity *a, const struct peer_ide
 static bool are_twins(const struct peer_identity *a, const struct peer_identity *b)
 {
     return a->node_id == b->node_id && uuid_eq(&a->directory_id, &b->directory_id) &&
-           !uuid_eq(&a->incarnation, &b->incarnation);
+           !uuid_eq(&a->incarnation, &b->incarnation) && !MUTANT(61);
 }
 
 /* Of two twins, the member is the one that answers at the node's known address. If neither does,

@@ -49,6 +49,11 @@
     X(36, "n=3,w=2005", "a new coordinator forgets who has to give up what")                       \
     X(37, "n=3,w=2001,f=180010", "a commit that could not be stored is acknowledged")              \
     X(40, "n=3,w=2005,f=1800", "commands carry the leader's wall clock")                           \
+    X(60, "n=3,e=200", "a restored copy dials the addresses in its stored metadata")               \
+    X(61, "n=3,e=200", "a twin takes the place of a connected node")                               \
+    X(62, "n=3,e=208", "a restored copy leaves the original's brokers unfenced")                   \
+    X(63, "n=3,w=47,f=1000001,e=200",                                                              \
+      "a restored copy forgets the original when it has registered")                               \
     X(140, "n=3,w=2001,f=0", "a group's state carries the time of the last command")
 
 #ifdef FLUXMQ_MUTANTS
