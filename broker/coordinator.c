@@ -119,6 +119,23 @@ static bool coordinates(const struct coordinator *c, const struct image *i, int3
 
 /* ---- answers leave ---- */
 
+/* On the pool. */
+static bool finish_listing(struct request *r, const struct image *i)
+{
+    struct group_call *call = r->handler_state;
+
+    (void)i;
+    return group_listing_finish(&call->listing, &r->arena);
+}
+
+void group_send(struct group_call *call)
+{
+    if (call->listing.large)
+        request_send_made(call->request, finish_listing);
+    else
+        request_send(call->request);
+}
+
 static void on_send(struct request *r)
 {
     struct group_call *call = r->handler_state;
@@ -127,10 +144,8 @@ static void on_send(struct request *r)
         request_overflow(r);
     else if (call->next != NULL)
         call->next(r);
-    else if (call->large)
-        request_send_large(r);
     else
-        request_send(r);
+        group_send(call);
 }
 
 static void send_now(struct group_call *call)
@@ -217,8 +232,8 @@ void group_allow_listing(struct group_call *call, struct live_group *g)
 
     if (bytes <= LISTING_BYTES_SMALL)
         return;
-    call->request->arena.bytes_max += 2 * bytes; /* each text is padded */
-    call->large = true;
+    call->request->arena.bytes_max += 2 * bytes; /* for the pieces, and for the whole */
+    call->listing.large = true;
 }
 
 bool group_allow_description(struct group_call *call, struct live_group *g)

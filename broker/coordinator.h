@@ -18,6 +18,7 @@
 #define FLUXMQ_BROKER_COORDINATOR_H
 
 #include "broker/group_batch.h"
+#include "broker/group_listing.h"
 #include "broker/request.h"
 #include "raft-meta/group.h"
 
@@ -60,12 +61,15 @@ struct group_call {
     int32_t epoch;
     uint64_t arrived, due; /* what had been decided before it came, and before its answer */
     bool confirm, overflow;
-    bool large; /* the answer is encoded on the pool */
+    struct group_listing listing;
 };
 
 /* To the group's worker, if this node coordinates it: else it is refused. Empty ids are for
  * commits alone, as in Kafka: the handlers see to it. */
 void coordinator_ask(struct group_call *call);
+
+/* Sends the answer of a call that has a next(), on the request's worker. */
+void group_send(struct group_call *call);
 
 /* Calls visit() for every group that lives here, each on its owner, then next() on the request's
  * worker. */

@@ -951,8 +951,8 @@ const struct classic_member *classic_member_next(const struct group_classic *g,
     return n != &g->members.head ? &list_entry(n, const struct member, node)->pub : NULL;
 }
 
-static const struct classic_protocol *chosen_protocol(const struct group_classic *g,
-                                                      const struct classic_member *m)
+const struct classic_protocol *classic_protocol_of(const struct group_classic *g,
+                                                   const struct classic_member *m)
 {
     static const struct classic_protocol none;
 
@@ -961,12 +961,6 @@ static const struct classic_protocol *chosen_protocol(const struct group_classic
             return &m->protocols[i];
     }
     return &none;
-}
-
-bool classic_metadata(const struct group_classic *g, const struct classic_member *m,
-                      struct arena *a, struct bytes *out)
-{
-    return protocol_metadata(chosen_protocol(g, m), a, out);
 }
 
 size_t classic_assignment_bytes(const struct group_classic *g)
@@ -994,7 +988,7 @@ static void learn_topics(struct group_classic *g)
     g->reads_all = false;
     list_for_each (n, &g->members) {
         const struct topic_list *l =
-            chosen_protocol(g, &list_entry(n, struct member, node)->pub)->topics;
+            classic_protocol_of(g, &list_entry(n, struct member, node)->pub)->topics;
 
         if (l == NULL) {
             g->reads_all = true;

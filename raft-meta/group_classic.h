@@ -146,9 +146,9 @@ int32_t classic_member_count(const struct group_classic *g);
 /* In the order in which they came; NULL to start; NULL ends. */
 const struct classic_member *classic_member_next(const struct group_classic *g,
                                                  const struct classic_member *after);
-/* A copy of what the member said for the group's protocol. False: the arena's budget is used up. */
-MUST_USE bool classic_metadata(const struct group_classic *g, const struct classic_member *m,
-                               struct arena *a, struct bytes *out);
+/* What the member said for the group's protocol; an empty one while none is chosen. */
+const struct classic_protocol *classic_protocol_of(const struct group_classic *g,
+                                                   const struct classic_member *m);
 /* What the members' assignments take together. */
 size_t classic_assignment_bytes(const struct group_classic *g);
 /* Whether it may read the topic: false only when the group's subscriptions are known [expiry]. */

@@ -1233,7 +1233,7 @@ static bool take_over(struct group_consumer *g, const struct group_classic *from
     struct arena a;
 
     arena_init(&a, SUBSCRIPTION_BYTES_MAX);
-    if (classic_metadata(from, c, &a, &metadata) &&
+    if (protocol_metadata(classic_protocol_of(from, c), &a, &metadata) &&
         consumer_subscription_read(metadata, i, &a, &said) &&
         consumer_assignment_read(c->assignment, i, &assigned)) {
         m = member_new(g, &(struct consumer_member){

@@ -270,7 +270,7 @@ static bool fill_joined(struct group_call *call, struct live_group *live,
 
         if (!arena_str(m, p->id, &to->member_id) ||
             !arena_str(m, p->instance_id, &to->group_instance_id) ||
-            !classic_metadata(g, p, m, &to->metadata))
+            !group_listing_add(&call->listing, m, classic_protocol_of(g, p), &to->metadata))
             return false;
     }
     return true;

@@ -182,10 +182,7 @@ static void ask_next(struct request *r)
         }
         s->call.refuse(r, ERR_INVALID_GROUP_ID);
     }
-    if (s->call.large)
-        request_send_large(r);
-    else
-        request_send(r);
+    group_send(&s->call);
 }
 
 int32_t group_asked_at(const struct request *r)
@@ -244,7 +241,8 @@ static bool describe_members(struct request *r, const struct group_classic *g,
             !arena_str(&r->arena, str_is_null(m->client_id) ? STR_EMPTY : m->client_id,
                        &to->client_id) ||
             !arena_str(&r->arena, m->client_host, &to->client_host) ||
-            (stable && !classic_metadata(g, m, &r->arena, &to->member_metadata)) ||
+            (stable && !group_listing_add(&series_of(r)->call.listing, &r->arena,
+                                          classic_protocol_of(g, m), &to->member_metadata)) ||
             !group_copy_bytes(&r->arena, m->assignment, &to->member_assignment))
             return false;
     }
