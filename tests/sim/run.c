@@ -210,7 +210,7 @@ void plan_draw(struct plan *p, uint64_t seed)
 
 /* ---- the nodes ---- */
 
-#define OVERRIDES_MAX 24
+#define OVERRIDES_MAX 25
 
 struct overrides {
     char text[OVERRIDES_MAX][96];
@@ -292,6 +292,7 @@ static struct machine *make_machine(struct run *r, int node, struct ballots *bal
     override_number(o, "group.consumer.session.timeout.ms", MODERN_SESSION_MS);
     override_number(o, "group.consumer.min.heartbeat.interval.ms", MODERN_SESSION_MS / 5);
     override_number(o, "group.consumer.heartbeat.interval.ms", MODERN_SESSION_MS / 5);
+    override_number(o, "group.consumer.assignment.interval.ms", MODERN_SESSION_MS / 10);
     if (p->queued_bytes > 0)
         override_number(o, "queued.max.request.bytes", p->queued_bytes);
     if (p->nodes > 1)
