@@ -17,6 +17,7 @@ struct peer {
     int32_t id;
     char host[256];
     int port;
+    struct uuid token;
     struct peer_fetch **shards; /* NULL: not needed yet */
 };
 
@@ -36,7 +37,6 @@ struct fetchers {
     struct list peers GUARDED_BY(lock);
     struct hmap followed GUARDED_BY(lock);
     int64_t broker_epoch GUARDED_BY(lock);
-    struct uuid token GUARDED_BY(lock);
     bool ended GUARDED_BY(lock);
     int closing GUARDED_BY(lock); /* connections that are not quiet yet */
     struct loop *quiet_loop GUARDED_BY(lock);
@@ -110,12 +110,13 @@ static void give(struct order *o)
     loop_post(peer_fetch_loop(o->at), &o->message);
 }
 
-static void give_self(struct fetchers *f, struct peer_fetch *at) REQUIRES(f->lock)
+static void give_self(struct fetchers *f, const struct peer *p, struct peer_fetch *at)
+    REQUIRES(f->lock)
 {
     struct order *o = new_order(ORDER_SELF, f, at);
 
     o->broker_epoch = f->broker_epoch;
-    o->token = f->token;
+    o->token = p->token;
     give(o);
 }
 
@@ -168,7 +169,7 @@ static struct peer_fetch *new_shard(struct fetchers *f, const struct peer *p, in
         .lost_links = o->lost_links,
     });
 
-    give_self(f, at);
+    give_self(f, p, at);
     give_address(f, p, at);
     return at;
 }
@@ -186,7 +187,8 @@ static struct peer_fetch *place_of(struct fetchers *f, int32_t leader, const str
     return p->shards[shard];
 }
 
-void fetchers_set_peer(struct fetchers *f, int32_t id, const char *host, int port)
+void fetchers_set_peer(struct fetchers *f, int32_t id, const char *host, int port,
+                       const struct uuid *token)
 {
     mutex_lock(&f->lock);
 
@@ -199,21 +201,27 @@ void fetchers_set_peer(struct fetchers *f, int32_t id, const char *host, int por
             if (p->shards[i] != NULL)
                 give_address(f, p, p->shards[i]);
     }
+    /* After the address: the previous address must not be sent the new token. */
+    if (!uuid_eq(&p->token, token)) {
+        p->token = *token;
+        for (int i = 0; i < f->options.shards && !f->ended; i++)
+            if (p->shards[i] != NULL)
+                give_self(f, p, p->shards[i]);
+    }
     mutex_unlock(&f->lock);
 }
 
-void fetchers_set_self(struct fetchers *f, int64_t broker_epoch, const struct uuid *token)
+void fetchers_set_self(struct fetchers *f, int64_t broker_epoch)
 {
     mutex_lock(&f->lock);
-    if (f->broker_epoch != broker_epoch || !uuid_eq(&f->token, token)) {
+    if (f->broker_epoch != broker_epoch) {
         f->broker_epoch = broker_epoch;
-        f->token = *token;
         list_for_each (n, &f->peers) {
             struct peer *p = list_entry(n, struct peer, node);
 
             for (int i = 0; i < f->options.shards && !f->ended; i++)
                 if (p->shards[i] != NULL)
-                    give_self(f, p->shards[i]);
+                    give_self(f, p, p->shards[i]);
         }
     }
     mutex_unlock(&f->lock);

@@ -36,11 +36,12 @@ struct fetchers_options {
 /* Before the first replica is added. */
 struct fetchers *fetchers_new(const struct fetchers_options *o);
 void fetchers_register_metrics(struct fetchers *f, struct metrics *m);
-/* This node's registration as the image shows it: broker epoch and incarnation, which is the token
- * (protocol/fetch_tags.h). Nothing is fetched before. */
-void fetchers_set_self(struct fetchers *f, int64_t broker_epoch, const struct uuid *token);
-/* Where node `id` is reached by the inter-broker listener. */
-void fetchers_set_peer(struct fetchers *f, int32_t id, const char *host, int port);
+/* The broker epoch of this node's registration. Nothing is fetched before it is set. */
+void fetchers_set_self(struct fetchers *f, int64_t broker_epoch);
+/* Where node `id` is reached by the inter-broker listener, and the token for it
+ * (broker/follower_token.h). */
+void fetchers_set_peer(struct fetchers *f, int32_t id, const char *host, int port,
+                       const struct uuid *token);
 /* Ends all; `m` is posted once nothing is on the pool any more. Before the logs close and before
  * the loops end. */
 void fetchers_end(struct fetchers *f, struct loop *loop, struct message *m);

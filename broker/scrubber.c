@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "broker/follower_token.h"
 #include "broker/node.h"
 #include "broker/peer_link.h"
 #include "broker/topic_settings_cache.h"
@@ -345,12 +346,13 @@ static bool is_compared(const struct scrubber *s, const struct image *i,
         return false;
     if (topic_settings_cache_get(s->settings, i, t)->compacted)
         return false;
-    *out = (struct compared){.topic_id = t->id,
-                             .partition = partition,
-                             .leader = p->leader,
-                             .leader_epoch = p->leader_epoch,
-                             .token = me->incarnation,
-                             .port = at->port};
+    *out =
+        (struct compared){.topic_id = t->id,
+                          .partition = partition,
+                          .leader = p->leader,
+                          .leader_epoch = p->leader_epoch,
+                          .token = follower_token(image_feature(i, "fluxmq.version"), me, leader),
+                          .port = at->port};
     (void)snprintf(out->topic, sizeof out->topic, "%.*s", STR_ARG(t->name));
     (void)snprintf(out->host, sizeof out->host, "%.*s", STR_ARG(at->host));
     return true;

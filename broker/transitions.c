@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "broker/fetchers.h"
+#include "broker/follower_token.h"
 #include "broker/node.h"
 #include "broker/topic_settings_cache.h"
 #include "raft-meta/fsm.h"
@@ -313,14 +314,17 @@ static void configure_topic(struct node *n, const struct transition *x, const st
 
 /* ---- the brokers ---- */
 
-static void tell_peer(struct node *n, const struct broker_image *b)
+static void tell_peer(struct node *n, const struct image *i, const struct broker_image *b)
 {
+    const struct broker_image *me = image_broker(i, n->config->node_id);
+    struct uuid token =
+        me != NULL ? follower_token(image_feature(i, "fluxmq.version"), me, b) : (struct uuid){{0}};
     const struct endpoint_image *e = node_peer_endpoint(n, b);
     char host[256] = "";
 
     if (e != NULL)
         (void)snprintf(host, sizeof host, "%.*s", STR_ARG(e->host));
-    fetchers_set_peer(n->fetchers, b->id, host, e != NULL ? e->port : 0);
+    fetchers_set_peer(n->fetchers, b->id, host, e != NULL ? e->port : 0, &token);
 }
 
 /* Where the others are, and by what they know this node: of its present registration alone. */
@@ -332,9 +336,9 @@ static void tell_fetchers(struct node *n, const struct image *i)
         return;
     for (int32_t id = -1; (b = image_broker_next(i, id)) != NULL; id = b->id) {
         if (b->id != n->config->node_id)
-            tell_peer(n, b);
+            tell_peer(n, i, b);
         else if (b->epoch == node_broker_epoch(n))
-            fetchers_set_self(n->fetchers, b->epoch, &b->incarnation);
+            fetchers_set_self(n->fetchers, b->epoch);
     }
 }
 
@@ -562,12 +566,13 @@ static void copy_configs(struct transition *x, const struct image_delta *d)
 void transitions_push(struct transitions *t, const struct image_delta *d)
 {
     mutex_lock(&t->lock);
-    if (t->begun && (d->topic_count > 0 || d->config_count > 0 || d->brokers_changed)) {
+    if (t->begun &&
+        (d->topic_count > 0 || d->config_count > 0 || d->brokers_changed || d->features_changed)) {
         struct transition *x = xcalloc(1, sizeof *x);
 
         x->before = image_ref((struct image *)(uintptr_t)d->before);
         x->after = image_ref((struct image *)(uintptr_t)d->after);
-        x->brokers = d->brokers_changed;
+        x->brokers = d->brokers_changed || d->features_changed; /* the level decides the tokens */
         copy_topics(x, d);
         copy_configs(x, d);
         enqueue(t, x);

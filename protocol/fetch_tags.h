@@ -1,8 +1,8 @@
 /* protocol/fetch_tags.h -- what our nodes add to each other's Fetch: tagged fields (KIP-482) that
  * Kafka's schema does not have.
  *
- *     request             tag 28001  uuid   the token of the follower's registration: its random
- *                                           incarnation, which only members of the cluster know
+ *     request             tag 28001  uuid   the follower's token, which only members of the cluster
+ *                                           can compute (broker/follower_token.h)
  *     request             tag 28005  int32  the node that it means to ask, whose address may be
  *                                           another's by now
  *     request, partition  tag 28002  int64  DurableEndOffset: what the follower has on stable

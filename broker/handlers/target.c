@@ -1,5 +1,6 @@
 #include "broker/handlers/target.h"
 
+#include "broker/follower_token.h"
 #include "broker/node.h"
 #include "protocol/base/hmap.h"
 
@@ -82,7 +83,7 @@ bool target_is_peer(const struct request *r, int32_t node_id, const struct uuid 
     const struct broker_image *b = image_broker(request_image(r), node_id);
 
     return request_listener(r)->inter_broker && b != NULL && node_id != r->home->config->node_id &&
-           !uuid_is_zero(token) && uuid_eq(&b->incarnation, token);
+           follower_token_fits(token, b, image_broker(request_image(r), r->home->config->node_id));
 }
 
 /* ---- KIP-951 ---- */

@@ -88,19 +88,20 @@ void node_after_transitions(struct node *n, struct loop *loop, struct message *m
     transitions_after(fixture_of(n)->transitions, loop, m);
 }
 
-void fetchers_set_peer(struct fetchers *f, int32_t node_id, const char *host, int port)
+void fetchers_set_peer(struct fetchers *f, int32_t node_id, const char *host, int port,
+                       const struct uuid *token)
 {
     (void)f;
+    (void)token;
     (void)node_id;
     (void)host;
     (void)port;
 }
 
-void fetchers_set_self(struct fetchers *f, int64_t broker_epoch, const struct uuid *incarnation)
+void fetchers_set_self(struct fetchers *f, int64_t broker_epoch)
 {
     (void)f;
     (void)broker_epoch;
-    (void)incarnation;
 }
 
 /* ---- the quorum ---- */

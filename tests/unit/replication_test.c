@@ -17,6 +17,7 @@
 #include "broker/conn.h"
 #include "broker/env_uv.h"
 #include "broker/fetchers.h"
+#include "broker/follower_token.h"
 #include "broker/node.h"
 #include "protocol/record_batch.h"
 #include "raft-meta/commit_history.h"
@@ -367,11 +368,17 @@ static void publish(struct cluster *c)
         if (!p->up)
             continue;
         image_slot_publish(&p->node.images, c->meta->image);
-        for (int32_t other = 1; other <= NODES; other++)
-            if (other != id && c->peers[other].up)
-                fetchers_set_peer(p->fetchers, other, "127.0.0.1",
-                                  listener_port(c->peers[other].listener));
-        fetchers_set_self(p->fetchers, me->epoch, &me->incarnation);
+        for (int32_t other = 1; other <= NODES; other++) {
+            if (other == id || !c->peers[other].up)
+                continue;
+
+            struct uuid token =
+                follower_token(FOLLOWER_TOKEN_BOUND_LEVEL, me, image_broker(c->meta->image, other));
+
+            fetchers_set_peer(p->fetchers, other, "127.0.0.1",
+                              listener_port(c->peers[other].listener), &token);
+        }
+        fetchers_set_self(p->fetchers, me->epoch);
     }
 }
 

@@ -1,0 +1,35 @@
+/* broker/follower_token.c -- see follower_token.h. */
+#include "broker/follower_token.h"
+
+#include <openssl/crypto.h>
+#include <openssl/sha.h>
+#include <string.h>
+
+struct uuid follower_token(int level, const struct broker_image *follower,
+                           const struct broker_image *leader)
+{
+    const struct uuid both[] = {follower->incarnation, leader->incarnation};
+    struct uuid token = follower->incarnation;
+    uint8_t digest[SHA256_DIGEST_LENGTH];
+
+    if (level < FOLLOWER_TOKEN_BOUND_LEVEL)
+        return token;
+    CHECK(SHA256((const uint8_t *)both, sizeof both, digest) != NULL);
+    memcpy(token.b, digest, sizeof token.b);
+    return token;
+}
+
+static bool is_same(const struct uuid *token, struct uuid expected)
+{
+    return CRYPTO_memcmp(token->b, expected.b, sizeof expected.b) == 0;
+}
+
+bool follower_token_fits(const struct uuid *token, const struct broker_image *follower,
+                         const struct broker_image *leader)
+{
+    if (uuid_is_zero(&follower->incarnation))
+        return false;
+    return is_same(token, follower->incarnation) ||
+           (leader != NULL &&
+            is_same(token, follower_token(FOLLOWER_TOKEN_BOUND_LEVEL, follower, leader)));
+}

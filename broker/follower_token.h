@@ -1,0 +1,28 @@
+/* broker/follower_token.h -- the credential that makes a Fetch a follower's
+ * (protocol/fetch_tags.h).
+ *
+ * A follower sends its token to whatever listens at the leader's address. After a crash of the
+ * leader that may be another program. So the token is a hash of both nodes' incarnations: it is
+ * valid at one leader only, and only until either node restarts.
+ *
+ * Older releases know only the follower's incarnation as its token. It is sent until the cluster
+ * reaches FOLLOWER_TOKEN_BOUND_LEVEL. It is always accepted, since nodes see a new level at
+ * different moments.
+ *
+ * Thread: any; no state.
+ */
+#ifndef FLUXMQ_BROKER_FOLLOWER_TOKEN_H
+#define FLUXMQ_BROKER_FOLLOWER_TOKEN_H
+
+#include "raft-meta/image.h"
+
+#define FOLLOWER_TOKEN_BOUND_LEVEL 7
+
+/* What `follower` sends to `leader` in a cluster at that fluxmq.version. */
+struct uuid follower_token(int level, const struct broker_image *follower,
+                           const struct broker_image *leader);
+/* `leader` is NULL while the image does not have its registration. */
+bool follower_token_fits(const struct uuid *token, const struct broker_image *follower,
+                         const struct broker_image *leader);
+
+#endif
