@@ -541,7 +541,7 @@ static void deliver(struct guard *g, struct raft_message *m)
 {
     struct raft_append_entries *a = &m->append_entries;
 
-    if (is_from_second_leader(g, m)) {
+    if (is_from_second_leader(g, m) && !MUTANT(1030)) {
         drop_message(m);
         return;
     }

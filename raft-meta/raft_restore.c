@@ -192,20 +192,35 @@ void restore_free(struct raft_node *n)
 
 /* ---- rule 2 ---- */
 
-bool restore_may_dial(void *ctx, const struct voter *v)
+static bool is_same_address(const struct voter *a, const struct voter *b)
 {
-    const struct raft_node *n = ctx;
+    return a->port == b->port && strcmp(a->host, b->host) == 0;
+}
+
+static bool is_originals(const struct raft_node *n, const struct voter *v)
+{
     const struct voter *list;
     int count = configured(n, &list);
 
-    if (n->restore == NULL || !names_address(n->restore->original, v) ||
-        names_address(n->restore->last_known, v) || MUTANT(60))
-        return true;
     for (int i = 0; i < count; i++) {
-        if (list[i].port == v->port && strcmp(list[i].host, v->host) == 0)
-            return true;
+        if (is_same_address(&list[i], v))
+            return false;
     }
-    return false;
+    return names_address(n->restore->original, v) && !names_address(n->restore->last_known, v);
+}
+
+bool restore_may_dial(void *ctx, const struct voter *v)
+{
+    const struct raft_node *n = ctx;
+
+    if (n->restore == NULL || MUTANT(60))
+        return true;
+    /* The log may hold an address that the last run had not applied, and so had not noted. */
+    for (int i = 0; i < n->voter_count && n->restore->last_known == NULL; i++) {
+        if (v->node_id != VOTER_ANY && n->voters[i].node_id == v->node_id)
+            return is_same_address(&n->voters[i], v);
+    }
+    return !is_originals(n, v);
 }
 
 /* Rule 5 trusts the note of the voters, so an old snapshot's addresses must stay out of it. */
@@ -356,7 +371,7 @@ void restore_on_state(struct raft_node *n, const struct peer_identity *from,
         const struct voter *address = &s->known[i].address;
 
         is_original =
-            is_original || (address->node_id == from->node_id && !restore_may_dial(n, address));
+            is_original || (address->node_id == from->node_id && is_originals(n, address));
     }
     if (is_original)
         finish(n, false);
