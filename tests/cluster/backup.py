@@ -34,7 +34,7 @@ REFUSED = 'fluxmq_peer_refused_total{reason="%s"}'
 
 def copy_tree(source, target):
     shutil.rmtree(target, ignore_errors=True)
-    subprocess.run(["cp", "-a", "--sparse=always", source, target], check=True)
+    subprocess.run(["cp", "-aL", "--sparse=always", source, target], check=True)
 
 
 def back_up(c, folder):
@@ -147,7 +147,7 @@ def part_twins(original, binary, folder):
     for twin in twins:
         with twin:
             patiently(lambda twin=twin: twin.ended() is not None, original.patience)
-            check(twin.ended() > 0 and "another process" in twin.log_since_start(),
+            check(twin.ended() == 2 and "another process" in twin.log_since_start(),
                   "a twin of node %d exits and says why" % twin.properties["node.id"], twin.log_tail())
     watch.check_unharmed("twins")
 
@@ -183,6 +183,9 @@ def fill_and_back_up(c, folder, replicas, binary):
     c.create(TOPIC, replicas=replicas)
     write(c, b"before")
     back_up(c, folder)
+    verified = subprocess.run([binary, "verify", os.path.join(folder, "1")], capture_output=True,
+                              text=True, check=False)
+    check(verified.returncode == 0, "fluxmq verify accepts the backup", verified.stdout)
     for b in c.nodes.values():
         b.binary = binary
     start(c)

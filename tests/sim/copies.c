@@ -63,9 +63,25 @@ static struct machine *copy_of(struct run *r, int node, int own_first, int other
     return copy;
 }
 
-static bool has_noted_voters(const struct machine *m)
+/* A backup is taken of a cluster at rest, where each node has noted the address of every voter. */
+static bool has_noted_voters(const struct run *r, int node)
 {
-    return volume_find(volume_of(m), "/data/fluxmq-raft.voters") != NULL;
+    const struct inode *note =
+        volume_find(volume_of(run_machine(r, node)), "/data/fluxmq-raft.voters");
+    bool all_may_vote =
+        !run_has(r, EXTRA_OBSERVERS) || (r->plan.workloads & (1u << WORKLOAD_VOTERS)) != 0;
+    char text[VOLUME_PAGE] = "";
+
+    if (note != NULL)
+        inode_read(note, 0, text, (size_t)MIN(note->size, (uint64_t)sizeof text - 1));
+    for (int voter = 1; voter <= (all_may_vote ? r->node_count : 3); voter++) {
+        char address[24];
+
+        (void)snprintf(address, sizeof address, "@m%d:", voter);
+        if (strstr(text, address) == NULL)
+            return false;
+    }
+    return true;
 }
 
 /* ---- a restore on new addresses ---- */
@@ -80,11 +96,11 @@ static void check_isolated(const struct restored *c)
 {
     struct run *r = c->run;
 
-    sim_checked(r->sim, "Q40");
+    sim_checked(r->sim, "Q33");
     for (int copy = 1; copy <= r->node_count; copy++) {
         for (int node = 1; node <= r->node_count; node++) {
             if (net_has_dialed(sim_net(r->sim), RESTORED_FIRST + copy, node))
-                sim_violation(r->sim, "Q40",
+                sim_violation(r->sim, "Q33",
                               "the restored copy of node %d has dialed node %d of the original",
                               copy, node);
         }
@@ -119,8 +135,7 @@ static void restore(void *arg)
 
     fiber_sleep(s, sim_below(s, DICE_FAULTS, c->until - sim_now(s) - ROUNDS * ROUND_NS));
     for (int node = 1; node <= r->node_count; node++) {
-        /* Without that note a node is empty, and a start elsewhere is not a restore. */
-        if (has_noted_voters(run_machine(r, node)) && sim_chance(s, DICE_FAULTS, share))
+        if (has_noted_voters(r, node) && sim_chance(s, DICE_FAULTS, share))
             c->machines[node - 1] = copy_of(r, node, RESTORED_FIRST, RESTORED_FIRST);
     }
     sim_count(s, "a copy is restored beside the cluster");
@@ -167,11 +182,11 @@ void copies_try_twin(struct run *r)
     machine_start(twin);
     while (machine_process(twin) != NULL && !machine_is_ready(twin) && sim_now(s) < deadline)
         fiber_sleep(s, SIM_MS(50));
-    sim_checked(s, "Q40");
+    sim_checked(s, "Q33");
     if (machine_is_ready(twin) || machine_process(original) != process)
-        sim_violation(s, "Q40", "a twin of node %d has taken its place", node);
+        sim_violation(s, "Q33", "a twin of node %d has taken its place", node);
     if (machine_process(twin) != NULL)
-        sim_violation(s, "Q40", "a twin of node %d still waits to take its place", node);
+        sim_violation(s, "Q33", "a twin of node %d still waits to take its place", node);
     if (strstr(machine_exit_reason(twin), "is a copy") != NULL)
         sim_count(s, "a twin of a node gives up");
 }

@@ -3,7 +3,7 @@
  * A copy is taken at one instant, as a snapshot of the volume would be. It runs on a machine of
  * its own, with the original's node id, cluster id, directory ids and secret.
  *
- * Q40: a copy that is configured with its own addresses never contacts the original, and a copy
+ * Q33: a copy that is configured with its own addresses never contacts the original, and a copy
  * that is configured with the original's voters never takes the place of a connected node.
  */
 #ifndef FLUXMQ_TESTS_SIM_COPIES_H
