@@ -518,7 +518,7 @@ const struct config_key config_broker_keys[] = {
              "Length of one sample of client quotas."),
     WORKS("raft.founding.wait.ms", INT, "-1", "[-1,]", NULL, OURS,
           "How long an empty node with a controller listener waits for the nodes of an existing "
-          "cluster to call before it forms a new one. -1: 150 without cluster.secret, 1100 if the "
+          "cluster to call before it forms a new one. -1: 100 without cluster.secret, 1100 if the "
           "listener is on loopback, else 2500."),
     WORKS("raft.heartbeat.interval.ms", INT, "50", "[1,]", NULL, OURS,
           "How often the quorum's leader tells the voters that it is there; well below "

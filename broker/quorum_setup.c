@@ -14,7 +14,7 @@
  * nodes on this machine are heard, and they call every 50 ms. A secret says that the node is meant
  * to have peers, so it also waits for those that call once a second. A call from another machine
  * may first have to time out. */
-#define WAIT_WITHOUT_SECRET_MS 150
+#define WAIT_WITHOUT_SECRET_MS 100
 #define WAIT_ON_LOOPBACK_MS    1100
 #define WAIT_ON_NETWORK_MS     2500
 

@@ -427,12 +427,16 @@ bool founding_check_cluster(void *ctx, const struct peer_identity *from, bool di
 
     if (n->state == STATE_CLOSING || n->state == STATE_FAILED || (!s->served && !s->formed))
         return true;
-    if (n->state == STATE_OUTSIDE && (has_other_id(n, s) || !has_other_history(n, s))) {
+
+    bool is_other = has_other_id(n, s) || has_other_history(n, s);
+
+    /* An observer is OUTSIDE after each start, but it is not empty. */
+    if (n->state == STATE_OUTSIDE && !(is_other && n->founding->served_before)) {
         if (dialed)
             note_answer(n, from->node_id, s);
         return hear_of_cluster(n, from->node_id, dialed, s);
     }
-    if (!has_other_id(n, s) && !has_other_history(n, s))
+    if (!is_other)
         return true;
     meet_other_cluster(n, from->node_id, s);
     return false;

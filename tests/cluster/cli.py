@@ -75,9 +75,10 @@ def starts(binary, what, path, port):
     answered, deadline = False, time.monotonic() + 10
     while time.monotonic() < deadline and p.poll() is None and not answered:
         try:
-            socket.create_connection(("127.0.0.1", port), timeout=1).close()
+            with wire.Connection("127.0.0.1", port, "checked-client", 1) as conn:
+                wire.api_versions(conn)  # the port is open before the node is ready
             answered = True
-        except OSError:
+        except (OSError, wire.WireError):
             time.sleep(0.02)
     time.sleep(0.3)
     p.send_signal(signal.SIGTERM)

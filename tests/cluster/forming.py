@@ -301,16 +301,17 @@ def mistyped_list(scene):
 
 
 def mistyped_neighbour(scene):
-    """a running cluster that dials another one by mistake is reported, and both go on"""
+    """a running cluster that dials another one by mistake is reported, and stops nothing"""
     a, b1, b2 = scene.make(1, 1, 2)
     static([a], [a])
     static([b1, b2], [b1])
     start(a, b1, b2)
     b2.kill()
     static([b2], [a])
-    start(b2)
-    b1.kill()  # node 2 now tries the other address that it has for node 1
-    wait_log(a, "two clusters have met")
+    b1.kill()
+    b2.start(wait=False)
+    for n in (a, b2):
+        wait_log(n, "two clusters have met")
     assert a.answers()
 
 
@@ -470,7 +471,7 @@ def main():
         parser.error("there is no such scenario")
     with ThreadPoolExecutor(5) as pool:
         results = pool.map(lambda p: play(p[0], Scene(options.fluxmq, p[1])), plays)
-        for (scenario, by_kafka), problem in zip(plays, results):
+        for (scenario, by_kafka), problem in zip(plays, results, strict=True):
             checks.check(problem is None,
                          scenario.__doc__ + (" (Kafka's tools)" if by_kafka else ""), problem)
     if tools:

@@ -12,7 +12,8 @@
 #define KAFKA_FILE "tests/fuzz/corpus/initial_voters/kafka-three-voters"
 #define A          "JEXY6aqzQY-32P5TStzaFg"
 #define B          "MvDxzVmcRsaTz33bUuRU6A"
-#define LIST       "1@localhost:9093:" A ",2@localhost:9193:" B ",3@[::1]:9293:07R5amHmR32VDA6jHkGbTA"
+#define C          "07R5amHmR32VDA6jHkGbTA"
+#define LIST       "1@localhost:9093:" A ",2@localhost:9193:" B ",3@[::1]:9293:" C
 
 static size_t read_kafka_file(uint8_t out[1024])
 {
