@@ -229,6 +229,7 @@ static int teardown(void **state)
     coordinator_close(f->worker.coordinator);
     (void)test_env_run(&f->t);
     coordinator_free(f->worker.coordinator);
+    histogram_deinit(&f->worker.metrics.rebalances);
     commit_history_free(f->node.commit_history);
     config_free(f->config);
     arena_deinit(&f->r.arena);
