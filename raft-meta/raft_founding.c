@@ -290,6 +290,28 @@ static bool hear_of_cluster(struct raft_node *n, int32_t node_id, bool dialed,
     return true;
 }
 
+/* An older release cannot prove the secret to a node that does not know it. Its word is enough only
+ * to keep an empty node from founding, which loses nothing. The cluster id that this node was
+ * formatted with is no sign of a running cluster, and a configured voter is asked directly. */
+void founding_on_legacy_call(void *ctx, int32_t node_id, struct str cluster_id)
+{
+    struct raft_node *n = ctx;
+    struct founding *f = n->founding;
+
+    if (n->state != STATE_OUTSIDE || f->served_before || f->obstacle.text[0] != '\0' ||
+        str_eq_lit(cluster_id, n->told.cluster_id))
+        return;
+    for (int i = 0; i < n->voter_count; i++) {
+        if (n->voters[i].node_id == node_id)
+            return;
+    }
+    errmsg_set(&f->obstacle,
+               "not forming a cluster: node %d, which runs an older release, already belongs to "
+               "one. To join it, name its voters in controller.quorum.voters. To form a new one, "
+               "stop node %d. Then restart this node",
+               node_id, node_id);
+}
+
 static void refuse_used_directory_id(struct raft_node *n)
 {
     struct errmsg why;

@@ -264,6 +264,8 @@ void founding_fill_state(const struct raft_node *n, struct peer_state *s);
 /* transport_options.check_cluster */
 bool founding_check_cluster(void *ctx, const struct peer_identity *from, bool dialed,
                             const struct peer_state *s);
+/* transport_options.on_legacy_call */
+void founding_on_legacy_call(void *ctx, int32_t node_id, struct str cluster_id);
 void founding_sweep(struct raft_node *n);
 
 /* ---- raft_feed.c ---- */

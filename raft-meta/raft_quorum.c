@@ -1032,6 +1032,7 @@ enum err quorum_init(struct raft_node *n, struct errmsg *why)
                                     .allow_insecure = n->o.allow_insecure_peers,
                                     .on_frame = on_frame,
                                     .check_cluster = founding_check_cluster,
+                                    .on_legacy_call = founding_on_legacy_call,
                                     .on_state = on_state,
                                     .on_link = on_link,
                                     .on_snapshot_sent = on_snapshot_sent,

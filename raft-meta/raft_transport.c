@@ -681,6 +681,9 @@ static void on_hello(struct peer_conn *c, struct bytes payload)
         .node_id = h.node_id, .directory_id = h.directory_id, .incarnation = h.incarnation};
     c->voters_digest = (uint64_t)h.voters_digest;
     c->foreign = is_other_cluster(c->t, h.cluster_id);
+    if (c->peer == NULL && c->handshake.is_legacy && h.cluster_id.len > 0 &&
+        c->t->o.on_legacy_call != NULL)
+        c->t->o.on_legacy_call(c->t->o.ctx, h.node_id, h.cluster_id);
     if (h.protocol_version != PROTOCOL_VERSION)
         conn_refuse(c, REFUSED_VERSION);
     else if (c->foreign && c->handshake.is_legacy && c->t->secret != NULL)

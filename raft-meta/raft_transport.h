@@ -112,6 +112,8 @@ struct transport_options {
      * false, the peer is refused as a node of another cluster. May be NULL. */
     bool (*check_cluster)(void *ctx, const struct peer_identity *from, bool dialed,
                           const struct peer_state *s);
+    /* An older release has dialed us and named a cluster. It has proved nothing. May be NULL. */
+    void (*on_legacy_call)(void *ctx, int32_t node_id, struct str cluster_id);
     void (*on_state)(void *ctx, const struct peer_identity *from, const struct peer_state *s);
     /* The connection that we dial to that node is there, or lost. */
     void (*on_link)(void *ctx, int32_t node_id, bool up);

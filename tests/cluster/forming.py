@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """How clusters form, and that an empty node never splits or takes over one (Q31, Q32).
 
-    forming.py --fluxmq build/release/fluxmq [--kafka JARS] [NAME...]
+    forming.py --fluxmq build/release/fluxmq [--kafka JARS] [--old BIN] [NAME...]
 
 With --kafka, the dynamic quorum is also formatted by Kafka's own storage tool and grown by
 kafka-metadata-quorum. The scenarios run side by side, because they mostly wait.
@@ -34,8 +34,8 @@ class Scene:
 
     jvm = threading.Lock()
 
-    def __init__(self, binary, tools=None):
-        self.binary, self.tools, self.nodes = binary, tools, []
+    def __init__(self, binary, tools=None, newer=None):
+        self.binary, self.tools, self.newer, self.nodes = binary, tools, newer, []
 
     def make(self, *ids):
         made = [Broker(fluxmq=self.binary, workers=1,
@@ -171,6 +171,21 @@ def founder(scene):
     start(a)
     assert cluster_id(a) == cluster_id(b)
     wait_voters(a, b, c)
+
+
+def founder_among_older(scene):
+    """among nodes of an older release, the empty founder waits until it is told the voters"""
+    a, b, c = grown(scene)
+    wipe(a)
+    a.binary = os.path.abspath(scene.newer)
+    a.properties["raft.founding.wait.ms"] = 60000
+    a.start(wait=False)
+    wait_log(a, "which runs an older release, already belongs to one")
+    assert_not_founded(a)
+    a.kill()
+    static([a], [a, b, c])
+    start(a)
+    assert cluster_id(a) == cluster_id(b)
 
 
 def removed_founder(scene):
@@ -462,18 +477,22 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--fluxmq", default="build/release/fluxmq")
     parser.add_argument("--kafka", metavar="JARS", help="Apache Kafka's jars")
+    parser.add_argument("--old", metavar="BIN", help="a release that ends at fluxmq.version 6")
     parser.add_argument("names", nargs="*", metavar="NAME", help="only these scenarios")
     options = parser.parse_args()
     tools = ToolRunner(options.kafka) if options.kafka else None
-    plays = [(s, tools) for s in WITH_KAFKA if tools] + [(s, None) for s in SCENARIOS]
+    plays = [(s, Scene(options.fluxmq, tools)) for s in WITH_KAFKA if tools]
+    plays += [(s, Scene(options.fluxmq)) for s in SCENARIOS]
+    if options.old:
+        plays.append((founder_among_older, Scene(options.old, newer=options.fluxmq)))
     plays = [(s, t) for s, t in plays if not options.names or s.__name__ in options.names]
     if not plays:
         parser.error("there is no such scenario")
     with ThreadPoolExecutor(5) as pool:
-        results = pool.map(lambda p: play(p[0], Scene(options.fluxmq, p[1])), plays)
-        for (scenario, by_kafka), problem in zip(plays, results, strict=True):
+        results = pool.map(lambda p: play(*p), plays)
+        for (scenario, scene), problem in zip(plays, results, strict=True):
             checks.check(problem is None,
-                         scenario.__doc__ + (" (Kafka's tools)" if by_kafka else ""), problem)
+                         scenario.__doc__ + (" (Kafka's tools)" if scene.tools else ""), problem)
     if tools:
         tools.close()
     return checks.finish()
