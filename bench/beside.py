@@ -19,14 +19,12 @@ import os
 import re
 import statistics
 import subprocess
-import sys
 import tempfile
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path.insert(0, os.path.join(ROOT, "tests", "support"))
-import kafka_wire as wire  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.cluster import Cluster
 
 # The log stays bounded: touching memory that was free is slow, and neither side should pay for it.
 CONFIGS = {"segment.bytes": 134217728}
@@ -56,10 +54,10 @@ class Clients:
         self.work, self.jars = work, jars
         self.raw = os.path.join(os.path.dirname(fluxmq), "produce_latency")
         self.exe = os.path.join(work, "rdkafka_load")
-        subprocess.run(["cc", "-O2", "-o", self.exe, os.path.join(ROOT, "bench", "rdkafka_load.c"), "-lrdkafka"],
+        subprocess.run(["cc", "-O2", "-o", self.exe, os.path.join(ROOT, "bench", "load", "rdkafka_load.c"), "-lrdkafka"],
                        check=True)
         subprocess.run(["javac", "-cp", os.path.join(jars, "*"), "-d", work,
-                        os.path.join(ROOT, "bench", "AssignedConsumer.java")], check=True)
+                        os.path.join(ROOT, "bench", "load", "AssignedConsumer.java")], check=True)
 
     def java(self, cls, *args):
         cp = os.path.join(self.jars, "*") + ":" + self.work

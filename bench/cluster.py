@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """bench cluster: three fluxmq nodes beside three Apache Kafka 4.3.1 nodes, on this machine, in one run.
 
 Every topic has replication factor 3 and as many partitions led by each node; the clients are
@@ -13,7 +12,7 @@ Each node has as many workers as it chooses itself (workers=0).
 import argparse
 import sys
 
-import beside
+from bench import beside
 
 RATE = 1000
 REPLICATION_US = 60  # acks=all may take so much longer than acks=1

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """bench commits: offset commits through a quorum of three, on this machine.
 
 A commit is one group and partition; a request commits ten of one group, and a connection has one
@@ -17,11 +16,9 @@ import subprocess
 import sys
 import time
 
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path.insert(0, os.path.join(ROOT, "tests", "support"))
-from broker import add_broker_options, broker_choice  # noqa: E402
-from cluster import Cluster, patiently  # noqa: E402
-from targets import Report  # noqa: E402
+from tests.support.harness.broker import add_broker_options, broker_choice
+from tests.support.harness.cluster import Cluster, patiently
+from bench.targets import Report
 
 TOPIC, PARTITIONS = "commits", 10  # as in commit_load.c
 COMMITS_S, P50_MS = 50000, 10

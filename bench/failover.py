@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """bench failover: how long no partition is served when a node of three dies, hangs, is cut off or
 stops, beside Apache Kafka by the same script.
 
@@ -21,7 +20,7 @@ The client `ordinary` is that librdkafka with one partition, which the victim le
 a second. It has no other traffic that would refresh its metadata, so it depends on the first
 Metadata response after the disconnect. It runs the faults kill and raft.
 
-Exit 1 when a bound is broken, or a log (rules L1 to L4 in tests/support/noted_load.py).
+Exit 1 when a bound is broken, or a log (rules L1 to L4 in tests/support/harness/noted_load.py).
 """
 import argparse
 import json
@@ -33,13 +32,12 @@ import tempfile
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [os.path.join(ROOT, "tests", *d) for d in (["support"], ["cluster", "clients"])]
-import kafka_wire as wire  # noqa: E402
-import netns  # noqa: E402
-from broker import NotReady, help_formatter  # noqa: E402
-from cluster import Cluster, patiently  # noqa: E402
-from noted_load import CLIENTS, NotedLoad, Tools, check_logs, plant  # noqa: E402
-from toolchains import Cache, newest_librdkafka  # noqa: E402
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness import netns
+from tests.support.harness.broker import NotReady, help_formatter
+from tests.support.harness.cluster import Cluster, patiently
+from tests.support.harness.noted_load import CLIENTS, NotedLoad, Tools, check_logs, plant
+from tests.cluster.clients.toolchains import Cache, newest_librdkafka
 
 LED, FOLLOWED = 100, 20  # partitions of a trial's topic
 INTERVAL_MS = {"raw": 20, "librdkafka": 50, "java": 50}  # what two cores carry without a wait

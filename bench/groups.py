@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """bench groups: rebalances of a consumer group on fluxmq beside Apache Kafka 4.3.1, in one run.
 
 100 members and a topic of 1,000 partitions, by the classic protocol and by KIP-848: all start at
@@ -26,8 +25,8 @@ import subprocess
 import sys
 import time
 
-import beside
-from cluster import Cluster
+from bench import beside
+from tests.support.harness.cluster import Cluster
 
 TOPIC = "groups"
 SESSION = {"group.consumer.session.timeout.ms": 6000, "group.consumer.min.session.timeout.ms": 6000}

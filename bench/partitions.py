@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """bench partitions: three nodes that hold 3,000 partitions with three replicas each.
 
 Each figure stands beside its target; exit 1 when one is missed. What is told is the longest of the
@@ -11,18 +10,15 @@ trials.
               leaders for all of these, and until each of these has acknowledged a record (acks=all).
 """
 import argparse
-import os
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from itertools import groupby
 
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path.insert(0, os.path.join(ROOT, "tests", "support"))
-import kafka_wire as wire  # noqa: E402
-from broker import add_broker_options, broker_choice  # noqa: E402
-from cluster import Cluster, patiently  # noqa: E402
-from targets import Report  # noqa: E402
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.broker import add_broker_options, broker_choice
+from tests.support.harness.cluster import Cluster, patiently
+from bench.targets import Report
 
 TOPICS = 20
 START_S = 3

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """bench scale: how soon one node serves, and what idle clients and many partitions cost it.
 
 Each figure stands beside its target; exit 1 when one is missed.
@@ -24,10 +23,9 @@ import sys
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path.insert(0, os.path.join(ROOT, "tests", "support"))
-import kafka_wire as wire  # noqa: E402
-from broker import Broker  # noqa: E402
-from targets import Report  # noqa: E402
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.broker import Broker
+from bench.targets import Report
 
 START_MS = 50
 IDLE_MB = 20

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """bench single: one fluxmq node beside one Apache Kafka 4.3.1, on this machine, in one run.
 
 Same durability on both sides (acks=all, one replica, no fsync: Kafka's default), same topics, same
@@ -8,7 +7,7 @@ are compared: beside.py. Exit 1 when a line is behind.
 import argparse
 import sys
 
-import beside
+from bench import beside
 
 
 def one_round(side, number, o):

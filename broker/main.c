@@ -17,11 +17,11 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "broker/cli.h"
-#include "broker/cli_predecessor.h"
-#include "broker/cli_machine.h"
-#include "broker/config.h"
-#include "broker/env_uv.h"
+#include "broker/cli/cli.h"
+#include "broker/os/cli_predecessor.h"
+#include "broker/os/cli_machine.h"
+#include "broker/config/config.h"
+#include "broker/os/env_uv.h"
 #include "broker/http/http.h"
 #include "broker/node.h"
 #include "commit.h"

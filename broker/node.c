@@ -4,18 +4,18 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "broker/cluster_metrics.h"
-#include "broker/conn.h"
-#include "broker/coordinator.h"
-#include "broker/features.h"
-#include "broker/fetchers.h"
-#include "broker/group_metrics.h"
-#include "broker/membership.h"
-#include "broker/quorum_setup.h"
-#include "broker/scrubber.h"
-#include "broker/transitions.h"
-#include "protocol/api.h"
-#include "raft-meta/commit_history.h"
+#include "broker/cluster/cluster_metrics.h"
+#include "broker/network/conn.h"
+#include "broker/groups/coordinator.h"
+#include "broker/context/features.h"
+#include "broker/replicas/fetchers.h"
+#include "broker/groups/group_metrics.h"
+#include "broker/cluster/membership.h"
+#include "broker/cluster/quorum_setup.h"
+#include "broker/replicas/scrubber.h"
+#include "broker/replicas/transitions.h"
+#include "protocol/wire/api.h"
+#include "raft-meta/image/commit_history.h"
 
 #define REPLICA_TICK_NS    1000000000u
 #define REPLICA_SLICE_NS   1000000u /* others on the meta thread have their turn */

@@ -9,18 +9,18 @@
 #ifndef FLUXMQ_BROKER_NODE_H
 #define FLUXMQ_BROKER_NODE_H
 
-#include "broker/config.h"
-#include "broker/connection_limits.h"
-#include "broker/lost_links.h"
-#include "broker/offences.h"
-#include "broker/worker.h"
+#include "broker/config/config.h"
+#include "broker/context/connection_limits.h"
+#include "broker/context/lost_links.h"
+#include "broker/context/offences.h"
+#include "broker/network/worker.h"
 #include "protocol/base/env.h"
 #include "protocol/base/logger.h"
 #include "protocol/base/metrics.h"
-#include "raft-meta/raft_node.h"
+#include "raft-meta/quorum/raft_node.h"
 #include "replication/fetch_session.h"
 #include "replication/replica_manager.h"
-#include "storage/log_dir.h"
+#include "storage/dir/log_dir.h"
 
 /* Lanes of this node's proposals [H13]: one command outstanding in each. */
 enum node_lane {

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """jepsen coordinator: a consumer group's coordinator dies or hangs, and the members notice nothing.
 
     kill    kill -9 of the node that FindCoordinator has just named
@@ -24,12 +23,12 @@ import sys
 import threading
 import time
 
-import trial
-from trial import TROUBLE, check, checks, netns, now, patiently, say, wire
+from jepsen import trial
+from jepsen.trial import TROUBLE, check, checks, netns, now, patiently, say, wire
 
-import group_wire as groups
-import toolchains
-from stock_group import StockGroup, silence_after
+from tests.support.harness import group_wire as groups
+from tests.cluster.clients import toolchains
+from tests.support.harness.stock_group import StockGroup, silence_after
 
 MEMBERS = os.path.join(trial.ROOT, "tests", "cluster", "consumers")
 TOPIC = trial.CLIENTS[0]

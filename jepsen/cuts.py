@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """jepsen cuts: links fall silent under load, and nothing acknowledged is lost.
 
     follower   the leader and one of its followers do not reach each other
@@ -20,8 +19,8 @@ import statistics
 import sys
 import time
 
-import trial
-from trial import check, checks, netns, now, say
+from jepsen import trial
+from jepsen.trial import check, checks, netns, now, say
 
 # Seconds. Time-outs: an election 0.5, a session and the clients' requests 3, a follower's lag 5.
 LENGTHS = (0.3, 1.5, 8.0)

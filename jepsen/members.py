@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """jepsen members: machines come, and one is replaced, while clients write.
 
 Three nodes serve two topics under load. A fourth and a fifth join; every partition is moved so that
@@ -13,8 +12,8 @@ import os
 import shutil
 import sys
 
-import trial
-from trial import check, checks, netns, now, patiently, say, wire
+from jepsen import trial
+from jepsen.trial import check, checks, netns, now, patiently, say, wire
 
 FIRST, LATER = 3, (4, 5)
 MOVED_S = 60.0

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """jepsen mixed: nodes of two releases in one cluster.
 
 Three nodes begin with an older binary, under load. One by one they are stopped and started with
@@ -17,8 +16,8 @@ import os
 import sys
 import time
 
-import trial
-from trial import check, checks, netns, now, wire
+from jepsen import trial
+from jepsen.trial import check, checks, netns, now, wire
 
 PARTS = ["load", "power", "voter"]
 EXISTS = 36  # by an attempt whose answer was lost

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """jepsen peers: hostile bytes on the controllers' port, beside a load that notices nothing.
 
 What real nodes said to each other while the cluster formed is captured on the wire. For the given
@@ -23,11 +22,11 @@ import threading
 import time
 from collections import Counter, defaultdict
 
-import trial
-from trial import check, checks, netns, now, say, wire
+from jepsen import trial
+from jepsen.trial import check, checks, netns, now, say, wire
 
-import peer_wire  # importing trial has put tests/support on the path
-from peer_wire import HEADER, HELLO, PROOF, REFUSAL, STATE, frame, frames
+from tests.support.harness import peer_wire
+from tests.support.harness.peer_wire import HEADER, HELLO, PROOF, REFUSAL, STATE, frame, frames
 
 HELLO_MAX = 4096
 STRANGER = 7  # the node id that is claimed

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """jepsen soak: hours of ordinary life, in which nothing may grow.
 
 Beside the clients of every part: one writes and reads a topic whose old segments are deleted, one
@@ -16,8 +15,8 @@ import sys
 import threading
 import time
 
-import trial
-from trial import check, checks, netns, now, say, wire
+from jepsen import trial
+from jepsen.trial import check, checks, netns, now, say, wire
 
 MORE = 0.10
 BULK, BULK_PARTITIONS, BULK_BYTES = "bulk", 6, 32768

@@ -45,7 +45,7 @@ struct fetch_partition {
     /* Of followers; a consumer's session does not look at them. */
     int64_t durable_end_offset; /* [H12]; -1: not told */
     int64_t high_watermark;     /* that the follower has, from version 18 on; -1: not told */
-    bool wants_producers;       /* its log begins anew (protocol/fetch_tags.h) */
+    bool wants_producers;       /* its log begins anew (protocol/wire/fetch_tags.h) */
 };
 
 struct fetch_request_view {

@@ -7,7 +7,7 @@
 #include "protocol/base/hmap.h"
 #include "protocol/base/list.h"
 #include "protocol/base/mutant.h"
-#include "protocol/record_batch.h"
+#include "protocol/records/record_batch.h"
 
 /* The first pause where waiting a moment is likely to help: the peer does not know yet what we
  * know, or is starting. Later ones double, up to the configured one. */

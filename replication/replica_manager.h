@@ -1,7 +1,8 @@
 /* replication/replica_manager.h -- the replicas of this node, and who waits for them.
  *
- * The shell around partition.h and storage/log.h: one short lock per replica, the wait lists (the
- * purgatory), and the calls that handlers make. It decides nothing that partition.h can decide.
+ * The shell around partition.h and storage/log/log.h: one short lock per replica, the wait lists
+ * (the purgatory), and the calls that handlers make. It decides nothing that partition.h can
+ * decide.
  *
  * Thread:    any. Nothing here waits for the disk but what is marked [pool].
  * Ownership: a replica is counted; find returns a reference.
@@ -15,8 +16,8 @@
 #include "replication/partition.h"
 #include "replication/replica_fetcher.h"
 #include "replication/throttle.h"
-#include "storage/log.h"
-#include "storage/log_dir.h"
+#include "storage/log/log.h"
+#include "storage/dir/log_dir.h"
 
 struct replica;
 struct replica_manager;

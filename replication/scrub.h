@@ -12,7 +12,7 @@
 #ifndef FLUXMQ_REPLICATION_SCRUB_H
 #define FLUXMQ_REPLICATION_SCRUB_H
 
-#include "storage/log.h"
+#include "storage/log/log.h"
 
 struct scrub {
     int64_t offset;      /* everything before it has been compared */

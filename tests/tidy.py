@@ -31,12 +31,12 @@ PROTO_ROOMS = {"raft-meta", "broker"}
 
 # The doors to the system. Everything else goes through protocol/base/env.h.
 SYSTEM_FILES = {
-    "broker/env_uv.c", "broker/env_uv.h", "broker/main.c", "broker/http/http.c",
+    "broker/os/env_uv.c", "broker/os/env_uv.h", "broker/main.c", "broker/http/http.c",
     "broker/http/http_connections.c",
-    "storage/disk_posix.c", "storage/disk_posix.h",
-    "raft-meta/raft_disk_uv.c", "raft-meta/raft_disk_uv.h",
+    "storage/os/disk_posix.c", "storage/os/disk_posix.h",
+    "raft-meta/libraft/raft_disk_uv.c", "raft-meta/libraft/raft_disk_uv.h",
 }
-SYSTEM_FILES_GLOB = re.compile(r"broker/cli_\w+\.c$")
+SYSTEM_FILES_GLOB = re.compile(r"broker/(cli|os)/(cli|env_uv)_\w+\.[ch]$")
 SYSTEM_HEADERS = re.compile(
     r"#include <(unistd|fcntl|pthread|uv|time|netdb|signal|semaphore|dirent|poll|threads|"
     r"sys/(socket|mman|stat|uio|types|time|random|file|vfs|statvfs|resource|sendfile)|"
@@ -45,7 +45,7 @@ SYSTEM_CALLS = re.compile(
     r"(?<![\w.>])(open|close|pread|pwrite|mmap|munmap|fsync|fdatasync|socket|recv|sendmsg|time|"
     r"gettimeofday|clock_gettime|rand|random|srand|getpid|usleep|nanosleep|sleep|getenv|fopen)\(")
 # Includes of <raft.h> stay in these, so that the library can be exchanged.
-RAFT_FILES = re.compile(r"raft-meta/raft_(node_internal|io_guard|transport|wire|disk_uv)\.[ch]$")
+RAFT_FILES = re.compile(r"raft-meta/\w+/raft_(node_internal|io_guard|transport|wire|disk_uv)\.[ch]$")
 
 # Where a thread goes on after a signal: the handler is given nothing else to know it by.
 STATIC_DATA = re.compile(r"^\s*(?:static\s+)(?!.*\bconst\b|_Thread_local sigjmp_buf\b)(?!inline)[\w\s\*]+\b\w+(\[[^\]]*\])*\s*(=|;)")

@@ -1,4 +1,4 @@
-/* bench/commit_load.c -- offset commits of many groups, as fast as they are answered.
+/* bench/load/commit_load.c -- offset commits of many groups, as fast as they are answered.
  *
  *   commit_load BOOTSTRAP TOPIC GROUPS CONNECTIONS SECONDS
  *
@@ -15,7 +15,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "bench/raw_client.h"
+#include "bench/load/raw_client.h"
 
 #define PARTITIONS     10
 #define ASKED_MAX      100 /* groups in one question */

@@ -1,4 +1,4 @@
-/* bench/group_load.c -- how long a consumer group of many members needs for a rebalance.
+/* bench/load/group_load.c -- how long a consumer group of many members needs for a rebalance.
  *
  *   group_load HOST:PORT TOPIC GROUP classic|consumer MEMBERS start|all
  *
@@ -32,7 +32,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "bench/raw_client.h"
+#include "bench/load/raw_client.h"
 
 #define SESSION_MS   6000
 #define INTERVAL_MS  3000

@@ -1,4 +1,4 @@
-/* bench/produce_latency.c -- how long a producer waits, without a client library's own time.
+/* bench/load/produce_latency.c -- how long a producer waits, without a client library's own time.
  *
  *   produce_latency HOST:PORT TOPIC ACKS BYTES RATE RECORDS
  *
@@ -10,8 +10,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "bench/raw_client.h"
-#include "protocol/record_batch.h"
+#include "bench/load/raw_client.h"
+#include "protocol/records/record_batch.h"
 
 #define PRODUCE_VERSION 11
 #define TIMEOUT_MS      10000

@@ -1,4 +1,4 @@
-#include "bench/raw_client.h"
+#include "bench/load/raw_client.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -11,7 +11,7 @@
 #include <sys/socket.h>
 #include <time.h>
 
-#include "protocol/frame.h"
+#include "protocol/wire/frame.h"
 
 void fail(const char *fmt, ...)
 {

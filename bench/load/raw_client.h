@@ -1,11 +1,11 @@
-/* bench/raw_client.h -- Kafka's requests over plain sockets, for programs that make load.
+/* bench/load/raw_client.h -- Kafka's requests over plain sockets, for programs that make load.
  *
  * Whatever goes wrong ends the program with exit code 1: a figure from a broken run is none.
  */
 #ifndef FLUXMQ_BENCH_RAW_CLIENT_H
 #define FLUXMQ_BENCH_RAW_CLIENT_H
 
-#include "protocol/api.h"
+#include "protocol/wire/api.h"
 
 _Noreturn void fail(const char *fmt, ...) PRINTF(1, 2);
 uint64_t now_us(void); /* monotonic */

@@ -1,4 +1,4 @@
-/* bench/rdkafka_load.c -- librdkafka as load: fills a topic, reads it back, or sends at a pace.
+/* bench/load/rdkafka_load.c -- librdkafka as load: fills a topic, reads it back, or sends at a pace.
  *
  *   rdkafka_load produce BOOTSTRAP TOPIC PARTITIONS RECORDS BYTES [KEY=VALUE ...]
  *   rdkafka_load paced   BOOTSTRAP TOPIC PARTITIONS RECORDS BYTES RATE [KEY=VALUE ...]

@@ -1,4 +1,4 @@
-/* bench/crc32c_bench.c -- how fast a batch is checked on this machine.
+/* bench/micro/crc32c_bench.c -- how fast a batch is checked on this machine.
  *
  *     crc32c_bench
  *
@@ -12,8 +12,8 @@
 #include <time.h>
 
 #include "protocol/base/check.h"
-#include "protocol/crc32c.h"
-#include "protocol/record_batch.h"
+#include "protocol/records/crc32c.h"
+#include "protocol/records/record_batch.h"
 
 #define RUNS      9
 #define RUN_BYTES ((size_t)64 << 20)

@@ -1,4 +1,4 @@
-/* bench/produce_decode_bench.c -- what the interpreter of codec.c costs on the hottest request.
+/* bench/micro/produce_decode_bench.c -- what the interpreter of codec.c costs on the hottest request.
  *
  *     produce_decode_bench
  *
@@ -8,12 +8,12 @@
  * runs (what else the machine does only adds); both include the arena.
  *
  *     B=build/release; gcc -O2 -DNDEBUG -D_GNU_SOURCE -I. -I$B/generated -o produce_decode_bench \
- *         bench/produce_decode_bench.c $B/libfluxmq_protocol.a $B/libfluxmq_generated.a
+ *         bench/micro/produce_decode_bench.c $B/libfluxmq_protocol.a $B/libfluxmq_generated.a
  */
 #include <stdio.h>
 #include <time.h>
 
-#include "protocol/api.h"
+#include "protocol/wire/api.h"
 
 #define RUNS    101
 #define ROUNDS  50000

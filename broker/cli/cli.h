@@ -1,4 +1,4 @@
-/* broker/cli.h -- the subcommands of the binary; each returns the process's exit code.
+/* broker/cli/cli.h -- the subcommands of the binary; each returns the process's exit code.
  *
  *   0  ok    1  finding or refusal    2  usage or configuration    3  not reachable
  */

@@ -1,4 +1,4 @@
-#include "broker/cli_client.h"
+#include "broker/cli/cli_client.h"
 
 #include <errno.h>
 #include <netdb.h>
@@ -10,7 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "protocol/frame.h"
+#include "protocol/wire/frame.h"
 
 #define API_KEYS_MAX 128
 #define DEFAULT_PORT 9092

@@ -1,11 +1,12 @@
-/* broker/cli_client.h -- a command's connection to a node: Kafka's protocol, one request at a time.
+/* broker/cli/cli_client.h -- a command's connection to a node: Kafka's protocol, one request at a
+ * time.
  *
  * Thread: one. Calls wait, but never longer than CLIENT_CONNECT_MS and CLIENT_ANSWER_MS.
  */
 #ifndef FLUXMQ_BROKER_CLI_CLIENT_H
 #define FLUXMQ_BROKER_CLI_CLIENT_H
 
-#include "protocol/api.h"
+#include "protocol/wire/api.h"
 #include "protocol/base/arena.h"
 
 #define CLIENT_CONNECT_MS      2000

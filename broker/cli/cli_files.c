@@ -1,8 +1,8 @@
-/* broker/cli_files.c -- dump, verify and repair: the subcommands that work on files.
+/* broker/cli/cli_files.c -- dump, verify and repair: the subcommands that work on files.
  *
  * They need no server and start none; what they know of the formats is in storage/.
  */
-#include "broker/cli.h"
+#include "broker/cli/cli.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -12,12 +12,12 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "broker/env_uv.h"
+#include "broker/os/env_uv.h"
 #include "protocol/base/bytes.h"
-#include "raft-meta/raft_files.h"
-#include "storage/dump.h"
-#include "storage/repair.h"
-#include "storage/verify.h"
+#include "raft-meta/libraft/raft_files.h"
+#include "storage/tools/dump.h"
+#include "storage/tools/repair.h"
+#include "storage/tools/verify.h"
 
 #define RAFT_REPAIR_ROUNDS_MAX 8
 

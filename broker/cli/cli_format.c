@@ -1,19 +1,19 @@
-/* broker/cli_format.c -- `fluxmq format`: prepares empty data directories as `kafka-storage format`
- * does.
+/* broker/cli/cli_format.c -- `fluxmq format`: prepares empty data directories as `kafka-storage
+ * format` does.
  *
  * It checks all directories before it writes to any. In each, meta.properties is written last, so
  * a run that was interrupted can be repeated with --ignore-formatted.
  */
-#include "broker/cli.h"
+#include "broker/cli/cli.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "broker/config_keys.h"
-#include "broker/env_uv.h"
-#include "broker/initial_voters.h"
-#include "storage/checkpoint.h"
-#include "storage/log_manager.h"
+#include "broker/config/config_keys.h"
+#include "broker/os/env_uv.h"
+#include "broker/cluster/initial_voters.h"
+#include "storage/format/checkpoint.h"
+#include "storage/dir/log_manager.h"
 
 #define OVERRIDES_MAX  64
 #define PATH_BYTES_MAX 4096

@@ -1,19 +1,19 @@
-/* broker/cli_group.c -- `fluxmq group`: where a consumer group's offsets stood before, and back
+/* broker/cli/cli_group.c -- `fluxmq group`: where a consumer group's offsets stood before, and back
  * there.
  *
- * Each node remembers a few earlier states (raft-meta/commit_history.h), not all of them the same:
- * all are asked, and what they say is put in order.
+ * Each node remembers a few earlier states (raft-meta/image/commit_history.h), not all of them the
+ * same: all are asked, and what they say is put in order.
  */
-#include "broker/cli.h"
+#include "broker/cli/cli.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
-#include "broker/cli_client.h"
+#include "broker/cli/cli_client.h"
 #include "protocol/base/utf8.h"
-#include "protocol/own_tags.h"
-#include "raft-meta/command.h"
+#include "protocol/wire/own_tags.h"
+#include "raft-meta/fsm/command.h"
 
 #define ANSWERS_BYTES_MAX ((size_t)1 << 30)
 #define STATES_MAX        1024

@@ -1,5 +1,5 @@
-/* broker/cli_help.c -- the texts of --help, and how options are read. */
-#include "broker/cli.h"
+/* broker/cli/cli_help.c -- the texts of --help, and how options are read. */
+#include "broker/cli/cli.h"
 
 #include <string.h>
 

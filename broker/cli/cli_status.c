@@ -1,23 +1,23 @@
-/* broker/cli_status.c -- `fluxmq status`: asks the nodes, as any client would, and says what is
+/* broker/cli/cli_status.c -- `fluxmq status`: asks the nodes, as any client would, and says what is
  * wrong and why.
  *
  * One node, the first that answers and knows who leads the quorum, tells of cluster, quorum and
  * partitions; then each node that should serve tells of its own disks. All of it comes by Kafka's
- * APIs; what they have no field for stands in tagged fields (protocol/own_tags.h).
+ * APIs; what they have no field for stands in tagged fields (protocol/wire/own_tags.h).
  *
  * Every other address is asked which cluster it belongs to.
  */
-#include "broker/cli.h"
+#include "broker/cli/cli.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "broker/cli_client.h"
-#include "broker/cluster_status.h"
+#include "broker/cli/cli_client.h"
+#include "broker/cli/cluster_status.h"
 #include "protocol/base/utf8.h"
-#include "protocol/own_tags.h"
-#include "raft-meta/command.h"
+#include "protocol/wire/own_tags.h"
+#include "raft-meta/fsm/command.h"
 
 #define ANSWERS_BYTES_MAX ((size_t)2 << 30)
 #define CONFIG_TOPIC_TYPE 2

@@ -1,4 +1,4 @@
-#include "broker/cluster_status.h"
+#include "broker/cli/cluster_status.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

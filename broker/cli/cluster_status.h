@@ -1,4 +1,5 @@
-/* broker/cluster_status.h -- what an operator should know of a cluster, and why it is so, in words.
+/* broker/cli/cluster_status.h -- what an operator should know of a cluster, and why it is so, in
+ * words.
  *
  * Pure: what `fluxmq status` has asked the nodes goes in, text or JSON comes out. Each partition is
  * told of once, under the worst that holds of it.
@@ -8,9 +9,9 @@
 #ifndef FLUXMQ_BROKER_CLUSTER_STATUS_H
 #define FLUXMQ_BROKER_CLUSTER_STATUS_H
 
-#include "protocol/api.h"
-#include "protocol/codec.h"
-#include "storage/checkpoint.h"
+#include "protocol/wire/api.h"
+#include "protocol/wire/codec.h"
+#include "storage/format/checkpoint.h"
 
 struct status_node {
     int32_t id;

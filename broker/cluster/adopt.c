@@ -1,14 +1,14 @@
-#include "broker/adopt.h"
+#include "broker/cluster/adopt.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "broker/config.h"
+#include "broker/config/config.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/list.h"
-#include "protocol/record_batch.h"
-#include "raft-meta/command.h"
+#include "protocol/records/record_batch.h"
+#include "raft-meta/fsm/command.h"
 
 #define METADATA_FOLDER  "__cluster_metadata-0"
 #define OFFSETS_FOLDER   "__consumer_offsets-"

@@ -1,4 +1,4 @@
-/* broker/adopt.h -- taking over the topics of a Kafka data directory (--adopt-log-dirs).
+/* broker/cluster/adopt.h -- taking over the topics of a Kafka data directory (--adopt-log-dirs).
  *
  * The log manager takes over the folders (log_manager_new() with `adopt`: only a single node's,
  * only stopped cleanly, internal topics untouched with a line each). What remains is to tell the
@@ -13,8 +13,8 @@
 
 #include "meta_command.pb-c.h"
 #include "protocol/base/logger.h"
-#include "raft-meta/image.h"
-#include "storage/log_dir.h"
+#include "raft-meta/image/image.h"
+#include "storage/dir/log_dir.h"
 
 /* Partitions created by one command, offsets committed by one, and their bytes. */
 #define ADOPT_PARTITIONS_PER_COMMAND   1000

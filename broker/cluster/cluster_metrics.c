@@ -1,4 +1,4 @@
-#include "broker/cluster_metrics.h"
+#include "broker/cluster/cluster_metrics.h"
 
 #include <stdlib.h>
 

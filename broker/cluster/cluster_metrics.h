@@ -1,13 +1,13 @@
-/* broker/cluster_metrics.h -- what a node's image says of the whole cluster, as metrics under
- * Kafka's names. Each node says the same, as far as it has heard; the counts are made at a scrape,
- * once for each new image.
+/* broker/cluster/cluster_metrics.h -- what a node's image says of the whole cluster, as metrics
+ * under Kafka's names. Each node says the same, as far as it has heard; the counts are made at a
+ * scrape, once for each new image.
  *
  * Thread: any.
  */
 #ifndef FLUXMQ_BROKER_CLUSTER_METRICS_H
 #define FLUXMQ_BROKER_CLUSTER_METRICS_H
 
-#include "raft-meta/image.h"
+#include "raft-meta/image/image.h"
 
 struct cluster_counts {
     int64_t topics, partitions;

@@ -1,13 +1,13 @@
-#include "broker/initial_voters.h"
+#include "broker/cluster/initial_voters.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
-#include "broker/config_keys.h"
-#include "protocol/api.h"
-#include "protocol/record_batch.h"
+#include "broker/config/config_keys.h"
+#include "protocol/wire/api.h"
+#include "protocol/records/record_batch.h"
 
 /* A control record's key is an int16 version (0) and one of these as an int16. */
 enum control_type {

@@ -1,5 +1,5 @@
-/* broker/initial_voters.h -- the first voters of a dynamic quorum (KIP-853), as formatting has
- * recorded them.
+/* broker/cluster/initial_voters.h -- the first voters of a dynamic quorum (KIP-853), as formatting
+ * has recorded them.
  *
  * `kafka-storage format --standalone` or `--initial-controllers` writes the file
  * INITIAL_VOTERS_FILE into the metadata directory, and `fluxmq format` does the same. The file is a
@@ -11,7 +11,7 @@
 #ifndef FLUXMQ_BROKER_INITIAL_VOTERS_H
 #define FLUXMQ_BROKER_INITIAL_VOTERS_H
 
-#include "raft-meta/raft_transport.h"
+#include "raft-meta/transport/raft_transport.h"
 
 #define INITIAL_VOTERS_FOLDER    "__cluster_metadata-0"
 #define INITIAL_VOTERS_NAME      "00000000000000000000-0000000000.checkpoint"

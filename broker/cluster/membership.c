@@ -1,10 +1,10 @@
-#include "broker/membership.h"
+#include "broker/cluster/membership.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "broker/adopt.h"
-#include "broker/features.h"
+#include "broker/cluster/adopt.h"
+#include "broker/context/features.h"
 #include "broker/node.h"
 
 #define PROPOSAL_TIMEOUT_NS      30000000000ull

@@ -1,5 +1,5 @@
-/* broker/membership.h -- this node as a member of the cluster: the commands that it proposes for
- * itself.
+/* broker/cluster/membership.h -- this node as a member of the cluster: the commands that it
+ * proposes for itself.
  *
  * It registers (a new incarnation with each start, its endpoints, directories, features), reports
  * the replicas that are offline, unfences itself, and with --adopt-log-dirs tells the cluster of
@@ -22,7 +22,7 @@
 
 #include "protocol/base/env.h"
 #include "replication/partition.h"
-#include "storage/log.h"
+#include "storage/log/log.h"
 
 struct node;
 struct membership;

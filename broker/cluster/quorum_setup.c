@@ -1,11 +1,11 @@
-#include "broker/quorum_setup.h"
+#include "broker/cluster/quorum_setup.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "broker/config_keys.h"
-#include "broker/initial_voters.h"
+#include "broker/config/config_keys.h"
+#include "broker/cluster/initial_voters.h"
 
 #define PATH_BYTES_MAX 4096
 

@@ -1,4 +1,4 @@
-/* broker/quorum_setup.h -- with whom a node forms its cluster, or where it looks for one.
+/* broker/cluster/quorum_setup.h -- with whom a node forms its cluster, or where it looks for one.
  *
  *   controller.quorum.voters is set         those voters form the cluster (a static quorum)
  *   formatted with initial voters           those voters form it (a dynamic quorum, KIP-853)
@@ -9,8 +9,8 @@
 #ifndef FLUXMQ_BROKER_QUORUM_SETUP_H
 #define FLUXMQ_BROKER_QUORUM_SETUP_H
 
-#include "broker/config.h"
-#include "raft-meta/raft_node.h"
+#include "broker/config/config.h"
+#include "raft-meta/quorum/raft_node.h"
 
 /* What the options point to. */
 struct quorum_setup {

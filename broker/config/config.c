@@ -1,17 +1,17 @@
-/* broker/config.c -- loading the static configuration: file, environment, command line.
+/* broker/config/config.c -- loading the static configuration: file, environment, command line.
  *
  * Each source only notes text (config_set); what is wrong is judged once all have spoken, so that
  * a flag can put right what a file says. Then the values that code reads by name are filled in.
  */
-#include "broker/config_sources.h"
+#include "broker/config/config_sources.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
 
-#include "broker/cli_machine.h"
-#include "broker/properties.h"
+#include "broker/os/cli_machine.h"
+#include "broker/config/properties.h"
 
 /* Far more than PROPERTIES_FILE_BYTES_MAX and an argument list can need. */
 #define ARENA_BYTES_MAX ((size_t)64 * 1024 * 1024)

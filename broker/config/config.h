@@ -1,4 +1,5 @@
-/* broker/config.h -- configuration: where each value comes from, what it is, who may change it.
+/* broker/config/config.h -- configuration: where each value comes from, what it is, who may change
+ * it.
  *
  * Three sources make the static configuration, each stronger than the one before: the file
  * (server.properties), the environment (KAFKA_*, then FLUXMQ_*), the command line (--override and
@@ -22,8 +23,8 @@
 #include "protocol/base/bytes.h"
 #include "protocol/base/err.h"
 #include "protocol/base/logger.h"
-#include "raft-meta/image.h"
-#include "storage/log.h"
+#include "raft-meta/image/image.h"
+#include "storage/log/log.h"
 
 enum config_type { /* Kafka's DescribeConfigs numbers */
                    CONFIG_TYPE_UNKNOWN = 0,

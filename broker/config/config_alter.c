@@ -1,14 +1,14 @@
-/* broker/config_alter.c -- whether a resource may be changed as an Admin client asks.
+/* broker/config/config_alter.c -- whether a resource may be changed as an Admin client asks.
  *
  * Judged is the whole that the resource would have afterwards, since rules between keys concern
  * it. The state machine then makes the change; APPEND and SUBTRACT are worked out there, so here
  * it is enough that every element that would come is allowed.
  */
-#include "broker/config_keys.h"
+#include "broker/config/config_keys.h"
 
 #include <stdlib.h>
 
-#include "raft-meta/fsm.h"
+#include "raft-meta/fsm/fsm.h"
 
 static int by_key(const void *a, const void *b)
 {

@@ -1,4 +1,4 @@
-/* broker/config_check.c -- whether a value fits its key, as Kafka's ConfigDef decides it.
+/* broker/config/config_check.c -- whether a value fits its key, as Kafka's ConfigDef decides it.
  *
  * Who reads the verdict differs: an Admin client gets Kafka's sentence ("Invalid value x for
  * configuration y: ..."), whoever starts a server gets "key: found x, expected y". So a check
@@ -10,7 +10,7 @@
  * partition:broker, or *; "offsetreset" where a share group begins to read; "hostlimits" a list of
  * host:count.
  */
-#include "broker/config_keys.h"
+#include "broker/config/config_keys.h"
 
 #include <math.h>
 #include <stdarg.h>

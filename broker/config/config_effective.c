@@ -1,11 +1,12 @@
-/* broker/config_effective.c -- what is in force: static values under the image's dynamic ones.
+/* broker/config/config_effective.c -- what is in force: static values under the image's dynamic
+ * ones.
  *
  * A topic's value comes from the topic, else from the broker key that is its default; a broker
  * key's from this broker's dynamic values, else the cluster-wide ones, else file, environment and
  * command line, else the table. A dynamic value that does not fit its key (a newer node wrote it)
  * counts as absent.
  */
-#include "broker/config_keys.h"
+#include "broker/config/config_keys.h"
 
 #include <stdio.h>
 

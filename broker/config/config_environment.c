@@ -1,10 +1,11 @@
-/* broker/config_environment.c -- the KAFKA_* variables, read as the apache/kafka image reads them.
+/* broker/config/config_environment.c -- the KAFKA_* variables, read as the apache/kafka image reads
+ * them.
  *
  * The image turns every KAFKA_* variable into a key, except for a short list. A process also gets
  * variables with this prefix from shells and from Kubernetes. Those configure nothing, and must
  * not stop a start.
  */
-#include "broker/config_sources.h"
+#include "broker/config/config_sources.h"
 
 #include <ctype.h>
 #include <stdlib.h>

@@ -1,10 +1,10 @@
-/* broker/config_keys.c -- the table of every broker key that Kafka 4.4 knows, and our own.
+/* broker/config/config_keys.c -- the table of every broker key that Kafka 4.4 knows, and our own.
  *
  * Names, types, defaults and limits are Kafka's; the sentences are ours. Sorted by name. What is
  * true of a key stands only here: defaults, checks, DescribeConfigs, --print-config, warnings and
  * docs/CONFIG.md are made from it.
  */
-#include "broker/config_keys.h"
+#include "broker/config/config_keys.h"
 
 const struct config_key config_broker_keys[] = {
     ACCEPTED("add.partitions.to.txn.retry.backoff.max.ms", INT, "100", "[0,]", NULL, 0,

@@ -1,11 +1,11 @@
-/* broker/config_keys.h -- the tables behind config.h, and what its files share.
+/* broker/config/config_keys.h -- the tables behind config.h, and what its files share.
  *
  * Included only by broker/config*.c and their tests; everybody else needs config.h alone.
  */
 #ifndef FLUXMQ_BROKER_CONFIG_KEYS_H
 #define FLUXMQ_BROKER_CONFIG_KEYS_H
 
-#include "broker/config.h"
+#include "broker/config/config.h"
 
 /* Rows of the tables. `flags` are of enum config_flag. */
 enum config_flag {

@@ -1,7 +1,7 @@
-/* broker/config_keys_topic.c -- the tables of topic, group and client-metrics keys, sorted by name;
- * which broker keys are the default of which topic key; finding a key.
+/* broker/config/config_keys_topic.c -- the tables of topic, group and client-metrics keys, sorted
+ * by name; which broker keys are the default of which topic key; finding a key.
  */
-#include "broker/config_keys.h"
+#include "broker/config/config_keys.h"
 
 const struct config_key config_topic_keys[] = {
     WORKS("cleanup.policy", LIST, "delete", "list:compact|delete", NULL, DYNAMIC,

@@ -1,5 +1,5 @@
-/* broker/config_listeners.c -- listeners, advertised listeners and voters, as people configure
- * them.
+/* broker/config/config_listeners.c -- listeners, advertised listeners and voters, as people
+ * configure them.
  *
  * [H38] A listener is NAME://host:port: the name in any case, IPv6 in brackets, an empty host for
  * all addresses, port 0 for any free one. Its protocol is what listener.security.protocol.map says
@@ -10,7 +10,7 @@
  * controller.quorum.bootstrap.servers alone, or not at all. Only voters that the list names form a
  * cluster; where nothing but the node itself is named it is one of one voter. Any other node joins.
  */
-#include "broker/config_keys.h"
+#include "broker/config/config_keys.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,16 +1,16 @@
-/* broker/config_providers.c -- ${provider:[path:]key} in values, and the three config providers
- * that come with Kafka (KIP-421, KIP-887, KIP-993).
+/* broker/config/config_providers.c -- ${provider:[path:]key} in values, and the three config
+ * providers that come with Kafka (KIP-421, KIP-887, KIP-993).
  *
  * Kafka leaves a placeholder that it cannot resolve in the value. Here that is an error, because
  * the placeholder would otherwise become the cluster's secret or the name of a directory. The text
  * that a provider gives is not searched for further placeholders.
  */
-#include "broker/config_sources.h"
+#include "broker/config/config_sources.h"
 
 #include <stdlib.h>
 
-#include "broker/properties.h"
-#include "raft-meta/regex.h"
+#include "broker/config/properties.h"
+#include "raft-meta/groups/regex.h"
 
 #define KEY_PREFIX     "config.providers."
 #define PACKAGE        "org.apache.kafka.common.config.provider."

@@ -1,4 +1,5 @@
-/* broker/config_sources.h -- the steps of config_load() that read and check what people wrote.
+/* broker/config/config_sources.h -- the steps of config_load() that read and check what people
+ * wrote.
  *
  * Included only by broker/config*.c and their tests. docs/configuration-sources.md has the rules
  * as users see them.
@@ -9,7 +10,7 @@
 #ifndef FLUXMQ_BROKER_CONFIG_SOURCES_H
 #define FLUXMQ_BROKER_CONFIG_SOURCES_H
 
-#include "broker/config_keys.h"
+#include "broker/config/config_keys.h"
 
 #define CONFIG_UNKNOWN_MAX        1000
 #define CONFIG_PLACEHOLDERS_MAX   64          /* in one value */

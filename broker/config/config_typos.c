@@ -1,10 +1,11 @@
-/* broker/config_typos.c -- unknown keys and mistyped values: what was meant, and what may be said.
+/* broker/config/config_typos.c -- unknown keys and mistyped values: what was meant, and what may be
+ * said.
  *
  * Java's properties syntax accepts nearly any text, so a mistake becomes an unknown key or a
  * strange value. The same mistakes move secrets to places where they would be printed: the second
  * half of a broken line becomes a key, and a stray backslash joins a password to another value.
  */
-#include "broker/config_sources.h"
+#include "broker/config/config_sources.h"
 
 #include <ctype.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-#include "broker/properties.h"
+#include "broker/config/properties.h"
 
 #include <stdlib.h>
 #include <string.h>

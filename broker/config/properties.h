@@ -1,4 +1,5 @@
-/* broker/properties.h -- the syntax of Java properties files, as java.util.Properties reads it.
+/* broker/config/properties.h -- the syntax of Java properties files, as java.util.Properties reads
+ * it.
  *
  * A logical line is key, then '=', ':' or white space, then the value up to its end. White space
  * (space, tab, form feed) before the key, around the separator, and at the start of a continued

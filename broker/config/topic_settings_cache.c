@@ -1,4 +1,4 @@
-#include "broker/topic_settings_cache.h"
+#include "broker/config/topic_settings_cache.h"
 
 #include <stdlib.h>
 

@@ -1,4 +1,4 @@
-/* broker/topic_settings_cache.h -- one thread's memory of what topics' configs come to.
+/* broker/config/topic_settings_cache.h -- one thread's memory of what topics' configs come to.
  *
  * Resolving a topic's config looks at some forty keys in several places of the image; Produce
  * needs the result for each batch, and every change of a leader needs it. An entry is good until
@@ -9,7 +9,7 @@
 #ifndef FLUXMQ_BROKER_TOPIC_SETTINGS_CACHE_H
 #define FLUXMQ_BROKER_TOPIC_SETTINGS_CACHE_H
 
-#include "broker/config.h"
+#include "broker/config/config.h"
 
 /* Those that are gone are remembered until there are so many more than topics; then all are
  * forgotten. */

@@ -1,6 +1,6 @@
-#include "broker/connection_limits.h"
+#include "broker/context/connection_limits.h"
 
-#include "broker/config_keys.h"
+#include "broker/config/config_keys.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,11 +1,12 @@
-/* broker/connection_limits.h -- max.connections and max.connections.per.ip: who has how many.
+/* broker/context/connection_limits.h -- max.connections and max.connections.per.ip: who has how
+ * many.
  *
  * Thread: any.
  */
 #ifndef FLUXMQ_BROKER_CONNECTION_LIMITS_H
 #define FLUXMQ_BROKER_CONNECTION_LIMITS_H
 
-#include "broker/config.h"
+#include "broker/config/config.h"
 #include "protocol/base/env.h"
 #include "protocol/base/hmap.h"
 

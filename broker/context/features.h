@@ -1,4 +1,4 @@
-/* broker/features.h -- the features that this software knows, and at which levels.
+/* broker/context/features.h -- the features that this software knows, and at which levels.
  *
  * They appear only when their behaviour is there [H43]: clients change theirs on them.
  */

@@ -1,4 +1,4 @@
-#include "broker/lost_links.h"
+#include "broker/context/lost_links.h"
 
 static uint32_t slot_of(int32_t node_id)
 {

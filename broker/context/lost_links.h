@@ -1,4 +1,5 @@
-/* broker/lost_links.h -- the nodes to which this node has just lost a connection of its own.
+/* broker/context/lost_links.h -- the nodes to which this node has just lost a connection of its
+ * own.
  *
  * When a process dies, its peers and its clients lose their connections at the same moment. The
  * metadata image names the dead node as a leader until the controller has fenced it. This table

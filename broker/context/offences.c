@@ -1,4 +1,4 @@
-#include "broker/offences.h"
+#include "broker/context/offences.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
-/* broker/offences.h -- who was told to the log for what: once per host and reason (P9), and not
- * more than OFFENCES_REMEMBERED an hour, whoever they are.
+/* broker/context/offences.h -- who was told to the log for what: once per host and reason (P9), and
+ * not more than OFFENCES_REMEMBERED an hour, whoever they are.
  *
  * Thread: any.
  */

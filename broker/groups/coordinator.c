@@ -1,17 +1,17 @@
-#include "broker/coordinator.h"
+#include "broker/groups/coordinator.h"
 
 #include <stdatomic.h>
 #include <stdlib.h>
 
-#include "broker/config_keys.h"
-#include "broker/group_metrics.h"
+#include "broker/config/config_keys.h"
+#include "broker/groups/group_metrics.h"
 #include "broker/node.h"
-#include "broker/topic_search.h"
+#include "broker/groups/topic_search.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/mutant.h"
-#include "raft-meta/command.h"
-#include "raft-meta/group_parts.h"
-#include "raft-meta/offset_expiry.h"
+#include "raft-meta/fsm/command.h"
+#include "raft-meta/groups/group_parts.h"
+#include "raft-meta/groups/offset_expiry.h"
 
 #define OWNER_SEED        0x6f776e6572ull
 #define WALK_STEP         500 /* groups that are looked at in one turn */

@@ -1,4 +1,4 @@
-/* broker/coordinator.h -- the groups that this node coordinates, each on one worker.
+/* broker/groups/coordinator.h -- the groups that this node coordinates, each on one worker.
  *
  * A request that concerns a group goes to the worker that owns it and back. There the group is one
  * of the pure cores (raft-meta/group_*.h), made from the image when it is asked for, or when this
@@ -17,10 +17,10 @@
 #ifndef FLUXMQ_BROKER_COORDINATOR_H
 #define FLUXMQ_BROKER_COORDINATOR_H
 
-#include "broker/group_batch.h"
-#include "broker/group_listing.h"
-#include "broker/request.h"
-#include "raft-meta/group.h"
+#include "broker/groups/group_batch.h"
+#include "broker/groups/group_listing.h"
+#include "broker/network/request.h"
+#include "raft-meta/groups/group.h"
 
 struct coordinator; /* of one worker */
 struct live_group;

@@ -1,4 +1,4 @@
-#include "broker/group_batch.h"
+#include "broker/groups/group_batch.h"
 
 #include <stdlib.h>
 

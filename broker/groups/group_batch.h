@@ -1,4 +1,4 @@
-/* broker/group_batch.h -- what the groups of one worker have to say to the quorum.
+/* broker/groups/group_batch.h -- what the groups of one worker have to say to the quorum.
  *
  * One command is on its way at a time, and holds all that came up meanwhile, in order [H13]: so a
  * commit stands behind whatever its group had decided before, and 50,000 commits a second are a few

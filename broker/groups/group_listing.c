@@ -1,5 +1,5 @@
-/* broker/group_listing.c -- see group_listing.h. */
-#include "broker/group_listing.h"
+/* broker/groups/group_listing.c -- see group_listing.h. */
+#include "broker/groups/group_listing.h"
 
 #include <string.h>
 

@@ -1,4 +1,5 @@
-/* broker/group_listing.h -- an answer that lists the subscriptions of all members of a group.
+/* broker/groups/group_listing.h -- an answer that lists the subscriptions of all members of a
+ * group.
  *
  * Members share their topic lists, but the answer repeats the list for each member, and may have
  * hundreds of megabytes. Making it in one turn would stall the worker until the controller fences
@@ -9,7 +10,7 @@
 #ifndef FLUXMQ_BROKER_GROUP_LISTING_H
 #define FLUXMQ_BROKER_GROUP_LISTING_H
 
-#include "raft-meta/group_texts.h"
+#include "raft-meta/groups/group_texts.h"
 
 struct listed_metadata;
 

@@ -1,7 +1,7 @@
-#include "broker/group_metrics.h"
+#include "broker/groups/group_metrics.h"
 
 #include "broker/node.h"
-#include "raft-meta/group.h"
+#include "raft-meta/groups/group.h"
 
 /* Clients make as many groups as they like, so each metric but the sum per group has a limit. */
 #define SERIES_MAX_KEY "metrics.consumergroup.series.max"

@@ -1,4 +1,4 @@
-/* broker/group_metrics.h -- groups, their offsets and how far behind they are, as metrics.
+/* broker/groups/group_metrics.h -- groups, their offsets and how far behind they are, as metrics.
  *
  * The names are those of the exporters that are in use beside Kafka, so that their dashboards and
  * alerts work. Of each partition its leader tells the lag, from its own high watermark; of each
@@ -9,7 +9,7 @@
 #ifndef FLUXMQ_BROKER_GROUP_METRICS_H
 #define FLUXMQ_BROKER_GROUP_METRICS_H
 
-#include "raft-meta/image.h"
+#include "raft-meta/image/image.h"
 
 struct node;
 void group_metrics_register(struct node *n); /* its images and replicas are there */

@@ -1,4 +1,4 @@
-#include "broker/topic_search.h"
+#include "broker/groups/topic_search.h"
 
 #include <stdlib.h>
 

@@ -1,4 +1,4 @@
-/* broker/topic_search.h -- looks up which topics a regular expression names, on the pool.
+/* broker/groups/topic_search.h -- looks up which topics a regular expression names, on the pool.
  *
  * One search at a time for each worker: whoever sends patterns that take their time waits for those
  * alone, and the pool has threads left. The members of a group ask for the same again and again,
@@ -10,7 +10,7 @@
 #define FLUXMQ_BROKER_TOPIC_SEARCH_H
 
 #include "protocol/base/env.h"
-#include "raft-meta/topic_pattern.h"
+#include "raft-meta/groups/topic_pattern.h"
 
 struct worker;
 struct topic_searcher; /* of one worker */

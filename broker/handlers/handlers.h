@@ -2,7 +2,7 @@
 #ifndef FLUXMQ_BROKER_HANDLERS_H
 #define FLUXMQ_BROKER_HANDLERS_H
 
-#include "broker/request.h"
+#include "broker/network/request.h"
 
 handler_fn handle_add_raft_voter;
 handler_fn handle_alter_configs;

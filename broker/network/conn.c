@@ -1,12 +1,12 @@
-#include "broker/conn.h"
+#include "broker/network/conn.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "broker/dispatch.h"
+#include "broker/network/dispatch.h"
 #include "broker/node.h"
-#include "broker/request.h"
-#include "protocol/frame.h"
+#include "broker/network/request.h"
+#include "protocol/wire/frame.h"
 
 /* Answers that the peer has not read yet: beyond this nothing new starts for it. File ranges
  * count as well; they cost no memory, but a peer that reads nothing gets nothing more. */

@@ -1,4 +1,5 @@
-/* broker/conn.h -- one client connection: frames in, answers out, in order and within bounds.
+/* broker/network/conn.h -- one client connection: frames in, answers out, in order and within
+ * bounds.
  *
  * Rules [H11]
  *  C1  A request starts when all before it on the connection are answered; Produce alone may
@@ -20,7 +21,7 @@
 #ifndef FLUXMQ_BROKER_CONN_H
 #define FLUXMQ_BROKER_CONN_H
 
-#include "broker/worker.h"
+#include "broker/network/worker.h"
 #include "protocol/base/list.h"
 #include "protocol/base/env.h"
 

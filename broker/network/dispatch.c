@@ -1,13 +1,13 @@
-#include "broker/dispatch.h"
+#include "broker/network/dispatch.h"
 
 #include <stdlib.h>
 
-#include "broker/conn.h"
+#include "broker/network/conn.h"
 #include "broker/handlers/handlers.h"
 #include "broker/node.h"
 #include "protocol/base/utf8.h"
-#include "protocol/frame.h"
-#include "raft-meta/group_table.h"
+#include "protocol/wire/frame.h"
+#include "raft-meta/image/group_table.h"
 
 /* One request's memory beyond its frame: decoded arrays and the answer. What a client sends never
  * takes the answer's room: handlers count on small allocations. */

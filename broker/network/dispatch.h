@@ -1,4 +1,4 @@
-/* broker/dispatch.h -- from a frame to a request to its handler, and which APIs there are.
+/* broker/network/dispatch.h -- from a frame to a request to its handler, and which APIs there are.
  *
  * An API is advertised if and only if a handler for it stands in the table of dispatch.c: what
  * does not work is not offered.
@@ -6,7 +6,7 @@
 #ifndef FLUXMQ_BROKER_DISPATCH_H
 #define FLUXMQ_BROKER_DISPATCH_H
 
-#include "broker/request.h"
+#include "broker/network/request.h"
 
 /* Why a connection is closed. The log has one line for each host, `kind` and `api`. */
 struct refusal {

@@ -1,10 +1,10 @@
-#include "broker/peer_link.h"
+#include "broker/network/peer_link.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/frame.h"
+#include "protocol/wire/frame.h"
 
 #define BUFFER_BYTES ((size_t)64 * 1024)
 

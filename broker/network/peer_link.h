@@ -1,5 +1,5 @@
-/* broker/peer_link.h -- a connection that this node makes to another one's inter-broker listener:
- * whole frames in both directions.
+/* broker/network/peer_link.h -- a connection that this node makes to another one's inter-broker
+ * listener: whole frames in both directions.
  *
  * Thread: the loop's. Callbacks run from the loop, but for on_change(false), which also runs inside
  * peer_link_dial(), _send() and _refuse().

@@ -1,14 +1,14 @@
-#include "broker/request.h"
+#include "broker/network/request.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "broker/conn.h"
-#include "broker/dispatch.h"
+#include "broker/network/conn.h"
+#include "broker/network/dispatch.h"
 #include "broker/node.h"
 #include "protocol/base/utf8.h"
-#include "protocol/frame.h"
+#include "protocol/wire/frame.h"
 
 /* ---- life ---- */
 

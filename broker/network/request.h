@@ -1,4 +1,5 @@
-/* broker/request.h -- one request from the moment its frame is whole until its answer is queued.
+/* broker/network/request.h -- one request from the moment its frame is whole until its answer is
+ * queued.
  *
  * A handler translates, authorizes, calls one deep function, and translates back. It owns the
  * request until exactly one of request_send(), request_finish_silent() is called, now or later:
@@ -15,12 +16,12 @@
 #ifndef FLUXMQ_BROKER_REQUEST_H
 #define FLUXMQ_BROKER_REQUEST_H
 
-#include "protocol/api.h"
+#include "protocol/wire/api.h"
 #include "protocol/base/arena.h"
 #include "protocol/base/env.h"
 #include "protocol/base/list.h"
-#include "protocol/client_text.h"
-#include "raft-meta/raft_node.h"
+#include "protocol/wire/client_text.h"
+#include "raft-meta/quorum/raft_node.h"
 
 struct conn;
 struct node;

@@ -1,18 +1,18 @@
-#include "broker/worker.h"
+#include "broker/network/worker.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "broker/conn.h"
-#include "broker/coordinator.h"
-#include "broker/dispatch.h"
+#include "broker/network/conn.h"
+#include "broker/groups/coordinator.h"
+#include "broker/network/dispatch.h"
 #include "broker/node.h"
-#include "broker/request.h"
-#include "broker/topic_search.h"
-#include "broker/topic_settings_cache.h"
-#include "protocol/api.h"
-#include "protocol/compress.h"
-#include "raft-meta/commit_history.h"
+#include "broker/network/request.h"
+#include "broker/groups/topic_search.h"
+#include "broker/config/topic_settings_cache.h"
+#include "protocol/wire/api.h"
+#include "protocol/records/compress.h"
+#include "raft-meta/image/commit_history.h"
 
 #define TICK_NS       1000000000u
 #define DRAIN_TICK_NS 5000000u

@@ -1,4 +1,4 @@
-/* broker/worker.h -- one event loop with the connections that live on it.
+/* broker/network/worker.h -- one event loop with the connections that live on it.
  *
  * A connection goes at accept to the worker with the fewest and lives and dies there. The worker
  * owns what its connections share: the image cache, counters, the block of producer ids, the
@@ -12,7 +12,7 @@
 #include "protocol/base/env.h"
 #include "protocol/base/list.h"
 #include "protocol/base/metrics.h"
-#include "raft-meta/image.h"
+#include "raft-meta/image/image.h"
 
 struct node;
 struct conn;

@@ -1,4 +1,4 @@
-#include "broker/cli_machine.h"
+#include "broker/os/cli_machine.h"
 
 #include <errno.h>
 #include <sched.h>

@@ -1,4 +1,4 @@
-/* broker/cli_machine.h -- what the configuration needs of the machine, before there is an env.
+/* broker/os/cli_machine.h -- what the configuration needs of the machine, before there is an env.
  *
  * Apart from config.c because only main.c and the cli_*.c call the system.
  */
@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "broker/config.h"
+#include "broker/config/config.h"
 #include "protocol/base/err.h"
 
 /* Up to bytes_max + 1 bytes, so that a file that is too long can be seen; *out is malloc'ed.

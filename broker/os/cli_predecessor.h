@@ -1,4 +1,4 @@
-/* broker/cli_predecessor.h -- waits for the previous process of this node to finish exiting.
+/* broker/os/cli_predecessor.h -- waits for the previous process of this node to finish exiting.
  *
  * kill -9 returns before the kernel has closed the files of the process. A supervisor that starts
  * the node again at once would otherwise find the log directories locked or the ports in use.
@@ -6,7 +6,7 @@
 #ifndef FLUXMQ_BROKER_CLI_PREDECESSOR_H
 #define FLUXMQ_BROKER_CLI_PREDECESSOR_H
 
-#include "broker/config.h"
+#include "broker/config/config.h"
 #include "protocol/base/logger.h"
 
 /* Blocks until the directories' locks and the ports are free, or until the bounds in

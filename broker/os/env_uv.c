@@ -1,4 +1,4 @@
-#include "broker/env_uv.h"
+#include "broker/os/env_uv.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -21,7 +21,7 @@
 #include <uv.h>
 
 #include "protocol/base/heap.h"
-#include "storage/disk_posix.h"
+#include "storage/os/disk_posix.h"
 
 #define IOVECS_MAX      64
 #define SMALL_BYTES_MAX ((size_t)16 * 1024) /* of files, in one sendmsg */

@@ -1,6 +1,7 @@
-/* broker/env_uv.h -- the real env: libuv loops on threads of their own, sockets, a pool, the clock.
+/* broker/os/env_uv.h -- the real env: libuv loops on threads of their own, sockets, a pool, the
+ * clock.
  *
- * Files come from storage/disk_posix.c. One per process.
+ * Files come from storage/os/disk_posix.c. One per process.
  */
 #ifndef FLUXMQ_BROKER_ENV_UV_H
 #define FLUXMQ_BROKER_ENV_UV_H

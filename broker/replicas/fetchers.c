@@ -1,10 +1,10 @@
-#include "broker/fetchers.h"
+#include "broker/replicas/fetchers.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "broker/peer_fetch.h"
+#include "broker/replicas/peer_fetch.h"
 #include "protocol/base/hmap.h"
 
 /* What an answer holds beside the records: about 100 bytes for each of the most partitions that a

@@ -1,4 +1,4 @@
-/* broker/fetchers.h -- whom this node follows, for all its replicas (Kafka's
+/* broker/replicas/fetchers.h -- whom this node follows, for all its replicas (Kafka's
  * ReplicaFetcherManager).
  *
  * Each leader has num.replica.fetchers connections (peer_fetch), each on a worker's loop; a
@@ -10,7 +10,7 @@
 #ifndef FLUXMQ_BROKER_FETCHERS_H
 #define FLUXMQ_BROKER_FETCHERS_H
 
-#include "broker/lost_links.h"
+#include "broker/context/lost_links.h"
 #include "protocol/base/env.h"
 #include "protocol/base/logger.h"
 #include "protocol/base/metrics.h"
@@ -39,7 +39,7 @@ void fetchers_register_metrics(struct fetchers *f, struct metrics *m);
 /* The broker epoch of this node's registration. Nothing is fetched before it is set. */
 void fetchers_set_self(struct fetchers *f, int64_t broker_epoch);
 /* Where node `id` is reached by the inter-broker listener, and the token for it
- * (broker/follower_token.h). */
+ * (broker/replicas/follower_token.h). */
 void fetchers_set_peer(struct fetchers *f, int32_t id, const char *host, int port,
                        const struct uuid *token);
 /* Ends all; `m` is posted once nothing is on the pool any more. Before the logs close and before

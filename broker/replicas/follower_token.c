@@ -1,5 +1,5 @@
-/* broker/follower_token.c -- see follower_token.h. */
-#include "broker/follower_token.h"
+/* broker/replicas/follower_token.c -- see follower_token.h. */
+#include "broker/replicas/follower_token.h"
 
 #include <openssl/crypto.h>
 #include <openssl/sha.h>

@@ -1,5 +1,5 @@
-/* broker/follower_token.h -- the credential that makes a Fetch a follower's
- * (protocol/fetch_tags.h).
+/* broker/replicas/follower_token.h -- the credential that makes a Fetch a follower's
+ * (protocol/wire/fetch_tags.h).
  *
  * A follower sends its token to whatever listens at the leader's address. After a crash of the
  * leader that may be another program. So the token is a hash of both nodes' incarnations: it is
@@ -14,7 +14,7 @@
 #ifndef FLUXMQ_BROKER_FOLLOWER_TOKEN_H
 #define FLUXMQ_BROKER_FOLLOWER_TOKEN_H
 
-#include "raft-meta/image.h"
+#include "raft-meta/image/image.h"
 
 #define FOLLOWER_TOKEN_BOUND_LEVEL 7
 

@@ -1,13 +1,13 @@
-#include "broker/peer_fetch.h"
+#include "broker/replicas/peer_fetch.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "broker/peer_link.h"
-#include "protocol/fetch_tags.h"
-#include "protocol/frame.h"
+#include "broker/network/peer_link.h"
+#include "protocol/wire/fetch_tags.h"
+#include "protocol/wire/frame.h"
 
 /* Records that wait for room in their logs; beyond it they are fetched again. */
 #define RETAINED_BYTES_MAX ((size_t)32 * 1024 * 1024)

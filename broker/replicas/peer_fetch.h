@@ -1,4 +1,4 @@
-/* broker/peer_fetch.h -- one connection by which this node follows a leader: the shell of
+/* broker/replicas/peer_fetch.h -- one connection by which this node follows a leader: the shell of
  * replica_fetcher.
  *
  * It dials the leader's inter-broker listener, sends the core's requests as Fetch of the newest
@@ -14,7 +14,7 @@
 #ifndef FLUXMQ_BROKER_PEER_FETCH_H
 #define FLUXMQ_BROKER_PEER_FETCH_H
 
-#include "broker/lost_links.h"
+#include "broker/context/lost_links.h"
 #include "protocol/base/env.h"
 #include "protocol/base/logger.h"
 #include "replication/replica_fetcher.h"

@@ -1,16 +1,16 @@
-#include "broker/scrubber.h"
+#include "broker/replicas/scrubber.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "broker/follower_token.h"
+#include "broker/replicas/follower_token.h"
 #include "broker/node.h"
-#include "broker/peer_link.h"
-#include "broker/topic_settings_cache.h"
-#include "protocol/frame.h"
-#include "protocol/own_tags.h"
+#include "broker/network/peer_link.h"
+#include "broker/config/topic_settings_cache.h"
+#include "protocol/wire/frame.h"
+#include "protocol/wire/own_tags.h"
 #include "replication/scrub.h"
 
 #define SECOND_NS        1000000000ull

@@ -1,5 +1,5 @@
-/* broker/scrubber.h -- compares the replicas of this node with their leaders' in the background:
- * the shell of replication/scrub.h.
+/* broker/replicas/scrubber.h -- compares the replicas of this node with their leaders' in the
+ * background: the shell of replication/scrub.h.
  *
  * One partition at a time, in rounds over all that this node follows in sync, from a random place
  * on after a start. A piece is summed up on the pool, then the leader is asked for its sum, by
@@ -18,7 +18,7 @@
 #define FLUXMQ_BROKER_SCRUBBER_H
 
 #include "protocol/base/env.h"
-#include "storage/log.h"
+#include "storage/log/log.h"
 
 struct node;
 struct scrubber;

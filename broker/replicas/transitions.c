@@ -1,13 +1,13 @@
-#include "broker/transitions.h"
+#include "broker/replicas/transitions.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "broker/fetchers.h"
-#include "broker/follower_token.h"
+#include "broker/replicas/fetchers.h"
+#include "broker/replicas/follower_token.h"
 #include "broker/node.h"
-#include "broker/topic_settings_cache.h"
-#include "raft-meta/fsm.h"
+#include "broker/config/topic_settings_cache.h"
+#include "raft-meta/fsm/fsm.h"
 
 #define RETRY_NS 5000000000u
 

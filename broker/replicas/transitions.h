@@ -1,4 +1,4 @@
-/* broker/transitions.h -- the node's replicas follow the image.
+/* broker/replicas/transitions.h -- the node's replicas follow the image.
  *
  * Image deltas are queued on the meta thread and carried out in order by one pool job at a time
  * (folders are made and renamed): logs are created and deleted, replicas added, removed, made
@@ -12,8 +12,8 @@
 #define FLUXMQ_BROKER_TRANSITIONS_H
 
 #include "protocol/base/env.h"
-#include "raft-meta/image.h"
-#include "storage/log_dir.h"
+#include "raft-meta/image/image.h"
+#include "storage/dir/log_dir.h"
 
 struct node;
 struct transitions;

@@ -1,9 +1,9 @@
 /* protocol/base/env.h -- the only door to clock, disk, network, randomness, locks and threads.
  *
- * The real one is broker/env_uv.c (loops, sockets, pool, clock) with storage/disk_posix.c (files);
- * the simulator brings another one with virtual time, simulated streams and a two-image disk, and
- * may switch between loops and pool jobs at every call of this header. So nothing else in the
- * product calls the system.
+ * The real one is broker/os/env_uv.c (loops, sockets, pool, clock) with storage/os/disk_posix.c
+ * (files); the simulator brings another one with virtual time, simulated streams and a two-image
+ * disk, and may switch between loops and pool jobs at every call of this header. So nothing else in
+ * the product calls the system.
  *
  * Words:  a *loop* is one thread's event loop; a *message* is run once on the loop it was posted
  *         to; a *job* is run once on a pool thread and may then be reported to a loop; a *turn* is

@@ -3,7 +3,7 @@
 
     python3 protocol/gen/msgc.py --out DIR protocol/schema/*.msg
 
-protocol/schema/README.md has the input format, protocol/codec.h the meaning of the output. A .msg
+protocol/schema/README.md has the input format, protocol/wire/codec.h the meaning of the output. A .msg
 that cannot be right (unknown type, two fields of one tag, ...) ends with file and line.
 """
 
@@ -379,7 +379,7 @@ def write_header(apis, messages):
         "#ifndef FLUXMQ_MESSAGES_H",
         "#define FLUXMQ_MESSAGES_H",
         "",
-        '#include "protocol/codec.h"',
+        '#include "protocol/wire/codec.h"',
         "",
         "enum api_key {",
         *[f"    API_{snake(a.name).upper()} = {a.key}," for a in apis],

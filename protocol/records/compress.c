@@ -1,4 +1,4 @@
-#include "protocol/compress.h"
+#include "protocol/records/compress.h"
 
 #include <stdlib.h>
 

@@ -1,4 +1,4 @@
-/* protocol/compress.h -- Kafka's codecs: gzip, snappy, lz4, zstd; and none.
+/* protocol/records/compress.h -- Kafka's codecs: gzip, snappy, lz4, zstd; and none.
  *
  * What each codec is on the wire, and what we take:
  *   gzip    RFC 1952; several members in a row are one stream, as Java reads them.

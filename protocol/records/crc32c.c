@@ -13,7 +13,7 @@
  *
  * The folding constants are x^n mod P, reflected in 32 bits and shifted left by one, which makes
  * up for the 63 bits (not 64) of a carry-less product of reflected operands. */
-#include "protocol/crc32c.h"
+#include "protocol/records/crc32c.h"
 
 #include "protocol/base/bytes.h"
 #include "protocol/base/check.h"

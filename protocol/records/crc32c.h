@@ -1,8 +1,8 @@
-/* protocol/crc32c.h -- CRC-32C (Castagnoli), the checksum of record batches.
+/* protocol/records/crc32c.h -- CRC-32C (Castagnoli), the checksum of record batches.
  *
  * The value is Java's CRC32C.getValue(), RFC 3720's "CRC32C": polynomial 0x1EDC6F41, reflected,
  * preset and inverted with all ones. The fastest path that this CPU offers is taken; all of them
- * give the same value, and tests/unit/crc32c_test.c holds each to the one without any
+ * give the same value, and tests/unit/protocol/crc32c_test.c holds each to the one without any
  * instructions of its own.
  *
  * Thread: any; there is no state.

@@ -1,9 +1,9 @@
-#include "protocol/record_batch.h"
+#include "protocol/records/record_batch.h"
 
 #include <stdlib.h>
 
 #include "protocol/base/check.h"
-#include "protocol/crc32c.h"
+#include "protocol/records/crc32c.h"
 
 enum field {
     AT_BASE_OFFSET = 0,

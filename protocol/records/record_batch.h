@@ -1,5 +1,5 @@
-/* protocol/record_batch.h -- batches of records, magic 2 (KIP-98): what a producer sends, what the
- * log stores and what a consumer gets are the same bytes.
+/* protocol/records/record_batch.h -- batches of records, magic 2 (KIP-98): what a producer sends,
+ * what the log stores and what a consumer gets are the same bytes.
  *
  *   at  size
  *    0   8   base offset                    assigned by the leader, outside the CRC
@@ -36,7 +36,7 @@
 #include "protocol/base/bytes.h"
 #include "protocol/base/err.h"
 #include "protocol/base/iobuf.h"
-#include "protocol/compress.h"
+#include "protocol/records/compress.h"
 
 #define RECORD_BATCH_MAGIC       2
 #define RECORD_BATCH_HEADER_SIZE 61

@@ -1,6 +1,6 @@
 /* What a leader checks of a batch that a client sent, and what it rewrites (record_batch.h). The
  * order of the checks is Kafka's: a batch with several faults gets the answer it gets there. */
-#include "protocol/record_batch.h"
+#include "protocol/records/record_batch.h"
 
 #include <inttypes.h>
 #include <stdio.h>

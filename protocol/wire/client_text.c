@@ -1,4 +1,4 @@
-#include "protocol/client_text.h"
+#include "protocol/wire/client_text.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* protocol/client_text.h -- strings that are not UTF-8, on their way between clients.
+/* protocol/wire/client_text.h -- strings that are not UTF-8, on their way between clients.
  *
  * The protocol's strings are UTF-8, and many clients fail on a response that holds anything else.
  * Yet a C or Go client can send any bytes, for example a group id in Latin-1. Kafka replaces them

@@ -1,4 +1,4 @@
-/* protocol/codec.c -- walks the tables of messages.c over bytes and structs.
+/* protocol/wire/codec.c -- walks the tables of messages.c over bytes and structs.
  *
  * The wire format in short. Numbers are big-endian. Up to a message's flexible versions (KIP-482)
  * a string is int16 length + bytes, bytes and records int32 length + bytes, an array int32 count +
@@ -11,13 +11,13 @@
  * Encoding is one walk that runs twice: first without memory, to count the bytes and find what
  * cannot be encoded, then into a buffer of that size, when nothing can fail any more.
  */
-#include "protocol/codec.h"
+#include "protocol/wire/codec.h"
 
 #include <math.h>
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "protocol/client_text.h"
+#include "protocol/wire/client_text.h"
 
 #define TRY(call)                                                                                  \
     do {                                                                                           \

@@ -1,9 +1,9 @@
-/* protocol/codec.h -- the one interpreter of Kafka messages: decode, encode, size, print.
+/* protocol/wire/codec.h -- the one interpreter of Kafka messages: decode, encode, size, print.
  *
  * Messages are described in protocol/schema/ *.msg; protocol/gen/msgc.py turns them into structs
  * (messages.h) and tables (messages.c). A struct is the same for all versions of its message; the
  * tables say which fields a version carries, and the functions here walk them. Handlers include
- * "protocol/api.h" and see structs that are already checked and filled with defaults.
+ * "protocol/wire/api.h" and see structs that are already checked and filled with defaults.
  *
  *     string            struct str          null: len -1
  *     bytes             struct bytes        null: len -1
@@ -149,7 +149,8 @@ void codec_init(const struct codec_struct *d, void *message);
 MUST_USE enum err codec_decode(const struct codec_struct *d, int16_t version, const void *ptr,
                                size_t size, struct arena *a, void *out, size_t *used);
 
-/* The same for a client's request, whose strings pass through `text` (protocol/client_text.h). */
+/* The same for a client's request, whose strings pass through `text` (protocol/wire/client_text.h).
+ */
 MUST_USE enum err codec_decode_request(const struct codec_struct *d, int16_t version,
                                        const void *ptr, size_t size, struct arena *a,
                                        struct client_text *text, void *out, size_t *used);
@@ -165,8 +166,8 @@ MUST_USE enum err codec_encode(const struct codec_struct *d, int16_t version, co
                                struct ioqueue *out);
 
 /* The same as a frame: int32 length of what follows, `header`, message; but for records all in one
- * buffer. protocol/frame.h knows what goes into the header. Unless `text` is NULL, strings are
- * written in their wire form (protocol/client_text.h). */
+ * buffer. protocol/wire/frame.h knows what goes into the header. Unless `text` is NULL, strings are
+ * written in their wire form (protocol/wire/client_text.h). */
 MUST_USE enum err codec_encode_framed(const struct codec_struct *d, int16_t version,
                                       const void *message, const struct client_text *text,
                                       const void *header, size_t header_size, struct ioqueue *out);

@@ -1,8 +1,8 @@
-#include "protocol/fetch_tags.h"
+#include "protocol/wire/fetch_tags.h"
 
 #include <string.h>
 
-#include "protocol/own_tags.h"
+#include "protocol/wire/own_tags.h"
 
 #define TAG_TOKEN           28001
 #define TAG_DURABLE_END     28002

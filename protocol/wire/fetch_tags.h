@@ -1,8 +1,8 @@
-/* protocol/fetch_tags.h -- what our nodes add to each other's Fetch: tagged fields (KIP-482) that
- * Kafka's schema does not have.
+/* protocol/wire/fetch_tags.h -- what our nodes add to each other's Fetch: tagged fields (KIP-482)
+ * that Kafka's schema does not have.
  *
  *     request             tag 28001  uuid   the follower's token, which only members of the cluster
- *                                           can compute (broker/follower_token.h)
+ *                                           can compute (broker/replicas/follower_token.h)
  *     request             tag 28005  int32  the node that it means to ask, whose address may be
  *                                           another's by now
  *     request, partition  tag 28002  int64  DurableEndOffset: what the follower has on stable
@@ -12,7 +12,8 @@
  *
  *     request, partition  tag 28003  -      it wants to know
  *
- *     answer, partition   tag 28004  bytes  who it was: a snapshot (storage/producer_state.h)
+ *     answer, partition   tag 28004  bytes  who it was: a snapshot
+ * (storage/format/producer_state.h)
  *
  * They travel as unknown tags, so that the schema stays Kafka's; who does not know them skips them.
  * One of another length says nothing.
@@ -22,7 +23,7 @@
 #ifndef FLUXMQ_FETCH_TAGS_H
 #define FLUXMQ_FETCH_TAGS_H
 
-#include "protocol/api.h"
+#include "protocol/wire/api.h"
 
 /* False without memory. In this order, once per struct. */
 MUST_USE bool fetch_tags_set_token(struct arena *a, struct fetch_request *q,

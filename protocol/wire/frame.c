@@ -1,5 +1,5 @@
-/* protocol/frame.c -- see protocol/frame.h for the layout. */
-#include "protocol/frame.h"
+/* protocol/wire/frame.c -- see protocol/wire/frame.h for the layout. */
+#include "protocol/wire/frame.h"
 
 enum err frame_length(const void *ptr, size_t size, size_t length_max, size_t *out)
 {

@@ -1,4 +1,4 @@
-/* protocol/frame.h -- what surrounds a message on a connection: its length and its header.
+/* protocol/wire/frame.h -- what surrounds a message on a connection: its length and its header.
  *
  *     request    int32 length | int16 api_key | int16 api_version | int32 correlation_id
  *                             | nullable string client_id (header 1 and 2) | tags (header 2) | body
@@ -13,7 +13,7 @@
 #ifndef FLUXMQ_FRAME_H
 #define FLUXMQ_FRAME_H
 
-#include "protocol/codec.h"
+#include "protocol/wire/codec.h"
 
 #define FRAME_LENGTH_SIZE 4
 /* Key, version and correlation id: no request is shorter. */
@@ -42,7 +42,8 @@ MUST_USE enum err request_header_read(const void *ptr, size_t size, struct frame
 /* Appends a whole response frame. Errors: those of codec_encode(). */
 MUST_USE enum err response_encode(const struct api_desc *api, int16_t version,
                                   int32_t correlation_id, const void *message, struct ioqueue *out);
-/* The same with strings in their wire form (protocol/client_text.h), as clients are answered. */
+/* The same with strings in their wire form (protocol/wire/client_text.h), as clients are answered.
+ */
 MUST_USE enum err response_encode_for(const struct client_text *text, const struct api_desc *api,
                                       int16_t version, int32_t correlation_id, const void *message,
                                       struct ioqueue *out);

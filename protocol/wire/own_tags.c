@@ -1,4 +1,4 @@
-#include "protocol/own_tags.h"
+#include "protocol/wire/own_tags.h"
 
 #include <stdlib.h>
 #include <string.h>

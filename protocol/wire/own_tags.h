@@ -1,19 +1,20 @@
-/* protocol/own_tags.h -- what ours add to Kafka's messages: tagged fields (KIP-482) that Kafka's
- * schema does not have. They travel as unknown tags; who does not know them skips them.
+/* protocol/wire/own_tags.h -- what ours add to Kafka's messages: tagged fields (KIP-482) that
+ * Kafka's schema does not have. They travel as unknown tags; who does not know them skips them.
  *
  *     Fetch, OffsetForLeaderEpoch   28001-28005   fetch_tags.h
  *     DescribeCluster, broker       28010         PeerNodeState: why it is fenced
  *     DescribeLogDirs, directory    28011         PeerLogDirState: what is wrong in it
- *     OffsetForLeaderEpoch          28012         PeerSumQuestion, PeerSum: broker/scrubber.h
- *     OffsetFetch                   28013         PeerAsOf: raft-meta/commit_history.h
- *     DescribeCluster               28020         PeerMembers: the registered processes
+ *     OffsetForLeaderEpoch          28012         PeerSumQuestion, PeerSum:
+ * broker/replicas/scrubber.h OffsetFetch                   28013         PeerAsOf:
+ * raft-meta/image/commit_history.h DescribeCluster               28020         PeerMembers: the
+ * registered processes
  *
  * Thread: any.
  */
 #ifndef FLUXMQ_OWN_TAGS_H
 #define FLUXMQ_OWN_TAGS_H
 
-#include "protocol/api.h"
+#include "protocol/wire/api.h"
 
 enum own_tag {
     OWN_TAG_NODE_STATE = 28010,

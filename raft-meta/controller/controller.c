@@ -1,14 +1,14 @@
-/* raft-meta/controller.c -- see controller.h. */
-#include "raft-meta/controller.h"
+/* raft-meta/controller/controller.c -- see controller.h. */
+#include "raft-meta/controller/controller.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "protocol/base/hmap.h"
-#include "raft-meta/command.h"
-#include "raft-meta/fsm_internal.h"
-#include "raft-meta/placement.h"
+#include "raft-meta/fsm/command.h"
+#include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/controller/placement.h"
 
 #define PLACEMENT_SEED 0x706c6163656dull
 

@@ -1,4 +1,5 @@
-/* raft-meta/controller.h -- what the raft leader decides before a command enters the log.
+/* raft-meta/controller/controller.h -- what the raft leader decides before a command enters the
+ * log.
  *
  * The state machine throws no dice and reads no clock, so whatever has to be drawn, placed or
  * defaulted is written into the command here: topic ids, assignments, the time. Every decision is
@@ -11,7 +12,7 @@
 #define FLUXMQ_RAFT_META_CONTROLLER_H
 
 #include "meta_command.pb-c.h"
-#include "raft-meta/image.h"
+#include "raft-meta/image/image.h"
 
 struct controller {
     int voter_count;

@@ -1,15 +1,15 @@
-/* raft-meta/placement.c -- see placement.h.
+/* raft-meta/controller/placement.c -- see placement.h.
  *
  * Partition k of R racks begins at rack (start + k) mod R, and inside each rack at broker
  * (offset + k / R): so R consecutive partitions have their leaders in R racks, and after
  * R * (brokers of a rack) partitions every broker has led once. From then on a shift moves the
  * followers against the leader, so that a broker that dies leaves its leaders to many others.
  */
-#include "raft-meta/placement.h"
+#include "raft-meta/controller/placement.h"
 
 #include <stdlib.h>
 
-#include "raft-meta/fsm.h"
+#include "raft-meta/fsm/fsm.h"
 
 struct candidate {
     int32_t id;

@@ -1,4 +1,4 @@
-/* raft-meta/placement.h -- which brokers a new partition's replicas go to.
+/* raft-meta/controller/placement.h -- which brokers a new partition's replicas go to.
  *
  * As Kafka's: replicas of a partition go to different racks as long as there are any, to unfenced
  * brokers of a rack before its fenced ones, the leader always to an unfenced one; leaders and
@@ -10,7 +10,7 @@
 #ifndef FLUXMQ_RAFT_META_PLACEMENT_H
 #define FLUXMQ_RAFT_META_PLACEMENT_H
 
-#include "raft-meta/image.h"
+#include "raft-meta/image/image.h"
 
 /* Places partitions `first` .. `first + count - 1` of a topic with `factor` replicas each:
  * replicas[(p - first) * factor + r].

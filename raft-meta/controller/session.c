@@ -1,5 +1,5 @@
-/* raft-meta/session.c -- see session.h. */
-#include "raft-meta/session.h"
+/* raft-meta/controller/session.c -- see session.h. */
+#include "raft-meta/controller/session.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

@@ -1,4 +1,5 @@
-/* raft-meta/session.h -- which of the registered nodes are alive, as the controller sees them.
+/* raft-meta/controller/session.h -- which of the registered nodes are alive, as the controller sees
+ * them.
  *
  * Every node has a session with the controller, the node whose raft member leads: a heartbeat now
  * and then over the peer connection, which vouches for its data plane too [H9]. The controller
@@ -24,8 +25,8 @@
 #define FLUXMQ_RAFT_META_SESSION_H
 
 #include "protocol/base/metrics.h"
-#include "raft-meta/image.h"
-#include "raft-meta/raft_transport.h"
+#include "raft-meta/image/image.h"
+#include "raft-meta/transport/raft_transport.h"
 
 #define SESSIONS_MAX     1024 /* nodes; packing.c refuses to register more */
 #define SESSION_LAG_NS   10000000000ull

@@ -1,13 +1,13 @@
-/* raft-meta/command.c -- see command.h. */
-#include "raft-meta/command.h"
+/* raft-meta/fsm/command.c -- see command.h. */
+#include "raft-meta/fsm/command.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "raft-meta/group_changes.h"
-#include "raft-meta/image.h"
+#include "raft-meta/groups/group_changes.h"
+#include "raft-meta/image/image.h"
 
 bool command_is_control(const MetaCommand *c)
 {

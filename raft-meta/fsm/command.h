@@ -1,4 +1,4 @@
-/* raft-meta/command.h -- commands as bytes: what one raft entry holds.
+/* raft-meta/fsm/command.h -- commands as bytes: what one raft entry holds.
  *
  *   entry  = frame frame ... padding
  *   frame  = u16 version, u16 type, u32 length (big endian), `length` bytes of a packed MetaCommand

@@ -1,6 +1,6 @@
-/* raft-meta/fsm.c -- steps, lanes, time and dispatch; see fsm.h. */
-#include "raft-meta/fsm.h"
-#include "raft-meta/fsm_internal.h"
+/* raft-meta/fsm/fsm.c -- steps, lanes, time and dispatch; see fsm.h. */
+#include "raft-meta/fsm/fsm.h"
+#include "raft-meta/fsm/fsm_internal.h"
 
 #include <stdlib.h>
 #include <string.h>

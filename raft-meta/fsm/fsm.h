@@ -1,4 +1,4 @@
-/* raft-meta/fsm.h -- the state machine: (image, index, command) -> (image, outcome).
+/* raft-meta/fsm/fsm.h -- the state machine: (image, index, command) -> (image, outcome).
  *
  * Deterministic and total: it looks at the command, the image and the time in the command alone,
  * never fails for a local reason, and answers every command with Kafka's error codes and words.
@@ -21,7 +21,7 @@
 #define FLUXMQ_RAFT_META_FSM_H
 
 #include "meta_command.pb-c.h"
-#include "raft-meta/image.h"
+#include "raft-meta/image/image.h"
 
 /* A partition has at most this many replicas; more are refused. */
 #define REPLICAS_MAX 128

@@ -1,10 +1,10 @@
-/* raft-meta/fsm_broker.c -- registrations, fencing, leaving.
+/* raft-meta/fsm/fsm_broker.c -- registrations, fencing, leaving.
  *
  * A registration makes a new incarnation, fenced until its node says that it serves. What the old
  * incarnation led or kept in sync is given up in the same apply, so that nobody acts on a promise
  * of a process that is gone [H5, H21b].
  */
-#include "raft-meta/fsm_internal.h"
+#include "raft-meta/fsm/fsm_internal.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,10 +1,10 @@
-/* raft-meta/fsm_config.c -- the cluster itself: its formation, dynamic configs, features and
+/* raft-meta/fsm/fsm_config.c -- the cluster itself: its formation, dynamic configs, features and
  * producer ids.
  *
  * Values of configs were checked by the front end that knows their types (broker/config). APPEND
  * and SUBTRACT are resolved here, where the value they start from cannot change meanwhile.
  */
-#include "raft-meta/fsm_internal.h"
+#include "raft-meta/fsm/fsm_internal.h"
 
 #include <stdlib.h>
 #include <string.h>

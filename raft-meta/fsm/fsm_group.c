@@ -1,14 +1,14 @@
-/* raft-meta/fsm_group.c -- who coordinates groups, and what they decide.
+/* raft-meta/fsm/fsm_group.c -- who coordinates groups, and what they decide.
  *
  * Coordinators judge; the state machine only asks whether it is still theirs to judge [H7]: a
  * deposed one changes nothing any more, whatever it had on its way.
  */
-#include "raft-meta/fsm_internal.h"
+#include "raft-meta/fsm/fsm_internal.h"
 
 #include <string.h>
 
 #include "protocol/base/mutant.h"
-#include "raft-meta/group_parts.h"
+#include "raft-meta/groups/group_parts.h"
 
 #define GROUPS_LEVEL     3 /* of fluxmq.version */
 #define GROUP_ID_MAX     32767

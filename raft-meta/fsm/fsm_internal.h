@@ -1,11 +1,11 @@
-/* raft-meta/fsm_internal.h -- what the parts of the state machine share. Not for others. */
+/* raft-meta/fsm/fsm_internal.h -- what the parts of the state machine share. Not for others. */
 #ifndef FLUXMQ_RAFT_META_FSM_INTERNAL_H
 #define FLUXMQ_RAFT_META_FSM_INTERNAL_H
 
-#include "raft-meta/command.h"
-#include "raft-meta/fsm.h"
-#include "raft-meta/image_edit.h"
-#include "raft-meta/pmap.h"
+#include "raft-meta/fsm/command.h"
+#include "raft-meta/fsm/fsm.h"
+#include "raft-meta/image/image_edit.h"
+#include "raft-meta/image/pmap.h"
 
 struct fsm_step {
     struct image *before, *after;

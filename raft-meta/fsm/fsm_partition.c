@@ -1,4 +1,5 @@
-/* raft-meta/fsm_partition.c -- ISR, ELR and leaders (KIP-966), and the commands that change them.
+/* raft-meta/fsm/fsm_partition.c -- ISR, ELR and leaders (KIP-966), and the commands that change
+ * them.
  *
  * ISR: replicas that hold everything the leader acknowledges. ELR: replicas that left the ISR while
  * it was below the effective min ISR; since the high watermark stands still then, they hold all
@@ -9,7 +10,7 @@
  * controller lets one of them lead: the only exit that may lose records. A single replica leads
  * again by itself.
  */
-#include "raft-meta/fsm_internal.h"
+#include "raft-meta/fsm/fsm_internal.h"
 
 #include <stdlib.h>
 #include <string.h>

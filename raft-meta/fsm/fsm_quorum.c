@@ -1,4 +1,4 @@
-/* raft-meta/fsm_quorum.c -- who votes in the metadata quorum, and who is to.
+/* raft-meta/fsm/fsm_quorum.c -- who votes in the metadata quorum, and who is to.
  *
  * libraft's configuration is what counts in elections; the image says what it should become. So a
  * change survives the leader that began it: the next one goes on (raft_members.c), and settles it
@@ -6,7 +6,7 @@
  *
  * Errors and words are those of Kafka's quorum (KIP-853), in its order.
  */
-#include "raft-meta/fsm_internal.h"
+#include "raft-meta/fsm/fsm_internal.h"
 
 #include <stdio.h>
 

@@ -1,4 +1,4 @@
-/* raft-meta/fsm_reassign.c -- replicas move from node to node (KIP-455).
+/* raft-meta/fsm/fsm_reassign.c -- replicas move from node to node (KIP-455).
  *
  * A reassignment has no state but the partition's own: `replicas` are the target's followed by
  * those that are to go, `adding` and `removing` say which of them are on the way in and out. So
@@ -13,7 +13,7 @@
  * While it goes on, neither who comes nor who goes raises the effective min ISR: no acks=all write
  * is refused because replicas move.
  */
-#include "raft-meta/fsm_internal.h"
+#include "raft-meta/fsm/fsm_internal.h"
 
 #include <string.h>
 

@@ -1,9 +1,9 @@
-/* raft-meta/fsm_topic.c -- topics come, grow and go. Errors and their words are Kafka's, so that
- * stock tools print the same.
+/* raft-meta/fsm/fsm_topic.c -- topics come, grow and go. Errors and their words are Kafka's, so
+ * that stock tools print the same.
  *
  * Placement was decided by the controller and is in the command; here it is only checked.
  */
-#include "raft-meta/fsm_internal.h"
+#include "raft-meta/fsm/fsm_internal.h"
 
 #include <stdlib.h>
 #include <string.h>

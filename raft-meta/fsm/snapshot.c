@@ -1,14 +1,14 @@
-/* raft-meta/snapshot.c -- see snapshot.h. */
-#include "raft-meta/snapshot.h"
+/* raft-meta/fsm/snapshot.c -- see snapshot.h. */
+#include "raft-meta/fsm/snapshot.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "meta_snapshot.pb-c.h"
 #include "protocol/base/hmap.h"
-#include "raft-meta/command.h"
-#include "raft-meta/fsm.h"
-#include "raft-meta/image_edit.h"
+#include "raft-meta/fsm/command.h"
+#include "raft-meta/fsm/fsm.h"
+#include "raft-meta/image/image_edit.h"
 
 #define PARTITIONS_PER_RECORD 64
 /* A last_known_end is written as the numbers that it consists of. */

@@ -1,4 +1,4 @@
-/* raft-meta/snapshot.h -- the whole image as bytes, and back.
+/* raft-meta/fsm/snapshot.h -- the whole image as bytes, and back.
  *
  *   snapshot = "FMQS", u16 format, u16 zero, u32 length of the manifest, u64 its hash,
  *              manifest (MetaSnapshotManifest), chunk, chunk ...
@@ -18,7 +18,7 @@
 #ifndef FLUXMQ_RAFT_META_SNAPSHOT_H
 #define FLUXMQ_RAFT_META_SNAPSHOT_H
 
-#include "raft-meta/image.h"
+#include "raft-meta/image/image.h"
 
 #define SNAPSHOT_FORMAT      3 /* the newest; 1 has no voters, 2 no groups */
 #define SNAPSHOT_HASH_SEED   0x736e6170ull

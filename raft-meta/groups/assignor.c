@@ -1,4 +1,4 @@
-#include "raft-meta/assignor.h"
+#include "raft-meta/groups/assignor.h"
 
 #include <stdlib.h>
 #include <string.h>

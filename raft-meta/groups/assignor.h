@@ -1,4 +1,4 @@
-/* raft-meta/assignor.h -- who of a consumer group is to read which partitions (KIP-848).
+/* raft-meta/groups/assignor.h -- who of a consumer group is to read which partitions (KIP-848).
  *
  * range: each topic in contiguous ranges over its subscribers, static members first. Topics with as
  * many partitions are shared out alike, as joins of streams want it.
@@ -11,7 +11,7 @@
 #ifndef FLUXMQ_RAFT_META_ASSIGNOR_H
 #define FLUXMQ_RAFT_META_ASSIGNOR_H
 
-#include "raft-meta/partition_set.h"
+#include "raft-meta/image/partition_set.h"
 
 struct assignor_topic {
     struct uuid id;

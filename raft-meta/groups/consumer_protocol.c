@@ -1,4 +1,4 @@
-#include "raft-meta/consumer_protocol.h"
+#include "raft-meta/groups/consumer_protocol.h"
 
 #include <stdlib.h>
 #include <string.h>

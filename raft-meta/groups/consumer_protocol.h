@@ -1,6 +1,6 @@
-/* raft-meta/consumer_protocol.h -- what consumers tell each other within the classic protocol:
- * their subscriptions and assignments, in a format of Kafka's own (ConsumerProtocol*, by topic
- * names).
+/* raft-meta/groups/consumer_protocol.h -- what consumers tell each other within the classic
+ * protocol: their subscriptions and assignments, in a format of Kafka's own (ConsumerProtocol*, by
+ * topic names).
  *
  * Each is preceded by its version; every later version begins with the earlier ones. Clients write
  * them: nothing is believed.
@@ -9,9 +9,9 @@
 #define FLUXMQ_RAFT_META_CONSUMER_PROTOCOL_H
 
 #include "protocol/base/arena.h"
-#include "protocol/codec.h"
-#include "raft-meta/image.h"
-#include "raft-meta/partition_set.h"
+#include "protocol/wire/codec.h"
+#include "raft-meta/image/image.h"
+#include "raft-meta/image/partition_set.h"
 
 #define CONSUMER_PROTOCOL "consumer" /* the protocol type */
 

@@ -1,7 +1,7 @@
-#include "raft-meta/group.h"
+#include "raft-meta/groups/group.h"
 
 #include "meta_group.pb-c.h"
-#include "raft-meta/consumer_protocol.h"
+#include "raft-meta/groups/consumer_protocol.h"
 
 static bool has_record(const struct group_image *stored, enum group_record_kind kind)
 {

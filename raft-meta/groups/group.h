@@ -1,4 +1,4 @@
-/* raft-meta/group.h -- a group, whichever protocol its members speak.
+/* raft-meta/groups/group.h -- a group, whichever protocol its members speak.
  *
  * While nobody belongs to it a group has the type of whoever asks next. One whose members are
  * consumers of the classic protocol becomes a group of the consumer protocol when somebody joins
@@ -10,8 +10,8 @@
 #ifndef FLUXMQ_RAFT_META_GROUP_H
 #define FLUXMQ_RAFT_META_GROUP_H
 
-#include "raft-meta/group_classic.h"
-#include "raft-meta/group_consumer.h"
+#include "raft-meta/groups/group_classic.h"
+#include "raft-meta/groups/group_consumer.h"
 
 struct group_options {
     bool may_upgrade, may_downgrade; /* group.consumer.migration.policy */

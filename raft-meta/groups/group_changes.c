@@ -1,4 +1,4 @@
-#include "raft-meta/group_changes.h"
+#include "raft-meta/groups/group_changes.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* raft-meta/group_changes.h -- a GroupChange command while it is being filled.
+/* raft-meta/groups/group_changes.h -- a GroupChange command while it is being filled.
  *
  * The cores of groups say what is to be kept of them as records: a kind, an id, a protobuf message
  * (proto/meta_group.proto).

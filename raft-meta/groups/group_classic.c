@@ -1,5 +1,5 @@
-/* raft-meta/group_classic.c -- see group_classic.h. */
-#include "raft-meta/group_classic.h"
+/* raft-meta/groups/group_classic.c -- see group_classic.h. */
+#include "raft-meta/groups/group_classic.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -8,7 +8,7 @@
 #include "protocol/base/heap.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/list.h"
-#include "raft-meta/consumer_protocol.h"
+#include "raft-meta/groups/consumer_protocol.h"
 
 #define NEVER UINT64_MAX
 /* Who joins for the first time cannot send heartbeats; its request is given up after so long. */

@@ -1,5 +1,5 @@
-/* raft-meta/group_classic.h -- one consumer group of the classic protocol: who belongs to it, and
- * how far its rebalance is.
+/* raft-meta/groups/group_classic.h -- one consumer group of the classic protocol: who belongs to
+ * it, and how far its rebalance is.
  *
  * Members ask to join; when all known ones have, or their time is over, a generation begins with
  * those who came; its leader sends everybody's assignment with SyncGroup, and the group is stable
@@ -21,9 +21,9 @@
 #include "protocol/base/arena.h"
 #include "protocol/base/bytes.h"
 #include "protocol/base/err.h"
-#include "raft-meta/group_changes.h"
-#include "raft-meta/group_table.h"
-#include "raft-meta/group_texts.h"
+#include "raft-meta/groups/group_changes.h"
+#include "raft-meta/image/group_table.h"
+#include "raft-meta/groups/group_texts.h"
 
 struct group_classic;
 

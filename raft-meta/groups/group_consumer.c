@@ -1,5 +1,5 @@
-/* raft-meta/group_consumer.c -- see group_consumer.h. */
-#include "raft-meta/group_consumer.h"
+/* raft-meta/groups/group_consumer.c -- see group_consumer.h. */
+#include "raft-meta/groups/group_consumer.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -9,7 +9,7 @@
 #include "protocol/base/hmap.h"
 #include "protocol/base/list.h"
 #include "protocol/base/mutant.h"
-#include "raft-meta/consumer_protocol.h"
+#include "raft-meta/groups/consumer_protocol.h"
 
 #define NEVER UINT64_MAX
 /* Decoding subscriptions, which clients write. */

@@ -1,4 +1,4 @@
-/* raft-meta/group_consumer.h -- one consumer group of the protocol of KIP-848.
+/* raft-meta/groups/group_consumer.h -- one consumer group of the protocol of KIP-848.
  *
  * The group assigns, not a member: each change of members, subscriptions or topics begins a group
  * epoch, and for it the assignor makes every member's *target*. A member is led there step by step,
@@ -22,11 +22,11 @@
 #ifndef FLUXMQ_RAFT_META_GROUP_CONSUMER_H
 #define FLUXMQ_RAFT_META_GROUP_CONSUMER_H
 
-#include "raft-meta/assignor.h"
-#include "raft-meta/group_changes.h"
-#include "raft-meta/group_classic.h"
-#include "raft-meta/image.h"
-#include "raft-meta/topic_pattern.h"
+#include "raft-meta/groups/assignor.h"
+#include "raft-meta/groups/group_changes.h"
+#include "raft-meta/groups/group_classic.h"
+#include "raft-meta/image/image.h"
+#include "raft-meta/groups/topic_pattern.h"
 
 struct group_consumer;
 

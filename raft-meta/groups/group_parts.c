@@ -1,5 +1,5 @@
-/* raft-meta/group_parts.c -- see group_parts.h. */
-#include "raft-meta/group_parts.h"
+/* raft-meta/groups/group_parts.c -- see group_parts.h. */
+#include "raft-meta/groups/group_parts.h"
 
 #include <stdlib.h>
 #include <string.h>

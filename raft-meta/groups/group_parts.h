@@ -1,4 +1,4 @@
-/* raft-meta/group_parts.h -- a decision of a group that is too large for one command.
+/* raft-meta/groups/group_parts.h -- a decision of a group that is too large for one command.
  *
  * The coordinator sends such a decision as numbered parts, each after the one before was applied.
  * The state machine keeps the parts among the group's records, under keys that no coordinator
@@ -12,8 +12,8 @@
 #define FLUXMQ_RAFT_META_GROUP_PARTS_H
 
 #include "protocol/base/err.h"
-#include "raft-meta/group_changes.h"
-#include "raft-meta/group_table.h"
+#include "raft-meta/groups/group_changes.h"
+#include "raft-meta/image/group_table.h"
 
 /* How far a decision has been sent. Begins as zeroes. */
 struct group_parts {

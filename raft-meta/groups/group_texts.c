@@ -1,5 +1,5 @@
-/* raft-meta/group_texts.c -- see group_texts.h. */
-#include "raft-meta/group_texts.h"
+/* raft-meta/groups/group_texts.c -- see group_texts.h. */
+#include "raft-meta/groups/group_texts.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,5 @@
-/* raft-meta/group_texts.h -- the subscriptions of one group's members: kept once, and bounded.
+/* raft-meta/groups/group_texts.h -- the subscriptions of one group's members: kept once, and
+ * bounded.
  *
  * Most members of a group subscribe to the same topics, and a list of 1,000 names is far larger
  * than the rest of a member. So the group keeps each distinct topic list once. From
@@ -16,9 +17,9 @@
 
 #include "meta_group.pb-c.h"
 #include "protocol/base/arena.h"
-#include "raft-meta/group_changes.h"
-#include "raft-meta/group_table.h"
-#include "raft-meta/protocol_choice.h"
+#include "raft-meta/groups/group_changes.h"
+#include "raft-meta/image/group_table.h"
+#include "raft-meta/groups/protocol_choice.h"
 
 /* The limits of docs/limits.md. A member's size is that of its ids and its subscriptions. */
 #define MEMBER_BYTES_MAX ((size_t)3 << 20)

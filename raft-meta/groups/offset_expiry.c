@@ -1,4 +1,4 @@
-#include "raft-meta/offset_expiry.h"
+#include "raft-meta/groups/offset_expiry.h"
 
 static bool is_due(const struct committed_offset *o, int64_t since_ms, int64_t now_ms,
                    int64_t retention_ms)

@@ -1,4 +1,4 @@
-/* raft-meta/offset_expiry.h -- which committed offsets nobody needs any more.
+/* raft-meta/groups/offset_expiry.h -- which committed offsets nobody needs any more.
  *
  * As Kafka (KIP-211): those of an empty group `retention_ms` after it became empty; those of topics
  * that its members do not read, or of a group that nobody manages, so long after the last commit;
@@ -9,7 +9,7 @@
 #ifndef FLUXMQ_RAFT_META_OFFSET_EXPIRY_H
 #define FLUXMQ_RAFT_META_OFFSET_EXPIRY_H
 
-#include "raft-meta/group.h"
+#include "raft-meta/groups/group.h"
 
 struct expired_offsets {
     struct partition_set due; /* the caller's to clear */

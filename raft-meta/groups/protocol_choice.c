@@ -1,4 +1,4 @@
-#include "raft-meta/protocol_choice.h"
+#include "raft-meta/groups/protocol_choice.h"
 
 #include <stdlib.h>
 #include <string.h>

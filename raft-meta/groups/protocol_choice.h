@@ -1,4 +1,4 @@
-/* raft-meta/protocol_choice.h -- which protocol the members of a classic group speak.
+/* raft-meta/groups/protocol_choice.h -- which protocol the members of a classic group speak.
  *
  * Each names those that it knows, the preferred one first: clients may name a thousand. So names
  * are counted, never compared with each other.

@@ -1,4 +1,4 @@
-#include "raft-meta/regex.h"
+#include "raft-meta/groups/regex.h"
 
 #include <re2/re2.h>
 

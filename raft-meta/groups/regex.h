@@ -1,5 +1,5 @@
-/* raft-meta/regex.h -- regular expressions that clients write, by RE2: linear in the text, in
- * bounded memory, whatever they are.
+/* raft-meta/groups/regex.h -- regular expressions that clients write, by RE2: linear in the text,
+ * in bounded memory, whatever they are.
  *
  * Thread: one at a time for each.
  */

@@ -1,9 +1,9 @@
-#include "raft-meta/topic_pattern.h"
+#include "raft-meta/groups/topic_pattern.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "raft-meta/regex.h"
+#include "raft-meta/groups/regex.h"
 
 #define NAMES_A_LOOK 64 /* between two looks at the clock */
 

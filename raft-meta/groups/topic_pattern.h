@@ -1,4 +1,4 @@
-/* raft-meta/topic_pattern.h -- the topics that a regular expression names (KIP-848).
+/* raft-meta/groups/topic_pattern.h -- the topics that a regular expression names (KIP-848).
  *
  * As Kafka: it must match the whole name, in the syntax of RE2. A look at all names takes its time,
  * so it is for the pool; what it found is told to the group (group_consumer.h).
@@ -7,7 +7,7 @@
 #define FLUXMQ_RAFT_META_TOPIC_PATTERN_H
 
 #include "protocol/base/env.h"
-#include "raft-meta/image.h"
+#include "raft-meta/image/image.h"
 
 struct topic_pattern {
     struct str text;

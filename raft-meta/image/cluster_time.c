@@ -1,4 +1,4 @@
-#include "raft-meta/cluster_time.h"
+#include "raft-meta/image/cluster_time.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mutant.h"

@@ -1,4 +1,4 @@
-/* raft-meta/cluster_time.h -- the clock by which the state machine measures ages.
+/* raft-meta/image/cluster_time.h -- the clock by which the state machine measures ages.
  *
  * Cluster time starts at the wall clock of the node that forms the cluster. From then on it
  * advances with the monotonic clock of the Raft leader, which writes it into every command. No

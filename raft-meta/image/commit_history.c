@@ -1,4 +1,4 @@
-#include "raft-meta/commit_history.h"
+#include "raft-meta/image/commit_history.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* raft-meta/commit_history.h -- how the committed offsets of all groups stood some time ago.
+/* raft-meta/image/commit_history.h -- how the committed offsets of all groups stood some time ago.
  *
  * A few old images: what they have in common with the present one exists once, so each costs what
  * has changed since. The newest are close to each other, the oldest far apart: a group whose
@@ -16,7 +16,7 @@
 #define FLUXMQ_RAFT_META_COMMIT_HISTORY_H
 
 #include "protocol/base/env.h"
-#include "raft-meta/image.h"
+#include "raft-meta/image/image.h"
 
 struct commit_history;
 

@@ -1,10 +1,10 @@
-/* raft-meta/group_table.c -- see group_table.h.
+/* raft-meta/image/group_table.c -- see group_table.h.
  *
  * A group is one item with persistent maps of its own inside. Offsets lie in chunks of up to
  * PARTITIONS_PER_CHUNK partitions of one topic: 10 offsets of a group take some 600 bytes in all,
  * and a commit copies one chunk.
  */
-#include "raft-meta/group_table.h"
+#include "raft-meta/image/group_table.h"
 
 #include <stdlib.h>
 #include <string.h>

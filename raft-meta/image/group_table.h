@@ -1,4 +1,5 @@
-/* raft-meta/group_table.h -- what the quorum keeps of consumer groups, as a part of the image.
+/* raft-meta/image/group_table.h -- what the quorum keeps of consumer groups, as a part of the
+ * image.
  *
  * Three things: which node coordinates the groups of each shard, and since which epoch; what the
  * coordinators have decided, as records that only they understand (group_store.h); and committed
@@ -15,8 +16,8 @@
 #define FLUXMQ_RAFT_META_GROUP_TABLE_H
 
 #include "protocol/base/bytes.h"
-#include "raft-meta/partition_set.h"
-#include "raft-meta/pmap.h"
+#include "raft-meta/image/partition_set.h"
+#include "raft-meta/image/pmap.h"
 
 /* Fixed for ever, as is the hash: every node must find the same coordinator. */
 #define GROUP_SHARDS 64

@@ -1,16 +1,16 @@
-/* raft-meta/image.c -- see image.h.
+/* raft-meta/image/image.c -- see image.h.
  *
  * Brokers, topics, configs and lanes are persistent maps (pmap.h). A topic's partitions are kept
  * in chunks of PARTITIONS_PER_CHUNK, so that one change copies one chunk and the topic's list of
  * chunks, not 10,000 partitions. Every value is one allocation that holds its names and arrays.
  */
-#include "raft-meta/image.h"
-#include "raft-meta/image_edit.h"
+#include "raft-meta/image/image.h"
+#include "raft-meta/image/image_edit.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "raft-meta/pmap.h"
+#include "raft-meta/image/pmap.h"
 
 #define PARTITIONS_PER_CHUNK 64
 

@@ -1,4 +1,4 @@
-/* raft-meta/image.h -- what the whole cluster agrees on, as one immutable, counted value.
+/* raft-meta/image/image.h -- what the whole cluster agrees on, as one immutable, counted value.
  *
  * The state machine makes a new image from the old one by each applied command, in O(change): the
  * ordered maps inside are persistent trees that share all they can. A node's image only moves
@@ -17,8 +17,8 @@
 
 #include "protocol/base/bytes.h"
 #include "protocol/base/env.h"
-#include "raft-meta/cluster_time.h"
-#include "raft-meta/group_table.h"
+#include "raft-meta/image/cluster_time.h"
+#include "raft-meta/image/group_table.h"
 
 struct image;
 

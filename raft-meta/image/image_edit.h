@@ -1,4 +1,5 @@
-/* raft-meta/image_edit.h -- making the next image; for the state machine and the snapshot alone.
+/* raft-meta/image/image_edit.h -- making the next image; for the state machine and the snapshot
+ * alone.
  *
  * image_edit() begins a private copy that shares everything with its base. It may be changed until
  * it is first shown to anyone else; whoever publishes it stops changing it. What is passed in is
@@ -7,7 +8,7 @@
 #ifndef FLUXMQ_RAFT_META_IMAGE_EDIT_H
 #define FLUXMQ_RAFT_META_IMAGE_EDIT_H
 
-#include "raft-meta/image.h"
+#include "raft-meta/image/image.h"
 
 #define CLUSTER_ID_MAX 63
 

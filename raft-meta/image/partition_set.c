@@ -1,4 +1,4 @@
-#include "raft-meta/partition_set.h"
+#include "raft-meta/image/partition_set.h"
 
 #include <stdlib.h>
 #include <string.h>

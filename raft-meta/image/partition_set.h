@@ -1,4 +1,4 @@
-/* raft-meta/partition_set.h -- a set of partitions: a sorted list, with the operations that
+/* raft-meta/image/partition_set.h -- a set of partitions: a sorted list, with the operations that
  * assigning them takes.
  *
  * Thread: one at a time. Ownership: a set owns its list; what makes a set leaves its operands

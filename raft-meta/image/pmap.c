@@ -1,6 +1,6 @@
-/* raft-meta/pmap.c -- see pmap.h. Functions that take a node by value consume one reference to it
- * and return one to the result. */
-#include "raft-meta/pmap.h"
+/* raft-meta/image/pmap.c -- see pmap.h. Functions that take a node by value consume one reference
+ * to it and return one to the result. */
+#include "raft-meta/image/pmap.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,5 @@
-/* raft-meta/pmap.h -- a persistent ordered map: old versions stay whole while a new one is made.
+/* raft-meta/image/pmap.h -- a persistent ordered map: old versions stay whole while a new one is
+ * made.
  *
  * A treap whose priorities are a hash of the key under a fixed seed, so that its shape depends on
  * its content alone. A change copies the O(log n) nodes above it, unless nobody else can see them:

@@ -1,5 +1,5 @@
-/* raft-meta/raft_change.c -- see raft_change.h. */
-#include "raft-meta/raft_change.h"
+/* raft-meta/libraft/raft_change.c -- see raft_change.h. */
+#include "raft-meta/libraft/raft_change.h"
 
 #define NEARLY_ENTRIES 64 /* that may be missing when a vote is given: libraft sends them first */
 

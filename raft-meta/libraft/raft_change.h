@@ -1,4 +1,5 @@
-/* raft-meta/raft_change.h -- brings libraft's configuration to what is wanted, step by safe step.
+/* raft-meta/libraft/raft_change.h -- brings libraft's configuration to what is wanted, step by safe
+ * step.
  *
  * One server changes at a time, and only behind this term's committed barrier (G17). Who is to vote
  * is added without a vote, is sent the log, and gets its vote once it has nearly all of it, so that
@@ -13,7 +14,7 @@
 #ifndef FLUXMQ_RAFT_META_RAFT_CHANGE_H
 #define FLUXMQ_RAFT_META_RAFT_CHANGE_H
 
-#include "raft-meta/raft_io_guard.h"
+#include "raft-meta/libraft/raft_io_guard.h"
 
 struct change_wish {
     raft_id id;

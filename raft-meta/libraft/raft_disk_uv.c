@@ -1,5 +1,5 @@
-/* raft-meta/raft_disk_uv.c -- see raft_disk_uv.h. */
-#include "raft-meta/raft_disk_uv.h"
+/* raft-meta/libraft/raft_disk_uv.c -- see raft_disk_uv.h. */
+#include "raft-meta/libraft/raft_disk_uv.h"
 
 #include <errno.h>
 #include <linux/aio_abi.h>
@@ -13,7 +13,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "raft-meta/raft_files.h"
+#include "raft-meta/libraft/raft_files.h"
 
 /* Two of them are made ahead; small ones keep a small disk usable, and a start after a crash, which
  * reads what was made ahead, short. An entry that is larger gets a segment of its own size. */

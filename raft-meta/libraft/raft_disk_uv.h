@@ -1,4 +1,4 @@
-/* raft-meta/raft_disk_uv.h -- libraft's own disk layer (raft_uv) and nothing else of it.
+/* raft-meta/libraft/raft_disk_uv.h -- libraft's own disk layer (raft_uv) and nothing else of it.
  *
  * Its network layer checks no lengths and is never reached: the transport is a null one, and peer
  * messages will travel in frames of our own (raft_transport).

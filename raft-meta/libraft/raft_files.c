@@ -1,5 +1,5 @@
-/* raft-meta/raft_files.c -- see raft_files.h. */
-#include "raft-meta/raft_files.h"
+/* raft-meta/libraft/raft_files.c -- see raft_files.h. */
+#include "raft-meta/libraft/raft_files.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/crc32c.h"
-#include "raft-meta/snapshot.h"
+#include "protocol/records/crc32c.h"
+#include "raft-meta/fsm/snapshot.h"
 
 #define DISK_FORMAT       1
 #define METADATA_SIZE     32

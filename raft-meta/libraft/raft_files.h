@@ -1,4 +1,5 @@
-/* raft-meta/raft_files.h -- reads raft_uv's files without libraft: is what was stored still there?
+/* raft-meta/libraft/raft_files.h -- reads raft_uv's files without libraft: is what was stored still
+ * there?
  *
  * libraft drops everything behind the first bad batch of an open segment, bytes that were
  * acknowledged included, and names no offset where it refuses. So the files are checked before it

@@ -1,11 +1,11 @@
-/* raft-meta/raft_io_guard.c -- see raft_io_guard.h for the rules G1-G30. */
-#include "raft-meta/raft_io_guard.h"
+/* raft-meta/libraft/raft_io_guard.c -- see raft_io_guard.h for the rules G1-G30. */
+#include "raft-meta/libraft/raft_io_guard.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "protocol/base/mutant.h"
-#include "raft-meta/raft_wire.h"
+#include "raft-meta/transport/raft_wire.h"
 
 #define ADDRESS_MAX   256
 #define FOLLOWERS_MAX 64

@@ -1,4 +1,4 @@
-/* raft-meta/raft_io_guard.h -- what libraft 0.15.0 needs around it to keep its promises.
+/* raft-meta/libraft/raft_io_guard.h -- what libraft 0.15.0 needs around it to keep its promises.
  *
  * The library as Debian ships it loses acknowledged commands and crashes. Each rule below stands
  * between it and its disk and network, as a decorator of `struct raft_io`: the library sees

@@ -1,5 +1,5 @@
-/* raft-meta/raft_space.c -- see raft_space.h. */
-#include "raft-meta/raft_space.h"
+/* raft-meta/libraft/raft_space.c -- see raft_space.h. */
+#include "raft-meta/libraft/raft_space.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* raft-meta/raft_space.h -- room for the quorum on a disk that fills up [H8].
+/* raft-meta/libraft/raft_space.h -- room for the quorum on a disk that fills up [H8].
  *
  * libraft does not survive a full disk, so it must never meet one: before each entry we ask
  * whether the next segments and the next snapshot still fit. A ballast file beside the raft files

@@ -1,5 +1,5 @@
-/* raft-meta/broker_probe.c -- see broker_probe.h. */
-#include "raft-meta/broker_probe.h"
+/* raft-meta/quorum/broker_probe.c -- see broker_probe.h. */
+#include "raft-meta/quorum/broker_probe.h"
 
 #include <stdio.h>
 #include <stdlib.h>

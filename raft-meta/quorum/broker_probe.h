@@ -1,4 +1,5 @@
-/* raft-meta/broker_probe.h -- evidence that the process of a broker that does not vote is gone.
+/* raft-meta/quorum/broker_probe.h -- evidence that the process of a broker that does not vote is
+ * gone.
  *
  * Voters dial each other, so the transport notices when a voter's process dies [H9]. No node dials
  * the other brokers, and they need no controller listener. When the connection from such a broker
@@ -14,8 +15,8 @@
 #ifndef FLUXMQ_RAFT_META_BROKER_PROBE_H
 #define FLUXMQ_RAFT_META_BROKER_PROBE_H
 
-#include "raft-meta/image.h"
-#include "raft-meta/raft_transport.h"
+#include "raft-meta/image/image.h"
+#include "raft-meta/transport/raft_transport.h"
 
 #define BROKER_PROBE_ROUNDS   10
 #define BROKER_PROBE_PAUSE_NS 20000000u /* before each round */

@@ -1,13 +1,13 @@
-/* raft-meta/packing.c -- see packing.h. */
-#include "raft-meta/packing.h"
+/* raft-meta/quorum/packing.c -- see packing.h. */
+#include "raft-meta/quorum/packing.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "raft-meta/fsm.h"
-#include "raft-meta/image_edit.h"
-#include "raft-meta/session.h"
-#include "raft-meta/snapshot.h"
+#include "raft-meta/fsm/fsm.h"
+#include "raft-meta/image/image_edit.h"
+#include "raft-meta/controller/session.h"
+#include "raft-meta/fsm/snapshot.h"
 
 /* ---- answering ---- */
 

@@ -1,4 +1,4 @@
-/* raft-meta/packing.h -- commands become one entry.
+/* raft-meta/quorum/packing.h -- commands become one entry.
  *
  * Each command is completed by the controller, given its place in its lane (those of this node; the
  * ones that other nodes forwarded have theirs) and written behind the others. All are completed
@@ -14,10 +14,10 @@
 #ifndef FLUXMQ_RAFT_META_PACKING_H
 #define FLUXMQ_RAFT_META_PACKING_H
 
-#include "raft-meta/command.h"
-#include "raft-meta/controller.h"
-#include "raft-meta/raft_node.h"
-#include "raft-meta/raft_space.h"
+#include "raft-meta/fsm/command.h"
+#include "raft-meta/controller/controller.h"
+#include "raft-meta/quorum/raft_node.h"
+#include "raft-meta/libraft/raft_space.h"
 
 /* A command on its way through this node: of a proposer here, or forwarded by another node. */
 struct submission {

@@ -1,4 +1,4 @@
-/* raft-meta/raft_feed.c -- the committed log, from a voter to an observer; see
+/* raft-meta/quorum/raft_feed.c -- the committed log, from a voter to an observer; see
  * raft_node_internal.h.
  *
  * An observer asks one voter for what lies behind its index, by a long poll with one question under
@@ -16,8 +16,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/api.h"
-#include "raft-meta/raft_node_internal.h"
+#include "protocol/wire/api.h"
+#include "raft-meta/quorum/raft_node_internal.h"
 
 #define MS               1000000ull
 #define ANSWER_BYTES     (512 << 10) /* of entries; a larger one goes alone */

@@ -1,4 +1,5 @@
-/* raft-meta/raft_founding.c -- keeps a node from founding or joining the wrong cluster (Q31, Q32).
+/* raft-meta/quorum/raft_founding.c -- keeps a node from founding or joining the wrong cluster (Q31,
+ * Q32).
  *
  * An empty node cannot tell from its own disk whether it starts for the first time or replaces a
  * lost machine. Only the other nodes know, and they keep dialing its address. Three rules follow.
@@ -24,8 +25,8 @@
 #include <strings.h>
 
 #include "protocol/base/mutant.h"
-#include "raft-meta/raft_files.h"
-#include "raft-meta/raft_node_internal.h"
+#include "raft-meta/libraft/raft_files.h"
+#include "raft-meta/quorum/raft_node_internal.h"
 
 #define SPLIT_NOTE         "split"
 #define IDENTITIES_NOTE    "identities" /* a line "RAFT-ID NODE@DIRECTORY" for each voter */

@@ -1,4 +1,4 @@
-/* raft-meta/raft_members.c -- who votes, at run time; see raft_node_internal.h.
+/* raft-meta/quorum/raft_members.c -- who votes, at run time; see raft_node_internal.h.
  *
  * The image says who is to vote (fsm_quorum.c). The leader brings libraft's configuration there
  * (raft_change.h) and settles each change with a command once it is committed. A node that reads of
@@ -19,8 +19,8 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
-#include "raft-meta/raft_files.h"
-#include "raft-meta/raft_node_internal.h"
+#include "raft-meta/libraft/raft_files.h"
+#include "raft-meta/quorum/raft_node_internal.h"
 
 #define ASK_NS     3000000000u
 #define RETRY_NS   200000000u

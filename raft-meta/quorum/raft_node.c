@@ -1,18 +1,18 @@
-/* raft-meta/raft_node.c -- see raft_node.h and raft_node_internal.h; the invariants are in
+/* raft-meta/quorum/raft_node.c -- see raft_node.h and raft_node_internal.h; the invariants are in
  * README.md.
  *
  * libraft is entered only from events of the loop, never from one of its own callbacks: those post
  * `pump`.
  */
-#include "raft-meta/raft_node.h"
+#include "raft-meta/quorum/raft_node.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "raft-meta/raft_files.h"
-#include "raft-meta/raft_node_internal.h"
+#include "raft-meta/libraft/raft_files.h"
+#include "raft-meta/quorum/raft_node_internal.h"
 
 #define RAFT_DIR_NAME               "fluxmq-raft"
 #define FORMING_NAME                "forming"

@@ -1,4 +1,4 @@
-/* raft-meta/raft_node.h -- this node's member of the quorum: libraft, the state machine, the
+/* raft-meta/quorum/raft_node.h -- this node's member of the quorum: libraft, the state machine, the
  * controller and the connections to the other members, on the meta thread.
  *
  * Everything that changes the cluster is one protobuf command (proto/meta_command.proto), whoever
@@ -18,8 +18,8 @@
 #include "protocol/base/env.h"
 #include "protocol/base/logger.h"
 #include "protocol/base/metrics.h"
-#include "raft-meta/image.h"
-#include "raft-meta/raft_transport.h"
+#include "raft-meta/image/image.h"
+#include "raft-meta/transport/raft_transport.h"
 
 struct raft_node;
 struct raft_io;

@@ -1,4 +1,4 @@
-/* raft-meta/raft_node_internal.h -- what the parts of raft_node share. Not for others.
+/* raft-meta/quorum/raft_node_internal.h -- what the parts of raft_node share. Not for others.
  *
  *     raft_node.c       the life of the node: files, libraft, the state machine, snapshots, closing
  *     raft_proposals.c  the way of commands and barriers: lists, lanes, the leader, the entry
@@ -15,19 +15,19 @@
 
 #include <raft.h>
 
-#include "raft-meta/command.h"
-#include "raft-meta/controller.h"
-#include "raft-meta/fsm.h"
-#include "raft-meta/image_edit.h"
-#include "raft-meta/packing.h"
-#include "raft-meta/raft_change.h"
-#include "raft-meta/raft_disk_uv.h"
-#include "raft-meta/raft_io_guard.h"
-#include "raft-meta/raft_node.h"
-#include "raft-meta/raft_space.h"
-#include "raft-meta/raft_wire.h"
-#include "raft-meta/session.h"
-#include "raft-meta/snapshot.h"
+#include "raft-meta/fsm/command.h"
+#include "raft-meta/controller/controller.h"
+#include "raft-meta/fsm/fsm.h"
+#include "raft-meta/image/image_edit.h"
+#include "raft-meta/quorum/packing.h"
+#include "raft-meta/libraft/raft_change.h"
+#include "raft-meta/libraft/raft_disk_uv.h"
+#include "raft-meta/libraft/raft_io_guard.h"
+#include "raft-meta/quorum/raft_node.h"
+#include "raft-meta/libraft/raft_space.h"
+#include "raft-meta/transport/raft_wire.h"
+#include "raft-meta/controller/session.h"
+#include "raft-meta/fsm/snapshot.h"
 
 #define PATH_BYTES_MAX 4096
 #define SWEEP_NS       50000000u

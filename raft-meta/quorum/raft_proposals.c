@@ -1,4 +1,4 @@
-/* raft-meta/raft_proposals.c -- the way of commands and barriers; see raft_node_internal.h.
+/* raft-meta/quorum/raft_proposals.c -- the way of commands and barriers; see raft_node_internal.h.
  *
  * A command waits in `control` or `bulk`. When this node leads it goes into the next entry; else,
  * one of a lane at a time, to the leader. Then it is in `sent`, under its number, until this node
@@ -15,8 +15,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/api.h"
-#include "raft-meta/raft_node_internal.h"
+#include "protocol/wire/api.h"
+#include "raft-meta/quorum/raft_node_internal.h"
 
 #define WAITING_MAX 65536 /* commands; beyond them the newest are refused */
 #define SCAN_MAX    4096  /* of them looked at when a lane is free */

@@ -1,4 +1,4 @@
-/* raft-meta/raft_quorum.c -- the other voters; see raft_node_internal.h.
+/* raft-meta/quorum/raft_quorum.c -- the other voters; see raft_node_internal.h.
  *
  * Forming [H1]. An empty node does not start libraft. It listens to what the other configured
  * voters say of themselves:
@@ -22,11 +22,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/api.h"
+#include "protocol/wire/api.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/mutant.h"
-#include "raft-meta/broker_probe.h"
-#include "raft-meta/raft_node_internal.h"
+#include "raft-meta/quorum/broker_probe.h"
+#include "raft-meta/quorum/raft_node_internal.h"
 
 #define ENTRIES_BACKLOG_MAX (4 << 20) /* to one follower; the rest it is sent as it answers */
 #define RANK_NS             100000000u

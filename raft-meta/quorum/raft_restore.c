@@ -1,4 +1,5 @@
-/* raft-meta/raft_restore.c -- a node that starts from a copy of its directories, on new addresses.
+/* raft-meta/quorum/raft_restore.c -- a node that starts from a copy of its directories, on new
+ * addresses.
  *
  * The stored metadata names the addresses of the original cluster, which may still run. The copy
  * has the same cluster id, directory ids and secret, so only the configuration tells them apart.
@@ -22,8 +23,8 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
-#include "raft-meta/raft_files.h"
-#include "raft-meta/raft_node_internal.h"
+#include "raft-meta/libraft/raft_files.h"
+#include "raft-meta/quorum/raft_node_internal.h"
 
 #define RESTORE_NOTE      "restore"
 #define RESTORED_NOTE     "restored"

@@ -1,4 +1,4 @@
-/* raft-meta/raft_sessions.c -- sessions with the controller, and what it does by itself; see
+/* raft-meta/quorum/raft_sessions.c -- sessions with the controller, and what it does by itself; see
  * session.h and raft_node_internal.h.
  *
  * Each node tells the leader's node that it is alive: every heartbeat interval, and at once when
@@ -12,9 +12,9 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "protocol/api.h"
+#include "protocol/wire/api.h"
 #include "protocol/base/mutant.h"
-#include "raft-meta/raft_node_internal.h"
+#include "raft-meta/quorum/raft_node_internal.h"
 
 #define DECISIONS_PER_LOOK 32
 #define ABSENCE_NS         (20ull * SWEEP_NS)

@@ -1,8 +1,8 @@
-/* raft-meta/peer_frame.c -- see peer_frame.h. */
-#include "raft-meta/peer_frame.h"
+/* raft-meta/transport/peer_frame.c -- see peer_frame.h. */
+#include "raft-meta/transport/peer_frame.h"
 
 #include "protocol/base/bytes.h"
-#include "protocol/crc32c.h"
+#include "protocol/records/crc32c.h"
 
 #define SMALL_BYTES_MAX (64 << 10)
 #define CRC_OFFSET      12

@@ -1,4 +1,4 @@
-/* raft-meta/peer_frame.h -- the frames that nodes exchange on the controller listener.
+/* raft-meta/transport/peer_frame.h -- the frames that nodes exchange on the controller listener.
  *
  *    0  u32  magic: negative as an int32, so it is no legal length of a Kafka request
  *    4  u16  type, enum peer_frame_type
@@ -17,7 +17,7 @@
 
 #include "protocol/base/err.h"
 #include "protocol/base/iobuf.h"
-#include "protocol/codec.h"
+#include "protocol/wire/codec.h"
 
 #define PEER_FRAME_MAGIC       0xf10c4d51u
 #define PEER_FRAME_HEADER_SIZE 16

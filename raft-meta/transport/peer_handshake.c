@@ -1,5 +1,5 @@
-/* raft-meta/peer_handshake.c -- see peer_handshake.h. OpenSSL does all the arithmetic. */
-#include "raft-meta/peer_handshake.h"
+/* raft-meta/transport/peer_handshake.c -- see peer_handshake.h. OpenSSL does all the arithmetic. */
+#include "raft-meta/transport/peer_handshake.h"
 
 #include <openssl/crypto.h>
 #include <openssl/ec.h>

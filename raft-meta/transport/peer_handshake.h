@@ -1,4 +1,5 @@
-/* raft-meta/peer_handshake.h -- how two nodes prove to each other that they know cluster.secret.
+/* raft-meta/transport/peer_handshake.h -- how two nodes prove to each other that they know
+ * cluster.secret.
  *
  *     dialer    HELLO    node id, directory id, cluster id, a key share
  *     acceptor  HELLO    the same
@@ -8,7 +9,8 @@
  * The shares are those of SPAKE2 (RFC 9382) on P-256, with a key schedule of our own. A share is
  * a uniformly random point whatever the secret is, and the MAC depends on a Diffie-Hellman value.
  * A party that lacks the secret can therefore test one guess per connection and none offline. The
- * incarnation is a credential (protocol/fetch_tags.h), so it is sent only under the shared key.
+ * incarnation is a credential (protocol/wire/fetch_tags.h), so it is sent only under the shared
+ * key.
  *
  * The legacy handshake is that of the releases up to fluxmq.version 6. It applies when the other
  * side's hello has no Handshake tag. Its hellos carry the incarnations in the clear, its MAC is
@@ -22,9 +24,9 @@
 #ifndef FLUXMQ_RAFT_META_PEER_HANDSHAKE_H
 #define FLUXMQ_RAFT_META_PEER_HANDSHAKE_H
 
-#include "protocol/api.h"
+#include "protocol/wire/api.h"
 #include "protocol/base/env.h"
-#include "raft-meta/peer_frame.h"
+#include "raft-meta/transport/peer_frame.h"
 
 #define HANDSHAKE_KEY_SIZE 32
 

@@ -1,16 +1,16 @@
-/* raft-meta/raft_transport.c -- see raft_transport.h. */
-#include "raft-meta/raft_transport.h"
+/* raft-meta/transport/raft_transport.c -- see raft_transport.h. */
+#include "raft-meta/transport/raft_transport.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/api.h"
+#include "protocol/wire/api.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/mutant.h"
-#include "raft-meta/peer_handshake.h"
-#include "raft-meta/raft_wire.h"
+#include "raft-meta/transport/peer_handshake.h"
+#include "raft-meta/transport/raft_wire.h"
 
 #define PROTOCOL_VERSION 1
 #define READ_BYTES       (64 << 10)

@@ -1,5 +1,5 @@
-/* raft-meta/raft_transport.h -- the connections between the nodes of a cluster, on the controller
- * listener.
+/* raft-meta/transport/raft_transport.h -- the connections between the nodes of a cluster, on the
+ * controller listener.
  *
  * Each node dials each other voter. A connection carries the dialer's messages one way, and the
  * answers to its requests the other way; so between two voters there are two, and an observer,
@@ -40,7 +40,7 @@
 #include "protocol/base/env.h"
 #include "protocol/base/logger.h"
 #include "protocol/base/metrics.h"
-#include "raft-meta/peer_frame.h"
+#include "raft-meta/transport/peer_frame.h"
 
 #define TRANSPORT_QUEUE_BYTES_MAX (80 << 20)
 #define TRANSPORT_VOTERS_MAX      16

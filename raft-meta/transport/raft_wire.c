@@ -1,13 +1,13 @@
-/* raft-meta/raft_wire.c -- see raft_wire.h. */
-#include "raft-meta/raft_wire.h"
+/* raft-meta/transport/raft_wire.c -- see raft_wire.h. */
+#include "raft-meta/transport/raft_wire.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/api.h"
-#include "raft-meta/command.h"
-#include "raft-meta/snapshot.h"
+#include "protocol/wire/api.h"
+#include "raft-meta/fsm/command.h"
+#include "raft-meta/fsm/snapshot.h"
 
 #define SERVERS_MAX        64
 #define CONFIGURATION_KIND 1 /* libraft's encoding format */

@@ -1,4 +1,4 @@
-/* raft-meta/raft_wire.h -- the messages of libraft as frames between nodes, and back.
+/* raft-meta/transport/raft_wire.h -- the messages of libraft as frames between nodes, and back.
  *
  * libraft's own encoding is never used: its reader checks no lengths. Here every count, length and
  * order is checked, down to the bytes of a configuration, which libraft reads without looking. A
@@ -17,7 +17,7 @@
 #include <raft.h>
 
 #include "protocol/base/bytes.h"
-#include "raft-meta/peer_frame.h"
+#include "raft-meta/transport/peer_frame.h"
 
 #define WIRE_ENTRIES_BYTES_MAX (512 << 10)
 #define WIRE_ENTRIES_COUNT_MAX 1024

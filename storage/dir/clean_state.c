@@ -1,9 +1,9 @@
-#include "storage/clean_state.h"
+#include "storage/dir/clean_state.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/crc32c.h"
+#include "protocol/records/crc32c.h"
 
 #define VERSION    1
 #define HEAD_BYTES 16u

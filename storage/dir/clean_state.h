@@ -1,4 +1,4 @@
-/* storage/clean_state.h -- fluxmq-clean-state: all partitions of a directory in one file.
+/* storage/dir/clean_state.h -- fluxmq-clean-state: all partitions of a directory in one file.
  *
  * Written at a clean stop and read at the next start, so that no segment needs to be opened. It is
  * trusted only beside a clean-shutdown marker of ours, with which it is removed before anything
@@ -13,7 +13,7 @@
 #ifndef FLUXMQ_STORAGE_CLEAN_STATE_H
 #define FLUXMQ_STORAGE_CLEAN_STATE_H
 
-#include "storage/log_internal.h"
+#include "storage/log/log_internal.h"
 
 struct clean_writer {
     uint8_t *ptr;

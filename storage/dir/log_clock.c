@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "storage/clean_state.h"
-#include "storage/cleaner.h"
-#include "storage/log_manager.h"
-#include "storage/recovery.h"
+#include "storage/dir/clean_state.h"
+#include "storage/log/cleaner.h"
+#include "storage/dir/log_manager.h"
+#include "storage/log/recovery.h"
 
 #define TICK_NS          UINT64_C(1000000000)
 #define SYNCS_EACH_MAX   32 /* unsynced logs at a stop; more are synced as one */

@@ -1,11 +1,11 @@
-#include "storage/log_dir.h"
+#include "storage/dir/log_dir.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "protocol/base/mutant.h"
-#include "storage/log_manager.h"
+#include "storage/dir/log_manager.h"
 
 /* Logs that one syncer takes at once: those that somebody waits for, and of the others so few that
  * who asks meanwhile hardly notices. */

@@ -1,4 +1,4 @@
-/* storage/log_dir.h -- all logs of a node, in one or several log directories.
+/* storage/dir/log_dir.h -- all logs of a node, in one or several log directories.
  *
  * Each directory has Kafka's meta.properties (with a directory id of its own), .lock,
  * recovery-point-offset-checkpoint, replication-offset-checkpoint (high watermarks),
@@ -26,8 +26,8 @@
 #include "protocol/base/env.h"
 #include "protocol/base/logger.h"
 #include "protocol/base/metrics.h"
-#include "storage/log.h"
-#include "storage/storage_life.h"
+#include "storage/log/log.h"
+#include "storage/format/storage_life.h"
 
 struct log_manager;
 

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "storage/log_manager.h"
+#include "storage/dir/log_manager.h"
 
 #define META_BYTES_MAX     ((size_t)64 << 10)
 #define DIR_PATH_MAX       3000

@@ -6,7 +6,7 @@
  */
 #include <string.h>
 
-#include "storage/log_manager.h"
+#include "storage/dir/log_manager.h"
 
 struct wanted_entry {
     const char *name;

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "storage/log_manager.h"
-#include "storage/published.h"
+#include "storage/dir/log_manager.h"
+#include "storage/format/published.h"
 
 #define PUBLISHED_BYTES_MAX ((size_t)FILE_CELLS_BYTES_MAX)
 

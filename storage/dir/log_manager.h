@@ -1,11 +1,11 @@
-/* storage/log_manager.h -- the inside of the log manager, shared by log_dir.c (directories and
+/* storage/dir/log_manager.h -- the inside of the log manager, shared by log_dir.c (directories and
  * the table of logs), log_dir_identity.c (whose a directory is), log_open.c (finding and opening
  * partitions) and log_clock.c (what is done by the clock, and the stop). Nobody else includes it.
  */
 #ifndef FLUXMQ_STORAGE_LOG_MANAGER_H
 #define FLUXMQ_STORAGE_LOG_MANAGER_H
 
-#include "storage/log_internal.h"
+#include "storage/log/log_internal.h"
 
 #define IO_SLOTS 64
 

@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "storage/clean_state.h"
-#include "storage/log_manager.h"
-#include "storage/verify.h"
+#include "storage/dir/clean_state.h"
+#include "storage/dir/log_manager.h"
+#include "storage/tools/verify.h"
 
 #define CLEAN_STATE_BYTES_MAX ((size_t)1 << 30)
 #define METADATA_BYTES_MAX    ((size_t)4 << 10)

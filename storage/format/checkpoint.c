@@ -1,4 +1,4 @@
-#include "storage/checkpoint.h"
+#include "storage/format/checkpoint.h"
 
 #include <stdarg.h>
 #include <stdio.h>

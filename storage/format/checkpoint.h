@@ -1,4 +1,4 @@
-/* storage/checkpoint.h -- the small text files of a log directory, in Kafka's formats.
+/* storage/format/checkpoint.h -- the small text files of a log directory, in Kafka's formats.
  *
  *   recovery-point-offset-checkpoint, replication-offset-checkpoint, log-start-offset-checkpoint:
  *     0                           version

@@ -1,4 +1,4 @@
-#include "storage/index.h"
+#include "storage/format/index.h"
 
 #include <stdlib.h>
 #include <string.h>

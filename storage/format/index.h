@@ -1,4 +1,4 @@
-/* storage/index.h -- a segment's sparse indexes, in Kafka's format.
+/* storage/format/index.h -- a segment's sparse indexes, in Kafka's format.
  *
  * BASE.index:      8 bytes an entry:  int32 offset - base, int32 position in BASE.log.
  *                  The batch at that position ends with that offset.

@@ -1,4 +1,4 @@
-#include "storage/leader_epoch.h"
+#include "storage/format/leader_epoch.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,5 @@
-/* storage/leader_epoch.h -- where each leader epoch begins in a log (KIP-101, KIP-279, KIP-320).
+/* storage/format/leader_epoch.h -- where each leader epoch begins in a log (KIP-101, KIP-279,
+ * KIP-320).
  *
  * Epochs and their start offsets both grow. The file (leader-epoch-checkpoint, Kafka's version 0)
  * is a hint: after an unclean stop the part above what was known to be whole is rebuilt from the
@@ -13,7 +14,7 @@
 #include <stdint.h>
 
 #include "protocol/base/err.h"
-#include "storage/checkpoint.h"
+#include "storage/format/checkpoint.h"
 
 struct leader_epoch {
     int32_t epoch;

@@ -1,10 +1,10 @@
-#include "storage/producer_state.h"
+#include "storage/format/producer_state.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "protocol/base/mutant.h"
-#include "protocol/crc32c.h"
+#include "protocol/records/crc32c.h"
 
 #define SNAPSHOT_VERSION      1
 #define SNAPSHOT_HEAD_BYTES   10u /* version, CRC, count */

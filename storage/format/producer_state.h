@@ -1,4 +1,4 @@
-/* storage/producer_state.h -- what a log remembers of the producers that write to it (P5).
+/* storage/format/producer_state.h -- what a log remembers of the producers that write to it (P5).
  *
  * For each producer id: its epoch, its last five batches, and the transaction that it has open. A
  * batch whose exact sequences are among the five was stored before and is acknowledged like the
@@ -30,8 +30,8 @@
 
 #include "protocol/base/err.h"
 #include "protocol/base/hmap.h"
-#include "protocol/record_batch.h"
-#include "storage/log.h"
+#include "protocol/records/record_batch.h"
+#include "storage/log/log.h"
 
 #define PRODUCER_BATCHES_KEPT 5
 /* A new one beyond these takes the place of who has been silent longest. */

@@ -1,9 +1,9 @@
-#include "storage/published.h"
+#include "storage/format/published.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "protocol/crc32c.h"
+#include "protocol/records/crc32c.h"
 
 #define ENTRY          ((size_t)PUBLISHED_ENTRY_SIZE)
 #define STEP_BYTES     ((uint64_t)4 << 10)

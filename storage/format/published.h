@@ -1,4 +1,5 @@
-/* storage/published.h -- the witness of the tails: how far each log of a directory was published.
+/* storage/format/published.h -- the witness of the tails: how far each log of a directory was
+ * published.
  *
  * A page that the kernel lost may look like an append in flight. So beside the logs lies
  * `published-offsets`, a file that is kept in memory: the end of a log is stored there after the

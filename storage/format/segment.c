@@ -1,10 +1,10 @@
-#include "storage/segment.h"
+#include "storage/format/segment.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/crc32c.h"
+#include "protocol/records/crc32c.h"
 
 struct segment *segment_new(struct env *env, int64_t base_offset)
 {

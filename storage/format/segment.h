@@ -1,4 +1,4 @@
-/* storage/segment.h -- one piece of a log: BASE.log with its indexes.
+/* storage/format/segment.h -- one piece of a log: BASE.log with its indexes.
  *
  * BASE is the first offset, in 20 digits. The file is a sequence of batches; behind the last one
  * there may be preallocated zeros, which are not part of the log. A batch becomes part of the
@@ -13,9 +13,9 @@
 #define FLUXMQ_STORAGE_SEGMENT_H
 
 #include "protocol/base/env.h"
-#include "protocol/record_batch.h"
-#include "storage/index.h"
-#include "storage/txn_index.h"
+#include "protocol/records/record_batch.h"
+#include "storage/format/index.h"
+#include "storage/format/txn_index.h"
 
 #define SEGMENT_NAME_SIZE  40
 #define SEGMENT_BYTES_MAX  INT32_MAX /* positions are int32 */

@@ -1,4 +1,4 @@
-#include "storage/storage_life.h"
+#include "storage/format/storage_life.h"
 
 #include <stdio.h>
 #include <stdlib.h>

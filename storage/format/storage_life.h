@@ -1,4 +1,4 @@
-/* storage/storage_life.h -- was the page cache lost, or only the process? [H2]
+/* storage/format/storage_life.h -- was the page cache lost, or only the process? [H2]
  *
  * An incarnation is one process of this node, by its random id. Two small files in each log
  * directory say which of them have written there:
@@ -26,7 +26,7 @@
 #define FLUXMQ_STORAGE_STORAGE_LIFE_H
 
 #include "protocol/base/env.h"
-#include "storage/checkpoint.h"
+#include "storage/format/checkpoint.h"
 
 #define FILE_STORAGE_LIFE "storage-life"
 #define FILE_DISK_LIFE    "disk-life"

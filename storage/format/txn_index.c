@@ -1,4 +1,4 @@
-#include "storage/txn_index.h"
+#include "storage/format/txn_index.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* storage/txn_index.h -- the aborted transactions of one segment, in Kafka's format.
+/* storage/format/txn_index.h -- the aborted transactions of one segment, in Kafka's format.
  *
  * BASE.txnindex, 34 bytes an entry, in the order of the abort markers: int16 version (0), int64
  * producer id, int64 first offset, int64 last offset (the marker's), int64 last stable offset when
@@ -10,7 +10,7 @@
 #define FLUXMQ_STORAGE_TXN_INDEX_H
 
 #include "protocol/base/env.h"
-#include "storage/producer_state.h"
+#include "storage/format/producer_state.h"
 
 #define TXN_INDEX_ENTRY_BYTES 34u
 

@@ -1,4 +1,4 @@
-/* storage/cleaner.h -- the seam for compaction [H26].
+/* storage/log/cleaner.h -- the seam for compaction [H26].
  *
  * Until the cleaner exists, a topic with cleanup.policy=compact alone is never trimmed by time or
  * size: a policy treated as `delete` would eat what its owner keeps for ever. `compact,delete` is
@@ -10,7 +10,7 @@
 #ifndef FLUXMQ_STORAGE_CLEANER_H
 #define FLUXMQ_STORAGE_CLEANER_H
 
-#include "storage/log.h"
+#include "storage/log/log.h"
 
 static inline bool cleaner_may_trim(const struct log_config *c)
 {

@@ -1,4 +1,4 @@
-#include "storage/log.h"
+#include "storage/log/log.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
-#include "storage/log_internal.h"
+#include "storage/log/log_internal.h"
 
 /* ---- life ---- */
 

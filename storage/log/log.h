@@ -1,4 +1,4 @@
-/* storage/log.h -- the log of one partition replica: Kafka's own files, one directory.
+/* storage/log/log.h -- the log of one partition replica: Kafka's own files, one directory.
  *
  * TOPIC-N/ holds segments (BASE.log, .index, .timeindex, .txnindex), producer snapshots
  * (BASE.snapshot), leader-epoch-checkpoint and partition.metadata, each in Kafka's format to the
@@ -30,7 +30,7 @@
 #include "protocol/base/bytes.h"
 #include "protocol/base/env.h"
 #include "protocol/base/err.h"
-#include "protocol/record_batch.h"
+#include "protocol/records/record_batch.h"
 
 struct log;
 struct log_dir;

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "storage/log_internal.h"
+#include "storage/log/log_internal.h"
 
 /* Who reads on finds this much checked ahead of need: one visit to the pool for several reads. */
 #define CHECK_AHEAD_BYTES ((uint64_t)4 << 20)

@@ -1,6 +1,6 @@
-/* storage/log_internal.h -- the inside of a log and of a log directory, shared by log.c (append and
- * read), log_structure.c (what changes segments), recovery.c and log_dir.c. Nobody else includes
- * it.
+/* storage/log/log_internal.h -- the inside of a log and of a log directory, shared by log.c (append
+ * and read), log_structure.c (what changes segments), recovery.c and log_dir.c. Nobody else
+ * includes it.
  *
  * Locks, outermost first:
  *   log.sync_lock  one sync at a time; held across disk waits, pool threads only
@@ -15,15 +15,15 @@
 
 #include "protocol/base/hmap.h"
 #include "protocol/base/logger.h"
-#include "storage/checkpoint.h"
-#include "storage/leader_epoch.h"
-#include "storage/log.h"
-#include "storage/log_dir.h"
-#include "storage/log_space.h"
-#include "storage/producer_state.h"
-#include "storage/published.h"
-#include "storage/segment.h"
-#include "storage/storage_life.h"
+#include "storage/format/checkpoint.h"
+#include "storage/format/leader_epoch.h"
+#include "storage/log/log.h"
+#include "storage/dir/log_dir.h"
+#include "storage/log/log_space.h"
+#include "storage/format/producer_state.h"
+#include "storage/format/published.h"
+#include "storage/format/segment.h"
+#include "storage/format/storage_life.h"
 
 #define LOG_PATH_MAX   4096
 #define STEP_BYTES_MIN ((uint64_t)64 << 10)

@@ -2,8 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/crc32c.h"
-#include "storage/log_internal.h"
+#include "protocol/records/crc32c.h"
+#include "storage/log/log_internal.h"
 
 #define CHECK_STEP_BYTES ((uint64_t)1 << 20)
 #define ATTEMPTS_MAX     4 /* each has new indexes, or files that were put to rest */

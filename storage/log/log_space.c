@@ -1,9 +1,9 @@
-/* storage/log_space.c -- see log_space.h. */
-#include "storage/log_space.h"
+/* storage/log/log_space.c -- see log_space.h. */
+#include "storage/log/log_space.h"
 
 #include <stdlib.h>
 
-#include "storage/log_manager.h"
+#include "storage/dir/log_manager.h"
 
 #define BLOCK_BYTES               UINT64_C(4096)
 #define DEFAULT_RESERVE_BYTES_MAX (UINT64_C(1) << 30)

@@ -1,4 +1,4 @@
-/* storage/log_space.h -- one space budget for each file system that holds log directories.
+/* storage/log/log_space.h -- one space budget for each file system that holds log directories.
  *
  * Every byte of a segment is claimed here before it is allocated. A claim has two parts: the bytes
  * that a waiting append needs, and preallocation for later appends. docs/disk-space.md explains the

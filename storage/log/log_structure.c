@@ -4,8 +4,8 @@
 
 #include "protocol/base/mutant.h"
 
-#include "storage/log_internal.h"
-#include "storage/recovery.h"
+#include "storage/log/log_internal.h"
+#include "storage/log/recovery.h"
 
 /* ---- files ---- */
 

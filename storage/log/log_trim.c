@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
-#include "storage/cleaner.h"
-#include "storage/log_manager.h"
+#include "storage/log/cleaner.h"
+#include "storage/dir/log_manager.h"
 
 static bool move_file(struct log *l, int64_t base_offset, const char *suffix, const char *trash)
 {

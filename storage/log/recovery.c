@@ -1,11 +1,11 @@
-#include "storage/recovery.h"
+#include "storage/log/recovery.h"
 
 #include <stdlib.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "protocol/base/mutant.h"
-#include "storage/log_manager.h"
+#include "storage/dir/log_manager.h"
 
 #define SMALL_FILE_BYTES_MAX ((size_t)256 << 20)
 

@@ -1,4 +1,4 @@
-/* storage/recovery.h -- what a log is after a stop that was not clean [H16].
+/* storage/log/recovery.h -- what a log is after a stop that was not clean [H16].
  *
  * The recovery point was moved only after a successful fsync of everything below it. So
  *  - below it any invalid byte is corruption: nothing is cut, the replica goes offline;
@@ -21,7 +21,7 @@
 #ifndef FLUXMQ_STORAGE_RECOVERY_H
 #define FLUXMQ_STORAGE_RECOVERY_H
 
-#include "storage/segment.h"
+#include "storage/format/segment.h"
 
 /* Empty. Where it is, offsets may be missing anywhere in the log without a record being lost. */
 #define FILE_GAPS "fluxmq-gaps"

@@ -1,7 +1,7 @@
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE 1 /* fallocate, preadv2, OFD locks */
 #endif
-#include "storage/disk_posix.h"
+#include "storage/os/disk_posix.h"
 
 #include <dirent.h>
 #include <errno.h>

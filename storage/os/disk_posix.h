@@ -1,4 +1,4 @@
-/* storage/disk_posix.h -- files on a POSIX system, behind env.h's disk_ops.
+/* storage/os/disk_posix.h -- files on a POSIX system, behind env.h's disk_ops.
  *
  * Two ways in: a write below 32 KB into the mapped, populated step is one memcpy; everything else
  * is a pwrite (the page cache is one, readers see both). A file is extended by fallocate, so that a

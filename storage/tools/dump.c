@@ -1,15 +1,15 @@
-#include "storage/dump.h"
+#include "storage/tools/dump.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "protocol/base/utf8.h"
-#include "protocol/crc32c.h"
-#include "protocol/record_batch.h"
-#include "storage/index.h"
-#include "storage/segment.h"
-#include "storage/txn_index.h"
+#include "protocol/records/crc32c.h"
+#include "protocol/records/record_batch.h"
+#include "storage/format/index.h"
+#include "storage/format/segment.h"
+#include "storage/format/txn_index.h"
 
 #define SMALL_FILE_BYTES_MAX ((size_t)1 << 30)
 #define FILE_NAME_OFFSET_LEN 20

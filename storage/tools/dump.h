@@ -1,5 +1,5 @@
-/* storage/dump.h -- prints a partition's files as Kafka's DumpLogSegments prints them, line by
- * line.
+/* storage/tools/dump.h -- prints a partition's files as Kafka's DumpLogSegments prints them, line
+ * by line.
  *
  * By the file's suffix: .log and .checkpoint (batches; with `deep` their records too), .index,
  * .timeindex, .txnindex, .snapshot (producers). What is text already (leader-epoch-checkpoint,

@@ -1,4 +1,4 @@
-#include "storage/repair.h"
+#include "storage/tools/repair.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "storage/recovery.h"
-#include "storage/storage_life.h"
-#include "storage/verify_internal.h"
+#include "storage/log/recovery.h"
+#include "storage/format/storage_life.h"
+#include "storage/tools/verify_internal.h"
 
 #define INDEX_INTERVAL_BYTES 4096 /* Kafka's default; the topic's own is not in its folder */
 #define COPY_BYTES           BATCH_READER_LARGE

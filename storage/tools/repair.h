@@ -1,4 +1,4 @@
-/* storage/repair.h -- what would make verify content, as a plan; and carrying it out.
+/* storage/tools/repair.h -- what would make verify content, as a plan; and carrying it out.
  *
  * What verify found about one partition, or about a log directory's own files, becomes steps:
  *   patch      a base offset or leader epoch, which no CRC covers, gets the value that everything
@@ -18,7 +18,7 @@
 #ifndef FLUXMQ_STORAGE_REPAIR_H
 #define FLUXMQ_STORAGE_REPAIR_H
 
-#include "storage/verify.h"
+#include "storage/tools/verify.h"
 
 enum repair_kind {
     REPAIR_PATCH_OFFSET,

@@ -1,6 +1,7 @@
-/* storage/verify.c -- one partition's folder: which files there are, the walk over them, its end.
+/* storage/tools/verify.c -- one partition's folder: which files there are, the walk over them, its
+ * end.
  */
-#include "storage/verify.h"
+#include "storage/tools/verify.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -8,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "storage/recovery.h"
-#include "storage/verify_internal.h"
+#include "storage/log/recovery.h"
+#include "storage/tools/verify_internal.h"
 
 /* ---- reports ---- */
 

@@ -1,4 +1,5 @@
-/* storage/verify.h -- checks a log directory's files against each other while nobody writes them.
+/* storage/tools/verify.h -- checks a log directory's files against each other while nobody writes
+ * them.
  *
  * One walk over each log, in which every byte is read, holds it to
  *   the batches themselves   frame, CRC-32C, counts; with `deep` each record too
@@ -25,7 +26,7 @@
 
 #include "protocol/base/bytes.h"
 #include "protocol/base/env.h"
-#include "storage/checkpoint.h"
+#include "storage/format/checkpoint.h"
 
 enum finding_kind {
     FINDING_IO,

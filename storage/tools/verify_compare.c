@@ -1,5 +1,5 @@
-/* storage/verify_compare.c -- one partition as several nodes have it, held against each other batch
- * by batch.
+/* storage/tools/verify_compare.c -- one partition as several nodes have it, held against each other
+ * batch by batch.
  *
  * All sides walk together. Where their batches are not the same one finding begins, which ends
  * where they are again; until then those whose batch ends first go on. Offsets that lie outside
@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/crc32c.h"
-#include "storage/verify_internal.h"
+#include "protocol/records/crc32c.h"
+#include "storage/tools/verify_internal.h"
 
 struct side {
     struct env *env;

@@ -1,11 +1,12 @@
-/* storage/verify_dir.c -- a log directory's own files, and what only shows between partitions. */
+/* storage/tools/verify_dir.c -- a log directory's own files, and what only shows between
+ * partitions. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "storage/clean_state.h"
-#include "storage/verify_internal.h"
+#include "storage/dir/clean_state.h"
+#include "storage/tools/verify_internal.h"
 
 static const char *const checkpoint_names[CHECKPOINT_FILES] = {
     "recovery-point-offset-checkpoint",

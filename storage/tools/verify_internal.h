@@ -1,14 +1,15 @@
-/* storage/verify_internal.h -- the walk over one partition, shared by verify.c (the partition),
- * verify_segment.c (a log file and its indexes) and verify_state.c (producers and transactions).
+/* storage/tools/verify_internal.h -- the walk over one partition, shared by verify.c (the
+ * partition), verify_segment.c (a log file and its indexes) and verify_state.c (producers and
+ * transactions).
  */
 #ifndef FLUXMQ_STORAGE_VERIFY_INTERNAL_H
 #define FLUXMQ_STORAGE_VERIFY_INTERNAL_H
 
-#include "storage/leader_epoch.h"
-#include "storage/producer_state.h"
-#include "storage/segment.h"
-#include "storage/txn_index.h"
-#include "storage/verify.h"
+#include "storage/format/leader_epoch.h"
+#include "storage/format/producer_state.h"
+#include "storage/format/segment.h"
+#include "storage/format/txn_index.h"
+#include "storage/tools/verify.h"
 
 #define VERIFY_PATH_MAX       4096
 #define VERIFY_FILE_BYTES_MAX ((size_t)1 << 30) /* of anything that is read whole */

@@ -1,11 +1,11 @@
-/* storage/verify_segment.c -- one log file, batch by batch, and its two indexes. */
+/* storage/tools/verify_segment.c -- one log file, batch by batch, and its two indexes. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/crc32c.h"
-#include "storage/verify_internal.h"
+#include "protocol/records/crc32c.h"
+#include "storage/tools/verify_internal.h"
 
 #define BUFFER_BYTES    ((size_t)1 << 20)
 #define WHOLE_BYTES_MAX ((size_t)64 << 20) /* of a batch that is held in memory */

@@ -1,9 +1,10 @@
-/* storage/verify_state.c -- producers and transactions as the batches say, against the files. */
+/* storage/tools/verify_state.c -- producers and transactions as the batches say, against the files.
+ */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "storage/verify_internal.h"
+#include "storage/tools/verify_internal.h"
 
 static bool read_snapshot(struct walk *w, int64_t offset, struct producer_state *out,
                           char path[VERIFY_PATH_MAX])

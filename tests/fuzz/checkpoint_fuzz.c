@@ -2,12 +2,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "storage/checkpoint.h"
-#include "storage/clean_state.h"
-#include "protocol/crc32c.h"
-#include "storage/leader_epoch.h"
-#include "storage/log_manager.h"
-#include "tests/support/memory_disk.h"
+#include "storage/format/checkpoint.h"
+#include "storage/dir/clean_state.h"
+#include "protocol/records/crc32c.h"
+#include "storage/format/leader_epoch.h"
+#include "storage/dir/log_manager.h"
+#include "tests/support/c/memory_disk.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

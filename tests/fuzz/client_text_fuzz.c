@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "protocol/base/utf8.h"
-#include "protocol/client_text.h"
+#include "protocol/wire/client_text.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

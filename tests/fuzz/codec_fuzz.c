@@ -10,8 +10,8 @@
  */
 #include <stdlib.h>
 
-#include "protocol/api.h"
-#include "protocol/frame.h"
+#include "protocol/wire/api.h"
+#include "protocol/wire/frame.h"
 
 #define ARENA_MAX_BYTES (4u << 20)
 

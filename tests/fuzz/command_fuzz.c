@@ -7,11 +7,11 @@
  */
 #include <stdlib.h>
 
-#include "raft-meta/command.h"
-#include "raft-meta/controller.h"
-#include "raft-meta/fsm.h"
-#include "raft-meta/image_edit.h"
-#include "raft-meta/snapshot.h"
+#include "raft-meta/fsm/command.h"
+#include "raft-meta/controller/controller.h"
+#include "raft-meta/fsm/fsm.h"
+#include "raft-meta/image/image_edit.h"
+#include "raft-meta/fsm/snapshot.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "protocol/base/check.h"
-#include "protocol/compress.h"
+#include "protocol/records/compress.h"
 
 #define LIMIT ((size_t)1 << 20)
 

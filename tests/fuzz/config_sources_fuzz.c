@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "broker/config.h"
+#include "broker/config/config.h"
 
 #define VARIABLES_MAX 64
 #define CLASS(name, prefix)                                                                        \

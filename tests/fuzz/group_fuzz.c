@@ -7,9 +7,9 @@
  */
 #include <stdlib.h>
 
-#include "raft-meta/consumer_protocol.h"
-#include "raft-meta/group.h"
-#include "raft-meta/image_edit.h"
+#include "raft-meta/groups/consumer_protocol.h"
+#include "raft-meta/groups/group.h"
+#include "raft-meta/image/image_edit.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,7 +1,7 @@
 /* Any bytes as an offset or time index: what is taken over ascends, and a lookup answers as a walk
  * over the entries would. First byte: which kind. */
-#include "storage/index.h"
-#include "tests/support/memory_disk.h"
+#include "storage/format/index.h"
+#include "tests/support/c/memory_disk.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "broker/initial_voters.h"
-#include "protocol/crc32c.h"
+#include "broker/cluster/initial_voters.h"
+#include "protocol/records/crc32c.h"
 
 #define LISTENER      "CONTROLLER"
 #define LENGTH_AT     8

@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/api.h"
-#include "protocol/crc32c.h"
-#include "raft-meta/raft_wire.h"
+#include "protocol/wire/api.h"
+#include "protocol/records/crc32c.h"
+#include "raft-meta/transport/raft_wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

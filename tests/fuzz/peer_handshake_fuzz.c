@@ -5,7 +5,7 @@
  */
 #include <string.h>
 
-#include "raft-meta/peer_handshake.h"
+#include "raft-meta/transport/peer_handshake.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/crc32c.h"
-#include "storage/producer_state.h"
-#include "storage/txn_index.h"
+#include "protocol/records/crc32c.h"
+#include "storage/format/producer_state.h"
+#include "storage/format/txn_index.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

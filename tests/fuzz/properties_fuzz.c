@@ -9,9 +9,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "broker/config.h"
-#include "broker/properties.h"
-#include "raft-meta/image_edit.h"
+#include "broker/config/config.h"
+#include "broker/config/properties.h"
+#include "raft-meta/image/image_edit.h"
 
 #define OVERRIDES_MAX 64
 

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "raft-meta/raft_files.h"
+#include "raft-meta/libraft/raft_files.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 
 #include "protocol/base/check.h"
-#include "protocol/crc32c.h"
-#include "protocol/record_batch.h"
+#include "protocol/records/crc32c.h"
+#include "protocol/records/record_batch.h"
 
 #define LIMIT ((size_t)1 << 20)
 #define NOW   INT64_C(1700000001000)

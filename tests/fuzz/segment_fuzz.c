@@ -9,9 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/record_batch.h"
-#include "storage/log_dir.h"
-#include "tests/support/memory_disk.h"
+#include "protocol/records/record_batch.h"
+#include "storage/dir/log_dir.h"
+#include "tests/support/c/memory_disk.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -8,7 +8,7 @@
 
 #include "meta_snapshot.pb-c.h"
 #include "protocol/base/hmap.h"
-#include "raft-meta/snapshot.h"
+#include "raft-meta/fsm/snapshot.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,11 +6,11 @@
 #include <string.h>
 
 #include "protocol/base/check.h"
-#include "protocol/crc32c.h"
-#include "protocol/record_batch.h"
-#include "storage/dump.h"
-#include "storage/repair.h"
-#include "tests/support/test_env.h"
+#include "protocol/records/crc32c.h"
+#include "protocol/records/record_batch.h"
+#include "storage/tools/dump.h"
+#include "storage/tools/repair.h"
+#include "tests/support/c/test_env.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -12,7 +12,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "broker/env_uv.h"
+#include "broker/os/env_uv.h"
 
 struct world {
     struct env *env;

@@ -12,10 +12,10 @@
 
 #include <cmocka.h>
 
-#include "broker/env_uv.h"
-#include "storage/log_dir.h"
-#include "storage/log_internal.h"
-#include "tests/support/log_fixture.h"
+#include "broker/os/env_uv.h"
+#include "storage/dir/log_dir.h"
+#include "storage/log/log_internal.h"
+#include "tests/support/c/log_fixture.h"
 
 #define LOGS    4
 #define WRITERS 4

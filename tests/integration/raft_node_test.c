@@ -1,5 +1,5 @@
 /* One voter over the real loop and the real disk: what was answered is there after any restart. */
-#include "raft-meta/raft_node.h"
+#include "raft-meta/quorum/raft_node.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -9,11 +9,11 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "broker/env_uv.h"
-#include "raft-meta/command.h"
-#include "raft-meta/raft_files.h"
-#include "raft-meta/raft_node_internal.h"
-#include "raft-meta/snapshot.h"
+#include "broker/os/env_uv.h"
+#include "raft-meta/fsm/command.h"
+#include "raft-meta/libraft/raft_files.h"
+#include "raft-meta/quorum/raft_node_internal.h"
+#include "raft-meta/fsm/snapshot.h"
 
 #define NODE_ID 7
 

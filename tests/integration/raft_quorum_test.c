@@ -1,6 +1,6 @@
 /* Three voters in one process, each with its own loop, directory and connections over loopback; and
  * two nodes more, which join them. */
-#include "raft-meta/raft_node.h"
+#include "raft-meta/quorum/raft_node.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,12 +13,12 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "broker/env_uv.h"
-#include "protocol/api.h"
-#include "raft-meta/command.h"
-#include "raft-meta/peer_handshake.h"
-#include "raft-meta/raft_node_internal.h"
-#include "raft-meta/snapshot.h"
+#include "broker/os/env_uv.h"
+#include "protocol/wire/api.h"
+#include "raft-meta/fsm/command.h"
+#include "raft-meta/transport/peer_handshake.h"
+#include "raft-meta/quorum/raft_node_internal.h"
+#include "raft-meta/fsm/snapshot.h"
 
 #define NODES     3 /* that form the cluster */
 #define MEMBERS   5

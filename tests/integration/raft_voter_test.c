@@ -1,7 +1,7 @@
 /* A follower as it is: libraft over the guard over raft_uv, and leaders that the test plays. What
  * raft_guard_test takes for granted of the library is seen here.
  */
-#include "raft-meta/raft_io_guard.h"
+#include "raft-meta/libraft/raft_io_guard.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,9 +10,9 @@
 #include <stdlib.h>
 #include <uv.h>
 
-#include "broker/env_uv.h"
-#include "raft-meta/raft_disk_uv.h"
-#include "raft-meta/raft_files.h"
+#include "broker/os/env_uv.h"
+#include "raft-meta/libraft/raft_disk_uv.h"
+#include "raft-meta/libraft/raft_files.h"
 
 struct fixture {
     struct env *env;

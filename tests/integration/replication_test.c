@@ -14,15 +14,15 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "broker/conn.h"
-#include "broker/env_uv.h"
-#include "broker/fetchers.h"
-#include "broker/follower_token.h"
+#include "broker/network/conn.h"
+#include "broker/os/env_uv.h"
+#include "broker/replicas/fetchers.h"
+#include "broker/replicas/follower_token.h"
 #include "broker/node.h"
-#include "protocol/record_batch.h"
-#include "raft-meta/commit_history.h"
-#include "tests/support/log_fixture.h"
-#include "tests/unit/meta_fixture.h"
+#include "protocol/records/record_batch.h"
+#include "raft-meta/image/commit_history.h"
+#include "tests/support/c/log_fixture.h"
+#include "tests/support/c/meta_fixture.h"
 
 #define NODES        3
 #define POOL_THREADS 2 /* of each class */

@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "raft-meta/image.h"
-#include "tests/sim/disk_sim.h"
-#include "tests/sim/net.h"
-#include "tests/sim/volume.h"
+#include "raft-meta/image/image.h"
+#include "tests/sim/world/disk_sim.h"
+#include "tests/sim/world/net.h"
+#include "tests/sim/world/volume.h"
 
 #define RESTORED_FIRST 50 /* the copy of node N runs on machine 50 + N */
 #define TWIN_FIRST     60

@@ -3,10 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/sim/disk_sim.h"
-#include "tests/sim/net.h"
-#include "tests/sim/small_disk.h"
-#include "tests/sim/watch.h"
+#include "tests/sim/world/disk_sim.h"
+#include "tests/sim/world/net.h"
+#include "tests/sim/world/small_disk.h"
+#include "tests/sim/checkers/watch.h"
 
 #define READY_WITHIN_NS    SIM_S(60)
 #define STOPPED_WITHIN_NS  SIM_S(60)

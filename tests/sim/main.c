@@ -22,7 +22,7 @@
 #include <unistd.h>
 
 #include "protocol/base/mutant.h"
-#include "protocol/crc32c.h"
+#include "protocol/records/crc32c.h"
 #include "tests/sim/farm.h"
 
 #define CHUNK            100 /* seeds of one line in the ledger */

@@ -3,12 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/sim/client.h"
+#include "tests/sim/workloads/client.h"
 #include "tests/sim/copies.h"
 #include "tests/sim/faults.h"
-#include "tests/sim/oracle_group.h"
-#include "tests/sim/raft_disk_sim.h"
-#include "tests/sim/watch.h"
+#include "tests/sim/checkers/oracle_group.h"
+#include "tests/sim/world/raft_disk_sim.h"
+#include "tests/sim/checkers/watch.h"
 
 #define CLIENT_MACHINE_FIRST 100
 #define DRIVER_MACHINE       99

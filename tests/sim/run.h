@@ -12,9 +12,9 @@
 #ifndef FLUXMQ_TESTS_SIM_RUN_H
 #define FLUXMQ_TESTS_SIM_RUN_H
 
-#include "tests/sim/machine.h"
-#include "tests/sim/oracle.h"
-#include "tests/sim/sim.h"
+#include "tests/sim/world/machine.h"
+#include "tests/sim/checkers/oracle.h"
+#include "tests/sim/world/sim.h"
 
 /* What is counted of a run that is too small to count as a seed. */
 #define TOO_FEW_FAULTS     "fewer than 5 faults"

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <zlib.h>
 
-#include "protocol/api.h"
+#include "protocol/wire/api.h"
 
 #define LINE_MAX_BYTES  (16u << 20)
 #define ARENA_MAX_BYTES (64u << 20)

@@ -1,9 +1,9 @@
-#include "broker/handlers/admin.h"
+#include "broker/handlers/cluster/admin.h"
 
 #include <stdlib.h>
 
 #include "broker/node.h"
-#include "raft-meta/command.h"
+#include "raft-meta/fsm/command.h"
 
 MetaCommand *admin_command(struct request *r)
 {

@@ -1,8 +1,8 @@
-/* broker/handlers/admin.h -- what the admin handlers share: texts, duplicates, waiting. */
+/* broker/handlers/cluster/admin.h -- what the admin handlers share: texts, duplicates, waiting. */
 #ifndef FLUXMQ_BROKER_HANDLERS_ADMIN_H
 #define FLUXMQ_BROKER_HANDLERS_ADMIN_H
 
-#include "broker/request.h"
+#include "broker/network/request.h"
 
 /* In one command: the image keeps the outcome of each item until the next command of the same
  * worker. Kafka's controller takes as many records at once. What a request names beyond that is

@@ -1,4 +1,4 @@
-/* broker/handlers/alter_configs.c -- AlterConfigs, IncrementalAlterConfigs.
+/* broker/handlers/cluster/alter_configs.c -- AlterConfigs, IncrementalAlterConfigs.
  *
  * The old API names all that a resource shall have, the new one changes; both become the same list
  * of operations, are judged by broker/config and proposed. MirrorMaker 2 names all configs of all
@@ -9,11 +9,11 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#include "broker/config.h"
-#include "broker/handlers/admin.h"
+#include "broker/config/config.h"
+#include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
 #include "broker/node.h"
-#include "raft-meta/command.h"
+#include "raft-meta/fsm/command.h"
 
 #define ALTER_TIMEOUT_MS 30000
 

@@ -1,8 +1,8 @@
-/* broker/handlers/api_versions.c -- ApiVersions and UpdateFeatures: what this node can do.
+/* broker/handlers/cluster/api_versions.c -- ApiVersions and UpdateFeatures: what this node can do.
  */
-#include "broker/dispatch.h"
-#include "broker/features.h"
-#include "broker/handlers/admin.h"
+#include "broker/network/dispatch.h"
+#include "broker/context/features.h"
+#include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
 #include "broker/node.h"
 

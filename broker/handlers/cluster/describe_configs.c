@@ -1,4 +1,4 @@
-/* broker/handlers/describe_configs.c -- DescribeConfigs, ListConfigResources.
+/* broker/handlers/cluster/describe_configs.c -- DescribeConfigs, ListConfigResources.
  *
  * What is described is broker/config's; here are only the answer's form, the filter by names, and
  * the one logger that there is (Kafka's resource type BROKER_LOGGER).
@@ -6,12 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "broker/config.h"
-#include "broker/handlers/admin.h"
+#include "broker/config/config.h"
+#include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
-#include "broker/handlers/topic_defaults.h"
+#include "broker/handlers/cluster/topic_defaults.h"
 #include "broker/node.h"
-#include "raft-meta/fsm.h"
+#include "raft-meta/fsm/fsm.h"
 
 /* What one resource needs while it is being described: every broker key, all synonyms. */
 #define SCRATCH_BYTES_MAX ((size_t)4 * 1024 * 1024)

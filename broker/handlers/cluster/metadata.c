@@ -1,19 +1,19 @@
-/* broker/handlers/metadata.c -- Metadata, DescribeTopicPartitions, DescribeCluster.
+/* broker/handlers/cluster/metadata.c -- Metadata, DescribeTopicPartitions, DescribeCluster.
  *
  * All are answered from one image, so that what they say fits together. Addresses are those of
  * the listener the client came in on [H38].
  */
 #include <stdlib.h>
 
-#include "broker/handlers/admin.h"
+#include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
-#include "broker/handlers/metadata_hold.h"
-#include "broker/handlers/target.h"
+#include "broker/handlers/cluster/metadata_hold.h"
+#include "broker/handlers/partitions/target.h"
 #include "broker/node.h"
-#include "raft-meta/command.h"
+#include "raft-meta/fsm/command.h"
 #include "protocol/base/hmap.h"
-#include "protocol/own_tags.h"
-#include "raft-meta/fsm.h"
+#include "protocol/wire/own_tags.h"
+#include "raft-meta/fsm/fsm.h"
 
 #define AUTO_CREATE_TIMEOUT_MS 5000
 #define LINGER_MS              1000

@@ -1,4 +1,4 @@
-#include "broker/handlers/metadata_hold.h"
+#include "broker/handlers/cluster/metadata_hold.h"
 
 #include "broker/node.h"
 

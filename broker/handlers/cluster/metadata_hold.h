@@ -1,5 +1,5 @@
-/* broker/handlers/metadata_hold.h -- a Metadata response waits for an election that is about to
- * happen.
+/* broker/handlers/cluster/metadata_hold.h -- a Metadata response waits for an election that is
+ * about to happen.
  *
  * A client asks for Metadata as soon as it loses its connection to a leader. If the response still
  * names that leader, librdkafka asks again only at its next one-second timer. So when this node has
@@ -11,7 +11,7 @@
 #ifndef FLUXMQ_BROKER_HANDLERS_METADATA_HOLD_H
 #define FLUXMQ_BROKER_HANDLERS_METADATA_HOLD_H
 
-#include "broker/request.h"
+#include "broker/network/request.h"
 
 /* Calls send(r) for a Metadata request: inside this call, or on the worker after the wait.
  * `all_topics`: the request names no topics and means all of them. It uses r->handler_state. */

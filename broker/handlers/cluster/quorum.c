@@ -1,13 +1,14 @@
-/* broker/handlers/quorum.c -- DescribeQuorum, AddRaftVoter, RemoveRaftVoter, UnregisterBroker.
+/* broker/handlers/cluster/quorum.c -- DescribeQuorum, AddRaftVoter, RemoveRaftVoter,
+ * UnregisterBroker.
  *
  * Kafka's brokers pass the last three on to the active controller; here any node proposes them. A
  * change of voters is one command that says what is wanted, and the quorum's leader carries it out
- * (raft-meta/raft_members.c): the answer waits until this node's image shows how it ended.
+ * (raft-meta/quorum/raft_members.c): the answer waits until this node's image shows how it ended.
  */
 #include <string.h>
 #include <strings.h>
 
-#include "broker/handlers/admin.h"
+#include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
 #include "broker/node.h"
 

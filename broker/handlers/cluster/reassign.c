@@ -1,4 +1,4 @@
-/* broker/handlers/reassign.c -- AlterPartitionReassignments, ListPartitionReassignments and
+/* broker/handlers/cluster/reassign.c -- AlterPartitionReassignments, ListPartitionReassignments and
  * ElectLeaders: where replicas are, and which of them leads.
  *
  * Names are resolved here, so that a command that is applied late cannot hit a topic that was made
@@ -6,11 +6,11 @@
  */
 #include <string.h>
 
-#include "broker/handlers/admin.h"
+#include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
-#include "broker/handlers/target.h"
+#include "broker/handlers/partitions/target.h"
 #include "broker/node.h"
-#include "raft-meta/command.h"
+#include "raft-meta/fsm/command.h"
 
 /* Where each outcome of the command goes. */
 struct place {

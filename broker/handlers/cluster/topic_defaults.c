@@ -1,4 +1,4 @@
-#include "broker/handlers/topic_defaults.h"
+#include "broker/handlers/cluster/topic_defaults.h"
 
 #include "broker/node.h"
 

@@ -1,5 +1,5 @@
-/* broker/handlers/topic_defaults.h -- the configs that a topic inherits, as responses describe
- * them.
+/* broker/handlers/cluster/topic_defaults.h -- the configs that a topic inherits, as responses
+ * describe them.
  *
  * A partition never needs more in-sync replicas than it has replicas, and our default for
  * min.insync.replicas is 2. The inherited value is therefore described as it is in effect for the
@@ -12,8 +12,8 @@
 #ifndef FLUXMQ_BROKER_HANDLERS_TOPIC_DEFAULTS_H
 #define FLUXMQ_BROKER_HANDLERS_TOPIC_DEFAULTS_H
 
-#include "broker/config.h"
-#include "broker/request.h"
+#include "broker/config/config.h"
+#include "broker/network/request.h"
 
 /* Shared by all topics of one request that have the same min ISR. */
 struct topic_defaults {

@@ -1,4 +1,4 @@
-/* broker/handlers/topics_admin.c -- CreateTopics, DeleteTopics, CreatePartitions.
+/* broker/handlers/cluster/topics_admin.c -- CreateTopics, DeleteTopics, CreatePartitions.
  *
  * What concerns the request alone (duplicates, contradictions, config values) is answered here;
  * the rest goes to the state machine as one command, whose outcomes come back per topic. An item
@@ -7,13 +7,13 @@
  */
 #include <stdlib.h>
 
-#include "broker/config.h"
-#include "broker/handlers/admin.h"
+#include "broker/config/config.h"
+#include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
-#include "broker/handlers/target.h"
-#include "broker/handlers/topic_defaults.h"
+#include "broker/handlers/partitions/target.h"
+#include "broker/handlers/cluster/topic_defaults.h"
 #include "broker/node.h"
-#include "raft-meta/fsm.h"
+#include "raft-meta/fsm/fsm.h"
 
 #define METADATA_TOPIC "__cluster_metadata"
 

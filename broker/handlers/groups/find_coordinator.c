@@ -1,11 +1,11 @@
-/* broker/handlers/find_coordinator.c -- FindCoordinator: which node decides for a group.
+/* broker/handlers/groups/find_coordinator.c -- FindCoordinator: which node decides for a group.
  *
  * Transactions and share groups have no coordinators yet. A producer would ask for its
  * transactions' again and again until it times out; that it may not have one stops it at once, in
  * every client. */
-#include "broker/handlers/group.h"
+#include "broker/handlers/groups/group.h"
 #include "broker/handlers/handlers.h"
-#include "broker/handlers/target.h"
+#include "broker/handlers/partitions/target.h"
 #include "broker/node.h"
 
 enum key_type { KEY_GROUP = 0, KEY_TRANSACTION = 1, KEY_SHARE = 2 }; /* Kafka's numbers */

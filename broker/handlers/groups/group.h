@@ -1,8 +1,8 @@
-/* broker/handlers/group.h -- what the handlers of groups share. */
+/* broker/handlers/groups/group.h -- what the handlers of groups share. */
 #ifndef FLUXMQ_BROKER_HANDLERS_GROUP_H
 #define FLUXMQ_BROKER_HANDLERS_GROUP_H
 
-#include "broker/coordinator.h"
+#include "broker/groups/coordinator.h"
 
 /* What may be done with a group where everything is allowed, as a bit set of AclOperation numbers:
  * READ DELETE DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS. */

@@ -1,13 +1,13 @@
-/* broker/handlers/groups.c -- members of classic groups: JoinGroup, SyncGroup, Heartbeat,
+/* broker/handlers/groups/groups.c -- members of classic groups: JoinGroup, SyncGroup, Heartbeat,
  * LeaveGroup. Each translates, asks the group's core on the worker that owns it, and translates
- * back; when an answer may leave is the coordinator's business (broker/coordinator.h). */
-#include "broker/coordinator.h"
-#include "broker/handlers/group.h"
+ * back; when an answer may leave is the coordinator's business (broker/groups/coordinator.h). */
+#include "broker/groups/coordinator.h"
+#include "broker/handlers/groups/group.h"
 #include "broker/handlers/handlers.h"
 #include "broker/node.h"
 #include "protocol/base/utf8.h"
-#include "raft-meta/command.h"
-#include "raft-meta/consumer_protocol.h"
+#include "raft-meta/fsm/command.h"
+#include "raft-meta/groups/consumer_protocol.h"
 
 #include <stdio.h>
 #include <stdlib.h>

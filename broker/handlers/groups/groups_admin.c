@@ -1,11 +1,11 @@
-/* broker/handlers/groups_admin.c -- ListGroups, DescribeGroups, DeleteGroups, OffsetDelete.
+/* broker/handlers/groups/groups_admin.c -- ListGroups, DescribeGroups, DeleteGroups, OffsetDelete.
  *
  * What a group is doing only its core knows, so each question goes to the worker that owns the
  * group; a request that names several groups asks for one after the other. */
-#include "broker/handlers/admin.h"
-#include "broker/handlers/group.h"
+#include "broker/handlers/cluster/admin.h"
+#include "broker/handlers/groups/group.h"
 #include "broker/handlers/handlers.h"
-#include "broker/handlers/target.h"
+#include "broker/handlers/partitions/target.h"
 #include "broker/node.h"
 
 #include <stdlib.h>

@@ -1,13 +1,13 @@
-/* broker/handlers/groups_consumer.c -- members of groups of the consumer protocol (KIP-848):
+/* broker/handlers/groups/groups_consumer.c -- members of groups of the consumer protocol (KIP-848):
  * ConsumerGroupHeartbeat, ConsumerGroupDescribe. */
 #include <stdlib.h>
 
-#include "broker/config_keys.h"
-#include "broker/handlers/admin.h"
-#include "broker/handlers/group.h"
+#include "broker/config/config_keys.h"
+#include "broker/handlers/cluster/admin.h"
+#include "broker/handlers/groups/group.h"
 #include "broker/handlers/handlers.h"
 #include "broker/node.h"
-#include "broker/topic_search.h"
+#include "broker/groups/topic_search.h"
 
 /* ---- ConsumerGroupHeartbeat ---- */
 

@@ -1,18 +1,18 @@
-/* broker/handlers/offsets.c -- OffsetCommit, OffsetFetch, OffsetDelete.
+/* broker/handlers/groups/offsets.c -- OffsetCommit, OffsetFetch, OffsetDelete.
  *
  * Offsets are kept by topic id [H19]: names exist here alone. A commit is one command, in its place
  * behind what the group has decided. A fetch reads this node's image after a linearizable check
  * that began after it came, so that it shows every commit that was acknowledged before [H7].
  */
-#include "broker/handlers/admin.h"
-#include "broker/handlers/group.h"
+#include "broker/handlers/cluster/admin.h"
+#include "broker/handlers/groups/group.h"
 #include "broker/handlers/handlers.h"
-#include "broker/handlers/target.h"
+#include "broker/handlers/partitions/target.h"
 #include "broker/node.h"
 #include "protocol/base/mutant.h"
 #include "protocol/base/utf8.h"
-#include "protocol/own_tags.h"
-#include "raft-meta/commit_history.h"
+#include "protocol/wire/own_tags.h"
+#include "raft-meta/image/commit_history.h"
 
 /* ---- OffsetCommit ---- */
 

@@ -1,4 +1,5 @@
-/* broker/handlers/delete_records.c -- DeleteRecords: the start of a partition moves up [H34].
+/* broker/handlers/partitions/delete_records.c -- DeleteRecords: the start of a partition moves up
+ * [H34].
  *
  * The leader moves its own start at once; the answer waits until every live replica has moved too
  * (the low watermark), or the timeout is over, and until the new start is on stable storage.
@@ -8,8 +9,8 @@
  * a linearizable check [H48h].
  */
 #include "broker/handlers/handlers.h"
-#include "broker/handlers/target.h"
-#include "broker/handlers/waiter.h"
+#include "broker/handlers/partitions/target.h"
+#include "broker/handlers/partitions/waiter.h"
 #include "broker/node.h"
 
 struct deletion {

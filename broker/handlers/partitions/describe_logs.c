@@ -1,15 +1,15 @@
-/* broker/handlers/describe_logs.c -- DescribeLogDirs and DescribeProducers: what the logs of this
- * node hold.
+/* broker/handlers/partitions/describe_logs.c -- DescribeLogDirs and DescribeProducers: what the
+ * logs of this node hold.
  */
 #include <stdlib.h>
 
-#include "broker/fetchers.h"
+#include "broker/replicas/fetchers.h"
 #include "broker/handlers/handlers.h"
-#include "broker/handlers/target.h"
+#include "broker/handlers/partitions/target.h"
 #include "broker/node.h"
-#include "broker/scrubber.h"
-#include "protocol/own_tags.h"
-#include "raft-meta/fsm.h"
+#include "broker/replicas/scrubber.h"
+#include "protocol/wire/own_tags.h"
+#include "raft-meta/fsm/fsm.h"
 
 /* Of each directory; the others are counted. */
 #define FINDINGS_MAX 100

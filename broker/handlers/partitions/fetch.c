@@ -1,4 +1,4 @@
-/* broker/handlers/fetch.c -- Fetch, versions 4 to 18, from consumers and followers.
+/* broker/handlers/partitions/fetch.c -- Fetch, versions 4 to 18, from consumers and followers.
  *
  * One pass reads every partition of the session or request in the order in which bytes are given
  * out (KIP-74): the first batch of the first partition that has any is returned whole, whatever
@@ -32,11 +32,11 @@
 #include <stdlib.h>
 
 #include "broker/handlers/handlers.h"
-#include "broker/handlers/target.h"
-#include "broker/handlers/waiter.h"
+#include "broker/handlers/partitions/target.h"
+#include "broker/handlers/partitions/waiter.h"
 #include "broker/node.h"
-#include "protocol/compress.h"
-#include "protocol/fetch_tags.h"
+#include "protocol/records/compress.h"
+#include "protocol/wire/fetch_tags.h"
 
 /* Reading again after loading normally finds everything in memory; under memory pressure it may be
  * gone again. Then the answer goes out without what is not there. */

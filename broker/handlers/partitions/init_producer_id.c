@@ -1,4 +1,5 @@
-/* broker/handlers/init_producer_id.c -- InitProducerId for idempotent producers (KIP-98).
+/* broker/handlers/partitions/init_producer_id.c -- InitProducerId for idempotent producers
+ * (KIP-98).
  *
  * Ids come from blocks that the state machine hands out; each worker has a block of its own, and
  * while it fetches the next one those who ask wait in line. What a restart leaves of a block is
@@ -8,7 +9,7 @@
  * one it has (KIP-360): its sequences begin again under an id that nobody knows.
  */
 #include "broker/handlers/handlers.h"
-#include "broker/handlers/target.h"
+#include "broker/handlers/partitions/target.h"
 #include "broker/node.h"
 
 /* A block is asked for on behalf of whoever waits; a client's own timeout is shorter. */

@@ -1,11 +1,11 @@
-/* broker/handlers/list_offsets.c -- ListOffsets, versions 1 to 11; OffsetForLeaderEpoch.
+/* broker/handlers/partitions/list_offsets.c -- ListOffsets, versions 1 to 11; OffsetForLeaderEpoch.
  *
  * Looking for a timestamp reads segments: those partitions are answered on the pool, all of a
  * request in one job [H33]. So are thousands of partitions, whatever is asked: who watches the lag
  * of a large cluster names all.
  */
 #include "broker/handlers/handlers.h"
-#include "broker/handlers/target.h"
+#include "broker/handlers/partitions/target.h"
 #include "broker/node.h"
 
 /* Timestamps with a meaning of their own, and the first version that may ask so. */

@@ -1,14 +1,14 @@
-/* broker/handlers/log_sum.c -- a follower asks what a piece of our log is, to compare it with its
- * own (broker/scrubber.h).
+/* broker/handlers/partitions/log_sum.c -- a follower asks what a piece of our log is, to compare it
+ * with its own (broker/replicas/scrubber.h).
  *
  * The question comes in OffsetForLeaderEpoch, whose CurrentLeaderEpoch fences it: the answer is
  * about the leadership in which the follower is in sync, and about what is committed in it.
  */
 #include "broker/handlers/handlers.h"
-#include "broker/handlers/target.h"
+#include "broker/handlers/partitions/target.h"
 #include "broker/node.h"
-#include "broker/scrubber.h"
-#include "protocol/own_tags.h"
+#include "broker/replicas/scrubber.h"
+#include "protocol/wire/own_tags.h"
 
 struct log_sum_request {
     struct sum_task task;

@@ -1,4 +1,4 @@
-/* broker/handlers/produce.c -- Produce, versions 3 to 13.
+/* broker/handlers/partitions/produce.c -- Produce, versions 3 to 13.
  *
  * The partitions of a request are appended one after the other; what would have to wait (validation
  * of large compressed batches, room in the log) goes to the pool and the walk continues from that
@@ -10,11 +10,11 @@
  * whose batches are transactional while it names no transactional id, is refused for all of them.
  */
 #include "broker/handlers/handlers.h"
-#include "broker/handlers/target.h"
-#include "broker/handlers/waiter.h"
+#include "broker/handlers/partitions/target.h"
+#include "broker/handlers/partitions/waiter.h"
 #include "broker/node.h"
-#include "broker/topic_settings_cache.h"
-#include "protocol/record_batch.h"
+#include "broker/config/topic_settings_cache.h"
+#include "protocol/records/record_batch.h"
 
 /* Compressed batches from this size on are looked into on the pool: decompressing one takes longer
  * than the hop there and back, and the worker's other connections would wait. */

@@ -1,6 +1,6 @@
-#include "broker/handlers/target.h"
+#include "broker/handlers/partitions/target.h"
 
-#include "broker/follower_token.h"
+#include "broker/replicas/follower_token.h"
 #include "broker/node.h"
 #include "protocol/base/hmap.h"
 

@@ -1,5 +1,5 @@
-/* broker/handlers/target.h -- the partition that a client means, and what to tell it when it is
- * elsewhere.
+/* broker/handlers/partitions/target.h -- the partition that a client means, and what to tell it
+ * when it is elsewhere.
  *
  * Names and ids exist at the edge alone: from here on a partition is (topic id, index) [H19].
  *
@@ -9,7 +9,7 @@
 #ifndef FLUXMQ_BROKER_HANDLERS_TARGET_H
 #define FLUXMQ_BROKER_HANDLERS_TARGET_H
 
-#include "broker/request.h"
+#include "broker/network/request.h"
 #include "replication/replica_manager.h"
 
 /* By id when `id` is given, else by name. */

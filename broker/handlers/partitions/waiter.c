@@ -1,4 +1,4 @@
-#include "broker/handlers/waiter.h"
+#include "broker/handlers/partitions/waiter.h"
 
 bool waiter_init(struct waiter *w, struct request *r, int32_t count,
                  void (*check)(struct request *r), void (*expire)(struct request *r))

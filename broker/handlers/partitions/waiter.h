@@ -1,4 +1,5 @@
-/* broker/handlers/waiter.h -- a request that waits for replicas: register, then check again.
+/* broker/handlers/partitions/waiter.h -- a request that waits for replicas: register, then check
+ * again.
  *
  * The purgatory is a wait list in each replica (replica_wait) plus a timer on the request's
  * worker; this ties the two to one request. Replicas wake from any thread; several wake-ups that
@@ -11,7 +12,7 @@
 
 #include <stdatomic.h>
 
-#include "broker/request.h"
+#include "broker/network/request.h"
 #include "replication/replica_manager.h"
 
 struct waiter;

@@ -1,4 +1,4 @@
-# What a node asks of the leader (raft-meta/raft_node.h).
+# What a node asks of the leader (raft-meta/quorum/raft_node.h).
 
 # `Term` is that of the leadership that the sender knows; another leadership refuses it.
 data PeerForward 0 flexible 0+

@@ -1,4 +1,4 @@
-# What two nodes tell each other before and beside everything else (raft-meta/raft_transport.h).
+# What two nodes tell each other before and beside everything else (raft-meta/transport/raft_transport.h).
 
 data PeerHello 0 flexible 0+
     ProtocolVersion  int16   0+
@@ -8,7 +8,7 @@ data PeerHello 0 flexible 0+
     Incarnation      uuid    0+    # zero, unless the legacy handshake needs it
     VotersDigest     int64   0+    # of controller.quorum.voters as the node has it
     Nonce            bytes   0+
-    Handshake        int8    0+  tag 0    # 2: raft-meta/peer_handshake.h; absent: the legacy handshake
+    Handshake        int8    0+  tag 0    # 2: raft-meta/transport/peer_handshake.h; absent: the legacy handshake
     Share            bytes   0+  tag 1    # of SPAKE2; absent without cluster.secret
 
 data PeerProof 0 flexible 0+

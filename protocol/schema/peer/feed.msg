@@ -1,4 +1,4 @@
-# How an observer follows the committed log from a voter (raft-meta/raft_feed.c).
+# How an observer follows the committed log from a voter (raft-meta/quorum/raft_feed.c).
 
 # A long poll: answered when there is something behind Index, when another node leads, or after a
 # while. One is outstanding at a time.

@@ -1,4 +1,4 @@
-# The messages of raft, between nodes that know each other (raft-meta/raft_wire.h).
+# The messages of raft, between nodes that know each other (raft-meta/transport/raft_wire.h).
 
 data PeerRaftEnvelope 0 flexible 0+
     From           int64  0+

@@ -1,4 +1,4 @@
-# A node's session with the controller (raft-meta/session.h). Node id and incarnation are those that
+# A node's session with the controller (raft-meta/controller/session.h). Node id and incarnation are those that
 # the connection has proved.
 
 data PeerHeartbeat 0 flexible 0+

@@ -1,4 +1,4 @@
-# What a node says beside Kafka's answers, in tagged fields (protocol/own_tags.h).
+# What a node says beside Kafka's answers, in tagged fields (protocol/wire/own_tags.h).
 
 # Of a broker in DescribeCluster that is fenced or shuts down.
 data PeerNodeState 0 flexible 0+

@@ -11,7 +11,7 @@ import os
 import shutil
 import time
 
-from driver import ClientError, Driver
+from tests.cluster.clients.driver import ClientError, Driver
 
 TOPICS = 3
 # A line is done at once, then the group must come to rest. + joins, - leaves, ! is killed. The

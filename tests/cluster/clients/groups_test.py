@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """The verdict on a group sees records lost and done twice, and excuses only what a kill explains."""
 import unittest
 
-import groups
+from tests.cluster.clients import groups
 
 KEY = "6b"
 SENT = {("t", 0, offset): KEY for offset in range(10)}

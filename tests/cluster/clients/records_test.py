@@ -1,9 +1,8 @@
-#!/usr/bin/env python3
 """The comparison sees what no changed byte can show: records lost, twice, moved or out of order."""
 import copy
 import unittest
 
-import records
+from tests.cluster.clients import records
 
 
 def noted():

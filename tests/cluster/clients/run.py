@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The client matrix: the same scenarios with every Kafka client that we know, on one broker.
 
     run.py --bootstrap HOST:PORT        a broker that is already running
@@ -22,17 +21,15 @@ import threading
 import time
 import traceback
 
-SUPPORT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "support")
-sys.path.append(SUPPORT)
-import broker
-import group_wire
-import groups
-import kafka_wire
-import records
-import toolchains
-from driver import ClientError, Driver
-from proxy import Cut, Hold, Proxy, Tamper, Watch
-from records import PARTITIONS, place
+from tests.cluster.clients import broker
+from tests.support.harness import group_wire
+from tests.cluster.clients import groups
+from tests.support.harness import kafka_wire
+from tests.cluster.clients import records
+from tests.cluster.clients import toolchains
+from tests.cluster.clients.driver import ClientError, Driver
+from tests.cluster.clients.proxy import Cut, Hold, Proxy, Tamper, Watch
+from tests.cluster.clients.records import PARTITIONS, place
 
 CLIENT_SECONDS_MAX = 90  # for its own scenarios, and again for reading what others wrote
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Takes over a data directory that Apache Kafka wrote: every record must be served as before.
 
     adopt.py --fluxmq build/release/fluxmq --kafka path/of/kafka/jars
@@ -16,12 +15,11 @@ import subprocess
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import checks  # noqa: E402
-import group_wire as groups  # noqa: E402
-import kafka_wire as wire  # noqa: E402
-from broker import Broker, NotReady  # noqa: E402
-from checks import check  # noqa: E402
+from tests.support.harness import checks
+from tests.support.harness import group_wire as groups
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.broker import Broker, NotReady
+from tests.support.harness.checks import check
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 PARTITIONS = 3

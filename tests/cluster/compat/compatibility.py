@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Odd but legal requests to one broker: the answers must be those of docs/compatibility.md."""
 
 import argparse
@@ -14,13 +13,12 @@ import sys
 import time
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import broker as brokers
-import checks
-import group_wire as groups
-import kafka_wire as wire
-from checks import check
-from kafka_wire import Writer
+from tests.support.harness import broker as brokers
+from tests.support.harness import checks
+from tests.support.harness import group_wire as groups
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.checks import check
+from tests.support.harness.kafka_wire import Writer
 
 DESCRIBE_CONFIGS, UPDATE_FEATURES, DESCRIBE_TOPIC_PARTITIONS = 32, 57, 75
 INVALID_REQUEST, INVALID_UPDATE_VERSION, INVALID_REGULAR_EXPRESSION = 42, 95, 128

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Holds `fluxmq dump` to Apache Kafka's DumpLogSegments, line by line, over files that Kafka wrote.
 
     dump_compare.py JARS [--fluxmq BIN] [--data DIR]
@@ -21,9 +20,8 @@ import tempfile
 import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-SUPPORT = os.path.join(HERE, "..", "support")
-sys.path.insert(0, SUPPORT)
-from broker import Broker  # noqa: E402
+SUPPORT = os.path.join(HERE, "..", "..", "support")
+from tests.support.harness.broker import Broker
 
 SUFFIXES = (".log", ".index", ".timeindex", ".txnindex", ".snapshot")
 OPTIONS = (
@@ -48,7 +46,7 @@ def make_sample(jars, count):
     try:
         broker.start(timeout=240)
         subprocess.run(["java", "-Xmx256m", "-cp", jars + "/*",
-                        os.path.join(SUPPORT, "SampleWriter.java"), broker.bootstrap, str(count)],
+                        os.path.join(SUPPORT, "java", "SampleWriter.java"), broker.bootstrap, str(count)],
                        check=True, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
         time.sleep(10)  # the cleaner's own time
         broker.stop(120)
@@ -128,7 +126,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("jars")
-    parser.add_argument("--fluxmq", default=os.path.join(HERE, "..", "..", "build", "release", "fluxmq"))
+    parser.add_argument("--fluxmq", default=os.path.join(HERE, "..", "..", "..", "build", "release", "fluxmq"))
     parser.add_argument("--data", help="compare the files below this directory")
     parser.add_argument("--plant", action="store_true",
                         help="change a bit of the sample between the two tools: the run must fail")

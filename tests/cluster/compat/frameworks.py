@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Kafka Connect and Kafka Streams run to the right result.
 
     standalone  one Connect worker copies a file through a topic to another file. It is stopped while
@@ -29,15 +28,14 @@ import urllib.request
 from collections import Counter
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-SUPPORT = os.path.join(HERE, "..", "support")
-sys.path.insert(0, SUPPORT)
-import broker as brokers
-import checks
-import group_wire as groups
-import kafka_wire as wire
-from checks import check, say
-from cluster import patiently
-from stock_tools import java
+SUPPORT = os.path.join(HERE, "..", "..", "support")
+from tests.support.harness import broker as brokers
+from tests.support.harness import checks
+from tests.support.harness import group_wire as groups
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.checks import check, say
+from tests.support.harness.cluster import patiently
+from tests.support.harness.stock_tools import java
 
 LINES = 2000
 PARTITIONS = 4  # of what Streams reads
@@ -274,7 +272,7 @@ def streams(options, broker):
     with broker.connect() as conn:
         wire.create_topics(conn, [wire.Topic(name, PARTITIONS) for name in ("lines", "counts")])
     words = Words(options, broker)
-    instances = {name: Process(options, name, os.path.join(SUPPORT, "WordCount.java"), {
+    instances = {name: Process(options, name, os.path.join(SUPPORT, "java", "WordCount.java"), {
         **MEMBERS, "bootstrap.servers": broker.bootstrap, "application.id": "count", "client.id": name,
         "state.dir": os.path.join(options.dir, name), "commit.interval.ms": 200,
         "repartition.purge.interval.ms": 1000}, "lines", "counts") for name in ("one", "two")}

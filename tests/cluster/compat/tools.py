@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The stock Kafka tools against fluxmq: what they print must be what they print against Apache Kafka.
 
 One script of invocations (CASES) is run against a fresh broker. The output of Apache Kafka stands
@@ -30,11 +29,10 @@ import time
 from collections import namedtuple
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "support"))
-import broker as brokers
-import cluster as clusters
-import kafka_wire as wire
-from stock_tools import TOOLS, Member, ToolRunner
+from tests.support.harness import broker as brokers
+from tests.support.harness import cluster as clusters
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.stock_tools import TOOLS, Member, ToolRunner
 
 APIS = os.path.join(HERE, "kafka-4.4.0-apis.txt")
 

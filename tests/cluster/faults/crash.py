@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """kill -9 under load, again and again: nothing acknowledged may be lost, moved, doubled or changed.
 
 Four idempotent producers keep up to five requests each in flight to 22 partitions in four topics,
@@ -12,7 +11,7 @@ the broker is stopped, and Apache Kafka's DumpLogSegments reads every file that 
     crash.py --kafka-broker path/of/kafka/jars --kills 5         # the control
     crash.py --fluxmq ... --kills 3 --plant                      # must fail: the notes are falsified
 
-What must hold is listed in tests/support/checked_load.py (N1 to N5).
+What must hold is listed in tests/support/harness/checked_load.py (N1 to N5).
 """
 
 import argparse
@@ -22,11 +21,10 @@ import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import broker as brokers
-import dump_log
-import kafka_wire as wire
-from checked_load import Load, Notes, Reader, TopicPlan
+from tests.support.harness import broker as brokers
+from tests.support.harness import dump_log
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.checked_load import Load, Notes, Reader, TopicPlan
 
 LIFE_S = 3.0
 ACKS_PER_KILL = 1000

@@ -1,12 +1,11 @@
-#!/usr/bin/env python3
 """Full and failing disks under load: they arrive, and go.
 
 The broker has two log dirs: one on the ordinary disk (its metadata too), one on a small ext4 file
-system of our own (tests/support/loop_fs.py) that gets into trouble while four idempotent producers
+system of our own (tests/support/harness/loop_fs.py) that gets into trouble while four idempotent producers
 write to partitions in both:
 
     full        the file system has no block left
-    eio-write   writing and allocating fail with EIO   (tests/support/faultio.c)
+    eio-write   writing and allocating fail with EIO   (tests/support/c/faultio.c)
     eio-sync    fsync fails with EIO                   (the topics have flush.messages=1)
     read-only   the file system has stopped itself after an error, as ext4 does
 
@@ -29,13 +28,12 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import broker as brokers
-import kafka_wire as wire
-import loop_fs
-from checked_load import Load, Notes, Reader, TopicPlan
+from tests.support.harness import broker as brokers
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness import loop_fs
+from tests.support.harness.checked_load import Load, Notes, Reader, TopicPlan
 
-SUPPORT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support")
+SUPPORT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "support")
 RATE = 150  # requests a second: enough to fill what is left of the small disk, and no more
 DISK_MB = 192
 
@@ -211,7 +209,7 @@ class Scenario:
 def build_faultio(directory):
     out = os.path.join(directory, "faultio.so")
     subprocess.run([os.environ.get("CC", "cc"), "-shared", "-fPIC", "-O2", "-o", out,
-                    os.path.join(SUPPORT, "faultio.c"), "-ldl"], check=True)
+                    os.path.join(SUPPORT, "c", "faultio.c"), "-ldl"], check=True)
     return out
 
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Consumer groups are asked what they should not be: Kafka's error codes, bounded memory, and no
 other group notices.
 
@@ -12,7 +11,6 @@ heartbeats of groups that have nothing to do with it are timed.
 
 import argparse
 import multiprocessing
-import os
 import resource
 import selectors
 import socket
@@ -21,13 +19,12 @@ import sys
 import time
 from collections import Counter
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import broker as brokers
-import checks
-import group_wire as groups
-import kafka_wire as wire
-from checks import check, say
-from cluster import Cluster, patiently
+from tests.support.harness import broker as brokers
+from tests.support.harness import checks
+from tests.support.harness import group_wire as groups
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.checks import check, say
+from tests.support.harness.cluster import Cluster, patiently
 
 TOPIC = "t"
 SUBSCRIPTION = b"\0\0" + b"\0\0\0\1" + b"\0\1t" + b"\xff\xff\xff\xff"  # of the classic consumer

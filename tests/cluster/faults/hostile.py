@@ -1,9 +1,8 @@
-#!/usr/bin/env python3
 """Hostile traffic beside a client that is checked: it must notice nothing.
 
 Another process sends malformed, truncated, oversized, mutated and slow requests of every advertised
 API and version, TLS and garbage, batches with a bad CRC, wrong counts, wrong magic,
-decompression bombs, invalid and duplicate names (tests/support/hostile_traffic.py). In turn with that,
+decompression bombs, invalid and duplicate names (tests/support/harness/hostile_traffic.py). In turn with that,
 in phases of the same length, it sends what is in order at the same rate: as many connections, requests
 and bytes. Meanwhile a client writes and reads at a steady rate.
 
@@ -19,7 +18,6 @@ each of its records is there, once, in order. Before that, what has one right an
 import argparse
 import gzip
 import multiprocessing
-import os
 import random
 import signal
 import socket
@@ -29,10 +27,9 @@ import threading
 import time
 from collections import Counter
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import broker as brokers
-import hostile_traffic as hostile
-import kafka_wire as wire
+from tests.support.harness import broker as brokers
+from tests.support.harness import hostile_traffic as hostile
+from tests.support.harness import kafka_wire as wire
 
 TOPIC = "the-checked-clients-own-topic"
 RSS_GROWTH_MB = 64

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The HTTP listener: its routes, and that no client keeps a health probe waiting."""
 
 import argparse
@@ -8,12 +7,11 @@ import select
 import socket
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import checks
-import group_wire
-import kafka_wire as wire
-from broker import Broker
-from checks import check
+from tests.support.harness import checks
+from tests.support.harness import group_wire
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.broker import Broker
+from tests.support.harness.checks import check
 
 CONNECTIONS_MAX = 64
 SCRAPE = b"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n"

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A group whose members each subscribe to many topics works in both protocols.
 
 On three nodes the group forms, rebalances and is described. Then its coordinator is killed, and
@@ -17,13 +16,12 @@ import struct
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import broker as brokers
-import checks
-import group_wire as groups
-import kafka_wire as wire
-from checks import check, say
-from cluster import Cluster, patiently
+from tests.support.harness import broker as brokers
+from tests.support.harness import checks
+from tests.support.harness import group_wire as groups
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.checks import check, say
+from tests.support.harness.cluster import Cluster, patiently
 
 LONG_MS = 600000  # sessions: no member may time out, however slow the machine is
 PROPERTIES = {"group.initial.rebalance.delay.ms": 0, "socket.listen.backlog.size": 10000,

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A server that starts on damaged files: it never dies of them, never serves bytes that were not
 written, and never loses in silence.
 
@@ -43,10 +42,9 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import broker as brokers
-import kafka_wire as wire
-from checked_load import Load, Notes, Reader, TopicPlan
+from tests.support.harness import broker as brokers
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.checked_load import Load, Notes, Reader, TopicPlan
 
 START_S = 20
 STOP_S = 10

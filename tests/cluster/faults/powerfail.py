@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Power failure under load: what flush.messages=1 topics have acknowledged is there.
 
-The data lie on an ext4 file system in a file (tests/support/loop_fs.py). At a random moment the
+The data lie on an ext4 file system in a file (tests/support/harness/loop_fs.py). At a random moment the
 broker is stopped, a random part of the dirty pages of logs, indexes, checkpoints and raft files is
 written back, and the image as it then stands is what the next life finds: all else is gone. That
 life runs with another boot id, bound over the kernel's in a mount namespace of its own.
@@ -32,12 +31,11 @@ import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import broker as brokers
-import dump_log
-import kafka_wire as wire
-import loop_fs
-from checked_load import Load, Notes, Reader, TopicPlan
+from tests.support.harness import broker as brokers
+from tests.support.harness import dump_log
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness import loop_fs
+from tests.support.harness.checked_load import Load, Notes, Reader, TopicPlan
 
 LIFE_S = 2.5
 LOOSE = "loose"

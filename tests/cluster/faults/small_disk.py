@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Records fill volumes of 128 MiB, with default settings (P10, docs/disk-space.md).
 
     tmpfs     one node with two log directories on one volume
@@ -22,12 +21,11 @@ import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import broker as brokers
-import group_wire as groups
-import kafka_wire as wire
-import loop_fs
-from cluster import Cluster, patiently
+from tests.support.harness import broker as brokers
+from tests.support.harness import group_wire as groups
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness import loop_fs
+from tests.support.harness.cluster import Cluster, patiently
 
 MIB = 1 << 20
 VOLUME_MIB = 128
@@ -239,7 +237,7 @@ def main():
             print(f"skipped: no mount namespace can be made\n0 passed, {in_ci:d} failed")
             sys.exit(in_ci)
         os.environ[IN_NAMESPACE] = "1"
-        os.execvp("unshare", [*unshare, sys.executable, *sys.argv])
+        os.execvp("unshare", [*unshare, sys.executable, *sys.orig_argv[1:]])
     checks, runnable = [], []
     for name in [options.only] if options.only else names:
         reason = loop_fs.why_not() if name == "ext4" else None

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Changes a data directory thousands of times and asks `fluxmq verify` each time.
 
     verify_mutate.py [--fluxmq BIN] [--kafka-broker JARS] [--data DIR] [--count N] [--seed S]
@@ -24,9 +23,8 @@ import tempfile
 import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-SUPPORT = os.path.join(HERE, "..", "support")
-sys.path.insert(0, SUPPORT)
-from broker import Broker, add_broker_options, broker_choice  # noqa: E402
+SUPPORT = os.path.join(HERE, "..", "..", "support")
+from tests.support.harness.broker import Broker, add_broker_options, broker_choice
 
 # Files whose bytes nobody reads: deleted ones that wait to go, the lock, which is only held, and the
 # room that is kept for the quorum.
@@ -205,7 +203,7 @@ def make_data(options):
     try:
         broker.start(timeout=240)
         run = subprocess.run(["java", "-Xmx256m", "-cp", os.path.abspath(options.jars) + "/*",
-                              os.path.join(SUPPORT, "SampleWriter.java"), broker.bootstrap,
+                              os.path.join(SUPPORT, "java", "SampleWriter.java"), broker.bootstrap,
                               str(options.records)],
                              stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True,
                              env={**os.environ, "TRANSACTIONS": options.transactions})
@@ -255,7 +253,7 @@ def main():
     parser.add_argument("--transactions", choices=("yes", "no"), default="no")
     o = parser.parse_args()
     o.jars = o.jars or o.kafka_broker
-    binary = o.fluxmq or os.path.join(HERE, "..", "..", "build", "release", "fluxmq")
+    binary = o.fluxmq or os.path.join(HERE, "..", "..", "..", "build", "release", "fluxmq")
     if o.data:
         data = tempfile.mkdtemp(prefix="verify-mutate-")
         shutil.copytree(o.data, data, dirs_exist_ok=True)

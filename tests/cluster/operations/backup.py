@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Backup and restore as docs/backup.md describes them, beside the running original.
 
     partial   one voter and the observer of a copy start alone, and contact nothing
@@ -21,12 +20,11 @@ import subprocess
 import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import checks
-import kafka_wire as wire
-from broker import Broker, NotReady, free_ports
-from checks import check
-from cluster import SECRET, Cluster, patiently
+from tests.support.harness import checks
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.broker import Broker, NotReady, free_ports
+from tests.support.harness.checks import check
+from tests.support.harness.cluster import SECRET, Cluster, patiently
 
 TOPIC = "orders"
 REFUSED = 'fluxmq_peer_refused_total{reason="%s"}'

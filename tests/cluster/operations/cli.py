@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The command line: what starts, what is refused, with which exit code and sentence.
 
     cli.py --fluxmq build/release/fluxmq
@@ -18,13 +17,12 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import checks  # noqa: E402
-import group_wire as groups  # noqa: E402
-import kafka_wire as wire  # noqa: E402
-from broker import Broker, free_ports  # noqa: E402
-from checks import check  # noqa: E402
-from cluster import patiently  # noqa: E402
+from tests.support.harness import checks
+from tests.support.harness import group_wire as groups
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.broker import Broker, free_ports
+from tests.support.harness.checks import check
+from tests.support.harness.cluster import patiently
 
 STOCK = """process.roles=broker,controller
 node.id=1

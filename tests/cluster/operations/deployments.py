@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Nodes start as people deploy them: from variables, side by side, and without kernel AIO.
 
     deployments.py --fluxmq build/release/fluxmq
@@ -14,13 +13,12 @@ import struct
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import checks  # noqa: E402
-import kafka_wire as wire  # noqa: E402
-import netns  # noqa: E402
-from broker import CLUSTER_ID, Broker, NotReady  # noqa: E402
-from checks import check  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from tests.support.harness import checks
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness import netns
+from tests.support.harness.broker import CLUSTER_ID, Broker, NotReady
+from tests.support.harness.checks import check
+from tests.support.harness.cluster import Cluster
 
 SECRET = "hunter2-and-long-enough-for-a-cluster"
 X86_64_AIO_CALLS = range(206, 211)  # io_setup to io_cancel
@@ -114,7 +112,7 @@ def without_kernel_aio(binary):
     with Broker(fluxmq=binary) as broker:
         created = set()
         for name in ("ENOSYS", "EPERM", "EAGAIN", None):
-            broker.wrapper = [sys.executable, __file__, "--without-aio", name] if name else []
+            broker.wrapper = [sys.executable, "-m", __spec__.name, "--without-aio", name] if name else []
             with broker.start().connect() as conn:
                 found = {t.name for t in wire.metadata(conn).topics}
                 check(found == created, "starts with all topics where io_setup gives %s"

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What operators do by hand to the directories of a stopped node (docs/data-directories.md).
 
 Each row of the tables below makes one change, after a clean stop and after kill -9, and says what
@@ -17,12 +16,11 @@ import tempfile
 from collections import namedtuple
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import checks
-import kafka_wire as wire
-from broker import Broker, NotReady, add_broker_options, broker_choice, help_formatter
-from checks import check
-from cluster import Cluster, patiently
+from tests.support.harness import checks
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.broker import Broker, NotReady, add_broker_options, broker_choice, help_formatter
+from tests.support.harness.checks import check
+from tests.support.harness.cluster import Cluster, patiently
 
 PATIENCE = 30
 BATCH = wire.encode_batch([(None, bytes(300_000), [])])  # three of these fill a segment

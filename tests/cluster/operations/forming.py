@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """How clusters form, and that an empty node never splits or takes over one (Q31, Q32).
 
     forming.py --fluxmq build/release/fluxmq [--kafka JARS] [--old BIN] [NAME...]
@@ -16,12 +15,11 @@ import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import checks
-import kafka_wire as wire
-from broker import Broker, NotReady
-from cluster import PATIENCE, SECRET, patiently
-from stock_tools import TOOLS, ToolRunner
+from tests.support.harness import checks
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.broker import Broker, NotReady
+from tests.support.harness.cluster import PATIENCE, SECRET, patiently
+from tests.support.harness.stock_tools import TOOLS, ToolRunner
 
 CLUSTER = "q1Sh-9_ISia_zwGINzRvyQ"
 OTHER_CLUSTER = "b3RoZXItY2x1c3Rlci0wMA"

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What `cmake --install` installs: the binary, its man pages, completion, the unit and the sample."""
 
 import argparse
@@ -9,9 +8,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import checks
-from checks import check
+from tests.support.harness import checks
+from tests.support.harness.checks import check
 
 
 def output(*command):

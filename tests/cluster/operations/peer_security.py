@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What a party without cluster.secret learns on the controller port, and mixed releases.
 
     callers    a caller gets no incarnation and no proof, whichever handshake and name it uses
@@ -15,13 +14,12 @@ import os
 import socket
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import checks
-import kafka_wire as wire
-import peer_wire as peer
-from broker import Broker, NotReady
-from checks import check
-from cluster import SECRET, Cluster
+from tests.support.harness import checks
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness import peer_wire as peer
+from tests.support.harness.broker import Broker, NotReady
+from tests.support.harness.checks import check
+from tests.support.harness.cluster import SECRET, Cluster
 
 TOPIC = "orders"
 

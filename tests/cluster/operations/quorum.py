@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Three nodes on loopback, from three stock property files and a cluster.secret: the quorum and the
 membership of real processes.
 
@@ -26,18 +25,16 @@ Replication factor 1: what is tested is the metadata.
 """
 
 import argparse
-import os
 import shutil
 import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import broker as brokers
-import checks
-import cluster
-import kafka_wire as wire
-from checks import check, say
+from tests.support.harness import broker as brokers
+from tests.support.harness import checks
+from tests.support.harness import cluster
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.checks import check, say
 
 NODES = 3
 PATIENCE = 30.0

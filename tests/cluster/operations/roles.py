@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Dedicated controllers, and what `fluxmq status` says about clusters that only look like one.
 
     separate   three controllers and three brokers: placement, groups, Metadata, metrics, the death
@@ -19,13 +18,12 @@ import subprocess
 import sys
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import checks
-import group_wire as groups
-import kafka_wire as wire
-from broker import Broker, NotReady
-from checks import check
-from cluster import Cluster, patiently
+from tests.support.harness import checks
+from tests.support.harness import group_wire as groups
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.broker import Broker, NotReady
+from tests.support.harness.checks import check
+from tests.support.harness.cluster import Cluster, patiently
 
 PATIENCE = 60.0
 BATCH = wire.encode_batch([(b"key", b"value", ())])

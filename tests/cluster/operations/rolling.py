@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Every node of three is restarted in turn, again and again, beside applications that write.
 
 librdkafka and the official Java client write at least 5,000 records a second each, idempotent,
@@ -11,7 +10,7 @@ every replica is in sync. In each round one node, another each time, is killed i
 
 What must hold: no application is told of an error, but for those of a kill; none waits as long as
 for a node that falls silent (of the control that is only shown); every stop ends with exit code 0;
-and the logs are as acknowledged (rules L1 to L4 in tests/support/noted_load.py).
+and the logs are as acknowledged (rules L1 to L4 in tests/support/harness/noted_load.py).
 
 librdkafka doubles its pause with each connection to a node, up to 10 s, and nodes come back here
 within a second. So with its defaults it may wait that long after each restart, whatever the cluster
@@ -25,12 +24,11 @@ import tempfile
 import time
 from collections import namedtuple
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import broker as brokers
-import checks
-from checks import check
-from cluster import Cluster
-from noted_load import NotedLoad, Tools, check_logs, plant
+from tests.support.harness import broker as brokers
+from tests.support.harness import checks
+from tests.support.harness.checks import check
+from tests.support.harness.cluster import Cluster
+from tests.support.harness.noted_load import NotedLoad, Tools, check_logs, plant
 
 PARTITIONS, INTERVAL_MS = 60, 10
 RATE_MIN = 5000

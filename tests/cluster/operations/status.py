@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What an operator sees of a cluster of three: `fluxmq status`, the replica scrub, `verify --compare`.
 
     well      all is well: exit 0
@@ -27,13 +26,12 @@ import sys
 import time
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import checks
-import group_wire as groups
-import kafka_wire as wire
-from broker import NotReady
-from checks import check
-from cluster import Cluster, patiently
+from tests.support.harness import checks
+from tests.support.harness import group_wire as groups
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.broker import NotReady
+from tests.support.harness.checks import check
+from tests.support.harness.cluster import Cluster, patiently
 
 TOPIC = "orders"
 SEGMENT = 1 << 20

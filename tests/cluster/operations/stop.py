@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A stop that was asked for: quick, with exit code 0, and the next start finds it clean.
 
     busy      SIGTERM, SIGINT or several signals while more than 50 connections are at work:
@@ -11,7 +10,7 @@
     SIGHUP    log.level is read again, and nothing else happens; a file that is wrong changes nothing
 
 What must hold: the process ends within 2 s (--seconds) with exit code 0; all that was acknowledged
-is there (N1 to N5 in tests/support/checked_load.py); after a stop of a node that was ready, the next
+is there (N1 to N5 in tests/support/harness/checked_load.py); after a stop of a node that was ready, the next
 start says so and looks at no partition. A signal before the first log line may end the process as
 it ends any program.
 
@@ -29,12 +28,11 @@ import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import broker as brokers
-import checks
-import kafka_wire as wire
-from checked_load import Load, Notes, Reader, TopicPlan
-from checks import check
+from tests.support.harness import broker as brokers
+from tests.support.harness import checks
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.checked_load import Load, Notes, Reader, TopicPlan
+from tests.support.harness.checks import check
 
 PRODUCERS, PARKED, HALF_OPEN, DEAF = 20, 20, 12, 4
 RATE = 400  # Produce requests a second of all producers

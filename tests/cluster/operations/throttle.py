@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A partition moves from node to node, throttled and not, by the stock kafka-reassign-partitions.
 
     throttled   --execute --throttle: the bytes per second are about those asked for, from the first
@@ -23,13 +22,12 @@ import os
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import broker as brokers
-import checks
-import kafka_wire as wire
-from checks import check, say
-from cluster import Cluster, patiently
-from stock_tools import TOOLS, ToolRunner
+from tests.support.harness import broker as brokers
+from tests.support.harness import checks
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.checks import check, say
+from tests.support.harness.cluster import Cluster, patiently
+from tests.support.harness.stock_tools import TOOLS, ToolRunner
 
 MB = 1000000
 BATCH = wire.encode_batch([(b"key", os.urandom(500000), ())])

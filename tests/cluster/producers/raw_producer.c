@@ -24,10 +24,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "protocol/api.h"
+#include "protocol/wire/api.h"
 #include "protocol/base/list.h"
-#include "protocol/frame.h"
-#include "protocol/record_batch.h"
+#include "protocol/wire/frame.h"
+#include "protocol/records/record_batch.h"
 
 #define NODES_MAX          16
 #define ARENA_MAX          ((size_t)256 << 20)

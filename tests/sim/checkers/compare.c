@@ -1,12 +1,12 @@
-/* tests/sim/compare.c -- P4: the logs of all replicas are equal to the byte, from the latest start
- * up to the lowest high watermark. Each replica is read as a debugging consumer reads it (replica
- * id -2), batch by batch as it is stored, its leader epoch included.
+/* tests/sim/checkers/compare.c -- P4: the logs of all replicas are equal to the byte, from the
+ * latest start up to the lowest high watermark. Each replica is read as a debugging consumer reads
+ * it (replica id -2), batch by batch as it is stored, its leader epoch included.
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "protocol/base/hmap.h"
-#include "tests/sim/client.h"
+#include "tests/sim/workloads/client.h"
 
 struct batch_mark {
     int64_t base_offset, last_offset;

@@ -1,7 +1,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/sim/oracle_internal.h"
+#include "tests/sim/checkers/oracle_internal.h"
 
 #define OFFSETS_MAX 4000000 /* of one partition: more is a lie */
 #define EPOCHS_MAX  100000

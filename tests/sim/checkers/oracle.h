@@ -1,5 +1,5 @@
-/* tests/sim/oracle.h -- what must be true of what clients see; it knows nothing of the product's
- * insides.
+/* tests/sim/checkers/oracle.h -- what must be true of what clients see; it knows nothing of the
+ * product's insides.
  *
  * Nodes are named by their number, from 1 on. A node may be behind the others; what it has told in
  * a life of its process holds for what it tells later in that life.
@@ -38,7 +38,7 @@
 #define FLUXMQ_TESTS_SIM_ORACLE_H
 
 #include "protocol/base/bytes.h"
-#include "tests/sim/sim.h"
+#include "tests/sim/world/sim.h"
 
 struct oracle;
 

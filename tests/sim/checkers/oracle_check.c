@@ -1,7 +1,7 @@
-/* tests/sim/oracle_check.c -- the oracle against histories made by hand: what is legal passes, and
- * each broken promise is named by its number.
+/* tests/sim/checkers/oracle_check.c -- the oracle against histories made by hand: what is legal
+ * passes, and each broken promise is named by its number.
  */
-#include "tests/sim/oracle.h"
+#include "tests/sim/checkers/oracle.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,4 +1,4 @@
-#include "tests/sim/oracle_group.h"
+#include "tests/sim/checkers/oracle_group.h"
 
 #include <stdlib.h>
 

@@ -1,4 +1,4 @@
-/* tests/sim/oracle_group.h -- what must be true of what members of groups are told.
+/* tests/sim/checkers/oracle_group.h -- what must be true of what members of groups are told.
  *
  *  G1  in one generation a partition belongs to one member; in a group of the consumer protocol at
  *      one time, as long as a member may count on its session
@@ -20,7 +20,7 @@
 #ifndef FLUXMQ_TESTS_SIM_ORACLE_GROUP_H
 #define FLUXMQ_TESTS_SIM_ORACLE_GROUP_H
 
-#include "tests/sim/sim.h"
+#include "tests/sim/world/sim.h"
 
 #define GROUPS_MAX 4
 

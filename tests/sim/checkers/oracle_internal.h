@@ -1,8 +1,9 @@
-/* tests/sim/oracle_internal.h -- what oracle.c (records) and oracle_topic.c (metadata) share. */
+/* tests/sim/checkers/oracle_internal.h -- what oracle.c (records) and oracle_topic.c (metadata)
+ * share. */
 #ifndef FLUXMQ_TESTS_SIM_ORACLE_INTERNAL_H
 #define FLUXMQ_TESTS_SIM_ORACLE_INTERNAL_H
 
-#include "tests/sim/oracle.h"
+#include "tests/sim/checkers/oracle.h"
 
 #define CUTS_MAX   256
 #define TOPICS_MAX 512

@@ -1,11 +1,12 @@
-/* tests/sim/oracle_topic.c -- what nodes must show of topics, partitions and settings (P8).
+/* tests/sim/checkers/oracle_topic.c -- what nodes must show of topics, partitions and settings
+ * (P8).
  *
  * Whoever has acknowledged something, or has shown it, shows it from then on. The others follow
  * soon: once nothing has disturbed the cluster for SETTLE_NS, everybody knows what is older.
  */
 #include <string.h>
 
-#include "tests/sim/oracle_internal.h"
+#include "tests/sim/checkers/oracle_internal.h"
 
 /* ---- since when ---- */
 

@@ -1,13 +1,13 @@
-#include "tests/sim/watch.h"
+#include "tests/sim/checkers/watch.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "raft-meta/image.h"
-#include "raft-meta/snapshot.h"
+#include "raft-meta/image/image.h"
+#include "raft-meta/fsm/snapshot.h"
 #include "replication/replica_manager.h"
-#include "storage/log.h"
-#include "tests/sim/watch_time.h"
+#include "storage/log/log.h"
+#include "tests/sim/checkers/watch_time.h"
 
 #define LOOK_NS           SIM_MS(40)
 #define UNHARMED_NS       SIM_S(10) /* longer than any session */

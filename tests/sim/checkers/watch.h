@@ -1,4 +1,4 @@
-/* tests/sim/watch.h -- looks into the nodes while the cluster runs: images, replicas, high
+/* tests/sim/checkers/watch.h -- looks into the nodes while the cluster runs: images, replicas, high
  * watermarks; and at the logs of all replicas in the end.
  *
  * What must hold between nodes, whether or not a client ever notices:

@@ -1,8 +1,8 @@
-#include "tests/sim/watch_time.h"
+#include "tests/sim/checkers/watch_time.h"
 
 #include <stdlib.h>
 
-#include "raft-meta/group.h"
+#include "raft-meta/groups/group.h"
 
 /* Without faults, a command is applied and seen by the watch within this time. */
 #define DELAY_MS    1000

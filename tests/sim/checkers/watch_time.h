@@ -1,4 +1,5 @@
-/* tests/sim/watch_time.h -- checks cluster time (raft-meta/cluster_time.h) against virtual time.
+/* tests/sim/checkers/watch_time.h -- checks cluster time (raft-meta/image/cluster_time.h) against
+ * virtual time.
  *
  * Whatever the wall clocks do [H40]:
  *   - Cluster time never gains on virtual time. If it did, offsets would expire early.
@@ -9,7 +10,7 @@
 #ifndef FLUXMQ_TESTS_SIM_WATCH_TIME_H
 #define FLUXMQ_TESTS_SIM_WATCH_TIME_H
 
-#include "raft-meta/image.h"
+#include "raft-meta/image/image.h"
 #include "tests/sim/run.h"
 
 /* Zeroed, it has seen nothing. Its memory goes with the run. */

@@ -34,9 +34,9 @@
 
 #include "protocol/base/bytes.h"
 #include "protocol/base/mutant.h"
-#include "raft-meta/raft_change.h"
-#include "raft-meta/raft_io_guard.h"
-#include "raft-meta/raft_wire.h"
+#include "raft-meta/libraft/raft_change.h"
+#include "raft-meta/libraft/raft_io_guard.h"
+#include "raft-meta/transport/raft_wire.h"
 
 #define SERVERS_MAX      9
 #define ELECTION_MS      300

@@ -1,10 +1,10 @@
-#include "tests/sim/client.h"
+#include "tests/sim/workloads/client.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/frame.h"
-#include "protocol/record_batch.h"
+#include "protocol/wire/frame.h"
+#include "protocol/records/record_batch.h"
 
 #define ARENA_MAX      ((size_t)64 << 20)
 #define FRAME_MAX      (32 << 20)

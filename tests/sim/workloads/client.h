@@ -1,4 +1,5 @@
-/* tests/sim/client.h -- a Kafka client on a fiber: raw, blocking, as old or new as the seed says.
+/* tests/sim/workloads/client.h -- a Kafka client on a fiber: raw, blocking, as old or new as the
+ * seed says.
  *
  * A link for each node, and one to whichever node is there, for what all of them answer. On a link
  * requests leave in order and answers must come back in the same order with their correlation ids
@@ -15,9 +16,9 @@
 #ifndef FLUXMQ_TESTS_SIM_CLIENT_H
 #define FLUXMQ_TESTS_SIM_CLIENT_H
 
-#include "protocol/api.h"
+#include "protocol/wire/api.h"
 #include "protocol/base/arena.h"
-#include "tests/sim/net.h"
+#include "tests/sim/world/net.h"
 #include "tests/sim/run.h"
 
 #define CLIENT_API_KEYS      128

@@ -1,10 +1,10 @@
-/* tests/sim/route.c -- who leads which partition, as a client knows it: from Metadata of any node,
- * and from hints (KIP-951). What is of an older leader epoch than what it has heard it does not
- * believe; clients that are too old for epochs believe whoever spoke last.
+/* tests/sim/workloads/route.c -- who leads which partition, as a client knows it: from Metadata of
+ * any node, and from hints (KIP-951). What is of an older leader epoch than what it has heard it
+ * does not believe; clients that are too old for epochs believe whoever spoke last.
  */
 #include <string.h>
 
-#include "tests/sim/client.h"
+#include "tests/sim/workloads/client.h"
 
 static struct oracle *oracle_of(const struct client *c)
 {

@@ -1,4 +1,5 @@
-/* tests/sim/workload_admin.c -- who changes and watches the metadata: topics, partitions, configs.
+/* tests/sim/workloads/workload_admin.c -- who changes and watches the metadata: topics, partitions,
+ * configs.
  *
  * What was asked for and not answered is asked again until it is known: then the oracle knows what
  * must be shown. A topic's name belongs to one client; a name that is created again is a new topic
@@ -6,7 +7,7 @@
  */
 #include <string.h>
 
-#include "tests/sim/client.h"
+#include "tests/sim/workloads/client.h"
 #include "tests/sim/faults.h"
 
 #define TIMEOUT_MS  4000

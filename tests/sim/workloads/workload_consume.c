@@ -1,4 +1,4 @@
-/* tests/sim/workload_consume.c -- who reads: consumers by assignment, offset lookups,
+/* tests/sim/workloads/workload_consume.c -- who reads: consumers by assignment, offset lookups,
  * DeleteRecords, and the reader of everything at the end.
  *
  * A consumer keeps some partitions with a position each, and fetches by name or topic id, with a
@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/sim/client.h"
+#include "tests/sim/workloads/client.h"
 
 #define CURSORS_MAX 6
 /* Within this time of peace a fetch that waits for a record has it. */

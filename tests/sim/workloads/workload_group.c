@@ -1,5 +1,5 @@
-/* tests/sim/workload_group.c -- members of a group: they join, share the topics of the start,
- * commit and read back, leave or die, and join again.
+/* tests/sim/workloads/workload_group.c -- members of a group: they join, share the topics of the
+ * start, commit and read back, leave or die, and join again.
  *
  * In a classic group whoever leads gives each partition to one member. An assignment is a list of
  * (topic, partition); what is committed is a number that says which commit it was (oracle_group.h).
@@ -15,8 +15,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/sim/client.h"
-#include "tests/sim/oracle_group.h"
+#include "tests/sim/workloads/client.h"
+#include "tests/sim/checkers/oracle_group.h"
 
 #define MEMBER_ID_SIZE 80
 #define SHARE_MAX      32 /* partitions of one member */

@@ -1,12 +1,12 @@
-/* tests/sim/workload_hostile.c -- who does not keep to the protocol: garbage, half frames, frames
- * that lie, batches with a byte changed, and readers that do not read. It gets an error or a closed
- * connection (P9), and nobody else notices.
+/* tests/sim/workloads/workload_hostile.c -- who does not keep to the protocol: garbage, half
+ * frames, frames that lie, batches with a byte changed, and readers that do not read. It gets an
+ * error or a closed connection (P9), and nobody else notices.
  */
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/frame.h"
-#include "tests/sim/client.h"
+#include "protocol/wire/frame.h"
+#include "tests/sim/workloads/client.h"
 
 static void random_bytes(struct client *c, uint8_t *p, size_t size)
 {

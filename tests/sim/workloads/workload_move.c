@@ -1,11 +1,11 @@
-/* tests/sim/workload_move.c -- who changes where replicas are, while nodes come and go (KIP-455),
- * and who has them led by their preferred replicas (KIP-460).
+/* tests/sim/workloads/workload_move.c -- who changes where replicas are, while nodes come and go
+ * (KIP-455), and who has them led by their preferred replicas (KIP-460).
  *
  * A partition goes to any two or more nodes, so that it may get more replicas or fewer. One with a
  * single replica stays: who appends with acks=1 to a log that moves may lose what only he had, and
  * the oracle holds a single replica to more than that.
  */
-#include "tests/sim/client.h"
+#include "tests/sim/workloads/client.h"
 
 #define TIMEOUT_MS   4000
 #define REPLICAS_MAX 4

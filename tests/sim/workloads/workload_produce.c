@@ -1,4 +1,5 @@
-/* tests/sim/workload_produce.c -- who writes: idempotent producers, and plain ones with all acks.
+/* tests/sim/workloads/workload_produce.c -- who writes: idempotent producers, and plain ones with
+ * all acks.
  *
  * A producer has some partitions (lanes) and up to so many requests in flight, to the nodes that
  * lead them. An idempotent one keeps what is not acknowledged and sends the same batches again, in
@@ -12,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/sim/client.h"
+#include "tests/sim/workloads/client.h"
 
 #define LANES_MAX  3
 #define FLIGHT_MAX 12

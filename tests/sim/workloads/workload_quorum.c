@@ -1,10 +1,11 @@
-/* tests/sim/workload_quorum.c -- who changes which nodes vote in the metadata quorum, while they
- * come and go (KIP-853): a voter is removed, goes on as an observer, and gets its vote back.
+/* tests/sim/workloads/workload_quorum.c -- who changes which nodes vote in the metadata quorum,
+ * while they come and go (KIP-853): a voter is removed, goes on as an observer, and gets its vote
+ * back.
  *
  * It asks for no fewer voters than a majority of all nodes. But a removal that had no answer may be
  * carried out after later ones.
  */
-#include "tests/sim/client.h"
+#include "tests/sim/workloads/client.h"
 
 #define ADD_TIMEOUT_MS    4000
 #define REMOVE_TIMEOUT_MS 10000 /* the broker's own: the request has none */

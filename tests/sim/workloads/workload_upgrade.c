@@ -1,12 +1,13 @@
-/* tests/sim/workload_upgrade.c -- a cluster of older software is upgraded while it serves [H43].
+/* tests/sim/workloads/workload_upgrade.c -- a cluster of older software is upgraded while it serves
+ * [H43].
  *
  * All nodes begin as software that knows fluxmq.version 1 alone (machine.c). After a while the new
  * one lies on each machine, and a node is it from its next start on: for some time both are there.
  * This client finalizes the new level as soon as it may; before that the older nodes must not meet
  * a command of it (Q24), which their disks watch (raft_disk_sim.c).
  */
-#include "broker/features.h"
-#include "tests/sim/client.h"
+#include "broker/context/features.h"
+#include "tests/sim/workloads/client.h"
 
 static bool finalize_once(struct client *c)
 {

@@ -1,4 +1,4 @@
-/* tests/sim/core_check.c -- the simulator checks itself, without clients and oracle.
+/* tests/sim/world/core_check.c -- the simulator checks itself, without clients and oracle.
  *
  *   sim_core_check                all checks
  *   sim_core_check SEED [--trace] one run of the story of a node; prints its hash and figures
@@ -21,12 +21,12 @@
 #include <unistd.h>
 
 #include "protocol/base/bytes.h"
-#include "protocol/crc32c.h"
-#include "tests/sim/disk_sim.h"
-#include "tests/sim/env_sim.h"
-#include "tests/sim/machine.h"
-#include "tests/sim/net.h"
-#include "tests/sim/sim.h"
+#include "protocol/records/crc32c.h"
+#include "tests/sim/world/disk_sim.h"
+#include "tests/sim/world/env_sim.h"
+#include "tests/sim/world/machine.h"
+#include "tests/sim/world/net.h"
+#include "tests/sim/world/sim.h"
 
 #define SEEDS_TWICE 6
 #define SEEDS_DISK  300

@@ -1,13 +1,13 @@
-#include "tests/sim/disk_sim.h"
+#include "tests/sim/world/disk_sim.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "protocol/base/hmap.h"
-#include "tests/sim/env_sim.h"
-#include "tests/sim/small_disk.h"
-#include "tests/sim/volume.h"
+#include "tests/sim/world/env_sim.h"
+#include "tests/sim/world/small_disk.h"
+#include "tests/sim/world/volume.h"
 
 #define PAGE             VOLUME_PAGE
 #define PATH_BYTES_MAX   4096

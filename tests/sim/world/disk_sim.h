@@ -1,4 +1,4 @@
-/* tests/sim/disk_sim.h -- a machine's disk: what the process sees, and what is durable.
+/* tests/sim/world/disk_sim.h -- a machine's disk: what the process sees, and what is durable.
  *
  * A file's bytes are pages of 4 KiB. A page that was written holds, until it reaches the disk, what
  * the disk has of it; a name operation stays in its directory's journal until dir_sync. A power
@@ -12,7 +12,7 @@
 #define FLUXMQ_TESTS_SIM_DISK_SIM_H
 
 #include "protocol/base/env.h"
-#include "tests/sim/machine.h"
+#include "tests/sim/world/machine.h"
 
 struct disk;
 struct volume;

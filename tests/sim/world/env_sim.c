@@ -1,11 +1,11 @@
-#include "tests/sim/env_sim.h"
+#include "tests/sim/world/env_sim.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "protocol/base/heap.h"
-#include "tests/sim/disk_sim.h"
+#include "tests/sim/world/disk_sim.h"
 
 #define UNIX_MS_BEGIN     1750000000000 /* the wall clock at virtual time 0 */
 #define COST_LEAST_NS     SIM_US(2)     /* of a turn or a job */

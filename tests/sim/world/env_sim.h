@@ -1,4 +1,4 @@
-/* tests/sim/env_sim.h -- protocol/base/env.h under virtual time: one env for each process.
+/* tests/sim/world/env_sim.h -- protocol/base/env.h under virtual time: one env for each process.
  *
  * Loops and pool threads are fibers. A turn runs the timers that are due, then messages and
  * streams in a seeded order, and costs a little virtual time; so does a job. Every call that
@@ -9,8 +9,8 @@
 #define FLUXMQ_TESTS_SIM_ENV_SIM_H
 
 #include "protocol/base/env.h"
-#include "tests/sim/net.h"
-#include "tests/sim/sim.h"
+#include "tests/sim/world/net.h"
+#include "tests/sim/world/sim.h"
 
 struct disk;
 

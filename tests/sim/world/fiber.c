@@ -1,4 +1,4 @@
-#include "tests/sim/fiber.h"
+#include "tests/sim/world/fiber.h"
 
 #include <stdint.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* tests/sim/fiber.h -- stacks, and the switch from one to another.
+/* tests/sim/world/fiber.h -- stacks, and the switch from one to another.
  *
  * The lowest layer of the simulator: it knows neither time nor processes (sim.h has those). A
  * stack is mapped with a guard page below it and kept for the next fiber when its own has ended.

@@ -1,16 +1,16 @@
-#include "tests/sim/machine.h"
+#include "tests/sim/world/machine.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "broker/features.h"
-#include "protocol/crc32c.h"
-#include "raft-meta/raft_node_internal.h"
-#include "tests/sim/disk_sim.h"
-#include "tests/sim/env_sim.h"
-#include "tests/sim/net.h"
-#include "tests/sim/raft_disk_sim.h"
+#include "broker/context/features.h"
+#include "protocol/records/crc32c.h"
+#include "raft-meta/quorum/raft_node_internal.h"
+#include "tests/sim/world/disk_sim.h"
+#include "tests/sim/world/env_sim.h"
+#include "tests/sim/world/net.h"
+#include "tests/sim/world/raft_disk_sim.h"
 
 #define PORT             9092
 #define QUORUM_PORT      9093

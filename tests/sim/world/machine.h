@@ -1,4 +1,4 @@
-/* tests/sim/machine.h -- a machine with its disk, and the node that runs on it.
+/* tests/sim/world/machine.h -- a machine with its disk, and the node that runs on it.
  *
  * The disk outlives the node's process: it has for each file the bytes that the process sees
  * (page cache) and the bytes that are durable. A crash of the process keeps the page cache; a
@@ -11,7 +11,7 @@
 
 #include "broker/node.h"
 #include "protocol/base/err.h"
-#include "tests/sim/sim.h"
+#include "tests/sim/world/sim.h"
 
 struct ballots;
 struct disk;
@@ -69,8 +69,8 @@ uint64_t machine_exit_ns(const struct machine *m); /* when, in virtual time */
 /* What the node logged when it ended so. */
 const char *machine_exit_reason(const struct machine *m);
 
-/* All machines compute CRC-32C by this path (protocol/crc32c.h), -1: by the fastest. False: the CPU
- * does not have it. A trace must not depend on it [H46]. */
+/* All machines compute CRC-32C by this path (protocol/records/crc32c.h), -1: by the fastest. False:
+ * the CPU does not have it. A trace must not depend on it [H46]. */
 bool machine_force_crc32c(int path);
 
 /* Each entry of the metadata's log makes a snapshot and nothing is kept behind it, until that is

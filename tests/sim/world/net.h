@@ -1,4 +1,4 @@
-/* tests/sim/net.h -- the simulated network: machines, links, streams.
+/* tests/sim/world/net.h -- the simulated network: machines, links, streams.
  *
  * A machine has a number and is reached by the host name "mN" (nodes: "m1", "m2", ...). Between
  * two connected ends bytes keep their order; each direction has its own latency, a window that
@@ -13,7 +13,7 @@
 #define FLUXMQ_TESTS_SIM_NET_H
 
 #include "protocol/base/err.h"
-#include "tests/sim/sim.h"
+#include "tests/sim/world/sim.h"
 
 struct net;
 struct net_socket;

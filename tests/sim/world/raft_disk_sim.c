@@ -1,12 +1,12 @@
-#include "tests/sim/raft_disk_sim.h"
+#include "tests/sim/world/raft_disk_sim.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "broker/features.h"
-#include "raft-meta/command.h"
-#include "tests/sim/env_sim.h"
-#include "tests/sim/raft_store.h"
+#include "broker/context/features.h"
+#include "raft-meta/fsm/command.h"
+#include "tests/sim/world/env_sim.h"
+#include "tests/sim/world/raft_store.h"
 
 #define APPENDS_PER_WRITE 64
 

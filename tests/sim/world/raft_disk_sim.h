@@ -1,7 +1,7 @@
-/* tests/sim/raft_disk_sim.h -- libraft's disk on the simulated one, in the place of raft_uv.
+/* tests/sim/world/raft_disk_sim.h -- libraft's disk on the simulated one, in the place of raft_uv.
  *
- * Writes the files that raft_uv writes (raft-meta/raft_files.h has the format), so that the node
- * checks them at each start and a power failure tears what it would tear there. As in raft_uv:
+ * Writes the files that raft_uv writes (raft-meta/libraft/raft_files.h has the format), so that the
+ * node checks them at each start and a power failure tears what it would tear there. As in raft_uv:
  * several appends may be in flight and share a write; term and vote are written before the call
  * returns; an append is durable when it is reported; a snapshot is written beside appends, but
  * one that is installed waits for them and they for it; close() lets what is being written end

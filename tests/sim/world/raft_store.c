@@ -1,4 +1,4 @@
-#include "tests/sim/raft_store.h"
+#include "tests/sim/world/raft_store.h"
 
 #include <inttypes.h>
 #include <stdio.h>

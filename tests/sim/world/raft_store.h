@@ -1,7 +1,8 @@
-/* tests/sim/raft_store.h -- raft_uv's files on the simulated disk: term, vote, log, snapshots.
+/* tests/sim/world/raft_store.h -- raft_uv's files on the simulated disk: term, vote, log,
+ * snapshots.
  *
- * raft-meta/raft_files.h has the formats. Every call may wait for the disk; results are libraft's
- * codes, with the reason in `errmsg`.
+ * raft-meta/libraft/raft_files.h has the formats. Every call may wait for the disk; results are
+ * libraft's codes, with the reason in `errmsg`.
  *
  * Thread: one fiber at a time for the log, another for snapshots beside it; the loop's for term
  * and vote.

@@ -1,13 +1,13 @@
-#include "tests/sim/sim.h"
+#include "tests/sim/world/sim.h"
 
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "protocol/base/hmap.h"
-#include "tests/sim/fiber.h"
-#include "tests/sim/net.h"
-#include "tests/sim/trace.h"
+#include "tests/sim/world/fiber.h"
+#include "tests/sim/world/net.h"
+#include "tests/sim/world/trace.h"
 
 #define COUNTS_MAX       256
 #define RECENT_COUNTS    251

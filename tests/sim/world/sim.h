@@ -1,4 +1,4 @@
-/* tests/sim/sim.h -- the world of a simulated run: virtual time, one seed, fibers, a trace.
+/* tests/sim/world/sim.h -- the world of a simulated run: virtual time, one seed, fibers, a trace.
  *
  * One thread runs everything. A *fiber* is a coroutine: a loop or a pool thread of a node's
  * process, or one client. It runs until it waits, or until a point at which it may be switched (a

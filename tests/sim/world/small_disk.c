@@ -1,9 +1,9 @@
-#include "tests/sim/small_disk.h"
+#include "tests/sim/world/small_disk.h"
 
 #include <string.h>
 
 #include "broker/node.h"
-#include "storage/log_manager.h"
+#include "storage/dir/log_manager.h"
 
 /* The figures of docs/disk-space.md. */
 #define DISK_BYTES          (UINT64_C(128) << 20)

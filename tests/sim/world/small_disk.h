@@ -1,11 +1,11 @@
-/* tests/sim/small_disk.h -- a disk that is small enough for the clients' records to fill it, and
- * the oracles of the space budget (storage/log_space.h). The oracles count what the volume has
- * allocated; they do not use the budget's own numbers.
+/* tests/sim/world/small_disk.h -- a disk that is small enough for the clients' records to fill it,
+ * and the oracles of the space budget (storage/log/log_space.h). The oracles count what the volume
+ * has allocated; they do not use the budget's own numbers.
  */
 #ifndef FLUXMQ_TESTS_SIM_SMALL_DISK_H
 #define FLUXMQ_TESTS_SIM_SMALL_DISK_H
 
-#include "tests/sim/volume.h"
+#include "tests/sim/world/volume.h"
 
 struct node;
 

@@ -1,4 +1,4 @@
-#include "tests/sim/trace.h"
+#include "tests/sim/world/trace.h"
 
 #include <inttypes.h>
 #include <stdbool.h>

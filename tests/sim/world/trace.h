@@ -1,4 +1,4 @@
-/* tests/sim/trace.h -- what happened: a hash of all of it, and the last events as text.
+/* tests/sim/world/trace.h -- what happened: a hash of all of it, and the last events as text.
  *
  * An event is a format and its arguments. The arguments go into the hash at once, by value
  * (strings by their bytes); text is made only when somebody looks. Formats may use the integer

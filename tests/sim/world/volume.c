@@ -1,4 +1,4 @@
-#include "tests/sim/volume.h"
+#include "tests/sim/world/volume.h"
 
 #include <stdio.h>
 #include <stdlib.h>

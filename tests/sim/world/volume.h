@@ -1,4 +1,4 @@
-/* tests/sim/volume.h -- files and names as a process sees them, and as the disk has them.
+/* tests/sim/world/volume.h -- files and names as a process sees them, and as the disk has them.
  *
  * The lower half of the simulated disk: it knows neither time nor faults (disk_sim.h does). A page
  * of 4 KiB that was written keeps, until it reaches the disk, what the disk has of it. A directory
@@ -11,7 +11,7 @@
 #include "protocol/base/err.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/list.h"
-#include "tests/sim/sim.h"
+#include "tests/sim/world/sim.h"
 
 #define VOLUME_PAGE      ((size_t)4096)
 #define VOLUME_CHUNK     (4 * VOLUME_PAGE) /* contiguous in memory, so that it can be viewed */

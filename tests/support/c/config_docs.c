@@ -1,13 +1,14 @@
-#include "tests/support/config_docs.h"
+#include "tests/support/c/config_docs.h"
 
 #include <string.h>
 
-#include "broker/config_keys.h"
+#include "broker/config/config_keys.h"
 
 static const char intro[] =
     "# Configuration\n"
     "\n"
-    "Made from the tables in `broker/config_keys.c` and `broker/config_keys_topic.c`; a test "
+    "Made from the tables in `broker/config/config_keys.c` and "
+    "`broker/config/config_keys_topic.c`; a test "
     "holds\n"
     "the two together. Keys, types and limits are those of Apache Kafka 4.4.\n"
     "\n"

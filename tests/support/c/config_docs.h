@@ -1,4 +1,4 @@
-/* tests/support/config_docs.h -- docs/CONFIG.md, made from the tables of keys.
+/* tests/support/c/config_docs.h -- docs/CONFIG.md, made from the tables of keys.
  *
  * The unit test compares the file with this; `config_test --docs > docs/CONFIG.md` writes it.
  */

@@ -1,12 +1,13 @@
-/* tests/unit/fake_log.h -- storage/log.h for tests of what stands on it: a log that is only
- * numbers, which the test sets. It defines the functions, so that the real ones are not linked.
+/* tests/support/c/fake_log.h -- storage/log/log.h for tests of what stands on it: a log that is
+ * only numbers, which the test sets. It defines the functions, so that the real ones are not
+ * linked.
  *
  * Include it once per test, after cmocka.h.
  */
 #ifndef FLUXMQ_TESTS_FAKE_LOG_H
 #define FLUXMQ_TESTS_FAKE_LOG_H
 
-#include "storage/log.h"
+#include "storage/log/log.h"
 
 struct log {
     struct log_identity id;

@@ -1,5 +1,6 @@
-/* tests/unit/fake_request.h -- broker/request.h for tests of handlers: nothing is sent, and the
- * test sees how a request ended. It defines the functions, so that the real ones are not linked.
+/* tests/support/c/fake_request.h -- broker/network/request.h for tests of handlers: nothing is
+ * sent, and the test sees how a request ended. It defines the functions, so that the real ones are
+ * not linked.
  *
  * Include it once per test, behind `struct fixture`. Of that it needs the environment `t`, the
  * request `r` and what became of it: `end`, `posted`, `posts`, `pool_jobs`.
@@ -9,7 +10,7 @@
 
 #include <stdio.h>
 
-#include "broker/request.h"
+#include "broker/network/request.h"
 
 enum fixture_end { PENDING, SENT, SILENT, SILENT_FAILED, REJECTED };
 

@@ -1,4 +1,4 @@
-/* tests/unit/folder_fixture.h -- a small log directory, written file by file, to be looked at
+/* tests/support/c/folder_fixture.h -- a small log directory, written file by file, to be looked at
  * offline.
  *
  * DIR/orders-0: two segments of 20 batches with 3 records each (offsets 0 to 59 and 60 to 119), one
@@ -17,12 +17,12 @@
 
 #include <cmocka.h>
 
-#include "storage/leader_epoch.h"
-#include "storage/producer_state.h"
-#include "storage/segment.h"
-#include "storage/txn_index.h"
-#include "storage/verify.h"
-#include "tests/support/test_env.h"
+#include "storage/format/leader_epoch.h"
+#include "storage/format/producer_state.h"
+#include "storage/format/segment.h"
+#include "storage/format/txn_index.h"
+#include "storage/tools/verify.h"
+#include "tests/support/c/test_env.h"
 
 #define FIXTURE_TIME   INT64_C(1700000000000)
 #define FIXTURE_ROLL   60

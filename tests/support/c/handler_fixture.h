@@ -1,5 +1,5 @@
-/* tests/unit/handler_fixture.h -- handlers of the data path without sockets, disk and quorum: the
- * request's functions, the image and the logs are stand-ins; replicas, sessions and everything
+/* tests/support/c/handler_fixture.h -- handlers of the data path without sockets, disk and quorum:
+ * the request's functions, the image and the logs are stand-ins; replicas, sessions and everything
  * between are real. It defines the functions, so that the real ones are not linked.
  *
  * The node is broker 1. Topics "a" (id 1) and "b" (id 2) have partitions 0 and 1 here, which broker
@@ -10,14 +10,14 @@
 #ifndef FLUXMQ_TESTS_HANDLER_FIXTURE_H
 #define FLUXMQ_TESTS_HANDLER_FIXTURE_H
 
-#include "broker/config.h"
+#include "broker/config/config.h"
 #include "broker/handlers/handlers.h"
 #include "broker/node.h"
-#include "broker/scrubber.h"
-#include "broker/topic_settings_cache.h"
-#include "protocol/compress.h"
-#include "tests/support/test_env.h"
-#include "tests/unit/fake_log.h"
+#include "broker/replicas/scrubber.h"
+#include "broker/config/topic_settings_cache.h"
+#include "protocol/records/compress.h"
+#include "tests/support/c/test_env.h"
+#include "tests/support/c/fake_log.h"
 
 #define FIXTURE_LOGS 4 /* a-0 a-1 b-0 b-1 */
 
@@ -53,9 +53,9 @@ struct fixture {
     const MetaCommand *command; /* the last proposal, in the request's memory */
 };
 
-#include "tests/unit/fake_request.h"
+#include "tests/support/c/fake_request.h"
 
-/* ---- broker/request.h ---- */
+/* ---- broker/network/request.h ---- */
 
 void request_finish_silent(struct request *r, bool failed)
 {

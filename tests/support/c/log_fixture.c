@@ -1,4 +1,4 @@
-#include "tests/support/log_fixture.h"
+#include "tests/support/c/log_fixture.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -7,8 +7,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "storage/disk_posix.h"
-#include "storage/log_manager.h"
+#include "storage/os/disk_posix.h"
+#include "storage/dir/log_manager.h"
 
 struct log_config log_fixture_config(void)
 {

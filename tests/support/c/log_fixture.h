@@ -1,12 +1,12 @@
-/* tests/support/log_fixture.h -- a log manager with one directory and one log, and batches to put
+/* tests/support/c/log_fixture.h -- a log manager with one directory and one log, and batches to put
  * into it, for the unit tests of storage.
  */
 #ifndef FLUXMQ_TESTS_LOG_FIXTURE_H
 #define FLUXMQ_TESTS_LOG_FIXTURE_H
 
-#include "protocol/record_batch.h"
-#include "storage/log_dir.h"
-#include "tests/support/test_env.h"
+#include "protocol/records/record_batch.h"
+#include "storage/dir/log_dir.h"
+#include "tests/support/c/test_env.h"
 
 struct log_fixture {
     struct test_env t;

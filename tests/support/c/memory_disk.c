@@ -1,4 +1,4 @@
-#include "tests/support/memory_disk.h"
+#include "tests/support/c/memory_disk.h"
 
 #include <stdio.h>
 #include <stdlib.h>

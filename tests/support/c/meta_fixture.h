@@ -1,4 +1,4 @@
-/* tests/unit/meta_fixture.h -- a state machine on its own, and commands in one line each.
+/* tests/support/c/meta_fixture.h -- a state machine on its own, and commands in one line each.
  *
  * Commands are built malloc'ed, so that the controller may complete them in place; meta_do()
  * completes, packs, unpacks and applies them as a leader and its entry would.
@@ -14,11 +14,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "raft-meta/command.h"
-#include "raft-meta/controller.h"
-#include "raft-meta/fsm.h"
-#include "raft-meta/image_edit.h"
-#include "raft-meta/snapshot.h"
+#include "raft-meta/fsm/command.h"
+#include "raft-meta/controller/controller.h"
+#include "raft-meta/fsm/fsm.h"
+#include "raft-meta/image/image_edit.h"
+#include "raft-meta/fsm/snapshot.h"
 
 struct meta {
     struct image *image;

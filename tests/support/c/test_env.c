@@ -1,4 +1,4 @@
-#include "tests/support/test_env.h"
+#include "tests/support/c/test_env.h"
 
 #include <pthread.h>
 #include <stdio.h>
@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "storage/disk_posix.h"
+#include "storage/os/disk_posix.h"
 
 struct test_loop {
     struct loop loop;

@@ -1,4 +1,4 @@
-/* tests/support/test_env.h -- a small env for unit tests: a clock moved by hand, a pool and loops
+/* tests/support/c/test_env.h -- a small env for unit tests: a clock moved by hand, a pool and loops
  * that run when they are told to, and the real disk below a directory of its own.
  *
  * Everything runs on the caller's thread unless `pool_at_once` is false and the test drives
@@ -20,7 +20,7 @@ struct test_env {
     bool pool_at_once;                 /* jobs run inside env_pool_submit (the default) */
     struct list jobs[JOB_CLASSES];     /* struct job, waiting */
     struct list loops;                 /* struct test_loop */
-    struct memory_file **memory_files; /* tests/support/memory_disk.h */
+    struct memory_file **memory_files; /* tests/support/c/memory_disk.h */
     char dir[64];                      /* a fresh directory, removed by test_env_deinit */
 };
 

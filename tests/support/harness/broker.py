@@ -19,14 +19,12 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 import time
 import urllib.request
 import uuid
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-import kafka_wire as wire
+from tests.support.harness import kafka_wire as wire
 
 CLUSTER_ID = "dGVzdC1jbHVzdGVyLTAwMA"
 
@@ -302,7 +300,7 @@ def broker_choice(options):
     """-> keyword arguments for Broker"""
     if options.kafka_broker:
         return {"kafka": options.kafka_broker}
-    binary = options.fluxmq or os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..",
+    binary = options.fluxmq or os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..",
                                             "build", "release", "fluxmq")
     if not os.access(binary, os.X_OK):
         raise SystemExit("no fluxmq binary at %s (see --fluxmq)" % binary)

@@ -16,17 +16,14 @@ One process, one thread: a selector loop drives all producers, so that a test ca
 and look.
 """
 
-import os
 import random
 import selectors
 import socket
-import sys
 import time
 import zlib
 from collections import deque
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-import kafka_wire as wire
+from tests.support.harness import kafka_wire as wire
 
 IN_FLIGHT = 5  # requests per connection, and so at most batches per producer and partition
 

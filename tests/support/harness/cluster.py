@@ -11,13 +11,10 @@ directories of its own (`c.nodes[i]` is its Broker: log_dirs, log_tail(), connec
 a test adds goes to `properties`, or to `c.nodes[i].properties` for one node, before the start.
 """
 
-import os
-import sys
 import time
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-import kafka_wire as wire
-from broker import Broker, NotReady
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.broker import Broker, NotReady
 
 SECRET = "not-so-secret-but-long"
 PATIENCE = 60.0

@@ -11,8 +11,8 @@ An error code is returned, not raised. `*_body` and `read_*` are for those who p
 
 from collections import namedtuple
 
-import kafka_wire as wire
-from kafka_wire import Reader, Writer
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.kafka_wire import Reader, Writer
 
 OFFSET_COMMIT, OFFSET_FETCH, FIND_COORDINATOR, JOIN_GROUP, HEARTBEAT = 8, 9, 10, 11, 12
 LEAVE_GROUP, SYNC_GROUP, DESCRIBE_GROUPS, LIST_GROUPS, DELETE_GROUPS = 13, 14, 15, 16, 42

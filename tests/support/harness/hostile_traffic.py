@@ -11,15 +11,13 @@ import random
 import select
 import socket
 import struct
-import sys
 import time
 import zlib
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-ROOT = pathlib.Path(HERE).parent.parent
-sys.path[:0] = [HERE, str(ROOT / "protocol" / "gen")]
-import kafka_wire as wire
-import msgc
+ROOT = pathlib.Path(HERE).parents[2]
+from tests.support.harness import kafka_wire as wire
+from protocol.gen import msgc
 
 TOPICS = ["hostile-0", "hostile-1", "hostile-2"]
 BAD_NAMES = ["", ".", "..", "a/b", "n" * 250, "sp ace", "\u00e9t\u00e9", "nul\0", "a\nb", "x" * 4000]

@@ -30,7 +30,7 @@ def enter():
     if os.environ.get(ENTERED) == str(os.getpid()):
         return
     os.environ[ENTERED] = str(os.getpid())  # exec keeps it
-    os.execvp("unshare", ["unshare", "--net", sys.executable] + sys.argv)
+    os.execvp("unshare", ["unshare", "--net", sys.executable] + sys.orig_argv[1:])
 
 
 def _run(*words):

@@ -20,16 +20,14 @@ What must hold of the logs, once every replica is in sync:
 import glob
 import os
 import subprocess
-import sys
 import threading
 import time
 from collections import defaultdict
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-import kafka_wire as wire
-from broker import NotReady
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.broker import NotReady
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 SOURCES = os.path.join(ROOT, "tests", "cluster", "producers")
 CLIENTS = ("raw", "librdkafka", "java")
 FETCH_PARTITIONS = 50

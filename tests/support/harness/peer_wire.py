@@ -1,4 +1,4 @@
-"""The frames that open a connection on the controller port (raft-meta/peer_handshake.h)."""
+"""The frames that open a connection on the controller port (raft-meta/transport/peer_handshake.h)."""
 
 import base64
 import hmac
@@ -6,7 +6,7 @@ import os
 import socket
 import struct
 
-import kafka_wire as wire
+from tests.support.harness import kafka_wire as wire
 
 MAGIC, HEADER = 0xF10C4D51, 16
 HELLO, PROOF, REFUSAL, STATE = 1, 2, 3, 5

@@ -42,13 +42,13 @@ def java(jars, *options):
 
 
 class ToolRunner:
-    """The tools, all in one JVM (tests/support/ToolRunner.java)."""
+    """The tools, all in one JVM (tests/support/java/ToolRunner.java)."""
 
     def __init__(self, jars):
         self.jars = jars
         self.process = subprocess.Popen(
             java(jars, "--add-opens", "java.base/java.lang=ALL-UNNAMED")
-            + [os.path.join(HERE, "ToolRunner.java")],
+            + [os.path.join(HERE, "..", "java", "ToolRunner.java")],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def run_endless(self, class_name, lines, args):

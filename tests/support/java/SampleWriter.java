@@ -1,6 +1,6 @@
 /* Writes a sample of everything a partition's files can hold, with the official client.
  *
- *     java -cp 'JARS/*' tests/support/SampleWriter.java BOOTSTRAP [RECORDS]
+ *     java -cp 'JARS/*' tests/support/java/SampleWriter.java BOOTSTRAP [RECORDS]
  *
  * Topics: one per codec, idempotent and not, transactions that commit, abort and stay open, null and
  * empty and binary keys and values, headers, LogAppendTime, one that is compacted, and one whose

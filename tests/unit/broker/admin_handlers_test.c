@@ -9,10 +9,10 @@
 
 #include <cmocka.h>
 
-#include "broker/handlers/admin.h"
-#include "protocol/own_tags.h"
-#include "raft-meta/command.h"
-#include "tests/unit/handler_fixture.h"
+#include "broker/handlers/cluster/admin.h"
+#include "protocol/wire/own_tags.h"
+#include "raft-meta/fsm/command.h"
+#include "tests/support/c/handler_fixture.h"
 
 void node_after_transitions(struct node *n, struct loop *loop, struct message *m)
 {

@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "broker/adopt.h"
-#include "tests/support/test_env.h"
+#include "broker/cluster/adopt.h"
+#include "tests/support/c/test_env.h"
 
 static struct adopted_log folder(const char *topic, uint8_t id, int32_t partition)
 {

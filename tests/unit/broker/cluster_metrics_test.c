@@ -1,7 +1,7 @@
 /* What a node counts in its image of the cluster. */
-#include "tests/unit/meta_fixture.h"
+#include "tests/support/c/meta_fixture.h"
 
-#include "broker/cluster_metrics.h"
+#include "broker/cluster/cluster_metrics.h"
 
 static void the_cluster_is_counted(void **state)
 {

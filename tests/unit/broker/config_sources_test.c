@@ -1,6 +1,6 @@
 /* Where the static configuration comes from: KAFKA_* variables, config providers, and files as
  * people type them. No test may find SECRET in anything that a user is shown. */
-#include "broker/config_sources.h"
+#include "broker/config/config_sources.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,9 +10,9 @@
 #include <unistd.h>
 #include <cmocka.h>
 
-#include "broker/cli_machine.h"
-#include "raft-meta/image_edit.h"
-#include "tests/support/test_env.h"
+#include "broker/os/cli_machine.h"
+#include "raft-meta/image/image_edit.h"
+#include "tests/support/c/test_env.h"
 
 #define SECRET    "hunter2"
 #define LIST(...) ((const char *const[]){__VA_ARGS__, NULL})

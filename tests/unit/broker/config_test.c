@@ -1,7 +1,7 @@
 /* Configuration: the properties syntax, the table of keys, loading, listeners, voters, what the
  * API may change, what is in force and how it is described. Sentences and orders that clients see
  * were taken from Apache Kafka 4.3.1's answers to the same questions. */
-#include "broker/config.h"
+#include "broker/config/config.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,12 +10,12 @@
 #include <unistd.h>
 #include <cmocka.h>
 
-#include "broker/config_keys.h"
-#include "broker/connection_limits.h"
-#include "broker/properties.h"
-#include "raft-meta/image_edit.h"
-#include "tests/support/config_docs.h"
-#include "tests/support/test_env.h"
+#include "broker/config/config_keys.h"
+#include "broker/context/connection_limits.h"
+#include "broker/config/properties.h"
+#include "raft-meta/image/image_edit.h"
+#include "tests/support/c/config_docs.h"
+#include "tests/support/c/test_env.h"
 
 /* ---- fixtures ---- */
 

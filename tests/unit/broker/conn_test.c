@@ -9,14 +9,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "broker/conn.h"
-#include "broker/dispatch.h"
+#include "broker/network/conn.h"
+#include "broker/network/dispatch.h"
 #include "broker/handlers/handlers.h"
 #include "broker/node.h"
-#include "protocol/api.h"
-#include "protocol/frame.h"
-#include "raft-meta/commit_history.h"
-#include "tests/support/test_env.h"
+#include "protocol/wire/api.h"
+#include "protocol/wire/frame.h"
+#include "raft-meta/image/commit_history.h"
+#include "tests/support/c/test_env.h"
 
 #define BYTES_MAX     (256 * 1024)
 #define REQUEST_BYTES 15 /* of ApiVersions v99 without client id */

@@ -1,7 +1,8 @@
-/* Fetch (broker/handlers/fetch.c): who gets how many bytes (KIP-74), when a request waits and what
- * ends the wait, and sessions [H32]. Each record of the stand-in log is a batch of 100 bytes. */
-#include "protocol/fetch_tags.h"
-#include "protocol/record_batch.h"
+/* Fetch (broker/handlers/partitions/fetch.c): who gets how many bytes (KIP-74), when a request
+ * waits and what ends the wait, and sessions [H32]. Each record of the stand-in log is a batch of
+ * 100 bytes. */
+#include "protocol/wire/fetch_tags.h"
+#include "protocol/records/record_batch.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -9,7 +10,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "tests/unit/handler_fixture.h"
+#include "tests/support/c/handler_fixture.h"
 
 static struct fetch_request *request(struct fixture *f, int16_t version)
 {

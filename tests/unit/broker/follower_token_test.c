@@ -1,5 +1,5 @@
 /* What a program learns that receives a follower's Fetch in place of the leader. */
-#include "broker/follower_token.h"
+#include "broker/replicas/follower_token.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

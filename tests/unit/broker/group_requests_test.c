@@ -1,15 +1,15 @@
 /* What clients ask of groups, from the handler to the stored decision, and Metadata: only the
  * connection, the worker and the quorum are stand-ins, which answer at once. */
-#include "meta_fixture.h"
+#include "tests/support/c/meta_fixture.h"
 
-#include "broker/coordinator.h"
+#include "broker/groups/coordinator.h"
 #include "broker/handlers/handlers.h"
 #include "broker/node.h"
-#include "broker/topic_search.h"
-#include "protocol/own_tags.h"
-#include "raft-meta/command.h"
-#include "raft-meta/commit_history.h"
-#include "tests/support/test_env.h"
+#include "broker/groups/topic_search.h"
+#include "protocol/wire/own_tags.h"
+#include "raft-meta/fsm/command.h"
+#include "raft-meta/image/commit_history.h"
+#include "tests/support/c/test_env.h"
 
 /* Node 1 coordinates all groups; topic "t" exists. */
 struct fixture {
@@ -30,7 +30,7 @@ struct fixture {
     bool cut_off;                /* no barrier ends well */
 };
 
-#include "tests/unit/fake_request.h"
+#include "tests/support/c/fake_request.h"
 
 /* ---- the connection ---- */
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "broker/initial_voters.h"
+#include "broker/cluster/initial_voters.h"
 
 #define KAFKA_FILE "tests/fuzz/corpus/initial_voters/kafka-three-voters"
 #define A          "JEXY6aqzQY-32P5TStzaFg"

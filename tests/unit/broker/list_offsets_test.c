@@ -1,7 +1,7 @@
 /* ListOffsets, OffsetForLeaderEpoch, DeleteRecords and InitProducerId: the small handlers of the
  * data path. */
-#include "protocol/own_tags.h"
-#include "protocol/record_batch.h"
+#include "protocol/wire/own_tags.h"
+#include "protocol/records/record_batch.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -9,7 +9,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "tests/unit/handler_fixture.h"
+#include "tests/support/c/handler_fixture.h"
 
 /* ---- ListOffsets ---- */
 

@@ -1,7 +1,8 @@
 /* A node between the image and its replicas: the commands that it proposes for itself
- * (broker/membership.h), and the partitions that it makes (broker/transitions.h). The state machine
- * is real; the tests are the quorum that answers, loses an answer, or answers too late. */
-#include "broker/membership.h"
+ * (broker/cluster/membership.h), and the partitions that it makes (broker/replicas/transitions.h).
+ * The state machine is real; the tests are the quorum that answers, loses an answer, or answers too
+ * late. */
+#include "broker/cluster/membership.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,14 +11,14 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "broker/features.h"
-#include "broker/fetchers.h"
+#include "broker/context/features.h"
+#include "broker/replicas/fetchers.h"
 #include "broker/node.h"
-#include "broker/transitions.h"
-#include "storage/disk_posix.h"
-#include "storage/log_internal.h"
-#include "tests/support/log_fixture.h"
-#include "tests/unit/meta_fixture.h"
+#include "broker/replicas/transitions.h"
+#include "storage/os/disk_posix.h"
+#include "storage/log/log_internal.h"
+#include "tests/support/c/log_fixture.h"
+#include "tests/support/c/meta_fixture.h"
 
 #define PROPOSED_MAX 16
 

@@ -1,7 +1,7 @@
 /* When a Metadata response waits for an election. The test moves the clock. */
-#include "meta_fixture.h"
+#include "tests/support/c/meta_fixture.h"
 
-#include "broker/handlers/metadata_hold.h"
+#include "broker/handlers/cluster/metadata_hold.h"
 #include "broker/node.h"
 
 #define MS 1000000ull

@@ -1,6 +1,6 @@
-/* Produce (broker/handlers/produce.c): order, errors partition by partition, and waiting for
- * acknowledgements. */
-#include "protocol/record_batch.h"
+/* Produce (broker/handlers/partitions/produce.c): order, errors partition by partition, and waiting
+ * for acknowledgements. */
+#include "protocol/records/record_batch.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -8,7 +8,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "tests/unit/handler_fixture.h"
+#include "tests/support/c/handler_fixture.h"
 
 /* A batch of three records, in the arena as if it had been received. */
 static struct records batch_as(struct fixture *f, int codec, int16_t attributes, size_t value_size)

@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "raft-meta/command.h"
-#include "tests/unit/handler_fixture.h"
+#include "raft-meta/fsm/command.h"
+#include "tests/support/c/handler_fixture.h"
 
 const struct topic_image *image_topic_next(const struct image *i, struct str after)
 {

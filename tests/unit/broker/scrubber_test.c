@@ -9,14 +9,14 @@
 #include <cmocka.h>
 
 #include "broker/node.h"
-#include "broker/peer_link.h"
-#include "broker/scrubber.h"
-#include "protocol/frame.h"
-#include "protocol/own_tags.h"
-#include "protocol/record_batch.h"
-#include "tests/support/test_env.h"
-#include "tests/unit/fake_log.h"
-#include "tests/unit/meta_fixture.h"
+#include "broker/network/peer_link.h"
+#include "broker/replicas/scrubber.h"
+#include "protocol/wire/frame.h"
+#include "protocol/wire/own_tags.h"
+#include "protocol/records/record_batch.h"
+#include "tests/support/c/test_env.h"
+#include "tests/support/c/fake_log.h"
+#include "tests/support/c/meta_fixture.h"
 
 #define BATCH_BYTES  1000
 #define INTERVAL_KEY "replica.scrub.interval.ms"

@@ -1,5 +1,5 @@
 /* Text that a client chose stays valid, distinct and inert in responses, logs and metric labels. */
-#include "protocol/client_text.h"
+#include "protocol/wire/client_text.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -9,7 +9,7 @@
 #include "protocol/base/logger.h"
 #include "protocol/base/metrics.h"
 #include "protocol/base/utf8.h"
-#include "tests/support/test_env.h"
+#include "tests/support/c/test_env.h"
 
 #define MARKER "\xef\xb7\x90"
 

@@ -1,5 +1,5 @@
-/* tests/unit/codec_test.c -- what the codec and the frame promise, apart from agreeing with Kafka's
- * classes byte for byte, which tests/wire shows. */
+/* tests/unit/protocol/codec_test.c -- what the codec and the frame promise, apart from agreeing
+ * with Kafka's classes byte for byte, which tests/wire shows. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <cmocka.h>
 
-#include "protocol/api.h"
-#include "protocol/frame.h"
+#include "protocol/wire/api.h"
+#include "protocol/wire/frame.h"
 
 struct codec_fixture {
     struct arena arena;

@@ -1,5 +1,5 @@
 /* The codecs: what is written reads back, and what is damaged, cut or too much is refused. */
-#include "protocol/compress.h"
+#include "protocol/records/compress.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

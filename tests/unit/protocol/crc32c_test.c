@@ -1,5 +1,5 @@
 /* Every way to compute CRC-32C gives the value that Kafka's clients compute. */
-#include "protocol/crc32c.h"
+#include "protocol/records/crc32c.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* Record batches: Java's are read, ours hold what was put in, and what a client must not send is
  * refused with Kafka's error. */
-#include "protocol/record_batch.h"
+#include "protocol/records/record_batch.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <cmocka.h>
 
-#include "protocol/crc32c.h"
+#include "protocol/records/crc32c.h"
 
 #define LIMIT ((size_t)8 << 20)
 #define NOW   INT64_C(1700000001000)

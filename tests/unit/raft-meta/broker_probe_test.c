@@ -1,9 +1,9 @@
 /* When the end of a broker's connection becomes evidence that its process is gone. The test moves
  * the clock and decides how each connect ends. */
-#include "meta_fixture.h"
+#include "tests/support/c/meta_fixture.h"
 
-#include "raft-meta/broker_probe.h"
-#include "tests/support/test_env.h"
+#include "raft-meta/quorum/broker_probe.h"
+#include "tests/support/c/test_env.h"
 
 /* Node 1 votes. Node 2 does not, and has endpoints on ports 9092 and 9093. */
 struct fixture {

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "raft-meta/cluster_time.h"
+#include "raft-meta/image/cluster_time.h"
 
 #define S      1000000000ULL
 #define DAY_MS 86400000LL

@@ -1,8 +1,8 @@
 /* The controller writes into a command whatever the state machine must not decide. */
-#include "meta_fixture.h"
+#include "tests/support/c/meta_fixture.h"
 
-#include "raft-meta/packing.h"
-#include "raft-meta/session.h"
+#include "raft-meta/quorum/packing.h"
+#include "raft-meta/controller/session.h"
 
 static int setup(void **state)
 {

@@ -1,11 +1,11 @@
 /* Groups in the state machine: who coordinates them, whose decisions count, what is kept. */
-#include "meta_fixture.h"
+#include "tests/support/c/meta_fixture.h"
 
 #include <stdio.h>
 
-#include "raft-meta/commit_history.h"
-#include "raft-meta/offset_expiry.h"
-#include "tests/support/test_env.h"
+#include "raft-meta/image/commit_history.h"
+#include "raft-meta/groups/offset_expiry.h"
+#include "tests/support/c/test_env.h"
 
 /* Three live nodes that know groups, and topic `t` with 40 partitions. */
 static int setup(void **state)

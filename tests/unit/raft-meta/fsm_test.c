@@ -1,5 +1,5 @@
 /* The state machine: Kafka's answers, leaders and ISR/ELR through lives and deaths of nodes. */
-#include "meta_fixture.h"
+#include "tests/support/c/meta_fixture.h"
 
 #include <stdio.h>
 

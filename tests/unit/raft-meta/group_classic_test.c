@@ -9,7 +9,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "raft-meta/group_classic.h"
+#include "raft-meta/groups/group_classic.h"
 
 #define MS      ((uint64_t)1000000)
 #define SESSION 10000

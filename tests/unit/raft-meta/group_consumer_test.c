@@ -1,11 +1,11 @@
 /* One consumer group of KIP-848: members that follow what they are told never share a partition,
  * and in the end each reads its part. */
-#include "meta_fixture.h"
+#include "tests/support/c/meta_fixture.h"
 
 #include <stdio.h>
 
-#include "raft-meta/group_consumer.h"
-#include "tests/support/test_env.h"
+#include "raft-meta/groups/group_consumer.h"
+#include "tests/support/c/test_env.h"
 
 #define MS      ((uint64_t)1000000)
 #define CLIENTS 6

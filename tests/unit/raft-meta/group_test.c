@@ -1,9 +1,9 @@
 /* A group of classic consumers, when one of the consumer protocol comes: what they read stays
  * theirs, and what cannot be carried over stays as it is. */
-#include "meta_fixture.h"
+#include "tests/support/c/meta_fixture.h"
 
-#include "raft-meta/consumer_protocol.h"
-#include "raft-meta/group.h"
+#include "raft-meta/groups/consumer_protocol.h"
+#include "raft-meta/groups/group.h"
 
 #define MS ((uint64_t)1000000)
 

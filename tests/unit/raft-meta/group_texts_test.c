@@ -1,8 +1,8 @@
 /* What a group keeps of its members' subscriptions, and decisions that are stored in parts. */
-#include "meta_fixture.h"
+#include "tests/support/c/meta_fixture.h"
 
-#include "raft-meta/group_parts.h"
-#include "raft-meta/group_texts.h"
+#include "raft-meta/groups/group_parts.h"
+#include "raft-meta/groups/group_texts.h"
 
 #define ID  STR_LIT("g")
 #define MIB ((size_t)1 << 20)

@@ -1,10 +1,10 @@
 /* Images: immutable, ordered, shared; and the persistent map under them. */
-#include "meta_fixture.h"
+#include "tests/support/c/meta_fixture.h"
 
 #include <stdio.h>
 
-#include "raft-meta/pmap.h"
-#include "tests/support/test_env.h"
+#include "raft-meta/image/pmap.h"
+#include "tests/support/c/test_env.h"
 
 /* ---- the map ---- */
 

@@ -1,7 +1,7 @@
 /* Placement: distinct brokers, distinct racks, live leaders, even spread, and always the same. */
-#include "meta_fixture.h"
+#include "tests/support/c/meta_fixture.h"
 
-#include "raft-meta/placement.h"
+#include "raft-meta/controller/placement.h"
 
 #define PARTITIONS 360
 

@@ -3,7 +3,7 @@
  * libraft itself is played by the test: a zeroed `struct raft` and callbacks that do what its code
  * is known to do. (The rules together are tried by the simulator against the real library.)
  */
-#include "raft-meta/raft_io_guard.h"
+#include "raft-meta/libraft/raft_io_guard.h"
 
 #include <stddef.h>
 #include <stdint.h>

@@ -1,5 +1,5 @@
 /* Room for the quorum on a disk that fills up [H8]. */
-#include "raft-meta/raft_space.h"
+#include "raft-meta/libraft/raft_space.h"
 
 #include <stddef.h>
 #include <stdint.h>

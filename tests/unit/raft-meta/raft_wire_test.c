@@ -1,6 +1,6 @@
 /* Raft's messages between nodes: what is sent arrives as it was, in bounded pieces; what cannot be
  * right does not reach libraft. */
-#include "raft-meta/raft_wire.h"
+#include "raft-meta/transport/raft_wire.h"
 
 #include <stddef.h>
 #include <stdint.h>

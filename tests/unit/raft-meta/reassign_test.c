@@ -1,6 +1,6 @@
 /* Replicas on the move, and leaders that are asked for: what the state machine makes of
  * AlterPartitionReassignments and ElectLeaders. */
-#include "meta_fixture.h"
+#include "tests/support/c/meta_fixture.h"
 
 static int nodes(void **state, int count)
 {

@@ -1,7 +1,7 @@
 /* A dedicated controller is a registered node that gets no replicas and coordinates no groups. */
-#include "meta_fixture.h"
+#include "tests/support/c/meta_fixture.h"
 
-#include "raft-meta/packing.h"
+#include "raft-meta/quorum/packing.h"
 
 static void add_feature(MetaCommand *c, int32_t max)
 {

@@ -1,7 +1,7 @@
 /* Who is alive, as the controller sees it: a moved clock, an image that follows the decisions. */
-#include "meta_fixture.h"
+#include "tests/support/c/meta_fixture.h"
 
-#include "raft-meta/session.h"
+#include "raft-meta/controller/session.h"
 
 #define MS      ((uint64_t)1000000)
 #define TIMEOUT (3000 * MS)

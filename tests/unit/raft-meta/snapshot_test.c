@@ -1,5 +1,5 @@
 /* Snapshots: all of the image and nothing else, equal for equal images, and any damage is found. */
-#include "meta_fixture.h"
+#include "tests/support/c/meta_fixture.h"
 
 #include <stdio.h>
 

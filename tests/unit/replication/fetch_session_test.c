@@ -1,7 +1,7 @@
 /* Incremental fetch sessions (replication/fetch_session.h): what a session shows is what full
  * fetches would show, and Kafka's rules for who keeps one. */
 #include "replication/fetch_session.h"
-#include "tests/support/test_env.h"
+#include "tests/support/c/test_env.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

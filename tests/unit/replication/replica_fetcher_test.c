@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "protocol/record_batch.h"
+#include "protocol/records/record_batch.h"
 #include "replication/replica_fetcher.h"
 
 #define MS         1000000ull

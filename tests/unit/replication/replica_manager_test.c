@@ -2,7 +2,7 @@
  * that nobody waits for what has happened (R8-R10). The log is a stand-in, whose
  * numbers the tests set. */
 #include "replication/replica_manager.h"
-#include "tests/support/test_env.h"
+#include "tests/support/c/test_env.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,7 +10,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "tests/unit/fake_log.h"
+#include "tests/support/c/fake_log.h"
 
 /* ---- a node's replica: broker 1 leads topic "t" partition 0 in epoch 5, alone ---- */
 

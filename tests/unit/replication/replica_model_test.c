@@ -26,12 +26,12 @@
 
 #include <cmocka.h>
 
-#include "protocol/record_batch.h"
+#include "protocol/records/record_batch.h"
 #include "replication/fetch_session.h"
 #include "replication/partition.h"
 #include "replication/replica_fetcher.h"
-#include "storage/leader_epoch.h"
-#include "tests/support/test_env.h"
+#include "storage/format/leader_epoch.h"
+#include "tests/support/c/test_env.h"
 
 #define NODES      3
 #define PARTITIONS 2

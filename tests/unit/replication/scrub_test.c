@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "replication/scrub.h"
-#include "tests/support/log_fixture.h"
+#include "tests/support/c/log_fixture.h"
 
 /* ---- what follows ---- */
 

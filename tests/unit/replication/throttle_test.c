@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "replication/throttle.h"
-#include "tests/support/test_env.h"
+#include "tests/support/c/test_env.h"
 
 #define SECOND_NS 1000000000ull
 #define MB        1000000

@@ -1,7 +1,7 @@
 /* The lines of dump, as Kafka's DumpLogSegments 4.3.1 prints them over the same bytes. Whole
- * directories are compared with that tool in tests/cluster/dump_compare.py. */
-#include "storage/dump.h"
-#include "tests/unit/folder_fixture.h"
+ * directories are compared with that tool in tests/cluster/compat/dump_compare.py. */
+#include "storage/tools/dump.h"
+#include "tests/support/c/folder_fixture.h"
 
 /* What the dump of one file prints: standard output and standard error; malloc'ed. */
 static char *dump_to_text(struct folder_fixture *f, const char *name, struct dump_options o,

@@ -7,8 +7,8 @@
 #include <cmocka.h>
 
 #include "protocol/base/bytes.h"
-#include "storage/index.h"
-#include "tests/support/test_env.h"
+#include "storage/format/index.h"
+#include "tests/support/c/test_env.h"
 
 struct fixture {
     struct test_env t;

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "storage/leader_epoch.h"
+#include "storage/format/leader_epoch.h"
 
 static void expect_end(const struct leader_epochs *e, int32_t asked, int32_t epoch, int64_t end)
 {

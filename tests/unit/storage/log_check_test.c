@@ -9,8 +9,8 @@
 
 #include <cmocka.h>
 
-#include "storage/log_internal.h"
-#include "tests/support/log_fixture.h"
+#include "storage/log/log_internal.h"
+#include "tests/support/c/log_fixture.h"
 
 #define FIRST "00000000000000000000.log"
 #define INDEX "00000000000000000000.index"

@@ -12,9 +12,9 @@
 
 #include <cmocka.h>
 
-#include "storage/disk_posix.h"
-#include "storage/log_manager.h"
-#include "tests/support/log_fixture.h"
+#include "storage/os/disk_posix.h"
+#include "storage/dir/log_manager.h"
+#include "tests/support/c/log_fixture.h"
 
 static int setup(void **state)
 {

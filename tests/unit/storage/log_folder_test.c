@@ -1,5 +1,6 @@
 /* D7: partition directories that were changed by hand while the node was stopped. These tests check
- * what the log directory tells the cluster; tests/cluster/directories.py checks what clients see.
+ * what the log directory tells the cluster; tests/cluster/operations/directories.py checks what
+ * clients see.
  */
 #include <fcntl.h>
 #include <setjmp.h>
@@ -12,8 +13,8 @@
 
 #include <cmocka.h>
 
-#include "storage/log_manager.h"
-#include "tests/support/log_fixture.h"
+#include "storage/dir/log_manager.h"
+#include "tests/support/c/log_fixture.h"
 
 #define FIRST_SEGMENT "00000000000000000000.log"
 #define MANY          40 /* more unsynced logs than a stop syncs one by one */

@@ -1,5 +1,5 @@
-/* The space budget of a file system (storage/log_space.h). The files are real; the disk's size is
- * made up, and its free space follows from the blocks that the files take. */
+/* The space budget of a file system (storage/log/log_space.h). The files are real; the disk's size
+ * is made up, and its free space follows from the blocks that the files take. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -9,8 +9,8 @@
 
 #include <cmocka.h>
 
-#include "storage/log_manager.h"
-#include "tests/support/log_fixture.h"
+#include "storage/dir/log_manager.h"
+#include "tests/support/c/log_fixture.h"
 
 #define MIB         (UINT64_C(1) << 20)
 #define LOG_COUNT   8

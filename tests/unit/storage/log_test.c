@@ -8,9 +8,9 @@
 
 #include <cmocka.h>
 
-#include "storage/disk_posix.h"
-#include "storage/log_internal.h"
-#include "tests/support/log_fixture.h"
+#include "storage/os/disk_posix.h"
+#include "storage/log/log_internal.h"
+#include "tests/support/c/log_fixture.h"
 
 static int setup(void **state)
 {

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "protocol/crc32c.h"
-#include "storage/producer_state.h"
+#include "protocol/records/crc32c.h"
+#include "storage/format/producer_state.h"
 
 #define DAY 86400000
 

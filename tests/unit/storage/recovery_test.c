@@ -9,10 +9,10 @@
 
 #include <cmocka.h>
 
-#include "storage/disk_posix.h"
-#include "storage/log_internal.h"
-#include "storage/recovery.h"
-#include "tests/support/log_fixture.h"
+#include "storage/os/disk_posix.h"
+#include "storage/log/log_internal.h"
+#include "storage/log/recovery.h"
+#include "tests/support/c/log_fixture.h"
 
 #define FIRST "00000000000000000000.log"
 

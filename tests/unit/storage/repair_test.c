@@ -1,7 +1,7 @@
 /* What repair plans and does, and that verify is content afterwards. */
-#include "storage/repair.h"
-#include "storage/storage_life.h"
-#include "tests/unit/folder_fixture.h"
+#include "storage/tools/repair.h"
+#include "storage/format/storage_life.h"
+#include "tests/support/c/folder_fixture.h"
 
 #define LOG_90 "orders-0/00000000000000000090.log"
 

@@ -9,9 +9,9 @@
 
 #include <cmocka.h>
 
-#include "storage/disk_posix.h"
-#include "storage/segment.h"
-#include "tests/support/test_env.h"
+#include "storage/os/disk_posix.h"
+#include "storage/format/segment.h"
+#include "tests/support/c/test_env.h"
 
 static int setup(void **state)
 {

@@ -10,10 +10,10 @@
 
 #include <cmocka.h>
 
-#include "storage/disk_posix.h"
-#include "storage/log_manager.h"
-#include "storage/repair.h"
-#include "tests/support/log_fixture.h"
+#include "storage/os/disk_posix.h"
+#include "storage/dir/log_manager.h"
+#include "storage/tools/repair.h"
+#include "tests/support/c/log_fixture.h"
 
 #define FIRST "00000000000000000000.log"
 

@@ -1,5 +1,5 @@
 /* What `verify --compare` finds between the copies that several nodes have of one partition. */
-#include "tests/unit/folder_fixture.h"
+#include "tests/support/c/folder_fixture.h"
 
 #define COPIES 3
 

@@ -1,8 +1,8 @@
 /* What verify finds in a directory of which one thing is not as it was, and what it lets pass. */
 #include <unistd.h>
 
-#include "storage/recovery.h"
-#include "tests/unit/folder_fixture.h"
+#include "storage/log/recovery.h"
+#include "tests/support/c/folder_fixture.h"
 
 /* Nothing is found in a directory that is as it was written, and everything in it is counted. */
 static void a_whole_directory_is_clean(void **state)
