@@ -1,0 +1,123 @@
+"""Checks the arrows between the sub-folders of the product: includes, and calls too.
+
+A call needs no include if the function is declared in a lower header, so the symbols of the object
+files are checked as well. tests/tidy.py checks the arrows between the top-level folders.
+"""
+
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parent.parent
+
+BELOW_NETWORK = ["network", "context", "config"]
+# Sub-folder -> the other sub-folders of its top-level folder that it may use. A row may name only
+# rows below it. "." holds the files that lie directly in the top-level folder.
+ARROWS = {
+    "broker": {
+        ".": ["cli", "http", "handlers", "cluster", "groups", "replicas", *BELOW_NETWORK, "os"],
+        "cli": ["cluster", "config", "os"],
+        "http": ["context"],
+        "handlers": ["handlers/groups", "handlers/cluster", "handlers/partitions", *BELOW_NETWORK],
+        "handlers/groups": ["handlers/cluster", "handlers/partitions", "groups", *BELOW_NETWORK],
+        "handlers/cluster": ["handlers/partitions", "replicas", *BELOW_NETWORK],
+        "handlers/partitions": ["replicas", *BELOW_NETWORK],
+        "cluster": ["replicas", *BELOW_NETWORK],
+        "groups": BELOW_NETWORK,
+        "replicas": BELOW_NETWORK,
+        "network": ["context", "config"],
+        "context": ["config"],
+        "config": ["os"],
+        "os": [],
+    },
+    "raft-meta": {
+        "quorum": ["controller", "libraft", "transport", "fsm", "image"],
+        "controller": ["transport", "fsm", "image"],
+        "libraft": ["transport", "fsm", "image"],
+        "transport": ["fsm"],
+        "fsm": ["image"],
+        "groups": ["image"],
+        "image": [],
+    },
+    "storage": {
+        "tools": ["dir", "log", "format"],
+        "dir": ["log", "format"],
+        "log": ["format"],
+        "format": [],
+        "os": [],
+    },
+    "protocol": {
+        "wire": ["base"],
+        "records": ["base"],
+        "base": [],
+    },
+}
+# It only declares the handlers, and each handler includes it for its own prototype.
+PROTOTYPES = "broker/handlers/handlers.h"
+
+
+def place(path):
+    """Returns (top-level folder, sub-folder) of a path such as broker/network/conn.c."""
+    top, *middle, _ = path.split("/")
+    return top, "/".join(middle) or "."
+
+
+def may_use(user, used):
+    (top, folder), (other_top, other) = place(user), place(used)
+    return top != other_top or folder == other or other in ARROWS[top].get(folder, [])
+
+
+def sources():
+    return [str(p.relative_to(ROOT)) for top in ARROWS for p in sorted((ROOT / top).rglob("*"))
+            if p.suffix in (".c", ".cc", ".h")]
+
+
+def table_findings():
+    for top, rows in ARROWS.items():
+        order = list(rows)
+        for folder, used in rows.items():
+            for other in used:
+                if other not in order[order.index(folder) + 1:]:
+                    yield f"tests/layers.py: the arrow from {top}/{folder} to {other} does not point down"
+
+
+def include_findings():
+    for path in sources():
+        top, folder = place(path)
+        if folder not in ARROWS[top]:
+            yield f"{path}: its folder has no row in tests/layers.py"
+        for header in re.findall(r'(?m)^\s*#include "([^"]+/[^"]+)"', (ROOT / path).read_text()):
+            if not may_use(path, header) and not (header == PROTOTYPES and folder.startswith("handlers/")):
+                yield f"{path}: may not include {header}"
+
+
+def call_findings(build):
+    defined_in, used = {}, []
+    for path in sources():
+        if path.endswith(".h"):
+            continue
+        objects = sorted(Path(build).glob(f"CMakeFiles/fluxmq*.dir/{path}.o"))
+        if not objects:
+            yield f"{path}: {build} has no object file of it"
+            continue
+        listing = subprocess.check_output(["nm", "--extern-only", "--portability", objects[0]], text=True)
+        for symbol, kind, *_ in map(str.split, listing.splitlines()):
+            if kind == "U":
+                used.append((path, symbol))
+            elif kind in "TDRB":
+                defined_in[symbol] = path
+    for path, symbol in used:
+        if symbol in defined_in and not may_use(path, defined_in[symbol]):
+            yield f"{path}: may not use {symbol} of {defined_in[symbol]}"
+
+
+def findings(build=None):
+    """Without a build folder, only the includes are checked."""
+    return [*table_findings(), *include_findings(), *(call_findings(build) if build else [])]
+
+
+if __name__ == "__main__":
+    found = findings(*sys.argv[1:2])
+    print("\n".join([*found, f"layers: {len(found)} findings"]))
+    sys.exit(1 if found else 0)
