@@ -6,7 +6,7 @@ project(fluxmq VERSION 0.1.0 LANGUAGES C CXX)
 option(FLUXMQ_FUZZ "build tests/fuzz with libFuzzer (clang)" OFF)
 option(FLUXMQ_STATIC "link everything but libc statically" OFF)
 option(FLUXMQ_HARDEN "build with stack protection, fortified calls, PIE and full RELRO" OFF)
-option(FLUXMQ_MUTANTS "plant the bugs of docs/consistency.md, for the simulator to find" OFF)
+option(FLUXMQ_MUTANTS "plant the bugs of docs/internals/testing.md, for the simulator to find" OFF)
 option(FLUXMQ_MIMALLOC "the simulators allocate by mimalloc, which is faster" OFF)
 set(FLUXMQ_SANITIZE "" CACHE STRING "address,undefined or thread")
 

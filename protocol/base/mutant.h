@@ -1,4 +1,4 @@
-/* protocol/base/mutant.h -- planted bugs (docs/consistency.md section 5): each the smallest edit
+/* protocol/base/mutant.h -- planted bugs (docs/internals/testing.md): each the smallest edit
  * that breaks a rule, so that the simulator can show that it would notice.
  *
  * In every build but the preset `mutants` MUTANT(n) is the constant false and nothing of it is

@@ -8,7 +8,7 @@
  *
  * What must hold
  *   - what a high watermark has passed, on a leader, is what it was for ever after, wherever a high
- *     watermark passes it again (P1, P2, consistency.md 2, 3), but after an unclean election;
+ *     watermark passes it again (P1, P2, R2), but after an unclean election;
  *   - no follower's high watermark passes anything else (F5);
  *   - in the end all replicas are in the ISR, all have the same log, byte for byte, and all that
  * was ever passed is in it (P4, F3).
