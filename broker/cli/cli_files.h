@@ -1,0 +1,15 @@
+/* broker/cli/cli_files.h -- what dump, verify and repair share.
+ *
+ * They need no server and start none; what they know of the formats is in storage/.
+ */
+#ifndef FLUXMQ_BROKER_CLI_FILES_H
+#define FLUXMQ_BROKER_CLI_FILES_H
+
+struct env;
+
+/* Prints `what` and `found` (may be NULL) as a usage error, and returns EXIT_USAGE. */
+int cli_usage(const char *command, const char *what, const char *found);
+/* Prints the reason and returns NULL on failure. */
+struct env *cli_open_env(int threads);
+
+#endif

@@ -1,0 +1,219 @@
+/* broker/cli/cli_repair.c -- `fluxmq repair`. */
+#include "broker/cli/cli.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "broker/cli/cli_files.h"
+#include "broker/cli/cli_verify.h"
+#include "storage/tools/repair.h"
+
+#define RAFT_REPAIR_ROUNDS_MAX 8
+
+static bool contradicts_checkpoints(const struct verify_report *r)
+{
+    for (size_t i = 0; i < r->count; i++) {
+        if (r->v[i].weight == FINDING_DAMAGE &&
+            (r->v[i].kind == FINDING_CHECKPOINT || r->v[i].kind == FINDING_LOG_END))
+            return true;
+    }
+    return false;
+}
+
+/* Looks at everything and plans; the findings are printed on the way. */
+static void make_plan(struct survey *s, struct repair_plan *plan)
+{
+    struct partition_summary *all = xcalloc(s->item_count + 1, sizeof *all);
+    bool contradicted = false;
+
+    for (size_t i = 0; i < s->item_count; i++) {
+        struct work_item *item = s->items[i];
+
+        survey_verify_one(&item->job);
+        survey_print_findings(&item->report);
+        repair_plan_partition(plan, s->env, item->path, &item->facts, &item->report);
+        contradicted = contradicted || contradicts_checkpoints(&item->report);
+        all[i] = item->summary;
+    }
+    verify_together(s->dirs, s->dir_count, all, s->item_count, &s->report);
+    free(all);
+    survey_print_findings(&s->report);
+    for (size_t i = 0; i < s->dir_count; i++)
+        repair_plan_dir(plan, &s->dirs[i], &s->report, contradicted);
+}
+
+static void print_plan(const struct repair_plan *plan, bool yes)
+{
+    printf("%s\n", plan->count == 0                  ? "nothing to repair"
+                   : plan->count == plan->impossible ? "nothing can be done:"
+                   : yes                             ? "doing:"
+                                                     : "plan (carried out with --yes):");
+    for (size_t i = 0; i < plan->count; i++)
+        printf("  %s: %s\n", plan->v[i].path, plan->v[i].text);
+    fflush(stdout);
+}
+
+/* Verifies once more what was repaired. */
+static int check_again(const char *directory, const struct verify_options *o)
+{
+    struct survey s = {.options = *o, .env = cli_open_env(1)};
+    double began = survey_seconds_now();
+    int code = EXIT_USAGE;
+
+    if (s.env != NULL && survey_add_directory(&s, directory)) {
+        (void)survey_check_raft(&s);
+        survey_run(&s);
+        if (s.report.weights[FINDING_DAMAGE] > 0)
+            survey_print_findings(&s.report);
+        code = survey_print_summary(&s, survey_seconds_now() - began);
+    }
+    survey_deinit(&s);
+    return code;
+}
+
+/* A partition of a log directory cannot be repaired without the directory's checkpoints. */
+static bool belongs_to_a_directory(struct survey *s, const char *argument)
+{
+    struct verify_report ignored = {.v = NULL};
+    struct log_dir_facts facts;
+    char *path = survey_resolve(argument), *slash = path != NULL ? strrchr(path, '/') : NULL;
+    bool belongs = false;
+
+    if (slash != NULL && slash > path && verify_is_partition(s->env, path)) {
+        *slash = '\0';
+        log_dir_facts_read(&facts, s->env, path, &ignored);
+        verify_report_deinit(&ignored);
+        belongs = facts.is_log_dir;
+        log_dir_facts_deinit(&facts);
+        if (belongs)
+            fprintf(stderr,
+                    "fluxmq repair: %s is part of the log directory %s: name that, for its "
+                    "checkpoints change with it\n",
+                    argument, path);
+    }
+    free(path);
+    return belongs;
+}
+
+struct raft_plan {
+    bool yes, begun;
+};
+
+static void print_raft_plan(void *ctx, const char *line)
+{
+    struct raft_plan *p = ctx;
+
+    if (!p->begun)
+        printf("%s\n", p->yes ? "doing:" : "plan (carried out with --yes):");
+    p->begun = true;
+    printf("  %s\n", line);
+}
+
+/* What a voter cannot load keeps its node from starting. Each round may uncover the next (a bad
+ * snapshot goes before the log behind it). */
+static int repair_raft_of(struct survey *s, const struct log_dir_facts *d, bool yes)
+{
+    struct raft_look l = {.directory = ""};
+    char directory[UUID_TEXT_SIZE], voter[UUID_TEXT_SIZE + 16];
+    struct raft_plan plan = {.yes = yes};
+    struct raft_files_options o = {.env = s->env, .dir = l.directory, .voter = voter, .ctx = &plan};
+    struct errmsg why = {""};
+
+    uuid_format(&d->meta.directory_id, directory);
+    (void)snprintf(voter, sizeof voter, "%d@%s", d->meta.node_id, directory);
+    for (int round = 0;; round++) {
+        if (!survey_look_at_raft(s, d->path, &l))
+            return EXIT_FINDING;
+        if (l.report.corrupt_count == 0)
+            return EXIT_OK;
+        if (round == RAFT_REPAIR_ROUNDS_MAX) {
+            fprintf(stderr, "fluxmq repair: %s: damage remains\n", l.directory);
+            return EXIT_FINDING;
+        }
+        if (raft_files_repair(&o, yes, print_raft_plan, &why) != ERR_NONE) {
+            fprintf(stderr, "fluxmq repair: stopped: %s\n", why.text);
+            return EXIT_FINDING;
+        }
+        if (!yes)
+            return EXIT_FINDING;
+    }
+}
+
+static int repair_raft(struct survey *s, bool yes)
+{
+    int code = EXIT_OK;
+
+    for (size_t i = 0; i < s->dir_count; i++) {
+        int one = repair_raft_of(s, &s->dirs[i], yes);
+
+        code = MAX(code, one);
+    }
+    return code;
+}
+
+static int repair_locked(struct survey *s, const char *argument, bool yes)
+{
+    struct repair_plan plan = {.v = NULL};
+    struct errmsg why = {""};
+    int code_of_raft = repair_raft(s, yes), code = code_of_raft;
+
+    make_plan(s, &plan);
+    print_plan(&plan, yes);
+    if (plan.count > 0)
+        code = EXIT_FINDING;
+    if (yes && plan.count > plan.impossible) {
+        if (repair_apply(&plan, s->env, s->dirs, s->dir_count, &why) != ERR_NONE)
+            fprintf(stderr, "fluxmq repair: stopped: %s\n", why.text);
+        else
+            code = MAX(code_of_raft, check_again(argument, &s->options));
+    }
+    repair_plan_deinit(&plan);
+    return code;
+}
+
+static int repair_one(const struct verify_options *o, const char *argument, bool yes)
+{
+    struct survey s = {.options = *o, .env = cli_open_env(1)};
+    struct file *lock = NULL;
+    int code = EXIT_USAGE;
+
+    if (s.env != NULL && !belongs_to_a_directory(&s, argument) &&
+        survey_add_directory(&s, argument)) {
+        if (s.dir_count > 0 && survey_is_locked(s.env, s.dirs[0].path, &lock)) {
+            fprintf(stderr, "fluxmq repair: a server has %s open: nothing was done\n",
+                    s.dirs[0].path);
+            code = EXIT_FINDING;
+        } else {
+            code = repair_locked(&s, argument, yes);
+        }
+    }
+    if (lock != NULL)
+        file_unref(lock);
+    survey_deinit(&s);
+    return code;
+}
+
+int cli_repair(int argc, char **argv)
+{
+    struct survey s = {.strict = false};
+    char **directories;
+    size_t count = 0;
+    int32_t jobs = 1;
+    bool yes = false;
+
+    for (int i = 1; i < argc; i++) {
+        if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0)
+            return cli_print_help(stdout, "repair");
+    }
+    directories = xcalloc((size_t)argc, sizeof *directories);
+
+    int code = survey_parse(argc, argv, &s, &jobs, &yes, directories, &count);
+
+    for (size_t i = 0; code != EXIT_USAGE && i < count; i++) {
+        int one = repair_one(&s.options, directories[i], yes);
+
+        code = MAX(code, one);
+    }
+    free(directories);
+    return code;
+}
