@@ -6,6 +6,7 @@
 #include "broker/cluster/adopt.h"
 #include "broker/context/features.h"
 #include "broker/node.h"
+#include "raft-meta/fsm/feature_levels.h"
 
 #define PROPOSAL_TIMEOUT_NS      30000000000ull
 #define RETRY_NS                 500000000u
@@ -19,7 +20,6 @@
 #define ISRS_MAX                 1000 /* in one command */
 #define HOMES_MAX                1000 /* in one command */
 #define OFFLINE_MAX              1000 /* in one command */
-#define EPOCHS_LEVEL             4    /* of fluxmq.version: who knows it raises leader epochs */
 
 /* Controlled shutdown: asked, carried out, followed, told. */
 struct leaving {

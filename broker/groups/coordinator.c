@@ -10,6 +10,7 @@
 #include "protocol/base/hmap.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/command.h"
+#include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/groups/group_parts.h"
 #include "raft-meta/groups/offset_expiry.h"
 

@@ -14,9 +14,8 @@
 #ifndef FLUXMQ_BROKER_FOLLOWER_TOKEN_H
 #define FLUXMQ_BROKER_FOLLOWER_TOKEN_H
 
+#include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/image/image.h"
-
-#define FOLLOWER_TOKEN_BOUND_LEVEL 7
 
 /* What `follower` sends to `leader` in a cluster at that fluxmq.version. */
 struct uuid follower_token(int level, const struct broker_image *follower,

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "raft-meta/groups/group_changes.h"
 #include "raft-meta/image/image.h"
 
 bool command_is_control(const MetaCommand *c)
@@ -73,19 +72,21 @@ int16_t command_level(const MetaCommand *c)
     if (c->body_case == META_COMMAND__BODY_REGISTER_BROKER && c->register_broker->controller_only)
         return DEDICATED_CONTROLLER_LEVEL;
     if (has_newer_fields(c))
-        return 4;
+        return ADOPTION_LEVEL;
     switch (c->body_case) {
     case META_COMMAND__BODY_RECORD_VOTERS:
     case META_COMMAND__BODY_ADD_VOTER:
     case META_COMMAND__BODY_REMOVE_VOTER:
     case META_COMMAND__BODY_SETTLE_VOTER:
+        return VOTERS_LEVEL;
     case META_COMMAND__BODY_REPLICA_ENDS:
+        return REPLICA_ENDS_LEVEL;
     case META_COMMAND__BODY_ALTER_REASSIGNMENTS:
-        return 2;
+        return REASSIGNMENT_LEVEL;
     case META_COMMAND__BODY_GROUP_BATCH:
-        return 3;
+        return GROUPS_LEVEL;
     default:
-        return 1;
+        return FIRST_LEVEL;
     }
 }
 

@@ -21,6 +21,7 @@
 #include "meta_command.pb-c.h"
 #include "protocol/base/bytes.h"
 #include "protocol/base/err.h"
+#include "raft-meta/fsm/feature_levels.h"
 
 #define COMMAND_VERSION             1
 #define COMMAND_FRAME_SIZE          8

@@ -16,9 +16,6 @@
 /* What is beyond that is damage, and there are enough behind it. */
 #define LEADER_EPOCH_RAISED_MAX (1 << 30)
 
-/* Of fluxmq.version; before, a directory that a node came back without was of no account. */
-#define MISSING_DIRECTORY_LEVEL 4
-
 static bool replicates(const struct partition_image *p, int32_t node)
 {
     for (int16_t r = 0; r < p->replica_count; r++) {

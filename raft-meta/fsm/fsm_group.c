@@ -10,7 +10,6 @@
 #include "protocol/base/mutant.h"
 #include "raft-meta/groups/group_parts.h"
 
-#define GROUPS_LEVEL     3 /* of fluxmq.version */
 #define GROUP_ID_MAX     32767
 #define METADATA_MAX     32767
 #define GROUPS_BYTES_MAX (512ll << 20) /* of group_table.bytes */

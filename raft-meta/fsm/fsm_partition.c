@@ -17,13 +17,6 @@
 
 #include "protocol/base/mutant.h"
 
-/* Of fluxmq.version. Before, an unclean election took the first replica, and none where a single
- * replica's disk was replaced. */
-#define LONGEST_LOG_LEVEL 4
-#define LOST_LOG_LEVEL    5
-/* Before, every change of the effective min ISR ended the ELR. */
-#define ELR_STAYS_LEVEL 6
-
 /* A partition's state taken apart; `pub` points into the arrays once it is put together. */
 struct partition_edit {
     int32_t isr[REPLICAS_MAX], elr[REPLICAS_MAX], last_known[REPLICAS_MAX];

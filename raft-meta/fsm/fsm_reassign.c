@@ -17,12 +17,6 @@
 
 #include <string.h>
 
-/* Of fluxmq.version. Before, a new target dropped all who had come for the old one, or forgot on
- * which disk they were, and those who go went when the min ISR and all who come were in sync. */
-#define HOLDERS_LEVEL 5
-/* Before, a cancellation that left one of them dropped all the others. */
-#define WAY_BACK_LEVEL 6
-
 static bool keeps_holders(const struct image *i)
 {
     return image_feature(i, "fluxmq.version") >= HOLDERS_LEVEL;

@@ -20,10 +20,6 @@ enum group_record_kind {
     GROUP_RECORD_TOPIC_LIST = 'S',
 };
 
-/* From this level of fluxmq.version on, topic lists are records of their own (group_texts.h), and a
- * decision may take several commands (group_parts.h). */
-#define WIDE_GROUPS_LEVEL 7
-
 struct group_changes {
     MetaGroupChange change; /* group and epoch are the caller's to set */
     size_t record_capacity, removed_capacity;

@@ -79,8 +79,6 @@ const struct broker_image *image_broker(const struct image *i, int32_t id);
 const struct broker_image *image_broker_next(const struct image *i, int32_t after);
 int32_t image_broker_count(const struct image *i); /* with dedicated controllers */
 
-/* The level of fluxmq.version from which a dedicated controller may register. */
-#define DEDICATED_CONTROLLER_LEVEL 7
 /* Whether the node is registered and is not a dedicated controller. */
 bool image_may_hold_replicas(const struct image *i, int32_t node);
 /* The number of partitions with a replica on the node. It visits every partition. */

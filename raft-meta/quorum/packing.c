@@ -52,7 +52,7 @@ bool command_is_validation(const MetaCommand *c)
 
 MetaOutcome *command_refusal(const struct image *i, const MetaCommand *c)
 {
-    int level = MAX(image_feature(i, "fluxmq.version"), 1);
+    int level = MAX(image_feature(i, "fluxmq.version"), FIRST_LEVEL);
 
     if (command_level(c) <= level)
         return NULL;

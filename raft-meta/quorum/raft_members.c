@@ -335,7 +335,7 @@ static void lead_members(struct raft_node *n)
     bool done;
 
     if (n->is_deciding || node_now_ns(n) < n->decision_at_ns ||
-        image_feature(n->image, "fluxmq.version") < 2 || record(n))
+        image_feature(n->image, "fluxmq.version") < VOTERS_LEVEL || record(n))
         return;
     for (const struct voter_image *v = image_voter_next(n->image, 0);
          v != NULL && count <= QUORUM_VOTERS_MAX; v = image_voter_next(n->image, v->raft_id)) {

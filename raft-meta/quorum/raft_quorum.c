@@ -950,9 +950,6 @@ static void on_twin(void *ctx, int32_t reporter)
     node_fail(n, ERR_CONFIG, why.text);
 }
 
-/* From this level on, no member runs a release that needs the legacy handshake. */
-#define NO_LEGACY_HANDSHAKE_LEVEL 7
-
 static bool may_be_legacy_observer(void *ctx, const struct peer_identity *who)
 {
     const struct raft_node *n = ctx;

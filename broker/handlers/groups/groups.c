@@ -7,6 +7,7 @@
 #include "broker/node.h"
 #include "protocol/base/utf8.h"
 #include "raft-meta/fsm/command.h"
+#include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/groups/consumer_protocol.h"
 
 #include <stdio.h>

@@ -1,0 +1,73 @@
+/* raft-meta/fsm/feature_levels.h -- the levels of the feature `fluxmq.version`.
+ *
+ * A command, a stored format or a decision that older nodes do not know is used only when
+ * image_feature(image, "fluxmq.version") has reached its level. A released level never changes.
+ * broker/context/features.h names the highest level, and docs/upgrades.md describes each for users.
+ */
+#ifndef FLUXMQ_RAFT_META_FEATURE_LEVELS_H
+#define FLUXMQ_RAFT_META_FEATURE_LEVELS_H
+
+/* ---- level 1 ---- */
+
+/* Everything that is not listed below. */
+#define FIRST_LEVEL 1
+
+/* ---- level 2 ---- */
+
+/* The image holds the voters, and they can be added and removed at run time. */
+#define VOTERS_LEVEL 2
+/* Partitions can be reassigned. */
+#define REASSIGNMENT_LEVEL 2
+/* The replicas of a partition whose ISR and ELR are empty report their log end offsets. */
+#define REPLICA_ENDS_LEVEL 2
+
+/* ---- level 3 ---- */
+
+/* The image holds group coordinators, groups and committed offsets. */
+#define GROUPS_LEVEL 3
+
+/* ---- level 4 ---- */
+
+/* CreateTopics may carry the leader epochs of adopted logs, and a commit may be an adopted one. */
+#define ADOPTION_LEVEL 4
+/* UnfenceBroker may name leader epochs that the broker's logs hold and the image has not reached.
+ */
+#define EPOCHS_LEVEL 4
+/* An unclean election takes the longest known log. Below this level it takes the first replica. */
+#define LONGEST_LOG_LEVEL 4
+/* A broker that registers without one of its log directories has lost the replicas there. */
+#define MISSING_DIRECTORY_LEVEL 4
+
+/* ---- level 5 ---- */
+
+/* An unclean election may choose a partition's only replica after its disk was replaced, and
+ * that replica is then marked as an unclean leader. */
+#define LOST_LOG_LEVEL 5
+/* A new reassignment target keeps each adding replica that may hold records that others lack, and a
+ * reassignment ends when its whole target is in sync. Below this level, a new target drops the
+ * replicas that were added for the previous one, or forgets their log directories, and a
+ * reassignment ends when the min ISR and all adding replicas are in sync. */
+#define HOLDERS_LEVEL 5
+
+/* ---- level 6 ---- */
+
+/* A new effective min ISR that the ISR does not reach keeps the ELR. Below this level, every change
+ * of the effective min ISR empties the ELR. */
+#define ELR_STAYS_LEVEL 6
+/* A cancelled reassignment keeps acknowledged records on min ISR replicas. Below this level, it
+ * drops all adding replicas even if only one replica with those records is left. */
+#define WAY_BACK_LEVEL 6
+
+/* ---- level 7 ---- */
+
+/* A dedicated controller may register. */
+#define DEDICATED_CONTROLLER_LEVEL 7
+/* A follower's token is valid at one leader only (broker/replicas/follower_token.h). */
+#define FOLLOWER_TOKEN_BOUND_LEVEL 7
+/* No member runs a release that needs the legacy peer handshake. */
+#define NO_LEGACY_HANDSHAKE_LEVEL 7
+/* Topic lists are records of their own (raft-meta/groups/group_texts.h), and a group's decision may
+ * take several commands (raft-meta/groups/group_parts.h). */
+#define WIDE_GROUPS_LEVEL 7
+
+#endif
