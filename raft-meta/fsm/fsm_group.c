@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
-#include "raft-meta/groups/group_parts.h"
+#include "raft-meta/fsm/fsm_group_parts.h"
 
 #define GROUP_ID_MAX     32767
 #define METADATA_MAX     32767

@@ -1,6 +1,7 @@
 /* What a group keeps of its members' subscriptions, and decisions that are stored in parts. */
 #include "tests/support/c/meta_fixture.h"
 
+#include "raft-meta/fsm/fsm_group_parts.h"
 #include "raft-meta/groups/group_parts.h"
 #include "raft-meta/groups/group_texts.h"
 
