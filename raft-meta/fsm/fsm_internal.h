@@ -19,6 +19,8 @@ struct fsm_step {
     struct image_delta delta;
 };
 
+/* ---- fsm_step.c ---- */
+
 void step_topic_changed(struct fsm_step *s, const struct uuid *id);
 void step_config_changed(struct fsm_step *s, enum config_resource type, struct str name);
 
@@ -34,7 +36,7 @@ static inline bool contains(const int32_t *ids, int16_t count, int32_t id)
     return false;
 }
 
-/* ---- fsm_partition.c: who is in ISR and ELR, who leads ---- */
+/* ---- partition_change.c: who is in ISR and ELR, who leads ---- */
 
 /* min.insync.replicas of the topic, else of the cluster, but never more than the replication
  * factor nor less than 1. Only here [H6]. */
@@ -89,7 +91,7 @@ int32_t last_known_longest(const struct image *i, const struct partition_image *
 /* Recomputes the effective min ISR of all partitions of a topic; where it changes ELR ends. */
 void topic_recompute_min_isr(struct fsm_step *s, struct str topic);
 
-/* ---- fsm_reassign.c: replicas on the move ---- */
+/* ---- partition_change.c: replicas on the move ---- */
 
 /* The replication factor that counts for the effective min ISR: replicas on the way in or out do
  * not raise it. */
@@ -101,10 +103,15 @@ void partition_reassign(const struct image *i, struct str topic, const struct as
                         int16_t *isr_count);
 /* Where a new replica on that node lives; zero: the node says so later. */
 struct uuid replica_home(const struct image *i, int32_t node);
+bool reassign_keeps_holders(const struct image *i);
+void assignment_add_replica(struct assignment *a, int32_t node, const struct uuid *directory);
+/* The replicas of `p` but for those in `less`, and nobody on the way. */
+void assignment_without(const struct partition_image *p, const int32_t *less, int16_t less_count,
+                        struct assignment *a);
+void sort_ids(int32_t *ids, size_t count);
 
 /* ---- fsm_topic.c ---- */
 
-void sort_ids(int32_t *ids, size_t count);
 /* Kafka's checks of an assignment by hand; `factor`: of the partitions before, 0 for none. */
 bool assignment_is_bad(const struct fsm_step *s, const int32_t *replicas, size_t count,
                        int32_t factor, struct errmsg *why);
@@ -151,5 +158,6 @@ MetaOutcome *fsm_remove_voter(struct fsm_step *s, const MetaRemoveVoter *c);
 MetaOutcome *fsm_settle_voter(struct fsm_step *s, const MetaSettleVoter *c);
 
 #define MIN_INSYNC_REPLICAS "min.insync.replicas"
+#define CONFIG_ENTRIES_MAX  1024 /* of one resource */
 
 #endif

@@ -3,7 +3,7 @@
  * A reassignment has no state but the partition's own: `replicas` are the target's followed by
  * those that are to go, `adding` and `removing` say which of them are on the way in and out. So
  * whoever is the controller goes on with it [H21 d]. It ends in the apply that brings the last of
- * the target's replicas into the ISR: partition_apply() asks here whenever anything changes.
+ * the target's replicas into the ISR: partition_apply() checks that at every change.
  *
  * A new target takes the place of the old one. Who came for the old one alone goes at once, unless
  * it may hold what others lack: then it is in both lists, and stays until the new ones are in sync.
@@ -15,117 +15,12 @@
  */
 #include "raft-meta/fsm/fsm_internal.h"
 
-#include <string.h>
-
-static bool keeps_holders(const struct image *i)
-{
-    return image_feature(i, "fluxmq.version") >= HOLDERS_LEVEL;
-}
-
-struct uuid replica_home(const struct image *i, int32_t node)
-{
-    const struct broker_image *b = image_broker(i, node);
-
-    return b != NULL && b->directory_count == 1 ? b->directories[0] : (struct uuid){0};
-}
-
-int32_t partition_factor(const struct partition_image *p)
-{
-    return p->replica_count - MAX(p->adding_count, p->removing_count);
-}
-
-/* ---- what a partition goes on with ---- */
-
-static void add_replica(struct assignment *a, int32_t node, const struct uuid *directory)
-{
-    a->replicas[a->replica_count] = node;
-    a->directories[a->replica_count++] = *directory;
-}
-
-static int16_t keep_members(int32_t *list, int16_t count, const struct assignment *a)
-{
-    int16_t kept = 0;
-
-    for (int16_t i = 0; i < count; i++) {
-        if (contains(a->replicas, a->replica_count, list[i]))
-            list[kept++] = list[i];
-    }
-    return kept;
-}
-
-/* The replicas of `p` but for those in `less`, and nobody on the way. */
-static void replicas_without(const struct partition_image *p, const int32_t *less,
-                             int16_t less_count, struct assignment *a)
-{
-    a->replica_count = a->adding_count = a->removing_count = 0;
-    for (int16_t r = 0; r < p->replica_count; r++) {
-        if (!contains(less, less_count, p->replicas[r]))
-            add_replica(a, p->replicas[r], &p->directories[r]);
-    }
-}
-
-/* Puts `a` into `p`, whose lists then lie in it. */
-static void use(struct partition_image *p, struct assignment *a)
-{
-    if (p->offline_count > 0)
-        memcpy(a->offline, p->offline, (size_t)p->offline_count * sizeof *a->offline);
-    p->offline_count = keep_members(a->offline, p->offline_count, a);
-    p->offline = a->offline;
-    p->replicas = a->replicas;
-    p->replica_count = a->replica_count;
-    p->directories = a->directories;
-    p->adding = a->adding;
-    p->adding_count = a->adding_count;
-    p->removing = a->removing;
-    p->removing_count = a->removing_count;
-}
-
-/* Whether those who go may go: as in Kafka, once all that stay are in sync. */
-static bool is_over(const struct image *i, struct str topic, const struct partition_image *p,
-                    const int32_t *isr, int16_t isr_count)
-{
-    int32_t in_sync = 0, stay = partition_replication_factor(p);
-
-    for (int16_t m = 0; m < isr_count; m++)
-        in_sync += !contains(p->removing, p->removing_count, isr[m]);
-    if (in_sync >= stay)
-        return true;
-    if (keeps_holders(i))
-        return false;
-    for (int16_t m = 0; m < p->adding_count; m++) {
-        if (!contains(isr, isr_count, p->adding[m]))
-            return false;
-    }
-    if (p->adding_count < p->removing_count && in_sync < stay)
-        return false;
-    return in_sync >= effective_min_isr(i, topic, stay);
-}
-
-void partition_reassign(const struct image *i, struct str topic, const struct assignment *to,
-                        struct assignment lists[2], struct partition_image *p, int32_t *isr,
-                        int16_t *isr_count)
-{
-    if (to != NULL) {
-        lists[0] = *to;
-        use(p, &lists[0]);
-        *isr_count = keep_members(isr, *isr_count, &lists[0]);
-    }
-    if (p->adding_count + p->removing_count > 0 && is_over(i, topic, p, isr, *isr_count)) {
-        replicas_without(p, p->removing, p->removing_count, &lists[1]);
-        use(p, &lists[1]);
-        *isr_count = keep_members(isr, *isr_count, &lists[1]);
-    }
-    p->effective_min_isr = effective_min_isr(i, topic, partition_factor(p));
-}
-
-/* ---- the command ---- */
-
 /* Whether a replica that a new target leaves out stays until the new ones are in sync: all but
  * those who are on the way in and have nothing that others lack. */
 static bool stays_meanwhile(const struct image *i, const struct partition_image *p, int32_t node)
 {
     return !contains(p->adding, p->adding_count, node) ||
-           (keeps_holders(i) &&
+           (reassign_keeps_holders(i) &&
             (contains(p->isr, p->isr_count, node) || contains(p->elr, p->elr_count, node) ||
              (partition_is_lost(p) && contains(p->last_known_elr, p->last_known_elr_count, node))));
 }
@@ -139,10 +34,11 @@ static void plan(const struct image *i, const struct partition_image *p, const i
     for (int16_t t = 0; t < count; t++) {
         const struct uuid *known = replica_directory(p, target[t]);
         bool comes = known == NULL || contains(p->adding, p->adding_count, target[t]);
-        struct uuid home =
-            known == NULL || (comes && !keeps_holders(i)) ? replica_home(i, target[t]) : *known;
+        struct uuid home = known == NULL || (comes && !reassign_keeps_holders(i))
+                               ? replica_home(i, target[t])
+                               : *known;
 
-        add_replica(a, target[t], &home);
+        assignment_add_replica(a, target[t], &home);
         if (comes)
             a->adding[a->adding_count++] = target[t];
     }
@@ -159,7 +55,7 @@ static void plan(const struct image *i, const struct partition_image *p, const i
     sort_ids(a->adding, (size_t)a->adding_count);
     sort_ids(a->removing, (size_t)a->removing_count);
     for (int16_t r = 0; r < a->removing_count; r++)
-        add_replica(a, a->removing[r], replica_directory(p, a->removing[r]));
+        assignment_add_replica(a, a->removing[r], replica_directory(p, a->removing[r]));
 }
 
 /* Whether all who have what was acknowledged are among those who are dropped; or, while somebody
@@ -169,7 +65,7 @@ static bool would_be_unclean(const struct fsm_step *s, const struct partition_im
 {
     if (p->isr_count + p->elr_count == 0) {
         /* Any of the last known members may turn out to have the longest log. */
-        for (int16_t m = 0; keeps_holders(s->after) && m < p->last_known_elr_count; m++) {
+        for (int16_t m = 0; reassign_keeps_holders(s->after) && m < p->last_known_elr_count; m++) {
             if (!contains(to->replicas, to->replica_count, p->last_known_elr[m]))
                 return true;
         }
@@ -254,7 +150,7 @@ static void alter_reassignment(struct fsm_step *s, const MetaAlterReassignments_
         return;
     }
     if (in->cancel)
-        replicas_without(p, p->adding, p->adding_count, &to);
+        assignment_without(p, p->adding, p->adding_count, &to);
     else if (check_target(s, p, in, keep_factor, item))
         plan(s->after, p, in->replicas, (int16_t)in->n_replicas, &to);
     else

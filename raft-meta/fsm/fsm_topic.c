@@ -45,18 +45,6 @@ bool topic_name_is_bad(struct str name, struct errmsg *why)
 
 /* ---- assignments ---- */
 
-static int by_id(const void *a, const void *b)
-{
-    const int32_t *x = a, *y = b;
-
-    return (*x > *y) - (*x < *y);
-}
-
-void sort_ids(int32_t *ids, size_t count)
-{
-    qsort(ids, count, sizeof *ids, by_id);
-}
-
 bool assignment_is_bad(const struct fsm_step *s, const int32_t *replicas, size_t count,
                        int32_t factor, struct errmsg *why)
 {

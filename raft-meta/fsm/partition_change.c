@@ -1,0 +1,524 @@
+/* raft-meta/fsm/partition_change.c -- the rules for a partition's ISR, ELR, leader (KIP-966) and
+ * replicas, which all commands apply.
+ *
+ * ISR: replicas that hold everything the leader acknowledges. ELR: replicas that left the ISR while
+ * it was below the effective min ISR; since the high watermark stands still then, they hold all
+ * that was ever acknowledged, and may lead when the ISR is empty.
+ *
+ * Last known members (H3): who had to leave ISR or ELR because records may be missing, and the
+ * leader whom nobody followed. When nobody else is left they tell how far their logs go, and the
+ * controller lets one of them lead: the only exit that may lose records. A single replica leads
+ * again by itself.
+ */
+#include "raft-meta/fsm/fsm_internal.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "protocol/base/mutant.h"
+
+/* A partition's state taken apart; `pub` points into the arrays once it is put together. */
+struct partition_edit {
+    int32_t isr[REPLICAS_MAX], elr[REPLICAS_MAX], last_known[REPLICAS_MAX];
+    struct last_known_end ends[REPLICAS_MAX]; /* of last_known */
+    int16_t isr_count, elr_count, last_known_count;
+    struct assignment lists[2];
+};
+
+static int by_id(const void *a, const void *b)
+{
+    const int32_t *x = a, *y = b;
+
+    return (*x > *y) - (*x < *y);
+}
+
+void sort_ids(int32_t *ids, size_t count)
+{
+    qsort(ids, count, sizeof *ids, by_id);
+}
+
+static bool same(const int32_t *a, int16_t a_count, const int32_t *b, int16_t b_count)
+{
+    return a_count == b_count && (a_count == 0 || memcmp(a, b, (size_t)a_count * sizeof *a) == 0);
+}
+
+int16_t effective_min_isr(const struct image *i, struct str topic, int32_t replication_factor)
+{
+    struct str text;
+    int32_t value;
+
+    if (!(image_config_get(i, CONFIG_TOPIC, topic, STR_LIT(MIN_INSYNC_REPLICAS), &text) &&
+          parse_int32(text, &value)) &&
+        !(image_config_get(i, CONFIG_BROKER, STR_EMPTY, STR_LIT(MIN_INSYNC_REPLICAS), &text) &&
+          parse_int32(text, &value)))
+        value = 1;
+    return (int16_t)MAX(1, MIN(value, replication_factor));
+}
+
+bool topic_is_durable(const struct image *i, struct str topic)
+{
+    struct str text;
+    int64_t value;
+
+    return image_config_get(i, CONFIG_TOPIC, topic, STR_LIT("flush.messages"), &text) &&
+           parse_int64(text, &value) && value == 1;
+}
+
+bool unclean_allowed(const struct image *i, struct str topic, bool by_default)
+{
+    const struct str key = STR_LIT("unclean.leader.election.enable");
+    struct str text;
+
+    if (!image_config_get(i, CONFIG_TOPIC, topic, key, &text) &&
+        !image_config_get(i, CONFIG_BROKER, STR_EMPTY, key, &text))
+        return by_default;
+    return str_eq_lit(text, "true");
+}
+
+bool broker_is_active(const struct image *i, int32_t node)
+{
+    const struct broker_image *b = image_broker(i, node);
+
+    return b != NULL && !b->controller_only && !b->fenced && !b->in_controlled_shutdown;
+}
+
+bool replica_is_live(const struct image *i, const struct partition_image *p, int32_t node)
+{
+    const struct uuid *directory = replica_directory(p, node);
+
+    return broker_is_active(i, node) && !contains(p->offline, p->offline_count, node) &&
+           directory != NULL &&
+           (uuid_is_zero(directory) || broker_has_directory(image_broker(i, node), directory));
+}
+
+const struct last_known_end *last_known_told(const struct image *i, const struct partition_image *p,
+                                             int16_t k)
+{
+    const struct broker_image *b = image_broker(i, p->last_known_elr[k]);
+
+    return replica_is_live(i, p, p->last_known_elr[k]) &&
+                   p->last_known_ends[k].broker_epoch == b->epoch
+               ? &p->last_known_ends[k]
+               : NULL;
+}
+
+int32_t last_known_longest(const struct image *i, const struct partition_image *p)
+{
+    const struct last_known_end *best = NULL;
+    int32_t longest = -1;
+
+    for (int16_t k = (int16_t)(p->last_known_elr_count - 1); k >= 0; k--) {
+        const struct last_known_end *e = last_known_told(i, p, k);
+
+        if (e == NULL || (best != NULL && (e->last_epoch < best->last_epoch ||
+                                           (e->last_epoch == best->last_epoch &&
+                                            e->end_offset <= best->end_offset))))
+            continue;
+        best = e;
+        longest = p->last_known_elr[k];
+    }
+    return longest;
+}
+
+void partition_store(struct fsm_step *s, const struct uuid *id, int32_t partition,
+                     struct partition_image *p)
+{
+    p->partition_epoch++;
+    image_put_partition(s->after, id, partition, p);
+    step_topic_changed(s, id);
+}
+
+/* The ISR after the change, before any election. */
+static void target_isr(const struct partition_image *p, const struct replica_change *c,
+                       struct partition_edit *e)
+{
+    const int32_t *isr = c->isr != NULL ? c->isr : p->isr;
+    int16_t isr_count = c->isr != NULL ? c->isr_count : p->isr_count;
+
+    e->isr_count = e->elr_count = 0;
+    for (int16_t i = 0; i < isr_count; i++) {
+        if (isr[i] != c->remove && isr[i] != c->lost)
+            e->isr[e->isr_count++] = isr[i];
+    }
+}
+
+/* `p`: with its replicas after the change, and its ISR and ELR before. */
+static void target_elr(const struct partition_image *p, const struct replica_change *c,
+                       struct partition_edit *e)
+{
+    if (e->isr_count >= p->effective_min_isr)
+        return;
+    /* In the order of the assignment, so that the shape has one reason only. */
+    for (int16_t r = 0; r < p->replica_count; r++) {
+        int32_t id = p->replicas[r];
+
+        if (id != c->lost && !contains(e->isr, e->isr_count, id) &&
+            (contains(p->isr, p->isr_count, id) || contains(p->elr, p->elr_count, id)))
+            e->elr[e->elr_count++] = id;
+    }
+}
+
+static bool is_eligible(const struct image *i, const struct partition_image *p,
+                        const struct partition_edit *e, int32_t node)
+{
+    bool member = e->isr_count > 0 ? contains(e->isr, e->isr_count, node)
+                                   : contains(e->elr, e->elr_count, node);
+
+    return member && replica_is_live(i, p, node);
+}
+
+/* Where any live replica may lead: who is known to have lost least, else the first. -1: none lives.
+ */
+static int32_t elect_any(const struct image *i, const struct partition_image *p)
+{
+    int32_t newcomer = -1; /* has the least, perhaps nothing */
+    int32_t longest =
+        image_feature(i, "fluxmq.version") >= LONGEST_LOG_LEVEL ? last_known_longest(i, p) : -1;
+
+    if (longest >= 0)
+        return longest;
+    for (int16_t r = 0; r < p->replica_count; r++) {
+        if (!replica_is_live(i, p, p->replicas[r]))
+            continue;
+        if (!contains(p->adding, p->adding_count, p->replicas[r]))
+            return p->replicas[r];
+        newcomer = newcomer < 0 ? p->replicas[r] : newcomer;
+    }
+    return newcomer;
+}
+
+/* Who leads after the change; *unclean: from outside ISR and ELR. */
+static int32_t elect(const struct image *i, const struct topic_image *t,
+                     const struct partition_image *p, const struct partition_edit *e,
+                     const struct replica_change *c, bool *unclean)
+{
+    *unclean = false;
+    if (c->leader >= 0 && is_eligible(i, p, e, c->leader))
+        return c->leader;
+    if (c->prefer_first && is_eligible(i, p, e, p->replicas[0]))
+        return p->replicas[0];
+    if (p->leader >= 0 && is_eligible(i, p, e, p->leader))
+        return p->leader;
+    for (int16_t r = 0; r < p->replica_count; r++) {
+        if (is_eligible(i, p, e, p->replicas[r]))
+            return p->replicas[r];
+    }
+
+    *unclean = true;
+    if (c->last_known >= 0 && e->isr_count == 0 && e->elr_count == 0 &&
+        contains(e->last_known, e->last_known_count, c->last_known) &&
+        replica_is_live(i, p, c->last_known))
+        return c->last_known;
+    /* A single replica has nobody to wait for: at once (H3). */
+    if (e->isr_count == 0 && e->elr_count == 0 && p->replica_count == 1 &&
+        replica_is_live(i, p, p->replicas[0]))
+        return p->replicas[0];
+    if (c->allow_unclean || unclean_allowed(i, t->name, false) || MUTANT(23)) {
+        int32_t any = elect_any(i, p);
+
+        if (any >= 0)
+            return any;
+    }
+    *unclean = false;
+    return -1;
+}
+
+/* The latest stands last. */
+static void add_last_known(struct partition_edit *e, int32_t node)
+{
+    int16_t kept = 0;
+
+    for (int16_t i = 0; i < e->last_known_count; i++) {
+        if (e->last_known[i] == node)
+            continue;
+        e->last_known[kept] = e->last_known[i];
+        e->ends[kept++] = e->ends[i];
+    }
+    e->last_known[kept] = node;
+    e->ends[kept] = (struct last_known_end){.broker_epoch = -1};
+    e->last_known_count = (int16_t)(kept + 1);
+}
+
+static void target_last_known(const struct partition_image *p, const struct replica_change *c,
+                              struct partition_edit *e)
+{
+    e->last_known_count = p->last_known_elr_count;
+    for (int16_t i = 0; i < p->last_known_elr_count; i++) {
+        e->last_known[i] = p->last_known_elr[i];
+        e->ends[i] = p->last_known_ends[i];
+    }
+    if (c->lost >= 0 &&
+        (contains(p->isr, p->isr_count, c->lost) || contains(p->elr, p->elr_count, c->lost)))
+        add_last_known(e, c->lost);
+}
+
+/* Once a leader that lives has enough others, nobody need be remembered; a single replica never has
+ * others. While the nodes of a cluster come back one by one, leaders may be named that are not
+ * there any more: they end nothing. */
+static void settle_last_known(const struct partition_image *p, const struct replica_change *c,
+                              int32_t leader, bool unclean, struct partition_edit *e)
+{
+    if (unclean || (c->by_leader && e->isr_count >= p->effective_min_isr) ||
+        (leader >= 0 && p->replica_count == 1))
+        e->last_known_count = 0;
+    else if (leader < 0 && e->isr_count == 0 && p->leader >= 0 &&
+             !contains(e->last_known, e->last_known_count, p->leader))
+        add_last_known(e, p->leader);
+}
+
+/* When all that counted have lost records, a replica that had left before may have more than they:
+ * one that stopped cleanly, say. They stand first and are heard, not waited for (ENDS_NOT_AWAITED).
+ */
+static void add_others(const struct partition_image *after, struct partition_edit *e)
+{
+    int32_t others[REPLICAS_MAX];
+    int16_t count = 0;
+
+    for (int16_t r = 0; r < after->replica_count; r++) {
+        if (!contains(e->last_known, e->last_known_count, after->replicas[r]))
+            others[count++] = after->replicas[r];
+    }
+    memmove(e->last_known + count, e->last_known,
+            (size_t)e->last_known_count * sizeof *e->last_known);
+    memmove(e->ends + count, e->ends, (size_t)e->last_known_count * sizeof *e->ends);
+    for (int16_t k = 0; k < count; k++) {
+        e->last_known[k] = others[k];
+        e->ends[k] = (struct last_known_end){.broker_epoch = ENDS_NOT_AWAITED};
+    }
+    e->last_known_count = (int16_t)(e->last_known_count + count);
+}
+
+/* Who replicates it no more is not waited for. */
+static void forget_dropped(const struct partition_image *after, struct partition_edit *e)
+{
+    int16_t kept = 0;
+
+    for (int16_t i = 0; i < e->last_known_count; i++) {
+        if (!contains(after->replicas, after->replica_count, e->last_known[i]))
+            continue;
+        e->last_known[kept] = e->last_known[i];
+        e->ends[kept++] = e->ends[i];
+    }
+    e->last_known_count = kept;
+}
+
+static bool same_replicas(const struct partition_image *a, const struct partition_image *b)
+{
+    return same(a->replicas, a->replica_count, b->replicas, b->replica_count) &&
+           same(a->adding, a->adding_count, b->adding, b->adding_count) &&
+           same(a->removing, a->removing_count, b->removing, b->removing_count);
+}
+
+/* Who is dropped may come back with an empty log: then the leader must not count what it had
+ * fetched before. A new leader epoch sees to that, as in Kafka [R4]. */
+static bool drops_replica(const struct partition_image *before, const struct partition_image *after)
+{
+    for (int16_t r = 0; r < before->replica_count; r++) {
+        if (!contains(after->replicas, after->replica_count, before->replicas[r]))
+            return true;
+    }
+    return false;
+}
+
+/* [H6] Whether the leader may acknowledge, under the new min ISR of `n`, what a member of the ELR
+ * has not got. Else those still have all, and may soon be the only ones (P1). */
+static bool new_min_isr_ends_elr(const struct image *i, const struct partition_image *n,
+                                 int16_t isr_count)
+{
+    return n->leader >= 0 && !MUTANT(29) &&
+           (isr_count >= n->effective_min_isr ||
+            image_feature(i, "fluxmq.version") < ELR_STAYS_LEVEL);
+}
+
+bool partition_apply(struct fsm_step *s, const struct topic_image *t, int32_t partition,
+                     const struct replica_change *c)
+{
+    const struct partition_image *p = topic_partition(t, partition);
+    struct partition_edit e;
+    struct partition_image n = *p;
+    bool unclean;
+
+    target_isr(p, c, &e);
+    if (c->to != NULL || p->adding_count + p->removing_count > 0)
+        partition_reassign(s->after, t->name, c->to, e.lists, &n, e.isr, &e.isr_count);
+    target_elr(&n, c, &e);
+    target_last_known(p, c, &e);
+    n.leader = elect(s->after, t, &n, &e, c, &unclean);
+    if (n.leader >= 0 && (unclean || e.isr_count == 0)) {
+        int16_t kept = 0;
+
+        for (int16_t i = 0; i < e.elr_count; i++) {
+            if (!unclean && e.elr[i] != n.leader)
+                e.elr[kept++] = e.elr[i];
+        }
+        /* A single member may already be enough for the min ISR: then ELR ends here. */
+        e.elr_count = n.effective_min_isr <= 1 ? 0 : kept;
+        e.isr[0] = n.leader;
+        e.isr_count = 1;
+    }
+    if (unclean) {
+        image_set_unclean_elections(s->after, image_unclean_elections(s->after) + 1);
+        /* With one replica there is nothing to settle with others. */
+        n.leader_recovery = n.replica_count > 1 ? LEADER_RECOVERING : LEADER_RECOVERED;
+        n.durable = false; /* nobody vouches for what the new leader has */
+    } else if (c->recovery >= 0) {
+        n.leader_recovery = (uint8_t)c->recovery;
+    }
+    if (n.effective_min_isr != p->effective_min_isr &&
+        new_min_isr_ends_elr(s->after, &n, e.isr_count))
+        e.elr_count = 0;
+    if (c->durable >= 0)
+        n.durable = c->durable != 0 && e.elr_count == 0;
+    settle_last_known(p, c, n.leader, unclean, &e);
+    forget_dropped(&n, &e);
+    if (n.leader < 0 && e.isr_count == 0 && e.elr_count == 0 && e.last_known_count > 0)
+        add_others(&n, &e);
+    n.isr = e.isr;
+    n.isr_count = e.isr_count;
+    n.elr = e.elr;
+    n.elr_count = e.elr_count;
+    n.last_known_elr = e.last_known;
+    n.last_known_ends = e.ends;
+    n.last_known_elr_count = e.last_known_count;
+    if (n.leader == p->leader && !unclean && n.leader_recovery == p->leader_recovery &&
+        n.durable == p->durable && same_replicas(&n, p) &&
+        same(n.isr, n.isr_count, p->isr, p->isr_count) &&
+        same(n.elr, n.elr_count, p->elr, p->elr_count) &&
+        same(n.last_known_elr, n.last_known_elr_count, p->last_known_elr, p->last_known_elr_count))
+        return false;
+    if (n.leader != p->leader || unclean || drops_replica(p, &n))
+        n.leader_epoch++;
+    /* Also of a single replica: one that held more may come back to it. */
+    if (unclean && (n.leader_recovery == LEADER_RECOVERING ||
+                    image_feature(s->after, "fluxmq.version") >= LOST_LOG_LEVEL))
+        n.recovering_epoch = n.leader_epoch;
+    partition_store(s, &t->id, partition, &n);
+    return true;
+}
+
+void topic_recompute_min_isr(struct fsm_step *s, struct str topic)
+{
+    const struct topic_image *t = image_topic(s->after, topic);
+    struct uuid id;
+    int32_t count;
+
+    if (t == NULL)
+        return;
+    id = t->id;
+    count = t->partition_count;
+    for (int32_t i = 0; i < count; i++) {
+        const struct partition_image *p = topic_partition(image_topic_by_id(s->after, &id), i);
+        int16_t effective = effective_min_isr(s->after, topic, partition_factor(p));
+        struct partition_image n = *p;
+
+        if (effective == p->effective_min_isr)
+            continue;
+        n.effective_min_isr = effective;
+        if (new_min_isr_ends_elr(s->after, &n, n.isr_count))
+            n.elr_count = 0;
+        partition_store(s, &id, i, &n);
+        /* Before level 5 a reassignment may have waited for more members than are asked for now. */
+        if (n.adding_count + n.removing_count > 0)
+            (void)partition_apply(s, image_topic_by_id(s->after, &id), i, &REPLICA_CHANGE_NONE);
+    }
+}
+
+/* ---- replicas on the move; see fsm_reassign.c ---- */
+
+bool reassign_keeps_holders(const struct image *i)
+{
+    return image_feature(i, "fluxmq.version") >= HOLDERS_LEVEL;
+}
+
+struct uuid replica_home(const struct image *i, int32_t node)
+{
+    const struct broker_image *b = image_broker(i, node);
+
+    return b != NULL && b->directory_count == 1 ? b->directories[0] : (struct uuid){0};
+}
+
+int32_t partition_factor(const struct partition_image *p)
+{
+    return p->replica_count - MAX(p->adding_count, p->removing_count);
+}
+
+void assignment_add_replica(struct assignment *a, int32_t node, const struct uuid *directory)
+{
+    a->replicas[a->replica_count] = node;
+    a->directories[a->replica_count++] = *directory;
+}
+
+static int16_t keep_members(int32_t *list, int16_t count, const struct assignment *a)
+{
+    int16_t kept = 0;
+
+    for (int16_t i = 0; i < count; i++) {
+        if (contains(a->replicas, a->replica_count, list[i]))
+            list[kept++] = list[i];
+    }
+    return kept;
+}
+
+void assignment_without(const struct partition_image *p, const int32_t *less, int16_t less_count,
+                        struct assignment *a)
+{
+    a->replica_count = a->adding_count = a->removing_count = 0;
+    for (int16_t r = 0; r < p->replica_count; r++) {
+        if (!contains(less, less_count, p->replicas[r]))
+            assignment_add_replica(a, p->replicas[r], &p->directories[r]);
+    }
+}
+
+/* Puts `a` into `p`, whose lists then lie in it. */
+static void use(struct partition_image *p, struct assignment *a)
+{
+    if (p->offline_count > 0)
+        memcpy(a->offline, p->offline, (size_t)p->offline_count * sizeof *a->offline);
+    p->offline_count = keep_members(a->offline, p->offline_count, a);
+    p->offline = a->offline;
+    p->replicas = a->replicas;
+    p->replica_count = a->replica_count;
+    p->directories = a->directories;
+    p->adding = a->adding;
+    p->adding_count = a->adding_count;
+    p->removing = a->removing;
+    p->removing_count = a->removing_count;
+}
+
+/* Whether those who go may go: as in Kafka, once all that stay are in sync. */
+static bool is_over(const struct image *i, struct str topic, const struct partition_image *p,
+                    const int32_t *isr, int16_t isr_count)
+{
+    int32_t in_sync = 0, stay = partition_replication_factor(p);
+
+    for (int16_t m = 0; m < isr_count; m++)
+        in_sync += !contains(p->removing, p->removing_count, isr[m]);
+    if (in_sync >= stay)
+        return true;
+    if (reassign_keeps_holders(i))
+        return false;
+    for (int16_t m = 0; m < p->adding_count; m++) {
+        if (!contains(isr, isr_count, p->adding[m]))
+            return false;
+    }
+    if (p->adding_count < p->removing_count && in_sync < stay)
+        return false;
+    return in_sync >= effective_min_isr(i, topic, stay);
+}
+
+void partition_reassign(const struct image *i, struct str topic, const struct assignment *to,
+                        struct assignment lists[2], struct partition_image *p, int32_t *isr,
+                        int16_t *isr_count)
+{
+    if (to != NULL) {
+        lists[0] = *to;
+        use(p, &lists[0]);
+        *isr_count = keep_members(isr, *isr_count, &lists[0]);
+    }
+    if (p->adding_count + p->removing_count > 0 && is_over(i, topic, p, isr, *isr_count)) {
+        assignment_without(p, p->removing, p->removing_count, &lists[1]);
+        use(p, &lists[1]);
+        *isr_count = keep_members(isr, *isr_count, &lists[1]);
+    }
+    p->effective_min_isr = effective_min_isr(i, topic, partition_factor(p));
+}
