@@ -1,6 +1,8 @@
 /* raft-meta/quorum/raft_node_internal.h -- what the parts of raft_node share. Not for others.
  *
- *     raft_node.c       the life of the node: files, libraft, the state machine, snapshots, closing
+ *     raft_node.c       creates the node, runs its loop and closes it
+ *     raft_start.c      checks a voter's files and identity; starts and stops libraft
+ *     raft_apply.c      applies entries; takes and installs snapshots
  *     raft_proposals.c  the way of commands and barriers: lists, lanes, the leader, the entry
  *     raft_quorum.c     the other voters: forming [H1], whose message is heard (G4), evidence
  *                       [H15], the view
@@ -30,6 +32,7 @@
 #include "raft-meta/fsm/snapshot.h"
 
 #define PATH_BYTES_MAX 4096
+#define SNAPSHOT_NEVER (UINT32_MAX / 4)
 #define SWEEP_NS       50000000u
 
 enum state {
@@ -183,14 +186,6 @@ struct raft_node {
 
 void node_post_pump(struct raft_node *n);
 void node_fail(struct raft_node *n, enum err e, const char *why);
-/* For what a voter's life begins or ends with. Not while the ballast is being written, which is
- * given up for it should the disk fill up meanwhile. */
-bool node_has_room(struct raft_node *n);
-/* Starts libraft as the voter of that raft id; with `members` it begins the log. What goes wrong
- * is final. */
-void node_begin(struct raft_node *n, raft_id id, const struct raft_configuration *members);
-/* Stops libraft and gives up its files; the node goes on as an observer. */
-void node_end_raft(struct raft_node *n);
 bool node_is_member(const struct raft_node *n, int32_t node_id);
 /* It is the only voter that it knows of: nobody else can have committed anything. */
 bool node_is_alone(const struct raft_node *n);
@@ -200,14 +195,42 @@ bool node_leads(const struct raft_node *n);
 bool node_observes(const struct raft_node *n);
 /* Everything up to this index is in the image, by whatever way it came. */
 uint64_t node_applied(const struct raft_node *n);
+/* Voters of the configuration in force, or as configured. */
+int node_voter_count(const struct raft_node *n);
+uint64_t node_now_ns(const struct raft_node *n);
+bool node_only_self_is_configured(const struct raft_node *n);
+/* Called at the end of each event of libraft. */
+void node_on_guard_event(void *ctx);
+
+/* ---- raft_start.c ---- */
+
+/* What is on the disk decides whether this voter begins, goes on, or must not start. */
+enum err start_look_at_files(struct raft_node *n, bool *fresh, struct errmsg *why);
+enum err start_check_voters(const struct raft_node *n, struct errmsg *why);
+void start_open_space(struct raft_node *n);
+/* Whether an empty node may belong to a cluster that exists already, or needs others to form one.
+ */
+bool start_must_listen_first(const struct raft_node *n);
+/* An empty voter among several waits for the others; every other one starts now. */
+enum err start_begin_now(struct raft_node *n, bool fresh, struct errmsg *why);
+/* For what a voter's life begins or ends with. Not while the ballast is being written, which is
+ * given up for it should the disk fill up meanwhile. */
+bool node_has_room(struct raft_node *n);
+/* Starts libraft as the voter of that raft id; with `members` it begins the log. What goes wrong
+ * is final. */
+void node_begin(struct raft_node *n, raft_id id, const struct raft_configuration *members);
+/* Stops libraft and gives up its files; the node goes on as an observer. */
+void node_end_raft(struct raft_node *n);
+
+/* ---- raft_apply.c ---- */
+
+/* The state machine as libraft sees it. */
+struct raft_fsm node_fsm(struct raft_node *n);
 /* Applies an entry; what the image has already is skipped. After an error the node has failed, or
  * raft_node_new() will say why. */
 enum err node_apply(struct raft_node *n, uint64_t index, const void *bytes, size_t size);
 /* The image is replaced by a newer one; takes the reference. Errors as node_apply()'s. */
 enum err node_install(struct raft_node *n, struct image *i);
-/* Voters of the configuration in force, or as configured. */
-int node_voter_count(const struct raft_node *n);
-uint64_t node_now_ns(const struct raft_node *n);
 
 /* ---- raft_proposals.c ---- */
 
