@@ -1,62 +1,23 @@
-/* raft-meta/libraft/raft_files.c -- see raft_files.h. */
-#include "raft-meta/libraft/raft_files.h"
+/* raft-meta/libraft/raft_files.c -- checks libraft's files before it loads them; see raft_files.h.
+ */
+#include "raft-meta/libraft/raft_files_internal.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/records/crc32c.h"
 #include "raft-meta/fsm/snapshot.h"
 
-#define DISK_FORMAT       1
-#define METADATA_SIZE     32
 #define BATCH_COUNT_MAX   262144 /* as libraft */
-#define SEGMENT_BYTES_MAX (256u << 20)
-#define SECTOR_BYTES      512u /* what a disk writes whole or not at all */
+#define SECTOR_BYTES      512u   /* what a disk writes whole or not at all */
 #define SNAPSHOT_META_MAX (1u << 21)
-#define PATH_BYTES_MAX    4096
-#define ASIDE_BYTES_MAX   (PATH_BYTES_MAX + 16)
-#define NAME_BYTES_MAX    128
 #define FILES_MAX         65536
 #define ZEROS_CHUNK       (64u << 10)
 #define FORMING_NAME      "forming"
 #define END_MARK          "closed-"
 #define BEFORE_CUT        "a crash came before the log was cut"
 #define ENTRY_CHANGE      3 /* libraft's: its data is a configuration */
-
-struct segment {
-    char name[NAME_BYTES_MAX];
-    bool is_open;
-    uint64_t first, last; /* closed */
-    uint64_t counter;     /* open */
-};
-
-struct snapshot_name {
-    char name[NAME_BYTES_MAX]; /* without .meta */
-    uint64_t term, index, time;
-    bool has_meta, has_data;
-};
-
-struct checker {
-    const struct raft_files_options *o;
-    struct raft_files_report *report;
-    struct segment *segments;
-    int segment_count;
-    int last_with_data; /* index of the last open segment that is not all zeros; -1: none */
-    struct snapshot_name *snapshots;
-    int snapshot_count;
-    bool metadata[2];
-    uint64_t next_index, last_term;
-    uint64_t marked_end;             /* of the closed segments; 0: there is no mark */
-    uint64_t cut;                    /* the log was being cut from there on; 0: it was not */
-    struct segment *corrupt_segment; /* the first one, for the repair */
-    uint64_t corrupt_offset, corrupt_kept_last;
-    bool corrupt_metadata, corrupt_snapshot;
-    uint64_t configuration_index;                   /* of the newest that was read */
-    bool configuration_read, configuration_is_ours; /* ... which has o->voter alone */
-};
 
 /* ---- small readers ---- */
 
@@ -127,15 +88,15 @@ static bool all_zero(const uint8_t *p, size_t size)
     return size == 0 || (p[0] == 0 && memcmp(p, p + 1, size - 1) == 0);
 }
 
-static void path_of(const struct checker *c, const char *name, char out[PATH_BYTES_MAX])
+void checker_path(const struct checker *c, const char *name, char out[PATH_BYTES_MAX])
 {
     (void)snprintf(out, PATH_BYTES_MAX, "%s/%s", c->o->dir, name);
 }
 
 /* ---- findings ---- */
 
-static void find(struct checker *c, enum raft_finding_kind kind, const char *file, uint64_t offset,
-                 const char *what)
+void checker_add_finding(struct checker *c, enum raft_finding_kind kind, const char *file,
+                         uint64_t offset, const char *what)
 {
     struct raft_finding f = {.kind = kind, .offset = offset};
 
@@ -268,7 +229,7 @@ static int by_order(const void *a, const void *b)
                                 : (x->last > y->last) - (x->last < y->last);
 }
 
-static bool snapshot_is_newer(const struct snapshot_name *a, const struct snapshot_name *b)
+bool snapshot_name_is_newer(const struct snapshot_name *a, const struct snapshot_name *b)
 {
     if (a->term != b->term)
         return a->term > b->term;
@@ -283,7 +244,7 @@ static enum err write_again(const struct checker *c, const char *name, const uin
 {
     char path[PATH_BYTES_MAX];
 
-    path_of(c, name, path);
+    checker_path(c, name, path);
     return file_replace(c->o->env, path, p, size, why);
 }
 
@@ -344,10 +305,10 @@ static enum err check_metadata(struct checker *c, struct errmsg *why)
         name[8] = (char)('1' + i);
         if (!c->metadata[i])
             continue;
-        path_of(c, name, path);
+        checker_path(c, name, path);
         e = file_slurp(c->o->env, path, METADATA_SIZE + 1, &p, &size, why);
         if (e == ERR_TOO_LARGE) {
-            find(c, RAFT_CORRUPT_FILE, name, METADATA_SIZE, "the file is too long");
+            checker_add_finding(c, RAFT_CORRUPT_FILE, name, METADATA_SIZE, "the file is too long");
             c->corrupt_metadata = true;
             continue;
         }
@@ -357,12 +318,13 @@ static enum err check_metadata(struct checker *c, struct errmsg *why)
          * of the one before. The versions take turns: the first of metadata2 is version 2. */
         if (size < METADATA_SIZE ||
             (size == METADATA_SIZE && all_zero(p, size) && (i == 0 ? !c->metadata[1] : best < 2))) {
-            find(c, RAFT_TORN, name, size, "cut while it was written");
+            checker_add_finding(c, RAFT_TORN, name, size, "cut while it was written");
             if (c->o->cut_torn)
                 e = disk_unlink(c->o->env, path, why);
         } else if (size > METADATA_SIZE || load_le64(p) != DISK_FORMAT || load_le64(p + 8) == 0) {
-            find(c, RAFT_CORRUPT_FILE, name, size > METADATA_SIZE ? METADATA_SIZE : 0,
-                 "not a metadata file of format 1");
+            checker_add_finding(c, RAFT_CORRUPT_FILE, name,
+                                size > METADATA_SIZE ? METADATA_SIZE : 0,
+                                "not a metadata file of format 1");
             c->corrupt_metadata = true;
         } else {
             if (load_le64(p + 8) > best) {
@@ -377,7 +339,7 @@ static enum err check_metadata(struct checker *c, struct errmsg *why)
             return e;
     }
     if (best == 0 && !c->corrupt_metadata && (c->segment_count > 0 || c->snapshot_count > 0)) {
-        find(c, RAFT_CORRUPT_FILE, "metadata1", 0, "term and vote are missing");
+        checker_add_finding(c, RAFT_CORRUPT_FILE, "metadata1", 0, "term and vote are missing");
         c->corrupt_metadata = true;
     }
     return ERR_NONE;
@@ -414,7 +376,7 @@ static enum err check_snapshot(struct checker *c, const struct snapshot_name *s,
 
     *sound = false;
     (void)snprintf(meta, sizeof meta, "%s.meta", s->name);
-    path_of(c, meta, path);
+    checker_path(c, meta, path);
     e = file_slurp(c->o->env, path, SNAPSHOT_META_MAX, &p, &size, why);
     if (e != ERR_NONE && e != ERR_TOO_LARGE)
         return e;
@@ -424,14 +386,14 @@ static enum err check_snapshot(struct checker *c, const struct snapshot_name *s,
     if (whole)
         take_configuration(c, load_le64(p + 16), p + 32, (size_t)load_le64(p + 24));
     if (!whole)
-        find(c, kind, meta, 0, "it does not match its checksum");
+        checker_add_finding(c, kind, meta, 0, "it does not match its checksum");
     if (e == ERR_NONE)
         free(p);
 
-    path_of(c, s->name, path);
+    checker_path(c, s->name, path);
     e = file_slurp(c->o->env, path, SNAPSHOT_BYTES_MAX, &p, &size, why);
     if (e == ERR_TOO_LARGE) {
-        find(c, kind, s->name, SNAPSHOT_BYTES_MAX, "it is too large");
+        checker_add_finding(c, kind, s->name, SNAPSHOT_BYTES_MAX, "it is too large");
         return ERR_NONE;
     }
     if (e != ERR_NONE)
@@ -443,7 +405,7 @@ static enum err check_snapshot(struct checker *c, const struct snapshot_name *s,
         return ERR_CONFIG;
     }
     if (e != ERR_NONE) {
-        find(c, kind, s->name, 0, problem.text);
+        checker_add_finding(c, kind, s->name, 0, problem.text);
         return ERR_NONE;
     }
     image_unref(image);
@@ -461,8 +423,8 @@ static struct snapshot_name *newest_snapshot(struct checker *c, const struct sna
 
         /* A lone half is a snapshot that was never finished; libraft ignores and removes it. */
         if (s->has_meta && s->has_data && s != than &&
-            (than == NULL || snapshot_is_newer(than, s)) &&
-            (newest == NULL || snapshot_is_newer(s, newest)))
+            (than == NULL || snapshot_name_is_newer(than, s)) &&
+            (newest == NULL || snapshot_name_is_newer(s, newest)))
             newest = s;
     }
     return newest;
@@ -491,9 +453,9 @@ static enum err remove_snapshot(struct checker *c, const struct snapshot_name *s
     enum err e;
 
     (void)snprintf(meta, sizeof meta, "%s.meta", s->name);
-    path_of(c, s->name, path);
+    checker_path(c, s->name, path);
     e = disk_unlink(c->o->env, path, why);
-    path_of(c, meta, path);
+    checker_path(c, meta, path);
     return e == ERR_NONE ? disk_unlink(c->o->env, path, why) : e;
 }
 
@@ -627,7 +589,8 @@ static void note_entries(struct checker *c, const struct segment *s, const uint8
         uint32_t length = load_le32(h + 12);
 
         if (term < c->last_term && c->next_index > c->report->snapshot_index + 1)
-            find(c, RAFT_CORRUPT_FILE, s->name, b->header_at, "a term is less than the one before");
+            checker_add_finding(c, RAFT_CORRUPT_FILE, s->name, b->header_at,
+                                "a term is less than the one before");
         c->last_term = MAX(c->last_term, term);
         if (h[8] == ENTRY_CHANGE)
             take_configuration(c, c->next_index, p + at, length);
@@ -642,7 +605,7 @@ static void note_entries(struct checker *c, const struct segment *s, const uint8
 static void find_corrupt_segment(struct checker *c, struct segment *s, uint64_t offset,
                                  const char *what)
 {
-    find(c, RAFT_CORRUPT_FILE, s->name, offset, what);
+    checker_add_finding(c, RAFT_CORRUPT_FILE, s->name, offset, what);
     if (c->corrupt_segment == NULL) {
         c->corrupt_segment = s;
         c->corrupt_offset = offset;
@@ -650,16 +613,14 @@ static void find_corrupt_segment(struct checker *c, struct segment *s, uint64_t 
     }
 }
 
-/* Ends the segment at `at`. What was torn off must not come back and is synced; preallocated zeros
- * may, they say nothing. */
-static enum err cut_segment(struct checker *c, const struct segment *s, uint64_t at, bool durably,
-                            struct errmsg *why)
+enum err checker_cut_segment(struct checker *c, const struct segment *s, uint64_t at, bool durably,
+                             struct errmsg *why)
 {
     char path[PATH_BYTES_MAX];
     struct file *f;
     enum err e;
 
-    path_of(c, s->name, path);
+    checker_path(c, s->name, path);
     if (at <= 8) { /* no batch at all: libraft wants no such file */
         e = disk_unlink(c->o->env, path, why);
     } else {
@@ -713,7 +674,7 @@ static bool scan_batches(struct checker *c, struct segment *s, const struct crc_
                              "stored behind it");
         return false;
     }
-    find(c, RAFT_TORN, s->name, at, "the last write was cut by a crash");
+    checker_add_finding(c, RAFT_TORN, s->name, at, "the last write was cut by a crash");
     *torn = true;
     return true;
 }
@@ -723,7 +684,7 @@ static enum err slurp_segment(struct checker *c, const struct segment *s, uint8_
 {
     char path[PATH_BYTES_MAX];
 
-    path_of(c, s->name, path);
+    checker_path(c, s->name, path);
     return file_slurp(c->o->env, path, SEGMENT_BYTES_MAX, p, size, why);
 }
 
@@ -737,7 +698,7 @@ static enum err holds_data(struct checker *c, const struct segment *s, bool *out
     size_t n = 1;
     enum err e;
 
-    path_of(c, s->name, path);
+    checker_path(c, s->name, path);
     e = file_open(c->o->env, path, FILE_READ_ONLY, &f, why);
     if (e != ERR_NONE)
         return e;
@@ -780,7 +741,7 @@ static enum err check_segment(struct checker *c, int i, const struct crc_tables 
     *go_on = s->is_open && i > c->last_with_data;
     if (*go_on) { /* zeros only */
         c->report->segment_count++;
-        return c->o->cut_torn ? cut_segment(c, s, 0, false, why) : ERR_NONE;
+        return c->o->cut_torn ? checker_cut_segment(c, s, 0, false, why) : ERR_NONE;
     }
     e = slurp_segment(c, s, &p, &size, why);
     if (e == ERR_TOO_LARGE) {
@@ -797,7 +758,7 @@ static enum err check_segment(struct checker *c, int i, const struct crc_tables 
     }
     /* libraft would read the zeros twice more and then cut them off. */
     if (*go_on && (torn || end < size) && c->o->cut_torn)
-        e = cut_segment(c, s, end, torn, why);
+        e = checker_cut_segment(c, s, end, torn, why);
     if (*go_on && e == ERR_NONE && s->is_open && end > 8 && c->o->rewrite)
         e = write_again(c, s->name, p, end, why);
     free(p);
@@ -835,8 +796,8 @@ static enum err drop_segments(struct checker *c, int from, int count, const char
     enum err e = ERR_NONE;
 
     for (int i = from + count - 1; i >= from && e == ERR_NONE; i--) {
-        find(c, RAFT_TORN, c->segments[i].name, 0, reason);
-        path_of(c, c->segments[i].name, path);
+        checker_add_finding(c, RAFT_TORN, c->segments[i].name, 0, reason);
+        checker_path(c, c->segments[i].name, path);
         if (c->o->cut_torn)
             e = disk_unlink(c->o->env, path, why);
     }
@@ -955,7 +916,8 @@ static void find_missing_end(struct checker *c, int open)
     char name[NAME_BYTES_MAX];
 
     end_mark_name(c->marked_end, name);
-    find(c, RAFT_CORRUPT_FILE, name, 0, "the segment that ends at this index is missing");
+    checker_add_finding(c, RAFT_CORRUPT_FILE, name, 0,
+                        "the segment that ends at this index is missing");
     if (c->corrupt_segment == NULL && open < c->segment_count)
         c->corrupt_segment = &c->segments[open];
 }
@@ -989,7 +951,8 @@ static enum err check_segments(struct checker *c, struct errmsg *why)
     if (lacks_end)
         find_missing_end(c, i);
     if (e == ERR_NONE && c->report->corrupt_count == 0 && c->last_term > c->report->term) {
-        find(c, RAFT_CORRUPT_FILE, "metadata1", 16, "its term is less than that of the log");
+        checker_add_finding(c, RAFT_CORRUPT_FILE, "metadata1", 16,
+                            "its term is less than that of the log");
         c->corrupt_metadata = true;
     }
     return e;
@@ -997,7 +960,7 @@ static enum err check_segments(struct checker *c, struct errmsg *why)
 
 /* ---- the whole ---- */
 
-static enum err run_check(struct checker *c, struct errmsg *why)
+enum err checker_run(struct checker *c, struct errmsg *why)
 {
     enum err e = dir_list(c->o->env, c->o->dir, on_dir_entry, c, why);
 
@@ -1020,7 +983,7 @@ static enum err run_check(struct checker *c, struct errmsg *why)
                                                                           : ERR_NONE;
 }
 
-static void checker_deinit(struct checker *c)
+void checker_deinit(struct checker *c)
 {
     free(c->segments);
     free(c->snapshots);
@@ -1033,7 +996,7 @@ enum err raft_files_check(const struct raft_files_options *o, struct raft_files_
     enum err e;
 
     *report = (struct raft_files_report){.any = false};
-    e = run_check(&c, why);
+    e = checker_run(&c, why);
     checker_deinit(&c);
     return e;
 }
@@ -1045,7 +1008,7 @@ static void end_mark_path(const struct checker *c, uint64_t end, char out[PATH_B
     char name[NAME_BYTES_MAX];
 
     end_mark_name(end, name);
-    path_of(c, name, out);
+    checker_path(c, name, out);
 }
 
 /* The names that it vouches for are on the disk before it. */
@@ -1065,7 +1028,7 @@ static void move_end_mark(const struct checker *c, uint64_t end)
         file_unref(f);
 }
 
-static enum err remove_end_mark(const struct checker *c, struct errmsg *why)
+enum err checker_remove_end_mark(const struct checker *c, struct errmsg *why)
 {
     char path[PATH_BYTES_MAX];
 
@@ -1099,303 +1062,7 @@ enum err raft_files_unmark_end(struct env *env, const char *dir, struct errmsg *
     enum err e = dir_list(env, dir, on_dir_entry, &c, why);
 
     if (e == ERR_NONE)
-        e = remove_end_mark(&c, why);
-    checker_deinit(&c);
-    return e;
-}
-
-/* ---- notes ---- */
-
-#define NOTE_BYTES_MAX (64u << 10)
-#define NOTE_SUM_SIZE  16 /* "crc32c 01234567\n" */
-
-static void note_path(const char *dir, const char *name, char out[PATH_BYTES_MAX])
-{
-    (void)snprintf(out, PATH_BYTES_MAX, "%s.%s", dir, name);
-}
-
-static void note_sum(const char *text, size_t size, char out[NOTE_SUM_SIZE + 1])
-{
-    (void)snprintf(out, NOTE_SUM_SIZE + 1, "crc32c %08x\n", (unsigned)crc32c(0, text, size));
-}
-
-enum err raft_note_write(struct env *env, const char *dir, const char *name, const char *text,
-                         struct errmsg *why)
-{
-    char path[PATH_BYTES_MAX], sum[NOTE_SUM_SIZE + 1];
-    size_t size = strlen(text);
-    char *whole = xmalloc(size + sizeof sum);
-    enum err e;
-
-    note_path(dir, name, path);
-    note_sum(text, size, sum);
-    memcpy(whole, text, size);
-    memcpy(whole + size, sum, sizeof sum);
-    e = file_replace(env, path, whole, size + NOTE_SUM_SIZE, why);
-    free(whole);
-    return e;
-}
-
-enum err raft_note_read(struct env *env, const char *dir, const char *name, char **text,
-                        struct errmsg *why)
-{
-    char path[PATH_BYTES_MAX], sum[NOTE_SUM_SIZE + 1];
-    uint8_t *p = NULL;
-    size_t size = 0;
-    enum err e;
-
-    *text = NULL;
-    note_path(dir, name, path);
-    e = file_slurp(env, path, NOTE_BYTES_MAX, &p, &size, why);
-    if (e != ERR_NONE)
-        return e == ERR_TOO_LARGE ? ERR_CORRUPT : e;
-    if (size >= NOTE_SUM_SIZE) {
-        size -= NOTE_SUM_SIZE;
-        note_sum((const char *)p, size, sum);
-        if (memcmp(p + size, sum, NOTE_SUM_SIZE) == 0) {
-            p[size] = 0;
-            *text = (char *)p;
-            return ERR_NONE;
-        }
-    }
-    errmsg_set(why, "%s: offset 0: does not match its checksum", path);
-    free(p);
-    return ERR_CORRUPT;
-}
-
-enum err raft_note_remove(struct env *env, const char *dir, const char *name, struct errmsg *why)
-{
-    char path[PATH_BYTES_MAX];
-    enum err e;
-
-    note_path(dir, name, path);
-    e = disk_unlink(env, path, why);
-    if (e != ERR_NONE)
-        return e;
-    *strrchr(path, '/') = 0;
-    return dir_sync(env, path, why);
-}
-
-static const char *const note_names[] = {"voters", "cutting", "retired"};
-
-static bool note_is_damaged(const struct raft_files_options *o, const char *name)
-{
-    struct errmsg ignored;
-    char *text;
-    enum err e = raft_note_read(o->env, o->dir, name, &text, &ignored);
-
-    free(text);
-    return e == ERR_CORRUPT;
-}
-
-void raft_notes_check(const struct raft_files_options *o, struct raft_files_report *report)
-{
-    struct checker c = {.o = o, .report = report};
-
-    for (size_t i = 0; i < ARRAY_COUNT(note_names); i++) {
-        char file[64];
-
-        (void)snprintf(file, sizeof file, "../fluxmq-raft.%s", note_names[i]);
-        if (note_is_damaged(o, note_names[i]))
-            find(&c, RAFT_CORRUPT_FILE, file, 0, "does not match its checksum");
-    }
-}
-
-/* ---- repair ---- */
-
-struct repair {
-    struct checker *c;
-    bool act;
-    void (*print)(void *ctx, const char *line);
-};
-
-static void say(struct repair *r, const char *fmt, ...) PRINTF(2, 3);
-static void say(struct repair *r, const char *fmt, ...)
-{
-    char line[2 * ASIDE_BYTES_MAX + 200];
-    va_list ap;
-
-    va_start(ap, fmt);
-    (void)vsnprintf(line, sizeof line, fmt, ap);
-    va_end(ap);
-    r->print(r->c->o->ctx, line);
-}
-
-/* PATH.cut, with a number where an earlier repair has left one. */
-static void name_aside(const struct repair *r, const char *path, char out[ASIDE_BYTES_MAX])
-{
-    struct errmsg ignored;
-    struct file *f;
-
-    (void)snprintf(out, ASIDE_BYTES_MAX, "%s.cut", path);
-    for (int i = 2; file_open(r->c->o->env, out, FILE_READ_ONLY, &f, &ignored) == ERR_NONE; i++) {
-        file_unref(f);
-        (void)snprintf(out, ASIDE_BYTES_MAX, "%s.cut%d", path, i);
-    }
-}
-
-static enum err set_path_aside(struct repair *r, const char *from, struct errmsg *why)
-{
-    char to[ASIDE_BYTES_MAX];
-
-    name_aside(r, from, to);
-    say(r, "set %s aside as %s", from, to);
-    return r->act ? disk_rename(r->c->o->env, from, to, why) : ERR_NONE;
-}
-
-static enum err set_aside(struct repair *r, const char *name, struct errmsg *why)
-{
-    char from[PATH_BYTES_MAX];
-
-    path_of(r->c, name, from);
-    return set_path_aside(r, from, why);
-}
-
-/* Copies the file aside, cuts it behind its last good batch, and names it by what it holds. */
-static enum err cut_corrupt(struct repair *r, struct errmsg *why)
-{
-    struct checker *c = r->c;
-    struct segment *s = c->corrupt_segment;
-    char from[PATH_BYTES_MAX], to[PATH_BYTES_MAX], aside[ASIDE_BYTES_MAX], name[NAME_BYTES_MAX];
-    uint64_t first = s->is_open ? 0 : s->first;
-    uint8_t *p;
-    size_t size;
-    enum err e;
-
-    if (c->corrupt_offset <= 8)
-        return set_aside(r, s->name, why);
-    path_of(c, s->name, from);
-    name_aside(r, from, aside);
-    say(r,
-        "cut %s at offset %" PRIu64 " (the log ends with index %" PRIu64
-        "); the whole file is kept as %s",
-        from, c->corrupt_offset, c->corrupt_kept_last, aside);
-    if (!r->act)
-        return ERR_NONE;
-    e = file_slurp(c->o->env, from, SEGMENT_BYTES_MAX, &p, &size, why);
-    if (e != ERR_NONE)
-        return e;
-    e = file_replace(c->o->env, aside, p, size, why);
-    if (e == ERR_NONE)
-        e = cut_segment(c, s, c->corrupt_offset, true, why);
-    free(p);
-    if (e != ERR_NONE || s->is_open)
-        return e;
-    (void)snprintf(name, sizeof name, "%016" PRIu64 "-%016" PRIu64, first, c->corrupt_kept_last);
-    path_of(c, name, to);
-    return disk_rename(c->o->env, from, to, why);
-}
-
-static enum err repair_metadata(struct repair *r, struct errmsg *why)
-{
-    struct checker *c = r->c;
-    char path[PATH_BYTES_MAX];
-    uint8_t content[METADATA_SIZE] = {0};
-    uint64_t words[4] = {DISK_FORMAT, 1, c->last_term + 1, 0};
-    enum err e = ERR_NONE;
-
-    for (int i = 0; i < 2; i++) {
-        char name[] = "metadata1";
-
-        name[8] = (char)('1' + i);
-        if (c->metadata[i] && e == ERR_NONE)
-            e = set_aside(r, name, why);
-    }
-    say(r, "write metadata1 with term %" PRIu64 " and no vote (who votes alone needs no other)",
-        words[2]);
-    if (!r->act || e != ERR_NONE)
-        return e;
-    memcpy(content, words, sizeof content); /* little endian, like the machines we run on */
-    path_of(c, "metadata1", path);
-    return file_replace(c->o->env, path, content, sizeof content, why);
-}
-
-static enum err repair_snapshot(struct repair *r, struct errmsg *why)
-{
-    struct checker *c = r->c;
-    const struct snapshot_name *newest = NULL;
-    char meta[NAME_BYTES_MAX + 8];
-    enum err e;
-
-    for (int i = 0; i < c->snapshot_count; i++) {
-        const struct snapshot_name *s = &c->snapshots[i];
-
-        if (s->has_meta && s->has_data && (newest == NULL || snapshot_is_newer(s, newest)))
-            newest = s;
-    }
-    (void)snprintf(meta, sizeof meta, "%s.meta", newest->name);
-    e = set_aside(r, meta, why);
-    return e == ERR_NONE ? set_aside(r, newest->name, why) : e;
-}
-
-static enum err repair_segments(struct repair *r, struct errmsg *why)
-{
-    struct checker *c = r->c;
-    int at = (int)(c->corrupt_segment - c->segments);
-    enum err e = ERR_NONE;
-
-    for (int i = c->segment_count - 1; i > at && e == ERR_NONE; i--)
-        e = set_aside(r, c->segments[i].name, why);
-    return e == ERR_NONE ? cut_corrupt(r, why) : e;
-}
-
-/* Without them a start asks the log, and whom the configuration names. But which raft id was given
- * up nothing else tells, unless nobody is left who could take this node for that voter. */
-static enum err repair_notes(struct repair *r, struct errmsg *why)
-{
-    const struct raft_files_options *o = r->c->o;
-    enum err e = ERR_NONE;
-
-    for (size_t i = 0; i < ARRAY_COUNT(note_names) && e == ERR_NONE; i++) {
-        char from[PATH_BYTES_MAX];
-
-        if (!note_is_damaged(o, note_names[i]))
-            continue;
-        note_path(o->dir, note_names[i], from);
-        if (strcmp(note_names[i], "retired") == 0 && !r->c->report->votes_alone) {
-            errmsg_set(why, "%s is damaged, and what it said cannot be derived. " RAFT_REJOIN, from,
-                       o->dir);
-            return ERR_CONFIG;
-        }
-        e = set_path_aside(r, from, why);
-    }
-    return e;
-}
-
-enum err raft_files_repair(const struct raft_files_options *o, bool act,
-                           void (*print)(void *ctx, const char *line), struct errmsg *why)
-{
-    struct raft_files_report report = {.any = false};
-    struct checker c = {.o = o, .report = &report};
-    struct repair r = {.c = &c, .act = act, .print = print};
-    enum err e = run_check(&c, why);
-
-    if (e != ERR_NONE)
-        goto done;
-    if (report.corrupt_count == 0) {
-        e = repair_notes(&r, why);
-        goto done;
-    }
-    if (!report.votes_alone) {
-        errmsg_set(why, "%s: others vote too. " RAFT_REJOIN, o->dir, o->dir);
-        e = ERR_CONFIG;
-        goto done;
-    }
-    say(&r, "give up what was acknowledged behind the damage: topics, configs, leaders");
-    /* A bad snapshot first: whether the log still reaches back far enough is seen by the next
-     * check. */
-    if (c.corrupt_snapshot)
-        e = repair_snapshot(&r, why);
-    else if (c.corrupt_segment != NULL)
-        e = repair_segments(&r, why);
-    if (e == ERR_NONE && c.corrupt_metadata)
-        e = repair_metadata(&r, why);
-    if (e == ERR_NONE && act)
-        e = dir_sync(o->env, o->dir, why);
-    if (e == ERR_NONE && act && !c.corrupt_snapshot)
-        e = remove_end_mark(&c, why);
-
-done:
+        e = checker_remove_end_mark(&c, why);
     checker_deinit(&c);
     return e;
 }
