@@ -1,69 +1,10 @@
 /* raft-meta/groups/group_consumer.c -- see group_consumer.h. */
-#include "raft-meta/groups/group_consumer.h"
+#include "raft-meta/groups/group_consumer_internal.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "meta_group.pb-c.h"
-#include "protocol/base/heap.h"
-#include "protocol/base/hmap.h"
-#include "protocol/base/list.h"
 #include "protocol/base/mutant.h"
-#include "raft-meta/groups/consumer_protocol.h"
-
-#define NEVER UINT64_MAX
-/* Decoding subscriptions, which clients write. */
-#define SUBSCRIPTION_BYTES_MAX (MEMBER_BYTES_MAX + (4u << 20))
-
-struct member {
-    struct consumer_member pub; /* its short texts lie in `memory` */
-    struct list_node node;      /* in g->members, in the order in which they came */
-    struct text_node by_id, by_instance;
-    uint64_t session_ns, rebalance_ns; /* deadlines */
-    struct heap_node deadline;         /* in g->deadlines, never later than the two */
-    uint64_t stored;                   /* hash of its record */
-    struct list_node changed;          /* in g->changed, if it has changed since it was stored */
-    bool settled;                      /* it counts in g->settled_count */
-    bool resubscribed; /* its target may hold topics to which it no longer subscribes */
-    void *memory;
-    struct topic_list *list; /* of pub.topics */
-    struct member_size size;
-};
-
-/* A partition that a member reads, or has yet to give up. */
-struct holding {
-    struct hmap_node node;
-    struct topic_partition partition;
-    struct member *holder;
-    int32_t since; /* the member epoch in which it was given */
-};
-
-/* What a regular expression names, as long as somebody subscribes by it. */
-struct pattern {
-    struct text_node node;
-    struct topic_pattern pub;
-    int32_t users;
-    struct list_node changed; /* in g->changed_patterns, if it is to be stored or removed */
-    uint64_t stored;
-    char text[];
-};
-
-struct group_consumer {
-    struct consumer_options o;
-    int32_t epoch, target_epoch, stored_target_epoch, member_count;
-    uint64_t topics_hash;          /* of the topics that the targets were made for */
-    uint64_t topics_index;         /* of the image that they were compared with last */
-    uint64_t patterns_index;       /* of an image in which all patterns were looked up; 0: none */
-    uint64_t assigned_ns;          /* when targets were made last; NEVER: the next need not wait */
-    int32_t settled_count;         /* members that are stable in the target epoch */
-    struct protocol_choice choice; /* of the members that speak the classic protocol */
-    struct list members, changed, changed_patterns;
-    struct heap deadlines;
-    struct hmap ids, instances, holdings, patterns;
-    uint64_t stored;
-    struct group_texts texts;
-    struct group_changes gone; /* the records of members that left, since it was stored */
-};
 
 struct str consumer_state_name(enum consumer_state s)
 {
@@ -74,18 +15,18 @@ struct str consumer_state_name(enum consumer_state s)
 
 /* ---- times ---- */
 
-static void schedule(struct group_consumer *g, struct member *m)
+void consumer_schedule(struct group_consumer *g, struct member *m)
 {
     if (heap_contains(&m->deadline))
         heap_remove(&g->deadlines, &m->deadline);
     heap_push(&g->deadlines, &m->deadline, MIN(m->session_ns, m->rebalance_ns));
 }
 
-static void extend(struct group_consumer *g, struct member *m, uint64_t now_ns)
+void consumer_extend(struct group_consumer *g, struct member *m, uint64_t now_ns)
 {
     m->session_ns = after_ms(now_ns, m->pub.classic_session_ms > 0 ? m->pub.classic_session_ms
                                                                    : g->o.session_timeout_ms);
-    schedule(g, m);
+    consumer_schedule(g, m);
 }
 
 /* ---- who holds which partition (G1) ---- */
@@ -95,7 +36,8 @@ static uint64_t hash_partition(const struct group_consumer *g, const struct topi
     return hmap_hash(&g->holdings, p, sizeof *p);
 }
 
-static struct holding *find_holding(const struct group_consumer *g, const struct topic_partition *p)
+struct holding *consumer_find_holding(const struct group_consumer *g,
+                                      const struct topic_partition *p)
 {
     struct hmap_node *n = hmap_first_with_hash(&g->holdings, hash_partition(g, p));
 
@@ -108,7 +50,7 @@ static struct holding *find_holding(const struct group_consumer *g, const struct
 static void release(struct group_consumer *g, const struct partition_set *s)
 {
     for (int32_t i = 0; i < s->n; i++) {
-        struct holding *h = find_holding(g, &s->v[i]);
+        struct holding *h = consumer_find_holding(g, &s->v[i]);
 
         CHECK(h != NULL);
         hmap_remove(&g->holdings, &h->node);
@@ -122,11 +64,10 @@ static void release_all(struct group_consumer *g, struct member *m)
     release(g, &m->pub.revoking);
 }
 
-/* What it holds already stays as it is. False: somebody else holds one of them. */
-static bool hold(struct group_consumer *g, struct member *m, const struct partition_set *s)
+bool consumer_hold(struct group_consumer *g, struct member *m, const struct partition_set *s)
 {
     for (int32_t i = 0; i < s->n; i++) {
-        struct holding *h = find_holding(g, &s->v[i]);
+        struct holding *h = consumer_find_holding(g, &s->v[i]);
 
         if (h != NULL && h->holder != m)
             return false;
@@ -143,19 +84,13 @@ static bool hold(struct group_consumer *g, struct member *m, const struct partit
 
 /* ---- members ---- */
 
-static struct member *member_at(const struct list_node *n)
-{
-    return list_entry((struct list_node *)(uintptr_t)n, struct member, node);
-}
-
 static void mark_changed(struct group_consumer *g, struct member *m)
 {
     if (!list_linked(&m->changed))
         list_push_back(&g->changed, &m->changed);
 }
 
-/* Must follow each change of the member's state or epoch, and of the target epoch. */
-static void count_settled(struct group_consumer *g, struct member *m)
+void consumer_count_settled(struct group_consumer *g, struct member *m)
 {
     bool settled = m->pub.state == MEMBER_STABLE && m->pub.epoch == g->target_epoch;
 
@@ -163,21 +98,21 @@ static void count_settled(struct group_consumer *g, struct member *m)
     m->settled = settled;
 }
 
-static struct member *find(const struct group_consumer *g, struct str id)
+struct member *consumer_find(const struct group_consumer *g, struct str id)
 {
     struct text_node *n = hmap_find_text(&g->ids, id);
 
     return n != NULL ? CONTAINER_OF(n, struct member, by_id) : NULL;
 }
 
-static struct member *find_instance(const struct group_consumer *g, struct str id)
+struct member *consumer_find_instance(const struct group_consumer *g, struct str id)
 {
     struct text_node *n = hmap_find_text(&g->instances, id);
 
     return n != NULL ? CONTAINER_OF(n, struct member, by_instance) : NULL;
 }
 
-static struct pattern *find_pattern(const struct group_consumer *g, struct str text)
+struct pattern *consumer_find_pattern(const struct group_consumer *g, struct str text)
 {
     struct text_node *n = hmap_find_text(&g->patterns, text);
 
@@ -194,7 +129,7 @@ static struct pattern *pattern_new(struct group_consumer *g, struct str text)
     return p;
 }
 
-static void pattern_free(struct group_consumer *g, struct pattern *p)
+void consumer_pattern_free(struct group_consumer *g, struct pattern *p)
 {
     hmap_remove(&g->patterns, &p->node.node);
     topic_pattern_clear(&p->pub);
@@ -214,7 +149,7 @@ static void use_pattern(struct group_consumer *g, struct str text, int32_t users
 
     if (text.len <= 0)
         return;
-    p = find_pattern(g, text);
+    p = consumer_find_pattern(g, text);
     if (p == NULL)
         p = pattern_new(g, text);
     if (p->users == 0 || p->users + users == 0)
@@ -225,7 +160,7 @@ static void use_pattern(struct group_consumer *g, struct str text, int32_t users
 static struct topic_pattern pattern_of(const struct group_consumer *g,
                                        const struct consumer_member *m)
 {
-    const struct pattern *p = m->regex.len > 0 ? find_pattern(g, m->regex) : NULL;
+    const struct pattern *p = m->regex.len > 0 ? consumer_find_pattern(g, m->regex) : NULL;
 
     return p != NULL ? p->pub : (struct topic_pattern){.topic_count = 0};
 }
@@ -248,11 +183,6 @@ static void leave_maps(struct group_consumer *g, struct member *m)
     hmap_remove(&g->ids, &m->by_id.node);
     if (!str_is_null(m->pub.instance_id))
         hmap_remove(&g->instances, &m->by_instance.node);
-}
-
-static size_t text_size(struct str s)
-{
-    return (size_t)MAX(s.len, 0);
 }
 
 static int by_text(const void *a, const void *b)
@@ -310,7 +240,7 @@ static bool describe(struct group_consumer *g, struct member *m, const struct co
     return resubscribed;
 }
 
-static struct member *member_new(struct group_consumer *g, const struct consumer_member *said)
+struct member *consumer_member_new(struct group_consumer *g, const struct consumer_member *said)
 {
     struct member *m = xcalloc(1, sizeof *m);
 
@@ -335,8 +265,7 @@ static void member_free(struct group_consumer *g, struct member *m)
     free(m);
 }
 
-/* What it held is free; the next heartbeat of anybody makes new targets. */
-static void member_remove(struct group_consumer *g, struct member *m)
+void consumer_member_remove(struct group_consumer *g, struct member *m)
 {
     if (m->stored != 0)
         group_changes_remove(&g->gone, GROUP_RECORD_CONSUMER_MEMBER, m->pub.id);
@@ -565,27 +494,25 @@ static void make_targets(struct group_consumer *g, struct known_topics *k)
         if (!partition_set_eq(&m->pub.target, &members[n].target))
             mark_changed(g, m);
         m->resubscribed = false;
-        count_settled(g, m);
+        consumer_count_settled(g, m);
         partition_set_move(&m->pub.target, &members[n++].target);
     }
     free(members);
     free(topics);
 }
 
-static bool may_assign(const struct group_consumer *g, uint64_t now_ns)
+bool consumer_may_assign(const struct group_consumer *g, uint64_t now_ns)
 {
     return g->assigned_ns == NEVER ||
            now_ns >= after_ms(g->assigned_ns, g->o.assignment_interval_ms);
 }
 
-/* Begins an epoch when the topics are others than those that the targets were made for. Makes
- * the targets for the newest epoch, if the assignment interval has passed. */
-static void follow_topics(struct group_consumer *g, const struct image *i, uint64_t now_ns)
+void consumer_follow_topics(struct group_consumer *g, const struct image *i, uint64_t now_ns)
 {
     struct known_topics k;
     uint64_t hash;
 
-    if (g->epoch > g->target_epoch && !may_assign(g, now_ns))
+    if (g->epoch > g->target_epoch && !consumer_may_assign(g, now_ns))
         return;
     if (g->epoch == g->target_epoch && g->topics_index != 0 &&
         g->topics_index == image_topics_index(i))
@@ -595,7 +522,7 @@ static void follow_topics(struct group_consumer *g, const struct image *i, uint6
     g->epoch += hash != g->topics_hash && g->epoch == g->target_epoch ? 1 : 0;
     g->topics_hash = hash;
     g->topics_index = image_topics_index(i);
-    if (g->epoch > g->target_epoch && may_assign(g, now_ns)) {
+    if (g->epoch > g->target_epoch && consumer_may_assign(g, now_ns)) {
         make_targets(g, &k);
         g->assigned_ns = g->member_count > 0 ? now_ns : NEVER;
     }
@@ -649,7 +576,7 @@ static struct partition_set those_free(const struct group_consumer *g, const str
     struct partition_set out = {0};
 
     for (int32_t i = 0; i < wanted->n; i++) {
-        const struct holding *h = find_holding(g, &wanted->v[i]);
+        const struct holding *h = consumer_find_holding(g, &wanted->v[i]);
 
         if (h == NULL || h->holder == m)
             partition_set_add(&out, &wanted->v[i]);
@@ -673,7 +600,7 @@ static void step(struct group_consumer *g, struct member *m, int32_t epoch,
         partition_set_move(&p->assigned, &keep);
         partition_set_move(&p->revoking, &revoke);
         m->rebalance_ns = after_ms(now_ns, p->rebalance_timeout_ms);
-        schedule(g, m);
+        consumer_schedule(g, m);
     } else {
         gets = those_free(g, m, &wanted);
         enter_epoch(g, m, g->target_epoch);
@@ -684,11 +611,11 @@ static void step(struct group_consumer *g, struct member *m, int32_t epoch,
         partition_set_clear(&gets);
         m->rebalance_ns = NEVER;
     }
-    count_settled(g, m);
+    consumer_count_settled(g, m);
     held = partition_set_either(&p->assigned, &p->revoking);
     gone = partition_set_without(&before, &held);
     release(g, &gone);
-    CHECK(hold(g, m, &held));
+    CHECK(consumer_hold(g, m, &held));
     partition_set_clear(&held);
     partition_set_clear(&gone);
     partition_set_clear(&before);
@@ -708,8 +635,8 @@ static bool waits_in_vain(const struct group_consumer *g, const struct member *m
     return vain;
 }
 
-static void reconcile(struct group_consumer *g, struct member *m, const struct partition_set *owned,
-                      const struct image *i, uint64_t now_ns)
+void consumer_reconcile(struct group_consumer *g, struct member *m,
+                        const struct partition_set *owned, const struct image *i, uint64_t now_ns)
 {
     bool trimmed = m->resubscribed && trim_target(g, m, i);
 
@@ -776,15 +703,14 @@ static struct consumer_member described(const struct consumer_heartbeat *h)
     };
 }
 
-/* It abandons all that it had. */
-static void begin_anew(struct group_consumer *g, struct member *m)
+void consumer_begin_anew(struct group_consumer *g, struct member *m)
 {
     release_all(g, m);
     partition_set_clear(&m->pub.assigned);
     partition_set_clear(&m->pub.revoking);
     m->pub.epoch = m->pub.previous_epoch = 0;
     m->pub.state = MEMBER_WAITING;
-    count_settled(g, m);
+    consumer_count_settled(g, m);
     m->rebalance_ns = NEVER;
     mark_changed(g, m);
 }
@@ -806,13 +732,12 @@ static enum err replace(struct group_consumer *g, struct member *m,
     leave_maps(g, m);
     (void)describe(g, m, &said);
     enter_maps(g, m);
-    begin_anew(g, m);
+    consumer_begin_anew(g, m);
     return ERR_NONE;
 }
 
-/* Whether the member, or a new one (NULL), may say that much. */
-static enum err check_room(const struct group_consumer *g, const struct member *m,
-                           const struct consumer_member *said, struct consumer_answer *out)
+enum err consumer_check_room(const struct group_consumer *g, const struct member *m,
+                             const struct consumer_member *said, struct consumer_answer *out)
 {
     const char *why = group_texts_refusal(&g->texts, m != NULL ? m->size.said : 0, size_of(said));
 
@@ -825,33 +750,34 @@ static enum err check_room(const struct group_consumer *g, const struct member *
 static enum err join(struct group_consumer *g, const struct consumer_heartbeat *h,
                      struct member **out, bool *is_new, struct consumer_answer *answer)
 {
-    struct member *m =
-        !str_is_null(h->instance_id) ? find_instance(g, h->instance_id) : find(g, h->member_id);
+    struct member *m = !str_is_null(h->instance_id) ? consumer_find_instance(g, h->instance_id)
+                                                    : consumer_find(g, h->member_id);
     struct consumer_member said = described(h);
-    enum err e = check_room(g, m, &said, answer);
+    enum err e = consumer_check_room(g, m, &said, answer);
 
     *out = m;
     *is_new = m == NULL;
     if (e != ERR_NONE)
         return e;
     if (m == NULL) {
-        if (find(g, h->member_id) != NULL) /* as a dynamic member, or another instance */
+        if (consumer_find(g, h->member_id) != NULL) /* as a dynamic member, or another instance */
             return refuse(answer, ERR_FENCED_INSTANCE_ID, "The member id is in use.");
-        *out = m = member_new(g, &said);
-        begin_anew(g, m);
+        *out = m = consumer_member_new(g, &said);
+        consumer_begin_anew(g, m);
         g->epoch++;
         return ERR_NONE;
     }
     if (!str_eq(m->pub.id, h->member_id))
         return replace(g, m, h, answer);
-    begin_anew(g, m);
+    consumer_begin_anew(g, m);
     return ERR_NONE;
 }
 
-static enum err find_member(const struct group_consumer *g, struct str id, struct str instance_id,
-                            struct member **out)
+enum err consumer_find_member(const struct group_consumer *g, struct str id, struct str instance_id,
+                              struct member **out)
 {
-    *out = !str_is_null(instance_id) ? find_instance(g, instance_id) : find(g, id);
+    *out =
+        !str_is_null(instance_id) ? consumer_find_instance(g, instance_id) : consumer_find(g, id);
     if (*out == NULL)
         return ERR_UNKNOWN_MEMBER_ID;
     return str_eq((*out)->pub.id, id) ? ERR_NONE : ERR_FENCED_INSTANCE_ID;
@@ -861,13 +787,13 @@ static enum err leave(struct group_consumer *g, const struct consumer_heartbeat 
                       struct consumer_answer *out)
 {
     struct member *m;
-    enum err e = find_member(g, h->member_id, h->instance_id, &m);
+    enum err e = consumer_find_member(g, h->member_id, h->instance_id, &m);
 
     if (e != ERR_NONE)
         return e;
     out->store = true;
     if (h->epoch != CONSUMER_EPOCH_AWAY) {
-        member_remove(g, m);
+        consumer_member_remove(g, m);
         return ERR_NONE;
     }
     release(g, &m->pub.revoking);
@@ -875,11 +801,11 @@ static enum err leave(struct group_consumer *g, const struct consumer_heartbeat 
     m->rebalance_ns = NEVER;
     m->pub.state = MEMBER_STABLE;
     enter_epoch(g, m, CONSUMER_EPOCH_AWAY);
-    count_settled(g, m);
+    consumer_count_settled(g, m);
     return ERR_NONE;
 }
 
-static bool is_changed(const struct group_consumer *g, int32_t epoch)
+bool consumer_is_changed(const struct group_consumer *g, int32_t epoch)
 {
     return g->epoch != epoch || g->target_epoch != g->stored_target_epoch ||
            g->gone.change.n_removed > 0 || !list_empty(&g->changed);
@@ -888,7 +814,7 @@ static bool is_changed(const struct group_consumer *g, int32_t epoch)
 /* Whoever subscribes by it has another subscription when it names other topics. */
 static void learn(struct group_consumer *g, const struct topic_pattern *found)
 {
-    struct pattern *p = find_pattern(g, found->text);
+    struct pattern *p = consumer_find_pattern(g, found->text);
 
     if (p == NULL)
         return;
@@ -926,12 +852,12 @@ bool consumer_on_topics(struct group_consumer *g, const struct topic_pattern *fo
     int32_t epoch = g->epoch;
 
     learn(g, found);
-    follow_topics(g, i, now_ns);
-    return is_changed(g, epoch);
+    consumer_follow_topics(g, i, now_ns);
+    return consumer_is_changed(g, epoch);
 }
 
-/* What it says now takes the place of what it had said; other topics begin an epoch. */
-static void restate(struct group_consumer *g, struct member *m, const struct consumer_member *said)
+void consumer_restate(struct group_consumer *g, struct member *m,
+                      const struct consumer_member *said)
 {
     leave_maps(g, m);
     if (describe(g, m, said)) {
@@ -966,9 +892,9 @@ static enum err listen(struct group_consumer *g, struct member *m,
         str_eq(said.rack, m->pub.rack) && str_eq(said.assignor, m->pub.assignor) &&
         said.rebalance_timeout_ms == m->pub.rebalance_timeout_ms)
         return ERR_NONE;
-    e = check_room(g, m, &said, out);
+    e = consumer_check_room(g, m, &said, out);
     if (e == ERR_NONE)
-        restate(g, m, &said);
+        consumer_restate(g, m, &said);
     return e;
 }
 
@@ -996,7 +922,7 @@ enum err consumer_on_heartbeat(struct group_consumer *g, const struct consumer_h
         return leave(g, h, out);
     if (h->epoch == CONSUMER_EPOCH_JOIN)
         e = join(g, h, &m, &is_new, out);
-    else if ((e = find_member(g, h->member_id, h->instance_id, &m)) == ERR_NONE)
+    else if ((e = consumer_find_member(g, h->member_id, h->instance_id, &m)) == ERR_NONE)
         e = check_epoch(m, h, out);
     if (e == ERR_NONE && !is_new)
         e = listen(g, m, h, out);
@@ -1004,14 +930,14 @@ enum err consumer_on_heartbeat(struct group_consumer *g, const struct consumer_h
         return e;
     if (h->pattern != NULL)
         learn(g, h->pattern);
-    follow_topics(g, i, now_ns);
+    consumer_follow_topics(g, i, now_ns);
     before = partition_set_copy(&m->pub.assigned);
-    reconcile(g, m, h->owned, i, now_ns);
-    extend(g, m, now_ns);
+    consumer_reconcile(g, m, h->owned, i, now_ns);
+    consumer_extend(g, m, now_ns);
     out->member = &m->pub;
     out->assignment = h->epoch == CONSUMER_EPOCH_JOIN || says_all(h) ||
                       !partition_set_eq(&before, &m->pub.assigned);
-    out->store = is_changed(g, epoch);
+    out->store = consumer_is_changed(g, epoch);
     partition_set_clear(&before);
     return ERR_NONE;
 }
@@ -1025,7 +951,7 @@ enum err consumer_check_member(const struct group_consumer *g, struct str member
     /* An operator's, of a consumer that assigns its partitions itself, or of one that has left. */
     if (epoch < 0 && g->member_count == 0)
         return ERR_NONE;
-    e = find_member(g, member_id, instance_id, &m);
+    e = consumer_find_member(g, member_id, instance_id, &m);
     if (e != ERR_NONE)
         return e;
     if (epoch == m->pub.epoch)
@@ -1036,284 +962,10 @@ enum err consumer_check_member(const struct group_consumer *g, struct str member
 bool consumer_has_held(const struct group_consumer *g, struct str member_id, int32_t epoch,
                        const struct topic_partition *p)
 {
-    const struct member *m = find(g, member_id);
-    const struct holding *h = find_holding(g, p);
+    const struct member *m = consumer_find(g, member_id);
+    const struct holding *h = consumer_find_holding(g, p);
 
     return m != NULL && epoch <= m->pub.epoch && h != NULL && h->holder == m && h->since <= epoch;
-}
-
-/* ---- members of the classic protocol ---- */
-
-/* All members of the classic protocol must share one, for the day on which they are alone. */
-static bool is_compatible(const struct group_consumer *g, const struct classic_join *j)
-{
-    if (!str_eq_lit(j->protocol_type, CONSUMER_PROTOCOL) || j->protocol_count <= 0)
-        return false;
-    return g->choice.member_count == 0 ||
-           protocol_choice_shares(&g->choice, j->protocols, j->protocol_count);
-}
-
-static enum err admit_classic(struct group_consumer *g, const struct classic_join *j,
-                              const struct consumer_member *said, struct member **out,
-                              struct consumer_answer *answer)
-{
-    struct str id = j->member_id.len > 0 ? j->member_id : j->new_id;
-    struct member *m =
-        !str_is_null(j->instance_id) ? find_instance(g, j->instance_id) : find(g, id);
-
-    *out = m;
-    if (m != NULL && j->member_id.len > 0 && !str_eq(m->pub.id, j->member_id))
-        return ERR_FENCED_INSTANCE_ID;
-    if (check_room(g, m, said, answer) != ERR_NONE)
-        return ERR_GROUP_MAX_SIZE_REACHED;
-    if (m == NULL) {
-        *out = m = member_new(g, said);
-        begin_anew(g, m);
-        g->epoch++;
-        return ERR_NONE;
-    }
-    if (!str_eq(m->pub.id, id) && m->stored != 0) { /* a static member under a new id */
-        group_changes_remove(&g->gone, GROUP_RECORD_CONSUMER_MEMBER, m->pub.id);
-        m->stored = 0;
-    }
-    restate(g, m, said);
-    if (m->pub.epoch < 0)
-        begin_anew(g, m);
-    return ERR_NONE;
-}
-
-enum err consumer_on_join(struct group_consumer *g, const struct classic_join *j,
-                          const struct image *i, uint64_t now_ns, struct consumer_answer *out)
-{
-    struct consumer_subscription said = {0};
-    int32_t epoch = g->epoch;
-    struct member *m;
-    struct arena a;
-    enum err e = ERR_INCONSISTENT_GROUP_PROTOCOL;
-
-    *out = (struct consumer_answer){.member = NULL};
-    if (!is_compatible(g, j))
-        return e;
-    if (j->member_id.len <= 0 && j->asks_for_id && str_is_null(j->instance_id))
-        return ERR_MEMBER_ID_REQUIRED;
-    arena_init(&a, SUBSCRIPTION_BYTES_MAX);
-    if (consumer_subscription_read(j->protocols[0].metadata, i, &a, &said))
-        e = admit_classic(g, j,
-                          &(struct consumer_member){
-                              .id = j->member_id.len > 0 ? j->member_id : j->new_id,
-                              .instance_id = j->instance_id,
-                              .rack = said.rack,
-                              .client_id = j->client_id,
-                              .client_host = j->client_host,
-                              .rebalance_timeout_ms = j->rebalance_timeout_ms,
-                              .assignor = STR_NULL,
-                              .topics = said.topics,
-                              .topic_count = said.topic_count,
-                              .regex = STR_NULL,
-                              .classic_session_ms = j->session_timeout_ms,
-                              .protocols = j->protocols,
-                              .protocol_count = j->protocol_count,
-                          },
-                          &m, out);
-    arena_deinit(&a);
-    if (e == ERR_NONE) {
-        follow_topics(g, i, now_ns);
-        reconcile(g, m, &said.owned, i, now_ns);
-        extend(g, m, now_ns);
-        m->rebalance_ns = after_ms(now_ns, m->pub.rebalance_timeout_ms); /* to ask with SyncGroup */
-        schedule(g, m);
-        out->member = &m->pub;
-        out->store = is_changed(g, epoch);
-    }
-    partition_set_clear(&said.owned);
-    return e;
-}
-
-static enum err find_classic(const struct group_consumer *g, struct str id, struct str instance_id,
-                             int32_t generation, struct member **out)
-{
-    enum err e = find_member(g, id, instance_id, out);
-
-    if (e != ERR_NONE)
-        return e;
-    if ((*out)->pub.classic_session_ms == 0)
-        return ERR_UNKNOWN_MEMBER_ID;
-    return generation == (*out)->pub.epoch ? ERR_NONE : ERR_ILLEGAL_GENERATION;
-}
-
-/* There is a newer target for it, or its next JoinGroup would make one. */
-static bool is_behind(const struct group_consumer *g, const struct member *m, uint64_t now_ns)
-{
-    return m->pub.epoch < (may_assign(g, now_ns) ? g->epoch : g->target_epoch);
-}
-
-/* It is to join again, and has so long for that. */
-static enum err call_back(struct group_consumer *g, struct member *m, uint64_t now_ns)
-{
-    if (m->rebalance_ns == NEVER)
-        m->rebalance_ns = after_ms(now_ns, m->pub.rebalance_timeout_ms);
-    schedule(g, m);
-    return ERR_REBALANCE_IN_PROGRESS;
-}
-
-enum err consumer_on_sync(struct group_consumer *g, const struct classic_sync *s, uint64_t now_ns,
-                          struct consumer_answer *out)
-{
-    struct member *m;
-    enum err e = find_classic(g, s->member_id, s->instance_id, s->generation, &m);
-
-    *out = (struct consumer_answer){.member = NULL};
-    if (e != ERR_NONE)
-        return e;
-    if ((!str_is_null(s->protocol_type) && !str_eq_lit(s->protocol_type, CONSUMER_PROTOCOL)) ||
-        (!str_is_null(s->protocol) && !str_eq(s->protocol, m->pub.protocols[0].name)))
-        return ERR_INCONSISTENT_GROUP_PROTOCOL;
-    if (is_behind(g, m, now_ns) && m->pub.state != MEMBER_REVOKING)
-        return call_back(g, m, now_ns);
-    m->rebalance_ns = NEVER;
-    extend(g, m, now_ns);
-    out->member = &m->pub;
-    return ERR_NONE;
-}
-
-/* Something of its target is free by now. */
-static bool can_get_more(const struct group_consumer *g, const struct member *m)
-{
-    for (int32_t i = 0; i < m->pub.target.n; i++) {
-        if (find_holding(g, &m->pub.target.v[i]) == NULL)
-            return true;
-    }
-    return false;
-}
-
-enum err consumer_on_classic_heartbeat(struct group_consumer *g, struct str member_id,
-                                       struct str instance_id, int32_t generation, uint64_t now_ns)
-{
-    struct member *m;
-    enum err e = find_classic(g, member_id, instance_id, generation, &m);
-
-    if (e != ERR_NONE)
-        return e;
-    extend(g, m, now_ns);
-    if (is_behind(g, m, now_ns) || m->pub.state == MEMBER_REVOKING ||
-        (m->pub.state == MEMBER_WAITING && can_get_more(g, m)))
-        return call_back(g, m, now_ns);
-    return ERR_NONE;
-}
-
-enum err consumer_on_classic_leave(struct group_consumer *g, struct str member_id,
-                                   struct str instance_id)
-{
-    struct member *m;
-    enum err e = ERR_NONE;
-
-    if (member_id.len <= 0)
-        m = str_is_null(instance_id) ? NULL : find_instance(g, instance_id);
-    else
-        e = find_member(g, member_id, instance_id, &m);
-    if (e == ERR_NONE && m == NULL)
-        e = ERR_UNKNOWN_MEMBER_ID;
-    if (e == ERR_NONE)
-        member_remove(g, m);
-    return e;
-}
-
-bool consumer_is_left_to_classic(const struct group_consumer *g)
-{
-    return g->member_count > 0 && g->choice.member_count == g->member_count;
-}
-
-static bool take_over(struct group_consumer *g, const struct group_classic *from,
-                      const struct classic_member *c, const struct image *i, uint64_t now_ns)
-{
-    struct consumer_subscription said = {0};
-    struct partition_set assigned = {0};
-    struct member *m = NULL;
-    struct bytes metadata;
-    struct arena a;
-
-    arena_init(&a, SUBSCRIPTION_BYTES_MAX);
-    if (protocol_metadata(classic_protocol_of(from, c), &a, &metadata) &&
-        consumer_subscription_read(metadata, i, &a, &said) &&
-        consumer_assignment_read(c->assignment, i, &assigned)) {
-        m = member_new(g, &(struct consumer_member){
-                              .id = c->id,
-                              .instance_id = c->instance_id,
-                              .rack = said.rack,
-                              .client_id = c->client_id,
-                              .client_host = c->client_host,
-                              .rebalance_timeout_ms = c->rebalance_timeout_ms,
-                              .assignor = STR_NULL,
-                              .topics = said.topics,
-                              .topic_count = said.topic_count,
-                              .regex = STR_NULL,
-                              .classic_session_ms = c->session_timeout_ms,
-                              .protocols = c->protocols,
-                              .protocol_count = c->protocol_count,
-                          });
-        /* It may not have heard yet of the generation that came with the classic protocol. */
-        m->pub.epoch = m->pub.previous_epoch = c->epoch > 0 ? c->epoch : classic_generation(from);
-        m->pub.target = partition_set_copy(&assigned);
-        partition_set_move(&m->pub.assigned, &assigned);
-        count_settled(g, m);
-        extend(g, m, now_ns);
-    }
-    partition_set_clear(&said.owned);
-    partition_set_clear(&assigned);
-    arena_deinit(&a);
-    return m != NULL && hold(g, m, &m->pub.assigned);
-}
-
-enum err consumer_from_classic(const struct consumer_options *o, const struct group_classic *from,
-                               const struct image *i, uint64_t now_ns, struct group_consumer **out)
-{
-    struct group_consumer *g = consumer_new(o);
-
-    g->epoch = g->target_epoch = classic_generation(from);
-    *out = g;
-    for (const struct classic_member *m = classic_member_next(from, NULL); m != NULL;
-         m = classic_member_next(from, m)) {
-        if (take_over(g, from, m, i, now_ns))
-            continue;
-        consumer_free(g);
-        *out = NULL;
-        return ERR_MALFORMED;
-    }
-    return ERR_NONE;
-}
-
-struct group_classic *consumer_to_classic(const struct group_consumer *g,
-                                          const struct classic_options *o, const struct image *i,
-                                          uint64_t now_ns, struct classic_output *out)
-{
-    struct classic_member *members = xcalloc((size_t)g->member_count + 1, sizeof *members);
-    struct group_classic *to;
-    int32_t n = 0;
-
-    list_for_each (at, &g->members) {
-        const struct consumer_member *m = &member_at(at)->pub;
-        size_t size;
-        uint8_t *assignment = consumer_assignment_write(
-            &m->assigned, i, protocol_metadata_version(&m->protocols[0]), &size);
-
-        members[n++] = (struct classic_member){
-            .id = m->id,
-            .instance_id = m->instance_id,
-            .client_id = m->client_id,
-            .client_host = m->client_host,
-            .session_timeout_ms = m->classic_session_ms,
-            .rebalance_timeout_ms = m->rebalance_timeout_ms,
-            .protocols = m->protocols,
-            .protocol_count = m->protocol_count,
-            .assignment = {assignment, (int32_t)size},
-            .epoch = m->epoch,
-        };
-    }
-    to = classic_resume(o, g->epoch, members, n, now_ns, out);
-    for (int32_t k = 0; k < n; k++)
-        free((uint8_t *)(uintptr_t)members[k].assignment.ptr);
-    free(members);
-    return to;
 }
 
 /* ---- time ---- */
@@ -1326,10 +978,10 @@ bool consumer_on_time(struct group_consumer *g, uint64_t now_ns)
         struct member *m = CONTAINER_OF(n, struct member, deadline);
 
         if (m->session_ns <= now_ns || m->rebalance_ns <= now_ns) {
-            member_remove(g, m);
+            consumer_member_remove(g, m);
             any = true;
         } else {
-            schedule(g, m);
+            consumer_schedule(g, m);
         }
     }
     return any;
@@ -1408,269 +1060,7 @@ bool consumer_subscribes(const struct group_consumer *g, struct str topic)
     return false;
 }
 
-/* ---- as it is stored ---- */
-
-static ProtobufCBinaryData view(struct str s)
-{
-    return (ProtobufCBinaryData){.len = text_size(s), .data = (uint8_t *)(uintptr_t)s.ptr};
-}
-
-static struct str text_of(const ProtobufCBinaryData *b)
-{
-    return b->len > 0 ? (struct str){(const char *)b->data, (int32_t)b->len} : STR_NULL;
-}
-
-/* Topic by topic; with `g`, since when they are held. Freed by free_partitions(). */
-static MetaPartitions **pack_set(const struct group_consumer *g, const struct partition_set *s,
-                                 size_t *count)
-{
-    MetaPartitions **list = xcalloc((size_t)s->n + 1, sizeof *list);
-
-    *count = 0;
-    for (int32_t i = 0, end; i < s->n; i = end) {
-        MetaPartitions *p = list[(*count)++] = xmalloc(sizeof *p);
-
-        end = partition_set_topic_end(s, i);
-        meta_partitions__init(p);
-        p->topic_id = (ProtobufCBinaryData){.len = 16, .data = s->v[i].topic.b};
-        p->partitions = xcalloc((size_t)(end - i), sizeof *p->partitions);
-        p->since = xcalloc((size_t)(end - i), sizeof *p->since);
-        for (int32_t k = i; k < end; k++) {
-            p->partitions[p->n_partitions++] = s->v[k].partition;
-            if (g != NULL)
-                p->since[p->n_since++] = find_holding(g, &s->v[k])->since;
-        }
-    }
-    return list;
-}
-
-static void free_partitions(MetaPartitions **list, size_t count)
-{
-    for (size_t i = 0; i < count; i++) {
-        free(list[i]->partitions);
-        free(list[i]->since);
-        free(list[i]);
-    }
-    free(list);
-}
-
-static void store_member(struct group_consumer *g, struct member *m, struct group_changes *c)
-{
-    const struct consumer_member *pub = &m->pub;
-    MetaConsumerMember r = META_CONSUMER_MEMBER__INIT;
-
-    r.instance_id = view(pub->instance_id);
-    r.rack = view(pub->rack);
-    r.client_id = view(pub->client_id);
-    r.client_host = view(pub->client_host);
-    r.rebalance_timeout_ms = pub->rebalance_timeout_ms;
-    r.assignor = view(pub->assignor);
-    r.regex = view(pub->regex);
-    r.topic_list = pub->topic_count > 0 ? group_texts_store(&g->texts, m->list, c) : 0;
-    r.n_topics = r.topic_list == 0 ? (size_t)pub->topic_count : 0;
-    r.topics = xcalloc(r.n_topics + 1, sizeof *r.topics);
-    for (size_t i = 0; i < r.n_topics; i++)
-        r.topics[i] = view(pub->topics[i]);
-    r.epoch = pub->epoch;
-    r.previous_epoch = pub->previous_epoch;
-    r.state = (int32_t)pub->state;
-    r.assigned = pack_set(g, &pub->assigned, &r.n_assigned);
-    r.revoking = pack_set(g, &pub->revoking, &r.n_revoking);
-    r.target = pack_set(NULL, &pub->target, &r.n_target);
-    r.classic_session_ms = pub->classic_session_ms;
-    r.n_protocols = (size_t)pub->protocol_count;
-    r.protocols = protocols_store(&g->texts, pub->protocols, pub->protocol_count, c);
-    group_changes_put(c, GROUP_RECORD_CONSUMER_MEMBER, pub->id, &r.base, &m->stored);
-    free(r.topics);
-    free(r.protocols);
-    free_partitions(r.assigned, r.n_assigned);
-    free_partitions(r.revoking, r.n_revoking);
-    free_partitions(r.target, r.n_target);
-}
-
-/* What nobody uses any more goes. */
-static void store_patterns(struct group_consumer *g, struct group_changes *c)
-{
-    for (struct list_node *n; (n = list_pop_front(&g->changed_patterns)) != NULL;) {
-        struct pattern *p = list_entry(n, struct pattern, changed);
-        MetaTopicPattern r = META_TOPIC_PATTERN__INIT;
-
-        if (p->users == 0) {
-            if (p->stored != 0)
-                group_changes_remove(c, GROUP_RECORD_PATTERN, p->pub.text);
-            pattern_free(g, p);
-            continue;
-        }
-        r.n_topics = (size_t)p->pub.topic_count;
-        r.topics = xcalloc(r.n_topics + 1, sizeof *r.topics);
-        for (size_t i = 0; i < r.n_topics; i++)
-            r.topics[i] = view(p->pub.topics[i]);
-        group_changes_put(c, GROUP_RECORD_PATTERN, p->pub.text, &r.base, &p->stored);
-        free(r.topics);
-    }
-}
-
-void consumer_store(struct group_consumer *g, int64_t now_ms, struct group_changes *c)
-{
-    MetaConsumerGroup r = META_CONSUMER_GROUP__INIT;
-
-    r.epoch = g->epoch;
-    r.target_epoch = g->stored_target_epoch = g->target_epoch;
-    r.topics_hash = g->topics_hash;
-    r.state_ms = now_ms;
-    group_changes_put(c, GROUP_RECORD_CONSUMER, STR_EMPTY, &r.base, &g->stored);
-    for (struct list_node *n; (n = list_pop_front(&g->changed)) != NULL;)
-        store_member(g, list_entry(n, struct member, changed), c);
-    store_patterns(g, c);
-    group_changes_move_removed(c, &g->gone);
-    group_changes_move_removed(c, &g->texts.gone);
-}
-
-static bool unpack_set(MetaPartitions *const *list, size_t count, struct partition_set *out)
-{
-    struct topic_partition p;
-
-    for (size_t i = 0; i < count; i++) {
-        if (list[i]->topic_id.len != sizeof p.topic.b)
-            return false;
-        memcpy(p.topic.b, list[i]->topic_id.data, sizeof p.topic.b);
-        for (size_t k = 0; k < list[i]->n_partitions; k++) {
-            p.partition = list[i]->partitions[k];
-            partition_set_add(out, &p);
-        }
-    }
-    partition_set_end(out);
-    return true;
-}
-
-static bool load_held(struct group_consumer *g, struct member *m, MetaPartitions *const *list,
-                      size_t count, struct partition_set *out)
-{
-    struct topic_partition p;
-
-    if (!unpack_set(list, count, out) || !hold(g, m, out))
-        return false;
-    for (size_t i = 0; i < count; i++) {
-        memcpy(p.topic.b, list[i]->topic_id.data, sizeof p.topic.b);
-        for (size_t k = 0; k < list[i]->n_since && k < list[i]->n_partitions; k++) {
-            p.partition = list[i]->partitions[k];
-            find_holding(g, &p)->since = list[i]->since[k];
-        }
-    }
-    return true;
-}
-
-static struct topic_list *load_topics(struct group_consumer *g, const struct group_image *stored,
-                                      const MetaConsumerMember *r)
-{
-    struct topic_list *list;
-    struct str *topics;
-
-    if (r->topic_list != 0)
-        return group_texts_load(&g->texts, stored, r->topic_list);
-    topics = xcalloc(r->n_topics + 1, sizeof *topics);
-    for (size_t i = 0; i < r->n_topics; i++)
-        topics[i] = text_of(&r->topics[i]);
-    list = group_texts_names(&g->texts, topics, (int32_t)r->n_topics);
-    free(topics);
-    return list;
-}
-
-/* The member with what it has said of itself. NULL: a topic list of it cannot be read. */
-static struct member *load_said(struct group_consumer *g, const struct group_image *stored,
-                                struct str id, const MetaConsumerMember *r)
-{
-    struct topic_list *list = load_topics(g, stored, r);
-    const struct classic_protocol *protocols =
-        protocols_load(&g->texts, stored, r->protocols, (int32_t)r->n_protocols);
-    struct consumer_member said = {
-        .id = id,
-        .instance_id = text_of(&r->instance_id),
-        .rack = text_of(&r->rack),
-        .client_id = text_of(&r->client_id),
-        .client_host = text_of(&r->client_host),
-        .rebalance_timeout_ms = r->rebalance_timeout_ms,
-        .assignor = text_of(&r->assignor),
-        .topics = list != NULL ? list->names : NULL,
-        .topic_count = list != NULL ? list->count : 0,
-        .regex = text_of(&r->regex),
-        .classic_session_ms = r->classic_session_ms,
-        .protocols = protocols,
-        .protocol_count = (int32_t)r->n_protocols,
-    };
-    struct member *m = list != NULL && protocols != NULL ? member_new(g, &said) : NULL;
-
-    group_texts_release(&g->texts, list);
-    if (protocols != NULL)
-        protocols_free(&g->texts, protocols, said.protocol_count);
-    return m;
-}
-
-static bool load_member(struct group_consumer *g, const struct group_image *stored, struct str id,
-                        const MetaConsumerMember *r, uint64_t now_ns)
-{
-    struct member *m = load_said(g, stored, id, r);
-
-    if (m == NULL)
-        return false;
-    m->pub.epoch = r->epoch;
-    m->pub.previous_epoch = r->previous_epoch;
-    if (r->state < MEMBER_STABLE || r->state > MEMBER_WAITING ||
-        !load_held(g, m, r->assigned, r->n_assigned, &m->pub.assigned) ||
-        (!MUTANT(36) && !load_held(g, m, r->revoking, r->n_revoking, &m->pub.revoking)) ||
-        !unpack_set(r->target, r->n_target, &m->pub.target))
-        return false;
-    m->pub.state = (enum consumer_member_state)r->state;
-    extend(g, m, now_ns);
-    if (m->pub.state == MEMBER_REVOKING)
-        m->rebalance_ns = after_ms(now_ns, m->pub.rebalance_timeout_ms);
-    schedule(g, m);
-    return true;
-}
-
-/* Of an image that is not told: it is looked at again. */
-static bool load_pattern(struct group_consumer *g, struct str text, struct bytes value)
-{
-    MetaTopicPattern *r = meta_topic_pattern__unpack(NULL, (size_t)value.len, value.ptr);
-    struct topic_pattern found = {.text = text};
-    struct pattern *p = find_pattern(g, text);
-    struct str *topics;
-
-    if (r == NULL)
-        return false;
-    topics = xcalloc(r->n_topics + 1, sizeof *topics);
-    for (size_t i = 0; i < r->n_topics; i++)
-        topics[i] = text_of(&r->topics[i]);
-    found.topics = topics;
-    found.topic_count = (int32_t)r->n_topics;
-    if (p != NULL)
-        topic_pattern_copy(&p->pub, &found);
-    free(topics);
-    meta_topic_pattern__free_unpacked(r, NULL);
-    return true;
-}
-
-static bool load_members(struct group_consumer *g, const struct group_image *stored,
-                         uint64_t now_ns)
-{
-    struct bytes key = BYTES_NULL, value;
-    bool ok = true;
-
-    while (ok && group_image_record_next(stored, key, &key, &value)) {
-        struct str id = {(const char *)key.ptr + 1, key.len - 1};
-        MetaConsumerMember *r;
-
-        if (id.len > 0 && key.ptr[0] == GROUP_RECORD_PATTERN) /* after the members */
-            ok = load_pattern(g, id, value);
-        if (id.len <= 0 || key.ptr[0] != GROUP_RECORD_CONSUMER_MEMBER)
-            continue;
-        r = meta_consumer_member__unpack(NULL, (size_t)value.len, value.ptr);
-        ok = r != NULL && load_member(g, stored, id, r, now_ns);
-        if (r != NULL)
-            meta_consumer_member__free_unpacked(r, NULL);
-    }
-    return ok;
-}
+/* ---- beginning and end ---- */
 
 struct group_consumer *consumer_new(const struct consumer_options *o)
 {
@@ -1693,32 +1083,6 @@ struct group_consumer *consumer_new(const struct consumer_options *o)
     return g;
 }
 
-enum err consumer_load(const struct consumer_options *o, const struct group_image *stored,
-                       uint64_t now_ns, struct group_consumer **out)
-{
-    static const uint8_t key = GROUP_RECORD_CONSUMER;
-    struct bytes value = group_image_record(stored, (struct bytes){&key, 1});
-    struct group_consumer *g = consumer_new(o);
-    MetaConsumerGroup *r =
-        value.len >= 0 ? meta_consumer_group__unpack(NULL, (size_t)value.len, value.ptr) : NULL;
-
-    *out = NULL;
-    if (r == NULL || !load_members(g, stored, now_ns)) {
-        if (r != NULL)
-            meta_consumer_group__free_unpacked(r, NULL);
-        consumer_free(g);
-        return ERR_CORRUPT;
-    }
-    g->epoch = r->epoch;
-    g->target_epoch = g->stored_target_epoch = r->target_epoch;
-    list_for_each (n, &g->members)
-        count_settled(g, member_at(n));
-    g->topics_hash = r->topics_hash;
-    meta_consumer_group__free_unpacked(r, NULL);
-    *out = g;
-    return ERR_NONE;
-}
-
 void consumer_free(struct group_consumer *g)
 {
     struct hmap_node *h;
@@ -1727,7 +1091,7 @@ void consumer_free(struct group_consumer *g)
     while ((h = hmap_pop(&g->holdings)) != NULL)
         free(CONTAINER_OF(h, struct holding, node));
     while ((h = hmap_begin(&g->patterns)) != NULL)
-        pattern_free(g, CONTAINER_OF(h, struct pattern, node.node));
+        consumer_pattern_free(g, CONTAINER_OF(h, struct pattern, node.node));
     while ((n = list_pop_front(&g->members)) != NULL)
         member_free(g, member_at(n));
     heap_deinit(&g->deadlines);
