@@ -54,7 +54,8 @@ static void check_new_command(struct time_watch *t, struct run *r, const struct 
             sim_violation(r->sim, "H40", "cluster time has fallen %lld ms behind without a fault",
                           (long long)(t->lead_ms - lead_ms));
     } else {
-        t->lead_ms = t->lead_ns != 0 ? MAX(lead_ms, t->lead_ms) : lead_ms;
+        /* A fault may have stopped all nodes, and that time is not counted. */
+        t->lead_ms = lead_ms;
         t->lead_ns = sim_now(r->sim);
     }
     check_groups(t, r, newest);
