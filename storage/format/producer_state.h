@@ -31,7 +31,7 @@
 #include "protocol/base/err.h"
 #include "protocol/base/hmap.h"
 #include "protocol/records/record_batch.h"
-#include "storage/log/log.h"
+#include "storage/format/txn_index.h"
 
 #define PRODUCER_BATCHES_KEPT 5
 /* A new one beyond these takes the place of who has been silent longest. */
@@ -53,12 +53,6 @@ struct producer {
     int16_t producer_epoch;
     uint8_t batch_count;
     struct producer_batch batches[PRODUCER_BATCHES_KEPT]; /* oldest first */
-};
-
-/* A transaction that ended; its marker is at `last_offset`. */
-struct completed_transaction {
-    int64_t producer_id, first_offset, last_offset, last_stable_offset;
-    bool aborted;
 };
 
 struct producer_state {

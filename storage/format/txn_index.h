@@ -10,9 +10,18 @@
 #define FLUXMQ_STORAGE_TXN_INDEX_H
 
 #include "protocol/base/env.h"
-#include "storage/format/producer_state.h"
 
 #define TXN_INDEX_ENTRY_BYTES 34u
+
+struct aborted_transaction {
+    int64_t producer_id, first_offset;
+};
+
+/* A transaction that ended; its marker is at `last_offset`. */
+struct completed_transaction {
+    int64_t producer_id, first_offset, last_offset, last_stable_offset;
+    bool aborted;
+};
 
 struct txn_index {
     struct completed_transaction *v;

@@ -31,6 +31,7 @@
 #include "protocol/base/env.h"
 #include "protocol/base/err.h"
 #include "protocol/records/record_batch.h"
+#include "storage/format/txn_index.h"
 
 struct log;
 struct log_dir;
@@ -134,10 +135,6 @@ struct log_read_options {
     size_t bytes_max;
     bool at_least_one; /* KIP-74: return the first batch whole even beyond bytes_max */
     bool need_aborted; /* read_committed: list aborted transactions of the range */
-};
-
-struct aborted_transaction {
-    int64_t producer_id, first_offset;
 };
 
 struct log_read_result {
