@@ -7,7 +7,6 @@
 #include "storage/dir/clean_state.h"
 #include "storage/log/cleaner.h"
 #include "storage/dir/log_manager.h"
-#include "storage/log/recovery.h"
 
 #define TICK_NS          UINT64_C(1000000000)
 #define SYNCS_EACH_MAX   32 /* unsynced logs at a stop; more are synced as one */

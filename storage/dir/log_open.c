@@ -5,7 +5,6 @@
 
 #include "storage/dir/clean_state.h"
 #include "storage/dir/log_manager.h"
-#include "storage/tools/verify.h"
 
 #define CLEAN_STATE_BYTES_MAX ((size_t)1 << 30)
 #define METADATA_BYTES_MAX    ((size_t)4 << 10)

@@ -17,6 +17,7 @@
 #include "protocol/base/logger.h"
 #include "storage/format/checkpoint.h"
 #include "storage/format/leader_epoch.h"
+#include "storage/format/partition_files.h"
 #include "storage/log/log.h"
 #include "storage/dir/log_dir.h"
 #include "storage/log/log_space.h"
@@ -28,9 +29,6 @@
 #define LOG_PATH_MAX   4096
 #define STEP_BYTES_MIN ((uint64_t)64 << 10)
 #define STEP_BYTES_MAX ((uint64_t)16 << 20)
-/* BASE.OFFSET.unsynced.cut, BASE.log.unsynced.cut: what recovery cut. `fluxmq repair` leaves files
- * of other names, which stay. */
-#define LOG_CUT_SUFFIX ".unsynced.cut"
 #define IDLE_TICKS_MAX 30 /* seconds of silence until room, descriptors and caches go */
 
 /* Where batches begin, so that readers at the tail and readers who go on need no index. */

@@ -5,7 +5,6 @@
 #include "protocol/base/mutant.h"
 
 #include "storage/log/log_internal.h"
-#include "storage/log/recovery.h"
 
 /* ---- files ---- */
 

@@ -9,103 +9,6 @@
 
 #define SMALL_FILE_BYTES_MAX ((size_t)256 << 20)
 
-/* ---- the folder ---- */
-
-static void push_offset(int64_t **v, int *count, int64_t offset)
-{
-    if ((*count & (*count - 1)) == 0) /* grows at each power of two */
-        *v = xrealloc(*v, (size_t)MAX(*count * 2, 1) * sizeof **v);
-    (*v)[(*count)++] = offset;
-}
-
-static void push_name(char ***v, int *count, const char *name)
-{
-    if ((*count & (*count - 1)) == 0)
-        *v = xrealloc(*v, (size_t)MAX(*count * 2, 1) * sizeof **v);
-    (*v)[(*count)++] = xstrdup(name);
-}
-
-static void free_names(char **v, int count)
-{
-    for (int i = 0; i < count; i++)
-        free(v[i]);
-    free(v);
-}
-
-static bool ends_with(const char *name, const char *suffix)
-{
-    size_t n = strlen(name), m = strlen(suffix);
-
-    return n >= m && strcmp(name + n - m, suffix) == 0;
-}
-
-static void sort_entry(void *ctx, const struct dir_entry *e)
-{
-    struct folder *f = ctx;
-    int64_t offset;
-
-    f->links = f->links || e->is_link;
-    /* Whatever has a segment's name counts as one: if it is no file, opening it says so. */
-    if (segment_name_offset(e->name, ".log", &offset))
-        push_offset(&f->segments, &f->segment_count, offset); /* the list is sorted by name */
-    else if (e->is_dir)
-        return;
-    else if (segment_name_offset(e->name, ".snapshot", &offset))
-        push_offset(&f->snapshots, &f->snapshot_count, offset);
-    else if (ends_with(e->name, LOG_CUT_SUFFIX))
-        push_name(&f->cuts, &f->cut_count, e->name);
-    else if (strcmp(e->name, FILE_GAPS) == 0)
-        f->gaps = true;
-    else if (ends_with(e->name, ".fluxmq-cut") || ends_with(e->name, ".deleted") ||
-             ends_with(e->name, ".cleaned") || ends_with(e->name, ".tmp"))
-        push_name(&f->leftovers, &f->leftover_count, e->name);
-}
-
-static bool has_segment(const struct folder *f, int64_t base)
-{
-    for (int i = 0; i < f->segment_count; i++) {
-        if (f->segments[i] == base)
-            return true;
-    }
-    return false;
-}
-
-/* Hints without records. */
-static void sort_orphan(void *ctx, const struct dir_entry *e)
-{
-    struct folder *f = ctx;
-    int64_t offset;
-
-    if (!e->is_dir &&
-        (segment_name_offset(e->name, ".index", &offset) ||
-         segment_name_offset(e->name, ".timeindex", &offset) ||
-         segment_name_offset(e->name, ".txnindex", &offset)) &&
-        !has_segment(f, offset))
-        push_name(&f->leftovers, &f->leftover_count, e->name);
-}
-
-enum err folder_read(struct env *env, const char *path, struct folder *out, struct errmsg *why)
-{
-    *out = (struct folder){.segment_count = 0};
-
-    enum err e = dir_list(env, path, sort_entry, out, why);
-
-    if (e == ERR_NONE)
-        e = dir_list(env, path, sort_orphan, out, why);
-    if (e != ERR_NONE)
-        folder_deinit(out);
-    return e;
-}
-
-void folder_deinit(struct folder *f)
-{
-    free_names(f->leftovers, f->leftover_count);
-    free_names(f->cuts, f->cut_count);
-    free(f->segments);
-    free(f->snapshots);
-    *f = (struct folder){.segment_count = 0};
-}
-
 /* ---- a recovery in progress ---- */
 
 struct recovery {
@@ -514,14 +417,6 @@ static bool holds_front_of(struct recovery *r, const char *path, struct file *f,
     }
     file_unref(cut);
     return same;
-}
-
-void cut_name(const char *stem, int n, const char *suffix, char out[CUT_NAME_SIZE])
-{
-    if (n == 1)
-        (void)snprintf(out, CUT_NAME_SIZE, "%s%s", stem, suffix);
-    else
-        (void)snprintf(out, CUT_NAME_SIZE, "%s.%d%s", stem, n, suffix);
 }
 
 /* The first name that an earlier recovery has not left something else under. `f` NULL: a whole
@@ -1246,7 +1141,7 @@ static int64_t missing_segment(const struct recovery *r, const struct folder *f)
     for (int i = 0; i < f->snapshot_count; i++) {
         int64_t offset = f->snapshots[i];
 
-        if (offset >= end && offset > r->recovery_point && !has_segment(f, offset) &&
+        if (offset >= end && offset > r->recovery_point && !folder_has_segment(f, offset) &&
             (found < 0 || offset < found))
             found = offset;
     }

@@ -21,31 +21,6 @@
 #ifndef FLUXMQ_STORAGE_RECOVERY_H
 #define FLUXMQ_STORAGE_RECOVERY_H
 
-#include "storage/format/segment.h"
-
-/* Empty. Where it is, offsets may be missing anywhere in the log without a record being lost. */
-#define FILE_GAPS "fluxmq-gaps"
-
-/* The files of a partition's folder, by kind; also for tools that look at a folder offline. */
-struct folder {
-    int64_t *segments; /* base offsets, ascending */
-    int segment_count;
-    int64_t *snapshots; /* offsets, ascending */
-    int snapshot_count;
-    char **leftovers; /* names of files that a crash left and nobody needs */
-    int leftover_count;
-    char **cuts; /* names of what an earlier recovery cut */
-    int cut_count;
-    bool gaps;  /* it has FILE_GAPS */
-    bool links; /* one of its entries is a symbolic link */
-};
-MUST_USE enum err folder_read(struct env *env, const char *path, struct folder *out,
-                              struct errmsg *why);
-void folder_deinit(struct folder *f);
-
-/* The n-th name for what is cut: STEM.cut, STEM.2.cut and so on, with `suffix` in the place of
- * ".cut". One that is taken may be the last copy of something else. */
-#define CUT_NAME_SIZE 96
-void cut_name(const char *stem, int n, const char *suffix, char out[CUT_NAME_SIZE]);
+#include "storage/format/partition_files.h"
 
 #endif

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "storage/log/recovery.h"
 #include "storage/format/storage_life.h"
 #include "storage/tools/verify_internal.h"
 

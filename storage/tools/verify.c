@@ -9,7 +9,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "storage/log/recovery.h"
 #include "storage/tools/verify_internal.h"
 
 /* ---- reports ---- */
@@ -212,24 +211,6 @@ static void read_metadata(struct walk *w, struct partition_summary *out)
 }
 
 /* ---- which files there are ---- */
-
-bool partition_folder_parse(const char *name, char topic[250], int32_t *partition)
-{
-    const char *dash = strrchr(name, '-');
-    size_t n = dash != NULL ? (size_t)(dash - name) : 0;
-
-    if (n == 0 || n > 249 || dash[1] < '0' || dash[1] > '9' ||
-        (dash[1] == '0' && dash[2] != '\0') || !parse_int32(str_from(dash + 1), partition))
-        return false;
-    for (size_t i = 0; i < n; i++) {
-        if (strchr("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-", name[i]) ==
-            NULL)
-            return false;
-    }
-    memcpy(topic, name, n);
-    topic[n] = '\0';
-    return strcmp(topic, ".") != 0 && strcmp(topic, "..") != 0;
-}
 
 struct listing {
     struct walk *w;

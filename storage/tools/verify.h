@@ -27,6 +27,7 @@
 #include "protocol/base/bytes.h"
 #include "protocol/base/env.h"
 #include "storage/format/checkpoint.h"
+#include "storage/format/partition_files.h"
 
 enum finding_kind {
     FINDING_IO,
@@ -157,9 +158,6 @@ struct partition_summary {
     struct uuid topic_id;
     int64_t start_offset, end_offset;
 };
-
-/* "TOPIC-N", with a legal topic name; false for any other. */
-bool partition_folder_parse(const char *name, char topic[250], int32_t *partition);
 
 /* Whether a directory looks like a partition's. */
 bool verify_is_partition(struct env *env, const char *path);

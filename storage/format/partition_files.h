@@ -1,0 +1,42 @@
+/* storage/format/partition_files.h -- the name of a partition directory and the names of the files
+ * in it. The broker and the offline tools both use these rules.
+ */
+#ifndef FLUXMQ_STORAGE_PARTITION_FILES_H
+#define FLUXMQ_STORAGE_PARTITION_FILES_H
+
+#include "storage/format/segment.h"
+
+/* "TOPIC-N", with a legal topic name; false for any other. */
+bool partition_folder_parse(const char *name, char topic[250], int32_t *partition);
+
+/* BASE.OFFSET.unsynced.cut, BASE.log.unsynced.cut: what recovery cut. `fluxmq repair` leaves files
+ * of other names, which stay. */
+#define LOG_CUT_SUFFIX ".unsynced.cut"
+
+/* Empty. Where it is, offsets may be missing anywhere in the log without a record being lost. */
+#define FILE_GAPS "fluxmq-gaps"
+
+/* The files of a partition's folder, by kind; also for tools that look at a folder offline. */
+struct folder {
+    int64_t *segments; /* base offsets, ascending */
+    int segment_count;
+    int64_t *snapshots; /* offsets, ascending */
+    int snapshot_count;
+    char **leftovers; /* names of files that a crash left and nobody needs */
+    int leftover_count;
+    char **cuts; /* names of what an earlier recovery cut */
+    int cut_count;
+    bool gaps;  /* it has FILE_GAPS */
+    bool links; /* one of its entries is a symbolic link */
+};
+MUST_USE enum err folder_read(struct env *env, const char *path, struct folder *out,
+                              struct errmsg *why);
+void folder_deinit(struct folder *f);
+bool folder_has_segment(const struct folder *f, int64_t base);
+
+/* The n-th name for what is cut: STEM.cut, STEM.2.cut and so on, with `suffix` in the place of
+ * ".cut". One that is taken may be the last copy of something else. */
+#define CUT_NAME_SIZE 96
+void cut_name(const char *stem, int n, const char *suffix, char out[CUT_NAME_SIZE]);
+
+#endif
