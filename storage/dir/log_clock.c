@@ -14,24 +14,6 @@
 
 /* ---- the clock's work ---- */
 
-struct log **log_dir_active_logs(struct log_dir *d, size_t *count)
-{
-    struct log **v = NULL;
-    size_t n = 0, capacity = 0;
-
-    mutex_lock(&d->lock);
-    list_for_each (node, &d->active) {
-        if (n == capacity) {
-            capacity = MAX(capacity * 2, (size_t)64);
-            v = xrealloc(v, capacity * sizeof(struct log *));
-        }
-        v[n++] = log_ref(list_entry(node, struct log, active_node));
-    }
-    mutex_unlock(&d->lock);
-    *count = n;
-    return v;
-}
-
 static void tick_dir(struct log_dir *d)
 {
     int64_t sync_behind_ms = d->manager->options.sync_behind_ms;
@@ -230,7 +212,7 @@ static void maintain_job(struct job *j)
     uint64_t now = env_now_ns(m->env);
 
     /* While appends are refused, a shorter retention takes effect at once. */
-    bool needs_space = atomic_exchange(&m->needs_space, false);
+    bool needs_space = atomic_exchange(&m->shared.needs_space, false);
 
     if (needs_space)
         hasten_removals(m);
@@ -346,7 +328,7 @@ static void sync_together(struct log_dir *d, struct log **all, size_t count)
 
     for (size_t i = 0; i < count; i++)
         unsynced += all[i]->dir == d && log_stop_writing(all[i]);
-    if (unsynced > SYNCS_EACH_MAX && !atomic_load(&d->manager->spans_file_systems)) {
+    if (unsynced > SYNCS_EACH_MAX && !atomic_load(&d->shared->spans_file_systems)) {
         int slot = log_dir_io_begin(d);
         enum err e = file_sync_all(d->lock_file, &why);
 

@@ -85,13 +85,6 @@ void log_manager_unref(struct log_manager *m)
 
 /* ---- small things of a directory ---- */
 
-bool log_dir_path(const struct log_dir *d, const char *name, char out[LOG_PATH_MAX])
-{
-    int n = snprintf(out, LOG_PATH_MAX, "%s/%s", d->path, name);
-
-    return n > 0 && n < LOG_PATH_MAX;
-}
-
 int log_directory_index(const struct log_dir *d)
 {
     return d->index;
@@ -125,56 +118,12 @@ void log_dir_set_offline(struct log_dir *d, const char *why)
     free(all);
 }
 
-void log_dir_no_space(struct log_dir *d)
-{
-    if (!atomic_exchange(&d->below_reserve, true))
-        log_warn(d->logger, "storage", "log directory %s: no space left; appends are refused",
-                 d->path);
-}
-
-void log_dir_crowded(struct log_dir *d)
-{
-    if (!atomic_exchange(&d->crowded, true))
-        log_warn(
-            d->logger, "storage",
-            "log directory %s: the descriptor limit is reached: partitions that are not in use "
-            "are closed, and others wait for it; raise it (ulimit -Hn, LimitNOFILE=)",
-            d->path);
-}
-
-void log_dir_start_moved(struct log_dir *d)
-{
-    mutex_lock(&d->lock);
-    d->starts_dirty = true;
-    mutex_unlock(&d->lock);
-}
-
-int log_dir_io_begin(struct log_dir *d)
-{
-    struct log_manager *m = d->manager;
-    uint64_t now = env_now_ns(d->env);
-
-    for (int i = 0; i < IO_SLOTS; i++) {
-        uint64_t none = 0;
-
-        if (atomic_compare_exchange_strong(&m->io_began_ns[i], &none, MAX(now, (uint64_t)1)))
-            return i;
-    }
-    return -1; /* more at once than slots: the oldest are in */
-}
-
-void log_dir_io_end(struct log_dir *d, int slot)
-{
-    if (slot >= 0)
-        atomic_store(&d->manager->io_began_ns[slot], 0);
-}
-
 uint64_t log_manager_oldest_io_ns(const struct log_manager *m)
 {
     uint64_t now = env_now_ns(m->env), oldest = 0;
 
     for (int i = 0; i < IO_SLOTS; i++) {
-        uint64_t began = atomic_load(&m->io_began_ns[i]);
+        uint64_t began = atomic_load(&m->shared.io_began_ns[i]);
 
         if (began != 0 && now > began)
             oldest = MAX(oldest, now - began);
@@ -299,9 +248,35 @@ void log_dir_request_sync(struct log_dir *d, struct log *l, enum sync_need need)
 
 /* ---- directories at start ---- */
 
+static int64_t reserve_bytes(const struct log_manager *m)
+{
+    return m->options.reserve_bytes;
+}
+
+static uint64_t quorum_reserve_bytes(const struct log_manager *m)
+{
+    /* After the manager has closed, the owner of that number may be gone. */
+    if (m->options.quorum_reserve_bytes == NULL || m->closing)
+        return 0;
+    return atomic_load(m->options.quorum_reserve_bytes);
+}
+
+static const struct log_dir_calls calls = {
+    .ref_manager = log_manager_ref,
+    .unref_manager = log_manager_unref,
+    .remove_later = log_manager_remove_later,
+    .request_sync = log_dir_request_sync,
+    .lower_checkpoints = log_dir_lower_checkpoints,
+    .end_life = log_dir_end_life,
+    .reserve_bytes = reserve_bytes,
+    .quorum_reserve_bytes = quorum_reserve_bytes,
+};
+
 void log_dir_init(struct log_dir *d, struct log_manager *m, int i, const char *path)
 {
     d->manager = m;
+    d->calls = &calls;
+    d->shared = &m->shared;
     d->env = m->env;
     d->logger = m->logger;
     d->index = i;
@@ -389,7 +364,7 @@ enum err log_manager_new(const struct log_manager_options *o, bool adopt, struct
         log_manager_unref(m);
         return e;
     }
-    log_space_open(m);
+    log_space_open(m->dirs, m->dir_count, m->metadata);
     *out = m;
     return ERR_NONE;
 }
@@ -514,47 +489,6 @@ void log_manager_remove_later(struct log_manager *m, const char *path, int64_t d
     mutex_unlock(&m->lock);
 }
 
-/* The disk has the first `changed` changes. */
-static void names_synced(struct log_dir *d, uint64_t changed)
-{
-    for (uint64_t was = atomic_load(&d->names_synced);
-         was < changed && !atomic_compare_exchange_weak(&d->names_synced, &was, changed);)
-        ;
-}
-
-enum err log_dir_sync_names(struct log_dir *d, uint64_t change, struct errmsg *why)
-{
-    uint64_t changed = atomic_load(&d->names_changed);
-
-    if (atomic_load(&d->names_synced) >= change)
-        return ERR_NONE;
-
-    enum err e = dir_sync(d->env, d->path, why);
-
-    if (e == ERR_NONE)
-        names_synced(d, changed);
-    return e;
-}
-
-/* TOPIC-N.<32 hex digits>-delete, the topic cut so that it stays a legal name. */
-static void name_aside(struct log_dir *d, const char *folder, const char *suffix, char out[256])
-{
-    uint64_t id[2] = {env_random_u64(d->env), env_random_u64(d->env)};
-
-    (void)snprintf(out, 256, "%.*s.%016llx%016llx%s", (int)(254 - 33 - strlen(suffix)), folder,
-                   (unsigned long long)id[0], (unsigned long long)id[1], suffix);
-}
-
-bool log_make_trash(struct log *l, char out[LOG_PATH_MAX])
-{
-    char folder[288], name[256];
-    struct errmsg ignored;
-
-    log_name(l, folder);
-    name_aside(l->dir, folder, "-delete", name);
-    return log_dir_path(l->dir, name, out) && disk_mkdir(l->env, out, &ignored) == ERR_NONE;
-}
-
 void log_dir_name_left(struct log_dir *d, const char *folder)
 {
     size_t size = strlen(folder) + 1;
@@ -575,7 +509,7 @@ void log_dir_set_folder_aside(struct log_dir *d, const char *folder, const char 
     char from[LOG_PATH_MAX], to[LOG_PATH_MAX], name[256];
     struct errmsg why;
 
-    name_aside(d, folder, suffix, name);
+    log_dir_name_aside(d, folder, suffix, name);
     if (!log_dir_path(d, folder, from) || !log_dir_path(d, name, to))
         return;
 
@@ -1135,7 +1069,7 @@ static enum err write_checkpoints(struct log_dir *d, struct errmsg *why)
     if (e == ERR_NONE) {
         end_writing(d, all, count);
         forget_names(d, left);
-        names_synced(d, changed); /* with the checkpoints' own */
+        log_dir_names_synced(d, changed); /* with the checkpoints' own */
     }
     free_logs(all, count);
     text_deinit(&recovery);

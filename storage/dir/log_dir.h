@@ -136,17 +136,6 @@ void log_manager_each(struct log_manager *m, void (*fn)(void *ctx, struct log *l
 uint64_t log_manager_oldest_io_ns(const struct log_manager *m);
 void log_manager_register_metrics(struct log_manager *m, struct metrics *metrics);
 
-/* Recovery has cut something, published or not. */
-bool log_was_cut(const struct log *l);
-/* Up to where records are known to have been published before this start; -1: there was no log. */
-int64_t log_reached_before(const struct log *l);
-
-/* The image says that the replica is a member of the ISR under a live leader, with another one:
- * that one has what was acknowledged. What recovery cut is removed then, once what the log holds is
- * synced. `alone`: the partition has this replica alone, and nobody else has what was cut: of
- * several recoveries the last one's is kept. Any thread. */
-void log_set_in_sync(struct log *l, bool in_sync, bool alone);
-
 /* The whole start was clean (every directory had its marker). */
 bool log_manager_started_clean(const struct log_manager *m);
 

@@ -85,7 +85,7 @@ static void compare_entry(void *ctx, const struct dir_entry *e)
     if (c->difference.text[0] != '\0')
         return;
     if (e->is_link)
-        atomic_store(&c->log->dir->manager->spans_file_systems, true);
+        atomic_store(&c->log->dir->shared->spans_file_systems, true);
     if (segment_name_offset(e->name, ".log", &base)) {
         compare_segment(c, e, base);
     } else if (segment_name_offset(e->name, ".index", &base)) {

@@ -1,7 +1,6 @@
 /* What a directory vouches for at a start [H2], in the order that a crash at any moment leaves in
  * doubt what is in doubt (DESIGN, appendix B): storage_life.h has the files, published.h the
  * witness of the tails. */
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -9,20 +8,6 @@
 #include "storage/format/published.h"
 
 #define PUBLISHED_BYTES_MAX ((size_t)FILE_CELLS_BYTES_MAX)
-
-void log_dir_doubt(struct log_dir *d, const char *fmt, ...)
-{
-    struct errmsg why;
-    va_list args;
-
-    va_start(args, fmt);
-    (void)vsnprintf(why.text, sizeof why.text, fmt, args);
-    va_end(args);
-    mutex_lock(&d->lock);
-    if (d->doubt.text[0] == '\0')
-        d->doubt = why;
-    mutex_unlock(&d->lock);
-}
 
 /* False: it is still there. */
 static bool discard(struct log_dir *d, const char *name)

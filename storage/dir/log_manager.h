@@ -5,9 +5,8 @@
 #ifndef FLUXMQ_STORAGE_LOG_MANAGER_H
 #define FLUXMQ_STORAGE_LOG_MANAGER_H
 
+#include "storage/dir/log_dir.h"
 #include "storage/log/log_internal.h"
-
-#define IO_SLOTS 64
 
 /* A folder that nobody needs, under a name of its own. */
 struct removal {
@@ -51,9 +50,7 @@ struct log_manager {
     struct log_dir *metadata_apart; /* one that holds no partitions */
     char cluster_id[64];
     bool started_clean;
-    /* A partition may have files on another file system than its log directory, through a link or a
-     * mount. A sync of the log directory's file system does not cover them. */
-    _Atomic bool spans_file_systems;
+    struct log_dir_shared shared;
 
     struct mutex lock;
     struct hmap by_id;    /* struct log, one reference each */
@@ -62,7 +59,6 @@ struct log_manager {
     uint64_t retention_due_ns, checkpoint_due_ns;
     bool ticking, maintaining, removing; /* the job is queued or runs */
     _Atomic bool closing;
-    _Atomic bool needs_space; /* appends were refused since retention was last checked */
 
     struct loop *loop; /* the clock; NULL until started */
     struct loop_timer timer;
@@ -70,7 +66,6 @@ struct log_manager {
     struct job tick_job, maintain_job, removal_job, registered_job, starts_job;
     bool starts_wanted, starts_running;
 
-    _Atomic uint64_t io_began_ns[IO_SLOTS];
     struct counter cleaner_missing; /* partitions that ask for compaction */
 };
 
@@ -108,30 +103,27 @@ void log_dir_keep_life(struct log_dir *d);
 void log_dir_miss_folder(struct log_dir *d, const char *name);
 /* Every log is recovered: the verdict, and a life of its own begins. */
 void log_dir_begin_life(struct log_dir *d);
+/* An error was met: storage-life and disk-life go, before anybody hears of it. [pool] */
+void log_dir_end_life(struct log_dir *d);
 /* From now on the directory answers only for this incarnation: either the cluster has registered
  * it, or records of earlier ones turned out to be missing. */
 void log_dir_forget_earlier_lives(struct log_dir *d);
 
-/* ---- log_clock.c ---- */
-
-/* The logs with open files or unsynced records, each with a reference; malloc'ed. */
-struct log **log_dir_active_logs(struct log_dir *d, size_t *count);
-
 /* ---- log_dir.c ---- */
 
+void log_manager_ref(struct log_manager *m);
+void log_manager_unref(struct log_manager *m);
+void log_dir_set_offline(struct log_dir *d, const char *why);
+void log_dir_request_sync(struct log_dir *d, struct log *l, enum sync_need need);
 void log_dir_init(struct log_dir *d, struct log_manager *m, int i, const char *path);
 /* There is no folder of this name any more, and a checkpoint may still say something of it. */
 void log_dir_name_left(struct log_dir *d, const char *folder);
 /* Every log with a reference of its own, sorted by topic and partition; malloc'ed. */
 struct log **log_manager_all(struct log_manager *m, size_t *count);
 void log_manager_insert(struct log_manager *m, struct log *l); /* takes over the reference */
-bool log_dir_path(const struct log_dir *d, const char *name, char out[LOG_PATH_MAX]);
 /* Renames a folder out of the way, to be removed after file.delete.delay.ms. */
 void log_dir_set_folder_aside(struct log_dir *d, const char *folder, const char *suffix,
                               int64_t delay_ms);
-/* A new folder beside the log's own, for files that are to be removed: it is named like that of a
- * deleted partition, so that the next start removes what is left of it. False: there is none. */
-bool log_make_trash(struct log *l, char out[LOG_PATH_MAX]);
 /* The tree is removed by the clock, after `delay_ms`. */
 void log_manager_remove_later(struct log_manager *m, const char *path, int64_t delay_ms);
 /* The checkpoints of a directory say what holds now, or later, when it returns. */

@@ -644,7 +644,7 @@ static void survey_entry(void *ctx, const struct dir_entry *e)
         return;
     }
     if (e->is_dir && e->device != s->device)
-        atomic_store(&d->dir->manager->spans_file_systems, true);
+        atomic_store(&d->dir->shared->spans_file_systems, true);
 
     struct log *l = read_clean(s, e->name);
 

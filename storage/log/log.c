@@ -36,7 +36,7 @@ struct log *log_new(struct log_dir *dir, const struct log_identity *id,
     producer_state_init(&l->producers, env_random_u64(dir->env));
     l->job.work = log_work;
     log_configure(l, config);
-    log_manager_ref(dir->manager);
+    dir->calls->ref_manager(dir->manager);
     return l;
 }
 
@@ -66,7 +66,7 @@ void log_unref(struct log *l)
     mutex_deinit(&l->opening);
     mutex_deinit(&l->structure);
     mutex_deinit(&l->sync_lock);
-    log_manager_unref(l->dir->manager);
+    l->dir->calls->unref_manager(l->dir->manager);
     free(l->folder);
     free(l);
 }
@@ -536,7 +536,7 @@ int64_t log_last_stable_offset(struct log *l, int64_t high_watermark)
 
 void log_request_sync(struct log *l)
 {
-    log_dir_request_sync(l->dir, l, SYNC_AWAITED);
+    l->dir->calls->request_sync(l->dir, l, SYNC_AWAITED);
 }
 
 void log_epoch_end_offset(const struct log *l, int32_t leader_epoch, int32_t *epoch_out,

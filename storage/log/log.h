@@ -238,6 +238,19 @@ uint8_t *log_producers_before(const struct log *l, int64_t offset, size_t *size)
  * below the one that was. [pool] */
 MUST_USE enum err log_save_checkpoints(struct log *l);
 
+/* ---- recovery ---- */
+
+/* Recovery has cut something, published or not. */
+bool log_was_cut(const struct log *l);
+/* Up to where records are known to have been published before this start; -1: there was no log. */
+int64_t log_reached_before(const struct log *l);
+
+/* The image says that the replica is a member of the ISR under a live leader, with another one:
+ * that one has what was acknowledged. What recovery cut is removed then, once what the log holds is
+ * synced. `alone`: the partition has this replica alone, and nobody else has what was cut: of
+ * several recoveries the last one's is kept. Any thread. */
+void log_set_in_sync(struct log *l, bool in_sync, bool alone);
+
 /* ---- what DescribeProducers and DescribeLogDirs show ---- */
 
 struct producer_view {

@@ -1,6 +1,5 @@
-/* storage/log/log_internal.h -- the inside of a log and of a log directory, shared by log.c (append
- * and read), log_structure.c (what changes segments), recovery.c and log_dir.c. Nobody else
- * includes it.
+/* storage/log/log_internal.h -- the inside of a log and of a log directory, shared by the files of
+ * storage/log/ and storage/dir/. No other product code includes it.
  *
  * Locks, outermost first:
  *   log.sync_lock  one sync at a time; held across disk waits, pool threads only
@@ -19,7 +18,6 @@
 #include "storage/format/leader_epoch.h"
 #include "storage/format/partition_files.h"
 #include "storage/log/log.h"
-#include "storage/dir/log_dir.h"
 #include "storage/log/log_space.h"
 #include "storage/format/producer_state.h"
 #include "storage/format/published.h"
@@ -167,8 +165,38 @@ struct log {
 
 enum marker { MARKER_NONE, MARKER_OURS, MARKER_KAFKA, MARKER_DAMAGED };
 
+#define IO_SLOTS 64
+
+struct log_manager;
+
+/* State that all log directories of a node share. The log manager owns it. */
+struct log_dir_shared {
+    /* A partition may have files on another file system than its log directory, through a link or a
+     * mount. A sync of the log directory's file system does not cover them. */
+    _Atomic bool spans_file_systems;
+    _Atomic bool needs_space; /* appends were refused since retention was last checked */
+    _Atomic uint64_t io_began_ns[IO_SLOTS];
+};
+
+/* What a log needs from the log manager, which lies above it. log_dir_init() installs the table,
+ * and storage/dir/log_manager.h describes the functions. The lock order above applies to them. */
+struct log_dir_calls {
+    void (*ref_manager)(struct log_manager *m);
+    void (*unref_manager)(struct log_manager *m);
+    void (*remove_later)(struct log_manager *m, const char *path, int64_t delay_ms);
+    void (*request_sync)(struct log_dir *d, struct log *l, enum sync_need need);
+    enum err (*lower_checkpoints)(struct log *l, struct errmsg *why);
+    void (*end_life)(struct log_dir *d);
+    /* log.dir.reserve.bytes, or -1 for the default. */
+    int64_t (*reserve_bytes)(const struct log_manager *m);
+    /* What the metadata quorum needs free right now, or 0. */
+    uint64_t (*quorum_reserve_bytes)(const struct log_manager *m);
+};
+
 struct log_dir {
-    struct log_manager *manager;
+    struct log_manager *manager; /* opaque in storage/log/, which only passes it to `calls` */
+    const struct log_dir_calls *calls;
+    struct log_dir_shared *shared;
     struct env *env;
     struct logger *logger;
     int index;
@@ -191,6 +219,7 @@ struct log_dir {
     _Atomic uint64_t names_changed, names_synced;
     /* Directories on one file system all use the `own_budget` of the first of them. */
     struct space_budget *budget, own_budget;
+    struct log_dir *next_in_budget; /* in the order of log.dirs; NULL for the last one */
 
     /* What this start vouches for (log_life.c); of the thread that opens the directory, then under
      * checkpoint_lock. */
@@ -325,12 +354,18 @@ void log_forget_producers(struct log *l, int64_t offset);
 /* The producers as the log says, from the youngest snapshot that fits on. [pool] */
 MUST_USE enum err log_reload_producers(struct log *l, struct errmsg *why);
 
-/* ---- log_dir.c ---- */
+/* ---- log_dir_state.c ---- */
 
-void log_manager_ref(struct log_manager *m);
-void log_manager_unref(struct log_manager *m);
-void log_dir_request_sync(struct log_dir *d, struct log *l, enum sync_need need);
-void log_dir_set_offline(struct log_dir *d, const char *why);
+bool log_dir_path(const struct log_dir *d, const char *name, char out[LOG_PATH_MAX]);
+/* The logs with open files or unsynced records, each with a reference; malloc'ed. */
+struct log **log_dir_active_logs(struct log_dir *d, size_t *count);
+/* A new folder beside the log's own, for files that are to be removed: it is named like that of a
+ * deleted partition, so that the next start removes what is left of it. False: there is none. */
+bool log_make_trash(struct log *l, char out[LOG_PATH_MAX]);
+/* Writes the name that a partition directory gets when it is deleted or set aside. */
+void log_dir_name_aside(struct log_dir *d, const char *folder, const char *suffix, char out[256]);
+/* Records that the first `changed` changes of log_dir.names_changed are on disk. */
+void log_dir_names_synced(struct log_dir *d, uint64_t changed);
 /* The disk has the directory's own names at least as they were after change number `change` of
  * log_dir.names_changed when it returns; one sync covers all that were made by then. [pool] */
 MUST_USE enum err log_dir_sync_names(struct log_dir *d, uint64_t change, struct errmsg *why);
@@ -339,8 +374,6 @@ void log_dir_start_moved(struct log_dir *d);
 void log_dir_no_space(struct log_dir *d);
 /* Too many files are open: logs that are not used right now come to rest at the next ticks. */
 void log_dir_crowded(struct log_dir *d);
-/* An error was met: storage-life and disk-life go, before anybody hears of it. [pool] */
-void log_dir_end_life(struct log_dir *d);
 /* Something says that what was published may be missing; the first reason is kept. At the start. */
 void log_dir_doubt(struct log_dir *d, const char *fmt, ...) PRINTF(2, 3);
 /* For log_manager_oldest_io_ns(): brackets a disk operation; never the wait for a lock or a loop

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "storage/dir/log_manager.h"
+#include "storage/log/log_internal.h"
 
 #define BLOCK_BYTES               UINT64_C(4096)
 #define DEFAULT_RESERVE_BYTES_MAX (UINT64_C(1) << 30)
@@ -27,19 +27,25 @@ static uint64_t device_of(const struct log_dir *d)
     return identity.device;
 }
 
-void log_space_open(struct log_manager *m)
+void log_space_open(struct log_dir *dirs, int dir_count, const struct log_dir *metadata)
 {
-    uint64_t *devices = xcalloc((size_t)m->dir_count, sizeof *devices);
-    uint64_t metadata_device = device_of(m->metadata);
+    uint64_t *devices = xcalloc((size_t)dir_count, sizeof *devices);
+    uint64_t metadata_device = device_of(metadata);
 
-    for (int i = 0; i < m->dir_count; i++) {
+    for (int i = 0; i < dir_count; i++) {
         int first = 0;
 
-        devices[i] = device_of(&m->dirs[i]);
+        devices[i] = device_of(&dirs[i]);
         while (devices[first] != devices[i])
             first++;
-        m->dirs[i].budget = &m->dirs[first].own_budget;
-        m->dirs[i].budget->holds_metadata = devices[i] == metadata_device;
+        dirs[i].budget = &dirs[first].own_budget;
+        dirs[i].budget->holds_metadata = devices[i] == metadata_device;
+
+        struct log_dir **link = &dirs[i].budget->first_dir;
+
+        while (*link != NULL)
+            link = &(*link)->next_in_budget;
+        *link = &dirs[i];
     }
     free(devices);
 }
@@ -49,16 +55,13 @@ void log_space_open(struct log_manager *m)
 /* What the node itself may have to write while the disk is full. */
 static uint64_t own_need_bytes(const struct log_dir *d)
 {
-    const struct log_manager *m = d->manager;
     uint64_t bytes = 0;
 
-    /* After the manager has closed, the owner of that number may be gone. */
-    if (d->budget->holds_metadata && m->options.quorum_reserve_bytes != NULL && !m->closing)
-        bytes = atomic_load(m->options.quorum_reserve_bytes);
-    for (int i = 0; i < m->dir_count; i++) {
-        if (m->dirs[i].budget == d->budget)
-            bytes += SMALL_FILES_BYTES * (uint64_t)atomic_load(&m->dirs[i].log_count);
-    }
+    if (d->budget->holds_metadata)
+        bytes = d->calls->quorum_reserve_bytes(d->manager);
+    for (const struct log_dir *each = d->budget->first_dir; each != NULL;
+         each = each->next_in_budget)
+        bytes += SMALL_FILES_BYTES * (uint64_t)atomic_load(&each->log_count);
     return bytes;
 }
 
@@ -71,7 +74,7 @@ struct space_reading {
  * that does not fit fails by itself. */
 static bool read_space(const struct log_dir *d, struct space_reading *out)
 {
-    int64_t configured = d->manager->options.reserve_bytes;
+    int64_t configured = d->calls->reserve_bytes(d->manager);
     struct disk_space space;
     struct errmsg ignored;
 
@@ -206,14 +209,12 @@ static void release_in(struct log_dir *d, void (*release)(struct log *l))
 
 void log_space_reclaim(struct log *l, void (*release)(struct log *l), void (*retry)(struct log *l))
 {
-    struct log_manager *m = l->dir->manager;
     struct space_budget *b = l->dir->budget;
 
     atomic_fetch_add(&b->reclaims, 1);
-    for (int i = 0; i < m->dir_count && atomic_load(&b->preallocated_bytes) > 0; i++) {
-        if (m->dirs[i].budget == b)
-            release_in(&m->dirs[i], release);
-    }
+    for (struct log_dir *d = b->first_dir; d != NULL && atomic_load(&b->preallocated_bytes) > 0;
+         d = d->next_in_budget)
+        release_in(d, release);
     under_structure(l, retry);
     atomic_fetch_sub(&b->reclaims, 1);
 }
@@ -264,7 +265,7 @@ bool log_space_tick(struct log_dir *d)
     bool full = atomic_load(&d->below_reserve);
 
     if (atomic_exchange(&d->budget->refused, false) || full)
-        atomic_store(&d->manager->needs_space, true);
+        atomic_store(&d->shared->needs_space, true);
     if (full)
         return true;
     /* Logs whose append was refused may try again. Epoch 0 means "not refused" and is skipped. */

@@ -20,9 +20,9 @@
 
 struct log;
 struct log_dir;
-struct log_manager;
 
 struct space_budget {
+    struct log_dir *first_dir;           /* the others follow through log_dir.next_in_budget */
     bool holds_metadata;                 /* metadata.log.dir is on this file system */
     _Atomic uint64_t claimed_bytes;      /* granted, and perhaps not yet allocated */
     _Atomic uint64_t preallocated_bytes; /* the sum of log.preallocated_bytes */
@@ -45,7 +45,7 @@ static inline uint64_t log_space_preallocation_max(uint64_t usable_bytes)
 
 /* Gives directories on the same file system the same budget. Called once, before any log is open.
  */
-void log_space_open(struct log_manager *m);
+void log_space_open(struct log_dir *dirs, int dir_count, const struct log_dir *metadata);
 
 /* Claims the space to extend a file of the log from `allocated_end` to at least `needed_end`, and
  * to at most `wanted_end`. Returns ERR_NO_SPACE if `needed_end` would break B1. After a success the

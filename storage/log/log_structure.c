@@ -1251,7 +1251,7 @@ static void report_offline(struct log *l)
 {
     struct log_observer observer;
 
-    log_dir_end_life(l->dir);
+    l->dir->calls->end_life(l->dir);
     log_space_lower_preallocation(l, 0);
     mutex_lock(&l->lock);
     observer = l->observer;

@@ -5,7 +5,7 @@
 
 #include "protocol/base/mutant.h"
 #include "storage/log/cleaner.h"
-#include "storage/dir/log_manager.h"
+#include "storage/log/log_internal.h"
 
 static bool move_file(struct log *l, int64_t base_offset, const char *suffix, const char *trash)
 {
@@ -58,7 +58,7 @@ static enum err remove_segments(struct log *l, struct segment **gone, int count,
         segment_unref(s);
     }
     if (can_move)
-        log_manager_remove_later(l->dir->manager, trash, 0);
+        l->dir->calls->remove_later(l->dir->manager, trash, 0);
     return e;
 }
 
@@ -732,7 +732,7 @@ static enum err lower_recovery_point(struct log *l, int64_t end, struct errmsg *
 
     mutex_unlock(&l->lock);
     if (e == ERR_NONE && wrong)
-        e = log_dir_lower_checkpoints(l, why);
+        e = l->dir->calls->lower_checkpoints(l, why);
     if (e != ERR_NONE && lower) { /* nothing is cut */
         mutex_lock(&l->lock);
         atomic_store_explicit(&l->recovery_point, before, memory_order_release);
@@ -885,7 +885,7 @@ static enum err lower_checkpoints(struct log *l, int64_t offset, struct errmsg *
     enum err e = log_witness(l, point, why);
 
     mutex_unlock(&l->lock);
-    return e == ERR_NONE && wrong ? log_dir_lower_checkpoints(l, why) : e;
+    return e == ERR_NONE && wrong ? l->dir->calls->lower_checkpoints(l, why) : e;
 }
 
 static void set_empty(struct log *l, int64_t offset)
@@ -951,7 +951,7 @@ enum err log_restart(struct log *l, int64_t offset, const uint8_t *producers, si
 enum err log_save_checkpoints(struct log *l)
 {
     struct errmsg why = {""};
-    enum err e = log_dir_lower_checkpoints(l, &why);
+    enum err e = l->dir->calls->lower_checkpoints(l, &why);
 
     log_failed(l, e, &why);
     return e == ERR_NONE ? ERR_NONE : ERR_KAFKA_STORAGE_ERROR;

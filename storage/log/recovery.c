@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
-#include "storage/dir/log_manager.h"
+#include "storage/log/log_internal.h"
 
 #define SMALL_FILE_BYTES_MAX ((size_t)256 << 20)
 
@@ -1273,7 +1273,7 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
         l->cut_kept = f.cut_count > 0;
         l->gaps = r.gaps = f.gaps;
         if (f.links)
-            atomic_store(&l->dir->manager->spans_file_systems, true);
+            atomic_store(&l->dir->shared->spans_file_systems, true);
         remove_leftovers(l, &f);
         e = recover(&r, &f, start_offset);
         if (e == ERR_NONE && r.gaps && l->dir->marker == MARKER_KAFKA) /* no later start knows */
