@@ -79,6 +79,7 @@ static inline enum finding_weight walk_weight(const struct walk *w, int64_t offs
                : FINDING_DAMAGE;
 }
 
+/* verify_walk.c */
 void walk_path(const struct walk *w, int64_t base, const char *suffix, char out[VERIFY_PATH_MAX]);
 /* A whole small file; NULL when it is not there (or cannot be read, which is reported). */
 uint8_t *walk_slurp(struct walk *w, const char *path, size_t *size);
