@@ -1,6 +1,4 @@
-/* storage/dir/log_manager.h -- the inside of the log manager, shared by log_dir.c (directories and
- * the table of logs), log_dir_identity.c (whose a directory is), log_open.c (finding and opening
- * partitions) and log_clock.c (what is done by the clock, and the stop). Nobody else includes it.
+/* storage/dir/log_manager.h -- the inside of the log manager, shared by the files of storage/dir/.
  */
 #ifndef FLUXMQ_STORAGE_LOG_MANAGER_H
 #define FLUXMQ_STORAGE_LOG_MANAGER_H
@@ -109,23 +107,12 @@ void log_dir_end_life(struct log_dir *d);
  * it, or records of earlier ones turned out to be missing. */
 void log_dir_forget_earlier_lives(struct log_dir *d);
 
-/* ---- log_dir.c ---- */
+/* ---- log_syncer.c ---- */
 
-void log_manager_ref(struct log_manager *m);
-void log_manager_unref(struct log_manager *m);
-void log_dir_set_offline(struct log_dir *d, const char *why);
 void log_dir_request_sync(struct log_dir *d, struct log *l, enum sync_need need);
-void log_dir_init(struct log_dir *d, struct log_manager *m, int i, const char *path);
-/* There is no folder of this name any more, and a checkpoint may still say something of it. */
-void log_dir_name_left(struct log_dir *d, const char *folder);
-/* Every log with a reference of its own, sorted by topic and partition; malloc'ed. */
-struct log **log_manager_all(struct log_manager *m, size_t *count);
-void log_manager_insert(struct log_manager *m, struct log *l); /* takes over the reference */
-/* Renames a folder out of the way, to be removed after file.delete.delay.ms. */
-void log_dir_set_folder_aside(struct log_dir *d, const char *folder, const char *suffix,
-                              int64_t delay_ms);
-/* The tree is removed by the clock, after `delay_ms`. */
-void log_manager_remove_later(struct log_manager *m, const char *path, int64_t delay_ms);
+
+/* ---- log_checkpoints.c ---- */
+
 /* The checkpoints of a directory say what holds now, or later, when it returns. */
 MUST_USE enum err log_dir_write_checkpoints(struct log_dir *d, struct errmsg *why);
 /* No checkpoint says a greater recovery point or high watermark of the log than it has now when it
@@ -139,6 +126,30 @@ MUST_USE enum err log_dir_write_last_checkpoints(struct log_dir *d, struct errms
 void log_dir_checkpoint(struct log_dir *d);
 /* Whoever waits for a start to be kept (log_keep_start()) hears of it. */
 void log_manager_tell_starts(struct log_manager *m);
+
+/* ---- log_clock.c ---- */
+
+/* Handles log_manager.stop_message on the loop that runs the timer. */
+void log_manager_on_stop(struct message *msg);
+
+/* ---- log_dir.c ---- */
+
+void log_manager_ref(struct log_manager *m);
+void log_manager_unref(struct log_manager *m);
+void log_dir_set_offline(struct log_dir *d, const char *why);
+void log_dir_init(struct log_dir *d, struct log_manager *m, int i, const char *path);
+/* There is no folder of this name any more, and a checkpoint may still say something of it. */
+void log_dir_name_left(struct log_dir *d, const char *folder);
+/* Forgets the first `count` names that log_dir_name_left() recorded. */
+void log_dir_forget_names(struct log_dir *d, uint64_t count);
+/* Every log with a reference of its own, sorted by topic and partition; malloc'ed. */
+struct log **log_manager_all(struct log_manager *m, size_t *count);
+void log_manager_insert(struct log_manager *m, struct log *l); /* takes over the reference */
+/* Renames a folder out of the way, to be removed after file.delete.delay.ms. */
+void log_dir_set_folder_aside(struct log_dir *d, const char *folder, const char *suffix,
+                              int64_t delay_ms);
+/* The tree is removed by the clock, after `delay_ms`. */
+void log_manager_remove_later(struct log_manager *m, const char *path, int64_t delay_ms);
 /* Out of the directory's lists of active and of waiting logs. */
 void log_leave_lists(struct log *l);
 /* "TOPIC-N" -> topic and partition; false for any other name. */

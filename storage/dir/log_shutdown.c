@@ -1,0 +1,152 @@
+/* storage/dir/log_shutdown.c -- the clean shutdown of the log manager. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "storage/dir/clean_state.h"
+#include "storage/dir/log_manager.h"
+
+#define SYNCS_EACH_MAX 32 /* unsynced logs at a stop; more are synced as one */
+
+static int by_folder(const void *a, const void *b)
+{
+    char x[288], y[288];
+
+    log_name(*(struct log *const *)a, x);
+    log_name(*(struct log *const *)b, y);
+    return strcmp(x, y);
+}
+
+static enum err write_marker(struct log_dir *d, struct clean_writer *w, struct errmsg *why)
+{
+    char path[LOG_PATH_MAX];
+
+    clean_writer_finish(w);
+    (void)log_dir_path(d, FILE_CLEAN_STATE, path);
+
+    enum err e = file_replace(d->env, path, w->ptr, w->size, why);
+
+    (void)log_dir_path(d, FILE_CLEAN_MARKER, path);
+    return e == ERR_NONE ? file_replace(d->env, path, CLEAN_MARKER, strlen(CLEAN_MARKER), why) : e;
+}
+
+/* Ends all writing, and syncs once for all logs when that is the shorter way: a sync of each costs
+ * up to three waits for the disk. An error of that one sync is the directory's; which logs it
+ * concerns cannot be told, so none of them is vouched for (S3). */
+static void sync_together(struct log_dir *d, struct log **all, size_t count)
+{
+    struct errmsg why = {""};
+    size_t unsynced = 0;
+
+    for (size_t i = 0; i < count; i++)
+        unsynced += all[i]->dir == d && log_stop_writing(all[i]);
+    if (unsynced > SYNCS_EACH_MAX && !atomic_load(&d->shared->spans_file_systems)) {
+        int slot = log_dir_io_begin(d);
+        enum err e = file_sync_all(d->lock_file, &why);
+
+        log_dir_io_end(d, slot);
+        if (e != ERR_NONE && e != ERR_NOT_FOUND)
+            log_dir_set_offline(d, why.text);
+        for (size_t i = 0; e == ERR_NONE && i < count; i++) {
+            if (all[i]->dir == d)
+                log_stop_synced(all[i]);
+        }
+        if (e != ERR_NOT_FOUND)
+            return;
+    }
+    for (size_t i = 0; unsynced > 1 && i < count; i++) {
+        if (all[i]->dir == d)
+            log_sync_begin(all[i]);
+    }
+}
+
+static void stop_dir(struct log_dir *d, struct log **all, size_t count)
+{
+    struct clean_writer w;
+    struct errmsg why;
+
+    if (atomic_load(&d->offline) != NULL)
+        return;
+    sync_together(d, all, count);
+    if (atomic_load(&d->offline) != NULL)
+        return;
+    clean_writer_init(&w);
+    for (size_t i = 0; i < count; i++) {
+        if (all[i]->dir != d)
+            continue;
+        /* What cannot be vouched for is recovered at the next start. */
+        if (log_stop_end(all[i]) && !log_wants_producers(all[i]))
+            clean_writer_add(&w, all[i]);
+        else if (log_offline_reason(all[i]) != NULL && !all[i]->found_offline)
+            log_dir_end_life(d); /* the marker must not vouch for what was lost */
+    }
+
+    enum err e = log_dir_write_last_checkpoints(d, &why);
+
+    if (e == ERR_NONE)
+        e = write_marker(d, &w, &why);
+    if (e != ERR_NONE)
+        log_error(d->logger, "storage", "log directory %s is not stopped cleanly: %s", d->path,
+                  why.text);
+    clean_writer_deinit(&w);
+}
+
+/* Its owner may go once this returns: what is under way ends first, and he hears of nothing more.
+ */
+static void leave_owner(struct log *l)
+{
+    mutex_lock(&l->sync_lock);
+    mutex_lock(&l->structure);
+    log_observe(l, &(struct log_observer){.ctx = NULL});
+    mutex_unlock(&l->structure);
+    mutex_unlock(&l->sync_lock);
+}
+
+void log_manager_close(struct log_manager *m)
+{
+    size_t count;
+
+    mutex_lock(&m->lock);
+    m->closing = true;
+    mutex_unlock(&m->lock);
+    if (m->loop != NULL) {
+        m->stop_message.run = log_manager_on_stop;
+        loop_post(m->loop, &m->stop_message);
+        env_loop_stop(m->loop);
+        m->loop = NULL;
+    }
+
+    struct log **all = log_manager_all(m, &count);
+
+    if (count > 0)
+        qsort(all, count, sizeof(struct log *), by_folder);
+    for (int i = 0; i < m->dir_count; i++)
+        stop_dir(&m->dirs[i], all, count);
+    for (size_t i = 0; i < count; i++) {
+        if (atomic_load(&all[i]->dir->offline) != NULL) /* else the stop has waited for its sync */
+            leave_owner(all[i]);
+        mutex_lock(&m->lock);
+        hmap_remove(&m->by_id, &all[i]->by_id);
+        mutex_unlock(&m->lock);
+        mutex_lock(&all[i]->lock);
+        all[i]->closed = true;
+        log_want(all[i], LOG_WORK_ROOM);
+        mutex_unlock(&all[i]->lock);
+        log_wait_for_openers(all[i]);
+        log_kick(all[i]);
+        log_leave_lists(all[i]);
+        log_unref(all[i]); /* the table's */
+        log_unref(all[i]);
+    }
+    free(all);
+    /* The next process may have the directories now, whoever still holds a log. */
+    for (int i = 0; i < m->dir_count; i++) {
+        if (m->dirs[i].lock_file != NULL)
+            file_unref(m->dirs[i].lock_file);
+        m->dirs[i].lock_file = NULL;
+    }
+    if (m->metadata_apart != NULL && m->metadata_apart->lock_file != NULL) {
+        file_unref(m->metadata_apart->lock_file);
+        m->metadata_apart->lock_file = NULL;
+    }
+    log_manager_unref(m);
+}
