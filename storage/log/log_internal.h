@@ -267,7 +267,7 @@ void log_kick(struct log *l);
 /* Puts the log among those that the directory's tick looks at. Under `lock`. */
 void log_touch(struct log *l);
 
-/* ---- log_structure.c, log_trim.c, log_lookup.c: all [pool], without `lock` ---- */
+/* ---- log_structure.c, log_sync.c, log_trim.c, log_lookup.c: all [pool], without `lock` ---- */
 
 void log_work(struct job *j);
 /* A view of segment i of those that are there now, with its files open. */
@@ -317,6 +317,22 @@ int log_delete_below_start(struct log *l);
 /* An error that is not a lack of space takes the log offline. */
 void log_failed(struct log *l, enum err e, const struct errmsg *why);
 
+/* ---- helpers that these files share ---- */
+
+/* log_structure.c */
+MUST_USE enum err log_remove_path(struct log *l, const char *path, struct errmsg *why);
+void log_discard_stray(struct log *l, int64_t offset);
+bool log_is_synced(const struct log *l) REQUIRES(l->lock);
+void log_store_tails(struct log *l);
+/* log_cut_files.c */
+bool log_cut_is_due(const struct log *l) REQUIRES(l->lock);
+void log_discard_cut(struct log *l);
+/* log_trim.c */
+enum order { OLDEST_FIRST, YOUNGEST_FIRST };
+MUST_USE enum err log_remove_segments(struct log *l, struct segment **gone, int count,
+                                      enum order order, int64_t spared, struct errmsg *why);
+MUST_USE enum err log_sync_folder(struct log *l, struct errmsg *why);
+
 /* ---- log_check.c: all [pool], without `lock`. ERR_AGAIN: there are new indexes, so take another
  * view; ERR_CORRUPT: log_failed() must follow. ---- */
 
@@ -337,7 +353,7 @@ MUST_USE enum err log_check_whole(struct log *l, struct segment *s, const struct
  * or gets new indexes (ERR_AGAIN). Without `structure`. */
 MUST_USE enum err log_judge(struct log *l, struct segment *s, struct errmsg *why);
 
-/* ---- recovery.c ---- */
+/* ---- recovery.c, recovery_producers.c ---- */
 
 /* Fills a new log from its folder. Never fails: a log that cannot be trusted is offline. */
 void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset);

@@ -1,8 +1,6 @@
-/* What the pool does to a log: rooms for appends, rolls, indexes, syncs, rest. */
+/* What the pool does to a log: rooms for appends, rolls, indexes, rest. */
 #include <stdlib.h>
 #include <string.h>
-
-#include "protocol/base/mutant.h"
 
 #include "storage/log/log_internal.h"
 
@@ -17,7 +15,7 @@ static void segment_path(const struct log *l, int64_t base_offset, const char *s
     log_path(l, name, out);
 }
 
-static enum err remove_path(struct log *l, const char *path, struct errmsg *why)
+enum err log_remove_path(struct log *l, const char *path, struct errmsg *why)
 {
     int slot = log_dir_io_begin(l->dir);
     enum err e = disk_unlink(l->env, path, why);
@@ -32,7 +30,7 @@ enum err log_remove_file(struct log *l, int64_t base_offset, const char *suffix,
 
     segment_path(l, base_offset, suffix, path);
 
-    enum err e = remove_path(l, path, why);
+    enum err e = log_remove_path(l, path, why);
 
     return e == ERR_NONE || e == ERR_NOT_FOUND ? ERR_NONE : ERR_IO;
 }
@@ -392,7 +390,7 @@ enum err log_remove_snapshot(struct log *l, int64_t offset, struct errmsg *why)
 }
 
 /* Of this history, within a segment: the next start may find it. */
-static void discard_stray(struct log *l, int64_t offset)
+void log_discard_stray(struct log *l, int64_t offset)
 {
     struct errmsg why;
 
@@ -409,7 +407,7 @@ static void snapshot_at_roll(struct log *l, int64_t base, const uint8_t *bytes, 
     if (bytes != NULL)
         log_failed(l, log_write_snapshot(l, base, bytes, size, &why), &why);
     if (stray >= 0 && stray != base)
-        discard_stray(l, stray);
+        log_discard_stray(l, stray);
 }
 
 enum err log_roll(struct log *l, uint64_t want, struct errmsg *why)
@@ -703,7 +701,7 @@ static int take_files(struct segment *s, struct file **out, int n)
 }
 
 /* Whether everything that was written is synced, the indexes too. */
-static bool is_synced(const struct log *l) REQUIRES(l->lock)
+bool log_is_synced(const struct log *l)
 {
     if (l->syncing || l->dirty_since_ns != 0)
         return false;
@@ -721,7 +719,7 @@ static void close_all(struct log *l)
     bool leave = false;
     int n = 0;
 
-    if (is_synced(l) && !atomic_load_explicit(&l->active, memory_order_relaxed)) {
+    if (log_is_synced(l) && !atomic_load_explicit(&l->active, memory_order_relaxed)) {
         for (int i = 0; i < l->segment_count; i++)
             n = take_files(l->segments[i], files, n);
         free(l->hints);
@@ -742,7 +740,7 @@ static void close_all(struct log *l)
         log_unref(l);
 }
 
-static void store_tails(struct log *l)
+void log_store_tails(struct log *l)
 {
     struct errmsg why = {""};
 
@@ -758,9 +756,9 @@ static void store_tails(struct log *l)
 
 void log_rest(struct log *l)
 {
-    store_tails(l);
+    log_store_tails(l);
     mutex_lock(&l->lock);
-    bool synced = is_synced(l);
+    bool synced = log_is_synced(l);
 
     if (!synced) {
         l->idle_ticks = IDLE_TICKS_MAX - 1; /* the next tick syncs, and the one after asks again */
@@ -817,434 +815,6 @@ bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_beh
     return due;
 }
 
-/* ---- syncing ---- */
-
-/* What one sync covers, picked up under the lock. */
-struct sync_set {
-    struct file **files;
-    int count;
-    int64_t start_offset, end_offset;
-    uint32_t truncations;
-    bool directory, metadata;
-    bool in_sync, cut_is_due; /* when it began */
-    struct text epochs;
-    bool lacks_epochs; /* the disk is full: recovery must still find them by reading */
-};
-
-static void add_file(struct sync_set *set, struct file *f)
-{
-    if (f != NULL)
-        set->files[set->count++] = file_ref(f);
-}
-
-/* The epochs of a log of one segment are found by a short walk; ten thousand small logs need no
- * file for them. */
-static bool epochs_are_due(const struct log *l) REQUIRES(l->lock)
-{
-    return l->epochs.dirty &&
-           (l->epochs_saved || l->segment_count > 1 ||
-            (l->segment_count > 0 && l->start_offset > l->segments[0]->base_offset)); /* S13 */
-}
-
-/* Whether a sync lets go of something that recovery had cut. */
-static bool cut_is_due(const struct log *l) REQUIRES(l->lock)
-{
-    return l->cut_kept && (l->in_sync || (l->alone && l->older_cut_count > 0));
-}
-
-static bool pick_up(struct log *l, struct sync_set *set)
-{
-    mutex_lock(&l->lock);
-    if (log_offline_reason(l) != NULL || l->closed) {
-        mutex_unlock(&l->lock);
-        return false;
-    }
-    l->syncing = true;
-    set->files = xmalloc(((size_t)l->segment_count * 3 + 1) * sizeof(struct file *));
-    set->start_offset = l->start_offset;
-    set->end_offset = l->end_offset;
-    set->truncations = l->truncations;
-    for (int i = 0; i < l->segment_count; i++) {
-        struct segment *s = l->segments[i];
-
-        if (s->dirty)
-            add_file(set, s->file);
-        s->dirty = false;
-        /* Hints: those of a busy segment are synced when it is sealed, or comes to rest. */
-        if (s->index_dirty && (s->sealed || l->stopping || l->idle_ticks >= IDLE_TICKS_MAX - 1)) {
-            add_file(set, s->offsets.file);
-            add_file(set, s->times.file);
-            s->index_dirty = false;
-        }
-    }
-    set->directory = l->directory_dirty;
-    set->metadata = l->metadata_dirty;
-    set->in_sync = l->in_sync;
-    set->cut_is_due = cut_is_due(l);
-    if (epochs_are_due(l)) {
-        leader_epochs_format(&l->epochs, &set->epochs);
-        l->epochs.dirty = false;
-        l->epochs_saved = true;
-    }
-    l->snapshot_gone = l->snapshot_gone && !l->directory_dirty;
-    l->directory_dirty = false;
-    l->dirty_since_ns = 0;
-    mutex_unlock(&l->lock);
-    return true;
-}
-
-enum err log_sync_identity(struct log *l, struct errmsg *why)
-{
-    char path[LOG_PATH_MAX];
-    struct file *f;
-
-    mutex_lock(&l->lock);
-    bool dirty = l->metadata_dirty;
-
-    mutex_unlock(&l->lock);
-    if (!dirty)
-        return ERR_NONE;
-    log_path(l, "partition.metadata", path);
-
-    enum err e = file_open(l->env, path, 0, &f, why);
-
-    if (e != ERR_NONE)
-        return e;
-    e = file_sync(f, why);
-    file_unref(f);
-    if (e == ERR_NONE)
-        e = log_dir_sync_names(l->dir, l->name_change, why);
-    if (e == ERR_NONE) {
-        mutex_lock(&l->lock);
-        l->metadata_dirty = false;
-        mutex_unlock(&l->lock);
-    }
-    return e;
-}
-
-/* What is written by name, which a deletion may be changing. */
-static enum err sync_names(struct log *l, struct sync_set *set, struct errmsg *why)
-{
-    char path[LOG_PATH_MAX];
-    enum err e = ERR_NONE;
-
-    if (set->epochs.size > 0) {
-        log_path(l, "leader-epoch-checkpoint", path);
-        e = file_replace(l->env, path, set->epochs.ptr, set->epochs.size, why);
-        if (e == ERR_NO_SPACE) { /* again when there is room */
-            mutex_lock(&l->lock);
-            l->epochs.dirty = true;
-            l->dirty_since_ns = 1;
-            mutex_unlock(&l->lock);
-            set->lacks_epochs = true;
-            e = ERR_NONE;
-        }
-    }
-    log_path(l, "", path);
-    if (e == ERR_NONE && set->directory)
-        e = dir_sync(l->env, path, why);
-    if (e == ERR_NONE && set->metadata)
-        e = log_sync_identity(l, why);
-    if (e == ERR_NO_DESCRIPTORS) { /* nothing was tried: the next tick asks again */
-        mutex_lock(&l->lock);
-        l->epochs.dirty = l->epochs.dirty || set->epochs.size > 0;
-        l->directory_dirty = l->directory_dirty || set->directory;
-        l->snapshot_gone = l->snapshot_gone || set->directory;
-        l->dirty_since_ns = 1;
-        l->idle_ticks = IDLE_TICKS_MAX - 1;
-        atomic_store(&l->active, false); /* whoever appended then may wait for this */
-        mutex_unlock(&l->lock);
-    }
-    return e;
-}
-
-static enum err sync_set(struct log *l, struct sync_set *set, struct errmsg *why)
-{
-    enum err e = ERR_NONE;
-
-    for (int i = 0; i < set->count && (e == ERR_NONE || MUTANT(20)); i++) {
-        int slot = log_dir_io_begin(l->dir);
-
-        e = file_sync(set->files[i], why);
-        log_dir_io_end(l->dir, slot);
-    }
-    e = MUTANT(20) ? ERR_NONE : e;
-    if (e == ERR_NONE && (set->epochs.size > 0 || set->directory || set->metadata)) {
-        mutex_lock(&l->structure);
-
-        int slot = log_dir_io_begin(l->dir);
-
-        if (!l->closed)
-            e = sync_names(l, set, why);
-        log_dir_io_end(l->dir, slot);
-        mutex_unlock(&l->structure);
-    }
-    return e;
-}
-
-static void sync_once(struct log *l)
-{
-    struct sync_set set = {.count = 0};
-    struct errmsg why = {""};
-    struct log_observer observer;
-    bool moved = false, settled = false;
-
-    if (!pick_up(l, &set))
-        return;
-
-    enum err e = sync_set(l, &set, &why);
-
-    for (int i = 0; i < set.count; i++)
-        file_unref(set.files[i]);
-    free(set.files);
-    text_deinit(&set.epochs);
-    mutex_lock(&l->lock);
-    l->syncing = false;
-    mutex_unlock(&l->lock);
-    if (e == ERR_NO_DESCRIPTORS) {
-        log_dir_crowded(l->dir);
-        return;
-    }
-    if (e != ERR_NONE) {
-        /* Final: the kernel may have dropped the pages, so nothing above the recovery point is
-         * known to be there (S3). */
-        log_set_offline(l, "%s", why.text);
-        mutex_lock(&l->lock);
-        log_want(l, LOG_WORK_REPORT_OFFLINE);
-        mutex_unlock(&l->lock);
-        log_kick(l);
-        return;
-    }
-    mutex_lock(&l->lock);
-    if (!l->truncating && !set.lacks_epochs && set.truncations == l->truncations &&
-        set.end_offset > l->recovery_point) {
-        atomic_store_explicit(&l->recovery_point, set.end_offset, memory_order_release);
-        moved = true;
-    }
-    if (set.truncations == l->truncations && set.start_offset > l->settled_start &&
-        !epochs_are_due(l) &&
-        (l->segment_count < 2 || l->segments[1]->base_offset > set.start_offset)) {
-        l->settled_start = set.start_offset;
-        settled = true;
-    }
-    l->in_sync_synced = l->in_sync && set.in_sync && set.truncations == l->truncations;
-    if (set.cut_is_due && cut_is_due(l))
-        log_want(l, LOG_WORK_DISCARD_CUT);
-    observer = l->observer;
-    mutex_unlock(&l->lock);
-    if (settled)
-        log_dir_start_moved(l->dir); /* what was written meanwhile does not have it */
-    log_kick(l);
-    if (moved && observer.on_durable != NULL)
-        observer.on_durable(observer.ctx, l);
-}
-
-void log_sync_begin(struct log *l)
-{
-    char path[LOG_PATH_MAX];
-    struct errmsg ignored;
-    struct file *files[16];
-    int n = 0;
-
-    mutex_lock(&l->lock);
-    bool metadata = l->metadata_dirty && !l->closed;
-
-    for (int i = l->segment_count - 1; i >= 0 && n < (int)ARRAY_COUNT(files); i--) {
-        if (l->segments[i]->dirty && l->segments[i]->file != NULL)
-            files[n++] = file_ref(l->segments[i]->file);
-    }
-    mutex_unlock(&l->lock);
-    if (metadata && n < (int)ARRAY_COUNT(files)) {
-        log_path(l, "partition.metadata", path);
-        if (file_open(l->env, path, 0, &files[n], &ignored) == ERR_NONE)
-            n++;
-    }
-    for (int i = 0; i < n; i++) {
-        file_sync_begin(files[i]);
-        file_unref(files[i]);
-    }
-}
-
-void log_sync(struct log *l)
-{
-    mutex_lock(&l->sync_lock);
-    sync_once(l);
-    mutex_unlock(&l->sync_lock);
-}
-
-void log_close_files(struct log *l)
-{
-    atomic_store(&l->active, false);
-    mutex_lock(&l->structure);
-    log_rest(l); /* stores the indexes, which the sync then covers */
-    mutex_unlock(&l->structure);
-    log_sync(l);
-    mutex_lock(&l->structure);
-    log_rest(l);
-    mutex_unlock(&l->structure);
-}
-
-/* ---- a clean stop ---- */
-
-static void snapshot_at_stop(struct log *l)
-{
-    int64_t end = log_end_offset(l);
-    struct errmsg why = {""};
-    uint8_t *p = NULL;
-    size_t size;
-
-    mutex_lock(&l->lock);
-    int64_t stray = l->stray_snapshot;
-    const struct segment *s = log_active(l);
-    bool needed = producer_state_count(&l->producers) > 0 && s != NULL && s->base_offset != end &&
-                  stray != end;
-
-    if (needed) {
-        p = producer_state_encode(&l->producers, &size);
-        l->stray_snapshot = end;
-    }
-    mutex_unlock(&l->lock);
-    if (p == NULL)
-        return;
-    log_failed(l, log_write_snapshot(l, end, p, size, &why), &why);
-    free(p);
-    if (stray >= 0)
-        discard_stray(l, stray);
-}
-
-bool log_stop_writing(struct log *l)
-{
-    mutex_lock(&l->structure); /* a change that began before the stop ends first */
-    mutex_lock(&l->lock);
-    l->stopping = true;
-    bool busy =
-        l->in_active || l->dirty_since_ns != 0 || l->metadata_dirty || l->working || l->syncing;
-    /* Clients may have seen a start whose deletions are still to be made. The clean state knows it,
-     * but a log that is not part of that has the checkpoint alone. */
-    bool unsettled = l->cut_kept && l->settled_start < l->start_offset;
-
-    mutex_unlock(&l->lock);
-    if (unsettled && log_offline_reason(l) == NULL)
-        (void)log_delete_below_start(l);
-    if (busy && log_offline_reason(l) == NULL) {
-        store_tails(l);
-        snapshot_at_stop(l);
-    }
-    mutex_lock(&l->lock);
-    bool unsynced = busy && (!is_synced(l) || l->metadata_dirty || l->directory_dirty);
-
-    mutex_unlock(&l->lock);
-    mutex_unlock(&l->structure);
-    return unsynced && log_offline_reason(l) == NULL;
-}
-
-void log_stop_synced(struct log *l)
-{
-    mutex_lock(&l->sync_lock); /* one that is under way, and may fail, ends first */
-    mutex_lock(&l->lock);
-    CHECK(l->stopping);
-    if (log_offline_reason(l) == NULL && !l->closed && !epochs_are_due(l)) {
-        for (int i = 0; i < l->segment_count; i++)
-            l->segments[i]->dirty = l->segments[i]->index_dirty = false;
-        l->directory_dirty = l->metadata_dirty = false;
-        l->dirty_since_ns = 0;
-        atomic_store_explicit(&l->recovery_point, l->end_offset, memory_order_release);
-    }
-    mutex_unlock(&l->lock);
-    mutex_unlock(&l->sync_lock);
-}
-
-bool log_stop_end(struct log *l)
-{
-    mutex_lock(&l->lock);
-    bool busy = l->in_active || l->dirty_since_ns != 0 || l->metadata_dirty || l->directory_dirty ||
-                !is_synced(l);
-
-    mutex_unlock(&l->lock);
-    if (busy)
-        log_close_files(l);
-    return log_offline_reason(l) == NULL && l->recovery_point == l->end_offset && !l->cut_kept;
-}
-
-/* ---- what recovery had cut ---- */
-
-void log_set_in_sync(struct log *l, bool in_sync, bool alone)
-{
-    mutex_lock(&l->lock);
-    bool due = cut_is_due(l);
-
-    l->in_sync = in_sync;
-    l->in_sync_synced = l->in_sync_synced && in_sync;
-    l->alone = alone;
-    due = !due && cut_is_due(l);
-    mutex_unlock(&l->lock);
-    if (due)
-        log_request_sync(l);
-}
-
-/* False when it could not be removed. */
-static bool discard_cut_file(struct log *l, const char *file, const char *reason)
-{
-    char path[LOG_PATH_MAX], name[288];
-    struct errmsg why;
-
-    log_path(l, file, path);
-    log_name(l, name);
-
-    enum err e = remove_path(l, path, &why);
-
-    if (e == ERR_NONE)
-        log_info(l->logger, "storage", "%s: %s: %s is removed", name, reason, file);
-    else if (e != ERR_NOT_FOUND)
-        log_warn(l->logger, "storage", "%s", why.text);
-    return e == ERR_NONE || e == ERR_NOT_FOUND;
-}
-
-struct cut_files {
-    struct log *log;
-    bool left; /* one that could not be removed */
-};
-
-static void discard_each_cut(void *ctx, const struct dir_entry *e)
-{
-    struct cut_files *c = ctx;
-    size_t n = strlen(e->name), suffix = strlen(LOG_CUT_SUFFIX);
-
-    if (!e->is_dir && n >= suffix && strcmp(e->name + n - suffix, LOG_CUT_SUFFIX) == 0 &&
-        !discard_cut_file(c->log, e->name, "in sync again"))
-        c->left = true;
-}
-
-static void discard_older_cuts(struct log *l)
-{
-    for (int i = 0; i < l->older_cut_count; i++) {
-        (void)discard_cut_file(l, l->older_cuts[i], "what was cut after it is kept");
-        free(l->older_cuts[i]);
-    }
-    mutex_lock(&l->lock);
-    l->older_cut_count = 0;
-    mutex_unlock(&l->lock);
-}
-
-static void discard_cut(struct log *l)
-{
-    struct cut_files c = {.log = l};
-    char path[LOG_PATH_MAX];
-    struct errmsg why;
-
-    mutex_lock(&l->lock);
-    bool all = l->in_sync_synced;
-
-    mutex_unlock(&l->lock);
-    discard_older_cuts(l);
-    log_path(l, "", path);
-    if (!all || dir_list(l->env, path, discard_each_cut, &c, &why) != ERR_NONE)
-        return; /* what stays is found again at the next start */
-    mutex_lock(&l->lock);
-    l->cut_kept = c.left;
-    mutex_unlock(&l->lock);
-}
-
 /* ---- the job ---- */
 
 static void report_offline(struct log *l)
@@ -1274,7 +844,7 @@ static void do_upkeep(struct log *l, unsigned work)
     if (work & LOG_WORK_GIVE_BACK)
         give_back(l);
     if (work & LOG_WORK_DISCARD_CUT)
-        discard_cut(l);
+        log_discard_cut(l);
     if (work & LOG_WORK_REST)
         log_rest(l);
 }

@@ -21,6 +21,22 @@
 #ifndef FLUXMQ_STORAGE_RECOVERY_H
 #define FLUXMQ_STORAGE_RECOVERY_H
 
+#include "storage/format/leader_epoch.h"
 #include "storage/format/partition_files.h"
+#include "storage/format/producer_state.h"
+
+#define SMALL_FILE_BYTES_MAX ((size_t)256 << 20)
+
+struct replay {
+    struct log *l;
+    int64_t from, until;              /* batches that begin in there */
+    struct producer_state *producers; /* NULL: not looked for */
+    bool aborted;                     /* transactions, into the segments */
+    bool epochs;
+    struct leader_epochs found;
+};
+
+/* Reads the batches of a log and collects what the fields above ask for. [pool] */
+MUST_USE enum err log_replay(struct replay *p, struct errmsg *why);
 
 #endif

@@ -1,0 +1,643 @@
+/* storage/log/log_truncate.c -- truncates a log at an offset, or empties it and starts it at
+ * another offset. */
+#include <stdlib.h>
+
+#include "protocol/base/mutant.h"
+#include "storage/log/log_internal.h"
+
+/* ---- truncation ---- */
+
+static enum err take_out(struct log *l, int from, int64_t spared, struct errmsg *why)
+{
+    struct segment **gone;
+    int count;
+
+    mutex_lock(&l->lock);
+    count = l->segment_count - from;
+    gone = xmalloc(((size_t)MAX(count, 0) + 1) * sizeof(struct segment *));
+    for (int i = 0; i < count; i++) {
+        gone[i] = l->segments[from + i];
+        gone[i]->is_gone = true;
+    }
+    if (count > 0)
+        l->segment_count = from;
+    mutex_unlock(&l->lock);
+
+    /* In this order a crash leaves no hole. */
+    enum err e = log_remove_segments(l, gone, count, YOUNGEST_FIRST, spared, why);
+
+    free(gone);
+    return e;
+}
+
+static enum err copy_prefix(struct file *from, struct file *to, uint64_t size, struct errmsg *why)
+{
+    uint8_t *buffer = xmalloc(BATCH_READER_LARGE);
+    enum err e = ERR_NONE;
+    size_t n = 0;
+
+    for (uint64_t at = 0; e == ERR_NONE && at < size; at += n) {
+        e = file_read(from, at, buffer, (size_t)MIN(size - at, BATCH_READER_LARGE), &n);
+        if (e == ERR_NONE && n == 0)
+            e = ERR_CORRUPT;
+        if (e == ERR_NONE)
+            e = file_write(to, at, buffer, n, why);
+    }
+    free(buffer);
+    return e;
+}
+
+static enum err write_prefix(struct log *l, struct file *from, uint64_t size, const char *path,
+                             struct file **out, struct errmsg *why)
+{
+    enum err e = file_open(l->env, path, FILE_CREATE | FILE_TRUNCATE, out, why);
+
+    if (e == ERR_NONE)
+        e = copy_prefix(from, *out, size, why);
+    return e == ERR_NONE ? file_sync(*out, why) : e;
+}
+
+/* The aborted transactions of what is left. The records are cut already: what a crash leaves in the
+ * file lies behind the log's end, where the next start finds it. */
+static enum err keep_aborted(struct log *l, struct segment *s, const struct segment *old,
+                             int64_t offset, struct errmsg *why)
+{
+    char path[LOG_PATH_MAX], name[SEGMENT_NAME_SIZE];
+    const struct txn_index *from = old->aborted;
+
+    if (from == NULL)
+        return ERR_NONE;
+    s->aborted = xcalloc(1, sizeof *s->aborted);
+    for (uint32_t i = 0; i < from->count && from->v[i].last_offset < offset; i++)
+        txn_index_append(s->aborted, &from->v[i]);
+    s->aborted->stored_count = MIN(s->aborted->count, from->stored_count);
+    if (s->aborted->count == from->count)
+        return ERR_NONE;
+    segment_file_name(s->base_offset, ".txnindex", name);
+    log_path(l, name, path);
+    return txn_index_cut(l->env, path, s->aborted->stored_count, why);
+}
+
+/* Accounts for what the reader finds. The index interval may have been longer when that was
+ * written: then there may be any number of new entries. */
+static enum err account_all(struct log *l, struct segment *s, struct batch_reader *r,
+                            bool check_crc, struct errmsg *why)
+{
+    struct record_batch b;
+    enum err e;
+
+    mutex_lock(&l->lock);
+    int64_t interval = l->config.index_interval_bytes;
+
+    mutex_unlock(&l->lock);
+    while ((e = batch_reader_next(r, check_crc, &b, why)) == ERR_NONE) {
+        if (s->offsets.tail_count >= INDEX_TAIL_ENTRIES_MAX ||
+            s->times.tail_count >= INDEX_TAIL_ENTRIES_MAX)
+            e = log_store_indexes(l, s, why);
+        if (e != ERR_NONE)
+            return e;
+        segment_account(s, &b, interval);
+    }
+    return e == ERR_NOT_FOUND ? ERR_NONE : e;
+}
+
+/* A segment object for the kept prefix, which is in `f`. */
+static enum err rebuild(struct log *l, const struct segment *old, int64_t offset, struct file *f,
+                        struct segment **out, struct errmsg *why)
+{
+    struct segment *s = segment_new(l->env, old->base_offset);
+    uint8_t *buffer = xmalloc(BATCH_READER_LARGE);
+    struct batch_reader r;
+
+    s->file = file_ref(f);
+    s->modified_ms = env_unix_ms(l->env);
+    s->dirty = true;
+    batch_reader_init(&r, f, 0, file_size(f), buffer, BATCH_READER_LARGE);
+
+    enum err e = account_all(l, s, &r, true, why);
+
+    if (e == ERR_NONE)
+        e = keep_aborted(l, s, old, offset, why);
+    free(buffer);
+    if (e != ERR_NONE) {
+        segment_unref(s);
+        return e;
+    }
+    checked_add(&s->checked, 0, s->size_bytes, s->next_offset);
+    *out = s;
+    return ERR_NONE;
+}
+
+/* Where a log that is to end at `offset` is cut. */
+struct cut {
+    int keep;                 /* segments that begin below it */
+    struct segment *segment;  /* the last of them, NULL: it ends there already */
+    struct segment_view view; /* of that one */
+    uint64_t position;
+    int64_t end; /* a batch goes whole: at most `offset` */
+};
+
+static enum err cut_find(struct log *l, int64_t offset, struct cut *c, struct errmsg *why)
+{
+    struct segment *last = NULL;
+    struct batch_position at;
+
+    *c = (struct cut){.end = offset};
+    mutex_lock(&l->lock);
+    while (c->keep < l->segment_count && l->segments[c->keep]->base_offset < offset)
+        last = l->segments[c->keep++];
+    mutex_unlock(&l->lock);
+    if (last == NULL || last->next_offset <= offset)
+        return ERR_NONE;
+
+    enum err e = log_view_segment(l, last, &c->view, why);
+
+    if (e != ERR_NONE)
+        return e;
+    c->segment = last;
+    if (!log_check_end(l, last, &c->view, offset)) /* by its own word alone is it known where */
+        e = log_check_whole(l, last, &c->view, why);
+    if (e == ERR_NONE)
+        e = segment_locate(&c->view, offset, 0, &at);
+    if (e == ERR_NONE) {
+        c->position = at.position;
+        c->end = MIN(offset, at.batch.base_offset);
+    } else if (e == ERR_NOT_FOUND) { /* what was behind its last batch is gone already */
+        c->position = c->view.size_bytes;
+        e = ERR_NONE;
+    }
+    return e;
+}
+
+static void cut_deinit(struct cut *c)
+{
+    if (c->segment != NULL)
+        segment_view_drop(&c->view);
+}
+
+static void replace_last(struct log *l, struct segment *old, struct segment *fresh)
+{
+    mutex_lock(&l->lock);
+    CHECK(log_active(l) == old);
+    l->segments[l->segment_count - 1] = fresh;
+    old->is_gone = true;
+    mutex_unlock(&l->lock);
+    segment_unref(old);
+}
+
+/* Of the front of the segment that is kept, whose indexes end where it does. */
+static enum err account_rest(struct log *l, struct segment *s, const struct cut *c,
+                             struct errmsg *why)
+{
+    uint8_t buffer[BATCH_READER_SMALL];
+    struct batch_reader r;
+
+    if (s->offsets.last.key >= 0) {
+        s->size_bytes = (uint64_t)s->offsets.last.value;
+        s->first_timestamp_ms = c->segment->first_timestamp_ms;
+    }
+    if (s->times.last.key >= 0) {
+        s->max_timestamp_ms = s->times.last.key;
+        s->max_timestamp_offset = s->times.last.value;
+    }
+    batch_reader_init(&r, c->view.file, s->size_bytes, c->position, buffer, sizeof buffer);
+    return account_all(l, s, &r, false, why);
+}
+
+static void keep_checked(struct log *l, struct segment *s, const struct segment *old)
+{
+    mutex_lock(&l->lock);
+    for (int i = 0; i < old->checked.count; i++) {
+        const struct checked_range *r = &old->checked.v[i];
+
+        if (r->from < s->size_bytes)
+            checked_add(&s->checked, r->from, MIN(r->to, s->size_bytes),
+                        r->to < s->size_bytes ? r->next_offset : s->next_offset);
+    }
+    mutex_unlock(&l->lock);
+}
+
+static enum err cut_index_files(struct log *l, struct segment *s, const struct cut *c,
+                                struct errmsg *why)
+{
+    char path[LOG_PATH_MAX], name[SEGMENT_NAME_SIZE];
+    enum err e = log_store_indexes(l, c->segment, why);
+
+    s->offsets.stored_count = c->segment->offsets.stored_count;
+    s->times.stored_count = c->segment->times.stored_count;
+    segment_file_name(s->base_offset, ".index", name);
+    log_path(l, name, path);
+    if (e == ERR_NONE)
+        e = index_cut(&s->offsets, l->env, path, c->end - 1, why);
+    segment_file_name(s->base_offset, ".timeindex", name);
+    log_path(l, name, path);
+    return e == ERR_NONE ? index_cut(&s->times, l->env, path, c->end - 1, why) : e;
+}
+
+/* Whether the bytes that go may be written over: nobody was ever given one of them, not even the
+ * network, and nobody looks at the segment. Then nobody begins to before it is replaced. */
+static bool claim(struct log *l, const struct cut *c)
+{
+    struct segment *s = c->segment;
+
+    mutex_lock(&l->lock);
+    bool unseen = (s->index_checked && s->handed_end <= c->position && s->views == 1) || MUTANT(32);
+
+    if (unseen) {
+        file_unref(s->file);
+        s->file = NULL;
+    }
+    mutex_unlock(&l->lock);
+    return unseen;
+}
+
+/* The segment stays, with its file, which may hold unsynced records (S9): a sync that began
+ * meanwhile has passed over it. Some of its indexes may have been cut. */
+static void give_up_claim(struct log *l, const struct cut *c) REQUIRES(l->opening)
+{
+    struct segment *s = c->segment;
+
+    mutex_lock(&l->lock);
+    s->file = file_ref(c->view.file);
+    s->dirty = true;
+    l->truncations++;
+    if (l->dirty_since_ns == 0)
+        l->dirty_since_ns = 1;
+    s->index_checked = false;
+    mutex_unlock(&l->lock);
+}
+
+/* What is cut must be gone for good before anything takes its place: after a power failure an old
+ * batch could stand before newer ones, and no epoch would tell that this log has parted from its
+ * leader's (S14). Until that is synced the file ends inside a batch, behind its base offset: so a
+ * start after kill -9 cuts there, and syncs. What lies before is not waited for, unless it is below
+ * the recovery point, where a file must end as it says. */
+static enum err cut_file(struct log *l, const struct cut *c, struct errmsg *why)
+{
+    struct file *f = c->view.file;
+    uint64_t stump_end = MIN(c->position + sizeof(int64_t), file_size(f));
+    enum err e = file_truncate(f, stump_end, why);
+
+    if (e != ERR_NONE)
+        return e;
+    if (stump_end > c->position)
+        e = file_sync_from(f, c->position, why);
+    if (e == ERR_NONE)
+        e = file_truncate(f, c->position, why);
+    mutex_lock(&l->lock);
+    bool synced = l->recovery_point >= c->end;
+
+    mutex_unlock(&l->lock);
+    if (e == ERR_NONE && synced)
+        e = file_sync(f, why);
+    return e == ERR_NONE ? e : ERR_IO; /* final, also where it is for lack of space (S3) */
+}
+
+static enum err cut_in_place(struct log *l, const struct cut *c, struct errmsg *why)
+    REQUIRES(l->opening)
+{
+    struct segment *fresh = segment_new(l->env, c->segment->base_offset);
+    enum err e = cut_index_files(l, fresh, c, why);
+
+    if (e == ERR_NONE) /* before what cannot be undone: it may find the disk full */
+        e = account_rest(l, fresh, c, why);
+    if (e == ERR_NONE)
+        e = cut_file(l, c, why);
+    if (e == ERR_NONE && keep_aborted(l, fresh, c->segment, c->end, why) != ERR_NONE)
+        e = ERR_IO; /* final: the records are gone */
+    if (e != ERR_NONE) {
+        segment_unref(fresh);
+        give_up_claim(l, c);
+        return e;
+    }
+    fresh->file = file_ref(c->view.file);
+    fresh->handed_end = c->segment->handed_end; /* of the same file */
+    fresh->modified_ms = env_unix_ms(l->env);
+    fresh->dirty = fresh->index_dirty = true;
+    keep_checked(l, fresh, c->segment);
+    replace_last(l, c->segment, fresh);
+    return ERR_NONE;
+}
+
+/* A new file, so that what is being sent from the old one stays as it is [H10]. */
+static enum err cut_by_copy(struct log *l, const struct cut *c, struct errmsg *why)
+{
+    char path[LOG_PATH_MAX], fresh_path[LOG_PATH_MAX], name[SEGMENT_NAME_SIZE];
+    int64_t base_offset = c->segment->base_offset;
+    struct segment *fresh = NULL;
+    struct file *f = NULL;
+
+    segment_file_name(base_offset, ".log", name);
+    log_path(l, name, path);
+    segment_file_name(base_offset, ".log.fluxmq-cut", name);
+    log_path(l, name, fresh_path);
+
+    /* The copy is made of records, so it stays out of the reserve (B1). */
+    struct space_claim space;
+    enum err e = log_space_claim(l, 0, c->position, c->position, &space, why);
+
+    if (e != ERR_NONE)
+        return e;
+    e = write_prefix(l, c->view.file, c->position, fresh_path, &f, why);
+    log_space_end_claim(l, &space);
+    if (e != ERR_NONE) {
+        if (f != NULL)
+            file_unref(f);
+        log_discard_file(l, base_offset, ".log.fluxmq-cut"); /* a full disk needs the room */
+        return e;
+    }
+    log_discard_file(l, base_offset, ".index");
+    log_discard_file(l, base_offset, ".timeindex");
+    e = disk_rename(l->env, fresh_path, path, why);
+    if (e == ERR_NONE)
+        e = rebuild(l, c->segment, c->end, f, &fresh, why);
+    if (e == ERR_NONE)
+        replace_last(l, c->segment, fresh);
+    file_unref(f);
+    return e == ERR_NONE ? ERR_NONE : ERR_IO; /* final: the old segment has lost its files */
+}
+
+/* Epochs, producers and numbers of a log that now ends at `offset`. */
+static void set_end(struct log *l, int64_t offset) REQUIRES(l->lock)
+{
+    atomic_store_explicit(&l->end_offset, offset, memory_order_release);
+    if (l->recovery_point > offset)
+        atomic_store_explicit(&l->recovery_point, offset, memory_order_release);
+    leader_epochs_truncate_end(&l->epochs, offset);
+    l->truncations++;
+    l->directory_dirty = true;
+    free(l->hints);
+    l->hints = NULL;
+    log_forget_producers(l, offset);
+    if (l->dirty_since_ns == 0)
+        l->dirty_since_ns = 1;
+    log_touch(l);
+}
+
+static void set_cut_end(struct log *l, int64_t offset)
+{
+    mutex_lock(&l->lock);
+    struct segment *last = log_active(l);
+
+    if (last != NULL) /* a batch is never cut: the one that holds the offset went whole */
+        offset = MIN(offset, last->next_offset);
+    set_end(l, offset);
+    if (l->start_offset > offset)
+        atomic_store_explicit(&l->start_offset, offset, memory_order_release);
+    l->settled_start = MIN(l->settled_start, offset);
+    l->kept_start = MIN(l->kept_start, offset);
+    if (last != NULL)
+        last->sealed = false; /* it takes appends again */
+    if (l->stray_snapshot > offset)
+        l->stray_snapshot = -1; /* the reload below removes it */
+    mutex_unlock(&l->lock);
+}
+
+void log_expect_cut(struct log *l, int64_t offset)
+{
+    mutex_lock(&l->lock);
+    l->cut_soon = offset;
+    mutex_unlock(&l->lock);
+}
+
+/* The recovery point that is written down must never say more than the log holds: the next start
+ * would miss synced records, and take the log for corrupt. So it is lowered first, in the file
+ * too. */
+static enum err lower_recovery_point(struct log *l, int64_t end, struct errmsg *why)
+{
+    mutex_lock(&l->lock);
+    int64_t before = l->recovery_point;
+    bool lower = before > end, wrong = l->written_max > end;
+
+    if (lower)
+        atomic_store_explicit(&l->recovery_point, end, memory_order_release);
+    l->truncating = true;
+
+    enum err e = log_witness(l, end, why);
+
+    mutex_unlock(&l->lock);
+    if (e == ERR_NONE && wrong)
+        e = l->dir->calls->lower_checkpoints(l, why);
+    if (e != ERR_NONE && lower) { /* nothing is cut */
+        mutex_lock(&l->lock);
+        atomic_store_explicit(&l->recovery_point, before, memory_order_release);
+        mutex_unlock(&l->lock);
+    }
+    return e;
+}
+
+/* Whole segments go first, the youngest before the others. *renamed: names have changed. The log
+ * ends where its last segment does at each step: one may fail for lack of space alone, and what is
+ * appended then must not lie behind a hole. */
+static enum err truncate_files(struct log *l, int64_t offset, const struct cut *c, bool *renamed,
+                               struct errmsg *why)
+{
+    mutex_lock(&l->lock);
+    *renamed = l->segment_count > c->keep;
+    mutex_unlock(&l->lock);
+
+    /* Where no segment stays, the first one's snapshot alone knows who wrote before it (S5). */
+    enum err e = take_out(l, c->keep, c->keep == 0 && offset > 0 ? offset : -1, why);
+
+    set_cut_end(l, c->segment != NULL ? c->segment->next_offset : offset);
+    if (c->segment == NULL || e != ERR_NONE)
+        return e;
+    mutex_lock(&l->opening);
+
+    bool alone = claim(l, c);
+
+    if (alone)
+        e = cut_in_place(l, c, why);
+    mutex_unlock(&l->opening);
+    *renamed = *renamed || !alone;
+    if (!alone)
+        e = cut_by_copy(l, c, why);
+    if (e == ERR_NONE)
+        set_cut_end(l, offset);
+    return e;
+}
+
+/* The producers as the log has them now, whatever became of the cut: a batch that went must not
+ * count as stored when it is sent again (P5). A log that cannot tell takes no appends any more. */
+static enum err reload_producers(struct log *l, enum err e, struct errmsg *why)
+{
+    struct errmsg what = {""};
+    enum err reloaded;
+
+    do {
+        reloaded = log_reload_producers(l, &what);
+    } while (reloaded == ERR_AGAIN && !l->closed); /* a segment was put to rest in this moment */
+    if (reloaded == ERR_NONE || reloaded == ERR_AGAIN)
+        return e;
+    *why = what;
+    return ERR_IO;
+}
+
+/* Holds appends off until end_cut(), where there is something to cut; false: refused. */
+static bool begin_cut(struct log *l, bool nothing) REQUIRES(l->structure)
+{
+    mutex_lock(&l->lock);
+    bool refused = log_offline_reason(l) != NULL || l->closed || l->stopping;
+
+    l->room_closed = !nothing && !refused;
+    mutex_unlock(&l->lock);
+    return !refused;
+}
+
+static void end_cut(struct log *l, enum err e, const struct errmsg *why) REQUIRES(l->structure)
+{
+    struct errmsg what = {""};
+    enum err witness = ERR_NONE;
+
+    log_failed(l, e, why);
+    mutex_lock(&l->lock);
+    l->room_closed = false;
+    l->truncating = false;
+    if (log_offline_reason(l) == NULL) /* the cut may have failed, and the log goes on */
+        witness = log_witness(l, l->end_offset, &what);
+    mutex_unlock(&l->lock);
+    log_failed(l, witness, &what);
+}
+
+/* Epochs that begin at the end have no records: their leader never wrote here. */
+static void drop_empty_epochs(struct log *l)
+{
+    mutex_lock(&l->lock);
+    leader_epochs_truncate_end(&l->epochs, l->end_offset);
+    if (l->epochs.dirty && l->dirty_since_ns == 0)
+        l->dirty_since_ns = 1;
+    log_touch(l);
+    mutex_unlock(&l->lock);
+}
+
+enum err log_truncate(struct log *l, int64_t offset)
+{
+    struct errmsg why = {""};
+    enum err e = ERR_NONE;
+
+    if (offset < 0)
+        return ERR_OFFSET_OUT_OF_RANGE;
+    mutex_lock(&l->structure);
+    bool nothing = offset >= log_end_offset(l);
+    bool may = begin_cut(l, nothing);
+
+    if (may && nothing)
+        drop_empty_epochs(l);
+    if (may && !nothing) {
+        struct cut c;
+        bool renamed = false;
+
+        e = cut_find(l, offset, &c, &why);
+        if (e == ERR_NONE)
+            e = lower_recovery_point(l, c.end, &why);
+        if (e == ERR_NONE) {
+            e = truncate_files(l, offset, &c, &renamed, &why);
+            if (e == ERR_NONE && renamed) /* else a power failure may bring the old names back */
+                e = log_sync_folder(l, &why);
+            e = reload_producers(l, e, &why);
+            /* An emptied log keeps its end as the name of an empty segment. */
+            if (e == ERR_NONE && l->segment_count == 0)
+                e = log_roll(l, 0, &why);
+        }
+        cut_deinit(&c);
+        end_cut(l, e, &why);
+    }
+    mutex_unlock(&l->structure);
+    log_kick(l);
+    return !may || e != ERR_NONE ? ERR_KAFKA_STORAGE_ERROR : ERR_NONE;
+}
+
+/* ---- beginning anew ---- */
+
+/* What is written down must be true of a log of which only the front is left, and of an empty one
+ * that begins at `offset`: the youngest segments go first. Of a new replica nothing is written down
+ * that could be wrong, and these come by the thousand. */
+static enum err lower_checkpoints(struct log *l, int64_t offset, struct errmsg *why)
+{
+    mutex_lock(&l->lock);
+    int64_t first = l->segment_count > 0 ? l->segments[0]->base_offset : offset;
+    int64_t point = MIN(first, offset);
+
+    l->settled_start = MIN(l->settled_start, point);
+    l->kept_start = MIN(l->kept_start, point);
+    if (l->start_offset > point)
+        atomic_store_explicit(&l->start_offset, point, memory_order_release);
+    if (l->recovery_point > point)
+        atomic_store_explicit(&l->recovery_point, point, memory_order_release);
+    l->truncating = true;
+
+    bool wrong = l->written_max > point;
+    enum err e = log_witness(l, point, why);
+
+    mutex_unlock(&l->lock);
+    return e == ERR_NONE && wrong ? l->dir->calls->lower_checkpoints(l, why) : e;
+}
+
+static void set_empty(struct log *l, int64_t offset)
+{
+    mutex_lock(&l->lock);
+    set_end(l, MIN(offset, l->end_offset)); /* also what hangs on it */
+    atomic_store_explicit(&l->end_offset, offset, memory_order_release);
+    atomic_store_explicit(&l->start_offset, offset, memory_order_release);
+    atomic_store_explicit(&l->recovery_point, offset, memory_order_release);
+    l->epochs.dirty = l->epochs.dirty || l->epochs.count > 0;
+    l->epochs.count = 0;
+    l->stray_snapshot = -1;
+    log_forget_producers(l, -1);
+    mutex_unlock(&l->lock);
+}
+
+static enum err begin_empty(struct log *l, int64_t offset, const uint8_t *producers, size_t size,
+                            struct errmsg *why)
+{
+    enum err e = log_roll(l, 0, why); /* its name says where the log begins */
+
+    if (e == ERR_NONE && producers != NULL)
+        e = log_write_snapshot(l, offset, producers, size, why);
+    if (e == ERR_NONE && producers != NULL)
+        e = log_keep_producers(l, offset, why); /* the log cannot tell it again */
+    if (e == ERR_NONE)
+        e = log_sync_folder(l, why);
+    return e == ERR_NONE ? log_sync_identity(l, why) : e;
+}
+
+enum err log_restart(struct log *l, int64_t offset, const uint8_t *producers, size_t size)
+{
+    struct errmsg why = {""};
+    enum err e = ERR_NONE;
+
+    if (offset < 0)
+        return ERR_OFFSET_OUT_OF_RANGE;
+    mutex_lock(&l->structure);
+    bool may = begin_cut(l, false);
+
+    if (may) {
+        e = lower_checkpoints(l, offset, &why);
+        if (e == ERR_NONE) {
+            e = take_out(l, 0, -1, &why);
+            set_empty(l, offset);
+            if (e == ERR_NONE)
+                e = begin_empty(l, offset, producers, size, &why);
+            e = reload_producers(l, e, &why);
+        }
+        if (e == ERR_NONE) {
+            mutex_lock(&l->lock);
+            l->settled_start = l->kept_start = offset; /* by the name of its segment */
+            mutex_unlock(&l->lock);
+        }
+        end_cut(l, e, &why);
+        log_dir_start_moved(l->dir);
+    }
+    mutex_unlock(&l->structure);
+    log_kick(l);
+    return !may || e != ERR_NONE ? ERR_KAFKA_STORAGE_ERROR : ERR_NONE;
+}
+
+enum err log_save_checkpoints(struct log *l)
+{
+    struct errmsg why = {""};
+    enum err e = l->dir->calls->lower_checkpoints(l, &why);
+
+    log_failed(l, e, &why);
+    return e == ERR_NONE ? ERR_NONE : ERR_KAFKA_STORAGE_ERROR;
+}

@@ -1,0 +1,268 @@
+/* storage/log/recovery_producers.c -- rebuilds producer state and leader epochs from snapshots and
+ * batches, during recovery and while the broker runs. */
+#include <stdlib.h>
+
+#include "protocol/base/mutant.h"
+#include "storage/log/log_internal.h"
+#include "storage/log/recovery.h"
+
+static enum err replay_segment(struct replay *p, struct segment *s, struct errmsg *why)
+{
+    struct completed_transaction ended;
+    struct batch_reader reader;
+    struct record_batch b;
+    struct segment_view v;
+    struct batch_position at = {.position = 0};
+    enum err e = log_view_segment(p->l, s, &v, why);
+
+    if (e != ERR_NONE)
+        return e;
+    if (p->from > s->base_offset)
+        e = segment_locate(&v, p->from, 0, &at);
+
+    /* What a damaged header says of a producer would make a new record look like a duplicate. */
+    bool known = p->producers == NULL || checked_covers(&s->checked, at.position, v.size_bytes);
+    uint8_t *buffer = xmalloc(BATCH_READER_LARGE);
+
+    batch_reader_init(&reader, v.file, at.position, v.size_bytes, buffer, BATCH_READER_LARGE);
+    while (e == ERR_NONE && (e = batch_reader_next(&reader, !known, &b, why)) == ERR_NONE) {
+        if (p->epochs && b.partition_leader_epoch > leader_epochs_latest(&p->found))
+            leader_epochs_assign(&p->found, b.partition_leader_epoch, b.base_offset);
+        if (p->producers == NULL || b.base_offset < p->from || MUTANT(112))
+            continue;
+        if (!producer_state_update(p->producers, &b, &ended) || !ended.aborted || !p->aborted)
+            continue;
+        mutex_lock(&p->l->lock);
+        if (s->aborted == NULL)
+            s->aborted = xcalloc(1, sizeof *s->aborted);
+        if (s->aborted->count == 0 ||
+            s->aborted->v[s->aborted->count - 1].last_offset < ended.last_offset)
+            txn_index_append(s->aborted, &ended);
+        mutex_unlock(&p->l->lock);
+    }
+    free(buffer);
+    segment_view_drop(&v);
+    if (e == ERR_CORRUPT) {
+        struct errmsg what = *why;
+
+        errmsg_set(why, "%020lld.log: %s", (long long)s->base_offset, what.text);
+    }
+    return e == ERR_NOT_FOUND ? ERR_NONE : e;
+}
+
+enum err log_replay(struct replay *p, struct errmsg *why)
+{
+    enum err e = ERR_NONE;
+
+    for (int i = 0; i < p->l->segment_count && e == ERR_NONE; i++) {
+        struct segment *s = p->l->segments[i];
+
+        if (s->base_offset < p->until && s->next_offset > p->from && s->size_bytes > 0)
+            e = replay_segment(p, s, why);
+    }
+    return e;
+}
+
+/* Where the records begin that are left: a snapshot below it lacks what was deleted in between. */
+static int64_t first_record(const struct log *l, int64_t end)
+{
+    return l->segment_count > 0 ? MIN(l->segments[0]->base_offset, end) : end;
+}
+
+/* Loads the youngest sound snapshot that the records up to `end` continue; *offset is where the
+ * replay begins. False: there is none. */
+static bool load_snapshot(struct log *l, struct producer_state *into, const struct folder *f,
+                          int64_t end, int64_t *offset)
+{
+    char path[LOG_PATH_MAX], name[SEGMENT_NAME_SIZE];
+
+    *offset = first_record(l, end);
+    for (int i = f->snapshot_count - 1; i >= 0 && f->snapshots[i] >= first_record(l, end); i--) {
+        struct errmsg why = {""};
+        uint8_t *p;
+        size_t size;
+
+        if (f->snapshots[i] > end)
+            continue;
+        segment_file_name(f->snapshots[i], ".snapshot", name);
+        log_path(l, name, path);
+        if (file_slurp(l->env, path, SMALL_FILE_BYTES_MAX, &p, &size, &why) != ERR_NONE)
+            continue;
+
+        bool sound = producer_state_decode(into, p, size, &why) == ERR_NONE;
+
+        free(p);
+        if (sound) {
+            *offset = f->snapshots[i];
+            return true;
+        }
+        log_warn(l->logger, "storage", "%s: %s; the one before it serves", path, why.text);
+        log_discard_file(l, f->snapshots[i], ".snapshot");
+    }
+    producer_state_clear(into);
+    return false;
+}
+
+/* Whether the log has nothing that tells of who wrote before it began. */
+static bool knows_nothing(const struct log *l)
+{
+    int64_t start = log_start_offset(l);
+
+    return start > 0 && start == log_end_offset(l) &&
+           (l->segment_count == 0 || l->segments[0]->base_offset == start);
+}
+
+/* One of another history would say what is not so once this log has grown beyond it: a retry would
+ * be taken for stored. So before anything is appended none can come back. */
+static enum err forget_snapshots(struct log *l, struct errmsg *why)
+{
+    char path[LOG_PATH_MAX];
+
+    mutex_lock(&l->lock);
+    bool gone = l->snapshot_gone;
+
+    l->snapshot_gone = false;
+    mutex_unlock(&l->lock);
+    log_path(l, "", path);
+    return gone ? dir_sync(l->env, path, why) : ERR_NONE;
+}
+
+/* The process may know a later state than the files do. */
+static void load_remembered(struct log *l, struct producer_state *into, int64_t *offset)
+{
+    struct errmsg ignored;
+
+    for (int i = 0; i < 2; i++) {
+        const struct producers_then *t = &l->remembered[i];
+
+        if (t->bytes == NULL || t->offset <= *offset)
+            continue;
+        CHECK(producer_state_decode(into, t->bytes, t->size, &ignored) == ERR_NONE);
+        *offset = t->offset;
+    }
+}
+
+/* Beside the state that readers ask for the open transactions, and then in its place. */
+enum err log_reload_producers(struct log *l, struct errmsg *why)
+{
+    char path[LOG_PATH_MAX];
+    struct folder f;
+    struct producer_state state, old;
+    struct replay p = {.l = l, .producers = &state, .aborted = true, .until = INT64_MAX};
+    int64_t end = log_end_offset(l);
+
+    log_path(l, "", path);
+
+    enum err e = folder_read(l->env, path, &f, why);
+
+    if (e != ERR_NONE)
+        return e;
+    /* One that stays would be believed once the log has grown beyond it. */
+    for (int i = 0; i < f.snapshot_count && e == ERR_NONE; i++) {
+        if (f.snapshots[i] > end || f.snapshots[i] < first_record(l, end))
+            e = log_remove_snapshot(l, f.snapshots[i], why);
+    }
+    if (e != ERR_NONE) {
+        folder_deinit(&f);
+        return e;
+    }
+    producer_state_init(&state, l->producers.seed);
+
+    bool told = load_snapshot(l, &state, &f, end, &p.from);
+
+    mutex_lock(&l->lock);
+    l->wants_producers = !told && knows_nothing(l);
+    load_remembered(l, &state, &p.from);
+    mutex_unlock(&l->lock);
+    folder_deinit(&f);
+    e = log_replay(&p, why);
+    mutex_lock(&l->lock);
+    producer_state_loaded(&state, env_now_ns(l->env), env_unix_ms(l->env),
+                          l->config.producer_id_expiration_ms);
+    old = l->producers;
+    l->producers = state;
+    mutex_unlock(&l->lock);
+    producer_state_deinit(&old);
+    return e == ERR_NONE ? forget_snapshots(l, why) : e;
+}
+
+/* True: there is a sound one, which is on stable storage now. */
+static enum err sync_snapshot(struct log *l, int64_t offset, bool *sound, struct errmsg *why)
+{
+    char path[LOG_PATH_MAX], name[SEGMENT_NAME_SIZE];
+    struct producer_state state;
+    struct errmsg ignored;
+    struct file *f;
+    uint8_t *p;
+    size_t size;
+
+    segment_file_name(offset, ".snapshot", name);
+    log_path(l, name, path);
+    *sound = false;
+
+    enum err e = file_slurp(l->env, path, SMALL_FILE_BYTES_MAX, &p, &size, why);
+
+    if (e == ERR_NO_DESCRIPTORS)
+        return e;
+    if (e != ERR_NONE) /* it is a hint: what cannot be read is made anew */
+        return ERR_NONE;
+    producer_state_init(&state, 0);
+    *sound = producer_state_decode(&state, p, size, &ignored) == ERR_NONE;
+    producer_state_deinit(&state);
+    free(p);
+    if (!*sound)
+        return ERR_NONE;
+    e = file_open(l->env, path, 0, &f, why);
+    if (e != ERR_NONE)
+        return e;
+    e = file_sync(f, why);
+    file_unref(f);
+    return e;
+}
+
+/* The snapshot at `offset` as the log says: from the one before it, and the segments up to there.
+ */
+static enum err remake_snapshot(struct log *l, int64_t offset, struct errmsg *why)
+{
+    struct producer_state state;
+    char path[LOG_PATH_MAX];
+    struct folder f;
+    struct replay p = {.l = l, .producers = &state, .until = offset};
+
+    log_path(l, "", path);
+
+    enum err e = folder_read(l->env, path, &f, why);
+
+    if (e != ERR_NONE)
+        return e;
+    producer_state_init(&state, env_random_u64(l->env));
+    (void)load_snapshot(l, &state, &f, offset, &p.from);
+    folder_deinit(&f);
+    e = log_replay(&p, why);
+    if (e == ERR_NONE) {
+        size_t size;
+        uint8_t *bytes = producer_state_encode(&state, &size);
+
+        e = log_write_snapshot(l, offset, bytes, size, why);
+        free(bytes);
+    }
+    producer_state_deinit(&state);
+    return e;
+}
+
+enum err log_keep_producers(struct log *l, int64_t offset, struct errmsg *why)
+{
+    bool sound;
+    enum err e = sync_snapshot(l, offset, &sound, why);
+
+    if (e != ERR_NONE || sound)
+        return e;
+    e = remake_snapshot(l, offset, why);
+    if (e == ERR_NONE)
+        e = sync_snapshot(l, offset, &sound, why);
+    if (e == ERR_NONE && !sound) {
+        errmsg_set(why, "%020lld.snapshot: found other bytes than were written", (long long)offset);
+        e = ERR_IO;
+    }
+    return e;
+}
