@@ -32,7 +32,6 @@ struct node_private {
         quorum_reserve_bytes; /* the quorum sets it, the log directories keep it free */
     struct node_options options;
     struct node *node;
-    struct transitions *transitions;
     struct membership *membership;
     struct cluster_metrics *cluster_metrics;
     /* start, on the meta thread */
@@ -44,11 +43,9 @@ struct node_private {
     bool overrides_wait;
     uint64_t overrides_again_ns; /* a host had no address; 0: all had */
     struct loop_timer tick;
-    _Atomic bool ready;
     /* listeners: on worker 0 */
     struct listener *listeners[CONFIG_LISTENERS_MAX];
     struct acceptor *acceptors[CONFIG_LISTENERS_MAX];
-    _Atomic int ports[CONFIG_LISTENERS_MAX];
     struct message open_listeners, accept_listeners, close_listeners;
     struct errmsg listen_error;
     /* stop */
@@ -147,7 +144,7 @@ static void on_open_listeners(struct message *m)
         }
         p->acceptors[i] = a;
         listener_pause(p->listeners[i], true);
-        atomic_store(&p->ports[i], listener_port(p->listeners[i]));
+        atomic_store(&n->ports[i], listener_port(p->listeners[i]));
     }
     loop_post(n->meta_loop, &p->listening);
 }
@@ -170,11 +167,6 @@ static void on_close_listeners(struct message *m)
             listener_close(p->listeners[i]);
         p->listeners[i] = NULL;
     }
-}
-
-int node_listener_port(const struct node *n, int i)
-{
-    return atomic_load(&n->private->ports[i]);
 }
 
 /* ---- start: one step after the other, on the meta thread ---- */
@@ -206,7 +198,7 @@ static void join_when_loaded(struct node *n)
         return;
     if (!n->config->adopt_log_dirs)
         log_manager_set_aside_strays(n->logs, claim_folder, n);
-    transitions_begin(p->transitions);
+    transitions_begin(n->transitions);
     membership_join(p->membership);
 }
 
@@ -232,7 +224,7 @@ static void on_joined(void *ctx)
     report_metadata(n);
     log_manager_start(n->logs);
     loop_post(n->workers[0]->loop, &p->accept_listeners);
-    atomic_store(&p->ready, true);
+    atomic_store(&n->ready, true);
     if (n->scrubber != NULL)
         scrubber_start(n->scrubber);
     loop_timer_set(&p->tick, env_now_ns(n->env) + REPLICA_TICK_NS);
@@ -297,7 +289,7 @@ static void on_tick(struct loop_timer *t)
 
     follow_overrides(p->node, i);
     image_unref(i);
-    transitions_retry(p->transitions, env_now_ns(p->node->env));
+    transitions_retry(p->node->transitions, env_now_ns(p->node->env));
     membership_tick(p->membership);
     loop_timer_set(t, env_now_ns(p->node->env) + REPLICA_TICK_NS);
 }
@@ -369,7 +361,7 @@ static void on_delta(void *ctx, const struct image_delta *delta)
 {
     struct node *n = ctx;
 
-    transitions_push(n->private->transitions, delta);
+    transitions_push(n->transitions, delta);
     if (delta->config_count > 0 && n->private->raft_is_ready)
         follow_overrides(n, delta->after);
     if (delta->topic_count > 0)
@@ -643,6 +635,7 @@ static void start_fetchers(struct node *n)
 }
 
 static void on_left(void *ctx);
+static void on_worker_quiet(struct node *n);
 
 enum err node_start(const struct node_options *o, struct node **out, struct errmsg *why)
 {
@@ -692,14 +685,17 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
         .ctx = p->membership,
     });
     n->fetch_sessions = fetch_session_cache_new(n->env, n->config->fetch_session_slots);
-    p->transitions = transitions_new(n);
+    n->transitions = transitions_new(n);
 
     e = env_loop_new(n->env, "fluxmq-meta", on_meta_start, n, &n->meta_loop, why);
     if (e != ERR_NONE)
         return e;
+
+    const struct worker_options worker_options = {.on_quiet = on_worker_quiet};
+
     n->workers = xcalloc((size_t)n->config->workers, sizeof *n->workers);
     for (int i = 0; i < n->config->workers; i++) {
-        e = worker_new(n, i, &n->workers[i], why);
+        e = worker_new(n, i, &worker_options, &n->workers[i], why);
         if (e != ERR_NONE)
             return e;
         n->worker_count++;
@@ -763,10 +759,10 @@ static void on_workers_quiet(struct message *m)
     struct node_private *p = CONTAINER_OF(m, struct node_private, workers_quiet);
 
     p->transitions_over.run = on_transitions_over;
-    transitions_end(p->transitions, p->node->meta_loop, &p->transitions_over);
+    transitions_end(p->node->transitions, p->node->meta_loop, &p->transitions_over);
 }
 
-void node_worker_quiet(struct node *n)
+static void on_worker_quiet(struct node *n)
 {
     struct node_private *p = n->private;
 
@@ -817,7 +813,7 @@ static void on_stop(struct message *m)
     if (p->stopping)
         return;
     p->stopping = true;
-    atomic_store(&p->ready, false);
+    atomic_store(&p->node->ready, false);
     membership_leave(p->membership);
 }
 
@@ -835,7 +831,7 @@ void node_free(struct node *n)
         worker_free(n->workers[i]);
     free(n->workers);
     env_loop_stop(n->meta_loop);
-    transitions_free(p->transitions);
+    transitions_free(n->transitions);
     fetch_session_cache_free(n->fetch_sessions);
     replica_manager_free(n->replicas);
     if (n->fetchers != NULL)
@@ -853,37 +849,4 @@ void node_free(struct node *n)
     free(p->overrides);
     free(p);
     free(n);
-}
-
-/* ---- what others ask ---- */
-
-bool node_is_ready(const struct node *n)
-{
-    return atomic_load(&n->private->ready);
-}
-
-int64_t node_broker_epoch(const struct node *n)
-{
-    return membership_broker_epoch(n->private->membership);
-}
-
-const struct endpoint_image *node_endpoint(const struct broker_image *b, const char *listener)
-{
-    for (int32_t i = 0; i < b->endpoint_count; i++)
-        if (str_eq_lit(b->endpoints[i].listener, listener))
-            return &b->endpoints[i];
-    return NULL;
-}
-
-const struct endpoint_image *node_peer_endpoint(const struct node *n, const struct broker_image *b)
-{
-    for (int i = 0; i < n->config->listener_count; i++)
-        if (n->config->listeners[i].inter_broker)
-            return node_endpoint(b, n->config->listeners[i].name);
-    return NULL;
-}
-
-void node_after_transitions(struct node *n, struct loop *loop, struct message *m)
-{
-    transitions_after(n->private->transitions, loop, m);
 }

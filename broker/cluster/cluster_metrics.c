@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "broker/node.h"
+#include "broker/context/node_context.h"
 
 struct cluster_metrics {
     struct node *home;

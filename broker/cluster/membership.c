@@ -5,7 +5,8 @@
 
 #include "broker/cluster/adopt.h"
 #include "broker/context/features.h"
-#include "broker/node.h"
+#include "broker/context/node_context.h"
+#include "broker/replicas/transitions.h"
 #include "raft-meta/fsm/feature_levels.h"
 
 #define PROPOSAL_TIMEOUT_NS      30000000000ull
@@ -35,7 +36,6 @@ struct membership {
     struct node *node;
     struct membership_options options;
     struct uuid incarnation;
-    _Atomic int64_t broker_epoch;
     /* on the meta thread */
     enum { STEP_REGISTERING, STEP_UNFENCING, STEP_ADOPTING, STEP_MEMBER } step;
     _Atomic bool serving;
@@ -127,7 +127,7 @@ static void try_again(struct membership *m)
 /* The next step begins when this node's replicas have followed what is applied by now. */
 static void wait_for_replicas(struct membership *m)
 {
-    node_after_transitions(m->node, m->node->meta_loop, &m->replicas_followed);
+    transitions_after(m->node->transitions, m->node->meta_loop, &m->replicas_followed);
 }
 
 /* ---- registering and unfencing ---- */
@@ -215,7 +215,7 @@ static void on_registered(struct proposal *p)
     enum err e = p->err != ERR_NONE ? p->err : (enum err)p->outcome->error;
 
     if (e == ERR_NONE) {
-        atomic_store(&m->broker_epoch, p->outcome->value);
+        atomic_store(&m->node->broker_epoch, p->outcome->value);
         log_manager_on_registered(m->node->logs);
         m->step = STEP_UNFENCING;
         wait_for_replicas(m);
@@ -345,7 +345,7 @@ static void unfence_broker(struct membership *m)
 
     meta_unfence_broker__init(u);
     u->node = m->node->config->node_id;
-    u->broker_epoch = membership_broker_epoch(m);
+    u->broker_epoch = node_broker_epoch(m->node);
     o->proposal.command->body_case = META_COMMAND__BODY_UNFENCE_BROKER;
     o->proposal.command->unfence_broker = u;
     if (image_feature(image, "fluxmq.version") >= EPOCHS_LEVEL)
@@ -375,7 +375,7 @@ static struct own_proposal *offline_new(struct membership *m, const char *why)
 
     meta_replica_offline__init(r);
     r->node = m->node->config->node_id;
-    r->broker_epoch = membership_broker_epoch(m);
+    r->broker_epoch = node_broker_epoch(m->node);
     r->cause = (char *)(uintptr_t)arena_printf(&o->arena, "%s", why).ptr;
     r->replicas = own_array(o, OFFLINE_MAX, sizeof *r->replicas);
     o->proposal.command->body_case = META_COMMAND__BODY_REPLICA_OFFLINE;
@@ -458,7 +458,7 @@ void membership_report_offline(void *ctx, const struct log_identity *id, const c
     struct offline_report *r;
 
     log_offline(m, id, why);
-    if (membership_broker_epoch(m) < 0) /* found at start: the image is told later */
+    if (node_broker_epoch(m->node) < 0) /* found at start: the image is told later */
         return;
     r = xcalloc(1, sizeof *r + size);
     r->message.run = on_offline;
@@ -581,7 +581,7 @@ static void propose_isrs(struct membership *m)
     c = own_array(o, 1, sizeof *c);
     meta_partition_change__init(c);
     c->node = m->node->config->node_id;
-    c->broker_epoch = membership_broker_epoch(m);
+    c->broker_epoch = node_broker_epoch(m->node);
     c->items = own_array(o, ISRS_MAX, sizeof *c->items);
     while (c->n_items < ISRS_MAX && !list_empty(&m->isr_waiting)) {
         struct list_node *n = list_pop_front(&m->isr_waiting);
@@ -715,7 +715,7 @@ static bool is_asked(const struct membership *m, const struct partition_image *p
 {
     for (int16_t i = 0; partition_is_lost(p) && i < p->last_known_elr_count; i++) {
         if (p->last_known_elr[i] == m->node->config->node_id)
-            return p->last_known_ends[i].broker_epoch != membership_broker_epoch(m);
+            return p->last_known_ends[i].broker_epoch != node_broker_epoch(m->node);
     }
     return false;
 }
@@ -771,7 +771,7 @@ static void tell_ends(struct membership *m, const struct image *i)
 
     meta_replica_ends__init(e);
     e->node = m->node->config->node_id;
-    e->broker_epoch = membership_broker_epoch(m);
+    e->broker_epoch = node_broker_epoch(m->node);
     e->items = own_array(o, ENDS_MAX, sizeof *e->items);
     o->proposal.command->body_case = META_COMMAND__BODY_REPLICA_ENDS;
     o->proposal.command->replica_ends = e;
@@ -865,7 +865,7 @@ static void tell_homes(struct membership *m, const struct image *i)
     const struct uuid *ids;
     bool told = true;
 
-    if (me == NULL || me->epoch != membership_broker_epoch(m))
+    if (me == NULL || me->epoch != node_broker_epoch(m->node))
         return;
     m->homes_looked_at = replica_manager_added(m->node->replicas);
     m->home_is_kept = false;
@@ -1060,7 +1060,7 @@ static bool skip_producer_ids(struct membership *m)
 
     meta_allocate_producer_ids__init(a);
     a->node = m->node->config->node_id;
-    a->broker_epoch = membership_broker_epoch(m);
+    a->broker_epoch = node_broker_epoch(m->node);
     a->count = (int32_t)MIN(m->greatest_producer_id - next + 1, (int64_t)PRODUCER_IDS_SKIPPED_MAX);
     o->proposal.command->body_case = META_COMMAND__BODY_ALLOCATE_PRODUCER_IDS;
     o->proposal.command->allocate_producer_ids = a;
@@ -1202,7 +1202,7 @@ static void on_leave_outcome(struct proposal *p)
     if (e != ERR_NONE)
         leave_over(m, err_name(e));
     else
-        node_after_transitions(m->node, m->node->meta_loop, &m->leaving.followed);
+        transitions_after(m->node->transitions, m->node->meta_loop, &m->leaving.followed);
 }
 
 void membership_leave(struct membership *m)
@@ -1227,7 +1227,7 @@ void membership_leave(struct membership *m)
     c = own_array(o, 1, sizeof *c);
     meta_controlled_shutdown__init(c);
     c->node = m->node->config->node_id;
-    c->broker_epoch = membership_broker_epoch(m);
+    c->broker_epoch = node_broker_epoch(m->node);
     o->proposal.command->body_case = META_COMMAND__BODY_CONTROLLED_SHUTDOWN;
     o->proposal.command->controlled_shutdown = c;
     raft_node_propose(m->node->raft, &o->proposal);
@@ -1241,7 +1241,7 @@ struct membership *membership_new(struct node *n, const struct membership_option
 
     m->node = n;
     m->options = *o;
-    atomic_store(&m->broker_epoch, -1);
+    atomic_store(&n->broker_epoch, -1);
     env_random(n->env, m->incarnation.b, sizeof m->incarnation.b);
     m->replicas_followed.run = on_replicas_followed;
     m->leaving.followed.run = on_leave_followed;
@@ -1290,9 +1290,4 @@ const struct uuid *membership_incarnation(const struct membership *m)
 bool membership_is_serving(const struct membership *m)
 {
     return atomic_load(&m->serving);
-}
-
-int64_t membership_broker_epoch(const struct membership *m)
-{
-    return atomic_load(&m->broker_epoch);
 }

@@ -50,8 +50,6 @@ void membership_end(struct membership *m);
 
 /* This node has joined: when it is fenced, the controller may unfence it. Any thread. */
 bool membership_is_serving(const struct membership *m);
-/* Of the last registration, -1 before it. Any thread. */
-int64_t membership_broker_epoch(const struct membership *m);
 /* Once a second while it is a member: tells the cluster how far the logs go of partitions that have
  * last known members alone, where this node is one [H3]; and in which directories its replicas are,
  * where the image does not know. */

@@ -4,8 +4,9 @@
 #include <stdlib.h>
 
 #include "broker/config/config_keys.h"
+#include "broker/context/node_context.h"
 #include "broker/groups/group_metrics.h"
-#include "broker/node.h"
+#include "broker/network/worker.h"
 #include "broker/groups/topic_search.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/mutant.h"

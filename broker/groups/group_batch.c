@@ -2,7 +2,8 @@
 
 #include <stdlib.h>
 
-#include "broker/node.h"
+#include "broker/context/node_context.h"
+#include "broker/network/worker.h"
 #include "protocol/base/mutant.h"
 
 #define ITEMS_MAX 4096

@@ -1,6 +1,7 @@
 #include "broker/groups/group_metrics.h"
 
-#include "broker/node.h"
+#include "broker/context/node_context.h"
+#include "broker/network/worker.h"
 #include "raft-meta/groups/group.h"
 
 /* Clients make as many groups as they like, so each metric but the sum per group has a limit. */

@@ -10,7 +10,7 @@
 #ifndef FLUXMQ_BROKER_HTTP_H
 #define FLUXMQ_BROKER_HTTP_H
 
-#include "broker/node.h"
+#include "broker/context/node_context.h"
 
 struct http_server;
 

@@ -3,8 +3,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "broker/context/node_context.h"
 #include "broker/network/dispatch.h"
-#include "broker/node.h"
+#include "broker/network/worker.h"
 #include "broker/network/request.h"
 #include "protocol/wire/frame.h"
 

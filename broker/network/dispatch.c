@@ -2,9 +2,10 @@
 
 #include <stdlib.h>
 
+#include "broker/context/node_context.h"
 #include "broker/network/conn.h"
 #include "broker/handlers/handlers.h"
-#include "broker/node.h"
+#include "broker/network/worker.h"
 #include "protocol/base/utf8.h"
 #include "protocol/wire/frame.h"
 #include "raft-meta/image/group_table.h"

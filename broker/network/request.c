@@ -4,9 +4,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "broker/context/node_context.h"
 #include "broker/network/conn.h"
 #include "broker/network/dispatch.h"
-#include "broker/node.h"
+#include "broker/network/worker.h"
 #include "protocol/base/utf8.h"
 #include "protocol/wire/frame.h"
 

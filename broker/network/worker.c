@@ -3,10 +3,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "broker/context/node_context.h"
 #include "broker/network/conn.h"
 #include "broker/groups/coordinator.h"
 #include "broker/network/dispatch.h"
-#include "broker/node.h"
 #include "broker/network/request.h"
 #include "broker/groups/topic_search.h"
 #include "broker/config/topic_settings_cache.h"
@@ -134,7 +134,7 @@ static void drain(struct worker *w)
     if (list_empty(&w->orphans) && topic_searcher_is_idle(w->searcher) &&
         coordinator_is_quiet(w->coordinator)) {
         loop_timer_stop(&w->tick);
-        node_worker_quiet(w->node);
+        w->options.on_quiet(w->node);
         return;
     }
     list_for_each_safe (n, &w->orphans)
@@ -174,12 +174,14 @@ static void on_start(struct loop *loop, void *ctx)
     coordinator_start(w->coordinator);
 }
 
-enum err worker_new(struct node *n, int index, struct worker **out, struct errmsg *why)
+enum err worker_new(struct node *n, int index, const struct worker_options *o, struct worker **out,
+                    struct errmsg *why)
 {
     struct worker *w = xcalloc(1, sizeof *w);
     char name[16];
 
     w->node = n;
+    w->options = *o;
     w->index = index;
     list_init(&w->conns);
     list_init(&w->starved);

@@ -48,8 +48,15 @@ struct worker_metrics {
 
 struct frame_buffer;
 
+struct worker_options {
+    /* Called on the worker after worker_close_connections(), once it has no connection and no
+     * request left. */
+    void (*on_quiet)(struct node *n);
+};
+
 struct worker {
     struct node *node;
+    struct worker_options options;
     int index;
     struct loop *loop;
     struct image_cache images;
@@ -100,7 +107,8 @@ bool worker_first_offence(struct worker *w, const char *host, const char *reason
 /* The newest image, borrowed until the end of the turn. On the worker. */
 struct image *worker_image(struct worker *w);
 
-MUST_USE enum err worker_new(struct node *n, int index, struct worker **out, struct errmsg *why);
+MUST_USE enum err worker_new(struct node *n, int index, const struct worker_options *o,
+                             struct worker **out, struct errmsg *why);
 /* Closes all connections; requests under way end as orphans. From any thread. */
 void worker_close_connections(struct worker *w);
 /* Ends the loop, which must have no orphans left. From the main thread. */

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "broker/context/node_context.h"
 #include "broker/replicas/follower_token.h"
-#include "broker/node.h"
 #include "broker/network/peer_link.h"
 #include "broker/config/topic_settings_cache.h"
 #include "protocol/wire/frame.h"

@@ -3,9 +3,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "broker/context/node_context.h"
+#include "broker/network/worker.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/replicas/follower_token.h"
-#include "broker/node.h"
 #include "broker/config/topic_settings_cache.h"
 #include "raft-meta/fsm/fsm.h"
 

@@ -68,14 +68,14 @@ struct cluster {
     int proposals GUARDED_BY(lock);
 };
 
-/* ---- broker/node.h, as far as connections and handlers ask ---- */
+/* ---- broker/context/node_context.h, as far as connections and handlers ask ---- */
 
 static struct peer *peer_of(const struct node *n)
 {
     return CONTAINER_OF((struct node *)(uintptr_t)n, struct peer, node);
 }
 
-void node_worker_quiet(struct node *n)
+static void on_worker_quiet(struct node *n)
 {
     atomic_fetch_add(&peer_of(n)->told, 1);
 }
@@ -111,11 +111,7 @@ const struct endpoint_image *node_peer_endpoint(const struct node *n, const stru
     return node_endpoint(b, NULL);
 }
 
-void node_after_transitions(struct node *n, struct loop *loop, struct message *m)
-{
-    (void)n;
-    loop_post(loop, m);
-}
+static const struct worker_options worker_options = {.on_quiet = on_worker_quiet};
 
 /* ---- waiting for other threads ---- */
 
@@ -407,7 +403,7 @@ static void start(struct peer *p)
     p->node.worker_count = 1;
     p->node.workers = &p->worker;
     assert_int_equal(env_loop_new(c->env, "meta", NULL, NULL, &p->loop, &why), ERR_NONE);
-    assert_int_equal(worker_new(&p->node, 0, &p->worker, &why), ERR_NONE);
+    assert_int_equal(worker_new(&p->node, 0, &worker_options, &p->worker, &why), ERR_NONE);
     open_logs(p);
     on_loop(p, p->worker->loop, listen_here);
     p->up = true;

@@ -2,7 +2,9 @@
 
 #include <stdlib.h>
 
-#include "broker/node.h"
+#include "broker/context/node_context.h"
+#include "broker/network/worker.h"
+#include "broker/replicas/transitions.h"
 #include "raft-meta/fsm/command.h"
 
 MetaCommand *admin_command(struct request *r)
@@ -79,7 +81,7 @@ static void on_followed(struct message *m)
 void admin_send_when_followed(struct request *r)
 {
     r->message.run = on_followed;
-    node_after_transitions(r->home, r->worker->loop, &r->message);
+    transitions_after(r->home->transitions, r->worker->loop, &r->message);
 }
 
 static int compare_str(const void *a, const void *b)

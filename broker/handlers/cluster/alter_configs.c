@@ -10,9 +10,10 @@
 #include <strings.h>
 
 #include "broker/config/config.h"
+#include "broker/context/node_context.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
-#include "broker/node.h"
+#include "broker/network/worker.h"
 #include "raft-meta/fsm/command.h"
 
 #define ALTER_TIMEOUT_MS 30000

@@ -1,10 +1,10 @@
 /* broker/handlers/cluster/api_versions.c -- ApiVersions and UpdateFeatures: what this node can do.
  */
+#include "broker/context/node_context.h"
 #include "broker/network/dispatch.h"
 #include "broker/context/features.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
-#include "broker/node.h"
 
 static const struct supported_feature *feature_find(const struct node *n, struct str name)
 {

@@ -7,10 +7,11 @@
 #include <string.h>
 
 #include "broker/config/config.h"
+#include "broker/context/node_context.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/cluster/topic_defaults.h"
-#include "broker/node.h"
+#include "broker/network/worker.h"
 #include "raft-meta/fsm/fsm.h"
 
 /* What one resource needs while it is being described: every broker key, all synonyms. */

@@ -5,11 +5,13 @@
  */
 #include <stdlib.h>
 
+#include "broker/context/node_context.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/cluster/metadata_hold.h"
 #include "broker/handlers/partitions/target.h"
-#include "broker/node.h"
+#include "broker/network/worker.h"
+#include "broker/replicas/transitions.h"
 #include "raft-meta/fsm/command.h"
 #include "protocol/base/hmap.h"
 #include "protocol/wire/own_tags.h"
@@ -343,7 +345,7 @@ static void on_followed(struct message *m)
 static void on_auto_created(struct request *r)
 {
     r->message.run = on_followed;
-    node_after_transitions(r->home, r->worker->loop, &r->message);
+    transitions_after(r->home->transitions, r->worker->loop, &r->message);
 }
 
 static bool may_create(const struct image *i,

@@ -1,6 +1,7 @@
 #include "broker/handlers/cluster/metadata_hold.h"
 
-#include "broker/node.h"
+#include "broker/context/node_context.h"
+#include "broker/network/worker.h"
 
 #define LOOK_NS 10000000u
 

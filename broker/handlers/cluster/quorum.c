@@ -8,9 +8,9 @@
 #include <string.h>
 #include <strings.h>
 
+#include "broker/context/node_context.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
-#include "broker/node.h"
 
 #define METADATA_TOPIC    "__cluster_metadata"
 #define LOOK_NS           20000000u

@@ -6,10 +6,10 @@
  */
 #include <string.h>
 
+#include "broker/context/node_context.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
-#include "broker/node.h"
 #include "raft-meta/fsm/command.h"
 
 /* Where each outcome of the command goes. */

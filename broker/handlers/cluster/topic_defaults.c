@@ -1,6 +1,6 @@
 #include "broker/handlers/cluster/topic_defaults.h"
 
-#include "broker/node.h"
+#include "broker/context/node_context.h"
 
 static struct config_described *min_isr_line(const struct topic_defaults *d)
 {

@@ -8,11 +8,12 @@
 #include <stdlib.h>
 
 #include "broker/config/config.h"
+#include "broker/context/node_context.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/handlers/cluster/topic_defaults.h"
-#include "broker/node.h"
+#include "broker/network/worker.h"
 #include "raft-meta/fsm/fsm.h"
 
 #define METADATA_TOPIC "__cluster_metadata"

@@ -3,10 +3,10 @@
  * Transactions and share groups have no coordinators yet. A producer would ask for its
  * transactions' again and again until it times out; that it may not have one stops it at once, in
  * every client. */
+#include "broker/context/node_context.h"
 #include "broker/handlers/groups/group.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
-#include "broker/node.h"
 
 enum key_type { KEY_GROUP = 0, KEY_TRANSACTION = 1, KEY_SHARE = 2 }; /* Kafka's numbers */
 

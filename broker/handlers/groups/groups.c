@@ -1,10 +1,11 @@
 /* broker/handlers/groups/groups.c -- members of classic groups: JoinGroup, SyncGroup, Heartbeat,
  * LeaveGroup. Each translates, asks the group's core on the worker that owns it, and translates
  * back; when an answer may leave is the coordinator's business (broker/groups/coordinator.h). */
+#include "broker/context/node_context.h"
 #include "broker/groups/coordinator.h"
 #include "broker/handlers/groups/group.h"
 #include "broker/handlers/handlers.h"
-#include "broker/node.h"
+#include "broker/network/worker.h"
 #include "protocol/base/utf8.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/feature_levels.h"

@@ -2,11 +2,12 @@
  *
  * What a group is doing only its core knows, so each question goes to the worker that owns the
  * group; a request that names several groups asks for one after the other. */
+#include "broker/context/node_context.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/groups/group.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
-#include "broker/node.h"
+#include "broker/network/worker.h"
 
 #include <stdlib.h>
 #include <strings.h>

@@ -3,10 +3,11 @@
 #include <stdlib.h>
 
 #include "broker/config/config_keys.h"
+#include "broker/context/node_context.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/groups/group.h"
 #include "broker/handlers/handlers.h"
-#include "broker/node.h"
+#include "broker/network/worker.h"
 #include "broker/groups/topic_search.h"
 
 /* ---- ConsumerGroupHeartbeat ---- */

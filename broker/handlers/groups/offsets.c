@@ -4,11 +4,12 @@
  * behind what the group has decided. A fetch reads this node's image after a linearizable check
  * that began after it came, so that it shows every commit that was acknowledged before [H7].
  */
+#include "broker/context/node_context.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/groups/group.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
-#include "broker/node.h"
+#include "broker/network/worker.h"
 #include "protocol/base/mutant.h"
 #include "protocol/base/utf8.h"
 #include "protocol/wire/own_tags.h"

@@ -8,10 +8,11 @@
  * same (KIP-966) is not waited for, and may lead by now without our knowing: then the answer needs
  * a linearizable check [H48h].
  */
+#include "broker/context/node_context.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/handlers/partitions/waiter.h"
-#include "broker/node.h"
+#include "broker/network/worker.h"
 
 struct deletion {
     struct delete_records_response_delete_records_partition_result *out;

@@ -3,10 +3,10 @@
  */
 #include <stdlib.h>
 
+#include "broker/context/node_context.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
-#include "broker/node.h"
 #include "broker/replicas/scrubber.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/fsm.h"

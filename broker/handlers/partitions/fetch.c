@@ -31,10 +31,11 @@
  */
 #include <stdlib.h>
 
+#include "broker/context/node_context.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/handlers/partitions/waiter.h"
-#include "broker/node.h"
+#include "broker/network/worker.h"
 #include "protocol/records/compress.h"
 #include "protocol/wire/fetch_tags.h"
 

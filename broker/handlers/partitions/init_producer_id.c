@@ -8,9 +8,10 @@
  * A producer without a transactional id always gets a new id with epoch 0, also when it names the
  * one it has (KIP-360): its sequences begin again under an id that nobody knows.
  */
+#include "broker/context/node_context.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
-#include "broker/node.h"
+#include "broker/network/worker.h"
 
 /* A block is asked for on behalf of whoever waits; a client's own timeout is shorter. */
 #define ALLOCATE_TIMEOUT_MS 30000

@@ -4,9 +4,10 @@
  * request in one job [H33]. So are thousands of partitions, whatever is asked: who watches the lag
  * of a large cluster names all.
  */
+#include "broker/context/node_context.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
-#include "broker/node.h"
+#include "broker/network/worker.h"
 
 /* Timestamps with a meaning of their own, and the first version that may ask so. */
 enum special_timestamp {

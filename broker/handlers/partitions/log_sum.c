@@ -4,9 +4,9 @@
  * The question comes in OffsetForLeaderEpoch, whose CurrentLeaderEpoch fences it: the answer is
  * about the leadership in which the follower is in sync, and about what is committed in it.
  */
+#include "broker/context/node_context.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
-#include "broker/node.h"
 #include "broker/replicas/scrubber.h"
 #include "protocol/wire/own_tags.h"
 

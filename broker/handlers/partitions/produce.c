@@ -9,10 +9,11 @@
  * Errors are Kafka's, partition by partition; a request whose acks are none of 0, 1 and -1, or
  * whose batches are transactional while it names no transactional id, is refused for all of them.
  */
+#include "broker/context/node_context.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/handlers/partitions/waiter.h"
-#include "broker/node.h"
+#include "broker/network/worker.h"
 #include "broker/config/topic_settings_cache.h"
 #include "protocol/records/record_batch.h"
 

@@ -1,7 +1,8 @@
 #include "broker/handlers/partitions/target.h"
 
+#include "broker/context/node_context.h"
+#include "broker/network/worker.h"
 #include "broker/replicas/follower_token.h"
-#include "broker/node.h"
 #include "protocol/base/hmap.h"
 
 const struct topic_image *target_topic(const struct request *r, struct str name,

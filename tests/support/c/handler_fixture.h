@@ -12,6 +12,7 @@
 
 #include "broker/config/config.h"
 #include "broker/handlers/handlers.h"
+#include "broker/network/worker.h"
 #include "broker/node.h"
 #include "broker/replicas/scrubber.h"
 #include "broker/config/topic_settings_cache.h"

@@ -10,13 +10,14 @@
 #include <cmocka.h>
 
 #include "broker/handlers/cluster/admin.h"
+#include "broker/replicas/transitions.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/command.h"
 #include "tests/support/c/handler_fixture.h"
 
-void node_after_transitions(struct node *n, struct loop *loop, struct message *m)
+void transitions_after(struct transitions *t, struct loop *loop, struct message *m)
 {
-    (void)n;
+    (void)t;
     (void)loop;
     m->run(m);
 }

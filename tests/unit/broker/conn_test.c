@@ -130,6 +130,8 @@ static const struct stream_ops script_ops = {
 
 /* ---- the fixture ---- */
 
+static const struct worker_options worker_options = {.on_quiet = NULL};
+
 static int setup(void **state)
 {
     struct fixture *f = calloc(1, sizeof *f);
@@ -148,7 +150,7 @@ static int setup(void **state)
     connection_limits_init(&f->node.connections, &f->t.env);
     offences_init(&f->node.offences, &f->t.env);
     f->node.commit_history = commit_history_new(&f->t.env, 1);
-    assert_int_equal(worker_new(&f->node, 0, &f->worker, &why), ERR_NONE);
+    assert_int_equal(worker_new(&f->node, 0, &worker_options, &f->worker, &why), ERR_NONE);
     f->script = calloc(1, sizeof *f->script);
     f->script->stream.ops = &script_ops;
     f->script->read_max = SIZE_MAX;
@@ -1044,7 +1046,7 @@ static void an_offence_is_news_once(void **state)
     struct worker *other;
     struct errmsg why = {""};
 
-    assert_int_equal(worker_new(&f->node, 1, &other, &why), ERR_NONE);
+    assert_int_equal(worker_new(&f->node, 1, &worker_options, &other, &why), ERR_NONE);
     assert_true(worker_first_offence(f->worker, "192.0.2.9", "no follower"));
     assert_false(worker_first_offence(other, "192.0.2.9", "no follower"));
     assert_true(worker_first_offence(other, "192.0.2.9", "max.connections"));

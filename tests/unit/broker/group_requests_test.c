@@ -6,6 +6,7 @@
 #include "broker/handlers/handlers.h"
 #include "broker/node.h"
 #include "broker/groups/topic_search.h"
+#include "broker/replicas/transitions.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/image/commit_history.h"
@@ -108,9 +109,9 @@ const struct endpoint_image *node_endpoint(const struct broker_image *b, const c
     return &endpoint;
 }
 
-void node_after_transitions(struct node *n, struct loop *loop, struct message *m)
+void transitions_after(struct transitions *t, struct loop *loop, struct message *m)
 {
-    (void)n;
+    (void)t;
     (void)loop;
     m->run(m);
 }

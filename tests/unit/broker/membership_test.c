@@ -29,18 +29,12 @@ struct fixture {
     struct config *config;
     struct node node;
     struct membership *membership;
-    struct transitions *transitions;
     struct proposal *proposed[PROPOSED_MAX]; /* not answered yet */
     int proposed_count;
     int joined, failed;
 };
 
 /* ---- what stands around it ---- */
-
-static struct fixture *fixture_of(const struct node *n)
-{
-    return CONTAINER_OF((struct node *)(uintptr_t)n, struct fixture, node);
-}
 
 void raft_node_propose(struct raft_node *n, struct proposal *p)
 {
@@ -64,29 +58,6 @@ void raft_node_quorum(struct raft_node *n, struct quorum_view *out)
 {
     (void)n;
     *out = (struct quorum_view){.leader_id = 1};
-}
-
-int64_t node_broker_epoch(const struct node *n)
-{
-    return membership_broker_epoch(fixture_of(n)->membership);
-}
-
-int node_listener_port(const struct node *n, int i)
-{
-    (void)n;
-    return 9092 + i;
-}
-
-const struct endpoint_image *node_peer_endpoint(const struct node *n, const struct broker_image *b)
-{
-    (void)n;
-    (void)b;
-    return NULL;
-}
-
-void node_after_transitions(struct node *n, struct loop *loop, struct message *m)
-{
-    transitions_after(fixture_of(n)->transitions, loop, m);
 }
 
 void fetchers_set_peer(struct fetchers *f, int32_t node_id, const char *host, int port,
@@ -237,7 +208,7 @@ static int setup_with(void **state, const char *second_dir)
         .on_offline = membership_report_offline,
         .ctx = f->membership,
     });
-    f->transitions = transitions_new(&f->node);
+    f->node.transitions = transitions_new(&f->node);
     *state = f;
     return 0;
 }
@@ -265,7 +236,7 @@ static int teardown(void **state)
     while (f->proposed_count > 0)
         lose_next(f);
     assert_int_equal(f->failed, 0);
-    transitions_free(f->transitions);
+    transitions_free(f->node.transitions);
     replica_manager_free(f->node.replicas);
     membership_free(f->membership);
     image_slot_deinit(&f->node.images);
@@ -295,7 +266,7 @@ static void a_lost_report_is_made_again(void **state)
 
     join(f);
     make_topic(f);
-    transitions_begin(f->transitions);
+    transitions_begin(f->node.transitions);
     (void)test_env_run(&f->logs.t);
 
     struct replica *r = find_replica(f);
@@ -324,7 +295,7 @@ static void replicas_that_fail_together_are_told_together(void **state)
     join(f);
     assert_int_equal(meta_do(f->meta, create_topic("t", 3, 1)), ERR_NONE);
     image_slot_publish(&f->node.images, f->meta->image);
-    transitions_begin(f->transitions);
+    transitions_begin(f->node.transitions);
     (void)test_env_run(&f->logs.t);
     replica_manager_each(f->node.replicas, fail_disk_under, NULL);
     (void)test_env_run(&f->logs.t);
@@ -372,7 +343,7 @@ static int32_t epoch_after_loss(struct fixture *f)
     assert_int_equal(meta_do(f->meta, c), ERR_NONE);
     assert_int_equal(meta_do(f->meta, fence(f->meta, 1)), ERR_NONE);
     image_slot_publish(&f->node.images, f->meta->image);
-    transitions_begin(f->transitions);
+    transitions_begin(f->node.transitions);
     (void)test_env_run(&f->logs.t);
     assert_int_equal(log_fixture_append(&f->logs, .leader_epoch = 9), ERR_NONE);
     membership_join(f->membership);
@@ -458,7 +429,7 @@ static void append_three(struct fixture *f, struct replica *r)
 static void tell_replicas(struct fixture *f)
 {
     image_slot_publish(&f->node.images, f->meta->image);
-    transitions_begin(f->transitions);
+    transitions_begin(f->node.transitions);
     (void)test_env_run(&f->logs.t);
 }
 
@@ -578,21 +549,21 @@ static void partitions_are_made_when_there_is_room(void **state)
     join(f);
     make_topic(f);
     f->logs.t.disk.mkdir = full_mkdir;
-    transitions_begin(f->transitions);
+    transitions_begin(f->node.transitions);
     (void)test_env_run(&f->logs.t);
     assert_null(find_replica(f));
     for (int i = 0; i < 3; i++) { /* it stays full for a while */
         pass_time(f, 6000);
-        transitions_retry(f->transitions, env_now_ns(f->node.env));
+        transitions_retry(f->node.transitions, env_now_ns(f->node.env));
         (void)test_env_run(&f->logs.t);
         assert_null(find_replica(f));
     }
     f->logs.t.disk.mkdir = disk_posix_ops.mkdir;
-    transitions_retry(f->transitions, env_now_ns(f->node.env)); /* not so soon */
+    transitions_retry(f->node.transitions, env_now_ns(f->node.env)); /* not so soon */
     (void)test_env_run(&f->logs.t);
     assert_null(find_replica(f));
     pass_time(f, 6000);
-    transitions_retry(f->transitions, env_now_ns(f->node.env));
+    transitions_retry(f->node.transitions, env_now_ns(f->node.env));
     (void)test_env_run(&f->logs.t);
 
     struct replica *r = find_replica(f);
@@ -612,7 +583,7 @@ static void a_topic_made_anew_leaves_nothing_behind(void **state)
 
     join(f);
     make_topic(f);
-    transitions_begin(f->transitions);
+    transitions_begin(f->node.transitions);
     (void)test_env_run(&f->logs.t);
     before = image_ref(f->meta->image);
     assert_int_equal(meta_do(f->meta, delete_topic("t")), ERR_NONE);
@@ -621,10 +592,10 @@ static void a_topic_made_anew_leaves_nothing_behind(void **state)
     changes[1] = (struct topic_change){.before = image_topic(before, STR_LIT("t"))};
     changes[0].id = changes[0].after->id;
     changes[1].id = changes[1].before->id;
-    transitions_push(f->transitions, &(struct image_delta){.before = before,
-                                                           .after = f->meta->image,
-                                                           .topics = changes,
-                                                           .topic_count = 2});
+    transitions_push(f->node.transitions, &(struct image_delta){.before = before,
+                                                                .after = f->meta->image,
+                                                                .topics = changes,
+                                                                .topic_count = 2});
     (void)test_env_run(&f->logs.t);
     r = find_replica(f);
     assert_non_null(r);
@@ -651,7 +622,7 @@ static void homes_are_told(void **state)
     join(f);
     membership_tick(f->membership); /* there is none yet */
     make_topic(f);
-    transitions_begin(f->transitions);
+    transitions_begin(f->node.transitions);
     (void)test_env_run(&f->logs.t);
     r = find_replica(f);
     here = 1 + log_directory_index(log_directory(replica_log(r)));
@@ -677,7 +648,7 @@ static void the_only_replica_moves_with_its_records(void **state)
 
     join(f);
     make_topic(f);
-    transitions_begin(f->transitions);
+    transitions_begin(f->node.transitions);
     (void)test_env_run(&f->logs.t);
     assert_int_equal(meta_do(f->meta, assign_home(f->meta, 1, &gone)), ERR_NONE);
     image_slot_publish(&f->node.images, f->meta->image);
@@ -715,7 +686,7 @@ static void a_partition_finds_a_sound_disk(void **state)
     join(f);
     make_topic(f);
     f->logs.t.disk.mkdir = mkdir_fails_once;
-    transitions_begin(f->transitions);
+    transitions_begin(f->node.transitions);
     (void)test_env_run(&f->logs.t);
     r = find_replica(f);
     assert_non_null(r);
@@ -734,7 +705,7 @@ static void a_failed_disk_keeps_nobody_out(void **state)
     for (size_t i = 0; i < ARRAY_COUNT(homes); i++) {
         assert_int_equal(meta_do(f->meta, assign_home(f->meta, 1, &homes[i])), ERR_NONE);
         image_slot_publish(&f->node.images, f->meta->image);
-        transitions_begin(f->transitions);
+        transitions_begin(f->node.transitions);
         (void)test_env_run(&f->logs.t);
         assert_null(find_replica(f));
     }
@@ -760,7 +731,7 @@ static void a_replica_on_a_failed_disk_is_not_looked_for_each_second(void **stat
     assert_int_equal(meta_do(f->meta, create_topic("t", 2, 1)), ERR_NONE);
     assert_int_equal(meta_do(f->meta, assign_home(f->meta, 1, &gone)), ERR_NONE);
     image_slot_publish(&f->node.images, f->meta->image);
-    transitions_begin(f->transitions);
+    transitions_begin(f->node.transitions);
     (void)test_env_run(&f->logs.t);
     assert_null(find_replica(f));
     assert_int_equal(replica_manager_added(f->node.replicas), 1);

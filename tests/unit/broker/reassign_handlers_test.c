@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "broker/replicas/transitions.h"
 #include "raft-meta/fsm/command.h"
 #include "tests/support/c/handler_fixture.h"
 
@@ -19,9 +20,9 @@ const struct topic_image *image_topic_next(const struct image *i, struct str aft
     return NULL;
 }
 
-void node_after_transitions(struct node *n, struct loop *loop, struct message *m)
+void transitions_after(struct transitions *t, struct loop *loop, struct message *m)
 {
-    (void)n;
+    (void)t;
     (void)loop;
     m->run(m);
 }
