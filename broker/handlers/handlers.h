@@ -1,4 +1,4 @@
-/* broker/handlers/handlers.h -- one function per API; dispatch.c has the table. */
+/* broker/handlers/handlers.h -- one function per API; api_table.c has the table. */
 #ifndef FLUXMQ_BROKER_HANDLERS_H
 #define FLUXMQ_BROKER_HANDLERS_H
 

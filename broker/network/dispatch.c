@@ -4,7 +4,6 @@
 
 #include "broker/context/node_context.h"
 #include "broker/network/conn.h"
-#include "broker/handlers/handlers.h"
 #include "broker/network/worker.h"
 #include "protocol/base/utf8.h"
 #include "protocol/wire/frame.h"
@@ -17,60 +16,17 @@
 
 #define LOGGED_CLIENT_ID_MAX 100
 
-/* What works here, by API key. */
-static handler_fn *const handlers[] = {
-    [API_PRODUCE] = handle_produce,
-    [API_FETCH] = handle_fetch,
-    [API_LIST_OFFSETS] = handle_list_offsets,
-    [API_METADATA] = handle_metadata,
-    [API_OFFSET_COMMIT] = handle_offset_commit,
-    [API_OFFSET_FETCH] = handle_offset_fetch,
-    [API_FIND_COORDINATOR] = handle_find_coordinator,
-    [API_JOIN_GROUP] = handle_join_group,
-    [API_HEARTBEAT] = handle_heartbeat,
-    [API_LEAVE_GROUP] = handle_leave_group,
-    [API_SYNC_GROUP] = handle_sync_group,
-    [API_DESCRIBE_GROUPS] = handle_describe_groups,
-    [API_LIST_GROUPS] = handle_list_groups,
-    [API_API_VERSIONS] = handle_api_versions,
-    [API_CREATE_TOPICS] = handle_create_topics,
-    [API_DELETE_TOPICS] = handle_delete_topics,
-    [API_DELETE_RECORDS] = handle_delete_records,
-    [API_INIT_PRODUCER_ID] = handle_init_producer_id,
-    [API_OFFSET_FOR_LEADER_EPOCH] = handle_offset_for_leader_epoch,
-    [API_DESCRIBE_CONFIGS] = handle_describe_configs,
-    [API_ALTER_CONFIGS] = handle_alter_configs,
-    [API_DESCRIBE_LOG_DIRS] = handle_describe_log_dirs,
-    [API_CREATE_PARTITIONS] = handle_create_partitions,
-    [API_DELETE_GROUPS] = handle_delete_groups,
-    [API_OFFSET_DELETE] = handle_offset_delete,
-    [API_ELECT_LEADERS] = handle_elect_leaders,
-    [API_INCREMENTAL_ALTER_CONFIGS] = handle_incremental_alter_configs,
-    [API_ALTER_PARTITION_REASSIGNMENTS] = handle_alter_partition_reassignments,
-    [API_LIST_PARTITION_REASSIGNMENTS] = handle_list_partition_reassignments,
-    [API_DESCRIBE_QUORUM] = handle_describe_quorum,
-    [API_UPDATE_FEATURES] = handle_update_features,
-    [API_DESCRIBE_CLUSTER] = handle_describe_cluster,
-    [API_DESCRIBE_PRODUCERS] = handle_describe_producers,
-    [API_UNREGISTER_BROKER] = handle_unregister_broker,
-    [API_LIST_CONFIG_RESOURCES] = handle_list_config_resources,
-    [API_CONSUMER_GROUP_HEARTBEAT] = handle_consumer_group_heartbeat,
-    [API_CONSUMER_GROUP_DESCRIBE] = handle_consumer_group_describe,
-    [API_DESCRIBE_TOPIC_PARTITIONS] = handle_describe_topic_partitions,
-    [API_ADD_RAFT_VOTER] = handle_add_raft_voter,
-    [API_REMOVE_RAFT_VOTER] = handle_remove_raft_voter,
-};
-
-static handler_fn *handler_of(const struct api_desc *api)
+static handler_fn *handler_of(const struct worker *w, const struct api_desc *api)
 {
+    const struct api_table *t = w->options.apis;
     size_t key = (size_t)api->key;
 
-    return key < ARRAY_COUNT(handlers) ? handlers[key] : NULL;
+    return key < t->count ? t->handlers[key] : NULL;
 }
 
-bool dispatch_has(const struct api_desc *api)
+bool dispatch_has(const struct worker *w, const struct api_desc *api)
 {
-    return handler_of(api) != NULL;
+    return handler_of(w, api) != NULL;
 }
 
 int16_t dispatch_version_min(const struct api_desc *api)
@@ -115,8 +71,8 @@ static struct str likely_client_id(const struct iobuf *frame)
     return id != NULL ? (struct str){(const char *)id, length} : STR_NULL;
 }
 
-static bool is_refused(const struct frame_header *h, enum err header_err, const struct iobuf *frame,
-                       struct refusal *why)
+static bool is_refused(const struct worker *w, const struct frame_header *h, enum err header_err,
+                       const struct iobuf *frame, struct refusal *why)
 {
     const struct api_desc *api = h->api;
     struct errmsg detail;
@@ -130,7 +86,7 @@ static bool is_refused(const struct frame_header *h, enum err header_err, const 
     } else if (header_err == ERR_MALFORMED) {
         dispatch_explain(why, "the request header cannot be decoded", api, h->api_version,
                          h->client_id);
-    } else if (!dispatch_has(api)) {
+    } else if (!dispatch_has(w, api)) {
         dispatch_explain(why, "fluxmq does not implement this API (see docs/compatibility.md)", api,
                          h->api_version, h->client_id);
     } else if (!is_unknown_api_versions(h) &&
@@ -186,7 +142,7 @@ struct request *dispatch_parse(struct conn *c, struct worker *w,
     struct frame_header h = {0};
     enum err e = request_header_read(frame->ptr, frame->len, &h);
 
-    if (is_refused(&h, e, frame, why)) {
+    if (is_refused(w, &h, e, frame, why)) {
         iobuf_unref(frame);
         return NULL;
     }
@@ -240,12 +196,12 @@ void dispatch_start(struct request *r)
     r->state = REQUEST_STARTED;
     r->started_ns = env_now_ns(r->home->env);
     if (r->api->key == API_API_VERSIONS && r->version > r->api->version_max) {
-        handle_api_versions(r); /* answers in version 0 and looks at no body */
+        handler_of(r->worker, r->api)(r); /* answers in version 0 and looks at no body */
         return;
     }
     if (!decode(r, &reason)) {
         request_reject(r, reason);
         return;
     }
-    handler_of(r->api)(r);
+    handler_of(r->worker, r->api)(r);
 }

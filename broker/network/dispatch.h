@@ -1,12 +1,18 @@
 /* broker/network/dispatch.h -- from a frame to a request to its handler, and which APIs there are.
  *
- * An API is advertised if and only if a handler for it stands in the table of dispatch.c: what
+ * An API is advertised if and only if a handler for it stands in handlers/api_table.c: what
  * does not work is not offered.
  */
 #ifndef FLUXMQ_BROKER_DISPATCH_H
 #define FLUXMQ_BROKER_DISPATCH_H
 
 #include "broker/network/request.h"
+
+/* The handlers, indexed by API key. A NULL entry is an API that is not implemented. */
+struct api_table {
+    handler_fn *const *handlers;
+    size_t count;
+};
 
 /* Why a connection is closed. The log has one line for each host, `kind` and `api`. */
 struct refusal {
@@ -29,7 +35,7 @@ void dispatch_start(struct request *r);
 
 /* Whether the API works here, and from which version on it is advertised (Produce: 0, although 0
  * to 2 are refused; KAFKA-18659). */
-bool dispatch_has(const struct api_desc *api);
+bool dispatch_has(const struct worker *w, const struct api_desc *api);
 int16_t dispatch_version_min(const struct api_desc *api);
 
 /* The connection has gone or the answer was taken: frees the request, or, when its handler has

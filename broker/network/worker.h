@@ -14,6 +14,7 @@
 #include "protocol/base/metrics.h"
 #include "raft-meta/image/image.h"
 
+struct api_table;
 struct node;
 struct conn;
 struct coordinator;
@@ -49,6 +50,7 @@ struct worker_metrics {
 struct frame_buffer;
 
 struct worker_options {
+    const struct api_table *apis;
     /* Called on the worker after worker_close_connections(), once it has no connection and no
      * request left. */
     void (*on_quiet)(struct node *n);

@@ -29,12 +29,12 @@ static int16_t implied_level(const struct image *image, const struct implied_fea
 
 /* ---- ApiVersions ---- */
 
-static int32_t advertised_count(void)
+static int32_t advertised_count(const struct worker *w)
 {
     int32_t n = 0;
 
     for (size_t i = 0; i < api_count; i++)
-        n += dispatch_has(api_at(i));
+        n += dispatch_has(w, api_at(i));
     return n;
 }
 
@@ -154,9 +154,9 @@ void handle_api_versions(struct request *r)
         request_send(r);
         return;
     }
-    REQUEST_ARRAY(r, out->api_keys, advertised_count(), api_versions_response_api_version);
+    REQUEST_ARRAY(r, out->api_keys, advertised_count(r->worker), api_versions_response_api_version);
     for (size_t i = 0; i < api_count; i++)
-        if (dispatch_has(api_at(i)))
+        if (dispatch_has(r->worker, api_at(i)))
             fill_range(&out->api_keys.v[n++], api_at(i));
     fill_features(r, out);
 }

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "broker/handlers/api_table.h"
 #include "broker/network/conn.h"
 #include "broker/network/dispatch.h"
 #include "broker/handlers/handlers.h"
@@ -130,7 +131,7 @@ static const struct stream_ops script_ops = {
 
 /* ---- the fixture ---- */
 
-static const struct worker_options worker_options = {.on_quiet = NULL};
+static const struct worker_options worker_options = {.apis = &api_table};
 
 static int setup(void **state)
 {
