@@ -5,10 +5,8 @@
 
 #include "broker/context/node_context.h"
 #include "broker/network/conn.h"
-#include "broker/groups/coordinator.h"
 #include "broker/network/dispatch.h"
 #include "broker/network/request.h"
-#include "broker/groups/topic_search.h"
 #include "broker/config/topic_settings_cache.h"
 #include "protocol/wire/api.h"
 #include "protocol/records/compress.h"
@@ -127,12 +125,28 @@ void worker_run_postponed_soon(struct worker *w)
     loop_post(w->loop, &w->run_postponed);
 }
 
+static int service_count(const struct worker *w)
+{
+    int count = 0;
+
+    while (count < WORKER_SERVICES_MAX && w->options.services[count] != NULL)
+        count++;
+    return count;
+}
+
+static bool services_are_quiet(const struct worker *w)
+{
+    for (int i = 0; i < service_count(w); i++)
+        if (!w->options.services[i]->is_quiet(w))
+            return false;
+    return true;
+}
+
 /* While closing: requests that wait for an event are told that their time is over; the node hears
  * once the last one has ended, and the last decision of a group, which no request waits for. */
 static void drain(struct worker *w)
 {
-    if (list_empty(&w->orphans) && topic_searcher_is_idle(w->searcher) &&
-        coordinator_is_quiet(w->coordinator)) {
+    if (list_empty(&w->orphans) && services_are_quiet(w)) {
         loop_timer_stop(&w->tick);
         w->options.on_quiet(w->node);
         return;
@@ -171,7 +185,8 @@ static void on_start(struct loop *loop, void *ctx)
     loop_on_turn_end(loop, on_turn_end, w);
     loop_timer_init(&w->tick, loop, on_tick);
     loop_timer_set(&w->tick, env_now_ns(loop->env) + TICK_NS);
-    coordinator_start(w->coordinator);
+    for (int i = 0; i < service_count(w); i++)
+        w->options.services[i]->start(w);
 }
 
 enum err worker_new(struct node *n, int index, const struct worker_options *o, struct worker **out,
@@ -197,8 +212,8 @@ enum err worker_new(struct node *n, int index, const struct worker_options *o, s
     w->topic_settings = topic_settings_cache_new(n->config, w->seed);
     w->decompressor = xmalloc(sizeof *w->decompressor);
     decompressor_init(w->decompressor);
-    w->coordinator = coordinator_new(w);
-    w->searcher = topic_searcher_new(w);
+    for (int i = 0; i < service_count(w); i++)
+        w->options.services[i]->create(w);
     w->inflight_bytes_max = n->config->queued_max_request_bytes / n->config->workers;
 
     (void)snprintf(name, sizeof name, "fluxmq-worker%d", index);
@@ -209,8 +224,8 @@ enum err worker_new(struct node *n, int index, const struct worker_options *o, s
     if (e != ERR_NONE) {
         topic_settings_cache_free(w->topic_settings);
         decompressor_deinit(w->decompressor);
-        coordinator_free(w->coordinator);
-        topic_searcher_free(w->searcher);
+        for (int i = 0; i < service_count(w); i++)
+            w->options.services[i]->destroy(w);
         free(w->decompressor);
         free(w->scratch);
         free(w);
@@ -233,7 +248,8 @@ static void on_close(struct message *m)
     w->closing = true;
     while ((n = list_first(&w->conns)) != NULL)
         conn_close(conn_of_node(n));
-    coordinator_close(w->coordinator);
+    for (int i = 0; i < service_count(w); i++)
+        w->options.services[i]->close(w);
     free(CONTAINER_OF(m, struct closing, message));
     loop_timer_set(&w->tick, loop_now_ns(w->loop)); /* drain, after what is posted already */
 }
@@ -263,8 +279,8 @@ void worker_free(struct worker *w)
     histogram_deinit(&w->metrics.turns);
     topic_settings_cache_free(w->topic_settings);
     decompressor_deinit(w->decompressor);
-    coordinator_free(w->coordinator);
-    topic_searcher_free(w->searcher);
+    for (int i = 0; i < service_count(w); i++)
+        w->options.services[i]->destroy(w);
     free(w->decompressor);
     free(w->scratch);
     free(w);

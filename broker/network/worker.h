@@ -21,6 +21,7 @@ struct coordinator;
 struct decompressor;
 struct topic_searcher;
 struct topic_settings_cache;
+struct worker;
 
 /* Per-worker counters; registered under Kafka's names in node.c. */
 struct worker_metrics {
@@ -49,10 +50,23 @@ struct worker_metrics {
 
 struct frame_buffer;
 
+/* A part from a higher folder that lives on every worker, such as the group coordinator. */
+struct worker_service {
+    void (*create)(struct worker *w);         /* before the worker's loop exists */
+    void (*start)(struct worker *w);          /* on the worker, when its loop starts */
+    void (*close)(struct worker *w);          /* on the worker, after its connections are closed */
+    bool (*is_quiet)(const struct worker *w); /* after close(): no work is outstanding */
+    void (*destroy)(struct worker *w);        /* after the loop has ended, or has failed to start */
+};
+
+#define WORKER_SERVICES_MAX 4
+
 struct worker_options {
     const struct api_table *apis;
+    /* They are called in this order. The first NULL ends the list. */
+    const struct worker_service *services[WORKER_SERVICES_MAX];
     /* Called on the worker after worker_close_connections(), once it has no connection and no
-     * request left. */
+     * request left and its services are quiet. */
     void (*on_quiet)(struct node *n);
 };
 

@@ -14,6 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "broker/groups/group_service.h"
 #include "broker/handlers/api_table.h"
 #include "broker/network/conn.h"
 #include "broker/os/env_uv.h"
@@ -112,8 +113,8 @@ const struct endpoint_image *node_peer_endpoint(const struct node *n, const stru
     return node_endpoint(b, NULL);
 }
 
-static const struct worker_options worker_options = {.apis = &api_table,
-                                                     .on_quiet = on_worker_quiet};
+static const struct worker_options worker_options = {
+    .apis = &api_table, .services = {&group_service}, .on_quiet = on_worker_quiet};
 
 /* ---- waiting for other threads ---- */
 

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "broker/groups/group_service.h"
 #include "broker/handlers/api_table.h"
 #include "broker/network/conn.h"
 #include "broker/network/dispatch.h"
@@ -131,7 +132,8 @@ static const struct stream_ops script_ops = {
 
 /* ---- the fixture ---- */
 
-static const struct worker_options worker_options = {.apis = &api_table};
+static const struct worker_options worker_options = {.apis = &api_table,
+                                                     .services = {&group_service}};
 
 static int setup(void **state)
 {
