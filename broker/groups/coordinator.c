@@ -645,7 +645,7 @@ void group_carry_out(struct live_group *g)
     for (int32_t i = 0; i < out->count; i++) {
         struct group_call *call = out->answers[i].token;
 
-        if (group_fill_answer(call, g, &out->answers[i]))
+        if (call->fill_answer(call, g, &out->answers[i]))
             group_reply(call, out->answers[i].err == ERR_NONE);
         else
             group_overflow(call);

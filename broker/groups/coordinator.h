@@ -49,6 +49,10 @@ struct group_call {
     /* On the request's worker, when the answer may leave; NULL: it is sent. Another group may be
      * asked then, by the same call. */
     void (*next)(struct request *r);
+    /* Required if the call becomes a token of the core. On the owner, it builds the response from
+     * the core's answer. False: the response does not fit into one request's memory. */
+    bool (*fill_answer)(struct group_call *call, struct live_group *g,
+                        const struct classic_answer *a);
     /* What follows is the coordinator's. */
     struct coordinator *owner;
     struct live_group *live; /* while it waits there */
@@ -98,12 +102,9 @@ int32_t group_setting(const struct live_group *g, const char *key);
 void group_follow_settings(struct live_group *g);
 
 /* What a call of the core is to leave its answers in; then group_carry_out() stores what must be
- * stored (output->store) and gives each answer to group_fill_answer(). */
+ * stored (output->store) and gives each answer to the fill_answer() of its call. */
 struct classic_output *group_output(struct live_group *g);
 void group_carry_out(struct live_group *g);
-/* Brought by handlers/groups.c. False: no answer could be built within one request's memory. */
-MUST_USE bool group_fill_answer(struct group_call *call, struct live_group *g,
-                                const struct classic_answer *a);
 
 /* Before an answer that lists all members is filled: if the group is large, the request gets the
  * memory for it. */

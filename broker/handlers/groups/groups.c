@@ -48,6 +48,9 @@ static enum err check_sync_size(struct request *r, struct str group)
     return ERR_GROUP_MAX_SIZE_REACHED;
 }
 
+static bool fill_answer(struct group_call *call, struct live_group *g,
+                        const struct classic_answer *a);
+
 /* The call in the request's arena; NULL, and the request has ended. */
 static struct group_call *call_new(struct request *r, struct str group,
                                    void (*run)(struct group_call *call, struct live_group *g),
@@ -63,6 +66,7 @@ static struct group_call *call_new(struct request *r, struct str group,
     call->group = group;
     call->run = run;
     call->refuse = refuse;
+    call->fill_answer = fill_answer;
     return call;
 }
 
@@ -221,8 +225,11 @@ void handle_join_group(struct request *r)
     /* Kafka prints an InetAddress, whose name is empty. */
     j->client_host = arena_printf(&r->arena, "/%s", request_peer_host(r));
     j->new_id = draw_member_id(r, in->group_instance_id);
-    j->call = (struct group_call){
-        .request = r, .group = in->group_id, .run = run_join, .refuse = refuse_join};
+    j->call = (struct group_call){.request = r,
+                                  .group = in->group_id,
+                                  .run = run_join,
+                                  .refuse = refuse_join,
+                                  .fill_answer = fill_answer};
     request_response(r);
     if (!group_id_is_valid(in->group_id))
         e = ERR_INVALID_GROUP_ID;
@@ -351,8 +358,8 @@ static bool fill_assigned(struct request *r, const struct group_classic *g,
            group_copy_bytes(&r->arena, a->member->assignment, &out->assignment);
 }
 
-bool group_fill_answer(struct group_call *call, struct live_group *g,
-                       const struct classic_answer *a)
+static bool fill_answer(struct group_call *call, struct live_group *g,
+                        const struct classic_answer *a)
 {
     struct request *r = call->request;
 
