@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 #include "broker/cli/cli.h"
-#include "broker/os/cli_predecessor.h"
+#include "broker/cli/cli_predecessor.h"
 #include "broker/os/cli_machine.h"
 #include "broker/config/config.h"
 #include "broker/os/env_uv.h"

@@ -143,13 +143,7 @@ struct config {
     struct config_store *store; /* every key's value and where it came from */
 };
 
-/* How config providers reach files. Both return ERR_IO with "path: reason", and malloc *out. */
-struct config_files {
-    enum err (*real_path)(const char *path, char **out, struct errmsg *why);
-    /* Reads up to bytes_max + 1 bytes of a regular file. */
-    enum err (*read)(const char *path, size_t bytes_max, char **out, size_t *size,
-                     struct errmsg *why);
-};
+struct config_files; /* broker/os/cli_machine.h */
 
 struct config_arguments {
     const char *file; /* --config, or NULL */

@@ -61,6 +61,8 @@ struct str config_trim(struct str s); /* as Java's String.trim() */
 bool config_list_next(struct str *rest, struct str *item);
 bool config_list_has(struct str list, const char *word);
 bool str_eq_nocase(struct str a, const char *b);
+struct str config_skip_plus(struct str s);
+bool config_is_host_char(char c);
 bool config_parse_integer(enum config_type type, struct str text, int64_t *out);
 bool config_parse_double(struct str text, double *out);
 

@@ -62,61 +62,6 @@ static bool copy_upper(char *out, size_t size, struct str s)
     return true;
 }
 
-static bool is_host_char(char c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
-           c == '_' || c == '.' || c == '%' || c == ':';
-}
-
-bool config_parse_host_port(struct str text, char *host, size_t host_size, int *port)
-{
-    struct str h = text;
-    int32_t v, colon = text.len - 1;
-
-    while (colon >= 0 && text.ptr[colon] != ':')
-        colon--;
-    if (colon < 0 || !parse_int32((struct str){text.ptr + colon + 1, text.len - colon - 1}, &v) ||
-        v < 0 || v > 65535)
-        return false;
-    h.len = colon;
-    if (h.len >= 2 && h.ptr[0] == '[' && h.ptr[h.len - 1] == ']') {
-        h.ptr++;
-        h.len -= 2;
-    } else if (h.len > 0 && memchr(h.ptr, ':', (size_t)h.len) != NULL) {
-        return false; /* an IPv6 address without brackets: which colon ends it? */
-    }
-    for (int32_t i = 0; i < h.len; i++)
-        if (!is_host_char(h.ptr[i]))
-            return false;
-    if ((size_t)h.len >= host_size)
-        return false;
-    memcpy(host, h.ptr, (size_t)h.len);
-    host[h.len] = '\0';
-    *port = v;
-    return true;
-}
-
-bool config_parse_host_limit(struct str text, char host[256], int32_t *limit)
-{
-    const char *colon = text.len > 0 ? memrchr(text.ptr, ':', (size_t)text.len) : NULL;
-
-    if (colon == NULL)
-        return false;
-
-    int32_t size = (int32_t)(colon - text.ptr);
-    struct str name = config_trim((struct str){text.ptr, size});
-
-    if (name.len <= 0 || name.len > 253 || /* the longest that DNS has */
-        !parse_int32(config_trim((struct str){colon + 1, text.len - size - 1}), limit) ||
-        *limit < 0)
-        return false;
-    for (int32_t i = 0; i < name.len; i++)
-        if (!is_host_char(name.ptr[i]))
-            return false;
-    (void)snprintf(host, 256, "%.*s", STR_ARG(name));
-    return true;
-}
-
 /* NAME://host:port */
 static bool parse_endpoint(struct str text, char name[64], char host[256], int *port)
 {
@@ -285,7 +230,7 @@ static enum err apply_host_and_port(struct config *c, struct errmsg *why)
         if (h.len >= 2 && h.ptr[0] == '[' && h.ptr[h.len - 1] == ']')
             h = (struct str){h.ptr + 1, h.len - 2};
         for (int32_t i = 0; i < h.len; i++)
-            if (!is_host_char(h.ptr[i]))
+            if (!config_is_host_char(h.ptr[i]))
                 return bad(c, "host", why, "found %s, expected a host name or an address",
                            host->text);
         if ((size_t)h.len >= sizeof l->host)

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "broker/config/properties.h"
+#include "broker/os/cli_machine.h"
 #include "raft-meta/groups/regex.h"
 
 #define KEY_PREFIX     "config.providers."

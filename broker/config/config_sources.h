@@ -23,11 +23,17 @@ struct config_setting {
     bool no_equals_sign;             /* a line of the file in which only blanks follow the key */
 };
 
-/* ---- config.c ---- */
+/* ---- config_sources.c ---- */
 
 /* Stores a setting; a later one replaces an earlier one. The value is checked only after all
  * sources are read. ERR_CONFIG: see config_note_unknown(). */
 MUST_USE enum err config_set(struct config *c, const struct config_setting *s, struct errmsg *why);
+
+/* ---- config_store.c ---- */
+
+/* config_where() for a value that is at hand. */
+const char *config_value_where(const struct config *c, const struct config_static_value *v,
+                               const char *name, char out[512]);
 /* "server.properties:12", "KAFKA_NODE_ID" or "command line"; empty for a default. */
 const char *config_source_name(const struct config *c, const struct config_static_value *v,
                                char out[256]);

@@ -8,13 +8,21 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "broker/config/config.h"
+#include "protocol/base/check.h"
 #include "protocol/base/err.h"
 
 /* Up to bytes_max + 1 bytes, so that a file that is too long can be seen; *out is malloc'ed.
  * ERR_IO with "path: reason". */
 MUST_USE enum err cli_read_file(const char *path, size_t bytes_max, char **out, size_t *size,
                                 struct errmsg *why);
+
+/* How config providers reach files. Both return ERR_IO with "path: reason", and malloc *out. */
+struct config_files {
+    enum err (*real_path)(const char *path, char **out, struct errmsg *why);
+    /* Reads up to bytes_max + 1 bytes of a regular file. */
+    enum err (*read)(const char *path, size_t bytes_max, char **out, size_t *size,
+                     struct errmsg *why);
+};
 
 extern const struct config_files cli_config_files;
 

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "broker/config/config.h"
+#include "broker/os/cli_machine.h"
 
 #define VARIABLES_MAX 64
 #define CLASS(name, prefix)                                                                        \

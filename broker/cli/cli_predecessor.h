@@ -1,4 +1,4 @@
-/* broker/os/cli_predecessor.h -- waits for the previous process of this node to finish exiting.
+/* broker/cli/cli_predecessor.h -- waits for the previous process of this node to finish exiting.
  *
  * kill -9 returns before the kernel has closed the files of the process. A supervisor that starts
  * the node again at once would otherwise find the log directories locked or the ports in use.

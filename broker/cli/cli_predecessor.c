@@ -1,7 +1,7 @@
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE 1 /* F_OFD_GETLK */
 #endif
-#include "broker/os/cli_predecessor.h"
+#include "broker/cli/cli_predecessor.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,0 +1,275 @@
+/* broker/config/config_rules.c -- rules that span several keys of a resource. */
+#include "broker/config/config_keys.h"
+
+#include <stdio.h>
+
+static const struct config_entry *find_entry(const struct config_entry *entries, int32_t count,
+                                             const char *key)
+{
+    for (int32_t i = 0; i < count; i++)
+        if (str_eq_lit(entries[i].key, key))
+            return &entries[i];
+    return NULL;
+}
+
+/* Unknown names first, then values, each in the order of the entries. */
+static enum err check_entries(enum config_resource type, const char *word,
+                              const struct config_entry *entries, int32_t count, struct errmsg *why)
+{
+    for (int32_t i = 0; i < count; i++) {
+        if (config_resource_key_find(type, entries[i].key) == NULL) {
+            errmsg_set(why, "Unknown %s config name: %.*s", word, STR_ARG(entries[i].key));
+            return ERR_INVALID_CONFIG;
+        }
+    }
+    for (int32_t i = 0; i < count; i++) {
+        const struct config_key *k = config_resource_key_find(type, entries[i].key);
+        enum err err = config_check(k, entries[i].value, why);
+
+        if (err != ERR_NONE)
+            return err;
+    }
+    return ERR_NONE;
+}
+
+static int64_t topic_number(const struct config_entry *entries, int32_t count, const char *key)
+{
+    const struct config_entry *e = find_entry(entries, count, key);
+    const struct config_key *k = config_topic_key_find(str_from(key));
+    int64_t v = 0;
+
+    CHECK(config_parse_integer(k->type,
+                               config_trim(e != NULL ? e->value : str_from(k->default_value)), &v));
+    return v;
+}
+
+enum err config_check_topic(const struct config_entry *entries, int32_t count, struct errmsg *why)
+{
+    enum err err = check_entries(CONFIG_TOPIC, "topic", entries, count, why);
+
+    if (err != ERR_NONE)
+        return err;
+
+    const struct config_entry *remote = find_entry(entries, count, "remote.storage.enable");
+
+    if (remote != NULL && str_eq_nocase(config_trim(remote->value), "true")) {
+        errmsg_set(why, "Tiered Storage functionality is disabled in the broker. Topic cannot be "
+                        "configured with remote log storage.");
+        return ERR_INVALID_CONFIG;
+    }
+
+    int64_t lag_min = topic_number(entries, count, "min.compaction.lag.ms");
+    int64_t lag_max = topic_number(entries, count, "max.compaction.lag.ms");
+
+    if (lag_min > lag_max) {
+        errmsg_set(why,
+                   "conflict topic config setting min.compaction.lag.ms (%lld) > "
+                   "max.compaction.lag.ms (%lld)",
+                   (long long)lag_min, (long long)lag_max);
+        return ERR_INVALID_CONFIG;
+    }
+    return ERR_NONE;
+}
+
+bool config_admits_nobody(struct str per_ip, struct str overrides)
+{
+    int64_t v = 0;
+
+    CHECK(config_parse_integer(CONFIG_TYPE_INT, config_trim(per_ip), &v));
+    return v < 1 && config_trim(overrides).len <= 0;
+}
+
+const char *config_broken_rule(const char *key, struct str value)
+{
+    static const struct {
+        const char *key;
+        bool no_limit; /* below 0 */
+    } rules[] = {
+        {"log.flush.interval.ms", false}, {"log.retention.hours", true},
+        {"log.retention.minutes", true},  {"log.retention.ms", true},
+        {"log.roll.ms", false},
+    };
+    int64_t v = 0;
+
+    if (str_is_null(value))
+        return NULL;
+    for (size_t i = 0; i < ARRAY_COUNT(rules); i++) {
+        if (strcmp(rules[i].key, key) != 0)
+            continue;
+        CHECK(config_parse_integer(CONFIG_TYPE_LONG, config_trim(value), &v));
+        if (v < 1 && !(v < 0 && rules[i].no_limit))
+            return rules[i].no_limit ? "-1 (no limit), or at least 1" : "at least 1";
+    }
+    return NULL;
+}
+
+/* A broker key's value once the entries of its resource are these. */
+static struct str value_after(const struct config *c, const struct image *i, bool cluster_wide,
+                              const struct config_entry *entries, int32_t count, const char *key)
+{
+    const struct config_entry *e = find_entry(entries, count, key);
+    struct str v;
+
+    if (e != NULL)
+        return e->value;
+    if (!cluster_wide && image_config_get(i, CONFIG_BROKER, STR_EMPTY, str_from(key), &v))
+        return v;
+    return config_static_text(c, key);
+}
+
+/* Kafka stores names that it does not know, for plug-ins; we have none, and answer no success for
+ * what will have no effect. */
+enum err config_check_broker_entry(const struct config_entry *e, bool cluster_wide,
+                                   struct errmsg *why)
+{
+    const struct config_key *k = config_key_find(e->key);
+
+    if (k == NULL) {
+        errmsg_set(why, "Unknown broker config name: %.*s", STR_ARG(e->key));
+        return ERR_INVALID_CONFIG;
+    }
+    if (!k->dynamic) {
+        errmsg_set(why, "Cannot update these configs dynamically: [%s]", k->name);
+        return ERR_INVALID_REQUEST;
+    }
+    if (k->cluster_only && !cluster_wide) {
+        errmsg_set(why, "Broker-level %s cannot be altered while ELR is enabled.", k->name);
+        return ERR_INVALID_CONFIG;
+    }
+    if (config_check(k, e->value, why) != ERR_NONE)
+        return ERR_INVALID_REQUEST;
+
+    const char *expected = config_broken_rule(k->name, e->value);
+
+    if (expected != NULL) {
+        errmsg_set(why, "Invalid value %.*s for configuration %s: Value must be %s",
+                   STR_ARG(e->value), k->name, expected);
+        return ERR_INVALID_REQUEST;
+    }
+    return ERR_NONE;
+}
+
+enum err config_check_broker(const struct config *c, const struct image *image, bool cluster_wide,
+                             const struct config_entry *entries, int32_t count, struct errmsg *why)
+{
+    for (int32_t i = 0; i < count; i++) {
+        enum err err = config_check_broker_entry(&entries[i], cluster_wide, why);
+
+        if (err != ERR_NONE)
+            return err;
+    }
+    if (config_admits_nobody(
+            value_after(c, image, cluster_wide, entries, count, "max.connections.per.ip"),
+            value_after(c, image, cluster_wide, entries, count,
+                        "max.connections.per.ip.overrides"))) {
+        errmsg_set(why, "Invalid value 0 for configuration max.connections.per.ip: Value must be "
+                        "at least 1");
+        return ERR_INVALID_REQUEST;
+    }
+    return ERR_NONE;
+}
+
+/* One of the broker's bounds of a group's value. */
+static enum err check_bound(const struct config *c, const struct image *i,
+                            const struct config_entry *e, const struct config_key *k, bool lower,
+                            struct errmsg *why)
+{
+    const struct config_key *bound = config_group_bound(k, lower);
+    int64_t v = 0;
+
+    if (bound == NULL)
+        return ERR_NONE;
+    CHECK(config_parse_integer(CONFIG_TYPE_LONG, config_trim(e->value), &v));
+    if (lower ? v >= config_number(c, i, bound->name) : v <= config_number(c, i, bound->name))
+        return ERR_NONE;
+    errmsg_set(why, "%.*s must be %s than or equal to %s", STR_ARG(e->key),
+               lower ? "greater" : "less", bound->name);
+    return ERR_INVALID_CONFIG;
+}
+
+/* What a consumer group is about to have, or the broker's. */
+static int64_t group_number(const struct config *c, const struct image *i,
+                            const struct config_entry *entries, int32_t count, const char *key)
+{
+    const struct config_entry *e = find_entry(entries, count, key);
+    char name[128];
+    int64_t v = 0;
+
+    snprintf(name, sizeof name, "group.%s", key);
+    if (e == NULL)
+        return config_number(c, i, name);
+    CHECK(config_parse_integer(CONFIG_TYPE_INT, config_trim(e->value), &v));
+    return v;
+}
+
+enum err config_check_group(const struct config *c, const struct image *i,
+                            const struct config_entry *entries, int32_t count, struct errmsg *why)
+{
+    enum err err = check_entries(CONFIG_GROUP, "group", entries, count, why);
+
+    for (int32_t n = 0; n < count && err == ERR_NONE; n++) {
+        const struct config_key *k = config_resource_key_find(CONFIG_GROUP, entries[n].key);
+
+        for (int lower = 1; lower >= 0 && err == ERR_NONE; lower--)
+            err = check_bound(c, i, &entries[n], k, lower != 0, why);
+    }
+    if (err == ERR_NONE &&
+        group_number(c, i, entries, count, "consumer.session.timeout.ms") <=
+            group_number(c, i, entries, count, "consumer.heartbeat.interval.ms")) {
+        errmsg_set(why, "consumer.session.timeout.ms must be greater than "
+                        "consumer.heartbeat.interval.ms");
+        return ERR_INVALID_CONFIG;
+    }
+    return err;
+}
+
+/* Each of `match` is selector=pattern with one of KIP-714's selectors. */
+static bool is_client_match(struct str item)
+{
+    static const char *const selectors[] = {
+        "client_id",
+        "client_instance_id",
+        "client_software_name",
+        "client_software_version",
+        "client_source_address",
+        "client_source_port",
+    };
+    const char *equals = item.len > 0 ? memchr(item.ptr, '=', (size_t)item.len) : NULL;
+
+    if (equals == NULL || equals == item.ptr + item.len - 1)
+        return false;
+    for (size_t i = 0; i < ARRAY_COUNT(selectors); i++)
+        if (str_eq_lit(config_trim((struct str){item.ptr, (int32_t)(equals - item.ptr)}),
+                       selectors[i]))
+            return true;
+    return false;
+}
+
+enum err config_check_metrics(const struct config_entry *entries, int32_t count, struct errmsg *why)
+{
+    for (int32_t n = 0; n < count; n++) {
+        const struct config_key *k =
+            config_resource_key_find(CONFIG_CLIENT_METRICS, entries[n].key);
+        struct str rest = config_trim(entries[n].value), item;
+
+        if (k == NULL) {
+            errmsg_set(why, "Unknown client metrics configuration: %.*s", STR_ARG(entries[n].key));
+            return ERR_INVALID_REQUEST;
+        }
+        if (config_check(k, entries[n].value, why) != ERR_NONE) {
+            if (k->type == CONFIG_TYPE_INT)
+                errmsg_set(why,
+                           "Invalid value %.*s for interval.ms, interval must be between 100 and "
+                           "3600000 (1 hour)",
+                           STR_ARG(rest));
+            return ERR_INVALID_REQUEST;
+        }
+        while (strcmp(k->name, "match") == 0 && rest.len != 0 && config_list_next(&rest, &item)) {
+            if (!is_client_match(item)) {
+                errmsg_set(why, "Illegal client matching pattern: %.*s", STR_ARG(item));
+                return ERR_INVALID_CONFIG;
+            }
+        }
+    }
+    return ERR_NONE;
+}

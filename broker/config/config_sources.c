@@ -1,0 +1,19 @@
+/* broker/config/config_sources.c -- records one setting, whichever source it comes from. */
+#include "broker/config/config_sources.h"
+
+enum err config_set(struct config *c, const struct config_setting *setting, struct errmsg *why)
+{
+    struct config_store *s = c->store;
+    struct config_static_value from = setting->from;
+    int i = config_key_index(config_trim(str_from(setting->key)));
+
+    if (i < 0)
+        return config_note_unknown(c, setting, why);
+    if (from.origin == ORIGIN_FILE && s->values[i].origin == ORIGIN_FILE)
+        config_warn(s, LOG_WARN, "%s:%d: %s: stands in line %d too; the last one counts", s->file,
+                    from.line, config_broker_keys[i].name, s->values[i].line);
+    from.text = config_keep(s, config_trim(str_from(setting->value)));
+    s->values[i] = from;
+    s->after_secret = config_broker_keys[i].sensitive;
+    return ERR_NONE;
+}
