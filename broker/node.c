@@ -7,7 +7,7 @@
 #include "broker/cluster/cluster_metrics.h"
 #include "broker/groups/group_service.h"
 #include "broker/handlers/api_table.h"
-#include "broker/network/conn.h"
+#include "broker/network/acceptor.h"
 #include "broker/groups/coordinator.h"
 #include "broker/context/features.h"
 #include "broker/replicas/fetchers.h"
@@ -16,7 +16,6 @@
 #include "broker/cluster/quorum_setup.h"
 #include "broker/replicas/scrubber.h"
 #include "broker/replicas/transitions.h"
-#include "protocol/wire/api.h"
 #include "raft-meta/image/commit_history.h"
 
 #define REPLICA_TICK_NS    1000000000u
@@ -27,13 +26,12 @@
 #define LOOKUP_RETRY_NS    60000000000u
 #define RAFT_BALLAST_BYTES (16ll * 1024 * 1024)
 
-struct acceptor;
-
 struct node_private {
     _Atomic uint64_t
         quorum_reserve_bytes; /* the quorum sets it, the log directories keep it free */
     struct node_options options;
     struct node *node;
+    struct acceptor *acceptor;
     struct membership *membership;
     struct cluster_metrics *cluster_metrics;
     /* start, on the meta thread */
@@ -45,131 +43,12 @@ struct node_private {
     bool overrides_wait;
     uint64_t overrides_again_ns; /* a host had no address; 0: all had */
     struct loop_timer tick;
-    /* listeners: on worker 0 */
-    struct listener *listeners[CONFIG_LISTENERS_MAX];
-    struct acceptor *acceptors[CONFIG_LISTENERS_MAX];
-    struct message open_listeners, accept_listeners, close_listeners;
-    struct errmsg listen_error;
     /* stop */
     struct message scrubber_over, fetchers_over, raft_closed, workers_quiet, transitions_over;
     _Atomic int quiet_workers;
     struct job close_logs;
     struct file *metadata_lock; /* raft writes there until it is closed */
 };
-
-/* ---- accepting: on worker 0, then to the worker with the fewest ---- */
-
-struct handover {
-    struct message message;
-    struct worker *worker;
-    struct stream *stream;
-    const struct listener_config *listener;
-};
-
-static void on_handover(struct message *m)
-{
-    struct handover *h = CONTAINER_OF(m, struct handover, message);
-
-    if (h->worker->closing) {
-        connection_limits_close(&h->worker->node->connections, stream_peer_host(h->stream));
-        atomic_fetch_sub(&h->worker->conn_count, 1);
-        stream_close(h->stream);
-    } else {
-        conn_open(h->worker, h->stream, h->listener);
-    }
-    free(h);
-}
-
-struct acceptor {
-    struct node *node;
-    const struct listener_config *listener;
-};
-
-static void on_accept(void *ctx, struct stream *s)
-{
-    const struct acceptor *a = ctx;
-    struct node *n = a->node;
-    struct worker *w = n->workers[0];
-
-    const struct image *image = worker_image(w);
-    int64_t max =
-        connection_limits_max(n->config, image, a->listener, n->private->options.descriptors);
-    int64_t max_per_ip = config_number(n->config, image, "max.connections.per.ip");
-
-    if (!connection_limits_open(&n->connections, stream_peer_host(s), max, max_per_ip)) {
-        counter_add(&w->metrics.connections_rejected, 1);
-        if (worker_first_offence(w, stream_peer_host(s), "max.connections"))
-            log_warn(
-                n->logger, "conn",
-                "%s: closing: too many connections; listener %s accepts %lld in all "
-                "(max.connections, or what the descriptor limit allows) and %lld from one host "
-                "(max.connections.per.ip, unless overridden) (told once for this peer)",
-                stream_peer(s), a->listener->name, (long long)max, (long long)max_per_ip);
-        stream_close(s);
-        return;
-    }
-    for (int i = 1; i < n->worker_count; i++) /* ties go to the lowest index */
-        if (atomic_load(&n->workers[i]->conn_count) < atomic_load(&w->conn_count))
-            w = n->workers[i];
-    atomic_fetch_add(&w->conn_count, 1);
-
-    struct handover *h = xcalloc(1, sizeof *h);
-
-    *h = (struct handover){.worker = w, .stream = s, .listener = a->listener};
-    h->message.run = on_handover;
-    loop_post(w->loop, &h->message);
-}
-
-static void on_open_listeners(struct message *m)
-{
-    struct node_private *p = CONTAINER_OF(m, struct node_private, open_listeners);
-    struct node *n = p->node;
-
-    for (int i = 0; i < n->config->listener_count; i++) {
-        const struct listener_config *c = &n->config->listeners[i];
-        struct acceptor *a;
-
-        if (c->controller)
-            continue; /* raft_node's, on the meta thread */
-        a = xcalloc(1, sizeof *a);
-        *a = (struct acceptor){.node = n, .listener = c};
-
-        struct listen_options o = {.host = c->host,
-                                   .port = c->port,
-                                   .backlog = n->config->listen_backlog,
-                                   .on_accept = on_accept,
-                                   .ctx = a};
-
-        if (env_listen(n->workers[0]->loop, &o, &p->listeners[i], &p->listen_error) != ERR_NONE) {
-            free(a);
-            break;
-        }
-        p->acceptors[i] = a;
-        listener_pause(p->listeners[i], true);
-        atomic_store(&n->ports[i], listener_port(p->listeners[i]));
-    }
-    loop_post(n->meta_loop, &p->listening);
-}
-
-static void on_accept_listeners(struct message *m)
-{
-    struct node_private *p = CONTAINER_OF(m, struct node_private, accept_listeners);
-
-    for (int i = 0; i < CONFIG_LISTENERS_MAX; i++)
-        if (p->listeners[i] != NULL)
-            listener_pause(p->listeners[i], false);
-}
-
-static void on_close_listeners(struct message *m)
-{
-    struct node_private *p = CONTAINER_OF(m, struct node_private, close_listeners);
-
-    for (int i = 0; i < CONFIG_LISTENERS_MAX; i++) {
-        if (p->listeners[i] != NULL)
-            listener_close(p->listeners[i]);
-        p->listeners[i] = NULL;
-    }
-}
 
 /* ---- start: one step after the other, on the meta thread ---- */
 
@@ -225,7 +104,7 @@ static void on_joined(void *ctx)
         log_manager_set_aside_strays(n->logs, claim_folder, n);
     report_metadata(n);
     log_manager_start(n->logs);
-    loop_post(n->workers[0]->loop, &p->accept_listeners);
+    acceptor_start(p->acceptor);
     atomic_store(&n->ready, true);
     if (n->scrubber != NULL)
         scrubber_start(n->scrubber);
@@ -483,8 +362,8 @@ static void on_listening(struct message *m)
     struct config_entry min_isr = {STR_LIT("min.insync.replicas"),
                                    config_value(n->config, NULL, "min.insync.replicas")};
 
-    if (p->listen_error.text[0] != '\0') {
-        start_failed(n, ERR_IO, p->listen_error.text);
+    if (acceptor_error(p->acceptor) != NULL) {
+        start_failed(n, ERR_IO, acceptor_error(p->acceptor));
         return;
     }
     fill_raft_options(n, &o);
@@ -554,52 +433,6 @@ static enum err open_logs(struct node *n, struct errmsg *why)
     return log_manager_new(&o, c->adopt_log_dirs, &n->logs, why);
 }
 
-static void register_worker_metrics(struct node *n, struct worker *w)
-{
-    struct metrics *m = n->metrics;
-    char label[96];
-
-#define COUNT(field, name, help) metrics_add(m, METRIC_COUNTER, name, "", help, &w->metrics.field)
-    COUNT(bytes_in, "kafka_server_brokertopicmetrics_bytesin_total", "Record bytes produced");
-    COUNT(bytes_out, "kafka_server_brokertopicmetrics_bytesout_total", "Record bytes fetched");
-    COUNT(replication_bytes_out, "kafka_server_brokertopicmetrics_replicationbytesout_total",
-          "Record bytes fetched by followers");
-    COUNT(messages_in, "kafka_server_brokertopicmetrics_messagesin_total", "Records produced");
-    COUNT(produce_requests, "kafka_server_brokertopicmetrics_totalproducerequests_total",
-          "Partitions produced to");
-    COUNT(fetch_requests, "kafka_server_brokertopicmetrics_totalfetchrequests_total",
-          "Partitions fetched from");
-    COUNT(failed_produce_requests, "kafka_server_brokertopicmetrics_failedproducerequests_total",
-          "Partitions whose Produce failed");
-    COUNT(failed_fetch_requests, "kafka_server_brokertopicmetrics_failedfetchrequests_total",
-          "Partitions whose Fetch failed");
-    COUNT(connections_accepted, "fluxmq_connections_accepted_total", "Connections accepted");
-    COUNT(connections_closed, "fluxmq_connections_closed_total", "Connections closed");
-    COUNT(connections_rejected, "fluxmq_connections_rejected_total",
-          "Connections closed at max.connections or max.connections.per.ip");
-    COUNT(bad_requests, "fluxmq_bad_requests_total",
-          "Connections closed for what they sent, counted by reason in the log");
-    COUNT(duplicate_batches, "fluxmq_duplicate_batches_total",
-          "Batches of idempotent producers that had been stored before");
-#undef COUNT
-    metrics_add_histogram(m, "fluxmq_group_rebalance_duration_seconds", "",
-                          "From the first change of a group to the last member's new share",
-                          &w->metrics.rebalances);
-    metrics_add_histogram(m, "fluxmq_worker_turn_duration_seconds", "",
-                          "For how long a worker looked at no other connection", &w->metrics.turns);
-    for (size_t i = 0; i < api_count; i++) {
-        const struct api_desc *a = api_at(i);
-
-        if (a->key >= (int)ARRAY_COUNT(w->metrics.requests))
-            continue;
-        (void)snprintf(label, sizeof label, "request=\"%s\"", a->name);
-        metrics_add(m, METRIC_COUNTER, "kafka_network_requestmetrics_requests_total", label,
-                    "Requests answered", &w->metrics.requests[a->key]);
-        metrics_add_histogram(m, "fluxmq_request_duration_seconds", label,
-                              "From the whole request to its answer", &w->metrics.latency[a->key]);
-    }
-}
-
 /* Where nobody can join there is nobody to follow. */
 static void start_fetchers(struct node *n)
 {
@@ -661,9 +494,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     p->raft_ready.run = on_raft_ready;
     p->logs_ready.run = on_logs_ready;
     p->listening.run = on_listening;
-    p->open_listeners.run = on_open_listeners;
-    p->accept_listeners.run = on_accept_listeners;
-    p->close_listeners.run = on_close_listeners;
+    p->acceptor = acceptor_new(n, o->descriptors);
 
     p->membership = membership_new(
         n, &(struct membership_options){
@@ -702,7 +533,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
         if (e != ERR_NONE)
             return e;
         n->worker_count++;
-        register_worker_metrics(n, n->workers[i]);
+        worker_register_metrics(n->workers[i]);
     }
     start_fetchers(n);
     log_manager_register_metrics(n->logs, n->metrics);
@@ -711,7 +542,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
 
     *out = n;
     log_manager_open_all(n->logs, n->meta_loop, &p->logs_ready);
-    loop_post(n->workers[0]->loop, &p->open_listeners);
+    acceptor_open(p->acceptor, &p->listening);
     return ERR_NONE;
 }
 
@@ -781,7 +612,7 @@ static void on_fetchers_over(struct message *m)
     struct node *n = p->node;
 
     raft_node_end_waits(n->raft);
-    loop_post(n->workers[0]->loop, &p->close_listeners);
+    acceptor_close(p->acceptor);
     for (int i = 0; i < n->worker_count; i++)
         worker_close_connections(n->workers[i]);
 }
@@ -845,8 +676,7 @@ void node_free(struct node *n)
     commit_history_free(n->commit_history);
     image_slot_deinit(&n->images);
     metrics_free(n->metrics);
-    for (int i = 0; i < CONFIG_LISTENERS_MAX; i++)
-        free(p->acceptors[i]);
+    acceptor_free(p->acceptor);
     connection_limits_deinit(&n->connections);
     offences_deinit(&n->offences);
     free(p->overrides);

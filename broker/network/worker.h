@@ -23,7 +23,7 @@ struct topic_searcher;
 struct topic_settings_cache;
 struct worker;
 
-/* Per-worker counters; registered under Kafka's names in node.c. */
+/* Per-worker counters; registered under Kafka's names in worker_metrics.c. */
 struct worker_metrics {
     struct counter bytes_in, bytes_out;   /* record bytes of Produce and Fetch */
     struct counter replication_bytes_out; /* to followers; bytes_out is to consumers */
@@ -125,6 +125,7 @@ struct image *worker_image(struct worker *w);
 
 MUST_USE enum err worker_new(struct node *n, int index, const struct worker_options *o,
                              struct worker **out, struct errmsg *why);
+void worker_register_metrics(struct worker *w);
 /* Closes all connections; requests under way end as orphans. From any thread. */
 void worker_close_connections(struct worker *w);
 /* Ends the loop, which must have no orphans left. From the main thread. */

@@ -1,0 +1,169 @@
+#include "broker/network/acceptor.h"
+
+#include <stdlib.h>
+
+#include "broker/context/node_context.h"
+#include "broker/network/conn.h"
+#include "broker/network/worker.h"
+
+struct acceptor {
+    struct node *node;
+    int64_t descriptors;
+    struct listener *listeners[CONFIG_LISTENERS_MAX];
+    struct listener_context *contexts[CONFIG_LISTENERS_MAX];
+    struct message open_listeners, accept_listeners, close_listeners;
+    struct message *opened;
+    struct errmsg listen_error;
+};
+
+struct handover {
+    struct message message;
+    struct worker *worker;
+    struct stream *stream;
+    const struct listener_config *listener;
+};
+
+static void on_handover(struct message *m)
+{
+    struct handover *h = CONTAINER_OF(m, struct handover, message);
+
+    if (h->worker->closing) {
+        connection_limits_close(&h->worker->node->connections, stream_peer_host(h->stream));
+        atomic_fetch_sub(&h->worker->conn_count, 1);
+        stream_close(h->stream);
+    } else {
+        conn_open(h->worker, h->stream, h->listener);
+    }
+    free(h);
+}
+
+struct listener_context {
+    struct node *node;
+    const struct listener_config *listener;
+    int64_t descriptors;
+};
+
+static void on_accept(void *ctx, struct stream *s)
+{
+    const struct listener_context *a = ctx;
+    struct node *n = a->node;
+    struct worker *w = n->workers[0];
+
+    const struct image *image = worker_image(w);
+    int64_t max = connection_limits_max(n->config, image, a->listener, a->descriptors);
+    int64_t max_per_ip = config_number(n->config, image, "max.connections.per.ip");
+
+    if (!connection_limits_open(&n->connections, stream_peer_host(s), max, max_per_ip)) {
+        counter_add(&w->metrics.connections_rejected, 1);
+        if (worker_first_offence(w, stream_peer_host(s), "max.connections"))
+            log_warn(
+                n->logger, "conn",
+                "%s: closing: too many connections; listener %s accepts %lld in all "
+                "(max.connections, or what the descriptor limit allows) and %lld from one host "
+                "(max.connections.per.ip, unless overridden) (told once for this peer)",
+                stream_peer(s), a->listener->name, (long long)max, (long long)max_per_ip);
+        stream_close(s);
+        return;
+    }
+    for (int i = 1; i < n->worker_count; i++) /* ties go to the lowest index */
+        if (atomic_load(&n->workers[i]->conn_count) < atomic_load(&w->conn_count))
+            w = n->workers[i];
+    atomic_fetch_add(&w->conn_count, 1);
+
+    struct handover *h = xcalloc(1, sizeof *h);
+
+    *h = (struct handover){.worker = w, .stream = s, .listener = a->listener};
+    h->message.run = on_handover;
+    loop_post(w->loop, &h->message);
+}
+
+static void on_open_listeners(struct message *m)
+{
+    struct acceptor *p = CONTAINER_OF(m, struct acceptor, open_listeners);
+    struct node *n = p->node;
+
+    for (int i = 0; i < n->config->listener_count; i++) {
+        const struct listener_config *c = &n->config->listeners[i];
+        struct listener_context *a;
+
+        if (c->controller)
+            continue; /* raft_node's, on the meta thread */
+        a = xcalloc(1, sizeof *a);
+        *a = (struct listener_context){.node = n, .listener = c, .descriptors = p->descriptors};
+
+        struct listen_options o = {.host = c->host,
+                                   .port = c->port,
+                                   .backlog = n->config->listen_backlog,
+                                   .on_accept = on_accept,
+                                   .ctx = a};
+
+        if (env_listen(n->workers[0]->loop, &o, &p->listeners[i], &p->listen_error) != ERR_NONE) {
+            free(a);
+            break;
+        }
+        p->contexts[i] = a;
+        listener_pause(p->listeners[i], true);
+        atomic_store(&n->ports[i], listener_port(p->listeners[i]));
+    }
+    loop_post(n->meta_loop, p->opened);
+}
+
+static void on_accept_listeners(struct message *m)
+{
+    struct acceptor *p = CONTAINER_OF(m, struct acceptor, accept_listeners);
+
+    for (int i = 0; i < CONFIG_LISTENERS_MAX; i++)
+        if (p->listeners[i] != NULL)
+            listener_pause(p->listeners[i], false);
+}
+
+static void on_close_listeners(struct message *m)
+{
+    struct acceptor *p = CONTAINER_OF(m, struct acceptor, close_listeners);
+
+    for (int i = 0; i < CONFIG_LISTENERS_MAX; i++) {
+        if (p->listeners[i] != NULL)
+            listener_close(p->listeners[i]);
+        p->listeners[i] = NULL;
+    }
+}
+
+struct acceptor *acceptor_new(struct node *n, int64_t descriptors)
+{
+    struct acceptor *p = xcalloc(1, sizeof *p);
+
+    p->node = n;
+    p->descriptors = descriptors;
+    p->open_listeners.run = on_open_listeners;
+    p->accept_listeners.run = on_accept_listeners;
+    p->close_listeners.run = on_close_listeners;
+    return p;
+}
+
+void acceptor_free(struct acceptor *p)
+{
+    for (int i = 0; i < CONFIG_LISTENERS_MAX; i++)
+        free(p->contexts[i]);
+    free(p);
+}
+
+void acceptor_open(struct acceptor *p, struct message *opened)
+{
+    p->opened = opened;
+    loop_post(p->node->workers[0]->loop, &p->open_listeners);
+}
+
+const char *acceptor_error(const struct acceptor *p)
+{
+    return p->listen_error.text[0] != '\0' ? p->listen_error.text : NULL;
+}
+
+void acceptor_start(struct acceptor *p)
+{
+    loop_post(p->node->workers[0]->loop, &p->accept_listeners);
+}
+
+void acceptor_close(struct acceptor *p)
+{
+    loop_post(p->node->workers[0]->loop, &p->close_listeners);
+}

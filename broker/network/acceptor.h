@@ -1,0 +1,26 @@
+/* broker/network/acceptor.h -- the listeners of a node, except the controller listener.
+ *
+ * Worker 0 accepts each connection and hands it to the worker that has the fewest. Open, start and
+ * close only post a message to worker 0. Call each of them at most once, from any thread.
+ */
+#ifndef FLUXMQ_BROKER_ACCEPTOR_H
+#define FLUXMQ_BROKER_ACCEPTOR_H
+
+#include "protocol/base/env.h"
+
+struct acceptor;
+struct node;
+
+/* `descriptors` is the limit of the process; 0 means no limit. */
+struct acceptor *acceptor_new(struct node *n, int64_t descriptors);
+/* After the loop of worker 0 has ended. */
+void acceptor_free(struct acceptor *p);
+
+/* Binds the ports without accepting yet, and then posts `opened` to the meta loop. */
+void acceptor_open(struct acceptor *p, struct message *opened);
+/* After `opened` has run: why a port could not be bound, or NULL. */
+const char *acceptor_error(const struct acceptor *p);
+void acceptor_start(struct acceptor *p);
+void acceptor_close(struct acceptor *p);
+
+#endif
