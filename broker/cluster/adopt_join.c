@@ -1,0 +1,171 @@
+#include "broker/cluster/adopt_join.h"
+
+#include <stdlib.h>
+
+#define PRODUCER_IDS_SKIPPED_MAX 1000000 /* in one command */
+#define PRODUCER_IDS_AHEAD_MAX   INT64_C(1000000000)
+
+/* ---- --adopt-log-dirs: the topics of a Kafka directory become the cluster's ---- */
+
+static bool outcome_refused(const struct proposal *p, const char **name, const char **why)
+{
+    *name = "";
+    *why = p->outcome != NULL ? p->outcome->message : "";
+    if (p->err != ERR_NONE || p->outcome->error != ERR_NONE)
+        return true;
+    for (size_t i = 0; i < p->outcome->n_items; i++) {
+        *name = p->outcome->items[i]->name;
+        *why = p->outcome->items[i]->message;
+        if (p->outcome->items[i]->error != ERR_NONE)
+            return true;
+    }
+    return false;
+}
+
+static void on_adopted(struct proposal *p)
+{
+    struct own_proposal *o = CONTAINER_OF(p, struct own_proposal, proposal);
+    struct adopt_join *m = o->owner;
+    const char *name, *why;
+    struct errmsg text = {""};
+
+    if (outcome_refused(p, &name, &why)) {
+        errmsg_set(&text, "--adopt-log-dirs: %s cannot be adopted: %s (%s)", name, why,
+                   err_name(p->err));
+        m->on_failed(m, ERR_IO, text.text);
+    } else {
+        m->on_applied(m);
+    }
+    if (o->unpacked != NULL)
+        meta_command__free_unpacked(o->unpacked, NULL);
+    own_free(o);
+}
+
+static enum err read_adoption(struct adopt_join *m, struct errmsg *why)
+{
+    const struct config *c = m->node->config;
+    enum err e = adoption_collect(m->node->logs, &m->adoption, why);
+
+    if (e != ERR_NONE)
+        return e;
+    m->adoption_read = true;
+    e = adoption_read_configs(&m->adoption, m->node->env, c->log_dirs, c->log_dir_count, why);
+    if (e != ERR_NONE && e != ERR_NOT_FOUND)
+        return e;
+    return adoption_read_offsets(&m->adoption, m->node->env, c->log_dirs, c->log_dir_count, why);
+}
+
+static void end_adoption(struct adopt_join *m)
+{
+    const struct config *c = m->node->config;
+    struct errmsg why;
+
+    if (adoption_end_offsets(m->node->env, c->log_dirs, c->log_dir_count, &why) != ERR_NONE)
+        log_warn(m->node->logger, "node", "%s", why.text);
+    log_info(m->node->logger, "node",
+             "--adopt-log-dirs: %zu topics adopted, %zu committed offsets of consumer groups",
+             m->adoption.count, m->offsets_adopted);
+    adoption_deinit(&m->adoption);
+}
+
+/* Proposes the next topics, then the next offsets; false when all have been adopted. */
+static bool adopt_some(struct adopt_join *m)
+{
+    struct image *image = image_slot_acquire(&m->node->images);
+    MetaCommand *command = NULL;
+    struct errmsg why = {""};
+    enum err e = m->adoption_read ? ERR_NONE : read_adoption(m, &why);
+
+    if (e == ERR_NONE)
+        e = adopt_topics(&m->adoption, image, m->node->config->node_id, &m->adopted, &command,
+                         &why);
+    image_unref(image);
+    if (e != ERR_NONE) {
+        m->on_failed(m, e, why.text);
+        return true;
+    }
+    if (command == NULL)
+        command = adopt_offsets(&m->adoption, &m->offsets_at, &m->offsets_adopted);
+    if (command == NULL) {
+        end_adoption(m);
+        return false;
+    }
+
+    struct own_proposal *o = own_new(m->node, m, NODE_LANE_SELF, on_adopted);
+
+    o->proposal.command = o->unpacked = command;
+    raft_node_propose(m->node->raft, &o->proposal);
+    return true;
+}
+
+/* ---- producer ids ---- */
+
+static void find_greatest_producer_id(void *ctx, struct log *l)
+{
+    struct adopt_join *m = ctx;
+    struct producer_view *v = NULL;
+    size_t count = log_producers(l, &v);
+
+    for (size_t i = 0; i < count; i++) {
+        if (v[i].producer_id < m->producer_ids_end)
+            m->greatest_producer_id = MAX(m->greatest_producer_id, v[i].producer_id);
+    }
+    free(v);
+}
+
+static void on_ids_skipped(struct proposal *p)
+{
+    struct own_proposal *o = CONTAINER_OF(p, struct own_proposal, proposal);
+    struct adopt_join *m = o->owner;
+
+    if (p->err == ERR_NONE && p->outcome->error == ERR_NONE)
+        m->on_applied(m);
+    else
+        m->on_refused(m);
+    own_free(o);
+}
+
+/* Producer ids that the logs know must never be given out again: a new producer would find the
+ * sequences of an old one under its id, and its records would count as repeated. The quorum knows
+ * less than the logs where they were adopted, or its own files repaired. Proposes to take a block
+ * out; false when none is left. */
+static bool skip_producer_ids(struct adopt_join *m)
+{
+    struct image *image = image_slot_acquire(&m->node->images);
+    int64_t next = image_next_producer_id(image);
+
+    image_unref(image);
+    if (!m->producer_ids_read) {
+        m->producer_ids_read = true;
+        m->producer_ids_end = next + MIN(INT64_MAX - next, PRODUCER_IDS_AHEAD_MAX);
+        m->greatest_producer_id = -1;
+        log_manager_each(m->node->logs, find_greatest_producer_id, m);
+    }
+    if (m->greatest_producer_id < next)
+        return false;
+
+    struct own_proposal *o = own_new(m->node, m, NODE_LANE_SELF, on_ids_skipped);
+    MetaAllocateProducerIds *a = own_array(o, 1, sizeof *a);
+
+    meta_allocate_producer_ids__init(a);
+    a->node = m->node->config->node_id;
+    a->broker_epoch = node_broker_epoch(m->node);
+    a->count = (int32_t)MIN(m->greatest_producer_id - next + 1, (int64_t)PRODUCER_IDS_SKIPPED_MAX);
+    o->proposal.command->body_case = META_COMMAND__BODY_ALLOCATE_PRODUCER_IDS;
+    o->proposal.command->allocate_producer_ids = a;
+    raft_node_propose(m->node->raft, &o->proposal);
+    return true;
+}
+
+bool adopt_join_step(struct adopt_join *m)
+{
+    if (m->adopting && adopt_some(m))
+        return true;
+    m->adopting = false;
+    return skip_producer_ids(m);
+}
+
+void adopt_join_deinit(struct adopt_join *m)
+{
+    adoption_deinit(&m->adoption);
+}

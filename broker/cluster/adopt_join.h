@@ -1,0 +1,35 @@
+/* broker/cluster/adopt_join.h -- the last step of joining: what the logs know and the quorum does
+ * not.
+ *
+ * With --adopt-log-dirs it proposes the topics and offsets of a Kafka log directory. At every start
+ * it reserves the producer ids that the logs contain.
+ *
+ * Thread: the meta thread.
+ */
+#ifndef FLUXMQ_BROKER_ADOPT_JOIN_H
+#define FLUXMQ_BROKER_ADOPT_JOIN_H
+
+#include "broker/cluster/adopt.h"
+#include "broker/cluster/own_proposal.h"
+
+struct adopt_join {
+    struct node *node;
+    /* Exactly one of these follows each step that returns true. */
+    void (*on_applied)(struct adopt_join *m); /* take the next step */
+    void (*on_refused)(struct adopt_join *m); /* repeat the step later */
+    void (*on_failed)(struct adopt_join *m, enum err e, const char *why); /* the process must end */
+    /* The caller sets `adopting` and zeroes the rest. */
+    struct adoption adoption; /* --adopt-log-dirs: what is to be told to the cluster */
+    size_t adopted;           /* topics of it that have been */
+    size_t offsets_at, offsets_adopted;
+    bool adopting, adoption_read;
+    bool producer_ids_read;
+    int64_t producer_ids_end;     /* a client has made up those from here on */
+    int64_t greatest_producer_id; /* of the others that the logs knew at the start */
+};
+
+/* Proposes the next command. False: nothing is left to propose. */
+bool adopt_join_step(struct adopt_join *m);
+void adopt_join_deinit(struct adopt_join *m);
+
+#endif

@@ -1,0 +1,195 @@
+#include "broker/cluster/alter_partition.h"
+
+#include <stdlib.h>
+
+#define ISRS_MAX 1000 /* in one command */
+
+/* A proposal of one replica, from its thread to the meta loop. All that wait go in one command:
+ * they share a lane, and when a node returns there is one for each partition. */
+struct isr_proposal {
+    struct message message;
+    struct list_node node;
+    struct isr_proposer *proposer;
+    struct uuid topic_id;
+    int32_t partition, leader_epoch, partition_epoch;
+    bool recovered, has_durable, durable;
+    int count;
+    struct isr_member {
+        int32_t id;
+        int64_t broker_epoch;
+    } isr[];
+};
+
+/* Whether the image brings a newer partition epoch, which settles the proposal. One that came too
+ * late is not refused: it may repeat what was applied, and its members are in the ISR then. */
+static bool is_settled_by_image(enum err answer)
+{
+    return answer == ERR_NONE || answer == ERR_INVALID_UPDATE_VERSION ||
+           answer == ERR_FENCED_LEADER_EPOCH;
+}
+
+/* Without an answer the proposed members stay in the maximal ISR until a newer partition epoch is
+ * seen [H4]. */
+static void end_isr_proposal(struct isr_proposal *p, const MetaItemOutcome *answer)
+{
+    struct replica *r = NULL;
+
+    if (answer == NULL || !is_settled_by_image((enum err)answer->error))
+        r = replica_manager_find(p->proposer->node->replicas, &p->topic_id, p->partition);
+    if (r != NULL)
+        replica_isr_result(r, p->partition_epoch, answer != NULL);
+    replica_unref(r);
+    free(p);
+}
+
+static void propose_isrs(struct isr_proposer *m);
+
+/* Whoever was proposed holds the high watermark until there is an answer: a follower that dies
+ * meanwhile would hold it for ever. Each names its partition epoch, so repeating is harmless. */
+static void propose_again(struct isr_proposer *m)
+{
+    list_splice_back(&m->isr_flying, &m->isr_waiting); /* in their order */
+    list_splice_back(&m->isr_waiting, &m->isr_flying);
+    loop_timer_set(&m->isrs_again, env_now_ns(m->node->env) + RETRY_NS);
+}
+
+static void on_isr_outcome(struct proposal *p)
+{
+    struct own_proposal *o = CONTAINER_OF(p, struct own_proposal, proposal);
+    struct isr_proposer *m = o->owner;
+    bool whole = p->err == ERR_NONE && p->outcome->error == ERR_NONE &&
+                 p->outcome->n_items == p->command->partition_change->n_items;
+
+    if (p->err != ERR_NONE && !m->ended) {
+        propose_again(m);
+        own_free(o);
+        return;
+    }
+    for (size_t i = 0; !list_empty(&m->isr_flying); i++)
+        end_isr_proposal(list_entry(list_pop_front(&m->isr_flying), struct isr_proposal, node),
+                         whole ? p->outcome->items[i] : NULL);
+    own_free(o);
+    propose_isrs(m);
+}
+
+static MetaPartitionChange__Item *isr_item(struct own_proposal *o, struct isr_proposal *p)
+{
+    MetaPartitionChange__Item *item = own_array(o, 1, sizeof *item);
+
+    meta_partition_change__item__init(item);
+    item->topic_id = binary_of(&p->topic_id);
+    item->partition = p->partition;
+    item->expected_leader = o->node->config->node_id;
+    item->expected_leader_epoch = p->leader_epoch;
+    item->expected_partition_epoch = p->partition_epoch;
+    item->has_isr = true;
+    item->n_isr = (size_t)p->count;
+    item->isr = own_array(o, item->n_isr, sizeof *item->isr);
+    for (int i = 0; i < p->count; i++) {
+        item->isr[i] = own_array(o, 1, sizeof **item->isr);
+        meta_broker_epoch__init(item->isr[i]);
+        item->isr[i]->node = p->isr[i].id;
+        item->isr[i]->broker_epoch = p->isr[i].broker_epoch;
+    }
+    item->has_leader_recovery = p->recovered;
+    item->leader_recovery = LEADER_RECOVERED;
+    item->has_durable = p->has_durable;
+    item->durable = p->durable;
+    return item;
+}
+
+static void propose_isrs(struct isr_proposer *m)
+{
+    struct own_proposal *o;
+    MetaPartitionChange *c;
+
+    if (!list_empty(&m->isr_flying) || list_empty(&m->isr_waiting))
+        return;
+    if (m->ended) {
+        while (!list_empty(&m->isr_waiting))
+            end_isr_proposal(list_entry(list_pop_front(&m->isr_waiting), struct isr_proposal, node),
+                             NULL);
+        return;
+    }
+    o = own_new(m->node, m, NODE_LANE_REPLICAS, on_isr_outcome);
+    c = own_array(o, 1, sizeof *c);
+    meta_partition_change__init(c);
+    c->node = m->node->config->node_id;
+    c->broker_epoch = node_broker_epoch(m->node);
+    c->items = own_array(o, ISRS_MAX, sizeof *c->items);
+    while (c->n_items < ISRS_MAX && !list_empty(&m->isr_waiting)) {
+        struct list_node *n = list_pop_front(&m->isr_waiting);
+
+        c->items[c->n_items++] = isr_item(o, list_entry(n, struct isr_proposal, node));
+        list_push_back(&m->isr_flying, n);
+    }
+    o->proposal.command->body_case = META_COMMAND__BODY_PARTITION_CHANGE;
+    o->proposal.command->partition_change = c;
+    raft_node_propose(m->node->raft, &o->proposal);
+}
+
+/* Behind what is in the mailbox already: that goes along. */
+static void on_isrs_due(struct message *msg)
+{
+    struct isr_proposer *m = CONTAINER_OF(msg, struct isr_proposer, isrs_due);
+
+    m->isrs_are_due = false;
+    propose_isrs(m);
+}
+
+static void on_isrs_again(struct loop_timer *t)
+{
+    propose_isrs(CONTAINER_OF(t, struct isr_proposer, isrs_again));
+}
+
+static void on_isr_proposal(struct message *msg)
+{
+    struct isr_proposal *p = CONTAINER_OF(msg, struct isr_proposal, message);
+    struct isr_proposer *m = p->proposer;
+
+    list_push_back(&m->isr_waiting, &p->node);
+    if (m->isrs_are_due)
+        return;
+    m->isrs_are_due = true;
+    loop_post(m->node->meta_loop, &m->isrs_due);
+}
+
+void isr_proposer_add(struct isr_proposer *m, const struct log_identity *id, const struct effect *e)
+{
+    struct isr_proposal *p =
+        xcalloc(1, sizeof *p + (size_t)e->isr_count * sizeof(struct isr_member));
+
+    p->message.run = on_isr_proposal;
+    p->proposer = m;
+    p->topic_id = id->topic_id;
+    p->partition = id->partition;
+    p->leader_epoch = e->epoch;
+    p->partition_epoch = e->partition_epoch;
+    p->recovered = e->recovered;
+    p->has_durable = e->has_durable;
+    p->durable = e->durable;
+    p->count = e->isr_count;
+    for (int i = 0; i < e->isr_count; i++)
+        p->isr[i] = (struct isr_member){e->isr[i], e->isr_broker_epochs[i]};
+    loop_post(m->node->meta_loop, &p->message);
+}
+
+void isr_proposer_init(struct isr_proposer *m, struct node *n)
+{
+    *m = (struct isr_proposer){.node = n};
+    m->isrs_due.run = on_isrs_due;
+    list_init(&m->isr_waiting);
+    list_init(&m->isr_flying);
+}
+
+void isr_proposer_attach(struct isr_proposer *m, struct loop *meta_loop)
+{
+    loop_timer_init(&m->isrs_again, meta_loop, on_isrs_again);
+}
+
+void isr_proposer_end(struct isr_proposer *m)
+{
+    m->ended = true;
+    loop_timer_stop(&m->isrs_again);
+    propose_isrs(m); /* none any more: those that wait end */
+}
