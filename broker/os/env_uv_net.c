@@ -1,0 +1,722 @@
+/* broker/os/env_uv_net.c -- streams, listeners, connecting and DNS lookups on libuv. */
+#include "broker/os/env_uv_internal.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <netdb.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/sendfile.h>
+#include <sys/socket.h>
+#include <sys/uio.h>
+#include <unistd.h>
+
+#include "storage/os/disk_posix.h"
+
+#define IOVECS_MAX      64
+#define SMALL_BYTES_MAX ((size_t)16 * 1024) /* of files, in one sendmsg */
+#define SENDFILE_BYTES_MAX                                                                         \
+    (1u << 20) /* one call's share, so that one reader cannot hold a worker */
+#define PEER_TEXT_MAX     (INET6_ADDRSTRLEN + 16)
+#define ACCEPTS_PER_EVENT 64
+#define ACCEPT_RETRY_NS   100000000u
+#define SILENCE_MS        3000 /* of another machine */
+
+/* ---- streams ---- */
+
+struct uv_stream {
+    struct stream stream;
+    uv_poll_t poll;
+    int fd;
+    bool attached;
+    int wanted; /* libuv's event bits now started */
+    char peer[PEER_TEXT_MAX], host[INET6_ADDRSTRLEN];
+};
+
+static struct uv_stream *stream_of(const struct stream *s)
+{
+    return CONTAINER_OF((struct stream *)(uintptr_t)s, struct uv_stream, stream);
+}
+
+static void on_poll(uv_poll_t *h, int status, int events)
+{
+    struct uv_stream *s = h->data;
+    unsigned e = 0;
+
+    turn_enter(loop_of(s->stream.loop));
+    if (status < 0)
+        e |= STREAM_HANGUP;
+    if (events & (UV_READABLE | UV_DISCONNECT))
+        e |= STREAM_READABLE;
+    if (events & UV_WRITABLE)
+        e |= STREAM_WRITABLE;
+    s->stream.on_event(&s->stream, e);
+}
+
+static void uv_stream_attach(struct stream *stream)
+{
+    struct uv_stream *s = stream_of(stream);
+
+    CHECK(uv_poll_init(&loop_of(stream->loop)->uv, &s->poll, s->fd) == 0);
+    s->poll.data = s;
+    s->attached = true;
+}
+
+static void uv_stream_want(struct stream *stream, unsigned events)
+{
+    struct uv_stream *s = stream_of(stream);
+    int wanted = ((events & STREAM_READABLE) ? UV_READABLE : 0) |
+                 ((events & STREAM_WRITABLE) ? UV_WRITABLE : 0);
+
+    if (wanted == s->wanted)
+        return;
+    s->wanted = wanted;
+    if (wanted == 0)
+        uv_poll_stop(&s->poll);
+    else
+        CHECK(uv_poll_start(&s->poll, wanted, on_poll) == 0);
+}
+
+static enum err uv_stream_read(struct stream *stream, void *p, size_t size, size_t *n_read)
+{
+    struct uv_stream *s = stream_of(stream);
+    ssize_t n;
+
+    do
+        n = recv(s->fd, p, size, 0);
+    while (n < 0 && errno == EINTR);
+    if (n < 0)
+        return errno == EAGAIN || errno == EWOULDBLOCK ? ERR_AGAIN : ERR_CLOSED;
+    *n_read = (size_t)n;
+    return ERR_NONE;
+}
+
+/* Where the slice's bytes are in memory: there already, or read into `room`, of which `used` bytes
+ * are taken. NULL: it is for sendfile. */
+static const uint8_t *slice_bytes(const struct ioslice *sl, uint8_t *room, size_t *used)
+{
+    struct file *f = sl->buf->file;
+    uint8_t *copy = room + *used;
+    size_t n = 0;
+
+    if (sl->buf->ptr != NULL)
+        return sl->buf->ptr + sl->offset;
+    if (sl->len > SMALL_BYTES_MAX - *used ||
+        file_read(f, sl->buf->file_offset + sl->offset, copy, sl->len, &n) != ERR_NONE ||
+        n != sl->len)
+        return NULL;
+    *used += n;
+    return copy;
+}
+
+/* Sends leading slices with one call, small ranges of files among them: a sendfile between two
+ * sendmsg costs more than their copy, and a packet of its own, which wakes the peer once more.
+ * -> -1 as sendmsg; 0: the first slice is for sendfile. */
+static ssize_t send_leading(int fd, const struct ioqueue *q)
+{
+    uint8_t room[SMALL_BYTES_MAX];
+    struct iovec iov[IOVECS_MAX];
+    const struct ioslice *sl;
+    const uint8_t *bytes;
+    size_t n = 0, used = 0;
+
+    while (n < IOVECS_MAX && (sl = ioqueue_at(q, n)) != NULL &&
+           (bytes = slice_bytes(sl, room, &used)) != NULL) {
+        iov[n].iov_base = (void *)(uintptr_t)bytes;
+        iov[n].iov_len = sl->len;
+        n++;
+    }
+    if (n == 0)
+        return 0;
+
+    struct msghdr msg = {.msg_iov = iov, .msg_iovlen = n};
+    bool more = ioqueue_at(q, n) != NULL;
+
+    return sendmsg(fd, &msg, MSG_NOSIGNAL | (more ? MSG_MORE : 0));
+}
+
+static ssize_t send_file(int fd, const struct ioslice *sl)
+{
+    off_t offset = (off_t)(sl->buf->file_offset + sl->offset);
+    size_t size = MIN(sl->len, (size_t)SENDFILE_BYTES_MAX);
+    ssize_t n = sendfile(fd, sl->buf->file->ops->descriptor(sl->buf->file), &offset, size);
+
+    if (n == 0) { /* the file is shorter than what was published: never send something else */
+        errno = EIO;
+        return -1;
+    }
+    return n;
+}
+
+static enum err uv_stream_send(struct stream *stream, struct ioqueue *q)
+{
+    struct uv_stream *s = stream_of(stream);
+    const struct ioslice *sl;
+
+    while ((sl = ioqueue_at(q, 0)) != NULL) {
+        ssize_t n = send_leading(s->fd, q);
+
+        if (n == 0)
+            n = send_file(s->fd, sl);
+        if (n >= 0)
+            ioqueue_consume(q, (size_t)n);
+        else if (errno == EAGAIN || errno == EWOULDBLOCK)
+            return ERR_AGAIN;
+        else if (errno != EINTR)
+            return ERR_CLOSED;
+    }
+    return ERR_NONE;
+}
+
+static const char *uv_stream_peer(const struct stream *stream)
+{
+    return stream_of(stream)->peer;
+}
+
+static const char *uv_stream_peer_host(const struct stream *stream)
+{
+    return stream_of(stream)->host;
+}
+
+static void on_stream_closed(uv_handle_t *h)
+{
+    struct uv_stream *s = h->data;
+
+    close(s->fd);
+    free(s);
+}
+
+static void uv_stream_close(struct stream *stream)
+{
+    struct uv_stream *s = stream_of(stream);
+
+    if (s->attached) {
+        uv_close((uv_handle_t *)&s->poll, on_stream_closed);
+    } else {
+        close(s->fd);
+        free(s);
+    }
+}
+
+static const struct stream_ops uv_stream_ops = {
+    .attach = uv_stream_attach,
+    .want = uv_stream_want,
+    .read = uv_stream_read,
+    .send = uv_stream_send,
+    .peer = uv_stream_peer,
+    .peer_host = uv_stream_peer_host,
+    .close = uv_stream_close,
+};
+
+static const void *address_of(const struct sockaddr_storage *s)
+{
+    return s->ss_family == AF_INET6
+               ? (const void *)&((const struct sockaddr_in6 *)(const void *)s)->sin6_addr
+               : (const void *)&((const struct sockaddr_in *)(const void *)s)->sin_addr;
+}
+
+/* Both ends have one address: the peer is on this machine. */
+static bool is_local(int fd, const struct sockaddr_storage *from)
+{
+    struct sockaddr_storage own;
+    socklen_t size = sizeof own;
+    size_t bytes = from->ss_family == AF_INET6 ? sizeof(struct in6_addr) : sizeof(struct in_addr);
+
+    return getsockname(fd, (struct sockaddr *)&own, &size) == 0 &&
+           own.ss_family == from->ss_family &&
+           memcmp(address_of(&own), address_of(from), bytes) == 0;
+}
+
+/* BBR, where it is the system's default, spaces what is sent by a timer. Inside one machine there
+ * is no queue to spare, and the timers cost half of what a large Fetch costs (measured). */
+static void send_unpaced(int fd)
+{
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "reno", sizeof "reno" - 1);
+}
+
+/* TCP sends into a link that has fallen silent again and again, each time after twice as long, and
+ * notices for as long as the silence lasted that it is over. A new connection is there at once. */
+static void notice_silence(int fd)
+{
+    int second = 1, most_ms = SILENCE_MS;
+
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &second, sizeof second);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &second, sizeof second);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &most_ms, sizeof most_ms);
+}
+
+/* An IPv4 address is one also where IPv6 carries it. -> its port */
+static int address_text(const struct sockaddr *at, char out[INET6_ADDRSTRLEN])
+{
+    if (at->sa_family == AF_INET6) {
+        const struct sockaddr_in6 *a = (const void *)at;
+        bool mapped = IN6_IS_ADDR_V4MAPPED(&a->sin6_addr);
+
+        inet_ntop(mapped ? AF_INET : AF_INET6, &a->sin6_addr.s6_addr[mapped ? 12 : 0], out,
+                  INET6_ADDRSTRLEN);
+        return ntohs(a->sin6_port);
+    }
+
+    const struct sockaddr_in *a = (const void *)at;
+
+    inet_ntop(AF_INET, &a->sin_addr, out, INET6_ADDRSTRLEN);
+    return ntohs(a->sin_port);
+}
+
+static struct stream *stream_new(int fd, const struct sockaddr_storage *from)
+{
+    struct uv_stream *s = xcalloc(1, sizeof *s);
+    int one = 1;
+
+    s->stream.ops = &uv_stream_ops;
+    s->fd = fd;
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
+    (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &one, sizeof one);
+    if (is_local(fd, from))
+        send_unpaced(fd);
+
+    int port = address_text((const void *)from, s->host);
+
+    (void)snprintf(s->peer, sizeof s->peer, strchr(s->host, ':') != NULL ? "[%s]:%d" : "%s:%d",
+                   s->host, port);
+    return &s->stream;
+}
+
+/* ---- listeners ---- */
+
+struct uv_listener {
+    struct listener listener;
+    uv_poll_t poll;
+    struct loop *loop;
+    struct loop_timer retry; /* out of descriptors: accept again a little later */
+    int fd, port;
+    void (*on_accept)(void *ctx, struct stream *s);
+    void *ctx;
+};
+
+static struct uv_listener *listener_of(const struct listener *l)
+{
+    return CONTAINER_OF((struct listener *)(uintptr_t)l, struct uv_listener, listener);
+}
+
+static void on_connection(uv_poll_t *h, int status, int events)
+{
+    struct uv_listener *l = h->data;
+
+    (void)events;
+    turn_enter(loop_of(l->loop));
+    if (status < 0)
+        return;
+    for (int i = 0; i < ACCEPTS_PER_EVENT; i++) {
+        struct sockaddr_storage from;
+        socklen_t size = sizeof from;
+        int fd = accept4(l->fd, (struct sockaddr *)&from, &size, SOCK_NONBLOCK | SOCK_CLOEXEC);
+
+        if (fd < 0) {
+            if (errno == EINTR || errno == ECONNABORTED)
+                continue;
+            if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
+                uv_poll_stop(&l->poll); /* level triggered: it would spin */
+                loop_timer_set(&l->retry, monotonic_ns() + ACCEPT_RETRY_NS);
+            }
+            return;
+        }
+        l->on_accept(l->ctx, stream_new(fd, &from));
+    }
+}
+
+static void on_accept_retry(struct loop_timer *t)
+{
+    struct uv_listener *l = CONTAINER_OF(t, struct uv_listener, retry);
+
+    CHECK(uv_poll_start(&l->poll, UV_READABLE, on_connection) == 0);
+}
+
+static void uv_listener_pause(struct listener *listener, bool paused)
+{
+    struct uv_listener *l = listener_of(listener);
+
+    if (paused)
+        uv_poll_stop(&l->poll);
+    else
+        CHECK(uv_poll_start(&l->poll, UV_READABLE, on_connection) == 0);
+}
+
+static int uv_listener_port(const struct listener *l)
+{
+    return listener_of(l)->port;
+}
+
+static void on_listener_closed(uv_handle_t *h)
+{
+    struct uv_listener *l = h->data;
+
+    close(l->fd);
+    free(l);
+}
+
+static void uv_listener_close(struct listener *l)
+{
+    loop_timer_stop(&listener_of(l)->retry);
+    uv_close((uv_handle_t *)&listener_of(l)->poll, on_listener_closed);
+}
+
+static const struct listener_ops uv_listener_ops = {
+    .port = uv_listener_port,
+    .pause = uv_listener_pause,
+    .close = uv_listener_close,
+};
+
+/* All addresses, both families, by one socket where IPv6 exists. */
+static int listen_socket(const struct addrinfo *a, int backlog)
+{
+    int one = 1, zero = 0;
+    int fd = socket(a->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+
+    if (fd < 0)
+        return -1;
+    (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one);
+    if (a->ai_family == AF_INET6)
+        (void)setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &zero, sizeof zero);
+    if (bind(fd, a->ai_addr, a->ai_addrlen) != 0 || listen(fd, backlog) != 0) {
+        int saved = errno;
+
+        close(fd);
+        errno = saved;
+        return -1;
+    }
+    return fd;
+}
+
+static int bound_port(int fd)
+{
+    struct sockaddr_storage at;
+    socklen_t size = sizeof at;
+
+    if (getsockname(fd, (struct sockaddr *)&at, &size) != 0)
+        return 0;
+    return at.ss_family == AF_INET6 ? ntohs(((struct sockaddr_in6 *)(void *)&at)->sin6_port)
+                                    : ntohs(((struct sockaddr_in *)(void *)&at)->sin_port);
+}
+
+static bool all_addresses(const char *host)
+{
+    return host[0] == '\0' || strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0;
+}
+
+enum err env_uv_listen(struct loop *loop, const struct listen_options *o, struct listener **out,
+                       struct errmsg *why)
+{
+    struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE | AI_NUMERICSERV};
+    struct addrinfo *found = NULL;
+    bool any = all_addresses(o->host);
+    char port[16];
+    int fd = -1;
+
+    (void)snprintf(port, sizeof port, "%d", o->port);
+
+    int rv = getaddrinfo(any ? "::" : o->host, port, &hints, &found);
+
+    if (rv != 0 && any)
+        rv = getaddrinfo("0.0.0.0", port, &hints, &found);
+    if (rv != 0) {
+        errmsg_set(why, "%s:%d: cannot resolve: %s", o->host, o->port, gai_strerror(rv));
+        return ERR_IO;
+    }
+    /* A name with addresses of both families stands for the older one, as in Java: its clients try
+     * no other. */
+    for (const struct addrinfo *a = found; a != NULL && fd < 0; a = a->ai_next)
+        fd = a->ai_family == AF_INET ? listen_socket(a, o->backlog) : -1;
+    for (const struct addrinfo *a = found; a != NULL && fd < 0; a = a->ai_next)
+        fd = a->ai_family != AF_INET ? listen_socket(a, o->backlog) : -1;
+    freeaddrinfo(found);
+    if (fd < 0 && any && errno == EAFNOSUPPORT &&
+        getaddrinfo("0.0.0.0", port, &hints, &found) == 0) {
+        fd = listen_socket(found, o->backlog);
+        freeaddrinfo(found);
+    }
+    if (fd < 0) {
+        errmsg_set(why, "%s:%d: cannot listen: %s", any ? "*" : o->host, o->port, strerror(errno));
+        return ERR_IO;
+    }
+
+    struct uv_listener *l = xcalloc(1, sizeof *l);
+
+    l->listener.ops = &uv_listener_ops;
+    l->loop = loop;
+    l->fd = fd;
+    l->port = bound_port(fd);
+    l->on_accept = o->on_accept;
+    l->ctx = o->ctx;
+    CHECK(uv_poll_init(&loop_of(loop)->uv, &l->poll, fd) == 0);
+    l->poll.data = l;
+    loop_timer_init(&l->retry, loop, on_accept_retry);
+    CHECK(uv_poll_start(&l->poll, UV_READABLE, on_connection) == 0);
+    *out = &l->listener;
+    return ERR_NONE;
+}
+
+/* ---- connecting: the name is resolved, then each address is tried in turn ---- */
+
+struct attempt {
+    struct connecting *c; /* NULL: cancelled */
+    struct loop *loop;
+    uv_getaddrinfo_t resolve;
+    struct addrinfo *found, *next;
+    uv_poll_t poll;
+    int fd; /* being connected; -1: none */
+    uint64_t deadline_ns;
+    struct loop_timer deadline;
+    struct loop_timer step; /* begins it, or ends the time of one address */
+    bool resolving;
+    bool refused, unclear; /* some address was refused; some failed in another way */
+};
+
+static void attempt_over(struct uv_env_loop *l)
+{
+    if (--l->attempts == 0 && l->stopping)
+        env_uv_on_stop_message(&l->stop_message);
+}
+
+static void attempt_free(struct attempt *a)
+{
+    struct uv_env_loop *l = loop_of(a->loop);
+
+    if (a->found != NULL)
+        freeaddrinfo(a->found);
+    free(a);
+    attempt_over(l);
+}
+
+/* Ends it; the attempt lives on until libuv has let go of the poll. */
+static void attempt_end(struct attempt *a, enum err err, struct stream *s)
+{
+    struct connecting *c = a->c;
+
+    loop_timer_stop(&a->deadline);
+    loop_timer_stop(&a->step);
+    a->c = NULL;
+    if (c != NULL) {
+        c->attempt = NULL;
+        c->done(c, err, s);
+    } else if (s != NULL) {
+        stream_close(s);
+    }
+}
+
+/* No route for IPv6 on a machine without it says nothing about the other family. */
+static void attempt_failed(struct attempt *a, int error)
+{
+    bool no_such_family = a->next->ai_family == AF_INET6 &&
+                          (error == EADDRNOTAVAIL || error == EAFNOSUPPORT || error == ENETUNREACH);
+
+    if (error == ECONNREFUSED)
+        a->refused = true;
+    else if (!no_such_family)
+        a->unclear = true;
+}
+
+static void attempt_next(struct attempt *a);
+
+static void on_failed_poll_closed(uv_handle_t *h)
+{
+    struct attempt *a = h->data;
+
+    close(a->fd);
+    a->fd = -1;
+    turn_enter(loop_of(a->loop));
+    attempt_next(a);
+}
+
+static void on_good_poll_closed(uv_handle_t *h)
+{
+    struct attempt *a = h->data;
+    struct sockaddr_storage to = {0};
+    int fd = a->fd;
+
+    memcpy(&to, a->next->ai_addr, a->next->ai_addrlen);
+    a->fd = -1;
+    turn_enter(loop_of(a->loop));
+    if (a->c == NULL) {
+        close(fd);
+    } else {
+        notice_silence(fd);
+        attempt_end(a, ERR_NONE, stream_new(fd, &to));
+    }
+    attempt_free(a);
+}
+
+static void on_connect_poll(uv_poll_t *h, int status, int events)
+{
+    struct attempt *a = h->data;
+    int error = 0;
+    socklen_t size = sizeof error;
+
+    (void)events;
+    turn_enter(loop_of(a->loop));
+    loop_timer_stop(&a->step);
+    if (getsockopt(a->fd, SOL_SOCKET, SO_ERROR, &error, &size) != 0 || (status < 0 && error == 0))
+        error = ECONNRESET;
+    if (error != 0)
+        attempt_failed(a, error);
+    uv_close((uv_handle_t *)h, error == 0 ? on_good_poll_closed : on_failed_poll_closed);
+}
+
+/* One that is silent leaves time for those behind it. */
+static void limit_address(struct attempt *a)
+{
+    uint64_t now_ns = env_now_ns(a->loop->env), end_ns = a->deadline_ns;
+    unsigned left = 1;
+
+    for (const struct addrinfo *i = a->next->ai_next; i != NULL; i = i->ai_next)
+        left++;
+    if (left > 1 && end_ns > now_ns)
+        loop_timer_set(&a->step, now_ns + (end_ns - now_ns) / left);
+}
+
+/* Tries the address after `next`, or ends. */
+static void attempt_next(struct attempt *a)
+{
+    while (a->c != NULL && (a->next = a->next == NULL ? a->found : a->next->ai_next) != NULL) {
+        a->fd = socket(a->next->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+        if (a->fd >= 0 &&
+            (connect(a->fd, a->next->ai_addr, a->next->ai_addrlen) == 0 || errno == EINPROGRESS)) {
+            CHECK(uv_poll_init(&loop_of(a->loop)->uv, &a->poll, a->fd) == 0);
+            a->poll.data = a;
+            CHECK(uv_poll_start(&a->poll, UV_WRITABLE, on_connect_poll) == 0);
+            limit_address(a);
+            return;
+        }
+        attempt_failed(a, errno);
+        if (a->fd >= 0)
+            close(a->fd);
+        a->fd = -1;
+    }
+    attempt_end(a, a->refused && !a->unclear ? ERR_REFUSED : ERR_CLOSED, NULL);
+    attempt_free(a);
+}
+
+static void on_step(struct loop_timer *t)
+{
+    struct attempt *a = CONTAINER_OF(t, struct attempt, step);
+
+    if (a->fd < 0) {
+        attempt_next(a);
+        return;
+    }
+    a->unclear = true;
+    if (!uv_is_closing((uv_handle_t *)&a->poll))
+        uv_close((uv_handle_t *)&a->poll, on_failed_poll_closed);
+}
+
+/* Nobody asks for it any more; it ends with what is under way for it. A look-up that waits for its
+ * turn must go: where the name server is silent, those of other names wait behind it. */
+static void attempt_abandon(struct attempt *a)
+{
+    loop_timer_stop(&a->step);
+    if (a->resolving)
+        (void)uv_cancel((uv_req_t *)&a->resolve);
+    else if (a->fd < 0)
+        attempt_free(a);
+    else if (!uv_is_closing((uv_handle_t *)&a->poll))
+        uv_close((uv_handle_t *)&a->poll, on_failed_poll_closed);
+}
+
+static void on_connect_deadline(struct loop_timer *t)
+{
+    struct attempt *a = CONTAINER_OF(t, struct attempt, deadline);
+
+    attempt_end(a, ERR_TIMED_OUT, NULL);
+    attempt_abandon(a);
+}
+
+static void on_resolved(uv_getaddrinfo_t *r, int status, struct addrinfo *found)
+{
+    struct attempt *a = CONTAINER_OF(r, struct attempt, resolve);
+
+    turn_enter(loop_of(a->loop));
+    a->resolving = false;
+    a->found = status == 0 ? found : NULL;
+    attempt_next(a);
+}
+
+void env_uv_connect(struct loop *loop, struct connecting *c)
+{
+    struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
+                             .ai_flags = AI_NUMERICSERV | AI_NUMERICHOST};
+    struct attempt *a = xcalloc(1, sizeof *a);
+    char port[16];
+
+    loop_of(loop)->attempts++;
+    c->attempt = a;
+    a->c = c;
+    a->loop = loop;
+    a->fd = -1;
+    (void)snprintf(port, sizeof port, "%d", c->port);
+    loop_timer_init(&a->deadline, loop, on_connect_deadline);
+    a->deadline_ns = c->deadline_ns;
+    loop_timer_set(&a->deadline, a->deadline_ns);
+    loop_timer_init(&a->step, loop, on_step);
+    /* An address needs no look-up, which may wait for those of names. */
+    if (getaddrinfo(c->host, port, &hints, &a->found) != 0) {
+        a->found = NULL;
+        hints.ai_flags = AI_NUMERICSERV;
+        /* Not on our pool, whose threads a dead name server would hold; libuv gives names half of
+         * its own at most. */
+        a->resolving = uv_getaddrinfo(&loop_of(loop)->uv, &a->resolve, on_resolved, c->host, port,
+                                      &hints) == 0;
+    }
+    if (!a->resolving) /* its end is not said in this turn */
+        loop_timer_set(&a->step, 0);
+}
+
+void env_uv_connect_cancel(struct loop *loop, struct connecting *c)
+{
+    struct attempt *a = c->attempt;
+
+    (void)loop;
+    c->attempt = NULL;
+    a->c = NULL;
+    loop_timer_stop(&a->deadline);
+    attempt_abandon(a);
+}
+
+/* ---- looking up a host ---- */
+
+struct uv_lookup {
+    uv_getaddrinfo_t resolve;
+    struct uv_env_loop *loop;
+    struct lookup *lookup;
+};
+
+static void on_looked_up(uv_getaddrinfo_t *r, int status, struct addrinfo *found)
+{
+    struct uv_lookup *u = CONTAINER_OF(r, struct uv_lookup, resolve);
+    char text[INET6_ADDRSTRLEN];
+
+    turn_enter(u->loop);
+    for (const struct addrinfo *a = status == 0 ? found : NULL; a != NULL; a = a->ai_next) {
+        (void)address_text(a->ai_addr, text);
+        u->lookup->on_address(u->lookup, text);
+    }
+    uv_freeaddrinfo(found);
+    u->lookup->on_address(u->lookup, NULL);
+    attempt_over(u->loop);
+    free(u);
+}
+
+void env_uv_lookup(struct loop *loop, struct lookup *l)
+{
+    struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+    struct uv_lookup *u = xcalloc(1, sizeof *u);
+
+    u->loop = loop_of(loop);
+    u->lookup = l;
+    u->loop->attempts++;
+    if (uv_getaddrinfo(&u->loop->uv, &u->resolve, on_looked_up, l->host, NULL, &hints) != 0)
+        on_looked_up(&u->resolve, -1, NULL);
+}
