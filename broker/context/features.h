@@ -7,6 +7,7 @@
 
 #include "protocol/base/bytes.h"
 #include "protocol/base/check.h"
+#include "raft-meta/image/image.h"
 #include "raft-meta/fsm/feature_levels.h"
 
 struct supported_feature {
@@ -37,5 +38,10 @@ static const struct implied_feature implied_features[] = {
     {"group.version", GROUPS_LEVEL},
 };
 #define IMPLIED_FEATURE_COUNT ((int32_t)ARRAY_COUNT(implied_features))
+
+static inline int16_t implied_level(const struct image *image, const struct implied_feature *f)
+{
+    return image_feature(image, "fluxmq.version") >= f->since_level ? 1 : 0;
+}
 
 #endif

@@ -13,43 +13,6 @@ enum key_type { KEY_GROUP = 0, KEY_TRANSACTION = 1, KEY_SHARE = 2 }; /* Kafka's 
 #define NOT_BUILT "transactions and share groups are not built yet"
 #define NOBODY    "The coordinator is not available."
 
-bool group_id_is_sound(struct str id)
-{
-    return id.len >= 0 && memchr(id.ptr, 0, (size_t)id.len) == NULL;
-}
-
-bool group_copy_bytes(struct arena *a, struct bytes b, struct bytes *out)
-{
-    struct str copy;
-
-    if (!arena_str(a, (struct str){(const char *)b.ptr, MAX(b.len, 0)}, &copy))
-        return false;
-    *out = (struct bytes){(const uint8_t *)copy.ptr, copy.len};
-    return true;
-}
-
-struct str group_draw_uuid(struct request *r)
-{
-    uint8_t b[16];
-
-    env_random(r->home->env, b, sizeof b);
-    b[6] = (uint8_t)((b[6] & 0x0f) | 0x40); /* version 4 */
-    b[8] = (uint8_t)((b[8] & 0x3f) | 0x80);
-    return arena_printf(&r->arena,
-                        "%02x%02x%02x%02x-%02x%02x-%02x%02x-%02x%02x-%02x%02x%02x%02x%02x%02x",
-                        b[0], b[1], b[2], b[3], b[4], b[5], b[6], b[7], b[8], b[9], b[10], b[11],
-                        b[12], b[13], b[14], b[15]);
-}
-
-enum err group_check_coordinator(const struct request *r, const struct image *i, struct str id)
-{
-    int32_t node = image_groups(i)->shards[group_shard_of(id)].node;
-
-    if (node < 0)
-        return ERR_COORDINATOR_NOT_AVAILABLE;
-    return node == r->home->config->node_id ? ERR_NONE : ERR_NOT_COORDINATOR;
-}
-
 static enum err find(struct request *r, int8_t type, struct str key,
                      struct find_coordinator_response_coordinator *out)
 {

@@ -530,3 +530,118 @@ void handle_offset_fetch(struct request *r)
     else
         raft_node_barrier(r->home->raft, &f->barrier);
 }
+
+/* ---- OffsetDelete ---- */
+
+static void refuse_offsets(struct request *r, enum err e)
+{
+    struct offset_delete_response *out = r->response;
+
+    out->error_code = err_to_wire(e);
+    out->topics.n = 0;
+}
+
+static void on_offsets_deleted(struct group_call *call, enum err e)
+{
+    if (e != ERR_NONE)
+        refuse_offsets(call->request, e);
+}
+
+/* What may go of one topic; false without memory. */
+static bool take_offsets(struct request *r, struct live_group *g,
+                         const struct offset_delete_request_offset_delete_request_topic *in,
+                         struct offset_delete_response_offset_delete_response_topic *out,
+                         MetaCommitOffsets *c)
+{
+    const struct topic_image *t = image_topic(group_image_now(g), in->name);
+    enum err in_use = t != NULL && group_may_subscribe(group_of(g), in->name)
+                          ? ERR_GROUP_SUBSCRIBED_TO_TOPIC
+                          : ERR_NONE;
+    MetaCommitOffsets__Removed *to = arena_alloc(&r->arena, sizeof *to);
+
+    out->name = in->name;
+    if (to == NULL || !CODEC_ARRAY(&r->arena, out->partitions, in->partitions.n,
+                                   offset_delete_response_offset_delete_response_partition))
+        return false;
+    meta_commit_offsets__removed__init(to);
+    to->topic_id.data = arena_alloc(&r->arena, to->topic_id.len = sizeof t->id.b);
+    to->partitions = arena_array(&r->arena, (size_t)in->partitions.n, sizeof *to->partitions);
+    if (to->topic_id.data == NULL || to->partitions == NULL)
+        return false;
+    for (int32_t i = 0; i < in->partitions.n; i++) {
+        int32_t partition = in->partitions.v[i].partition_index;
+        enum err e = t == NULL || topic_partition(t, partition) == NULL
+                         ? ERR_UNKNOWN_TOPIC_OR_PARTITION
+                         : in_use;
+
+        out->partitions.v[i].partition_index = partition;
+        out->partitions.v[i].error_code = err_to_wire(e);
+        if (e == ERR_NONE)
+            to->partitions[to->n_partitions++] = partition;
+    }
+    if (to->n_partitions == 0)
+        return true;
+    memcpy(to->topic_id.data, t->id.b, sizeof t->id.b);
+    c->removed[c->n_removed++] = to;
+    return true;
+}
+
+static void run_offset_delete(struct group_call *call, struct live_group *g)
+{
+    struct request *r = call->request;
+    const struct offset_delete_request *in = r->body;
+    struct offset_delete_response *out = r->response;
+    MetaCommitOffsets *body = arena_alloc(&r->arena, sizeof *body);
+    enum err e = ERR_NONE;
+
+    if (!group_exists(g))
+        e = ERR_GROUP_ID_NOT_FOUND;
+    else if (group_member_count(group_of(g)) > 0 &&
+             !str_eq_lit(group_protocol_type(group_of(g)), "consumer"))
+        e = ERR_NON_EMPTY_GROUP;
+    if (e != ERR_NONE) {
+        refuse_offsets(r, e);
+        group_reply(call, false);
+        return;
+    }
+    if (body == NULL || !CODEC_ARRAY(&r->arena, out->topics, in->topics.n,
+                                     offset_delete_response_offset_delete_response_topic))
+        goto overflow;
+    meta_commit_offsets__init(body);
+    call->group_text = admin_text(r, in->group_id);
+    body->removed = arena_array(&r->arena, (size_t)in->topics.n, sizeof *body->removed);
+    if (call->group_text == NULL || body->removed == NULL)
+        goto overflow;
+    for (int32_t i = 0; i < in->topics.n; i++) {
+        if (!take_offsets(r, g, &in->topics.v[i], &out->topics.v[i], body))
+            goto overflow;
+    }
+    if (body->n_removed == 0)
+        group_reply(call, false);
+    else
+        group_commit(call, g, body, on_offsets_deleted);
+    return;
+
+overflow:
+    group_overflow(call);
+}
+
+void handle_offset_delete(struct request *r)
+{
+    const struct offset_delete_request *in = r->body;
+    struct group_call *call = arena_alloc(&r->arena, sizeof *call);
+
+    request_response(r);
+    if (call == NULL) {
+        request_overflow(r);
+        return;
+    }
+    if (!group_id_is_valid(in->group_id)) {
+        refuse_offsets(r, ERR_INVALID_GROUP_ID);
+        request_send(r);
+        return;
+    }
+    *call = (struct group_call){
+        .request = r, .group = in->group_id, .run = run_offset_delete, .refuse = refuse_offsets};
+    coordinator_ask(call);
+}

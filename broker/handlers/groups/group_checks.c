@@ -1,0 +1,41 @@
+/* broker/handlers/groups/group_checks.c -- the checks and helpers that all group handlers share. */
+#include "broker/handlers/groups/group.h"
+
+#include "broker/context/node_context.h"
+
+bool group_id_is_sound(struct str id)
+{
+    return id.len >= 0 && memchr(id.ptr, 0, (size_t)id.len) == NULL;
+}
+
+bool group_copy_bytes(struct arena *a, struct bytes b, struct bytes *out)
+{
+    struct str copy;
+
+    if (!arena_str(a, (struct str){(const char *)b.ptr, MAX(b.len, 0)}, &copy))
+        return false;
+    *out = (struct bytes){(const uint8_t *)copy.ptr, copy.len};
+    return true;
+}
+
+struct str group_draw_uuid(struct request *r)
+{
+    uint8_t b[16];
+
+    env_random(r->home->env, b, sizeof b);
+    b[6] = (uint8_t)((b[6] & 0x0f) | 0x40); /* version 4 */
+    b[8] = (uint8_t)((b[8] & 0x3f) | 0x80);
+    return arena_printf(&r->arena,
+                        "%02x%02x%02x%02x-%02x%02x-%02x%02x-%02x%02x-%02x%02x%02x%02x%02x%02x",
+                        b[0], b[1], b[2], b[3], b[4], b[5], b[6], b[7], b[8], b[9], b[10], b[11],
+                        b[12], b[13], b[14], b[15]);
+}
+
+enum err group_check_coordinator(const struct request *r, const struct image *i, struct str id)
+{
+    int32_t node = image_groups(i)->shards[group_shard_of(id)].node;
+
+    if (node < 0)
+        return ERR_COORDINATOR_NOT_AVAILABLE;
+    return node == r->home->config->node_id ? ERR_NONE : ERR_NOT_COORDINATOR;
+}
