@@ -1,0 +1,189 @@
+"""Checks that the generated tables are current, and that everything that a Markdown file names exists.
+
+It checks links and their anchors. In code spans and code blocks, it checks paths, source files, Python modules, config
+keys, metrics, subcommands with their options, and ./dev commands. In all other files, it checks pointers to docs/.
+A name that belongs to another program goes into tests/docs/foreign_names.txt.
+"""
+
+import argparse
+import fnmatch
+import os
+import re
+import subprocess
+import sys
+
+from tests.docs.generate import current_pages
+from tests.docs.product import ROOT, ask
+from tests.support.harness import checks
+
+SOURCE_FILE = re.compile(r"[\w./*-]*[\w*]\.(c|h|cc|py|md|proto|sh|java|go|js|cmake|txt)")
+CONFIG_KEY = re.compile(r"[a-z]{2,}(\.([a-z][a-z0-9]+|\*))+")
+METRIC = re.compile(r"(fluxmq|kafka)_[a-z0-9_*]+")
+CODE_SPAN = re.compile(r"`([^`]+)`")
+
+# Each line has one fault, which the check must report with these words.
+PLANTED = {
+    "[a](no-such-page.md)": "link",
+    "[a](README.md#no-such-heading)": "anchor",
+    "`broker/no_such_folder/`": "path",
+    "`no_such_file.c`": "file",
+    "`python3 -m tests.no_such_module`": "module",
+    "`log.retention.weeks=1`": "config key",
+    "```\nlog.retention.weeks=1\n```": "config key",
+    "`fluxmq_no_such_total`": "metric",
+    "`fluxmq defragment`": "subcommand",
+    "`fluxmq status --no-such-option`": "option",
+    "`./dev no-such-command`": "./dev command",
+}
+
+
+def tracked_files():
+    """Without a repository, as in an unpacked archive, every file outside build/ counts."""
+    if (ROOT / ".git").exists():
+        names = subprocess.check_output(["git", "ls-files", "-z"], cwd=ROOT, text=True).split("\0")
+    else:
+        names = [str(path.relative_to(ROOT)) for top in ROOT.iterdir() if top.name != "build"
+                 for path in (top, *top.rglob("*"))]
+    return [name for name in names if (ROOT / name).is_file()]
+
+
+def split_page(text):
+    """Returns the prose and the lines of the code blocks, which are fenced or indented after a blank line."""
+    prose, code = [], []
+    fenced = indented = False
+    previous = ""
+    for line in text.replace("\\\n", " ").split("\n"):
+        if line.lstrip().startswith("```"):
+            fenced = not fenced
+        else:
+            indented = line.startswith("    ") and (indented or not previous.strip())
+            (code if fenced or indented else prose).append(line)
+        previous = line
+    return "\n".join(prose), code
+
+
+def anchors(page):
+    """The anchors that GitHub gives to the headings."""
+    found = set()
+    for title in re.findall(r"(?m)^#+ +(.*)$", split_page(page.read_text())[0]):
+        anchor = plain = re.sub(r"[^\w\- ]", "", title.strip().lower()).replace(" ", "-")
+        repeats = 0
+        while anchor in found:
+            repeats += 1
+            anchor = f"{plain}-{repeats}"
+        found.add(anchor)
+    return found
+
+
+def alternatives(word):
+    """Expands a shell's braces: a.{c,h} gives a.c and a.h."""
+    group = re.search(r"\{([^{}]*,[^{}]*)\}", word)
+    if not group:
+        return [word]
+    return [w for part in group[1].split(",") for w in alternatives(word[:group.start()] + part + word[group.end():])]
+
+
+class Checker:
+    def __init__(self, product, files):
+        self.product = product
+        self.paths = set(files) | {name[:at] for name in files for at, c in enumerate(name) if c == "/"}
+        self.folders = {name.split("/")[0] for name in files if "/" in name}
+        self.endings = {"/".join(name.split("/")[at:]) for name in self.paths for at in range(name.count("/") + 1)}
+        # The unit test of the configuration holds this page to the tables in the code.
+        keys = re.findall(r"(?m)^\| `([^`]+)` \|", (ROOT / "docs/configuration.md").read_text())
+        self.keys = set(keys) | product.features
+        self.foreign = re.sub(r"#.*", "", (ROOT / "tests/docs/foreign_names.txt").read_text()).split()
+        self.dev_commands = set(re.findall(r"[\w-]+", " ".join(
+            re.findall(r"(?m)^    ([\w |-]+)\)", (ROOT / "dev").read_text().split("\ncase $command in")[1]))))
+
+    def faults(self, page, text):
+        prose, code = split_page(text)
+        spans = [" ".join(span.split()) for span in CODE_SPAN.findall(prose)]
+        for target in re.findall(r"\]\(([^)\s]+)\)", CODE_SPAN.sub("code", prose)):
+            yield from self.link_faults(page, target)
+        for line in spans + code:
+            yield from self.command_faults(line.split(" # ")[0])
+            for word in re.findall(r"[\w./*\[\]{},=$<>@:~-]+", line):
+                yield from self.word_faults(word, is_span=line in spans)
+
+    def link_faults(self, page, target):
+        if re.match(r"[a-z]+:", target):
+            return
+        path, _, anchor = target.partition("#")
+        name = os.path.normpath(os.path.join(os.path.dirname(page), path)) if path else page
+        if name not in self.paths:
+            yield "link", target
+        elif anchor and name.endswith(".md") and anchor not in anchors(ROOT / name):
+            yield "anchor", target
+
+    def command_faults(self, line):
+        for module in re.findall(r"python3 -m ((?:tests|bench|jepsen)[\w.]+)", line):
+            if module.replace(".", "/") + ".py" not in self.paths:
+                yield "module", module
+        for command in re.findall(r"\./dev ([a-z][\w-]*)", line):
+            if command not in self.dev_commands:
+                yield "./dev command", command
+        for command, rest in re.findall(r"(?:^\s*|[(/])fluxmq ([a-z]+)\b([^|;)]*)", line):
+            if command not in self.product.commands and command != "help":
+                yield "subcommand", command
+                continue
+            known = re.findall(r"-[\w-]+", self.product.commands.get(command, "")) + ["--help"]
+            for option in re.findall(r"(?<=\s)--?[a-zA-Z][\w-]*", rest):
+                if option not in known:
+                    yield "option", f"fluxmq {command} {option}"
+
+    def word_faults(self, word, is_span):
+        """In a code block, a dotted word is a config key only if it is assigned to."""
+        left, assigned, _ = word.partition("=")
+        left = re.sub(r"\{\w*$|:\d*$", "", left.removeprefix("./")).rstrip(".,:")
+        for name in alternatives(left):
+            if any(fnmatch.fnmatchcase(name, pattern) for pattern in self.foreign) or re.search(r"[$<>@:~]", name):
+                continue
+            if "/" in name and name.split("/")[0] in self.folders:
+                if not self.is_among(name.rstrip("/"), self.paths) and not self.is_among(name + ".[ch]", self.paths):
+                    yield "path", name
+            elif SOURCE_FILE.fullmatch(name) and not name.startswith(("/", "build/", ".")):
+                if not self.is_among(name, self.endings):
+                    yield "file", name
+            elif METRIC.fullmatch(name):
+                if not self.is_among(name, self.product.metrics):
+                    yield "metric", name
+            elif CONFIG_KEY.fullmatch(name) and (is_span or assigned) and not self.is_known_dotted(name):
+                yield "config key", name
+
+    def is_known_dotted(self, name):
+        module = name.replace(".", "/")
+        is_module = module in self.paths or module + ".py" in self.paths
+        return is_module or name in self.endings or self.is_among(name, self.keys)
+
+    @staticmethod
+    def is_among(pattern, names):
+        return pattern in names or bool(fnmatch.filter(names, pattern))
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--fluxmq", required=True)
+    product = ask(parser.parse_args().fluxmq)
+    files = tracked_files()
+    checker = Checker(product, files)
+    for text, kind in PLANTED.items():
+        found = [kind for kind, _ in checker.faults("README.md", text)]
+        checks.check(found == [kind], f"a planted {kind} that does not exist is reported", found)
+    for page, text in current_pages(product):
+        checks.check((ROOT / page).read_text() == text, f"the generated table of {page} is current", "run ./dev docs")
+    pointers = []
+    for name in files:
+        text = (ROOT / name).read_text(errors="replace")
+        pages = set(re.findall(r"(?<![\w/])docs/[\w/-]+\.md", text))
+        pointers += [f"{name}: {page}" for page in sorted(pages - checker.paths)]
+        if name.endswith(".md"):
+            faults = sorted(set(checker.faults(name, text)))
+            checks.check(not faults, f"everything that {name} names exists",
+                         "".join(f"\n    no such {kind}: {what}" for kind, what in faults))
+    checks.check(not pointers, "every pointer to a page exists", "".join(f"\n    {line}" for line in pointers))
+    return checks.finish()
+
+
+if __name__ == "__main__":
+    sys.exit(main())

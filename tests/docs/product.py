@@ -1,0 +1,42 @@
+"""What a fluxmq binary says about itself: its APIs, features, metrics and subcommands."""
+
+import re
+import subprocess
+import urllib.request
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.support.harness import kafka_wire
+from tests.support.harness.broker import Broker
+
+ROOT = Path(__file__).resolve().parents[2]
+
+
+@dataclass
+class Product:
+    apis: dict[int, tuple[int, int]]  # API key -> lowest and highest version
+    features: set[str]
+    metrics: dict[str, tuple[str, str]]  # name -> type and help text
+    commands: dict[str, str]  # subcommand -> its --help
+
+
+def output(*command):
+    return subprocess.check_output(command, text=True)
+
+
+def ask(binary):
+    """Starts one node. Its scrape describes every metric, also those that have no series yet."""
+    with Broker(fluxmq=binary) as broker:
+        broker.start()
+        with broker.connect() as connection:
+            apis, supported, finalized = kafka_wire.api_versions_full(connection)
+        with urllib.request.urlopen(f"http://127.0.0.1:{broker.metrics_port}/metrics") as response:
+            scrape = response.read().decode()
+    described = re.findall(r"(?m)^# HELP (\S+) (.*)\n# TYPE \S+ (\S+)$", scrape)
+    commands = re.findall(r"(?m)^  ([a-z]+)  +\S", output(binary, "--help"))
+    return Product(
+        apis=apis,
+        features={*supported, *finalized},
+        metrics={name: (kind, text) for name, text, kind in described},
+        commands={name: output(binary, name, "--help") for name in commands},
+    )
