@@ -78,7 +78,7 @@ static bool wait_for(int fd, short events, int64_t deadline_ms, struct errmsg *w
 
     if (left > 0 && poll(&p, 1, (int)left) > 0)
         return true;
-    errmsg_set(why, "no answer in time");
+    errmsg_set(why, "the node did not respond in time");
     return false;
 }
 
@@ -172,7 +172,7 @@ static bool send_request(struct cli_client *c, const struct api_desc *api, int16
     ok = request_encode(api, version, ++c->correlation_id, STR_LIT("fluxmq"), request, &q) ==
          ERR_NONE;
     if (!ok)
-        errmsg_set(why, "%s version %d cannot ask that", api->name, version);
+        errmsg_set(why, "the request cannot be encoded as %s version %d", api->name, version);
     for (size_t i = 0; ok && i < q.count; i++) {
         const struct ioslice *s = ioqueue_at(&q, i);
 
@@ -193,7 +193,9 @@ static uint8_t *receive_frame(struct cli_client *c, struct arena *a, size_t *siz
     *size = load_be32(head);
     frame = *size <= CLIENT_ANSWER_SIZE_MAX ? arena_alloc(a, *size) : NULL;
     if (frame == NULL) {
-        errmsg_set(why, "an answer of %zu bytes: that is no Kafka listener", *size);
+        errmsg_set(why,
+                   "the response claims %zu bytes, so this is not a Kafka listener; check the port",
+                   *size);
         return NULL;
     }
     return receive_all(c->fd, frame, *size, deadline_ms, why) ? frame : NULL;
@@ -219,7 +221,7 @@ static void *ask(struct cli_client *c, const struct api_desc *api, int16_t versi
             ERR_NONE &&
         body == size - head)
         return answer;
-    errmsg_set(why, "what came is no answer to %s version %d", api->name, version);
+    errmsg_set(why, "the response to %s version %d cannot be decoded", api->name, version);
     return NULL;
 }
 
@@ -229,7 +231,7 @@ void *cli_client_ask(struct cli_client *c, int16_t api_key, const void *request,
     const struct api_desc *api = api_find(api_key);
 
     if (!cli_client_has(c, api_key)) {
-        errmsg_set(why, "it does not offer %s in a version known here", api->name);
+        errmsg_set(why, "the node supports no version of %s that this program knows", api->name);
         return NULL;
     }
     return ask(c, api, to_int16_checked(MIN(api->version_max_stable, c->version_max[api_key])),

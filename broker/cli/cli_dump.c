@@ -72,10 +72,10 @@ static int parse_dump(int argc, char **argv, struct dump_arguments *a)
                 return cli_usage("dump", "--max-bytes: expected a number of bytes, found ", value);
             a->options.bytes_max = number;
         } else {
-            return cli_usage("dump", "no option ", argv[i]);
+            return cli_usage("dump", "unknown option, or its value is missing: ", argv[i]);
         }
     }
-    return a->file_count > 0 ? EXIT_OK : cli_usage("dump", "which files?", NULL);
+    return a->file_count > 0 ? EXIT_OK : cli_usage("dump", "name at least one file", NULL);
 }
 
 static int dump_all(const struct dump_arguments *a)

@@ -277,11 +277,11 @@ static int show(const struct group_command *g)
         char name[1024];
 
         (void)utf8_escape(g->group, UTF8_PLAIN, name, sizeof name);
-        printf("Nothing is remembered of group %s but where it stands now.\n", name);
+        printf("The nodes remember no earlier offsets of group %s.\n", name);
         return EXIT_OK;
     }
     printf("%-4s %-21s %-30s %-10s %-15s %s\n", "NO", "AS OF", "TOPIC", "PARTITION", "OFFSET",
-           "THEN");
+           "NEXT OFFSET");
     for (int i = 0; i < g->count; newer = &g->states[i++]) {
         int32_t at[2] = {0, 0};
         struct pair p;
@@ -440,12 +440,14 @@ static int rewind_to(struct group_command *g, struct cli_client *coordinator)
     struct pair p;
 
     if (s == NULL) {
-        fprintf(stderr, "fluxmq group: nothing is remembered of %s (see `fluxmq group history`)\n",
+        fprintf(stderr,
+                "fluxmq group: the history has no state that matches --to %s (see `fluxmq group "
+                "history`)\n",
                 g->to);
         return EXIT_FINDING;
     }
     if (s == &g->now) {
-        printf("Nothing has changed since then.\n");
+        printf("The group's offsets have not changed since then.\n");
         return EXIT_OK;
     }
     printf("As of %s:\n%-30s %-10s %-15s %s\n", text_of(s->ms, text), "TOPIC", "PARTITION", "NOW",
@@ -457,14 +459,14 @@ static int rewind_to(struct group_command *g, struct cli_client *coordinator)
                offset_of(p.now, now), offset_of(p.then, then));
     }
     if (!g->yes) {
-        printf("Nothing has been changed: add --yes to do so.\n");
+        printf("Nothing has been changed. Add --yes to commit these offsets.\n");
         return EXIT_OK;
     }
     if (!commit(g, coordinator, s) || !forget(g, coordinator, s)) {
         fprintf(stderr, "fluxmq group: %s\n", g->why.text);
         return EXIT_FINDING;
     }
-    printf("Done.\n");
+    printf("Done. The offsets are committed.\n");
     return EXIT_OK;
 }
 
@@ -476,7 +478,7 @@ static int run(struct group_command *g)
     int code;
 
     if (coordinator == NULL || !gather(g, c, coordinator))
-        code = fail(g, "no answer");
+        code = fail(g, "no node responded");
     else
         code = g->to == NULL ? show(g) : rewind_to(g, coordinator);
     cli_client_close(coordinator);
@@ -513,13 +515,15 @@ static int parse(int argc, char **argv, struct group_command *g)
         } else if (argv[i][0] != '-' && str_is_null(g->group)) {
             g->group = str_from(argv[i]);
         } else {
-            return usage("no option ", argv[i]);
+            return usage("unknown option, or its value is missing: ", argv[i]);
         }
     }
     if (str_is_null(g->group))
-        return usage("which group?", "");
+        return usage("the group id is missing", "");
     if (rewinds && g->to == NULL)
-        return usage("--to: expected a number of `fluxmq group history`, a time, or an age", "");
+        return usage("--to: expected a state's number from `fluxmq group history`, a time, or an "
+                     "age such as 10m",
+                     "");
     if (g->addresses.n == 0)
         (void)cli_addresses_add(&g->addresses, STR_LIT("localhost"));
     return EXIT_OK;

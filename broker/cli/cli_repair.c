@@ -45,9 +45,9 @@ static void make_plan(struct survey *s, struct repair_plan *plan)
 static void print_plan(const struct repair_plan *plan, bool yes)
 {
     printf("%s\n", plan->count == 0                  ? "nothing to repair"
-                   : plan->count == plan->impossible ? "nothing can be done:"
-                   : yes                             ? "doing:"
-                                                     : "plan (carried out with --yes):");
+                   : plan->count == plan->impossible ? "this damage cannot be repaired:"
+                   : yes                             ? "repairing:"
+                         : "plan (nothing is changed until you add --yes):");
     for (size_t i = 0; i < plan->count; i++)
         printf("  %s: %s\n", plan->v[i].path, plan->v[i].text);
     fflush(stdout);
@@ -87,8 +87,8 @@ static bool belongs_to_a_directory(struct survey *s, const char *argument)
         log_dir_facts_deinit(&facts);
         if (belongs)
             fprintf(stderr,
-                    "fluxmq repair: %s is part of the log directory %s: name that, for its "
-                    "checkpoints change with it\n",
+                    "fluxmq repair: %s is part of the log directory %s: name the log directory "
+                    "instead, because its checkpoints must be repaired too\n",
                     argument, path);
     }
     free(path);
@@ -104,7 +104,7 @@ static void print_raft_plan(void *ctx, const char *line)
     struct raft_plan *p = ctx;
 
     if (!p->begun)
-        printf("%s\n", p->yes ? "doing:" : "plan (carried out with --yes):");
+        printf("%s\n", p->yes ? "repairing:" : "plan (nothing is changed until you add --yes):");
     p->begun = true;
     printf("  %s\n", line);
 }
@@ -180,8 +180,10 @@ static int repair_one(const struct verify_options *o, const char *argument, bool
     if (s.env != NULL && !belongs_to_a_directory(&s, argument) &&
         survey_add_directory(&s, argument)) {
         if (s.dir_count > 0 && survey_is_locked(s.env, s.dirs[0].path, &lock)) {
-            fprintf(stderr, "fluxmq repair: a server has %s open: nothing was done\n",
-                    s.dirs[0].path);
+            fprintf(
+                stderr,
+                "fluxmq repair: a server has %s open, so nothing was done; stop the server first\n",
+                s.dirs[0].path);
             code = EXIT_FINDING;
         } else {
             code = repair_locked(&s, argument, yes);

@@ -557,7 +557,7 @@ static int parse(int argc, char **argv, struct gathering *g, int32_t *limit, boo
                              "addresses, found ",
                              value);
         } else {
-            return usage("no option ", argv[i]);
+            return usage("unknown option, or its value is missing: ", argv[i]);
         }
     }
     if (g->addresses.n == 0)

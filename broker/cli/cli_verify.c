@@ -90,7 +90,8 @@ bool survey_add_directory(struct survey *s, const char *argument)
         free(folder);
     }
     if (!facts->is_log_dir && facts->folder_count == 0) {
-        fprintf(stderr, "fluxmq: %s: neither a log directory nor a partition's folder\n", path);
+        fprintf(stderr, "fluxmq: %s: this is neither a log directory nor a partition directory\n",
+                path);
         free(path);
         return false;
     }
@@ -120,8 +121,8 @@ static void warn_of_servers(struct survey *s)
     for (size_t i = 0; i < s->dir_count; i++) {
         if (survey_is_locked(s->env, s->dirs[i].path, &lock))
             fprintf(stderr,
-                    "fluxmq verify: a server has %s open: what it writes now may look like "
-                    "damage\n",
+                    "fluxmq verify: a server has %s open, so its current writes may be reported as "
+                    "damage; stop it for a reliable result\n",
                     s->dirs[i].path);
         if (lock != NULL)
             file_unref(lock);
@@ -241,7 +242,7 @@ int survey_print_summary(const struct survey *s, double seconds)
            r->bytes, seconds, seconds > 0 ? (double)r->bytes / 1e9 / seconds : 0.0, r->partitions,
            r->segments, r->batches, r->records);
     printf("found %" PRIu64 " damages, %" PRIu64
-           " things that a crash leaves and a start repairs%s, %" PRIu64 " notes\n",
+           " traces of a crash that the next start repairs%s, %" PRIu64 " notes\n",
            r->weights[FINDING_DAMAGE], r->weights[FINDING_CRASH],
            s->strict ? " (counted: --strict)" : "", r->weights[FINDING_NOTE]);
     return counted > 0 ? EXIT_FINDING : EXIT_OK;
@@ -334,10 +335,10 @@ static int print_comparison(const struct survey *s, size_t alone)
     uint64_t counted = r->weights[FINDING_DAMAGE] + (s->strict ? r->weights[FINDING_CRASH] : 0);
 
     printf("compared %" PRIu64 " partitions: %" PRIu64 " batches with %" PRIu64
-           " bytes are the same everywhere; %zu partitions are in one directory alone\n",
+           " bytes are the same everywhere; %zu partitions are in only one directory\n",
            r->partitions, r->batches, r->bytes, alone);
     printf("found %" PRIu64 " differences, and %" PRIu64
-           " in what is not known to be committed%s\n",
+           " in records that are not known to be committed%s\n",
            r->weights[FINDING_DAMAGE], r->weights[FINDING_CRASH],
            s->strict ? " (counted: --strict)" : "");
     return counted > 0 ? EXIT_FINDING : EXIT_OK;
@@ -383,7 +384,7 @@ static bool add_compared(struct survey *s, const char *argument)
     verify_report_deinit(&ignored);
     free(path);
     return s->dirs[s->dir_count++].is_log_dir ||
-           cli_usage("verify --compare", "no log directory: ", argument) == EXIT_OK;
+           cli_usage("verify --compare", "this is not a log directory: ", argument) == EXIT_OK;
 }
 
 int survey_parse(int argc, char **argv, struct survey *s, int32_t *jobs, bool *yes,
@@ -408,13 +409,13 @@ int survey_parse(int argc, char **argv, struct survey *s, int32_t *jobs, bool *y
         else if (strcmp(argv[i], "--yes") == 0 && repair)
             *yes = true;
         else if ((value = cli_option(argc, argv, i, "--jobs", &used)) == NULL)
-            return cli_usage(argv[0], "no option ", argv[i]);
+            return cli_usage(argv[0], "unknown option, or its value is missing: ", argv[i]);
         else if (!parse_int32(str_from(value), jobs) || *jobs < 1 || *jobs > 256)
             return cli_usage(argv[0], "--jobs: expected a number from 1 to 256, found ", value);
     }
     if (s->compare && *count < 2)
-        return cli_usage(argv[0], "--compare: with which other directory?", NULL);
-    return *count > 0 ? EXIT_OK : cli_usage(argv[0], "which directory?", NULL);
+        return cli_usage(argv[0], "--compare needs at least two directories", NULL);
+    return *count > 0 ? EXIT_OK : cli_usage(argv[0], "name at least one directory", NULL);
 }
 
 int cli_verify(int argc, char **argv)

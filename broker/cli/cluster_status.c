@@ -151,21 +151,24 @@ static void add_replica_state(struct text *t, const struct cluster_status *s,
     const struct status_trouble *x = find_trouble(s, replica, p);
 
     if (n == NULL) {
-        text_add(t, "node %d is not registered, or lacks the listener that was asked", replica);
+        text_add(
+            t,
+            "node %d is not registered, or has no listener with the name of the one that you used",
+            replica);
     } else if (is_away(n)) {
         add_node_state(t, n);
     } else if (x != NULL && x->is_full) {
         text_add(t, "node %d, %.*s: %.*s", replica, STR_ARG(x->directory), STR_ARG(x->text));
     } else if (x != NULL && str_is_null(x->topic)) {
-        text_add(t, "node %d has lost %.*s: %.*s", replica, STR_ARG(x->directory),
-                 STR_ARG(x->text));
+        text_add(t, "the log directory of node %d, %.*s, has failed: %.*s", replica,
+                 STR_ARG(x->directory), STR_ARG(x->text));
     } else if (directory_is_gone(s, p, replica)) {
         text_add(t,
                  "node %d serves, but the log directory that held its replica is gone (a replaced "
                  "disk, or a change of log.dirs)",
                  replica);
     } else if (among(&p->offline, replica)) {
-        text_add(t, "its log on node %d is out of use", replica);
+        text_add(t, "its replica on node %d is offline", replica);
         if (x != NULL)
             text_add(t, ": %.*s", STR_ARG(x->text));
     } else if (x != NULL) {
@@ -275,7 +278,7 @@ static void add_why_offline(struct text *t, const struct cluster_status *s,
                                 : "the nodes");
         add_ids(t, &awaited);
         if (complete)
-            text_add(t, ", which %s all that was acknowledged; ", awaited.n > 1 ? "have" : "has");
+            text_add(t, ", which %s all acknowledged records; ", awaited.n > 1 ? "have" : "has");
         else
             text_add(t, ", which may have the most records; ");
     }
@@ -289,11 +292,11 @@ static void add_reassignment(struct text *t, const struct cluster_status *s,
                              const struct status_partition *p)
 {
     if (p->adding.n > 0) {
-        text_add(t, "comes to %s ", p->adding.n > 1 ? "nodes" : "node");
+        text_add(t, "adding %s ", p->adding.n > 1 ? "nodes" : "node");
         add_ids(t, &p->adding);
     }
     if (p->removing.n > 0) {
-        text_add(t, "%sleaves %s ", p->adding.n > 0 ? ", " : "",
+        text_add(t, "%sremoving %s ", p->adding.n > 0 ? ", " : "",
                  p->removing.n > 1 ? "nodes" : "node");
         add_ids(t, &p->removing);
     }
@@ -361,7 +364,7 @@ static void add_voter_state(struct text *t, const struct cluster_status *s,
     if (lag == INT64_MAX) {
         text_add(t, "and has not caught up under this leader");
     } else {
-        text_add(t, "and had caught up ");
+        text_add(t, "and was last caught up ");
         add_duration(t, lag);
         text_add(t, " ago");
     }
@@ -407,8 +410,9 @@ static void print_quorum(const struct cluster_status *s, struct text *t)
 {
     text_add(t, "quorum: ");
     if (s->quorum_leader < 0)
-        text_add(t, "no leader is known, so topics, configs and leaders cannot change until a "
-                    "majority of the voters is there; what follows may be old\n");
+        text_add(t,
+                 "no leader is known, so topics, configs and leaders cannot change until a "
+                 "majority of the voters is running; the rest of this report may be out of date\n");
     else
         text_add(t, "node %d leads in epoch %d; %d voters, %d observers\n", s->quorum_leader,
                  s->quorum_epoch, s->voter_count, s->observer_count);

@@ -96,7 +96,7 @@ def usage_and_configuration(binary, work):
     check(code == 3 and not out and err.count("refused") == 2, "status of nobody", err)
     refused(binary, "status of no address", 2, "--bootstrap", "status", "--bootstrap", "here:port")
     refused(binary, "one directory is compared with none", 2, "--compare", "verify", "--compare", work)
-    refused(binary, "what is compared must be log directories", 2, "no log directory", "verify", "--compare", work, work)
+    refused(binary, "what is compared must be log directories", 2, "is not a log directory", "verify", "--compare", work, work)
     code, out, _ = run(binary, "server", "--help")
     check(code == 0 and "--config" in out and "--print-config" in out, "server --help", out)
     refused(binary, "no such command", 2, "no command", "frobnicate")
@@ -180,7 +180,7 @@ def group_offsets(binary):
                 return groups.commit(conn, "g", {("t", 0): offset}, metadata="at %d" % offset) == {("t", 0): 0}
             patiently(lambda: commit(10), 10)
             code, out, err = run(binary, "group", "history", "g", *at)
-            check(code == 0 and "Nothing is remembered" in out, "a group that has not moved", out + err)
+            check(code == 0 and "remember no earlier offsets" in out, "a group that has not moved", out + err)
 
             offsets = itertools.count(11)
 
@@ -199,7 +199,7 @@ def group_offsets(binary):
             found = groups.fetch(conn, "g", metadata=True)
             stood = max(stood, found[1][("t", 0)][1]) # a later state of t may be remembered by now
             check(code == 0 and found == (0, {("t", 0): (0, stood, "at %d" % stood)}), "group rewind --yes goes back", (out, err, found))
-        refused(binary, "a time that nobody remembers", 1, "nothing is remembered", "group", "rewind", "g",
+        refused(binary, "a time that nobody remembers", 1, "no state that matches", "group", "rewind", "g",
                 "--to", "9d", *at)
     refused(binary, "group rewind to nowhere", 2, "--to", "group", "rewind", "g")
 

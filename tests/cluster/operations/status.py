@@ -171,7 +171,7 @@ def part_damaged(c, binary):
     alter(old_segment(c.nodes[2], DAMAGED), 40, with_crc=False)
     c.start([2])
     expect(c, binary, 1, r"disks:\n(  .*\n)*  node 2, %s-%d: .*CRC mismatch" % (TOPIC, DAMAGED),
-           r"%s-%d: 2 of 3 replicas in sync; its log on node 2 is out of use: .*CRC mismatch" % (TOPIC, DAMAGED),
+           r"%s-%d: 2 of 3 replicas in sync; its replica on node 2 is offline: .*CRC mismatch" % (TOPIC, DAMAGED),
            what="a damaged replica is found though nobody reads it")
 
 

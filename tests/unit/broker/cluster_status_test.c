@@ -147,8 +147,8 @@ static void a_partition_without_leader_says_whom_it_waits_for(void **state)
     fence(f, 2, "its process is gone");
     p->elr = IDS(2);
     expect(f, false,
-           "offline:\n  orders-0: no leader: it waits for node 2, which has all that was "
-           "acknowledged; node 2 is fenced (for 12 s): its process is gone\n");
+           "offline:\n  orders-0: no leader: it waits for node 2, which has all acknowledged "
+           "records; node 2 is fenced (for 12 s): its process is gone\n");
     p->elr.n = 0;
     p->last_known_elr = IDS(2, 3);
     expect(f, false, "it waits for node 2, which may have the most records; node 2 is fenced");
@@ -173,7 +173,7 @@ static void a_partition_never_waits_for_a_node_that_serves(void **state)
     f->troubles[f->s.trouble_count++] = (struct status_trouble){
         .node = 3, .topic = STR_LIT("orders"), .text = STR_LIT("CRC mismatch")};
     expect(f, false,
-           "no leader: its log on node 3 is out of use: CRC mismatch; stop the node and run "
+           "no leader: its replica on node 3 is offline: CRC mismatch; stop the node and run "
            "`fluxmq repair`");
 
     /* After a power failure, with unclean.recovery.strategy=none. */
@@ -261,7 +261,7 @@ static void a_failed_disk_is_the_reason_where_it_is(void **state)
     (void)add(f, 1, IDS(1, 2));
     f->partitions[0].offline = IDS(3);
     f->s.more_troubles = 1; /* its finding may be among those that the node did not list */
-    expect(f, false, "its log on node 3 is out of use\n");
+    expect(f, false, "its replica on node 3 is offline\n");
     f->s.more_troubles = 0;
     f->troubles[0] = (struct status_trouble){.node = 3,
                                              .directory = STR_LIT("/data"),
@@ -270,11 +270,11 @@ static void a_failed_disk_is_the_reason_where_it_is(void **state)
                                              .text = STR_LIT("CRC mismatch")};
     f->s.trouble_count = 1;
     expect(f, false, "disks:\n  node 3, orders-0: CRC mismatch\n");
-    expect(f, false, "its log on node 3 is out of use: CRC mismatch\n");
+    expect(f, false, "its replica on node 3 is offline: CRC mismatch\n");
     f->troubles[0].topic = STR_NULL;
     f->troubles[0].text = STR_LIT("Input/output error");
     expect(f, false, "disks:\n  node 3, /data: Input/output error\n");
-    expect(f, false, "node 3 has lost /data: Input/output error\n");
+    expect(f, false, "the log directory of node 3, /data, has failed: Input/output error\n");
 }
 
 /* Who does not follow for good, or cannot write, is not said to catch up. */
@@ -329,10 +329,10 @@ static void a_reassignment_is_no_fault(void **state)
     p->removing = IDS(1);
     expect(
         f, true,
-        "being reassigned:\n  orders-0: comes to node 3, leaves node 1; node 3 is catching up\n");
+        "being reassigned:\n  orders-0: adding node 3, removing node 1; node 3 is catching up\n");
     p->adding.n = 0;
     p->isr = IDS(1, 2, 3);
-    expect(f, true, "orders-0: leaves node 1\n");
+    expect(f, true, "orders-0: removing node 1\n");
 }
 
 static void the_quorum_is_told_of(void **state)
@@ -343,7 +343,7 @@ static void the_quorum_is_told_of(void **state)
     f->voters[1].caught_up_ms = 500000 - 14000;
     f->voters[2].caught_up_ms = -1;
     fence(f, 3, "silent for 3012 ms");
-    expect(f, false, "  voter 2 is 100 entries behind, and had caught up 14 s ago\n");
+    expect(f, false, "  voter 2 is 100 entries behind, and was last caught up 14 s ago\n");
     expect(f, false,
            "  voter 3 is behind, and has not caught up under this leader; node 3 is fenced");
     f->s.quorum_leader = -1;
@@ -378,7 +378,7 @@ static void json_says_the_same(void **state)
         "\"quorum\":{\"leader\":1,\"epoch\":7,\"voters\":["
         "{\"id\":1,\"log_end_offset\":1000,\"behind\":false},"
         "{\"id\":2,\"log_end_offset\":1000,\"behind\":true,"
-        "\"why\":\"voter 2 is behind, and had caught up 8 min ago\"},"
+        "\"why\":\"voter 2 is behind, and was last caught up 8 min ago\"},"
         "{\"id\":3,\"log_end_offset\":1000,\"behind\":false}],\"observers\":[]},"
         "\"nodes\":[{\"id\":1,\"host\":\"127.0.0.1\",\"port\":9092,\"fenced\":false,"
         "\"shutting_down\":false,\"serves\":true},"
