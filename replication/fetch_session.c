@@ -252,7 +252,7 @@ void fetch_session_cache_register_metrics(struct fetch_session_cache *c, struct 
                          "Partitions in incremental fetch sessions", read_partitions, c);
     metrics_add(m, METRIC_COUNTER,
                 "kafka_server_fetchsessioncache_incrementalfetchsessionevictions_total", "",
-                "Incremental fetch sessions that made room for others", &c->evictions);
+                "Incremental fetch sessions that were evicted", &c->evictions);
 }
 
 static void cache_touch(struct fetch_session_cache *c, struct fetch_session *s, uint64_t now_ns)

@@ -994,13 +994,13 @@ void replica_manager_register_metrics(struct replica_manager *m, struct metrics 
         {TOTAL_REPLICAS, "kafka_server_replicamanager_partitioncount",
          "Partition replicas on this node"},
         {TOTAL_UNDER_REPLICATED, "kafka_server_replicamanager_underreplicatedpartitions",
-         "Led partitions with fewer in-sync replicas than replicas"},
+         "Partitions led by this node that have replicas outside the ISR"},
         {TOTAL_REASSIGNING, "kafka_server_replicamanager_reassigningpartitions",
-         "Led partitions whose replicas move"},
+         "Partitions led by this node that are being reassigned"},
         {TOTAL_UNDER_MIN_ISR, "kafka_server_replicamanager_underminisrpartitioncount",
-         "Led partitions with fewer in-sync replicas than the effective minimum"},
+         "Partitions led by this node whose ISR is smaller than the min ISR"},
         {TOTAL_OFFLINE, "kafka_server_replicamanager_offlinereplicacount",
-         "Replicas on this node that cannot be used"},
+         "Replicas on this node that are offline"},
     };
 
     throttle_register_metric(m->leader_throttle, metrics,
@@ -1010,10 +1010,10 @@ void replica_manager_register_metrics(struct replica_manager *m, struct metrics 
                              "kafka_server_followerreplication_byte_rate",
                              "Record bytes per second fetched for throttled replicas");
     metrics_add_callback(metrics, METRIC_COUNTER, "kafka_server_replicamanager_isrshrinks_total",
-                         "", "In-sync replica sets of led partitions that became smaller",
+                         "", "Times that the ISR of a partition led by this node shrank",
                          read_shrinks, m);
     metrics_add_callback(metrics, METRIC_COUNTER, "kafka_server_replicamanager_isrexpands_total",
-                         "", "In-sync replica sets of led partitions that became larger",
+                         "", "Times that the ISR of a partition led by this node expanded",
                          read_expands, m);
     for (size_t i = 0; i < ARRAY_COUNT(totals); i++)
         metrics_add(metrics, METRIC_GAUGE, totals[i].name, "", totals[i].help,

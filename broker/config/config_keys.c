@@ -2,7 +2,7 @@
  *
  * Names, types, defaults and limits are Kafka's; the sentences are ours. Sorted by name. What is
  * true of a key stands only here: defaults, checks, DescribeConfigs, --print-config, warnings and
- * docs/CONFIG.md are made from it.
+ * docs/configuration.md are made from it.
  */
 #include "broker/config/config_keys.h"
 
@@ -17,15 +17,15 @@ const struct config_key config_broker_keys[] = {
           "Takes over a cleanly stopped Kafka data directory of a single node. The flag "
           "--adopt-log-dirs sets it for one start."),
     WORKS("advertised.listeners", LIST, NULL, "", NULL, 0,
-          "Where clients are told to connect, one NAME://host:port per listener; a listener that "
-          "is left out is advertised as it is bound, with this machine's name in place of an empty "
-          "host. 0.0.0.0 cannot be advertised; the controller's listener may stand here and is "
-          "told to peers alone."),
+          "The addresses that clients connect to, one NAME://host:port for each listener. A "
+          "listener that is left out is advertised as it is bound, with this machine's name in "
+          "place of an empty host. 0.0.0.0 cannot be advertised. The controller listener may be "
+          "listed, and is advertised only to other nodes."),
     ACCEPTED("allow.everyone.if.no.acl.found", BOOLEAN, "false", "", NULL, UNLISTED,
              "What an authorizer does where no rule matches."),
     WORKS("allow.insecure.peers", BOOLEAN, "false", "", NULL, OURS,
-          "Lets peers from other hosts in without cluster.secret. Whoever reaches the controller's "
-          "port can then rewrite the cluster."),
+          "Accepts nodes on other hosts without cluster.secret. Any program that reaches the "
+          "controller listener can then change the cluster's metadata."),
     REFUSED(
         "alter.config.policy.class.name", CLASS, NULL, "", NULL, 0,
         "A Java class that may veto changes of configuration; fluxmq cannot load Java classes."),
@@ -40,23 +40,23 @@ const struct config_key config_broker_keys[] = {
           "Whether a Metadata request or a producer that names an unknown topic creates it, with "
           "num.partitions and default.replication.factor."),
     WORKS("auto.leader.rebalance.enable", BOOLEAN, "true", "", NULL, 0,
-          "Whether leaders are moved back to the preferred replicas by themselves."),
+          "Whether leaders are moved back to the preferred replicas automatically."),
     ACCEPTED("background.threads", INT, "10", "[1,]", NULL, DYNAMIC,
-             "Threads for housekeeping; here the pool's size follows the cores."),
+             "Threads for housekeeping; fluxmq sizes its pool by the number of cores."),
     WORKS("broker.heartbeat.interval.ms", INT, "500", "", NULL, DEVIATES,
-          "How often a node tells the controller that it is alive. Kafka's default is 2000."),
+          "How often a node sends a heartbeat to the controller. Kafka's default is 2000."),
     WORKS("broker.id", INT, "-1", "", NULL, 0,
           "The older name of node.id; if both are set they must agree."),
     WORKS("broker.rack", STRING, NULL, "", NULL, 0,
-          "The rack or zone of this node, used when replicas are spread and told to clients."),
+          "The rack or zone of this node, used for replica placement and reported to clients."),
     WORKS("broker.session.timeout.ms", INT, "3000", "", NULL, DEVIATES,
-          "How long a silent node stays unfenced. Kafka's default is 9000. A node whose process is "
-          "seen to be gone is fenced at once."),
+          "How long the controller waits for a heartbeat before it fences a node. Kafka's default "
+          "is 9000. A node whose process has died is fenced at once."),
     REFUSED("client.quota.callback.class", CLASS, NULL, "", NULL, 0,
             "A Java class that computes quotas; fluxmq cannot load Java classes."),
     WORKS("cluster.secret", PASSWORD, NULL, "", NULL, OURS,
-          "The secret that peers prove to each other; the same on all nodes. Without it only peers "
-          "on this machine are heard."),
+          "The secret with which nodes authenticate each other. It must be the same on all nodes. "
+          "Without it, only nodes on this machine are accepted."),
     WORKS("compression.gzip.level", INT, "-1", "gzip", "compression.gzip.level", DYNAMIC,
           "Level of gzip when compression.type makes the broker compress with it; -1 is the "
           "library's default."),
@@ -64,8 +64,8 @@ const struct config_key config_broker_keys[] = {
           "Level of lz4 when compression.type makes the broker compress with it."),
     WORKS("compression.type", STRING, "producer", "in:uncompressed|zstd|lz4|snappy|gzip|producer",
           "compression.type", DYNAMIC,
-          "producer keeps batches as they were sent; a codec's name, or uncompressed, makes the "
-          "broker rewrite those that differ."),
+          "With producer, batches are stored as they were sent. With a codec's name or "
+          "uncompressed, the broker rewrites batches that use another codec."),
     WORKS("compression.zstd.level", INT, "3", "[-131072,22]", "compression.zstd.level", DYNAMIC,
           "Level of zstd when compression.type makes the broker compress with it."),
     WORKS("config.providers", LIST, "", "", NULL, 0,
@@ -74,26 +74,26 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("connection.failed.authentication.delay.ms", INT, "100", "[0,]", NULL, 0,
              "How long the answer to a failed authentication is held back."),
     WORKS("connection.inflight.bytes.max", LONG, "104857600", "[1024,]", NULL, OURS,
-          "Most bytes of requests of one connection that are being served; beyond it the socket is "
-          "not read."),
-    WORKS(
-        "connection.inflight.requests.max", INT, "100", "[1,]", NULL, OURS,
-        "Most requests of one connection that are being served; beyond it the socket is not read."),
+          "Maximum bytes of requests in progress on one connection. At the limit, the node pauses "
+          "reading it."),
+    WORKS("connection.inflight.requests.max", INT, "100", "[1,]", NULL, OURS,
+          "Maximum number of requests in progress on one connection. At the limit, the node pauses "
+          "reading it."),
     WORKS("connections.max.idle.ms", LONG, "600000", "", NULL, 0,
-          "A client connection on which nothing happened for this long is closed."),
+          "A client connection that is idle for this long is closed."),
     ACCEPTED("connections.max.reauth.ms", LONG, "0", "", NULL, 0,
              "Longest life of an authenticated session; 0 is no limit."),
     ACCEPTED("controlled.shutdown.enable", BOOLEAN, "true", "", NULL, 0,
              "Whether leaders are moved away before the process ends; fluxmq always does it."),
     WORKS("controller.listener.names", LIST, "CONTROLLER", "", NULL, DEVIATES,
-          "Names of the listeners that carry the peers' own protocol; clients are not served "
-          "there. The first that stands in listeners is used. Kafka has no default."),
+          "Names of the listeners for traffic between nodes, which serve no clients. The first "
+          "name that also appears in listeners is used. Kafka has no default."),
     ACCEPTED("controller.quorum.append.linger.ms", INT, "25", "[0,]", NULL, 0,
-             "How long the quorum's leader gathers records before it writes them; here commands "
-             "that wait are packed into one entry without waiting."),
+             "How long the quorum's leader gathers records before it writes them; fluxmq batches "
+             "pending commands without a delay."),
     WORKS("controller.quorum.auto.join.enable", BOOLEAN, "false", "", NULL, 0,
-          "Whether a node with a controller listener adds itself to the voters of the quorum. One "
-          "whose node id votes with a lost disk takes that voter's place in any case."),
+          "Whether a node with a controller listener adds itself to the voters of the quorum. An "
+          "empty node with the node id of a lost voter replaces that voter in any case."),
     WORKS("controller.quorum.bootstrap.servers", LIST, "", "", NULL, 0,
           "Addresses of controllers, host:port, where a node looks for its cluster. A new cluster "
           "is formed by the nodes formatted with --standalone or --initial-controllers, or by an "
@@ -101,22 +101,22 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("controller.quorum.election.backoff.max.ms", INT, "1000", "[0,]", NULL, 0,
              "Upper bound of the pause after a lost election."),
     WORKS("controller.quorum.election.timeout.ms", INT, "500", "[0,]", NULL, DEVIATES,
-          "Without word from the quorum's leader for this long, a voter asks for votes. Kafka's "
-          "default is 1000."),
+          "A voter starts an election if it has not heard from the quorum's leader for this long. "
+          "Kafka's default is 1000."),
     ACCEPTED("controller.quorum.fetch.max.bytes", INT, "1048576", "[1,]", NULL, 0,
-             "Most bytes of one Fetch of the metadata log."),
+             "Maximum bytes of one Fetch of the metadata log."),
     ACCEPTED("controller.quorum.fetch.snapshot.max.bytes", INT, "1048576", "[1,]", NULL, 0,
-             "Most bytes of one FetchSnapshot of the metadata log."),
+             "Maximum bytes of one FetchSnapshot of the metadata log."),
     ACCEPTED("controller.quorum.fetch.timeout.ms", INT, "2000", "[0,]", NULL, 0,
              "How long a follower of the quorum goes without a successful fetch."),
     ACCEPTED("controller.quorum.request.timeout.ms", INT, "2000", "[0,]", NULL, 0,
              "Time limit of a request between controllers."),
     ACCEPTED("controller.quorum.retry.backoff.ms", INT, "20", "[0,]", NULL, 0,
              "Pause before a request between controllers is repeated."),
-    WORKS(
-        "controller.quorum.voters", LIST, "", "", NULL, 0,
-        "The voters of the metadata quorum, id@host:port each, as the cluster is formed. Left out, "
-        "this node is the only voter; not named there, it joins without a vote."),
+    WORKS("controller.quorum.voters", LIST, "", "", NULL, 0,
+          "The voters of the metadata quorum, as id@host:port, when the cluster is formed. If no "
+          "quorum is configured, this node is the only voter. A node that is not listed joins as "
+          "an observer."),
     ACCEPTED("controller.quota.window.num", INT, "11", "[1,]", NULL, 0,
              "Samples kept for the quota on changes of topics."),
     ACCEPTED("controller.quota.window.size.seconds", INT, "1", "[1,]", NULL, 0,
@@ -128,8 +128,8 @@ const struct config_key config_broker_keys[] = {
     REFUSED("create.topic.policy.class.name", CLASS, NULL, "", NULL, 0,
             "A Java class that may veto the creation of topics; fluxmq cannot load Java classes."),
     WORKS("default.replication.factor", INT, "0", "[0,32767]", NULL, DEVIATES,
-          "Replication factor of topics created without one. Unset, it is the number of nodes, at "
-          "most 3. Kafka's default is 1."),
+          "Replication factor of topics created without one. If it is not set, it is the number of "
+          "brokers, and at most 3. Kafka's default is 1."),
     ACCEPTED("delegation.token.expiry.check.interval.ms", LONG, "3600000", "[1,]", NULL, 0,
              "How often expired delegation tokens are removed."),
     ACCEPTED("delegation.token.expiry.time.ms", LONG, "86400000", "[1,]", NULL, 0,
@@ -140,9 +140,9 @@ const struct config_key config_broker_keys[] = {
             "The key that signs delegation tokens. They are not built yet, so a node that is asked "
             "for them does not start."),
     ACCEPTED("delete.records.purgatory.purge.interval.requests", INT, "1", "", NULL, 0,
-             "How often Kafka sweeps its wait list of DeleteRecords; ours needs no sweeping."),
+             "How often Kafka sweeps its wait list of DeleteRecords; fluxmq does not need to."),
     WORKS("delete.topic.enable", BOOLEAN, "true", "", NULL, 0,
-          "Whether topics may be deleted; if not, DeleteTopics answers TOPIC_DELETION_DISABLED."),
+          "Whether topics may be deleted; if not, DeleteTopics returns TOPIC_DELETION_DISABLED."),
     ACCEPTED("early.start.listeners", LIST, NULL, "", NULL, 0,
              "Listeners that open before the node is ready."),
     ACCEPTED("errors.deadletterqueue.auto.create.topics.enable", BOOLEAN, "false", "", NULL, 0,
@@ -150,24 +150,25 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("errors.deadletterqueue.topic.name.prefix", STRING, "dlq.", "", NULL, 0,
              "Prefix that names of dead letter topics must have."),
     WORKS("fetch.max.bytes", INT, "57671680", "[1024,]", NULL, 0,
-          "Most bytes of one Fetch answer; a first batch that is larger is still returned whole."),
+          "Maximum size of one Fetch response; a first batch that is larger is still returned "
+          "whole."),
     ACCEPTED("fetch.purgatory.purge.interval.requests", INT, "1000", "", NULL, 0,
-             "How often Kafka sweeps its wait list of fetches; ours needs no sweeping."),
+             "How often Kafka sweeps its wait list of fetches; fluxmq does not need to."),
     ACCEPTED(
         "follower.fetch.last.tiered.offset.enable", BOOLEAN, "false", "", NULL, DYNAMIC,
         "Whether an empty follower starts at the last offset that was moved to remote storage."),
     WORKS("follower.replication.throttled.rate", LONG, "9223372036854775807", "[0,]", NULL,
           DYNAMIC | UNLISTED,
-          "Most bytes in a second that this node fetches for replicas that are throttled as "
+          "Maximum bytes per second that this node fetches for replicas that are throttled as "
           "followers."),
     WORKS("group.consumer.assignment.interval.ms", INT, "1000", "[0,]", NULL, DYNAMIC,
-          "Least time between two assignments of a consumer group."),
+          "Minimum time between two assignments of a consumer group."),
     WORKS("group.consumer.assignors", LIST, "uniform,range",
           "list:uniform|range|org.apache.kafka.coordinator.group.assignor.UniformAssignor|"
           "org.apache.kafka.coordinator.group.assignor.RangeAssignor",
-          NULL, 0, "Assignors of the server for consumer groups, the default first."),
+          NULL, 0, "Server-side assignors for consumer groups, the default first."),
     WORKS("group.consumer.heartbeat.interval.ms", INT, "5000", "[1,]", NULL, 0,
-          "Heartbeat interval told to members of consumer groups."),
+          "Heartbeat interval for members of consumer groups."),
     WORKS("group.consumer.max.assignment.interval.ms", INT, "15000", "[0,]", NULL, 0,
           "Upper bound of consumer.assignment.interval.ms of a group."),
     WORKS("group.consumer.max.heartbeat.interval.ms", INT, "15000", "[1,]", NULL, 0,
@@ -175,11 +176,11 @@ const struct config_key config_broker_keys[] = {
     WORKS("group.consumer.max.session.timeout.ms", INT, "60000", "[1,]", NULL, 0,
           "Upper bound of consumer.session.timeout.ms of a group."),
     WORKS("group.consumer.max.size", INT, "2147483647", "[1,]", NULL, 0,
-          "Most members of a consumer group."),
+          "Maximum number of members of a consumer group."),
     WORKS("group.consumer.migration.policy", STRING, "bidirectional",
           "ini:DISABLED|DOWNGRADE|UPGRADE|BIDIRECTIONAL", NULL, 0,
-          "Which ways a group may change between the classic and the consumer protocol while it "
-          "has members."),
+          "The directions in which a group may migrate between the classic and the consumer "
+          "protocol while it has members."),
     WORKS("group.consumer.min.assignment.interval.ms", INT, "0", "[0,]", NULL, 0,
           "Lower bound of consumer.assignment.interval.ms of a group."),
     WORKS("group.consumer.min.heartbeat.interval.ms", INT, "5000", "[1,]", NULL, 0,
@@ -187,7 +188,7 @@ const struct config_key config_broker_keys[] = {
     WORKS("group.consumer.min.session.timeout.ms", INT, "45000", "[1,]", NULL, 0,
           "Lower bound of consumer.session.timeout.ms of a group."),
     WORKS("group.consumer.session.timeout.ms", INT, "45000", "[1,]", NULL, 0,
-          "A member of a consumer group that is silent for this long is removed."),
+          "A member of a consumer group that sends no heartbeat for this long is removed."),
     ACCEPTED("group.coordinator.append.linger.ms", INT, "-1", "[-1,]", NULL, 0,
              "How long Kafka's group coordinator gathers writes; -1 adapts to the load."),
     ACCEPTED("group.coordinator.background.threads", INT, "2", "[1,]", NULL, 0,
@@ -196,27 +197,29 @@ const struct config_key config_broker_keys[] = {
              DYNAMIC, "Largest buffer that Kafka's group coordinator keeps for reuse."),
     WORKS("group.coordinator.rebalance.protocols", LIST, "classic,consumer,streams",
           "list:consumer|classic|share|streams", NULL, 0,
-          "Group protocols that are on; classic always is, share and streams are not built."),
+          "The enabled group protocols. The classic protocol is always enabled. Share and streams "
+          "groups are not implemented."),
     ACCEPTED("group.coordinator.threads", INT, "4", "[1,]", NULL, 0,
              "Threads of Kafka's group coordinator."),
     WORKS("group.initial.rebalance.delay.ms", INT, "3000", "", NULL, 0,
           "How long the first rebalance of a new classic group waits for more members."),
     WORKS("group.max.session.timeout.ms", INT, "1800000", "", NULL, 0,
           "Largest session timeout that a member of a classic group may ask for."),
-    WORKS("group.max.size", INT, "2147483647", "[1,]", NULL, 0, "Most members of a classic group."),
+    WORKS("group.max.size", INT, "2147483647", "[1,]", NULL, 0,
+          "Maximum number of members of a classic group."),
     WORKS("group.min.session.timeout.ms", INT, "6000", "", NULL, 0,
           "Smallest session timeout that a member of a classic group may ask for."),
     WORKS("group.offsets.history", INT, "8", "[0,64]", NULL, OURS,
           "How many earlier states of all committed offsets a node remembers, for `fluxmq group`: "
           "the last minutes, hours and days."),
     ACCEPTED("group.share.assignment.interval.ms", INT, "1000", "[0,]", NULL, DYNAMIC,
-             "Least time between two assignments of a share group."),
+             "Minimum time between two assignments of a share group."),
     ACCEPTED("group.share.assignors", LIST, "simple", "", NULL, 0,
-             "Assignors of the server for share groups."),
+             "Server-side assignors for share groups."),
     ACCEPTED("group.share.delivery.count.limit", INT, "5", "[2,10]", NULL, 0,
              "How often a record is delivered to a share group before it counts as failed."),
     ACCEPTED("group.share.heartbeat.interval.ms", INT, "5000", "[1,]", NULL, 0,
-             "Heartbeat interval told to members of share groups."),
+             "Heartbeat interval for members of share groups."),
     ACCEPTED("group.share.max.assignment.interval.ms", INT, "15000", "[0,]", NULL, 0,
              "Upper bound of share.assignment.interval.ms of a group."),
     ACCEPTED("group.share.max.delivery.count.limit", INT, "10", "[5,25]", NULL, 0,
@@ -230,9 +233,9 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("group.share.max.session.timeout.ms", INT, "60000", "[1,]", NULL, 0,
              "Upper bound of share.session.timeout.ms of a group."),
     ACCEPTED("group.share.max.share.sessions", INT, "2000", "[1,]", NULL, 0,
-             "Most share sessions of a node."),
+             "Maximum number of share sessions of a node."),
     ACCEPTED("group.share.max.size", INT, "200", "[1,1000]", NULL, 0,
-             "Most members of a share group."),
+             "Maximum number of members of a share group."),
     ACCEPTED("group.share.min.assignment.interval.ms", INT, "0", "[0,]", NULL, 0,
              "Lower bound of share.assignment.interval.ms of a group."),
     ACCEPTED("group.share.min.delivery.count.limit", INT, "2", "[2,5]", NULL, 0,
@@ -246,17 +249,17 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("group.share.min.session.timeout.ms", INT, "45000", "[1,]", NULL, 0,
              "Lower bound of share.session.timeout.ms of a group."),
     ACCEPTED("group.share.partition.max.record.locks", INT, "2000", "[100,10000]", NULL, 0,
-             "Most records of a share partition that are acquired at one time."),
+             "Maximum number of records of a share partition that are acquired at one time."),
     ACCEPTED("group.share.record.lock.duration.ms", INT, "30000", "[1000,3600000]", NULL, 0,
              "How long a record that a share group's member acquired stays its own."),
     ACCEPTED("group.share.session.timeout.ms", INT, "45000", "[1,]", NULL, 0,
-             "A member of a share group that is silent for this long is removed."),
+             "A member of a share group that sends no heartbeat for this long is removed."),
     ACCEPTED("group.streams.assignment.interval.ms", INT, "1000", "[0,]", NULL, DYNAMIC,
-             "Least time between two assignments of a streams group."),
+             "Minimum time between two assignments of a streams group."),
     ACCEPTED("group.streams.assignors", LIST, "sticky", "", NULL, 0,
-             "Task assignors of the server for streams groups."),
+             "Task assignors on the server for streams groups."),
     ACCEPTED("group.streams.heartbeat.interval.ms", INT, "5000", "[1,]", NULL, 0,
-             "Heartbeat interval told to members of streams groups."),
+             "Heartbeat interval for members of streams groups."),
     ACCEPTED("group.streams.initial.rebalance.delay.ms", INT, "3000", "[0,]", NULL, 0,
              "How long the first assignment of a new streams group waits for more members."),
     ACCEPTED("group.streams.max.assignment.interval.ms", INT, "15000", "[0,]", NULL, 0,
@@ -266,7 +269,7 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("group.streams.max.session.timeout.ms", INT, "60000", "[1,]", NULL, 0,
              "Upper bound of streams.session.timeout.ms of a group."),
     ACCEPTED("group.streams.max.size", INT, "2147483647", "[1,]", NULL, 0,
-             "Most members of a streams group."),
+             "Maximum number of members of a streams group."),
     ACCEPTED("group.streams.max.standby.replicas", INT, "2", "[0,]", NULL, 0,
              "Upper bound of streams.num.standby.replicas of a group."),
     ACCEPTED("group.streams.min.assignment.interval.ms", INT, "0", "[0,]", NULL, 0,
@@ -280,37 +283,39 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("group.streams.rack.aware.assignment.tags", LIST, "", "", NULL, 0,
              "Client tags by which standby tasks are spread."),
     ACCEPTED("group.streams.session.timeout.ms", INT, "45000", "[1,]", NULL, 0,
-             "A member of a streams group that is silent for this long is removed."),
+             "A member of a streams group that sends no heartbeat for this long is removed."),
     REFUSED(
         "group.streams.topology.description.plugin.class", CLASS, NULL, "", NULL, 0,
         "A Java class that stores descriptions of topologies; fluxmq cannot load Java classes."),
     WORKS("host", STRING, NULL, "", NULL, UNLISTED | OURS,
           "Host of the first client listener, as the flag --host and FLUXMQ_HOST give it."),
     ACCEPTED("initial.broker.registration.timeout.ms", INT, "60000", "", NULL, 0,
-             "How long a starting broker tries to register before it gives up; ours goes on trying "
-             "and says so."),
+             "How long a starting broker tries to register before it gives up; fluxmq keeps trying "
+             "and logs that."),
     WORKS("inter.broker.listener.name", STRING, NULL, "", NULL, 0,
-          "The listener by which other nodes replicate from this one; it must be advertised. "
-          "Unset, it is the one that security.inter.broker.protocol names."),
+          "The listener that followers fetch from. It must be advertised. If it is not set, it is "
+          "the one that security.inter.broker.protocol names."),
     ACCEPTED("kafka.metrics.polling.interval.secs", INT, "10", "[1,]", NULL, 0,
              "Polling interval of Java metrics reporters."),
     ACCEPTED("kafka.metrics.reporters", LIST, "", "", NULL, 0,
              "Java classes that report metrics; see metrics.listener instead."),
-    WORKS("leader.imbalance.check.interval.seconds", LONG, "300", "[1,]", NULL, 0,
-          "How often the controller looks for leaders away from their preferred replica."),
     WORKS(
-        "leader.replication.throttled.rate", LONG, "9223372036854775807", "[0,]", NULL,
-        DYNAMIC | UNLISTED,
-        "Most bytes in a second that this node sends for replicas that are throttled as leaders."),
+        "leader.imbalance.check.interval.seconds", LONG, "300", "[1,]", NULL, 0,
+        "How often the controller looks for partitions whose leader is not the preferred replica."),
+    WORKS("leader.replication.throttled.rate", LONG, "9223372036854775807", "[0,]", NULL,
+          DYNAMIC | UNLISTED,
+          "Maximum bytes per second that this node sends for replicas that are throttled as "
+          "leaders."),
     WORKS("listener.security.protocol.map", STRING,
           "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT", "", NULL,
           0,
           "Which protocol each listener speaks, NAME:PROTOCOL. Only PLAINTEXT is built yet; a "
           "listener that is mapped to SSL or SASL is refused."),
     WORKS("listeners", LIST, "PLAINTEXT://:9092,CONTROLLER://127.0.0.1:9093", "", NULL, DEVIATES,
-          "The addresses that this node binds, NAME://host:port each; an empty host is every "
-          "address, IPv6 stands in brackets, port 0 is any free one. Kafka's default is "
-          "PLAINTEXT://:9092. The controller's is bound only where it is set."),
+          "The addresses that this node binds, as NAME://host:port. An empty host means all "
+          "addresses, an IPv6 address is written in brackets, and port 0 means any free port. "
+          "Kafka's default is PLAINTEXT://:9092. The controller listener is bound only if this key "
+          "is set."),
     ACCEPTED("log.cleaner.backoff.ms", LONG, "15000", "[0,]", NULL, DYNAMIC,
              "How long the cleaner sleeps when there is nothing to clean."),
     ACCEPTED("log.cleaner.dedupe.buffer.size", LONG, "134217728", "", NULL, DYNAMIC,
@@ -323,7 +328,7 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("log.cleaner.io.buffer.size", INT, "524288", "[0,]", NULL, DYNAMIC,
              "Memory of the cleaner's buffers."),
     ACCEPTED("log.cleaner.io.max.bytes.per.second", DOUBLE, "1.7976931348623157E308", "", NULL,
-             DYNAMIC, "Most bytes that the cleaner reads and writes in a second."),
+             DYNAMIC, "Maximum bytes that the cleaner reads and writes in a second."),
     ACCEPTED("log.cleaner.max.compaction.lag.ms", LONG, "9223372036854775807", "[1,]",
              "max.compaction.lag.ms", DYNAMIC, "Default of max.compaction.lag.ms of topics."),
     ACCEPTED("log.cleaner.min.cleanable.ratio", DOUBLE, "0.5", "[0,1]", "min.cleanable.dirty.ratio",
@@ -332,10 +337,10 @@ const struct config_key config_broker_keys[] = {
              DYNAMIC, "Default of min.compaction.lag.ms of topics."),
     ACCEPTED("log.cleaner.threads", INT, "1", "[0,]", NULL, DYNAMIC, "Threads of the cleaner."),
     WORKS("log.cleanup.policy", LIST, "delete", "list:compact|delete", "cleanup.policy", DYNAMIC,
-          "Default of cleanup.policy of topics: delete, compact or both. Until the cleaner is "
-          "built, compact alone is kept and never trimmed."),
+          "Default of cleanup.policy of topics: delete, compact or both. Compaction is not "
+          "implemented, so a topic with only compact keeps all its records."),
     WORKS("log.dir", LIST, "./fluxmq-data", "", NULL, DEVIATES,
-          "Where data lives when log.dirs is not set. Kafka's default is /tmp/kafka-logs."),
+          "The data directory if log.dirs is not set. Kafka's default is /tmp/kafka-logs."),
     ACCEPTED("log.dir.failure.timeout.ms", LONG, "30000", "[1,]", NULL, 0,
              "How long a broker tries to report a failed directory before it stops."),
     WORKS("log.dir.reserve.bytes", LONG, "-1", "[-1,]", NULL, OURS,
@@ -343,27 +348,30 @@ const struct config_key config_broker_keys[] = {
           "checkpoints and deletion go on when the disk is full; -1 is 5 % of it, at most 1 GiB. "
           "The reserve is larger where the quorum needs more (docs/disk-space.md)."),
     WORKS("log.dirs", LIST, NULL, "", NULL, 0,
-          "Directories that hold the data, separated by commas; new partitions go to the one with "
-          "the fewest. Unset, log.dir counts."),
+          "Directories that hold the data, separated by commas; a new partition goes to the one "
+          "with the fewest partitions. If it is not set, log.dir is used."),
     WORKS("log.flush.interval.messages", LONG, "9223372036854775807", "[1,]", "flush.messages",
           DYNAMIC,
           "Default of flush.messages of topics: 1 makes every acknowledgement wait for the disk."),
     WORKS("log.flush.interval.ms", LONG, NULL, "", "flush.ms", DYNAMIC,
-          "Default of flush.ms of topics; unset, log.flush.scheduler.interval.ms counts."),
+          "Default of flush.ms of topics; if it is not set, log.flush.scheduler.interval.ms is "
+          "used."),
     WORKS("log.flush.offset.checkpoint.interval.ms", INT, "60000", "[0,]", NULL, 0,
-          "How often recovery points are written down."),
+          "How often recovery points are checkpointed."),
     WORKS("log.flush.scheduler.interval.ms", LONG, "9223372036854775807", "", "flush.ms", 0,
           "Default of flush.ms of topics when log.flush.interval.ms is not set."),
-    ACCEPTED(
-        "log.flush.start.offset.checkpoint.interval.ms", INT, "60000", "[0,]", NULL, 0,
-        "How often log start offsets are written down; here together with the recovery points."),
-    WORKS("log.format", STRING, "text", "in:text|json", NULL, OURS, "How log lines look."),
+    ACCEPTED("log.flush.start.offset.checkpoint.interval.ms", INT, "60000", "[0,]", NULL, 0,
+             "How often log start offsets are checkpointed; fluxmq writes them with the recovery "
+             "points."),
+    WORKS("log.format", STRING, "text", "in:text|json", NULL, OURS,
+          "The format of log lines: text or json."),
     WORKS("log.index.interval.bytes", INT, "4096", "[0,]", "index.interval.bytes", DYNAMIC,
           "Default of index.interval.bytes of topics."),
     WORKS("log.index.size.max.bytes", INT, "10485760", "[4,]", "segment.index.bytes", DYNAMIC,
           "Default of segment.index.bytes of topics."),
     WORKS("log.level", STRING, "info", "ini:error|warn|info|debug|trace", NULL, OURS,
-          "Which log lines are written; SIGHUP reads it again."),
+          "The lowest level that is logged: error, warn, info, debug or trace. SIGHUP reads it "
+          "again."),
     ACCEPTED("log.local.retention.bytes", LONG, "-2", "[-2,]", "local.retention.bytes", DYNAMIC,
              "Default of local.retention.bytes of topics."),
     ACCEPTED("log.local.retention.ms", LONG, "-2", "[-2,]", "local.retention.ms", DYNAMIC,
@@ -386,20 +394,19 @@ const struct config_key config_broker_keys[] = {
     WORKS("log.retention.bytes", LONG, "-1", "", "retention.bytes", DYNAMIC,
           "Default of retention.bytes of topics."),
     WORKS("log.retention.check.interval.ms", LONG, "300000", "[1,]", NULL, 0,
-          "How often logs are looked through for segments that retention lets go."),
+          "How often retention looks for segments to delete."),
     WORKS("log.retention.hours", INT, "168", "", "retention.ms", 0,
-          "Default of retention.ms of topics, in hours; counts when neither log.retention.ms nor "
+          "Default of retention.ms of topics, in hours; used if neither log.retention.ms nor "
           "log.retention.minutes is set."),
-    WORKS(
-        "log.retention.minutes", INT, NULL, "", "retention.ms", 0,
-        "Default of retention.ms of topics, in minutes; counts when log.retention.ms is not set."),
+    WORKS("log.retention.minutes", INT, NULL, "", "retention.ms", 0,
+          "Default of retention.ms of topics, in minutes; used if log.retention.ms is not set."),
     WORKS("log.retention.ms", LONG, NULL, "", "retention.ms", DYNAMIC,
           "Default of retention.ms of topics; -1 keeps everything."),
     WORKS("log.roll.hours", INT, "168", "[1,]", "segment.ms", 0,
-          "Default of segment.ms of topics, in hours; counts when log.roll.ms is not set."),
-    WORKS("log.roll.jitter.hours", INT, "0", "[0,]", "segment.jitter.ms", 0,
-          "Default of segment.jitter.ms of topics, in hours; counts when log.roll.jitter.ms is not "
-          "set."),
+          "Default of segment.ms of topics, in hours; used if log.roll.ms is not set."),
+    WORKS(
+        "log.roll.jitter.hours", INT, "0", "[0,]", "segment.jitter.ms", 0,
+        "Default of segment.jitter.ms of topics, in hours; used if log.roll.jitter.ms is not set."),
     WORKS("log.roll.jitter.ms", LONG, NULL, "", "segment.jitter.ms", DYNAMIC,
           "Default of segment.jitter.ms of topics."),
     WORKS("log.roll.ms", LONG, NULL, "", "segment.ms", DYNAMIC, "Default of segment.ms of topics."),
@@ -408,29 +415,28 @@ const struct config_key config_broker_keys[] = {
     WORKS("log.segment.delete.delay.ms", LONG, "60000", "[0,]", "file.delete.delay.ms", DYNAMIC,
           "Default of file.delete.delay.ms of topics."),
     REFUSED("max.connection.creation.rate", INT, "2147483647", "[0,]", NULL, DYNAMIC,
-            "Most new connections in a second; not built yet."),
+            "Maximum number of new connections per second; not built yet."),
     WORKS("max.connections", INT, "2147483647", "[0,]", NULL, DYNAMIC,
-          "Most client connections of this node, and never more than three quarters of its "
-          "descriptors (ulimit -n); beyond it new ones are closed at once. It does not bind a "
-          "listener that the nodes have for themselves (inter.broker.listener.name)."),
+          "Maximum number of client connections, and never more than three quarters of ulimit -n. "
+          "Further connections are closed at once. It does not apply to a separate inter-broker "
+          "listener."),
     WORKS("max.connections.per.ip", INT, "2147483647", "[0,]", NULL, DYNAMIC,
-          "Most connections from one address, of other nodes, too. It may be 0 where "
-          "max.connections.per.ip.overrides lists who is let in."),
-    WORKS(
-        "max.connections.per.ip.overrides", STRING, "", "hostlimits", NULL, DYNAMIC,
-        "Instead of max.connections.per.ip for single hosts: host:count,host:count, with names or "
-        "addresses. Names are looked up when the value comes into force."),
+          "Maximum number of connections from one address, including those of other nodes. It may "
+          "be 0 if max.connections.per.ip.overrides lists the allowed hosts."),
+    WORKS("max.connections.per.ip.overrides", STRING, "", "hostlimits", NULL, DYNAMIC,
+          "Overrides max.connections.per.ip for single hosts, as host:count,host:count. Host names "
+          "are resolved when the value takes effect."),
     WORKS("max.decompressed.message.bytes", INT, "2147483639", "[0,]",
           "max.decompressed.message.bytes", DYNAMIC,
           "Default of max.decompressed.message.bytes of topics, which limits one record."),
     WORKS("max.incremental.fetch.session.cache.slots", INT, "1000", "[0,]", NULL, 0,
-          "Most fetch sessions that this node remembers."),
+          "Maximum number of fetch sessions that this node caches."),
     WORKS("max.request.partition.size.limit", INT, "2000", "[1,]", NULL, 0,
-          "Most partitions that one DescribeTopicPartitions answer lists."),
+          "Maximum number of partitions in one DescribeTopicPartitions response."),
     WORKS("message.max.bytes", INT, "1048588", "[0,]", "max.message.bytes", DYNAMIC,
           "Default of max.message.bytes of topics."),
     WORKS("metadata.log.dir", STRING, NULL, "", NULL, 0,
-          "Where the quorum keeps its files; unset, in the first log directory."),
+          "The directory of the metadata log. If it is not set, the first log directory is used."),
     ACCEPTED("metadata.log.max.record.bytes.between.snapshots", LONG, "20971520", "[1,]", NULL, 0,
              "Bytes of metadata after which Kafka takes a snapshot."),
     ACCEPTED("metadata.log.max.snapshot.interval.ms", LONG, "3600000", "[0,]", NULL, 0,
@@ -448,8 +454,8 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("metric.reporters", LIST, "org.apache.kafka.common.metrics.JmxReporter", "", NULL,
              DYNAMIC, "Java classes that report metrics; see metrics.listener instead."),
     WORKS("metrics.consumergroup.series.max", INT, "10000", "[1,]", NULL, OURS,
-          "The most series that a node exports for each consumer group metric. The sum of each "
-          "group's lag is always exported."),
+          "Maximum number of series that a node exports for each consumer group metric. The sum of "
+          "each group's lag is always exported."),
     WORKS("metrics.listener", STRING, "127.0.0.1:9644", "", NULL, OURS,
           "host:port of /metrics, /live and /ready; none turns them off. If the key is not set and "
           "the default port is taken, the node warns and runs without them."),
@@ -460,15 +466,15 @@ const struct config_key config_broker_keys[] = {
              "Length of one sample of Kafka's rates."),
     WORKS("min.insync.replicas", INT, "2", "[1,]", "min.insync.replicas",
           DYNAMIC | CLUSTER_ONLY | DEVIATES,
-          "How many replicas must have a record before acks=all is answered; never more than the "
-          "topic has. One value for the whole cluster: the file of the node that forms it gives "
-          "the first, later it is changed as the cluster-wide default. Kafka's default is 1."),
+          "How many replicas must have a record before acks=all is acknowledged, and at most the "
+          "replication factor. The cluster has one value, taken from the file of the node that "
+          "forms it. Change it later as a cluster-wide dynamic default. Kafka's default is 1."),
     WORKS("node.id", INT, "1", "[0,]", NULL, DEVIATES,
-          "The number by which the cluster knows this node. Kafka has no default."),
+          "The id of this node, unique in the cluster. Kafka has no default."),
     ACCEPTED("num.io.threads", INT, "8", "[1,]", NULL, DYNAMIC,
-             "Request threads of Kafka; workers counts here."),
+             "Request threads of Kafka; fluxmq uses workers instead."),
     ACCEPTED("num.network.threads", INT, "3", "[1,]", NULL, DYNAMIC,
-             "Network threads of Kafka; workers counts here."),
+             "Network threads of Kafka; fluxmq uses workers instead."),
     WORKS("num.partitions", INT, "1", "[1,]", NULL, 0,
           "Partitions of topics created without a count."),
     WORKS("num.recovery.threads.per.data.dir", INT, "2", "[1,]", NULL, 0,
@@ -476,25 +482,26 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("num.replica.alter.log.dirs.threads", INT, NULL, "", NULL, 0,
              "Threads that move replicas between log directories."),
     WORKS("num.replica.fetchers", INT, "1", "[1,]", NULL, 0,
-          "Connections by which a follower fetches from one leader; read when the node starts."),
+          "Number of connections from a follower to each leader. A change needs a restart."),
     WORKS("offset.metadata.max.bytes", INT, "4096", "", NULL, 0,
-          "Longest text that may go with a committed offset."),
+          "Maximum length of the metadata of a committed offset."),
     WORKS("offsets.commit.timeout.ms", INT, "5000", "[1,]", NULL, 0,
-          "How long an offset commit, or an answer that members act on, may wait for the quorum."),
+          "How long an offset commit, or another group response that needs confirmation, may wait "
+          "for the quorum."),
     ACCEPTED("offsets.load.buffer.size", INT, "5242880", "[1,]", NULL, 0,
              "Read size when Kafka loads its offsets topic."),
     WORKS("offsets.retention.check.interval.ms", LONG, "600000", "[1,]", NULL, 0,
-          "How often expired offsets are looked for."),
+          "How often the coordinator removes expired offsets."),
     WORKS("offsets.retention.minutes", INT, "10080", "[1,]", NULL, 0,
           "How long offsets of an empty group are kept."),
     ACCEPTED("offsets.topic.compression.codec", INT, "0", "", NULL, 0,
-             "Codec of Kafka's offsets topic; here offsets are commands of the quorum."),
+             "Codec of Kafka's offsets topic; fluxmq keeps offsets in the metadata quorum."),
     ACCEPTED("offsets.topic.num.partitions", INT, "50", "[1,]", NULL, 0,
-             "Partitions of Kafka's offsets topic; here offsets are commands of the quorum."),
+             "Partitions of Kafka's offsets topic; fluxmq keeps offsets in the metadata quorum."),
     ACCEPTED("offsets.topic.replication.factor", SHORT, "3", "[1,]", NULL, 0,
-             "Replicas of Kafka's offsets topic; here offsets are commands of the quorum."),
+             "Replicas of Kafka's offsets topic; fluxmq keeps offsets in the metadata quorum."),
     ACCEPTED("offsets.topic.segment.bytes", INT, "104857600", "[1,]", NULL, 0,
-             "Segment size of Kafka's offsets topic; here offsets are commands of the quorum."),
+             "Segment size of Kafka's offsets topic; fluxmq keeps offsets in the metadata quorum."),
     WORKS("port", INT, NULL, "[0,65535]", NULL, UNLISTED | OURS,
           "Port of the first client listener, as the flag --port and FLUXMQ_PORT give it."),
     REFUSED(
@@ -505,12 +512,12 @@ const struct config_key config_broker_keys[] = {
           "broker, controller or both. With controller alone and no client listener, the node "
           "holds no replicas and serves no clients (docs/roles.md)."),
     WORKS("producer.id.expiration.ms", INT, "86400000", "[1,]", NULL, DYNAMIC,
-          "How long the sequence numbers of a silent producer are remembered."),
+          "How long the sequence numbers of an idle producer are remembered."),
     ACCEPTED("producer.purgatory.purge.interval.requests", INT, "1000", "", NULL, 0,
-             "How often Kafka sweeps its wait list of produce requests; ours needs no sweeping."),
+             "How often Kafka sweeps its wait list of produce requests; fluxmq does not need to."),
     WORKS("queued.max.request.bytes", LONG, "-1", "", NULL, 0,
-          "Most bytes of requests that this node holds at one time; 0 or less is a share of "
-          "memory."),
+          "Maximum bytes of requests that this node holds at one time; 0 or less means a share of "
+          "the machine's memory."),
     ACCEPTED("queued.max.requests", INT, "500", "[1,]", NULL, 0,
              "Length of Kafka's request queue; see connection.inflight.requests.max."),
     ACCEPTED("quota.window.num", INT, "11", "[1,]", NULL, 0, "Samples kept for client quotas."),
@@ -521,7 +528,7 @@ const struct config_key config_broker_keys[] = {
           "cluster to call before it forms a new one. -1: 100 without cluster.secret, 1100 if the "
           "listener is on loopback, else 2500."),
     WORKS("raft.heartbeat.interval.ms", INT, "50", "[1,]", NULL, OURS,
-          "How often the quorum's leader tells the voters that it is there; well below "
+          "How often the quorum's leader sends a heartbeat to the voters. Keep it well below "
           "controller.quorum.election.timeout.ms."),
     ACCEPTED("remote.fetch.max.wait.ms", INT, "500", "[1,]", NULL, DYNAMIC,
              "How long a fetch waits for remote storage."),
@@ -532,7 +539,7 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("remote.log.manager.copier.thread.pool.size", INT, "10", "[1,]", NULL, DYNAMIC,
              "Threads that copy segments to remote storage."),
     ACCEPTED("remote.log.manager.copy.max.bytes.per.second", LONG, "9223372036854775807", "[1,]",
-             NULL, DYNAMIC, "Most bytes copied to remote storage in a second."),
+             NULL, DYNAMIC, "Maximum bytes copied to remote storage in a second."),
     ACCEPTED("remote.log.manager.copy.quota.window.num", INT, "11", "[1,]", NULL, 0,
              "Samples kept for the limit on copies to remote storage."),
     ACCEPTED("remote.log.manager.copy.quota.window.size.seconds", INT, "1", "[1,]", NULL, 0,
@@ -540,7 +547,7 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("remote.log.manager.expiration.thread.pool.size", INT, "10", "[1,]", NULL, DYNAMIC,
              "Threads that delete expired remote segments."),
     ACCEPTED("remote.log.manager.fetch.max.bytes.per.second", LONG, "9223372036854775807", "[1,]",
-             NULL, DYNAMIC, "Most bytes read from remote storage in a second."),
+             NULL, DYNAMIC, "Maximum bytes read from remote storage in a second."),
     ACCEPTED("remote.log.manager.fetch.quota.window.num", INT, "11", "[1,]", NULL, 0,
              "Samples kept for the limit on reads from remote storage."),
     ACCEPTED("remote.log.manager.fetch.quota.window.size.seconds", INT, "1", "[1,]", NULL, 0,
@@ -564,7 +571,7 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("remote.log.metadata.manager.listener.name", STRING, NULL, "nonempty", NULL, 0,
              "The listener that the class that keeps the metadata of remote storage uses."),
     ACCEPTED("remote.log.reader.max.pending.tasks", INT, "100", "[1,]", NULL, 0,
-             "Most reads of remote storage that wait."),
+             "Maximum number of pending reads of remote storage."),
     ACCEPTED("remote.log.reader.threads", INT, "10", "[1,]", NULL, DYNAMIC,
              "Threads that read from remote storage."),
     ACCEPTED("remote.log.storage.manager.class.name", STRING, NULL, "nonempty", NULL, 0,
@@ -577,23 +584,25 @@ const struct config_key config_broker_keys[] = {
             "Whether segments move to remote storage. It is not built, so a node that is asked for "
             "it does not start."),
     ACCEPTED("replica.alter.log.dirs.io.max.bytes.per.second", LONG, "9223372036854775807", "[0,]",
-             NULL, DYNAMIC | UNLISTED, "Most bytes in a second for moves between log directories."),
+             NULL, DYNAMIC | UNLISTED,
+             "Maximum bytes per second for moves between log directories."),
     WORKS("replica.fetch.backoff.ms", INT, "1000", "[0,]", NULL, 0,
           "Pause of a follower after a failed fetch."),
     WORKS("replica.fetch.max.bytes", INT, "1048576", "[0,]", NULL, 0,
-          "Most bytes of one partition in a follower's fetch."),
+          "Maximum bytes of one partition in a follower's fetch."),
     WORKS("replica.fetch.min.bytes", INT, "1", "", NULL, 0,
-          "Least bytes that a follower's fetch waits for."),
+          "Minimum bytes that a follower's fetch waits for."),
     WORKS("replica.fetch.response.max.bytes", INT, "10485760", "[0,]", NULL, 0,
-          "Most bytes of the answer to a follower's fetch."),
+          "Maximum size of the response to a follower's fetch."),
     WORKS("replica.fetch.wait.max.ms", INT, "500", "", NULL, 0,
           "How long a follower's fetch waits for data."),
-    ACCEPTED("replica.high.watermark.checkpoint.interval.ms", LONG, "5000", "", NULL, 0,
-             "How often high watermarks are written down; here together with the recovery points."),
+    ACCEPTED(
+        "replica.high.watermark.checkpoint.interval.ms", LONG, "5000", "", NULL, 0,
+        "How often high watermarks are checkpointed; fluxmq writes them with the recovery points."),
     WORKS("replica.lag.time.max.ms", LONG, "30000", "", NULL, 0,
           "A follower that has not caught up for this long leaves the ISR."),
     WORKS("replica.scrub.bytes.per.second", LONG, "1048576", "[0,]", NULL, OURS | DYNAMIC,
-          "How much of its logs this node reads in a second to compare replicas; 0: none."),
+          "Bytes per second that this node reads to compare replicas. 0 turns the comparison off."),
     WORKS("replica.scrub.interval.ms", LONG, "86400000", "[0,]", NULL, OURS | DYNAMIC,
           "How long after one round of comparing replicas the next one begins."),
     WORKS("replica.selector.class", STRING, NULL,
@@ -620,7 +629,7 @@ const struct config_key config_broker_keys[] = {
             "does not start."),
     ACCEPTED("sasl.kerberos.kinit.cmd", STRING, "/usr/bin/kinit", "", NULL, 0, "Path of kinit."),
     ACCEPTED("sasl.kerberos.min.time.before.relogin", LONG, "60000", "", NULL, 0,
-             "Least time between two Kerberos logins."),
+             "Minimum time between two Kerberos logins."),
     ACCEPTED("sasl.kerberos.principal.to.local.rules", LIST, "DEFAULT", "", NULL, 0,
              "Rules that turn Kerberos principals into short names."),
     ACCEPTED("sasl.kerberos.service.name", STRING, NULL, "", NULL, 0,
@@ -640,7 +649,7 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("sasl.login.refresh.buffer.seconds", SHORT, "300", "", NULL, 0,
              "Time kept free before a credential of this node expires."),
     ACCEPTED("sasl.login.refresh.min.period.seconds", SHORT, "60", "", NULL, 0,
-             "Least time between two refreshes of a credential of this node."),
+             "Minimum time between two refreshes of a credential of this node."),
     ACCEPTED("sasl.login.refresh.window.factor", DOUBLE, "0.8", "", NULL, 0,
              "Share of a credential's life after which it is refreshed."),
     ACCEPTED("sasl.login.refresh.window.jitter", DOUBLE, "0.05", "", NULL, 0,
@@ -734,7 +743,7 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("share.coordinator.state.topic.compression.codec", INT, "0", "", NULL, 0,
              "Codec of Kafka's share state topic."),
     ACCEPTED("share.coordinator.state.topic.min.isr", SHORT, "2", "[1,]", NULL, 0,
-             "Least in-sync replicas of Kafka's share state topic."),
+             "Minimum in-sync replicas of Kafka's share state topic."),
     ACCEPTED("share.coordinator.state.topic.num.partitions", INT, "50", "[1,]", NULL, 0,
              "Partitions of Kafka's share state topic."),
     ACCEPTED("share.coordinator.state.topic.replication.factor", SHORT, "3", "[1,]", NULL, 0,
@@ -754,11 +763,11 @@ const struct config_key config_broker_keys[] = {
     WORKS("socket.listen.backlog.size", INT, "50", "[1,]", NULL, 0,
           "Length of the queue of connections that wait to be accepted."),
     ACCEPTED("socket.receive.buffer.bytes", INT, "102400", "", NULL, 0,
-             "Receive buffer of client sockets; here the kernel tunes it."),
+             "Receive buffer of client sockets; fluxmq lets the kernel tune it."),
     WORKS("socket.request.max.bytes", INT, "104857600", "[1,]", NULL, 0,
-          "Longest request; a longer one closes its connection."),
+          "Maximum size of a request. A larger one closes its connection."),
     ACCEPTED("socket.send.buffer.bytes", INT, "102400", "", NULL, 0,
-             "Send buffer of client sockets; here the kernel tunes it."),
+             "Send buffer of client sockets; fluxmq lets the kernel tune it."),
     ACCEPTED("ssl.allow.dn.changes", BOOLEAN, "false", "", NULL, 0,
              "Whether a new certificate may have another name."),
     ACCEPTED("ssl.allow.san.changes", BOOLEAN, "false", "", NULL, 0,
@@ -826,17 +835,13 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("transaction.state.log.load.buffer.size", INT, "5242880", "[1,]", NULL, 0,
              "Read size when Kafka loads its transaction topic."),
     ACCEPTED("transaction.state.log.min.isr", INT, "2", "[1,]", NULL, 0,
-             "Least in-sync replicas of Kafka's transaction topic; here transactions are commands "
-             "of the quorum."),
-    ACCEPTED(
-        "transaction.state.log.num.partitions", INT, "50", "[1,]", NULL, 0,
-        "Partitions of Kafka's transaction topic; here transactions are commands of the quorum."),
-    ACCEPTED(
-        "transaction.state.log.replication.factor", SHORT, "3", "[1,]", NULL, 0,
-        "Replicas of Kafka's transaction topic; here transactions are commands of the quorum."),
-    ACCEPTED(
-        "transaction.state.log.segment.bytes", INT, "104857600", "[1,]", NULL, 0,
-        "Segment size of Kafka's transaction topic; here transactions are commands of the quorum."),
+             "Minimum in-sync replicas of Kafka's transaction topic; fluxmq has no transactions."),
+    ACCEPTED("transaction.state.log.num.partitions", INT, "50", "[1,]", NULL, 0,
+             "Partitions of Kafka's transaction topic; fluxmq has no transactions."),
+    ACCEPTED("transaction.state.log.replication.factor", SHORT, "3", "[1,]", NULL, 0,
+             "Replicas of Kafka's transaction topic; fluxmq has no transactions."),
+    ACCEPTED("transaction.state.log.segment.bytes", INT, "104857600", "[1,]", NULL, 0,
+             "Segment size of Kafka's transaction topic; fluxmq has no transactions."),
     ACCEPTED("transaction.two.phase.commit.enable", BOOLEAN, "false", "", NULL, 0,
              "Whether producers may take part in two-phase commits."),
     ACCEPTED("transactional.id.expiration.ms", INT, "604800000", "[1,]", NULL, 0,
@@ -844,10 +849,11 @@ const struct config_key config_broker_keys[] = {
     WORKS("unclean.leader.election.enable", BOOLEAN, "false", "", "unclean.leader.election.enable",
           DYNAMIC, "Default of unclean.leader.election.enable of topics."),
     WORKS("unclean.recovery.strategy", STRING, "last-known", "in:last-known|none", NULL, OURS,
-          "What happens when ISR and ELR of a partition are empty: last-known waits for the last "
-          "known members and lets the one with the longest log lead, none leaves it offline."),
+          "What happens if a partition's ISR and ELR are empty. With last-known, the controller "
+          "waits for the last known ELR and elects the longest log. With none, the partition stays "
+          "offline."),
     WORKS("unclean.recovery.wait.ms", LONG, "30000", "[0,]", NULL, OURS,
-          "How long the last known members of a partition are waited for."),
+          "How long the controller waits for the last known ELR of a partition."),
     WORKS("workers", INT, "0", "[0,1024]", NULL, OURS,
           "Threads that serve clients; 0 is half of the cores, at least one."),
 };

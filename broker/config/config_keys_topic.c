@@ -5,8 +5,9 @@
 
 const struct config_key config_topic_keys[] = {
     WORKS("cleanup.policy", LIST, "delete", "list:compact|delete", NULL, DYNAMIC,
-          "delete lets old segments go by time and size, compact keeps the last value of each key. "
-          "Until the cleaner is built, compact alone is kept and never trimmed."),
+          "With delete, old segments are deleted by time and size. With compact, Kafka keeps the "
+          "last value of each key. Compaction is not implemented, so a topic with only compact "
+          "keeps all its records."),
     WORKS("compression.gzip.level", INT, "-1", "gzip", NULL, DYNAMIC,
           "Level of gzip when compression.type makes the broker compress with it; -1 is the "
           "library's default."),
@@ -14,8 +15,8 @@ const struct config_key config_topic_keys[] = {
           "Level of lz4 when compression.type makes the broker compress with it."),
     WORKS("compression.type", STRING, "producer", "in:uncompressed|zstd|lz4|snappy|gzip|producer",
           NULL, DYNAMIC,
-          "producer keeps batches as they were sent; a codec's name, or uncompressed, makes the "
-          "broker rewrite those that differ."),
+          "With producer, batches are stored as they were sent. With a codec's name or "
+          "uncompressed, the broker rewrites batches that use another codec."),
     WORKS("compression.zstd.level", INT, "3", "[-131072,22]", NULL, DYNAMIC,
           "Level of zstd when compression.type makes the broker compress with it."),
     ACCEPTED("delete.retention.ms", LONG, "86400000", "[0,]", NULL, DYNAMIC,
@@ -59,8 +60,8 @@ const struct config_key config_topic_keys[] = {
     ACCEPTED("min.compaction.lag.ms", LONG, "0", "[0,]", NULL, DYNAMIC,
              "A record stays uncompacted for at least this time."),
     WORKS("min.insync.replicas", INT, "2", "[1,]", NULL, DYNAMIC | DEVIATES,
-          "How many replicas must have a record before acks=all is answered; never more than the "
-          "topic has. Kafka's default is 1."),
+          "How many replicas must have a record before acks=all is acknowledged, and at most the "
+          "replication factor. Kafka's default is 1."),
     ACCEPTED("preallocate", BOOLEAN, "false", "", NULL, DYNAMIC,
              "Whether a segment's whole file is reserved when it is created; fluxmq always "
              "reserves space in small steps ahead of the writer."),
@@ -75,9 +76,9 @@ const struct config_key config_topic_keys[] = {
     REFUSED("remote.storage.enable", BOOLEAN, "false", "", NULL, DYNAMIC,
             "Whether segments move to remote storage, which is not built."),
     WORKS("retention.bytes", LONG, "-1", "", NULL, DYNAMIC,
-          "Size of a partition beyond which the oldest segments go; -1 is no limit."),
+          "Size of a partition beyond which the oldest segments are deleted; -1 is no limit."),
     WORKS("retention.ms", LONG, "604800000", "[-1,]", NULL, DYNAMIC,
-          "Age from which segments go; -1 keeps everything."),
+          "Age at which segments are deleted; -1 keeps everything."),
     WORKS("segment.bytes", INT, "1073741824", "[1048576,]", NULL, DYNAMIC,
           "Size at which a new segment begins."),
     WORKS("segment.index.bytes", INT, "10485760", "[4,]", NULL, DYNAMIC,
@@ -94,41 +95,42 @@ const int config_topic_key_count = (int)ARRAY_COUNT(config_topic_keys);
 
 const struct config_key config_group_keys[] = {
     WORKS("consumer.assignment.interval.ms", INT, "1000", "[0,]", NULL, DYNAMIC,
-          "Least time between two assignments of this group."),
+          "Minimum time between two assignments of this group."),
     WORKS("consumer.heartbeat.interval.ms", INT, "5000", "[1,]", NULL, DYNAMIC,
-          "Heartbeat interval told to this group's members."),
+          "Heartbeat interval for this group's members."),
     WORKS("consumer.session.timeout.ms", INT, "45000", "[1,]", NULL, DYNAMIC,
-          "A member of this group that is silent for this long is removed."),
+          "A member of this group that sends no heartbeat for this long is removed."),
     ACCEPTED("errors.deadletterqueue.copy.record.enable", BOOLEAN, "false", "", NULL, DYNAMIC,
              "Whether the failed record itself goes to the dead letter topic."),
     ACCEPTED("errors.deadletterqueue.topic.name", STRING, "", "", NULL, DYNAMIC,
              "The dead letter topic of this share group; empty is none."),
     ACCEPTED("share.assignment.interval.ms", INT, "1000", "[0,]", NULL, DYNAMIC,
-             "Least time between two assignments of this share group."),
+             "Minimum time between two assignments of this share group."),
     ACCEPTED(
         "share.auto.offset.reset", STRING, "latest", "offsetreset", NULL, DYNAMIC,
         "Where this share group begins to read: latest, earliest or by_duration:PnDTnHnMn.nS."),
     ACCEPTED("share.delivery.count.limit", INT, "5", "[2,]", NULL, DYNAMIC,
              "How often a record is delivered before it counts as failed."),
     ACCEPTED("share.heartbeat.interval.ms", INT, "5000", "[1,]", NULL, DYNAMIC,
-             "Heartbeat interval told to this share group's members."),
+             "Heartbeat interval for this share group's members."),
     ACCEPTED("share.isolation.level", STRING, "read_uncommitted",
              "in:read_committed|read_uncommitted", NULL, DYNAMIC,
              "Whether this share group sees records of open and aborted transactions."),
-    ACCEPTED("share.partition.max.record.locks", INT, "2000", "[100,]", NULL, DYNAMIC,
-             "Most records of a partition that this share group has acquired at one time."),
+    ACCEPTED(
+        "share.partition.max.record.locks", INT, "2000", "[100,]", NULL, DYNAMIC,
+        "Maximum number of records of a partition that this share group has acquired at one time."),
     ACCEPTED("share.record.lock.duration.ms", INT, "30000", "[1000,]", NULL, DYNAMIC,
              "How long a record that a member acquired stays its own."),
     ACCEPTED("share.renew.acknowledge.enable", BOOLEAN, "true", "", NULL, DYNAMIC,
              "Whether a member may lengthen its hold on a record."),
     ACCEPTED("share.session.timeout.ms", INT, "45000", "[1,]", NULL, DYNAMIC,
-             "A member of this share group that is silent for this long is removed."),
+             "A member of this share group that sends no heartbeat for this long is removed."),
     ACCEPTED("streams.assignment.interval.ms", INT, "1000", "[0,]", NULL, DYNAMIC,
-             "Least time between two assignments of this streams group."),
+             "Minimum time between two assignments of this streams group."),
     ACCEPTED("streams.assignor.name", STRING, "sticky", "", NULL, DYNAMIC,
              "Task assignor of this streams group."),
     ACCEPTED("streams.heartbeat.interval.ms", INT, "5000", "[1,]", NULL, DYNAMIC,
-             "Heartbeat interval told to this streams group's members."),
+             "Heartbeat interval for this streams group's members."),
     ACCEPTED("streams.initial.rebalance.delay.ms", INT, "3000", "[0,]", NULL, DYNAMIC,
              "How long the first assignment waits for more members."),
     ACCEPTED("streams.num.standby.replicas", INT, "0", "[0,]", NULL, DYNAMIC,
@@ -136,7 +138,7 @@ const struct config_key config_group_keys[] = {
     ACCEPTED("streams.rack.aware.assignment.tags", LIST, "", "", NULL, DYNAMIC,
              "Client tags by which standby tasks are spread."),
     ACCEPTED("streams.session.timeout.ms", INT, "45000", "[1,]", NULL, DYNAMIC,
-             "A member of this streams group that is silent for this long is removed."),
+             "A member of this streams group that sends no heartbeat for this long is removed."),
 };
 
 const int config_group_key_count = (int)ARRAY_COUNT(config_group_keys);

@@ -514,21 +514,22 @@ void raft_node_register_metrics(struct raft_node *n, struct metrics *m)
     metrics_add(m, METRIC_COUNTER, "fluxmq_raft_entry_bytes_total", "",
                 "Bytes of the raft entries applied by this process", &n->entry_bytes);
     metrics_add(m, METRIC_COUNTER, "fluxmq_raft_refused_total", "",
-                "Metadata commands refused for lack of disk space or too many waiting",
+                "Metadata commands refused because the disk was full or too many were waiting",
                 &n->refused);
     metrics_add(m, METRIC_COUNTER, "fluxmq_raft_snapshots_total", "",
                 "Snapshots of the metadata taken by this process", &n->snapshots);
     metrics_add(m, METRIC_GAUGE, "fluxmq_raft_applied_index", "",
                 "Index of the last applied raft entry", &n->applied_index);
     metrics_add(m, METRIC_COUNTER, "fluxmq_raft_forwarded_total", "",
-                "Metadata commands given to another node that leads", &n->forwarded);
+                "Metadata commands forwarded to the quorum's leader", &n->forwarded);
     metrics_add(m, METRIC_COUNTER, "fluxmq_raft_retried_total", "",
-                "Metadata commands given to another leader, or again", &n->retried);
+                "Metadata commands that were sent again, to the same or a new leader", &n->retried);
     metrics_add(m, METRIC_COUNTER, "fluxmq_raft_leader_changes_total", "",
                 "Leaders of the quorum that this process has seen", &n->elections);
-    metrics_add(m, METRIC_COUNTER, "fluxmq_raft_dropped_messages_total", "",
-                "Raft messages that did not come from or go to the voter that they name",
-                &n->dropped_messages);
+    metrics_add(
+        m, METRIC_COUNTER, "fluxmq_raft_dropped_messages_total", "",
+        "Raft messages dropped because their sender or receiver was not the voter that they name",
+        &n->dropped_messages);
     node_sessions_register_metrics(n, m);
     if (n->transport != NULL)
         transport_register_metrics(n->transport, m);

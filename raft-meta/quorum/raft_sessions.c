@@ -497,30 +497,33 @@ void node_sessions_register_metrics(struct raft_node *n, struct metrics *m)
         return;
     c = sessions_counts(n->sessions);
     metrics_add(m, METRIC_COUNTER, "fluxmq_broker_heartbeats_total", "",
-                "Heartbeats of nodes that this node took as the controller", &c->heartbeats);
+                "Broker heartbeats that this node received as the controller", &c->heartbeats);
     metrics_add(m, METRIC_COUNTER, "fluxmq_broker_fences_total", "",
                 "Nodes that this node has fenced as the controller", &c->fences);
     metrics_add(m, METRIC_COUNTER, "fluxmq_broker_unfences_total", "",
                 "Nodes that this node has unfenced as the controller", &c->unfences);
     metrics_add(m, METRIC_COUNTER, "fluxmq_broker_false_fences_total", "",
-                "Nodes that were fenced on evidence and heard again in the same process",
+                "Brokers that were fenced as dead but whose process was still running",
                 &c->false_fences);
     metrics_add(m, METRIC_COUNTER, "fluxmq_broker_fence_decisions_total", "cause=\"silence\"",
-                "Why this node as the controller decided to fence a node", &c->by_silence);
+                "Decisions of this node as the controller to fence a broker, by cause",
+                &c->by_silence);
     metrics_add(m, METRIC_COUNTER, "fluxmq_broker_fence_decisions_total", "cause=\"evidence\"",
-                "Why this node as the controller decided to fence a node", &c->by_evidence);
+                "Decisions of this node as the controller to fence a broker, by cause",
+                &c->by_evidence);
     metrics_add(m, METRIC_COUNTER, "fluxmq_broker_fence_decisions_total", "cause=\"lag\"",
-                "Why this node as the controller decided to fence a node", &c->by_lag);
+                "Decisions of this node as the controller to fence a broker, by cause", &c->by_lag);
     metrics_add(m, METRIC_COUNTER, "fluxmq_broker_fence_decisions_total", "cause=\"stuck\"",
-                "Why this node as the controller decided to fence a node", &c->by_stall);
+                "Decisions of this node as the controller to fence a broker, by cause",
+                &c->by_stall);
     metrics_add(m, METRIC_COUNTER, "fluxmq_preferred_elections_total", "",
-                "Leaders that this node as the controller has sent back to their preferred replica",
+                "Preferred leader elections that this node started as the controller",
                 &n->balanced);
     metrics_add(m, METRIC_COUNTER, "fluxmq_last_known_elections_total", "",
-                "Leaders that this node as the controller has chosen among last known members: "
-                "acknowledged records may be lost",
+                "Leaders that this node as the controller elected after the ISR and ELR were "
+                "empty; acknowledged records may be lost",
                 &n->recovered);
     metrics_add(m, METRIC_GAUGE, "fluxmq_raft_controller_index", "",
-                "Index that the controller had applied when it last answered this node",
+                "Raft index that the controller had applied when it last responded to this node",
                 &n->controller_index);
 }

@@ -1485,14 +1485,15 @@ void transport_register_metrics(struct transport *t, struct metrics *m)
                 &t->bytes_in);
     metrics_add(m, METRIC_COUNTER, "fluxmq_peer_bytes_out_total", "", "Bytes sent to peers",
                 &t->bytes_out);
-    metrics_add(m, METRIC_COUNTER, "fluxmq_peer_connects_total", "", "Peers dialed", &t->connects);
+    metrics_add(m, METRIC_COUNTER, "fluxmq_peer_connects_total", "",
+                "Attempts to connect to a peer", &t->connects);
     metrics_add(m, METRIC_COUNTER, "fluxmq_peer_connections_total", "",
-                "Peer connections on which both sides proved who they are", &t->connections);
+                "Peer connections that completed the handshake", &t->connections);
     for (int i = 0; i < REFUSAL_COUNT; i++) {
         char label[64];
 
         (void)snprintf(label, sizeof label, "reason=\"%s\"", refusal_texts[i].label);
         metrics_add(m, METRIC_COUNTER, "fluxmq_peer_refused_total", label,
-                    "Peers and frames refused", &t->refused[i]);
+                    "Peer connections and frames that were refused, by reason", &t->refused[i]);
     }
 }

@@ -841,15 +841,15 @@ static double oldest_io_seconds(void *ctx)
 void log_manager_register_metrics(struct log_manager *m, struct metrics *metrics)
 {
     metrics_add_callback(metrics, METRIC_GAUGE, "kafka_log_logmanager_offlinelogdirectorycount", "",
-                         "Log directories that are offline.", count_offline_dirs, m);
+                         "Log directories that are offline", count_offline_dirs, m);
     metrics_add_callback(metrics, METRIC_GAUGE, "fluxmq_log_directories_below_reserve", "",
-                         "Log directories that refuse appends for lack of space.",
+                         "Log directories that refuse appends because the disk is full",
                          count_refusing_dirs, m);
     metrics_add_callback(metrics, METRIC_GAUGE, "fluxmq_log_count", "",
-                         "Partition replicas on this node.", count_logs, m);
+                         "Partition logs on this node", count_logs, m);
     metrics_add_callback(metrics, METRIC_GAUGE, "fluxmq_log_oldest_io_seconds", "",
-                         "Age of the oldest unfinished disk operation.", oldest_io_seconds, m);
+                         "Age of the oldest unfinished disk operation", oldest_io_seconds, m);
     metrics_add(metrics, METRIC_GAUGE, "fluxmq_log_cleaner_missing", "",
-                "Partitions whose topic asks for compaction, which is not done yet.",
+                "Partitions whose topic asks for compaction, which is not implemented",
                 &m->cleaner_missing);
 }

@@ -98,8 +98,8 @@ static void plan_lives(struct repair_plan *p, const char *path)
                    path);
     if (!planned(p, REPAIR_FORGET_LIVES, life))
         (void)add_step(p, REPAIR_FORGET_LIVES, NULL, life,
-                       "remove it and " FILE_STORAGE_LIFE ", if they are there: they vouch for "
-                       "the records that are missing or go");
+                       "remove it and " FILE_STORAGE_LIFE
+                       ", if they are there: they claim that the directory has lost no records");
 }
 
 /* A batch whose base offset alone is wrong: the next one follows where it should have ended. */
@@ -170,7 +170,7 @@ static void plan_cut(struct repair_plan *p, struct env *env, const char *folder,
     if (!whole) {
         segment_path(folder, f->base_offset, ".log", path);
         s = add_step(p, REPAIR_CUT, folder, path,
-                     "cut at byte %" PRIu64 ", the log then ends at offset %" PRId64
+                     "truncate at byte %" PRIu64 ", the log then ends at offset %" PRId64
                      "; the rest is kept as a .cut file",
                      f->position, f->offset);
         s->base_offset = f->base_offset;
@@ -184,7 +184,7 @@ static void plan_cut(struct repair_plan *p, struct env *env, const char *folder,
             continue;
         segment_path(folder, files.segments[i], ".log", path);
         s = add_step(p, REPAIR_SET_ASIDE, folder, path,
-                     "set aside: it lies behind offset %" PRId64 ", where the log then ends",
+                     "set aside: it starts after offset %" PRId64 ", where the log then ends",
                      f->offset);
         s->base_offset = files.segments[i];
     }
@@ -192,13 +192,14 @@ static void plan_cut(struct repair_plan *p, struct env *env, const char *folder,
         if (files.snapshots[i] <= f->offset)
             continue;
         segment_path(folder, files.snapshots[i], ".snapshot", path);
-        (void)add_step(p, REPAIR_SET_ASIDE, folder, path, "set aside: it lies behind the cut");
+        (void)add_step(p, REPAIR_SET_ASIDE, folder, path,
+                       "set aside: it is newer than the truncated log");
     }
     folder_deinit(&files);
     if (whole)
         return;
     segment_path(folder, f->base_offset, ".index", path);
-    s = add_step(p, REPAIR_REBUILD_INDEX, folder, path, "make the segment's indexes anew");
+    s = add_step(p, REPAIR_REBUILD_INDEX, folder, path, "rebuild the segment's indexes");
     s->base_offset = f->base_offset;
 }
 
@@ -209,8 +210,8 @@ static void plan_index(struct repair_plan *p, const char *folder, int64_t base)
     segment_path(folder, base, ".index", path);
     if (planned(p, REPAIR_REBUILD_INDEX, path))
         return;
-    add_step(p, REPAIR_REBUILD_INDEX, folder, path, "make the segment's indexes anew")
-        ->base_offset = base;
+    add_step(p, REPAIR_REBUILD_INDEX, folder, path, "rebuild the segment's indexes")->base_offset =
+        base;
 }
 
 static void plan_epochs(struct repair_plan *p, const char *folder)
@@ -219,7 +220,7 @@ static void plan_epochs(struct repair_plan *p, const char *folder)
 
     (void)snprintf(path, sizeof path, "%s/leader-epoch-checkpoint", folder);
     if (!planned(p, REPAIR_REBUILD_EPOCHS, path))
-        (void)add_step(p, REPAIR_REBUILD_EPOCHS, folder, path, "make it anew from the batches");
+        (void)add_step(p, REPAIR_REBUILD_EPOCHS, folder, path, "rebuild it from the batches");
 }
 
 /* The epoch that leader-epoch-checkpoint gives the batch, at the end of the finding's text. */
@@ -268,7 +269,7 @@ static void plan_finding(struct repair_plan *p, const char *folder, const struct
     case FINDING_SNAPSHOT:
         if (!planned(p, REPAIR_SET_ASIDE, f->path))
             (void)add_step(p, REPAIR_SET_ASIDE, folder, f->path,
-                           "set aside: the log says what it said");
+                           "set aside: it is rebuilt from the log");
         break;
     case FINDING_EPOCH_CHECKPOINT:
         plan_epochs(p, folder);
@@ -276,7 +277,7 @@ static void plan_finding(struct repair_plan *p, const char *folder, const struct
     case FINDING_PARTITION_METADATA:
         if (facts->has_topic_id)
             add_step(p, REPAIR_REWRITE_METADATA, folder, f->path,
-                     "write it anew with the topic id that fluxmq-clean-state knows")
+                     "rewrite it with the topic id from fluxmq-clean-state")
                 ->topic_id = facts->topic_id;
         else
             (void)add_step(p, REPAIR_IMPOSSIBLE, folder, f->path,
@@ -361,13 +362,13 @@ void repair_plan_dir(struct repair_plan *p, const struct log_dir_facts *d,
     for (int i = 0; i < CHECKPOINT_FILES && checkpoints; i++) {
         if (d->checkpoints[i].present || i == CHECKPOINT_RECOVERY)
             (void)add_step(p, REPAIR_REWRITE_CHECKPOINT, NULL, d->checkpoints[i].path,
-                           "write it anew: its sound lines, and what the logs say");
+                           "rewrite it from its valid lines and from the logs");
     }
     (void)snprintf(path, sizeof path, "%s/fluxmq-clean-state", d->path);
     if (logs_change || marker_is_bad)
         add_step(p, REPAIR_FORGET_CLEAN_STATE, NULL, path,
                  "remove it and the clean-shutdown marker, if it is there: the next start then "
-                 "looks at every partition")
+                 "recovers every partition")
             ->value = marker_is_bad;
 }
 

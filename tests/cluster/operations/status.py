@@ -176,7 +176,7 @@ def part_damaged(c, binary):
 
 
 def part_mended(c, binary):
-    """Both as docs/OPERATIONS.md says."""
+    """Both as docs/troubleshooting.md says."""
     c.stop(2)
     c.stop(3)
     code, out, err = run(binary, "repair", "--yes", c.nodes[2].log_dirs[0])
@@ -192,7 +192,7 @@ def part_mended(c, binary):
 
 
 def part_voter(c, binary):
-    """As the node's last line and docs/OPERATIONS.md say."""
+    """As the node's last line and docs/troubleshooting.md say."""
     b = c.nodes[3]
     c.stop(3)
     data = b.log_dirs[0]

@@ -7,36 +7,21 @@
 static const char intro[] =
     "# Configuration\n"
     "\n"
-    "Made from the tables in `broker/config/config_keys.c` and "
-    "`broker/config/config_keys_topic.c`; a test "
-    "holds\n"
-    "the two together. Keys, types and limits are those of Apache Kafka 4.4.\n"
+    "This page lists every configuration key. The keys, types and valid values are those of "
+    "Apache\n"
+    "Kafka 4.4. [Configuration sources](configuration-sources.md) says where to set them.\n"
     "\n"
-    "Where a value comes from, the stronger below:\n"
+    "- An invalid value stops the start with exit code 2. The message names the file, the line,\n"
+    "  the key and the expected value.\n"
+    "- An unknown key, or a key without effect, is logged once and ignored.\n"
+    "- A *dynamic* key can be changed with `kafka-configs.sh` while the node runs. Unlike Kafka,\n"
+    "  fluxmq needs a restart to change listeners or thread counts, and refuses a dynamic value "
+    "for\n"
+    "  an unknown key.\n"
+    "- `min.insync.replicas` can be changed for the cluster or a topic, but not for one broker.\n"
     "\n"
-    "1. the default in these tables\n"
-    "2. the file: `fluxmq server --config server.properties` (Java's properties syntax, UTF-8)\n"
-    "3. the environment: the `KAFKA_*` variables of the apache/kafka image, then `FLUXMQ_HOST`,\n"
-    "   `FLUXMQ_PORT`, `FLUXMQ_DATA_DIR`, `FLUXMQ_LOG_LEVEL`\n"
-    "4. the command line: `--override key=value` and the flags of `fluxmq server --help`\n"
-    "5. the cluster-wide dynamic value (`kafka-configs --entity-type brokers --entity-default`)\n"
-    "6. this broker's dynamic value\n"
-    "7. for topics and groups, their own value\n"
-    "\n"
-    "`fluxmq server --print-config` prints every key with its value and where it comes from. A "
-    "bad\n"
-    "value, and a key that asks for protection or a plug-in that does not exist, ends the start\n"
-    "with file, line, key, what was found and what was expected, and exit code 2. An unknown key\n"
-    "and a key without effect are one log line each.\n"
-    "[configuration-sources.md](configuration-sources.md) describes the variables, config "
-    "providers\n"
-    "and the syntax of the file.\n"
-    "\n"
-    "*dynamic* keys may be changed while the node runs; what Kafka calls dynamic and we do not\n"
-    "(listeners, TLS and SASL, the threads that copy and recover logs) is not built yet.\n"
-    "`min.insync.replicas` has no value of a single broker: it would make the replicas of a topic\n"
-    "disagree. A dynamic value of a key that no table has is refused; Kafka stores it for\n"
-    "plug-ins.\n";
+    "`./dev docs` generates this page from `broker/config/config_keys.c` and\n"
+    "`broker/config/config_keys_topic.c`.\n";
 
 static const char *type_name(enum config_type type)
 {
@@ -98,7 +83,9 @@ static bool is_chosen(const struct config_key *k, enum choice choice)
 static void write_table(FILE *out, const char *title, const struct config_key *keys, int count,
                         enum choice choice)
 {
-    fprintf(out, "\n%s\n\n| key | type | default | dynamic | |\n| --- | --- | --- | --- | --- |\n",
+    fprintf(out,
+            "\n%s\n\n| Key | Type | Default | Dynamic | Description |\n| --- | --- | --- | --- | "
+            "--- |\n",
             title);
     for (int i = 0; i < count; i++)
         if (is_chosen(&keys[i], choice))
@@ -108,26 +95,30 @@ static void write_table(FILE *out, const char *title, const struct config_key *k
 static void write_scope(FILE *out, const char *title, const struct config_key *keys, int count)
 {
     fprintf(out, "\n## %s\n", title);
-    write_table(out, "Which work:", keys, count, WORKING);
-    write_table(out, "Which are taken without effect:", keys, count, WITHOUT_EFFECT);
+    write_table(out, "These keys are supported.", keys, count, WORKING);
+    write_table(
+        out,
+        "These keys are accepted but have no effect. The descriptions say what they do in Kafka.",
+        keys, count, WITHOUT_EFFECT);
 }
 
 void config_docs_write(FILE *out)
 {
     fputs(intro, out);
-    write_table(out, "## Defaults that are not Kafka's", config_broker_keys,
+    write_table(out, "## Defaults that differ from Kafka's", config_broker_keys,
                 config_broker_key_count, DEVIATIONS);
     write_table(out, "## Keys that Kafka does not have", config_broker_keys,
                 config_broker_key_count, OUR_KEYS);
     write_scope(out, "Broker keys", config_broker_keys, config_broker_key_count);
-    write_table(out,
-                "Which end the start when they are set to anything but what Kafka takes for off:",
-                config_broker_keys, config_broker_key_count, NOT_BUILT);
+    write_table(
+        out,
+        "These keys stop the start if they are set to anything but the value that turns them off.",
+        config_broker_keys, config_broker_key_count, NOT_BUILT);
     write_scope(out, "Topic keys", config_topic_keys, config_topic_key_count);
-    write_table(out, "Which are refused when switched on:", config_topic_keys,
+    write_table(out, "These keys are refused if they are turned on.", config_topic_keys,
                 config_topic_key_count, NOT_BUILT);
     write_scope(out, "Group keys", config_group_keys, config_group_key_count);
     fputs("\n## Client metrics keys\n", out);
-    write_table(out, "All are checked and kept; clients are not asked for metrics yet.",
+    write_table(out, "These keys are validated and stored, but clients are not asked for metrics.",
                 config_metrics_keys, config_metrics_key_count, WITHOUT_EFFECT);
 }

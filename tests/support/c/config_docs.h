@@ -1,6 +1,6 @@
-/* tests/support/c/config_docs.h -- docs/CONFIG.md, made from the tables of keys.
+/* tests/support/c/config_docs.h -- docs/configuration.md, made from the tables of keys.
  *
- * The unit test compares the file with this; `config_test --docs > docs/CONFIG.md` writes it.
+ * The unit test compares the file with this; `./dev docs` writes it.
  */
 #ifndef FLUXMQ_TESTS_CONFIG_DOCS_H
 #define FLUXMQ_TESTS_CONFIG_DOCS_H

@@ -329,10 +329,10 @@ static void synonyms_agree_with_the_table(void **state)
     }
 }
 
-/* docs/CONFIG.md says what the tables say. */
+/* docs/configuration.md says what the tables say. */
 static void documentation_is_up_to_date(void **state)
 {
-    FILE *f = fopen("docs/CONFIG.md", "re"), *out;
+    FILE *f = fopen("docs/configuration.md", "re"), *out;
     char *expected = NULL, *found;
     size_t size = 0, n;
 
@@ -345,7 +345,7 @@ static void documentation_is_up_to_date(void **state)
     n = fread(found, 1, size + 1, f);
     fclose(f);
     if (n != size || memcmp(found, expected, size) != 0)
-        fail_msg("write it again: config_test --docs > docs/CONFIG.md");
+        fail_msg("docs/configuration.md is stale: run ./dev docs");
     free(found);
     free(expected);
 }
