@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Checks what the compiler cannot: who includes whom, who calls the system, what is mutable.
 
-  * A folder includes only folders to its left (docs/DESIGN.md section 3).
+  * A folder includes only folders to its left (docs/internals/architecture.md).
   * Only the files named here call the system or include its headers.
   * No mutable file-scope or function-static data but in main.c: several nodes live in one process.
   * Layout: 100 columns, no tabs, no trailing space; clang-format decides the rest.

@@ -133,26 +133,29 @@ struct cluster_metrics *cluster_metrics_new(struct node *n)
         const char *name, *help;
         double (*read)(void *ctx);
     } gauges[] = {
-        {CONTROLLER "activecontrollercount", "1: this node is the controller",
+        {CONTROLLER "activecontrollercount", "1 if this node is the active controller, otherwise 0",
          read_active_controller},
         {CONTROLLER "offlinepartitionscount", "Partitions of the cluster without a leader",
          read_offline},
         {CONTROLLER "globaltopiccount", "Topics of the cluster", read_topics},
         {CONTROLLER "globalpartitioncount", "Partitions of the cluster", read_partitions},
         {CONTROLLER "preferredreplicaimbalancecount",
-         "Partitions of the cluster that their preferred replica does not lead", read_imbalanced},
-        {CONTROLLER "activebrokercount", "Nodes that serve", read_active_brokers},
-        {CONTROLLER "fencedbrokercount", "Registered nodes that do not serve", read_fenced_brokers},
+         "Partitions of the cluster whose leader is not the preferred replica", read_imbalanced},
+        {CONTROLLER "activebrokercount", "Registered brokers that are not fenced",
+         read_active_brokers},
+        {CONTROLLER "fencedbrokercount", "Registered brokers that are fenced", read_fenced_brokers},
         {CONTROLLER "lastappliedrecordoffset", "Index of the last applied metadata command",
          read_index},
-        {CONTROLLER "lastappliedrecordtimestamp", "Its time in milliseconds", read_time_ms},
+        {CONTROLLER "lastappliedrecordtimestamp",
+         "Cluster time of the last applied metadata command, in milliseconds; this is not wall "
+         "time",
+         read_time_ms},
         {"kafka_server_replicamanager_atminisrpartitioncount",
-         "Led partitions with no more in-sync replicas than the effective minimum",
-         read_at_min_isr},
+         "Partitions led by this node whose ISR is no larger than the min ISR", read_at_min_isr},
         {"kafka_server_raft_metrics_current_leader",
-         "The voter that leads the quorum, as far as this node knows; -1: none",
-         read_quorum_leader},
-        {"kafka_server_raft_metrics_current_epoch", "Its term", read_quorum_epoch},
+         "Node id of the quorum's leader, or -1 if this node knows none", read_quorum_leader},
+        {"kafka_server_raft_metrics_current_epoch", "Current epoch (Raft term) of the quorum",
+         read_quorum_epoch},
         {"kafka_server_raft_metrics_number_of_voters", "Voters of the quorum", read_voters},
     };
 #undef CONTROLLER
@@ -162,8 +165,8 @@ struct cluster_metrics *cluster_metrics_new(struct node *n)
                              gauges[i].read, m);
     metrics_add_callback(n->metrics, METRIC_COUNTER,
                          "kafka_controller_controllerstats_uncleanleaderelections_total", "",
-                         "Leaders chosen outside ISR and ELR since the cluster was formed: "
-                         "acknowledged records may be lost",
+                         "Leaders elected from outside the ISR and ELR since the cluster was "
+                         "formed; acknowledged records may be lost",
                          read_unclean_elections, m);
     return m;
 }

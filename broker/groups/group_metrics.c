@@ -252,7 +252,7 @@ void group_metrics_register(struct node *n)
         write_lag_sums, n);
     metrics_add_family(n->metrics, METRIC_GAUGE, "fluxmq_group_metric_series_omitted",
                        "Series that " SERIES_MAX_KEY
-                       " leaves out of each metric that has one per group, or per partition",
+                       " omits from each per-group or per-partition metric",
                        write_omitted, n);
     metrics_add_family(n->metrics, METRIC_GAUGE, "kafka_consumergroup_lag",
                        "Records below the high watermark that a group has not committed",
@@ -266,7 +266,7 @@ void group_metrics_register(struct node *n)
     metrics_add_family(n->metrics, METRIC_GAUGE, "kafka_consumergroup_members",
                        "Members of a group", write_members, n);
     metrics_add_family(n->metrics, METRIC_GAUGE, "fluxmq_consumergroup_state",
-                       "1 for the state in which a group is", write_states, n);
+                       "Always 1; the label state is the group's current state", write_states, n);
     metrics_add_family(n->metrics, METRIC_GAUGE, "fluxmq_consumergroup_generation",
                        "Generation, or group epoch, of a group", write_generations, n);
 }

@@ -493,13 +493,13 @@ READ(troubles)
 
 void fetchers_register_metrics(struct fetchers *f, struct metrics *m)
 {
-    metrics_add_callback(m, METRIC_GAUGE, "kafka_server_replicafetchermanager_maxlag", "",
-                         "Records that a follower here lacks to its leader's high watermark, at "
-                         "most",
-                         read_lag_max, f);
-    metrics_add_callback(m, METRIC_GAUGE,
-                         "kafka_server_replicafetchermanager_failedpartitionscount", "",
-                         "Followed partitions that fetching has failed for", read_failed, f);
+    metrics_add_callback(
+        m, METRIC_GAUGE, "kafka_server_replicafetchermanager_maxlag", "",
+        "Largest lag of a follower on this node behind its leader's high watermark, in records",
+        read_lag_max, f);
+    metrics_add_callback(
+        m, METRIC_GAUGE, "kafka_server_replicafetchermanager_failedpartitionscount", "",
+        "Partitions that this node follows and currently fails to fetch", read_failed, f);
     metrics_add_callback(m, METRIC_GAUGE, "fluxmq_replica_fetcher_partitions", "",
                          "Partitions that this node follows", read_partitions, f);
     metrics_add_callback(m, METRIC_COUNTER, "fluxmq_replica_fetcher_requests_total", "",
@@ -507,14 +507,16 @@ void fetchers_register_metrics(struct fetchers *f, struct metrics *m)
     metrics_add_callback(m, METRIC_COUNTER,
                          "kafka_server_brokertopicmetrics_replicationbytesin_total", "",
                          "Record bytes fetched from leaders", read_records_bytes, f);
-    metrics_add_callback(m, METRIC_COUNTER, "fluxmq_replica_fetcher_truncations_total", "",
-                         "Logs that were cut, or began anew, to follow a leader", read_truncations,
-                         f);
-    metrics_add_callback(m, METRIC_COUNTER,
-                         "fluxmq_replica_fetcher_truncations_below_high_watermark_total", "",
-                         "Those below the high watermark, after an unclean election",
-                         read_truncations_below_high_watermark, f);
-    metrics_add_callback(m, METRIC_COUNTER, "fluxmq_replica_fetcher_troubles_total", "",
-                         "Times that a partition or a leader was left alone for a while",
-                         read_troubles, f);
+    metrics_add_callback(
+        m, METRIC_COUNTER, "fluxmq_replica_fetcher_truncations_total", "",
+        "Times that a follower truncated its log, partly or fully, to match the leader",
+        read_truncations, f);
+    metrics_add_callback(
+        m, METRIC_COUNTER, "fluxmq_replica_fetcher_truncations_below_high_watermark_total", "",
+        "Follower truncations below the high watermark, which follow an unclean election",
+        read_truncations_below_high_watermark, f);
+    metrics_add_callback(
+        m, METRIC_COUNTER, "fluxmq_replica_fetcher_troubles_total", "",
+        "Times that a follower backed off from a partition or a leader after an error",
+        read_troubles, f);
 }

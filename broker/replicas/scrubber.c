@@ -289,7 +289,7 @@ static void report_difference(struct scrubber *s, const struct log_sum *own,
     if (known)
         return;
     counter_add(&s->found, 1);
-    log_error(s->home->logger, "scrub", "%s-%d: %s (see docs/OPERATIONS.md)", s->at.topic,
+    log_error(s->home->logger, "scrub", "%s-%d: %s (see docs/troubleshooting.md)", s->at.topic,
               s->at.partition, found.text);
 }
 
@@ -729,11 +729,13 @@ struct scrubber *scrubber_new(struct node *n, struct loop *loop)
     metrics_add(n->metrics, METRIC_COUNTER, "fluxmq_replica_scrub_bytes_total", "",
                 "Bytes that this node has read to compare replicas", &s->bytes);
     metrics_add(n->metrics, METRIC_COUNTER, "fluxmq_replica_scrub_partitions_total", "",
-                "Replicas here that were the same as their leader's", &s->partitions);
+                "Comparisons in which a replica on this node matched its leader", &s->partitions);
     metrics_add(n->metrics, METRIC_COUNTER, "fluxmq_replica_scrub_differences_total", "",
-                "Replicas here that were not", &s->found);
+                "Comparisons in which a replica on this node differed from its leader", &s->found);
     metrics_add_family(n->metrics, METRIC_GAUGE, "fluxmq_replica_differs",
-                       "1: this replica's records differ from its leader's", write_differences, s);
+                       "1 for each replica on this node that differs from its leader; the labels "
+                       "give the offsets and checksums",
+                       write_differences, s);
     return s;
 }
 
