@@ -112,7 +112,7 @@ class Strangers:
         return bytes([data[0] & 0x7F]) + data[1:], "closed"  # not our magic
 
     def cut_short(self, rng, said):
-        return said[:rng.randrange(1, HEADER + 20)], "did not introduce itself in time"
+        return said[:rng.randrange(1, HEADER + 20)], "did not finish the handshake in time"
 
     def too_long(self, rng, _):
         length = rng.choice([HELLO_MAX + 1, 1 << 20, 0x7FFFFFFF, 0xFFFFFFFF])
@@ -247,7 +247,7 @@ def told_once(t, since):
     """The log names each peer and reason once."""
     told = Counter()
     for i, text in since.items():
-        for host, reason in re.findall(r" (\S+?):\d+: (.*\(told once for this peer\))", text()):
+        for host, reason in re.findall(r" (\S+?):\d+: (.*\(\w+ once [^)]*peer\))", text()):
             told[i, host, reason] += 1
     twice = [k for k, n in told.items() if n > 1]
     check(told and not twice, "%d lines of log, none of them twice" % len(told), twice or "none")

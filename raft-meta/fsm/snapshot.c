@@ -584,7 +584,7 @@ static bool bad(struct decoder *d, const char *problem)
 static bool take_cluster(struct decoder *d, const MetaSnapshotCluster *c)
 {
     if (c->next_producer_id < 0 || c->unclean_elections < 0)
-        return bad(d, "a negative counter");
+        return bad(d, "a counter is negative");
     image_set_next_raft_id(d->image, c->next_raft_id);
     image_set_features_epoch(d->image, c->features_epoch);
     image_set_next_producer_id(d->image, c->next_producer_id);
@@ -595,7 +595,7 @@ static bool take_cluster(struct decoder *d, const MetaSnapshotCluster *c)
 static bool take_feature(struct decoder *d, const MetaSnapshotFeature *f)
 {
     if (f->name[0] == 0 || f->level <= 0 || f->level > INT16_MAX)
-        return bad(d, "a feature without name or level");
+        return bad(d, "a feature has no name or level");
     image_put_feature(d->image, str_from(f->name), (int16_t)f->level);
     return true;
 }
@@ -615,11 +615,11 @@ static bool take_broker(struct decoder *d, const MetaSnapshotBroker *m)
 
     if (m->n_endpoints > BROKER_LIST_MAX || m->n_features > BROKER_LIST_MAX ||
         m->n_directories > 4 * BROKER_LIST_MAX)
-        return bad(d, "a broker's lists");
+        return bad(d, "a broker's lists are invalid");
     if (m->id < 0 || image_broker(d->image, m->id) != NULL ||
         !proto_uuid(&m->incarnation, &b.incarnation) ||
         !proto_uuid(&m->metadata_directory, &b.metadata_directory))
-        return bad(d, "a broker's id");
+        return bad(d, "a broker's id is invalid");
     b.endpoints = xcalloc(m->n_endpoints + 1, sizeof *b.endpoints);
     b.features = xcalloc(m->n_features + 1, sizeof *b.features);
     b.directories = xcalloc(m->n_directories + 1, sizeof *b.directories);
@@ -647,7 +647,7 @@ done:
     free(b.endpoints);
     free(b.features);
     free(b.directories);
-    return ok ? true : bad(d, "a broker's directory id");
+    return ok ? true : bad(d, "a broker's directory id is invalid");
 }
 
 static bool take_voter(struct decoder *d, const MetaSnapshotVoter *m)
@@ -662,7 +662,7 @@ static bool take_voter(struct decoder *d, const MetaSnapshotVoter *m)
         image_voter(d->image, m->raft_id) != NULL || m->node < 0 || m->port < 0 ||
         m->port > UINT16_MAX || m->stage < VOTER_JOINING || m->stage > VOTER_LEAVING ||
         !proto_uuid(&m->directory, &v.directory_id))
-        return bad(d, "a voter");
+        return bad(d, "a voter is invalid");
     image_put_voter(d->image, &v);
     return true;
 }
@@ -674,9 +674,9 @@ static bool take_topic(struct decoder *d, const MetaSnapshotTopic *m)
 
     if (!proto_uuid(&m->id, &d->topic) || uuid_is_zero(&d->topic) ||
         image_topic_by_id(d->image, &d->topic) != NULL)
-        return bad(d, "a topic's id");
+        return bad(d, "a topic's id is invalid");
     if (topic_name_is_bad(name, &why) || image_topic(d->image, name) != NULL)
-        return bad(d, "a topic's name");
+        return bad(d, "a topic's name is invalid");
     image_put_topic(d->image, &d->topic, name, m->created_index);
     d->has_topic = true;
     return true;
@@ -716,12 +716,12 @@ static bool take_partition(struct decoder *d, MetaSnapshotPartition *m)
         m->n_offline > m->n_replicas ||
         m->n_last_known_ends != m->n_last_known_elr * LAST_KNOWN_END_NUMBERS ||
         m->directories.len != m->n_replicas * sizeof *directories)
-        return bad(d, "a partition's replica lists");
+        return bad(d, "a partition's replica lists are invalid");
     if (m->effective_min_isr < 1 || m->effective_min_isr > (int32_t)m->n_replicas ||
         m->leader < -1 || m->leader_epoch < 0 || m->partition_epoch < 0 ||
         m->recovering_epoch < 0 || m->recovering_epoch > m->leader_epoch ||
         m->leader_recovery < LEADER_RECOVERED || m->leader_recovery > LEADER_RECOVERING)
-        return bad(d, "a partition's epochs or leader");
+        return bad(d, "a partition's epochs or leader are invalid");
     memcpy(directories, m->directories.data, m->directories.len);
     p.directories = directories;
     image_add_partition(d->image, &d->topic, &p);
@@ -734,7 +734,7 @@ static bool take_partitions(struct decoder *d, const MetaSnapshotPartitions *m)
 
     if (!d->has_topic || !proto_uuid(&m->topic_id, &id) || !uuid_eq(&id, &d->topic) ||
         m->first != image_topic_by_id(d->image, &d->topic)->partition_count)
-        return bad(d, "partitions out of their order");
+        return bad(d, "the partitions are out of order");
     for (size_t k = 0; k < m->n_partitions; k++) {
         if (!take_partition(d, m->partitions[k]))
             return false;
@@ -747,7 +747,7 @@ static bool take_configs(struct decoder *d, const MetaSnapshotConfigs *m)
     struct str name = str_from(m->name);
 
     if (m->type < 0 || m->type > 255 || name.len > 500 || m->n_entries == 0)
-        return bad(d, "a config's resource");
+        return bad(d, "a config's resource is invalid");
     for (size_t k = 0; k < m->n_entries; k++)
         image_put_config(d->image, (enum config_resource)m->type, name,
                          str_from(m->entries[k]->key), str_from(m->entries[k]->value));
@@ -759,7 +759,7 @@ static bool take_lane(struct decoder *d, const MetaSnapshotLane *m)
     MetaOutcome *o = meta_outcome__unpack(NULL, m->outcome.len, m->outcome.data);
 
     if (o == NULL || m->node < 0)
-        return bad(d, "a lane's outcome");
+        return bad(d, "the stored outcome of a command is invalid");
     meta_outcome__free_unpacked(o, NULL);
     image_put_lane(d->image,
                    &(struct lane_image){.node = m->node,
@@ -775,10 +775,10 @@ static bool take_coordinators(struct decoder *d, const MetaSnapshotCoordinators 
     struct group_shard *shards = image_edit_groups(d->image)->shards;
 
     if (m->n_nodes != GROUP_SHARDS || m->n_epochs != GROUP_SHARDS)
-        return bad(d, "another number of shards");
+        return bad(d, "the number of group shards is wrong");
     for (int32_t k = 0; k < GROUP_SHARDS; k++) {
         if (m->nodes[k] < -1 || m->epochs[k] < 0)
-            return bad(d, "a coordinator");
+            return bad(d, "a group coordinator is invalid");
         shards[k] = (struct group_shard){m->nodes[k], m->epochs[k]};
     }
     return true;
@@ -809,7 +809,7 @@ static bool take_offsets(struct decoder *d, const MetaSnapshotOffsets *m)
     if (d->group == NULL || !proto_uuid(&m->topic_id, &p.place.topic) || m->n_offsets != n ||
         m->n_leader_epochs != n || m->n_commit_ms != n ||
         (m->n_metadata != n && m->n_metadata != 0) || (m->n_expire_ms != n && m->n_expire_ms != 0))
-        return bad(d, "committed offsets");
+        return bad(d, "a group's committed offsets are invalid");
     for (size_t k = 0; k < n; k++) {
         p.place.partition = m->partitions[k];
         p.value = (struct committed_offset){
@@ -822,7 +822,7 @@ static bool take_offsets(struct decoder *d, const MetaSnapshotOffsets *m)
                                           : STR_EMPTY,
         };
         if (p.place.partition < 0)
-            return bad(d, "the partition of a committed offset");
+            return bad(d, "the partition of a committed offset is invalid");
         if (m->pending)
             group_table_put_pending(t, str_from(d->group), &p);
         else
@@ -837,7 +837,7 @@ static bool take_record(struct decoder *d, const uint8_t *bytes, size_t size)
     bool ok;
 
     if (r == NULL)
-        return bad(d, "a record that does not decode");
+        return bad(d, "a record cannot be decoded");
     switch (r->body_case) {
     case META_SNAPSHOT_RECORD__BODY_CLUSTER:
         ok = take_cluster(d, r->cluster);
@@ -873,7 +873,7 @@ static bool take_record(struct decoder *d, const uint8_t *bytes, size_t size)
         ok = take_offsets(d, r->offsets);
         break;
     default:
-        ok = bad(d, "a record of an unknown kind");
+        ok = bad(d, "a record is of an unknown kind");
         break;
     }
     meta_snapshot_record__free_unpacked(r, NULL);
@@ -888,11 +888,11 @@ static bool take_chunk(struct decoder *d, const uint8_t *bytes, size_t size)
         uint32_t length;
 
         if (size - at < 4)
-            return bad(d, "a cut record");
+            return bad(d, "a record is truncated");
         length = load_be32(bytes + at);
         at += 4;
         if (length > size - at) /* no other limit: whatever was encoded must decode */
-            return bad(d, "a record longer than its chunk");
+            return bad(d, "a record is longer than its chunk");
         if (!take_record(d, bytes + at, length))
             return false;
         at += length;
@@ -906,7 +906,7 @@ static bool check_whole(struct decoder *d)
     for (const struct topic_image *t = image_topic_next(d->image, STR_NULL); t != NULL;
          t = image_topic_next(d->image, t->name)) {
         if (t->partition_count == 0)
-            return bad(d, "a topic without partitions");
+            return bad(d, "a topic has no partitions");
     }
     return true;
 }
@@ -976,7 +976,7 @@ enum err snapshot_decode(const uint8_t *bytes, size_t size, struct image **out, 
         at += (size_t)length;
     }
     if (at != size) {
-        d.problem = "bytes after the last chunk";
+        d.problem = "there are extra bytes after the last chunk";
         goto fail;
     }
     if (!check_whole(&d))

@@ -175,8 +175,8 @@ enum err group_on_consumer_heartbeat(struct group *g, const struct consumer_hear
         *answer = (struct consumer_answer){.member = NULL};
         errmsg_set(&answer->why, "The group is not a consumer group%s.",
                    h->epoch == CONSUMER_EPOCH_JOIN && may_become_consumer(g)
-                       ? ", and cannot become one: its assignor tells members more than their "
-                         "partitions, or what they say cannot be read"
+                       ? ", and cannot become one: its assignor puts user data into the "
+                         "assignments, or a member's subscription or assignment cannot be decoded"
                        : "");
         return ERR_GROUP_ID_NOT_FOUND;
     }

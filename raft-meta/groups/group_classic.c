@@ -560,7 +560,7 @@ static void admit(struct group_classic *g, const struct classic_join *j, struct 
     g->joined_since = true;
     set_join(g, m, j->token);
     extend(g, m, now_ns, NEW_MEMBER_TIMEOUT_MS);
-    rebalance(g, "a member joins", now_ns, out);
+    rebalance(g, "a member joined", now_ns, out);
 }
 
 /* Its next request to join takes the place of one that still waits. */
@@ -593,7 +593,7 @@ static void join_again(struct group_classic *g, struct member *m, const struct c
         return;
     }
     take_join(g, m, j, out);
-    rebalance(g, same ? "the leader joins again" : "a member joins again", now_ns, out);
+    rebalance(g, same ? "the group leader rejoined" : "a member rejoined", now_ns, out);
 }
 
 /* A static member is back and has lost its id: it takes its own place. */
@@ -622,7 +622,8 @@ static void join_replacing(struct group_classic *g, struct member *m, const stru
 
     if (state == CLASSIC_COMPLETING) {
         /* The leader may be assigning to the old id already. */
-        prepare(g, "a static member is back while the leader assigns", now_ns, out);
+        prepare(g, "a static member rejoined while the group leader was assigning partitions",
+                now_ns, out);
     } else if (state == CLASSIC_STABLE && (same_vote || str_eq(elect_protocol(g), g->protocol))) {
         /* It goes on where it was. It may lead, but must not assign: an old client is told that
          * another leads, a new one to skip it (KIP-814). */
@@ -634,7 +635,7 @@ static void join_replacing(struct group_classic *g, struct member *m, const stru
         set_join(g, m, NULL);
         out->store = true;
     } else {
-        rebalance(g, "a static member is back with other protocols", now_ns, out);
+        rebalance(g, "a static member rejoined with different protocols", now_ns, out);
     }
 }
 
@@ -684,7 +685,8 @@ void classic_on_join(struct group_classic *g, const struct classic_join *j, uint
         out->refusal = "The group has as many members as group.max.size allows.";
         if (m != NULL) {
             drop_member(g, m, out);
-            after_departures(g, "there is no room for a member", now_ns, out);
+            after_departures(g, "a member was removed because the group has reached group.max.size",
+                             now_ns, out);
         }
         e = ERR_GROUP_MAX_SIZE_REACHED;
     } else if (!is_compatible(g, j)) {
@@ -905,7 +907,7 @@ void classic_on_time(struct group_classic *g, uint64_t now_ns, struct classic_ou
     expire_members(g, now_ns, out);
     if (g->sync_deadline_ns <= now_ns)
         expire_syncs(g, out);
-    after_departures(g, "members have fallen silent", now_ns, out);
+    after_departures(g, "members timed out", now_ns, out);
     if (g->state == CLASSIC_PREPARING && g->join_deadline_ns <= now_ns)
         joining_is_due(g, now_ns, out);
     find_next(g);

@@ -46,7 +46,7 @@ static bool match_all(const struct regex *r, const struct image *i, struct env *
 enum err topic_pattern_look(struct topic_pattern *p, const struct image *i, struct env *env,
                             struct errmsg *why)
 {
-    char problem[200] = "it takes too long";
+    char problem[200] = "matching it against the topic names takes too long";
     struct regex *r = regex_new(p->text.ptr, (size_t)MAX(p->text.len, 0), problem, sizeof problem);
     struct str *names = xcalloc((size_t)image_topic_count(i) + 1, sizeof *names);
     int32_t n = 0;

@@ -360,7 +360,8 @@ enum err raft_disk_uv_new(struct env *env, struct uv_loop_s *loop, const char *d
         return ERR_IO;
     }
     if (!look_behind(d, loop, dir)) {
-        errmsg_set(why, "this libraft is not 0.15.0: its failures could not be seen");
+        errmsg_set(why, "the linked libraft is not 0.15.0, so its disk failures could not be "
+                        "detected. Build fluxmq with libraft 0.15.0");
         raft_disk_uv_free(d);
         return ERR_CONFIG;
     }

@@ -16,7 +16,7 @@
 #define ZEROS_CHUNK       (64u << 10)
 #define FORMING_NAME      "forming"
 #define END_MARK          "closed-"
-#define BEFORE_CUT        "a crash came before the log was cut"
+#define BEFORE_CUT        "a crash interrupted a truncation of the log"
 #define ENTRY_CHANGE      3 /* libraft's: its data is a configuration */
 
 /* ---- small readers ---- */
@@ -318,7 +318,8 @@ static enum err check_metadata(struct checker *c, struct errmsg *why)
          * of the one before. The versions take turns: the first of metadata2 is version 2. */
         if (size < METADATA_SIZE ||
             (size == METADATA_SIZE && all_zero(p, size) && (i == 0 ? !c->metadata[1] : best < 2))) {
-            checker_add_finding(c, RAFT_TORN, name, size, "cut while it was written");
+            checker_add_finding(c, RAFT_TORN, name, size,
+                                "a crash interrupted the write of this file");
             if (c->o->cut_torn)
                 e = disk_unlink(c->o->env, path, why);
         } else if (size > METADATA_SIZE || load_le64(p) != DISK_FORMAT || load_le64(p + 8) == 0) {
@@ -401,7 +402,7 @@ static enum err check_snapshot(struct checker *c, const struct snapshot_name *s,
     e = snapshot_decode(p, size, &image, &problem);
     free(p);
     if (e == ERR_UNSUPPORTED_VERSION) { /* no damage, and nothing to cut */
-        errmsg_set(why, "%s: %s: run the newer software that has written it", path, problem.text);
+        errmsg_set(why, "%s: %s: run the newer software that wrote it", path, problem.text);
         return ERR_CONFIG;
     }
     if (e != ERR_NONE) {
@@ -590,7 +591,7 @@ static void note_entries(struct checker *c, const struct segment *s, const uint8
 
         if (term < c->last_term && c->next_index > c->report->snapshot_index + 1)
             checker_add_finding(c, RAFT_CORRUPT_FILE, s->name, b->header_at,
-                                "a term is less than the one before");
+                                "an entry has a lower term than the entry before it");
         c->last_term = MAX(c->last_term, term);
         if (h[8] == ENTRY_CHANGE)
             take_configuration(c, c->next_index, p + at, length);
@@ -670,11 +671,10 @@ static bool scan_batches(struct checker *c, struct segment *s, const struct crc_
 
     if (later_data || (next > 0 && !lacks_sector(p, at, next))) {
         find_corrupt_segment(c, s, at,
-                             "a batch does not match its checksum, and others were "
-                             "stored behind it");
+                             "a batch does not match its checksum, and later batches follow it");
         return false;
     }
-    checker_add_finding(c, RAFT_TORN, s->name, at, "the last write was cut by a crash");
+    checker_add_finding(c, RAFT_TORN, s->name, at, "a crash interrupted the last write");
     *torn = true;
     return true;
 }
@@ -886,7 +886,8 @@ static enum err end_install(struct checker *c, struct errmsg *why)
     }
     return e != ERR_NONE || goes_on
                ? e
-               : drop_segments(c, 0, count, "a crash came before an installed snapshot replaced it",
+               : drop_segments(c, 0, count,
+                               "a crash interrupted its replacement by a snapshot from the leader",
                                why);
 }
 

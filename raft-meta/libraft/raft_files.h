@@ -67,9 +67,9 @@ struct raft_files_report {
 /* What the operator does about a damaged voter among others, with the path of its raft files: with
  * its log and its vote cut, it could elect a leader that lacks what was committed [H1]. */
 #define RAFT_REJOIN                                                                                \
-    "The other voters have what is damaged here: set the folder %s aside (the files "              \
-    "beside it say who they are), remove meta.properties in each data directory, and the node "    \
-    "joins them as a new voter"
+    "The other voters hold this metadata. Move the directory %s away but keep the files beside "   \
+    "it, remove meta.properties from each data directory, and start the node. It then joins them " \
+    "as a new voter"
 
 struct raft_files_options {
     struct env *env;

@@ -75,7 +75,7 @@ static enum err set_path_aside(struct repair *r, const char *from, struct errmsg
     char to[ASIDE_BYTES_MAX];
 
     name_aside(r, from, to);
-    say(r, "set %s aside as %s", from, to);
+    say(r, "rename %s to %s", from, to);
     return r->act ? disk_rename(r->c->o->env, from, to, why) : ERR_NONE;
 }
 
@@ -103,7 +103,7 @@ static enum err cut_corrupt(struct repair *r, struct errmsg *why)
     checker_path(c, s->name, from);
     name_aside(r, from, aside);
     say(r,
-        "cut %s at offset %" PRIu64 " (the log ends with index %" PRIu64
+        "truncate %s at offset %" PRIu64 " (the log ends with index %" PRIu64
         "); the whole file is kept as %s",
         from, c->corrupt_offset, c->corrupt_kept_last, aside);
     if (!r->act)
@@ -137,7 +137,9 @@ static enum err repair_metadata(struct repair *r, struct errmsg *why)
         if (c->metadata[i] && e == ERR_NONE)
             e = set_aside(r, name, why);
     }
-    say(r, "write metadata1 with term %" PRIu64 " and no vote (who votes alone needs no other)",
+    say(r,
+        "write metadata1 with term %" PRIu64
+        " and no vote (safe because this node is the only voter)",
         words[2]);
     if (!r->act || e != ERR_NONE)
         return e;
@@ -189,7 +191,7 @@ static enum err repair_notes(struct repair *r, struct errmsg *why)
             continue;
         raft_note_path(o->dir, note_names[i], from);
         if (strcmp(note_names[i], "retired") == 0 && !r->c->report->votes_alone) {
-            errmsg_set(why, "%s is damaged, and what it said cannot be derived. " RAFT_REJOIN, from,
+            errmsg_set(why, "%s is damaged, and its content cannot be rebuilt. " RAFT_REJOIN, from,
                        o->dir);
             return ERR_CONFIG;
         }
@@ -213,11 +215,14 @@ enum err raft_files_repair(const struct raft_files_options *o, bool act,
         goto done;
     }
     if (!report.votes_alone) {
-        errmsg_set(why, "%s: others vote too. " RAFT_REJOIN, o->dir, o->dir);
+        errmsg_set(why,
+                   "%s: cannot be repaired, because the cluster has other voters. " RAFT_REJOIN,
+                   o->dir, o->dir);
         e = ERR_CONFIG;
         goto done;
     }
-    say(&r, "give up what was acknowledged behind the damage: topics, configs, leaders");
+    say(&r,
+        "discard the acknowledged metadata changes after the damage (topics, configs, leaders)");
     /* A bad snapshot first: whether the log still reaches back far enough is seen by the next
      * check. */
     if (c.corrupt_snapshot)

@@ -117,14 +117,14 @@ static void fail(struct guard *g, const char *what, int rv)
 static void ask_disk(struct guard *g)
 {
     if (!g->failed && g->options.has_failed != NULL && g->options.has_failed(g->options.ctx))
-        fail(g, "closing or cutting the log", RAFT_IOERR);
+        fail(g, "closing or truncating the metadata log", RAFT_IOERR);
 }
 
 /* G5. Its errmsg is not told: it may be of an earlier matter, and the usual cause leaves none. */
 static void ask_library(struct guard *g)
 {
     if (g->closing == CLOSING_NO && raft_state(g->raft) == RAFT_UNAVAILABLE && !MUTANT(1005))
-        fail(g, "agreeing with the quorum's log", RAFT_CORRUPT);
+        fail(g, "matching the metadata log with the leader's", RAFT_CORRUPT);
 }
 
 static bool is_dead(const struct guard *g)
@@ -796,7 +796,7 @@ static void note_cut(struct guard *g, raft_index index)
         return;
     g->cut_noted = index != 0;
     if (!g->options.on_cut(g->options.ctx, index))
-        fail(g, "noting a cut", RAFT_IOERR);
+        fail(g, "recording a truncation of the metadata log", RAFT_IOERR);
 }
 
 static void on_append(struct raft_io_append *inner, int status)

@@ -11,7 +11,7 @@
 #define LAST_BYTES       (4u << 20) /* the three open segments of raft_uv, and small files */
 #define CONTROL_BYTES    (8u << 20) /* kept for what makes room: deletions, fencing */
 /* Between two snapshots the log grows by up to four times the last snapshot, and as much again is
- * kept for lagging peers (raft_node.c). Whole segments round that up. */
+ * kept for lagging peers (raft_apply.c). Whole segments round that up. */
 #define LOG_BYTES_MIN (UINT64_C(4) << 20)
 #define LOG_BYTES_MAX (UINT64_C(52) << 20)
 
@@ -155,8 +155,8 @@ static void release_ballast(struct raft_space *s)
     publish_reserve(s); /* first, or records could take the bytes that become free */
     if (disk_unlink(s->env, s->path, &why) == ERR_NONE)
         log_warn(s->logger, "raft",
-                 "the disk of %s is nearly full: gave up the ballast of %" PRIu64 " bytes", s->dir,
-                 s->ballast_bytes);
+                 "the disk of %s is nearly full: released the reserve file of %" PRIu64 " bytes",
+                 s->dir, s->ballast_bytes);
     (void)look(s);
 }
 
@@ -164,12 +164,13 @@ static void note_low(struct raft_space *s, bool low)
 {
     if (low && !s->was_low)
         log_error(s->logger, "raft",
-                  "the disk of %s is full (%" PRIu64 " bytes free): metadata changes are refused "
-                  "until there is room; deleting topics and changing their retention still work "
-                  "while 12 MiB are free",
+                  "the disk of %s is full (%" PRIu64
+                  " bytes free): metadata changes are refused until you free space. Deleting "
+                  "topics and changing their retention still work while 12 MiB are free",
                   s->dir, s->free_bytes);
     if (!low && s->was_low)
-        log_info(s->logger, "raft", "the disk of %s has room again", s->dir);
+        log_info(s->logger, "raft",
+                 "the disk of %s has enough free space for metadata changes again", s->dir);
     s->was_low = low;
 }
 

@@ -41,10 +41,11 @@ static enum err apply_commands(struct raft_node *n, struct fsm_step *s, uint64_t
 
         if (e != ERR_NONE) {
             n->is_too_old = e == ERR_UNSUPPORTED_VERSION;
-            errmsg_set(&n->problem, "entry %" PRIu64 ", command %d: %s", index, i,
-                       e == ERR_UNSUPPORTED_VERSION
-                           ? "written by a newer version of fluxmq; this one cannot go on"
-                           : "malformed");
+            errmsg_set(
+                &n->problem, "entry %" PRIu64 ", command %d: %s", index, i,
+                e == ERR_UNSUPPORTED_VERSION
+                    ? "written by a newer version of fluxmq. Run the newer version on this node"
+                    : "malformed");
             return e;
         }
         if (c == NULL)

@@ -335,7 +335,10 @@ static void follow(struct raft_node *n, uint64_t now_ns)
     f->index = MAX(f->index, node_applied(n));
     if (f->source >= 0 && (transport_peer(n->transport, f->source) == NULL ||
                            (now_ns > f->fresh_ns && now_ns - f->fresh_ns > STALE_NS))) {
-        log_info(n->o.logger, "raft", "node %d tells nothing new: to the next voter", f->source);
+        log_info(
+            n->o.logger, "raft",
+            "node %d has stopped sending metadata to this observer; switching to the next voter",
+            f->source);
         leave_source(f);
         f->leader_id = -1;
     }

@@ -42,12 +42,13 @@ enum err members_load(struct raft_node *n, struct errmsg *why)
         size_t size = strlen(why->text);
 
         (void)snprintf(why->text + size, sizeof why->text - size,
-                       "; fluxmq repair %s says what to do", n->dir);
+                       ". To see what to do, run: fluxmq repair %s", n->dir);
     }
     if (e != ERR_NONE)
         return e;
     if (!parse_int64((struct str){text, (int32_t)strcspn(text, "\n")}, &id) || id <= 0) {
-        errmsg_set(why, "%s.retired: offset 0: found no raft id", n->raft_dir);
+        errmsg_set(why, "%s.retired: offset 0: the file is damaged and holds no raft id",
+                   n->raft_dir);
         e = ERR_CORRUPT;
     }
     n->retired_id = e == ERR_NONE ? (raft_id)id : 0;
@@ -306,9 +307,9 @@ static void settle(struct raft_node *n, const struct voter_image *v, bool as_vot
     c.body_case = META_COMMAND__BODY_SETTLE_VOTER;
     c.settle_voter = &s;
     (void)snprintf(n->decision, sizeof n->decision, "node %d %s (raft id %" PRIu64 ")", v->node_id,
-                   as_voter                    ? "votes"
-                   : v->stage == VOTER_JOINING ? "did not catch up in time and gets no vote"
-                                               : "votes no more",
+                   as_voter                    ? "is now a voter"
+                   : v->stage == VOTER_JOINING ? "did not catch up in time and stays an observer"
+                                               : "is no longer a voter",
                    v->raft_id);
     decide(n, &c);
 }
@@ -501,7 +502,7 @@ static void retire(struct raft_node *n)
 {
     struct errmsg why;
 
-    log_info(n->o.logger, "raft", "this node votes no more: it goes on as an observer");
+    log_info(n->o.logger, "raft", "this node is no longer a voter and continues as an observer");
     if (note_retired(n, &why) != ERR_NONE) {
         node_fail(n, ERR_IO, why.text);
         return;

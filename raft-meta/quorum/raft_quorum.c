@@ -611,9 +611,9 @@ static bool join_formed(struct raft_node *n)
             }
             if (n->state == STATE_FAILED || !node_has_room(n))
                 return true; /* soon */
-            log_info(n->o.logger, "raft", "joining cluster %s as voter %llu, known from node %d",
-                     s->state.cluster_id[0] != 0 ? s->state.cluster_id : "(forming)", id,
-                     s->node_id);
+            log_info(
+                n->o.logger, "raft", "joining cluster %s as voter %llu (found through node %d)",
+                s->state.cluster_id[0] != 0 ? s->state.cluster_id : "(forming)", id, s->node_id);
             /* Whoever leads first gives the cluster its id: that of the directory that has one. */
             if (!n->cluster_id_given && s->state.cluster_id[0] != 0) {
                 (void)snprintf(n->cluster_id, sizeof n->cluster_id, "%.*s", CLUSTER_ID_MAX,
@@ -626,7 +626,7 @@ static bool join_formed(struct raft_node *n)
     }
     if (listed) {
         if (n->state != STATE_FAILED)
-            complain(n, "waiting for the other voters to elect a leader before this one joins");
+            complain(n, "waiting for the other voters to elect a leader before this node joins");
         return true;
     }
     for (int i = 0; i < n->seen_count; i++) {
@@ -634,7 +634,7 @@ static bool join_formed(struct raft_node *n)
 
         if (!s->heard || !s->state.formed || transport_peer(n->transport, s->node_id) == NULL)
             continue;
-        log_info(n->o.logger, "raft", "following cluster %s as an observer, known from node %d",
+        log_info(n->o.logger, "raft", "following cluster %s as an observer (found through node %d)",
                  s->state.cluster_id, s->node_id);
         n->state = STATE_JOINING;
         node_post_pump(n);
@@ -699,7 +699,8 @@ static void form(struct raft_node *n)
         CHECK(rv == 0);
     }
     if (n->voter_count > 1)
-        log_info(n->o.logger, "raft", "all %d voters are here and empty: forming a cluster",
+        log_info(n->o.logger, "raft",
+                 "all %d voters are connected and have no metadata yet: forming a cluster",
                  n->voter_count);
     node_begin(n, 1, &c);
     raft_configuration_close(&c);

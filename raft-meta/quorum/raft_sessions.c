@@ -88,7 +88,7 @@ static void carry_out(struct raft_node *n, const struct session_decision *decisi
         c.body_case = META_COMMAND__BODY_UNFENCE_BROKER;
         c.unfence_broker = &unfence;
     }
-    log_info(n->o.logger, "raft", "node %d is to be %s: %s", decision->node_id,
+    log_info(n->o.logger, "raft", "node %d will be %s: %s", decision->node_id,
              decision->action == SESSION_FENCE ? "fenced" : "unfenced", decision->cause);
     d->proposal.done = on_decided;
     proposals_decide(n, &c, &d->proposal);
@@ -118,7 +118,8 @@ static void balance(struct raft_node *n, uint64_t now_ns)
         return;
     if (c->elect_leaders->n_items == ELECTIONS_MAX) /* there are more */
         n->balance_due_ns = now_ns + SWEEP_NS;
-    log_info(n->o.logger, "raft", "%zu leaders move back to their preferred replicas",
+    log_info(n->o.logger, "raft",
+             "moving the leadership of %zu partitions back to their preferred replicas",
              c->elect_leaders->n_items);
     decide(n, DECIDED_BALANCE, c);
 }
@@ -145,11 +146,12 @@ static void tell_recovery(struct raft_node *n, const MetaPartitionChange__Item *
         epoch = e->last_epoch;
     }
     log_warn(n->o.logger, "raft",
-             "%.*s-%d: every replica may have lost records; node %d has the longest log and is to "
-             "lead: it ends at offset %" PRId64 " in epoch %" PRId64
-             "; what was published from there on is lost, %s %" PRId64,
+             "%.*s-%d: every replica may have lost records; node %d has the longest log and will "
+             "be the leader. Its log ends at offset %" PRId64 " in leader epoch %" PRId64
+             ". Any records from that offset on are lost, %s %" PRId64,
              STR_ARG(t->name), item->partition, item->leader, end, epoch,
-             reached > end ? "at least up to offset" : "though nothing is known beyond offset",
+             reached > end ? "at least up to offset"
+                           : "but no replica knows of a record beyond offset",
              MAX(reached, end));
 }
 
@@ -181,8 +183,8 @@ static void elect_unclean(struct raft_node *n)
     if (c == NULL)
         return;
     log_warn(n->o.logger, "raft",
-             "%zu partitions without a leader get one that may lack acknowledged records, as "
-             "unclean.leader.election.enable allows",
+             "starting an unclean election for %zu leaderless partitions, as "
+             "unclean.leader.election.enable allows. The new leaders may lack acknowledged records",
              c->elect_leaders->n_items);
     n->recovering = true;
     decide(n, DECIDED_UNCLEAN, c);
@@ -335,7 +337,9 @@ static bool is_fenced(struct raft_node *n)
     struct errmsg why;
 
     if (n->was_registered && b != NULL && !own) {
-        errmsg_set(&why, "another process has registered as node %d: this one must end",
+        errmsg_set(&why,
+                   "another process has registered as node %d, so this process stops. Give each "
+                   "node its own node.id",
                    n->o.node_id);
         node_fail(n, ERR_IO, why.text);
     }
@@ -355,8 +359,8 @@ void node_sessions_update(struct raft_node *n)
     if (n->beat_term != n->leader_term || n->beat_link != n->link || fenced != n->was_fenced) {
         if (fenced && !n->was_fenced)
             log_warn(n->o.logger, "raft",
-                     "this node is fenced: it leads nothing until the "
-                     "controller has heard it");
+                     "this node is fenced: it leads no partitions until the controller receives "
+                     "its heartbeats and unfences it");
         n->was_fenced = fenced;
         beat(n);
     }

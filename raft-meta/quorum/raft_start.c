@@ -63,7 +63,8 @@ static void on_guard_fatal(void *ctx, const char *what, int raft_error)
 static void on_guard_restart(void *ctx)
 {
     node_fail(ctx, ERR_IO,
-              "the log of this voter was rolled back past a change of members; it must restart");
+              "the metadata log of this voter was truncated past a change of the voters, so it "
+              "must restart");
 }
 
 static void on_guard_leading(void *ctx)
@@ -114,7 +115,8 @@ static enum err read_member(struct raft_node *n, struct errmsg *why)
     errmsg_set(why, "%s: offset 0: expected a raft id and voter %s", path, n->address);
     if (n->retired_id != 0)
         return ERR_CORRUPT;
-    log_warn(n->o.logger, "raft", "%s; what the log says counts", why->text);
+    log_warn(n->o.logger, "raft",
+             "%s; ignoring this file and using the raft id in the metadata log", why->text);
     return ERR_NONE;
 }
 
@@ -160,8 +162,8 @@ static enum err first_files(struct raft_node *n, const struct raft_configuration
     enum err e;
 
     if (rv != 0 || guard_has_failed(n->guard)) {
-        errmsg_set(why, "%s: cannot begin a log: %s (%s)", n->raft_dir, raft_strerror(rv),
-                   io->errmsg);
+        errmsg_set(why, "%s: cannot create the metadata log: %s (%s)", n->raft_dir,
+                   raft_strerror(rv), io->errmsg);
         return ERR_IO;
     }
     note_sound(n, true);
@@ -175,8 +177,9 @@ static void log_cut(void *ctx, const struct raft_finding *f)
     const struct raft_node *n = ctx;
 
     if (f->kind == RAFT_TORN)
-        log_info(n->o.logger, "raft", "%s/%s: cut at offset %" PRIu64 ", nothing is lost: %s",
-                 n->raft_dir, f->file, f->offset, f->what);
+        log_info(n->o.logger, "raft",
+                 "%s/%s: truncated at offset %" PRIu64 ", and nothing is lost: %s", n->raft_dir,
+                 f->file, f->offset, f->what);
 }
 
 /* What an operator can do about files that cannot be used. */
@@ -186,7 +189,7 @@ static void add_way_out(const struct raft_node *n, struct errmsg *why)
 
     if (n->votes_alone)
         (void)snprintf(why->text + size, sizeof why->text - size,
-                       ". To give up what follows it: fluxmq repair %s", n->dir);
+                       ". To discard the metadata after the damage, run: fluxmq repair %s", n->dir);
     else
         (void)snprintf(why->text + size, sizeof why->text - size, ". " RAFT_REJOIN, n->raft_dir);
 }
@@ -215,9 +218,9 @@ enum err start_look_at_files(struct raft_node *n, bool *fresh, struct errmsg *wh
     *fresh = !r.any || r.forming || (n->retired_id != 0 && n->member_id <= n->retired_id);
     if (!r.any && !r.forming && n->o.had_raft_files && n->retired_id == 0) {
         errmsg_set(why,
-                   "%s: the files of this voter are missing, though meta.properties says that it "
-                   "has had them: its votes and its log are lost. Put them back, or remove "
-                   "meta.properties in each data directory to begin as an empty node",
+                   "%s: the files of this voter are missing, although meta.properties records that "
+                   "they existed. Its votes and its metadata log are lost. Restore the files, or "
+                   "remove meta.properties from each data directory to start as an empty node",
                    n->raft_dir);
         return ERR_CONFIG;
     }
@@ -237,8 +240,8 @@ enum err start_check_voters(const struct raft_node *n, struct errmsg *why)
         named = named || n->voters[i].node_id == n->o.node_id;
     if (named && n->voter_count > 1 && n->o.listen_host == NULL) {
         errmsg_set(why,
-                   "controller.quorum.voters names %d voters, and there is no controller "
-                   "listener",
+                   "controller.quorum.voters names %d voters, but there is no controller listener. "
+                   "Add one to listeners and name it in controller.listener.names",
                    n->voter_count);
         return ERR_CONFIG;
     }
@@ -264,7 +267,7 @@ static enum err check_identity(struct raft_node *n, struct errmsg *why)
     errmsg_set(why,
                "%s: the log belongs to voter %s, not to %s (node.id@directory.id, as in "
                "meta.properties)",
-               n->raft_dir, c->n > 0 ? c->servers[0].address : "nobody", n->address);
+               n->raft_dir, c->n > 0 ? c->servers[0].address : "(none)", n->address);
     return ERR_CONFIG;
 }
 
@@ -412,7 +415,7 @@ void node_begin(struct raft_node *n, raft_id id, const struct raft_configuration
 
     CHECK(n->guard == NULL);
     CHECK(!n->raft_is_ending);
-    log_info(n->o.logger, "raft", "this node is to vote: raft id %llu", id);
+    log_info(n->o.logger, "raft", "this node starts as a voter with raft id %llu", id);
     n->state = STATE_LOADING;
     n->problem.text[0] = 0;
     n->member_id = id;

@@ -64,11 +64,12 @@ struct refusal_text {
 
 /* `text` is also what the peer is told. */
 static const struct refusal_text refusal_texts[REFUSAL_COUNT] = {
-    [REFUSED_BYTES] = {"bytes", "sends bytes that are not of this protocol"},
+    [REFUSED_BYTES] =
+        {"bytes", "does not speak the peer protocol (Kafka clients must use a client listener)"},
     [REFUSED_TYPE] = {"type", "sends a frame of a type that is unknown or not yet allowed"},
     [REFUSED_LENGTH] = {"length", "sends a frame that is too long"},
     [REFUSED_CHECKSUM] = {"checksum", "sends a frame whose checksum is wrong"},
-    [REFUSED_MESSAGE] = {"message", "sends a message that cannot be right"},
+    [REFUSED_MESSAGE] = {"message", "sends an invalid message"},
     [REFUSED_VERSION] = {"version", "speaks another version of the peer protocol"},
     [REFUSED_CLUSTER] = {"cluster", "belongs to another cluster"},
     [REFUSED_USED_ID] = {"used_id", "claims a node id or directory that is in use"},
@@ -77,9 +78,10 @@ static const struct refusal_text refusal_texts[REFUSAL_COUNT] = {
     [REFUSED_PROOF] = {"proof", "has another cluster.secret"},
     [REFUSED_INSECURE] = {"insecure", "does not come from loopback, and there is no cluster.secret "
                                       "(set the same one on all nodes)"},
-    [REFUSED_TOO_MANY] = {"too_many", "is one connection too many"},
-    [REFUSED_LATE] = {"late", "did not introduce itself in time"},
-    [REFUSED_SLOW] = {"slow", "does not take what it is sent"},
+    [REFUSED_TOO_MANY] = {"too_many",
+                          "exceeds the limit on connections to the controller listener"},
+    [REFUSED_LATE] = {"late", "did not finish the handshake in time"},
+    [REFUSED_SLOW] = {"slow", "does not read the messages that are sent to it"},
     [REFUSED_COPY] = {"copy", "runs on a copy of the directories of a node that is connected "
                               "already (see docs/backup.md)"},
     [REFUSED_LEGACY] = {"legacy", "uses the handshake of an older release and is not known to be a "
@@ -278,8 +280,8 @@ static void note_refusal(struct transport *t, struct stream *s, enum refusal why
 {
     counter_add(&t->refused[why], 1);
     if (is_news(t, stream_peer_host(s), why))
-        log_warn(t->o.logger, "peer", "%s: refused: it %s (told once for this peer)",
-                 stream_peer(s), refusal_texts[why].text);
+        log_warn(t->o.logger, "peer", "%s: refused: it %s (logged once per peer)", stream_peer(s),
+                 refusal_texts[why].text);
 }
 
 static void conn_flush(struct peer_conn *c);
@@ -809,7 +811,7 @@ static void on_refusal(struct peer_conn *c, struct bytes payload)
         for (int32_t i = 0; i < r.reason.len && n + 1 < sizeof text; i++)
             text[n++] = r.reason.ptr[i] >= ' ' && r.reason.ptr[i] < 127 ? r.reason.ptr[i] : '?';
         text[n] = 0;
-        log_warn(t->o.logger, "peer", "%s refuses this node: it %s (told once for this peer)",
+        log_warn(t->o.logger, "peer", "%s refuses this node: it %s (logged once per peer)",
                  stream_peer(c->stream), text);
     }
     arena_deinit(&a);
