@@ -4,8 +4,8 @@
  *     raft_start.c      checks a voter's files and identity; starts and stops libraft
  *     raft_apply.c      applies entries; takes and installs snapshots
  *     raft_proposals.c  the way of commands and barriers: lists, lanes, the leader, the entry
- *     raft_quorum.c     the other voters: forming [H1], whose message is heard (G4), evidence
- *                       [H15], the view
+ *     raft_quorum.c     the other voters: whose message is heard (G4), evidence [H15], the view
+ *     raft_forming.c    an empty node forms or joins a cluster [H1]
  *     raft_founding.c   what keeps a node from founding or joining the wrong cluster
  *     raft_feed.c       the committed log, to and from nodes that do not vote
  *     raft_members.c    who votes, at run time
@@ -269,6 +269,11 @@ int quorum_send(void *ctx, const struct raft_message *m);
 void quorum_update(struct raft_node *n);
 void quorum_sweep(struct raft_node *n, uint64_t now_ns);
 void quorum_refresh_leader(struct raft_node *n);
+struct seen_peer *quorum_seen_of(struct raft_node *n, int32_t node_id);
+
+/* ---- raft_forming.c ---- */
+
+void forming_consider(struct raft_node *n);
 
 /* ---- raft_founding.c ---- */
 
