@@ -1,62 +1,13 @@
 /* raft-meta/transport/raft_transport.c -- see raft_transport.h. */
-#include "raft-meta/transport/raft_transport.h"
+#include "raft-meta/transport/raft_transport_internal.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/wire/api.h"
 #include "protocol/base/hmap.h"
-#include "protocol/base/mutant.h"
-#include "raft-meta/transport/peer_handshake.h"
+#include "protocol/wire/api.h"
 #include "raft-meta/transport/raft_wire.h"
-
-#define PROTOCOL_VERSION 1
-#define READ_BYTES       (64 << 10)
-#define READS_PER_EVENT  16
-#define CONNECTIONS_MAX  1088 /* accepted ones */
-#define STRANGERS_MAX    64   /* of them, who have not yet said who they are */
-#define TOLD_MAX         256
-#define MS               1000000ull
-#define SWEEP_NS         (100 * MS)
-#define HANDSHAKE_NS     (3000 * MS)
-#define CONNECT_NS       (2000 * MS)
-#define SILENCE_NS       (3000 * MS) /* and for taking what we send */
-#define PING_NS          (500 * MS)
-#define RETRY_FIRST_NS   (20 * MS)
-#define RETRY_MAX_NS     (1000 * MS)
-#define RETRY_LOCAL_NS   (50 * MS) /* an empty node on this machine listens only briefly for us */
-#define RETRY_REFUSED_US 5000      /* jitter of the first retry, on top: refusals >= 20 ms apart */
-#define FAILURES_SLOWEST 8         /* from so many on the longest pause applies */
-#define TRIES_PER_PLACE  4         /* before the node's other address is tried */
-#define PEERS_MAX        (2 * TRANSPORT_VOTERS_MAX)
-#define ADDRESSES_MAX    2
-#define SECRET_BYTES_MIN 16 /* a shorter cluster.secret gets a warning */
-/* A dead process's connection lasts SILENCE_NS at most. A process that keeps this node's identity
- * in use for this long, and through this many attempts, is alive. */
-#define IN_USE_NS    (2 * SILENCE_NS)
-#define IN_USE_TIMES 5
-
-enum refusal {
-    REFUSED_BYTES,
-    REFUSED_TYPE,
-    REFUSED_LENGTH,
-    REFUSED_CHECKSUM,
-    REFUSED_MESSAGE,
-    REFUSED_VERSION,
-    REFUSED_CLUSTER,
-    REFUSED_USED_ID,
-    REFUSED_OTHER_NODE,
-    REFUSED_PROOF,
-    REFUSED_INSECURE,
-    REFUSED_TOO_MANY,
-    REFUSED_LATE,
-    REFUSED_SLOW,
-    REFUSED_COPY,
-    REFUSED_LEGACY,
-    REFUSAL_COUNT,
-};
 
 struct refusal_text {
     const char *label, *text;
@@ -87,93 +38,6 @@ static const struct refusal_text refusal_texts[REFUSAL_COUNT] = {
     [REFUSED_LEGACY] = {"legacy", "uses the handshake of an older release and is not known to be a "
                                   "member that runs one (see docs/peer-security.md)"},
 };
-
-/* PHASE_HELD: a legacy hello stays unanswered until our own connection to that node is open.
- * PHASE_FOREIGN: a peer of another cluster has proved the secret. Only its state is read. */
-enum phase { PHASE_HELLO, PHASE_HELD, PHASE_PROOF, PHASE_FOREIGN, PHASE_OPEN };
-
-/* A legacy dialer has proved the secret, so its next connection is sent our incarnation. */
-struct ticket {
-    struct list_node node;
-    struct peer_identity who;
-    char host[64];
-    uint64_t issued_ns;
-};
-
-struct bulk_frame {
-    struct list_node node;
-    struct ioqueue bytes;
-};
-
-struct peer;
-
-struct peer_conn {
-    struct list_node node; /* transport.accepted; unlinked when dialed */
-    struct transport *t;
-    struct stream *stream;
-    struct peer *peer; /* whom we dialed, or NULL */
-    enum phase phase;
-    bool dead;
-    bool foreign; /* it belongs to another cluster */
-    struct peer_identity who;
-    uint64_t voters_digest;
-    struct handshake handshake;
-    bool shows_incarnation; /* our hello carries it in the clear */
-    uint64_t began_ns, heard_ns, pinged_ns, progress_ns;
-    /* in */
-    uint8_t *in;
-    size_t in_size, in_capacity;
-    /* out: what is being written; what waits for it to end; a snapshot after that */
-    struct ioqueue out;
-    struct list bulk;
-    size_t bulk_bytes;
-    struct iobuf *snapshot;
-    size_t snapshot_offset;
-    uint64_t snapshot_index;
-};
-
-/* A voter that we dial. */
-struct peer {
-    struct transport *t;
-    bool used, wanted; /* not wanted: gone with its connection */
-    int32_t node_id;   /* or VOTER_ANY */
-    struct voter addresses[ADDRESSES_MAX];
-    int address_count, address;
-    struct connecting connecting;
-    struct loop_timer retry;
-    struct peer_conn *conn;
-    struct peer_identity last; /* whom the last connection had reached */
-    bool has_last;
-    bool is_closed_port; /* the last attempt was refused by the machine */
-    int failures;
-    uint64_t lost_ns;    /* when that connection was lost; 0: no evidence is being gathered */
-    uint64_t refused_ns; /* the first refusal since */
-    bool proved_legacy;  /* the last connection did; the next hello carries our incarnation */
-    int in_use_count;    /* attempts in a row that found this node's identity in use there */
-    uint64_t in_use_ns;  /* the first of them */
-};
-
-struct transport {
-    struct transport_options o;
-    struct listener *listener;
-    struct handshake_secret *secret; /* NULL: none */
-    struct list tickets;             /* oldest first; each lasts HANDSHAKE_NS */
-    struct peer peers[PEERS_MAX];
-    struct list accepted;
-    int accepted_count;
-    struct peer_state state;
-    struct loop_timer sweep, reap;
-    uint64_t told[TOLD_MAX]; /* hashes of (host, reason) that the log knows of */
-    int told_count;
-    bool closing;
-    struct counter refused[REFUSAL_COUNT];
-    struct counter frames_in, frames_out, bytes_in, bytes_out, connects, connections;
-};
-
-static uint64_t now_ns(const struct transport *t)
-{
-    return env_now_ns(t->o.env);
-}
 
 /* ---- the end of a connection ---- */
 
@@ -234,8 +98,7 @@ static void conn_close(struct peer_conn *c)
         retry_later(p);
 }
 
-/* Safe anywhere: the connection is closed from the loop. */
-static void conn_kill(struct peer_conn *c)
+void peer_conn_kill(struct peer_conn *c)
 {
     if (c->dead)
         return;
@@ -284,18 +147,15 @@ static void note_refusal(struct transport *t, struct stream *s, enum refusal why
                  refusal_texts[why].text);
 }
 
-static void conn_flush(struct peer_conn *c);
-
-static void send_message(struct peer_conn *c, enum peer_frame_type type,
-                         const struct codec_struct *d, const void *message)
+void peer_conn_send_message(struct peer_conn *c, enum peer_frame_type type,
+                            const struct codec_struct *d, const void *message)
 {
     peer_frame_encode(type, d, message, &c->out);
     counter_add(&c->t->frames_out, 1);
-    conn_flush(c);
+    peer_conn_flush(c);
 }
 
-/* Who speaks our protocol is told why; others are not answered. */
-static void conn_refuse(struct peer_conn *c, enum refusal why)
+void peer_conn_refuse(struct peer_conn *c, enum refusal why)
 {
     struct peer_refusal r;
 
@@ -305,9 +165,9 @@ static void conn_refuse(struct peer_conn *c, enum refusal why)
     if (why != REFUSED_BYTES && why != REFUSED_SLOW) {
         codec_init(&peer_refusal_desc, &r);
         r.reason = str_from(refusal_texts[why].text);
-        send_message(c, PEER_REFUSAL, &peer_refusal_desc, &r);
+        peer_conn_send_message(c, PEER_REFUSAL, &peer_refusal_desc, &r);
     }
-    conn_kill(c);
+    peer_conn_kill(c);
 }
 
 /* ---- writing ---- */
@@ -338,7 +198,7 @@ static bool next_bulk(struct peer_conn *c)
     return c->out.bytes_total > 0;
 }
 
-static void conn_flush(struct peer_conn *c)
+void peer_conn_flush(struct peer_conn *c)
 {
     enum err e = ERR_NONE;
 
@@ -358,7 +218,7 @@ static void conn_flush(struct peer_conn *c)
             break;
     }
     if (e == ERR_CLOSED) {
-        conn_kill(c);
+        peer_conn_kill(c);
         return;
     }
     stream_want(c->stream, STREAM_READABLE | (e == ERR_AGAIN ? (unsigned)STREAM_WRITABLE : 0));
@@ -376,7 +236,7 @@ static bool conn_send(struct peer_conn *c, struct ioqueue *frames, bool bulk)
     if (c == NULL || c->dead || c->phase != PHASE_OPEN)
         return false;
     if (conn_backlog(c) + frames->bytes_total > TRANSPORT_QUEUE_BYTES_MAX) {
-        conn_refuse(c, REFUSED_SLOW);
+        peer_conn_refuse(c, REFUSED_SLOW);
         return false;
     }
     counter_add(&c->t->frames_out, 1);
@@ -394,14 +254,13 @@ static bool conn_send(struct peer_conn *c, struct ioqueue *frames, bool bulk)
         ioqueue_splice(&c->out, frames);
     }
     if (was_idle)
-        conn_flush(c);
+        peer_conn_flush(c);
     return true;
 }
 
 /* ---- who is who ---- */
 
-/* By its own place; or, while only an address is known, by who has answered there. */
-static struct peer *peer_of(const struct transport *t, int32_t node_id)
+struct peer *transport_peer_of(const struct transport *t, int32_t node_id)
 {
     const struct peer *found = NULL;
 
@@ -416,7 +275,7 @@ static struct peer *peer_of(const struct transport *t, int32_t node_id)
     return (struct peer *)(uintptr_t)found;
 }
 
-static struct peer_conn *accepted_of(const struct transport *t, int32_t node_id)
+struct peer_conn *transport_accepted_of(const struct transport *t, int32_t node_id)
 {
     list_for_each (node, &t->accepted) {
         struct peer_conn *c = list_entry(node, struct peer_conn, node);
@@ -436,360 +295,6 @@ static bool is_loopback(const char *host)
 static bool may_be_heard(const struct transport *t, struct stream *s)
 {
     return t->secret != NULL || t->o.allow_insecure || is_loopback(stream_peer_host(s));
-}
-
-/* ---- introducing each other ---- */
-
-/* Without a secret every peer that is heard is a member, and there is nothing to hide from it. */
-static void send_hello(struct peer_conn *c, bool has_proved_before)
-{
-    struct transport *t = c->t;
-    struct peer_hello h;
-
-    c->shows_incarnation = has_proved_before || t->secret == NULL;
-    codec_init(&peer_hello_desc, &h);
-    h.protocol_version = PROTOCOL_VERSION;
-    h.cluster_id = str_from(t->state.cluster_id);
-    h.node_id = t->o.self.node_id;
-    h.directory_id = t->o.self.directory_id;
-    if (c->shows_incarnation)
-        h.incarnation = t->o.self.incarnation;
-    h.voters_digest = (int64_t)t->state.voters_digest;
-    handshake_write_hello(&c->handshake, h, &c->out);
-    conn_flush(c);
-}
-
-static void send_proof(struct peer_conn *c, bool in_use)
-{
-    handshake_write_proof(&c->handshake, &c->t->o.self.incarnation, in_use, &c->out);
-    counter_add(&c->t->frames_out, 1);
-    conn_flush(c);
-}
-
-static void send_state(struct peer_conn *c)
-{
-    const struct peer_state *s = &c->t->state;
-    struct peer_state_message_peer_voter voters[TRANSPORT_VOTERS_MAX];
-    struct peer_state_message_peer_known_voter known[TRANSPORT_VOTERS_MAX];
-    struct peer_state_message m;
-
-    codec_init(&peer_state_message_desc, &m);
-    m.cluster_id = str_from(s->cluster_id);
-    m.formed = s->formed;
-    m.first = s->first;
-    for (int i = 0; i < s->voter_count; i++)
-        voters[i] =
-            (struct peer_state_message_peer_voter){.raft_id = (int64_t)s->voters[i].raft_id,
-                                                   .node_id = s->voters[i].node_id,
-                                                   .directory_id = s->voters[i].directory_id};
-    m.voters.v = voters;
-    m.voters.n = s->voter_count;
-    m.served = s->served;
-    m.knows_history = s->knows_history;
-    for (int i = 0; i < s->known_count; i++)
-        known[i] = (struct peer_state_message_peer_known_voter){
-            .raft_id = (int64_t)s->known[i].raft_id,
-            .node_id = s->known[i].address.node_id,
-            .directory_id = s->known[i].directory_id,
-            .host = str_from(s->known[i].address.host),
-            .port = (uint16_t)s->known[i].address.port,
-            .has_registered = s->known[i].has_registered};
-    m.known.v = known;
-    m.known.n = s->known_count;
-    send_message(c, PEER_STATE, &peer_state_message_desc, &m);
-}
-
-static bool is_other_cluster(const struct transport *t, struct str theirs)
-{
-    return theirs.len > 0 && t->state.cluster_id[0] != 0 &&
-           !str_eq_lit(theirs, t->state.cluster_id);
-}
-
-/* A peer that came back in a new process, or dialed again before we noticed its loss, takes the
- * place of its old connection; another directory under a node id that is in use does not. */
-static bool takes_used_id(struct peer_conn *c)
-{
-    struct peer_conn *old;
-
-    if (c->who.node_id == c->t->o.self.node_id ||
-        uuid_eq(&c->who.directory_id, &c->t->o.self.directory_id))
-        return true;
-    if (c->peer != NULL)
-        return false;
-    old = accepted_of(c->t, c->who.node_id);
-    return old != NULL && !uuid_eq(&old->who.directory_id, &c->who.directory_id);
-}
-
-static void note_reached(struct peer_conn *c)
-{
-    c->peer->last = c->who;
-    c->peer->has_last = true;
-}
-
-static bool is_same_process(const struct peer_identity *a, const struct peer_identity *b)
-{
-    return a->node_id == b->node_id && uuid_eq(&a->directory_id, &b->directory_id) &&
-           uuid_eq(&a->incarnation, &b->incarnation);
-}
-
-/* Two processes with one node id and one directory id: one of them runs on a copy. */
-static bool are_twins(const struct peer_identity *a, const struct peer_identity *b)
-{
-    return a->node_id == b->node_id && uuid_eq(&a->directory_id, &b->directory_id) &&
-           !uuid_eq(&a->incarnation, &b->incarnation) && !MUTANT(61);
-}
-
-/* Of two twins, the member is the one that answers at the node's known address. If neither does,
- * it is the one that was connected first. */
-static bool is_copy(const struct peer_conn *c)
-{
-    const struct peer_identity *dialed = transport_peer(c->t, c->who.node_id);
-    const struct peer_conn *first = accepted_of(c->t, c->who.node_id);
-
-    if (dialed != NULL)
-        return are_twins(dialed, &c->who);
-    return first != NULL && are_twins(&first->who, &c->who);
-}
-
-/* ---- peers that run an older release ----
- *
- * A legacy peer needs our incarnation in the hello, before it has proved anything. So its first
- * connection gets a hello without one, and is closed as soon as the peer has proved the secret.
- * Only the connection that follows at once gets the incarnation. */
-
-/* Drops the tickets that have expired by `now`. */
-static void drop_tickets(struct transport *t, uint64_t now)
-{
-    list_for_each_safe (node, &t->tickets) {
-        struct ticket *k = list_entry(node, struct ticket, node);
-
-        if (now - k->issued_ns <= HANDSHAKE_NS)
-            return;
-        list_remove(node);
-        free(k);
-    }
-}
-
-/* A ticket serves once, and only the process and the host to which it was issued. */
-static bool take_ticket(struct peer_conn *c)
-{
-    list_for_each_safe (node, &c->t->tickets) {
-        struct ticket *k = list_entry(node, struct ticket, node);
-
-        if (is_same_process(&k->who, &c->who) &&
-            strcmp(k->host, stream_peer_host(c->stream)) == 0) {
-            list_remove(node);
-            free(k);
-            return true;
-        }
-    }
-    return false;
-}
-
-static void begin_again(struct peer_conn *c)
-{
-    if (c->peer != NULL) {
-        c->peer->proved_legacy = true;
-    } else {
-        struct ticket *k = xcalloc(1, sizeof *k);
-
-        k->who = c->who;
-        k->issued_ns = now_ns(c->t);
-        (void)snprintf(k->host, sizeof k->host, "%s", stream_peer_host(c->stream));
-        list_push_back(&c->t->tickets, &k->node);
-    }
-    conn_kill(c);
-}
-
-/* Our legacy proof lets its receiver test guesses of the secret offline. A hello in the name of a
- * voter gets it only while that very process answers our own connection with the legacy handshake,
- * and so gives such a proof to every caller itself. An observer cannot be dialed, so the owner of
- * the transport decides. */
-static void answer_legacy_hello(struct peer_conn *c)
-{
-    struct transport *t = c->t;
-    struct peer *p = peer_of(t, c->who.node_id);
-    const struct peer_identity *dialed = transport_peer(t, c->who.node_id);
-
-    if (is_copy(c)) {
-        conn_refuse(c, REFUSED_COPY);
-    } else if (t->secret == NULL ||
-               (dialed != NULL ? p->conn->handshake.is_legacy && is_same_process(dialed, &c->who)
-                               : t->o.may_be_legacy_observer != NULL &&
-                                     t->o.may_be_legacy_observer(t->o.ctx, &c->who))) {
-        c->phase = PHASE_PROOF;
-        send_hello(c, take_ticket(c));
-        send_proof(c, false);
-    } else if (p != NULL && dialed == NULL) {
-        c->phase = PHASE_HELD;
-        loop_timer_set(&p->retry, now_ns(t));
-    } else {
-        conn_refuse(c, REFUSED_LEGACY);
-    }
-}
-
-/* ---- hello, proof, open ---- */
-
-/* An address without a node id leads to a node that another connection has reached. That node
- * would close the first connection when it reads our proof on the second. */
-static bool is_second_way(const struct peer_conn *c)
-{
-    for (int i = 0; i < PEERS_MAX && c->peer != NULL && c->peer->node_id == VOTER_ANY; i++) {
-        const struct peer_conn *other = c->t->peers[i].conn;
-
-        if (other != NULL && other != c && !other->dead && !other->foreign &&
-            other->phase != PHASE_HELLO && other->who.node_id == c->who.node_id)
-            return true;
-    }
-    return false;
-}
-
-static void close_second_way(struct peer_conn *c)
-{
-    note_reached(c);
-    conn_kill(c);
-}
-
-static void answer_hello(struct peer_conn *c)
-{
-    if (c->peer == NULL && c->handshake.is_legacy) {
-        answer_legacy_hello(c);
-        return;
-    }
-    c->phase = PHASE_PROOF;
-    if (c->peer == NULL)
-        send_hello(c, false);
-    else if (!c->handshake.is_legacy) /* a legacy acceptor must prove first */
-        send_proof(c, false);
-}
-
-static void on_hello(struct peer_conn *c, struct bytes payload)
-{
-    struct peer_hello h;
-    struct arena a;
-    enum err e;
-
-    arena_init(&a, PEER_HELLO_BYTES_MAX * 4);
-    e = handshake_read_hello(&c->handshake, payload, &a, &h);
-    if (e != ERR_NONE || h.cluster_id.len >= CLUSTER_ID_TEXT_MAX) {
-        conn_refuse(c, e == ERR_UNSUPPORTED_VERSION           ? REFUSED_VERSION
-                       : e != ERR_INVALID_REQUEST             ? REFUSED_MESSAGE
-                       : is_other_cluster(c->t, h.cluster_id) ? REFUSED_CLUSTER
-                                                              : REFUSED_PROOF);
-        arena_deinit(&a);
-        return;
-    }
-    c->who = (struct peer_identity){
-        .node_id = h.node_id, .directory_id = h.directory_id, .incarnation = h.incarnation};
-    c->voters_digest = (uint64_t)h.voters_digest;
-    c->foreign = is_other_cluster(c->t, h.cluster_id);
-    if (c->peer == NULL && c->handshake.is_legacy && h.cluster_id.len > 0 &&
-        c->t->o.on_legacy_call != NULL)
-        c->t->o.on_legacy_call(c->t->o.ctx, h.node_id, h.cluster_id);
-    if (h.protocol_version != PROTOCOL_VERSION)
-        conn_refuse(c, REFUSED_VERSION);
-    else if (c->foreign && c->handshake.is_legacy && c->t->secret != NULL)
-        conn_refuse(c, REFUSED_CLUSTER);
-    else if (c->foreign) /* its node id says nothing about the nodes of this cluster */
-        answer_hello(c);
-    else if (c->peer != NULL && c->peer->node_id != VOTER_ANY && h.node_id != c->peer->node_id)
-        conn_refuse(c, REFUSED_OTHER_NODE);
-    else if (takes_used_id(c))
-        conn_refuse(c, REFUSED_USED_ID);
-    else if (is_second_way(c))
-        close_second_way(c);
-    else
-        answer_hello(c);
-    arena_deinit(&a);
-}
-
-/* Our own connection has shown which process is the member at that node's address. */
-static void review_accepted(struct transport *t, const struct peer_identity *member)
-{
-    list_for_each (node, &t->accepted) {
-        struct peer_conn *c = list_entry(node, struct peer_conn, node);
-
-        if (c->phase == PHASE_OPEN && are_twins(&c->who, member))
-            conn_kill(c);
-        else if (c->phase == PHASE_HELD && !c->dead && c->who.node_id == member->node_id)
-            answer_legacy_hello(c);
-    }
-}
-
-static bool proves_last(const struct peer_conn *c)
-{
-    return c->handshake.is_legacy ? c->peer != NULL : c->peer == NULL;
-}
-
-/* Each side tells its state and refuses the other when it has read the other's. */
-static void meet_foreigner(struct peer_conn *c)
-{
-    c->phase = PHASE_FOREIGN;
-    if (proves_last(c))
-        send_proof(c, false);
-    send_state(c);
-}
-
-static void conn_opened(struct peer_conn *c)
-{
-    struct transport *t = c->t;
-    struct peer_conn *old = c->peer == NULL ? accepted_of(t, c->who.node_id) : NULL;
-
-    if (old != NULL)
-        conn_kill(old);
-    c->phase = PHASE_OPEN;
-    if (proves_last(c))
-        send_proof(c, false);
-    if (c->peer != NULL) {
-        c->peer->failures = c->peer->in_use_count = 0;
-        c->peer->lost_ns = 0;
-        note_reached(c);
-        review_accepted(t, &c->who);
-    }
-    counter_add(&t->connections, 1);
-    log_debug(t->o.logger, "peer", "%s: node %d, %s", stream_peer(c->stream), c->who.node_id,
-              c->peer != NULL ? "dialed" : "accepted");
-    send_state(c);
-    if (c->peer != NULL && !c->dead)
-        t->o.on_link(t->o.ctx, c->who.node_id, true);
-}
-
-/* A member has proved that a twin of this process is connected to it. */
-static void on_in_use(struct peer_conn *c)
-{
-    struct transport *t = c->t;
-    struct peer *p = c->peer;
-
-    conn_kill(c);
-    if (p->in_use_count == 0)
-        p->in_use_ns = now_ns(t);
-    p->in_use_count = MIN(p->in_use_count + 1, IN_USE_TIMES);
-    if (p->in_use_count == IN_USE_TIMES && now_ns(t) - p->in_use_ns > IN_USE_NS &&
-        t->o.on_twin != NULL)
-        t->o.on_twin(t->o.ctx, c->who.node_id);
-}
-
-static void on_proof(struct peer_conn *c, struct bytes payload)
-{
-    bool in_use;
-
-    if (!handshake_read_proof(&c->handshake, payload, &c->who.incarnation, &in_use)) {
-        conn_refuse(c, c->foreign ? REFUSED_CLUSTER : REFUSED_PROOF);
-    } else if (c->foreign) {
-        meet_foreigner(c);
-    } else if (takes_used_id(c)) { /* another one proved itself meanwhile */
-        conn_refuse(c, REFUSED_USED_ID);
-    } else if (c->peer == NULL && is_copy(c)) {
-        if (!c->handshake.is_legacy)
-            send_proof(c, true);
-        conn_refuse(c, REFUSED_COPY);
-    } else if (c->peer != NULL && in_use) {
-        on_in_use(c);
-    } else if (c->handshake.is_legacy && !c->shows_incarnation) {
-        begin_again(c);
-    } else {
-        conn_opened(c);
-    }
 }
 
 /* ---- what comes in ---- */
@@ -815,7 +320,7 @@ static void on_refusal(struct peer_conn *c, struct bytes payload)
                  stream_peer(c->stream), text);
     }
     arena_deinit(&a);
-    conn_kill(c);
+    peer_conn_kill(c);
 }
 
 /* False: the list cannot be right. */
@@ -844,9 +349,9 @@ static void take_state(struct peer_conn *c, const struct peer_state *s)
     const struct transport_options *o = &c->t->o;
     bool fits = o->check_cluster == NULL || o->check_cluster(o->ctx, &c->who, c->peer != NULL, s);
 
-    c->foreign = c->foreign || !fits || is_other_cluster(c->t, str_from(s->cluster_id));
+    c->foreign = c->foreign || !fits || hello_is_other_cluster(c->t, str_from(s->cluster_id));
     if (c->foreign)
-        conn_refuse(c, REFUSED_CLUSTER);
+        peer_conn_refuse(c, REFUSED_CLUSTER);
     else
         o->on_state(o->ctx, &c->who, s);
 }
@@ -863,7 +368,7 @@ static void on_state_message(struct peer_conn *c, struct bytes payload)
     e = codec_decode(&peer_state_message_desc, 0, payload.ptr, (size_t)payload.len, &a, &m, &used);
     if (e != ERR_NONE || m.cluster_id.len < 0 || m.cluster_id.len >= CLUSTER_ID_TEXT_MAX ||
         m.voters.n < 0 || m.voters.n > TRANSPORT_VOTERS_MAX || !read_known_voters(&m, &s)) {
-        conn_refuse(c, REFUSED_MESSAGE);
+        peer_conn_refuse(c, REFUSED_MESSAGE);
     } else {
         memcpy(s.cluster_id, m.cluster_id.ptr, (size_t)m.cluster_id.len);
         s.formed = m.formed;
@@ -905,14 +410,14 @@ static void on_open_frame(struct peer_conn *c, enum peer_frame_type type, struct
             struct peer_ping p;
 
             codec_init(&peer_ping_desc, &p);
-            send_message(c, PEER_PING, &peer_ping_desc, &p);
+            peer_conn_send_message(c, PEER_PING, &peer_ping_desc, &p);
         }
     } else if (type == PEER_STATE) {
         on_state_message(c, payload);
     } else if (!may_come(dialed, type)) {
-        conn_refuse(c, REFUSED_TYPE);
+        peer_conn_refuse(c, REFUSED_TYPE);
     } else if (!c->t->o.on_frame(c->t->o.ctx, &c->who, dialed, type, payload)) {
-        conn_refuse(c, REFUSED_MESSAGE);
+        peer_conn_refuse(c, REFUSED_MESSAGE);
     }
 }
 
@@ -923,15 +428,15 @@ static void on_frame(struct peer_conn *c, enum peer_frame_type type, struct byte
     if (type == PEER_REFUSAL)
         on_refusal(c, payload);
     else if (c->phase == PHASE_HELLO && type == PEER_HELLO)
-        on_hello(c, payload);
+        hello_on_hello(c, payload);
     else if (c->phase == PHASE_PROOF && type == PEER_PROOF)
-        on_proof(c, payload);
+        hello_on_proof(c, payload);
     else if (c->phase == PHASE_FOREIGN && type == PEER_STATE)
         on_state_message(c, payload);
     else if (c->phase == PHASE_OPEN)
         on_open_frame(c, type, payload);
     else
-        conn_refuse(c, REFUSED_TYPE);
+        peer_conn_refuse(c, REFUSED_TYPE);
 }
 
 static enum refusal refusal_of(enum err e)
@@ -954,13 +459,13 @@ static void parse(struct peer_conn *c)
         if (e == ERR_AGAIN)
             break;
         if (e != ERR_NONE) {
-            conn_refuse(c, refusal_of(e));
+            peer_conn_refuse(c, refusal_of(e));
             return;
         }
         if (c->in_size - at < PEER_FRAME_HEADER_SIZE + f.length)
             break;
         if (!peer_frame_check(ptr, &f)) {
-            conn_refuse(c, REFUSED_CHECKSUM);
+            peer_conn_refuse(c, REFUSED_CHECKSUM);
             return;
         }
         on_frame(c, f.type,
@@ -992,7 +497,7 @@ static void read_some(struct peer_conn *c)
         if (e == ERR_AGAIN)
             return;
         if (e != ERR_NONE || n == 0) {
-            conn_kill(c);
+            peer_conn_kill(c);
             return;
         }
         counter_add(&c->t->bytes_in, n);
@@ -1008,7 +513,7 @@ static void on_event(struct stream *s, unsigned events)
     if (!c->dead && (events & (STREAM_READABLE | STREAM_HANGUP)) != 0)
         read_some(c);
     if (!c->dead && (events & STREAM_WRITABLE) != 0)
-        conn_flush(c);
+        peer_conn_flush(c);
     if (c->dead)
         conn_close(c);
 }
@@ -1084,7 +589,7 @@ static void on_refused(struct peer *p)
     }
     if (now - p->refused_ns < RETRY_FIRST_NS)
         return;
-    if (accepted_of(t, p->last.node_id) != NULL) { /* or its end has not been read yet */
+    if (transport_accepted_of(t, p->last.node_id) != NULL) { /* or its end has not been read yet */
         p->refused_ns = now;
         return;
     }
@@ -1119,14 +624,14 @@ static void on_connected(struct connecting *connecting, enum err e, struct strea
     }
     p->failures++; /* until it has opened */
     p->conn = conn_new(t, s, p);
-    send_hello(p->conn, proved_legacy);
+    hello_send(p->conn, proved_legacy);
 }
 
 /* An address without a node id has led to a node that is now dialed by its id. */
 static bool is_alias(const struct peer *p)
 {
     const struct peer *named =
-        p->node_id == VOTER_ANY && p->has_last ? peer_of(p->t, p->last.node_id) : NULL;
+        p->node_id == VOTER_ANY && p->has_last ? transport_peer_of(p->t, p->last.node_id) : NULL;
 
     return named != NULL && named->node_id != VOTER_ANY;
 }
@@ -1200,22 +705,22 @@ static void check_conn(struct peer_conn *c, uint64_t now)
         return;
     if (c->phase != PHASE_OPEN) {
         if (now - c->began_ns > HANDSHAKE_NS)
-            conn_refuse(c, REFUSED_LATE);
+            peer_conn_refuse(c, REFUSED_LATE);
         return;
     }
     if (c->out.bytes_total > 0 && now - c->progress_ns > SILENCE_NS) {
-        conn_refuse(c, REFUSED_SLOW);
+        peer_conn_refuse(c, REFUSED_SLOW);
         return;
     }
     if (now - c->heard_ns > SILENCE_NS) {
-        conn_kill(c);
+        peer_conn_kill(c);
         return;
     }
     if (c->peer == NULL || now - c->pinged_ns < PING_NS)
         return;
     codec_init(&peer_ping_desc, &ping);
     c->pinged_ns = now;
-    send_message(c, PEER_PING, &peer_ping_desc, &ping);
+    peer_conn_send_message(c, PEER_PING, &peer_ping_desc, &ping);
 }
 
 static void on_sweep(struct loop_timer *timer)
@@ -1229,7 +734,7 @@ static void on_sweep(struct loop_timer *timer)
         if (t->peers[i].conn != NULL)
             check_conn(t->peers[i].conn, now);
     }
-    drop_tickets(t, now);
+    hello_drop_tickets(t, now);
     loop_timer_set(timer, now + SWEEP_NS);
 }
 
@@ -1288,7 +793,7 @@ void transport_free(struct transport *t)
             conn_close(p->conn);
     }
     loop_timer_stop(&t->reap);
-    drop_tickets(t, UINT64_MAX);
+    hello_drop_tickets(t, UINT64_MAX);
     handshake_secret_free(t->secret);
     free(t);
 }
@@ -1352,12 +857,12 @@ void transport_set_voters(struct transport *t, const struct voter *voters, int c
         struct peer *p = &t->peers[i];
 
         if (p->used && p->conn != NULL && is_alias(p))
-            conn_kill(p->conn);
+            peer_conn_kill(p->conn);
         if (!p->used || p->wanted)
             continue;
         stop_dialing(p);
         if (p->conn != NULL)
-            conn_kill(p->conn);
+            peer_conn_kill(p->conn);
         else
             p->used = false;
     }
@@ -1370,19 +875,19 @@ void transport_set_state(struct transport *t, const struct peer_state *state)
         struct peer_conn *c = list_entry(node, struct peer_conn, node);
 
         if (c->phase == PHASE_OPEN && !c->dead)
-            send_state(c);
+            hello_send_state(c);
     }
     for (int i = 0; i < PEERS_MAX; i++) {
         struct peer_conn *c = t->peers[i].conn;
 
         if (c != NULL && c->phase == PHASE_OPEN && !c->dead)
-            send_state(c);
+            hello_send_state(c);
     }
 }
 
 bool transport_send(struct transport *t, int32_t node_id, struct ioqueue *frames, bool bulk)
 {
-    struct peer *p = peer_of(t, node_id);
+    struct peer *p = transport_peer_of(t, node_id);
     bool ok = p != NULL && conn_send(p->conn, frames, bulk);
 
     ioqueue_consume(frames, frames->bytes_total);
@@ -1410,7 +915,7 @@ bool transport_answer(struct transport *t, int32_t node_id, enum peer_frame_type
 
     ioqueue_init(&frames);
     peer_frame_encode(type, d, message, &frames);
-    ok = conn_send(accepted_of(t, node_id), &frames, false);
+    ok = conn_send(transport_accepted_of(t, node_id), &frames, false);
     ioqueue_deinit(&frames);
     return ok;
 }
@@ -1418,7 +923,7 @@ bool transport_answer(struct transport *t, int32_t node_id, enum peer_frame_type
 bool transport_send_snapshot(struct transport *t, int32_t node_id, uint64_t last_index,
                              struct ioqueue *begin, struct iobuf *data)
 {
-    struct peer *p = peer_of(t, node_id);
+    struct peer *p = transport_peer_of(t, node_id);
     struct peer_conn *c = p != NULL ? p->conn : NULL;
 
     if (c == NULL || c->dead || c->phase != PHASE_OPEN) {
@@ -1435,19 +940,19 @@ bool transport_send_snapshot(struct transport *t, int32_t node_id, uint64_t last
 
 bool transport_is_dialed_by(const struct transport *t, int32_t node_id)
 {
-    return accepted_of(t, node_id) != NULL;
+    return transport_accepted_of(t, node_id) != NULL;
 }
 
 uint64_t transport_silence_ns(const struct transport *t, int32_t node_id)
 {
-    const struct peer_conn *c = accepted_of(t, node_id);
+    const struct peer_conn *c = transport_accepted_of(t, node_id);
 
     return c != NULL ? now_ns(t) - c->heard_ns : 0;
 }
 
 const struct peer_identity *transport_peer(const struct transport *t, int32_t node_id)
 {
-    const struct peer *p = peer_of(t, node_id);
+    const struct peer *p = transport_peer_of(t, node_id);
 
     return p != NULL && p->conn != NULL && p->conn->phase == PHASE_OPEN && !p->conn->dead
                ? &p->conn->who
@@ -1456,14 +961,14 @@ const struct peer_identity *transport_peer(const struct transport *t, int32_t no
 
 const struct peer_identity *transport_caller(const struct transport *t, int32_t node_id)
 {
-    const struct peer_conn *c = accepted_of(t, node_id);
+    const struct peer_conn *c = transport_accepted_of(t, node_id);
 
     return c != NULL ? &c->who : NULL;
 }
 
 size_t transport_backlog(const struct transport *t, int32_t node_id)
 {
-    const struct peer *p = peer_of(t, node_id);
+    const struct peer *p = transport_peer_of(t, node_id);
 
     return p != NULL && p->conn != NULL ? conn_backlog(p->conn) : 0;
 }
