@@ -6,7 +6,7 @@
  *
  *  1. Before it founds a cluster, an empty node listens for `founding_wait_ms`. If it hears a node
  *     that has been part of a cluster, it founds none for as long as this process lives. It dials
- *     the voters that this peer knows, and raft_quorum.c joins them.
+ *     the voters that this peer knows, and raft_forming.c joins them.
  *  2. If the others were away for all that time, two clusters exist. When they meet, both sides
  *     refuse the connection and log an error. If the new cluster consists of the founder alone, and
  *     the other cluster has a voter at the founder's address, the founder stops. The note `.split`
