@@ -111,7 +111,8 @@ static int64_t raise_descriptor_limit(struct logger *l)
     limit.rlim_cur = limit.rlim_max;
     (void)setrlimit(RLIMIT_NOFILE, &limit);
     (void)getrlimit(RLIMIT_NOFILE, &limit);
-    log_info(l, "main", "descriptor limit %lu, map limit %lu", (unsigned long)limit.rlim_cur, maps);
+    log_info(l, "main", "descriptor limit %lu, memory map limit %lu", (unsigned long)limit.rlim_cur,
+             maps);
     if (limit.rlim_cur < DESCRIPTORS_WANTED)
         log_warn(l, "main",
                  "a descriptor limit of %lu is low for a broker: raise it (ulimit -Hn, or "

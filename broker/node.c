@@ -127,13 +127,15 @@ static void on_overrides(void *ctx, const char *unknown)
     if (unknown[0] != '\0' && !p->raft_is_ready && of_file) {
         struct errmsg why;
 
-        errmsg_set(&why, OVERRIDES ": found %s, expected a host that has an address", unknown);
+        errmsg_set(&why, OVERRIDES ": found %s, expected a host name that resolves", unknown);
         start_failed(n, ERR_CONFIG, why.text);
         return;
     }
     if (unknown[0] != '\0')
         log_warn(n->logger, "node",
-                 OVERRIDES ": no address is found for %s, so it has no limit of its own", unknown);
+                 OVERRIDES ": cannot resolve %s, so max.connections.per.ip applies to it until a "
+                           "later lookup succeeds",
+                 unknown);
     if (!p->raft_is_ready) {
         p->raft_is_ready = true;
         join_when_loaded(n);
@@ -192,8 +194,9 @@ static bool knows_features(void *ctx, const struct image *i, struct errmsg *why)
         if (finalized[k].level <= max)
             continue;
         errmsg_set(why,
-                   "this cluster has finalized %.*s %d, and this software (" FLUXMQ_VERSION
-                   ") knows it up to %d: run the software of the other nodes",
+                   "this cluster has finalized %.*s %d, but this version of fluxmq (" FLUXMQ_VERSION
+                   ") supports only levels up to %d; upgrade this node to the version that the "
+                   "other nodes run",
                    STR_ARG(finalized[k].name), finalized[k].level, max);
         return false;
     }

@@ -61,16 +61,16 @@ enum err adoption_from(struct adopted_log *logs, size_t count, struct adoption *
             t = add_topic(out, id);
         if (!uuid_eq(&t->id, &id->topic_id)) {
             errmsg_set(why,
-                       "cannot adopt topic %s: partition.metadata of partition %d names another "
-                       "topic id than that of partition 0",
+                       "cannot adopt topic %s: the topic id in partition.metadata of partition %d "
+                       "differs from that of partition 0",
                        t->name, id->partition);
             goto fail;
         }
         if (id->partition != t->partition_count) {
             errmsg_set(why,
-                       "cannot adopt topic %s: found partition %d, expected partition %d; only the "
-                       "directories of a node that ran alone hold every partition (are all of "
-                       "its log.dirs given?)",
+                       "cannot adopt topic %s: found partition %d, expected partition %d; adoption "
+                       "needs every partition, so use the data of a single-broker cluster and list "
+                       "all of its directories in log.dirs",
                        t->name, id->partition, t->partition_count);
             goto fail;
         }
@@ -581,7 +581,9 @@ enum err adopt_topics(const struct adoption *a, const struct image *image, int32
         if (known != NULL && uuid_eq(&known->id, &t->id))
             continue; /* adopted before */
         if (known != NULL) {
-            errmsg_set(why, "cannot adopt topic %s: the cluster has another topic of that name",
+            errmsg_set(why,
+                       "cannot adopt topic %s: the cluster has another topic of that name, with a "
+                       "different topic id",
                        t->name);
             if (body != NULL)
                 meta_create_topics__free_unpacked(body, NULL);

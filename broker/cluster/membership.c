@@ -152,7 +152,8 @@ static void on_registered(struct proposal *p)
         m->step = STEP_UNFENCING;
         wait_for_replicas(m);
     } else {
-        log_warn(m->node->logger, "node", "registration refused: %s%s%s; trying again", err_name(e),
+        log_warn(m->node->logger, "node",
+                 "the controller refused to register this node: %s%s%s; retrying", err_name(e),
                  p->outcome != NULL && p->outcome->message[0] != '\0' ? ": " : "",
                  p->outcome != NULL ? p->outcome->message : "");
         try_again(m);
@@ -228,7 +229,8 @@ static void on_unfenced(struct proposal *p)
         raft_node_beat(m->node->raft);
         wait_for_replicas(m);
     } else {
-        log_warn(m->node->logger, "node", "unfencing refused: %s; registering again", err_name(e));
+        log_warn(m->node->logger, "node",
+                 "the controller refused to unfence this node: %s; registering again", err_name(e));
         m->step = STEP_REGISTERING;
         try_again(m);
     }
@@ -439,8 +441,8 @@ static void on_leave_followed(struct message *msg)
                                   : "no other broker is available to lead its partitions");
         return;
     }
-    log_info(m->node->logger, "node", "controlled shutdown: %lld leaders given up",
-             (long long)l->led);
+    log_info(m->node->logger, "node",
+             "controlled shutdown: gave up the leadership of %lld partitions", (long long)l->led);
     l->handed_over = true;
     l->deadline_ns = env_now_ns(m->node->env) + LINGER_NS;
 }

@@ -70,8 +70,10 @@ static enum err load_environment(struct config *c, const char *(*environment)(co
         /* Beside a Service of the name "fluxmq" Kubernetes sets FLUXMQ_PORT=tcp://10.96.0.12:9092,
          * and nobody asked for it. */
         if (strcmp(variables[i][1], "port") == 0 && strstr(value, "://") != NULL) {
-            config_warn(c->store, LOG_INFO, "%s: %.100s is the address of a Service, ignored",
-                        variables[i][0], value);
+            config_warn(
+                c->store, LOG_INFO,
+                "%s: ignored, because %.100s is the address that Kubernetes sets for a Service",
+                variables[i][0], value);
             continue;
         }
 
@@ -417,10 +419,11 @@ static enum err judge_together(const struct config *c, struct errmsg *why)
     if (c->broker_session_timeout_ms < 1)
         return bad(c, "broker.session.timeout.ms", why, "at least 1");
     if (c->broker_heartbeat_interval_ms > c->broker_session_timeout_ms / 2)
-        config_warn(c->store, LOG_WARN,
-                    "broker.heartbeat.interval.ms (%d) is more than half of "
-                    "broker.session.timeout.ms (%d): one late heartbeat fences this node",
-                    (int)c->broker_heartbeat_interval_ms, (int)c->broker_session_timeout_ms);
+        config_warn(
+            c->store, LOG_WARN,
+            "broker.heartbeat.interval.ms (%d) is more than half of broker.session.timeout.ms "
+            "(%d), so one late heartbeat can fence this node; shorten the interval",
+            (int)c->broker_heartbeat_interval_ms, (int)c->broker_session_timeout_ms);
     if (c->connections_max_idle_ms >= 0 &&
         c->connections_max_idle_ms <=
             config_static_number(c, "connection.failed.authentication.delay.ms"))

@@ -86,7 +86,7 @@ static enum err load_variable(struct config *c, const char *name, const char *va
     if (is_for_java(name) || is_service_link(name, value))
         return ERR_NONE;
     if (asks_for_tls(name)) {
-        errmsg_set(why, "%s: TLS is not built yet, so a node that is asked for it does not start",
+        errmsg_set(why, "%s: TLS is not built yet, so fluxmq does not start; remove this variable",
                    name);
         return ERR_CONFIG;
     }

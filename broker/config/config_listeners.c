@@ -138,8 +138,8 @@ static enum err protocol_of(const struct config *c, struct listener_config *l, s
                    l->name);
     if (protocol != PLAINTEXT)
         return bad(c, "listeners", why,
-                   "the listener %s asks for %s, which is not built yet; fluxmq does not start "
-                   "rather than serve it without protection",
+                   "the listener %s asks for %s, which is not built yet; fluxmq does not start, "
+                   "because it would serve that listener without protection",
                    l->name, protocol_names[protocol]);
     l->security_protocol = (int16_t)protocol;
     return ERR_NONE;
@@ -264,7 +264,7 @@ static enum err set_advertised(struct config *c, struct str text, struct errmsg 
 
     if (l == NULL)
         return bad(c, "advertised.listeners", why,
-                   "found the listener %s, expected one that stands in listeners", name);
+                   "found the listener %s, expected one that is defined in listeners", name);
     if (l->advertised_host[0] != '\0')
         return bad(c, "advertised.listeners", why, "found %s twice, expected each name once", name);
     snprintf(l->advertised_host, sizeof l->advertised_host, "%s",
@@ -296,8 +296,8 @@ static enum err advertise(struct config *c, struct errmsg *why)
         }
         if (!l->controller && is_any_address(l->advertised_host))
             return bad(c, "advertised.listeners", why,
-                       "%s would tell clients to connect to %s, which leads nowhere; add "
-                       "advertised.listeners=%s://HOST:%d with the name by which clients reach "
+                       "%s would tell clients to connect to %s, which is not a routable address; "
+                       "add advertised.listeners=%s://HOST:%d with the name by which clients reach "
                        "this machine",
                        l->name, l->advertised_host, l->name, l->port);
     }
@@ -322,7 +322,8 @@ static enum err choose_inter_broker(struct config *c, struct errmsg *why)
     if (name.len > 0) {
         if (config_is_set(c, "security.inter.broker.protocol"))
             return bad(c, "inter.broker.listener.name", why,
-                       "expected only one of it and security.inter.broker.protocol");
+                       "expected only one of it and security.inter.broker.protocol; remove one of "
+                       "the two keys");
         l = copy_upper(upper, sizeof upper, name) ? find_listener(c, upper) : NULL;
         if (l == NULL || l->controller)
             return bad(c, "inter.broker.listener.name", why,
@@ -331,8 +332,8 @@ static enum err choose_inter_broker(struct config *c, struct errmsg *why)
         l = clients == 1 ? first_client_listener(c) : find_listener(c, "PLAINTEXT");
         if (l == NULL || l->controller)
             return bad(c, "listeners", why,
-                       "%d client listeners and none is named PLAINTEXT; say in "
-                       "inter.broker.listener.name by which of them other nodes replicate",
+                       "%d client listeners and none is named PLAINTEXT; set "
+                       "inter.broker.listener.name to the one that followers should use",
                        clients);
     }
     l->inter_broker = true;
@@ -393,7 +394,7 @@ enum err config_resolve_listeners(struct config *c, struct errmsg *why)
     if (!any_controller && config_is_set(c, "controller.listener.names") &&
         list_has(config_static_text(c, "process.roles"), "controller"))
         return bad(c, "controller.listener.names", why,
-                   "found %.*s, expected at least one that stands in listeners",
+                   "found %.*s, expected at least one that is defined in listeners",
                    STR_ARG(config_static_text(c, "controller.listener.names")));
     err = apply_host_and_port(c, why);
     if (err == ERR_NONE)
@@ -458,9 +459,9 @@ static enum err check_peers_protected(const struct config *c, const char *key, s
         if (c->cluster_secret != NULL || c->allow_insecure_peers)
             continue;
         return bad(c, key, why,
-                   "names the other host %s, and no secret protects the cluster from whoever "
-                   "reaches this port; add the line cluster.secret=SECRET, the same on each node, "
-                   "or allow.insecure.peers=true (as variables: KAFKA_CLUSTER_SECRET, "
+                   "names the remote host %s, but without a secret any client of the controller "
+                   "port could change the cluster; add the line cluster.secret=SECRET, the same on "
+                   "each node, or allow.insecure.peers=true (as variables: KAFKA_CLUSTER_SECRET, "
                    "KAFKA_ALLOW_INSECURE_PEERS)",
                    c->voters[i].host);
     }
@@ -475,8 +476,8 @@ static enum err check_own_voter(const struct config *c, int self, struct errmsg 
 
     if (l == NULL)
         return bad(c, key, why,
-                   "names %d voters, and listeners has none that controller.listener.names names; "
-                   "add one for port %d, by which the other voters reach this node",
+                   "names %d voters, but this node has no controller listener; add one for port %d "
+                   "to listeners, with a name from controller.listener.names",
                    c->voter_count, c->voters[self].port);
     if (l->port != c->voters[self].port && l->advertised_port != c->voters[self].port)
         return bad(c, key, why,
@@ -499,7 +500,7 @@ static enum err check_own_voter(const struct config *c, int self, struct errmsg 
         if (is_loopback(l->host))
             return bad(c, key, why,
                        "names voters on other machines, which cannot reach the controller listener "
-                       "%s on %s; say listeners=...,%s://:%d",
+                       "%s on %s; set listeners=...,%s://:%d",
                        l->name, l->host, l->name, l->port);
     }
     return ERR_NONE;

@@ -10,7 +10,7 @@ enum err config_set(struct config *c, const struct config_setting *setting, stru
     if (i < 0)
         return config_note_unknown(c, setting, why);
     if (from.origin == ORIGIN_FILE && s->values[i].origin == ORIGIN_FILE)
-        config_warn(s, LOG_WARN, "%s:%d: %s: stands in line %d too; the last one counts", s->file,
+        config_warn(s, LOG_WARN, "%s:%d: %s: also set in line %d; the last value is used", s->file,
                     from.line, config_broker_keys[i].name, s->values[i].line);
     from.text = config_keep(s, config_trim(str_from(setting->value)));
     s->values[i] = from;

@@ -185,7 +185,7 @@ static enum err refuse_disguised_key(const char *source, const struct config_set
     if (quote_at(s->key) > 0)
         errmsg_set(why, "%s: the key %s is in quotes; remove them", source, k->name);
     else if (config_list_has(STR_LIT("export,set,-"), s->key))
-        errmsg_set(why, "%s: `%s` stands before the key %s; a properties file has only key=value",
+        errmsg_set(why, "%s: `%s` comes before the key %s; a properties file has only key=value",
                    source, s->key, k->name);
     else
         errmsg_set(why,

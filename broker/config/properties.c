@@ -100,7 +100,7 @@ static bool unescape_unicode(struct parser *s, const char **reason)
     if (!read_hex4(s, &c))
         return false;
     if (c >= 0xd800 && c < 0xdc00) {
-        *reason = "half of a surrogate pair";
+        *reason = "a \\u escape is only half of a surrogate pair";
         if (s->end - s->p < 6 || s->p[0] != '\\' || s->p[1] != 'u')
             return false;
         s->p += 2;
@@ -108,7 +108,7 @@ static bool unescape_unicode(struct parser *s, const char **reason)
             return false;
         c = 0x10000 + ((c - 0xd800) << 10) + (low - 0xdc00);
     } else if (c >= 0xdc00 && c < 0xe000) {
-        *reason = "half of a surrogate pair";
+        *reason = "a \\u escape is only half of a surrogate pair";
         return false;
     }
     *reason = "a zero character";

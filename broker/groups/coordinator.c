@@ -386,7 +386,8 @@ static struct live_group *bring_to_life(struct coordinator *c, const struct imag
     o = options_of(g);
     if (group_init(&g->core, &o, stored, group_now_ns(g) + TRUST_NS) != ERR_NONE) {
         log_error(c->worker->node->logger, "group",
-                  "%.*s: what is stored of this group cannot be read by this software",
+                  "%.*s: this version of fluxmq cannot read the stored state of the group; check "
+                  "that all nodes run the same version",
                   STR_ARG(id));
         free(g);
         return NULL;
@@ -481,7 +482,8 @@ static void on_refreshed(struct topic_search *s)
         g->refreshing = false;
         if (s->err != ERR_NONE) {
             log_warn(f->owner->worker->node->logger, "group",
-                     "%.*s: new topics are not looked for: %s", g->id_size, g->id, s->why.text);
+                     "%.*s: cannot match the group's regular expression against new topics: %s",
+                     g->id_size, g->id, s->why.text);
             g->refresh_ns = group_now_ns(g) + REFRESH_FAILED_NS;
         } else if (group_of(g)->consumer != NULL) {
             struct classic_output *out = group_output(g);
@@ -550,8 +552,8 @@ static const char *why_not_stored(const struct decision *d)
 {
     /* The command around the change takes far less than the margin. */
     if (protobuf_c_message_get_packed_size(&d->parts.part.base) < COMMAND_BYTES_MAX - 1024)
-        return "The groups and offsets of this cluster fill their 512 MiB. Delete unused groups, "
-               "or shorten offsets.retention.minutes.";
+        return "The groups and offsets of this cluster have reached their limit of 512 MiB. Delete "
+               "unused groups, or shorten offsets.retention.minutes.";
     if (!is_wide(group_image_now(d->group)))
         return "The group's subscriptions and assignments are larger than 4 MiB together. To allow "
                "more, raise the feature fluxmq.version to 7.";
@@ -580,8 +582,8 @@ static void on_decided(struct group_ticket *t, enum err e)
         drop(g, e);
     } else if (!g->dropped) {
         log_warn(g->owner->worker->node->logger, "group",
-                 "%.*s: its state could not be stored (%s): the members look for the coordinator "
-                 "again",
+                 "%.*s: the group's state could not be stored (%s); its members must find the "
+                 "coordinator again",
                  g->id_size, g->id, err_name(e));
         drop(g, e);
     } else {
@@ -632,8 +634,8 @@ void group_carry_out(struct live_group *g)
     struct classic_output *out = &g->output;
 
     if (group_settle(&g->core, group_image_now(g), group_now_ns(g), out))
-        log_info(g->owner->worker->node->logger, "group", "%.*s: speaks the classic protocol again",
-                 g->id_size, g->id);
+        log_info(g->owner->worker->node->logger, "group",
+                 "%.*s: the group was converted back to the classic protocol", g->id_size, g->id);
 
     if (out->refusal != NULL)
         log_refusal(g, out->refusal);
@@ -828,7 +830,7 @@ static void expire(struct coordinator *c, const struct image *i, const struct gr
     memcpy(f->group, id.ptr, (size_t)id.len);
     f->ticket.done = on_forgotten;
     log_info(c->worker->node->logger, "group", "%s: %d committed offsets have expired%s", f->group,
-             f->due.n, expired.group_is_over ? ", and the group with them" : "");
+             f->due.n, expired.group_is_over ? ", and the empty group is deleted" : "");
     if (expired.group_is_over) {
         meta_group_change__init(&f->forget);
         f->forget.group = f->group;
@@ -854,8 +856,8 @@ static void warn_of_unread(struct coordinator *c, const struct image *i,
     if (records == 0 || c->warned++ >= WARNINGS_MAX)
         return;
     log_warn(c->worker->node->logger, "group",
-             "%.*s: %lld records that it has not committed are deleted soon, by the retention of "
-             "their topics",
+             "%.*s: retention will soon delete %lld records that the group has not committed; "
+             "speed up its consumers or extend the retention of their topics",
              STR_ARG(group_image_id(g)), (long long)records);
 }
 

@@ -127,7 +127,8 @@ static struct evconnlistener *listen_on(struct event_base *base, const char *hos
 
     (void)snprintf(service, sizeof service, "%d", port);
     if (getaddrinfo(host[0] != '\0' ? host : NULL, service, &hints, &found) != 0) {
-        errmsg_set(why, "metrics listener %s:%d: cannot resolve", host, port);
+        errmsg_set(why, "metrics listener %s:%d: cannot resolve the host; check metrics.listener",
+                   host, port);
         return NULL;
     }
     listener = evconnlistener_new_bind(

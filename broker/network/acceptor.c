@@ -58,9 +58,9 @@ static void on_accept(void *ctx, struct stream *s)
         if (worker_first_offence(w, stream_peer_host(s), "max.connections"))
             log_warn(
                 n->logger, "conn",
-                "%s: closing: too many connections; listener %s accepts %lld in all "
-                "(max.connections, or what the descriptor limit allows) and %lld from one host "
-                "(max.connections.per.ip, unless overridden) (told once for this peer)",
+                "%s: closing the connection: too many connections; listener %s accepts %lld in "
+                "total (max.connections, or what the descriptor limit allows) and %lld from one "
+                "host (max.connections.per.ip, unless overridden) (logged once per peer)",
                 stream_peer(s), a->listener->name, (long long)max, (long long)max_per_ip);
         stream_close(s);
         return;

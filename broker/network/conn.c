@@ -122,8 +122,9 @@ void conn_log_refusal(const struct conn *c, const struct refusal *why)
     /* The key holds nothing that a client can vary without bound. */
     (void)snprintf(key, sizeof key, "%d %s", why->api != NULL ? why->api->key : -1, why->kind);
     if (worker_first_offence(c->worker, conn_peer_host(c), key))
-        log_warn(c->worker->node->logger, "conn", "%s: closing: %s (told once for this peer)",
-                 conn_peer(c), why->text.text);
+        log_warn(c->worker->node->logger, "conn",
+                 "%s: closing the connection: %s (logged once per peer)", conn_peer(c),
+                 why->text.text);
 }
 
 /* The peer sent something that cannot be answered (C4): what came before is still served. */

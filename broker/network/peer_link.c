@@ -36,7 +36,7 @@ static void lose(struct peer_link *l)
 
 void peer_link_refuse(struct peer_link *l, const char *reason)
 {
-    log_warn(l->options.logger, l->options.part, "node %d answers with %s: closing", l->peer,
+    log_warn(l->options.logger, l->options.part, "closing the connection to node %d: %s", l->peer,
              reason);
     lose(l);
 }
@@ -53,14 +53,14 @@ static bool take_frames(struct peer_link *l)
             frame_length(l->in + used, l->in_have - used, l->options.answer_bytes_max, &length);
 
         if (e != ERR_NONE) {
-            peer_link_refuse(l, "a length that no answer has");
+            peer_link_refuse(l, "its response has an invalid length");
             return false;
         }
         if (l->in_have - used < FRAME_LENGTH_SIZE + length)
             break;
         if (l->options.on_frame(l->options.ctx, l->in + used + FRAME_LENGTH_SIZE, length) !=
             ERR_NONE) {
-            peer_link_refuse(l, "what is no answer to it");
+            peer_link_refuse(l, "its response is malformed or does not match the request");
             return false;
         }
         used += FRAME_LENGTH_SIZE + length;

@@ -80,7 +80,8 @@ static void encode(struct request *r)
 static void end_encoded(struct request *r)
 {
     if (r->encode_err == ERR_TOO_LARGE) {
-        request_reject(r, "the answer would be larger than any frame");
+        request_reject(
+            r, "the response would exceed the maximum frame size; ask for less in one request");
         return;
     }
     CHECK(r->encode_err == ERR_NONE);

@@ -478,7 +478,7 @@ static enum err env_uv_loop_new(struct env *env, const char *name,
     int rv = uv_loop_init(&l->uv);
 
     if (rv != 0) {
-        errmsg_set(why, "cannot make an event loop: %s", uv_strerror(rv));
+        errmsg_set(why, "cannot create an event loop: %s", uv_strerror(rv));
         goto fail;
     }
     l->wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);

@@ -424,7 +424,7 @@ enum err env_uv_listen(struct loop *loop, const struct listen_options *o, struct
     if (rv != 0 && any)
         rv = getaddrinfo("0.0.0.0", port, &hints, &found);
     if (rv != 0) {
-        errmsg_set(why, "%s:%d: cannot resolve: %s", o->host, o->port, gai_strerror(rv));
+        errmsg_set(why, "%s:%d: cannot resolve the host: %s", o->host, o->port, gai_strerror(rv));
         return ERR_IO;
     }
     /* A name with addresses of both families stands for the older one, as in Java: its clients try

@@ -195,7 +195,7 @@ static void send_request(struct peer_fetch *f, const struct fetch_order *order)
     if (whole)
         peer_link_send(&f->link);
     else
-        peer_link_refuse(&f->link, "more partitions than one request can name");
+        peer_link_refuse(&f->link, "there are too many partitions for one fetch request");
 }
 
 /* ---- answers ---- */
@@ -472,15 +472,17 @@ static void report_cut(const struct peer_fetch *f, const struct fetch_effect *e,
     if (e->kind != FETCH_EFFECT_RESTART && e->offset >= v.log_end_offset)
         return;
     logger_write(f->options.logger, e->below_high_watermark ? LOG_WARN : LOG_INFO, "fetcher",
-                 "%s-%d: %s %" PRId64 " to follow node %d in leader epoch %d (it was %" PRId64
+                 "%s-%d: %s %" PRId64
+                 " to follow node %d in leader epoch %d (the log had offsets %" PRId64
                  " to %" PRId64 ", high watermark %" PRId64 "%s)",
                  id->topic, id->partition,
-                 e->kind == FETCH_EFFECT_RESTART ? "begins anew at offset" : "is cut to offset",
+                 e->kind == FETCH_EFFECT_RESTART ? "truncated the whole log and starts at offset"
+                                                 : "truncated the log to offset",
                  e->offset, f->options.leader, e->leader_epoch, v.log_start_offset,
                  v.log_end_offset, v.high_watermark,
-                 e->below_high_watermark ? "; what was committed beyond is lost here: an unclean "
-                                           "election"
-                                         : "");
+                 e->below_high_watermark
+                     ? "; this replica lost committed records because of an unclean leader election"
+                     : "");
 }
 
 /* Whoever lacks records begins anew to fetch a whole log, and thousands may. Whoever has all may be
@@ -545,14 +547,15 @@ static void report_trouble(struct peer_fetch *f, const struct fetch_effect *e)
         return; /* it was removed meanwhile: no trouble */
     atomic_fetch_add(&f->troubles, 1);
     if (id == NULL)
-        log_warn(f->options.logger, "fetcher", "node %d refuses fetches: %s", f->options.leader,
+        log_warn(f->options.logger, "fetcher",
+                 "node %d rejects this follower's fetch requests: %s; retrying", f->options.leader,
                  err_name(e->err));
     else
-        logger_write(f->options.logger, e->transient ? LOG_DEBUG : LOG_WARN, "fetcher",
-                     "%s-%d: stops fetching from node %d at offset %" PRId64 " for a while: %s%s%s",
-                     id->topic, id->partition, f->options.leader, e->offset,
-                     fetch_trouble_text(e->trouble), e->err != ERR_NONE ? ": " : "",
-                     e->err != ERR_NONE ? err_name(e->err) : "");
+        logger_write(
+            f->options.logger, e->transient ? LOG_DEBUG : LOG_WARN, "fetcher",
+            "%s-%d: pausing fetches from node %d at offset %" PRId64 " and retrying later: %s%s%s",
+            id->topic, id->partition, f->options.leader, e->offset, fetch_trouble_text(e->trouble),
+            e->err != ERR_NONE ? ": " : "", e->err != ERR_NONE ? err_name(e->err) : "");
     replica_unref(r);
 }
 

@@ -255,11 +255,12 @@ static void describe(const struct compared *at, const struct log_sum *own,
                                .leader = at->leader,
                                .leader_epoch = at->leader_epoch};
     (void)snprintf(out->text, sizeof out->text,
-                   "differs from node %d's replica, which leads, in offsets %" PRId64 " to %" PRId64
-                   ": CRC %u here, %u there%s",
+                   "differs from the leader's replica on node %d in offsets %" PRId64 " to %" PRId64
+                   ": CRC %u here, %u on the leader%s",
                    at->leader, own->from, own->to - 1, own->first_crc, theirs->first_crc,
-                   own->first_crc == theirs->first_crc ? ", but another offset or leader epoch"
-                                                       : "");
+                   own->first_crc == theirs->first_crc
+                       ? "; the CRCs match, but an offset or leader epoch differs"
+                       : "");
     (void)snprintf(out->labels, sizeof out->labels,
                    "topic=\"%s\",partition=\"%d\",from=\"%" PRId64 "\",to=\"%" PRId64
                    "\",leader=\"%d\",crc=\"%u\",leader_crc=\"%u\"",

@@ -188,7 +188,7 @@ static void report_if_new(const struct node *n, const struct partition_image *p,
     if (log_reached_before(l) >= 0 || log_offline_reason(l) != NULL)
         return;
     log_warn(n->logger, "node",
-             "%s-%d is in none of log.dirs, so this replica begins empty. Unless it was assigned "
+             "%s-%d is in none of log.dirs, so this replica starts empty. Unless it was assigned "
              "while the node was stopped, its directory was removed or its disk is missing, and %s",
              id->topic, id->partition,
              p->replica_count > 1 ? "its records are fetched again from the leader"
@@ -216,12 +216,12 @@ static void follow_partition(struct node *n, const struct transition *x,
         if (e != ERR_NONE) {
             atomic_store(x->incomplete, true);
             if (!x->again)
-                log_error(n->logger, "node", "%s-%d cannot be created, it is tried again: %s",
+                log_error(n->logger, "node", "%s-%d cannot be created and will be retried: %s",
                           id.topic, partition, why.text);
             return;
         }
         if (x->again)
-            log_info(n->logger, "node", "%s-%d is created now", id.topic, partition);
+            log_info(n->logger, "node", "%s-%d was created after a retry", id.topic, partition);
         if (x->before == NULL && !x->again)
             report_if_new(n, p, l);
         log_configure(l, &rules->settings.log);

@@ -145,7 +145,8 @@ static void look_at_change(struct request *r)
         answer_change(r, ERR_NONE, NULL);
     else if (now_ns >= c->deadline_ns || r->conn == NULL)
         answer_change(r, ERR_REQUEST_TIMED_OUT,
-                      "The voters have not changed in time; the change goes on");
+                      "The voter change did not finish before the timeout and is still in "
+                      "progress. Check it with kafka-metadata-quorum describe.");
     else
         request_park(r, now_ns + LOOK_NS, look_at_change);
 }

@@ -10,7 +10,7 @@
 
 enum key_type { KEY_GROUP = 0, KEY_TRANSACTION = 1, KEY_SHARE = 2 }; /* Kafka's numbers */
 
-#define NOT_BUILT "transactions and share groups are not built yet"
+#define NOT_BUILT "fluxmq does not support transactions or share groups yet"
 #define NOBODY    "The coordinator is not available."
 
 static enum err find(struct request *r, int8_t type, struct str key,

@@ -31,7 +31,8 @@ static enum err check_join_size(struct request *r, struct str group)
 {
     if (r->frame_bytes <= COMMAND_BYTES_MAX)
         return ERR_NONE;
-    log_too_large(r, group, "A member's subscription may have 3 MiB. Subscribe to fewer topics.");
+    log_too_large(r, group,
+                  "A member's subscription is limited to 3 MiB. Subscribe to fewer topics.");
     return ERR_GROUP_MAX_SIZE_REACHED;
 }
 
@@ -40,7 +41,7 @@ static enum err check_sync_size(struct request *r, struct str group)
     if (r->frame_bytes <= COMMAND_BYTES_MAX)
         return ERR_NONE;
     if (r->frame_bytes > SYNC_BYTES_MAX)
-        log_too_large(r, group, "A group's assignments may have 64 MiB. Split the group.");
+        log_too_large(r, group, "A group's assignments are limited to 64 MiB. Split the group.");
     else if (image_feature(request_image(r), "fluxmq.version") < WIDE_GROUPS_LEVEL)
         log_too_large(r, group, "To allow more than 4 MiB, raise the feature fluxmq.version to 7.");
     else

@@ -871,8 +871,9 @@ static void take_reader(struct request *r, struct fetch *s)
     if (s->replica_id >= 0 && !s->follower &&
         worker_first_offence(r->worker, request_peer_host(r), "no follower"))
         log_warn(r->home->logger, "fetch",
-                 "%s: fetches as broker %d, which it is not, or not by the inter-broker listener, "
-                 "or whose registration is not known here yet (told once for this peer)",
+                 "%s: Fetch claims broker id %d but was not accepted as a follower: the client is "
+                 "not that broker, did not use the inter-broker listener, or its registration has "
+                 "not reached this node yet (logged once per peer)",
                  request_peer(r), s->replica_id);
 }
 
@@ -894,7 +895,8 @@ void handle_fetch(struct request *r)
         return;
     }
     if (leader >= 0 && leader != r->home->config->node_id) { /* it will look up the name again */
-        request_reject(r, "a fetch from another node, which had this address");
+        request_reject(
+            r, "the request is meant for another node, which may have had this address before");
         return;
     }
     take_reader(r, s);

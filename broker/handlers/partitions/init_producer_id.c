@@ -62,9 +62,11 @@ static enum err take_block(struct request *r)
     const MetaOutcome *o = r->proposal.outcome;
 
     if (r->proposal.err != ERR_NONE || o == NULL || o->error != 0 || o->count <= 0) {
-        log_warn(r->home->logger, "broker", "no block of producer ids: %s",
-                 err_name(r->proposal.err != ERR_NONE || o == NULL ? r->proposal.err
-                                                                   : (enum err)o->error));
+        log_warn(
+            r->home->logger, "broker",
+            "cannot get a block of producer ids from the metadata quorum: %s; producers will retry",
+            err_name(r->proposal.err != ERR_NONE || o == NULL ? r->proposal.err
+                                                              : (enum err)o->error));
         /* Kafka's answer, which producers try again. */
         return ERR_COORDINATOR_LOAD_IN_PROGRESS;
     }

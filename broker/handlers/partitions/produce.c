@@ -165,8 +165,8 @@ static void log_silent_failure(struct request *r)
                 return;
             uuid_format(&topic->topic_id, id);
             log_info(r->home->logger, "conn",
-                     "%s: closing: Produce v%d with acks=0 from client \"%.*s\" failed for %.*s-%d "
-                     "with %s (told once for this peer)",
+                     "%s: closing the connection: Produce v%d with acks=0 from client \"%.*s\" "
+                     "failed for %.*s-%d with %s (logged once per peer)",
                      request_peer(r), r->version, STR_ARG(r->client_id),
                      STR_ARG(topic->name.len > 0 ? topic->name : str_from(id)),
                      topic->partition_responses.v[p].index, err_name(error));

@@ -92,7 +92,7 @@ class Watch:
     def check_unnoticed(self, what):
         self.check_unharmed(what)
         lines = [line for log in self.logs for line in log().splitlines()
-                 if "refused" in line or "Fetch" in line or "fetches as" in line]
+                 if "refused" in line or "Fetch" in line]
         check(not lines, what + ": the original has refused no connection and no fetch", lines)
 
 

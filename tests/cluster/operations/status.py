@@ -151,7 +151,7 @@ def part_altered(c, binary):
     c.start()
     c.wait_in_sync()
     offset, before, after = c.change
-    text = r"%s-%d: differs from node \d's replica, which leads, in offsets %d to %d: CRC %d here, %d there" % (
+    text = r"%s-%d: differs from the leader's replica on node \d in offsets %d to %d: CRC %d here, %d on the leader" % (
         TOPIC, ALTERED, offset, offset, after, before)
 
     def alarm():

@@ -62,7 +62,7 @@ static void two_ids_are_refused(void **state)
 
     (void)state;
     assert_int_equal(adoption_from(logs, 2, &a, &why), ERR_CONFIG);
-    assert_non_null(strstr(why.text, "another topic id"));
+    assert_non_null(strstr(why.text, "differs from that of partition 0"));
 }
 
 /* One metadata record: TopicRecord or ConfigRecord, as Kafka frames them. */

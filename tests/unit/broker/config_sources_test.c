@@ -356,7 +356,7 @@ static void typing_mistakes_are_refused_with_their_cause(void **state)
         {"\u00a0 node.id=7", "the key node.id has"},
         {"\u200bnode.id=7", "the key node.id has"},
         {"\"node.id\": 7", "the key node.id is in quotes"},
-        {"export node.id=7", "`export` stands before the key node.id"},
+        {"export node.id=7", "`export` comes before the key node.id"},
     };
     struct fixture *f = *state;
 

@@ -209,9 +209,12 @@ static void properties_refuse_what_is_no_text(void **state)
     static const struct {
         const char *text, *why;
     } cases[] = {
-        {"a=\\u12", "line 1: a \\u escape"},     {"a=b\nc=\\u12g4", "line 2: a \\u escape"},
-        {"a=\\ud83d", "line 1: half of"},        {"a=\\ud83dxxxxxx", "line 1: half of"},
-        {"a=\\ud83d\\u0041", "line 1: half of"}, {"a=\\ude00", "line 1: half of"},
+        {"a=\\u12", "line 1: a \\u escape"},
+        {"a=b\nc=\\u12g4", "line 2: a \\u escape"},
+        {"a=\\ud83d", "line 1: a \\u escape is only half of"},
+        {"a=\\ud83dxxxxxx", "line 1: a \\u escape is only half of"},
+        {"a=\\ud83d\\u0041", "line 1: a \\u escape is only half of"},
+        {"a=\\ude00", "line 1: a \\u escape is only half of"},
         {"\n\na=\\u0000", "line 3: a zero"},
     };
     char *big = xcalloc(1, PROPERTIES_FILE_BYTES_MAX + 1);
@@ -437,7 +440,7 @@ static void odd_lines_are_reported_once(void **state)
 
     (void)state;
     assert_int_equal(c->num_partitions, 3);
-    assert_int_equal(count_of(report, ":2: num.partitions: stands in line 1 too"), 1);
+    assert_int_equal(count_of(report, ":2: num.partitions: also set in line 1;"), 1);
     assert_int_equal(count_of(report, ":3: my.plugin.key: unknown key, ignored"), 1);
     assert_int_equal(count_of(report, "my.plugin.key"), 1);
     assert_int_equal(count_of(report, "num.io.threads: accepted, but has no effect"), 1);
@@ -574,7 +577,8 @@ static void the_variables_of_a_service_are_no_config(void **state)
     assert_int_equal(l.err, ERR_NONE);
     assert_int_equal(l.config->listeners[0].port, 5000);
     report = report_of(l.config);
-    assert_int_equal(count_of(report, "FLUXMQ_PORT: tcp://10.96.0.12:9092 is the address"), 1);
+    assert_int_equal(
+        count_of(report, "FLUXMQ_PORT: ignored, because tcp://10.96.0.12:9092 is the address"), 1);
     free(report);
     config_free(l.config);
 }
@@ -773,10 +777,10 @@ static void bad_listeners_are_refused(void **state)
         {"listeners=INSIDE://:1", "expected a protocol for it"},
         {"listeners=SSL://:1", "which is not built yet"},
         {"listeners=CONTROLLER://:1", "at least one listener that controller.listener.names"},
-        {"listeners=PLAINTEXT://0.0.0.0:9092", "leads nowhere"},
-        {"listeners=PLAINTEXT://[::]:9092", "leads nowhere"},
-        {"advertised.listeners=PLAINTEXT://0.0.0.0:9092", "leads nowhere"},
-        {"advertised.listeners=OTHER://h:9092", "expected one that stands in listeners"},
+        {"listeners=PLAINTEXT://0.0.0.0:9092", "not a routable address"},
+        {"listeners=PLAINTEXT://[::]:9092", "not a routable address"},
+        {"advertised.listeners=PLAINTEXT://0.0.0.0:9092", "not a routable address"},
+        {"advertised.listeners=OTHER://h:9092", "expected one that is defined in listeners"},
         {"advertised.listeners=PLAINTEXT://a:1,PLAINTEXT://b:1", "found PLAINTEXT twice"},
         {"listener.security.protocol.map=PLAINTEXT:FOO,CONTROLLER:PLAINTEXT",
          "found the protocol FOO"},
@@ -789,7 +793,7 @@ static void bad_listeners_are_refused(void **state)
          "none is named PLAINTEXT"},
         {"process.roles=controller,broker\ncontroller.listener.names=X\n"
          "listeners=PLAINTEXT://:1",
-         "expected at least one that stands in listeners"},
+         "expected at least one that is defined in listeners"},
     };
 
     (void)state;
@@ -847,7 +851,7 @@ static void voters_are_this_node_alone(void **state)
          "cannot reach the controller listener CONTROLLER on 127.0.0.1"},
         {"controller.quorum.voters=1@a:9093,2@b:9093\ncluster.secret=x\n"
          "listeners=PLAINTEXT://:9092",
-         "add one for port 9093, by which the other voters reach this node"},
+         "no controller listener; add one for port 9093 to listeners"},
         {"controller.quorum.voters=1@a:9094,2@b:9093\ncluster.secret=x\n" CONTROLLER_LISTENER,
          "is reached at port 9094, but its controller listener CONTROLLER is on port 9093"},
         {"controller.quorum.voters=1@a:9093,2@a:9093\ncluster.secret=x\n" CONTROLLER_LISTENER,

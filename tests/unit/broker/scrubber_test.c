@@ -363,8 +363,8 @@ static void a_difference_is_told_of_until_it_is_gone(void **state)
     pass_ms(f, 90000);
     assert_true(finding(f, text));
     assert_string_equal(text,
-                        "differs from node 1's replica, which leads, in offsets 4321 to 4321: "
-                        "CRC 7 here, 666 there");
+                        "differs from the leader's replica on node 1 in offsets 4321 to 4321: "
+                        "CRC 7 here, 666 on the leader");
     assert_true(scraped(f, "fluxmq_replica_differs{topic=\"t\",partition=\"0\",from=\"4321\","
                            "to=\"4321\",leader=\"1\",crc=\"7\",leader_crc=\"666\"} 1\n"));
     pass_ms(f, 60000);
