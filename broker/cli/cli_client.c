@@ -201,17 +201,15 @@ static uint8_t *receive_frame(struct cli_client *c, struct arena *a, size_t *siz
     return receive_all(c->fd, frame, *size, deadline_ms, why) ? frame : NULL;
 }
 
-static void *ask(struct cli_client *c, const struct api_desc *api, int16_t version,
-                 const void *request, struct arena *a, struct errmsg *why)
+static void *receive_response(struct cli_client *c, const struct api_desc *api, int16_t version,
+                              int64_t deadline_ms, struct arena *a, struct errmsg *why)
 {
-    int64_t deadline_ms = now_ms() + c->answer_ms;
     size_t size = 0, head = 0, body = 0;
     int32_t correlation_id = 0;
-    uint8_t *frame;
+    uint8_t *frame = receive_frame(c, a, &size, deadline_ms, why);
     void *answer;
 
-    if (!send_request(c, api, version, request, deadline_ms, why) ||
-        (frame = receive_frame(c, a, &size, deadline_ms, why)) == NULL)
+    if (frame == NULL)
         return NULL;
     answer = arena_alloc(a, api->response->size);
     if (answer != NULL &&
@@ -234,24 +232,45 @@ void *cli_client_ask(struct cli_client *c, int16_t api_key, const void *request,
         errmsg_set(why, "the node supports no version of %s that this program knows", api->name);
         return NULL;
     }
-    return ask(c, api, to_int16_checked(MIN(api->version_max_stable, c->version_max[api_key])),
-               request, a, why);
+
+    int16_t version = to_int16_checked(MIN(api->version_max_stable, c->version_max[api_key]));
+    int64_t deadline_ms = now_ms() + c->answer_ms;
+
+    if (!send_request(c, api, version, request, deadline_ms, why))
+        return NULL;
+    return receive_response(c, api, version, deadline_ms, a, why);
 }
 
 /* ---- opening ---- */
 
-/* In version 0, which every server answers. */
-static bool learn_versions(struct cli_client *c, struct errmsg *why)
+/* Connects and sends ApiVersions in version 0, which every server supports. */
+static struct cli_client *begin_opening(struct cli_opening *o)
 {
     const struct api_desc *api = api_find(API_API_VERSIONS);
+    int fd = connect_to(o->address.host, o->address.port, &o->why);
     struct api_versions_request q;
+    struct cli_client *c;
+
+    if (fd < 0)
+        return NULL;
+    c = xcalloc(1, sizeof *c);
+    c->fd = fd;
+    c->answer_ms = CLIENT_ANSWER_MS;
+    codec_init(api->request, &q);
+    if (send_request(c, api, 0, &q, now_ms() + CLIENT_ANSWER_MS, &o->why))
+        return c;
+    cli_client_close(c);
+    return NULL;
+}
+
+static bool learn_versions(struct cli_client *c, int64_t deadline_ms, struct errmsg *why)
+{
     const struct api_versions_response *r;
     struct arena a;
 
     memset(c->version_max, -1, sizeof c->version_max);
-    codec_init(api->request, &q);
     arena_init(&a, CLIENT_ANSWER_SIZE_MAX);
-    r = ask(c, api, 0, &q, &a, why);
+    r = receive_response(c, api_find(API_API_VERSIONS), 0, deadline_ms, &a, why);
     for (int32_t i = 0; r != NULL && i < r->api_keys.n; i++) {
         const struct api_versions_response_api_version *v = &r->api_keys.v[i];
 
@@ -264,26 +283,62 @@ static bool learn_versions(struct cli_client *c, struct errmsg *why)
     return r != NULL;
 }
 
-struct cli_client *cli_client_open(const char *host, int port, struct errmsg *why)
+static void give_up(struct cli_opening *o)
 {
-    return cli_client_open_within(host, port, CLIENT_ANSWER_MS, why);
+    cli_client_close(o->client);
+    o->client = NULL;
 }
 
-struct cli_client *cli_client_open_within(const char *host, int port, int answer_ms,
-                                          struct errmsg *why)
+void cli_clients_open(struct cli_opening *v, int count, int grace_ms)
 {
-    int fd = connect_to(host, port, why);
-    struct cli_client *c;
+    struct pollfd waiting[CLI_ADDRESSES_MAX]; /* poll() skips an entry whose fd is negative */
+    int left = 0;
 
-    if (fd < 0)
-        return NULL;
-    c = xcalloc(1, sizeof *c);
-    c->fd = fd;
+    CHECK(count <= CLI_ADDRESSES_MAX);
+    for (int i = 0; i < count; i++) {
+        v[i].client = begin_opening(&v[i]);
+        waiting[i] =
+            (struct pollfd){.fd = v[i].client != NULL ? v[i].client->fd : -1, .events = POLLIN};
+        left += v[i].client != NULL;
+    }
+
+    int64_t deadline_ms = now_ms() + CLIENT_ANSWER_MS;
+
+    while (left > 0 && poll(waiting, (nfds_t)count, (int)MAX(deadline_ms - now_ms(), 0)) > 0) {
+        for (int i = 0; i < count; i++) {
+            if (waiting[i].revents == 0)
+                continue;
+            waiting[i].fd = -1;
+            left--;
+            if (learn_versions(v[i].client, deadline_ms, &v[i].why))
+                deadline_ms = MIN(deadline_ms, now_ms() + grace_ms);
+            else
+                give_up(&v[i]);
+        }
+    }
+    for (int i = 0; i < count; i++) {
+        if (waiting[i].fd < 0)
+            continue;
+        errmsg_set(&v[i].why, "the node accepts connections but does not serve yet, or it hangs; "
+                              "if it is starting, its log says what it waits for");
+        give_up(&v[i]);
+    }
+}
+
+struct cli_client *cli_client_open(const char *host, int port, struct errmsg *why)
+{
+    struct cli_opening o = {.address.port = port};
+
+    (void)snprintf(o.address.host, sizeof o.address.host, "%s", host);
+    cli_clients_open(&o, 1, 0);
+    if (o.client == NULL)
+        *why = o.why;
+    return o.client;
+}
+
+void cli_client_set_timeout(struct cli_client *c, int answer_ms)
+{
     c->answer_ms = answer_ms;
-    if (learn_versions(c, why))
-        return c;
-    cli_client_close(c);
-    return NULL;
 }
 
 void cli_client_close(struct cli_client *c)

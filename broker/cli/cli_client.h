@@ -32,9 +32,18 @@ struct cli_client;
 
 /* Connects and asks which APIs there are. NULL: `why` says what stood in the way. */
 struct cli_client *cli_client_open(const char *host, int port, struct errmsg *why);
-/* The same, but each response is awaited for `answer_ms` only. */
-struct cli_client *cli_client_open_within(const char *host, int port, int answer_ms,
-                                          struct errmsg *why);
+
+struct cli_opening {
+    struct cli_address address;
+    struct cli_client *client; /* the result; NULL: `why` gives the cause */
+    struct errmsg why;
+};
+/* Opens at most CLI_ADDRESSES_MAX clients. It connects to one address after the other, and then
+ * waits for all responses together: CLIENT_ANSWER_MS in total, and at most `grace_ms` after the
+ * first node has responded. */
+void cli_clients_open(struct cli_opening *v, int count, int grace_ms);
+/* Replaces CLIENT_ANSWER_MS for the later requests of this client. */
+void cli_client_set_timeout(struct cli_client *c, int answer_ms);
 void cli_client_close(struct cli_client *c); /* NULL is allowed */
 bool cli_client_has(const struct cli_client *c, int16_t api_key);
 /* Newer versions than this one are of no use to the caller. */

@@ -27,10 +27,12 @@
 
 struct gathering {
     struct cli_addresses addresses;
-    int given_count;                /* the first addresses are those of the command line */
-    bool failed[CLI_ADDRESSES_MAX]; /* the address did not respond, and that is reported */
-    struct arena a;                 /* every answer stays until the end */
-    struct errmsg why;              /* of what was tried last */
+    int given_count; /* the first addresses are those of the command line */
+    /* One for each address. A client that has failed, or has become the witness, is NULL here. */
+    struct cli_opening opened[CLI_ADDRESSES_MAX];
+    int opened_count;
+    struct arena a;    /* every answer stays until the end */
+    struct errmsg why; /* of what was tried last */
     struct cluster_status s;
     int64_t partition_capacity;
     int32_t trouble_capacity;
@@ -174,11 +176,26 @@ static bool ask_cluster(struct gathering *g, struct cli_client *c)
 /* False: it is of no use, which is told. */
 static bool is_witness(struct gathering *g, struct cli_client *c, const struct cli_address *at)
 {
-    if (c != NULL && ask_quorum(g, c) && ask_cluster(g, c))
+    if (ask_quorum(g, c) && ask_cluster(g, c))
         return true;
     fprintf(stderr, "fluxmq status: %s:%d: %s\n", at->host, at->port, g->why.text);
     cli_client_close(c);
     return false;
+}
+
+/* Opens the addresses that were added since the last call, and reports those that fail. */
+static void open_new_addresses(struct gathering *g)
+{
+    int from = g->opened_count;
+
+    g->opened_count = g->addresses.n;
+    for (int i = from; i < g->opened_count; i++)
+        g->opened[i].address = g->addresses.v[i];
+    cli_clients_open(&g->opened[from], g->opened_count - from, IDENTITY_MS);
+    for (const struct cli_opening *o = &g->opened[from]; o < &g->opened[g->opened_count]; o++)
+        if (o->client == NULL)
+            fprintf(stderr, "fluxmq status: %s:%d: %s\n", o->address.host, o->address.port,
+                    o->why.text);
 }
 
 /* The first that knows who leads the quorum, else the first that answers at all: a node that was
@@ -186,27 +203,33 @@ static bool is_witness(struct gathering *g, struct cli_client *c, const struct c
 static struct cli_client *find_witness(struct gathering *g)
 {
     struct cli_client *second = NULL;
+    int second_at = 0;
 
     for (int i = 0; i < g->addresses.n; i++) {
         const struct cli_address *at = &g->addresses.v[i];
-        struct cli_client *c = cli_client_open(at->host, at->port, &g->why);
+        struct cli_client *c;
 
-        g->failed[i] = !is_witness(g, c, at);
-        if (g->failed[i])
+        if (i == g->opened_count)
+            open_new_addresses(g);
+        c = g->opened[i].client;
+        g->opened[i].client = NULL;
+        if (c == NULL || !is_witness(g, c, at))
             continue;
         if (g->s.quorum_leader >= 0 || second == NULL) {
             g->s.host = str_from(at->host);
             g->s.port = at->port;
         }
         if (g->s.quorum_leader >= 0) {
-            cli_client_close(second);
+            if (second != NULL)
+                g->opened[second_at].client = second;
             return c;
         }
         if (second != NULL) {
-            cli_client_close(c);
+            g->opened[i].client = c;
             continue;
         }
         second = c;
+        second_at = i;
         for (int32_t n = 0; n < g->s.node_count; n++)
             (void)cli_addresses_add(
                 &g->addresses,
@@ -269,14 +292,13 @@ static void compare_given_addresses(struct gathering *g, struct cli_client *witn
 {
     for (int i = 0; i < g->given_count; i++) {
         const struct cli_address *at = &g->addresses.v[i];
-        struct cli_client *c;
+        struct cli_client *c = g->opened[i].client;
 
-        if (g->failed[i] || (at->port == g->s.port && str_eq_lit(g->s.host, at->host)))
+        if (c == NULL)
             continue;
-        c = cli_client_open_within(at->host, at->port, IDENTITY_MS, &g->why);
-        if (c == NULL || !compare_clusters(g, witness, c, str_from(at->host), at->port))
+        cli_client_set_timeout(c, IDENTITY_MS);
+        if (!compare_clusters(g, witness, c, str_from(at->host), at->port))
             fprintf(stderr, "fluxmq status: %s:%d: %s\n", at->host, at->port, g->why.text);
-        cli_client_close(c);
     }
 }
 
@@ -456,13 +478,14 @@ static void take_directory(struct gathering *g, int32_t node,
 
 /* Asked for no partition a node tells of its directories alone. One that does not answer though it
  * should serve is told of. */
-static void ask_node(struct gathering *g, struct cli_client *witness, struct status_node *n)
+static void ask_node(struct gathering *g, struct cli_client *witness, struct status_node *n,
+                     const struct cli_opening *o)
 {
-    char *host = proto_str(n->host);
-    struct cli_client *c = cli_client_open(host, n->port, &g->why);
+    struct cli_client *c = o->client;
     const struct describe_log_dirs_response *r = NULL;
     struct describe_log_dirs_request q;
 
+    g->why = o->why;
     codec_init(&describe_log_dirs_request_desc, &q);
     if (c != NULL && compare_clusters(g, witness, c, n->host, n->port)) {
         if (is_known_foreign(g, n->host, n->port))
@@ -475,7 +498,32 @@ static void ask_node(struct gathering *g, struct cli_client *witness, struct sta
     for (int32_t i = 0; r != NULL && i < r->results.n; i++)
         take_directory(g, n->id, &r->results.v[i]);
     cli_client_close(c);
-    free(host);
+}
+
+/* The nodes are opened together, so that several silent ones cost one timeout. */
+static void ask_nodes(struct gathering *g, struct cli_client *witness)
+{
+    struct cli_opening *v = xcalloc(CLI_ADDRESSES_MAX, sizeof *v);
+    struct status_node *nodes[CLI_ADDRESSES_MAX];
+
+    for (int32_t next = 0; next < g->s.node_count;) {
+        int count = 0;
+
+        for (; next < g->s.node_count && count < CLI_ADDRESSES_MAX; next++) {
+            struct status_node *n = &g->s.nodes[next];
+
+            if (n->fenced || n->shutting_down)
+                continue;
+            (void)snprintf(v[count].address.host, sizeof v[count].address.host, "%.*s",
+                           STR_ARG(n->host));
+            v[count].address.port = n->port;
+            nodes[count++] = n;
+        }
+        cli_clients_open(v, count, CLIENT_ANSWER_MS);
+        for (int i = 0; i < count; i++)
+            ask_node(g, witness, nodes[i], &v[i]);
+    }
+    free(v);
 }
 
 /* ---- the command ---- */
@@ -485,9 +533,7 @@ static bool gather(struct gathering *g, struct cli_client *c)
     if (!ask_quorum(g, c) || !ask_cluster(g, c) || !ask_reassignments(g, c) ||
         !ask_partitions(g, c) || !ask_all_min_isr(g, c))
         return false;
-    for (int32_t i = 0; i < g->s.node_count; i++)
-        if (!g->s.nodes[i].fenced && !g->s.nodes[i].shutting_down)
-            ask_node(g, c, &g->s.nodes[i]);
+    ask_nodes(g, c);
     compare_given_addresses(g, c);
     return true;
 }
@@ -581,6 +627,8 @@ int cli_status(int argc, char **argv)
     code = parse(argc, argv, g, &limit, &json);
     if (code == EXIT_OK)
         code = run(g, limit, json);
+    for (int i = 0; i < g->opened_count; i++)
+        cli_client_close(g->opened[i].client);
     free(g->s.partitions);
     free(g->s.troubles);
     free(g->s.foreign);

@@ -6,6 +6,7 @@
     change     a node changes its role while it has a replica, and after it has none
     foreign    status over the addresses of two clusters, and over a cluster and its copy
     disk       status after a disk with a partition's only replica was replaced
+    waiting    status over nodes that listen, but still wait for their cluster
 
     roles.py --fluxmq build/release/fluxmq [PART...]
 """
@@ -228,12 +229,28 @@ def part_disk(binary):
         expect_status(binary, c.bootstrap, 0, "all is well", "the remedy works")
 
 
+def part_waiting(binary):
+    with Cluster(nodes=3, fluxmq=binary, workers=1) as c, Broker(fluxmq=binary, workers=1) as ready:
+        c.launch([1, 2])
+        ready.start()
+        for i in (1, 2):
+            patiently(lambda i=i: "waiting for node" in c.nodes[i].log_since_start(), PATIENCE)
+        addresses = [c.nodes[1].bootstrap, c.nodes[2].bootstrap, ready.bootstrap]
+        command = [binary, "status", "--bootstrap", ",".join(addresses)]
+        p = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
+        for address in addresses[:2]:
+            text = address + ": the node accepts connections but does not serve yet"
+            check(p.stderr.count(text) == 1, "status names a node that waits", p.stderr)
+        check("nodes: 1 of 1 serve" in p.stdout, "the node that serves gives the report", p.stdout)
+
+
 PARTS = {
     "separate": part_separate,
     "stock": part_stock,
     "change": part_change,
     "foreign": part_foreign,
     "disk": part_disk,
+    "waiting": part_waiting,
 }
 
 
