@@ -31,6 +31,8 @@ struct directory {
     const char *path;
     struct file *lock;
     bool is_metadata, is_formatted;
+    bool is_unused;        /* a node was started here, but has never belonged to a cluster */
+    struct uuid unused_id; /* the directory id which that node chose */
 };
 
 struct format {
@@ -280,6 +282,44 @@ static bool check_empty(const struct format *f, const char *dir, struct errmsg *
     return found.text[0] == '\0';
 }
 
+/* What a node writes, beside meta.properties, while it waits for its first cluster. */
+static const char *const files_of_waiting[] = {
+    FILE_STORAGE_LIFE, FILE_DISK_LIFE,         FILE_PUBLISHED,
+    FILE_FORMAT,       RAFT_FOLDER ".ballast", RAFT_FOLDER ".bootstrap",
+};
+
+static void find_use(void *ctx, const struct dir_entry *e)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(files_of_waiting); i++) {
+        if (strcmp(e->name, files_of_waiting[i]) == 0)
+            return;
+    }
+    if (strcmp(e->name, FILE_META) != 0)
+        find_data(ctx, e);
+}
+
+/* A node that is started before formatting writes a meta.properties without a cluster id. If it
+ * has stored neither records nor metadata, the directory is formatted like an empty one. */
+static bool check_unused(const struct format *f, struct directory *d, const char *lock,
+                         const struct meta_properties *m, struct errmsg *why)
+{
+    struct errmsg found = {""};
+    enum err e = disk_lock(f->env, lock, &d->lock, why);
+
+    if (e == ERR_EXISTS)
+        errmsg_set(why, "a node is running in %s; stop it, and then format again", d->path);
+    if (e != ERR_NONE || dir_list(f->env, d->path, find_use, &found, why) != ERR_NONE)
+        return false;
+    d->is_unused = found.text[0] == '\0';
+    d->unused_id = m->directory_id;
+    if (!d->is_unused)
+        errmsg_set(why,
+                   "%s belongs to no cluster yet, but is not empty (found %s). To format it, move "
+                   "everything out of it, including " FILE_META,
+                   d->path, found.text);
+    return d->is_unused;
+}
+
 static bool check_formatted(const struct format *f, const char *dir, const uint8_t *bytes,
                             size_t size, struct errmsg *why)
 {
@@ -305,6 +345,7 @@ static bool check_formatted(const struct format *f, const char *dir, const uint8
 static bool check_directory(const struct format *f, struct directory *d, struct errmsg *why)
 {
     char meta[PATH_BYTES_MAX], lock[PATH_BYTES_MAX];
+    struct meta_properties m;
     uint8_t *bytes;
     size_t size;
     enum err e;
@@ -316,6 +357,11 @@ static bool check_directory(const struct format *f, struct directory *d, struct 
         return disk_lock(f->env, lock, &d->lock, why) == ERR_NONE && check_empty(f, d->path, why);
     if (e != ERR_NONE)
         return false;
+    if (meta_properties_parse(bytes, size, &m, why) == ERR_NONE && m.cluster_id[0] == '\0' &&
+        !m.raft_files) {
+        free(bytes);
+        return check_unused(f, d, lock, &m, why);
+    }
     d->is_formatted = check_formatted(f, d->path, bytes, size, why);
     free(bytes);
     return d->is_formatted;
@@ -347,6 +393,22 @@ static bool write_voters(const struct format *f, const char *dir, struct errmsg 
     return e == ERR_NONE;
 }
 
+static bool remove_files_of_waiting(const struct format *f, const char *dir, struct errmsg *why)
+{
+    char path[PATH_BYTES_MAX];
+
+    for (size_t i = 0; i < ARRAY_COUNT(files_of_waiting); i++) {
+        if (!path_in(dir, files_of_waiting[i], path, why))
+            return false;
+
+        enum err e = disk_unlink(f->env, path, why);
+
+        if (e != ERR_NONE && e != ERR_NOT_FOUND)
+            return false;
+    }
+    return true;
+}
+
 static bool write_directory(const struct format *f, const struct directory *d, struct errmsg *why)
 {
     const struct initial_voter *own =
@@ -363,7 +425,11 @@ static bool write_directory(const struct format *f, const struct directory *d, s
         printf("%s is already formatted and was left as it is.\n", d->path);
         return true;
     }
+    /* The voters of a static quorum may already know this node by its directory id. */
+    if (own == NULL && !uuid_is_zero(&d->unused_id))
+        m.directory_id = d->unused_id;
     if (!path_in(d->path, FILE_META, path, why) ||
+        (d->is_unused && !remove_files_of_waiting(f, d->path, why)) ||
         (d->is_metadata && !write_voters(f, d->path, why)))
         return false;
     (void)snprintf(m.cluster_id, sizeof m.cluster_id, "%s", f->a.cluster_id);

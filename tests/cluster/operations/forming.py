@@ -450,10 +450,32 @@ def format_refuses(scene):
     wait_exit(a, "cannot read the initial voters")
 
 
+def started_before_formatting(scene):
+    """a node that was started too early can still be formatted, once it is stopped"""
+    a, b, c = scene.make(1, 2, 3)
+    a.log_dirs.append(os.path.join(a.dir, "second"))
+    dynamic([a], [a, b, c])
+    a.start(wait=False)
+    wait_log(a, "waiting for a cluster")
+    done = scene.try_format(a, "--standalone")
+    assert done.returncode == 1 and "a node is running in" in done.stderr, done
+    a.stop()
+    partition = os.path.join(a.log_dirs[1], "orders-0")
+    os.mkdir(partition)
+    done = scene.try_format(a, "--standalone")
+    assert done.returncode == 1 and "is not empty (found orders-0)" in done.stderr, done
+    os.rmdir(partition)
+    scene.format(a, "--standalone")
+    start(a)
+    assert cluster_id(a) == CLUSTER
+    wait_voters(a)
+
+
 SCENARIOS = [late_meeting, late_meeting_same_id, founder, formatted_again, initial_controllers,
              all_first_voters, removed_founder, only_observers, observer_of_lost_voter,
              mistyped_list, mistyped_neighbour,
-             standalone, dedicated_controllers, joiner_alone, format_refuses]
+             standalone, dedicated_controllers, joiner_alone, format_refuses,
+             started_before_formatting]
 WITH_KAFKA = [initial_controllers, standalone, dedicated_controllers]
 
 
