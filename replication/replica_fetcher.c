@@ -1156,29 +1156,29 @@ const char *fetch_trouble_text(enum fetch_trouble t)
     case FETCH_TROUBLE_NONE:
         return "none";
     case FETCH_TROUBLE_LEADER:
-        return "the leader answered an error";
+        return "the leader returned an error";
     case FETCH_TROUBLE_MALFORMED:
-        return "the leader sent what is no batch";
+        return "the leader sent a malformed batch";
     case FETCH_TROUBLE_MAGIC:
         return "the leader sent a batch of an old format";
     case FETCH_TROUBLE_CRC:
         return "the leader sent a batch with a wrong CRC";
     case FETCH_TROUBLE_OVERLAP:
-        return "the leader sent a batch that begins before the log's end";
+        return "the leader sent a batch that starts below the follower's log end offset";
     case FETCH_TROUBLE_EPOCH_ABOVE:
         return "the leader sent a batch of a later leader epoch than its own";
     case FETCH_TROUBLE_EPOCH_BELOW:
-        return "the leader sent a batch of an earlier leader epoch than the one before it";
+        return "the leader sent a batch with a lower leader epoch than the previous batch";
     case FETCH_TROUBLE_TOO_LARGE:
-        return "the leader sent more than was asked for";
+        return "the leader sent more data than requested";
     case FETCH_TROUBLE_ANSWER:
-        return "the leader sent numbers that cannot be";
+        return "the leader sent invalid offsets or epochs";
     case FETCH_TROUBLE_HIGH_WATERMARK:
-        return "the leader's log parts from ours below the high watermark";
+        return "the leader's log diverges from the follower's below the high watermark";
     case FETCH_TROUBLE_NO_PROGRESS:
-        return "the log did not change as it was told to";
+        return "truncating the follower's log had no effect";
     case FETCH_TROUBLE_LOG:
-        return "our log answered an error";
+        return "the follower's log returned an error";
     case FETCH_TROUBLE_COUNT:
         break;
     }

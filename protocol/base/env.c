@@ -275,7 +275,8 @@ enum err file_ask_errors(struct file *f, struct errmsg *why)
 enum err file_make_cells(struct file *f, uint64_t end, struct errmsg *why)
 {
     if (end > FILE_CELLS_BYTES_MAX) {
-        errmsg_set(why, "more than %llu bytes of cells", (unsigned long long)FILE_CELLS_BYTES_MAX);
+        errmsg_set(why, "the memory-mapped file would exceed %llu bytes",
+                   (unsigned long long)FILE_CELLS_BYTES_MAX);
         return ERR_TOO_LARGE;
     }
     return f->ops->make_cells(f, end, why);
@@ -461,6 +462,6 @@ enum err disk_identify(struct env *env, const char *path, struct disk_identity *
 {
     if (env->disk->identify != NULL)
         return env->disk->identify(env, path, out, why);
-    errmsg_set(why, "%s: its file system cannot be named here", path);
+    errmsg_set(why, "%s: the file system cannot be identified on this platform", path);
     return ERR_NOT_FOUND;
 }

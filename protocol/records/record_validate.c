@@ -24,11 +24,12 @@ static enum err check_frame(const uint8_t *p, size_t n, struct record_verdict *v
     case ERR_NONE:
         return ERR_NONE;
     case ERR_AGAIN:
-        return refuse(v, ERR_INVALID_RECORD, "there is no whole record batch for the partition");
+        return refuse(v, ERR_INVALID_RECORD,
+                      "the request has no complete record batch for the partition");
     case ERR_UNSUPPORTED_FOR_MESSAGE_FORMAT:
         return refuse(v, ERR_INVALID_RECORD, "only record batches of magic 2 can be produced");
     default:
-        return refuse(v, ERR_CORRUPT_MESSAGE, "size or magic of the record batch is impossible");
+        return refuse(v, ERR_CORRUPT_MESSAGE, "the size or magic of the record batch is invalid");
     }
 }
 
@@ -44,11 +45,12 @@ static enum err check_integrity(size_t n, const struct record_validation *rules,
     if (b->base_offset != 0)
         return refuse(v, ERR_INVALID_RECORD, "the base offset of a produced batch must be 0");
     if (b->size_bytes > rules->max_message_bytes)
-        return refuse(v, ERR_MESSAGE_TOO_LARGE, "the record batch is over max.message.bytes");
+        return refuse(v, ERR_MESSAGE_TOO_LARGE,
+                      "the record batch is larger than max.message.bytes");
     if (!record_batch_crc_ok(b) && !MUTANT(119))
         return refuse(v, ERR_CORRUPT_MESSAGE, "the record batch has a wrong CRC");
     if (record_batch_codec(b) > COMPRESSION_ZSTD)
-        return refuse(v, ERR_UNSUPPORTED_COMPRESSION_TYPE, "the codec is unknown");
+        return refuse(v, ERR_UNSUPPORTED_COMPRESSION_TYPE, "the compression codec is unknown");
     return ERR_NONE;
 }
 
@@ -60,15 +62,18 @@ static enum err check_meaning(struct record_verdict *v)
     if (b->record_count <= 0)
         return refuse(v, ERR_INVALID_RECORD, "the record batch has no records");
     if (b->last_offset_delta != b->record_count - 1)
-        return refuse(v, ERR_INVALID_RECORD, "last offset delta and record count contradict");
+        return refuse(v, ERR_INVALID_RECORD,
+                      "the last offset delta does not match the record count");
     if (record_batch_is_control(b))
         return refuse(v, ERR_INVALID_RECORD, "clients must not write control records");
     if (record_batch_has_producer_id(b) && b->base_sequence < 0)
-        return refuse(v, ERR_INVALID_RECORD, "a producer id needs a sequence");
+        return refuse(v, ERR_INVALID_RECORD,
+                      "a batch with a producer id must have a sequence number");
     if (record_batch_has_producer_id(b) && b->producer_epoch < 0)
-        return refuse(v, ERR_INVALID_RECORD, "a producer id needs an epoch");
+        return refuse(v, ERR_INVALID_RECORD,
+                      "a batch with a producer id must have a producer epoch");
     if (record_batch_is_transactional(b) && !record_batch_has_producer_id(b))
-        return refuse(v, ERR_INVALID_RECORD, "a transaction needs a producer id");
+        return refuse(v, ERR_INVALID_RECORD, "a transactional batch must have a producer id");
     /* Kafka lets some of these through and clears the bit, which changes the times it has just
      * checked; no client sends one. */
     if (record_batch_is_log_append_time(b))
@@ -119,12 +124,12 @@ static void look_at_record(const struct record *r, const struct record_validatio
 static enum err refuse_structure(struct record_verdict *v, enum err err)
 {
     if (err == ERR_TOO_LARGE)
-        return refuse(v, ERR_MESSAGE_TOO_LARGE, "the record batch decompresses to too much");
+        return refuse(v, ERR_MESSAGE_TOO_LARGE, "the decompressed record batch is too large");
     if (err == ERR_CORRUPT_MESSAGE)
         return refuse(v, ERR_INVALID_RECORD, "the records cannot be decompressed");
     return refuse(v, err,
-                  "the records are malformed, not as many as declared, or one is over "
-                  "max.decompressed.message.bytes");
+                  "the records are malformed, their number differs from the record count, or one "
+                  "is larger than max.decompressed.message.bytes");
 }
 
 static size_t decompressed_max(const struct record_batch *b)
@@ -164,7 +169,7 @@ static enum err check_records(const struct record_validation *rules, struct reco
                                         hasty ? rules->patience_bytes : limit);
 
     if (err != ERR_NONE)
-        return refuse(v, err, "the codec is unknown");
+        return refuse(v, err, "the compression codec is unknown");
     it.record_bytes_max = rules->decompressed_bytes_max;
     it.any_deltas = true;
     while ((err = record_iterator_next(&it, &r)) == ERR_NONE)
@@ -314,7 +319,7 @@ enum err record_batch_rewrite(struct record_verdict *verdict, const struct recor
         enum err err = recompress(b, codec, rules, &records);
         if (err != ERR_NONE) /* the records have been looked at: only their size can be wrong */
             return refuse(verdict, ERR_MESSAGE_TOO_LARGE,
-                          "the rewritten record batch is over max.message.bytes");
+                          "the rewritten record batch is larger than max.message.bytes");
         whole = join(b, codec, records);
         iobuf_unref(records);
     } else {
