@@ -284,7 +284,8 @@ void log_manager_start(struct log_manager *m)
     m->retention_due_ns = after_ms(now, MIN(m->options.retention_check_ms, 30000));
     m->checkpoint_due_ns = after_ms(now, m->options.checkpoint_interval_ms);
     if (env_loop_new(m->env, "storage", NULL, NULL, &m->loop, &why) != ERR_NONE) {
-        log_error(m->logger, "storage", "no thread for the storage clock: %s", why.text);
+        log_error(m->logger, "storage", "cannot start the thread for retention and checkpoints: %s",
+                  why.text);
         m->loop = NULL;
         return;
     }

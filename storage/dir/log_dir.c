@@ -402,7 +402,10 @@ void log_dir_set_folder_aside(struct log_dir *d, const char *folder, const char 
     if (e == ERR_NONE && delay_ms != KEPT)
         log_manager_remove_later(d->manager, to, delay_ms);
     else if (e == ERR_NONE)
-        log_warn(d->logger, "storage", "%s: kept as %s until somebody removes it", folder, name);
+        log_warn(d->logger, "storage",
+                 "%s was renamed to %s and is not served; delete that directory when you no longer "
+                 "need its records",
+                 folder, name);
     else if (e != ERR_NOT_FOUND)
         log_error(d->logger, "storage", "%s", why.text);
 }
@@ -513,7 +516,8 @@ static void set_aside(struct log_manager *m, struct log *l)
     char name[288];
 
     log_name(l, name);
-    log_warn(m->logger, "storage", "%s is not in the cluster's metadata: set aside", name);
+    log_warn(m->logger, "storage",
+             "%s is a stray partition: the cluster metadata does not assign it to this node", name);
     take_out_of_table(m, l);
     mutex_lock(&l->structure);
     log_wait_for_openers(l);
@@ -737,8 +741,8 @@ static void reject_both(struct log_manager *m, struct log *first, struct log *se
 
     log_name(first, name);
     log_set_offline(first,
-                    "%s: found in %s (log end offset %lld) and in %s (log end offset %lld), "
-                    "expected one: stop the node and move one away",
+                    "%s exists both in %s (log end offset %lld) and in %s (log end offset %lld). "
+                    "Stop the node and move one of the two out of its log directory",
                     name, first->dir->path, (long long)log_end_offset(first), second->dir->path,
                     (long long)log_end_offset(second));
     take_out_of_table(m, second);

@@ -178,7 +178,7 @@ static void read_witness(struct log_dir *d, struct witness *w)
     bool sound = file_slurp(d->env, path, PUBLISHED_BYTES_MAX, &p, &size, &why) == ERR_NONE;
 
     if (sound && !published_decode(p, size, &w->v, &w->count)) {
-        errmsg_set(&why, "%s: not such a file", path);
+        errmsg_set(&why, "%s: the file is damaged or has an unknown format", path);
         sound = false;
     }
     if (!sound && !d->clean)
@@ -204,13 +204,15 @@ static int64_t check_log(struct log *l, struct witness *w, bool trusted)
     log_name(l, name);
     if (l->reached > end)
         log_warn(l->logger, "storage",
-                 "%s ends at offset %lld; records had been published up to %lld or further", name,
-                 (long long)end, (long long)l->reached);
+                 "%s ends at offset %lld, but before the restart it reached at least offset %lld; "
+                 "this replica has lost records",
+                 name, (long long)end, (long long)l->reached);
     /* No lost page cache explains that: the disk is damaged, what was synced may be gone too. */
     if (!trusted && before > end && w->cache_kept)
         l->dir->synced.count = 0;
     if (!trusted && before > end)
-        log_dir_doubt(l->dir, "%s ends at offset %lld, and had been published up to %lld", name,
+        log_dir_doubt(l->dir,
+                      "%s ends at offset %lld, but before the restart it reached offset %lld", name,
                       (long long)end, (long long)before);
     else if (!trusted && before < 0 && end > 0)
         log_dir_doubt(l->dir, "%s is not in " FILE_PUBLISHED, name);
@@ -248,8 +250,8 @@ static void check_missing(struct log_dir *d, struct witness *w)
         (void)snprintf(name, sizeof name, "partition %d of the topic with id %s", w->v[i].partition,
                        id);
         log_warn(d->logger, "storage",
-                 "%s: %s held records up to offset %lld here, and is not found here now", d->path,
-                 name, (long long)w->v[i].end_offset);
+                 "log directory %s: %s had records up to offset %lld here, but is missing now",
+                 d->path, name, (long long)w->v[i].end_offset);
         log_dir_miss_folder(d, name);
     }
 }
@@ -260,8 +262,10 @@ static void witness_logs(struct log_dir *d, struct log **logs, const struct publ
     struct errmsg why = {""};
 
     if (published_new(d->env, d->path, v, count, &d->published, &why) != ERR_NONE) {
-        log_warn(d->logger, "storage", "%s; after a crash all that was not synced is in doubt",
-                 why.text);
+        log_warn(
+            d->logger, "storage",
+            "%s; after a crash, the node will assume that it lost all records that were not synced",
+            why.text);
         (void)discard(d, FILE_STORAGE_LIFE);
         return;
     }

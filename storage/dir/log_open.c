@@ -114,7 +114,8 @@ static void read_checkpoint(struct checks *c, int kind, const char *name)
         free(p);
     }
     if (e != ERR_NONE)
-        log_warn(c->dir->logger, "storage", "%s: %s; its other entries are used", path, why.text);
+        log_warn(c->dir->logger, "storage", "%s: %s; the valid entries of the file are used", path,
+                 why.text);
 }
 
 static void checks_init(struct checks *c, struct log_dir *d)
@@ -370,8 +371,8 @@ static void note_unnamed(struct dir_opening *d, const char *folder, const struct
                        "topic, or remove the directory to give up this replica's records",
                        why->text);
     }
-    log_error(d->dir->logger, "storage", "%s is left as it is and not served: %s", folder,
-              u->why.text);
+    log_error(d->dir->logger, "storage", "%s is not served, and its files are left unchanged: %s",
+              folder, u->why.text);
     mutex_lock(&m->lock);
     list_push_back(&m->unnamed, &u->node);
     mutex_unlock(&m->lock);
@@ -412,9 +413,9 @@ static void compare_with_stop(struct log *l, struct log *at_stop, const char *fo
     if (same_topic && log_offline_reason(l) != NULL)
         return; /* it leaves the ISR as an offline replica */
     if (!log_continues(l, at_stop)) {
-        log_warn(
-            l->logger, "storage", "%s was replaced while the node was stopped: it %s", l->folder,
-            same_topic ? "no longer holds the record that it ended with" : "has another topic id");
+        log_warn(l->logger, "storage", "%s was replaced while the node was stopped: it %s",
+                 l->folder,
+                 same_topic ? "no longer contains its last record" : "has another topic id");
         log_dir_miss_folder(l->dir, folder);
         l->checkpointed_high_watermark = -1;
     } else if (log_start_offset(l) != log_start_offset(at_stop) ||
@@ -517,8 +518,8 @@ static void account_for(struct dir_opening *d, const char *folder)
 static void report_missing(struct dir_opening *d, const char *folder)
 {
     log_warn(d->dir->logger, "storage",
-             "%s: the directory %s was here when the node stopped, and is gone", d->dir->path,
-             folder);
+             "%s: the partition directory %s existed when the node stopped, but is missing now",
+             d->dir->path, folder);
     log_dir_miss_folder(d->dir, folder);
     account_for(d, folder);
 }
@@ -678,7 +679,7 @@ static enum err take_marker(struct survey *s, struct errmsg *why)
     if (d->marker == MARKER_OURS && /* else the state may be from before Kafka had it */
         file_slurp(d->env, path, CLEAN_STATE_BYTES_MAX, &s->clean_bytes, &size, why) == ERR_NONE &&
         !clean_reader_init(&s->clean, s->clean_bytes, size))
-        log_warn(d->logger, "storage", "%s: cannot be used; every partition is looked at", path);
+        log_warn(d->logger, "storage", "%s cannot be used, so every partition is checked", path);
     e = disk_unlink(d->env, path, why);
     if (e == ERR_NONE || e == ERR_NOT_FOUND) {
         (void)log_dir_path(d, FILE_CLEAN_MARKER, path);
@@ -725,7 +726,7 @@ static void report_survey(const struct dir_opening *d)
                  d->folder_count);
     else if (dir->clean)
         log_info(dir->logger, "storage",
-                 "%s: stopped cleanly, %zu partitions unchanged, %zu to look at", dir->path,
+                 "%s: stopped cleanly, %zu partitions unchanged, %zu to check", dir->path,
                  d->clean_count, d->folder_count);
     else
         log_info(dir->logger, "storage", "%s: not stopped cleanly, recovering %zu partitions",

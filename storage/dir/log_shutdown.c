@@ -85,8 +85,10 @@ static void stop_dir(struct log_dir *d, struct log **all, size_t count)
     if (e == ERR_NONE)
         e = write_marker(d, &w, &why);
     if (e != ERR_NONE)
-        log_error(d->logger, "storage", "log directory %s is not stopped cleanly: %s", d->path,
-                  why.text);
+        log_error(d->logger, "storage",
+                  "log directory %s was not stopped cleanly, so the next start will recover "
+                  "it: %s",
+                  d->path, why.text);
     clean_writer_deinit(&w);
 }
 

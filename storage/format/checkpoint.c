@@ -215,7 +215,7 @@ enum err meta_properties_parse(const uint8_t *p, size_t size, struct meta_proper
             value = (struct str){equals + 1, line.len - key.len - 1};
         }
         if (!take_property(out, trim(key), trim(value))) {
-            errmsg_set(why, "line %d: \"%.*s\" cannot be understood", number, STR_ARG(line));
+            errmsg_set(why, "line %d: \"%.*s\" cannot be parsed", number, STR_ARG(line));
             return ERR_MALFORMED;
         }
     }

@@ -577,7 +577,7 @@ enum err producer_state_decode(struct producer_state *s, const uint8_t *p, size_
 {
     producer_state_clear(s);
     if (size < SNAPSHOT_HEAD_BYTES || load_be16(p) != SNAPSHOT_VERSION) {
-        errmsg_set(why, "no producer snapshot of version %d", SNAPSHOT_VERSION);
+        errmsg_set(why, "not a producer snapshot of version %d", SNAPSHOT_VERSION);
         return ERR_CORRUPT;
     }
 
@@ -586,7 +586,7 @@ enum err producer_state_decode(struct producer_state *s, const uint8_t *p, size_
     uint32_t count = load_be32(p + 6);
 
     if (stored != found) {
-        errmsg_set(why, "CRC found %u, computed %u", stored, found);
+        errmsg_set(why, "CRC mismatch: stored %u, computed %u", stored, found);
         return ERR_CORRUPT;
     }
     if (count > (size - SNAPSHOT_HEAD_BYTES) / SNAPSHOT_ENTRY_BYTES) {
@@ -602,7 +602,7 @@ enum err producer_state_decode(struct producer_state *s, const uint8_t *p, size_
     good = good && decode_extension(s, at, (size_t)(p + size - at));
     if (!good) {
         producer_state_clear(s);
-        errmsg_set(why, "an entry contradicts itself or another");
+        errmsg_set(why, "a producer entry is invalid or conflicts with another entry");
         return ERR_CORRUPT;
     }
     return ERR_NONE;

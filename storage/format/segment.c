@@ -446,12 +446,12 @@ enum err batch_reader_next(struct batch_reader *r, bool check_crc, struct record
     int64_t size = (int64_t)(int32_t)load_be32(p + 8) + RECORD_BATCH_PREFIX_SIZE;
 
     if (size < RECORD_BATCH_HEADER_SIZE)
-        return corrupt(why, r->position, "no batch: the length is too small");
+        return corrupt(why, r->position, "invalid batch: the length is too small");
     if ((uint64_t)size > r->end - r->position)
         return corrupt(why, r->position, "the file ends inside a batch");
     /* Only the header is looked at, and the header is there. */
     if (record_batch_parse(p, (size_t)size, out) != ERR_NONE)
-        return corrupt(why, r->position, "no batch of magic 2");
+        return corrupt(why, r->position, "invalid batch: the magic is not 2");
     e = check_whole(r, check_crc, out, why);
     if (e == ERR_NONE)
         r->position += (uint64_t)size;

@@ -127,7 +127,7 @@ enum err storage_life_parse(const uint8_t *p, size_t size, struct storage_life *
         take_lives(line[6], "synced", &out->synced) && str_eq_lit(line[7], "end"))
         return ERR_NONE;
     *out = (struct storage_life){.whole = {.count = 0}};
-    errmsg_set(why, "not the whole of what was written");
+    errmsg_set(why, "the file is incomplete or damaged");
     return ERR_MALFORMED;
 }
 
@@ -219,10 +219,10 @@ bool storage_life_is_same_disk(const struct storage_life *l, const struct disk_i
 {
     if (directory->file_system[0] == '\0' || file->file_system[0] == '\0' ||
         strcmp(l->directory.file_system, directory->file_system) != 0)
-        return differ(why, "it lies on another file system");
+        return differ(why, "the log directory is on a different file system");
     if (!same_place(&l->directory, directory))
-        return differ(why, "the directory is another one");
-    return same_place(&l->file, file) || differ(why, "its files have been copied");
+        return differ(why, "the log directory was replaced");
+    return same_place(&l->file, file) || differ(why, "the files of the log directory are copies");
 }
 
 bool storage_life_is_same_cache(const struct storage_life *l, const struct disk_identity *directory,
@@ -231,14 +231,14 @@ bool storage_life_is_same_cache(const struct storage_life *l, const struct disk_
     const struct disk_identity *then = &l->directory;
 
     if (!uuid_eq(&then->boot, &directory->boot))
-        return differ(why, "the machine was started again");
+        return differ(why, "the machine was rebooted");
     if (MUTANT(30))
         return true;
     if (!storage_life_is_same_disk(l, directory, file, why))
         return false;
     if (then->super_block != directory->super_block || then->device != directory->device)
-        return differ(why, "its file system was mounted again");
+        return differ(why, "the file system was remounted");
     if (then->warnings != directory->warnings || then->errors != directory->errors)
-        return differ(why, "its file system has met an error");
-    return !directory->read_only || differ(why, "its file system is read-only");
+        return differ(why, "the file system reported an error");
+    return !directory->read_only || differ(why, "the file system is read-only");
 }

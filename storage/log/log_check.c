@@ -44,7 +44,7 @@ static enum err check_next(struct check *c, struct record_batch *b, struct errms
 
     log_dir_io_end(c->dir, slot);
     if (e == ERR_NOT_FOUND && c->next_offset != c->view->next_offset)
-        return contradiction(why, position, "an end at offset", c->next_offset,
+        return contradiction(why, position, "the segment's end at offset", c->next_offset,
                              c->view->next_offset);
     if (e != ERR_NONE)
         return e;
@@ -256,7 +256,7 @@ static enum err rebuild_indexes(struct log *l, struct segment *s, struct errmsg 
         take_indexes(l, s, fresh);
         log_name(l, name);
         log_warn(l->logger, "storage",
-                 "%s: the indexes of %020lld.log did not fit its records and were made anew", name,
+                 "%s: the indexes of %020lld.log did not match its records and were rebuilt", name,
                  (long long)s->base_offset);
     }
     segment_unref(fresh);

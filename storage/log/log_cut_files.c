@@ -37,7 +37,7 @@ static bool discard_cut_file(struct log *l, const char *file, const char *reason
     enum err e = log_remove_path(l, path, &why);
 
     if (e == ERR_NONE)
-        log_info(l->logger, "storage", "%s: %s: %s is removed", name, reason, file);
+        log_info(l->logger, "storage", "%s: %s, so %s was removed", name, reason, file);
     else if (e != ERR_NOT_FOUND)
         log_warn(l->logger, "storage", "%s", why.text);
     return e == ERR_NONE || e == ERR_NOT_FOUND;
@@ -54,14 +54,15 @@ static void discard_each_cut(void *ctx, const struct dir_entry *e)
     size_t n = strlen(e->name), suffix = strlen(LOG_CUT_SUFFIX);
 
     if (!e->is_dir && n >= suffix && strcmp(e->name + n - suffix, LOG_CUT_SUFFIX) == 0 &&
-        !discard_cut_file(c->log, e->name, "in sync again"))
+        !discard_cut_file(c->log, e->name, "the replica is in sync again"))
         c->left = true;
 }
 
 static void discard_older_cuts(struct log *l)
 {
     for (int i = 0; i < l->older_cut_count; i++) {
-        (void)discard_cut_file(l, l->older_cuts[i], "what was cut after it is kept");
+        (void)discard_cut_file(l, l->older_cuts[i],
+                               "only the records of the latest truncation are kept");
         free(l->older_cuts[i]);
     }
     mutex_lock(&l->lock);

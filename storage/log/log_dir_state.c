@@ -16,18 +16,20 @@ bool log_dir_path(const struct log_dir *d, const char *name, char out[LOG_PATH_M
 void log_dir_no_space(struct log_dir *d)
 {
     if (!atomic_exchange(&d->below_reserve, true))
-        log_warn(d->logger, "storage", "log directory %s: no space left; appends are refused",
+        log_warn(d->logger, "storage",
+                 "log directory %s: no space left; appends are refused until you free space, "
+                 "shorten the retention or delete records",
                  d->path);
 }
 
 void log_dir_crowded(struct log_dir *d)
 {
     if (!atomic_exchange(&d->crowded, true))
-        log_warn(
-            d->logger, "storage",
-            "log directory %s: the descriptor limit is reached: partitions that are not in use "
-            "are closed, and others wait for it; raise it (ulimit -Hn, LimitNOFILE=)",
-            d->path);
+        log_warn(d->logger, "storage",
+                 "log directory %s: the file descriptor limit is reached; idle partitions are "
+                 "being closed, and other partitions wait for a descriptor. Raise the limit "
+                 "(ulimit -Hn, LimitNOFILE=)",
+                 d->path);
 }
 
 void log_dir_start_moved(struct log_dir *d)

@@ -157,8 +157,10 @@ enum err log_space_claim(struct log *l, uint64_t allocated_end, uint64_t needed_
     *out = (struct space_claim){.end = end, .claimed_bytes = needed};
     if (needed > usable) {
         log_space_end_claim(l, out);
-        errmsg_set(why, "%s: %llu more bytes do not fit above the reserve of the disk", l->folder,
-                   (unsigned long long)needed);
+        errmsg_set(
+            why,
+            "%s: writing %llu more bytes would leave less free space than log.dir.reserve.bytes",
+            l->folder, (unsigned long long)needed);
         return ERR_NO_SPACE;
     }
 
@@ -260,7 +262,8 @@ bool log_space_tick(struct log_dir *d)
     if (known && space.free_bytes + preallocated <= space.reserve_bytes)
         set_full(d, &space);
     else if (space.usable_bytes >= RESUME_BYTES && atomic_exchange(&d->below_reserve, false))
-        log_info(d->logger, "storage", "log directory %s: there is room again", d->path);
+        log_info(d->logger, "storage", "log directory %s has free space again and accepts appends",
+                 d->path);
 
     bool full = atomic_load(&d->below_reserve);
 

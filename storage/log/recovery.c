@@ -39,7 +39,7 @@ static enum err found_corrupt(struct recovery *r, const struct segment *s, const
 {
     struct errmsg why; /* `what` may lie in r->why */
 
-    errmsg_set(&why, "%020lld.log: %s; it lies below the recovery point %lld",
+    errmsg_set(&why, "%020lld.log: %s; the damage is below the recovery point %lld",
                (long long)s->base_offset, what, (long long)r->recovery_point);
     r->why = why;
     return ERR_CORRUPT;
@@ -159,7 +159,7 @@ static bool fits(struct recovery *r, const struct segment *s, const struct recor
         return false;
     }
     if (b->partition_leader_epoch < epoch_before) {
-        errmsg_set(&r->why, "position %llu: found leader epoch %d behind %d",
+        errmsg_set(&r->why, "position %llu: found leader epoch %d after the higher epoch %d",
                    (unsigned long long)s->size_bytes, b->partition_leader_epoch, epoch_before);
         return false;
     }
@@ -363,7 +363,7 @@ static enum err recover_sealed(struct recovery *r, struct segment *s, struct fil
     if (e != ERR_NONE)
         return e;
     if (s->next_offset > next_base)
-        return found_corrupt(r, s, "it reaches into the next segment");
+        return found_corrupt(r, s, "its offsets overlap the next segment");
     if (s->next_offset < next_base && !may_have_gaps(r))
         return found_corrupt(r, s, "records are missing at its end");
     segment_seal(s);
@@ -476,8 +476,8 @@ static enum err cut_tail(struct recovery *r, struct segment *s, struct file *f)
         name_cut(r, stem, f, s->size_bytes, name);
         log_name(r->l, log);
         log_warn(r->l->logger, "storage",
-                 "%s: %020lld.log ends at offset %lld: %s; what is behind it is kept as %s (%llu "
-                 "bytes) until another replica has it",
+                 "%s: %020lld.log is truncated to offset %lld: %s; the removed data is kept as %s "
+                 "(%llu bytes) until this replica is in sync with another one",
                  log, (long long)s->base_offset, (long long)s->next_offset, why.text, name,
                  (unsigned long long)(file_size(f) - s->size_bytes));
         note_cut(r, name);
@@ -587,8 +587,9 @@ static enum err set_aside(struct recovery *r, int64_t base, const char *reason)
     }
     log_name(r->l, log);
     log_warn(r->l->logger, "storage",
-             "%s: %020lld.log %s; it is kept as %s (%llu bytes) until another replica has it", log,
-             (long long)base, reason, name, (unsigned long long)size);
+             "%s: %020lld.log %s and is removed from the log; it is kept as %s (%llu bytes) until "
+             "this replica is in sync with another one",
+             log, (long long)base, reason, name, (unsigned long long)size);
     log_discard_file(r->l, base, ".index");
     log_discard_file(r->l, base, ".timeindex");
     log_discard_file(r->l, base, ".txnindex");
@@ -615,8 +616,8 @@ static enum err recover_segment(struct recovery *r, int64_t base, int64_t next_b
 
     s->modified_ms = env_unix_ms(l->env);
     if (before != NULL && before->next_offset > base) {
-        errmsg_set(&r->why, "%020lld.log: the segment before it ends at %lld", (long long)base,
-                   (long long)before->next_offset);
+        errmsg_set(&r->why, "%020lld.log: the previous segment ends at offset %lld",
+                   (long long)base, (long long)before->next_offset);
         e = ERR_CORRUPT;
     } else if (next_base <= r->recovery_point) {
         e = recover_sealed(r, s, f, next_base);
@@ -642,12 +643,12 @@ static const char *misfit(struct recovery *r, int64_t base)
     const struct segment *last = log_active(r->l);
 
     if (r->ended)
-        return "lies behind the end of the log";
+        return "starts after the log end offset";
     if (last == NULL || base < r->recovery_point || last->next_offset == base)
         return NULL;
     if (last->next_offset > base)
-        return "begins before the segment before it ends";
-    return may_have_gaps(r) ? NULL : "does not follow the segment before it";
+        return "overlaps the previous segment";
+    return may_have_gaps(r) ? NULL : "leaves a gap after the previous segment";
 }
 
 /* A segment without records in the midst of others: all that its name says is said by them. */
@@ -695,7 +696,8 @@ static enum err recover_segments(struct recovery *r, const struct folder *f)
     }
     /* No segment at all: what was synced was there, under a name that was synced. */
     if (e == ERR_NONE && f->segment_count == 0 && r->recovery_point > 0) {
-        errmsg_set(&r->why, "no .log file: found none, expected records up to offset %lld",
+        errmsg_set(&r->why,
+                   "there is no .log file, but the partition had records up to offset %lld",
                    (long long)r->recovery_point);
         e = ERR_CORRUPT;
     }
@@ -777,8 +779,8 @@ static int64_t refuse_start(struct recovery *r, int64_t start_offset, int64_t fi
 
     log_name(r->l, name);
     log_warn(r->l->logger, "storage",
-             "%s: log-start-offset-checkpoint: found %lld, which lies %s %lld; the log begins at "
-             "%lld, and no record is hidden",
+             "%s: the offset %lld in log-start-offset-checkpoint is ignored, because %s %lld; the "
+             "log starts at offset %lld, so all its records stay readable",
              name, (long long)start_offset, what, (long long)limit, (long long)first);
     return 0;
 }
@@ -792,8 +794,8 @@ static enum err set_numbers(struct recovery *r, int64_t start_offset)
 
     if (last != NULL && !r->cut && !l->dir->adopted && start_offset > last->next_offset &&
         last->next_offset > first)
-        start_offset =
-            refuse_start(r, start_offset, first, "behind the log's end", last->next_offset);
+        start_offset = refuse_start(r, start_offset, first, "it is above the log end offset",
+                                    last->next_offset);
 
     l->end_offset = last != NULL ? last->next_offset : MAX(start_offset, first);
     l->start_offset = MAX(start_offset, first);
@@ -886,11 +888,10 @@ static void tell_missing_segment(struct recovery *r, const struct folder *f)
     if (missing < 0)
         return;
     log_name(r->l, name);
-    log_warn(
-        r->l->logger, "storage",
-        "%s ends at offset %lld: found files of a segment %020lld, expected its .log; what was "
-        "in it had not been synced and is lost",
-        name, (long long)log_end_offset(r->l), (long long)missing);
+    log_warn(r->l->logger, "storage",
+             "%s ends at offset %lld: segment %020lld has index files but no .log file; its "
+             "records had not been synced and are lost",
+             name, (long long)log_end_offset(r->l), (long long)missing);
 }
 
 /* Deletion takes a segment before its indexes, and both before the start is written down: nothing
@@ -905,8 +906,8 @@ static void tell_missing_front(struct recovery *r, const struct folder *f)
         return;
     log_name(r->l, name);
     log_warn(r->l->logger, "storage",
-             "%s begins at offset %lld, not %lld: found files of a segment %020lld, expected its "
-             ".log; it was being deleted when the node ended, or is lost",
+             "%s begins at offset %lld, not %lld: segment %020lld has index files but no .log "
+             "file; either it was being deleted when the node stopped, or it is lost",
              name, (long long)start, (long long)r->start_offset, (long long)missing);
 }
 
@@ -921,13 +922,14 @@ static int64_t check_start(struct recovery *r, const struct folder *f, int64_t s
     /* At it, it may have been written down as the log's end, before the roll. */
     if (f->segment_count > 1 && f->segments[1] < start_offset)
         return refuse_start(r, start_offset, f->segments[0],
-                            "behind the second segment's first offset", f->segments[1]);
+                            "it is above the second segment's base offset", f->segments[1]);
     if (!r->l->epochs_saved)
         return refuse_start(r, start_offset, f->segments[0],
-                            "without a leader-epoch-checkpoint behind", f->segments[0]);
+                            "no leader-epoch-checkpoint confirms a start above offset",
+                            f->segments[0]);
     if (epochs_sound && epochs->count > 0 && epochs->v[0].start_offset < start_offset)
         return refuse_start(r, start_offset, f->segments[0],
-                            "behind where leader-epoch-checkpoint begins,",
+                            "leader-epoch-checkpoint starts at the lower offset",
                             epochs->v[0].start_offset);
     return start_offset;
 }

@@ -96,7 +96,8 @@ static bool load_snapshot(struct log *l, struct producer_state *into, const stru
             *offset = f->snapshots[i];
             return true;
         }
-        log_warn(l->logger, "storage", "%s: %s; the one before it serves", path, why.text);
+        log_warn(l->logger, "storage",
+                 "%s: %s; the producer state is rebuilt without this snapshot", path, why.text);
         log_discard_file(l, f->snapshots[i], ".snapshot");
     }
     producer_state_clear(into);
@@ -261,7 +262,9 @@ enum err log_keep_producers(struct log *l, int64_t offset, struct errmsg *why)
     if (e == ERR_NONE)
         e = sync_snapshot(l, offset, &sound, why);
     if (e == ERR_NONE && !sound) {
-        errmsg_set(why, "%020lld.snapshot: found other bytes than were written", (long long)offset);
+        errmsg_set(why,
+                   "%020lld.snapshot: the file does not contain the bytes that were written to it",
+                   (long long)offset);
         e = ERR_IO;
     }
     return e;

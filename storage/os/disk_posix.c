@@ -801,7 +801,7 @@ static enum err posix_mkdir(struct env *env, const char *path, struct errmsg *wh
     (void)env;
     if (size >= sizeof part) {
         errno = ENAMETOOLONG;
-        return fail(why, "cannot be made", path);
+        return fail(why, "cannot be created", path);
     }
     memcpy(part, path, size + 1);
     for (size_t i = 1; i <= size; i++) {
@@ -812,7 +812,7 @@ static enum err posix_mkdir(struct env *env, const char *path, struct errmsg *wh
 
         part[i] = '\0';
         if (mkdir(part, 0755) != 0 && errno != EEXIST)
-            return fail(why, "cannot be made", part);
+            return fail(why, "cannot be created", part);
         if (access(part, F_OK) != 0 && errno == ENOENT) {
             errmsg_set(why,
                        "%s: is a symbolic link whose target is missing; mount the disk or correct "
@@ -826,7 +826,7 @@ static enum err posix_mkdir(struct env *env, const char *path, struct errmsg *wh
     struct stat st;
 
     if (stat(path, &st) != 0)
-        return fail(why, "cannot be made", path);
+        return fail(why, "cannot be created", path);
     if (!S_ISDIR(st.st_mode)) {
         errmsg_set(why, "%s: is not a directory", path);
         return ERR_EXISTS;
@@ -1099,15 +1099,17 @@ static enum err posix_identify(struct env *env, const char *path, struct disk_id
     const char *missing = NULL;
 
     if (sizeof(ino_t) < 8 || !kernel_is(5, 5))
-        missing = "a 64-bit Linux from 5.5 on";
+        missing = "64-bit Linux 5.5 or later";
     else if ((st.stx_mask & STATX_BTIME) == 0)
-        missing = "a time of birth";
+        missing = "a file system that reports creation times";
     else if (!read_boot_id(&d.boot))
         missing = BOOT_ID_FILE;
     else if (!name_super_block(path, (uint32_t)type.f_type, &d))
         missing = "ext4, xfs, btrfs or tmpfs, and /sys/fs";
     if (missing != NULL) {
-        errmsg_set(why, "%s: its page cache cannot be named: expected %s", path, missing);
+        errmsg_set(why,
+                   "%s: cannot detect whether the page cache survives a restart; that needs %s",
+                   path, missing);
         return ERR_NOT_FOUND;
     }
     *out = d;

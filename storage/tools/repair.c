@@ -141,7 +141,7 @@ static const struct finding *first_damage(struct env *env, const struct verify_r
 
         if (f->weight != FINDING_DAMAGE)
             continue;
-        if (f->kind == FINDING_EPOCHS && strstr(f->text, " behind ") != NULL)
+        if (f->kind == FINDING_EPOCHS && strstr(f->text, FINDING_TEXT_EPOCH_GOES_BACK) != NULL)
             *epochs_go_back = true;
         if (f->base_offset < 0 || f->offset < 0 ||
             (f->kind != FINDING_BATCH && f->kind != FINDING_CRC && f->kind != FINDING_OFFSETS))
@@ -230,7 +230,7 @@ static void plan_epoch(struct repair_plan *p, const char *folder, const struct f
     const char *says = strstr(f->text, "checkpoint says ");
     int32_t epoch;
 
-    if (strstr(f->text, " behind ") != NULL)
+    if (strstr(f->text, FINDING_TEXT_EPOCH_GOES_BACK) != NULL)
         return; /* the batch before it is the wrong one */
     if (!epochs_go_back || says == NULL || !parse_int32(str_from(says + 16), &epoch) || epoch < 0) {
         plan_epochs(p, folder);
@@ -239,7 +239,7 @@ static void plan_epoch(struct repair_plan *p, const char *folder, const struct f
 
     struct repair_step *s =
         add_step(p, REPAIR_PATCH_EPOCH, folder, f->path,
-                 "put leader epoch %d into the batch at byte %" PRIu64, epoch, f->position);
+                 "write leader epoch %d into the batch at byte %" PRIu64, epoch, f->position);
 
     s->position = f->position;
     s->value = epoch;
@@ -253,7 +253,7 @@ static void plan_finding(struct repair_plan *p, const char *folder, const struct
     switch (f->kind) {
     case FINDING_OFFSETS:
         s = add_step(p, REPAIR_PATCH_OFFSET, folder, f->path,
-                     "put base offset %" PRId64 " into the batch at byte %" PRIu64, f->offset,
+                     "write base offset %" PRId64 " into the batch at byte %" PRIu64, f->offset,
                      f->position);
         s->position = f->position;
         s->value = f->offset;
@@ -281,7 +281,9 @@ static void plan_finding(struct repair_plan *p, const char *folder, const struct
                 ->topic_id = facts->topic_id;
         else
             (void)add_step(p, REPAIR_IMPOSSIBLE, folder, f->path,
-                           "cannot be derived: put the topic's id there (%s)", f->text);
+                           "the topic id cannot be derived: copy this file from another partition "
+                           "of the topic (%s)",
+                           f->text);
         break;
     case FINDING_LOG_END:
         plan_lives(p, folder);
@@ -326,7 +328,8 @@ void repair_plan_partition(struct repair_plan *p, struct env *env, const char *f
             continue;
         if (cut != NULL && f->kind == FINDING_EPOCHS && !epochs_go_back)
             continue;
-        if (f->kind == FINDING_EPOCHS && strstr(f->text, " behind ") != NULL && goes_back == NULL)
+        if (f->kind == FINDING_EPOCHS && strstr(f->text, FINDING_TEXT_EPOCH_GOES_BACK) != NULL &&
+            goes_back == NULL)
             goes_back = f;
         plan_finding(p, folder, f, facts, epochs_go_back);
     }

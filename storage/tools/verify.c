@@ -45,7 +45,7 @@ static void read_epochs(struct walk *w)
         leader_epochs_format(&w->epochs, &again);
         if (!is_canonical(p, size, &again))
             verify_report_add(w->report, FINDING_EPOCH_CHECKPOINT, FINDING_DAMAGE, path, 0, -1, -1,
-                              "not as it is written: something stands in it that does not belong");
+                              "the file has unexpected content or formatting");
         text_deinit(&again);
     } else {
         verify_report_add(w->report, FINDING_EPOCH_CHECKPOINT, FINDING_DAMAGE, path, 0, -1, -1,
@@ -69,7 +69,8 @@ static void read_metadata(struct walk *w, struct partition_summary *out)
     if (p == NULL) {
         if (w->facts->known)
             verify_report_add(w->report, FINDING_PARTITION_METADATA, FINDING_DAMAGE, path, 0, -1,
-                              -1, "is missing: nothing says which topic this is");
+                              -1,
+                              "the file is missing, so the topic id of this partition is unknown");
         return;
     }
     out->has_id = partition_metadata_parse(p, size, &out->topic_id, &why) == ERR_NONE;
@@ -80,8 +81,7 @@ static void read_metadata(struct walk *w, struct partition_summary *out)
         partition_metadata_format(&again, &out->topic_id);
         if (!is_canonical(p, size, &again))
             verify_report_add(w->report, FINDING_PARTITION_METADATA, FINDING_DAMAGE, path, 0, -1,
-                              -1,
-                              "not as it is written: something stands in it that does not belong");
+                              -1, "the file has unexpected content or formatting");
         text_deinit(&again);
         if (w->facts->has_topic_id && !uuid_eq(&out->topic_id, &w->facts->topic_id)) {
             uuid_format(&out->topic_id, found);
@@ -130,17 +130,17 @@ static void list_file(void *ctx, const struct dir_entry *e)
     static const struct {
         const char *suffix, *what;
     } strays[] = {
-        {".deleted", "waits to be deleted"},
+        {".deleted", "a file that is scheduled for deletion"},
         {".cleaned", "an unfinished compaction"},
         {".swap", "a compaction that was about to take effect"},
-        {".cut", "what a recovery or repair has cut off"},
+        {".cut", "data that a recovery or repair removed from the log"},
         {".tmp", "an unfinished write"},
     };
     struct listing *l = ctx;
     int64_t offset;
 
     if (e->is_dir && !segment_name_offset(e->name, ".log", &offset)) {
-        note_stray(l, e->name, "a directory in a partition's folder");
+        note_stray(l, e->name, "an unexpected directory inside a partition directory");
         return;
     }
     if (segment_name_offset(e->name, ".log", &offset)) {
@@ -177,7 +177,7 @@ static void list_file(void *ctx, const struct dir_entry *e)
             return;
         }
     }
-    note_stray(l, e->name, "nobody knows this file");
+    note_stray(l, e->name, "an unknown file");
 }
 
 static void list_orphan(void *ctx, const struct dir_entry *e)
@@ -193,7 +193,7 @@ static void list_orphan(void *ctx, const struct dir_entry *e)
         if (l->logs[i] == offset)
             return;
     }
-    note_stray(l, e->name, "an index without a log");
+    note_stray(l, e->name, "an index without a .log file");
 }
 
 static void look_for_files(void *ctx, const struct dir_entry *e)
@@ -227,7 +227,7 @@ static void check_end(struct walk *w, int64_t first, int64_t end)
         return;
     if (f->recovery_point > end)
         verify_report_add(w->report, FINDING_LOG_END, FINDING_DAMAGE, path, 0, -1, end,
-                          "the log ends at offset %" PRId64 ", its recovery point is %" PRId64
+                          "the log ends at offset %" PRId64 ", but its recovery point is %" PRId64
                           ": records are missing",
                           end, f->recovery_point);
     else if (f->clean && f->recovery_point >= 0 && f->recovery_point != end)
@@ -237,21 +237,23 @@ static void check_end(struct walk *w, int64_t first, int64_t end)
                           f->recovery_point, end);
     if (f->start_offset > end)
         verify_report_add(w->report, FINDING_CHECKPOINT, FINDING_DAMAGE, path, 0, -1, -1,
-                          "log-start-offset-checkpoint says %" PRId64 ", the log ends at %" PRId64,
+                          "log-start-offset-checkpoint says %" PRId64
+                          ", but the log ends at offset %" PRId64,
                           f->start_offset, end);
     if (f->high_watermark > end)
         verify_report_add(w->report, FINDING_CHECKPOINT, walk_weight(w, end), path, 0, -1, -1,
                           "replication-offset-checkpoint says %" PRId64
-                          ", the log ends at %" PRId64,
+                          ", but the log ends at offset %" PRId64,
                           f->high_watermark, end);
     if (f->first_dirty > end)
         verify_report_add(w->report, FINDING_CHECKPOINT, walk_weight(w, end), path, 0, -1, -1,
-                          "cleaner-offset-checkpoint says %" PRId64 ", the log ends at %" PRId64,
+                          "cleaner-offset-checkpoint says %" PRId64
+                          ", but the log ends at offset %" PRId64,
                           f->first_dirty, end);
     if (f->high_watermark >= 0 && f->high_watermark < MAX(first, f->start_offset))
         verify_report_add(w->report, FINDING_CHECKPOINT, walk_weight(w, end), path, 0, -1, -1,
                           "replication-offset-checkpoint says %" PRId64
-                          ", the log begins at %" PRId64,
+                          ", but the log starts at offset %" PRId64,
                           f->high_watermark, MAX(first, f->start_offset));
 }
 
@@ -266,19 +268,22 @@ static void check_epoch_ends(struct walk *w, int64_t start, int64_t end)
         /* fluxmq writes it with the second segment: the epochs of one are in its batches. */
         if (w->last_epoch >= 0 && w->facts->known && !(w->facts->ours && w->only_segment))
             verify_report_add(w->report, FINDING_EPOCH_CHECKPOINT, walk_weight(w, start), path, 0,
-                              -1, -1, "is missing, the log's epoch is %d", w->last_epoch);
+                              -1, -1, "the file is missing, but the log has leader epoch %d",
+                              w->last_epoch);
         return;
     }
     if (!w->whole || w->ended || e->count == 0)
         return;
     if (e->v[e->count - 1].start_offset > end)
         verify_report_add(w->report, FINDING_EPOCH_CHECKPOINT, walk_weight(w, end), path, 0, -1, -1,
-                          "epoch %d begins at %" PRId64 ", the log ends at %" PRId64,
+                          "epoch %d starts at offset %" PRId64
+                          ", but the log ends at offset %" PRId64,
                           e->v[e->count - 1].epoch, e->v[e->count - 1].start_offset, end);
     if (w->facts->known && start < end && e->v[0].start_offset != start &&
         e->v[0].start_offset < end)
         verify_report_add(w->report, FINDING_EPOCH_CHECKPOINT, walk_weight(w, end), path, 0, -1, -1,
-                          "the first epoch begins at %" PRId64 ", the log at %" PRId64,
+                          "the first epoch starts at offset %" PRId64
+                          ", but the log starts at offset %" PRId64,
                           e->v[0].start_offset, start);
 }
 
@@ -298,7 +303,8 @@ static void walk_logs(struct walk *w, const struct listing *l)
         }
         walk_path(w, l->logs[i], ".log", path);
         verify_report_add(w->report, FINDING_TORN_TAIL, FINDING_CRASH, path, 0, l->logs[i],
-                          l->logs[i], "lies behind the torn tail (normal after a crash)");
+                          l->logs[i],
+                          "this segment comes after an incomplete write (normal after a crash)");
     }
 }
 

@@ -68,6 +68,9 @@ struct finding {
 /* Findings beyond this many of one report are only counted. */
 #define FINDINGS_KEPT_MAX 1000
 
+/* repair.c recognises a FINDING_EPOCHS about a decreasing leader epoch by these words. */
+#define FINDING_TEXT_EPOCH_GOES_BACK " after the higher epoch "
+
 struct verify_report {
     struct finding *v;
     size_t count, capacity;

@@ -233,7 +233,7 @@ static void describe(struct comparison *c, int64_t offset)
         const char *comma = i > 0 ? ", " : "";
 
         if (s->offset != offset)
-            n += (size_t)snprintf(c->text + n, sizeof c->text - n, "%snothing in %s", comma,
+            n += (size_t)snprintf(c->text + n, sizeof c->text - n, "%sno batch in %s", comma,
                                   s->of->directory);
         else
             n += (size_t)snprintf(c->text + n, sizeof c->text - n, "%s%s %" PRId64 "%s in %s",

@@ -101,14 +101,14 @@ static void read_checkpoint(struct checkpoint_file *f, struct env *env, const ch
         verify_report_add(r, FINDING_CHECKPOINT, FINDING_DAMAGE, path, 0, -1, -1, "%s", why.text);
     else if (!written_so(f, p, size))
         verify_report_add(r, FINDING_CHECKPOINT, FINDING_DAMAGE, path, 0, -1, -1,
-                          "not as it is written: something stands in it that does not belong");
+                          "the file has unexpected content or formatting");
     free(p);
     if (f->count > 0)
         qsort(f->v, f->count, sizeof *f->v, by_partition);
     for (size_t i = 1; i < f->count; i++) {
         if (by_partition(&f->v[i - 1], &f->v[i]) == 0)
             verify_report_add(r, FINDING_CHECKPOINT, FINDING_DAMAGE, path, 0, -1, -1,
-                              "%s-%d stands in it twice", f->v[i].topic, f->v[i].partition);
+                              "%s-%d is listed twice", f->v[i].topic, f->v[i].partition);
     }
 }
 
@@ -182,8 +182,7 @@ static void check_meta_values(struct log_dir_facts *f, const char *path, const u
     if (!only_known_keys(p, size, &unknown))
         verify_report_add(r, FINDING_META_PROPERTIES, FINDING_DAMAGE, path,
                           (uint64_t)(unknown.ptr - (const char *)p), -1, -1,
-                          "\"%.*s\" is no key of this file, or stands in it twice",
-                          STR_ARG(unknown));
+                          "the key \"%.*s\" is unknown or appears twice", STR_ARG(unknown));
     if (f->meta.node_id < 0)
         verify_report_add(r, FINDING_META_PROPERTIES, FINDING_DAMAGE, path, 0, -1, -1,
                           "node.id: found %d, expected a number that is not negative",
@@ -201,7 +200,7 @@ static void check_meta_values(struct log_dir_facts *f, const char *path, const u
         if (!is_uuid_text(value))
             verify_report_add(r, FINDING_META_PROPERTIES, FINDING_DAMAGE, path,
                               (uint64_t)(value.ptr - (const char *)p), -1, -1,
-                              "directory.id: \"%.*s\" is not as it is written", STR_ARG(value));
+                              "directory.id: \"%.*s\" is not a well-formed id", STR_ARG(value));
     }
 }
 
@@ -252,7 +251,7 @@ static void read_marker(struct log_dir_facts *f, struct env *env, struct verify_
     (void)snprintf(again, sizeof again, "%s%lld}", head, epoch);
     if (size > 0 && (size != strlen(again) || memcmp(p, again, size) != 0 || epoch < -1))
         verify_report_add(r, FINDING_CLEAN_STATE, FINDING_DAMAGE, path, 0, -1, -1,
-                          "not as it is written: something stands in it that does not belong");
+                          "the file has unexpected content or formatting");
     free(p);
 }
 
@@ -289,7 +288,7 @@ static void read_clean_state(struct log_dir_facts *f, struct env *env, struct ve
         return;
     if (!clean_reader_init(&reader, p, size)) {
         verify_report_add(r, FINDING_CLEAN_STATE, f->clean ? FINDING_DAMAGE : FINDING_NOTE, path, 0,
-                          -1, -1, "its head or its CRC is not right");
+                          -1, -1, "the file has an invalid header or CRC");
         free(p);
         return;
     }
@@ -325,7 +324,8 @@ static void read_lives(const struct log_dir_facts *f, struct env *env, struct ve
 
         if (!sound)
             verify_report_add(r, FINDING_CLEAN_STATE, FINDING_NOTE, path, 0, -1, -1,
-                              "damaged: the next start takes for lost what was not synced");
+                              "the file is damaged, so the next start will assume that unsynced "
+                              "records were lost");
         free(entries);
         free(p);
     }
@@ -356,15 +356,15 @@ static const char *stray_reason(const struct dir_entry *e)
         FILE_DISK_LIFE,    FILE_PUBLISHED};
 
     if (ends_with(e->name, "-delete"))
-        return "a partition that waits to be deleted";
+        return "a partition that is scheduled for deletion";
     if (ends_with(e->name, "-stray"))
-        return "a partition that was set aside: the cluster does not know it";
+        return "a stray partition: the cluster metadata did not assign it to this node";
     if (ends_with(e->name, "-future"))
         return "a partition that was moving to this directory";
     if (strcmp(e->name, "lost+found") == 0)
         return NULL;
     if (e->is_dir)
-        return "no partition's folder";
+        return "not a partition directory";
     for (size_t i = 0; i < ARRAY_COUNT(files); i++) {
         if (strcmp(e->name, files[i]) == 0)
             return NULL;
@@ -373,7 +373,7 @@ static const char *stray_reason(const struct dir_entry *e)
         if (strcmp(e->name, checkpoint_names[i]) == 0)
             return NULL;
     }
-    return ends_with(e->name, ".tmp") ? "an unfinished write" : "nobody knows this file";
+    return ends_with(e->name, ".tmp") ? "an unfinished write" : "an unknown file";
 }
 
 static void on_entry(void *ctx, const struct dir_entry *e)
@@ -507,7 +507,8 @@ static void check_lines(const struct log_dir_facts *d, struct verify_report *r)
 
         if (!has_folder(d, c->topic, c->partition))
             verify_report_add(r, FINDING_LOG_END, FINDING_DAMAGE, path, 0, -1, -1,
-                              "it names %s-%d, which is gone", c->topic, c->partition);
+                              "the file lists %s-%d, but that partition directory is missing",
+                              c->topic, c->partition);
     }
     for (size_t i = 0; i < d->folder_count && d->clean; i++) {
         char topic[250];
@@ -519,7 +520,7 @@ static void check_lines(const struct log_dir_facts *d, struct verify_report *r)
         if (checkpoint_find(&d->checkpoints[CHECKPOINT_RECOVERY], topic, partition) < 0)
             verify_report_add(r, FINDING_CHECKPOINT, FINDING_DAMAGE,
                               d->checkpoints[CHECKPOINT_RECOVERY].path, 0, -1, -1,
-                              "nothing is said of %s, though the stop was clean", d->folders[i]);
+                              "%s is not listed, although the shutdown was clean", d->folders[i]);
     }
 }
 
@@ -558,7 +559,8 @@ static void check_ids(struct partition_summary *all, size_t count, struct verify
         (void)snprintf(name, sizeof name, "%s-%d/partition.metadata", all[i].topic,
                        all[i].partition);
         verify_report_add(r, FINDING_PARTITION_METADATA, FINDING_DAMAGE, name, 21, -1, -1,
-                          "topic id: found %s, partition %d has %s", b, all[i - 1].partition, a);
+                          "topic id: found %s, but partition %d has %s", b, all[i - 1].partition,
+                          a);
     }
     qsort(all, n, sizeof *all, by_id);
     for (size_t i = 1; i < n; i++) {
@@ -569,7 +571,7 @@ static void check_ids(struct partition_summary *all, size_t count, struct verify
         (void)snprintf(name, sizeof name, "%s-%d/partition.metadata", all[i].topic,
                        all[i].partition);
         verify_report_add(r, FINDING_PARTITION_METADATA, FINDING_DAMAGE, name, 21, -1, -1,
-                          "topic id %s is that of topic %s too", a, all[i - 1].topic);
+                          "topic id %s is also used by topic %s", a, all[i - 1].topic);
     }
 }
 
@@ -583,13 +585,14 @@ static void check_identities(const struct log_dir_facts *a, const struct log_dir
     path_in(b->path, "meta.properties", path);
     if (a->meta.node_id != b->meta.node_id || strcmp(a->meta.cluster_id, b->meta.cluster_id) != 0)
         verify_report_add(r, FINDING_META_PROPERTIES, FINDING_DAMAGE, path, 0, -1, -1,
-                          "node %d of cluster %s, the other directory %s says %d and %s",
+                          "belongs to node %d of cluster %s, but log directory %s belongs to node "
+                          "%d of cluster %s",
                           b->meta.node_id, b->meta.cluster_id, a->path, a->meta.node_id,
                           a->meta.cluster_id);
     if (uuid_eq(&a->meta.directory_id, &b->meta.directory_id) &&
         !uuid_is_zero(&a->meta.directory_id))
         verify_report_add(r, FINDING_META_PROPERTIES, FINDING_DAMAGE, path, 0, -1, -1,
-                          "has the directory id of %s", a->path);
+                          "has the same directory.id as %s", a->path);
 }
 
 /* A start takes a partition offline if two log directories of the node hold it (D3). */
@@ -606,8 +609,10 @@ static void check_duplicates(const struct log_dir_facts *a, const struct log_dir
             !has_folder(a, topic, partition))
             continue;
         path_in(b->path, b->folders[i], path);
-        verify_report_add(r, FINDING_STRAY, FINDING_DAMAGE, path, 0, -1, -1,
-                          "this partition is in %s too: move one of the two away", a->path);
+        verify_report_add(
+            r, FINDING_STRAY, FINDING_DAMAGE, path, 0, -1, -1,
+            "this partition also exists in %s: move one of the two out of its log directory",
+            a->path);
     }
 }
 

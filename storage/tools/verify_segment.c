@@ -90,8 +90,9 @@ static enum frame look(struct walk *w, struct file *f, uint64_t position, uint64
         return FRAME_BROKEN;
     }
     if (whole > left) {
-        (void)snprintf(why, 128, "the batch has %" PRIu64 " bytes, %" PRIu64 " are left", whole,
-                       left);
+        (void)snprintf(why, 128,
+                       "the batch has %" PRIu64 " bytes, but only %" PRIu64 " are left in the file",
+                       whole, left);
         return FRAME_BROKEN;
     }
     if (record_batch_frame(p, (size_t)whole, b) != ERR_NONE) {
@@ -104,8 +105,8 @@ static enum frame look(struct walk *w, struct file *f, uint64_t position, uint64
     b->ptr = NULL;
     if (whole > WHOLE_BYTES_MAX && crc_in_pieces(w, f, position, whole, b->crc))
         return FRAME_BATCH;
-    (void)snprintf(why, 128, "the CRC of the batch at offset %" PRId64 " is not %u", b->base_offset,
-                   b->crc);
+    (void)snprintf(why, 128, "the batch at offset %" PRId64 " does not match its stored CRC %u",
+                   b->base_offset, b->crc);
     return FRAME_BAD_CRC;
 }
 
@@ -132,7 +133,8 @@ static void check_offsets(struct walk *w, const struct segment_walk *s, uint64_t
     if ((last - s->base > INT32_MAX && position > 0) || found < s->base)
         verify_report_add(w->report, FINDING_OFFSETS, FINDING_DAMAGE, s->path, position, s->base,
                           MAX(w->next_offset, s->base),
-                          "offsets %" PRId64 " to %" PRId64 " do not belong into this segment",
+                          "offsets %" PRId64 " to %" PRId64
+                          " are outside the range of this segment",
                           found, last);
     w->next_offset = last + 1;
     w->other_next = -1;
@@ -164,8 +166,9 @@ static void check_epoch(struct walk *w, const struct segment_walk *s, uint64_t p
     if (epoch == RECORD_NO_LEADER_EPOCH && !w->has_epochs)
         return;
     if (epoch < w->last_epoch)
-        verify_report_add(w->report, FINDING_EPOCHS, FINDING_DAMAGE, s->path, position, s->base,
-                          b->base_offset, "leader epoch: found %d behind %d", epoch, w->last_epoch);
+        verify_report_add(
+            w->report, FINDING_EPOCHS, FINDING_DAMAGE, s->path, position, s->base, b->base_offset,
+            "leader epoch: found %d" FINDING_TEXT_EPOCH_GOES_BACK "%d", epoch, w->last_epoch);
     if (w->has_epochs && b->base_offset >= w->log_start) {
         expected = leader_epochs_at(&w->epochs, b->base_offset);
         if (epoch != expected &&
@@ -209,7 +212,8 @@ static struct index_entry *load_index(struct walk *w, int64_t base, enum index_k
     if (size % entry_size != 0)
         verify_report_add(w->report, what, walk_weight(w, w->next_base), path,
                           size - size % entry_size, base, -1,
-                          "%zu bytes, no multiple of an entry's %zu", size, entry_size);
+                          "the file has %zu bytes, which is not a multiple of the entry size %zu",
+                          size, entry_size);
 
     struct index_entry *v = xmalloc((size / entry_size + 1) * sizeof *v);
 
@@ -221,7 +225,7 @@ static struct index_entry *load_index(struct walk *w, int64_t base, enum index_k
         if (p[at] == 0)
             continue;
         verify_report_add(w->report, what, FINDING_DAMAGE, path, at, base, -1,
-                          "entry %zu behind an empty entry", at / entry_size);
+                          "entry %zu follows an empty entry", at / entry_size);
         break;
     }
     free(p);
@@ -252,11 +256,11 @@ static void check_index_entries(struct walk *w, struct segment_walk *s, uint64_t
 
     for (; s->offset_at < s->offset_count && s->offsets[s->offset_at].value < (int64_t)position;
          s->offset_at++)
-        bad_entry(w, s, INDEX_OFFSETS, s->offset_at, "no batch begins there; one does at",
-                  (int64_t)position);
+        bad_entry(w, s, INDEX_OFFSETS, s->offset_at,
+                  "no batch starts there; the next batch starts at position", (int64_t)position);
     if (s->offset_at < s->offset_count && s->offsets[s->offset_at].value == (int64_t)position) {
         if (s->offsets[s->offset_at].key != last)
-            bad_entry(w, s, INDEX_OFFSETS, s->offset_at, "the batch there ends with", last);
+            bad_entry(w, s, INDEX_OFFSETS, s->offset_at, "the batch there has last offset", last);
         s->indexed_max = MAX(s->max_timestamp, b->max_timestamp);
         s->offset_at++;
     }
@@ -268,14 +272,16 @@ static void check_time_entries(struct walk *w, struct segment_walk *s, const str
     bool newest = b->max_timestamp > s->max_timestamp;
 
     for (; s->time_at < s->time_count && s->times[s->time_at].value < last; s->time_at++)
-        bad_entry(w, s, INDEX_TIMES, s->time_at, "no batch ends there; one does at", last);
+        bad_entry(w, s, INDEX_TIMES, s->time_at,
+                  "no batch ends there; the next batch ends at offset", last);
     if (s->time_at < s->time_count && s->times[s->time_at].value == last) {
         /* Up to its offset no record is younger, and that batch has the one of its timestamp. */
         if (s->times[s->time_at].key != b->max_timestamp)
-            bad_entry(w, s, INDEX_TIMES, s->time_at, "the batch's greatest timestamp is",
+            bad_entry(w, s, INDEX_TIMES, s->time_at, "the batch's max timestamp is",
                       b->max_timestamp);
         else if (!newest)
-            bad_entry(w, s, INDEX_TIMES, s->time_at, "before it there was", s->max_timestamp);
+            bad_entry(w, s, INDEX_TIMES, s->time_at, "an earlier batch already has timestamp",
+                      s->max_timestamp);
         s->time_at++;
     }
     if (newest) {
@@ -294,9 +300,9 @@ static void finish_indexes(struct walk *w, struct segment_walk *s)
 
     for (; s->offset_at < s->offset_count; s->offset_at++)
         bad_entry(w, s, INDEX_OFFSETS, s->offset_at,
-                  "no batch begins there; the log has bytes:", (int64_t)s->size);
+                  "no batch starts there; the size of the .log file is", (int64_t)s->size);
     for (; s->time_at < s->time_count; s->time_at++)
-        bad_entry(w, s, INDEX_TIMES, s->time_at, "no batch ends there; the log ends at",
+        bad_entry(w, s, INDEX_TIMES, s->time_at, "no batch ends there; the segment ends at offset",
                   w->next_offset);
     if (s->max_timestamp < 0)
         return; /* no record has a timestamp */
@@ -305,12 +311,13 @@ static void finish_indexes(struct walk *w, struct segment_walk *s)
     if (s->indexed_max >= 0 && (last_time == NULL || last_time->key < s->indexed_max))
         verify_report_add(w->report, FINDING_TIME_INDEX, weight, path,
                           s->time_count * index_entry_size(INDEX_TIMES), s->base, -1,
-                          "ends with timestamp %" PRId64 ", expected at least %" PRId64,
+                          "the last entry has timestamp %" PRId64 ", expected at least %" PRId64,
                           last_time != NULL ? last_time->key : -1, s->indexed_max);
     else if (!w->last_segment && (last_time == NULL || last_time->key != s->max_timestamp))
         verify_report_add(w->report, FINDING_TIME_INDEX, weight, path,
                           s->time_count * index_entry_size(INDEX_TIMES), s->base, -1,
-                          "ends with timestamp %" PRId64 ", the segment's greatest is %" PRId64,
+                          "the last entry has timestamp %" PRId64
+                          ", but the segment's max timestamp is %" PRId64,
                           last_time != NULL ? last_time->key : -1, s->max_timestamp);
     for (size_t i = s->time_count; i > 0 && s->times[i - 1].value > last_indexed; i--)
         ahead++;
@@ -318,7 +325,8 @@ static void finish_indexes(struct walk *w, struct segment_walk *s)
     if (ahead > 1)
         verify_report_add(w->report, FINDING_INDEX, weight, path,
                           s->offset_count * index_entry_size(INDEX_OFFSETS), s->base, -1,
-                          "ends with offset %" PRId64 ", the time index has %zu entries behind it",
+                          "the last entry has offset %" PRId64
+                          ", but the time index has %zu later entries",
                           last_indexed, ahead);
 }
 
@@ -348,7 +356,8 @@ static void check_records(struct walk *w, const struct segment_walk *s, uint64_t
                           b->base_offset, err_name(e));
     else if (b->record_count > 0 && greatest != b->max_timestamp)
         verify_report_add(w->report, FINDING_RECORD, FINDING_NOTE, s->path, position, s->base, -1,
-                          "max timestamp: found %" PRId64 ", the youngest record has %" PRId64,
+                          "max timestamp: found %" PRId64
+                          ", but the largest record timestamp is %" PRId64,
                           b->max_timestamp, greatest);
 }
 
@@ -374,7 +383,7 @@ static void take_batch(struct walk *w, struct segment_walk *s, uint64_t position
         verify_report_add(w->report, FINDING_BATCH, FINDING_DAMAGE, s->path, position, s->base,
                           b->base_offset,
                           "the header of the batch at offset %" PRId64
-                          " contradicts itself, though its CRC holds",
+                          " is inconsistent, although its CRC is correct",
                           b->base_offset);
     else if (w->options->deep)
         check_records(w, s, position, b);
@@ -442,8 +451,8 @@ static uint64_t on_fault(struct walk *w, struct segment_walk *s, struct file *f,
 
     verify_report_add(w->report, frame == FRAME_BAD_CRC ? FINDING_CRC : FINDING_BATCH,
                       FINDING_DAMAGE, s->path, position, s->base, at,
-                      next < s->size ? "%s; the next whole batch is at %" PRIu64
-                                     : "%s; no whole batch follows up to %" PRIu64,
+                      next < s->size ? "%s; the next valid batch is at position %" PRIu64
+                                     : "%s; no valid batch follows up to position %" PRIu64,
                       why, next);
     w->next_offset = w->other_next = -1;
     if (next < s->size && look(w, f, next, s->size, &next_batch, ignored) == FRAME_BATCH) {
@@ -491,8 +500,9 @@ static void check_begin(struct walk *w, const struct segment_walk *s)
     verify_report_add(w->report, FINDING_OFFSETS,
                       s->base > expected ? walk_weight(w, w->next_offset) : FINDING_DAMAGE, s->path,
                       0, s->base, w->next_offset,
-                      "the segment begins at %" PRId64 ", the one before ends at %" PRId64, s->base,
-                      w->next_offset);
+                      "the segment starts at offset %" PRId64
+                      ", but the previous segment ends at offset %" PRId64,
+                      s->base, w->next_offset);
 }
 
 void walk_segment(struct walk *w, int64_t base)

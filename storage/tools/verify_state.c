@@ -76,16 +76,18 @@ static void check_producer(struct walk *w, const char *path, int64_t offset,
     if (stored->producer_epoch != replayed->producer_epoch ||
         stored->txn_first_offset != replayed->txn_first_offset)
         verify_report_add(w->report, FINDING_SNAPSHOT, FINDING_DAMAGE, path, 0, offset, -1,
-                          "producer %" PRId64 ": epoch %d and open transaction at %" PRId64
-                          ", the log says %d and %" PRId64,
+                          "producer %" PRId64
+                          ": the snapshot has epoch %d and an open transaction at offset %" PRId64
+                          ", but the log has %d and %" PRId64,
                           stored->producer_id, stored->producer_epoch, stored->txn_first_offset,
                           replayed->producer_epoch, replayed->txn_first_offset);
     /* One that had expired and ended a transaction has no batch in a snapshot. */
     else if (a != NULL && (b == NULL || a->last_sequence != b->last_sequence ||
                            a->last_offset != b->last_offset || a->offset_delta != b->offset_delta))
         verify_report_add(w->report, FINDING_SNAPSHOT, FINDING_DAMAGE, path, 0, offset, -1,
-                          "producer %" PRId64 ": last sequence %d at offset %" PRId64
-                          ", the log says %d at %" PRId64,
+                          "producer %" PRId64
+                          ": the snapshot has last sequence %d at offset %" PRId64
+                          ", but the log has %d at offset %" PRId64,
                           stored->producer_id, a->last_sequence, a->last_offset,
                           b != NULL ? b->last_sequence : -1, b != NULL ? b->last_offset : -1);
 }
@@ -137,8 +139,8 @@ void walk_check_late_snapshots(struct walk *w, int64_t end)
         walk_path(w, w->snapshots[i].offset, ".snapshot", path);
         verify_report_add(w->report, FINDING_SNAPSHOT,
                           w->ended ? FINDING_CRASH : walk_weight(w, w->snapshots[i].offset), path,
-                          0, w->snapshots[i].offset, -1, "lies behind the log's end, %" PRId64,
-                          end);
+                          0, w->snapshots[i].offset, -1,
+                          "the snapshot's offset is above the log end offset %" PRId64, end);
     }
 }
 
@@ -162,8 +164,8 @@ static void bad_transaction(struct walk *w, const char *path, const struct segme
     verify_report_add(w->report, FINDING_TXN_INDEX, FINDING_DAMAGE, path,
                       (uint64_t)i * TXN_INDEX_ENTRY_BYTES, s->base, -1,
                       "entry %u: found producer %" PRId64 ", offsets %" PRId64 " to %" PRId64
-                      ", stable %" PRId64 ", the log says %" PRId64 ", %" PRId64 " to %" PRId64
-                      ", %" PRId64,
+                      ", last stable offset %" PRId64 ", but the log has producer %" PRId64
+                      ", offsets %" PRId64 " to %" PRId64 ", last stable offset %" PRId64,
                       i, found->producer_id, found->first_offset, found->last_offset,
                       found->last_stable_offset, expected->producer_id, expected->first_offset,
                       expected->last_offset, expected->last_stable_offset);
@@ -183,7 +185,7 @@ void walk_check_txn_index(struct walk *w, const struct segment_walk *s)
     if (p != NULL && !txn_index_decode(&found, p, size, s->base))
         verify_report_add(w->report, FINDING_TXN_INDEX, FINDING_DAMAGE, path,
                           (uint64_t)found.count * TXN_INDEX_ENTRY_BYTES, s->base, -1,
-                          "entry %u cannot be", found.count);
+                          "entry %u is invalid", found.count);
     free(p);
     /* The cleaner drops transactions with their records. */
     if (w->producers_complete && !walk_in_cleaned(w, s->base)) {
@@ -196,8 +198,8 @@ void walk_check_txn_index(struct walk *w, const struct segment_walk *s)
         if (found.count < expected->count)
             verify_report_add(w->report, FINDING_TXN_INDEX, walk_weight(w, w->next_base), path,
                               (uint64_t)found.count * TXN_INDEX_ENTRY_BYTES, s->base, -1,
-                              "%u aborted transactions, the log holds %u", found.count,
-                              expected->count);
+                              "the index lists %u aborted transactions, but the log has %u",
+                              found.count, expected->count);
     }
     txn_index_deinit(&found);
 }

@@ -249,7 +249,7 @@ class Survey:
     def may_begin_at(self, name, truth, start):
         if "log-start-offset-checkpoint" in self.damaged and start <= truth.deleted_to:
             return True
-        said = re.search(r"WARN .* %s begins at offset %d, .* a segment (\d+)," % (name, start),
+        said = re.search(r"WARN .* %s begins at offset %d, .*: segment (\d+) has" % (name, start),
                          self.broker.log_since_start())
         return said and "%s/%s.log" % (name, said.group(1)) in self.damaged
 

@@ -310,7 +310,7 @@ ONE_NODE = [
     Row(Site.add_backup_copies, Serves(says="t-0.bak is ignored"), verify=1),
     Row(Site.move_to_other_log_dir, Serves(), verify=1),
     Row(Site.move_to_new_log_dir, Serves(), verify=1),
-    Row(Site.copy_to_other_log_dir, Offline("move one away", Site.delete_partition), verify=1),
+    Row(Site.copy_to_other_log_dir, Offline("move one of the two", Site.delete_partition), verify=1),
     Row(Site.append_empty_log_dir, Serves(says="spare: new log directory"), verify=None),
     Row(Site.prepend_empty_log_dir, Refuses("set metadata.log.dir=", Site.set_metadata_log_dir),
         verify=None),
@@ -431,7 +431,7 @@ def removed_log_dir(choice):
         broker.properties["metadata.log.dir"] = broker.dir + "/metadata"
         site = prepare(broker, None, killed=False)
         broker.log_dirs = [site.spare]
-        in_two = Offline("move one away", lambda s: shutil.rmtree(s.spare + "/t-0"))
+        in_two = Offline("move one of the two", lambda s: shutil.rmtree(s.spare + "/t-0"))
         wrong = expect(site, Offline(EMPTY.says, put_back, in_two))
         check(wrong is None, "a log directory is removed from log.dirs and put back",
               "%s\n%s" % (wrong, broker.log_since_start()))

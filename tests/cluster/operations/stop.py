@@ -39,7 +39,7 @@ RATE = 400  # Produce requests a second of all producers
 PARKED_MS = 30000
 MANY = 100  # partitions of a topic; each new one costs a stop two fsyncs
 CLEAN = "stopped cleanly, "
-LOOKED_AT_NONE = ", 0 to look at"
+LOOKED_AT_NONE = ", 0 to check"
 
 
 class Crowd:

@@ -510,7 +510,7 @@ static void no_segment_at_all_is_noticed(void **state)
     remove_file(f, 0, ".log");
     log_fixture_open(f);
     assert_non_null(log_offline_reason(f->log));
-    assert_non_null(strstr(log_offline_reason(f->log), "expected records up to offset 20"));
+    assert_non_null(strstr(log_offline_reason(f->log), "had records up to offset 20"));
 }
 
 /* One that never had a record has none, and is whole. */

@@ -116,7 +116,7 @@ static void what_cannot_be_followed_is_missing_there(void **state)
     fixture_flip(&c->of[2], FIXTURE_LOG_0, c->of[2].positions[2] + 8, 0x7f);
     expect(c, FINDING_DAMAGE, "18 batches up to offset 59 differ", 23);
     expect(c, FINDING_DAMAGE, "offset 6: CRC", 23);
-    expect(c, FINDING_DAMAGE, "nothing in c", 23);
+    expect(c, FINDING_DAMAGE, "no batch in c", 23);
 }
 
 /* Above the lowest high watermark replicas may part, until the follower is back. */
@@ -139,7 +139,8 @@ static void committed_records_are_missed_at_the_end(void **state)
     expect(c, FINDING_DAMAGE, "2 batches up to offset 119 differ", 39);
     fixture_cut(&c->of[1], FIXTURE_LOG_60, c->of[1].positions[30]);
     fixture_cut(&c->of[2], FIXTURE_LOG_60, c->of[2].positions[30]);
-    expect(c, FINDING_DAMAGE, "nothing in b, nothing in c; 11 batches up to offset 119 differ", 30);
+    expect(c, FINDING_DAMAGE, "no batch in b, no batch in c; 11 batches up to offset 119 differ",
+           30);
 }
 
 /* From the later start to the earlier end. */

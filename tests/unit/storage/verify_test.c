@@ -40,7 +40,7 @@ static void odd_records_are_no_damage(void **state)
 
     fixture_spoil_records(f);
     fixture_expect_clean(f);
-    fixture_expect(f, FINDING_NOTE, FINDING_RECORD, "the youngest record has");
+    fixture_expect(f, FINDING_NOTE, FINDING_RECORD, "the largest record timestamp is");
 }
 
 /* The base offset lies outside the CRC: its neighbours say what it was. */
@@ -72,7 +72,7 @@ static void a_negative_leader_epoch_is_found(void **state)
         disk_unlink(&f->t.env, fixture_path(f, path, "orders-0/leader-epoch-checkpoint"), &why),
         ERR_NONE);
     fixture_flip(f, FIXTURE_LOG_0, f->positions[3] + 12, 0x80);
-    fixture_expect(f, FINDING_DAMAGE, FINDING_EPOCHS, "found -2147483648 behind 0");
+    fixture_expect(f, FINDING_DAMAGE, FINDING_EPOCHS, "found -2147483648 after the higher epoch 0");
 }
 
 /* A length that leads astray hides no more than its own batch, for the index knows the next. */
@@ -98,7 +98,7 @@ static void missing_ends_are_found(void **state)
     fixture_cut(f, FIXTURE_LOG_60, f->positions[40]);
     fixture_expect(f, FINDING_DAMAGE, FINDING_LOG_END, "ends at offset 118");
     fixture_cut(f, FIXTURE_LOG_0, f->positions[19]);
-    fixture_expect(f, FINDING_DAMAGE, FINDING_OFFSETS, "the one before ends at 57");
+    fixture_expect(f, FINDING_DAMAGE, FINDING_OFFSETS, "the previous segment ends at offset 57");
 }
 
 /* What was preallocated behind the last batch is no finding. */
@@ -147,20 +147,20 @@ static void indexes_are_held_to_the_log(void **state)
     uint64_t size = fixture_size(f, times);
 
     fixture_flip(f, index, 8 + 3, 1);
-    fixture_expect(f, FINDING_DAMAGE, FINDING_INDEX, "the batch there ends with");
+    fixture_expect(f, FINDING_DAMAGE, FINDING_INDEX, "the batch there has last offset");
     fixture_flip(f, index, 8 + 3, 1);
     fixture_flip(f, index, 8 + 7, 1);
-    fixture_expect(f, FINDING_DAMAGE, FINDING_INDEX, "no batch begins there");
+    fixture_expect(f, FINDING_DAMAGE, FINDING_INDEX, "no batch starts there");
     fixture_flip(f, index, 8 + 7, 1);
     fixture_flip(f, times, 12 + 7, 1);
-    fixture_expect(f, FINDING_DAMAGE, FINDING_TIME_INDEX, "greatest timestamp");
+    fixture_expect(f, FINDING_DAMAGE, FINDING_TIME_INDEX, "the batch's max timestamp");
     fixture_flip(f, times, 12 + 7, 1);
     fixture_flip(f, times, 12 + 11, 1);
     fixture_expect(f, FINDING_DAMAGE, FINDING_TIME_INDEX, "no batch ends there");
     fixture_flip(f, times, 12 + 11, 1);
     fixture_expect_clean(f);
     fixture_cut(f, times, size - 12);
-    fixture_expect(f, FINDING_DAMAGE, FINDING_TIME_INDEX, "ends with timestamp");
+    fixture_expect(f, FINDING_DAMAGE, FINDING_TIME_INDEX, "the last entry has timestamp");
     fixture_cut(f, index, 8);
     fixture_expect(f, FINDING_DAMAGE, FINDING_INDEX, "the time index has");
 }
@@ -173,7 +173,7 @@ static void derived_state_is_recomputed(void **state)
     size_t size;
 
     fixture_flip(f, "orders-0/00000000000000000060.txnindex", 17, 1);
-    fixture_expect(f, FINDING_DAMAGE, FINDING_TXN_INDEX, "the log says 8");
+    fixture_expect(f, FINDING_DAMAGE, FINDING_TXN_INDEX, "the log has producer 8");
     fixture_flip(f, "orders-0/00000000000000000060.txnindex", 17, 1);
     fixture_flip(f, "orders-0/00000000000000000060.snapshot", 20, 1);
     fixture_expect(f, FINDING_DAMAGE, FINDING_SNAPSHOT, "CRC");
@@ -181,7 +181,8 @@ static void derived_state_is_recomputed(void **state)
     bytes = producer_state_encode(&f->producers, &size);
     fixture_put(f, "orders-0/00000000000000000060.snapshot", bytes, size);
     free(bytes);
-    fixture_expect(f, FINDING_DAMAGE, FINDING_SNAPSHOT, "producer 7: last sequence");
+    fixture_expect(f, FINDING_DAMAGE, FINDING_SNAPSHOT,
+                   "producer 7: the snapshot has last sequence");
 }
 
 /* The cleaner leaves gaps below its checkpoint's offset, and a follower copies them. */
@@ -200,7 +201,7 @@ static void gaps_are_legal_where_the_cleaner_was(void **state)
                                  fixture_path(f, from, "orders-0/00000000000000000060.snapshot"),
                                  fixture_path(f, to, "spare.tmp"), &why),
                      ERR_NONE);
-    fixture_expect(f, FINDING_DAMAGE, FINDING_OFFSETS, "the one before ends at 18");
+    fixture_expect(f, FINDING_DAMAGE, FINDING_OFFSETS, "the previous segment ends at offset 18");
     fixture_put(f, "orders-0/" FILE_GAPS, "", 0);
     fixture_expect_clean(f);
     assert_int_equal(unlink(fixture_path(f, from, "orders-0/" FILE_GAPS)), 0);
@@ -216,12 +217,12 @@ static void small_files_are_checked(void **state)
     fixture_put_text(f, "recovery-point-offset-checkpoint", "0\n1\norders 0 119\n");
     fixture_expect(f, FINDING_DAMAGE, FINDING_CHECKPOINT, "recovery point 119");
     fixture_put_text(f, "recovery-point-offset-checkpoint", "0\n0\norders 0 120\n");
-    fixture_expect(f, FINDING_DAMAGE, FINDING_CHECKPOINT, "does not belong");
+    fixture_expect(f, FINDING_DAMAGE, FINDING_CHECKPOINT, "unexpected content");
     fixture_put_text(f, "recovery-point-offset-checkpoint", "0\n1\norderz 0 120\n");
     fixture_expect(f, FINDING_DAMAGE, FINDING_CHECKPOINT, "orderz-0 is not in this directory");
     fixture_directory_files(f);
     fixture_put_text(f, "log-start-offset-checkpoint", "0\n1\norders 0 5\n");
-    fixture_expect(f, FINDING_DAMAGE, FINDING_EPOCH_CHECKPOINT, "first epoch begins at 0");
+    fixture_expect(f, FINDING_DAMAGE, FINDING_EPOCH_CHECKPOINT, "first epoch starts at offset 0");
     fixture_directory_files(f);
     fixture_put_text(f, "orders-0/leader-epoch-checkpoint", "0\n2\n0 0\n2 61\n");
     fixture_expect(f, FINDING_DAMAGE, FINDING_EPOCHS, "found 2, leader-epoch-checkpoint says 0");
@@ -233,7 +234,7 @@ static void small_files_are_checked(void **state)
     fixture_expect(f, FINDING_DAMAGE, FINDING_META_PROPERTIES, "node.if");
     fixture_directory_files(f);
     fixture_put_text(f, "orders-0/strange", "");
-    fixture_expect(f, FINDING_NOTE, FINDING_STRAY, "nobody knows");
+    fixture_expect(f, FINDING_NOTE, FINDING_STRAY, "an unknown file");
 }
 
 /* One topic has one id in all its partitions. */
