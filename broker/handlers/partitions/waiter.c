@@ -32,10 +32,11 @@ void waiter_check_later(struct waiter *w)
 static void on_wake(struct replica_wait *wait, enum replica_event event)
 {
     struct waiter_entry *e = CONTAINER_OF(wait, struct waiter_entry, wait);
+    struct waiter *w = e->waiter; /* once `woken` is set, the worker may rewrite the entry */
 
     (void)event; /* what changed is asked of the replica */
     atomic_store(&e->woken, true);
-    waiter_check_later(e->waiter);
+    waiter_check_later(w);
 }
 
 uint64_t waiter_watch_for(struct waiter *w, int32_t i, struct replica *replica,
