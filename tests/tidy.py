@@ -2,6 +2,8 @@
 """Checks what the compiler cannot: who includes whom, who calls the system, what is mutable.
 
   * A folder includes only folders to its left (docs/internals/architecture.md).
+  * A sub-folder includes and calls only those below it (layers.py). The calls are checked if a
+    build folder is given as the argument.
   * Only the files named here call the system or include its headers.
   * No mutable file-scope or function-static data but in main.c: several nodes live in one process.
   * Layout: 100 columns, no tabs, no trailing space; clang-format decides the rest.
@@ -14,6 +16,8 @@ import re
 import shutil
 import subprocess
 import sys
+
+import layers
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 
@@ -139,6 +143,7 @@ def main():
         paths.append(path)
         check_file(room, path)
     check_format(paths)
+    findings.extend(layers.findings(*sys.argv[1:2]))
     for line in sorted(set(findings)):
         print(line)
     print("tidy: %d files, %d findings" % (len(paths), len(set(findings))))

@@ -253,7 +253,7 @@ def measure(c, sizes):
     def each(api, version, read, bodies):
         before, answers = cpu_seconds(node), []
         for at in range(0, len(bodies), len(conns)):
-            busy = list(zip(conns, bodies[at:at + len(conns)]))
+            busy = list(zip(conns, bodies[at:at + len(conns)], strict=False))
             for conn, body in busy:
                 conn.send(api, version, body)
             answers += [read(conn.receive()[-1]) for conn, _ in busy]
