@@ -104,8 +104,10 @@ static void on_joined(void *ctx)
         log_manager_set_aside_strays(n->logs, claim_folder, n);
     report_metadata(n);
     log_manager_start(n->logs);
-    acceptor_start(p->acceptor);
+    /* The node is ready before any client gets a response, because main.c skips the clean stop if
+     * a signal arrives while the node is not ready. */
     atomic_store(&n->ready, true);
+    acceptor_start(p->acceptor);
     if (n->scrubber != NULL)
         scrubber_start(n->scrubber);
     loop_timer_set(&p->tick, env_now_ns(n->env) + REPLICA_TICK_NS);
