@@ -38,6 +38,40 @@ static void complain(struct raft_node *n, const char *text)
     log_warn(n->o.logger, "raft", "%s", text);
 }
 
+static const char *recent_refusal(const struct raft_node *n)
+{
+    return n->transport != NULL ? transport_recent_refusal(n->transport) : NULL;
+}
+
+/* The transport logs a refusal only once, so the periodic line repeats it. */
+static void complain_with_refusal(struct raft_node *n, const char *text)
+{
+    const char *refusal = recent_refusal(n);
+    struct errmsg line;
+
+    errmsg_set(&line, "%s%s%s", text, refusal != NULL ? ": " : "", refusal != NULL ? refusal : "");
+    complain(n, line.text);
+}
+
+/* If a peer refuses this node, a cluster may exist, and formatting would form a second one. */
+static void complain_of_waiting(struct raft_node *n)
+{
+    if (recent_refusal(n) != NULL)
+        complain_with_refusal(n, "waiting for a cluster");
+    else if (n->o.never_founds)
+        complain(n, "waiting for a cluster: this node was formatted to join one, and none of "
+                    "controller.quorum.bootstrap.servers has one yet. A new cluster begins on "
+                    "nodes prepared with `fluxmq format --standalone` or `--initial-controllers`");
+    else if (n->voter_count > 0 && n->voters[0].node_id == VOTER_ANY && !n->cluster_id_given)
+        complain(n, "waiting for a cluster: none of controller.quorum.bootstrap.servers has one "
+                    "yet. If no cluster exists yet, stop its first voters and prepare them with "
+                    "`fluxmq format --standalone` or `--initial-controllers` (see "
+                    "docs/forming-a-cluster.md)");
+    else
+        complain(n, "waiting for a cluster: none of the nodes that are configured as voters has "
+                    "one yet");
+}
+
 /* Not at the first look: the voters that a peer has just told of are still being dialed. */
 static void complain_if_it_lasts(struct raft_node *n, const char *text)
 {
@@ -217,17 +251,11 @@ void forming_consider(struct raft_node *n)
         return;
     }
     if (!is_named(n)) {
-        complain(n,
-                 n->o.never_founds
-                     ? "waiting for a cluster: this node was formatted to join one, and none of "
-                       "controller.quorum.bootstrap.servers has one yet. A new cluster begins "
-                       "on nodes formatted with --standalone or --initial-controllers"
-                     : "waiting for a cluster: none of the nodes that are configured as voters has "
-                       "one yet");
+        complain_of_waiting(n);
         return;
     }
     if (!may_form(n, &why)) {
-        complain(n, why.text);
+        complain_with_refusal(n, why.text);
         return;
     }
     if (may_begin && n->voters[0].node_id == n->o.node_id && node_has_room(n)) /* they are sorted */

@@ -147,6 +147,29 @@ static void note_refusal(struct transport *t, struct stream *s, enum refusal why
                  refusal_texts[why].text);
 }
 
+/* A refused address is dialed again within RETRY_MAX_NS, so a cause that lasts stays recent. */
+const char *transport_recent_refusal(const struct transport *t)
+{
+    bool is_recent = t->last_refusal.text[0] != '\0' &&
+                     env_now_ns(t->o.env) - t->last_refusal_ns < 4 * (uint64_t)RETRY_MAX_NS;
+
+    return is_recent ? t->last_refusal.text : NULL;
+}
+
+static void remember_refusal(const struct peer_conn *c, bool by_peer, const char *text)
+{
+    struct transport *t = c->t;
+
+    if (c->peer == NULL ||
+        (t->dials_itself && strcmp(text, refusal_texts[REFUSED_USED_ID].text) == 0))
+        return;
+    errmsg_set(&t->last_refusal,
+               by_peer ? "the node at %s refuses this node, saying that it %s"
+                       : "this node refuses the node at %s, which %s",
+               stream_peer(c->stream), text);
+    t->last_refusal_ns = env_now_ns(t->o.env);
+}
+
 void peer_conn_send_message(struct peer_conn *c, enum peer_frame_type type,
                             const struct codec_struct *d, const void *message)
 {
@@ -162,6 +185,10 @@ void peer_conn_refuse(struct peer_conn *c, enum refusal why)
     if (c->dead)
         return;
     note_refusal(c->t, c->stream, why);
+    if (why == REFUSED_USED_ID && uuid_eq(&c->who.directory_id, &c->t->o.self.directory_id))
+        c->t->dials_itself = true;
+    if (why != REFUSED_LATE && why != REFUSED_SLOW)
+        remember_refusal(c, false, refusal_texts[why].text);
     if (why != REFUSED_BYTES && why != REFUSED_SLOW) {
         codec_init(&peer_refusal_desc, &r);
         r.reason = str_from(refusal_texts[why].text);
@@ -308,16 +335,17 @@ static void on_refusal(struct peer_conn *c, struct bytes payload)
 
     arena_init(&a, PEER_HELLO_BYTES_MAX);
     if (codec_decode(&peer_refusal_desc, 0, payload.ptr, (size_t)payload.len, &a, &r, &used) ==
-            ERR_NONE &&
-        is_news(t, stream_peer_host(c->stream), REFUSAL_COUNT)) {
+        ERR_NONE) {
         char text[160];
         size_t n = 0;
 
         for (int32_t i = 0; i < r.reason.len && n + 1 < sizeof text; i++)
             text[n++] = r.reason.ptr[i] >= ' ' && r.reason.ptr[i] < 127 ? r.reason.ptr[i] : '?';
         text[n] = 0;
-        log_warn(t->o.logger, "peer", "%s refuses this node: it %s (logged once per peer)",
-                 stream_peer(c->stream), text);
+        remember_refusal(c, true, text);
+        if (is_news(t, stream_peer_host(c->stream), REFUSAL_COUNT))
+            log_warn(t->o.logger, "peer", "%s refuses this node: it %s (logged once per peer)",
+                     stream_peer(c->stream), text);
     }
     arena_deinit(&a);
     peer_conn_kill(c);

@@ -133,6 +133,9 @@ struct transport {
     struct loop_timer sweep, reap;
     uint64_t told[TOLD_MAX]; /* hashes of (host, reason) that the log knows of */
     int told_count;
+    struct errmsg last_refusal; /* why a connection that this node dialed was last refused */
+    uint64_t last_refusal_ns;
+    bool dials_itself; /* a configured address is another name of this node */
     bool closing;
     struct counter refused[REFUSAL_COUNT];
     struct counter frames_in, frames_out, bytes_in, bytes_out, connects, connections;

@@ -456,7 +456,7 @@ def started_before_formatting(scene):
     a.log_dirs.append(os.path.join(a.dir, "second"))
     dynamic([a], [a, b, c])
     a.start(wait=False)
-    wait_log(a, "waiting for a cluster")
+    wait_log(a, "prepare them with `fluxmq format --standalone`")
     done = scene.try_format(a, "--standalone")
     assert done.returncode == 1 and "a node is running in" in done.stderr, done
     a.stop()
@@ -471,11 +471,27 @@ def started_before_formatting(scene):
     wait_voters(a)
 
 
+def refused_joiners(scene):
+    """a node that a peer refuses repeats the cause while it waits"""
+    a, stranger, twin, voter = scene.make(1, 2, 1, 3)
+    dynamic([a, stranger, twin], [a])
+    static([voter], [a, voter])
+    for b in (stranger, voter):
+        b.properties["cluster.secret"] = "another-" + SECRET
+    start(a)
+    for b in (stranger, twin, voter):
+        b.start(wait=False)
+    refusal = f": the node at {address(a)} refuses this node, saying that it "
+    wait_log(stranger, "waiting for a cluster" + refusal + "has another cluster.secret")
+    wait_log(twin, "waiting for a cluster" + refusal + "claims a node id")
+    wait_log(voter, f"waiting for node 1 at {address(a)}{refusal}has another cluster.secret")
+
+
 SCENARIOS = [late_meeting, late_meeting_same_id, founder, formatted_again, initial_controllers,
              all_first_voters, removed_founder, only_observers, observer_of_lost_voter,
              mistyped_list, mistyped_neighbour,
              standalone, dedicated_controllers, joiner_alone, format_refuses,
-             started_before_formatting]
+             started_before_formatting, refused_joiners]
 WITH_KAFKA = [initial_controllers, standalone, dedicated_controllers]
 
 
