@@ -104,6 +104,37 @@ static void advertise(const struct config *c, bool is_initial, struct raft_node_
     }
 }
 
+/* A broker without a quorum setting has always formed a cluster alone, and such files keep working.
+ * The start is refused only if the node is empty and a misspelt key shows that it was to join. */
+static enum err check_broker_has_quorum(const struct config *c, const struct raft_node_options *o,
+                                        struct errmsg *why)
+{
+    struct str roles = config_static_text(c, "process.roles");
+    const char *meant = NULL, *misspelt;
+
+    if (!config_list_has(roles, "broker") || config_list_has(roles, "controller") ||
+        config_static_text(c, "controller.quorum.voters").len > 0 ||
+        config_static_text(c, "controller.quorum.bootstrap.servers").len > 0)
+        return ERR_NONE;
+    misspelt = config_misspelt_quorum_key(c, &meant);
+    if (misspelt != NULL && !o->had_raft_files && !c->adopt_log_dirs) {
+        errmsg_set(
+            why,
+            "process.roles=broker, but no controller is named, because %.100s is not a known "
+            "key. Write %s instead. The node does not start, because it would form a "
+            "cluster of its own",
+            misspelt, meant);
+        return ERR_CONFIG;
+    }
+    log_warn(
+        o->logger, "node",
+        "process.roles=broker, but neither controller.quorum.voters nor "
+        "controller.quorum.bootstrap.servers is set, so this node is the controller of a "
+        "cluster of its own. If that is intended, set process.roles=broker,controller. To join "
+        "another cluster, set one of those keys and start with empty data directories");
+    return ERR_NONE;
+}
+
 enum err quorum_setup(const struct config *c, struct quorum_setup *s, struct raft_node_options *o,
                       struct errmsg *why)
 {
@@ -117,6 +148,8 @@ enum err quorum_setup(const struct config *c, struct quorum_setup *s, struct raf
      */
     bool is_initial = own != NULL && uuid_eq(&own->directory_id, &o->directory_id);
 
+    if (e == ERR_NONE && initial.count == 0)
+        e = check_broker_has_quorum(c, o, why);
     if (e != ERR_NONE)
         return e;
     o->voters = s->voters;

@@ -19,7 +19,8 @@ struct quorum_setup {
 
 /* Sets the voters, the advertised address and the rules for founding in `o`, whose env, dir,
  * directory id, cluster id and had_raft_files are set already. Reads one small file.
- * Errors: ERR_CONFIG, if a node that has never run has a damaged file of initial voters. */
+ * Errors: ERR_CONFIG, if a node that has never run has a damaged file of initial voters, or is
+ * only a broker and has a misspelt quorum key in place of the real one. */
 MUST_USE enum err quorum_setup(const struct config *c, struct quorum_setup *s,
                                struct raft_node_options *o, struct errmsg *why);
 

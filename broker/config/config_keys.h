@@ -143,6 +143,9 @@ int64_t config_static_number(const struct config *c, const char *name);
 bool config_static_bool(const struct config *c, const char *name);
 /* Whether anyone set it. */
 bool config_is_set(const struct config *c, const char *name);
+/* The first unknown key whose nearest known key, `*meant`, names the quorum's voters or bootstrap
+ * servers. NULL if there is none. */
+const char *config_misspelt_quorum_key(const struct config *c, const char **meant);
 /* "server.properties:12: log.dirs" for messages. */
 const char *config_where(const struct config *c, const char *name, char out[512]);
 

@@ -323,6 +323,24 @@ enum err config_note_unknown(struct config *c, const struct config_setting *s, s
     return ERR_NONE;
 }
 
+const char *config_misspelt_quorum_key(const struct config *c, const char **meant)
+{
+    for (int i = 0; i < c->store->unknown_count; i++) {
+        const char *key = c->store->unknown[i].key.ptr;
+        int distance;
+
+        *meant = nearest_key(key, &distance);
+        /* The clients' bootstrap.servers is a part of a quorum key, but no misspelling of it. */
+        if (*meant != NULL && c->store->unknown[i].value.len > 0 &&
+            (distance <= TYPO_EDITS || strcasestr(key, "quorum") != NULL ||
+             strcasestr(key, "controller") != NULL) &&
+            (strcmp(*meant, "controller.quorum.voters") == 0 ||
+             strcmp(*meant, "controller.quorum.bootstrap.servers") == 0))
+            return key;
+    }
+    return NULL;
+}
+
 /* ---- values ---- */
 
 /* Whether the text has something like `password=...` in it. */

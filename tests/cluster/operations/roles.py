@@ -7,6 +7,7 @@
     foreign    status over the addresses of two clusters, and over a cluster and its copy
     disk       status after a disk with a partition's only replica was replaced
     waiting    status over nodes that listen, but still wait for their cluster
+    lonely     a broker without a quorum setting, and with a misspelt one
 
     roles.py --fluxmq build/release/fluxmq [PART...]
 """
@@ -244,6 +245,28 @@ def part_waiting(binary):
         check("nodes: 1 of 1 serve" in p.stdout, "the node that serves gives the report", p.stdout)
 
 
+def part_lonely(binary):
+    with Broker(fluxmq=binary, workers=1, properties={"controller.quorum.voters": ""}) as b:
+        as_broker(b)
+        controller = f"{b.host}:{b.controller_port}"
+        for key in ("controller.quorum.voter", "quorum.voters", "controller.quorum.bootstrap.server"):
+            b.properties[key] = controller
+            b.start(wait=False)
+            patiently(lambda: b.ended() is not None or b.answers(), PATIENCE)
+            refused = b.ended() == 2 and f"{key} is not a known key" in b.log_since_start()
+            check(refused, f"an empty broker with {key} does not start", b.log_tail())
+            b.kill()
+            del b.properties[key]
+        for key, what in (
+            ("bootstrap.servers", "a broker without a quorum key starts with a warning"),
+            ("controller.quorum.bootstrap.server", "with data, it starts despite a misspelt key"),
+        ):
+            b.properties[key] = controller
+            b.start()
+            check("controller of a cluster of its own" in b.log_since_start(), what, b.log_tail())
+            b.stop()
+
+
 PARTS = {
     "separate": part_separate,
     "stock": part_stock,
@@ -251,6 +274,7 @@ PARTS = {
     "foreign": part_foreign,
     "disk": part_disk,
     "waiting": part_waiting,
+    "lonely": part_lonely,
 }
 
 
