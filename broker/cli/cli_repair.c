@@ -151,14 +151,15 @@ static int repair_raft(struct survey *s, bool yes)
     return code;
 }
 
-static int repair_locked(struct survey *s, const char *argument, bool yes)
+static int repair_locked(struct survey *s, const char *argument, bool yes, bool has_duplicates)
 {
     struct repair_plan plan = {.v = NULL};
     struct errmsg why = {""};
     int code_of_raft = repair_raft(s, yes), code = code_of_raft;
 
     make_plan(s, &plan);
-    print_plan(&plan, yes);
+    if (plan.count > 0 || !has_duplicates)
+        print_plan(&plan, yes);
     if (plan.count > 0)
         code = EXIT_FINDING;
     if (yes && plan.count > plan.impossible) {
@@ -171,7 +172,8 @@ static int repair_locked(struct survey *s, const char *argument, bool yes)
     return code;
 }
 
-static int repair_one(const struct verify_options *o, const char *argument, bool yes)
+static int repair_one(const struct verify_options *o, const char *argument, bool yes,
+                      bool has_duplicates)
 {
     struct survey s = {.options = *o, .env = cli_open_env(1)};
     struct file *lock = NULL;
@@ -186,13 +188,55 @@ static int repair_one(const struct verify_options *o, const char *argument, bool
                 s.dirs[0].path);
             code = EXIT_FINDING;
         } else {
-            code = repair_locked(&s, argument, yes);
+            code = repair_locked(&s, argument, yes, has_duplicates);
         }
     }
     if (lock != NULL)
         file_unref(lock);
     survey_deinit(&s);
     return code;
+}
+
+/* Two log directories of one node. A directory and its backup have the same directory id. */
+static bool are_siblings(const struct log_dir_facts *a, const struct log_dir_facts *b)
+{
+    return a->has_meta && b->has_meta && strcmp(a->meta.cluster_id, b->meta.cluster_id) == 0 &&
+           !uuid_eq(&a->meta.directory_id, &b->meta.directory_id);
+}
+
+/* Prints each partition that is in both directories. Returns whether there is one. */
+static bool print_duplicates(const struct log_dir_facts *a, const struct log_dir_facts *b)
+{
+    struct verify_report r = {.v = NULL};
+    bool found;
+
+    verify_duplicates(a, b, &r);
+    survey_print_findings(&r);
+    found = r.count > 0;
+    verify_report_deinit(&r);
+    return found;
+}
+
+/* Each directory is repaired by itself, so this is the only look at all of them together. */
+static bool report_duplicates(char **directories, size_t count)
+{
+    struct env *env = count > 1 ? cli_open_env(1) : NULL;
+    struct survey s = {.env = env};
+    bool found = false;
+
+    if (env == NULL)
+        return false;
+    s.dirs = xcalloc(count, sizeof *s.dirs);
+    for (size_t i = 0; i < count; i++) {
+        log_dir_facts_read(&s.dirs[s.dir_count++], env, directories[i], &s.report);
+        for (size_t k = 0; k < i; k++)
+            found |=
+                are_siblings(&s.dirs[k], &s.dirs[i]) && print_duplicates(&s.dirs[k], &s.dirs[i]);
+    }
+    if (found)
+        printf("fluxmq repair does not choose between two copies of a partition\n");
+    survey_deinit(&s);
+    return found;
 }
 
 int cli_repair(int argc, char **argv)
@@ -210,9 +254,12 @@ int cli_repair(int argc, char **argv)
     directories = xcalloc((size_t)argc, sizeof *directories);
 
     int code = survey_parse(argc, argv, &s, &jobs, &yes, directories, &count);
+    bool has_duplicates = code != EXIT_USAGE && report_duplicates(directories, count);
 
+    if (has_duplicates)
+        code = EXIT_FINDING;
     for (size_t i = 0; code != EXIT_USAGE && i < count; i++) {
-        int one = repair_one(&s.options, directories[i], yes);
+        int one = repair_one(&s.options, directories[i], yes, has_duplicates);
 
         code = MAX(code, one);
     }

@@ -229,17 +229,28 @@ static void add_unclean_election(struct text *t, const struct status_partition *
              STR_ARG(p->topic), p->index);
 }
 
+/* A finding that `fluxmq repair` cannot mend, such as a partition in two log directories, has its
+ * own steps, which begin with stopping the node. */
+static bool gives_own_remedy(const struct status_trouble *x)
+{
+    static const char words[] = "top the node";
+
+    return x != NULL && x->text.len > 0 &&
+           memmem(x->text.ptr, (size_t)x->text.len, words, sizeof words - 1) != NULL;
+}
+
 /* Every node that could lead is running, so starting a node does not help. */
 static void add_remedy(struct text *t, const struct cluster_status *s,
                        const struct status_partition *p, const struct int32_array *candidates)
 {
-    bool any_usable = false, any_directory = false;
+    bool any_usable = false, any_directory = false, any_without_remedy = false;
 
     for (int32_t i = 0; i < p->replicas.n; i++)
         any_usable |= serves(s, p->replicas.v[i]) && !among(&p->offline, p->replicas.v[i]);
     for (int32_t i = 0; i < candidates->n; i++) {
         const struct status_trouble *x = find_trouble(s, candidates->v[i], p);
 
+        any_without_remedy |= !gives_own_remedy(x);
         any_directory |= directory_is_gone(s, p, candidates->v[i]) ||
                          (x != NULL && str_is_null(x->topic) && !x->is_full);
     }
@@ -250,7 +261,7 @@ static void add_remedy(struct text *t, const struct cluster_status *s,
         text_add(t, "; restart the node with the original directory, or, once it runs on a new "
                     "disk, give up the records with ");
         add_unclean_election(t, p);
-    } else {
+    } else if (any_without_remedy) {
         text_add(t, "; stop the node and run `fluxmq repair` on its log directory");
     }
 }

@@ -301,6 +301,11 @@ static void tell_verdict(const struct log_dir *d, size_t log_count)
     if (d->doubt.text[0] == '\0')
         log_info(d->logger, "storage",
                  "%s: the page cache was kept, so the unclean stop lost no record", d->path);
+    else if (d->doubt_is_of_moves)
+        log_info(d->logger, "storage",
+                 "%s: a partition was moved to another log directory, so the replicas that remain "
+                 "here leave the ISR and rejoin when they have caught up",
+                 d->path);
     else
         log_warn(d->logger, "storage", "%s: records %smay be missing: %s", d->path,
                  d->clean ? "" : "that had not been synced ", d->doubt.text);

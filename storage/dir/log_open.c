@@ -515,12 +515,44 @@ static void account_for(struct dir_opening *d, const char *folder)
         k->accounted_for = true;
 }
 
+/* Another log directory that has a partition directory of this name, or NULL. */
+static const struct log_dir *find_elsewhere(const struct log_dir *d, const char *folder)
+{
+    char name[LOG_PATH_MAX], path[LOG_PATH_MAX];
+    struct errmsg why;
+    struct file *f;
+
+    (void)snprintf(name, sizeof name, "%s/partition.metadata", folder);
+    for (int i = 0; i < d->manager->dir_count; i++) {
+        struct log_dir *other = &d->manager->dirs[i];
+
+        if (other == d || atomic_load(&other->offline) != NULL)
+            continue;
+        (void)log_dir_path(other, name, path);
+        if (file_open(d->env, path, FILE_READ_ONLY, &f, &why) == ERR_NONE) {
+            file_unref(f);
+            return other;
+        }
+    }
+    return NULL;
+}
+
+/* A move changes only what is logged. This directory cannot vouch for files that it no longer
+ * holds, so it is in doubt either way. */
 static void report_missing(struct dir_opening *d, const char *folder)
 {
-    log_warn(d->dir->logger, "storage",
-             "%s: the partition directory %s existed when the node stopped, but is missing now",
-             d->dir->path, folder);
+    const struct log_dir *now = find_elsewhere(d->dir, folder);
+    bool only_moves = d->dir->doubt.text[0] == '\0' || d->dir->doubt_is_of_moves;
+
+    if (now != NULL)
+        log_info(d->dir->logger, "storage", "%s is no longer in %s, and was found in %s", folder,
+                 d->dir->path, now->path);
+    else
+        log_warn(d->dir->logger, "storage",
+                 "%s: the partition directory %s existed when the node stopped, but is missing now",
+                 d->dir->path, folder);
     log_dir_miss_folder(d->dir, folder);
+    d->dir->doubt_is_of_moves = only_moves && now != NULL;
     account_for(d, folder);
 }
 

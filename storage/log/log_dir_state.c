@@ -50,6 +50,7 @@ void log_dir_doubt(struct log_dir *d, const char *fmt, ...)
     mutex_lock(&d->lock);
     if (d->doubt.text[0] == '\0')
         d->doubt = why;
+    d->doubt_is_of_moves = false;
     mutex_unlock(&d->lock);
 }
 

@@ -235,6 +235,7 @@ struct log_dir {
     int syncers;
     struct list active;     /* logs with open files or unsynced records; each holds a reference */
     struct errmsg doubt;    /* why records may be missing since the life before; "": none are */
+    bool doubt_is_of_moves; /* its only cause: partitions were moved to other log directories */
     bool starts_dirty;      /* the log-start-offset checkpoint is behind */
     struct hmap names_left; /* struct left_name: folders that are gone, and checkpoints may name */
     uint64_t names_left_ever;

@@ -174,6 +174,11 @@ void verify_partition(struct env *env, const char *path, const struct partition_
 void verify_together(const struct log_dir_facts *dirs, size_t dir_count,
                      struct partition_summary *all, size_t count, struct verify_report *r);
 
+/* A part of verify_together(): one finding for each partition that both directories of a node hold.
+ */
+void verify_duplicates(const struct log_dir_facts *a, const struct log_dir_facts *b,
+                       struct verify_report *r);
+
 /* ---- the same partition of several nodes (verify_compare.c) ---- */
 
 struct compared_replica {

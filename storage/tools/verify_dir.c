@@ -596,8 +596,8 @@ static void check_identities(const struct log_dir_facts *a, const struct log_dir
 }
 
 /* A start takes a partition offline if two log directories of the node hold it (D3). */
-static void check_duplicates(const struct log_dir_facts *a, const struct log_dir_facts *b,
-                             struct verify_report *r)
+void verify_duplicates(const struct log_dir_facts *a, const struct log_dir_facts *b,
+                       struct verify_report *r)
 {
     char path[VERIFY_PATH_MAX], topic[250];
     int32_t partition;
@@ -625,7 +625,7 @@ void verify_together(const struct log_dir_facts *dirs, size_t dir_count,
         if (i > 0)
             check_identities(&dirs[0], &dirs[i], r);
         for (size_t k = 0; k < i; k++)
-            check_duplicates(&dirs[k], &dirs[i], r);
+            verify_duplicates(&dirs[k], &dirs[i], r);
     }
     check_ids(all, count, r);
 }

@@ -422,6 +422,48 @@ def moved_start_offset(choice):
         check(wrong is None, "deleted records stay deleted when a partition is moved", wrong)
 
 
+def advice(choice):
+    """What the log, `status` and `repair` say about a partition that was copied or moved."""
+    def run(*args):
+        return subprocess.run([broker.binary, *args], capture_output=True, text=True, check=False)
+
+    def status_of_offline():
+        """status reports the offline partition"""
+        out = run("status", "--bootstrap", broker.bootstrap).stdout
+        return "t-0: no leader" in out and out
+
+    with Broker(**choice) as broker:
+        site = prepare(broker, None, killed=False)
+        broker.start()
+        with broker.connect() as conn:
+            wire.create_topics(conn, [wire.Topic("stays")])
+        patiently(lambda: os.path.exists(site.data + "/stays-0"), PATIENCE)
+        broker.stop()
+        site.copy_to_other_log_dir()
+        broker.start()
+        out = patiently(status_of_offline, PATIENCE)
+        check("move one" in out and "repair" not in out, "status does not advise repair", out)
+        broker.stop()
+        done = run("repair", site.data, site.spare)
+        check(done.returncode == 1 and "move one" in done.stdout and
+              "nothing to repair" not in done.stdout, "repair reports both copies", done)
+        shutil.rmtree(site.spare + "/t-0")
+        wait_served(broker.start())
+        broker.stop()
+        shutil.move(site.partition, site.spare)
+        log = broker.start().log_since_start()
+        check("t-0 is no longer in %s, and was found in %s" % (site.data, site.spare) in log and
+              "leave the ISR" in log and "missing" not in log, "a move is logged as a move", log)
+        broker.stop()
+        shutil.move(site.spare + "/t-0", site.data)
+        wait_served(broker.start())
+        broker.stop()
+        shutil.move(site.data + "/stays-0", site.spare)
+        site.delete_partition()
+        log = broker.start().log_since_start()
+        check("t-0 existed when the node stopped" in log, "a deletion beside a move warns", log)
+
+
 def removed_log_dir(choice):
     """The only replica waits for its log directory, and has its records when that is back."""
     def put_back(site):
@@ -521,8 +563,8 @@ def messages(choice):
 
 
 def main():
-    parts = [one_node, deleted_topic, moved_start_offset, removed_log_dir, three_nodes, predecessor,
-             messages]
+    parts = [one_node, deleted_topic, moved_start_offset, advice, removed_log_dir, three_nodes,
+             predecessor, messages]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=help_formatter)
     add_broker_options(parser)
     parser.add_argument("--only", choices=[p.__name__ for p in parts], help="run this part alone")
