@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "broker/cluster/address_warnings.h"
 #include "broker/cluster/cluster_metrics.h"
 #include "broker/groups/group_service.h"
 #include "broker/handlers/api_table.h"
@@ -250,6 +251,8 @@ static void on_delta(void *ctx, const struct image_delta *delta)
     transitions_push(n->transitions, delta);
     if (delta->config_count > 0 && n->private->raft_is_ready)
         follow_overrides(n, delta->after);
+    if (delta->brokers_changed)
+        warn_of_shared_addresses(n, membership_incarnation(n->private->membership), delta);
     if (delta->topic_count > 0)
         membership_on_topics_changed(n->private->membership);
     for (int i = 0; delta->coordinators_changed && i < n->worker_count; i++)

@@ -476,6 +476,36 @@ static void take_directory(struct gathering *g, int32_t node,
     g->s.more_troubles += s.more;
 }
 
+/* Another unfenced node with the same advertised address, or NULL. */
+static const struct status_node *find_sharer(const struct gathering *g, const struct status_node *n)
+{
+    for (const struct status_node *x = g->s.nodes; x < g->s.nodes + g->s.node_count; x++)
+        if (x != n && !x->fenced && x->port == n->port && str_eq(x->host, n->host))
+            return x;
+    return NULL;
+}
+
+/* `responder` is the node at the address of `n`. It is -1 if none responded, or if its release does
+ * not say which node it is; then all nodes that share the address are reported. */
+static void check_address(struct gathering *g, struct status_node *n, int32_t responder)
+{
+    const struct status_node *sharer = find_sharer(g, n);
+
+    if (responder == n->id || (responder < 0 && sharer == NULL))
+        return;
+    n->wrong_address = true;
+    if (responder < 0)
+        n->silence = arena_printf(&g->a,
+                                  "node %d advertises the same address; correct "
+                                  "advertised.listeners on one of them",
+                                  sharer->id);
+    else
+        n->silence = arena_printf(
+            &g->a, "node %d %sresponds there; correct advertised.listeners on node %d", responder,
+            sharer != NULL && sharer->id == responder ? "advertises the same address and " : "",
+            n->id);
+}
+
 /* Asked for no partition a node tells of its directories alone. One that does not answer though it
  * should serve is told of. */
 static void ask_node(struct gathering *g, struct cli_client *witness, struct status_node *n,
@@ -484,18 +514,20 @@ static void ask_node(struct gathering *g, struct cli_client *witness, struct sta
     struct cli_client *c = o->client;
     const struct describe_log_dirs_response *r = NULL;
     struct describe_log_dirs_request q;
+    struct peer_members members = {.node_id = -1};
 
     g->why = o->why;
     codec_init(&describe_log_dirs_request_desc, &q);
     if (c != NULL && compare_clusters(g, witness, c, n->host, n->port)) {
         if (is_known_foreign(g, n->host, n->port))
             errmsg_set(&g->why, "a node of another cluster responds there");
-        else
+        else if (describe_cluster(g, c, &members) != NULL)
             r = cli_client_ask(c, API_DESCRIBE_LOG_DIRS, &q, &g->a, &g->why);
     }
     if (r == NULL)
         n->silence = arena_printf(&g->a, "%s", g->why.text);
-    for (int32_t i = 0; r != NULL && i < r->results.n; i++)
+    check_address(g, n, members.node_id);
+    for (int32_t i = 0; r != NULL && !n->wrong_address && i < r->results.n; i++)
         take_directory(g, n->id, &r->results.v[i]);
     cli_client_close(c);
 }

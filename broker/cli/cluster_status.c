@@ -147,7 +147,7 @@ static bool directory_is_gone(const struct cluster_status *s, const struct statu
 static void add_replica_state(struct text *t, const struct cluster_status *s,
                               const struct status_partition *p, int32_t replica)
 {
-    const struct status_node *n = find_node(s, replica);
+    const struct status_node *n = find_node(s, replica), *leader = find_node(s, p->leader);
     const struct status_trouble *x = find_trouble(s, replica, p);
 
     if (n == NULL) {
@@ -175,6 +175,11 @@ static void add_replica_state(struct text *t, const struct cluster_status *s,
         text_add(t, "node %d %.*s", replica, STR_ARG(x->text));
     } else if (p->leader < 0) {
         text_add(t, "node %d serves, but its replica may lack acknowledged records", replica);
+    } else if (leader != NULL && leader->wrong_address) {
+        text_add(t,
+                 "node %d may be unable to fetch, because the leader, node %d, advertises "
+                 "another node's address",
+                 replica, p->leader);
     } else {
         text_add(t, "node %d is catching up", replica);
     }

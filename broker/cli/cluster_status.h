@@ -21,6 +21,7 @@ struct status_node {
     int64_t for_ms;     /* how long it has been so; -1: unknown */
     struct str cause;   /* why it was fenced; null: unknown, or it has not served yet */
     struct str silence; /* why it has not answered us; null: it has, or was not asked */
+    bool wrong_address; /* `silence` says that its address is another node's */
 };
 
 struct status_voter {

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "broker/cluster/address_warnings.h"
 #include "broker/cluster/adopt_join.h"
 #include "broker/cluster/alter_partition.h"
 #include "broker/cluster/own_proposal.h"
@@ -198,6 +199,8 @@ static void register_broker(struct membership *m)
         failed(m, ERR_CONFIG, why.text);
         return;
     }
+    if (raft_node_is_restoring(m->node->raft))
+        warn_of_original_addresses(m->node);
 
     struct own_proposal *o = own_new(m->node, m, NODE_LANE_SELF, on_registered);
     MetaRegisterBroker *r = own_array(o, 1, sizeof *r);

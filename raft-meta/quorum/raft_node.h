@@ -196,6 +196,9 @@ struct quorum_view {
     struct quorum_voter_view voters[QUORUM_VOTERS_MAX], observers[QUORUM_OBSERVERS_MAX];
 };
 void raft_node_quorum(struct raft_node *n, struct quorum_view *out);
+/* Whether the node starts as part of a restored copy and has not registered yet. Call it on the
+ * meta thread. */
+bool raft_node_is_restoring(const struct raft_node *n);
 int raft_node_port(const struct raft_node *n); /* of the controller listener, -1: none */
 void raft_node_register_metrics(struct raft_node *n, struct metrics *m);
 

@@ -181,6 +181,11 @@ enum err restore_init(struct raft_node *n, struct errmsg *why)
     return e;
 }
 
+bool raft_node_is_restoring(const struct raft_node *n)
+{
+    return n->restore != NULL && n->restore->last_known == NULL;
+}
+
 void restore_free(struct raft_node *n)
 {
     if (n->restore == NULL)

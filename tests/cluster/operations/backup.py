@@ -221,6 +221,16 @@ def run_single(binary, folder):
         start(copy, [2])
         holds(copy, [b"before"], "the copy of a cluster with one voter has the records")
         watch.check_unnoticed("one voter")
+        check(not any("still advertises" in b.log_since_start() for b in copy.nodes.values()),
+              "a copy with its own addresses does not warn")
+        for i in copy.nodes:
+            copy.kill(i)
+        put_back(copy, folder)
+        copy.nodes[1].properties["advertised.listeners"] = "PLAINTEXT://" + c.nodes[1].bootstrap
+        copy.launch([1])
+        copy.nodes[1].wait_ready()
+        check("still advertises " + c.nodes[1].bootstrap in copy.nodes[1].log_since_start(),
+              "a copy that advertises the original's address warns", copy.nodes[1].log_tail())
 
 
 def use_bootstrap_servers(c):

@@ -8,6 +8,7 @@
     disk       status after a disk with a partition's only replica was replaced
     waiting    status over nodes that listen, but still wait for their cluster
     lonely     a broker without a quorum setting, and with a misspelt one
+    address    a node advertises the address of another node
 
     roles.py --fluxmq build/release/fluxmq [PART...]
 """
@@ -267,6 +268,26 @@ def part_lonely(binary):
             b.stop()
 
 
+def part_address(binary):
+    with Cluster(nodes=3, fluxmq=binary, workers=1) as c:
+        c.start()
+        first, third = c.nodes[1], c.nodes[3]
+        for address, finding in (
+            (first.bootstrap, "node 1 advertises the same address and responds there"),
+            (f"localhost:{first.port}", "node 1 responds there"),
+        ):
+            c.stop(3)
+            third.properties["advertised.listeners"] = "PLAINTEXT://" + address
+            c.launch([3])
+            third.wait_ready()
+            text = f"{address}: {finding}; correct advertised.listeners on node 3"
+            expect_status(binary, c.bootstrap, 1, text, "status says that " + finding)
+            for node, other in ((first, 3), (third, 1)) if address == first.bootstrap else ():
+                warning = f"this node and node {other} both advertise {address}"
+                patiently(lambda n=node, w=warning: w in n.log_since_start(), PATIENCE)
+        check("both advertise" not in c.nodes[2].log_since_start(), "only those two nodes warn")
+
+
 PARTS = {
     "separate": part_separate,
     "stock": part_stock,
@@ -275,6 +296,7 @@ PARTS = {
     "disk": part_disk,
     "waiting": part_waiting,
     "lonely": part_lonely,
+    "address": part_address,
 }
 
 

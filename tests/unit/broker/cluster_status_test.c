@@ -103,6 +103,16 @@ static void a_cluster_that_is_well_is_told_in_few_lines(void **state)
            "all is well\n");
 }
 
+static void followers_are_not_blamed_for_the_address_of_their_leader(void **state)
+{
+    struct fixture *f = *state;
+
+    f->nodes[2].silence = STR_LIT("node 1 responds there");
+    f->nodes[2].wrong_address = true;
+    add(f, 3, IDS(3));
+    expect(f, false, "node 2 may be unable to fetch, because the leader, node 3, advertises");
+}
+
 static void a_replica_that_lacks_is_explained_by_its_node(void **state)
 {
     struct fixture *f = *state;
@@ -401,6 +411,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(a_replica_that_lacks_is_explained_by_its_node, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(followers_are_not_blamed_for_the_address_of_their_leader,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(below_min_isr_says_what_stands_still, setup, teardown),
         cmocka_unit_test_setup_teardown(min_isr_is_bounded_by_the_replicas, setup, teardown),
         cmocka_unit_test_setup_teardown(a_partition_without_leader_says_whom_it_waits_for, setup,
