@@ -15,9 +15,10 @@ struct supported_feature {
     int16_t min, max;
 };
 
-/* `fluxmq.version` gates commands and snapshots of newer software (DESIGN section 7). A new cluster
- * finalizes each at its greatest level; an older one stays at its own until it is upgraded
- * (kafka-features), which needs that every registered node knows the new one.
+/* `fluxmq.version` gates commands and snapshots of newer software
+ * (docs/internals/metadata-quorum.md). A new cluster finalizes each at its greatest level; an older
+ * one stays at its own until it is upgraded (kafka-features), which needs that every registered
+ * node knows the new one.
  * raft-meta/fsm/feature_levels.h says what each level turns on.
  */
 static const struct supported_feature supported_features[] = {
