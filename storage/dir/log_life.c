@@ -1,6 +1,6 @@
 /* What a directory vouches for at a start [H2], in the order that a crash at any moment leaves in
- * doubt what is in doubt (DESIGN, appendix B): storage_life.h has the files, published.h the
- * witness of the tails. */
+ * doubt what is in doubt (docs/internals/storage.md): storage_life.h has the files, published.h
+ * the witness of the tails. */
 #include <stdio.h>
 #include <stdlib.h>
 
