@@ -3,7 +3,7 @@
     cli.py --fluxmq build/release/fluxmq
 
 0 ok, 1 a finding or refusal, 2 usage or configuration. What asks for protection that does not
-exist must end with 2, never run in clear (DESIGN section 8).
+exist must end with 2, never run in clear (B7 in broker/README.md).
 """
 import argparse
 import glob
