@@ -119,7 +119,7 @@ static const char *key_containing(const char *part)
 /* NULL if no known key contains the key or differs in at most a third of the characters. */
 static const char *nearest_key(const char *key, int *distance)
 {
-    char buffer[KEY_BYTES_MAX];
+    char buffer[KEY_BYTES_MAX] = "";
     const char *normal = normalize(key, buffer), *nearest = NULL;
     int size = (int)strlen(normal);
 
