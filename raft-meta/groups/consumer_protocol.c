@@ -71,6 +71,8 @@ uint8_t *consumer_assignment_write(const struct partition_set *s, const struct i
     ioqueue_init(&out);
     if (version > VERSION_MAX)
         version = VERSION_MAX;
+    if (version < 0) /* from a protocol of the member that was not chosen, and so never parsed */
+        version = 0;
     CHECK(codec_encode(&consumer_protocol_assignment_desc, version, &said, &out) == ERR_NONE);
     *size = 2 + out.bytes_total;
     bytes = xmalloc(*size);

@@ -206,7 +206,9 @@ static struct member *load_said(struct group_consumer *g, const struct group_ima
 static bool load_member(struct group_consumer *g, const struct group_image *stored, struct str id,
                         const MetaConsumerMember *r, uint64_t now_ns)
 {
-    struct member *m = load_said(g, stored, id, r);
+    /* A classic member has at least one protocol, and the downgrade of the group reads it. */
+    bool lacks_protocol = r->classic_session_ms != 0 && r->n_protocols == 0;
+    struct member *m = lacks_protocol ? NULL : load_said(g, stored, id, r);
 
     if (m == NULL)
         return false;
