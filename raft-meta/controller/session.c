@@ -229,11 +229,13 @@ static bool should_fence(struct sessions *s, struct session *e, const struct bro
         say(d, "silent for %" PRIu64 " ms", silence / 1000000);
         counter_add(&s->counts.by_silence, 1);
     } else if (e->alive && is_stalled(s, e)) {
-        say(d, "stuck: a turn of a worker takes %" PRIu64 " ms, a disk operation %" PRIu64 " ms",
+        say(d,
+            "stuck: a worker thread is busy for %" PRIu64 " ms, a disk operation for %" PRIu64
+            " ms",
             e->last.turn_age_ns / 1000000, e->last.disk_age_ns / 1000000);
         counter_add(&s->counts.by_stall, 1);
     } else if (e->alive && lag > s->o.lag_ns) {
-        say(d, "its image is %" PRIu64 " ms behind", lag / 1000000);
+        say(d, "its metadata is %" PRIu64 " ms behind", lag / 1000000);
         counter_add(&s->counts.by_lag, 1);
     } else {
         return false;
