@@ -185,7 +185,13 @@ enum err consumer_on_classic_leave(struct group_consumer *g, struct str member_i
 
 bool consumer_is_left_to_classic(const struct group_consumer *g)
 {
-    return g->member_count > 0 && g->choice.member_count == g->member_count;
+    if (g->member_count == 0 || g->choice.member_count != g->member_count)
+        return false;
+
+    /* Joins keep a protocol that all members share. Stored state is input, so it is checked. */
+    const struct consumer_member *first = &member_at(list_first(&g->members))->pub;
+
+    return protocol_choice_shares(&g->choice, first->protocols, first->protocol_count);
 }
 
 static bool take_over(struct group_consumer *g, const struct group_classic *from,
