@@ -49,6 +49,12 @@ void proposal_release(struct proposal *p)
     p->outcome = NULL; /* the state machine's */
 }
 
+bool raft_node_is_restoring(const struct raft_node *n)
+{
+    (void)n;
+    return false;
+}
+
 void raft_node_beat(struct raft_node *n)
 {
     (void)n;
