@@ -93,6 +93,7 @@ static void report_metadata(struct node *n)
     log_info(n->logger, "node", "cluster metadata: %d topics, %" PRId64 " partitions, %d brokers",
              image_topic_count(i), image_partition_count(i),
              (int)(counts.active_brokers + counts.fenced_brokers));
+    quorum_warn_of_non_voters(n->config, i, n->logger);
     image_unref(i);
 }
 

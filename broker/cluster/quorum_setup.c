@@ -170,3 +170,27 @@ enum err quorum_setup(const struct config *c, struct quorum_setup *s, struct raf
     advertise(c, is_initial, o);
     return ERR_NONE;
 }
+
+void quorum_warn_of_non_voters(const struct config *c, const struct image *image,
+                               struct logger *logger)
+{
+    char ids[CONFIG_VOTERS_MAX * sizeof ", -2147483648"] = "";
+    size_t size = 0;
+
+    /* The image of a cluster that has just formed has no voters yet. */
+    if (config_static_text(c, "controller.quorum.voters").len <= 0 ||
+        image_next_raft_id(image) == 0)
+        return;
+    for (int i = 0; i < c->voter_count; i++) {
+        if (image_voter_of_node(image, c->voters[i].node_id) == NULL)
+            size += (size_t)snprintf(ids + size, sizeof ids - size, "%s%d", size > 0 ? ", " : "",
+                                     (int)c->voters[i].node_id);
+    }
+    if (size > 0)
+        log_warn(logger, "node",
+                 "controller.quorum.voters names nodes that do not vote in the stored quorum: %s. "
+                 "The setting adds no voters to a cluster that has already formed. Run "
+                 "`kafka-metadata-quorum.sh add-controller` on each of these nodes, or remove them "
+                 "from the setting (see docs/operations.md)",
+                 ids);
+}

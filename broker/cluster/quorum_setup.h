@@ -24,4 +24,9 @@ struct quorum_setup {
 MUST_USE enum err quorum_setup(const struct config *c, struct quorum_setup *s,
                                struct raft_node_options *o, struct errmsg *why);
 
+/* controller.quorum.voters names only the first voters: a later edit adds none. Warns if it names
+ * nodes that do not vote according to `image`. */
+void quorum_warn_of_non_voters(const struct config *c, const struct image *image,
+                               struct logger *logger);
+
 #endif

@@ -530,6 +530,23 @@ static enum err resolve_voter_list(struct config *c, struct str list, struct err
     return check_own_voter(c, self, why);
 }
 
+static const char *loopback_address(const char *host)
+{
+    if (strcasecmp(host, "localhost") == 0)
+        return "127.0.0.1";
+    return strncmp(host, "127.", 4) == 0 ? host : NULL;
+}
+
+/* Nodes on one machine may share a port if each listens on a loopback address of its own. */
+static bool is_other_loopback(const struct listener_config *l, const char *host)
+{
+    const char *bound = l != NULL ? loopback_address(l->host) : NULL;
+    const char *named = loopback_address(host);
+
+    return bound != NULL && named != NULL && strcmp(bound, named) != 0 &&
+           strcasecmp(host, l->advertised_host) != 0;
+}
+
 /* Whoever answers at the others has a cluster, or will have: this node joins it and forms none. */
 static enum err resolve_bootstrap_servers(struct config *c, struct str list, struct errmsg *why)
 {
@@ -544,7 +561,7 @@ static enum err resolve_bootstrap_servers(struct config *c, struct str list, str
     while (config_list_next(&list, &item)) {
         if (!config_parse_host_port(item, host, sizeof host, &port) || host[0] == '\0')
             return bad(c, key, why, "found %.*s, expected host:port", STR_ARG(item));
-        if (may_be_named && names_this_machine(c, host) &&
+        if (may_be_named && names_this_machine(c, host) && !is_other_loopback(l, host) &&
             (l == NULL || l->port == 0 || port == l->port || port == l->advertised_port))
             continue;
         if (c->voter_count == CONFIG_VOTERS_MAX)

@@ -32,6 +32,8 @@
 #define LINE_BYTES_MAX    300
 #define INHERIT_BYTES_MAX (32 << 10) /* of the addresses that earlier restores have left */
 #define RETRY_NS          200000000u
+#define FIRST_WARNING_NS  3000000000u
+#define NEXT_WARNING_NS   10000000000u
 
 /* Each text consists of lines of NODE@HOST:PORT. */
 struct restore {
@@ -39,6 +41,7 @@ struct restore {
     char *last_known;   /* rule 5: except for these. NULL: the restore has not ended yet */
     raft_term led_term; /* in which rule 3 was carried out; 0: none */
     uint64_t retry_ns;  /* after a refused command, when to try again */
+    uint64_t warn_ns;   /* when to warn that the node still waits */
 };
 
 static bool names_address(const char *note, const struct voter *v)
@@ -137,6 +140,7 @@ static void avoid(struct raft_node *n, char *original, char *last_known)
     n->restore = xcalloc(1, sizeof *n->restore);
     n->restore->original = original;
     n->restore->last_known = last_known;
+    n->restore->warn_ns = node_now_ns(n) + FIRST_WARNING_NS;
     if (!voters_are_stored(n))
         return;
     /* The initial voters' addresses are the original's. */
@@ -155,8 +159,9 @@ enum err restore_init(struct raft_node *n, struct errmsg *why)
     char *bootstrap = read_note(n, BOOTSTRAP_NOTE, &e, why);
     char *original = read_note(n, RESTORE_NOTE, &e, why);
     char *earlier = read_note(n, RESTORED_NOTE, &e, why);
+    bool moved = e == ERR_NONE && voters != NULL && has_moved(n, voters, bootstrap);
 
-    if (e == ERR_NONE && voters != NULL && has_moved(n, voters, bootstrap)) {
+    if (moved) {
         char *all = join_addresses(voters, original != NULL ? original : earlier);
 
         free(original);
@@ -167,9 +172,10 @@ enum err restore_init(struct raft_node *n, struct errmsg *why)
         note_bootstrap_servers(n, bootstrap);
     if (e == ERR_NONE && original != NULL) {
         log_info(n->o.logger, "raft",
-                 "the configuration names none of the voter addresses that this node used before. "
+                 "%s named none of the voter addresses that this node used before. "
                  "It starts as part of a restored copy and does not contact the old addresses. To "
-                 "join the cluster that runs there, name one of its voters in the configuration");
+                 "join the cluster that runs there, name one of its voters in the configuration",
+                 moved ? "the configuration" : "at an earlier start, the configuration");
         avoid(n, xstrdup(original), NULL);
     } else if (e == ERR_NONE && earlier != NULL && !MUTANT(63)) {
         avoid(n, xstrdup(earlier), xstrdup(voters != NULL ? voters : ""));
@@ -383,8 +389,22 @@ void restore_on_state(struct raft_node *n, const struct peer_identity *from,
         finish(n, false);
 }
 
+static void warn_of_waiting(struct raft_node *n)
+{
+    if (node_now_ns(n) < n->restore->warn_ns)
+        return;
+    n->restore->warn_ns = node_now_ns(n) + NEXT_WARNING_NS;
+    log_warn(n->o.logger, "raft",
+             "waiting for the voters of a restored copy, because this node was started with a "
+             "configuration that named none of the voter addresses that it used before. If this is "
+             "a restore, start the other nodes of the copy. If only this node has moved, name a "
+             "running voter in its configuration and restart it");
+}
+
 void restore_update(struct raft_node *n)
 {
+    if (raft_node_is_restoring(n) && n->state != STATE_READY)
+        warn_of_waiting(n);
     if (n->restore == NULL || n->state != STATE_READY)
         return;
 

@@ -8,6 +8,8 @@
     single    a copy of a cluster with one voter leaves the original's second broker alone
     dynamic   a quorum that was formatted with --initial-controllers is restored likewise
     renamed   new names for the same addresses are not taken for a restore
+    one port  a voter of a dynamic quorum moves, where all nodes share one port on loopback
+    grown     a node that has run alone warns that the voters in its new file do not vote
     old copy  (with --old) a copy that runs an older release dials the original, and is refused
 
     backup.py --fluxmq build/release/fluxmq [--old BINARY]
@@ -239,18 +241,78 @@ def use_bootstrap_servers(c):
         "%s:%d" % (c.nodes[i].host, c.nodes[i].controller_port) for i in (1, 2, 3))
 
 
+def format_dynamic(c, binary):
+    initial = ",".join("%d@%s:%d:%s" % (i, b.host, b.controller_port, str(i) * 21 + "A")
+                       for i, b in c.nodes.items() if i != 4)
+    use_bootstrap_servers(c)
+    for i, b in c.nodes.items():
+        b.properties = {**c.properties, **b.properties}
+        b.write_config()
+        how = ["--initial-controllers", initial] if i != 4 else ["--no-initial-controllers"]
+        subprocess.run([binary, "format", "--cluster-id", "c" * 21 + "A", "--config", b.config,
+                        *how], check=True, stdout=subprocess.DEVNULL)
+
+
+def wait_log(c, i, text):
+    def is_logged():
+        """the node logs the expected line"""
+        return text in c.nodes[i].log_since_start()
+    patiently(is_logged, c.patience)
+
+
+def run_one_port(binary, folder):
+    key = "controller.quorum.bootstrap.servers"
+    with Cluster(fluxmq=binary, workers=1) as c, Cluster(fluxmq=binary, workers=1) as copy:
+        port = c.nodes[1].controller_port
+        for i in c.nodes:
+            c.nodes[i].host, copy.nodes[i].host = "127.0.0.%d" % i, "127.0.0.2%d" % i
+            c.nodes[i].controller_port = copy.nodes[i].controller_port = port
+        format_dynamic(c, binary)
+        use_bootstrap_servers(copy)
+        fill_and_back_up(c, folder, [[3, 1, 2], [2, 1, 3]], binary)
+        node = c.nodes[3]
+        c.stop(3)
+        node.host = "127.0.0.13"
+        start(c, [3])
+        check("restored copy" not in node.log_since_start(),
+              "a voter that moves to another loopback address stays a member", node.log_tail())
+
+        watch = Watch(c)
+        put_back(copy, folder)
+        start(copy)
+        holds(copy, [b"before"], "a copy on the original's port has the backup's records")
+        watch.check_unnoticed("one port")
+
+        c.stop(3)
+        node.host, node.properties[key] = "127.0.0.14", "127.0.0.15:%d" % port
+        c.launch([3])
+        wait_log(c, 3, "WARN  raft: waiting for the voters of a restored copy")
+        c.kill(3)
+        node.properties[key] = c.properties[key]
+        start(c, [3])
+        c.stop(1)
+        c.create("needs-the-moved-voter", replication_factor=1)
+        check(True, "a voter that was taken for a copy warns, and votes once its file is corrected")
+
+
+def run_grown(binary):
+    with Cluster(fluxmq=binary, workers=1) as c:
+        first, key = c.nodes[1], "controller.quorum.voters"
+        first.properties[key] = c.properties[key].split(",")[0]
+        c.start([1])
+        check("do not vote" not in first.log_since_start(), "a node that runs alone does not warn")
+        c.stop(1)
+        first.properties[key] = c.properties[key]
+        c.start()
+        check(all("do not vote in the stored quorum: 2, 3." in b.log_since_start()
+                  for b in c.nodes.values()), "each node names the listed nodes that do not vote",
+              first.log_tail())
+
+
 def run_dynamic(binary, folder):
     with new_cluster(binary, 3, 4) as c, new_cluster(binary, 3, 4) as copy:
-        initial = ",".join("%d@%s:%d:%s" % (i, b.host, b.controller_port, str(i) * 21 + "A")
-                           for i, b in c.nodes.items() if i != 4)
-        use_bootstrap_servers(c)
+        format_dynamic(c, binary)
         use_bootstrap_servers(copy)
-        for i, b in c.nodes.items():
-            b.properties = {**c.properties, **b.properties}
-            b.write_config()
-            how = ["--initial-controllers", initial] if i != 4 else ["--no-initial-controllers"]
-            subprocess.run([binary, "format", "--cluster-id", "c" * 21 + "A", "--config", b.config,
-                            *how], check=True, stdout=subprocess.DEVNULL)
         fill_and_back_up(c, folder, [[3, 1, 2, 4], [4, 2, 1, 3]], binary)
         watch = Watch(c)
         put_back(copy, folder)
@@ -282,6 +344,8 @@ def main():
             run_three(binary, options.old and os.path.abspath(options.old), folder)
             run_single(binary, folder)
             run_dynamic(binary, folder)
+            run_one_port(binary, folder)
+            run_grown(binary)
         except NotReady as e:
             check(False, "the run", str(e))
     return checks.finish()
