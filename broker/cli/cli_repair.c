@@ -42,9 +42,12 @@ static void make_plan(struct survey *s, struct repair_plan *plan)
         repair_plan_dir(plan, &s->dirs[i], &s->report, contradicted);
 }
 
-static void print_plan(const struct repair_plan *plan, bool yes)
+static void print_plan(const struct repair_plan *plan, bool yes, bool raft_was_sound)
 {
-    printf("%s\n", plan->count == 0                  ? "nothing to repair"
+    const char *no_steps =
+        raft_was_sound ? "nothing to repair" : "the partition logs need no repair";
+
+    printf("%s\n", plan->count == 0                  ? no_steps
                    : plan->count == plan->impossible ? "this damage cannot be repaired:"
                    : yes                             ? "repairing:"
                          : "plan (nothing is changed until you add --yes):");
@@ -111,7 +114,8 @@ static void print_raft_plan(void *ctx, const char *line)
 
 /* What a voter cannot load keeps its node from starting. Each round may uncover the next (a bad
  * snapshot goes before the log behind it). */
-static int repair_raft_of(struct survey *s, const struct log_dir_facts *d, bool yes)
+static int repair_raft_of(struct survey *s, const struct log_dir_facts *d, bool yes,
+                          bool *was_damaged)
 {
     struct raft_look l = {.directory = ""};
     char directory[UUID_TEXT_SIZE], voter[UUID_TEXT_SIZE + 16];
@@ -126,6 +130,7 @@ static int repair_raft_of(struct survey *s, const struct log_dir_facts *d, bool 
             return EXIT_FINDING;
         if (l.report.corrupt_count == 0)
             return EXIT_OK;
+        *was_damaged = true;
         if (round == RAFT_REPAIR_ROUNDS_MAX) {
             fprintf(stderr, "fluxmq repair: %s: damage remains\n", l.directory);
             return EXIT_FINDING;
@@ -139,12 +144,12 @@ static int repair_raft_of(struct survey *s, const struct log_dir_facts *d, bool 
     }
 }
 
-static int repair_raft(struct survey *s, bool yes)
+static int repair_raft(struct survey *s, bool yes, bool *was_damaged)
 {
     int code = EXIT_OK;
 
     for (size_t i = 0; i < s->dir_count; i++) {
-        int one = repair_raft_of(s, &s->dirs[i], yes);
+        int one = repair_raft_of(s, &s->dirs[i], yes, was_damaged);
 
         code = MAX(code, one);
     }
@@ -155,11 +160,16 @@ static int repair_locked(struct survey *s, const char *argument, bool yes, bool 
 {
     struct repair_plan plan = {.v = NULL};
     struct errmsg why = {""};
-    int code_of_raft = repair_raft(s, yes), code = code_of_raft;
+    bool raft_was_damaged = false;
+    int code_of_raft = repair_raft(s, yes, &raft_was_damaged), code = code_of_raft;
 
+    if (raft_was_damaged)
+        printf("the metadata log %s\n", code == EXIT_OK ? "was repaired" : "is still damaged");
+    else if (code != EXIT_OK)
+        printf("the metadata log could not be checked\n");
     make_plan(s, &plan);
     if (plan.count > 0 || !has_duplicates)
-        print_plan(&plan, yes);
+        print_plan(&plan, yes, !raft_was_damaged && code_of_raft == EXIT_OK);
     if (plan.count > 0)
         code = EXIT_FINDING;
     if (yes && plan.count > plan.impossible) {

@@ -241,10 +241,12 @@ int survey_print_summary(const struct survey *s, double seconds)
            " segments, %" PRIu64 " batches, %" PRIu64 " records\n",
            r->bytes, seconds, seconds > 0 ? (double)r->bytes / 1e9 / seconds : 0.0, r->partitions,
            r->segments, r->batches, r->records);
-    printf("found %" PRIu64 " damages, %" PRIu64
-           " traces of a crash that the next start repairs%s, %" PRIu64 " notes\n",
-           r->weights[FINDING_DAMAGE], r->weights[FINDING_CRASH],
-           s->strict ? " (counted: --strict)" : "", r->weights[FINDING_NOTE]);
+    printf("found %" PRIu64 " %s of damage, %" PRIu64
+           " %s of a crash that the next start repairs%s, %" PRIu64 " %s\n",
+           r->weights[FINDING_DAMAGE], r->weights[FINDING_DAMAGE] == 1 ? "case" : "cases",
+           r->weights[FINDING_CRASH], r->weights[FINDING_CRASH] == 1 ? "trace" : "traces",
+           s->strict ? " (counted: --strict)" : "", r->weights[FINDING_NOTE],
+           r->weights[FINDING_NOTE] == 1 ? "note" : "notes");
     return counted > 0 ? EXIT_FINDING : EXIT_OK;
 }
 

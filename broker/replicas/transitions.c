@@ -188,11 +188,11 @@ static void report_if_new(const struct node *n, const struct partition_image *p,
     if (log_reached_before(l) >= 0 || log_offline_reason(l) != NULL)
         return;
     log_warn(n->logger, "node",
-             "%s-%d is in none of log.dirs, so this replica starts empty. Unless it was assigned "
-             "while the node was stopped, its directory was removed or its disk is missing, and %s",
+             "%s-%d is in none of log.dirs, so this replica starts empty. Either it is newly "
+             "assigned, or its directory is missing. %s",
              id->topic, id->partition,
-             p->replica_count > 1 ? "its records are fetched again from the leader"
-                                  : "no other replica has its records");
+             p->replica_count > 1 ? "It fetches any records from the leader"
+                                  : "If it had records, no other replica has them");
 }
 
 static void follow_partition(struct node *n, const struct transition *x,

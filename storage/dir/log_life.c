@@ -45,6 +45,15 @@ static void ask_errors(struct log_dir *d, const char *name)
         log_dir_doubt(d, "%s", why.text);
 }
 
+/* log_dir_end_life() removes both files after an error, and so does a repair. */
+static void doubt_life(struct log_dir *d, const char *name, enum err e, const struct errmsg *why)
+{
+    if (e == ERR_NOT_FOUND)
+        log_dir_doubt(d, "an earlier error was found in this directory, or %s was removed", name);
+    else
+        log_dir_doubt(d, "%s", why->text);
+}
+
 void log_dir_read_life(struct log_dir *d)
 {
     struct errmsg why = {""}, ignored;
@@ -62,7 +71,7 @@ void log_dir_read_life(struct log_dir *d)
         if (e == ERR_NONE)
             d->whole = l.whole;
         else
-            log_dir_doubt(d, "%s", why.text);
+            doubt_life(d, FILE_DISK_LIFE, e, &why);
         return;
     }
     e = storage_life_read(d->env, d->path, FILE_STORAGE_LIFE, &l, &file, &why);
@@ -71,7 +80,7 @@ void log_dir_read_life(struct log_dir *d)
         ask_errors(d, FILE_STORAGE_LIFE);
         ask_errors(d, FILE_PUBLISHED);
     } else {
-        log_dir_doubt(d, "%s", why.text);
+        doubt_life(d, FILE_STORAGE_LIFE, e, &why);
     }
     /* An error is told once: a crash from here on leaves no certificate. */
     if (!discard(d, FILE_STORAGE_LIFE))
@@ -307,8 +316,10 @@ static void tell_verdict(const struct log_dir *d, size_t log_count)
                  "here leave the ISR and rejoin when they have caught up",
                  d->path);
     else
-        log_warn(d->logger, "storage", "%s: records %smay be missing: %s", d->path,
-                 d->clean ? "" : "that had not been synced ", d->doubt.text);
+        log_warn(d->logger, "storage",
+                 "%s: records %smay be missing: %s. The replicas in this directory rejoin the ISR "
+                 "after they have caught up",
+                 d->path, d->clean ? "" : "that had not been synced ", d->doubt.text);
 }
 
 /* Behind the recovery point there may stand again what the log was cut of to follow another leader,

@@ -99,7 +99,8 @@ static void plan_lives(struct repair_plan *p, const char *path)
     if (!planned(p, REPAIR_FORGET_LIVES, life))
         (void)add_step(p, REPAIR_FORGET_LIVES, NULL, life,
                        "remove it and " FILE_STORAGE_LIFE
-                       ", if they are there: they claim that the directory has lost no records");
+                       ", if they exist, so that this directory's replicas leave the ISR until "
+                       "they have caught up");
 }
 
 /* A batch whose base offset alone is wrong: the next one follows where it should have ended. */

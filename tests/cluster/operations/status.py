@@ -191,18 +191,43 @@ def part_mended(c, binary):
     c.start()
 
 
-def part_voter(c, binary):
-    """As the node's last line and docs/troubleshooting.md say."""
-    b = c.nodes[3]
-    c.stop(3)
-    data = b.log_dirs[0]
+def damage_metadata_log(data):
     with open(sorted(glob.glob(data + "/fluxmq-raft/0*-0*"))[-1], "r+b") as f:
         f.seek(40)
         byte = f.read(1)
         f.seek(40)
         f.write(bytes([byte[0] ^ 1]))
+
+
+def part_only_voter(binary):
+    with Cluster(nodes=1, fluxmq=binary, workers=1) as c:
+        b = c.nodes[1]
+        c.start()
+        c.create(TOPIC, replicas=[[1]])
+        c.stop(1)
+        os.remove(b.log_dirs[0] + "/disk-life")  # as the node does when it finds an error
+        c.start()
+        check("an earlier error was found" in b.log_since_start() and "rejoin the ISR" in b.log_since_start(),
+              "a start after an error says why records may be missing", b.log_tail())
+        c.stop(1)
+        damage_metadata_log(b.log_dirs[0])
+        code, out, err = run(binary, "repair", "--yes", b.log_dirs[0])
+        check(code == 0 and "the metadata log was repaired" in out and "nothing to repair" not in out,
+              "repair says that it truncated the only voter's log", out + err)
+        code, out, err = run(binary, "repair", b.log_dirs[0])
+        check(code == 0 and "nothing to repair" in out, "and then there is nothing to repair", out + err)
+
+
+def part_voter(c, binary):
+    """As the node's last line and docs/troubleshooting.md say."""
+    b = c.nodes[3]
+    c.stop(3)
+    data = b.log_dirs[0]
+    damage_metadata_log(data)
     code, out, err = run(binary, "repair", "--yes", data)
     check(code == 1 and "joins them as a new voter" in err, "one voter of several is not repaired", out + err)
+    check("the metadata log is still damaged" in out and "the partition logs need no repair" in out and
+          "nothing to repair" not in out, "repair says which logs are damaged", out)
     for path in glob.glob(data + "/fluxmq-raft*"):
         os.rename(path, os.path.join(b.dir, os.path.basename(path)))
     os.remove(data + "/meta.properties")
@@ -248,6 +273,7 @@ def main():
             run_parts(c, binary)
         except NotReady as e:
             check(False, "the run", "%s\n%s" % (e, "\n".join(b.log_tail() for b in c.nodes.values())))
+    part_only_voter(binary)
     return checks.finish()
 
 
