@@ -36,7 +36,7 @@ static const struct refusal_text refusal_texts[REFUSAL_COUNT] = {
     [REFUSED_COPY] = {"copy", "runs on a copy of the directories of a node that is connected "
                               "already (see docs/backup.md)"},
     [REFUSED_LEGACY] = {"legacy", "uses the handshake of an older release and is not known to be a "
-                                  "member that runs one (see docs/peer-security.md)"},
+                                  "member that runs one (see docs/upgrades.md)"},
 };
 
 /* ---- the end of a connection ---- */
