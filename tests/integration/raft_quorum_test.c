@@ -205,6 +205,7 @@ static void on_start(struct message *message)
     for (int i = 0; i < NODES; i++)
         voters[i] = (struct voter){.node_id = i + 1, .host = "127.0.0.1", .port = m->c->ports[i]};
     m->err = raft_node_new(&o, m->loop, &m->ready_message, &m->raft, &m->why);
+    m->up = m->err == ERR_NONE; /* here, for a fatal error may follow at once */
     flag(m->c, &m->began);
 }
 
@@ -223,7 +224,6 @@ static void member_start(struct member *m)
     m->ready_message.run = on_ready;
     loop_post(m->loop, &m->start);
     assert_true(flag_wait(m->c, &m->began, WAIT_S));
-    m->up = m->err == ERR_NONE;
 }
 
 static void on_stop(struct message *message)
