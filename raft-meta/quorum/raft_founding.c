@@ -184,9 +184,10 @@ void founding_fill_state(const struct raft_node *n, struct peer_state *s)
     if (s->known_count > 0 || !s->served)
         return;
     for (int i = 0; i < f->voter_count; i++) {
+        const struct voter *fixed = members_fixed_address(n, f->voters[i].node_id);
         struct known_voter *k = &s->known[s->known_count++];
 
-        k->address = f->voters[i];
+        k->address = fixed != NULL ? *fixed : f->voters[i];
         for (int j = 0; j < f->identity_count; j++) {
             if (f->identities[j].node_id == k->address.node_id) {
                 k->raft_id = f->identities[j].raft_id;

@@ -176,9 +176,25 @@ int members_addresses(const struct raft_node *n, struct voter out[TRANSPORT_ADDR
             image_voter_of_node(n->image, n->voters[i].node_id) != NULL)
             out[count++] = n->voters[i];
     }
-    if (image_next_raft_id(n->image) == 0)
-        count += members_recall(n, out + count, TRANSPORT_ADDRESSES_MAX - count);
+    if (image_next_raft_id(n->image) != 0)
+        return count;
+
+    int end = count + members_recall(n, out + count, TRANSPORT_ADDRESSES_MAX - count);
+
+    for (int i = count; i < end; i++) {
+        if (members_fixed_address(n, out[i].node_id) == NULL)
+            out[count++] = out[i];
+    }
     return count;
+}
+
+const struct voter *members_fixed_address(const struct raft_node *n, int32_t node_id)
+{
+    for (int i = 0; image_feature(n->image, "fluxmq.version") == 1 && i < n->voter_count; i++) {
+        if (n->voters[i].node_id == node_id)
+            return &n->voters[i];
+    }
+    return NULL;
 }
 
 static int add_unless_dialed(struct voter *out, int count, const struct voter *v)

@@ -319,6 +319,10 @@ bool feed_on_frame(struct raft_node *n, const struct peer_identity *from, enum p
 MUST_USE enum err members_load(struct raft_node *n, struct errmsg *why);
 /* Whom to dial: the voters of the image, those of the configuration, those of the last life. */
 int members_addresses(const struct raft_node *n, struct voter out[TRANSPORT_ADDRESSES_MAX]);
+/* At fluxmq.version 1 the image has no voters, so their configured addresses outrank remembered
+ * ones, which in a restored copy are the original's. Returns NULL at other levels and for other
+ * nodes. */
+const struct voter *members_fixed_address(const struct raft_node *n, int32_t node_id);
 /* Appends the configured addresses that are not among the `count` in `out`; returns the new count.
  */
 int members_add_configured(const struct raft_node *n, struct voter out[TRANSPORT_ADDRESSES_MAX],
