@@ -7,7 +7,7 @@ share. One node of each side and setting, in turns:
 
     no delays  group.initial.rebalance.delay.ms=0, by which the first rebalance of a classic group
                waits for more members, and group.consumer.assignment.interval.ms=0, which does the
-               like for KIP-848; fluxmq always assigns at once
+               like for KIP-848
     defaults   3 s, which grow to 6 s while members come, and 1 s
 
 The session timeout is 6 s everywhere. Most of the time goes by until the members' next heartbeats,
