@@ -70,4 +70,20 @@
  * take several commands (raft-meta/groups/group_parts.h). */
 #define WIDE_GROUPS_LEVEL 7
 
+/* ---- level 8 ---- */
+
+/* Logs are compacted, and the image holds each partition's removal offset. Snapshots have
+ * format 4. */
+#define COMPACTION_LEVEL 8
+
+/* ---- level 9 ---- */
+
+/* The image holds transactions and the markers that are due. */
+#define TRANSACTIONS_LEVEL 9
+
+/* ---- level 10 ---- */
+
+/* The image holds SCRAM credentials, ACLs and client quotas. */
+#define SECURITY_LEVEL 10
+
 #endif

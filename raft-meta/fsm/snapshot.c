@@ -479,6 +479,8 @@ static void put_offsets(struct encoder *e, const struct group_image *g)
  * on, groups from 3. */
 static uint16_t format_of(const struct image *i)
 {
+    if (image_feature(i, "fluxmq.version") >= COMPACTION_LEVEL)
+        return 4;
     if (has_coordinators(i))
         return 3;
     return image_next_raft_id(i) > 0 ? 2 : 1;

@@ -20,7 +20,7 @@
 
 #include "raft-meta/image/image.h"
 
-#define SNAPSHOT_FORMAT      3 /* the newest; 1 has no voters, 2 no groups */
+#define SNAPSHOT_FORMAT      4 /* the newest; 1 has no voters, 2 no groups, 3 ends at level 7 */
 #define SNAPSHOT_HASH_SEED   0x736e6170ull
 #define CHUNK_BYTES_MAX      (1 << 20)
 #define SNAPSHOT_HEADER_SIZE 20
