@@ -11,14 +11,14 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 
-BELOW_NETWORK = ["network", "context", "config"]
+BELOW_NETWORK = ["network", "security", "context", "config"]
 # Sub-folder -> the other sub-folders of its top-level folder that it may use. A row may name only
 # rows below it. "." holds the files that lie directly in the top-level folder.
 ARROWS = {
     "broker": {
         ".": ["cli", "http", "handlers", "cluster", "groups", "replicas", *BELOW_NETWORK, "os"],
-        "cli": ["cluster", "config", "os"],
-        "http": ["context"],
+        "cli": ["cluster", "security", "config", "os"],
+        "http": ["security", "context"],
         "handlers": ["handlers/groups", "handlers/cluster", "handlers/partitions", *BELOW_NETWORK],
         "handlers/groups": ["handlers/cluster", "handlers/partitions", "groups", *BELOW_NETWORK],
         "handlers/cluster": ["handlers/partitions", "replicas", *BELOW_NETWORK],
@@ -26,7 +26,8 @@ ARROWS = {
         "cluster": ["replicas", *BELOW_NETWORK],
         "groups": BELOW_NETWORK,
         "replicas": BELOW_NETWORK,
-        "network": ["context", "config"],
+        "network": ["security", "context", "config"],
+        "security": ["context", "config"],
         "context": ["config"],
         "config": ["os"],
         "os": [],

@@ -7,6 +7,7 @@
 #include "broker/network/dispatch.h"
 #include "broker/network/worker.h"
 #include "broker/network/request.h"
+#include "broker/security/principal.h"
 #include "protocol/wire/frame.h"
 
 /* Answers that the peer has not read yet: beyond this nothing new starts for it. File ranges
@@ -29,6 +30,7 @@ struct conn {
     struct worker *worker;
     struct stream *stream;
     const struct listener_config *listener;
+    struct principal *principal;
     struct list requests; /* in order of arrival */
     int request_count;
     int64_t inflight_bytes;
@@ -55,6 +57,19 @@ const char *conn_peer(const struct conn *c)
 const char *conn_peer_host(const struct conn *c)
 {
     return stream_peer_host(c->stream);
+}
+
+struct principal *conn_principal(const struct conn *c)
+{
+    return c->principal;
+}
+
+void conn_set_principal(struct conn *c, struct str user)
+{
+    struct principal *former = c->principal;
+
+    c->principal = principal_new(user, conn_peer_host(c));
+    principal_unref(former);
 }
 
 struct conn *conn_of_node(struct list_node *n)
@@ -111,6 +126,7 @@ void conn_close(struct conn *c)
     connection_limits_close(&w->node->connections, stream_peer_host(c->stream));
     counter_add(&w->metrics.connections_closed, 1);
     stream_close(c->stream);
+    principal_unref(c->principal);
     free(c);
     conn_resume_starved(w);
 }
@@ -328,6 +344,7 @@ static void pump_on(struct conn *c, bool must)
                 break;
             }
             must = false;
+            r->principal = principal_ref(c->principal);
             dispatch_start(r);
             continue;
         }
@@ -663,6 +680,7 @@ void conn_open(struct worker *w, struct stream *s, const struct listener_config 
     c->worker = w;
     c->stream = s;
     c->listener = listener;
+    c->principal = principal_new_anonymous(stream_peer_host(s));
     list_init(&c->requests);
     ioqueue_init(&c->out);
     c->active_ns = loop_now_ns(w->loop);

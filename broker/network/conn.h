@@ -27,6 +27,7 @@
 
 struct conn;
 struct listener_config;
+struct principal;
 struct refusal;
 struct request;
 
@@ -42,6 +43,11 @@ void conn_flush_all(struct worker *w);
 void conn_run_postponed(struct worker *w);
 /* The worker's bytes in flight have fallen: reading may go on. */
 void conn_resume_starved(struct worker *w);
+
+/* Borrowed. It is User:ANONYMOUS until conn_set_principal(). */
+struct principal *conn_principal(const struct conn *c);
+/* Requests that start from now on belong to User:`user`. */
+void conn_set_principal(struct conn *c, struct str user);
 
 /* For request.c. */
 void conn_request_answered(struct conn *c);

@@ -20,6 +20,7 @@ static void request_free(struct request *r)
     arena_deinit(&r->arena);
     if (r->frame != NULL)
         iobuf_unref(r->frame);
+    principal_unref(r->principal);
     free(r);
 }
 

@@ -16,6 +16,7 @@
 #ifndef FLUXMQ_BROKER_REQUEST_H
 #define FLUXMQ_BROKER_REQUEST_H
 
+#include "broker/security/principal.h"
 #include "protocol/wire/api.h"
 #include "protocol/base/arena.h"
 #include "protocol/base/env.h"
@@ -33,6 +34,8 @@ struct request {
     struct conn *conn;     /* NULL once the connection is gone: answers are dropped */
     struct worker *worker;
     struct node *home; /* the node: replica manager, config, raft node, ... */
+    /* The connection's when the request started. It stays valid after the connection has gone. */
+    struct principal *principal;
     const struct api_desc *api;
     int16_t version;
     int32_t correlation_id;

@@ -1,0 +1,35 @@
+/* broker/security/principal.h -- the identity on whose behalf a connection sends requests.
+ *
+ * Every connection has a principal. It starts as User:ANONYMOUS, and mTLS or SASL replaces it. A
+ * request takes the principal that its connection has when the request starts, and keeps it after
+ * the connection has closed.
+ *
+ * Thread:    a principal never changes, so any thread may read it. Only the connection's worker may
+ *            call principal_ref() and principal_unref().
+ */
+#ifndef FLUXMQ_BROKER_PRINCIPAL_H
+#define FLUXMQ_BROKER_PRINCIPAL_H
+
+#include <stdbool.h>
+
+#include "protocol/base/bytes.h"
+
+#define PRINCIPAL_USER_PREFIX "User:"
+#define PRINCIPAL_ANONYMOUS   "ANONYMOUS"
+
+struct principal {
+    /* Each of these strings ends with a NUL, which its length does not count. */
+    struct str name; /* as an ACL names it: "User:alice" */
+    struct str user; /* without the type, as a quota names it: "alice" */
+    struct str host; /* the client's address, as stream_peer_host() gives it */
+    int references;
+    char text[];
+};
+
+struct principal *principal_new(struct str user, const char *host);
+struct principal *principal_new_anonymous(const char *host);
+struct principal *principal_ref(struct principal *p);
+/* `p` may be NULL. */
+void principal_unref(struct principal *p);
+
+#endif
