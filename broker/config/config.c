@@ -175,16 +175,15 @@ static bool asks_for_it(const struct config_key *k, const char *text)
     return k->default_value == NULL || strcasecmp(text, k->default_value) != 0;
 }
 
-static enum err judge_value(const struct config *c, int i, struct errmsg *why)
+static enum err judge_value(const struct config *c, const struct config_key *k, const char *name,
+                            const struct config_static_value *v, struct errmsg *why)
 {
-    const struct config_key *k = &config_broker_keys[i];
-    const struct config_static_value *v = &c->store->values[i];
     struct config_fault f;
     char place[512];
 
-    if (config_check_typing(c, i, why) != ERR_NONE)
+    if (config_check_typing(c, k, name, v, why) != ERR_NONE)
         return ERR_CONFIG;
-    config_value_where(c, v, k->name, place);
+    config_value_where(c, v, name, place);
     if (!config_check_value(k, str_from(v->text), &f)) {
         errmsg_set(why, "%s: found %s, expected %s", place,
                    k->sensitive         ? "a hidden value"
@@ -203,7 +202,7 @@ static enum err judge_value(const struct config *c, int i, struct errmsg *why)
     return ERR_NONE;
 }
 
-/* Settings of one listener that would protect it; and files of the time before KRaft. */
+/* Misspelt settings of one listener that would protect it; and files of the time before KRaft. */
 static enum err judge_unknown(const struct config *c, struct errmsg *why)
 {
     for (int i = 0; i < c->store->unknown_count; i++) {
@@ -216,7 +215,9 @@ static enum err judge_unknown(const struct config *c, struct errmsg *why)
         }
         if (strncmp(e->key.ptr, "listener.name.", 14) == 0 && e->value.len > 0 &&
             (strstr(e->key.ptr, ".ssl.") != NULL || strstr(e->key.ptr, ".sasl.") != NULL)) {
-            errmsg_set(why, "%.300s: TLS and SASL are not built yet, so fluxmq does not start",
+            errmsg_set(why,
+                       "%.300s: unknown TLS or SASL key; fluxmq does not start, because the "
+                       "listener may lack a protection that was meant; correct or remove the key",
                        e->key.ptr);
             return ERR_CONFIG;
         }
@@ -230,11 +231,16 @@ static enum err judge(const struct config *c, struct errmsg *why)
         if (c->store->values[i].origin == ORIGIN_DEFAULT)
             continue;
 
-        enum err err = judge_value(c, i, why);
+        enum err err = judge_value(c, &config_broker_keys[i], config_broker_keys[i].name,
+                                   &c->store->values[i], why);
 
         if (err != ERR_NONE)
             return err;
     }
+    for (const struct config_listener_setting *s = c->store->listener_settings; s != NULL;
+         s = s->next)
+        if (judge_value(c, s->key, s->name, &s->value, why) != ERR_NONE)
+            return ERR_CONFIG;
     return judge_unknown(c, why);
 }
 
@@ -444,6 +450,7 @@ static enum err resolve(struct config *c, struct errmsg *why)
         (err = resolve_metrics(c, why)) != ERR_NONE ||
         (err = config_resolve_listeners(c, why)) != ERR_NONE)
         return err;
+    config_warn_of_unused_listener_values(c);
     return config_resolve_voters(c, why);
 }
 
@@ -512,24 +519,31 @@ void config_report(const struct config *c, struct logger *l)
         logger_write(l, w->level, "config", "%s", w->text);
 }
 
+static void print_value(const struct config *c, const struct config_key *k, const char *name,
+                        const struct config_static_value *v, FILE *out)
+{
+    char source[256];
+
+    if (k->unlisted && v->origin == ORIGIN_DEFAULT)
+        return;
+    if (v->origin == ORIGIN_DEFAULT)
+        snprintf(source, sizeof source, "%s%s", v->text == NULL ? "not set" : "default",
+                 k->deviates ? ", not Kafka's" : "");
+    else
+        config_source_name(c, v, source);
+    fprintf(out, "%s=%s  # %s%s%s\n", name, config_printable(k, v), source,
+            v->written != NULL ? ", from a config provider" : "",
+            k->effect == CONFIG_ACCEPTED ? ", no effect" : "");
+}
+
 void config_print(const struct config *c, FILE *out)
 {
-    for (int i = 0; i < config_broker_key_count; i++) {
-        const struct config_key *k = &config_broker_keys[i];
-        const struct config_static_value *v = &c->store->values[i];
-        char source[256];
-
-        if (k->unlisted && v->origin == ORIGIN_DEFAULT)
-            continue;
-        if (v->origin == ORIGIN_DEFAULT)
-            snprintf(source, sizeof source, "%s%s", v->text == NULL ? "not set" : "default",
-                     k->deviates ? ", not Kafka's" : "");
-        else
-            config_source_name(c, v, source);
-        fprintf(out, "%s=%s  # %s%s%s\n", k->name, config_printable(c, i), source,
-                v->written != NULL ? ", from a config provider" : "",
-                k->effect == CONFIG_ACCEPTED ? ", no effect" : "");
-    }
+    for (int i = 0; i < config_broker_key_count; i++)
+        print_value(c, &config_broker_keys[i], config_broker_keys[i].name, &c->store->values[i],
+                    out);
+    for (const struct config_listener_setting *s = c->store->listener_settings; s != NULL;
+         s = s->next)
+        print_value(c, s->key, s->name, &s->value, out);
     if (c->cluster_id != NULL)
         fprintf(out, "cluster.id=%s  # CLUSTER_ID, for a new data directory\n", c->cluster_id);
     config_print_unknown(c, out);

@@ -113,6 +113,14 @@ struct config_static_value {
     const char *written;  /* the text with its placeholders; NULL: it had none */
 };
 
+/* listener.name.NAME.KEY (config_listener_keys.h) */
+struct config_listener_setting {
+    const char *name;             /* the whole key, as it was written */
+    const struct config_key *key; /* the row of KEY */
+    struct config_static_value value;
+    struct config_listener_setting *next; /* sorted by name */
+};
+
 struct config_warning {
     enum log_level level;
     const char *text;
@@ -126,6 +134,10 @@ struct config_store {
     int unknown_count;
     struct config_unknown *unknown_lines; /* those, and the ones that may not be shown */
     int unknown_line_count;
+    struct config_listener_setting *listener_settings;
+    int listener_setting_count;
+    char controller_name[64];
+    int controller_protocol;
     bool after_secret; /* the last setting was a secret, so the next line may be the rest of it */
     const char *file;  /* NULL: none */
     const char *hostname; /* never NULL */
@@ -153,6 +165,8 @@ const char *config_where(const struct config *c, const char *name, char out[512]
 bool config_parse_host_port(struct str text, char *host, size_t host_size, int *port);
 /* host:count, as max.connections.per.ip.overrides lists them; IPv6 addresses without brackets. */
 bool config_parse_host_limit(struct str text, char host[256], int32_t *limit);
+/* Whether the scope of a listener's key (config_listener_key_find()) names a listener. */
+bool config_scope_is_known(const struct config *c, struct str scope);
 /* Fill c->listeners and c->voters; ERR_CONFIG. */
 MUST_USE enum err config_resolve_listeners(struct config *c, struct errmsg *why);
 MUST_USE enum err config_resolve_voters(struct config *c, struct errmsg *why);

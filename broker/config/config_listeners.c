@@ -17,17 +17,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
-enum security_protocol { PLAINTEXT = 0, SSL = 1, SASL_PLAINTEXT = 2, SASL_SSL = 3 };
-
-static const char *const protocol_names[] = {"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"};
-
-static int find_protocol(struct str name)
-{
-    for (size_t i = 0; i < ARRAY_COUNT(protocol_names); i++)
-        if (str_eq_nocase(name, protocol_names[i]))
-            return (int)i;
-    return -1;
-}
+#include "broker/config/config_listener_keys.h"
 
 static enum err bad(const struct config *c, const char *key, struct errmsg *why, const char *fmt,
                     ...) __attribute__((format(printf, 4, 5)));
@@ -119,28 +109,33 @@ static enum err protocol_of(const struct config *c, struct listener_config *l, s
         }
         name.len = (int32_t)(colon - item.ptr);
         value = config_trim((struct str){colon + 1, item.len - name.len - 1});
-        if (find_protocol(value) < 0)
+        if (security_protocol_find(value) < 0)
             return bad(c, "listener.security.protocol.map", why,
                        "found the protocol %.*s, expected one of PLAINTEXT, SSL, SASL_PLAINTEXT, "
                        "SASL_SSL",
                        STR_ARG(value));
         if (str_eq_nocase(config_trim(name), l->name)) {
-            protocol = find_protocol(value);
+            protocol = security_protocol_find(value);
             found = true;
         }
     }
     if (!found && l->controller && !config_is_set(c, "listener.security.protocol.map"))
-        protocol = PLAINTEXT;
+        protocol = SECURITY_PLAINTEXT;
     if (protocol < 0)
         return bad(c, "listeners", why,
                    "found the listener %s, expected a protocol for it in "
                    "listener.security.protocol.map",
                    l->name);
-    if (protocol != PLAINTEXT)
+    if (security_protocol_has_tls(protocol))
         return bad(c, "listeners", why,
                    "the listener %s asks for %s, which is not built yet; fluxmq does not start, "
                    "because it would serve that listener without protection",
-                   l->name, protocol_names[protocol]);
+                   l->name, security_protocol_name(protocol));
+    if (security_protocol_has_sasl(protocol))
+        return bad(c, "listeners", why,
+                   "the listener %s asks for %s, which is not built yet; fluxmq does not start, "
+                   "because it would serve that listener without protection",
+                   l->name, security_protocol_name(protocol));
     l->security_protocol = (int16_t)protocol;
     return ERR_NONE;
 }
@@ -312,11 +307,8 @@ static enum err choose_inter_broker(struct config *c, struct errmsg *why)
     struct listener_config *l;
     char upper[64];
     int clients = 0;
+    int protocol = security_protocol_find(config_static_text(c, "security.inter.broker.protocol"));
 
-    if (find_protocol(config_static_text(c, "security.inter.broker.protocol")) != PLAINTEXT)
-        return bad(c, "security.inter.broker.protocol", why,
-                   "%.*s is not built yet, expected PLAINTEXT",
-                   STR_ARG(config_static_text(c, "security.inter.broker.protocol")));
     for (int i = 0; i < c->listener_count; i++)
         clients += !c->listeners[i].controller;
     if (name.len > 0) {
@@ -328,6 +320,13 @@ static enum err choose_inter_broker(struct config *c, struct errmsg *why)
         if (l == NULL || l->controller)
             return bad(c, "inter.broker.listener.name", why,
                        "found %.*s, expected the name of a client listener", STR_ARG(name));
+    } else if (protocol != SECURITY_PLAINTEXT) {
+        l = find_listener(c, security_protocol_name(protocol));
+        if (l == NULL || l->controller || l->security_protocol != protocol)
+            return bad(c, "security.inter.broker.protocol", why,
+                       "found %s, expected a client listener with that name and protocol; to use a "
+                       "listener of another name, set inter.broker.listener.name instead",
+                       security_protocol_name(protocol));
     } else {
         l = clients == 1 ? first_client_listener(c) : find_listener(c, "PLAINTEXT");
         if (l == NULL || l->controller)
@@ -337,6 +336,40 @@ static enum err choose_inter_broker(struct config *c, struct errmsg *why)
                        clients);
     }
     l->inter_broker = true;
+    return ERR_NONE;
+}
+
+/* ---- how the controllers are reached ---- */
+
+/* Whether listener.security.protocol.map has an entry for the name. */
+static bool is_mapped(const struct config *c, const char *name)
+{
+    struct str map = config_static_text(c, "listener.security.protocol.map"), item;
+
+    while (config_list_next(&map, &item)) {
+        const char *colon = item.len > 0 ? memchr(item.ptr, ':', (size_t)item.len) : NULL;
+
+        if (colon != NULL &&
+            str_eq_nocase(config_trim((struct str){item.ptr, (int32_t)(colon - item.ptr)}), name))
+            return true;
+    }
+    return false;
+}
+
+/* A broker without a controller listener uses the first of controller.listener.names. */
+static enum err resolve_controller_protocol(struct config *c, struct errmsg *why)
+{
+    const struct listener_config *own = config_controller_listener(c);
+    struct str names = config_static_text(c, "controller.listener.names"), first;
+    struct listener_config l = {.controller = true};
+
+    if (own != NULL)
+        l = *own;
+    else if (config_list_next(&names, &first) && copy_upper(l.name, sizeof l.name, first) &&
+             is_mapped(c, l.name) && protocol_of(c, &l, why) != ERR_NONE)
+        return ERR_CONFIG;
+    memcpy(c->store->controller_name, l.name, sizeof l.name);
+    c->store->controller_protocol = l.security_protocol;
     return ERR_NONE;
 }
 
@@ -399,6 +432,8 @@ enum err config_resolve_listeners(struct config *c, struct errmsg *why)
     err = apply_host_and_port(c, why);
     if (err == ERR_NONE)
         err = advertise(c, why);
+    if (err == ERR_NONE)
+        err = resolve_controller_protocol(c, why);
     if (err == ERR_NONE && !c->controller_only)
         err = choose_inter_broker(c, why);
     return err;

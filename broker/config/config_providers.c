@@ -316,13 +316,11 @@ static enum err no_provider(const char *place, const struct placeholder *p, stru
     return ERR_CONFIG;
 }
 
-static enum err expand(struct expansion *x, const struct config_key *k, const char *text,
-                       struct errmsg *why)
+static enum err expand(struct expansion *x, const struct config_key *k, const char *place,
+                       const char *text, struct errmsg *why)
 {
     struct placeholder p;
-    char place[512];
 
-    config_where(x->config, k->name, place);
     x->size = 0;
     for (int count = 0; find_placeholder(text, &p); count++) {
         if (!is_listed(x->config, p.provider))
@@ -353,27 +351,38 @@ static enum err expand(struct expansion *x, const struct config_key *k, const ch
     return ERR_NONE;
 }
 
+static enum err resolve_value(struct expansion *x, const struct config_key *k, const char *name,
+                              struct config_static_value *v, struct errmsg *why)
+{
+    struct placeholder p;
+    char place[512];
+
+    /* config.providers keeps its text: every name in it was checked to have a class. */
+    if (v->origin == ORIGIN_DEFAULT || strcmp(k->name, "config.providers") == 0 ||
+        !find_placeholder(v->text, &p))
+        return ERR_NONE;
+
+    enum err err = expand(x, k, config_value_where(x->config, v, name, place), v->text, why);
+
+    if (err == ERR_NONE) {
+        v->written = v->text;
+        v->text = config_keep(x->config->store, config_trim((struct str){x->text, x->size}));
+    }
+    return err;
+}
+
 enum err config_resolve_placeholders(struct config *c, const struct config_arguments *a,
                                      struct errmsg *why)
 {
     struct expansion x = {.config = c, .arguments = a, .text = xmalloc(CONFIG_PROVIDED_BYTES_MAX)};
     enum err err = check_providers(c, why);
 
-    for (int i = 0; err == ERR_NONE && i < config_broker_key_count; i++) {
-        const struct config_key *k = &config_broker_keys[i];
-        struct config_static_value *v = &c->store->values[i];
-        struct placeholder p;
-
-        /* config.providers keeps its text: every name in it was checked to have a class. */
-        if (v->origin == ORIGIN_DEFAULT || strcmp(k->name, "config.providers") == 0 ||
-            !find_placeholder(v->text, &p))
-            continue;
-        err = expand(&x, k, v->text, why);
-        if (err == ERR_NONE) {
-            v->written = v->text;
-            v->text = config_keep(c->store, config_trim((struct str){x.text, x.size}));
-        }
-    }
+    for (int i = 0; err == ERR_NONE && i < config_broker_key_count; i++)
+        err = resolve_value(&x, &config_broker_keys[i], config_broker_keys[i].name,
+                            &c->store->values[i], why);
+    for (struct config_listener_setting *s = c->store->listener_settings;
+         err == ERR_NONE && s != NULL; s = s->next)
+        err = resolve_value(&x, s->key, s->name, &s->value, why);
     free(x.text);
     return err;
 }

@@ -1,12 +1,18 @@
 /* broker/config/config_sources.c -- records one setting, whichever source it comes from. */
 #include "broker/config/config_sources.h"
 
+#include "broker/config/config_listener_keys.h"
+
 enum err config_set(struct config *c, const struct config_setting *setting, struct errmsg *why)
 {
     struct config_store *s = c->store;
     struct config_static_value from = setting->from;
     int i = config_key_index(config_trim(str_from(setting->key)));
+    struct str scope;
+    const struct config_key *of_listener = config_listener_key_find(str_from(setting->key), &scope);
 
+    if (of_listener != NULL)
+        return config_set_listener_value(c, of_listener, setting, why);
     if (i < 0)
         return config_note_unknown(c, setting, why);
     if (from.origin == ORIGIN_FILE && s->values[i].origin == ORIGIN_FILE)

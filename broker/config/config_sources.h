@@ -12,9 +12,10 @@
 
 #include "broker/config/config_keys.h"
 
-#define CONFIG_UNKNOWN_MAX        1000
-#define CONFIG_PLACEHOLDERS_MAX   64          /* in one value */
-#define CONFIG_PROVIDED_BYTES_MAX (64 * 1024) /* of a value after its placeholders are replaced */
+#define CONFIG_UNKNOWN_MAX           1000
+#define CONFIG_LISTENER_SETTINGS_MAX 1000
+#define CONFIG_PLACEHOLDERS_MAX      64          /* in one value */
+#define CONFIG_PROVIDED_BYTES_MAX    (64 * 1024) /* of a value after its placeholders are replaced */
 
 /* One key and value as a source gives them. */
 struct config_setting {
@@ -37,6 +38,13 @@ const char *config_value_where(const struct config *c, const struct config_stati
 /* "server.properties:12", "KAFKA_NODE_ID" or "command line"; empty for a default. */
 const char *config_source_name(const struct config *c, const struct config_static_value *v,
                                char out[256]);
+
+/* ---- config_listener_keys.c ---- */
+
+/* config_set() for a key of one listener; `k` is what config_listener_key_find() returned. */
+MUST_USE enum err config_set_listener_value(struct config *c, const struct config_key *k,
+                                            const struct config_setting *s, struct errmsg *why);
+void config_warn_of_unused_listener_values(const struct config *c);
 
 /* ---- config_environment.c ---- */
 
@@ -62,9 +70,11 @@ MUST_USE enum err config_note_unknown(struct config *c, const struct config_sett
 /* The lines of --print-config for the keys that the table does not have. */
 void config_print_unknown(const struct config *c, FILE *out);
 /* Refuses a value that holds quotes, a comment, an invisible character or the following line. */
-MUST_USE enum err config_check_typing(const struct config *c, int key_index, struct errmsg *why);
+MUST_USE enum err config_check_typing(const struct config *c, const struct config_key *k,
+                                      const char *name, const struct config_static_value *v,
+                                      struct errmsg *why);
 /* The value as --print-config may show it. */
-const char *config_printable(const struct config *c, int key_index);
+const char *config_printable(const struct config_key *k, const struct config_static_value *v);
 /* If `why` quotes a value that config_printable() would not show, takes the value out. */
 void config_conceal(const struct config *c, struct errmsg *why);
 

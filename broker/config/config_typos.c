@@ -251,7 +251,7 @@ static const char *note_for(struct config_store *store, const char *key, bool sh
     if (config_is_provider_key(key))
         return NULL;
     if (strncmp(key, "listener.name.", 14) == 0)
-        return "settings of single listeners have no effect yet";
+        return "settings of single listeners have no effect yet, except for TLS and SASL keys";
     if (nearest == NULL)
         return "unknown key, ignored";
     (void)snprintf(text, sizeof text, "unknown key, ignored; the nearest known key is %s", nearest);
@@ -369,10 +369,10 @@ static const char *as_written(const struct config_static_value *v)
     return v->written != NULL ? v->written : v->text != NULL ? v->text : "";
 }
 
-const char *config_printable(const struct config *c, int key_index)
+const char *config_printable(const struct config_key *k, const struct config_static_value *v)
 {
-    const char *text = as_written(&c->store->values[key_index]);
-    bool hidden = config_broker_keys[key_index].sensitive || assigns_secret(text);
+    const char *text = as_written(v);
+    bool hidden = k->sensitive || assigns_secret(text);
 
     return hidden && text[0] != '\0' ? HIDDEN : text;
 }
@@ -429,16 +429,15 @@ static const char *typing_mistake(const struct config_static_value *v)
     return NULL;
 }
 
-enum err config_check_typing(const struct config *c, int key_index, struct errmsg *why)
+enum err config_check_typing(const struct config *c, const struct config_key *k, const char *name,
+                             const struct config_static_value *v, struct errmsg *why)
 {
-    const struct config_key *k = &config_broker_keys[key_index];
-    const struct config_static_value *v = &c->store->values[key_index];
     const char *swallowed = k->sensitive ? NULL : swallowed_key(as_written(v));
     const char *mistake = typing_mistake(v);
     struct config_fault fault;
     char place[512];
 
-    config_where(c, k->name, place);
+    config_value_where(c, v, name, place);
     if (swallowed != NULL) {
         errmsg_set(why,
                    "%s: the value contains the setting of %s; give each key its own line, and "
@@ -468,7 +467,8 @@ enum err config_check_typing(const struct config *c, int key_index, struct errms
 void config_conceal(const struct config *c, struct errmsg *why)
 {
     for (int i = 0; i < config_broker_key_count; i++) {
-        const char *printable = config_printable(c, i), *rest = "";
+        const char *printable = config_printable(&config_broker_keys[i], &c->store->values[i]),
+                   *rest = "";
         char place[512];
 
         if (c->store->values[i].origin == ORIGIN_DEFAULT || config_broker_keys[i].sensitive ||

@@ -215,7 +215,7 @@ static void variables_that_ask_for_protection_are_refused(void **state)
     refuses(f, "", LIST("KAFKA_SSL_KEYSTORE_FILENAME=k.jks"), "TLS is not built");
     refuses(f, "", LIST("KAFKA_ADVERTISED_LISTENERS=SSL://b:1"), "asks for SSL");
     refuses(f, "", LIST("KAFKA_LISTENER_NAME_SASL__SSL_SCRAM___SHA___256_SASL_JAAS_CONFIG=" SECRET),
-            "listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config: TLS and SASL");
+            "listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config: found a value");
 }
 
 /* ---- config providers ---- */
