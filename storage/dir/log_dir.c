@@ -113,6 +113,11 @@ void log_dir_set_offline(struct log_dir *d, const char *why)
     free(all);
 }
 
+void log_manager_allow_cleaning(struct log_manager *m, bool allowed)
+{
+    atomic_store(&m->cleaning_allowed, allowed);
+}
+
 uint64_t log_manager_oldest_io_ns(const struct log_manager *m)
 {
     uint64_t now = env_now_ns(m->env), oldest = 0;

@@ -71,6 +71,9 @@ void log_manager_open_all(struct log_manager *m, struct loop *loop, struct messa
 void log_manager_on_registered(struct log_manager *m);
 /* Starts retention, checkpoints and the sync behind the tail. */
 void log_manager_start(struct log_manager *m);
+/* No log is compacted until this is called with true. The caller does that once fluxmq.version has
+ * reached the level of compaction, because older software ignores an unfinished swap. */
+void log_manager_allow_cleaning(struct log_manager *m, bool allowed);
 /* Clean stop: everything synced, trimmed, checkpointed, the marker written. The manager is gone for
  * the caller; logs that are still borrowed stay readable. [pool or stop] */
 void log_manager_close(struct log_manager *m);

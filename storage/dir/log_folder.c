@@ -38,7 +38,7 @@ struct comparison {
     const struct log *log;
     int segments_seen; /* the listing is sorted, as the segments are */
     int indexes_seen;
-    bool has_epochs;
+    bool has_epochs, has_cleaned_state;
     int64_t changed_ms; /* the latest change of the directory or of partition.metadata */
     struct errmsg difference;
 };
@@ -96,6 +96,8 @@ static void compare_entry(void *ctx, const struct dir_entry *e)
         c->indexes_seen += s != NULL && s->times.stored_count > 0;
     } else if (strcmp(e->name, "leader-epoch-checkpoint") == 0) {
         c->has_epochs = true;
+    } else if (strcmp(e->name, FILE_CLEANED) == 0) {
+        c->has_cleaned_state = true;
     } else if (strcmp(e->name, "partition.metadata") == 0) {
         c->changed_ms = MAX(c->changed_ms, e->changed_unix_ms);
     }
@@ -111,7 +113,7 @@ static int count_indexes(const struct log *l)
     return count;
 }
 
-bool log_matches_folder(const struct log *l, int64_t folder_changed_ms, int64_t stopped_ms,
+bool log_matches_folder(struct log *l, int64_t folder_changed_ms, int64_t stopped_ms,
                         struct errmsg *why)
 {
     struct comparison c = {.log = l, .changed_ms = folder_changed_ms};
@@ -130,7 +132,7 @@ bool log_matches_folder(const struct log *l, int64_t folder_changed_ms, int64_t 
     else if (c.changed_ms > stopped_ms) /* a copy may have the same names and sizes */
         errmsg_set(why, "the directory was copied, moved or modified");
     else
-        return true;
+        return !c.has_cleaned_state || log_load_cleaned(l, why) == ERR_NONE;
     return false;
 }
 

@@ -64,6 +64,7 @@ struct log_manager {
     struct job tick_job, maintain_job, removal_job, registered_job, starts_job;
     bool starts_wanted, starts_running;
 
+    _Atomic bool cleaning_allowed;
     struct counter cleaner_missing; /* partitions that ask for compaction */
 };
 
@@ -83,8 +84,9 @@ MUST_USE enum err log_manager_open_metadata_dir(struct log_manager *m, const cha
 bool log_dir_find_entry(const struct log_dir *d, const char *name, struct dir_entry *out);
 /* Compares the partition directory with `l`, which was read from the clean state.
  * `folder_changed_ms` is the directory's change time and `stopped_ms` is when the clean state was
- * written. False: they differ, `why` says how, and the log must be recovered from its files. */
-bool log_matches_folder(const struct log *l, int64_t folder_changed_ms, int64_t stopped_ms,
+ * written. False: they differ, `why` says how, and the log must be recovered from its files.
+ * The clean state does not hold fluxmq-cleaned, so this also loads that file. */
+bool log_matches_folder(struct log *l, int64_t folder_changed_ms, int64_t stopped_ms,
                         struct errmsg *why);
 /* Whether the recovered log `now` holds the last record of `then`, which the clean stop left. */
 bool log_continues(struct log *now, struct log *then);

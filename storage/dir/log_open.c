@@ -631,7 +631,7 @@ static struct log *read_clean(struct survey *s, const char *folder)
 }
 
 /* D7: the files outrank the clean state. */
-static bool is_unchanged(const struct survey *s, const struct dir_entry *e, const struct log *l)
+static bool is_unchanged(const struct survey *s, const struct dir_entry *e, struct log *l)
 {
     struct log_identity id = l->id;
     struct errmsg why = {""};

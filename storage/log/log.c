@@ -24,6 +24,7 @@ struct log *log_new(struct log_dir *dir, const struct log_identity *id,
     l->dir = dir;
     l->id = *id;
     l->stray_snapshot = -1;
+    l->cleaning.stored = CLEANED_STATE_NONE;
     l->checkpointed_high_watermark = l->reached = -1;
     l->synced_at_start = INT64_MAX; /* a clean stop: all of it */
     l->written_max = INT64_MAX;     /* by the life before, for all we know */
@@ -61,6 +62,7 @@ void log_unref(struct log *l)
     for (int i = 0; i < l->older_cut_count; i++)
         free(l->older_cuts[i]);
     free(l->older_cuts);
+    free(l->cleaning.uncleanable_reason);
     free((char *)(uintptr_t)l->offline);
     mutex_deinit(&l->lock);
     mutex_deinit(&l->opening);
@@ -204,6 +206,9 @@ int log_find_segment(const struct log *l, int64_t offset)
         else
             low = middle + 1;
     }
+    /* Kafka's cleaner can leave a segment empty. The next record then lies in a later one. */
+    while (low + 1 < l->segment_count && l->segments[low]->size_bytes == 0)
+        low++;
     return low;
 }
 
@@ -290,7 +295,8 @@ static bool has_room(struct log *l, const struct record_batch *b, int64_t now_un
 {
     struct segment *s = log_active(l);
 
-    if (l->room_closed || l->roll_wanted || s == NULL || s->file == NULL)
+    if (l->room_closed || l->roll_wanted || s == NULL || s->file == NULL ||
+        log_cleaned_is_wanted(l))
         return false;
     if (must_roll(l, s, b, now_unix_ms)) {
         l->roll_wanted = true;
@@ -304,7 +310,8 @@ static bool has_room(struct log *l, const struct record_batch *b, int64_t now_un
 /* Recovery takes a gap for damage, unless it is told before the first one that there are some. */
 static bool may_leave_gap(struct log *l, const struct record_batch *b) REQUIRES(l->lock)
 {
-    l->gaps_wanted = !l->gaps && b->base_offset > l->end_offset;
+    l->gaps_wanted = !l->gaps && b->base_offset > l->end_offset &&
+                     b->base_offset > l->cleaning.stored.touched_offset;
     return !l->gaps_wanted;
 }
 
@@ -714,7 +721,8 @@ static enum err plan_read(struct log *l, const struct log_read_options *o, struc
 
     int i = log_find_segment(l, o->offset);
 
-    if (i == l->segment_count || l->segments[i]->base_offset >= p->limit)
+    if (i == l->segment_count || l->segments[i]->base_offset >= p->limit ||
+        l->segments[i]->size_bytes == 0)
         return ERR_NOT_FOUND;
 
     struct segment *s = l->segments[i];

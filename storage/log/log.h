@@ -44,7 +44,10 @@ struct log_config {
     int64_t flush_messages, flush_ms;      /* INT64_MAX: leave it to the kernel */
     int64_t file_delete_delay_ms;
     int64_t producer_id_expiration_ms;
-    bool cleanup_delete, cleanup_compact; /* compact alone is never trimmed yet [H26] */
+    bool cleanup_delete, cleanup_compact; /* retention applies only with cleanup_delete [H26] */
+    double min_cleanable_dirty_ratio;
+    int64_t delete_retention_ms, min_compaction_lag_ms;
+    int64_t max_compaction_lag_ms; /* 0 and INT64_MAX: no limit */
 };
 
 struct log_identity {

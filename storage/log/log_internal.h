@@ -15,6 +15,7 @@
 #include "protocol/base/hmap.h"
 #include "protocol/base/logger.h"
 #include "storage/format/checkpoint.h"
+#include "storage/format/cleaned_state.h"
 #include "storage/format/leader_epoch.h"
 #include "storage/format/partition_files.h"
 #include "storage/log/log.h"
@@ -66,6 +67,28 @@ enum sync_need {
     SYNC_AWAITED, /* acknowledgements may */
 };
 
+/* What a log knows about compaction; see log_cleaning.h. The fields that are not atomic belong to
+ * log.lock, and `stored` is changed only under log.structure. */
+struct log_cleaning {
+    struct cleaned_state stored;                    /* what fluxmq-cleaned holds */
+    _Atomic int64_t cleaned_offset, touched_offset; /* the same, for readers without the lock */
+    int64_t touched_wanted, began_under_wanted;     /* appends wait until these are stored */
+    int64_t removal_offset;
+    _Atomic int64_t target_offset;
+    uint32_t cuts; /* counts truncations and restarts, each of which ends a round */
+
+    /* The cleaner's own notes. */
+    int64_t rounds;
+    int64_t trailed_offset;     /* the target that the log has been below since trailing_since_ns */
+    uint64_t trailing_since_ns; /* 0: the log has reached its target */
+    uint64_t due_since_ns;      /* 0: no round is due */
+    uint64_t retry_ns;          /* no round starts before this time */
+    uint64_t removal_round_ns;  /* no round that only removes tombstones starts before this time */
+    int failures;               /* rounds that have failed in a row */
+    int64_t uncleanable_offset;
+    char *uncleanable_reason; /* NULL unless the last round failed */
+};
+
 struct log {
     atomic_int refs;
     struct env *env;
@@ -100,6 +123,7 @@ struct log {
     struct producers_then remembered[2];
     uint64_t remembered_at; /* size of the active segment then */
     struct log_observer observer;
+    struct log_cleaning cleaning;
 
     struct list waiters; /* struct log_room_waiter */
     uint64_t room_wanted;
@@ -333,6 +357,26 @@ enum order { OLDEST_FIRST, YOUNGEST_FIRST };
 MUST_USE enum err log_remove_segments(struct log *l, struct segment **gone, int count,
                                       enum order order, int64_t spared, struct errmsg *why);
 MUST_USE enum err log_sync_folder(struct log *l, struct errmsg *why);
+
+/* ---- log_cleaning.c: [pool], under `structure` and without `lock`, except for the first ---- */
+
+/* Whether an append must wait for log_store_wanted_cleaned(). */
+static inline bool log_cleaned_is_wanted(const struct log *l) REQUIRES(l->lock)
+{
+    return l->cleaning.touched_wanted > l->cleaning.stored.touched_offset ||
+           l->cleaning.began_under_wanted != l->cleaning.stored.began_under_offset;
+}
+struct cleaned_state log_cleaned_state(struct log *l);
+/* Reads fluxmq-cleaned. Returns ERR_CORRUPT if the file is damaged. */
+MUST_USE enum err log_load_cleaned(struct log *l, struct errmsg *why);
+/* The new state is on stable storage before any getter returns it. */
+MUST_USE enum err log_store_cleaned(struct log *l, const struct cleaned_state *s,
+                                    struct errmsg *why);
+MUST_USE enum err log_store_wanted_cleaned(struct log *l, struct errmsg *why);
+/* Must succeed before the log is truncated to `offset`. */
+MUST_USE enum err log_lower_cleaned(struct log *l, int64_t offset, struct errmsg *why);
+/* For a log whose records are all durably gone. */
+MUST_USE enum err log_reset_cleaned(struct log *l, struct errmsg *why);
 
 /* ---- log_check.c: all [pool], without `lock`. ERR_AGAIN: there are new indexes, so take another
  * view; ERR_CORRUPT: log_failed() must follow. ---- */

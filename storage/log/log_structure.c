@@ -608,6 +608,8 @@ static bool make_room(struct log *l, bool may_refuse)
         if (gaps)
             e = log_note_gaps(l, &why);
         if (e == ERR_NONE)
+            e = log_store_wanted_cleaned(l, &why);
+        if (e == ERR_NONE)
             e = roll ? log_roll(l, want, &why) : grow(l, s, want, &why);
         log_dir_io_end(l->dir, slot);
         if (e != ERR_NONE)

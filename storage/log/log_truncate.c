@@ -480,6 +480,8 @@ static bool begin_cut(struct log *l, bool nothing) REQUIRES(l->structure)
     bool refused = log_offline_reason(l) != NULL || l->closed || l->stopping;
 
     l->room_closed = !nothing && !refused;
+    if (l->room_closed)
+        l->cleaning.cuts++;
     mutex_unlock(&l->lock);
     return !refused;
 }
@@ -528,6 +530,8 @@ enum err log_truncate(struct log *l, int64_t offset)
         bool renamed = false;
 
         e = cut_find(l, offset, &c, &why);
+        if (e == ERR_NONE)
+            e = log_lower_cleaned(l, c.end, &why);
         if (e == ERR_NONE)
             e = lower_recovery_point(l, c.end, &why);
         if (e == ERR_NONE) {
@@ -612,12 +616,16 @@ enum err log_restart(struct log *l, int64_t offset, const uint8_t *producers, si
     bool may = begin_cut(l, false);
 
     if (may) {
-        e = lower_checkpoints(l, offset, &why);
+        e = log_lower_cleaned(l, 0, &why);
+        if (e == ERR_NONE)
+            e = lower_checkpoints(l, offset, &why);
         if (e == ERR_NONE) {
             e = take_out(l, 0, -1, &why);
             set_empty(l, offset);
             if (e == ERR_NONE)
                 e = begin_empty(l, offset, producers, size, &why);
+            if (e == ERR_NONE)
+                e = log_reset_cleaned(l, &why);
             e = reload_producers(l, e, &why);
         }
         if (e == ERR_NONE) {

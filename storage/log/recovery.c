@@ -1005,7 +1005,9 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
         if (f.links)
             atomic_store(&l->dir->shared->spans_file_systems, true);
         remove_leftovers(l, &f);
-        e = recover(&r, &f, start_offset);
+        e = log_load_cleaned(l, &r.why);
+        if (e == ERR_NONE)
+            e = recover(&r, &f, start_offset);
         if (e == ERR_NONE && r.gaps && l->dir->marker == MARKER_KAFKA) /* no later start knows */
             e = log_note_gaps(l, &r.why);
         free(r.buffer);

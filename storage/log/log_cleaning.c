@@ -1,0 +1,147 @@
+#include "storage/log/log_cleaning.h"
+
+#include <stdio.h>
+
+#include "storage/log/log_internal.h"
+
+int64_t log_cleaned_offset(const struct log *l)
+{
+    return atomic_load(&l->cleaning.cleaned_offset);
+}
+
+int64_t log_touched_offset(const struct log *l)
+{
+    return atomic_load(&l->cleaning.touched_offset);
+}
+
+void log_take_touched_offset(struct log *l, int64_t leader_touched_offset)
+{
+    if (leader_touched_offset <= MAX(log_end_offset(l), log_touched_offset(l)))
+        return;
+    mutex_lock(&l->lock);
+    l->cleaning.touched_wanted = MAX(l->cleaning.touched_wanted, leader_touched_offset);
+    mutex_unlock(&l->lock);
+}
+
+void log_mark_began_under(struct log *l, int64_t removal_offset)
+{
+    mutex_lock(&l->lock);
+    l->cleaning.began_under_wanted = removal_offset;
+    mutex_unlock(&l->lock);
+}
+
+int64_t log_began_under_offset(struct log *l)
+{
+    mutex_lock(&l->lock);
+    int64_t offset = l->cleaning.began_under_wanted;
+
+    mutex_unlock(&l->lock);
+    return offset;
+}
+
+void log_set_removal_offset(struct log *l, int64_t removal_offset)
+{
+    mutex_lock(&l->lock);
+    l->cleaning.removal_offset = removal_offset;
+    mutex_unlock(&l->lock);
+}
+
+void log_set_cleaning_target(struct log *l, int64_t cleaned_offset)
+{
+    atomic_store(&l->cleaning.target_offset, cleaned_offset);
+}
+
+void log_cleaning_view(struct log *l, struct log_cleaning_view *out)
+{
+    const struct log_cleaning *c = &l->cleaning;
+
+    mutex_lock(&l->lock);
+    *out = (struct log_cleaning_view){
+        .cleaned_offset = c->stored.cleaned_offset,
+        .touched_offset = c->stored.touched_offset,
+        .removal_offset = c->removal_offset,
+        .held_offset = c->stored.held_offset == INT64_MAX ? -1 : c->stored.held_offset,
+        .rounds = c->rounds,
+        .uncleanable_offset = c->uncleanable_reason != NULL ? c->uncleanable_offset : -1,
+    };
+    if (c->uncleanable_reason != NULL)
+        errmsg_set(&out->uncleanable_reason, "%s", c->uncleanable_reason);
+    mutex_unlock(&l->lock);
+}
+
+/* ---- inside storage/ ---- */
+
+static void set_stored(struct log *l, const struct cleaned_state *s) REQUIRES(l->lock)
+{
+    l->cleaning.stored = *s;
+    atomic_store(&l->cleaning.touched_offset, s->touched_offset);
+    atomic_store(&l->cleaning.cleaned_offset, s->cleaned_offset);
+}
+
+struct cleaned_state log_cleaned_state(struct log *l)
+{
+    mutex_lock(&l->lock);
+    struct cleaned_state s = l->cleaning.stored;
+
+    mutex_unlock(&l->lock);
+    return s;
+}
+
+enum err log_load_cleaned(struct log *l, struct errmsg *why)
+{
+    struct cleaned_state s;
+    enum err e = cleaned_state_read(l->env, l->folder, &s, why);
+
+    mutex_lock(&l->lock);
+    set_stored(l, &s);
+    l->cleaning.began_under_wanted = s.began_under_offset;
+    mutex_unlock(&l->lock);
+    return e;
+}
+
+enum err log_store_cleaned(struct log *l, const struct cleaned_state *s, struct errmsg *why)
+{
+    int slot = log_dir_io_begin(l->dir);
+    enum err e = cleaned_state_write(l->env, l->folder, s, why);
+
+    log_dir_io_end(l->dir, slot);
+    if (e != ERR_NONE)
+        return e;
+    mutex_lock(&l->lock);
+    set_stored(l, s);
+    mutex_unlock(&l->lock);
+    return ERR_NONE;
+}
+
+enum err log_store_wanted_cleaned(struct log *l, struct errmsg *why)
+{
+    mutex_lock(&l->lock);
+    struct cleaned_state s = l->cleaning.stored;
+    bool wanted = log_cleaned_is_wanted(l);
+
+    s.touched_offset = MAX(s.touched_offset, l->cleaning.touched_wanted);
+    s.began_under_offset = l->cleaning.began_under_wanted;
+    mutex_unlock(&l->lock);
+    return wanted ? log_store_cleaned(l, &s, why) : ERR_NONE;
+}
+
+enum err log_lower_cleaned(struct log *l, int64_t offset, struct errmsg *why)
+{
+    struct cleaned_state s = log_cleaned_state(l);
+
+    if (s.cleaned_offset <= offset)
+        return ERR_NONE;
+    s.cleaned_offset = offset;
+    return log_store_cleaned(l, &s, why);
+}
+
+enum err log_reset_cleaned(struct log *l, struct errmsg *why)
+{
+    mutex_lock(&l->lock);
+    bool is_set =
+        l->cleaning.stored.touched_offset > 0 || l->cleaning.stored.began_under_offset > 0;
+
+    l->cleaning.touched_wanted = l->cleaning.began_under_wanted = 0;
+    mutex_unlock(&l->lock);
+    return is_set ? log_store_cleaned(l, &CLEANED_STATE_NONE, why) : ERR_NONE;
+}
