@@ -85,6 +85,9 @@ int16_t command_level(const MetaCommand *c)
         return REASSIGNMENT_LEVEL;
     case META_COMMAND__BODY_GROUP_BATCH:
         return GROUPS_LEVEL;
+    case META_COMMAND__BODY_TXN_BATCH:
+    case META_COMMAND__BODY_RETIRE_MARKERS:
+        return TRANSACTIONS_LEVEL;
     default:
         return FIRST_LEVEL;
     }
@@ -143,6 +146,10 @@ const char *command_name(uint32_t type)
         return "AlterReassignments";
     case META_COMMAND__BODY_GROUP_BATCH:
         return "GroupBatch";
+    case META_COMMAND__BODY_TXN_BATCH:
+        return "TxnBatch";
+    case META_COMMAND__BODY_RETIRE_MARKERS:
+        return "RetireMarkers";
     default:
         return "unknown";
     }

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "raft-meta/image/pmap.h"
+#include "raft-meta/image/txn_table.h"
 
 #define PARTITIONS_PER_CHUNK 64
 
@@ -32,6 +33,7 @@ struct image {
     uint64_t topics_index;
     struct pmap lanes; /* node, lane, big endian */
     struct group_table groups;
+    struct txn_table txns;
     struct pmap features; /* name; flattened for image_features() */
     struct feature_image *feature_list;
     int32_t feature_count;
@@ -997,6 +999,7 @@ struct image *image_edit(const struct image *base)
         .topics_index = base->topics_index,
         .lanes = pmap_share(&base->lanes),
         .groups = group_table_share(&base->groups),
+        .txns = txn_table_share(&base->txns),
         .features = pmap_share(&base->features),
     };
     atomic_init(&i->refs, 1);
@@ -1023,6 +1026,7 @@ void image_unref(struct image *i)
     pmap_drop(&i->configs);
     pmap_drop(&i->lanes);
     group_table_drop(&i->groups);
+    txn_table_drop(&i->txns);
     pmap_drop(&i->features);
     free(i->feature_list);
     free(i);
@@ -1051,6 +1055,16 @@ const struct group_table *image_groups(const struct image *i)
 struct group_table *image_edit_groups(struct image *i)
 {
     return &i->groups;
+}
+
+const struct txn_table *image_txns(const struct image *i)
+{
+    return &i->txns;
+}
+
+struct txn_table *image_edit_txns(struct image *i)
+{
+    return &i->txns;
 }
 
 int64_t image_next_producer_id(const struct image *i)

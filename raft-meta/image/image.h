@@ -214,6 +214,11 @@ bool image_config_next(const struct image *i, enum config_resource type, struct 
 
 const struct group_table *image_groups(const struct image *i);
 
+/* ---- transactions ---- */
+
+struct txn_table; /* txn_table.h */
+const struct txn_table *image_txns(const struct image *i);
+
 /* ---- features, producer ids ---- */
 
 struct feature_image {

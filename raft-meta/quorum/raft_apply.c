@@ -5,6 +5,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "raft-meta/image/txn_table.h"
+
 #define SNAPSHOT_AFTER_BYTES_MIN   ((uint64_t)1 << 20)
 #define SNAPSHOT_AFTER_BYTES_QUIET ((uint64_t)1 << 17) /* where the last one is that old */
 #define SNAPSHOT_QUIET_NS          60000000000u
@@ -18,6 +20,12 @@ static bool delta_is_empty(const struct image_delta *d)
 {
     return d->topic_count == 0 && d->config_count == 0 && !d->brokers_changed &&
            !d->features_changed && !d->coordinators_changed;
+}
+
+static void show_txns(struct raft_node *n, const struct image *before)
+{
+    if (n->o.on_txns != NULL && !txn_table_same(image_txns(before), image_txns(n->image)))
+        n->o.on_txns(n->o.ctx, before, n->image);
 }
 
 /* A node finds its own commands by their request ids, whoever led when they were stored. */
@@ -126,6 +134,7 @@ enum err node_apply(struct raft_node *n, uint64_t index, const void *bytes, size
         image_slot_publish(n->o.slot, n->image);
         if (!delta_is_empty(d))
             n->o.on_delta(n->o.ctx, d);
+        show_txns(n, d->before);
     }
     fsm_step_free(s);
     proposals_answer_resolved(n);
@@ -228,6 +237,7 @@ enum err node_install(struct raft_node *n, struct image *i)
         image_slot_publish(n->o.slot, n->image);
         n->restored++;
         show_jump(n, before);
+        show_txns(n, before);
         proposals_after_restore(n);
     }
     image_unref(before);

@@ -92,6 +92,9 @@ struct raft_node_options {
      * does. A snapshot of the leader's makes one delta that names every topic and every config of
      * both images, whether or not it changed. */
     void (*on_delta)(void *ctx, const struct image_delta *delta);
+    /* After on_delta, whenever the image's txn_table has changed, which makes no delta. It must be
+     * quick, because it may run for every entry. It may be NULL. Meta thread. */
+    void (*on_txns)(void *ctx, const struct image *before, const struct image *after);
     /* The established connection to a voter was lost, or there is a new one. It may be NULL. Meta
      * thread. */
     void (*on_voter_link)(void *ctx, int32_t node_id, bool up);

@@ -1,0 +1,143 @@
+/* raft-meta/image/txn_table.h -- transactional ids and due markers, as a part of the image.
+ *
+ * The state machine decides each transaction (raft-meta/fsm/fsm_txn.c). A decision queues one due
+ * marker for each enrolled partition. The partition's leader appends the marker from its own image,
+ * and retires it once it is replicated and synced.
+ *
+ * Thread: as for images. Ownership: what is looked up is borrowed from the table.
+ */
+#ifndef FLUXMQ_RAFT_META_TXN_TABLE_H
+#define FLUXMQ_RAFT_META_TXN_TABLE_H
+
+#include "protocol/base/bytes.h"
+#include "raft-meta/image/partition_set.h"
+#include "raft-meta/image/pmap.h"
+
+/* With this many due markers, a partition's leader syncs its log early to retire them. */
+#define DUE_MARKERS_SYNC 256
+/* With this many due markers, a partition cannot be enrolled (CONCURRENT_TRANSACTIONS). */
+#define DUE_MARKERS_MAX 16384
+
+struct txn_table {
+    struct pmap ids;       /* transactional id -> struct txn_image */
+    struct pmap ongoing;   /* producer id -> transactional id */
+    struct pmap due;       /* topic id, partition -> due markers */
+    struct pmap recent;    /* newest decision, topic id, partition: one entry for each of `due` */
+    struct pmap unretired; /* producer id -> the number of its due markers */
+    /* Decisions are numbered from 1 in Raft order. This is the number of the last one. */
+    uint64_t decisions;
+    /* An InitProducerId waits for markers up to this decision. Leaders retire them at once. */
+    uint64_t urgent_decision;
+    int64_t marker_count;
+    int64_t bytes; /* an estimate that is the same on every node */
+};
+
+/* ---- transactional ids ---- */
+
+enum txn_state { /* stored in snapshots */
+                 TXN_EMPTY = 0,
+                 TXN_ONGOING = 1,
+                 TXN_COMMITTED = 2,
+                 TXN_ABORTED = 3,
+};
+
+struct txn_image {
+    struct str id;
+    int64_t producer_id;
+    /* A request that repeats the last epoch bump carries this pair. -1: no request may. */
+    int64_t previous_producer_id;
+    int16_t producer_epoch, previous_epoch;
+    /* The number of the ongoing transaction, or else of the next one. It starts at 1, and counts
+     * modulo 2^31. */
+    int32_t serial;
+    int32_t timeout_ms;
+    enum txn_state state;
+    uint64_t start_index; /* the Raft entry that began the last transaction */
+    int64_t start_ms;     /* of the last transaction, by the time of the commands; -1: none */
+    int64_t update_ms;    /* of the last change */
+    /* A hash of the group whose offsets the last transaction committed; 0: none. That group needs
+     * no command to join an ongoing transaction. */
+    uint64_t usual_group;
+};
+
+static inline int32_t txn_serial_next(int32_t serial)
+{
+    return serial == INT32_MAX ? 0 : serial + 1;
+}
+
+const struct txn_image *txn_table_find(const struct txn_table *t, struct str id);
+/* The entry with the least id greater than `after`. Start with the null string. NULL ends. */
+const struct txn_image *txn_table_next(const struct txn_table *t, struct str after);
+/* The producer's ongoing transaction, or NULL. */
+const struct txn_image *txn_table_find_ongoing(const struct txn_table *t, int64_t producer_id);
+/* The ongoing transaction with the least producer id greater than `after`. Start with -1. */
+const struct txn_image *txn_table_next_ongoing(const struct txn_table *t, int64_t after);
+
+/* Only an ongoing transaction has enrolled partitions and groups. */
+bool txn_has_partition(const struct txn_image *x, const struct topic_partition *p);
+int32_t txn_partition_count(const struct txn_image *x);
+/* Moves `at` to the next partition. Start with {.partition = -1}. False ends. */
+bool txn_partition_next(const struct txn_image *x, struct topic_partition *at);
+bool txn_has_group(const struct txn_image *x, struct str group);
+int32_t txn_group_count(const struct txn_image *x);
+/* Moves `at` to the next group. Start with the null string. False ends. */
+bool txn_group_next(const struct txn_image *x, struct str *at);
+
+/* ---- due markers ---- */
+
+struct due_marker {
+    uint64_t decision;
+    int64_t producer_id;
+    int32_t serial;         /* for the marker's coordinator epoch field */
+    int16_t producer_epoch; /* already bumped, if the decision bumped it */
+    bool commit;
+};
+
+struct due_markers; /* of one partition; never empty */
+
+/* NULL: the partition has no due marker. */
+const struct due_markers *txn_table_due(const struct txn_table *t, const struct topic_partition *p);
+int32_t due_markers_count(const struct due_markers *d);
+/* The first marker of a decision greater than `after`. Start with 0. NULL ends. `d` may be NULL. */
+const struct due_marker *due_markers_next(const struct due_markers *d, uint64_t after);
+
+/* A walk over the partitions that have a due marker of a decision greater than some number. It
+ * visits each once, and costs nothing for other partitions. */
+struct due_cursor {
+    uint64_t decision; /* the partition's newest */
+    struct topic_partition partition;
+};
+/* Pass 0 for all partitions, or `decisions` of the table that was walked last. */
+static inline struct due_cursor due_cursor_after(uint64_t decision)
+{
+    return (struct due_cursor){.decision = decision + 1, .partition.partition = -1};
+}
+bool txn_table_due_next(const struct txn_table *t, struct due_cursor *at);
+
+/* Whether any partition has a due marker of this producer. */
+bool txn_table_has_unretired(const struct txn_table *t, int64_t producer_id);
+
+/* Whether nothing has changed between two tables. Both must be alive. */
+bool txn_table_same(const struct txn_table *a, const struct txn_table *b);
+
+/* ---- the next table: for the state machine and the snapshot alone ---- */
+
+struct txn_table txn_table_share(const struct txn_table *t);
+void txn_table_drop(struct txn_table *t);
+
+/* Stores a copy. If the new state is not TXN_ONGOING, the enrolments are dropped. An ongoing
+ * transaction must keep its producer id, and no other ongoing transaction may have it. */
+void txn_table_put(struct txn_table *t, const struct txn_image *x);
+void txn_table_remove(struct txn_table *t, struct str id); /* not while it is ongoing */
+/* The transaction must be ongoing. */
+void txn_table_enrol_partition(struct txn_table *t, struct str id, const struct topic_partition *p);
+void txn_table_enrol_group(struct txn_table *t, struct str id, struct str group);
+
+/* The marker's decision must be greater than those of the partition's other markers. */
+void txn_table_add_marker(struct txn_table *t, const struct topic_partition *p,
+                          const struct due_marker *m);
+void txn_table_retire(struct txn_table *t, const struct topic_partition *p, uint64_t decision);
+/* Drops the due markers and the enrolments of a deleted topic. */
+void txn_table_remove_topic(struct txn_table *t, const struct uuid *topic);
+
+#endif
