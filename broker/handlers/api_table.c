@@ -2,48 +2,61 @@
 
 #include "broker/handlers/handlers.h"
 
-/* What works here, by API key. */
-static handler_fn *const handlers[] = {
-    [API_PRODUCE] = handle_produce,
-    [API_FETCH] = handle_fetch,
-    [API_LIST_OFFSETS] = handle_list_offsets,
-    [API_METADATA] = handle_metadata,
-    [API_OFFSET_COMMIT] = handle_offset_commit,
-    [API_OFFSET_FETCH] = handle_offset_fetch,
-    [API_FIND_COORDINATOR] = handle_find_coordinator,
-    [API_JOIN_GROUP] = handle_join_group,
-    [API_HEARTBEAT] = handle_heartbeat,
-    [API_LEAVE_GROUP] = handle_leave_group,
-    [API_SYNC_GROUP] = handle_sync_group,
-    [API_DESCRIBE_GROUPS] = handle_describe_groups,
-    [API_LIST_GROUPS] = handle_list_groups,
-    [API_API_VERSIONS] = handle_api_versions,
-    [API_CREATE_TOPICS] = handle_create_topics,
-    [API_DELETE_TOPICS] = handle_delete_topics,
-    [API_DELETE_RECORDS] = handle_delete_records,
-    [API_INIT_PRODUCER_ID] = handle_init_producer_id,
-    [API_OFFSET_FOR_LEADER_EPOCH] = handle_offset_for_leader_epoch,
-    [API_DESCRIBE_CONFIGS] = handle_describe_configs,
-    [API_ALTER_CONFIGS] = handle_alter_configs,
-    [API_DESCRIBE_LOG_DIRS] = handle_describe_log_dirs,
-    [API_CREATE_PARTITIONS] = handle_create_partitions,
-    [API_DELETE_GROUPS] = handle_delete_groups,
-    [API_OFFSET_DELETE] = handle_offset_delete,
-    [API_ELECT_LEADERS] = handle_elect_leaders,
-    [API_INCREMENTAL_ALTER_CONFIGS] = handle_incremental_alter_configs,
-    [API_ALTER_PARTITION_REASSIGNMENTS] = handle_alter_partition_reassignments,
-    [API_LIST_PARTITION_REASSIGNMENTS] = handle_list_partition_reassignments,
-    [API_DESCRIBE_QUORUM] = handle_describe_quorum,
-    [API_UPDATE_FEATURES] = handle_update_features,
-    [API_DESCRIBE_CLUSTER] = handle_describe_cluster,
-    [API_DESCRIBE_PRODUCERS] = handle_describe_producers,
-    [API_UNREGISTER_BROKER] = handle_unregister_broker,
-    [API_LIST_CONFIG_RESOURCES] = handle_list_config_resources,
-    [API_CONSUMER_GROUP_HEARTBEAT] = handle_consumer_group_heartbeat,
-    [API_CONSUMER_GROUP_DESCRIBE] = handle_consumer_group_describe,
-    [API_DESCRIBE_TOPIC_PARTITIONS] = handle_describe_topic_partitions,
-    [API_ADD_RAFT_VOTER] = handle_add_raft_voter,
-    [API_REMOVE_RAFT_VOTER] = handle_remove_raft_voter,
+#define API(key, handler, rule) [API_##key] = {handler, rule}
+
+/* The rules; see struct api_rule. docs/authorization.md also lists the further rights that some
+ * handlers ask for. */
+/* clang-format off */
+#define OPEN                      {RULE_OPEN, ACL_OPERATION_ANY, ACL_RESOURCE_ANY, 0}
+#define EACH(operation, resource) {RULE_EACH, ACL_##operation, ACL_##resource, 0}
+#define WHOLE_CLUSTER(operation)  {RULE_WHOLE, ACL_##operation, ACL_CLUSTER, 0}
+#define WHOLE(operation, resource, request, name) \
+    {RULE_WHOLE, ACL_##operation, ACL_##resource, offsetof(struct request, name)}
+/* clang-format on */
+
+/* What works here, and the right that it needs. */
+static const struct api_row rows[] = {
+    API(PRODUCE, handle_produce, EACH(WRITE, TOPIC)),
+    API(FETCH, handle_fetch, EACH(READ, TOPIC)),
+    API(LIST_OFFSETS, handle_list_offsets, EACH(DESCRIBE, TOPIC)),
+    API(METADATA, handle_metadata, EACH(DESCRIBE, TOPIC)),
+    API(OFFSET_COMMIT, handle_offset_commit, EACH(READ, GROUP)),
+    API(OFFSET_FETCH, handle_offset_fetch, EACH(DESCRIBE, GROUP)),
+    API(FIND_COORDINATOR, handle_find_coordinator, EACH(DESCRIBE, GROUP)),
+    API(JOIN_GROUP, handle_join_group, WHOLE(READ, GROUP, join_group_request, group_id)),
+    API(HEARTBEAT, handle_heartbeat, WHOLE(READ, GROUP, heartbeat_request, group_id)),
+    API(LEAVE_GROUP, handle_leave_group, WHOLE(READ, GROUP, leave_group_request, group_id)),
+    API(SYNC_GROUP, handle_sync_group, WHOLE(READ, GROUP, sync_group_request, group_id)),
+    API(DESCRIBE_GROUPS, handle_describe_groups, EACH(DESCRIBE, GROUP)),
+    API(LIST_GROUPS, handle_list_groups, EACH(DESCRIBE, GROUP)),
+    API(API_VERSIONS, handle_api_versions, OPEN),
+    API(CREATE_TOPICS, handle_create_topics, EACH(CREATE, TOPIC)),
+    API(DELETE_TOPICS, handle_delete_topics, EACH(DELETE, TOPIC)),
+    API(DELETE_RECORDS, handle_delete_records, EACH(DELETE, TOPIC)),
+    API(INIT_PRODUCER_ID, handle_init_producer_id, EACH(WRITE, TRANSACTIONAL_ID)),
+    API(OFFSET_FOR_LEADER_EPOCH, handle_offset_for_leader_epoch, EACH(DESCRIBE, TOPIC)),
+    API(DESCRIBE_CONFIGS, handle_describe_configs, EACH(DESCRIBE_CONFIGS, TOPIC)),
+    API(ALTER_CONFIGS, handle_alter_configs, EACH(ALTER_CONFIGS, TOPIC)),
+    API(DESCRIBE_LOG_DIRS, handle_describe_log_dirs, EACH(DESCRIBE, CLUSTER)),
+    API(CREATE_PARTITIONS, handle_create_partitions, EACH(ALTER, TOPIC)),
+    API(DELETE_GROUPS, handle_delete_groups, EACH(DELETE, GROUP)),
+    API(OFFSET_DELETE, handle_offset_delete, WHOLE(DELETE, GROUP, offset_delete_request, group_id)),
+    API(ELECT_LEADERS, handle_elect_leaders, EACH(ALTER, CLUSTER)),
+    API(INCREMENTAL_ALTER_CONFIGS, handle_incremental_alter_configs, EACH(ALTER_CONFIGS, TOPIC)),
+    API(ALTER_PARTITION_REASSIGNMENTS, handle_alter_partition_reassignments, WHOLE_CLUSTER(ALTER)),
+    API(LIST_PARTITION_REASSIGNMENTS, handle_list_partition_reassignments, WHOLE_CLUSTER(DESCRIBE)),
+    API(DESCRIBE_QUORUM, handle_describe_quorum, WHOLE_CLUSTER(DESCRIBE)),
+    API(UPDATE_FEATURES, handle_update_features, WHOLE_CLUSTER(ALTER)),
+    API(DESCRIBE_CLUSTER, handle_describe_cluster, EACH(DESCRIBE, CLUSTER)),
+    API(DESCRIBE_PRODUCERS, handle_describe_producers, EACH(READ, TOPIC)),
+    API(UNREGISTER_BROKER, handle_unregister_broker, WHOLE_CLUSTER(ALTER)),
+    API(LIST_CONFIG_RESOURCES, handle_list_config_resources, WHOLE_CLUSTER(DESCRIBE_CONFIGS)),
+    API(CONSUMER_GROUP_HEARTBEAT, handle_consumer_group_heartbeat,
+        WHOLE(READ, GROUP, consumer_group_heartbeat_request, group_id)),
+    API(CONSUMER_GROUP_DESCRIBE, handle_consumer_group_describe, EACH(DESCRIBE, GROUP)),
+    API(DESCRIBE_TOPIC_PARTITIONS, handle_describe_topic_partitions, EACH(DESCRIBE, TOPIC)),
+    API(ADD_RAFT_VOTER, handle_add_raft_voter, WHOLE_CLUSTER(ALTER)),
+    API(REMOVE_RAFT_VOTER, handle_remove_raft_voter, WHOLE_CLUSTER(ALTER)),
 };
 
-const struct api_table api_table = {.handlers = handlers, .count = ARRAY_COUNT(handlers)};
+const struct api_table api_table = {.rows = rows, .count = ARRAY_COUNT(rows)};

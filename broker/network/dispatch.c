@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "broker/context/node_context.h"
+#include "broker/network/authorize.h"
 #include "broker/network/conn.h"
 #include "broker/network/worker.h"
 #include "protocol/base/utf8.h"
@@ -21,7 +22,14 @@ static handler_fn *handler_of(const struct worker *w, const struct api_desc *api
     const struct api_table *t = w->options.apis;
     size_t key = (size_t)api->key;
 
-    return key < t->count ? t->handlers[key] : NULL;
+    return key < t->count ? t->rows[key].handler : NULL;
+}
+
+void dispatch_check_table(const struct api_table *t)
+{
+    for (size_t key = 0; key < t->count; key++)
+        CHECK(t->rows[key].handler == NULL ||
+              authorize_rule_is_valid(&t->rows[key].rule, api_find((int16_t)key)));
 }
 
 bool dispatch_has(const struct worker *w, const struct api_desc *api)
@@ -203,5 +211,6 @@ void dispatch_start(struct request *r)
         request_reject(r, reason);
         return;
     }
-    handler_of(r->worker, r->api)(r);
+    if (authorize_request(r))
+        handler_of(r->worker, r->api)(r);
 }

@@ -7,12 +7,34 @@
 #define FLUXMQ_BROKER_DISPATCH_H
 
 #include "broker/network/request.h"
+#include "raft-meta/image/acl.h"
 
-/* The handlers, indexed by API key. A NULL entry is an API that is not implemented. */
+/* The right that an API needs (authorize.h). */
+struct api_rule {
+    enum {
+        RULE_MISSING, /* the node does not start */
+        RULE_OPEN,    /* every client may use the API */
+        RULE_WHOLE,   /* dispatch checks one resource, and refuses the request as a whole */
+        RULE_EACH,    /* the handler checks each resource that the request names */
+    } scope;
+    enum acl_operation operation;
+    enum acl_resource resource;
+    size_t name_offset; /* for RULE_WHOLE: of the resource's name in the request's struct */
+};
+
+struct api_row {
+    handler_fn *handler; /* NULL: the API is not implemented */
+    struct api_rule rule;
+};
+
+/* The rows are indexed by API key. */
 struct api_table {
-    handler_fn *const *handlers;
+    const struct api_row *rows;
     size_t count;
 };
+
+/* Stops the process if a handler has no valid rule. */
+void dispatch_check_table(const struct api_table *t);
 
 /* Why a connection is closed. The log has one line for each host, `kind` and `api`. */
 struct refusal {

@@ -8,6 +8,7 @@
 #include "broker/network/dispatch.h"
 #include "broker/network/request.h"
 #include "broker/config/topic_settings_cache.h"
+#include "broker/security/authorizer.h"
 #include "protocol/wire/api.h"
 #include "protocol/records/compress.h"
 #include "raft-meta/image/commit_history.h"
@@ -195,6 +196,7 @@ enum err worker_new(struct node *n, int index, const struct worker_options *o, s
     struct worker *w = xcalloc(1, sizeof *w);
     char name[16];
 
+    dispatch_check_table(o->apis);
     w->node = n;
     w->options = *o;
     w->index = index;
@@ -267,6 +269,7 @@ void worker_free(struct worker *w)
 {
     env_loop_stop(w->loop);
     image_cache_deinit(&w->images);
+    authorizer_cache_free(w->authorizer_cache);
     for (size_t i = 0; i < FRAME_CLASSES; i++) {
         for (struct frame_buffer *f = w->frames[i], *next; f != NULL; f = next) {
             next = f->next;

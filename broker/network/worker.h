@@ -15,6 +15,8 @@
 #include "raft-meta/image/image.h"
 
 struct api_table;
+struct authorizer;
+struct authorizer_cache;
 struct node;
 struct conn;
 struct coordinator;
@@ -63,6 +65,7 @@ struct worker_service {
 
 struct worker_options {
     const struct api_table *apis;
+    const struct authorizer *authorizer; /* NULL: everything is allowed */
     /* They are called in this order. The first NULL ends the list. */
     const struct worker_service *services[WORKER_SERVICES_MAX];
     /* Called on the worker after worker_close_connections(), once it has no connection and no
@@ -103,6 +106,7 @@ struct worker {
     struct decompressor *decompressor;
     struct coordinator *coordinator; /* of the groups that are this worker's */
     struct topic_searcher *searcher;
+    struct authorizer_cache *authorizer_cache; /* NULL until the first decision */
     struct worker_metrics metrics;
 };
 

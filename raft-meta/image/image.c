@@ -5,6 +5,7 @@
  * chunks, not 10,000 partitions. Every value is one allocation that holds its names and arrays.
  */
 #include "raft-meta/image/image.h"
+#include "raft-meta/image/acl_table.h"
 #include "raft-meta/image/image_edit.h"
 
 #include <stdlib.h>
@@ -33,6 +34,7 @@ struct image {
     uint64_t topics_index;
     struct pmap lanes; /* node, lane, big endian */
     struct group_table groups;
+    struct acl_table acls;
     struct txn_table txns;
     struct pmap features; /* name; flattened for image_features() */
     struct feature_image *feature_list;
@@ -999,6 +1001,7 @@ struct image *image_edit(const struct image *base)
         .topics_index = base->topics_index,
         .lanes = pmap_share(&base->lanes),
         .groups = group_table_share(&base->groups),
+        .acls = acl_table_share(&base->acls),
         .txns = txn_table_share(&base->txns),
         .features = pmap_share(&base->features),
     };
@@ -1026,6 +1029,7 @@ void image_unref(struct image *i)
     pmap_drop(&i->configs);
     pmap_drop(&i->lanes);
     group_table_drop(&i->groups);
+    acl_table_drop(&i->acls);
     txn_table_drop(&i->txns);
     pmap_drop(&i->features);
     free(i->feature_list);
@@ -1045,6 +1049,16 @@ int64_t image_time_ms(const struct image *i)
 struct str image_cluster_id(const struct image *i)
 {
     return str_from(i->cluster_id);
+}
+
+const struct acl_table *image_acls(const struct image *i)
+{
+    return &i->acls;
+}
+
+struct acl_table *image_edit_acls(struct image *i)
+{
+    return &i->acls;
 }
 
 const struct group_table *image_groups(const struct image *i)

@@ -219,6 +219,11 @@ const struct group_table *image_groups(const struct image *i);
 struct txn_table; /* txn_table.h */
 const struct txn_table *image_txns(const struct image *i);
 
+/* ---- ACLs ---- */
+
+struct acl_table; /* acl_table.h */
+const struct acl_table *image_acls(const struct image *i);
+
 /* ---- features, producer ids ---- */
 
 struct feature_image {

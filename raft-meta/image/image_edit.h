@@ -45,6 +45,7 @@ bool image_remove_config(struct image *i, enum config_resource type, struct str 
 void image_remove_config_resource(struct image *i, enum config_resource type, struct str name);
 
 struct group_table *image_edit_groups(struct image *i);
+struct acl_table *image_edit_acls(struct image *i);
 struct txn_table *image_edit_txns(struct image *i);
 
 void image_put_feature(struct image *i, struct str name, int16_t level); /* 0 removes */

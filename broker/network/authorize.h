@@ -1,0 +1,58 @@
+/* broker/network/authorize.h -- whether a request's principal may do what the request asks for.
+ *
+ * Each API has a rule in handlers/api_table.c. Dispatch applies a WHOLE rule before it calls the
+ * handler. The handler applies an EACH rule with authorize_item(), and asks for any further right
+ * with authorize(). Without an authorizer, every function here allows everything at once.
+ *
+ * A handler authorizes a resource before it looks the resource up or validates anything about it,
+ * so that the response is the same whether the resource exists or not.
+ *
+ * Thread: the request's worker, unless a function says otherwise.
+ */
+#ifndef FLUXMQ_BROKER_AUTHORIZE_H
+#define FLUXMQ_BROKER_AUTHORIZE_H
+
+#include "broker/network/request.h"
+#include "raft-meta/image/acl.h"
+
+/* Returns ERR_NONE, or the resource type's error, such as ERR_TOPIC_AUTHORIZATION_FAILED. A denial
+ * is written to the audit log. A null name counts as empty. */
+MUST_USE enum err authorize(struct request *r, enum acl_operation operation,
+                            enum acl_resource resource, struct str name);
+MUST_USE enum err authorize_cluster(struct request *r, enum acl_operation operation);
+/* The same with the operation and the resource type of the API's rule. */
+MUST_USE enum err authorize_item(struct request *r, struct str name);
+
+/* The same for a topic that the client names by its id. `t` is NULL if no topic has the id.
+ *
+ * A client must not learn whether an id exists. So if it may not describe the topic, it gets the
+ * same error as for an id that does not exist. That is ERR_UNKNOWN_TOPIC_ID, or
+ * ERR_TOPIC_AUTHORIZATION_FAILED if the client may describe no topic at all. */
+MUST_USE enum err authorize_topic_id(struct request *r, enum acl_operation operation,
+                                     const struct uuid *id, const struct topic_image *t);
+
+/* These write nothing to the audit log. They serve to filter a listing, or to try the first of two
+ * rights of which either is enough. */
+bool authorize_allows(struct request *r, enum acl_operation operation, enum acl_resource resource,
+                      struct str name);
+bool authorize_allows_any(struct request *r, enum acl_operation operation,
+                          enum acl_resource resource);
+/* As authorize_allows(), with the ACLs of `i`. Any thread. */
+bool authorize_allows_in(const struct request *r, const struct image *i,
+                         enum acl_operation operation, enum acl_resource resource, struct str name);
+
+/* The value of a response's "authorized operations" field (KIP-430). Any thread. */
+int32_t authorize_operations(const struct request *r, const struct image *i,
+                             enum acl_resource resource, struct str name);
+
+/* Kafka's text for one of the errors above, for a response's error message. */
+struct str authorize_message(enum err e);
+
+/* For dispatch. If the API has a WHOLE rule that denies the request, it sends the refusal and
+ * returns false. */
+bool authorize_request(struct request *r);
+/* Whether the rule is complete and can be applied to the API. */
+struct api_rule;
+bool authorize_rule_is_valid(const struct api_rule *rule, const struct api_desc *api);
+
+#endif
