@@ -19,11 +19,13 @@
 
 #include "broker/cli/cli.h"
 #include "broker/cli/cli_predecessor.h"
+#include "broker/os/audit_file.h"
 #include "broker/os/cli_machine.h"
 #include "broker/config/config.h"
 #include "broker/os/env_uv.h"
 #include "broker/http/http.h"
 #include "broker/node.h"
+#include "broker/security/audit.h"
 #include "commit.h"
 
 #define OVERRIDES_MAX 256
@@ -37,6 +39,9 @@ struct process {
     struct env *env;
     struct config *config;
     struct logger logger;
+    char audit_path[PATH_MAX + 1]; /* a longer path is truncated, and open() refuses it */
+    struct audit_file audit_file;
+    struct audit *audit;
     struct node *node;
     struct http_server *http;
     sem_t stopped;
@@ -330,6 +335,41 @@ static enum err start_metrics(struct process *p, struct errmsg *why)
     return ERR_NONE;
 }
 
+static bool is_secured(const struct config *c)
+{
+    for (int i = 0; i < c->listener_count; i++)
+        if (c->listeners[i].security_protocol != 0)
+            return true;
+    return config_value(c, NULL, "authorizer.class.name").len > 0;
+}
+
+static enum err start_audit(struct process *p, struct errmsg *why)
+{
+    struct str target = config_value(p->config, NULL, "audit.log");
+    bool is_auto = str_eq_lit(target, "auto");
+
+    if (str_eq_lit(target, "off") || (is_auto && !is_secured(p->config)))
+        return ERR_NONE;
+    p->audit_file.logger = &p->logger;
+    if (!is_auto && !str_eq_lit(target, "stderr")) {
+        if (target.len <= 0 || memchr(target.ptr, '/', (size_t)target.len) == NULL) {
+            errmsg_set(why,
+                       "audit.log: found \"%.*s\", expected auto, stderr, off, or a path with "
+                       "a slash in it, such as ./audit.log",
+                       STR_ARG(target));
+            return ERR_CONFIG;
+        }
+        (void)snprintf(p->audit_path, sizeof p->audit_path, "%.*s", STR_ARG(target));
+        p->audit_file.path = p->audit_path;
+    }
+
+    const struct audit_options o = {
+        .env = p->env, .write = audit_file_write, .ctx = &p->audit_file};
+    enum err e = audit_file_check(&p->audit_file, why);
+
+    return e != ERR_NONE ? e : audit_new(&o, &p->audit, why);
+}
+
 static int run(struct process *p, const struct config_arguments *a)
 {
     struct node_options o = {.logger = &p->logger,
@@ -371,8 +411,11 @@ static int run(struct process *p, const struct config_arguments *a)
     o.env = p->env;
     wait_for_predecessor(p->config, &p->logger);
 
-    enum err e = node_start(&o, &p->node, &why);
+    enum err e = start_audit(p, &why);
 
+    o.audit = p->audit;
+    if (e == ERR_NONE)
+        e = node_start(&o, &p->node, &why);
     if (e == ERR_NONE && p->config->metrics_port >= 0)
         e = start_metrics(p, &why);
     if (e != ERR_NONE) {
@@ -393,6 +436,7 @@ static int run(struct process *p, const struct config_arguments *a)
     while (sem_wait(&p->stopped) != 0)
         ;
     node_free(p->node);
+    audit_free(p->audit);
     env_uv_free(p->env);
     return EXIT_OK;
 }

@@ -17,6 +17,7 @@
 #include "broker/cluster/quorum_setup.h"
 #include "broker/replicas/scrubber.h"
 #include "broker/replicas/transitions.h"
+#include "broker/security/audit.h"
 #include "raft-meta/image/commit_history.h"
 
 #define REPLICA_TICK_NS    1000000000u
@@ -488,6 +489,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
 
     n->env = o->env;
     n->logger = o->logger;
+    n->audit = o->audit;
     n->config = o->config;
     n->features = o->features != NULL ? o->features : supported_features;
     n->private = p;
@@ -500,6 +502,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     n->commit_history =
         commit_history_new(n->env, (int)config_number(n->config, NULL, "group.offsets.history"));
     n->metrics = metrics_new(n->env);
+    audit_register_metrics(n->audit, n->metrics);
     p->raft_ready.run = on_raft_ready;
     p->logs_ready.run = on_logs_ready;
     p->listening.run = on_listening;

@@ -33,6 +33,9 @@ const struct config_key config_broker_keys[] = {
              "Samples kept for the throttle of moves between log directories."),
     ACCEPTED("alter.log.dirs.replication.quota.window.size.seconds", INT, "1", "[1,]", NULL, 0,
              "Length of one sample of the throttle of moves between log directories."),
+    WORKS("audit.log", STRING, "auto", "", NULL, OURS,
+          "Where the audit log goes: the path of a file, stderr or off. With auto, it goes to "
+          "stderr if the node has an authorizer or a listener with TLS or SASL."),
     REFUSED("authorizer.class.name", STRING, "", "", NULL, 0,
             "The class that decides who may do what. Access control is not built yet, so a node "
             "that is asked for it does not start."),

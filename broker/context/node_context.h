@@ -25,8 +25,10 @@ enum node_lane {
 };
 #define NODE_LANE_WORKER(i) ((uint32_t)(NODE_LANE_WORKER_0 + (i)))
 
+struct audit;
 struct fetchers;
 struct node_private;
+struct quota_buckets;
 struct scrubber;
 struct supported_feature;
 struct transitions;
@@ -35,6 +37,7 @@ struct worker;
 struct node {
     struct env *env;
     struct logger *logger;
+    struct audit *audit; /* NULL: the audit log is off */
     const struct config *config;
     const struct supported_feature *features; /* features.h */
     struct metrics *metrics;
@@ -47,6 +50,7 @@ struct node {
     struct image_slot images;
     struct commit_history *commit_history;
     struct connection_limits connections;
+    struct quota_buckets *quota_buckets;
     struct offences offences;
     struct lost_links lost_links;
     struct raft_node *raft;

@@ -76,21 +76,19 @@ static void civil_from_days(int64_t days, int *year, int *month, int *day)
     *year = (int)(yoe + era * 400 + (*month <= 2));
 }
 
-static void line_time(struct line *line, int64_t unix_ms)
+void logger_format_time(int64_t unix_ms, char text[LOGGER_TIME_SIZE])
 {
     int64_t days = unix_ms / 86400000, ms = unix_ms % 86400000;
     int year, month, day;
-    char text[64];
 
     if (ms < 0) {
         ms += 86400000;
         days--;
     }
     civil_from_days(days, &year, &month, &day);
-    (void)snprintf(text, sizeof text, "%04d-%02d-%02dT%02d:%02d:%02d.%03dZ", year, month, day,
+    (void)snprintf(text, LOGGER_TIME_SIZE, "%04d-%02d-%02dT%02d:%02d:%02d.%03dZ", year, month, day,
                    (int)(ms / 3600000), (int)(ms / 60000 % 60), (int)(ms / 1000 % 60),
                    (int)(ms % 1000));
-    line_text(line, text);
 }
 
 /* Control bytes never reach the sink raw: a message may quote what a client sent. A message that
@@ -106,7 +104,7 @@ static void line_escaped(struct line *line, const char *text, bool json)
 
 void logger_write(struct logger *l, enum log_level level, const char *module, const char *fmt, ...)
 {
-    char message[LINE_BYTES_MAX];
+    char message[LINE_BYTES_MAX], time[LOGGER_TIME_SIZE];
     struct line line = {.size = 0};
     va_list ap;
 
@@ -118,7 +116,8 @@ void logger_write(struct logger *l, enum log_level level, const char *module, co
     va_end(ap);
 
     line_text(&line, l->json ? "{\"time\":\"" : "");
-    line_time(&line, env_unix_ms(l->env));
+    logger_format_time(env_unix_ms(l->env), time);
+    line_text(&line, time);
     if (l->json) {
         line_text(&line, "\",\"level\":\"");
         line_text(&line, level_name(level));

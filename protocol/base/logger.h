@@ -12,6 +12,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include "protocol/base/check.h"
 
@@ -32,6 +33,9 @@ void logger_init(struct logger *l, struct env *env, enum log_level level, bool j
 /* A NULL logger swallows everything (tests). */
 void logger_write(struct logger *l, enum log_level level, const char *module, const char *fmt, ...)
     PRINTF(4, 5);
+/* As in "2026-01-31T12:00:00.123Z". */
+#define LOGGER_TIME_SIZE 64
+void logger_format_time(int64_t unix_ms, char text[LOGGER_TIME_SIZE]);
 /* "error", "warn", "info", "debug", "trace", any case; false on anything else. */
 MUST_USE bool log_level_parse(const char *text, enum log_level *out);
 
