@@ -81,6 +81,8 @@ int16_t command_level(const MetaCommand *c)
         return VOTERS_LEVEL;
     case META_COMMAND__BODY_REPLICA_ENDS:
         return REPLICA_ENDS_LEVEL;
+    case META_COMMAND__BODY_RAISE_REMOVAL_OFFSETS:
+        return COMPACTION_LEVEL;
     case META_COMMAND__BODY_ALTER_REASSIGNMENTS:
         return REASSIGNMENT_LEVEL;
     case META_COMMAND__BODY_GROUP_BATCH:
@@ -134,6 +136,8 @@ const char *command_name(uint32_t type)
         return "NoOp";
     case META_COMMAND__BODY_REPLICA_ENDS:
         return "ReplicaEnds";
+    case META_COMMAND__BODY_RAISE_REMOVAL_OFFSETS:
+        return "RaiseRemovalOffsets";
     case META_COMMAND__BODY_RECORD_VOTERS:
         return "RecordVoters";
     case META_COMMAND__BODY_ADD_VOTER:

@@ -49,6 +49,8 @@ static MetaOutcome *dispatch(struct fsm_step *s, const MetaCommand *c)
         return fsm_elect_leaders(s, c->elect_leaders);
     case META_COMMAND__BODY_REPLICA_ENDS:
         return fsm_replica_ends(s, c->replica_ends);
+    case META_COMMAND__BODY_RAISE_REMOVAL_OFFSETS:
+        return fsm_raise_removal_offsets(s, c->raise_removal_offsets);
     case META_COMMAND__BODY_RECORD_VOTERS:
         return fsm_record_voters(s, c->record_voters);
     case META_COMMAND__BODY_ADD_VOTER:

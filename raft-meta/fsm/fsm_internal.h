@@ -140,6 +140,7 @@ MetaOutcome *fsm_replica_offline(struct fsm_step *s, const MetaReplicaOffline *c
 MetaOutcome *fsm_replica_online(struct fsm_step *s, const MetaReplicaOnline *c);
 MetaOutcome *fsm_assign_directories(struct fsm_step *s, const MetaAssignDirectories *c);
 MetaOutcome *fsm_replica_ends(struct fsm_step *s, const MetaReplicaEnds *c);
+MetaOutcome *fsm_raise_removal_offsets(struct fsm_step *s, const MetaRaiseRemovalOffsets *c);
 MetaOutcome *fsm_elect_leaders(struct fsm_step *s, const MetaElectLeaders *c);
 MetaOutcome *fsm_alter_reassignments(struct fsm_step *s, const MetaAlterReassignments *c);
 

@@ -361,6 +361,8 @@ bool partition_apply(struct fsm_step *s, const struct topic_image *t, int32_t pa
         /* With one replica there is nothing to settle with others. */
         n.leader_recovery = n.replica_count > 1 ? LEADER_RECOVERING : LEADER_RECOVERED;
         n.durable = false; /* nobody vouches for what the new leader has */
+        if (!MUTANT(74))
+            n.removal_offset = 0; /* the offsets below it may be written a second time */
     } else if (c->recovery >= 0) {
         n.leader_recovery = (uint8_t)c->recovery;
     }

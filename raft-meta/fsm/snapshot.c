@@ -218,6 +218,7 @@ static void fill_partition(MetaSnapshotPartition *m, const struct partition_imag
     m->leader_recovery = p->leader_recovery;
     m->recovering_epoch = p->recovering_epoch;
     m->durable = p->durable;
+    m->removal_offset = p->removal_offset;
     m->n_last_known_ends = (size_t)p->last_known_elr_count * LAST_KNOWN_END_NUMBERS;
     m->last_known_ends = (int64_t *)(void *)p->last_known_ends;
 }
@@ -708,6 +709,7 @@ static bool take_partition(struct decoder *d, MetaSnapshotPartition *m)
         .leader_recovery = (uint8_t)m->leader_recovery,
         .recovering_epoch = m->recovering_epoch,
         .durable = m->durable,
+        .removal_offset = m->removal_offset,
         .last_known_ends = (struct last_known_end *)(void *)m->last_known_ends,
     };
     struct uuid directories[REPLICAS_MAX];
@@ -724,6 +726,8 @@ static bool take_partition(struct decoder *d, MetaSnapshotPartition *m)
         m->recovering_epoch < 0 || m->recovering_epoch > m->leader_epoch ||
         m->leader_recovery < LEADER_RECOVERED || m->leader_recovery > LEADER_RECOVERING)
         return bad(d, "a partition's epochs or leader are invalid");
+    if (m->removal_offset < 0)
+        return bad(d, "a partition's removal offset is negative");
     memcpy(directories, m->directories.data, m->directories.len);
     p.directories = directories;
     image_add_partition(d->image, &d->topic, &p);

@@ -145,6 +145,9 @@ struct partition_image {
     uint8_t leader_recovery;
     bool durable;             /* what ISR and ELR have acknowledged is on their disks [H3] */
     int32_t recovering_epoch; /* the last leader epoch that began as RECOVERING; 0: none */
+    /* Every assigned replica has cleaned its log up to here, so tombstones and markers below it may
+     * be removed. */
+    int64_t removal_offset;
 };
 
 /* How many replicas it has once those that are being removed have gone. */
