@@ -585,7 +585,8 @@ bool fetch_context_includes(const struct fetch_context *x, int32_t i, const stru
     if (x->kind != CONTEXT_INCREMENTAL)
         return true;
     return o->records_bytes > 0 || o->err != ERR_NONE || o->diverging || o->tells_producers ||
-           o->preferred_read_replica >= 0 || o->high_watermark != item->high_watermark ||
+           o->has_cleaned || o->preferred_read_replica >= 0 ||
+           o->high_watermark != item->high_watermark ||
            o->log_start_offset != item->log_start_offset;
 }
 

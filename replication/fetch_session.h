@@ -22,6 +22,7 @@
 #include "protocol/base/env.h"
 #include "protocol/base/err.h"
 #include "protocol/base/metrics.h"
+#include "protocol/wire/cleaning_offsets.h"
 
 /* Partitions that all sessions together remember. Where it is reached others make room, as where
  * the slots run out; else no session is made (clients then send full requests), and one that would
@@ -46,6 +47,7 @@ struct fetch_partition {
     int64_t durable_end_offset; /* [H12]; -1: not told */
     int64_t high_watermark;     /* that the follower has, from version 18 on; -1: not told */
     bool wants_producers;       /* its log begins anew (protocol/wire/fetch_tags.h) */
+    struct follower_cleaning cleaning;
 };
 
 struct fetch_request_view {
@@ -86,6 +88,7 @@ struct fetch_outcome {
     int64_t high_watermark, last_stable_offset, log_start_offset;
     int32_t preferred_read_replica; /* -1: none */
     bool diverging, tells_producers;
+    bool has_cleaned; /* the leader's cleaned offset is not the one that the follower knows */
 };
 /* Whether partition i must be in the answer: always in a full or sessionless one; in an
  * incremental one only with records, an error, or news. */

@@ -35,6 +35,10 @@ struct member {
      * lacks little. near_ns: when that was so last. */
     int64_t found_end;
     uint64_t found_ns, near_ns;
+    /* Its cleaned offset as of its last fetch. The leader's was `cleaned_mark` at cleaned_mark_ns,
+     * and the mark moves on when the follower has reached it. */
+    int64_t cleaned_offset, cleaned_mark;
+    uint64_t cleaned_mark_ns;
 };
 
 struct partition {
@@ -50,6 +54,7 @@ struct partition {
     bool reassigning;
     bool in_flight; /* a proposal is */
     int64_t high_watermark;
+    int64_t removal_offset;
     int64_t epoch_start_offset; /* leader: where its epoch began */
     uint64_t lag_max_ns;
 };
@@ -472,7 +477,7 @@ static void become_leader(struct partition *p, const struct log_view *log, uint6
 
         m->log_end_offset = m->durable_end_offset = m->log_start_offset = -1;
         m->fetched_epoch = -1;
-        m->mark_ns = m->found_ns = m->near_ns = NEVER;
+        m->mark_ns = m->found_ns = m->near_ns = m->cleaned_mark_ns = NEVER;
         m->caught_up_ns = m->in_isr ? moment(now_ns) : NEVER;
     }
     effects_push(out, EFFECT_BEGIN_EPOCH)->epoch = p->leader_epoch;
@@ -508,6 +513,7 @@ void partition_on_state(struct partition *p, const struct partition_state *s,
     p->effective_min_isr = MUTANT(2) ? 1 : s->effective_min_isr;
     p->recovering = s->recovering;
     p->durable = s->durable;
+    p->removal_offset = s->removal_offset;
     p->incoming = s->incoming;
     p->reassigning = s->reassigning;
     if (!led) {
@@ -600,6 +606,60 @@ int32_t partition_preferred_replica(const struct partition *p, int64_t offset,
     return best;
 }
 
+/* ---- the removal offset ---- */
+
+int64_t partition_removal_offset(const struct partition *p)
+{
+    return p->removal_offset;
+}
+
+/* A report from an earlier leader epoch or broker epoch counts as 0, because the follower may have
+ * lost its log since (R14). */
+static int64_t counted_cleaned_offset(const struct member *m)
+{
+    return m->fetched_epoch >= 0 && (m->fetched_epoch == m->registered_epoch || MUTANT(71))
+               ? m->cleaned_offset
+               : 0;
+}
+
+/* The time counts only while the follower is up, so one that returns has the full time to clean. */
+static bool holds_removal_back(struct member *m, int64_t cleaned_offset, uint64_t patience_ns,
+                               uint64_t now_ns)
+{
+    int64_t reached = counted_cleaned_offset(m);
+
+    if (!m->live || m->cleaned_mark_ns == NEVER || reached >= m->cleaned_mark) {
+        m->cleaned_mark = cleaned_offset;
+        m->cleaned_mark_ns = moment(now_ns);
+    }
+    return reached < cleaned_offset &&
+           (!m->live || moment(now_ns) - m->cleaned_mark_ns > patience_ns);
+}
+
+bool partition_review_removal(struct partition *p, int64_t cleaned_offset, uint64_t patience_ns,
+                              uint64_t now_ns, struct removal_view *out)
+{
+    if (p->role != PARTITION_LEADER || cleaned_offset <= p->removal_offset)
+        return false;
+    out->removal_offset = p->removal_offset;
+    out->possible = cleaned_offset;
+    out->leader_epoch = p->leader_epoch;
+    out->partition_epoch = p->partition_epoch;
+    out->replica_count = p->member_count;
+    out->holder_count = 0;
+    for (int i = 0; i < p->member_count; i++) {
+        struct member *m = &p->members[i];
+
+        out->broker_epochs[i] = m->id == p->node_id ? m->registered_epoch : m->fetched_epoch;
+        if (m->id == p->node_id || (MUTANT(70) && !m->in_isr))
+            continue;
+        out->possible = MIN(out->possible, counted_cleaned_offset(m));
+        if (holds_removal_back(m, cleaned_offset, patience_ns, now_ns))
+            out->holders[out->holder_count++] = m->id;
+    }
+    return true;
+}
+
 /* ---- the log and the followers ---- */
 
 void partition_on_log(struct partition *p, const struct log_view *log, uint64_t now_ns,
@@ -625,6 +685,8 @@ static void note_fetch(struct member *m, const struct replica_fetch *f, const st
     m->durable_end_offset =
         f->durable_end_offset >= 0 ? MIN(f->durable_end_offset, f->fetch_offset) : -1;
     m->log_start_offset = f->log_start_offset;
+    /* Nothing is left to clean below the log start offset. */
+    m->cleaned_offset = MIN(MAX(f->cleaning.cleaned_offset, f->log_start_offset), f->fetch_offset);
     m->fetched_epoch = f->broker_epoch >= 0 ? f->broker_epoch : m->registered_epoch;
 
     int64_t end = log->durable_counts ? m->durable_end_offset : m->log_end_offset;

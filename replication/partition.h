@@ -17,6 +17,7 @@
  *  R6  A new leader says OFFSET_NOT_AVAILABLE until its HW has passed its epoch's start [H18].
  *  R7  At most one ISR proposal is in flight; one whose outcome is unknown stays in the maximal
  *      ISR until a newer partition epoch is seen [H4].
+ *  R14 The removal offset rises only to the lowest cleaned offset of all assigned replicas.
  *
  * Thread:    one at a time; replica_manager.c holds the replica's lock around each call.
  * Ownership: borrows the log's numbers through `log_view` of each event; owns its follower table.
@@ -30,6 +31,7 @@
 
 #include "protocol/base/bytes.h"
 #include "protocol/base/err.h"
+#include "protocol/wire/cleaning_offsets.h"
 
 /* The state machine refuses more. */
 #define PARTITION_REPLICAS_MAX 128
@@ -53,6 +55,8 @@ struct partition_state {
     bool durable;             /* what ISR and ELR have acknowledged is on their disks */
     bool recovering;          /* unclean or last-known-leader election not settled yet [H21c] */
     int32_t recovering_epoch; /* the last that began so, also when it has been settled; -1: none */
+    int64_t removal_offset;   /* tombstones and markers are removed only below it (R14) */
+    bool is_electable;        /* this node is in the ISR or the ELR */
 };
 
 /* The log's numbers at the moment of the event. */
@@ -137,6 +141,7 @@ struct replica_fetch {
     int64_t fetch_offset;
     int64_t durable_end_offset; /* -1: absent, so not known: where it counts, -1 [H12] */
     int64_t log_start_offset;
+    struct follower_cleaning cleaning;
 };
 /* A follower asked for records from `f->fetch_offset`: so it has everything before it. To be called
  * only when its last fetched epoch shows that its log agrees with ours up to there: one that is
@@ -176,6 +181,25 @@ int32_t partition_preferred_replica(const struct partition *p, int64_t offset,
 
 /* Least log start offset of the live replicas, for DeleteRecords [H34]. */
 int64_t partition_low_watermark(const struct partition *p, const struct log_view *log);
+
+/* What a leader knows about the removal offset of a compacted partition (R14). */
+struct removal_view {
+    int64_t removal_offset; /* in the image */
+    int64_t possible;       /* the offset to propose, if it is above removal_offset */
+    int32_t leader_epoch, partition_epoch;
+    int64_t broker_epochs[PARTITION_REPLICAS_MAX]; /* in which each replica reported, in order */
+    int replica_count;
+    /* The followers that keep the removal offset below the leader's cleaned offset, and that are
+     * down or have been behind for longer than `patience_ns`. */
+    int32_t holders[PARTITION_REPLICAS_MAX];
+    int holder_count;
+};
+/* `cleaned_offset` is this replica's own. A leader calls it at least once a second, because it also
+ * measures how long each follower is behind. Returns false, and sets nothing, unless this node
+ * leads and has cleaned past the removal offset. */
+bool partition_review_removal(struct partition *p, int64_t cleaned_offset, uint64_t patience_ns,
+                              uint64_t now_ns, struct removal_view *out);
+int64_t partition_removal_offset(const struct partition *p);
 
 /* Where a consumer's reading ends: HW, or last stable offset with read_committed. A leader that
  * has not settled (R6) says so: ERR_OFFSET_NOT_AVAILABLE, which is for who asks where the end is;

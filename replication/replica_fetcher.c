@@ -179,6 +179,32 @@ static bool wants_producers(const struct followed *p)
     return p->log.wants_producers || p->begins_anew;
 }
 
+static bool is_empty(const struct followed *p)
+{
+    return p->log.log_start_offset == p->log.log_end_offset;
+}
+
+/* Whether an unclean election stands between what our log holds and the present epoch: then what
+ * we know as committed may not be [H21c]. */
+static bool may_lose_committed(const struct followed *p)
+{
+    return p->log.last_epoch < p->follow.recovering_epoch;
+}
+
+/* The leader decides about F12, so that it never admits to the ISR a log that is then dropped. */
+static struct follower_cleaning cleaning_of(const struct followed *p)
+{
+    bool unconfirmed = !is_empty(p) && may_lose_committed(p) &&
+                       p->log.confirmed_epoch < p->follow.recovering_epoch;
+
+    return (struct follower_cleaning){
+        .cleaned_offset = p->log.cleaned_offset,
+        .leader_cleaned_offset = p->log.leader_cleaned_offset,
+        .touched_offset = unconfirmed ? p->log.touched_offset : 0,
+        .is_unconfirmed = unconfirmed,
+    };
+}
+
 static struct fetch_ask ask_of(const struct followed *p)
 {
     const struct fetch_log_view *log = &p->log;
@@ -193,6 +219,7 @@ static struct fetch_ask ask_of(const struct followed *p)
         .durable_end_offset = log->durable_end_offset,
         .high_watermark = log->high_watermark,
         .wants_producers = wants_producers(p),
+        .cleaning = cleaning_of(p),
     };
 }
 
@@ -205,7 +232,8 @@ static bool differs(const struct followed *p)
            now.fetch_offset != p->told.fetch_offset ||
            now.log_start_offset != p->told.log_start_offset ||
            (p->log.durable_counts && now.durable_end_offset != p->told.durable_end_offset) ||
-           now.wants_producers != p->told.wants_producers;
+           now.wants_producers != p->told.wants_producers ||
+           !follower_cleaning_eq(&now.cleaning, &p->told.cleaning);
 }
 
 static bool is_throttled(const struct replica_fetcher *f, const struct followed *p)
@@ -724,11 +752,6 @@ static enum fetch_trouble frame_trouble(enum err e)
     return e == ERR_UNSUPPORTED_FOR_MESSAGE_FORMAT ? FETCH_TROUBLE_MAGIC : FETCH_TROUBLE_MALFORMED;
 }
 
-static bool is_empty(const struct followed *p)
-{
-    return p->log.log_start_offset == p->log.log_end_offset;
-}
-
 /* A leader whose log begins where ours ends compares nothing of it: what we hold may be of another
  * history, unless it was compared before. It is deleted there; were it kept here, it could be
  * served again after a crash that forgets our log's start. A member of the ISR may stand so and
@@ -801,11 +824,15 @@ static enum fetch_trouble check_records(const struct followed *p, const struct f
 
 /* ---- answers: one partition ---- */
 
-/* Whether an unclean election stands between what our log holds and the present epoch: then what
- * we know as committed may not be [H21c]. */
-static bool may_lose_committed(const struct followed *p)
+/* The removal offset has passed the log's end while this replica was not assigned, so the leader
+ * may have removed tombstones and markers that this log needs. An empty log still has the open
+ * transactions of its producers (F11). */
+static bool has_missed_tombstones(const struct followed *p)
 {
-    return p->log.last_epoch < p->follow.recovering_epoch;
+    const struct fetch_log_view *log = &p->log;
+
+    return log->log_end_offset > 0 && !log->wants_producers && !MUTANT(72) &&
+           log->removal_offset > MAX(log->log_end_offset, log->began_under_offset);
 }
 
 static void restart_at(struct replica_fetcher *f, struct followed *p, int64_t offset,
@@ -814,7 +841,9 @@ static void restart_at(struct replica_fetcher *f, struct followed *p, int64_t of
     struct fetch_effect *e = hand_out(f, p, FETCH_EFFECT_RESTART);
 
     e->offset = offset;
-    e->below_high_watermark = offset < p->log.high_watermark && !is_empty(p) && !p->begins_anew;
+    e->missed_tombstones = has_missed_tombstones(p);
+    e->below_high_watermark =
+        offset < p->log.high_watermark && !is_empty(p) && !p->begins_anew && !e->missed_tombstones;
     if (records != NULL) {
         e->records = records->records;
         e->records_size = records->records_size;
@@ -822,6 +851,7 @@ static void restart_at(struct replica_fetcher *f, struct followed *p, int64_t of
         e->producers_size = records->producers_size;
         e->leader_high_watermark = records->high_watermark;
         e->leader_log_start_offset = records->log_start_offset;
+        e->leader_cleaning = records->cleaning;
     }
     f->stats.restarts++;
     f->stats.truncations_below_high_watermark += e->below_high_watermark;
@@ -919,13 +949,18 @@ static void take_records(struct replica_fetcher *f, struct followed *p,
         return;
     }
     p->leader_high_watermark = part->high_watermark;
+    if (has_missed_tombstones(p)) {
+        restart_at(f, p, part->log_start_offset, NULL);
+        return;
+    }
     if (part->records_size > 0) { /* whoever got something stands behind the others */
         list_remove(&p->order);
         list_push_back(&f->order, &p->order);
         f->stats.records_bytes += part->records_size;
     }
     if (first_offset < p->log.log_end_offset || wants_producers(p)) {
-        restart_at(f, p, first_offset, part);
+        /* A compacted log may begin with a gap, in which a consumer is not out of range. */
+        restart_at(f, p, MIN(first_offset, p->log.log_end_offset), part);
         return;
     }
 
@@ -936,6 +971,7 @@ static void take_records(struct replica_fetcher *f, struct followed *p,
     e->records_size = part->records_size;
     e->leader_high_watermark = part->high_watermark;
     e->leader_log_start_offset = part->log_start_offset;
+    e->leader_cleaning = part->cleaning;
     p->handed_records = part->records_size > 0;
 }
 

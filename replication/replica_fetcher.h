@@ -21,7 +21,7 @@
  * INVALID_FETCH_SESSION_EPOCH if it had nothing yet) and answers the second. Answers come in the
  * order of the requests. A leader that knows no superseding answers late, never wrongly.
  *
- * Invariants (F1-F10 in replication/README.md; checks and tests cite them)
+ * Invariants (F1-F13 in replication/README.md; checks and tests cite them)
  *  F1  Nothing is appended but what the leader of the partition's present epoch sent in answer to
  *      a request of that epoch, at the offset where the log ends.
  *  F2  What is appended has been validated whole: no offset twice, magic 2, CRC, no epoch above the
@@ -42,6 +42,10 @@
  *  F9  Every effect handed out with a ticket is answered once; an answer that comes after the
  *      partition was removed changes nothing.
  *  F10 A log that begins anew behind offset 0 takes nothing before it knows who had written there.
+ *  F11 A log that ends below the removal offset is copied again, unless it began empty under that
+ *      removal offset.
+ *  F12 After an unclean election, a log that ends below its own or the leader's touched offset is
+ *      copied again.
  *
  * Thread:    one: the worker that owns the connection.
  * Ownership: copies all it keeps. Records in effects point into the answer's bytes: they must stay
@@ -57,6 +61,7 @@
 
 #include "protocol/base/bytes.h"
 #include "protocol/base/err.h"
+#include "protocol/wire/cleaning_offsets.h"
 
 struct replica_fetcher;
 
@@ -96,6 +101,12 @@ struct fetch_log_view {
     bool durable_counts; /* flush.messages=1: the leader is told durable_end_offset [H12] */
     /* log_wants_producers(): nothing is taken before the leader has told who had written (F10). */
     bool wants_producers;
+    /* Of compaction (storage/log/log_cleaning.h). All are 0 for a log that was never compacted. */
+    int64_t cleaned_offset, touched_offset, leader_cleaned_offset;
+    int64_t removal_offset, began_under_offset;
+    /* The last leader epoch whose leader accepted this log as it is. It is INT32_MAX for a member
+     * of the ISR or the ELR, which can join only after that (F12). */
+    int32_t confirmed_epoch;
 };
 
 struct fetch_follow {
@@ -144,6 +155,7 @@ struct fetch_ask {
     int64_t durable_end_offset; /* -1: leave the tag out, it does not count here */
     int64_t high_watermark;     /* ours when this was sent; not told again when it moves */
     bool wants_producers;
+    struct follower_cleaning cleaning;
 };
 
 /* The content of a Fetch request of version 17 or later; valid until the next call. What is
@@ -179,6 +191,7 @@ struct fetch_part {
     size_t records_size;
     const uint8_t *producers; /* a snapshot; NULL: none, as it was not wanted */
     size_t producers_size;
+    struct leader_cleaning cleaning;
 };
 
 struct fetch_answer {
@@ -250,7 +263,9 @@ struct fetch_effect {
     const uint8_t *records, *producers;
     size_t records_size, producers_size;
     int64_t leader_high_watermark, leader_log_start_offset;
-    int32_t epoch; /* FIND_EPOCH */
+    struct leader_cleaning leader_cleaning;
+    int32_t epoch;          /* FIND_EPOCH */
+    bool missed_tombstones; /* RESTART: the reason is F11 */
     bool below_high_watermark;
     bool throttled; /* TAKE: its bytes count for the quota */
     enum fetch_trouble trouble;

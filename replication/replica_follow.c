@@ -2,7 +2,9 @@
  * is cut. Everything is fenced by the leader epoch that it was fetched in (F1). */
 #include <stdlib.h>
 
+#include "protocol/base/mutant.h"
 #include "replication/replica_internal.h"
+#include "storage/log/log_cleaning.h"
 
 bool replica_following(struct replica *r, struct replica_following *out)
 {
@@ -36,7 +38,14 @@ bool replica_fetch_view(struct replica *r, struct fetch_log_view *out)
         .durable_end_offset = log_durable_end_offset(r->log),
         .durable_counts = replica_counts_durable(r),
         .wants_producers = log_wants_producers(r->log),
+        .cleaned_offset = log_cleaned_offset(r->log),
+        .touched_offset = log_touched_offset(r->log),
+        .leader_cleaned_offset = r->leader_cleaned_offset,
+        .removal_offset = partition_removal_offset(r->partition),
+        .confirmed_epoch = r->is_electable ? INT32_MAX : r->confirmed_epoch,
     };
+    if (out->log_end_offset < out->removal_offset)
+        out->began_under_offset = log_began_under_offset(r->log);
     mutex_unlock(&r->lock);
     return whole;
 }
@@ -77,6 +86,22 @@ static enum err append_batches(struct replica *r, const struct replica_take *t, 
     return ERR_NONE;
 }
 
+/* The log stores what it is given here before it accepts the next append (F11, F13). */
+static void follow_cleaning(struct replica *r, const struct replica_take *t) REQUIRES(r->lock)
+{
+    int64_t removal_offset = partition_removal_offset(r->partition);
+
+    r->confirmed_epoch = t->leader_epoch;
+    r->leader_cleaned_offset = t->leader_cleaning.cleaned_offset;
+    log_set_cleaning_target(r->log, r->leader_cleaned_offset);
+    if (t->records_size == 0)
+        return;
+    if (!MUTANT(75))
+        log_take_touched_offset(r->log, t->leader_cleaning.touched_offset);
+    if (t->expected_end < removal_offset && t->expected_end == log_start_offset(r->log))
+        log_mark_began_under(r->log, removal_offset);
+}
+
 /* Neither ever back, and the start never beyond what is committed here. */
 static enum err follow_start(struct replica *r, int64_t leader_start) REQUIRES(r->lock)
 {
@@ -99,6 +124,7 @@ static enum err take(struct replica *r, const struct replica_take *t, size_t *ta
         e = ERR_OFFSET_OUT_OF_RANGE;
     if (e != ERR_NONE)
         return e;
+    follow_cleaning(r, t);
     e = append_batches(r, t, taken, room);
 
     struct log_view view = replica_log_view(r);

@@ -26,6 +26,13 @@ struct replica {
     int32_t partition_epoch GUARDED_BY(lock);    /* last told */
     int32_t recovering_epoch GUARDED_BY(lock);   /* the greatest that began so [H21c] */
     bool compacted_only GUARDED_BY(lock);        /* cleanup.policy=compact */
+    bool compacted GUARDED_BY(lock);             /* cleanup.policy contains compact */
+    int64_t delete_retention_ms GUARDED_BY(lock);
+    bool is_electable GUARDED_BY(lock); /* in the ISR or the ELR */
+    /* From the last response that this follower took: its leader epoch, and the leader's cleaned
+     * offset. */
+    int32_t confirmed_epoch GUARDED_BY(lock);
+    int64_t leader_cleaned_offset GUARDED_BY(lock);
     struct replica_throttled throttled GUARDED_BY(lock);
     /* The log is being cut on the pool: nobody appends, looks or leads meanwhile. A state that
      * comes in waits until it is over. */
@@ -58,6 +65,8 @@ struct replica_manager {
     struct counter totals[REPLICA_TOTALS]; /* of the last whole one */
     uint64_t seed;
     struct replica_follower_observer follower;
+    void (*on_removal)(void *ctx, const struct log_identity *id, const struct removal_view *v);
+    void *removal_ctx;
     struct throttle *leader_throttle, *follower_throttle;
     _Atomic uint64_t isr_shrinks, isr_expands, added;
 };
@@ -71,6 +80,8 @@ uint64_t replica_now_ns(const struct replica *r);
  * with replica_tell_node() once it has let go of the lock. */
 void replica_apply(struct replica *r, const struct effects *effects) REQUIRES(r->lock);
 void replica_tell_node(struct replica *r, const struct effects *effects);
+/* The part of a tick that concerns compaction (replica_removal.c). No lock is held. */
+void replica_tick_removal(struct replica *r);
 /* Everyone looks again. */
 void replica_wake_all(struct replica *r) REQUIRES(r->lock);
 /* Takes a state in; not while the log is being cut. */

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
+#include "storage/log/log_cleaning.h"
 
 /* ---- finding ---- */
 
@@ -343,6 +344,7 @@ static struct replica *replica_new(struct replica_manager *m, struct log *log,
     list_init(&r->follower_waits);
     r->recovering_epoch = -1;
     r->partition_epoch = -1;
+    r->confirmed_epoch = -1;
     return r;
 }
 
@@ -412,8 +414,10 @@ static void count_isr_change(struct replica *r, int before, bool led) REQUIRES(r
 void replica_take_state(struct replica *r, const struct partition_state *s, struct effects *effects)
 {
     CHECK(!r->cutting);
-    if (s->partition_epoch >= r->partition_epoch)
+    if (s->partition_epoch >= r->partition_epoch) {
         r->durable_promised = s->durable;
+        r->is_electable = s->is_electable;
+    }
     r->partition_epoch = MAX(r->partition_epoch, s->partition_epoch);
     r->recovering_epoch =
         MAX(r->recovering_epoch, s->recovering ? s->leader_epoch : s->recovering_epoch);
@@ -424,6 +428,10 @@ void replica_take_state(struct replica *r, const struct partition_state *s, stru
 
     partition_on_state(r->partition, s, &view, replica_now_ns(r), effects);
     count_isr_change(r, isr_before, led);
+    if (partition_role(r->partition) == PARTITION_LEADER) {
+        r->leader_cleaned_offset = 0;
+        log_set_cleaning_target(r->log, 0);
+    }
     replica_apply(r, effects);
     wake_reached(r); /* DeleteRecords waits for live followers only [H34] */
 }
@@ -474,6 +482,8 @@ void replica_configure(struct replica *r, const struct log_config *config)
     log_configure(r->log, config);
     mutex_lock(&r->lock);
     r->compacted_only = config->cleanup_compact && !config->cleanup_delete;
+    r->compacted = config->cleanup_compact;
+    r->delete_retention_ms = config->delete_retention_ms;
     r->durable_wanted = durable;
 
     struct log_view view = replica_log_view(r);
@@ -644,6 +654,14 @@ bool replica_acknowledged(struct replica *r, int16_t acks, int32_t leader_epoch,
 
 /* ---- fetch ---- */
 
+/* After an unclean election, either cleaner may have removed a record in favour of one that only
+ * its own log ever held. The follower must then copy the whole log again (F12). */
+static bool may_differ_by_cleaning(struct replica *r, const struct replica_read *q)
+{
+    return q->cleaning.is_unconfirmed && !MUTANT(73) &&
+           q->log.offset < MAX(q->cleaning.touched_offset, log_touched_offset(r->log));
+}
+
 /* KIP-595: has the reader's log parted from ours before where it asks? Then the answer says where
  * to truncate to. */
 static enum err check_divergence(struct replica *r, const struct replica_read *q,
@@ -661,6 +679,8 @@ static enum err check_divergence(struct replica *r, const struct replica_read *q
     if (epoch < q->last_fetched_epoch || end < q->log.offset) {
         out->diverging_epoch = epoch;
         out->diverging_end_offset = end;
+    } else if (may_differ_by_cleaning(r, q)) {
+        return ERR_OFFSET_OUT_OF_RANGE;
     }
     return ERR_NONE;
 }
@@ -679,6 +699,15 @@ static void heed_throttle(struct replica *r, const struct replica_read *q,
     out->held_back = q->log.offset < view.log_end_offset &&
                      throttle_until_ns(r->manager->leader_throttle, now_ns) != 0 &&
                      !partition_awaits(r->partition, q->replica_id, &view, now_ns);
+}
+
+static void note_cleaning(const struct replica *r, const struct replica_read *q,
+                          struct replica_read_result *out)
+{
+    if (q->replica_id < 0)
+        return;
+    out->cleaning.cleaned_offset = log_cleaned_offset(r->log);
+    out->cleaning.touched_offset = log_touched_offset(r->log);
 }
 
 /* The numbers that go with the read; `end` is where it ends. */
@@ -701,6 +730,7 @@ static enum err begin_read(struct replica *r, const struct replica_read *q,
     else /* a leader that has not settled is read up to its high watermark all the same [H18] */
         *end = q->read_committed ? out->last_stable_offset : out->high_watermark;
     heed_throttle(r, q, out);
+    note_cleaning(r, q, out);
     mutex_unlock(&r->lock);
     return e;
 }
@@ -728,6 +758,8 @@ enum err replica_read(struct replica *r, const struct replica_read *q,
     e = log_read(r->log, &options, &out->data);
     if (e != ERR_NONE)
         ioqueue_init(&out->data.data);
+    /* A round that began since begin_read() may have shaped these records already (F13). */
+    note_cleaning(r, q, out);
     return e;
 }
 
@@ -751,7 +783,8 @@ enum err replica_on_fetch(struct replica *r, const struct replica_fetch *f,
                           int32_t last_fetched_epoch, struct replica_read_result *out)
 {
     const struct replica_read q = {.log = {.offset = f->fetch_offset},
-                                   .last_fetched_epoch = last_fetched_epoch};
+                                   .last_fetched_epoch = last_fetched_epoch,
+                                   .cleaning = f->cleaning};
     struct effects effects;
 
     effects_init(&effects);
@@ -944,6 +977,7 @@ static void tick_one(struct replica_manager *m, struct replica *r, uint64_t lag_
     count_in(m->counting, r);
     mutex_unlock(&r->lock);
     replica_tell_node(r, &effects);
+    replica_tick_removal(r);
 }
 
 static void end_round(struct replica_manager *m)

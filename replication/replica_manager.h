@@ -55,6 +55,17 @@ struct replica_follower_observer {
 void replica_manager_observe_followers(struct replica_manager *m,
                                        const struct replica_follower_observer *o);
 
+/* For each compacted partition that this node leads and has cleaned past its removal offset,
+ * replica_manager_tick() calls `fn` once a round, with no lock held. Before the first tick. */
+void replica_manager_observe_removal(struct replica_manager *m,
+                                     void (*fn)(void *ctx, const struct log_identity *id,
+                                                const struct removal_view *v),
+                                     void *ctx);
+/* partition_review_removal(). It names holders only while a tombstone or marker waits for them. */
+bool replica_review_removal(struct replica *r, struct removal_view *out);
+/* Whether cleanup.policy contains compact. */
+bool replica_is_compacted(struct replica *r);
+
 /* Makes the replica (its log exists) or returns the one that is there. */
 struct replica *replica_manager_add(struct replica_manager *m, struct log *log,
                                     int64_t high_watermark_checkpoint);
@@ -136,6 +147,7 @@ struct replica_read {
     int32_t replica_id; /* -1: consumer; -2: debugging consumer (reads to the log end, anywhere);
                            else a follower (reads to the log end) */
     bool from_any;      /* a consumer that may read from followers (KIP-392) */
+    struct follower_cleaning cleaning;
 };
 struct replica_read_result {
     struct log_read_result data; /* empty queue when nothing is readable */
@@ -147,6 +159,7 @@ struct replica_read_result {
     /* Of followers. */
     bool throttled; /* the bytes count for the leader's throttle */
     bool held_back; /* ... and there are some, but not now */
+    struct leader_cleaning cleaning;
 };
 /* ERR_OFFSET_OUT_OF_RANGE, ERR_NOT_LEADER_OR_FOLLOWER, ERR_FENCED_LEADER_EPOCH,
  * ERR_UNKNOWN_LEADER_EPOCH, ERR_KAFKA_STORAGE_ERROR, ERR_AGAIN as log_read(). *out is set in every
@@ -183,6 +196,7 @@ struct replica_take {
     const uint8_t *records;
     size_t records_size;
     int64_t leader_high_watermark, leader_log_start_offset;
+    struct leader_cleaning leader_cleaning;
     int64_t now_unix_ms;
 };
 /* Appends, then follows the leader's high watermark and log start as far as our log reaches.

@@ -7,6 +7,7 @@
 #include "broker/cluster/adopt_join.h"
 #include "broker/cluster/alter_partition.h"
 #include "broker/cluster/own_proposal.h"
+#include "broker/cluster/removal_offsets.h"
 #include "broker/cluster/replica_reports.h"
 #include "broker/context/features.h"
 #include "broker/context/node_context.h"
@@ -41,6 +42,7 @@ struct membership {
     struct message replicas_followed;
     struct replica_reports reports;
     struct isr_proposer proposer;
+    struct removal_offsets *removal_offsets;
     struct adopt_join adopt;
 };
 
@@ -346,6 +348,7 @@ static void on_adopt_failed(struct adopt_join *a, enum err e, const char *why)
 void membership_tick(struct membership *m)
 {
     replica_reports_tick(&m->reports);
+    removal_offsets_tick(m->removal_offsets);
 }
 
 void membership_on_topics_changed(struct membership *m)
@@ -517,6 +520,7 @@ struct membership *membership_new(struct node *n, const struct membership_option
 void membership_free(struct membership *m)
 {
     adopt_join_deinit(&m->adopt);
+    removal_offsets_free(m->removal_offsets);
     free(m);
 }
 
@@ -525,6 +529,7 @@ void membership_attach(struct membership *m, struct loop *meta_loop)
     loop_timer_init(&m->retry, meta_loop, on_retry);
     replica_reports_attach(&m->reports, meta_loop);
     isr_proposer_attach(&m->proposer, meta_loop);
+    m->removal_offsets = removal_offsets_new(m->node);
     loop_timer_init(&m->leaving.timer, meta_loop, on_leave_tick);
 }
 

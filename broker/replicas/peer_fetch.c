@@ -128,7 +128,8 @@ static bool fill_ask(struct arena *a, const struct fetch_order *order, const str
     out->high_watermark = ask->high_watermark;
     return (ask->durable_end_offset < 0 ||
             fetch_tags_set_durable_end(a, out, ask->durable_end_offset)) &&
-           (!ask->wants_producers || fetch_tags_set_wants_producers(a, out));
+           (!ask->wants_producers || fetch_tags_set_wants_producers(a, out)) &&
+           fetch_tags_set_follower_cleaning(a, out, &ask->cleaning);
 }
 
 static bool fill_asks(struct arena *a, const struct fetch_order *order, struct fetch_request *q)
@@ -221,6 +222,7 @@ static void take_part(const struct uuid *topic_id, const struct fetch_response_p
         .records_size = in->records.len > 0 ? (size_t)in->records.len : 0,
         .producers = producers != NULL ? producers->ptr : NULL,
         .producers_size = producers != NULL ? (size_t)producers->len : 0,
+        .cleaning = fetch_tags_leader_cleaning(in),
     };
 }
 
@@ -330,6 +332,7 @@ static enum err try_take(struct peer_fetch *f, struct fetch_effect *e, struct re
         .records_size = e->records_size,
         .leader_high_watermark = e->leader_high_watermark,
         .leader_log_start_offset = e->leader_log_start_offset,
+        .leader_cleaning = e->leader_cleaning,
         .now_unix_ms = env_unix_ms(f->options.env),
     };
     size_t taken;
@@ -462,6 +465,15 @@ static void on_cut(struct job *j)
     end_job(f);
 }
 
+static const char *reason_of_cut(const struct fetch_effect *e)
+{
+    if (e->missed_tombstones)
+        return "; the other replicas may have removed tombstones that this replica never received";
+    return e->below_high_watermark
+               ? "; this replica lost committed records because of an unclean leader election"
+               : "";
+}
+
 static void report_cut(const struct peer_fetch *f, const struct fetch_effect *e, struct replica *r)
 {
     const struct log_identity *id = log_identity(replica_log(r));
@@ -479,10 +491,7 @@ static void report_cut(const struct peer_fetch *f, const struct fetch_effect *e,
                  e->kind == FETCH_EFFECT_RESTART ? "truncated the whole log and starts at offset"
                                                  : "truncated the log to offset",
                  e->offset, f->options.leader, e->leader_epoch, v.log_start_offset,
-                 v.log_end_offset, v.high_watermark,
-                 e->below_high_watermark
-                     ? "; this replica lost committed records because of an unclean leader election"
-                     : "");
+                 v.log_end_offset, v.high_watermark, reason_of_cut(e));
 }
 
 /* Whoever lacks records begins anew to fetch a whole log, and thousands may. Whoever has all may be

@@ -8,7 +8,9 @@
 #include "broker/replicas/fetchers.h"
 #include "broker/replicas/follower_token.h"
 #include "broker/config/topic_settings_cache.h"
+#include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/fsm.h"
+#include "storage/log/log_cleaning.h"
 
 #define RETRY_NS 5000000000u
 
@@ -74,6 +76,7 @@ static void fill_state(const struct image *i, const struct partition_image *p,
         .durable = p->durable,
         .recovering = p->leader_recovery == LEADER_RECOVERING,
         .recovering_epoch = p->recovering_epoch > 0 ? p->recovering_epoch : -1,
+        .removal_offset = p->removal_offset,
     };
     for (int r = 0; r < s->replica_count; r++) {
         s->replicas[r] = p->replicas[r];
@@ -99,6 +102,17 @@ static bool in_sync(const struct node *n, const struct image *i, const struct pa
            !image_broker(i, n->config->node_id)->fenced;
 }
 
+static bool is_electable(const struct partition_image *p, int32_t node_id)
+{
+    bool member = false;
+
+    for (int r = 0; r < p->isr_count; r++)
+        member = member || p->isr[r] == node_id;
+    for (int r = 0; r < p->elr_count; r++)
+        member = member || p->elr[r] == node_id;
+    return member;
+}
+
 static void tell_replica(struct node *n, const struct image *i, const struct partition_image *p,
                          struct replica *r)
 {
@@ -109,6 +123,10 @@ static void tell_replica(struct node *n, const struct image *i, const struct par
      * would begin a second time, at another offset. */
     if (state.leader == n->config->node_id && !node_is_registered(n, i))
         state.leader = -1;
+    state.is_electable = is_electable(p, n->config->node_id);
+    /* An image from before this registration may be older than the log, and an unclean election
+     * may have reset the removal offset in between. */
+    log_set_removal_offset(replica_log(r), node_is_registered(n, i) ? p->removal_offset : 0);
     replica_set_state(r, &state);
     log_set_in_sync(replica_log(r), in_sync(n, i, p), p->replica_count == 1);
 }
@@ -362,6 +380,8 @@ static void follow_brokers(struct node *n, const struct transition *x)
     struct str after = STR_NULL;
     const struct topic_image *t;
 
+    log_manager_allow_cleaning(n->logs,
+                               image_feature(x->after, "fluxmq.version") >= COMPACTION_LEVEL);
     tell_fetchers(n, x->after);
     while (!x->everything && (t = image_topic_next(x->after, after)) != NULL) {
         for (int32_t p = 0; p < t->partition_count && !atomic_load(x->ended); p++)

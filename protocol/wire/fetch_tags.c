@@ -10,6 +10,11 @@
 #define TAG_PRODUCERS       28004
 #define TAG_LEADER          28005
 
+#define TAG_FOLLOWER_CLEANING  28006
+#define TAG_LEADER_CLEANING    28007
+#define FOLLOWER_CLEANING_SIZE 25
+#define LEADER_CLEANING_SIZE   16
+
 static const uint8_t *find_tag(const struct unknown_tags *tags, uint32_t tag, int32_t size)
 {
     const struct bytes *value = own_tag_find(tags, tag);
@@ -48,6 +53,59 @@ bool fetch_tags_set_producers(struct arena *a, struct fetch_response_partition_d
                               const uint8_t *snapshot, size_t size)
 {
     return own_tag_add(a, &p->unknown_tags, TAG_PRODUCERS, snapshot, size);
+}
+
+bool fetch_tags_set_follower_cleaning(struct arena *a, struct fetch_request_fetch_partition *p,
+                                      const struct follower_cleaning *c)
+{
+    uint8_t value[FOLLOWER_CLEANING_SIZE];
+
+    if (follower_cleaning_eq(c, &(struct follower_cleaning){0}))
+        return true;
+    store_be64(value, (uint64_t)c->cleaned_offset);
+    store_be64(value + 8, (uint64_t)c->leader_cleaned_offset);
+    store_be64(value + 16, (uint64_t)c->touched_offset);
+    value[24] = c->is_unconfirmed;
+    return own_tag_add(a, &p->unknown_tags, TAG_FOLLOWER_CLEANING, value, sizeof value);
+}
+
+bool fetch_tags_set_leader_cleaning(struct arena *a, struct fetch_response_partition_data *p,
+                                    const struct leader_cleaning *c)
+{
+    uint8_t value[LEADER_CLEANING_SIZE];
+
+    if (c->cleaned_offset == 0 && c->touched_offset == 0)
+        return true;
+    store_be64(value, (uint64_t)c->cleaned_offset);
+    store_be64(value + 8, (uint64_t)c->touched_offset);
+    return own_tag_add(a, &p->unknown_tags, TAG_LEADER_CLEANING, value, sizeof value);
+}
+
+static int64_t load_offset(const uint8_t *p)
+{
+    return MAX((int64_t)load_be64(p), INT64_C(0));
+}
+
+struct follower_cleaning fetch_tags_follower_cleaning(const struct fetch_request_fetch_partition *p)
+{
+    const uint8_t *v = find_tag(p->unknown_tags, TAG_FOLLOWER_CLEANING, FOLLOWER_CLEANING_SIZE);
+
+    if (v == NULL)
+        return (struct follower_cleaning){0};
+    return (struct follower_cleaning){.cleaned_offset = load_offset(v),
+                                      .leader_cleaned_offset = load_offset(v + 8),
+                                      .touched_offset = load_offset(v + 16),
+                                      .is_unconfirmed = v[24] != 0};
+}
+
+struct leader_cleaning fetch_tags_leader_cleaning(const struct fetch_response_partition_data *p)
+{
+    const uint8_t *v = find_tag(p->unknown_tags, TAG_LEADER_CLEANING, LEADER_CLEANING_SIZE);
+
+    if (v == NULL)
+        return (struct leader_cleaning){0};
+    return (struct leader_cleaning){.cleaned_offset = load_offset(v),
+                                    .touched_offset = load_offset(v + 8)};
 }
 
 bool fetch_tags_token(const struct fetch_request *q, struct uuid *out)

@@ -15,6 +15,11 @@
  *     answer, partition   tag 28004  bytes  who it was: a snapshot
  * (storage/format/producer_state.h)
  *
+ * And for a compacted log (cleaning_offsets.h):
+ *
+ *     request, partition  tag 28006  three int64 and a boolean: struct follower_cleaning
+ *     answer, partition   tag 28007  two int64: struct leader_cleaning
+ *
  * They travel as unknown tags, so that the schema stays Kafka's; who does not know them skips them.
  * One of another length says nothing.
  *
@@ -24,6 +29,7 @@
 #define FLUXMQ_FETCH_TAGS_H
 
 #include "protocol/wire/api.h"
+#include "protocol/wire/cleaning_offsets.h"
 
 /* False without memory. In this order, once per struct. */
 MUST_USE bool fetch_tags_set_token(struct arena *a, struct fetch_request *q,
@@ -35,6 +41,13 @@ MUST_USE bool fetch_tags_set_wants_producers(struct arena *a,
                                              struct fetch_request_fetch_partition *p);
 MUST_USE bool fetch_tags_set_producers(struct arena *a, struct fetch_response_partition_data *p,
                                        const uint8_t *snapshot, size_t size);
+/* These two add nothing if all fields are zero, as they are for a log that was never compacted. */
+MUST_USE bool fetch_tags_set_follower_cleaning(struct arena *a,
+                                               struct fetch_request_fetch_partition *p,
+                                               const struct follower_cleaning *c);
+MUST_USE bool fetch_tags_set_leader_cleaning(struct arena *a,
+                                             struct fetch_response_partition_data *p,
+                                             const struct leader_cleaning *c);
 /* False: there is none. */
 bool fetch_tags_token(const struct fetch_request *q, struct uuid *out);
 /* -1: there is none. */
@@ -43,5 +56,9 @@ int64_t fetch_tags_durable_end(const struct fetch_request_fetch_partition *p);
 bool fetch_tags_wants_producers(const struct fetch_request_fetch_partition *p);
 /* NULL: there are none. */
 const struct bytes *fetch_tags_producers(const struct fetch_response_partition_data *p);
+/* Without the tag, all fields are zero. */
+struct follower_cleaning fetch_tags_follower_cleaning(
+    const struct fetch_request_fetch_partition *p);
+struct leader_cleaning fetch_tags_leader_cleaning(const struct fetch_response_partition_data *p);
 
 #endif

@@ -167,6 +167,7 @@ static void read_one(struct fetch *s, struct fetch_item *item, size_t bytes_left
                                  .read_committed = s->read_committed,
                                  .replica_id = s->replica_id,
                                  .from_any = s->from_any,
+                                 .cleaning = at->cleaning,
                              },
                              &item->read);
     if (item->err == ERR_AGAIN) {
@@ -190,6 +191,7 @@ static enum err count_follower(const struct fetch *s, struct fetch_item *item)
         .fetch_offset = at->fetch_offset,
         .durable_end_offset = at->durable_end_offset,
         .log_start_offset = at->log_start_offset,
+        .cleaning = at->cleaning,
     };
 
     if (!item->counted && !at->wants_producers)
@@ -407,6 +409,9 @@ static bool fill_partition(struct request *r, struct fetch *s, struct fetch_item
     }
     if (item->tells_producers && !fill_producers(r, s, item, out))
         return false;
+    if (s->follower && whole &&
+        !fetch_tags_set_leader_cleaning(&r->arena, out, &item->read.cleaning))
+        return false;
     return fill_aborted(r, s, item, out);
 }
 
@@ -515,6 +520,8 @@ static struct fetch_outcome outcome_of(const struct fetch_item *item)
         .preferred_read_replica = whole ? item->preferred : -1,
         .diverging = item->read.diverging_epoch >= 0,
         .tells_producers = item->tells_producers,
+        .has_cleaned =
+            item->read.cleaning.cleaned_offset != item->at->cleaning.leader_cleaned_offset,
     };
 }
 
@@ -776,6 +783,7 @@ static void view_partition(struct fetch_partition *out, const struct fetch_reque
         .durable_end_offset = fetch_tags_durable_end(p),
         .high_watermark = p->high_watermark != INT64_MAX ? p->high_watermark : -1,
         .wants_producers = fetch_tags_wants_producers(p),
+        .cleaning = fetch_tags_follower_cleaning(p),
     };
 }
 

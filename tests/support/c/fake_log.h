@@ -8,6 +8,7 @@
 #define FLUXMQ_TESTS_FAKE_LOG_H
 
 #include "storage/log/log.h"
+#include "storage/log/log_cleaning.h"
 
 struct log {
     struct log_identity id;
@@ -34,6 +35,8 @@ struct log {
     void *ctx;
     int cuts, restarts, saves;
     enum err save_err;
+    struct log_cleaning_view cleaning;
+    int64_t began_under, cleaning_target;
 };
 
 /* Each record is a batch of this size. */
@@ -279,6 +282,41 @@ enum err log_advance_start(struct log *l, int64_t offset)
 {
     l->start = offset;
     return ERR_NONE;
+}
+
+int64_t log_cleaned_offset(const struct log *l)
+{
+    return l->cleaning.cleaned_offset;
+}
+
+int64_t log_touched_offset(const struct log *l)
+{
+    return l->cleaning.touched_offset;
+}
+
+void log_take_touched_offset(struct log *l, int64_t leader_touched_offset)
+{
+    l->cleaning.touched_offset = MAX(l->cleaning.touched_offset, leader_touched_offset);
+}
+
+void log_mark_began_under(struct log *l, int64_t removal_offset)
+{
+    l->began_under = removal_offset;
+}
+
+int64_t log_began_under_offset(struct log *l)
+{
+    return l->began_under;
+}
+
+void log_set_cleaning_target(struct log *l, int64_t cleaned_offset)
+{
+    l->cleaning_target = cleaned_offset;
+}
+
+void log_cleaning_view(struct log *l, struct log_cleaning_view *out)
+{
+    *out = l->cleaning;
 }
 
 void log_settle_start(struct log *l)

@@ -205,7 +205,6 @@ static int setup_with(void **state, const char *second_dir)
     image_slot_publish(&f->node.images, f->meta->image);
     f->membership =
         membership_new(&f->node, &(struct membership_options){on_joined, on_left, on_failed, f});
-    membership_attach(f->membership, f->node.meta_loop);
     f->node.replicas = replica_manager_new(&(struct replica_manager_options){
         .env = f->node.env,
         .logs = f->node.logs,
@@ -214,6 +213,8 @@ static int setup_with(void **state, const char *second_dir)
         .on_offline = membership_report_offline,
         .ctx = f->membership,
     });
+    f->node.metrics = metrics_new(f->node.env);
+    membership_attach(f->membership, f->node.meta_loop);
     f->node.transitions = transitions_new(&f->node);
     *state = f;
     return 0;
@@ -245,6 +246,7 @@ static int teardown(void **state)
     transitions_free(f->node.transitions);
     replica_manager_free(f->node.replicas);
     membership_free(f->membership);
+    metrics_free(f->node.metrics);
     image_slot_deinit(&f->node.images);
     meta_free(f->meta);
     config_free(f->config);
