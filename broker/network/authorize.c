@@ -1,6 +1,7 @@
 #include "broker/network/authorize.h"
 
 #include "broker/network/dispatch.h"
+#include "broker/network/request_audit.h"
 #include "broker/network/worker.h"
 #include "broker/security/authorizer.h"
 
@@ -106,7 +107,10 @@ int32_t authorize_operations(const struct request *r, const struct image *i,
 enum err authorize(struct request *r, enum acl_operation operation, enum acl_resource resource,
                    struct str name)
 {
-    return authorize_allows(r, operation, resource, name) ? ERR_NONE : error_of(resource);
+    if (authorize_allows(r, operation, resource, name))
+        return ERR_NONE;
+    request_audit_denial(r, operation, resource, name);
+    return error_of(resource);
 }
 
 enum err authorize_cluster(struct request *r, enum acl_operation operation)
@@ -125,15 +129,21 @@ enum err authorize_item(struct request *r, struct str name)
 enum err authorize_topic_id(struct request *r, enum acl_operation operation, const struct uuid *id,
                             const struct topic_image *t)
 {
-    (void)id;
     if (t != NULL) {
         enum err e = authorize(r, operation, ACL_TOPIC, t->name);
 
         if (e == ERR_NONE || authorize_allows(r, ACL_DESCRIBE, ACL_TOPIC, t->name))
             return e;
     }
-    return authorize_allows_any(r, ACL_DESCRIBE, ACL_TOPIC) ? ERR_UNKNOWN_TOPIC_ID
-                                                            : ERR_TOPIC_AUTHORIZATION_FAILED;
+    if (authorize_allows_any(r, ACL_DESCRIBE, ACL_TOPIC))
+        return ERR_UNKNOWN_TOPIC_ID;
+    if (t == NULL) {
+        char text[UUID_TEXT_SIZE];
+
+        uuid_format(id, text);
+        request_audit_denial(r, operation, ACL_TOPIC, str_from(text));
+    }
+    return ERR_TOPIC_AUTHORIZATION_FAILED;
 }
 
 /* ---- rules for a whole request ---- */

@@ -7,20 +7,40 @@
 #include "broker/handlers/groups/group.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
+#include "broker/network/authorize.h"
 
 enum key_type { KEY_GROUP = 0, KEY_TRANSACTION = 1, KEY_SHARE = 2 }; /* Kafka's numbers */
 
 #define NOT_BUILT "fluxmq does not support transactions or share groups yet"
 #define NOBODY    "The coordinator is not available."
 
+static enum err authorize_key(struct request *r, int8_t type, struct str key)
+{
+    switch (type) {
+    case KEY_GROUP:
+        return authorize_item(r, key);
+    case KEY_TRANSACTION:
+        return authorize(r, ACL_DESCRIBE, ACL_TRANSACTIONAL_ID, key);
+    case KEY_SHARE:
+        return authorize_cluster(r, ACL_CLUSTER_ACTION);
+    default:
+        return ERR_NONE; /* it is refused as invalid */
+    }
+}
+
 static enum err find(struct request *r, int8_t type, struct str key,
                      struct find_coordinator_response_coordinator *out)
 {
     struct str rack;
     int32_t node;
+    enum err e = authorize_key(r, type, key);
 
     out->key = key;
     out->node_id = out->port = -1;
+    if (e != ERR_NONE) {
+        out->error_message = authorize_message(e);
+        return e;
+    }
     if (type != KEY_GROUP)
         out->error_message = STR_LIT(NOT_BUILT);
     if (type == KEY_TRANSACTION) {

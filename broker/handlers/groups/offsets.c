@@ -9,6 +9,7 @@
 #include "broker/handlers/groups/group.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
+#include "broker/network/authorize.h"
 #include "broker/network/worker.h"
 #include "protocol/base/mutant.h"
 #include "protocol/base/utf8.h"
@@ -118,7 +119,7 @@ static enum err check_partition(
 
 /* What of a topic can be committed goes into `to`; the answer says of each partition whether it
  * does. False without memory. */
-static bool take_topic(struct request *r,
+static bool take_topic(struct request *r, enum err group_denial,
                        const struct offset_commit_request_offset_commit_request_topic *in,
                        struct offset_commit_response_offset_commit_response_topic *out,
                        MetaCommitOffsets__Topic *to)
@@ -126,7 +127,11 @@ static bool take_topic(struct request *r,
     bool by_id = r->version >= 10;
     const struct topic_image *t = target_topic(r, in->name, by_id ? &in->topic_id : NULL);
     size_t count = (size_t)in->partitions.n;
+    enum err denial = group_denial;
 
+    if (denial == ERR_NONE)
+        denial = by_id ? authorize_topic_id(r, ACL_READ, &in->topic_id, t)
+                       : authorize(r, ACL_READ, ACL_TOPIC, in->name);
     out->name = in->name;
     out->topic_id = in->topic_id;
     to->partitions = arena_array(&r->arena, count, sizeof *to->partitions);
@@ -144,7 +149,7 @@ static bool take_topic(struct request *r,
     for (int32_t i = 0; i < in->partitions.n; i++) {
         const struct offset_commit_request_offset_commit_request_partition *p =
             &in->partitions.v[i];
-        enum err e = check_partition(r, t, by_id, p);
+        enum err e = denial != ERR_NONE ? denial : check_partition(r, t, by_id, p);
         size_t n = to->n_partitions;
 
         out->partitions.v[i].partition_index = p->partition_index;
@@ -163,7 +168,7 @@ static bool take_topic(struct request *r,
     return true;
 }
 
-static struct commit *make_commit(struct request *r)
+static struct commit *make_commit(struct request *r, enum err group_denial)
 {
     const struct offset_commit_request *in = r->body;
     struct commit *c = arena_alloc(&r->arena, sizeof *c);
@@ -183,7 +188,7 @@ static struct commit *make_commit(struct request *r)
         struct offset_commit_response *out = r->response;
 
         meta_commit_offsets__topic__init(&topics[i]);
-        if (!take_topic(r, &in->topics.v[i], &out->topics.v[i], &topics[i]))
+        if (!take_topic(r, group_denial, &in->topics.v[i], &out->topics.v[i], &topics[i]))
             return NULL;
         if (topics[i].n_partitions > 0)
             c->body.topics[c->body.n_topics++] = &topics[i];
@@ -195,17 +200,18 @@ void handle_offset_commit(struct request *r)
 {
     const struct offset_commit_request *in = r->body;
     struct offset_commit_response *out = request_response(r);
+    enum err denial = authorize_item(r, in->group_id);
     struct commit *c;
 
     REQUEST_ARRAY(r, out->topics, in->topics.n,
                   offset_commit_response_offset_commit_response_topic);
-    c = make_commit(r);
+    c = make_commit(r, denial);
     if (c == NULL) {
         request_overflow(r);
         return;
     }
-    if (!group_id_is_sound(in->group_id)) {
-        refuse_commit(r, ERR_INVALID_GROUP_ID);
+    if (denial != ERR_NONE || !group_id_is_sound(in->group_id)) {
+        refuse_commit(r, denial != ERR_NONE ? denial : ERR_INVALID_GROUP_ID);
         request_send(r);
         return;
     }
@@ -222,13 +228,20 @@ void handle_offset_commit(struct request *r)
  * it is the only one of its topic. */
 #define ANSWER_BYTES_PER_BYTE 3
 
+/* What the principal may not see of one group of the request. */
+struct denials {
+    enum err group;
+    enum err *topics; /* for each topic that the request names */
+};
+
 struct fetch {
     struct barrier_wait barrier; /* its `err` says whether this node may answer */
     struct request *request;
     /* All versions as the newest: groups of topics. */
     struct offset_fetch_request_offset_fetch_request_group *groups;
     int32_t group_count;
-    struct image *past; /* NULL: the offsets of now are asked for */
+    struct denials *denials; /* for each group */
+    struct image *past;      /* NULL: the offsets of now are asked for */
 };
 
 static void fill_offset(const struct request *r, const struct group_image *g,
@@ -254,6 +267,7 @@ static void fill_offset(const struct request *r, const struct group_image *g,
 
 static bool fill_named(struct request *r, const struct image *i, const struct group_image *g,
                        const struct offset_fetch_request_offset_fetch_request_group *in,
+                       const enum err *denials,
                        struct offset_fetch_response_offset_fetch_response_group *out)
 {
     bool by_id = r->version >= 10;
@@ -267,6 +281,8 @@ static bool fill_named(struct request *r, const struct image *i, const struct gr
         const struct topic_image *t =
             by_id ? image_topic_by_id(i, &from->topic_id) : image_topic(i, from->name);
         struct topic_partition at = {.topic = t != NULL ? t->id : (struct uuid){{0}}};
+        enum err e =
+            denials[n] == ERR_NONE && t == NULL && by_id ? ERR_UNKNOWN_TOPIC_ID : denials[n];
 
         to->name = from->name;
         to->topic_id = from->topic_id;
@@ -275,17 +291,19 @@ static bool fill_named(struct request *r, const struct image *i, const struct gr
             return false;
         for (int32_t p = 0; p < from->partition_indexes.n; p++) {
             at.partition = from->partition_indexes.v[p];
-            fill_offset(r, t != NULL ? g : NULL, &at, &to->partitions.v[p]);
-            if (t == NULL && by_id)
-                to->partitions.v[p].error_code = err_to_wire(ERR_UNKNOWN_TOPIC_ID);
+            fill_offset(r, t != NULL && e == ERR_NONE ? g : NULL, &at, &to->partitions.v[p]);
+            if (e != ERR_NONE)
+                to->partitions.v[p].error_code = err_to_wire(e);
         }
     }
     return true;
 }
 
-/* Offsets of a deleted topic are there until they expire, and belong to nobody. */
-static const struct topic_image *next_topic(const struct image *i, const struct group_image *g,
-                                            struct topic_partition *at, int32_t *partitions)
+/* Offsets of a deleted topic are there until they expire, and belong to nobody. Topics that
+ * the principal may not describe are skipped too. */
+static const struct topic_image *next_topic(const struct request *r, const struct image *i,
+                                            const struct group_image *g, struct topic_partition *at,
+                                            int32_t *partitions)
 {
     struct committed_offset o;
 
@@ -298,7 +316,7 @@ static const struct topic_image *next_topic(const struct image *i, const struct 
             *at = next;
             ++*partitions;
         } while (group_image_offset_next(g, &next, &o) && uuid_eq(&next.topic, &at->topic));
-        if (t != NULL)
+        if (t != NULL && authorize_allows_in(r, i, ACL_DESCRIBE, ACL_TOPIC, t->name))
             return t;
     }
     return NULL;
@@ -311,13 +329,13 @@ static bool fill_all(struct request *r, const struct image *i, const struct grou
     int32_t topics = 0, partitions;
     const struct topic_image *t;
 
-    while (g != NULL && next_topic(i, g, &at, &partitions) != NULL)
+    while (g != NULL && next_topic(r, i, g, &at, &partitions) != NULL)
         topics++;
     if (!CODEC_ARRAY(&r->arena, out->topics, topics,
                      offset_fetch_response_offset_fetch_response_topics))
         return false;
     at = TOPIC_PARTITION_FIRST;
-    for (int32_t n = 0; n < topics && (t = next_topic(i, g, &at, &partitions)) != NULL; n++) {
+    for (int32_t n = 0; n < topics && (t = next_topic(r, i, g, &at, &partitions)) != NULL; n++) {
         struct offset_fetch_response_offset_fetch_response_topics *to = &out->topics.v[n];
         struct topic_partition place = {.topic = t->id, .partition = -1};
         struct committed_offset o;
@@ -395,7 +413,9 @@ static bool fill_fetched(struct request *r, const struct image *i)
         const struct group_image *g;
 
         to->group_id = in->group_id;
-        e = group_id_is_sound(in->group_id) ? ERR_NONE : ERR_INVALID_GROUP_ID;
+        e = f->denials[n].group;
+        if (e == ERR_NONE && !group_id_is_sound(in->group_id))
+            e = ERR_INVALID_GROUP_ID;
         if (e == ERR_NONE && f->past == NULL)
             e = group_check_coordinator(r, i, in->group_id);
         if (e == ERR_NONE && f->barrier.err != ERR_NONE)
@@ -406,7 +426,8 @@ static bool fill_fetched(struct request *r, const struct image *i)
             e = group_stored_check_member(g, in->member_id, in->member_epoch);
         to->error_code = err_to_wire(e);
         if (in->topics.n < 0 ? !fill_all(r, i, g, to)
-                             : ((e == ERR_NONE || r->version == 1) && !fill_named(r, i, g, in, to)))
+                             : ((e == ERR_NONE || r->version == 1) &&
+                                !fill_named(r, i, g, in, f->denials[n].topics, to)))
             return false;
     }
     if (r->version < 8 && !flatten(r))
@@ -430,11 +451,39 @@ static bool asks_for_much(const struct fetch *f)
     return count > WORKER_TURN_ITEMS;
 }
 
+/* Runs on the worker, before the response is filled there or on the pool. False without memory. */
+static bool authorize_fetch(struct request *r, struct fetch *f)
+{
+    f->denials = arena_array(&r->arena, (size_t)f->group_count + 1, sizeof *f->denials);
+    if (f->denials == NULL)
+        return false;
+    for (int32_t n = 0; n < f->group_count; n++) {
+        const struct offset_fetch_request_offset_fetch_request_group *in = &f->groups[n];
+        struct denials *d = &f->denials[n];
+
+        d->group = authorize_item(r, in->group_id);
+        d->topics = arena_array(&r->arena, (size_t)MAX(in->topics.n, 1), sizeof *d->topics);
+        if (d->topics == NULL)
+            return false;
+        for (int32_t t = 0; t < in->topics.n && d->group == ERR_NONE; t++) {
+            const struct uuid *id = &in->topics.v[t].topic_id;
+
+            d->topics[t] =
+                r->version >= 10
+                    ? authorize_topic_id(r, ACL_DESCRIBE, id, target_topic(r, STR_NULL, id))
+                    : authorize(r, ACL_DESCRIBE, ACL_TOPIC, in->topics.v[t].name);
+        }
+    }
+    return true;
+}
+
 static void answer_fetch(struct fetch *f)
 {
     struct request *r = f->request;
 
-    if (asks_for_much(f))
+    if (!authorize_fetch(r, f))
+        request_overflow(r);
+    else if (asks_for_much(f))
         request_send_made(r, fill_fetched);
     else if (fill_fetched(r, request_image(r)))
         request_send(r);
@@ -533,6 +582,11 @@ void handle_offset_fetch(struct request *r)
 
 /* ---- OffsetDelete ---- */
 
+struct deletion {
+    struct group_call call; /* first: the request's handler state */
+    enum err denials[];     /* for each topic of the request */
+};
+
 static void refuse_offsets(struct request *r, enum err e)
 {
     struct offset_delete_response *out = r->response;
@@ -548,7 +602,7 @@ static void on_offsets_deleted(struct group_call *call, enum err e)
 }
 
 /* What may go of one topic; false without memory. */
-static bool take_offsets(struct request *r, struct live_group *g,
+static bool take_offsets(struct request *r, struct live_group *g, enum err denial,
                          const struct offset_delete_request_offset_delete_request_topic *in,
                          struct offset_delete_response_offset_delete_response_topic *out,
                          MetaCommitOffsets *c)
@@ -570,10 +624,11 @@ static bool take_offsets(struct request *r, struct live_group *g,
         return false;
     for (int32_t i = 0; i < in->partitions.n; i++) {
         int32_t partition = in->partitions.v[i].partition_index;
-        enum err e = t == NULL || topic_partition(t, partition) == NULL
-                         ? ERR_UNKNOWN_TOPIC_OR_PARTITION
-                         : in_use;
+        enum err e = denial;
 
+        if (e == ERR_NONE)
+            e = t == NULL || topic_partition(t, partition) == NULL ? ERR_UNKNOWN_TOPIC_OR_PARTITION
+                                                                   : in_use;
         out->partitions.v[i].partition_index = partition;
         out->partitions.v[i].error_code = err_to_wire(e);
         if (e == ERR_NONE)
@@ -589,6 +644,7 @@ static bool take_offsets(struct request *r, struct live_group *g,
 static void run_offset_delete(struct group_call *call, struct live_group *g)
 {
     struct request *r = call->request;
+    const struct deletion *d = CONTAINER_OF(call, struct deletion, call);
     const struct offset_delete_request *in = r->body;
     struct offset_delete_response *out = r->response;
     MetaCommitOffsets *body = arena_alloc(&r->arena, sizeof *body);
@@ -613,7 +669,7 @@ static void run_offset_delete(struct group_call *call, struct live_group *g)
     if (call->group_text == NULL || body->removed == NULL)
         goto overflow;
     for (int32_t i = 0; i < in->topics.n; i++) {
-        if (!take_offsets(r, g, &in->topics.v[i], &out->topics.v[i], body))
+        if (!take_offsets(r, g, d->denials[i], &in->topics.v[i], &out->topics.v[i], body))
             goto overflow;
     }
     if (body->n_removed == 0)
@@ -629,10 +685,11 @@ overflow:
 void handle_offset_delete(struct request *r)
 {
     const struct offset_delete_request *in = r->body;
-    struct group_call *call = arena_alloc(&r->arena, sizeof *call);
+    struct deletion *d =
+        arena_alloc(&r->arena, sizeof *d + (size_t)in->topics.n * sizeof *d->denials);
 
     request_response(r);
-    if (call == NULL) {
+    if (d == NULL) {
         request_overflow(r);
         return;
     }
@@ -641,7 +698,9 @@ void handle_offset_delete(struct request *r)
         request_send(r);
         return;
     }
-    *call = (struct group_call){
+    for (int32_t t = 0; t < in->topics.n; t++)
+        d->denials[t] = authorize(r, ACL_READ, ACL_TOPIC, in->topics.v[t].name);
+    d->call = (struct group_call){
         .request = r, .group = in->group_id, .run = run_offset_delete, .refuse = refuse_offsets};
-    coordinator_ask(call);
+    coordinator_ask(&d->call);
 }

@@ -11,6 +11,7 @@
 #include "broker/context/node_context.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
+#include "broker/network/authorize.h"
 #include "broker/network/worker.h"
 
 /* A block is asked for on behalf of whoever waits; a client's own timeout is shorter. */
@@ -115,12 +116,25 @@ static void allocate(struct request *r)
     request_propose(r, command, ALLOCATE_TIMEOUT_MS, on_block);
 }
 
-static enum err check_request(struct request *r)
+/* A producer without a transactional id needs to be allowed to write somewhere (KIP-679). */
+static enum err authorize_producer(struct request *r)
 {
     const struct init_producer_id_request *in = r->body;
 
-    /* Authorization, once it exists: IDEMPOTENT_WRITE on the cluster, or WRITE on any topic; with
-     * a transactional id, WRITE on that. */
+    if (!str_is_null(in->transactional_id))
+        return authorize_item(r, in->transactional_id);
+    return authorize_allows_any(r, ACL_WRITE, ACL_TOPIC)
+               ? ERR_NONE
+               : authorize_cluster(r, ACL_IDEMPOTENT_WRITE);
+}
+
+static enum err check_request(struct request *r)
+{
+    const struct init_producer_id_request *in = r->body;
+    enum err e = authorize_producer(r);
+
+    if (e != ERR_NONE)
+        return e;
     if ((in->producer_id == -1) != (in->producer_epoch == -1))
         return ERR_INVALID_REQUEST;
     if (str_is_null(in->transactional_id))

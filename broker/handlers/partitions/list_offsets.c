@@ -7,6 +7,7 @@
 #include "broker/context/node_context.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
+#include "broker/network/authorize.h"
 #include "broker/network/worker.h"
 
 /* Timestamps with a meaning of their own, and the first version that may ask so. */
@@ -91,7 +92,6 @@ static void look(struct request *r, struct list_offsets *s, const struct topic_i
     int64_t end = -1;
     int32_t epoch = -1;
 
-    /* Authorization, once it exists: DESCRIBE on the topic. */
     if (r->version < version_of_timestamp(in->timestamp)) {
         answer_error(r, out, ERR_UNSUPPORTED_VERSION);
         return;
@@ -223,7 +223,8 @@ static void mark_repetitions(struct request *r, int64_t count)
                                          in->topics.v[t].partitions.v[p].partition_index);
     for (int32_t t = 0; t < in->topics.n; t++)
         for (int32_t p = 0; p < in->topics.v[t].partitions.n; p++)
-            if (target_set_has(twice, in->topics.v[t].name, &none,
+            if (out->topics.v[t].partitions.v[p].error_code == 0 &&
+                target_set_has(twice, in->topics.v[t].name, &none,
                                in->topics.v[t].partitions.v[p].partition_index))
                 out->topics.v[t].partitions.v[p].error_code = err_to_wire(ERR_INVALID_REQUEST);
 }
@@ -272,9 +273,14 @@ void handle_list_offsets(struct request *r)
         out->topics.v[t].name = in->topics.v[t].name;
         REQUEST_ARRAY(r, out->topics.v[t].partitions, in->topics.v[t].partitions.n,
                       list_offsets_response_list_offsets_partition_response);
-        for (int32_t p = 0; p < in->topics.v[t].partitions.n; p++)
+
+        int16_t denial = err_to_wire(authorize_item(r, in->topics.v[t].name));
+
+        for (int32_t p = 0; p < in->topics.v[t].partitions.n; p++) {
             out->topics.v[t].partitions.v[p].partition_index =
                 in->topics.v[t].partitions.v[p].partition_index;
+            out->topics.v[t].partitions.v[p].error_code = denial;
+        }
     }
     if (s->count > WORKER_TURN_ITEMS) {
         request_on_pool(r, JOB_SHORT, look_at_all, on_looked);
@@ -291,10 +297,13 @@ static void look_epoch(struct request *r, struct str topic,
                        struct offset_for_leader_epoch_response_epoch_end_offset *out)
 {
     struct replica *replica = NULL;
-    enum err e = target_named_replica(r, topic, in->partition, &replica);
+    enum err e = authorize_allows(r, ACL_CLUSTER_ACTION, ACL_CLUSTER, ACL_CLUSTER_NAME)
+                     ? ERR_NONE
+                     : authorize_item(r, topic);
 
     out->partition = in->partition;
-    /* Authorization, once it exists: DESCRIBE on the topic, or CLUSTER_ACTION. */
+    if (e == ERR_NONE)
+        e = target_named_replica(r, topic, in->partition, &replica);
     if (e == ERR_NONE)
         e = target_just_found(replica_epoch_end(replica, in->current_leader_epoch, in->leader_epoch,
                                                 &out->leader_epoch, &out->end_offset));

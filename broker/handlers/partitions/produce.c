@@ -13,6 +13,7 @@
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/handlers/partitions/waiter.h"
+#include "broker/network/authorize.h"
 #include "broker/network/worker.h"
 #include "broker/config/topic_settings_cache.h"
 #include "protocol/records/record_batch.h"
@@ -301,17 +302,21 @@ static enum err find_replica(struct request *r, struct append *a,
         target_topic(r, a->topic->name, by_id ? &a->topic->topic_id : NULL);
     int64_t end = 0;
     int32_t epoch = 0;
+    enum err e;
 
     *topic_out = t;
-    /* Authorization, once it exists: WRITE on the topic, before anything is told about it. */
+    if (by_id)
+        e = authorize_topic_id(r, ACL_WRITE, &a->topic->topic_id, t);
+    else
+        e = authorize_item(r, a->topic->name);
+    if (e != ERR_NONE)
+        return e;
     if (t != NULL) {
         a->topic_id = t->id;
         if (target_is_internal(t->name))
             return ERR_INVALID_TOPIC_EXCEPTION;
     }
-
-    enum err e = target_replica(r, t, by_id, a->in->index, &a->replica);
-
+    e = target_replica(r, t, by_id, a->in->index, &a->replica);
     if (e != ERR_NONE)
         return e;
     arena_hold(&r->arena, a->replica, release_replica);
@@ -607,7 +612,7 @@ static bool has_transactional(const struct produce *s)
 }
 
 /* What refuses the request as a whole, though it is told partition by partition. */
-static enum err check_request(const struct request *r, const struct produce *s)
+static enum err check_request(struct request *r, const struct produce *s)
 {
     const struct produce_request *in = r->body;
 
@@ -615,6 +620,8 @@ static enum err check_request(const struct request *r, const struct produce *s)
         return ERR_INVALID_REQUIRED_ACKS;
     if (str_is_null(in->transactional_id) && has_transactional(s))
         return ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+    if (!str_is_null(in->transactional_id) && has_transactional(s))
+        return authorize(r, ACL_WRITE, ACL_TRANSACTIONAL_ID, in->transactional_id);
     return ERR_NONE;
 }
 
