@@ -18,6 +18,7 @@
 #include "broker/replicas/scrubber.h"
 #include "broker/replicas/transitions.h"
 #include "broker/security/audit.h"
+#include "broker/security/quota_buckets.h"
 #include "raft-meta/image/commit_history.h"
 
 #define REPLICA_TICK_NS    1000000000u
@@ -503,6 +504,8 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
         commit_history_new(n->env, (int)config_number(n->config, NULL, "group.offsets.history"));
     n->metrics = metrics_new(n->env);
     audit_register_metrics(n->audit, n->metrics);
+    n->quota_buckets = quota_buckets_new(n->env);
+    quota_buckets_register_metrics(n->quota_buckets, n->metrics);
     p->raft_ready.run = on_raft_ready;
     p->logs_ready.run = on_logs_ready;
     p->listening.run = on_listening;
@@ -690,6 +693,7 @@ void node_free(struct node *n)
     metrics_free(n->metrics);
     acceptor_free(p->acceptor);
     connection_limits_deinit(&n->connections);
+    quota_buckets_free(n->quota_buckets);
     offences_deinit(&n->offences);
     free(p->overrides);
     free(p);

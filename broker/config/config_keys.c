@@ -120,10 +120,11 @@ const struct config_key config_broker_keys[] = {
           "The voters of the metadata quorum, as id@host:port, when the cluster is formed. If no "
           "quorum is configured, this node is the only voter. A node that is not listed joins as "
           "an observer."),
-    ACCEPTED("controller.quota.window.num", INT, "11", "[1,]", NULL, 0,
-             "Samples kept for the quota on changes of topics."),
-    ACCEPTED("controller.quota.window.size.seconds", INT, "1", "[1,]", NULL, 0,
-             "Length of one sample of the quota on changes of topics."),
+    WORKS("controller.quota.window.num", INT, "11", "[1,]", NULL, 0,
+          "The number of samples for controller_mutation_rate. A client may spend the quota of "
+          "that many samples at once."),
+    WORKS("controller.quota.window.size.seconds", INT, "1", "[1,]", NULL, 0,
+          "Length of one sample for controller_mutation_rate."),
     ACCEPTED("controller.socket.timeout.ms", INT, "30000", "", NULL, 0,
              "Socket timeout of requests to the controller."),
     REFUSED("cordoned.log.dirs", LIST, "", "", NULL, 0,
@@ -417,8 +418,9 @@ const struct config_key config_broker_keys[] = {
           "Default of segment.bytes of topics."),
     WORKS("log.segment.delete.delay.ms", LONG, "60000", "[0,]", "file.delete.delay.ms", DYNAMIC,
           "Default of file.delete.delay.ms of topics."),
-    REFUSED("max.connection.creation.rate", INT, "2147483647", "[0,]", NULL, DYNAMIC,
-            "Maximum number of new connections per second; not built yet."),
+    WORKS("max.connection.creation.rate", INT, "2147483647", "[0,]", NULL, DYNAMIC,
+          "Maximum number of new connections per second. Further ones wait to be accepted. It does "
+          "not apply to a separate inter-broker listener."),
     WORKS("max.connections", INT, "2147483647", "[0,]", NULL, DYNAMIC,
           "Maximum number of client connections, and never more than three quarters of ulimit -n. "
           "Further connections are closed at once. It does not apply to a separate inter-broker "
@@ -523,9 +525,11 @@ const struct config_key config_broker_keys[] = {
           "the machine's memory."),
     ACCEPTED("queued.max.requests", INT, "500", "[1,]", NULL, 0,
              "Length of Kafka's request queue; see connection.inflight.requests.max."),
-    ACCEPTED("quota.window.num", INT, "11", "[1,]", NULL, 0, "Samples kept for client quotas."),
-    ACCEPTED("quota.window.size.seconds", INT, "1", "[1,]", NULL, 0,
-             "Length of one sample of client quotas."),
+    WORKS("quota.window.num", INT, "11", "[1,]", NULL, 0,
+          "The number of samples for client quotas. A client that stays below its quota saves up "
+          "the quota of that many samples, less one."),
+    WORKS("quota.window.size.seconds", INT, "1", "[1,]", NULL, 0,
+          "Length of one sample of client quotas."),
     WORKS("raft.founding.wait.ms", INT, "-1", "[-1,]", NULL, OURS,
           "How long an empty node with a controller listener waits for the nodes of an existing "
           "cluster to call before it forms a new one. -1: 100 without cluster.secret, 1100 if the "

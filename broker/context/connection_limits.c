@@ -172,15 +172,26 @@ void connection_limits_override(struct connection_limits *l, struct loop *loop, 
 
 /* ---- connections ---- */
 
-int64_t connection_limits_max(const struct config *c, const struct image *i,
-                              const struct listener_config *listener, int64_t descriptors)
+static bool has_several_listeners(const struct config *c)
 {
-    int64_t most = descriptors > 0 ? descriptors / 4 * 3 : INT64_MAX;
     int client_listeners = 0;
 
     for (int n = 0; n < c->listener_count; n++)
         client_listeners += !c->listeners[n].controller;
-    if (client_listeners > 1) {
+    return client_listeners > 1;
+}
+
+bool connection_limits_spare(const struct config *c, const struct listener_config *listener)
+{
+    return listener->inter_broker && has_several_listeners(c);
+}
+
+int64_t connection_limits_max(const struct config *c, const struct image *i,
+                              const struct listener_config *listener, int64_t descriptors)
+{
+    int64_t most = descriptors > 0 ? descriptors / 4 * 3 : INT64_MAX;
+
+    if (has_several_listeners(c)) {
         if (listener->inter_broker)
             return most;
         most -= most / 16;

@@ -19,6 +19,8 @@ struct connection_limits {
 
 void connection_limits_init(struct connection_limits *l, struct env *env);
 void connection_limits_deinit(struct connection_limits *l);
+/* Whether the listener is a separate one for other brokers. The limits for clients spare it. */
+bool connection_limits_spare(const struct config *c, const struct listener_config *listener);
 /* How many connections may be open for another to be let in on `listener`. Where peers have one of
  * their own, clients that fill max.connections do not keep them out, and leave them descriptors.
  * `descriptors`: of the process, 0: no limit. */

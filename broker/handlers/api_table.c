@@ -45,6 +45,8 @@ static const struct api_row rows[] = {
     API(INCREMENTAL_ALTER_CONFIGS, handle_incremental_alter_configs, EACH(ALTER_CONFIGS, TOPIC)),
     API(ALTER_PARTITION_REASSIGNMENTS, handle_alter_partition_reassignments, WHOLE_CLUSTER(ALTER)),
     API(LIST_PARTITION_REASSIGNMENTS, handle_list_partition_reassignments, WHOLE_CLUSTER(DESCRIBE)),
+    API(DESCRIBE_CLIENT_QUOTAS, handle_describe_client_quotas, WHOLE_CLUSTER(DESCRIBE_CONFIGS)),
+    API(ALTER_CLIENT_QUOTAS, handle_alter_client_quotas, EACH(ALTER_CONFIGS, CLUSTER)),
     API(DESCRIBE_QUORUM, handle_describe_quorum, WHOLE_CLUSTER(DESCRIBE)),
     API(UPDATE_FEATURES, handle_update_features, WHOLE_CLUSTER(ALTER)),
     API(DESCRIBE_CLUSTER, handle_describe_cluster, EACH(DESCRIBE, CLUSTER)),

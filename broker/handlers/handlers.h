@@ -20,6 +20,8 @@ handler_fn handle_describe_configs;
 handler_fn handle_describe_groups;
 handler_fn handle_describe_log_dirs;
 handler_fn handle_describe_producers;
+handler_fn handle_describe_client_quotas;
+handler_fn handle_alter_client_quotas;
 handler_fn handle_describe_quorum;
 handler_fn handle_describe_topic_partitions;
 handler_fn handle_elect_leaders;

@@ -4,6 +4,7 @@
 
 #include "broker/context/node_context.h"
 #include "broker/network/conn.h"
+#include "broker/network/connection_rate.h"
 #include "broker/network/worker.h"
 
 struct acceptor {
@@ -13,6 +14,8 @@ struct acceptor {
     struct listener_context *contexts[CONFIG_LISTENERS_MAX];
     struct message open_listeners, accept_listeners, close_listeners;
     struct message *opened;
+    struct connection_rate rate;
+    struct loop_timer resume; /* set while max.connection.creation.rate has paused the listeners */
     struct errmsg listen_error;
 };
 
@@ -38,10 +41,39 @@ static void on_handover(struct message *m)
 }
 
 struct listener_context {
+    struct acceptor *acceptor;
     struct node *node;
     const struct listener_config *listener;
     int64_t descriptors;
 };
+
+static void pause_clients(struct acceptor *p, bool paused)
+{
+    for (int i = 0; i < CONFIG_LISTENERS_MAX; i++)
+        if (p->listeners[i] != NULL &&
+            !connection_limits_spare(p->node->config, p->contexts[i]->listener))
+            listener_pause(p->listeners[i], paused);
+}
+
+static void on_resume(struct loop_timer *t)
+{
+    pause_clients(CONTAINER_OF(t, struct acceptor, resume), false);
+}
+
+/* If it returns false, it has taken over the stream. */
+static bool is_within_rates(struct acceptor *p, struct stream *s)
+{
+    if (!connection_rate_admit(&p->rate, s))
+        return false;
+
+    uint64_t pause_ns = connection_rate_charge_node(&p->rate);
+
+    if (pause_ns > 0) {
+        pause_clients(p, true);
+        loop_timer_set(&p->resume, env_now_ns(p->node->env) + pause_ns);
+    }
+    return true;
+}
 
 static void on_accept(void *ctx, struct stream *s)
 {
@@ -53,6 +85,8 @@ static void on_accept(void *ctx, struct stream *s)
     int64_t max = connection_limits_max(n->config, image, a->listener, a->descriptors);
     int64_t max_per_ip = config_number(n->config, image, "max.connections.per.ip");
 
+    if (!connection_limits_spare(n->config, a->listener) && !is_within_rates(a->acceptor, s))
+        return;
     if (!connection_limits_open(&n->connections, stream_peer_host(s), max, max_per_ip)) {
         counter_add(&w->metrics.connections_rejected, 1);
         if (worker_first_offence(w, stream_peer_host(s), "max.connections"))
@@ -82,6 +116,8 @@ static void on_open_listeners(struct message *m)
     struct acceptor *p = CONTAINER_OF(m, struct acceptor, open_listeners);
     struct node *n = p->node;
 
+    connection_rate_init(&p->rate, n->workers[0]);
+    loop_timer_init(&p->resume, n->workers[0]->loop, on_resume);
     for (int i = 0; i < n->config->listener_count; i++) {
         const struct listener_config *c = &n->config->listeners[i];
         struct listener_context *a;
@@ -89,7 +125,8 @@ static void on_open_listeners(struct message *m)
         if (c->controller)
             continue; /* raft_node's, on the meta thread */
         a = xcalloc(1, sizeof *a);
-        *a = (struct listener_context){.node = n, .listener = c, .descriptors = p->descriptors};
+        *a = (struct listener_context){
+            .acceptor = p, .node = n, .listener = c, .descriptors = p->descriptors};
 
         struct listen_options o = {.host = c->host,
                                    .port = c->port,
@@ -121,6 +158,8 @@ static void on_close_listeners(struct message *m)
 {
     struct acceptor *p = CONTAINER_OF(m, struct acceptor, close_listeners);
 
+    connection_rate_deinit(&p->rate);
+    loop_timer_stop(&p->resume);
     for (int i = 0; i < CONFIG_LISTENERS_MAX; i++) {
         if (p->listeners[i] != NULL)
             listener_close(p->listeners[i]);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "broker/context/node_context.h"
+#include "broker/network/client_quota.h"
 #include "broker/network/dispatch.h"
 #include "broker/network/worker.h"
 #include "broker/network/request.h"
@@ -42,6 +43,9 @@ struct conn {
     bool large_frames;      /* the last one was */
     struct iobuf *leftover; /* read from the socket and not looked at yet (C3) */
     size_t leftover_offset;
+    struct quota_cache quotas;
+    struct loop_timer unmute;
+    uint64_t muted_until_ns; /* 0: it is not muted */
     uint64_t active_ns;
     bool blocked;      /* the socket takes no more for now */
     bool reading_over; /* the peer ended its side, or sent what cannot be followed */
@@ -70,6 +74,11 @@ void conn_set_principal(struct conn *c, struct str user)
 
     c->principal = principal_new(user, conn_peer_host(c));
     principal_unref(former);
+}
+
+struct quota_cache *conn_quota_cache(struct conn *c)
+{
+    return &c->quotas;
 }
 
 struct conn *conn_of_node(struct list_node *n)
@@ -112,6 +121,8 @@ void conn_close(struct conn *c)
         iobuf_unref(c->frame);
     if (c->leftover != NULL)
         iobuf_unref(c->leftover);
+    loop_timer_stop(&c->unmute);
+    client_quotas_unref(c->quotas.quotas);
     ioqueue_deinit(&c->out);
     list_remove(&c->node);
     if (w->finishing == c)
@@ -159,6 +170,7 @@ static void drop_output(struct conn *c)
 static void hang_up(struct conn *c)
 {
     c->hung_up = true;
+    c->muted_until_ns = 0; /* what has arrived is served, so that its memory is given back */
     c->blocked = false;
     drop_output(c);
 }
@@ -262,6 +274,8 @@ void conn_request_answered(struct conn *c)
 /* C1 */
 static struct request *next_to_start(struct conn *c)
 {
+    if (c->muted_until_ns != 0)
+        return NULL;
     list_for_each (n, &c->requests) {
         struct request *r = list_entry(n, struct request, node);
 
@@ -313,7 +327,8 @@ static bool may_take_more(const struct conn *c)
 {
     const struct config *config = c->worker->node->config;
 
-    return !c->reading_over && c->request_count < config->connection_inflight_requests_max &&
+    return !c->reading_over && c->muted_until_ns == 0 &&
+           c->request_count < config->connection_inflight_requests_max &&
            (c->request_count == 0 || c->inflight_bytes < config->connection_inflight_bytes_max) &&
            c->out.bytes_total < OUT_BYTES_MAX;
 }
@@ -364,6 +379,23 @@ static void pump_on(struct conn *c, bool must)
 static void pump(struct conn *c)
 {
     pump_on(c, false);
+}
+
+static void on_unmute(struct loop_timer *t)
+{
+    struct conn *c = CONTAINER_OF(t, struct conn, unmute);
+
+    c->muted_until_ns = 0;
+    touch(c); /* the pause was ours */
+    pump(c);
+}
+
+void conn_mute(struct conn *c, uint64_t until_ns)
+{
+    if (c->hung_up || until_ns <= c->muted_until_ns)
+        return;
+    c->muted_until_ns = until_ns;
+    loop_timer_set(&c->unmute, until_ns);
 }
 
 void conn_run_postponed(struct worker *w)
@@ -637,7 +669,8 @@ void conn_resume_starved(struct worker *w)
     struct list waiting;
     struct list_node *n;
 
-    if (f != NULL && (f->inflight_bytes < WORKER_SCRATCH_BYTES || f->reading_over))
+    if (f != NULL &&
+        (f->inflight_bytes < WORKER_SCRATCH_BYTES || f->reading_over || f->muted_until_ns != 0))
         w->finishing = NULL;
     if (list_empty(&w->starved) ||
         (w->inflight_bytes >= w->inflight_bytes_max && w->finishing != NULL))
@@ -683,6 +716,7 @@ void conn_open(struct worker *w, struct stream *s, const struct listener_config 
     c->principal = principal_new_anonymous(stream_peer_host(s));
     list_init(&c->requests);
     ioqueue_init(&c->out);
+    loop_timer_init(&c->unmute, w->loop, on_unmute);
     c->active_ns = loop_now_ns(w->loop);
     list_push_back(&w->conns, &c->node);
     counter_add(&w->metrics.connections_accepted, 1);
@@ -714,8 +748,8 @@ void conn_check_idle(struct worker *w, uint64_t now_ns)
         if ((c->frame != NULL || c->length_have > 0) && may_read(c) && idle_ns >= FRAME_STALL_NS) {
             refuse_stalled(c);
             conn_close(c);
-        } else if (idle_ns >= idle_max_ns &&
-                   (list_empty(&c->requests) || c->blocked || c->reading_over)) {
+        } else if (idle_ns >= idle_max_ns && (list_empty(&c->requests) || c->blocked ||
+                                              c->reading_over || c->muted_until_ns != 0)) {
             conn_close(c);
         }
     }

@@ -15,6 +15,8 @@
  *  C6  Every whole request that has arrived is served, in order, even if the peer has since closed
  *      or reset the connection: a producer with acks=0 waits for nothing before it closes.
  * Responses that can no longer be sent are dropped, and a Fetch does not wait for records then.
+ *  CQ  While a quota mutes the connection, no request starts and no new frame is read. Responses
+ *      still leave.
  *
  * Thread: the worker's.
  */
@@ -28,6 +30,7 @@
 struct conn;
 struct listener_config;
 struct principal;
+struct quota_cache;
 struct refusal;
 struct request;
 
@@ -53,6 +56,9 @@ void conn_set_principal(struct conn *c, struct str user);
 void conn_request_answered(struct conn *c);
 void conn_request_appended(struct conn *c, struct request *r);
 void conn_log_refusal(const struct conn *c, const struct refusal *why);
+/* Mutes the connection until at least `until_ns` (CQ). */
+void conn_mute(struct conn *c, uint64_t until_ns);
+struct quota_cache *conn_quota_cache(struct conn *c);
 const char *conn_peer(const struct conn *c);
 const char *conn_peer_host(const struct conn *c);
 /* The connection in worker->conns. */

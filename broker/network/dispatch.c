@@ -4,6 +4,7 @@
 
 #include "broker/context/node_context.h"
 #include "broker/network/authorize.h"
+#include "broker/network/client_quota.h"
 #include "broker/network/conn.h"
 #include "broker/network/worker.h"
 #include "protocol/base/utf8.h"
@@ -211,6 +212,6 @@ void dispatch_start(struct request *r)
         request_reject(r, reason);
         return;
     }
-    if (authorize_request(r))
-        handler_of(r->worker, r->api)(r);
+    if (client_quota_begin(r, conn_quota_cache(r->conn)) && authorize_request(r))
+        client_quota_run(r, handler_of(r->worker, r->api));
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "broker/context/node_context.h"
+#include "broker/network/client_quota.h"
 #include "broker/network/conn.h"
 #include "broker/network/dispatch.h"
 #include "broker/network/worker.h"
@@ -16,6 +17,7 @@
 static void request_free(struct request *r)
 {
     loop_timer_stop(&r->timer);
+    client_quotas_unref(r->quotas);
     ioqueue_deinit(&r->out);
     arena_deinit(&r->arena);
     if (r->frame != NULL)
@@ -71,8 +73,16 @@ void *request_response(struct request *r)
     return r->response;
 }
 
+static void settle_quotas(struct request *r)
+{
+    if (r->quotas != NULL)
+        client_quota_settle(r);
+}
+
 static void encode(struct request *r)
 {
+    if (r->throttle_ms > 0)
+        client_quota_stamp(r);
     /* ApiVersions of an unknown version is answered in version 0 (KIP-511). */
     r->encode_err =
         response_encode_for(&r->text, r->api, r->version, r->correlation_id, r->response, &r->out);
@@ -91,12 +101,14 @@ static void end_encoded(struct request *r)
 
 void request_send(struct request *r)
 {
+    settle_quotas(r);
     encode(r);
     end_encoded(r);
 }
 
 void request_send_large(struct request *r)
 {
+    settle_quotas(r);
     request_on_pool(r, JOB_SHORT, encode, end_encoded);
 }
 
@@ -143,6 +155,7 @@ static void on_made(struct request *r)
 void request_send_made(struct request *r,
                        bool (*make_answer)(struct request *r, const struct image *i))
 {
+    settle_quotas(r);
     r->make = make_answer;
     list_push_back(&r->worker->to_make, &r->job.node);
     make_next(r->worker);
@@ -191,7 +204,7 @@ static void on_resume(struct message *m)
 {
     struct request *r = CONTAINER_OF(m, struct request, message);
 
-    r->resume(r);
+    client_quota_run(r, r->resume);
 }
 
 void request_post(struct request *r, void (*resume)(struct request *r))
@@ -205,7 +218,7 @@ static void on_deadline(struct loop_timer *t)
 {
     struct request *r = CONTAINER_OF(t, struct request, timer);
 
-    r->on_deadline(r);
+    client_quota_run(r, r->on_deadline);
 }
 
 void request_park(struct request *r, uint64_t deadline_ns, void (*resume)(struct request *r))
@@ -226,21 +239,21 @@ void request_expire(struct request *r)
     if (!loop_timer_is_set(&r->timer))
         return;
     loop_timer_stop(&r->timer);
-    r->on_deadline(r);
+    client_quota_run(r, r->on_deadline);
 }
 
 static void job_work(struct job *j)
 {
     struct request *r = CONTAINER_OF(j, struct request, job);
 
-    r->work(r);
+    client_quota_run_on_pool(r, r->work);
 }
 
 static void job_done(struct job *j)
 {
     struct request *r = CONTAINER_OF(j, struct request, job);
 
-    r->resume(r);
+    client_quota_run(r, r->resume);
 }
 
 void request_on_pool(struct request *r, enum job_class class, void (*work)(struct request *r),
@@ -264,7 +277,7 @@ static void on_outcome(struct proposal *p)
     struct request *r = CONTAINER_OF(p, struct request, proposal);
 
     arena_hold(&r->arena, p, on_outcome_released);
-    r->resume(r);
+    client_quota_run(r, r->resume);
 }
 
 void request_propose(struct request *r, MetaCommand *command, int32_t timeout_ms,

@@ -24,6 +24,7 @@
 #include "protocol/wire/client_text.h"
 #include "raft-meta/quorum/raft_node.h"
 
+struct client_quotas;
 struct conn;
 struct node;
 struct worker;
@@ -54,6 +55,9 @@ struct request {
     const struct listener_config *listener; /* that the client came in on */
     uint64_t received_ns;                   /* when its frame was whole */
     size_t frame_bytes, body_offset;
+    struct client_quotas *quotas; /* NULL: none applies (client_quota.h) */
+    uint64_t throttled_until_ns;
+    int32_t throttle_ms;
     struct message message; /* for request_post() */
     struct job job;         /* for request_on_pool() */
     void (*work)(struct request *r);

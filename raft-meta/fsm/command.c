@@ -65,8 +65,20 @@ static bool has_group_parts(const MetaCommand *c)
     return false;
 }
 
+static bool sets_quotas(const MetaCommand *c)
+{
+    for (size_t i = 0;
+         c->body_case == META_COMMAND__BODY_SET_CONFIGS && i < c->set_configs->n_resources; i++) {
+        if (c->set_configs->resources[i]->type == CONFIG_QUOTA)
+            return true;
+    }
+    return false;
+}
+
 int16_t command_level(const MetaCommand *c)
 {
+    if (sets_quotas(c))
+        return SECURITY_LEVEL;
     if (has_group_parts(c))
         return WIDE_GROUPS_LEVEL;
     if (c->body_case == META_COMMAND__BODY_REGISTER_BROKER && c->register_broker->controller_only)

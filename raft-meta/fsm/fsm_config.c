@@ -18,7 +18,7 @@ static bool resource_exists(const struct fsm_step *s, const MetaSetConfigs__Reso
     struct str name = proto_view(r->name);
     int32_t node;
 
-    if (name.len > CONFIG_NAME_MAX) {
+    if (name.len > (r->type == CONFIG_QUOTA ? CONFIG_QUOTA_NAME_MAX : CONFIG_NAME_MAX)) {
         item_set(item, ERR_INVALID_REQUEST, "The resource name is too long.");
         return false;
     }
@@ -39,6 +39,7 @@ static bool resource_exists(const struct fsm_step *s, const MetaSetConfigs__Reso
         return false;
     case CONFIG_CLIENT_METRICS:
     case CONFIG_GROUP:
+    case CONFIG_QUOTA:
         return true;
     default:
         item_set(item, ERR_INVALID_REQUEST, "Unsupported resource type %d.", r->type);

@@ -300,8 +300,9 @@ static void put_resource(struct encoder *e, const struct image *i, enum config_r
 
 static void put_configs(struct encoder *e, const struct image *i)
 {
-    static const enum config_resource types[] = {CONFIG_TOPIC, CONFIG_BROKER, CONFIG_BROKER_LOGGER,
-                                                 CONFIG_CLIENT_METRICS, CONFIG_GROUP};
+    static const enum config_resource types[] = {CONFIG_TOPIC,         CONFIG_BROKER,
+                                                 CONFIG_BROKER_LOGGER, CONFIG_CLIENT_METRICS,
+                                                 CONFIG_GROUP,         CONFIG_QUOTA};
 
     for (size_t k = 0; k < ARRAY_COUNT(types); k++) {
         struct str name = STR_NULL;

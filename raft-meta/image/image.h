@@ -195,7 +195,10 @@ enum config_resource { /* Kafka's numbers */
                        CONFIG_BROKER_LOGGER = 8,
                        CONFIG_CLIENT_METRICS = 16,
                        CONFIG_GROUP = 32,
+                       /* Ours: the client quotas of one entity (broker/security/quota_entity.h). */
+                       CONFIG_QUOTA = 100,
 };
+#define CONFIG_QUOTA_NAME_MAX 500
 
 struct config_entry {
     struct str key, value;

@@ -10,6 +10,7 @@
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/cluster/metadata_hold.h"
 #include "broker/handlers/partitions/target.h"
+#include "broker/network/client_quota.h"
 #include "broker/network/worker.h"
 #include "broker/replicas/transitions.h"
 #include "raft-meta/fsm/command.h"
@@ -376,6 +377,8 @@ static MetaCommand *auto_create_command(struct request *r)
     for (int32_t k = 0; k < in->topics.n && create->topics != NULL; k++) {
         if (!may_create(i, &in->topics.v[k]) || create->n_topics == most)
             continue;
+        if (!client_quota_admit_partitions(r, r->home->config->num_partitions, true))
+            break;
         create->topics[create->n_topics] = admin_create_topic(r, in->topics.v[k].name);
         if (create->topics[create->n_topics] != NULL)
             create->n_topics++;

@@ -13,7 +13,9 @@
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/handlers/cluster/topic_defaults.h"
+#include "broker/network/client_quota.h"
 #include "broker/network/worker.h"
+#include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm.h"
 
 #define METADATA_TOPIC "__cluster_metadata"
@@ -37,7 +39,28 @@ static struct pending *pending_new(struct request *r, int32_t items)
     return p;
 }
 
+#define THROTTLED_TEXT "The throttling quota has been exceeded."
+
+/* Charges controller_mutation_rate. Clients understand a refusal from `strict_version` on. A count
+ * that the state machine refuses anyway costs nothing. */
+static bool is_within_quota(struct request *r, int64_t partitions, int16_t strict_version)
+{
+    return partitions > COMMAND_PARTITIONS_MAX ||
+           client_quota_admit_partitions(r, partitions, r->version >= strict_version);
+}
+
 /* ---- CreateTopics ---- */
+
+static int64_t partitions_to_create(const struct request *r,
+                                    const struct create_topics_request_creatable_topic *in)
+{
+    if (((const struct create_topics_request *)r->body)->validate_only ||
+        image_topic(request_image(r), in->name) != NULL)
+        return 0;
+    if (in->assignments.n > 0)
+        return in->assignments.n;
+    return in->num_partitions == -1 ? r->home->config->num_partitions : in->num_partitions;
+}
 
 static void topic_refuse(struct request *r,
                          struct create_topics_response_creatable_topic_result *out, enum err e,
@@ -313,6 +336,8 @@ void handle_create_topics(struct request *r)
             topic_refuse(r, t, ERR_POLICY_VIOLATION, ADMIN_ITEMS_MAX_TEXT);
         } else if ((e = check_topic(r, &in->topics.v[i], &why)) != ERR_NONE) {
             topic_refuse(r, t, e, why.text);
+        } else if (!is_within_quota(r, partitions_to_create(r, &in->topics.v[i]), 6)) {
+            topic_refuse(r, t, ERR_THROTTLING_QUOTA_EXCEEDED, THROTTLED_TEXT);
         } else if (create->topics == NULL || !create_one(r, &in->topics.v[i], create)) {
             request_overflow(r);
             return;
@@ -439,6 +464,16 @@ static enum err check_deletion(const struct request *r, const struct deletions *
     return ERR_NONE;
 }
 
+static int64_t partitions_to_delete(const struct request *r,
+                                    const struct delete_topics_response_deletable_topic_result *t)
+{
+    const struct topic_image *topic = str_is_null(t->name)
+                                          ? image_topic_by_id(request_image(r), &t->topic_id)
+                                          : image_topic(request_image(r), t->name);
+
+    return topic != NULL ? MIN(topic->partition_count, COMMAND_PARTITIONS_MAX) : 0;
+}
+
 void handle_delete_topics(struct request *r)
 {
     const struct delete_topics_request *in = r->body;
@@ -471,6 +506,10 @@ void handle_delete_topics(struct request *r)
             why = ADMIN_ITEMS_MAX_TEXT;
         }
         deletion_item(r, i, &t->name, &t->topic_id);
+        if (e == ERR_NONE && !is_within_quota(r, partitions_to_delete(r, t), 5)) {
+            e = ERR_THROTTLING_QUOTA_EXCEEDED;
+            why = THROTTLED_TEXT;
+        }
         t->error_code = err_to_wire(e);
         t->error_message = admin_message(r, why);
         if (t->error_code != ERR_NONE)
@@ -584,6 +623,15 @@ void handle_create_partitions(struct request *r)
         if (p->count == ADMIN_ITEMS_MAX) {
             t->error_code = err_to_wire(ERR_POLICY_VIOLATION);
             t->error_message = STR_LIT(ADMIN_ITEMS_MAX_TEXT);
+            continue;
+        }
+
+        const struct topic_image *topic = image_topic(request_image(r), t->name);
+
+        if (topic != NULL && !in->validate_only &&
+            !is_within_quota(r, (int64_t)in->topics.v[i].count - topic->partition_count, 3)) {
+            t->error_code = err_to_wire(ERR_THROTTLING_QUOTA_EXCEEDED);
+            t->error_message = STR_LIT(THROTTLED_TEXT);
             continue;
         }
         create->topics[create->n_topics] = partitions_of(r, &in->topics.v[i]);

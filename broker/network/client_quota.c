@@ -1,0 +1,278 @@
+#include "broker/network/client_quota.h"
+
+#include <stdlib.h>
+
+#include "broker/context/node_context.h"
+#include "broker/network/conn.h"
+#include "broker/network/request.h"
+#include "broker/network/worker.h"
+#include "broker/security/principal.h"
+#include "broker/security/quota_buckets.h"
+
+#define NS_PER_MS 1000000u
+
+struct client_quotas {
+    int references;
+    struct principal *principal;
+    uint64_t client_id_hash;
+    bool applies;                                     /* at least one bucket is set */
+    struct quota_bucket *buckets[QUOTA_CLIENT_TYPES]; /* NULL: no quota of that type */
+    struct quota_rate rates[QUOTA_CLIENT_TYPES];
+    uint64_t sample_ns;
+};
+
+/* ---- finding the quotas ---- */
+
+/* A new client starts with the credit of one sample, so its rate is close to the quota from the
+ * first second on. Mutations come in bursts, and start with the whole window as in Kafka. */
+static struct quota_rate rate_of(const struct config *c, enum quota_type type, double limit)
+{
+    bool is_mutation = type == QUOTA_MUTATION;
+    double samples = (double)config_number(
+        c, NULL, is_mutation ? "controller.quota.window.num" : "quota.window.num");
+    double seconds = (double)config_number(c, NULL,
+                                           is_mutation ? "controller.quota.window.size.seconds"
+                                                       : "quota.window.size.seconds");
+    double per_second = type == QUOTA_REQUEST ? limit / 100 * 1e9 : limit;
+    double capacity = per_second * seconds * (is_mutation ? samples : MAX(samples - 1, 1));
+
+    return (struct quota_rate){.per_second = per_second,
+                               .initial = is_mutation ? capacity : per_second * seconds,
+                               .capacity = capacity,
+                               .debt_max = type == QUOTA_REQUEST ? capacity : 0};
+}
+
+static struct client_quotas *client_quotas_new(const struct request *r, uint64_t client_id_hash)
+{
+    struct client_quotas *q = xcalloc(1, sizeof *q);
+    const struct config *c = r->home->config;
+    struct str client_id = str_is_null(r->client_id) ? STR_EMPTY : r->client_id;
+    struct quota found[QUOTA_CLIENT_TYPES];
+
+    q->references = 1;
+    q->principal = principal_ref(r->principal);
+    q->client_id_hash = client_id_hash;
+    q->sample_ns = ns_of_ms(config_number(c, NULL, "quota.window.size.seconds") * 1000);
+    quota_of_client(request_image(r), r->principal->user, client_id, found);
+    for (int i = 0; i < QUOTA_CLIENT_TYPES; i++) {
+        if (found[i].limit == 0)
+            continue;
+        q->applies = true;
+        q->rates[i] = rate_of(c, (enum quota_type)i, found[i].limit);
+        q->buckets[i] = quota_bucket_acquire(r->home->quota_buckets, (enum quota_type)i,
+                                             found[i].by_user ? r->principal->user : STR_NULL,
+                                             found[i].by_client_id ? client_id : STR_NULL);
+    }
+    return q;
+}
+
+void client_quotas_unref(struct client_quotas *q)
+{
+    if (q == NULL || --q->references > 0)
+        return;
+    for (int i = 0; i < QUOTA_CLIENT_TYPES; i++)
+        if (q->buckets[i] != NULL)
+            quota_bucket_release(q->buckets[i]);
+    principal_unref(q->principal);
+    free(q);
+}
+
+static struct client_quotas *look_up(const struct request *r, struct quota_cache *cache)
+{
+    const struct image *image = request_image(r);
+    uint64_t index = image_configs_index(image);
+    bool is_current = index == cache->configs_index && index != 0;
+    struct client_quotas *old = cache->quotas;
+
+    if (is_current && old == NULL)
+        return NULL;
+
+    uint64_t hash = r->client_id.len > 0
+                        ? hash_bytes(r->worker->seed, r->client_id.ptr, (size_t)r->client_id.len)
+                        : 0;
+
+    if (is_current && old->principal == r->principal && old->client_id_hash == hash)
+        return old;
+    cache->configs_index = index;
+    cache->quotas = quota_exists_any(image) ? client_quotas_new(r, hash) : NULL;
+    client_quotas_unref(old);
+    return cache->quotas;
+}
+
+/* A client that only claims to be a follower gets no records, so it gains no bandwidth by it. */
+static bool is_exempt(const struct request *r)
+{
+    const struct fetch_request *fetch = r->body;
+    const struct offset_for_leader_epoch_request *epochs = r->body;
+
+    switch (r->api->key) {
+    case API_FETCH:
+        return r->listener->inter_broker &&
+               (r->version >= 15 ? fetch->replica_state.replica_id : fetch->replica_id) >= 0;
+    case API_OFFSET_FOR_LEADER_EPOCH:
+        return r->listener->inter_broker && r->version >= 3 && epochs->replica_id >= 0;
+    case API_SASL_HANDSHAKE:
+    case API_SASL_AUTHENTICATE:
+        return true;
+    default:
+        return false;
+    }
+}
+
+/* ---- charging ---- */
+
+static void throttle(struct request *r, uint64_t wait_ns, uint64_t now_ns)
+{
+    if (wait_ns == 0)
+        return;
+    r->throttled_until_ns = MAX(r->throttled_until_ns, now_ns + wait_ns);
+    if (r->conn != NULL)
+        conn_mute(r->conn, r->throttled_until_ns);
+}
+
+static uint64_t charge(const struct client_quotas *q, enum quota_type type, double amount,
+                       uint64_t now_ns)
+{
+    if (q->buckets[type] == NULL)
+        return 0;
+    return quota_bucket_charge(q->buckets[type], &q->rates[type], amount, now_ns);
+}
+
+/* One response holds about one sample's worth of the quota, which keeps throttle times short.
+ * A new connection of a client in debt gets no records, or reconnecting would end a throttle. */
+static bool begin_fetch(struct request *r, struct quota_cache *cache)
+{
+    struct fetch_request *in = r->body;
+    uint64_t now_ns = request_now_ns(r);
+    uint64_t wait_ns = cache->has_fetched ? 0 : charge(r->quotas, QUOTA_FETCH, 0, now_ns);
+
+    cache->has_fetched = true;
+    if (wait_ns == 0) {
+        in->max_bytes = (int32_t)MIN((double)in->max_bytes, r->quotas->rates[QUOTA_FETCH].initial);
+        return true;
+    }
+
+    struct fetch_response *out = request_response(r);
+
+    if (in->session_epoch >
+        0) /* the session has not seen this request, so the client starts anew */
+        out->error_code = ERR_FETCH_SESSION_ID_NOT_FOUND;
+    throttle(r, wait_ns, now_ns);
+    request_send(r);
+    return false;
+}
+
+bool client_quota_begin(struct request *r, struct quota_cache *cache)
+{
+    struct client_quotas *q = look_up(r, cache);
+
+    if (q == NULL || !q->applies || is_exempt(r))
+        return true;
+    q->references++;
+    r->quotas = q;
+    if (r->api->key == API_FETCH && q->buckets[QUOTA_FETCH] != NULL)
+        return begin_fetch(r, cache);
+    /* A Produce is charged before it is served, because the next one can start meanwhile. */
+    if (r->api->key == API_PRODUCE)
+        throttle(r, charge(q, QUOTA_PRODUCE, (double)r->frame_bytes, r->started_ns), r->started_ns);
+    return true;
+}
+
+static void run_timed(struct request *r, void (*step)(struct request *r))
+{
+    struct client_quotas *q = r->quotas;
+    struct env *env = r->home->env;
+    uint64_t began_ns = env_now_ns(env);
+
+    step(r);
+
+    uint64_t now_ns = env_now_ns(env);
+
+    (void)charge(q, QUOTA_REQUEST, (double)(now_ns - began_ns), now_ns);
+}
+
+static bool is_timed(const struct request *r)
+{
+    return r->quotas != NULL && r->quotas->buckets[QUOTA_REQUEST] != NULL;
+}
+
+void client_quota_run(struct request *r, void (*step)(struct request *r))
+{
+    struct client_quotas *q = r->quotas;
+
+    if (!is_timed(r)) {
+        step(r);
+        return;
+    }
+    q->references++;
+    run_timed(r, step);
+    client_quotas_unref(q);
+}
+
+void client_quota_run_on_pool(struct request *r, void (*work)(struct request *r))
+{
+    if (is_timed(r))
+        run_timed(r, work);
+    else
+        work(r);
+}
+
+bool client_quota_admit_partitions(struct request *r, int64_t count, bool may_refuse)
+{
+    const struct client_quotas *q = r->quotas;
+
+    if (q == NULL || q->buckets[QUOTA_MUTATION] == NULL || count <= 0)
+        return true;
+
+    uint64_t now_ns = request_now_ns(r);
+    uint64_t wait_ns = may_refuse
+                           ? quota_bucket_admit(q->buckets[QUOTA_MUTATION],
+                                                &q->rates[QUOTA_MUTATION], (double)count, now_ns)
+                           : charge(q, QUOTA_MUTATION, (double)count, now_ns);
+
+    throttle(r, wait_ns, now_ns);
+    return !may_refuse || wait_ns == 0;
+}
+
+/* ---- the response ---- */
+
+static double fetched_bytes(const struct fetch_response *out)
+{
+    double bytes = 0;
+
+    for (int32_t t = 0; t < out->responses.n; t++) {
+        for (int32_t p = 0; p < out->responses.v[t].partitions.n; p++) {
+            const struct records *records = &out->responses.v[t].partitions.v[p].records;
+
+            bytes += records->queue != NULL ? (double)records->queue->bytes_total
+                                            : (double)MAX(records->len, 0);
+        }
+    }
+    return bytes;
+}
+
+void client_quota_settle(struct request *r)
+{
+    const struct client_quotas *q = r->quotas;
+    uint64_t now_ns = request_now_ns(r);
+
+    if (r->api->key == API_FETCH && q->buckets[QUOTA_FETCH] != NULL)
+        throttle(r, charge(q, QUOTA_FETCH, fetched_bytes(r->response), now_ns), now_ns);
+    /* As in Kafka, one slow request does not stop a client for longer than a sample. */
+    throttle(r, MIN(charge(q, QUOTA_REQUEST, 0, now_ns), q->sample_ns), now_ns);
+    if (r->throttled_until_ns > now_ns)
+        r->throttle_ms = (int32_t)MIN((r->throttled_until_ns - now_ns + NS_PER_MS - 1) / NS_PER_MS,
+                                      (uint64_t)INT32_MAX);
+}
+
+void client_quota_stamp(struct request *r)
+{
+    const struct codec_struct *d = r->api->response;
+
+    for (int i = 0; i < d->field_count; i++) {
+        const struct codec_field *f = &d->fields[i];
+
+        if (strcmp(f->name, "ThrottleTimeMs") == 0 && r->version >= f->version_min)
+            memcpy((char *)r->response + f->offset, &r->throttle_ms, sizeof r->throttle_ms);
+    }
+}

@@ -1,0 +1,45 @@
+/* broker/network/client_quota.h -- client quotas applied to requests (docs/quotas.md).
+ *
+ * A request that exceeds a quota is still served. Its response carries the throttle time, and its
+ * connection is muted for that long (KIP-219), so a client that ignores the time gains nothing.
+ * Replication is never throttled here.
+ *
+ * Thread: the connection's worker, except where a function says otherwise.
+ */
+#ifndef FLUXMQ_BROKER_CLIENT_QUOTA_H
+#define FLUXMQ_BROKER_CLIENT_QUOTA_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "protocol/base/check.h"
+
+struct client_quotas; /* the quotas of one principal and client id; counted */
+struct request;
+
+/* What a connection remembers between its requests. All zero at first. */
+struct quota_cache {
+    uint64_t configs_index;       /* of the image that was looked at */
+    struct client_quotas *quotas; /* NULL: that image has no quota for any client */
+    bool has_fetched;
+};
+
+/* `q` may be NULL. */
+void client_quotas_unref(struct client_quotas *q);
+
+/* Finds the quotas of a decoded request and sets r->quotas, which stays NULL if none applies.
+ * Returns false if it has answered the request in place of the handler. */
+MUST_USE bool client_quota_begin(struct request *r, struct quota_cache *cache);
+/* Calls step(r), which may end the request, and charges its time to request_percentage. */
+void client_quota_run(struct request *r, void (*step)(struct request *r));
+/* The same for work on a pool thread, which never ends the request. */
+void client_quota_run_on_pool(struct request *r, void (*work)(struct request *r));
+/* Charges the creation or deletion of partitions to controller_mutation_rate. If the quota is used
+ * up and `may_refuse` is true, it charges nothing and returns false (KIP-599). */
+MUST_USE bool client_quota_admit_partitions(struct request *r, int64_t count, bool may_refuse);
+/* Before the response is encoded: charges a Fetch, mutes the connection and sets r->throttle_ms. */
+void client_quota_settle(struct request *r);
+/* Copies r->throttle_ms into the response. Any thread. */
+void client_quota_stamp(struct request *r);
+
+#endif

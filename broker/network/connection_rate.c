@@ -1,0 +1,113 @@
+#include "broker/network/connection_rate.h"
+
+#include <stdlib.h>
+
+#include "broker/context/node_context.h"
+#include "broker/network/worker.h"
+#include "broker/security/quota_buckets.h"
+
+#define DELAY_NS UINT64_C(1000000000)
+
+struct delayed {
+    struct list_node node;
+    struct stream *stream;
+    uint64_t close_ns;
+};
+
+static void close_until(struct connection_rate *c, uint64_t now_ns)
+{
+    struct list_node *n;
+
+    while ((n = list_first(&c->delayed)) != NULL) {
+        struct delayed *d = list_entry(n, struct delayed, node);
+
+        if (d->close_ns > now_ns) {
+            loop_timer_set(&c->timer, d->close_ns);
+            return;
+        }
+        (void)list_pop_front(&c->delayed);
+        c->delayed_count--;
+        stream_close(d->stream);
+        free(d);
+    }
+}
+
+static void on_timer(struct loop_timer *t)
+{
+    struct connection_rate *c = CONTAINER_OF(t, struct connection_rate, timer);
+
+    close_until(c, env_now_ns(c->worker->node->env));
+}
+
+void connection_rate_init(struct connection_rate *c, struct worker *w)
+{
+    *c = (struct connection_rate){.worker = w};
+    list_init(&c->delayed);
+    loop_timer_init(&c->timer, w->loop, on_timer);
+}
+
+void connection_rate_deinit(struct connection_rate *c)
+{
+    close_until(c, UINT64_MAX);
+    loop_timer_stop(&c->timer);
+}
+
+/* `address` is null for the bucket of the whole node. */
+static uint64_t take(struct node *n, struct str address, double limit, bool may_refuse)
+{
+    double sample = limit * (double)config_number(n->config, NULL, "quota.window.size.seconds");
+    int64_t samples = MAX(config_number(n->config, NULL, "quota.window.num") - 1, (int64_t)1);
+    /* A client opens several connections when it starts, so the bucket starts full. */
+    const struct quota_rate rate = {.per_second = limit,
+                                    .initial = sample * (double)samples,
+                                    .capacity = sample * (double)samples};
+    struct quota_bucket *b =
+        quota_bucket_acquire(n->quota_buckets, QUOTA_CONNECTION, STR_NULL, address);
+    uint64_t now_ns = env_now_ns(n->env);
+    uint64_t wait_ns = may_refuse ? quota_bucket_admit(b, &rate, 1, now_ns)
+                                  : quota_bucket_charge(b, &rate, 1, now_ns);
+
+    quota_bucket_release(b);
+    return wait_ns;
+}
+
+uint64_t connection_rate_charge_node(struct connection_rate *c)
+{
+    struct node *n = c->worker->node;
+    int64_t limit =
+        config_number(n->config, worker_image(c->worker), "max.connection.creation.rate");
+
+    if (limit == INT32_MAX)
+        return 0;
+    /* As in Kafka, a limit of 0 still lets one connection in each second, so it can be raised. */
+    return limit == 0 ? DELAY_NS : MIN(take(n, STR_NULL, (double)limit, false), DELAY_NS);
+}
+
+bool connection_rate_admit(struct connection_rate *c, struct stream *s)
+{
+    struct worker *w = c->worker;
+    const char *address = stream_peer_host(s);
+    double limit = quota_of_address(worker_image(w), address);
+
+    if (limit == 0 || take(w->node, str_from(address), limit, true) == 0)
+        return true;
+    counter_add(&w->metrics.connections_rejected, 1);
+    if (worker_first_offence(w, address, "connection_creation_rate"))
+        log_warn(w->node->logger, "conn",
+                 "%s: closing the connection: this address opens more than %.0f connections per "
+                 "second, which is its connection_creation_rate quota (logged once per peer)",
+                 stream_peer(s), limit);
+    if (c->delayed_count == CONNECTION_RATE_DELAYED_MAX) {
+        stream_close(s);
+        return false;
+    }
+
+    struct delayed *d = xcalloc(1, sizeof *d);
+
+    d->stream = s;
+    d->close_ns = env_now_ns(w->node->env) + DELAY_NS;
+    list_push_back(&c->delayed, &d->node);
+    if (c->delayed_count++ == 0)
+        loop_timer_set(&c->timer, d->close_ns);
+    return false;
+}

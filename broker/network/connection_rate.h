@@ -1,0 +1,33 @@
+/* broker/network/connection_rate.h -- limits on how fast connections are made (KIP-612).
+ *
+ * Above max.connection.creation.rate, the listeners stop accepting for a while. Above the
+ * connection_creation_rate of its address, a connection is closed after a delay, which keeps the
+ * client from trying again at once.
+ *
+ * Thread: the first worker's, which accepts.
+ */
+#ifndef FLUXMQ_BROKER_CONNECTION_RATE_H
+#define FLUXMQ_BROKER_CONNECTION_RATE_H
+
+#include "protocol/base/env.h"
+
+/* While this many refused connections wait to be closed, further ones are closed at once. */
+#define CONNECTION_RATE_DELAYED_MAX 256
+
+struct worker;
+
+struct connection_rate {
+    struct worker *worker;
+    struct loop_timer timer;
+    struct list delayed; /* in the order of their deadlines */
+    int delayed_count;
+};
+
+void connection_rate_init(struct connection_rate *c, struct worker *w);
+void connection_rate_deinit(struct connection_rate *c);
+/* Charges a connection to the node's limit. Returns for how long no other should be accepted. */
+uint64_t connection_rate_charge_node(struct connection_rate *c);
+/* Charges a connection to its address. If it returns false, it has taken over the stream. */
+MUST_USE bool connection_rate_admit(struct connection_rate *c, struct stream *s);
+
+#endif
