@@ -99,6 +99,8 @@ int16_t command_level(const MetaCommand *c)
         return REASSIGNMENT_LEVEL;
     case META_COMMAND__BODY_GROUP_BATCH:
         return GROUPS_LEVEL;
+    case META_COMMAND__BODY_ALTER_USERS:
+        return SECURITY_LEVEL;
     case META_COMMAND__BODY_TXN_BATCH:
     case META_COMMAND__BODY_RETIRE_MARKERS:
         return TRANSACTIONS_LEVEL;
@@ -144,6 +146,8 @@ const char *command_name(uint32_t type)
         return "AssignDirectories";
     case META_COMMAND__BODY_ELECT_LEADERS:
         return "ElectLeaders";
+    case META_COMMAND__BODY_ALTER_USERS:
+        return "AlterUsers";
     case META_COMMAND__BODY_NO_OP:
         return "NoOp";
     case META_COMMAND__BODY_REPLICA_ENDS:

@@ -63,6 +63,8 @@ static MetaOutcome *dispatch(struct fsm_step *s, const MetaCommand *c)
         return fsm_alter_reassignments(s, c->alter_reassignments);
     case META_COMMAND__BODY_GROUP_BATCH:
         return fsm_group_batch(s, c->node, c->group_batch);
+    case META_COMMAND__BODY_ALTER_USERS:
+        return fsm_alter_users(s, c->alter_users);
     case META_COMMAND__BODY_NO_OP:
         return outcome_new(ERR_NONE, NULL);
     default:

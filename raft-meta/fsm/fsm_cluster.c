@@ -34,6 +34,8 @@ MetaOutcome *fsm_form_cluster(struct fsm_step *s, const MetaFormCluster *c)
                              proto_view(c->configs[i]->value));
         if (c->n_configs > 0)
             step_config_changed(s, CONFIG_BROKER, STR_EMPTY);
+        if (c->users != NULL && image_feature(s->after, "fluxmq.version") >= SECURITY_LEVEL)
+            meta_outcome__free_unpacked(fsm_alter_users(s, c->users), NULL);
         image_set_features_epoch(s->after, (int64_t)s->index);
         s->features_changed = true;
     }

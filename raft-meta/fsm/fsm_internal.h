@@ -153,6 +153,8 @@ MetaOutcome *fsm_allocate_producer_ids(struct fsm_step *s, const MetaAllocatePro
 /* `node`: who proposes it. */
 MetaOutcome *fsm_group_batch(struct fsm_step *s, int32_t node, const MetaGroupBatch *c);
 
+MetaOutcome *fsm_alter_users(struct fsm_step *s, const MetaAlterUsers *c);
+
 MetaOutcome *fsm_record_voters(struct fsm_step *s, const MetaRecordVoters *c);
 MetaOutcome *fsm_add_voter(struct fsm_step *s, const MetaAddVoter *c);
 MetaOutcome *fsm_remove_voter(struct fsm_step *s, const MetaRemoveVoter *c);

@@ -9,6 +9,7 @@
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm.h"
 #include "raft-meta/image/image_edit.h"
+#include "raft-meta/image/user_table.h"
 
 #define PARTITIONS_PER_RECORD 64
 /* A last_known_end is written as the numbers that it consists of. */
@@ -312,6 +313,27 @@ static void put_configs(struct encoder *e, const struct image *i)
     }
 }
 
+static void put_users(struct encoder *e, const struct user_table *users, int32_t mechanism)
+{
+    for (const struct scram_credential *c = user_table_next(users, mechanism, STR_NULL); c != NULL;
+         c = user_table_next(users, mechanism, c->user)) {
+        MetaSnapshotRecord r = META_SNAPSHOT_RECORD__INIT;
+        MetaSnapshotUser m = META_SNAPSHOT_USER__INIT;
+
+        m.user = proto_str(c->user);
+        m.mechanism = c->mechanism;
+        m.iterations = c->iterations;
+        m.salt = view(c->salt.ptr, (size_t)c->salt.len);
+        m.stored_key = view(c->stored_key.ptr, (size_t)c->stored_key.len);
+        m.server_key = view(c->server_key.ptr, (size_t)c->server_key.len);
+        m.decoy_key = view(users->decoy_key, sizeof users->decoy_key);
+        r.body_case = META_SNAPSHOT_RECORD__BODY_USER;
+        r.user = &m;
+        put_record(e, &r);
+        free(m.user);
+    }
+}
+
 static void put_lanes(struct encoder *e, const struct image *i)
 {
     for (const struct lane_image *l = image_lane_next(i, NULL); l != NULL;
@@ -538,6 +560,8 @@ void snapshot_encode(const struct image *i, struct snapshot *out)
     put_voters(&e, i);
     put_topics(&e, i);
     put_configs(&e, i);
+    put_users(&e, image_users(i), SCRAM_SHA_256);
+    put_users(&e, image_users(i), SCRAM_SHA_512);
     put_lanes(&e, i);
     put_coordinators(&e, i);
     for (const struct group_image *g = group_table_next(image_groups(i), STR_NULL); g != NULL;
@@ -761,6 +785,21 @@ static bool take_configs(struct decoder *d, const MetaSnapshotConfigs *m)
     return true;
 }
 
+static bool take_user(struct decoder *d, const MetaSnapshotUser *m)
+{
+    struct scram_credential c = {.user = proto_view(m->user),
+                                 .mechanism = m->mechanism,
+                                 .iterations = m->iterations,
+                                 .salt = {m->salt.data, (int32_t)m->salt.len},
+                                 .stored_key = {m->stored_key.data, (int32_t)m->stored_key.len},
+                                 .server_key = {m->server_key.data, (int32_t)m->server_key.len}};
+
+    if (!scram_credential_is_valid(&c) || m->decoy_key.len != USER_DECOY_KEY_BYTES)
+        return bad(d, "a SCRAM credential is malformed");
+    user_table_put(image_edit_users(d->image), &c, m->decoy_key.data);
+    return true;
+}
+
 static bool take_lane(struct decoder *d, const MetaSnapshotLane *m)
 {
     MetaOutcome *o = meta_outcome__unpack(NULL, m->outcome.len, m->outcome.data);
@@ -866,6 +905,9 @@ static bool take_record(struct decoder *d, const uint8_t *bytes, size_t size)
         break;
     case META_SNAPSHOT_RECORD__BODY_CONFIGS:
         ok = take_configs(d, r->configs);
+        break;
+    case META_SNAPSHOT_RECORD__BODY_USER:
+        ok = take_user(d, r->user);
         break;
     case META_SNAPSHOT_RECORD__BODY_LANE:
         ok = take_lane(d, r->lane);

@@ -13,6 +13,7 @@
 
 #include "raft-meta/image/pmap.h"
 #include "raft-meta/image/txn_table.h"
+#include "raft-meta/image/user_table.h"
 
 #define PARTITIONS_PER_CHUNK 64
 
@@ -34,6 +35,7 @@ struct image {
     uint64_t topics_index;
     struct pmap lanes; /* node, lane, big endian */
     struct group_table groups;
+    struct user_table users;
     struct acl_table acls;
     struct txn_table txns;
     struct pmap features; /* name; flattened for image_features() */
@@ -1001,6 +1003,7 @@ struct image *image_edit(const struct image *base)
         .topics_index = base->topics_index,
         .lanes = pmap_share(&base->lanes),
         .groups = group_table_share(&base->groups),
+        .users = user_table_share(&base->users),
         .acls = acl_table_share(&base->acls),
         .txns = txn_table_share(&base->txns),
         .features = pmap_share(&base->features),
@@ -1029,11 +1032,22 @@ void image_unref(struct image *i)
     pmap_drop(&i->configs);
     pmap_drop(&i->lanes);
     group_table_drop(&i->groups);
+    user_table_drop(&i->users);
     acl_table_drop(&i->acls);
     txn_table_drop(&i->txns);
     pmap_drop(&i->features);
     free(i->feature_list);
     free(i);
+}
+
+const struct user_table *image_users(const struct image *i)
+{
+    return &i->users;
+}
+
+struct user_table *image_edit_users(struct image *i)
+{
+    return &i->users;
 }
 
 uint64_t image_index(const struct image *i)

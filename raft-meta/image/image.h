@@ -230,6 +230,11 @@ const struct txn_table *image_txns(const struct image *i);
 struct acl_table; /* acl_table.h */
 const struct acl_table *image_acls(const struct image *i);
 
+/* ---- users ---- */
+
+struct user_table; /* user_table.h */
+const struct user_table *image_users(const struct image *i);
+
 /* ---- features, producer ids ---- */
 
 struct feature_image {

@@ -45,6 +45,7 @@ bool image_remove_config(struct image *i, enum config_resource type, struct str 
 void image_remove_config_resource(struct image *i, enum config_resource type, struct str name);
 
 struct group_table *image_edit_groups(struct image *i);
+struct user_table *image_edit_users(struct image *i);
 struct acl_table *image_edit_acls(struct image *i);
 struct txn_table *image_edit_txns(struct image *i);
 

@@ -299,6 +299,8 @@ static void init_form(struct raft_node *n)
         f->configs[i]->value = proto_str(configs[i].value);
     }
     f->n_configs = config_count;
+    if (o->form_users.len > 0)
+        f->users = meta_alter_users__unpack(NULL, (size_t)o->form_users.len, o->form_users.ptr);
     c->body_case = META_COMMAND__BODY_FORM_CLUSTER;
     c->form_cluster = f;
     n->form = (struct proposal){.raft = n,
@@ -364,6 +366,7 @@ static struct raft_node *node_new(const struct raft_node_options *o, struct loop
     init_form(n);
     n->o.form_configs = NULL;
     n->o.form_features = NULL;
+    n->o.form_users = (struct bytes){NULL, 0};
     n->o.cluster_id = NULL;
     n->fsm = node_fsm(n);
     return n;

@@ -69,6 +69,7 @@ struct raft_node_options {
     int form_feature_count;
     const struct config_entry *form_configs;
     int form_config_count;
+    struct bytes form_users; /* a packed MetaAlterUsers; empty: none */
     int32_t election_timeout_ms, heartbeat_ms;
     /* The session with the controller (session.h). Several voters and a `vitals` are needed, else
      * there is none. Called on the meta thread. */
