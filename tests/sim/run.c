@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "tests/sim/workloads/client.h"
+#include "tests/sim/workloads/keyed.h"
 #include "tests/sim/copies.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/checkers/oracle_group.h"
@@ -210,7 +211,7 @@ void plan_draw(struct plan *p, uint64_t seed)
 
 /* ---- the nodes ---- */
 
-#define OVERRIDES_MAX 25
+#define OVERRIDES_MAX 40
 
 struct overrides {
     char text[OVERRIDES_MAX][96];
@@ -259,6 +260,18 @@ static void override_timers(struct overrides *o)
     override_number(o, "offsets.retention.check.interval.ms", 500);
 }
 
+/* A map of 400 bytes holds fewer keys than one batch may have. */
+static void override_cleaner(struct overrides *o, const struct plan *p)
+{
+    static const int64_t backoffs[] = {100, 300, 1000};
+    static const int64_t map_bytes[] = {400, 2000, 1 << 20};
+    uint64_t x = p->seed * UINT64_C(0x8cb92ba72f3d8dd7) + 7;
+
+    override_number(o, "log.cleaner.backoff.ms", draw_of(&x, backoffs, ARRAY_COUNT(backoffs)));
+    override_number(o, "log.cleaner.dedupe.buffer.size",
+                    draw_of(&x, map_bytes, ARRAY_COUNT(map_bytes)));
+}
+
 /* With observers there are three voters, and one or two nodes more. */
 static bool has_observers(const struct plan *p)
 {
@@ -299,6 +312,8 @@ static struct machine *make_machine(struct run *r, int node, struct ballots *bal
         override_cluster(o, p, node);
     if (run_has(r, EXTRA_TIMERS))
         override_timers(o);
+    if ((p->workloads & (1u << WORKLOAD_KEYED)) != 0)
+        override_cleaner(o, p);
     return machine_new(
         r->sim, &(struct machine_options){
                     .number = node,
@@ -354,7 +369,7 @@ static enum client_age draw_age(struct run *r, enum workload w)
 {
     /* Who makes topics must be new enough to learn their ids, or those of voters' directories;
      * static members to say who they are. */
-    if (w == WORKLOAD_TOPICS || w == WORKLOAD_VOTERS || w == WORKLOAD_STATIC)
+    if (w == WORKLOAD_TOPICS || w == WORKLOAD_VOTERS || w == WORKLOAD_STATIC || w == WORKLOAD_KEYED)
         return CLIENT_NEWEST;
     return (enum client_age)sim_below(r->sim, DICE_CLIENTS, 3);
 }
@@ -400,11 +415,16 @@ static void start_clients(struct run *r)
         [WORKLOAD_ELECTIONS] = workload_elections,
         [WORKLOAD_GROUP_ADMIN] = workload_group_admin,
         [WORKLOAD_STATIC] = workload_static,
+        [WORKLOAD_KEYED] = keyed_writer,
     };
 
     for (int w = 0; w < WORKLOAD_COUNT; w++)
         for (int i = 0; i < r->plan.clients[w] && (r->node_count > 1 || !of_clusters(w)); i++)
             start_client(r, (enum workload)w, works[w]);
+    if (r->keyed != NULL) {
+        start_client(r, WORKLOAD_KEYED, keyed_reader);
+        start_client(r, WORKLOAD_KEYED, keyed_operator);
+    }
 }
 
 bool run_was_quiet(const struct run *r, uint64_t since_ns)
@@ -427,6 +447,8 @@ static void make_topics(struct run *r, struct client *c)
         snprintf(name, sizeof name, "t%d", i);
         (void)workload_create_topic(c, name, 1 + i % r->plan.partitions);
     }
+    if ((r->plan.workloads & (1u << WORKLOAD_KEYED)) != 0)
+        keyed_begin(c);
 }
 
 static void wait_for_clients(struct run *r)
@@ -458,7 +480,7 @@ static void read_everything(struct run *r, struct client *c)
 
     oracle_final_begin(o);
     for (int t = 0; t < oracle_topic_count(o); t++) {
-        if (oracle_topic_state(o, t) != TOPIC_THERE)
+        if (!oracle_is_shared(o, t))
             continue;
         for (int32_t i = 0; i < oracle_topic_partitions(o, t); i++) {
             uint64_t patience = can_be_served(r, t, i) ? CONVERGE_NS : SIM_S(1);
@@ -492,7 +514,7 @@ static void write_everywhere(struct run *r, struct client *c, int down)
     uint64_t within_ns = SERVE_NS + (down != 0 ? SIM_MS(r->plan.session_ms) : 0);
 
     for (int t = 0; t < oracle_topic_count(o); t++) {
-        if (oracle_topic_state(o, t) != TOPIC_THERE)
+        if (!oracle_is_shared(o, t))
             continue;
         for (int32_t i = 0; i < oracle_topic_partitions(o, t); i++) {
             int code;
@@ -550,6 +572,10 @@ static void serve(struct run *r, struct client *c)
             copies_try_twin(r);
         if (run_has(r, EXTRA_ONE_DOWN))
             serve_without_one(r, c);
+        if (r->keyed != NULL) {
+            keyed_leave_one_behind(c);
+            await_cluster(r, watch_is_whole, CONVERGE_NS);
+        }
     }
     write_everywhere(r, c, 0);
     if (r->watch != NULL)
@@ -593,6 +619,7 @@ static void drive(void *arg)
     serve(r, &c);
     sim_trace(r->sim, "last read");
     read_everything(r, &c);
+    keyed_finish(&c);
     if (r->watch != NULL)
         watch_compare_producers(r->watch);
     client_deinit(&c);

@@ -37,7 +37,8 @@
     X(GROUP, "members of groups")                  /* from here on with any number of nodes */     \
     X(ELECTIONS, "elections of preferred leaders") /* with several nodes only */                   \
     X(GROUP_ADMIN, "groups deleted")                                                               \
-    X(STATIC, "static members of groups")
+    X(STATIC, "static members of groups")                                                          \
+    X(KEYED, "keys and tombstones in a compacted topic")
 
 enum workload {
 #define WORKLOAD_ENUM_(name, text) WORKLOAD_##name,
@@ -147,6 +148,7 @@ void plan_draw(struct plan *p, uint64_t seed);
 
 struct faults;
 struct group_oracle;
+struct keyed;
 struct watch;
 
 struct run {
@@ -154,6 +156,7 @@ struct run {
     struct plan plan;
     struct oracle *oracle;
     struct group_oracle *groups;
+    struct keyed *keyed;                 /* NULL without WORKLOAD_KEYED */
     struct machine *machines[NODES_MAX]; /* [i]: node i + 1 */
     int node_count;
     struct faults *faults;

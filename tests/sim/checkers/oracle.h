@@ -67,6 +67,13 @@ int oracle_topic_count(const struct oracle *o);
 enum oracle_topic_state oracle_topic_state(const struct oracle *o, int topic);
 const char *oracle_topic_name(const struct oracle *o, int topic);
 const struct uuid *oracle_topic_id(const struct oracle *o, int topic);
+/* The topic's records belong to one workload, which checks them itself. The oracle still follows
+ * its replicas and their losses. */
+void oracle_set_apart(struct oracle *o, int topic);
+/* The topic exists, and any client may use it. */
+bool oracle_is_shared(const struct oracle *o, int topic);
+/* Whether a bit was flipped in a log of the partition, also on a node that has left it since. */
+bool oracle_was_ever_damaged(const struct oracle *o, int topic, int32_t partition);
 /* How many partitions it certainly has. */
 int oracle_topic_partitions(const struct oracle *o, int topic);
 /* CreatePartitions: asked for, and answered by `node`. */

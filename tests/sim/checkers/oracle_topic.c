@@ -98,6 +98,25 @@ enum oracle_topic_state oracle_topic_state(const struct oracle *o, int topic)
     return topic_at(o, topic)->state;
 }
 
+void oracle_set_apart(struct oracle *o, int topic)
+{
+    topic_at(o, topic)->is_apart = true;
+    for (int32_t i = 0; i < topic_at(o, topic)->partitions_asked; i++)
+        oracle_need_not_be_read(o, topic, i);
+}
+
+bool oracle_is_shared(const struct oracle *o, int topic)
+{
+    return topic_at(o, topic)->state == TOPIC_THERE && !topic_at(o, topic)->is_apart;
+}
+
+bool oracle_was_ever_damaged(const struct oracle *o, int topic, int32_t partition)
+{
+    const struct part *p = topic_at(o, topic)->parts[partition];
+
+    return p != NULL && (p->damaged || p->ever_damaged_on != 0);
+}
+
 const char *oracle_topic_name(const struct oracle *o, int topic)
 {
     return topic_at(o, topic)->name;

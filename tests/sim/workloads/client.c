@@ -465,11 +465,11 @@ int client_pick_topic(struct client *c)
         int back = (int)client_below(c, (uint64_t)MIN(count, c->run->plan.topics + 3));
         int topic = count - 1 - back;
 
-        if (oracle_topic_state(o, topic) == TOPIC_THERE)
+        if (oracle_is_shared(o, topic))
             return topic;
     }
     for (int topic = 0; topic < count; topic++)
-        if (oracle_topic_state(o, topic) == TOPIC_THERE)
+        if (oracle_is_shared(o, topic))
             return topic;
     return -1;
 }

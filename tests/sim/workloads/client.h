@@ -194,4 +194,15 @@ void workload_static(struct client *c);
 /* The topics of the start. */
 bool workload_create_topic(struct client *c, const char *name, int partitions);
 
+struct topic_setting {
+    const char *key, *value; /* a NULL value deletes the setting */
+};
+/* Creates a topic of the start that other workloads leave alone (oracle_set_apart()), and returns
+ * it. The settings replace those that are drawn. */
+int workload_create_apart(struct client *c, const char *name, int partitions,
+                          const struct topic_setting *settings, int count);
+/* These two ask once, and return whether the change was acknowledged. */
+bool client_set_config(struct client *c, int topic, const struct topic_setting *s);
+bool client_reassign(struct client *c, int topic, int32_t partition, uint32_t nodes);
+
 #endif

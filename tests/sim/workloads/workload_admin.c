@@ -11,7 +11,7 @@
 #include "tests/sim/faults.h"
 
 #define TIMEOUT_MS  4000
-#define CONFIGS_MAX 12
+#define CONFIGS_MAX 16
 
 static struct oracle *oracle_of(struct client *c)
 {
@@ -130,7 +130,21 @@ static int create_once(struct client *c, const char *name, int partitions, struc
     return a->topics.v[0].error_code;
 }
 
-bool workload_create_topic(struct client *c, const char *name, int partitions)
+static void wish_setting(struct topic_wish *w, const struct topic_setting *s)
+{
+    int32_t i = 0;
+
+    while (i < w->count && !str_eq_lit(w->configs[i].name, s->key))
+        i++;
+    CHECK(i < CONFIGS_MAX);
+    w->count = MAX(w->count, i + 1);
+    codec_init(&create_topics_request_creatable_topic_config_desc, &w->configs[i]);
+    w->configs[i].name = str_from(s->key);
+    w->configs[i].value = str_from(s->value);
+}
+
+static bool create_topic(struct client *c, const char *name, int partitions,
+                         const struct topic_setting *settings, int count)
 {
     struct oracle *o = oracle_of(c);
     int topic = oracle_topic_creating(o, name, partitions);
@@ -138,6 +152,8 @@ bool workload_create_topic(struct client *c, const char *name, int partitions)
     struct topic_wish w;
 
     draw_wish(c, &w);
+    for (int i = 0; i < count; i++)
+        wish_setting(&w, &settings[i]);
     oracle_replication(o, topic, w.replicas, w.min_isr);
     if (w.unclean)
         oracle_may_elect_unclean(o, topic);
@@ -162,6 +178,21 @@ bool workload_create_topic(struct client *c, const char *name, int partitions)
         fiber_sleep(c->run->sim, SIM_MS(30));
     }
     return false;
+}
+
+bool workload_create_topic(struct client *c, const char *name, int partitions)
+{
+    return create_topic(c, name, partitions, NULL, 0);
+}
+
+int workload_create_apart(struct client *c, const char *name, int partitions,
+                          const struct topic_setting *settings, int count)
+{
+    int topic = oracle_topic_count(oracle_of(c));
+
+    CHECK(create_topic(c, name, partitions, settings, count));
+    oracle_set_apart(oracle_of(c), topic);
+    return topic;
 }
 
 /* ---- DeleteTopics ---- */
@@ -372,6 +403,13 @@ static int alter_once(struct client *c, int topic, const struct change *g)
                       a->responses.n);
     client_check_error(c, API_INCREMENTAL_ALTER_CONFIGS, a->responses.v[0].error_code);
     return a->responses.v[0].error_code;
+}
+
+bool client_set_config(struct client *c, int topic, const struct topic_setting *s)
+{
+    arena_reset(&c->arena);
+    return client_connect(c, SIM_S(5)) &&
+           alter_once(c, topic, &(struct change){.key = s->key, .value = s->value}) == ERR_NONE;
 }
 
 /* P8: the node shows what it acknowledged. */

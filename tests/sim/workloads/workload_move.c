@@ -5,7 +5,7 @@
  * single replica stays: who appends with acks=1 to a log that moves may lose what only he had, and
  * the oracle holds a single replica to more than that.
  */
-#include "tests/sim/workloads/client.h"
+#include "tests/sim/workloads/keyed.h"
 
 #define TIMEOUT_MS   4000
 #define REPLICAS_MAX 4
@@ -28,7 +28,7 @@ static bool draw_move(struct client *c, struct move *m)
 {
     int32_t all = c->run->node_count;
 
-    *m = (struct move){.topic = client_pick_lasting(c)};
+    *m = (struct move){.topic = keyed_topic_or(c, client_pick_lasting(c))};
     if (m->topic < 0)
         return false;
     m->partition = client_pick_partition(c, m->topic);
@@ -107,6 +107,20 @@ static bool ask(struct client *c, struct move *m, bool cancel)
         fiber_sleep(c->run->sim, SIM_MS(30));
     }
     return false;
+}
+
+bool client_reassign(struct client *c, int topic, int32_t partition, uint32_t nodes)
+{
+    struct move m = {.topic = topic, .partition = partition, .bits = nodes};
+
+    for (int32_t node = 1; node <= c->run->node_count; node++)
+        if ((nodes & (1u << node)) != 0)
+            m.nodes[m.count++] = node;
+    arena_reset(&c->arena);
+    if (!client_connect(c, SIM_S(5)))
+        return false;
+    oracle_moving(oracle_of(c), topic, partition, nodes);
+    return alter_once(c, &m, false) == ERR_NONE;
 }
 
 /* Whether the node that is asked shows that the partition's replicas are on the way. */
@@ -241,7 +255,7 @@ void workload_elections(struct client *c)
 
         client_think(c);
         client_pause(c, SIM_MS(500));
-        topic = client_pick_lasting(c);
+        topic = keyed_topic_or(c, client_pick_lasting(c));
         if (topic >= 0 && client_connect(c, SIM_S(5)))
             elect_preferred(c, topic, client_pick_partition(c, topic));
     }
