@@ -11,6 +11,9 @@
 #define SNAPSHOT_CRC_START    6u
 #define SNAPSHOT_ENTRY_BYTES  46u
 #define EXTENSION_BATCH_BYTES 24u
+#define SECTION_HEAD_BYTES    8u /* name, count */
+#define MARKER_ENTRY_BYTES    28u
+#define SUM_ENTRY_BYTES       16u
 #define LEFT_AFTER_LOAD_MS    ((int64_t)60 * 60 * 1000)
 #define CONTROL_ABORT         0
 #define CONTROL_COMMIT        1
@@ -36,7 +39,10 @@ void producer_state_deinit(struct producer_state *s)
         hmap_deinit(&s->producers);
         s->made = false;
     }
-    s->oldest = s->newest = NULL;
+    s->oldest = s->newest = s->open_first = s->open_last = NULL;
+    free(s->index_sums);
+    s->index_sums = NULL;
+    s->index_sum_count = s->marked_count = 0;
     free(s->ended);
     s->ended = NULL;
     s->ended_count = s->ended_capacity = 0;
@@ -57,6 +63,38 @@ static struct producer *find(const struct producer_state *s, int64_t producer_id
             return p;
     }
     return NULL;
+}
+
+const struct producer *producer_state_find(const struct producer_state *s, int64_t producer_id)
+{
+    return find(s, producer_id);
+}
+
+/* Transactions open at the log's end, so the list stays in order. */
+static void link_open(struct producer_state *s, struct producer *p)
+{
+    p->open_before = s->open_last;
+    p->open_after = NULL;
+    *(p->open_before != NULL ? &p->open_before->open_after : &s->open_first) = p;
+    s->open_last = p;
+}
+
+static void unlink_open(struct producer_state *s, struct producer *p)
+{
+    *(p->open_before != NULL ? &p->open_before->open_after : &s->open_first) = p->open_after;
+    *(p->open_after != NULL ? &p->open_after->open_before : &s->open_last) = p->open_before;
+}
+
+static bool has_marker(const struct producer *p)
+{
+    return p->coordinator_epoch >= 0;
+}
+
+static void set_serial(struct producer_state *s, struct producer *p, int32_t serial)
+{
+    s->marked_count -= has_marker(p);
+    p->coordinator_epoch = serial;
+    s->marked_count += has_marker(p);
 }
 
 static void link_newest(struct producer_state *s, struct producer *p)
@@ -94,25 +132,36 @@ static struct producer *add(struct producer_state *s, int64_t producer_id)
 
 static void drop(struct producer_state *s, struct producer *p)
 {
+    s->marked_count -= has_marker(p);
     hmap_remove(&s->producers, &p->node);
     unlink_producer(s, p);
     free(p);
 }
 
-/* For one more. An open transaction is never forgotten: readers wait for its end. */
+/* For one more. An open transaction is never forgotten: readers wait for its end. Producers with a
+ * marker go only if they are the majority, so a flood of others cannot push them out (S16). Those
+ * that are spared move to the end, so that the next call need not pass them again. */
 static void make_room(struct producer_state *s)
 {
-    struct producer *p = s->oldest;
+    bool spare_marked = s->marked_count < PRODUCERS_PER_LOG_MAX / 2 && !MUTANT(43);
 
     if (producer_state_count(s) < PRODUCERS_PER_LOG_MAX)
         return;
-    while (p != NULL && p->txn_first_offset >= 0)
-        p = p->newer;
-    if (p != NULL)
-        drop(s, p);
+    for (uint32_t left = producer_state_count(s); left > 0; left--) {
+        struct producer *p = s->oldest;
+
+        if (p->txn_first_offset < 0 && !(spare_marked && has_marker(p))) {
+            drop(s, p);
+            return;
+        }
+        unlink_producer(s, p);
+        link_newest(s, p);
+        p->silent_since_ns = 0;
+    }
 }
 
-void producer_state_expire(struct producer_state *s, uint64_t now_ns, int64_t expiration_ms)
+void producer_state_expire_unless(struct producer_state *s, uint64_t now_ns, int64_t expiration_ms,
+                                  bool (*keep)(void *ctx, int64_t producer_id), void *ctx)
 {
     for (struct producer *p = s->newest; p != NULL && p->silent_since_ns == 0; p = p->older)
         p->silent_since_ns = now_ns;
@@ -120,9 +169,16 @@ void producer_state_expire(struct producer_state *s, uint64_t now_ns, int64_t ex
         next = p->newer;
         if ((int64_t)((now_ns - p->silent_since_ns) / 1000000u) < expiration_ms)
             break; /* so it is with all who wrote later */
+        if (has_marker(p) && keep != NULL && keep(ctx, p->producer_id) && !MUTANT(43))
+            continue;
         if (p->txn_first_offset < 0)
             drop(s, p);
     }
+}
+
+void producer_state_expire(struct producer_state *s, uint64_t now_ns, int64_t expiration_ms)
+{
+    producer_state_expire_unless(s, now_ns, expiration_ms, NULL, NULL);
 }
 
 void producer_state_loaded(struct producer_state *s, uint64_t now_ns, int64_t now_unix_ms,
@@ -204,23 +260,14 @@ static bool find_duplicate(const struct producer *p, const struct record_batch *
     return false;
 }
 
-static enum err check_marker(const struct producer *p, const struct record_batch *b,
-                             enum append_origin origin)
+/* The quorum has decided the transaction, so no epoch in the log may keep its marker out. */
+static enum err check_marker(const struct record_batch *b, enum append_origin origin)
 {
     struct transaction_marker marker;
 
     /* One whose record compaction has removed has nothing to read. */
-    if (origin == APPEND_REPLICA)
-        return ERR_NONE;
-    if (!transaction_marker_read(b, &marker))
-        return ERR_MALFORMED;
-    if (p == NULL)
-        return ERR_NONE;
-    if (b->producer_epoch < p->producer_epoch)
-        return ERR_INVALID_PRODUCER_EPOCH;
-    if (marker.coordinator_epoch < p->coordinator_epoch)
-        return ERR_TRANSACTION_COORDINATOR_FENCED;
-    return ERR_NONE;
+    return origin == APPEND_REPLICA || transaction_marker_read(b, &marker) ? ERR_NONE
+                                                                           : ERR_MALFORMED;
 }
 
 enum err producer_state_check(const struct producer_state *s, const struct record_batch *b,
@@ -233,11 +280,11 @@ enum err producer_state_check(const struct producer_state *s, const struct recor
     const struct producer *p = MUTANT(12) ? NULL : find(s, b->producer_id);
 
     if (record_batch_is_control(b))
-        return check_marker(p, b, origin);
+        return check_marker(b, origin);
     if (origin == APPEND_REPLICA)
         return ERR_NONE;
     /* One of whom nothing is known, perhaps any more, may begin with any sequence, as in Kafka. */
-    if (p == NULL || find_duplicate(p, b, out))
+    if (p == NULL || p->producer_epoch < 0 || find_duplicate(p, b, out))
         return ERR_NONE;
     if (b->producer_epoch < p->producer_epoch)
         return ERR_INVALID_PRODUCER_EPOCH;
@@ -267,13 +314,17 @@ static void push_batch(struct producer *p, struct producer_batch b)
     p->batches[p->batch_count++] = b;
 }
 
-static void remember_ended(struct producer_state *s, const struct completed_transaction *t)
+static void remember_ended(struct producer_state *s, const struct unreplicated_marker *m)
 {
+    if (s->ended_count == UNREPLICATED_MARKERS_MAX) {
+        s->ended_count /= 2;
+        memcpy(s->ended, s->ended + s->ended_count, s->ended_count * sizeof *s->ended);
+    }
     if (s->ended_count == s->ended_capacity) {
         s->ended_capacity = s->ended_capacity == 0 ? 4 : s->ended_capacity * 2;
         s->ended = xrealloc(s->ended, s->ended_capacity * sizeof *s->ended);
     }
-    s->ended[s->ended_count++] = *t;
+    s->ended[s->ended_count++] = *m;
 }
 
 static bool end_transaction(struct producer_state *s, struct producer *p,
@@ -283,8 +334,15 @@ static bool end_transaction(struct producer_state *s, struct producer *p,
 
     if (!transaction_marker_read(b, &marker))
         return false;
+    remember_ended(s,
+                   &(struct unreplicated_marker){
+                       .producer_id = p->producer_id,
+                       .offset = record_batch_last_offset(b),
+                       .first_offset = p->txn_first_offset >= 0 ? p->txn_first_offset : INT64_MAX,
+                       .serial_before = p->coordinator_epoch,
+                   });
     set_epoch(p, b->producer_epoch);
-    p->coordinator_epoch = marker.coordinator_epoch;
+    set_serial(s, p, marker.coordinator_epoch);
     if (p->txn_first_offset < 0)
         return false; /* an empty transaction: nothing depends on it */
     *ended = (struct completed_transaction){
@@ -294,12 +352,11 @@ static bool end_transaction(struct producer_state *s, struct producer *p,
         .aborted = !marker.commit,
     };
     p->txn_first_offset = -1;
-    s->open_count--;
+    unlink_open(s, p);
 
     int64_t open = producer_state_first_open(s);
 
     ended->last_stable_offset = open == INT64_MAX ? ended->last_offset + 1 : open;
-    remember_ended(s, ended);
     return true;
 }
 
@@ -332,7 +389,7 @@ bool producer_state_update(struct producer_state *s, const struct record_batch *
                           });
             if (record_batch_is_transactional(b) && p->txn_first_offset < 0) {
                 p->txn_first_offset = b->base_offset;
-                s->open_count++;
+                link_open(s, p);
             }
         }
     }
@@ -341,15 +398,7 @@ bool producer_state_update(struct producer_state *s, const struct record_batch *
 
 int64_t producer_state_first_open(const struct producer_state *s)
 {
-    int64_t first = INT64_MAX;
-
-    if (s->open_count == 0)
-        return first;
-    for (const struct producer *p = s->oldest; p != NULL; p = p->newer) {
-        if (p->txn_first_offset >= 0)
-            first = MIN(first, p->txn_first_offset);
-    }
-    return first;
+    return s->open_first != NULL ? s->open_first->txn_first_offset : INT64_MAX;
 }
 
 int64_t producer_state_first_unstable(struct producer_state *s, int64_t high_watermark)
@@ -358,7 +407,7 @@ int64_t producer_state_first_unstable(struct producer_state *s, int64_t high_wat
     uint32_t kept = 0;
 
     for (uint32_t i = 0; i < s->ended_count; i++) {
-        if (s->ended[i].last_offset < high_watermark)
+        if (s->ended[i].offset < high_watermark)
             continue;
         first = MIN(first, s->ended[i].first_offset);
         s->ended[kept++] = s->ended[i];
@@ -423,7 +472,7 @@ static uint8_t *encode_older(uint8_t *at, const struct producer *p)
     return at;
 }
 
-/* Of a row of producers that begins with `oldest`. */
+/* Of a row of producers that begins with `oldest`. The CRC is left to seal(). */
 static uint8_t *encode(const struct producer *oldest, size_t *size)
 {
     uint32_t count = 0, with_older = 0;
@@ -455,39 +504,113 @@ static uint8_t *encode(const struct producer *oldest, size_t *size)
             older = encode_older(older, p);
     }
     CHECK(older == out + *size);
-    store_be32(out + 2, crc32c(0, out + SNAPSHOT_CRC_START, *size - SNAPSHOT_CRC_START));
     return out;
+}
+
+/* Makes room for a section at the end of a snapshot, and returns where its entries go. */
+static uint8_t *add_section(uint8_t **snapshot, size_t *size, const char name[4], uint32_t count,
+                            size_t entry_bytes)
+{
+    size_t at = *size;
+
+    *size += SECTION_HEAD_BYTES + count * entry_bytes;
+    *snapshot = xrealloc(*snapshot, *size);
+    memcpy(*snapshot + at, name, 4);
+    store_be32(*snapshot + at + 4, count);
+    return *snapshot + at + SECTION_HEAD_BYTES;
+}
+
+static void seal(uint8_t *snapshot, size_t size)
+{
+    store_be32(snapshot + 2, crc32c(0, snapshot + SNAPSHOT_CRC_START, size - SNAPSHOT_CRC_START));
 }
 
 uint8_t *producer_state_encode(const struct producer_state *s, size_t *size)
 {
-    return encode(s->oldest, size);
+    uint8_t *out = encode(s->oldest, size);
+
+    if (s->ended_count > 0) {
+        uint8_t *at = add_section(&out, size, "FMQ2", s->ended_count, MARKER_ENTRY_BYTES);
+
+        for (uint32_t i = 0; i < s->ended_count; i++, at += MARKER_ENTRY_BYTES) {
+            store_be64(at, (uint64_t)s->ended[i].producer_id);
+            store_be64(at + 8, (uint64_t)s->ended[i].offset);
+            store_be64(at + 16, (uint64_t)s->ended[i].first_offset);
+            store_be32(at + 24, (uint32_t)s->ended[i].serial_before);
+        }
+    }
+    seal(out, *size);
+    return out;
 }
 
-/* As it was before `offset`, below which it has written what is still remembered. */
-static struct producer as_before(const struct producer *p, int64_t offset)
+uint8_t *producer_snapshot_with_sums(const uint8_t *p, size_t *size,
+                                     const struct txn_index_sum *sums, uint32_t count)
 {
+    uint8_t *out = memcpy(xmalloc(*size), p, *size);
+    uint8_t *at = add_section(&out, size, "FMQ3", count, SUM_ENTRY_BYTES);
+
+    for (uint32_t i = 0; i < count; i++, at += SUM_ENTRY_BYTES) {
+        store_be64(at, (uint64_t)sums[i].base_offset);
+        store_be32(at + 8, sums[i].count);
+        store_be32(at + 12, sums[i].crc);
+    }
+    seal(out, *size);
+    return out;
+}
+
+/* The producer's first marker at or above `offset` that may be unreplicated, or NULL. */
+static const struct unreplicated_marker *first_unreplicated(const struct producer_state *s,
+                                                            const struct producer *p,
+                                                            int64_t offset)
+{
+    for (uint32_t i = 0; has_marker(p) && i < s->ended_count; i++) {
+        if (s->ended[i].producer_id == p->producer_id && s->ended[i].offset >= offset)
+            return &s->ended[i];
+    }
+    return NULL;
+}
+
+/* As it was before `offset`, as far as that is remembered. The serial may be that of a later marker
+ * below the high watermark: a follower has that marker before it can lead. It must not be that of a
+ * marker that the follower may never get (S16). */
+static struct producer as_before(const struct producer_state *s, const struct producer *p,
+                                 int64_t offset)
+{
+    const struct unreplicated_marker *later = first_unreplicated(s, p, offset);
     struct producer then = *p;
 
-    while (then.batches[then.batch_count - 1].last_offset >= offset)
+    while (then.batch_count > 0 && then.batches[then.batch_count - 1].last_offset >= offset)
         then.batch_count--;
-    if (then.batch_count < p->batch_count)
+    if (then.batch_count > 0 && then.batch_count < p->batch_count)
         then.last_timestamp_ms = then.batches[then.batch_count - 1].timestamp_ms;
+    if (then.batch_count == 0 && (p->batch_count > 0 || later != NULL))
+        then.producer_epoch = -1; /* its next sequence is not known */
     if (then.txn_first_offset >= offset)
         then.txn_first_offset = -1;
+    if (later != NULL) {
+        then.coordinator_epoch = later->serial_before;
+        then.txn_first_offset = later->first_offset < offset ? later->first_offset : -1;
+    }
     return then;
 }
 
 uint8_t *producer_state_encode_before(const struct producer_state *s, int64_t offset,
                                       uint32_t count_max, size_t *size)
 {
-    uint32_t most = MIN(producer_state_count(s), count_max), count = 0;
-    struct producer *then = xmalloc(((size_t)most + 1) * sizeof *then), *oldest = NULL;
+    uint32_t marked_left = MUTANT(43) ? 0 : MIN(s->marked_count, count_max);
+    uint32_t others_left = MIN(producer_state_count(s) - s->marked_count, count_max), count = 0;
+    struct producer *then = xmalloc(((size_t)marked_left + others_left + 1) * sizeof *then);
+    struct producer *oldest = NULL;
 
-    for (const struct producer *p = s->newest; p != NULL && count < most; p = p->older) {
-        if (p->batch_count == 0 || p->batches[0].last_offset >= offset)
+    for (const struct producer *p = s->newest; p != NULL && marked_left + others_left > 0;
+         p = p->older) {
+        uint32_t *left = has_marker(p) ? &marked_left : &others_left;
+        bool wrote_before = p->batch_count > 0 && p->batches[0].last_offset < offset;
+
+        if (*left == 0 || !(wrote_before || has_marker(p)))
             continue;
-        then[count] = as_before(p, offset);
+        (*left)--;
+        then[count] = as_before(s, p, offset);
         then[count].newer = oldest;
         oldest = &then[count++];
     }
@@ -495,6 +618,7 @@ uint8_t *producer_state_encode_before(const struct producer_state *s, int64_t of
     uint8_t *out = encode(oldest, size);
 
     free(then);
+    seal(out, *size);
     return out;
 }
 
@@ -511,10 +635,8 @@ static bool decode_entry(struct producer_state *s, const uint8_t *at)
 
     p->producer_epoch = (int16_t)load_be16(at + 8);
     p->last_timestamp_ms = (int64_t)load_be64(at + 26);
-    p->coordinator_epoch = (int32_t)load_be32(at + 34);
+    set_serial(s, p, (int32_t)load_be32(at + 34));
     p->txn_first_offset = MAX((int64_t)load_be64(at + 38), (int64_t)-1);
-    if (p->txn_first_offset >= 0)
-        s->open_count++;
     if (last_offset >= 0)
         push_batch(p, (struct producer_batch){
                           .last_offset = last_offset,
@@ -552,24 +674,94 @@ static size_t decode_older(struct producer_state *s, const uint8_t *at, size_t l
     return size;
 }
 
-static bool decode_extension(struct producer_state *s, const uint8_t *at, size_t left)
+static bool decode_all_older(struct producer_state *s, struct byte_reader *r, uint32_t count)
 {
-    if (left < 8 || memcmp(at, "FMQ1", 4) != 0)
-        return true; /* nobody's, or somebody else's: Kafka does not look either */
-
-    uint32_t count = load_be32(at + 4);
-
-    at += 8;
-    left -= 8;
     for (uint32_t i = 0; i < count; i++) {
-        size_t used = decode_older(s, at, left);
+        size_t used = decode_older(s, r->ptr, bytes_left(r));
 
         if (used == 0)
             return false;
-        at += used;
-        left -= used;
+        r->ptr += used;
     }
     return true;
+}
+
+static bool decode_markers(struct producer_state *s, struct byte_reader *r, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        struct unreplicated_marker m;
+
+        m.producer_id = take_int64(r);
+        m.offset = take_int64(r);
+        m.first_offset = take_int64(r);
+        m.serial_before = take_int32(r);
+        if (r->failed || m.first_offset < 0)
+            return false;
+        remember_ended(s, &m);
+    }
+    return true;
+}
+
+static bool decode_sums(struct producer_state *s, struct byte_reader *r, uint32_t count)
+{
+    if (count > bytes_left(r) / SUM_ENTRY_BYTES)
+        return false;
+    s->index_sums = xcalloc((size_t)count + 1, sizeof *s->index_sums);
+    s->index_sum_count = count;
+    for (uint32_t i = 0; i < count; i++) {
+        s->index_sums[i].base_offset = take_int64(r);
+        s->index_sums[i].count = (uint32_t)take_int32(r);
+        s->index_sums[i].crc = (uint32_t)take_int32(r);
+    }
+    return true;
+}
+
+/* The number of entries of the section, which is then entered. 0: another one follows, or none. */
+static uint32_t take_section(struct byte_reader *r, const char name[4])
+{
+    if (bytes_left(r) < SECTION_HEAD_BYTES || memcmp(r->ptr, name, 4) != 0)
+        return 0;
+    r->ptr += 4;
+    return (uint32_t)take_int32(r);
+}
+
+/* Bytes that begin no known section are skipped, as Kafka skips ours. */
+static bool decode_extension(struct producer_state *s, const uint8_t *at, size_t left)
+{
+    struct byte_reader r = {.ptr = at, .end = at + left};
+
+    if (!decode_all_older(s, &r, take_section(&r, "FMQ1")) ||
+        !decode_markers(s, &r, take_section(&r, "FMQ2")))
+        return false;
+
+    uint32_t sums = take_section(&r, "FMQ3");
+
+    return sums == 0 || decode_sums(s, &r, sums);
+}
+
+static int by_first_offset(const void *a, const void *b)
+{
+    const struct producer *x = *(const struct producer *const *)a;
+    const struct producer *y = *(const struct producer *const *)b;
+    int order =
+        (x->txn_first_offset > y->txn_first_offset) - (x->txn_first_offset < y->txn_first_offset);
+
+    return order != 0 ? order : by_id(a, b);
+}
+
+static void link_all_open(struct producer_state *s)
+{
+    struct producer **open = xmalloc(((size_t)producer_state_count(s) + 1) * sizeof *open);
+    size_t count = 0;
+
+    for (struct producer *p = s->oldest; p != NULL; p = p->newer) {
+        if (p->txn_first_offset >= 0)
+            open[count++] = p;
+    }
+    qsort(open, count, sizeof *open, by_first_offset);
+    for (size_t i = 0; i < count; i++)
+        link_open(s, open[i]);
+    free(open);
 }
 
 enum err producer_state_decode(struct producer_state *s, const uint8_t *p, size_t size,
@@ -605,5 +797,6 @@ enum err producer_state_decode(struct producer_state *s, const uint8_t *p, size_
         errmsg_set(why, "a producer entry is invalid or conflicts with another entry");
         return ERR_CORRUPT;
     }
+    link_all_open(s);
     return ERR_NONE;
 }

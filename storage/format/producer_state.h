@@ -16,6 +16,13 @@
  * put the older ones behind Kafka's part, inside the CRC, where its reader does not look:
  *   "FMQ1", int32 count, and for each producer with more than one batch
  *   int64 id, int8 n, and n times int32 last sequence, int64 last offset, int32 delta, int64 time.
+ * Two more sections may follow, which Kafka and earlier versions of fluxmq skip:
+ *   "FMQ2", int32 count, and for each marker that may be unreplicated
+ *   int64 producer id, int64 offset, int64 first offset of its transaction, int32 serial before it;
+ *   "FMQ3", int32 count, and for each segment with aborted transactions
+ *   int64 base offset, int32 entries of its .txnindex, uint32 CRC-32C of them.
+ *
+ * A marker's coordinator epoch field holds the serial of the transaction that it ends.
  *
  * Ours are in the order of their last writes. Kafka's are in no order, so that of those who have
  * not written since, some are remembered for longer than they need be.
@@ -45,14 +52,26 @@ struct producer_batch {
 struct producer {
     struct hmap_node node;
     struct producer *older, *newer; /* who wrote last before it, and who after it; or NULL */
+    struct producer *open_before, *open_after; /* while it has an open transaction */
     int64_t producer_id;
     int64_t last_timestamp_ms; /* of its last batch or marker */
     uint64_t silent_since_ns;  /* 0: nobody has looked since it wrote */
     int64_t txn_first_offset;  /* of the open transaction, -1 */
-    int32_t coordinator_epoch;
+    int32_t coordinator_epoch; /* the serial of its last marker, -1 */
     int16_t producer_epoch;
     uint8_t batch_count;
     struct producer_batch batches[PRODUCER_BATCHES_KEPT]; /* oldest first */
+};
+
+/* Beyond this many, the older half of the markers counts as replicated. Only a replay gets there.
+ */
+#define UNREPLICATED_MARKERS_MAX 65536u
+
+/* A marker that is not known to lie below the high watermark. */
+struct unreplicated_marker {
+    int64_t producer_id, offset;
+    int64_t first_offset; /* of its transaction; INT64_MAX if that has no records here */
+    int32_t serial_before;
 };
 
 struct producer_state {
@@ -61,10 +80,13 @@ struct producer_state {
     /* In the order of their last writes: a sort of many would hold the log's lock for long. */
     struct producer *oldest, *newest;
     uint64_t seed;
-    uint32_t open_count; /* producers with an open transaction */
-    /* Ended transactions whose marker may not be replicated yet; see last_stable(). */
-    struct completed_transaction *ended;
+    struct producer *open_first, *open_last; /* by the first offset of the open transaction */
+    uint32_t marked_count;                   /* producers that have a marker */
+    struct unreplicated_marker *ended;       /* by offset */
     uint32_t ended_count, ended_capacity;
+    /* What the decoded snapshot says of the .txnindex files, by base offset. */
+    struct txn_index_sum *index_sums;
+    uint32_t index_sum_count;
 };
 
 void producer_state_init(struct producer_state *s, uint64_t seed);
@@ -73,7 +95,7 @@ void producer_state_clear(struct producer_state *s); /* keeps the seed */
 
 enum append_origin {
     APPEND_CLIENT,      /* everything is checked */
-    APPEND_COORDINATOR, /* a transaction marker: epochs are checked */
+    APPEND_COORDINATOR, /* a transaction marker, which is never refused */
     APPEND_REPLICA,     /* the leader has checked; also recovery */
 };
 
@@ -82,8 +104,8 @@ struct producer_verdict {
     int64_t base_offset, last_offset, timestamp_ms; /* of the original */
 };
 /* May this batch be appended? Changes nothing. Errors: ERR_OUT_OF_ORDER_SEQUENCE_NUMBER,
- * ERR_INVALID_PRODUCER_EPOCH, ERR_INVALID_TXN_STATE, ERR_TRANSACTION_COORDINATOR_FENCED,
- * ERR_MALFORMED (a control batch that cannot be read). A replica refuses nothing. */
+ * ERR_INVALID_PRODUCER_EPOCH, ERR_INVALID_TXN_STATE, ERR_MALFORMED (a control batch that cannot be
+ * read). A replica refuses nothing. */
 MUST_USE enum err producer_state_check(const struct producer_state *s, const struct record_batch *b,
                                        enum append_origin origin, struct producer_verdict *out);
 /* The batch, with its final offsets, is in the log. True when it ended a transaction. */
@@ -92,6 +114,9 @@ bool producer_state_update(struct producer_state *s, const struct record_batch *
 /* Called now and then; forgets who has been silent for `expiration_ms`. An append reads no clock:
  * the first call after it counts as its time. */
 void producer_state_expire(struct producer_state *s, uint64_t now_ns, int64_t expiration_ms);
+/* The same, but a producer with a marker stays if keep() says so (S16). */
+void producer_state_expire_unless(struct producer_state *s, uint64_t now_ns, int64_t expiration_ms,
+                                  bool (*keep)(void *ctx, int64_t producer_id), void *ctx);
 
 /* The state was loaded: how long its producers have been silent by then is taken from the time of
  * their last records, but leaves each an hour, in which a retry that is under way arrives. */
@@ -104,6 +129,8 @@ int64_t producer_state_first_open(const struct producer_state *s);
  * marker that can still be lost decides nothing (P7). Forgets those below it. */
 int64_t producer_state_first_unstable(struct producer_state *s, int64_t high_watermark);
 
+/* NULL: it is not known. */
+const struct producer *producer_state_find(const struct producer_state *s, int64_t producer_id);
 uint32_t producer_state_count(const struct producer_state *s);
 /* Sorted by id; malloc'ed. */
 const struct producer **producer_state_sorted(const struct producer_state *s, uint32_t *count);
@@ -111,9 +138,13 @@ const struct producer **producer_state_sorted(const struct producer_state *s, ui
 /* The snapshot file's bytes; malloc'ed. Who wrote last stands last. */
 uint8_t *producer_state_encode(const struct producer_state *s, size_t *size);
 /* The same without what was appended at `offset` or behind it, and of no more than `count_max`
- * producers: those who wrote last. Who replays the log from `offset` on learns the rest. */
+ * producers with a marker and as many without: those who wrote last. Who replays the log from
+ * `offset` on learns the rest. */
 uint8_t *producer_state_encode_before(const struct producer_state *s, int64_t offset,
                                       uint32_t count_max, size_t *size);
+/* A copy of a snapshot with the section "FMQ3" at its end; malloc'ed. */
+uint8_t *producer_snapshot_with_sums(const uint8_t *p, size_t *size,
+                                     const struct txn_index_sum *sums, uint32_t count);
 /* Replaces the state. ERR_CORRUPT (what, in `why`): then it is empty. */
 MUST_USE enum err producer_state_decode(struct producer_state *s, const uint8_t *p, size_t size,
                                         struct errmsg *why);

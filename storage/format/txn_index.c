@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/records/crc32c.h"
+
 void txn_index_deinit(struct txn_index *x)
 {
     free(x->v);
@@ -18,20 +20,59 @@ void txn_index_append(struct txn_index *x, const struct completed_transaction *t
     x->v[x->count++] = *t;
 }
 
-void txn_index_collect(const struct txn_index *x, int64_t from, int64_t to,
+uint32_t txn_index_count_below(const struct txn_index *x, int64_t offset)
+{
+    uint32_t low = 0, high = x->count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+
+        if (x->v[middle].last_offset < offset)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+bool txn_index_collect(const struct txn_index *x, int64_t from, int64_t to,
                        struct aborted_transaction **out, size_t *count, size_t *capacity)
 {
-    for (uint32_t i = 0; i < x->count; i++) {
+    for (uint32_t i = txn_index_count_below(x, from); i < x->count; i++) {
         const struct completed_transaction *t = &x->v[i];
 
-        if (t->last_offset < from || t->first_offset >= to)
-            continue;
-        if (*count == *capacity) {
-            *capacity = *capacity == 0 ? 4 : *capacity * 2;
-            *out = xrealloc(*out, *capacity * sizeof **out);
+        if (t->first_offset < to) {
+            if (*count == *capacity) {
+                *capacity = *capacity == 0 ? 4 : *capacity * 2;
+                *out = xrealloc(*out, *capacity * sizeof **out);
+            }
+            (*out)[(*count)++] = (struct aborted_transaction){t->producer_id, t->first_offset};
         }
-        (*out)[(*count)++] = (struct aborted_transaction){t->producer_id, t->first_offset};
+        if (t->last_stable_offset >= to) /* every transaction that began below it had ended */
+            return true;
     }
+    return false;
+}
+
+static void encode_entry(uint8_t *at, const struct completed_transaction *t)
+{
+    store_be16(at, 0);
+    store_be64(at + 2, (uint64_t)t->producer_id);
+    store_be64(at + 10, (uint64_t)t->first_offset);
+    store_be64(at + 18, (uint64_t)t->last_offset);
+    store_be64(at + 26, (uint64_t)t->last_stable_offset);
+}
+
+struct txn_index_sum txn_index_sum(const struct txn_index *x, int64_t base_offset, int64_t below)
+{
+    struct txn_index_sum sum = {base_offset, txn_index_count_below(x, below), 0};
+    uint8_t entry[TXN_INDEX_ENTRY_BYTES];
+
+    for (uint32_t i = 0; i < sum.count; i++) {
+        encode_entry(entry, &x->v[i]);
+        sum.crc = crc32c(sum.crc, entry, sizeof entry);
+    }
+    return sum;
 }
 
 uint8_t *txn_index_encode(const struct txn_index *x, uint32_t first, size_t *size)
@@ -40,13 +81,8 @@ uint8_t *txn_index_encode(const struct txn_index *x, uint32_t first, size_t *siz
 
     uint8_t *p = xmalloc(*size + 1), *at = p;
 
-    for (uint32_t i = first; i < x->count; i++, at += TXN_INDEX_ENTRY_BYTES) {
-        store_be16(at, 0);
-        store_be64(at + 2, (uint64_t)x->v[i].producer_id);
-        store_be64(at + 10, (uint64_t)x->v[i].first_offset);
-        store_be64(at + 18, (uint64_t)x->v[i].last_offset);
-        store_be64(at + 26, (uint64_t)x->v[i].last_stable_offset);
-    }
+    for (uint32_t i = first; i < x->count; i++, at += TXN_INDEX_ENTRY_BYTES)
+        encode_entry(at, &x->v[i]);
     return p;
 }
 

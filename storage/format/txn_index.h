@@ -26,13 +26,23 @@ struct completed_transaction {
 struct txn_index {
     struct completed_transaction *v;
     uint32_t count, capacity, stored_count;
+    bool unsynced; /* this process has written to the file since its last sync */
+};
+
+/* The file has no checksum, so a producer snapshot records what it must hold (S15). */
+struct txn_index_sum {
+    int64_t base_offset; /* of the segment */
+    uint32_t count, crc; /* of the entries whose marker lies below the snapshot */
 };
 
 void txn_index_deinit(struct txn_index *x);
 void txn_index_append(struct txn_index *x, const struct completed_transaction *t);
-/* Appends to *out what overlaps [from, to). */
-void txn_index_collect(const struct txn_index *x, int64_t from, int64_t to,
+/* Appends to *out what overlaps [from, to). Returns true if no later segment has more. */
+bool txn_index_collect(const struct txn_index *x, int64_t from, int64_t to,
                        struct aborted_transaction **out, size_t *count, size_t *capacity);
+/* The number of entries whose marker lies below `offset`. */
+uint32_t txn_index_count_below(const struct txn_index *x, int64_t offset);
+struct txn_index_sum txn_index_sum(const struct txn_index *x, int64_t base_offset, int64_t below);
 /* The bytes of the entries [first, count); malloc'ed. */
 uint8_t *txn_index_encode(const struct txn_index *x, uint32_t first, size_t *size);
 /* Takes over the entries of a file while they are sound; false when some were not. */

@@ -402,7 +402,7 @@ static enum err append_locked(struct log *l, struct record_batch *batch, uint8_t
         return ERR_KAFKA_STORAGE_ERROR;
     /* A follower takes what its leader took, perhaps when segments were larger: it gets a segment
      * of its own. */
-    if (origin != APPEND_REPLICA && batch->size_bytes > l->config.segment_bytes)
+    if (origin == APPEND_CLIENT && batch->size_bytes > l->config.segment_bytes)
         return ERR_RECORD_LIST_TOO_LARGE;
 
     enum err e = producer_state_check(&l->producers, batch, origin, &verdict);
@@ -520,27 +520,6 @@ static struct log *writable(const struct log *l)
     return (struct log *)(uintptr_t)l; /* its lock is taken; the log stays as it is */
 }
 
-int64_t log_first_unstable_offset(const struct log *l)
-{
-    struct log *w = writable(l);
-
-    mutex_lock(&w->lock);
-    int64_t first = producer_state_first_open(&w->producers);
-    int64_t end = w->end_offset;
-
-    mutex_unlock(&w->lock);
-    return MIN(first, end);
-}
-
-int64_t log_last_stable_offset(struct log *l, int64_t high_watermark)
-{
-    mutex_lock(&l->lock);
-    int64_t first = producer_state_first_unstable(&l->producers, high_watermark);
-
-    mutex_unlock(&l->lock);
-    return MIN(first, high_watermark);
-}
-
 void log_request_sync(struct log *l)
 {
     l->dir->calls->request_sync(l->dir, l, SYNC_AWAITED);
@@ -644,32 +623,7 @@ int64_t log_bytes_between(const struct log *l, int64_t from, int64_t to)
     return MAX(bytes, (int64_t)1);
 }
 
-size_t log_producers(const struct log *l, struct producer_view **out)
-{
-    struct log *w = writable(l);
-    size_t count = 0;
-
-    mutex_lock(&w->lock);
-
-    struct producer_view *v =
-        xmalloc(((size_t)producer_state_count(&w->producers) + 1) * sizeof *v);
-
-    for (const struct producer *p = w->producers.oldest; p != NULL; p = p->newer) {
-        v[count++] = (struct producer_view){
-            .producer_id = p->producer_id,
-            .last_timestamp_ms = p->last_timestamp_ms,
-            .current_txn_start_offset = p->txn_first_offset,
-            .producer_epoch = p->producer_epoch,
-            .last_sequence = p->batch_count > 0 ? p->batches[p->batch_count - 1].last_sequence : -1,
-            .coordinator_epoch = p->coordinator_epoch,
-        };
-    }
-    mutex_unlock(&w->lock);
-    *out = v;
-    return count;
-}
-
-/* 3 MB of an answer at most. */
+/* 4 MB of an answer at most. */
 #define PRODUCERS_TOLD_MAX 20000
 
 uint8_t *log_producers_before(const struct log *l, int64_t offset, size_t *size)
@@ -828,18 +782,23 @@ static int64_t offset_behind(const struct read_plan *p, uint64_t end)
 }
 
 /* Whether this process knows the bytes to be right (S12); then the place where they end is
- * remembered: the reader will be back for what follows. */
-static bool is_checked(struct log *l, const struct read_plan *p, uint64_t end)
+ * remembered: the reader will be back for what follows. The bytes hold no offset at or above
+ * *end_offset. */
+static bool is_checked(struct log *l, const struct read_plan *p, uint64_t end, int64_t *end_offset)
 {
     int64_t next = offset_behind(p, end);
 
     mutex_lock(&l->lock);
+    const struct checked_range *range = checked_at(&p->view.segment->checked, end);
     bool checked = checked_covers(&p->view.segment->checked, p->start, end);
 
     if (checked) /* they are handed out while the view is held */
         p->view.segment->handed_end = MAX(p->view.segment->handed_end, end);
     if (checked && next >= 0 && !p->view.segment->is_gone) /* another has its name now */
         hint_read(l, next, p->view.base_offset, end);
+    *end_offset = MIN(p->limit, p->view.next_offset);
+    if (range != NULL) /* the next batch's base offset counts only if that batch was checked too */
+        *end_offset = MIN(*end_offset, range->to > end && next >= 0 ? next : range->next_offset);
     mutex_unlock(&l->lock);
     return checked;
 }
@@ -854,18 +813,23 @@ static bool may_be_misled(struct log *l, const struct read_plan *p)
     return !checked;
 }
 
-static void collect_aborted(struct log *l, const struct read_plan *p, struct log_read_result *out)
+/* False: the segment was deleted or replaced, and entries for its records may have gone with it. */
+static bool collect_aborted(struct log *l, const struct read_plan *p, int64_t end_offset,
+                            struct log_read_result *out)
 {
     size_t capacity = 0;
 
     mutex_lock(&l->lock);
+    bool gone = p->view.segment->is_gone, complete = gone;
+
     /* The entry stands in the segment of its marker, which may be a later one. */
-    for (int i = log_find_segment(l, p->offset); i < l->segment_count; i++) {
+    for (int i = log_find_segment(l, p->offset); i < l->segment_count && !complete; i++) {
         if (l->segments[i]->aborted != NULL)
-            txn_index_collect(l->segments[i]->aborted, p->offset, p->limit, &out->aborted,
-                              &out->aborted_count, &capacity);
+            complete = txn_index_collect(l->segments[i]->aborted, p->offset, end_offset,
+                                         &out->aborted, &out->aborted_count, &capacity);
     }
     mutex_unlock(&l->lock);
+    return !gone;
 }
 
 static enum err read_planned(struct log *l, const struct log_read_options *o, struct read_plan *p,
@@ -889,19 +853,22 @@ static enum err read_planned(struct log *l, const struct log_read_options *o, st
         return ERR_NONE;
 
     size_t size = (size_t)(end - p->start);
+    int64_t end_offset;
 
-    if (!is_checked(l, p, end)) {
+    if (!is_checked(l, p, end, &end_offset)) {
         out->load_bytes = size;
         return ERR_AGAIN;
     }
     e = file_view(p->view.file, p->start, size, &view);
     if (e != ERR_NONE)
         return e;
+    if (o->need_aborted && !collect_aborted(l, p, end_offset, out)) {
+        iobuf_unref(view);
+        return ERR_AGAIN;
+    }
     out->cold = view->ptr == NULL && !file_resident(p->view.file, p->start, size);
     out->bytes = size;
     ioqueue_push(&out->data, view, 0, size);
-    if (o->need_aborted)
-        collect_aborted(l, p, out);
     return ERR_NONE;
 }
 

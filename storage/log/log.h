@@ -106,10 +106,9 @@ int64_t log_start_offset(const struct log *l);
 int64_t log_end_offset(const struct log *l);
 /* Everything below it is on stable storage (fsynced, the directory entry included). */
 int64_t log_durable_end_offset(const struct log *l);
-/* First offset of the earliest open transaction, or log_end_offset. */
-int64_t log_first_unstable_offset(const struct log *l);
 /* Up to where read_committed may read (exclusive): the high watermark, or the first offset of the
- * earliest transaction that is open or whose marker is not below the high watermark (P7). */
+ * earliest transaction that is open or whose marker is not below the high watermark (P7). It is
+ * not below the log start offset, unless the high watermark is. */
 int64_t log_last_stable_offset(struct log *l, int64_t high_watermark);
 /* What replication-offset-checkpoint said at start, as far as the log is what it was then; -1:
  * nothing. */
@@ -124,6 +123,9 @@ struct log_observer {
     void (*on_durable)(void *ctx, struct log *l);                  /* durable end has moved */
     void (*on_start_offset)(void *ctx, struct log *l);             /* it moved, or is kept now */
     void (*on_offline)(void *ctx, struct log *l, const char *why); /* once; [H8] */
+    /* Whether a silent producer's serial must be kept (S16). May be NULL. The log's lock is held.
+     */
+    bool (*keeps_producer)(void *ctx, int64_t producer_id);
     void *ctx;
 };
 void log_observe(struct log *l, const struct log_observer *o);
@@ -137,7 +139,7 @@ struct log_read_options {
     int64_t offset_limit; /* exclusive: the high watermark, last stable offset or log end */
     size_t bytes_max;
     bool at_least_one; /* KIP-74: return the first batch whole even beyond bytes_max */
-    bool need_aborted; /* read_committed: list aborted transactions of the range */
+    bool need_aborted; /* read_committed: list aborted transactions of the bytes returned */
 };
 
 struct log_read_result {

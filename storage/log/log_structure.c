@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "storage/log/log_aborted.h"
 #include "storage/log/log_internal.h"
 
 /* ---- files ---- */
@@ -204,41 +205,6 @@ static enum err store_index(struct log *l, struct segment *s, struct index *x, c
     return e;
 }
 
-static enum err store_aborted(struct log *l, struct segment *s, struct errmsg *why)
-{
-    char path[LOG_PATH_MAX];
-    uint8_t *bytes = NULL;
-    uint32_t first = 0, count = 0;
-    size_t size = 0;
-    struct file *f;
-
-    mutex_lock(&l->lock);
-    if (s->aborted != NULL && s->aborted->count > s->aborted->stored_count) {
-        first = s->aborted->stored_count;
-        count = s->aborted->count;
-        bytes = txn_index_encode(s->aborted, first, &size);
-        l->directory_dirty = true;
-    }
-    mutex_unlock(&l->lock);
-    if (bytes == NULL)
-        return ERR_NONE;
-    segment_path(l, s->base_offset, ".txnindex", path);
-
-    enum err e = file_open(l->env, path, FILE_CREATE, &f, why);
-
-    if (e == ERR_NONE) {
-        e = file_write(f, (uint64_t)first * TXN_INDEX_ENTRY_BYTES, bytes, size, why);
-        file_unref(f);
-    }
-    free(bytes);
-    if (e == ERR_NONE) {
-        mutex_lock(&l->lock);
-        s->aborted->stored_count = count;
-        mutex_unlock(&l->lock);
-    }
-    return e;
-}
-
 enum err log_store_indexes(struct log *l, struct segment *s, struct errmsg *why)
 {
     mutex_lock(&l->lock);
@@ -252,13 +218,13 @@ enum err log_store_indexes(struct log *l, struct segment *s, struct errmsg *why)
     if (e == ERR_NONE)
         e = store_index(l, s, &s->times, ".timeindex", false, why);
     if (e == ERR_NONE)
-        e = store_aborted(l, s, why);
+        e = log_aborted_store(l, s, why);
     log_dir_io_end(l->dir, slot);
     return e;
 }
 
-enum err log_write_snapshot(struct log *l, int64_t offset, const uint8_t *p, size_t size,
-                            struct errmsg *why)
+static enum err write_snapshot_file(struct log *l, int64_t offset, const uint8_t *p, size_t size,
+                                    struct errmsg *why)
 {
     char path[LOG_PATH_MAX];
     struct file *f;
@@ -273,6 +239,23 @@ enum err log_write_snapshot(struct log *l, int64_t offset, const uint8_t *p, siz
     file_unref(f);
     if (e != ERR_NONE)
         log_discard_file(l, offset, ".snapshot"); /* half of one helps nobody */
+    return e;
+}
+
+enum err log_write_snapshot(struct log *l, int64_t offset, const uint8_t *p, size_t size,
+                            struct errmsg *why)
+{
+    struct txn_index_sum *sums;
+    uint8_t *with_sums = NULL;
+    uint32_t count;
+    enum err e = log_aborted_sync(l, offset, &sums, &count, why); /* S15 */
+
+    if (count > 0)
+        p = with_sums = producer_snapshot_with_sums(p, &size, sums, count);
+    if (e == ERR_NONE)
+        e = write_snapshot_file(l, offset, p, size, why);
+    free(with_sums);
+    free(sums);
     return e;
 }
 

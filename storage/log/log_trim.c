@@ -304,8 +304,9 @@ int log_maintain(struct log *l, int64_t offset_limit, int64_t now_unix_ms)
 
         if (moved)
             set_start(l, start);
-        producer_state_expire(&l->producers, env_now_ns(l->env),
-                              l->config.producer_id_expiration_ms);
+        producer_state_expire_unless(&l->producers, env_now_ns(l->env),
+                                     l->config.producer_id_expiration_ms,
+                                     l->observer.keeps_producer, l->observer.ctx);
         (void)producer_state_first_unstable(&l->producers, offset_limit); /* forgets what ended */
         mutex_unlock(&l->lock);
         count = log_delete_below_start(l);

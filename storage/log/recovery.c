@@ -84,41 +84,6 @@ static enum err load_indexes(struct recovery *r, struct segment *s, uint64_t siz
     return e;
 }
 
-static enum err load_aborted(struct recovery *r, struct segment *s)
-{
-    char path[LOG_PATH_MAX];
-    struct txn_index x = {.count = 0};
-    struct errmsg why;
-    uint8_t *p;
-    size_t size;
-
-    path_of(r, s->base_offset, ".txnindex", path);
-
-    enum err e = file_slurp(r->l->env, path, SMALL_FILE_BYTES_MAX, &p, &size, &why);
-
-    if (e == ERR_NOT_FOUND)
-        return ERR_NONE;
-    if (e != ERR_NONE) {
-        r->why = why;
-        return e;
-    }
-    /* What cannot be read is found again when the producers' state is replayed. */
-    (void)txn_index_decode(&x, p, size, s->base_offset);
-    free(p);
-    while (x.count > 0 && x.v[x.count - 1].last_offset >= s->next_offset)
-        x.count--; /* of records that were cut, or that a power failure took */
-    x.stored_count = x.count;
-    if (x.count * TXN_INDEX_ENTRY_BYTES < size)
-        e = txn_index_cut(r->l->env, path, x.count, &r->why);
-    if (e != ERR_NONE || x.count == 0) {
-        txn_index_deinit(&x);
-        return e;
-    }
-    s->aborted = xmalloc(sizeof *s->aborted);
-    *s->aborted = x;
-    return ERR_NONE;
-}
-
 /* ---- walking ---- */
 
 /* The tails must not outgrow memory while a whole segment is walked. */
@@ -624,8 +589,6 @@ static enum err recover_segment(struct recovery *r, int64_t base, int64_t next_b
     } else {
         e = recover_tail(r, s, f, next_base);
     }
-    if (e == ERR_NONE)
-        e = load_aborted(r, s);
     file_unref(f);
     if (e != ERR_NONE) {
         segment_unref(s);
@@ -957,7 +920,7 @@ static enum err recover(struct recovery *r, const struct folder *f, int64_t star
         return e;
     tell_missing_front(r, f);
     tell_missing_segment(r, f);
-    e = log_reload_producers(r->l, &r->why);
+    e = log_recover_producers(r->l, &r->why);
     r->l->snapshot_gone = true; /* the life before may have removed one */
     return e;
 }

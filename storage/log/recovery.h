@@ -38,5 +38,8 @@ struct replay {
 
 /* Reads the batches of a log and collects what the fields above ask for. [pool] */
 MUST_USE enum err log_replay(struct replay *p, struct errmsg *why);
+/* log_reload_producers() for a log that is being recovered. It also finds the aborted transactions
+ * of each segment, and corrects the .txnindex files. [pool] */
+MUST_USE enum err log_recover_producers(struct log *l, struct errmsg *why);
 
 #endif

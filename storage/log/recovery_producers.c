@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "protocol/base/mutant.h"
+#include "storage/log/log_aborted.h"
 #include "storage/log/log_internal.h"
 #include "storage/log/recovery.h"
 
@@ -143,8 +144,29 @@ static void load_remembered(struct log *l, struct producer_state *into, int64_t 
     }
 }
 
-/* Beside the state that readers ask for the open transactions, and then in its place. */
-enum err log_reload_producers(struct log *l, struct errmsg *why)
+/* Takes the aborted transactions below the snapshot at `offset` from the .txnindex files, and
+ * replays the segments whose files do not hold what the snapshot says (S15). */
+static enum err recover_aborted(struct log *l, const struct folder *f,
+                                const struct producer_state *snapshot, int64_t offset,
+                                struct aborted_files *files, struct errmsg *why)
+{
+    struct producer_state state;
+    struct replay p = {.l = l, .producers = &state, .aborted = true};
+    enum err e = log_aborted_load(l, snapshot, offset, files, why);
+
+    if (e != ERR_NONE || files->rebuild_from >= files->rebuild_until)
+        return e;
+    producer_state_init(&state, l->producers.seed);
+    (void)load_snapshot(l, &state, f, files->rebuild_from, &p.from);
+    p.until = files->rebuild_until;
+    e = log_replay(&p, why);
+    producer_state_deinit(&state);
+    return e;
+}
+
+/* Beside the state that readers ask for the open transactions, and then in its place. `files` is
+ * NULL if the segments have their aborted transactions already. */
+static enum err load_producers(struct log *l, struct aborted_files *files, struct errmsg *why)
 {
     char path[LOG_PATH_MAX];
     struct folder f;
@@ -171,12 +193,15 @@ enum err log_reload_producers(struct log *l, struct errmsg *why)
 
     bool told = load_snapshot(l, &state, &f, end, &p.from);
 
+    if (files != NULL)
+        e = recover_aborted(l, &f, &state, p.from, files, why);
     mutex_lock(&l->lock);
     l->wants_producers = !told && knows_nothing(l);
     load_remembered(l, &state, &p.from);
     mutex_unlock(&l->lock);
     folder_deinit(&f);
-    e = log_replay(&p, why);
+    if (e == ERR_NONE)
+        e = log_replay(&p, why);
     mutex_lock(&l->lock);
     producer_state_loaded(&state, env_now_ns(l->env), env_unix_ms(l->env),
                           l->config.producer_id_expiration_ms);
@@ -185,6 +210,22 @@ enum err log_reload_producers(struct log *l, struct errmsg *why)
     mutex_unlock(&l->lock);
     producer_state_deinit(&old);
     return e == ERR_NONE ? forget_snapshots(l, why) : e;
+}
+
+enum err log_reload_producers(struct log *l, struct errmsg *why)
+{
+    return load_producers(l, NULL, why);
+}
+
+enum err log_recover_producers(struct log *l, struct errmsg *why)
+{
+    struct aborted_files files = {.v = NULL};
+    enum err e = load_producers(l, &files, why);
+
+    if (e == ERR_NONE)
+        e = log_aborted_correct(l, &files, why);
+    aborted_files_deinit(&files);
+    return e;
 }
 
 /* True: there is a sound one, which is on stable storage now. */

@@ -420,10 +420,9 @@ static void transactions_hold_the_stable_offset(void **state)
         log_fixture_append(f, .producer_id = 9, .attributes = RECORD_BATCH_TRANSACTIONAL),
         ERR_NONE);
     assert_int_equal(log_fixture_append(f, .records = 1), ERR_NONE);
-    assert_int_equal(log_first_unstable_offset(f->log), 1);
+    assert_int_equal(log_last_stable_offset(f->log, 3), 1);
     assert_int_equal(log_fixture_append_buf(f, log_fixture_marker(9, 0, false, 3), 0, NULL),
                      ERR_NONE);
-    assert_int_equal(log_first_unstable_offset(f->log), 4);
     assert_int_equal(log_last_stable_offset(f->log, 3), 1);
     (void)log_maintain(f->log, 4, f->t.unix_ms);
     assert_int_equal(f->log->producers.ended_count, 0); /* they would be for ever */
@@ -796,7 +795,8 @@ static enum err ask_and_open(struct env *env, const char *path, unsigned flags, 
     struct log_fixture *f =
         CONTAINER_OF(CONTAINER_OF(env, struct test_env, env), struct log_fixture, t);
 
-    f->high_watermark = MAX(f->high_watermark, log_first_unstable_offset(f->log));
+    f->high_watermark =
+        MAX(f->high_watermark, log_last_stable_offset(f->log, log_end_offset(f->log)));
     return disk_posix_ops.open(env, path, flags, out, why);
 }
 
