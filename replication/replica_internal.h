@@ -6,6 +6,18 @@
 
 #include "protocol/base/hmap.h"
 #include "replication/replica_manager.h"
+#include "replication/replica_txn.h"
+
+/* Of replica_txn.c. */
+struct replica_txn_state {
+    /* In this leader epoch, the due markers up to `decision` were found below `end_offset`. */
+    int32_t leader_epoch;
+    uint64_t decision;
+    int64_t end_offset;
+    /* Where the oldest open transaction begins, and since when it has been the oldest. */
+    int64_t open_offset;
+    uint64_t open_since_ns;
+};
 
 struct replica {
     /* In the manager, and under its lock. */
@@ -41,6 +53,7 @@ struct replica {
      * what is committed, and refuse every cut (F4). */
     bool high_watermark_unsaved GUARDED_BY(lock);
     struct partition_state *pending GUARDED_BY(lock);
+    struct replica_txn_state txn GUARDED_BY(lock);
     bool removed GUARDED_BY(lock);
 };
 
@@ -52,6 +65,8 @@ enum replica_total {
     TOTAL_UNDER_MIN_ISR,
     TOTAL_REASSIGNING,
     TOTAL_OFFLINE,
+    TOTAL_LATE_TRANSACTIONS,
+    TOTAL_LAST_STABLE_OFFSET_LAG,
     REPLICA_TOTALS,
 };
 
@@ -68,7 +83,9 @@ struct replica_manager {
     void (*on_removal)(void *ctx, const struct log_identity *id, const struct removal_view *v);
     void *removal_ctx;
     struct throttle *leader_throttle, *follower_throttle;
-    _Atomic uint64_t isr_shrinks, isr_expands, added;
+    _Atomic uint64_t isr_shrinks, isr_expands, added, unknown_transactions;
+    struct replica_txn_observer txns;
+    struct first_sequences *first_sequences;
 };
 
 /* Whether durable ends count (R5). */
@@ -82,6 +99,18 @@ void replica_apply(struct replica *r, const struct effects *effects) REQUIRES(r-
 void replica_tell_node(struct replica *r, const struct effects *effects);
 /* The part of a tick that concerns compaction (replica_removal.c). No lock is held. */
 void replica_tick_removal(struct replica *r);
+/* Whether the replica is here, online and the leader. */
+enum err replica_check_leader(struct replica *r, int32_t leader_epoch) REQUIRES(r->lock);
+/* The leader has appended to its log. */
+void replica_on_append(struct replica *r, struct effects *effects) REQUIRES(r->lock);
+/* Of replica_txn.c: what must precede the append of a transactional batch. It may append markers,
+ * also if it fails. */
+enum err replica_admit_transactional(struct replica *r, const struct replica_append *a)
+    REQUIRES(r->lock);
+/* The part of a tick that concerns transactions. No lock is held. */
+void replica_tick_txns(struct replica *r);
+/* For log_observer.keeps_producer. */
+bool replica_manager_keeps_producer(void *manager, int64_t producer_id);
 /* Everyone looks again. */
 void replica_wake_all(struct replica *r) REQUIRES(r->lock);
 /* Takes a state in; not while the log is being cut. */

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
+#include "replication/first_sequences.h"
 #include "storage/log/log_cleaning.h"
 
 /* ---- finding ---- */
@@ -272,6 +273,7 @@ struct replica_manager *replica_manager_new(const struct replica_manager_options
     m->seed = env_random_u64(o->env);
     m->leader_throttle = throttle_new(o->env, o->throttle_samples, o->throttle_sample_ns);
     m->follower_throttle = throttle_new(o->env, o->throttle_samples, o->throttle_sample_ns);
+    m->first_sequences = first_sequences_new(o->env, m->seed);
     mutex_init(&m->lock, o->env);
     hmap_init(&m->replicas, m->seed);
     list_init(&m->to_tick);
@@ -322,6 +324,7 @@ void replica_manager_free(struct replica_manager *m)
         mutex_unlock(&m->lock);
         take_out(CONTAINER_OF(n, struct replica, node));
     }
+    first_sequences_free(m->first_sequences);
     throttle_free(m->leader_throttle);
     throttle_free(m->follower_throttle);
     hmap_deinit(&m->replicas);
@@ -373,6 +376,7 @@ struct replica *replica_manager_add(struct replica_manager *m, struct log *log,
                          .on_durable = on_log_moved,
                          .on_start_offset = on_log_moved,
                          .on_offline = on_log_offline,
+                         .keeps_producer = replica_manager_keeps_producer,
                          .ctx = m,
                      });
     if (log_offline_reason(log) != NULL) /* found broken when it was opened */
@@ -542,7 +546,7 @@ void replica_look(struct replica *r, struct replica_view *out)
         .leader_epoch = partition_leader_epoch(r->partition),
         .log_start_offset = log_start_offset(r->log),
         .high_watermark = high_watermark,
-        .last_stable_offset = MIN(high_watermark, log_first_unstable_offset(r->log)),
+        .last_stable_offset = log_last_stable_offset(r->log, high_watermark),
         .log_end_offset = log_end_offset(r->log),
         .durable_end_offset = log_durable_end_offset(r->log),
         .under_min_isr = partition_under_min_isr(r->partition),
@@ -559,6 +563,11 @@ static enum err check_leader(struct replica *r, int32_t leader_epoch) REQUIRES(r
     if (log_offline_reason(r->log) != NULL)
         return ERR_KAFKA_STORAGE_ERROR;
     return partition_check_leader(r->partition, leader_epoch);
+}
+
+enum err replica_check_leader(struct replica *r, int32_t leader_epoch)
+{
+    return check_leader(r, leader_epoch);
 }
 
 /* Whether a client may read here: from a follower too where it can (KIP-392), unless its log is
@@ -587,6 +596,15 @@ static bool is_acknowledged(struct replica *r, int16_t acks, int64_t required_of
     return partition_high_watermark(r->partition) >= required_offset;
 }
 
+void replica_on_append(struct replica *r, struct effects *effects)
+{
+    struct log_view view = replica_log_view(r);
+
+    partition_on_log(r->partition, &view, replica_now_ns(r), effects);
+    replica_apply(r, effects);
+    wake_followers(r);
+}
+
 static enum err append(struct replica *r, const struct replica_append *a,
                        struct replica_append_result *out, struct effects *effects) REQUIRES(r->lock)
 {
@@ -595,17 +613,17 @@ static enum err append(struct replica *r, const struct replica_append *a,
     effects->count = 0;
     if (e == ERR_NONE)
         e = partition_check_append(r->partition, a->acks == -1);
+    if (e != ERR_NONE)
+        return e;
+    if (a->txn != NULL)
+        e = replica_admit_transactional(r, a);
     if (e == ERR_NONE)
         e = log_append(r->log, a->batch, a->bytes, partition_leader_epoch(r->partition),
                        a->now_unix_ms, &out->log);
+    if (e == ERR_NONE || a->txn != NULL) /* markers may precede a batch that is refused */
+        replica_on_append(r, effects);
     if (e != ERR_NONE)
         return e;
-
-    struct log_view view = replica_log_view(r);
-
-    partition_on_log(r->partition, &view, replica_now_ns(r), effects);
-    replica_apply(r, effects);
-    wake_followers(r);
     out->required_offset = out->log.last_offset + 1;
     out->done =
         is_acknowledged(r, a->acks, out->required_offset) || (MUTANT(28) && out->log.duplicate);
@@ -623,7 +641,7 @@ enum err replica_append(struct replica *r, const struct replica_append *a,
     mutex_lock(&r->lock);
 
     enum err e = append(r, a, out, &effects);
-    bool sync = e == ERR_NONE && replica_counts_durable(r);
+    bool sync = (e == ERR_NONE || a->txn != NULL) && replica_counts_durable(r);
 
     out->log_start_offset = log_start_offset(r->log);
     out->leader_id = partition_leader(r->partition);
@@ -717,10 +735,9 @@ static enum err begin_read(struct replica *r, const struct replica_read *q,
     mutex_lock(&r->lock);
 
     enum err e = check_reader(r, q);
-    int64_t unstable = log_first_unstable_offset(r->log);
 
     out->high_watermark = partition_high_watermark(r->partition);
-    out->last_stable_offset = MIN(out->high_watermark, unstable);
+    out->last_stable_offset = log_last_stable_offset(r->log, out->high_watermark);
     out->log_start_offset = log_start_offset(r->log);
     out->leader_id = partition_leader(r->partition);
     out->leader_epoch = partition_leader_epoch(r->partition);
@@ -831,8 +848,9 @@ enum err replica_end_offset(struct replica *r, int32_t leader_epoch, enum replic
     if (e == ERR_NONE && which == REPLICA_END_LOG)
         *end = log_end_offset(r->log);
     else if (e == ERR_NONE)
-        e = partition_readable_end(r->partition, log_first_unstable_offset(r->log),
-                                   which == REPLICA_END_LAST_STABLE, end);
+        e = partition_readable_end(
+            r->partition, log_last_stable_offset(r->log, partition_high_watermark(r->partition)),
+            which == REPLICA_END_LAST_STABLE, end);
     mutex_unlock(&r->lock);
     return e;
 }
@@ -978,6 +996,7 @@ static void tick_one(struct replica_manager *m, struct replica *r, uint64_t lag_
     mutex_unlock(&r->lock);
     replica_tell_node(r, &effects);
     replica_tick_removal(r);
+    replica_tick_txns(r);
 }
 
 static void end_round(struct replica_manager *m)
@@ -1017,6 +1036,11 @@ static double read_expands(void *ctx)
     return (double)atomic_load(&((struct replica_manager *)ctx)->isr_expands);
 }
 
+static double read_unknown_transactions(void *ctx)
+{
+    return (double)atomic_load(&((struct replica_manager *)ctx)->unknown_transactions);
+}
+
 void replica_manager_register_metrics(struct replica_manager *m, struct metrics *metrics)
 {
     static const struct {
@@ -1035,6 +1059,12 @@ void replica_manager_register_metrics(struct replica_manager *m, struct metrics 
          "Partitions led by this node whose ISR is smaller than the min ISR"},
         {TOTAL_OFFLINE, "kafka_server_replicamanager_offlinereplicacount",
          "Replicas on this node that are offline"},
+        {TOTAL_LATE_TRANSACTIONS, "kafka_server_replicamanager_partitionswithlatetransactionscount",
+         "Partitions led by this node with a transaction that is open for five minutes longer than "
+         "transaction.max.timeout.ms"},
+        {TOTAL_LAST_STABLE_OFFSET_LAG, "fluxmq_last_stable_offset_lag",
+         "Offsets between the last stable offset and the high watermark, summed over the "
+         "partitions led by this node"},
     };
 
     throttle_register_metric(m->leader_throttle, metrics,
@@ -1049,6 +1079,10 @@ void replica_manager_register_metrics(struct replica_manager *m, struct metrics 
     metrics_add_callback(metrics, METRIC_COUNTER, "kafka_server_replicamanager_isrexpands_total",
                          "", "Times that the ISR of a partition led by this node expanded",
                          read_expands, m);
+    metrics_add_callback(metrics, METRIC_COUNTER, "fluxmq_unknown_transactions_aborted_total", "",
+                         "Open transactions that this node aborted in one partition because the "
+                         "cluster's metadata did not know them",
+                         read_unknown_transactions, m);
     for (size_t i = 0; i < ARRAY_COUNT(totals); i++)
         metrics_add(metrics, METRIC_GAUGE, totals[i].name, "", totals[i].help,
                     &m->totals[totals[i].total]);

@@ -21,6 +21,7 @@
 
 struct replica;
 struct replica_manager;
+struct replica_txn;
 
 struct replica_manager_options {
     struct env *env;
@@ -116,7 +117,8 @@ struct replica_append {
     uint8_t *bytes;             /* its bytes, writable */
     int16_t acks;
     int64_t now_unix_ms;
-    int32_t leader_epoch; /* that the request was built for; -1: not checked */
+    int32_t leader_epoch;          /* that the request was built for; -1: not checked */
+    const struct replica_txn *txn; /* of a transactional batch, else NULL; see replica_txn.h */
 };
 struct replica_append_result {
     struct log_append_result log;

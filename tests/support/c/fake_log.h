@@ -8,6 +8,7 @@
 #define FLUXMQ_TESTS_FAKE_LOG_H
 
 #include "storage/log/log.h"
+#include "storage/log/log_txn.h"
 #include "storage/log/log_cleaning.h"
 
 struct log {
@@ -159,9 +160,37 @@ int64_t log_durable_end_offset(const struct log *l)
     return l->durable_end;
 }
 
-int64_t log_first_unstable_offset(const struct log *l)
+int64_t log_last_stable_offset(struct log *l, int64_t high_watermark)
 {
-    return MIN(l->unstable, l->end);
+    return MIN(l->unstable, high_watermark);
+}
+
+enum err log_append_marker(struct log *l, const struct log_marker *m, int32_t leader_epoch,
+                           int64_t now_unix_ms)
+{
+    (void)now_unix_ms;
+    assert_int_equal(leader_epoch, l->begun_epoch);
+    if (l->append_err != ERR_NONE)
+        return l->append_err;
+    l->end++;
+    l->producer = (struct producer_view){.producer_id = m->producer_id,
+                                         .producer_epoch = m->producer_epoch,
+                                         .coordinator_epoch = m->serial,
+                                         .current_txn_start_offset = -1};
+    return ERR_NONE;
+}
+
+struct producer_view log_producer(struct log *l, int64_t producer_id)
+{
+    return producer_id == l->producer.producer_id
+               ? l->producer
+               : (struct producer_view){producer_id, -1, -1, -1, -1, -1};
+}
+
+bool log_oldest_open(struct log *l, struct producer_view *out)
+{
+    *out = l->producer;
+    return out->producer_id != 0 && out->current_txn_start_offset >= 0;
 }
 
 void log_request_sync(struct log *l)

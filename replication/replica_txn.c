@@ -1,0 +1,219 @@
+#include "replication/replica_txn.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "protocol/base/mutant.h"
+#include "replication/first_sequences.h"
+#include "replication/replica_internal.h"
+
+/* Whether `serial` comes after that of the log's last marker, which is -1 if there is none. Serials
+ * count modulo 2^31. */
+static bool is_after(int32_t serial, int32_t last)
+{
+    uint32_t distance = ((uint32_t)serial - (uint32_t)last) & INT32_MAX;
+
+    return last < 0 || (distance > 0 && distance <= INT32_MAX / 2);
+}
+
+/* ---- markers ---- */
+
+static enum err append_due(struct replica *r, const struct marker_source *due, int64_t now_unix_ms)
+    REQUIRES(r->lock)
+{
+    int32_t leader_epoch = partition_leader_epoch(r->partition);
+    struct log_marker m;
+
+    if (r->txn.leader_epoch != leader_epoch) { /* the log may have been truncated since */
+        r->txn.leader_epoch = leader_epoch;
+        r->txn.decision = 0;
+    }
+    for (uint64_t decision = r->txn.decision; due->next(due->ctx, &decision, &m);) {
+        int32_t last = log_producer(r->log, m.producer_id).coordinator_epoch;
+
+        /* R12: a repeated marker would end the producer's next transaction. */
+        if (is_after(m.serial, last) || (MUTANT(41) && m.serial == last)) {
+            enum err e = log_append_marker(r->log, &m, leader_epoch, now_unix_ms);
+
+            if (e != ERR_NONE)
+                return e;
+        }
+        r->txn.decision = decision;
+        r->txn.end_offset = log_end_offset(r->log);
+    }
+    return ERR_NONE;
+}
+
+/* The marker repeats the producer's last serial, so that it stands for no decision. */
+static enum err abort_open(struct replica *r, const struct producer_view *open, int64_t now_unix_ms)
+    REQUIRES(r->lock)
+{
+    const struct log_identity *id = log_identity(r->log);
+    const struct log_marker m = {.producer_id = open->producer_id,
+                                 .producer_epoch = (int16_t)open->producer_epoch,
+                                 .serial = open->coordinator_epoch};
+    enum err e = log_append_marker(r->log, &m, partition_leader_epoch(r->partition), now_unix_ms);
+
+    if (e != ERR_NONE)
+        return e;
+    (void)atomic_fetch_add(&r->manager->unknown_transactions, 1);
+    log_warn(
+        r->manager->options.logger, "replication",
+        "%s-%d: aborted the transaction of producer id %" PRId64 " that began at offset %" PRId64
+        ", because the cluster's metadata does not know it. Its marker was probably lost in an "
+        "unclean election or a power failure. If the transaction had committed, read_committed "
+        "consumers miss its records in this partition",
+        id->topic, id->partition, open->producer_id, open->current_txn_start_offset);
+    return ERR_NONE;
+}
+
+static void free_waiter(struct log_room_waiter *w)
+{
+    free(w);
+}
+
+/* What follows an attempt to append markers. It releases the replica's lock. */
+static void end_appends(struct replica *r, int64_t end_before, enum err e) NO_LOCK_CHECK
+{
+    struct effects effects;
+    bool appended = log_end_offset(r->log) > end_before;
+    bool sync = appended && replica_counts_durable(r);
+
+    effects_init(&effects);
+    if (appended)
+        replica_on_append(r, &effects);
+    mutex_unlock(&r->lock);
+    replica_tell_node(r, &effects);
+    if (sync)
+        log_request_sync(r->log);
+    if (e == ERR_AGAIN) {
+        struct log_room_waiter *w = xcalloc(1, sizeof *w);
+
+        w->ready = free_waiter;
+        log_wait_for_room(r->log, LOG_MARKER_BYTES, w);
+    }
+}
+
+/* A marker is appended even under the min ISR. It has no effect until it is replicated. */
+enum err replica_write_markers(struct replica *r, const struct marker_source *due,
+                               int64_t now_unix_ms, struct marker_progress *out) NO_LOCK_CHECK
+{
+    mutex_lock(&r->lock);
+
+    int64_t end_before = log_end_offset(r->log);
+    enum err e = replica_check_leader(r, -1);
+
+    *out = (struct marker_progress){.leader_epoch = -1};
+    if (e == ERR_NONE) {
+        e = append_due(r, due, now_unix_ms);
+        *out = (struct marker_progress){
+            .leader_epoch = r->txn.leader_epoch,
+            .decision = r->txn.decision,
+            .end_offset = r->txn.end_offset,
+            .safe_offset = MIN(partition_high_watermark(r->partition),
+                               MUTANT(42) ? INT64_MAX : log_durable_end_offset(r->log)),
+        };
+    }
+    end_appends(r, end_before, e);
+    return e;
+}
+
+enum err replica_abort_unknown(struct replica *r, const struct marker_source *due,
+                               const struct producer_view *open, int64_t now_unix_ms) NO_LOCK_CHECK
+{
+    mutex_lock(&r->lock);
+
+    int64_t end_before = log_end_offset(r->log);
+    enum err e = replica_check_leader(r, -1);
+
+    if (e == ERR_NONE)
+        e = append_due(r, due, now_unix_ms);
+
+    struct producer_view now = log_producer(r->log, open->producer_id);
+
+    if (e == ERR_NONE && now.current_txn_start_offset >= 0 &&
+        now.current_txn_start_offset == open->current_txn_start_offset)
+        e = abort_open(r, &now, now_unix_ms);
+    end_appends(r, end_before, e);
+    return e;
+}
+
+/* ---- batches ---- */
+
+static bool may_be_first(struct replica *r, const struct replica_append *a)
+{
+    const struct log_identity *id = log_identity(r->log);
+
+    if (a->txn->bumps_epoch)
+        return a->batch->base_sequence == 0;
+    return first_sequences_admit(r->manager->first_sequences, str_from(id->topic), id->partition,
+                                 a->batch);
+}
+
+enum err replica_admit_transactional(struct replica *r, const struct replica_append *a)
+{
+    /* R13: the batch must not pass the marker of its producer's last transaction, */
+    enum err e = MUTANT(95) ? ERR_NONE : append_due(r, &a->txn->due, a->now_unix_ms);
+
+    if (e != ERR_NONE)
+        return e;
+
+    struct producer_view p = log_producer(r->log, a->batch->producer_id);
+
+    /* and must not follow the marker of its own. */
+    if (!is_after(a->txn->serial, p.coordinator_epoch) && !MUTANT(39))
+        return ERR_TRANSACTION_COORDINATOR_FENCED;
+    if (p.producer_epoch < 0 && !may_be_first(r, a) && !MUTANT(44))
+        return ERR_OUT_OF_ORDER_SEQUENCE_NUMBER;
+    /* A transaction of an earlier epoch has ended, so this one's marker is lost. */
+    if (p.current_txn_start_offset >= 0 && p.producer_epoch < a->batch->producer_epoch &&
+        !MUTANT(95))
+        return abort_open(r, &p, a->now_unix_ms);
+    return ERR_NONE;
+}
+
+void replica_manager_note_refusal(struct replica_manager *m, struct str topic, int32_t partition,
+                                  const struct record_batch *b)
+{
+    first_sequences_refused(m->first_sequences, topic, partition, b);
+}
+
+/* ---- the tick ---- */
+
+void replica_manager_observe_txns(struct replica_manager *m, const struct replica_txn_observer *o)
+{
+    m->txns = *o;
+}
+
+bool replica_manager_keeps_producer(void *manager, int64_t producer_id)
+{
+    const struct replica_txn_observer *o = &((struct replica_manager *)manager)->txns;
+
+    return o->may_have_due_marker != NULL && o->may_have_due_marker(o->ctx, producer_id);
+}
+
+void replica_tick_txns(struct replica *r)
+{
+    struct replica_manager *m = r->manager;
+    struct producer_view open;
+
+    mutex_lock(&r->lock);
+
+    int64_t high_watermark = partition_high_watermark(r->partition);
+    /* This also makes a follower's log forget the markers that are replicated. */
+    int64_t lag = high_watermark - log_last_stable_offset(r->log, high_watermark);
+    bool leads = replica_check_leader(r, -1) == ERR_NONE;
+    bool has_open = leads && log_oldest_open(r->log, &open);
+    int64_t open_offset = has_open ? open.current_txn_start_offset : -1;
+
+    if (has_open && (open_offset != r->txn.open_offset || r->txn.open_since_ns == 0))
+        r->txn.open_since_ns = replica_now_ns(r);
+    r->txn.open_offset = open_offset;
+    if (leads)
+        m->counting[TOTAL_LAST_STABLE_OFFSET_LAG] += (uint64_t)lag;
+    if (has_open && replica_now_ns(r) - r->txn.open_since_ns > m->txns.late_ns)
+        m->counting[TOTAL_LATE_TRANSACTIONS]++;
+    mutex_unlock(&r->lock);
+    if (has_open && m->txns.on_open != NULL)
+        m->txns.on_open(m->txns.ctx, r, &open);
+}
