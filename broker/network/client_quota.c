@@ -272,7 +272,7 @@ void client_quota_stamp(struct request *r)
     for (int i = 0; i < d->field_count; i++) {
         const struct codec_field *f = &d->fields[i];
 
-        if (strcmp(f->name, "ThrottleTimeMs") == 0 && r->version >= f->version_min)
+        if (strcmp(f->name, "throttleTimeMs") == 0 && r->version >= f->version_min)
             memcpy((char *)r->response + f->offset, &r->throttle_ms, sizeof r->throttle_ms);
     }
 }

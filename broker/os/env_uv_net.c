@@ -311,7 +311,8 @@ static void on_connection(uv_poll_t *h, int status, int events)
     turn_enter(loop_of(l->loop));
     if (status < 0)
         return;
-    for (int i = 0; i < ACCEPTS_PER_EVENT; i++) {
+    /* on_accept() may pause the listener. */
+    for (int i = 0; i < ACCEPTS_PER_EVENT && uv_is_active((uv_handle_t *)&l->poll); i++) {
         struct sockaddr_storage from;
         socklen_t size = sizeof from;
         int fd = accept4(l->fd, (struct sockaddr *)&from, &size, SOCK_NONBLOCK | SOCK_CLOEXEC);

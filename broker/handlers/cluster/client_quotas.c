@@ -127,13 +127,14 @@ static bool describe_entity(struct request *r, const struct image *i, struct str
                             const struct quota_entity *e,
                             struct describe_client_quotas_response_entry_data *out)
 {
-    const struct config_entry *entries = NULL;
-    int32_t count = 0;
+    /* Kafka's order, which kafka-configs prints. */
+    static const enum quota_type order[QUOTA_TYPES] = {QUOTA_REQUEST, QUOTA_PRODUCE, QUOTA_FETCH,
+                                                       QUOTA_MUTATION, QUOTA_CONNECTION};
 
-    (void)image_config_entries(i, CONFIG_QUOTA, name, &entries, &count);
     if (!CODEC_ARRAY(&r->arena, out->entity, QUOTA_PARTS,
                      describe_client_quotas_response_entity_data) ||
-        !CODEC_ARRAY(&r->arena, out->values, count, describe_client_quotas_response_value_data))
+        !CODEC_ARRAY(&r->arena, out->values, QUOTA_TYPES,
+                     describe_client_quotas_response_value_data))
         return false;
     out->entity.n = 0;
     for (int part = 0; part < QUOTA_PARTS; part++) {
@@ -143,9 +144,13 @@ static bool describe_entity(struct request *r, const struct image *i, struct str
         out->entity.v[out->entity.n++].entity_name = e->name[part];
     }
     out->values.n = 0;
-    for (int32_t k = 0; k < count; k++)
-        if (parse_double(entries[k].value, &out->values.v[out->values.n].value))
-            out->values.v[out->values.n++].key = entries[k].key;
+    for (int k = 0; k < QUOTA_TYPES; k++) {
+        struct str key = str_from(quota_keys[order[k]]), value;
+
+        if (image_config_get(i, CONFIG_QUOTA, name, key, &value) &&
+            parse_double(value, &out->values.v[out->values.n].value))
+            out->values.v[out->values.n++].key = key;
+    }
     return true;
 }
 

@@ -31,12 +31,12 @@ def alter(conn, changes, validate_only=False):
         w.tags()
     r = conn.call(ALTER_CLIENT_QUOTAS, 1, w.boolean(validate_only).tags().bytes())
     r.i32()
-    results = []
+    results = {}  # Kafka answers in any order
     for _ in range(r.count()):
-        results.append((r.i16(), r.string()))
-        read_entity(r)
+        result = r.i16(), r.string()
+        results[frozenset(read_entity(r).items())] = result
         r.tags()
-    return results
+    return [results[frozenset(entity.items())] for entity, _ in changes]
 
 
 def describe(conn, components=(), strict=False):
