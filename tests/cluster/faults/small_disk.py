@@ -98,10 +98,17 @@ class Scenario:
         return errors
 
     def fill(self, topic):
-        patiently(lambda: set(self.write_round(topic)) == {STORAGE_ERROR}, PATIENCE_S, pause=0)
-        free = [shutil.disk_usage(v).free / MIB for v in self.volumes]
         # 5 % without the metadata; with it, the quorum needs 24 MiB.
         least, most = (6, 9) if self.name == "apart" else (20, 28)
+        free = []
+
+        def is_full():
+            """every leader refuses appends, and the followers have copied what it took"""
+            refused = set(self.write_round(topic)) == {STORAGE_ERROR}
+            free[:] = [shutil.disk_usage(v).free / MIB for v in self.volumes]
+            return refused and max(free) <= most
+
+        patiently(is_full, PATIENCE_S, pause=0)
         self.check(all(least <= f <= most for f in free),
                    f"appends are refused with {[round(f, 1) for f in free]} MiB free")
 
