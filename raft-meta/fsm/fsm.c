@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/fsm_txn.h"
 
 static MetaOutcome *dispatch(struct fsm_step *s, const MetaCommand *c)
 {
@@ -65,6 +66,10 @@ static MetaOutcome *dispatch(struct fsm_step *s, const MetaCommand *c)
         return fsm_group_batch(s, c->node, c->group_batch);
     case META_COMMAND__BODY_ALTER_USERS:
         return fsm_alter_users(s, c->alter_users);
+    case META_COMMAND__BODY_TXN_BATCH:
+        return fsm_txn_batch(s, c->node, c->txn_batch);
+    case META_COMMAND__BODY_RETIRE_MARKERS:
+        return fsm_retire_markers(s, c->node, c->retire_markers);
     case META_COMMAND__BODY_NO_OP:
         return outcome_new(ERR_NONE, NULL);
     default:

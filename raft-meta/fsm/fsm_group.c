@@ -3,6 +3,7 @@
  * Coordinators judge; the state machine only asks whether it is still theirs to judge [H7]: a
  * deposed one changes nothing any more, whatever it had on its way.
  */
+#include "raft-meta/fsm/fsm_group.h"
 #include "raft-meta/fsm/fsm_internal.h"
 
 #include <string.h>
@@ -75,8 +76,8 @@ void settle_coordinators(struct fsm_step *s)
     }
 }
 
-static enum err check_coordinator(const struct fsm_step *s, int32_t node, struct str group,
-                                  int32_t epoch)
+enum err fsm_check_coordinator(const struct fsm_step *s, int32_t node, struct str group,
+                               int32_t epoch)
 {
     const struct group_shard *shard = &image_groups(s->after)->shards[group_shard_of(group)];
 
@@ -96,7 +97,7 @@ static enum err change_group(struct fsm_step *s, int32_t node, const MetaGroupCh
 {
     struct str id = proto_view(c->group);
     struct group_table *t = image_edit_groups(s->after);
-    enum err e = check_coordinator(s, node, id, c->coordinator_epoch);
+    enum err e = fsm_check_coordinator(s, node, id, c->coordinator_epoch);
 
     if (e != ERR_NONE)
         return e;
@@ -133,8 +134,20 @@ static bool has_offset(const struct group_table *t, struct str group,
     return g != NULL && group_image_offset(g, place, &ignored);
 }
 
+/* A commit supersedes the pending offsets that were written before it, so that their transactions
+ * cannot rewind it (P6). */
+static void put_committed(struct group_table *t, struct group_image *g,
+                          const struct topic_partition *place, const struct committed_offset *o,
+                          uint64_t order)
+{
+    group_table_put_offset(t, g, place, o);
+    if (!MUTANT(46))
+        group_table_supersede_pending(t, g, place, order);
+}
+
+/* With `like`, the offsets become pending. */
 static void commit_topic(struct fsm_step *s, const MetaCommitOffsets *c,
-                         const MetaCommitOffsets__Topic *t)
+                         const MetaCommitOffsets__Topic *t, const struct pending_offset *like)
 {
     int64_t now_ms = image_time_ms(s->after);
     struct group_table *groups = image_edit_groups(s->after);
@@ -158,9 +171,17 @@ static void commit_topic(struct fsm_step *s, const MetaCommitOffsets *c,
         if (topic_partition(topic, place.partition) == NULL || o.metadata.len > METADATA_MAX ||
             (c->adopted && has_offset(groups, proto_view(c->group), &place)))
             continue;
+        if (like != NULL) {
+            struct pending_offset pending = *like;
+
+            pending.place = place;
+            pending.value = o;
+            group_table_put_pending(groups, proto_view(c->group), &pending);
+            continue;
+        }
         if (g == NULL)
             g = group_table_make(groups, proto_view(c->group));
-        group_table_put_offset(groups, g, &place, &o);
+        put_committed(groups, g, &place, &o, UINT64_MAX);
     }
 }
 
@@ -169,7 +190,7 @@ static void commit_topic(struct fsm_step *s, const MetaCommitOffsets *c,
 static enum err commit_offsets(struct fsm_step *s, int32_t node, const MetaCommitOffsets *c)
 {
     struct str id = proto_view(c->group);
-    enum err e = c->adopted ? ERR_NONE : check_coordinator(s, node, id, c->coordinator_epoch);
+    enum err e = c->adopted ? ERR_NONE : fsm_check_coordinator(s, node, id, c->coordinator_epoch);
 
     if (e != ERR_NONE)
         return e;
@@ -191,8 +212,48 @@ static enum err commit_offsets(struct fsm_step *s, int32_t node, const MetaCommi
         }
     }
     for (size_t i = 0; i < c->n_topics; i++)
-        commit_topic(s, c, c->topics[i]);
+        commit_topic(s, c, c->topics[i], NULL);
     return ERR_NONE;
+}
+
+enum err fsm_check_pending(const struct fsm_step *s, int32_t node, const MetaCommitOffsets *c)
+{
+    const struct group_table *t = image_groups(s->after);
+    struct str id = proto_view(c->group);
+    enum err e = fsm_check_coordinator(s, node, id, c->coordinator_epoch);
+
+    if (e != ERR_NONE)
+        return e;
+    for (size_t i = 0; i < c->n_topics; i++) {
+        if (!topic_is_whole(c->topics[i]))
+            return ERR_INVALID_REQUEST;
+    }
+    if (c->adopted || c->retention_ms >= 0)
+        return ERR_INVALID_REQUEST;
+    return t->bytes <
+                   (group_table_find(t, id) != NULL ? GROUPS_BYTES_MAX / 4 * 5 : GROUPS_BYTES_MAX)
+               ? ERR_NONE
+               : ERR_GROUP_MAX_SIZE_REACHED;
+}
+
+void fsm_put_pending(struct fsm_step *s, const MetaCommitOffsets *c,
+                     const struct pending_offset *like)
+{
+    for (size_t i = 0; i < c->n_topics; i++)
+        commit_topic(s, c, c->topics[i], like);
+}
+
+void fsm_settle_pending(struct fsm_step *s, struct str group, int64_t producer_id, bool commit)
+{
+    struct group_table *t = image_edit_groups(s->after);
+    const struct group_image *g;
+    struct pending_offset p;
+
+    while ((g = group_table_find(t, group)) != NULL && group_image_pending_of(g, producer_id, &p)) {
+        if (commit && image_topic_by_id(s->after, &p.place.topic) != NULL)
+            put_committed(t, group_table_make(t, group), &p.place, &p.value, p.order);
+        group_table_remove_pending(t, group, &p);
+    }
 }
 
 static enum err apply_item(struct fsm_step *s, int32_t node, const MetaGroupBatch__Item *i)
@@ -214,12 +275,14 @@ static bool is_known(const struct group_table *t, const MetaGroupBatch__Item *i)
 
 /* Whoever makes groups without end is refused before the nodes run out of memory, and the groups
  * that are there have room left. */
-static enum err apply_within_bounds(struct fsm_step *s, int32_t node, const MetaGroupBatch__Item *i)
+enum err fsm_group_item(struct fsm_step *s, int32_t node, const MetaGroupBatch__Item *i)
 {
     struct group_table *t = image_edit_groups(s->after), before;
     enum err e;
 
-    if (t->bytes <= GROUPS_BYTES_MAX - COMMAND_BYTES_MAX || i->body_case == 0)
+    if (t->bytes <= GROUPS_BYTES_MAX - COMMAND_BYTES_MAX ||
+        (i->body_case != META_GROUP_BATCH__ITEM__BODY_CHANGE &&
+         i->body_case != META_GROUP_BATCH__ITEM__BODY_COMMIT))
         return apply_item(s, node, i);
     before = group_table_share(t);
     e = apply_item(s, node, i);
@@ -240,7 +303,7 @@ MetaOutcome *fsm_group_batch(struct fsm_step *s, int32_t node, const MetaGroupBa
     MetaOutcome *o = outcome_new(ERR_NONE, NULL);
 
     for (size_t i = 0; i < c->n_items; i++) {
-        enum err e = apply_within_bounds(s, node, c->items[i]);
+        enum err e = fsm_group_item(s, node, c->items[i]);
 
         if (e == ERR_NONE)
             continue;

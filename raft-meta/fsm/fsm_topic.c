@@ -8,6 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/mutant.h"
+#include "raft-meta/image/txn_table.h"
+
 #define TOPIC_NAME_MAX        249
 #define CONFIGS_PER_TOPIC_MAX 256
 
@@ -377,6 +380,8 @@ static void delete_topic(struct fsm_step *s, const MetaDeleteTopics__Topic *in,
     /* Its configs go with it: a topic of the same name later is another topic [H19]. */
     image_remove_config_resource(s->after, CONFIG_TOPIC, t->name);
     step_config_changed(s, CONFIG_TOPIC, t->name);
+    if (!MUTANT(51)) /* no leader would ever retire its due markers */
+        txn_table_remove_topic(image_edit_txns(s->after), &id);
     image_remove_topic(s->after, &id);
 }
 

@@ -8,6 +8,7 @@
 #include "protocol/base/hmap.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm.h"
+#include "raft-meta/fsm/snapshot_txn.h"
 #include "raft-meta/image/image_edit.h"
 #include "raft-meta/image/user_table.h"
 
@@ -494,6 +495,7 @@ static void put_offsets(struct encoder *e, const struct group_image *g)
         o.m.pending = true;
         o.m.producer_id = p.producer_id;
         o.m.producer_epoch = p.producer_epoch;
+        o.m.order = p.order;
         offsets_add(&o, p.place.partition, &p.value);
         offsets_end(e, &o);
     }
@@ -547,6 +549,11 @@ static void put_manifest(const struct image *i, struct snapshot *s)
     free(list);
 }
 
+static void put_txn_record(void *encoder, const MetaSnapshotRecord *r)
+{
+    put_record(encoder, r);
+}
+
 void snapshot_encode(const struct image *i, struct snapshot *out)
 {
     struct encoder e = {.out = out};
@@ -569,6 +576,7 @@ void snapshot_encode(const struct image *i, struct snapshot *out)
         put_group(&e, g);
         put_offsets(&e, g);
     }
+    snapshot_txn_put(i, put_txn_record, &e);
     end_chunk(&e);
     put_manifest(i, out);
 }
@@ -849,7 +857,8 @@ static bool take_offsets(struct decoder *d, const MetaSnapshotOffsets *m)
 {
     struct group_table *t = image_edit_groups(d->image);
     struct pending_offset p = {.producer_id = m->producer_id,
-                               .producer_epoch = (int16_t)m->producer_epoch};
+                               .producer_epoch = (int16_t)m->producer_epoch,
+                               .order = m->order};
     size_t n = m->n_partitions;
 
     if (d->group == NULL || !proto_uuid(&m->topic_id, &p.place.topic) || m->n_offsets != n ||
@@ -920,6 +929,12 @@ static bool take_record(struct decoder *d, const uint8_t *bytes, size_t size)
         break;
     case META_SNAPSHOT_RECORD__BODY_OFFSETS:
         ok = take_offsets(d, r->offsets);
+        break;
+    case META_SNAPSHOT_RECORD__BODY_TXN_TOTALS:
+    case META_SNAPSHOT_RECORD__BODY_TXN:
+    case META_SNAPSHOT_RECORD__BODY_MARKERS:
+        d->problem = snapshot_txn_take(d->image, r);
+        ok = d->problem == NULL;
         break;
     default:
         ok = bad(d, "a record is of an unknown kind");

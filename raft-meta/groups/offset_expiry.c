@@ -1,5 +1,7 @@
 #include "raft-meta/groups/offset_expiry.h"
 
+#include "protocol/base/mutant.h"
+
 static bool is_due(const struct committed_offset *o, int64_t since_ms, int64_t now_ms,
                    int64_t retention_ms)
 {
@@ -17,9 +19,13 @@ void offsets_expire(const struct image *i, const struct group_image *stored,
     struct topic_partition at = TOPIC_PARTITION_FIRST;
     const struct topic_image *asked = NULL; /* offsets come topic by topic */
     struct committed_offset o;
+    struct pending_offset pending;
     bool in_use = false;
 
     *out = (struct expired_offsets){.group_is_over = !has_members};
+    /* Its transaction would otherwise commit without these offsets. */
+    if (group_image_pending_next(stored, NULL, &pending) && !MUTANT(45))
+        out->group_is_over = false;
     if (!has_members) /* since when it has none */
         (void)group_stored_summary(stored, &s);
     while (group_image_offset_next(stored, &at, &o)) {

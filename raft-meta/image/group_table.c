@@ -17,13 +17,15 @@
 #define PENDING_KEY_SIZE     28 /* topic id, partition, producer id */
 
 /* What things take, roughly: of what there is alone, so that all nodes count the same. */
-#define GROUP_BYTES  200
-#define RECORD_BYTES 100
-#define OFFSET_BYTES 40
+#define GROUP_BYTES   200
+#define RECORD_BYTES  100
+#define OFFSET_BYTES  40
+#define PENDING_BYTES 360
 
 struct group_image {
     struct pmap_item item;
     struct pmap records, offsets, pending;
+    struct pmap pending_by_producer; /* only keys: producer id, topic id, partition */
     int64_t bytes;
     char id[];
 };
@@ -54,6 +56,7 @@ static void group_free(struct pmap_item *item)
     pmap_drop(&g->records);
     pmap_drop(&g->offsets);
     pmap_drop(&g->pending);
+    pmap_drop(&g->pending_by_producer);
     free(g);
 }
 
@@ -77,6 +80,7 @@ static struct pmap_item *group_clone(const struct pmap_item *item)
     g->records = pmap_share(&from->records);
     g->offsets = pmap_share(&from->offsets);
     g->pending = pmap_share(&from->pending);
+    g->pending_by_producer = pmap_share(&from->pending_by_producer);
     g->bytes = from->bytes;
     return &g->item;
 }
@@ -460,6 +464,7 @@ void group_table_remove_offset(struct group_table *t, struct str id,
         else
             pmap_put(&g->offsets, &chunk_copy(c, at, -1)->item);
     }
+    group_table_supersede_pending(t, g, p, UINT64_MAX);
     drop_if_empty(t, id, g);
 }
 
@@ -480,6 +485,36 @@ static struct bytes pending_key(uint8_t key[PENDING_KEY_SIZE], const struct pend
     store_be32(key + 16, (uint32_t)p->place.partition);
     store_be64(key + 20, (uint64_t)p->producer_id);
     return (struct bytes){key, PENDING_KEY_SIZE};
+}
+
+struct producer_key_item {
+    struct pmap_item item;
+    uint8_t key[PENDING_KEY_SIZE];
+};
+
+static struct bytes producer_key(uint8_t key[PENDING_KEY_SIZE], const struct pending_offset *p)
+{
+    store_be64(key, (uint64_t)p->producer_id);
+    memcpy(key + 8, p->place.topic.b, sizeof p->place.topic.b);
+    store_be32(key + 24, (uint32_t)p->place.partition);
+    return (struct bytes){key, PENDING_KEY_SIZE};
+}
+
+bool group_image_pending_of(const struct group_image *g, int64_t producer_id,
+                            struct pending_offset *out)
+{
+    struct pending_offset first = {.producer_id = producer_id};
+    uint8_t key[PENDING_KEY_SIZE];
+    const struct pmap_item *item =
+        pmap_next(&g->pending_by_producer, producer_key(key, &first), true);
+
+    if (item == NULL || load_be64(item->key.ptr) != (uint64_t)producer_id)
+        return false;
+    memcpy(first.place.topic.b, item->key.ptr + 8, sizeof first.place.topic.b);
+    first.place.partition = (int32_t)load_be32(item->key.ptr + 24);
+    item = pmap_find(&g->pending, pending_key(key, &first));
+    *out = CONTAINER_OF(item, const struct pending_item, item)->pub;
+    return true;
 }
 
 bool group_image_pending_next(const struct group_image *g, const struct pending_offset *at,
@@ -506,7 +541,7 @@ bool group_image_offset_is_pending(const struct group_image *g, const struct top
 
 static int64_t pending_bytes(const struct pmap_item *item)
 {
-    return 2 * OFFSET_BYTES + PENDING_KEY_SIZE +
+    return PENDING_BYTES +
            CONTAINER_OF(item, const struct pending_item, item)->pub.value.metadata.len;
 }
 
@@ -526,7 +561,57 @@ void group_table_put_pending(struct group_table *t, struct str id, const struct 
     g = group_table_make(t, id);
     before = pmap_find(&g->pending, n->item.key);
     count(t, g, pending_bytes(&n->item) - (before != NULL ? pending_bytes(before) : 0));
+    if (before == NULL) {
+        struct producer_key_item *k = xmalloc(sizeof *k);
+
+        pmap_item_init(&k->item, &pending_type);
+        k->item.key = producer_key(k->key, p);
+        pmap_put(&g->pending_by_producer, &k->item);
+    }
     pmap_put(&g->pending, &n->item);
+}
+
+static void remove_pending(struct group_table *t, struct group_image *g,
+                           const struct pending_offset *p)
+{
+    uint8_t key[PENDING_KEY_SIZE];
+    const struct pmap_item *item = pmap_find(&g->pending, pending_key(key, p));
+
+    if (item == NULL)
+        return;
+    count(t, g, -pending_bytes(item));
+    (void)pmap_remove(&g->pending, pending_key(key, p));
+    (void)pmap_remove(&g->pending_by_producer, producer_key(key, p));
+}
+
+void group_table_supersede_pending(struct group_table *t, struct group_image *g,
+                                   const struct topic_partition *p, uint64_t order)
+{
+    struct pending_offset at = {.place = *p};
+    uint8_t key[PENDING_KEY_SIZE];
+
+    if (g->pending.root == NULL)
+        return;
+    for (bool or_equal = true;; or_equal = false) {
+        const struct pmap_item *item = pmap_next(&g->pending, pending_key(key, &at), or_equal);
+
+        if (item == NULL || memcmp(item->key.ptr, key, PENDING_KEY_SIZE - sizeof(uint64_t)) != 0)
+            return;
+        at = CONTAINER_OF(item, const struct pending_item, item)->pub;
+        if (at.order <= order)
+            remove_pending(t, g, &at);
+    }
+}
+
+void group_table_remove_pending(struct group_table *t, struct str id,
+                                const struct pending_offset *p)
+{
+    struct group_image *g = group_modify(t, id);
+
+    if (g == NULL)
+        return;
+    remove_pending(t, g, p);
+    drop_if_empty(t, id, g);
 }
 
 /* ---- the whole ---- */

@@ -73,12 +73,16 @@ struct pending_offset {
     struct topic_partition place;
     int64_t producer_id;
     int16_t producer_epoch;
+    uint64_t order; /* greater for a later TxnOffsetCommit */
     struct committed_offset value;
 };
 /* The next one after `at` by (place, producer id), all of `at` but its value counts; NULL to
  * start; false ends. `out` may be `at`. */
 bool group_image_pending_next(const struct group_image *g, const struct pending_offset *at,
                               struct pending_offset *out);
+/* One of the producer's pending offsets; false if it has none. */
+bool group_image_pending_of(const struct group_image *g, int64_t producer_id,
+                            struct pending_offset *out);
 bool group_image_offset_is_pending(const struct group_image *g, const struct topic_partition *p);
 
 /* ---- the next table: for the state machine and the snapshot alone ---- */
@@ -98,9 +102,14 @@ void group_table_put_pending(struct group_table *t, struct str id, const struct 
 
 void group_table_remove_record(struct group_table *t, struct str id, struct bytes key);
 void group_table_clear_records(struct group_table *t, struct str id);
-/* Partition -1: all of the topic. */
+/* Partition -1: all of the topic. The pending offsets of a single partition go too. */
 void group_table_remove_offset(struct group_table *t, struct str id,
                                const struct topic_partition *p);
+/* Drops the partition's pending offsets whose order is at most `order`. The group stays. */
+void group_table_supersede_pending(struct group_table *t, struct group_image *g,
+                                   const struct topic_partition *p, uint64_t order);
+void group_table_remove_pending(struct group_table *t, struct str id,
+                                const struct pending_offset *p);
 void group_table_remove(struct group_table *t, struct str id);
 
 #endif

@@ -8,6 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/hmap.h"
+
+#define GROUP_HASH_SEED    0x757375616cULL
 #define NUMBER_KEY_SIZE    8
 #define PARTITION_KEY_SIZE 20 /* topic id, partition */
 #define RECENT_KEY_SIZE    (NUMBER_KEY_SIZE + PARTITION_KEY_SIZE)
@@ -255,6 +258,16 @@ bool txn_group_next(const struct txn_image *x, struct str *at)
     return item != NULL;
 }
 
+uint64_t txn_group_hash(struct str group)
+{
+    return hash_bytes(GROUP_HASH_SEED, group.ptr, (size_t)group.len) | 1;
+}
+
+bool txn_takes_usual_group(const struct txn_image *x, struct str group)
+{
+    return x->state == TXN_ONGOING && x->usual_group == txn_group_hash(group);
+}
+
 static struct txn_item *ongoing_modify(struct txn_table *t, struct str id)
 {
     struct txn_item *x = txn_of(pmap_modify(&t->ids, text_key(id)));
@@ -358,7 +371,7 @@ static const struct pmap_item_type marker_type = {.free = free_item};
 struct due_markers {
     struct pmap_item item;
     uint8_t key[PARTITION_KEY_SIZE];
-    uint64_t newest;
+    uint64_t newest, written;
     struct pmap markers; /* by decision */
 };
 
@@ -390,6 +403,7 @@ static struct pmap_item *due_clone(const struct pmap_item *item)
     struct due_markers *d = due_new(item->key);
 
     d->newest = from->newest;
+    d->written = from->written;
     d->markers = pmap_share(&from->markers);
     return &d->item;
 }
@@ -418,6 +432,32 @@ const struct due_marker *due_markers_next(const struct due_markers *d, uint64_t 
         d != NULL ? pmap_next(&d->markers, number_key(key, after), false) : NULL;
 
     return item != NULL ? &CONTAINER_OF(item, const struct marker_item, item)->pub : NULL;
+}
+
+uint64_t due_markers_written(const struct due_markers *d)
+{
+    return d != NULL ? d->written : 0;
+}
+
+bool due_markers_may_be_unseen(const struct due_markers *d, int64_t producer_id)
+{
+    for (const struct due_marker *m = due_markers_next(d, due_markers_written(d)); m != NULL;
+         m = due_markers_next(d, m->decision)) {
+        if (m->producer_id == producer_id && m->same_epoch)
+            return true;
+    }
+    return false;
+}
+
+void txn_table_note_written(struct txn_table *t, const struct topic_partition *p, uint64_t decision)
+{
+    uint8_t key[PARTITION_KEY_SIZE];
+    const struct due_markers *d = txn_table_due(t, p);
+
+    if (d == NULL || MIN(decision, d->newest) <= d->written)
+        return;
+    decision = MIN(decision, d->newest);
+    due_of(pmap_modify(&t->due, partition_key(key, p)))->written = decision;
 }
 
 bool txn_table_due_next(const struct txn_table *t, struct due_cursor *at)

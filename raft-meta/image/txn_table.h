@@ -18,6 +18,18 @@
 /* With this many due markers, a partition cannot be enrolled (CONCURRENT_TRANSACTIONS). */
 #define DUE_MARKERS_MAX 16384
 
+/* The highest level of Kafka's feature transaction.version. */
+#define TRANSACTION_VERSION_MAX 2
+
+/* How a transaction ended. Snapshots rely on this order. */
+enum txn_result {
+    TXN_RESULT_COMMITTED,
+    TXN_RESULT_ABORTED, /* by its producer */
+    TXN_RESULT_TIMED_OUT,
+    TXN_RESULT_FENCED, /* aborted by InitProducerId */
+    TXN_RESULT_COUNT,
+};
+
 struct txn_table {
     struct pmap ids;       /* transactional id -> struct txn_image */
     struct pmap ongoing;   /* producer id -> transactional id */
@@ -28,17 +40,21 @@ struct txn_table {
     uint64_t decisions;
     /* An InitProducerId waits for markers up to this decision. Leaders retire them at once. */
     uint64_t urgent_decision;
+    uint64_t results[TXN_RESULT_COUNT];
+    uint64_t offset_commits;   /* the last pending_offset.order */
+    int16_t versions_disabled; /* by how much an operator has lowered transaction.version */
     int64_t marker_count;
     int64_t bytes; /* an estimate that is the same on every node */
 };
 
 /* ---- transactional ids ---- */
 
-enum txn_state { /* stored in snapshots */
-                 TXN_EMPTY = 0,
-                 TXN_ONGOING = 1,
-                 TXN_COMMITTED = 2,
-                 TXN_ABORTED = 3,
+/* Snapshots hold these numbers. */
+enum txn_state {
+    TXN_EMPTY = 0,
+    TXN_ONGOING = 1,
+    TXN_COMMITTED = 2,
+    TXN_ABORTED = 3,
 };
 
 struct txn_image {
@@ -82,6 +98,9 @@ bool txn_has_group(const struct txn_image *x, struct str group);
 int32_t txn_group_count(const struct txn_image *x);
 /* Moves `at` to the next group. Start with the null string. False ends. */
 bool txn_group_next(const struct txn_image *x, struct str *at);
+uint64_t txn_group_hash(struct str group);
+/* Whether the transaction is ongoing and takes this group's offsets without an enrolment. */
+bool txn_takes_usual_group(const struct txn_image *x, struct str group);
 
 /* ---- due markers ---- */
 
@@ -91,6 +110,7 @@ struct due_marker {
     int32_t serial;         /* for the marker's coordinator epoch field */
     int16_t producer_epoch; /* already bumped, if the decision bumped it */
     bool commit;
+    bool same_epoch; /* the producer's next transaction has the same epoch (the older protocol) */
 };
 
 struct due_markers; /* of one partition; never empty */
@@ -100,6 +120,12 @@ const struct due_markers *txn_table_due(const struct txn_table *t, const struct 
 int32_t due_markers_count(const struct due_markers *d);
 /* The first marker of a decision greater than `after`. Start with 0. NULL ends. `d` may be NULL. */
 const struct due_marker *due_markers_next(const struct due_markers *d, uint64_t after);
+/* A leader of the partition has appended the markers up to this decision, so it and every later
+ * leader have applied those decisions. 0: none has said so. `d` may be NULL. */
+uint64_t due_markers_written(const struct due_markers *d);
+/* Whether the leader may not yet know that an earlier transaction of this producer has ended, and
+ * would take a batch of the same epoch for a part of it. `d` may be NULL. */
+bool due_markers_may_be_unseen(const struct due_markers *d, int64_t producer_id);
 
 /* A walk over the partitions that have a due marker of a decision greater than some number. It
  * visits each once, and costs nothing for other partitions. */
@@ -137,6 +163,9 @@ void txn_table_enrol_group(struct txn_table *t, struct str id, struct str group)
 void txn_table_add_marker(struct txn_table *t, const struct topic_partition *p,
                           const struct due_marker *m);
 void txn_table_retire(struct txn_table *t, const struct topic_partition *p, uint64_t decision);
+/* Raises due_markers_written(), at most to the partition's newest decision. */
+void txn_table_note_written(struct txn_table *t, const struct topic_partition *p,
+                            uint64_t decision);
 /* Drops the due markers and the enrolments of a deleted topic. */
 void txn_table_remove_topic(struct txn_table *t, const struct uuid *topic);
 

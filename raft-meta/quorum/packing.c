@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "raft-meta/fsm/fsm.h"
+#include "raft-meta/fsm/fsm_txn.h"
 #include "raft-meta/image/image_edit.h"
 #include "raft-meta/controller/session.h"
 #include "raft-meta/fsm/snapshot.h"
@@ -113,9 +114,22 @@ static bool only_sets_retention(const MetaCommand *c)
     return true;
 }
 
+/* If these were refused, the last stable offset of every open transaction would stop. They are not
+ * control commands, because they must not overtake the commands before them. */
+static bool only_ends_transactions(const MetaCommand *c)
+{
+    if (c->body_case != META_COMMAND__BODY_TXN_BATCH)
+        return c->body_case == META_COMMAND__BODY_RETIRE_MARKERS;
+    for (size_t i = 0; i < c->txn_batch->n_items; i++) {
+        if (!txn_item_frees(c->txn_batch->items[i]))
+            return false;
+    }
+    return true;
+}
+
 static bool makes_room(const MetaCommand *c)
 {
-    return command_is_control(c) || only_sets_retention(c) ||
+    return command_is_control(c) || only_sets_retention(c) || only_ends_transactions(c) ||
            c->body_case == META_COMMAND__BODY_DELETE_TOPICS ||
            c->body_case == META_COMMAND__BODY_NO_OP;
 }

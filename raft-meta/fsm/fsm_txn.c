@@ -1,0 +1,435 @@
+/* raft-meta/fsm/fsm_txn.c -- see fsm_txn.h. */
+#include "raft-meta/fsm/fsm_txn.h"
+
+#include "protocol/base/mutant.h"
+#include "raft-meta/fsm/fsm_group.h"
+#include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/image/txn_table.h"
+
+/* One item while it is applied. */
+struct change {
+    struct fsm_step *step;
+    int32_t node;
+    const MetaTxnProducer *producer;
+    struct txn_table *table;
+    /* A copy of the id's entry, which store() writes back. Its id points into the command. */
+    struct txn_image txn;
+    bool is_known;
+    bool has_result; /* the client is to get txn.producer_id and txn.producer_epoch */
+};
+
+static struct str text_of(const ProtobufCBinaryData *b)
+{
+    return (struct str){b->len > 0 ? (const char *)b->data : "", (int32_t)b->len};
+}
+
+static enum err load(struct change *c, const MetaTxnProducer *producer)
+{
+    if (producer == NULL || producer->transactional_id.len == 0 ||
+        producer->transactional_id.len > TXN_ID_MAX)
+        return ERR_INVALID_REQUEST;
+
+    struct str id = text_of(&producer->transactional_id);
+    const struct txn_image *stored = txn_table_find(c->table, id);
+
+    c->producer = producer;
+    c->is_known = stored != NULL;
+    if (c->is_known)
+        c->txn = *stored;
+    c->txn.id = id;
+    return ERR_NONE;
+}
+
+static enum err load_as_coordinator(struct change *c, const MetaTxnProducer *producer)
+{
+    enum err e = load(c, producer);
+
+    if (e != ERR_NONE)
+        return e;
+    return fsm_check_coordinator(c->step, c->node, c->txn.id, producer->coordinator_epoch);
+}
+
+static void store(struct change *c)
+{
+    c->txn.update_ms = image_time_ms(c->step->after);
+    txn_table_put(c->table, &c->txn);
+}
+
+/* The stored entry, with its enrolments. It is valid until the table's ids change. */
+static const struct txn_image *stored(const struct change *c)
+{
+    return txn_table_find(c->table, c->txn.id);
+}
+
+/* ---- producer ids and epochs ---- */
+
+static enum err check_producer(const struct change *c)
+{
+    if (!c->is_known || c->producer->id != c->txn.producer_id)
+        return ERR_INVALID_PRODUCER_ID_MAPPING;
+    return c->producer->epoch == c->txn.producer_epoch ? ERR_NONE : ERR_PRODUCER_FENCED;
+}
+
+/* Whether the request comes from a producer that has not heard of the last epoch bump. */
+static bool has_previous_epoch(const struct change *c)
+{
+    return c->is_known && c->txn.previous_producer_id >= 0 &&
+           c->producer->id == c->txn.previous_producer_id &&
+           c->producer->epoch == c->txn.previous_epoch;
+}
+
+static void forget_previous_epoch(struct txn_image *x)
+{
+    x->previous_producer_id = -1;
+    x->previous_epoch = -1;
+}
+
+static void allocate_producer_id(struct change *c)
+{
+    int64_t id = image_next_producer_id(c->step->after);
+
+    c->txn.producer_id = id;
+    c->txn.producer_epoch = 0;
+    image_set_next_producer_id(c->step->after, id < INT64_MAX ? id + 1 : id);
+}
+
+static void bump_epoch(struct change *c)
+{
+    c->txn.previous_producer_id = c->txn.producer_id;
+    c->txn.previous_epoch = c->txn.producer_epoch;
+    if (c->txn.producer_epoch < TXN_EPOCH_MAX)
+        c->txn.producer_epoch++;
+    else
+        allocate_producer_id(c);
+}
+
+/* ---- decisions ---- */
+
+/* X1. It leaves the epoch to the caller, who also stores the entry. */
+static void decide(struct change *c, enum txn_result result, bool bumps_epoch)
+{
+    const struct txn_image *x = stored(c);
+    struct due_marker marker = {
+        .decision = ++c->table->decisions,
+        .producer_id = x->producer_id,
+        .producer_epoch = (int16_t)(x->producer_epoch + (bumps_epoch ? 1 : 0)),
+        .serial = x->serial,
+        .commit = result == TXN_RESULT_COMMITTED,
+        .same_epoch = !bumps_epoch,
+    };
+
+    for (struct topic_partition p = TOPIC_PARTITION_FIRST; txn_partition_next(x, &p);)
+        txn_table_add_marker(c->table, &p, &marker);
+    c->txn.usual_group = 0;
+    for (struct str group = STR_NULL; txn_group_next(x, &group);) {
+        fsm_settle_pending(c->step, group, x->producer_id, marker.commit);
+        if (marker.commit)
+            c->txn.usual_group = txn_group_hash(group);
+    }
+    c->table->results[result]++;
+    c->txn.serial = txn_serial_next(x->serial);
+    c->txn.state = marker.commit ? TXN_COMMITTED : TXN_ABORTED;
+}
+
+/* The older protocol. An EndTxn that finds no ongoing transaction is a retry. */
+static enum err end_by_serial(struct change *c, const MetaTxnEnd *end)
+{
+    enum err e = check_producer(c);
+
+    if (e != ERR_NONE)
+        return e;
+    if (c->txn.state != TXN_ONGOING)
+        return c->txn.state == (end->commit ? TXN_COMMITTED : TXN_ABORTED) ? ERR_NONE
+                                                                           : ERR_INVALID_TXN_STATE;
+    if (end->serial != c->txn.serial && !MUTANT(14)) /* X2 */
+        return ERR_CONCURRENT_TRANSACTIONS;
+    decide(c, end->commit ? TXN_RESULT_COMMITTED : TXN_RESULT_ABORTED, false);
+    store(c);
+    return ERR_NONE;
+}
+
+/* The newer protocol (KIP-890). An EndTxn with the previous epoch is a retry. */
+static enum err end_by_epoch(struct change *c, const MetaTxnEnd *end)
+{
+    enum txn_state wanted = end->commit ? TXN_COMMITTED : TXN_ABORTED;
+    enum err e = check_producer(c);
+
+    c->has_result = true;
+    if (has_previous_epoch(c) && c->txn.state != TXN_EMPTY)
+        return c->txn.state == wanted ? ERR_NONE : ERR_INVALID_TXN_STATE;
+    if (e != ERR_NONE)
+        return e;
+    if (c->txn.state == TXN_ONGOING)
+        decide(c, end->commit ? TXN_RESULT_COMMITTED : TXN_RESULT_ABORTED, true);
+    else if (end->commit)
+        return ERR_INVALID_TXN_STATE;
+    /* An abort with nothing enrolled also bumps the epoch, because a Produce may be on its way. */
+    c->txn.state = wanted;
+    bump_epoch(c);
+    store(c);
+    return ERR_NONE;
+}
+
+static enum err apply_end(struct change *c, const MetaTxnEnd *end)
+{
+    enum err e = load_as_coordinator(c, end->producer);
+
+    if (e != ERR_NONE)
+        return e;
+    return end->bumps_epoch ? end_by_epoch(c, end) : end_by_serial(c, end);
+}
+
+static enum err apply_expire(struct change *c, const MetaTxnExpire *expire)
+{
+    enum err e = load_as_coordinator(c, expire->producer);
+
+    if (e != ERR_NONE)
+        return e;
+    if (!c->is_known || expire->forget == (c->txn.state == TXN_ONGOING))
+        return ERR_CONCURRENT_TRANSACTIONS;
+    if ((check_producer(c) != ERR_NONE || expire->serial != c->txn.serial) && !MUTANT(14)) /* X2 */
+        return ERR_CONCURRENT_TRANSACTIONS;
+    if (expire->forget) {
+        txn_table_remove(c->table, c->txn.id);
+        return ERR_NONE;
+    }
+    decide(c, TXN_RESULT_TIMED_OUT, true);
+    bump_epoch(c);
+    store(c);
+    return ERR_NONE;
+}
+
+/* ---- InitProducerId ---- */
+
+static enum err create_id(struct change *c)
+{
+    if (c->table->bytes >= TXN_IDS_BYTES_MAX)
+        return ERR_POLICY_VIOLATION;
+    c->txn.serial = 1;
+    forget_previous_epoch(&c->txn);
+    allocate_producer_id(c);
+    return ERR_NONE;
+}
+
+/* A producer that names its id and epoch (KIP-360) must not fence the one that has replaced it. */
+static enum err take_over_id(struct change *c)
+{
+    int64_t producer_id = c->txn.producer_id;
+    bool is_new_instance = c->producer->id == -1;
+
+    if (!has_previous_epoch(c)) {
+        if (!is_new_instance && check_producer(c) != ERR_NONE)
+            return ERR_PRODUCER_FENCED;
+        if (c->txn.state == TXN_ONGOING)
+            decide(c, TXN_RESULT_FENCED, true);
+        bump_epoch(c);
+    }
+    if (is_new_instance)
+        forget_previous_epoch(&c->txn);
+    if (txn_table_has_unretired(c->table, producer_id))
+        c->table->urgent_decision = c->table->decisions;
+    return ERR_NONE;
+}
+
+static enum err apply_init(struct change *c, const MetaTxnInit *init)
+{
+    enum err e = load_as_coordinator(c, init->producer);
+
+    if (e == ERR_NONE && init->timeout_ms <= 0)
+        e = ERR_INVALID_TRANSACTION_TIMEOUT;
+    if (e == ERR_NONE)
+        e = c->is_known ? take_over_id(c) : create_id(c);
+    if (e != ERR_NONE)
+        return e;
+    c->txn.state = TXN_EMPTY;
+    c->txn.timeout_ms = init->timeout_ms;
+    c->txn.start_ms = -1;
+    c->txn.usual_group = 0;
+    c->has_result = true;
+    store(c);
+    return ERR_NONE;
+}
+
+/* ---- enrolment ---- */
+
+static void begin_unless_ongoing(struct change *c)
+{
+    if (c->txn.state == TXN_ONGOING)
+        return;
+    c->txn.state = TXN_ONGOING;
+    c->txn.start_index = c->step->index;
+    c->txn.start_ms = image_time_ms(c->step->after);
+    /* The producer has the current epoch, so a request with the previous one is stale. */
+    forget_previous_epoch(&c->txn);
+    store(c);
+}
+
+/* A walk over the partitions of an enrolment that exist and are not enrolled yet. A topic may have
+ * been deleted since the request arrived. */
+struct new_partitions {
+    size_t topic, index;
+    struct topic_partition partition;
+};
+
+static bool next_new(const struct change *c, const MetaTxnEnrol *enrol, struct new_partitions *at)
+{
+    const struct txn_image *x = stored(c);
+
+    for (; at->topic < enrol->n_topics; at->topic++, at->index = 0) {
+        const MetaTxnEnrol__Topic *named = enrol->topics[at->topic];
+        const struct topic_image *t = proto_uuid(&named->topic_id, &at->partition.topic)
+                                          ? image_topic_by_id(c->step->after, &at->partition.topic)
+                                          : NULL;
+
+        while (t != NULL && at->index < named->n_partitions) {
+            at->partition.partition = named->partitions[at->index++];
+            if (topic_partition(t, at->partition.partition) != NULL &&
+                !txn_has_partition(x, &at->partition))
+                return true;
+        }
+    }
+    return false;
+}
+
+static enum err check_limits(const struct change *c, int64_t new_partitions, int64_t new_groups)
+{
+    const struct txn_image *x = stored(c);
+
+    if (txn_partition_count(x) + new_partitions > TXN_PARTITIONS_MAX ||
+        txn_group_count(x) + new_groups > TXN_GROUPS_MAX)
+        return ERR_POLICY_VIOLATION;
+    return c->table->bytes < TXN_TABLE_BYTES_MAX ? ERR_NONE : ERR_CONCURRENT_TRANSACTIONS;
+}
+
+static enum err check_enrolment(const struct change *c, const MetaTxnEnrol *enrol)
+{
+    int64_t partitions = 0, groups = 0;
+
+    for (struct new_partitions at = {0}; next_new(c, enrol, &at); partitions++) {
+        if (due_markers_count(txn_table_due(c->table, &at.partition)) >= DUE_MARKERS_MAX)
+            return ERR_CONCURRENT_TRANSACTIONS;
+    }
+    for (size_t g = 0; g < enrol->n_groups; g++)
+        groups += txn_has_group(stored(c), text_of(&enrol->groups[g])) ? 0 : 1;
+    return check_limits(c, partitions, groups);
+}
+
+static enum err apply_enrol(struct change *c, const MetaTxnEnrol *enrol)
+{
+    bool by_coordinator = enrol->producer != NULL && enrol->producer->coordinator_epoch != 0;
+    enum err e =
+        by_coordinator ? load_as_coordinator(c, enrol->producer) : load(c, enrol->producer);
+
+    if (e == ERR_NONE)
+        e = check_producer(c);
+    if (e == ERR_NONE && by_coordinator && enrol->serial != c->txn.serial) /* X2 */
+        e = ERR_CONCURRENT_TRANSACTIONS;
+    if (e == ERR_NONE)
+        e = check_enrolment(c, enrol);
+    if (e != ERR_NONE)
+        return e;
+    begin_unless_ongoing(c);
+    for (struct new_partitions at = {0}; next_new(c, enrol, &at);)
+        txn_table_enrol_partition(c->table, c->txn.id, &at.partition);
+    for (size_t g = 0; g < enrol->n_groups; g++)
+        txn_table_enrol_group(c->table, c->txn.id, text_of(&enrol->groups[g]));
+    return ERR_NONE;
+}
+
+static enum err apply_offsets(struct change *c, const MetaTxnOffsets *offsets)
+{
+    enum err e = offsets->commit != NULL ? load(c, offsets->producer) : ERR_INVALID_REQUEST;
+
+    if (e == ERR_NONE)
+        e = fsm_check_pending(c->step, c->node, offsets->commit);
+    if (e == ERR_NONE)
+        e = check_producer(c);
+    if (e != ERR_NONE)
+        return e;
+
+    struct str group = proto_view(offsets->commit->group);
+    bool is_enrolled = txn_has_group(stored(c), group);
+
+    if (!is_enrolled && !offsets->enrols && !txn_takes_usual_group(&c->txn, group))
+        return ERR_INVALID_TXN_STATE;
+    e = is_enrolled ? ERR_NONE : check_limits(c, 0, 1);
+    if (e != ERR_NONE)
+        return e;
+    begin_unless_ongoing(c);
+    txn_table_enrol_group(c->table, c->txn.id, group);
+    fsm_put_pending(c->step, offsets->commit,
+                    &(struct pending_offset){.producer_id = c->txn.producer_id,
+                                             .producer_epoch = c->txn.producer_epoch,
+                                             .order = ++c->table->offset_commits});
+    return ERR_NONE;
+}
+
+/* ---- commands ---- */
+
+bool txn_item_frees(const MetaGroupBatch__Item *item)
+{
+    return (item->body_case == META_GROUP_BATCH__ITEM__BODY_TXN_END ||
+            item->body_case == META_GROUP_BATCH__ITEM__BODY_TXN_EXPIRE) &&
+           !MUTANT(48);
+}
+
+static enum err apply_item(struct change *c, const MetaGroupBatch__Item *item)
+{
+    switch (item->body_case) {
+    case META_GROUP_BATCH__ITEM__BODY_TXN_INIT:
+        return apply_init(c, item->txn_init);
+    case META_GROUP_BATCH__ITEM__BODY_TXN_ENROL:
+        return apply_enrol(c, item->txn_enrol);
+    case META_GROUP_BATCH__ITEM__BODY_TXN_OFFSETS:
+        return apply_offsets(c, item->txn_offsets);
+    case META_GROUP_BATCH__ITEM__BODY_TXN_END:
+        return apply_end(c, item->txn_end);
+    case META_GROUP_BATCH__ITEM__BODY_TXN_EXPIRE:
+        return apply_expire(c, item->txn_expire);
+    default:
+        return fsm_group_item(c->step, c->node, item);
+    }
+}
+
+MetaOutcome *fsm_txn_batch(struct fsm_step *s, int32_t node, const MetaGroupBatch *c)
+{
+    if (image_feature(s->after, "fluxmq.version") < TRANSACTIONS_LEVEL)
+        return outcome_new(ERR_UNSUPPORTED_VERSION, "Transactions need fluxmq.version %d.",
+                           TRANSACTIONS_LEVEL);
+
+    MetaOutcome *o = outcome_new(ERR_NONE, NULL);
+
+    for (size_t i = 0; i < c->n_items; i++) {
+        struct change change = {.step = s, .node = node, .table = image_edit_txns(s->after)};
+        enum err e = apply_item(&change, c->items[i]);
+
+        if (e == ERR_NONE && !change.has_result)
+            continue;
+        if (o->n_items == 0)
+            outcome_set_items(o, c->n_items);
+        o->items[i]->error = e;
+        if (e == ERR_NONE) {
+            o->items[i]->producer_id = change.txn.producer_id;
+            o->items[i]->producer_epoch = change.txn.producer_epoch;
+        }
+    }
+    return o;
+}
+
+MetaOutcome *fsm_retire_markers(struct fsm_step *s, int32_t node, const MetaRetireMarkers *c)
+{
+    for (size_t i = 0; i < c->n_items; i++) {
+        const MetaRetireMarkers__Item *item = c->items[i];
+        struct topic_partition at = {.partition = item->partition};
+        const struct topic_image *t =
+            proto_uuid(&item->topic_id, &at.topic) ? image_topic_by_id(s->after, &at.topic) : NULL;
+        const struct partition_image *p = t != NULL ? topic_partition(t, at.partition) : NULL;
+
+        /* A later leader may lack the markers that a deposed one had. */
+        if (p == NULL || p->leader != node || p->leader_epoch != item->leader_epoch)
+            continue;
+        txn_table_retire(image_edit_txns(s->after), &at, item->decision);
+        txn_table_note_written(image_edit_txns(s->after), &at, item->written);
+    }
+    return outcome_new(ERR_NONE, NULL);
+}
