@@ -57,7 +57,7 @@ def running(argv, address, log_path, env=None):
     """Serves for the length of the block, once the address accepts connections."""
     with open(log_path, "ab") as log:
         process = subprocess.Popen(argv, stdout=log, stderr=log, stdin=subprocess.DEVNULL,
-                                   env=env, start_new_session=True)
+                                   env=env, process_group=0)
     try:
         wait_for(process, address, log_path)
         yield address
