@@ -1177,6 +1177,84 @@ static void producers_come_before_records(void **state)
     assert_int_equal(f->effect.records_size, f->size);
 }
 
+/* Unless it began empty under that removal offset, and is still being copied (F11). */
+static void a_log_below_the_removal_offset_is_copied_again(void **state)
+{
+    struct fixture *f = *state;
+    struct fetch_log_view log = log_to(100);
+
+    log.removal_offset = log.began_under_offset = 101;
+    follow_as(f, 0, EPOCH, log);
+    answer(f, part_of(0));
+    expect_effect(f, FETCH_EFFECT_TAKE);
+    log.removal_offset = 102;
+    done(f, ERR_NONE, log);
+    expect_send(f, 0, 0);
+    answer(f, part_of(0));
+    expect_effect(f, FETCH_EFFECT_RESTART);
+    assert_int_equal(f->effect.offset, 0);
+    assert_true(f->effect.missed_tombstones);
+    assert_false(f->effect.below_high_watermark);
+}
+
+/* It stays so until a leader has accepted it (F12). */
+static void a_log_from_before_an_unclean_election_is_unconfirmed(void **state)
+{
+    struct fixture *f = *state;
+    const struct fetch_follow follow = {.leader_epoch = EPOCH + 1, .recovering_epoch = EPOCH + 1};
+    struct fetch_log_view log = log_to(100);
+    struct fetch_key k = key(0);
+
+    log.touched_offset = 120;
+    log.confirmed_epoch = EPOCH;
+    answer_nothing(f);
+    replica_fetcher_follow(f->f, &k, &follow, &log, f->now_ns);
+    expect_send(f, 1, 0);
+    assert_true(f->sent.asks[0].cleaning.is_unconfirmed);
+    assert_int_equal(f->sent.asks[0].cleaning.touched_offset, 120);
+    answer(f, part_of(0));
+    expect_effect(f, FETCH_EFFECT_TAKE);
+    log.confirmed_epoch = EPOCH + 1;
+    done(f, ERR_NONE, log);
+    expect_send(f, 1, 0);
+    assert_false(f->sent.asks[0].cleaning.is_unconfirmed);
+}
+
+static void a_new_cleaned_offset_is_reported_at_once(void **state)
+{
+    struct fixture *f = *state;
+    struct fetch_log_view log = log_to(100);
+    struct fetch_key k = key(0);
+
+    log.cleaned_offset = 60;
+    replica_fetcher_on_log(f->f, &k, &log);
+    expect_send(f, 1, 0);
+    assert_int_equal(f->sent.asks[0].cleaning.cleaned_offset, 60);
+}
+
+/* A consumer whose position lies in the gap must not be out of range when this replica leads. */
+static void a_gap_at_the_leaders_start_does_not_move_the_start(void **state)
+{
+    struct fixture *f = *state;
+    struct fetch_log_view log = log_to(300);
+    struct fetch_part part;
+
+    log.log_start_offset = 300;
+    log.last_epoch = -1;
+    log.wants_producers = true;
+    answer_nothing(f);
+    follow_as(f, 0, EPOCH, log);
+    expect_send(f, 1, 0);
+    add_batch(f, 350, 5, EPOCH, 1);
+    part = records_part(f, 0);
+    part.high_watermark = 355;
+    part.log_start_offset = 300;
+    part.producers = f->bytes;
+    answer(f, part);
+    expect_effect(f, FETCH_EFFECT_RESTART);
+    assert_int_equal(f->effect.offset, 300);
+}
+
 /* The same when they diverge and all that the leader still has is behind where they parted. What
  * was written before that point is ours, too, and remembered. */
 static void logs_that_parted_at_the_leaders_start_begin_anew(void **state)
@@ -1493,6 +1571,10 @@ int main(void)
         t(a_log_of_which_nothing_was_compared_begins_anew),
         t(a_log_that_was_compared_stays),
         t(producers_come_before_records),
+        t(a_log_below_the_removal_offset_is_copied_again),
+        t(a_log_from_before_an_unclean_election_is_unconfirmed),
+        t(a_new_cleaned_offset_is_reported_at_once),
+        t(a_gap_at_the_leaders_start_does_not_move_the_start),
         t(logs_that_parted_at_the_leaders_start_begin_anew),
         t(logs_that_parted_below_the_high_watermark_stay),
         t(impossible_numbers_are_refused),
