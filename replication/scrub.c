@@ -13,6 +13,14 @@ void scrub_begin(struct scrub *s, int64_t log_start_offset, int64_t piece_bytes)
     };
 }
 
+bool scrub_skips(struct scrub *s, const struct log_sum *own, int64_t touched_offset)
+{
+    if (s->offset >= touched_offset)
+        return false;
+    scrub_begin(s, MIN(own->to, touched_offset), s->piece_bytes);
+    return true;
+}
+
 static bool same(const struct log_sum *a, const struct log_sum *b)
 {
     return a->from == b->from && a->to == b->to && a->bytes == b->bytes &&
@@ -21,7 +29,7 @@ static bool same(const struct log_sum *a, const struct log_sum *b)
 
 static enum scrub_verdict on_refusal(struct scrub *s, const struct scrub_answer *theirs)
 {
-    /* Retention has been there first. */
+    /* Retention or the cleaner has been there first. */
     if (theirs->err == ERR_OFFSET_OUT_OF_RANGE && theirs->log_start_offset > s->offset) {
         s->offset = theirs->log_start_offset;
         return SCRUB_ON;

@@ -5,7 +5,8 @@
  * Where they differ it looks again, at ever smaller pieces, until one batch alone has differed: a
  * difference is seen several times before it is told of. Everything that may rightly differ is shut
  * out by the question: it names the leader epoch in which the follower is in sync, and nothing
- * above either high watermark or below either start is compared.
+ * above either high watermark or below either start is compared. Nor is anything below either
+ * touched offset, where each replica's cleaner has shaped its own log.
  *
  * A pure core, of one partition: it reads no clock and touches no log. Thread: one at a time.
  */
@@ -24,11 +25,17 @@ struct scrub {
 
 void scrub_begin(struct scrub *s, int64_t log_start_offset, int64_t piece_bytes);
 
+/* If `own` begins below the follower's touched offset, moves past the compacted part of it and
+ * returns true. Summing it up has checked its CRCs. The touched offset must be read after the sum
+ * was made, because a round may have begun in between. */
+bool scrub_skips(struct scrub *s, const struct log_sum *own, int64_t touched_offset);
+
 struct scrub_answer {
     enum err err;
-    int64_t
-        log_start_offset; /* the leader's; with ERR_OFFSET_OUT_OF_RANGE it lies above the piece */
-    struct log_sum sum;   /* of the offsets that were asked for */
+    /* The leader's log start offset or its touched offset, whichever is higher. With
+     * ERR_OFFSET_OUT_OF_RANGE it lies above the piece. */
+    int64_t log_start_offset;
+    struct log_sum sum; /* of the offsets that were asked for */
 };
 
 enum scrub_verdict {

@@ -8,10 +8,10 @@
 #include "broker/context/node_context.h"
 #include "broker/replicas/follower_token.h"
 #include "broker/network/peer_link.h"
-#include "broker/config/topic_settings_cache.h"
 #include "protocol/wire/frame.h"
 #include "protocol/wire/own_tags.h"
 #include "replication/scrub.h"
+#include "storage/log/log_cleaning.h"
 
 #define SECOND_NS        1000000000ull
 #define PIECE_BYTES_MIN  ((int64_t)64 << 10) /* also what a look costs at least */
@@ -61,7 +61,6 @@ struct scrubber {
     struct loop_timer timer;
     struct message start, end, *ended;
     struct loop *ended_loop;
-    struct topic_settings_cache *settings;
     /* sums */
     struct list tasks;
     int task_count;
@@ -332,7 +331,7 @@ static bool in_isr(const struct partition_image *p, int32_t node_id)
     return false;
 }
 
-/* Whether this node follows the partition in sync, and whom. A compacted log may differ. */
+/* Whether this node follows the partition in sync, and whom. */
 static bool is_compared(const struct scrubber *s, const struct image *i,
                         const struct topic_image *t, int32_t partition, struct compared *out)
 {
@@ -344,8 +343,6 @@ static bool is_compared(const struct scrubber *s, const struct image *i,
 
     if (at == NULL || me == NULL || p->leader == node_id || !in_isr(p, node_id) ||
         p->leader_recovery == LEADER_RECOVERING)
-        return false;
-    if (topic_settings_cache_get(s->settings, i, t)->compacted)
         return false;
     *out =
         (struct compared){.topic_id = t->id,
@@ -583,6 +580,8 @@ static void on_own_sum(struct sum_task *t)
         wait_until(s, now_ns(s) + LATER_NS);
     else if (t->err != ERR_NONE || t->sum.batches == 0)
         leave_partition(s, t->err == ERR_NONE);
+    else if (scrub_skips(&s->scrub, &t->sum, log_touched_offset(log)))
+        wait_until(s, now_ns(s));
     else
         ask(s);
     log_unref(log);
@@ -708,7 +707,6 @@ struct scrubber *scrubber_new(struct node *n, struct loop *loop)
 
     s->home = n;
     s->loop = loop;
-    s->settings = topic_settings_cache_new(n->config, 0); /* no client chooses a topic's id */
     s->start.run = on_start;
     s->end.run = on_end;
     s->wait_ns = UINT64_MAX; /* only what others ask for, until the node has joined */
@@ -744,7 +742,6 @@ void scrubber_free(struct scrubber *s)
 {
     if (s == NULL)
         return;
-    topic_settings_cache_free(s->settings);
     mutex_deinit(&s->lock);
     free(s);
 }

@@ -9,6 +9,7 @@
 #include "broker/handlers/partitions/target.h"
 #include "broker/replicas/scrubber.h"
 #include "protocol/wire/own_tags.h"
+#include "storage/log/log_cleaning.h"
 
 struct log_sum_request {
     struct sum_task task;
@@ -39,11 +40,21 @@ static void send_sum(struct request *r,
         request_overflow(r);
 }
 
+/* Below the touched offset, replicas may rightly differ. */
+static int64_t comparable_start(const struct log *l)
+{
+    return MAX(log_start_offset(l), log_touched_offset(l));
+}
+
 static void on_worker(struct request *r)
 {
     struct log_sum_request *s = r->handler_state;
+    int64_t start = comparable_start(s->task.log);
 
-    send_sum(r, s->out, s->task.err, log_start_offset(s->task.log), &s->task.sum);
+    if (s->task.from < start) /* it has moved while the task waited */
+        send_sum(r, s->out, ERR_OFFSET_OUT_OF_RANGE, start, NULL);
+    else
+        send_sum(r, s->out, s->task.err, start, &s->task.sum);
 }
 
 static void on_summed(struct sum_task *t)
@@ -66,7 +77,7 @@ static enum err check(const struct peer_sum_question *q, int32_t leader_epoch, s
     if (q->from < 0 || q->to <= q->from || q->bytes < 1 || leader_epoch < 0)
         return ERR_INVALID_REQUEST;
     e = replica_end_offset(r, leader_epoch, REPLICA_END_HIGH_WATERMARK, false, &committed, &epoch);
-    if (e == ERR_NONE && q->from < log_start_offset(replica_log(r)))
+    if (e == ERR_NONE && q->from < comparable_start(replica_log(r)))
         return ERR_OFFSET_OUT_OF_RANGE;
     return e == ERR_NONE && q->to > committed ? ERR_OFFSET_NOT_AVAILABLE : e;
 }
@@ -95,7 +106,7 @@ static void answer(struct request *r, const struct peer_sum_question *q, int32_t
     arena_hold(&r->arena, replica, release_replica);
     e = check(q, leader_epoch, replica);
     if (e != ERR_NONE) {
-        send_sum(r, out, e, log_start_offset(replica_log(replica)), NULL);
+        send_sum(r, out, e, comparable_start(replica_log(replica)), NULL);
         return;
     }
     *s = (struct log_sum_request){

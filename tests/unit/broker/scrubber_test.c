@@ -468,7 +468,7 @@ static void nonsense_is_refused(void **state)
     assert_true(scraped(f, "fluxmq_replica_scrub_partitions_total 1\n"));
 }
 
-/* Who is out of sync may differ, and so may a compacted log; one that was deleted is gone. */
+/* Who is out of sync may differ; one that was deleted is gone. */
 static void only_replicas_in_sync_are_compared(void **state)
 {
     struct fixture *f = *state;
@@ -493,16 +493,21 @@ static void no_partition_is_left_out(void **state)
     assert_true(scraped(f, "fluxmq_replica_scrub_partitions_total 1\n"));
 }
 
-static void a_compacted_log_is_left_out(void **state)
+/* Below the touched offset the log is only read, whatever the topic's policy is now. */
+static void a_compacted_part_is_not_compared(void **state)
 {
     struct fixture *f = *state;
+    char text[SCRUB_FINDING_SIZE];
 
-    assert_int_equal(meta_do(f->meta, set_config(CONFIG_TOPIC, "t", "cleanup.policy",
-                                                 META_SET_CONFIGS__OP__SET, "compact")),
-                     ERR_NONE);
-    image_slot_publish(&f->node.images, f->meta->image);
-    pass_ms(f, 130000);
-    assert_int_equal(f->sums, 0);
+    f->log.cleaning.touched_offset = 5000;
+    f->altered = 4999;
+    pass_ms(f, 90000);
+    assert_true(scraped(f, "fluxmq_replica_scrub_partitions_total 1\n"));
+    assert_false(finding(f, text));
+    f->altered = 5000;
+    pass_ms(f, 60000);
+    assert_true(finding(f, text));
+    assert_non_null(strstr(text, "offsets 5000 to 5000"));
 }
 
 static void a_topic_may_go_in_the_middle(void **state)
@@ -587,7 +592,7 @@ int main(void)
         TEST(nonsense_is_refused),
         TEST(only_replicas_in_sync_are_compared),
         TEST(no_partition_is_left_out),
-        TEST(a_compacted_log_is_left_out),
+        TEST(a_compacted_part_is_not_compared),
         TEST(a_topic_may_go_in_the_middle),
         TEST(others_share_the_budget),
         TEST(it_can_be_turned_off_and_on),
