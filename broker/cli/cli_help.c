@@ -138,7 +138,8 @@ static const char verify_help[] =
     "With --compare, it compares the directories of several nodes batch by batch. It prints one\n"
     "line for each range of offsets in which replicas differ, with their checksums. Replicas\n"
     "may differ above the lower high watermark until they have caught up, so such a difference\n"
-    "fails the check only with --strict.\n"
+    "fails the check only with --strict. Where a log is compacted, it compares the last value of\n"
+    "each key instead.\n"
     "\n"
     "Exit codes: 0 no problem was found, 1 a problem was found, 2 wrong usage.\n";
 

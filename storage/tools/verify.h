@@ -188,11 +188,11 @@ struct compared_replica {
 };
 
 /* Holds the replicas against each other batch by batch, from the latest start to the earliest end,
- * or on to the lowest high watermark that was written down where a replica ends before it; but for
- * what the cleaner has been in (P4). One finding for each run of offsets that differ, with
- * the checksums of the first batch: DAMAGE below every high watermark that was written down, CRASH
- * above, where a leader's successor may have other records until its follower is back. Counts what
- * is the same. */
+ * or on to the lowest high watermark that was written down where a replica ends before it. Below
+ * the highest touched offset it compares the last value of each key instead (P4). One finding for
+ * each run of offsets that differ, with the checksums of the first batch: DAMAGE below every high
+ * watermark that was written down, CRASH above, where a leader's successor may have other records
+ * until its follower is back. Counts what is the same. */
 void verify_compare(struct env *env, const char *name, const struct compared_replica *replicas,
                     int count, struct verify_report *r);
 

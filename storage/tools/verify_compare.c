@@ -4,6 +4,9 @@
  * All sides walk together. Where their batches are not the same one finding begins, which ends
  * where they are again; until then those whose batch ends first go on. Offsets that lie outside
  * their segment are damage and are not followed: the place that the walk has reached counts.
+ *
+ * Below the highest touched offset each replica's cleaner has shaped its own log. There the last
+ * value of each key is compared instead.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -11,6 +14,8 @@
 #include <string.h>
 
 #include "protocol/records/crc32c.h"
+#include "storage/format/cleaned_state.h"
+#include "storage/tools/last_values.h"
 #include "storage/tools/verify_internal.h"
 
 struct side {
@@ -162,12 +167,189 @@ static void side_deinit(struct side *s)
     free(s->buffer);
 }
 
-/* Where what it has begins; what the cleaner has been in may differ. */
-static int64_t first_offset(const struct side *s)
+static int64_t start_offset(const struct side *s)
 {
-    int64_t first = s->segment_count > 0 ? s->segments[0] : INT64_MAX;
+    return MAX(s->segment_count > 0 ? s->segments[0] : INT64_MAX, s->of->facts.start_offset);
+}
 
-    return MAX(first, MAX(s->of->facts.start_offset, s->of->facts.first_dirty));
+static int64_t touched_offset(const struct side *s)
+{
+    struct cleaned_state state;
+    struct errmsg why;
+
+    /* `fluxmq verify` without --compare reports a damaged file. */
+    return cleaned_state_read(s->env, s->of->path, &state, &why) == ERR_NONE ? state.touched_offset
+                                                                             : 0;
+}
+
+/* Goes to the first batch that ends above `offset`, from the segment that holds it. */
+static void seek(struct side *s, int64_t offset)
+{
+    close_segment(s);
+    s->ended = false;
+    s->at = 0;
+    while (s->at + 1 < s->segment_count && s->segments[s->at + 1] <= offset)
+        s->at++;
+    do
+        advance(s);
+    while (!s->ended && s->next_offset <= offset);
+}
+
+/* ---- the compacted part ---- */
+
+struct value_comparison {
+    const char *name;
+    int64_t from, to;
+    enum finding_weight weight;
+    struct txn_index aborted; /* of all replicas, by producer id and first offset */
+    struct verify_report *report;
+};
+
+static int by_producer(const void *a, const void *b)
+{
+    const struct completed_transaction *x = a, *y = b;
+
+    if (x->producer_id != y->producer_id)
+        return x->producer_id < y->producer_id ? -1 : 1;
+    return (x->first_offset > y->first_offset) - (x->first_offset < y->first_offset);
+}
+
+static void read_aborted(const struct side *s, struct txn_index *all)
+{
+    for (int i = 0; i < s->segment_count; i++) {
+        char name[SEGMENT_NAME_SIZE], path[VERIFY_PATH_MAX];
+        struct txn_index one = {.v = NULL};
+        struct errmsg why;
+        uint8_t *p;
+        size_t size;
+
+        segment_file_name(s->segments[i], ".txnindex", name);
+        (void)snprintf(path, sizeof path, "%s/%s", s->of->path, name);
+        if (file_slurp(s->env, path, VERIFY_FILE_BYTES_MAX, &p, &size, &why) != ERR_NONE)
+            continue;
+        (void)txn_index_decode(&one, p, size, s->segments[i]);
+        if (one.count > 0) {
+            all->v = xrealloc(all->v, ((size_t)all->count + one.count) * sizeof *all->v);
+            memcpy(all->v + all->count, one.v, one.count * sizeof *all->v);
+            all->capacity = all->count += one.count;
+        }
+        txn_index_deinit(&one);
+        free(p);
+    }
+}
+
+static bool is_aborted(const struct txn_index *aborted, const struct record_batch *b)
+{
+    const struct completed_transaction key = {.producer_id = b->producer_id,
+                                              .first_offset = b->base_offset};
+    uint32_t low = 0, high = aborted->count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+
+        if (by_producer(&aborted->v[middle], &key) <= 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return record_batch_is_transactional(b) && low > 0 &&
+           aborted->v[low - 1].producer_id == b->producer_id &&
+           aborted->v[low - 1].last_offset > b->base_offset;
+}
+
+/* A batch that is larger than the side's buffer is read once more. */
+static bool add_batch(const struct value_comparison *c, struct last_values *values, int index,
+                      const struct side *s)
+{
+    struct record_batch b = s->batch;
+    uint8_t *copy = b.ptr == NULL ? xmalloc((size_t)b.size_bytes) : NULL;
+    size_t n = 0;
+    bool is_read = copy == NULL ||
+                   (file_read(s->file, s->position, copy, (size_t)b.size_bytes, &n) == ERR_NONE &&
+                    n == (size_t)b.size_bytes);
+
+    if (copy != NULL)
+        b.ptr = copy;
+    is_read = is_read && s->crc == b.crc && last_values_add(values, index, &b, c->from, c->to);
+    free(copy);
+    return is_read;
+}
+
+/* Returns false, with a finding, if the replica's last values cannot be known. */
+static bool read_values(const struct value_comparison *c, struct last_values *values, int index,
+                        struct side *s)
+{
+    int64_t reached = c->from;
+
+    for (seek(s, c->from); s->offset < c->to; advance(s)) {
+        reached = s->next_offset;
+        if (record_batch_is_control(&s->batch) || is_aborted(&c->aborted, &s->batch) ||
+            add_batch(c, values, index, s))
+            continue;
+        verify_report_add(c->report, FINDING_REPLICAS,
+                          s->crc != s->batch.crc ? c->weight : FINDING_NOTE, s->of->path, 0, -1, -1,
+                          "%s: last values are not compared, because the batch at offset %" PRId64
+                          " in %s cannot be read",
+                          c->name, s->offset, s->of->directory);
+        return false;
+    }
+    if (!s->ended || reached >= c->to)
+        return true;
+    verify_report_add(c->report, FINDING_REPLICAS, FINDING_NOTE, s->of->path, 0, -1, -1,
+                      "%s: last values are not compared, because the log in %s ends at offset "
+                      "%" PRId64 ", and a replica is compacted up to offset %" PRId64,
+                      c->name, s->of->directory, reached, c->to);
+    return false;
+}
+
+static const char *value_text(int64_t offset, char out[48])
+{
+    if (offset < 0)
+        return "no value";
+    (void)snprintf(out, 48, "the value of offset %" PRId64, offset);
+    return out;
+}
+
+static void report_values(const struct value_comparison *c, const struct last_values_result *found,
+                          const struct side *a, const struct side *b)
+{
+    char texts[2][48];
+
+    if (found->share > 1)
+        verify_report_add(c->report, FINDING_REPLICAS, FINDING_NOTE, b->of->path, 0, -1, -1,
+                          "%s has too many keys, so only one in %" PRIu64 " is compared", c->name,
+                          found->share);
+    if (found->differing > 0)
+        verify_report_add(c->report, FINDING_REPLICAS, c->weight, b->of->path, 0, -1, -1,
+                          "%s: %" PRIu64 " keys differ below offset %" PRId64
+                          "; the first has %s in %s, and %s in %s%s",
+                          c->name, found->differing, c->to, value_text(found->offsets[0], texts[0]),
+                          a->of->directory, value_text(found->offsets[1], texts[1]),
+                          b->of->directory,
+                          c->weight == FINDING_DAMAGE ? "" : " (not known to be committed)");
+}
+
+/* Each replica is compared with the last one before it that could be read. */
+static void compare_values(struct value_comparison *c, struct side *sides, int count)
+{
+    for (int i = 0; i < count; i++)
+        read_aborted(&sides[i], &c->aborted);
+    if (c->aborted.count > 0)
+        qsort(c->aborted.v, c->aborted.count, sizeof *c->aborted.v, by_producer);
+    for (int a = 0, b = 1; b < count; b++) {
+        struct last_values *values = last_values_new(LAST_VALUES_KEYS_MAX);
+
+        if (!read_values(c, values, 0, &sides[a])) {
+            a = b;
+        } else if (read_values(c, values, 1, &sides[b])) {
+            struct last_values_result found = last_values_compare(values);
+
+            report_values(c, &found, &sides[a], &sides[b]);
+            a = b;
+        }
+        last_values_free(values);
+    }
+    txn_index_deinit(&c->aborted);
 }
 
 /* ---- all sides ---- */
@@ -352,6 +534,7 @@ void verify_compare(struct env *env, const char *name, const struct compared_rep
                            .name = name,
                            .committed = INT64_MAX,
                            .report = r};
+    struct value_comparison values = {.name = name, .report = r};
     int64_t begin = 0;
 
     if (!same_topic(env, name, replicas, count, r)) {
@@ -360,18 +543,21 @@ void verify_compare(struct env *env, const char *name, const struct compared_rep
     }
     for (int i = 0; i < count; i++) {
         side_init(&c.sides[i], env, &replicas[i]);
-        begin = MAX(begin, first_offset(&c.sides[i]));
+        values.from = MAX(values.from, start_offset(&c.sides[i]));
+        values.to = MAX(values.to, touched_offset(&c.sides[i]));
+        begin = MAX(begin, replicas[i].facts.first_dirty);
         c.committed = MIN(c.committed, replicas[i].facts.high_watermark);
     }
+    begin = MAX(begin, MAX(values.from, values.to));
+    values.weight = values.to <= c.committed ? FINDING_DAMAGE : FINDING_CRASH;
+    if (values.from < values.to)
+        compare_values(&values, c.sides, count);
     for (int i = 0; i < count; i++) {
         struct side *s = &c.sides[i];
 
-        /* From the segment on that holds the place. */
-        while (s->at + 1 < s->segment_count && s->segments[s->at + 1] <= begin)
-            s->at++;
-        do
+        seek(s, begin);
+        while (!s->ended && s->offset < begin)
             advance(s);
-        while (!s->ended && s->offset < begin);
     }
     while (compare_next(&c))
         ;

@@ -1,4 +1,6 @@
 /* What `verify --compare` finds between the copies that several nodes have of one partition. */
+#include "storage/format/cleaned_state.h"
+#include "storage/tools/last_values.h"
 #include "tests/support/c/folder_fixture.h"
 
 #define COPIES 3
@@ -182,6 +184,121 @@ static void compacted_parts_are_left_out(void **state)
     verify_report_deinit(&r);
 }
 
+/* Replaces the first segment. Each record is three characters of `records`: its offset as a digit,
+ * its key, and its value, where '-' is a tombstone. A capital key is written by a transaction. */
+static void put_keyed(struct folder_fixture *f, const char *records)
+{
+    struct cleaned_state cleaned = CLEANED_STATE_NONE;
+    struct errmsg why;
+    uint8_t log[1024];
+    char path[512];
+    size_t size = 0;
+
+    for (const char *p = records; *p != '\0'; p += 3) {
+        struct record_batch_builder b;
+        struct iobuf *bytes;
+
+        record_batch_builder_init(&b, p[0] - '0');
+        if (p[1] < 'a') {
+            b.producer_id = 9;
+            b.producer_epoch = 0;
+            b.base_sequence = 0;
+            b.attributes = RECORD_BATCH_TRANSACTIONAL;
+        }
+        record_batch_builder_add(
+            &b, FIXTURE_TIME, (struct bytes){(const uint8_t *)p + 1, 1},
+            p[2] == '-' ? BYTES_NULL : (struct bytes){(const uint8_t *)p + 2, 1}, NULL, 0);
+        assert_int_equal(record_batch_builder_finish(&b, &bytes), ERR_NONE);
+        memcpy(log + size, bytes->ptr, bytes->len);
+        size += bytes->len;
+        iobuf_unref(bytes);
+        record_batch_builder_deinit(&b);
+    }
+    fixture_put(f, FIXTURE_LOG_0, log, size);
+    cleaned.touched_offset = FIXTURE_ROLL;
+    assert_int_equal(
+        cleaned_state_write(&f->t.env, fixture_path(f, path, "orders-0"), &cleaned, &why),
+        ERR_NONE);
+}
+
+static void expect_nothing(struct copies *c, uint64_t same)
+{
+    struct verify_report r;
+
+    compare(c, &r);
+    assert_int_equal(r.count, 0);
+    assert_int_equal(r.batches, same);
+    verify_report_deinit(&r);
+}
+
+static void below_the_touched_offset_last_values_are_compared(void **state)
+{
+    struct copies *c = *state;
+
+    put_keyed(&c->of[0], "0a11b12a23b-");
+    put_keyed(&c->of[1], "2a23b-");
+    put_keyed(&c->of[2], "2a2");
+    expect_nothing(c, 21);
+    put_keyed(&c->of[2], "1b12a2");
+    expect(c, FINDING_DAMAGE, "the first has no value in b, and the value of offset 1 in c", 21);
+    put_keyed(&c->of[2], "0a1");
+    expect(c, FINDING_DAMAGE, "the value of offset 2 in b, and the value of offset 0 in c", 21);
+    put_keyed(&c->of[2], "2a3");
+    expect(c, FINDING_DAMAGE, "1 keys differ below offset 60", 21);
+}
+
+/* One cleaner has removed the aborted record, and another has not. */
+static void an_aborted_record_is_no_last_value(void **state)
+{
+    struct copies *c = *state;
+    struct txn_index aborted = {.v = NULL};
+    size_t size;
+
+    put_keyed(&c->of[0], "0a1");
+    put_keyed(&c->of[1], "0a1");
+    put_keyed(&c->of[2], "0a11B1");
+    expect(c, FINDING_DAMAGE, "no value in b, and the value of offset 1 in c", 21);
+    txn_index_append(&aborted, &(struct completed_transaction){9, 1, 2, 3, true});
+
+    uint8_t *bytes = txn_index_encode(&aborted, 0, &size);
+
+    fixture_put(&c->of[2], "orders-0/00000000000000000000.txnindex", bytes, size);
+    expect_nothing(c, 21);
+    free(bytes);
+    txn_index_deinit(&aborted);
+}
+
+static void add_keys(struct last_values *v, int side, const char *value)
+{
+    struct record_batch_builder builder;
+    struct record_batch b;
+    struct iobuf *bytes;
+
+    record_batch_builder_init(&builder, 0);
+    for (uint32_t key = 0; key < 1000; key++)
+        record_batch_builder_add(&builder, 0, (struct bytes){(const uint8_t *)&key, sizeof key},
+                                 (struct bytes){(const uint8_t *)value, 1}, NULL, 0);
+    assert_int_equal(record_batch_builder_finish(&builder, &bytes), ERR_NONE);
+    assert_int_equal(record_batch_parse(bytes->ptr, bytes->len, &b), ERR_NONE);
+    assert_true(last_values_add(v, side, &b, 0, INT64_MAX));
+    iobuf_unref(bytes);
+    record_batch_builder_deinit(&builder);
+}
+
+static void of_too_many_keys_the_same_share_is_compared(void **state)
+{
+    struct last_values *v = last_values_new(100);
+
+    (void)state;
+    add_keys(v, 0, "x");
+    add_keys(v, 1, "x");
+    assert_int_equal(last_values_compare(v).share, 16);
+    assert_int_equal(last_values_compare(v).differing, 0);
+    add_keys(v, 1, "y");
+    assert_in_range(last_values_compare(v).differing, 40, 100);
+    last_values_free(v);
+}
+
 static void a_topic_made_anew_is_another_one(void **state)
 {
     struct copies *c = *state;
@@ -203,6 +320,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(committed_records_are_missed_at_the_end, setup, teardown),
         cmocka_unit_test_setup_teardown(only_what_all_have_is_compared, setup, teardown),
         cmocka_unit_test_setup_teardown(compacted_parts_are_left_out, setup, teardown),
+        cmocka_unit_test_setup_teardown(below_the_touched_offset_last_values_are_compared, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(an_aborted_record_is_no_last_value, setup, teardown),
+        cmocka_unit_test(of_too_many_keys_the_same_share_is_compared),
         cmocka_unit_test_setup_teardown(a_topic_made_anew_is_another_one, setup, teardown),
     };
 
