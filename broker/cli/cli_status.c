@@ -454,6 +454,25 @@ static void add_trouble(struct gathering *g, const struct status_trouble *t)
     g->s.troubles[g->s.trouble_count++] = *t;
 }
 
+static void take_cleaning(struct gathering *g, const struct status_trouble *directory,
+                          const struct peer_log_dir_state *s)
+{
+    g->s.below_cleaning_level = g->s.below_cleaning_level || s->below_cleaning_level;
+    g->s.more_cleaning += s->more_cleaning;
+    if (s->cleaning.n <= 0)
+        return;
+    g->s.cleaning = xrealloc(g->s.cleaning,
+                             (size_t)(g->s.cleaning_count + s->cleaning.n) * sizeof *g->s.cleaning);
+    for (int32_t i = 0; i < s->cleaning.n; i++)
+        g->s.cleaning[g->s.cleaning_count++] = (struct status_trouble){
+            .node = directory->node,
+            .directory = directory->directory,
+            .topic = s->cleaning.v[i].topic,
+            .partition = s->cleaning.v[i].partition,
+            .text = s->cleaning.v[i].text,
+        };
+}
+
 static void take_directory(struct gathering *g, int32_t node,
                            const struct describe_log_dirs_response_describe_log_dirs_result *d)
 {
@@ -474,6 +493,7 @@ static void take_directory(struct gathering *g, int32_t node,
         add_trouble(g, &t);
     }
     g->s.more_troubles += s.more;
+    take_cleaning(g, &t, &s);
 }
 
 /* Another unfenced node with the same advertised address, or NULL. */
@@ -663,6 +683,7 @@ int cli_status(int argc, char **argv)
         cli_client_close(g->opened[i].client);
     free(g->s.partitions);
     free(g->s.troubles);
+    free(g->s.cleaning);
     free(g->s.foreign);
     arena_deinit(&g->a);
     free(g);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "protocol/base/utf8.h"
+#include "raft-meta/fsm/feature_levels.h"
 
 /* A voter that had everything less than this before the leader's last word keeps up. */
 #define VOTER_LAG_MS 5000
@@ -394,7 +395,8 @@ static void add_voter_state(struct text *t, const struct cluster_status *s,
 
 void status_count(const struct cluster_status *s, struct status_totals *out)
 {
-    *out = (struct status_totals){.well = s->trouble_count + s->foreign_count == 0 &&
+    *out = (struct status_totals){.well = s->trouble_count + s->cleaning_count + s->foreign_count ==
+                                              0 &&
                                           s->quorum_leader >= 0};
     for (int64_t i = 0; i < s->partition_count; i++) {
         const struct status_partition *p = &s->partitions[i];
@@ -513,6 +515,25 @@ static void print_troubles(const struct cluster_status *s, int limit, struct tex
     add_more(t, s->trouble_count + s->more_troubles, limit);
 }
 
+static void print_cleaning(const struct cluster_status *s, int limit, struct text *t)
+{
+    if (s->cleaning_count == 0 && !s->below_cleaning_level)
+        return;
+    text_add(t, "compaction:\n");
+    if (s->below_cleaning_level)
+        text_add(
+            t,
+            "  compacted topics are not cleaned until fluxmq.version is %d or higher; when all "
+            "nodes are upgraded, raise it with kafka-features\n",
+            COMPACTION_LEVEL);
+    for (int32_t i = 0; i < MIN(s->cleaning_count, limit); i++) {
+        text_add(t, "  ");
+        add_trouble(t, &s->cleaning[i]);
+        text_add(t, "\n");
+    }
+    add_more(t, s->cleaning_count + s->more_cleaning, limit);
+}
+
 static void print_partitions(const struct cluster_status *s, enum standing which, int limit,
                              struct text *t)
 {
@@ -553,6 +574,7 @@ void status_print(const struct cluster_status *s, int limit, struct text *out)
     print_troubles(s, limit, out);
     for (enum standing k = OFFLINE; k > WELL; k--)
         print_partitions(s, k, limit, out);
+    print_cleaning(s, limit, out);
     if (n.well)
         text_add(out, "all is well\n");
 }
@@ -664,11 +686,12 @@ static void print_json_foreign(const struct cluster_status *s, struct text *t)
     text_add(t, "]");
 }
 
-static void print_json_troubles(const struct cluster_status *s, int limit, struct text *t)
+static void print_json_troubles(const char *key, const struct status_trouble *troubles,
+                                int32_t count, struct text *t)
 {
-    text_add(t, ",\"disks\":[");
-    for (int32_t i = 0; i < MIN(s->trouble_count, limit); i++) {
-        const struct status_trouble *x = &s->troubles[i];
+    text_add(t, ",\"%s\":[", key);
+    for (int32_t i = 0; i < count; i++) {
+        const struct status_trouble *x = &troubles[i];
 
         text_add(t, "%s{\"node\":%d,", i > 0 ? "," : "", x->node);
         add_json_str(t, "directory", x->directory);
@@ -731,9 +754,11 @@ void status_print_json(const struct cluster_status *s, int limit, struct text *o
              n.reassigning);
     print_json_quorum(s, out);
     print_json_nodes("nodes", s->nodes, s->node_count, out);
-    print_json_troubles(s, limit, out);
+    print_json_troubles("disks", s->troubles, MIN(s->trouble_count, limit), out);
     print_json_partitions(s, limit, out);
     print_json_nodes("controllers", s->controllers, s->controller_count, out);
     print_json_foreign(s, out);
+    print_json_troubles("compaction", s->cleaning, MIN(s->cleaning_count, limit), out);
+    text_add(out, ",\"compaction_needs_upgrade\":%s", s->below_cleaning_level ? "true" : "false");
     text_add(out, "}\n");
 }

@@ -81,6 +81,13 @@ struct cluster_status {
     struct status_trouble *troubles;
     int32_t trouble_count;
     int64_t more_troubles; /* that were not listed */
+    /* Compacted partitions that cannot be cleaned, or whose tombstones wait for a replica. */
+    struct status_trouble *cleaning;
+    int32_t cleaning_count;
+    int64_t more_cleaning;
+    /* A compacted topic exists, and fluxmq.version is too low for cleaning. The cluster still
+     * counts as well, because a rolling upgrade waits for that before it raises the level. */
+    bool below_cleaning_level;
     /* Of all partitions those of which something may have to be said. */
     struct status_partition *partitions;
     int64_t partition_count, partitions_total, topics_total;

@@ -6,9 +6,11 @@
 #include "broker/context/node_context.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/handlers/handlers.h"
+#include "broker/handlers/partitions/cleaning_findings.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/replicas/scrubber.h"
 #include "protocol/wire/own_tags.h"
+#include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/fsm.h"
 
 /* Of each directory; the others are counted. */
@@ -25,6 +27,10 @@ struct dir_survey {
     struct peer_log_dir_state_peer_log_finding findings[FINDINGS_MAX];
     int32_t finding_count;
     int64_t more_findings;
+    struct peer_log_dir_state_peer_cleaning_finding cleaning[FINDINGS_MAX];
+    int32_t cleaning_count;
+    int64_t more_cleaning;
+    bool has_compacted;
 };
 
 struct log_survey {
@@ -95,6 +101,27 @@ static void look_for_findings(struct request *r, struct dir_survey *d, struct lo
         take_finding(r, d, id, differs);
 }
 
+static void look_at_cleaning(struct request *r, struct dir_survey *d, const struct log_identity *id)
+{
+    struct replica *replica = replica_manager_find(r->home->replicas, &id->topic_id, id->partition);
+    struct text words = {.ptr = NULL};
+
+    if (replica != NULL && replica_is_compacted(replica)) {
+        d->has_compacted = true;
+        cleaning_findings(replica, &words);
+    }
+    if (words.size > 0 && d->cleaning_count == FINDINGS_MAX)
+        d->more_cleaning++;
+    else if (words.size > 0)
+        d->cleaning[d->cleaning_count++] = (struct peer_log_dir_state_peer_cleaning_finding){
+            .topic = request_text(r, "%s", id->topic),
+            .partition = id->partition,
+            .text = request_text(r, "%.*s", (int)words.size, words.ptr),
+        };
+    text_deinit(&words);
+    replica_unref(replica);
+}
+
 static void survey_log(void *ctx, struct log *l)
 {
     struct log_survey *s = ctx;
@@ -105,6 +132,7 @@ static void survey_log(void *ctx, struct log *l)
     if (d->view.offline_reason != NULL)
         return;
     look_for_findings(s->request, d, l);
+    look_at_cleaning(s->request, d, id);
     if (s->wanted != NULL && !target_set_has(s->wanted, str_from(id->topic), &none, id->partition))
         return;
     if (d->count == d->capacity) {
@@ -177,13 +205,15 @@ static bool fill_topics(struct request *r, const struct dir_survey *d,
 }
 
 /* Nothing is added to the answer where all is well. */
-static bool tell_dir_state(struct request *r, struct dir_survey *d,
+static bool tell_dir_state(struct request *r, const struct image *i, struct dir_survey *d,
                            struct describe_log_dirs_response_describe_log_dirs_result *out)
 {
+    bool below_level = d->has_compacted && image_feature(i, "fluxmq.version") < COMPACTION_LEVEL;
     struct peer_log_dir_state s;
 
     if (r->version < r->api->flexible_from ||
-        (d->view.offline_reason == NULL && !d->view.below_reserve && d->finding_count == 0))
+        (d->view.offline_reason == NULL && !d->view.below_reserve && d->finding_count == 0 &&
+         d->cleaning_count == 0 && !below_level))
         return true;
     codec_init(&peer_log_dir_state_desc, &s);
     if (d->view.offline_reason != NULL)
@@ -193,6 +223,10 @@ static bool tell_dir_state(struct request *r, struct dir_survey *d,
     s.findings.v = d->findings;
     s.findings.n = d->finding_count;
     s.more = d->more_findings;
+    s.cleaning.v = d->cleaning;
+    s.cleaning.n = d->cleaning_count;
+    s.more_cleaning = d->more_cleaning;
+    s.below_cleaning_level = below_level;
     return own_tag_put(&r->arena, &out->unknown_tags, OWN_TAG_LOG_DIR_STATE,
                        &peer_log_dir_state_desc, &s);
 }
@@ -208,7 +242,6 @@ static bool fill_log_dirs(struct request *r, const struct image *i)
     struct describe_log_dirs_response *out = r->response;
     struct log_survey s = {.request = r};
 
-    (void)i;
     if (!survey(&s) || !CODEC_ARRAY(&r->arena, out->results, s.dir_count,
                                     describe_log_dirs_response_describe_log_dirs_result))
         return false;
@@ -217,7 +250,7 @@ static bool fill_log_dirs(struct request *r, const struct image *i)
         struct dir_survey *d = &s.dirs[n];
 
         dir->log_dir = str_from(d->view.path);
-        if (!tell_dir_state(r, d, dir))
+        if (!tell_dir_state(r, i, d, dir))
             return false;
         if (d->view.offline_reason != NULL) {
             dir->error_code = err_to_wire(ERR_KAFKA_STORAGE_ERROR);

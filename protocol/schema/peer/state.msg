@@ -29,6 +29,12 @@ data PeerLogDirState 0 flexible 0+
         Partition  int32         0+
         Text       string        0+
     More      int64              0+                 # that many are not listed
+    Cleaning  []PeerCleaningFinding  0+  tag 0      # of compacted partitions
+        Topic      string        0+
+        Partition  int32         0+
+        Text       string        0+
+    MoreCleaning  int64          0+  tag 1
+    BelowCleaningLevel  bool     0+  tag 2          # it has a compacted partition, and fluxmq.version is too low
 
 # Beside a partition in OffsetForLeaderEpoch: a follower asks what a piece of the log is, and
 # CurrentLeaderEpoch is the epoch in which it is in sync (replication/scrub.h).

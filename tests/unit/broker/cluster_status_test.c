@@ -400,8 +400,35 @@ static void json_says_the_same(void **state)
         "\"partitions\":[{\"topic\":\"orders\",\"partition\":0,\"state\":\"under_replicated\","
         "\"leader\":1,\"replicas\":[1,2,3],\"isr\":[1,2],"
         "\"why\":\"2 of 3 replicas in sync; node 3 is fenced (for 12 s): "
-        "a \\\"quote\\\"\\u000a\"}],\"controllers\":[],\"other_clusters\":[]}\n");
+        "a \\\"quote\\\"\\u000a\"}],\"controllers\":[],\"other_clusters\":[],"
+        "\"compaction\":[],\"compaction_needs_upgrade\":false}\n");
     text_deinit(&out);
+}
+
+static void assert_prints(const struct fixture *f, bool well, const char *words)
+{
+    struct text out = {.ptr = NULL};
+    struct status_totals totals;
+
+    status_count(&f->s, &totals);
+    assert_int_equal(totals.well, well);
+    status_print(&f->s, 10, &out);
+    assert_non_null(memmem(out.ptr, out.size, words, strlen(words)));
+    text_deinit(&out);
+}
+
+/* A rolling upgrade waits until the cluster is well, and raises the level only afterwards. */
+static void compaction_has_a_section_of_its_own(void **state)
+{
+    struct fixture *f = *state;
+
+    f->s.below_cleaning_level = true;
+    assert_prints(f, true, "compaction:\n  compacted topics are not cleaned until fluxmq.version");
+    f->s.below_cleaning_level = false;
+    f->s.cleaning = &(struct status_trouble){
+        .node = 2, .topic = STR_LIT("users"), .partition = 1, .text = STR_LIT("cannot be cleaned")};
+    f->s.cleaning_count = 1;
+    assert_prints(f, false, "compaction:\n  node 2, users-1: cannot be cleaned\n");
 }
 
 int main(void)
@@ -431,6 +458,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(clusters_are_told_apart, setup, teardown),
         cmocka_unit_test_setup_teardown(an_address_of_another_cluster_is_a_finding, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(compaction_has_a_section_of_its_own, setup, teardown),
         cmocka_unit_test_setup_teardown(lists_are_bounded, setup, teardown),
         cmocka_unit_test_setup_teardown(json_says_the_same, setup, teardown),
     };
