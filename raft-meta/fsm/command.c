@@ -104,6 +104,9 @@ int16_t command_level(const MetaCommand *c)
     case META_COMMAND__BODY_TXN_BATCH:
     case META_COMMAND__BODY_RETIRE_MARKERS:
         return TRANSACTIONS_LEVEL;
+    case META_COMMAND__BODY_CREATE_ACLS:
+    case META_COMMAND__BODY_DELETE_ACLS:
+        return SECURITY_LEVEL;
     default:
         return FIRST_LEVEL;
     }
@@ -170,6 +173,10 @@ const char *command_name(uint32_t type)
         return "TxnBatch";
     case META_COMMAND__BODY_RETIRE_MARKERS:
         return "RetireMarkers";
+    case META_COMMAND__BODY_CREATE_ACLS:
+        return "CreateAcls";
+    case META_COMMAND__BODY_DELETE_ACLS:
+        return "DeleteAcls";
     default:
         return "unknown";
     }

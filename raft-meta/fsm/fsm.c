@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/fsm_acl.h"
 #include "raft-meta/fsm/fsm_txn.h"
 
 static MetaOutcome *dispatch(struct fsm_step *s, const MetaCommand *c)
@@ -70,6 +71,10 @@ static MetaOutcome *dispatch(struct fsm_step *s, const MetaCommand *c)
         return fsm_txn_batch(s, c->node, c->txn_batch);
     case META_COMMAND__BODY_RETIRE_MARKERS:
         return fsm_retire_markers(s, c->node, c->retire_markers);
+    case META_COMMAND__BODY_CREATE_ACLS:
+        return fsm_create_acls(s, c->create_acls);
+    case META_COMMAND__BODY_DELETE_ACLS:
+        return fsm_delete_acls(s, c->delete_acls);
     case META_COMMAND__BODY_NO_OP:
         return outcome_new(ERR_NONE, NULL);
     default:

@@ -9,6 +9,7 @@
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm.h"
 #include "raft-meta/fsm/snapshot_txn.h"
+#include "raft-meta/image/acl_table.h"
 #include "raft-meta/image/image_edit.h"
 #include "raft-meta/image/user_table.h"
 
@@ -501,6 +502,27 @@ static void put_offsets(struct encoder *e, const struct group_image *g)
     }
 }
 
+static bool put_acl(void *encoder, const struct acl *a)
+{
+    MetaSnapshotRecord r = META_SNAPSHOT_RECORD__INIT;
+    MetaSnapshotAcl m = META_SNAPSHOT_ACL__INIT;
+    struct texts t;
+
+    t.count = 0;
+    m.resource = a->resource;
+    m.pattern = a->pattern;
+    m.operation = a->operation;
+    m.permission = a->permission;
+    m.name = text(&t, a->name);
+    m.principal = text(&t, a->principal);
+    m.host = text(&t, a->host);
+    r.body_case = META_SNAPSHOT_RECORD__BODY_ACL;
+    r.acl = &m;
+    put_record(encoder, &r);
+    texts_free(&t);
+    return true;
+}
+
 /* What the finalized features let every node know: voters are in the image from fluxmq.version 2
  * on, groups from 3. */
 static uint16_t format_of(const struct image *i)
@@ -569,6 +591,7 @@ void snapshot_encode(const struct image *i, struct snapshot *out)
     put_configs(&e, i);
     put_users(&e, image_users(i), SCRAM_SHA_256);
     put_users(&e, image_users(i), SCRAM_SHA_512);
+    acl_table_find(image_acls(i), &ACL_FILTER_ALL, put_acl, &e);
     put_lanes(&e, i);
     put_coordinators(&e, i);
     for (const struct group_image *g = group_table_next(image_groups(i), STR_NULL); g != NULL;
@@ -886,6 +909,24 @@ static bool take_offsets(struct decoder *d, const MetaSnapshotOffsets *m)
     return true;
 }
 
+static bool take_acl(struct decoder *d, const MetaSnapshotAcl *m)
+{
+    struct acl a = {
+        .resource = (enum acl_resource)m->resource,
+        .pattern = (enum acl_pattern)m->pattern,
+        .operation = (enum acl_operation)m->operation,
+        .permission = (enum acl_permission)m->permission,
+        .name = str_from(m->name),
+        .principal = str_from(m->principal),
+        .host = str_from(m->host),
+    };
+    struct errmsg why;
+
+    if (acl_check(&a, &why) != ERR_NONE)
+        return bad(d, "an ACL is invalid");
+    return acl_table_put(image_edit_acls(d->image), &a) || bad(d, "there are too many ACLs");
+}
+
 static bool take_record(struct decoder *d, const uint8_t *bytes, size_t size)
 {
     MetaSnapshotRecord *r = meta_snapshot_record__unpack(NULL, size, bytes);
@@ -917,6 +958,9 @@ static bool take_record(struct decoder *d, const uint8_t *bytes, size_t size)
         break;
     case META_SNAPSHOT_RECORD__BODY_USER:
         ok = take_user(d, r->user);
+        break;
+    case META_SNAPSHOT_RECORD__BODY_ACL:
+        ok = take_acl(d, r->acl);
         break;
     case META_SNAPSHOT_RECORD__BODY_LANE:
         ok = take_lane(d, r->lane);

@@ -49,6 +49,17 @@ enum err acl_check(const struct acl *a, struct errmsg *why)
     return ERR_INVALID_REQUEST;
 }
 
+enum err acl_check_new(const struct acl *a, struct errmsg *why)
+{
+    if (acl_check(a, why) != ERR_NONE)
+        return ERR_INVALID_REQUEST;
+    if (!contains(a->host, '/') || acl_network_parse(a->host).size != 0)
+        return ERR_NONE;
+    errmsg_set(why, "The host %.*s is not a block of addresses such as 10.0.0.0/8",
+               STR_ARG(a->host));
+    return ERR_INVALID_REQUEST;
+}
+
 /* ---- filters ---- */
 
 bool acl_filter_is_valid(const struct acl *filter)

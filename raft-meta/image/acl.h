@@ -77,6 +77,9 @@ struct acl {
 /* Whether the ACL may be stored. If not, returns ERR_INVALID_REQUEST and says why. The state
  * machine calls it, so a change of these rules needs a new feature level. */
 MUST_USE enum err acl_check(const struct acl *a, struct errmsg *why);
+/* The same for an ACL that an operator is about to create. It also refuses a mistyped block of
+ * addresses, which would match no client and so make a denial ineffective. */
+MUST_USE enum err acl_check_new(const struct acl *a, struct errmsg *why);
 /* Whether each of the filter's four numbers has a meaning. */
 bool acl_filter_is_valid(const struct acl *filter);
 bool acl_filter_matches(const struct acl *filter, const struct acl *a);

@@ -1072,6 +1072,7 @@ const struct acl_table *image_acls(const struct image *i)
 
 struct acl_table *image_edit_acls(struct image *i)
 {
+    i->topics_index = 0; /* a regular expression may now match other topics */
     return &i->acls;
 }
 

@@ -67,7 +67,8 @@ MetaOutcome *command_refusal(const struct image *i, const MetaCommand *c)
 static bool makes_image_grow(const MetaCommand *c)
 {
     if (c->body_case == META_COMMAND__BODY_CREATE_TOPICS ||
-        c->body_case == META_COMMAND__BODY_CREATE_PARTITIONS)
+        c->body_case == META_COMMAND__BODY_CREATE_PARTITIONS ||
+        c->body_case == META_COMMAND__BODY_CREATE_ACLS)
         return true;
     for (size_t r = 0;
          c->body_case == META_COMMAND__BODY_SET_CONFIGS && r < c->set_configs->n_resources; r++) {
