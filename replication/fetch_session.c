@@ -34,6 +34,7 @@ struct fetch_session {
     int refs;                   /* the cache's and each context's, under the cache's lock */
     bool cached_here;
     int32_t id, epoch;
+    uint64_t owner;
     bool privileged, by_topic_id;
     /* Kafka decides both when a session is used, not when room is wanted. */
     bool evictable_by_all, evictable_by_privileged;
@@ -67,6 +68,7 @@ struct context_item {
 struct fetch_context {
     struct fetch_session_cache *cache;
     enum context_kind kind;
+    uint64_t owner;
     bool privileged, by_topic_id;
     struct fetch_session *session; /* incremental: one reference */
     int32_t session_epoch;         /* as this request left it */
@@ -352,6 +354,7 @@ static struct fetch_context *context_new(struct fetch_session_cache *c, enum con
 
     x->cache = c;
     x->kind = kind;
+    x->owner = q->owner;
     x->privileged = q->from_follower;
     x->by_topic_id = q->by_topic_id;
     return x;
@@ -476,7 +479,7 @@ static enum err begin_incremental(struct fetch_session_cache *c, const struct fe
 {
     struct fetch_session *s = cache_find(c, q->session_id);
 
-    if (s == NULL)
+    if (s == NULL || s->owner != q->owner)
         return ERR_FETCH_SESSION_ID_NOT_FOUND;
     if (s->epoch != q->session_epoch)
         return ERR_INVALID_FETCH_SESSION_EPOCH;
@@ -517,7 +520,8 @@ enum err fetch_session_begin(struct fetch_session_cache *c, const struct fetch_r
         if (!full)
             e = begin_incremental(c, q, now_ns, &s, &epoch);
         else if ((s = cache_find(c, q->session_id)) != NULL) {
-            cache_remove(c, s); /* a full request closes the session that it names */
+            if (s->owner == q->owner)
+                cache_remove(c, s); /* a full request closes the session that it names */
             s = NULL;
         }
         show(c);
@@ -633,6 +637,7 @@ static struct fetch_session *session_new(const struct fetch_context *x,
 
     s->refs = 1;
     s->epoch = next_epoch(EPOCH_INITIAL);
+    s->owner = x->owner;
     s->privileged = x->privileged;
     s->by_topic_id = x->by_topic_id;
     s->created_ns = now_ns;

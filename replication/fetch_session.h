@@ -52,8 +52,9 @@ struct fetch_partition {
 
 struct fetch_request_view {
     int32_t session_id, session_epoch;
-    bool by_topic_id;                         /* version >= 13 */
-    bool from_follower;                       /* privileged: a replica of the cluster */
+    bool by_topic_id;   /* version >= 13 */
+    bool from_follower; /* privileged: a replica of the cluster */
+    uint64_t owner;     /* stands for the principal; to any other one the session does not exist */
     const struct fetch_partition *partitions; /* those the request names */
     int32_t partition_count;
     const struct fetch_partition *forgotten; /* only topic and partition matter */

@@ -67,6 +67,7 @@ struct live_group {
                                 * says only what differs from it */
     bool undecided;            /* another is due */
     bool refreshing;           /* a regular expression is looked up again; not before refresh_ns */
+    bool has_withheld;         /* see group_note_withheld() */
     uint64_t refresh_ns;
     uint64_t unsettled_ns; /* since when members are on their way to new shares; 0: they are not */
     bool running;          /* a call, which may drop it: it is freed when that has returned */
@@ -469,6 +470,7 @@ void coordinator_ask(struct group_call *call)
 struct refresh {
     struct topic_search search;
     struct coordinator *owner;
+    struct principal *viewer; /* a copy that belongs to this worker, or NULL */
     struct str group;
     char bytes[];
 };
@@ -495,19 +497,16 @@ static void on_refreshed(struct topic_search *s)
         }
     }
     topic_pattern_clear(&s->pattern);
+    principal_unref(f->viewer);
     free(f);
 }
 
-/* Not more often than REFRESH_NS: topics may come by the thousand. */
-static void refresh_patterns(struct live_group *g)
+static void start_refresh(struct live_group *g, struct str text, const struct principal *viewer)
 {
-    struct refresh *f;
-    struct str text;
+    struct refresh *f = xcalloc(1, sizeof *f + (size_t)(g->id_size + text.len));
 
-    if (g->refreshing || g->core.consumer == NULL || group_now_ns(g) < g->refresh_ns ||
-        !consumer_stale_pattern(g->core.consumer, group_image_now(g), &text))
-        return;
-    f = xcalloc(1, sizeof *f + (size_t)(g->id_size + text.len));
+    if (viewer != NULL)
+        f->search.viewer = f->viewer = principal_new(viewer->user, viewer->host.ptr);
     memcpy(f->bytes, g->id, (size_t)g->id_size);
     memcpy(f->bytes + g->id_size, text.ptr, (size_t)text.len);
     f->owner = g->owner;
@@ -517,6 +516,39 @@ static void refresh_patterns(struct live_group *g)
     g->refreshing = true;
     g->refresh_ns = group_now_ns(g) + REFRESH_NS;
     topic_search_start(g->owner->worker->searcher, &f->search);
+}
+
+/* Not more often than REFRESH_NS: topics may come by the thousand. */
+static void refresh_patterns(struct live_group *g)
+{
+    struct str text;
+
+    if (g->owner->worker->options.authorizer == NULL && !g->refreshing &&
+        g->core.consumer != NULL && group_now_ns(g) >= g->refresh_ns &&
+        consumer_stale_pattern(g->core.consumer, group_image_now(g), &text))
+        start_refresh(g, text, NULL);
+}
+
+void group_refresh_pattern(struct live_group *g, struct str text, const struct principal *viewer)
+{
+    if (text.len > 0 && !g->refreshing && group_now_ns(g) >= g->refresh_ns &&
+        consumer_pattern_is_stale(g->core.consumer, text, group_image_now(g)))
+        start_refresh(g, text, viewer);
+}
+
+void group_note_withheld(struct live_group *g)
+{
+    g->has_withheld = true;
+}
+
+bool group_has_withheld(const struct live_group *g)
+{
+    return g->has_withheld;
+}
+
+struct worker *group_worker(const struct live_group *g)
+{
+    return g->owner->worker;
 }
 
 /* ---- decisions ---- */

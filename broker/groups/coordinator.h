@@ -95,6 +95,17 @@ uint64_t group_now_ns(const struct live_group *g);
 /* The newest image, borrowed until the end of the turn. */
 const struct image *group_image_now(const struct live_group *g);
 
+struct worker *group_worker(const struct live_group *g); /* its owner */
+
+/* With an authorizer, a regular expression matches only topics that a member's principal may
+ * describe, so it is matched again at that member's heartbeat. This starts the search if topics or
+ * ACLs have changed since the last one. `text` may be null. */
+void group_refresh_pattern(struct live_group *g, struct str text, const struct principal *viewer);
+/* Once a member was not told all of its assignment, every heartbeat of the group repeats the
+ * assignment. So the member gets the rest when its principal is granted the right. */
+void group_note_withheld(struct live_group *g);
+bool group_has_withheld(const struct live_group *g);
+
 /* The group's number, as config_group_number() gives it. */
 int32_t group_setting(const struct live_group *g, const char *key);
 

@@ -4,6 +4,7 @@
 
 #include "broker/context/node_context.h"
 #include "broker/network/worker.h"
+#include "broker/security/authorizer.h"
 
 struct topic_searcher {
     struct worker *worker;
@@ -30,9 +31,8 @@ static void keep_last(struct topic_searcher *r, const struct topic_pattern *p)
     topic_pattern_copy(&r->last, p);
 }
 
-static void on_pool(struct job *j)
+static void match(struct topic_search *s)
 {
-    struct topic_search *s = CONTAINER_OF(j, struct topic_search, job);
     struct topic_searcher *r = s->searcher;
 
     if (r->last_text != NULL && str_eq(r->last.text, s->pattern.text) &&
@@ -44,6 +44,24 @@ static void on_pool(struct job *j)
     s->err = topic_pattern_look(&s->pattern, s->image, r->worker->node->env, &s->why);
     if (s->err == ERR_NONE)
         keep_last(r, &s->pattern);
+}
+
+static bool may_describe(void *ctx, struct str topic)
+{
+    const struct topic_search *s = ctx;
+
+    return (authorizer_operations(s->searcher->worker->options.authorizer, image_acls(s->image),
+                                  s->viewer, ACL_TOPIC, topic) &
+            ACL_BIT(ACL_DESCRIBE)) != 0;
+}
+
+static void on_pool(struct job *j)
+{
+    struct topic_search *s = CONTAINER_OF(j, struct topic_search, job);
+
+    match(s);
+    if (s->err == ERR_NONE && s->searcher->worker->options.authorizer != NULL)
+        topic_pattern_filter(&s->pattern, may_describe, s);
 }
 
 static void on_found(struct job *j);

@@ -12,6 +12,7 @@
 #include "protocol/base/env.h"
 #include "raft-meta/groups/topic_pattern.h"
 
+struct principal;
 struct worker;
 struct topic_searcher; /* of one worker */
 
@@ -19,6 +20,8 @@ struct topic_search {
     struct topic_pattern pattern; /* all of it is the caller's: topic_pattern_clear() */
     enum err err;                 /* ERR_INVALID_REGULAR_EXPRESSION, with `why` */
     struct errmsg why;
+    /* With an authorizer, only topics that this principal may describe are found. */
+    const struct principal *viewer;
     void (*done)(struct topic_search *s);
     /* The searcher's. */
     struct list_node node;

@@ -41,30 +41,39 @@ static const struct api_rule *rule_of(const struct request *r)
 }
 
 /* A null name stands for any resource of the type. */
-static bool cache_allows(struct request *r, enum acl_operation operation,
+static bool cache_allows(struct worker *w, const struct request *r, enum acl_operation operation,
                          enum acl_resource resource, struct str name)
 {
-    struct worker *w = r->worker;
-
     if (w->options.authorizer == NULL)
         return true;
     if (w->authorizer_cache == NULL)
         w->authorizer_cache = authorizer_cache_new(w->options.authorizer, w->seed);
-    return (authorizer_cache_operations(w->authorizer_cache, image_acls(request_image(r)),
+    return (authorizer_cache_operations(w->authorizer_cache, image_acls(worker_image(w)),
                                         r->principal, resource, name) &
             ACL_BIT(operation)) != 0;
+}
+
+bool authorize_is_enabled(const struct request *r)
+{
+    return r->worker->options.authorizer != NULL;
+}
+
+bool authorize_allows_on(struct worker *w, const struct request *r, enum acl_operation operation,
+                         enum acl_resource resource, struct str name)
+{
+    return cache_allows(w, r, operation, resource, str_is_null(name) ? STR_EMPTY : name);
 }
 
 bool authorize_allows(struct request *r, enum acl_operation operation, enum acl_resource resource,
                       struct str name)
 {
-    return cache_allows(r, operation, resource, str_is_null(name) ? STR_EMPTY : name);
+    return authorize_allows_on(r->worker, r, operation, resource, name);
 }
 
 bool authorize_allows_any(struct request *r, enum acl_operation operation,
                           enum acl_resource resource)
 {
-    return cache_allows(r, operation, resource, STR_NULL);
+    return cache_allows(r->worker, r, operation, resource, STR_NULL);
 }
 
 static uint32_t operations_in(const struct request *r, const struct image *i,
@@ -124,6 +133,14 @@ enum err authorize_item(struct request *r, struct str name)
 
     CHECK(rule->scope == RULE_EACH);
     return authorize(r, rule->operation, rule->resource, name);
+}
+
+enum err authorize_configs(struct request *r, enum acl_operation operation, int8_t config_type,
+                           struct str name)
+{
+    if (config_type == CONFIG_TOPIC || config_type == CONFIG_GROUP)
+        return authorize(r, operation, config_type == CONFIG_TOPIC ? ACL_TOPIC : ACL_GROUP, name);
+    return authorize_cluster(r, operation);
 }
 
 enum err authorize_topic_id(struct request *r, enum acl_operation operation, const struct uuid *id,

@@ -15,6 +15,10 @@
 #include "broker/network/request.h"
 #include "raft-meta/image/acl.h"
 
+/* False without an authorizer. Then a handler may skip what it does only to authorize. Any thread.
+ */
+bool authorize_is_enabled(const struct request *r);
+
 /* Returns ERR_NONE, or the resource type's error, such as ERR_TOPIC_AUTHORIZATION_FAILED. A denial
  * is written to the audit log. A null name counts as empty. */
 MUST_USE enum err authorize(struct request *r, enum acl_operation operation,
@@ -22,6 +26,11 @@ MUST_USE enum err authorize(struct request *r, enum acl_operation operation,
 MUST_USE enum err authorize_cluster(struct request *r, enum acl_operation operation);
 /* The same with the operation and the resource type of the API's rule. */
 MUST_USE enum err authorize_item(struct request *r, struct str name);
+
+/* The same for the configs of a resource of Kafka's type `config_type` (enum config_resource). The
+ * configs of anything but a topic or a group belong to the cluster. */
+MUST_USE enum err authorize_configs(struct request *r, enum acl_operation operation,
+                                    int8_t config_type, struct str name);
 
 /* The same for a topic that the client names by its id. `t` is NULL if no topic has the id.
  *
@@ -37,6 +46,9 @@ bool authorize_allows(struct request *r, enum acl_operation operation, enum acl_
                       struct str name);
 bool authorize_allows_any(struct request *r, enum acl_operation operation,
                           enum acl_resource resource);
+/* As authorize_allows(), on a worker that has the request for a while, such as a group's owner. */
+bool authorize_allows_on(struct worker *w, const struct request *r, enum acl_operation operation,
+                         enum acl_resource resource, struct str name);
 /* As authorize_allows(), with the ACLs of `i`. Any thread. */
 bool authorize_allows_in(const struct request *r, const struct image *i,
                          enum acl_operation operation, enum acl_resource resource, struct str name);

@@ -111,3 +111,22 @@ bool consumer_assignment_read(struct bytes bytes, const struct image *i, struct 
     arena_deinit(&a);
     return ok;
 }
+
+bool consumer_assignment_has_topic(struct bytes bytes, bool (*test)(void *ctx, struct str topic),
+                                   void *ctx)
+{
+    struct consumer_protocol_assignment said;
+    struct arena a;
+    size_t used;
+    bool found = false;
+
+    if (bytes.len < 2)
+        return false;
+    arena_init(&a, ASSIGNMENT_BYTES_MAX);
+    if (codec_decode(&consumer_protocol_assignment_desc, 0, bytes.ptr + 2, (size_t)bytes.len - 2,
+                     &a, &said, &used) == ERR_NONE)
+        for (int32_t t = 0; t < said.assigned_partitions.n && !found; t++)
+            found = test(ctx, said.assigned_partitions.v[t].topic);
+    arena_deinit(&a);
+    return found;
+}

@@ -846,6 +846,14 @@ bool consumer_stale_pattern(struct group_consumer *g, const struct image *i, str
     return false;
 }
 
+bool consumer_pattern_is_stale(const struct group_consumer *g, struct str text,
+                               const struct image *i)
+{
+    const struct pattern *p = consumer_find_pattern(g, text);
+
+    return p != NULL && p->pub.topics_index != image_topics_index(i);
+}
+
 bool consumer_on_topics(struct group_consumer *g, const struct topic_pattern *found,
                         const struct image *i, uint64_t now_ns)
 {

@@ -106,6 +106,8 @@ MUST_USE enum err consumer_on_heartbeat(struct group_consumer *g,
 /* A regular expression by which somebody subscribes, and which was looked up in another image; its
  * text is the group's. What it names now is told with the second: true: consumer_store() is due. */
 bool consumer_stale_pattern(struct group_consumer *g, const struct image *i, struct str *text);
+bool consumer_pattern_is_stale(const struct group_consumer *g, struct str text,
+                               const struct image *i);
 bool consumer_on_topics(struct group_consumer *g, const struct topic_pattern *found,
                         const struct image *i, uint64_t now_ns);
 

@@ -77,3 +77,15 @@ void topic_pattern_copy(struct topic_pattern *p, const struct topic_pattern *fro
     own(p, from->topics, from->topic_count);
     p->topics_index = from->topics_index;
 }
+
+void topic_pattern_filter(struct topic_pattern *p, bool (*keep)(void *ctx, struct str topic),
+                          void *ctx)
+{
+    struct str *list = (struct str *)(uintptr_t)p->topics;
+    int32_t kept = 0;
+
+    for (int32_t i = 0; i < p->topic_count; i++)
+        if (keep(ctx, list[i]))
+            list[kept++] = list[i];
+    p->topic_count = kept;
+}

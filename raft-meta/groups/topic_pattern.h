@@ -24,6 +24,9 @@ struct topic_pattern {
 MUST_USE enum err topic_pattern_look(struct topic_pattern *p, const struct image *i,
                                      struct env *env, struct errmsg *why);
 void topic_pattern_clear(struct topic_pattern *p);
+/* Of the names that `p` owns, it keeps those for which `keep` is true. */
+void topic_pattern_filter(struct topic_pattern *p, bool (*keep)(void *ctx, struct str topic),
+                          void *ctx);
 
 /* Owns copies of the names of `from`. */
 void topic_pattern_copy(struct topic_pattern *p, const struct topic_pattern *from);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "broker/context/node_context.h"
+#include "broker/network/authorize.h"
 #include "broker/network/worker.h"
 #include "broker/replicas/transitions.h"
 #include "raft-meta/fsm/command.h"
@@ -82,6 +83,13 @@ void admin_send_when_followed(struct request *r)
 {
     r->message.run = on_followed;
     transitions_after(r->home->transitions, r->worker->loop, &r->message);
+}
+
+enum err admin_authorize_creation(struct request *r, struct str name)
+{
+    return authorize_allows(r, ACL_CREATE, ACL_CLUSTER, ACL_CLUSTER_NAME)
+               ? ERR_NONE
+               : authorize(r, ACL_CREATE, ACL_TOPIC, name);
 }
 
 static int compare_str(const void *a, const void *b)

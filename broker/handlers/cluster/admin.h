@@ -3,6 +3,7 @@
 #define FLUXMQ_BROKER_HANDLERS_ADMIN_H
 
 #include "broker/network/request.h"
+#include "raft-meta/image/acl.h"
 
 /* In one command: the image keeps the outcome of each item until the next command of the same
  * worker. Kafka's controller takes as many records at once. What a request names beyond that is
@@ -37,5 +38,11 @@ bool admin_is_duplicate(const struct str *sorted, int32_t n, struct str name);
 bool admin_topic_is_reserved(struct str name);
 /* A topic of a CreateTopics command with all defaults; NULL when the budget is used up. */
 MetaCreateTopics__Topic *admin_create_topic(struct request *r, struct str name);
+/* A topic may be created with Create on the cluster or on the topic (KIP-277). */
+MUST_USE enum err admin_authorize_creation(struct request *r, struct str name);
+
+/* One item of a CreateAcls or DeleteAcls request. */
+struct acl admin_acl_to_create(const struct create_acls_request_acl_creation *in);
+struct acl admin_acls_to_delete(const struct delete_acls_request_delete_acls_filter *in);
 
 #endif

@@ -13,6 +13,7 @@
 #include "broker/context/node_context.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
+#include "broker/network/authorize.h"
 #include "broker/network/worker.h"
 #include "raft-meta/fsm/command.h"
 
@@ -195,6 +196,10 @@ static bool add_resource(struct alteration *a, struct change *c)
 static bool take_change(struct request *r, struct alteration *a, struct change *c)
 {
     c->item = -1;
+    if (c->err == ERR_NONE) {
+        c->err = authorize_configs(r, ACL_ALTER_CONFIGS, c->type, c->name);
+        c->message = authorize_message(c->err);
+    }
     if (c->type == CONFIG_BROKER_LOGGER && !a->replace_all) {
         change_level(r, a, c);
         return true;

@@ -11,6 +11,7 @@
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/cluster/topic_defaults.h"
+#include "broker/network/authorize.h"
 #include "broker/network/worker.h"
 #include "raft-meta/fsm/fsm.h"
 
@@ -234,11 +235,15 @@ static bool describe(struct request *r,
     struct config_described *all = NULL;
     struct errmsg bad_name = {""};
     int32_t count = 0;
-    enum err err;
+    enum err err = authorize_configs(r, ACL_DESCRIBE_CONFIGS, in->resource_type, in->resource_name);
 
     arena_reset(&d->scratch);
     out->resource_type = in->resource_type;
     out->resource_name = in->resource_name;
+    if (err != ERR_NONE) {
+        refuse(out, err, authorize_message(err));
+        return true;
+    }
     if (in->resource_type == CONFIG_BROKER_LOGGER && is_this_node(r, in->resource_name))
         return describe_logger(r, in, out);
     if (in->resource_type == CONFIG_TOPIC && topic_name_is_bad(in->resource_name, &bad_name)) {

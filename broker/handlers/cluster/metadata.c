@@ -10,7 +10,9 @@
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/cluster/metadata_hold.h"
 #include "broker/handlers/partitions/target.h"
+#include "broker/network/authorize.h"
 #include "broker/network/client_quota.h"
+#include "broker/network/request_audit.h"
 #include "broker/network/worker.h"
 #include "broker/replicas/transitions.h"
 #include "raft-meta/fsm/command.h"
@@ -20,13 +22,6 @@
 
 #define AUTO_CREATE_TIMEOUT_MS 5000
 #define LINGER_MS              1000
-
-/* Without an authorizer everything is allowed; Kafka then answers every operation of the resource
- * as a bit set of AclOperation numbers, and only when asked. */
-#define TOPIC_OPERATIONS 0x0DF8 /* READ WRITE CREATE DELETE ALTER DESCRIBE, *_CONFIGS */
-#define CLUSTER_OPERATIONS                                                                         \
-    0x1FA0 /* CREATE ALTER DESCRIBE CLUSTER_ACTION *_CONFIGS IDEMPOTENT_WRITE */
-#define OPERATIONS_OMITTED INT32_MIN
 
 /* A Metadata response names each partition at most once, so its memory may grow with the cluster.
  * This much holds a partition with 16 replicas and a topic of its own. */
@@ -83,6 +78,14 @@ static int32_t controller_of(struct request *r, const struct image *i)
         if (shown(b, listener, false))
             return b->id;
     return -1;
+}
+
+/* The principal's operations on the cluster are shown only if it may describe the cluster. */
+static int32_t cluster_operations(const struct request *r, const struct image *i)
+{
+    int32_t operations = authorize_operations(r, i, ACL_CLUSTER, ACL_CLUSTER_NAME);
+
+    return ((uint32_t)operations & ACL_BIT(ACL_DESCRIBE)) != 0 ? operations : 0;
 }
 
 /* ---- partitions ---- */
@@ -154,7 +157,7 @@ static bool fill_topic(struct request *r, const struct image *i, const struct to
     out->topic_id = t->id;
     out->is_internal = target_is_internal(t->name);
     if (in->include_topic_authorized_operations)
-        out->topic_authorized_operations = TOPIC_OPERATIONS;
+        out->topic_authorized_operations = authorize_operations(r, i, ACL_TOPIC, t->name);
     if (!CODEC_ARRAY(&r->arena, out->partitions, t->partition_count,
                      metadata_response_metadata_response_partition))
         return false;
@@ -184,17 +187,19 @@ static const struct topic_image *find_named(
     return str_is_null(in->name) ? image_topic_by_id(i, &in->topic_id) : image_topic(i, in->name);
 }
 
-/* One topic that the client named. */
+/* One topic that the client named. If it is not authorized, `out` has its error already. */
 static bool fill_named(struct request *r, const struct image *i,
                        const struct metadata_request_metadata_request_topic *in,
                        struct metadata_response_metadata_response_topic *out)
 {
     const struct topic_image *t = find_named(i, in);
 
-    if (t != NULL)
+    if (t != NULL && out->error_code == 0)
         return fill_topic(r, i, t, out);
     out->name = in->name;
     out->topic_id = in->topic_id;
+    if (out->error_code != 0)
+        return true;
     if (str_is_null(in->name))
         out->error_code = err_to_wire(ERR_UNKNOWN_TOPIC_ID);
     else
@@ -213,10 +218,12 @@ static bool fill_all(struct request *r, const struct image *i, struct metadata_r
                      metadata_response_metadata_response_topic))
         return false;
     while ((t = image_topic_next(i, after)) != NULL && n < out->topics.n) {
-        if (!fill_topic(r, i, t, &out->topics.v[n++]))
+        if (authorize_allows_in(r, i, ACL_DESCRIBE, ACL_TOPIC, t->name) &&
+            !fill_topic(r, i, t, &out->topics.v[n++]))
             return false;
         after = t->name;
     }
+    out->topics.n = n;
     return true;
 }
 
@@ -258,7 +265,7 @@ static bool fill_metadata(struct request *r, const struct image *i)
     out->cluster_id = image_cluster_id(i);
     out->controller_id = controller_of(r, i);
     if (in->include_cluster_authorized_operations)
-        out->cluster_authorized_operations = CLUSTER_OPERATIONS;
+        out->cluster_authorized_operations = cluster_operations(r, i);
     if (!CODEC_ARRAY(&r->arena, out->brokers, shown_count(i, listener, true),
                      metadata_response_metadata_response_broker))
         return false;
@@ -276,9 +283,6 @@ static bool fill_metadata(struct request *r, const struct image *i)
     out->brokers.n = n;
     if (wants_all(r))
         return fill_all(r, i, out);
-    if (!CODEC_ARRAY(&r->arena, out->topics, in->topics.n,
-                     metadata_response_metadata_response_topic))
-        return false;
     for (int32_t k = 0; k < in->topics.n; k++)
         if (!fill_named(r, i, &in->topics.v[k], &out->topics.v[k]))
             return false;
@@ -345,6 +349,15 @@ static void on_followed(struct message *m)
 
 static void on_auto_created(struct request *r)
 {
+    const MetaCreateTopics *create = r->proposal.command->create_topics;
+    enum err whole = admin_command_error(r);
+
+    for (size_t k = 0; k < create->n_topics; k++) {
+        enum err e = whole == ERR_NONE ? (enum err)r->proposal.outcome->items[k]->error : whole;
+
+        request_audit_change(r, ACL_CREATE, ACL_TOPIC, str_from(create->topics[k]->name),
+                             err_to_wire(e), "create the topic automatically");
+    }
     r->message.run = on_followed;
     transitions_after(r->home->transitions, r->worker->loop, &r->message);
 }
@@ -360,6 +373,7 @@ static bool may_create(const struct image *i,
 static MetaCommand *auto_create_command(struct request *r)
 {
     const struct metadata_request *in = r->body;
+    const struct metadata_response *out = r->response;
     const struct image *i = request_image(r);
     MetaCommand *command = arena_alloc(&r->arena, sizeof *command);
     MetaCreateTopics *create = arena_alloc(&r->arena, sizeof *create);
@@ -375,7 +389,8 @@ static MetaCommand *auto_create_command(struct request *r)
     create->default_replication_factor = r->home->config->default_replication_factor;
     create->topics = arena_array(&r->arena, (size_t)in->topics.n + 1, sizeof *create->topics);
     for (int32_t k = 0; k < in->topics.n && create->topics != NULL; k++) {
-        if (!may_create(i, &in->topics.v[k]) || create->n_topics == most)
+        if (out->topics.v[k].error_code != 0 || !may_create(i, &in->topics.v[k]) ||
+            create->n_topics == most)
             continue;
         if (!client_quota_admit_partitions(r, r->home->config->num_partitions, true))
             break;
@@ -388,24 +403,73 @@ static MetaCommand *auto_create_command(struct request *r)
     return create->n_topics > 0 ? command : NULL;
 }
 
+/* Before v4 the flag does not exist and means yes. */
+static bool wants_creation(const struct request *r)
+{
+    const struct metadata_request *in = r->body;
+
+    return in->topics.n > 0 && in->allow_auto_topic_creation && r->home->config->auto_create_topics;
+}
+
+static void create_or_send(struct request *r)
+{
+    MetaCommand *command = wants_creation(r) ? auto_create_command(r) : NULL;
+
+    if (command != NULL)
+        request_propose(r, command, AUTO_CREATE_TIMEOUT_MS, on_auto_created);
+    else
+        metadata_hold(r, wants_all(r), send_metadata);
+}
+
+static enum err authorize_named(struct request *r,
+                                const struct metadata_request_metadata_request_topic *in)
+{
+    const struct topic_image *t = find_named(request_image(r), in);
+
+    if (str_is_null(in->name))
+        return authorize_topic_id(r, ACL_DESCRIBE, &in->topic_id, t);
+
+    enum err e = authorize_item(r, in->name);
+
+    return e == ERR_NONE && t == NULL && wants_creation(r) ? admin_authorize_creation(r, in->name)
+                                                           : e;
+}
+
+/* It puts each denial into the response, in several turns if the request names many topics. */
+static void authorize_all_named(struct request *r)
+{
+    const struct metadata_request *in = r->body;
+    struct metadata_response *out = r->response;
+    int32_t *next = r->handler_state;
+
+    while (*next < in->topics.n) {
+        out->topics.v[*next].error_code = err_to_wire(authorize_named(r, &in->topics.v[*next]));
+        if (++*next % WORKER_TURN_ITEMS == 0 && worker_turn_is_long(r->worker)) {
+            request_post(r, authorize_all_named);
+            return;
+        }
+    }
+    create_or_send(r);
+}
+
 void handle_metadata(struct request *r)
 {
     struct metadata_request *in = r->body;
-    MetaCommand *command = NULL;
+    struct metadata_response *out = request_response(r);
 
-    request_response(r);
     if (asks_too_early(r)) {
         refuse_metadata(r);
         return;
     }
     in->topics.n = sort_out_duplicates(in);
-    /* Before v4 the flag does not exist and means yes. */
-    if (in->topics.n > 0 && in->allow_auto_topic_creation && r->home->config->auto_create_topics)
-        command = auto_create_command(r);
-    if (command != NULL)
-        request_propose(r, command, AUTO_CREATE_TIMEOUT_MS, on_auto_created);
+    r->handler_state = arena_alloc(&r->arena, sizeof(int32_t));
+    REQUEST_ARRAY(r, out->topics, in->topics.n, metadata_response_metadata_response_topic);
+    if (r->handler_state == NULL)
+        request_overflow(r);
+    else if (authorize_is_enabled(r))
+        authorize_all_named(r);
     else
-        metadata_hold(r, wants_all(r), send_metadata);
+        create_or_send(r);
 }
 
 /* ---- DescribeTopicPartitions (KIP-966): pages of topics sorted by name ---- */
@@ -437,7 +501,7 @@ static bool describe_topic(
     out->name = t->name;
     out->topic_id = t->id;
     out->is_internal = target_is_internal(t->name);
-    out->topic_authorized_operations = TOPIC_OPERATIONS;
+    out->topic_authorized_operations = authorize_operations(r, i, ACL_TOPIC, t->name);
     if (!CODEC_ARRAY(
             &r->arena, out->partitions, n,
             describe_topic_partitions_response_describe_topic_partitions_response_partition))
@@ -478,7 +542,8 @@ static bool names_to_describe(struct request *r, const struct image *i, int32_t 
     if (all) {
         for (t = image_topic(i, from) != NULL ? image_topic(i, from) : image_topic_next(i, from);
              t != NULL && n < max; t = image_topic_next(i, t->name))
-            v[n++] = t->name;
+            if (authorize_allows(r, ACL_DESCRIBE, ACL_TOPIC, t->name))
+                v[n++] = t->name;
     } else {
         for (; n < max; n++)
             v[n] = in->topics.v[n].name;
@@ -545,12 +610,14 @@ void handle_describe_topic_partitions(struct request *r)
     for (; n < count && room > 0 && out->next_cursor == NULL; n++) {
         const struct topic_image *t = image_topic(i, names[n]);
         bool resumed = in->cursor != NULL && str_eq(names[n], in->cursor->topic_name);
+        enum err e = authorize_item(r, names[n]);
 
-        if (t == NULL) {
+        if (e == ERR_NONE && t == NULL)
+            e = topic_name_ok(names[n]) ? ERR_UNKNOWN_TOPIC_OR_PARTITION
+                                        : ERR_INVALID_TOPIC_EXCEPTION;
+        if (e != ERR_NONE) {
             out->topics.v[n].name = names[n];
-            out->topics.v[n].error_code =
-                err_to_wire(topic_name_ok(names[n]) ? ERR_UNKNOWN_TOPIC_OR_PARTITION
-                                                    : ERR_INVALID_TOPIC_EXCEPTION);
+            out->topics.v[n].error_code = err_to_wire(e);
         } else if (!describe_topic(r, i, t, resumed ? in->cursor->partition_index : 0, &room,
                                    &out->topics.v[n])) {
             request_overflow(r);
@@ -581,7 +648,8 @@ static bool tell_state(struct request *r, const struct broker_image *b,
 {
     struct peer_node_state s;
 
-    if (!b->fenced && !b->in_controlled_shutdown)
+    if ((!b->fenced && !b->in_controlled_shutdown) ||
+        !authorize_allows(r, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME))
         return true;
     codec_init(&peer_node_state_desc, &s);
     s.shutting_down = b->in_controlled_shutdown;
@@ -605,7 +673,8 @@ static bool add_members(struct request *r, const struct image *i)
     struct peer_members all;
     int32_t n = 0;
 
-    if (own_tag_find(in->unknown_tags, OWN_TAG_MEMBERS) == NULL)
+    if (own_tag_find(in->unknown_tags, OWN_TAG_MEMBERS) == NULL ||
+        authorize_item(r, ACL_CLUSTER_NAME) != ERR_NONE)
         return true;
     codec_init(&peer_members_desc, &all);
     if (!CODEC_ARRAY(&r->arena, all.members, image_broker_count(i), peer_members_peer_member))
@@ -655,7 +724,7 @@ void handle_describe_cluster(struct request *r)
     out->cluster_id = image_cluster_id(i);
     out->controller_id = controller_of(r, i);
     if (in->include_cluster_authorized_operations)
-        out->cluster_authorized_operations = CLUSTER_OPERATIONS;
+        out->cluster_authorized_operations = cluster_operations(r, i);
     REQUEST_ARRAY(r, out->brokers, shown_count(i, listener, in->include_fenced_brokers),
                   describe_cluster_response_describe_cluster_broker);
     for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;

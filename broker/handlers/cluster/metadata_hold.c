@@ -59,6 +59,7 @@ static int32_t suspect_of_topic(const struct request *r, const struct image *i,
 static int32_t suspect_leader(const struct request *r, bool all_topics, uint64_t now_ns)
 {
     const struct metadata_request *in = r->body;
+    const struct metadata_response *out = r->response;
     const struct image *i = request_image(r);
     struct search s = {now_ns, any_suspect(r, i, now_ns), WORKER_TURN_ITEMS};
     int32_t leader = -1;
@@ -74,7 +75,8 @@ static int32_t suspect_leader(const struct request *r, bool all_topics, uint64_t
                                           ? image_topic_by_id(i, &named->topic_id)
                                           : image_topic(i, named->name);
 
-        leader = suspect_of_topic(r, i, t, &s);
+        /* A delay must not reveal a topic that the client may not describe. */
+        leader = suspect_of_topic(r, i, out->topics.v[k].error_code == 0 ? t : NULL, &s);
     }
     return leader;
 }

@@ -10,6 +10,7 @@
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
+#include "broker/network/authorize.h"
 #include "raft-meta/fsm/command.h"
 
 /* Where each outcome of the command goes. */
@@ -344,6 +345,32 @@ static bool elect_topic(struct request *r, const struct elect_leaders_request_to
     return true;
 }
 
+static void refuse_elections(struct request *r, enum err e)
+{
+    const struct elect_leaders_request *in = r->body;
+    struct elect_leaders_response *out = r->response;
+
+    if (r->version >= 1)
+        out->error_code = err_to_wire(e);
+    REQUEST_ARRAY(r, out->replica_election_results, in->topic_partitions.n,
+                  elect_leaders_response_replica_election_result);
+    for (int32_t t = 0; t < in->topic_partitions.n; t++) {
+        const struct elect_leaders_request_topic_partitions *from = &in->topic_partitions.v[t];
+        struct elect_leaders_response_replica_election_result *to =
+            &out->replica_election_results.v[t];
+
+        to->topic = from->topic;
+        REQUEST_ARRAY(r, to->partition_result, from->partitions.n,
+                      elect_leaders_response_partition_result);
+        for (int32_t p = 0; p < from->partitions.n; p++) {
+            to->partition_result.v[p].partition_id = from->partitions.v[p];
+            to->partition_result.v[p].error_code = err_to_wire(e);
+            to->partition_result.v[p].error_message = authorize_message(e);
+        }
+    }
+    request_send(r);
+}
+
 void handle_elect_leaders(struct request *r)
 {
     const struct elect_leaders_request *in = r->body;
@@ -352,7 +379,12 @@ void handle_elect_leaders(struct request *r)
     MetaElectLeaders *elect = arena_alloc(&r->arena, sizeof *elect);
     struct places *places;
     int64_t count = 0;
+    enum err denial = authorize_item(r, ACL_CLUSTER_NAME);
 
+    if (denial != ERR_NONE) {
+        refuse_elections(r, denial);
+        return;
+    }
     for (int32_t t = 0; t < in->topic_partitions.n; t++)
         count += in->topic_partitions.v[t].partitions.n;
     places = places_new(r, count);

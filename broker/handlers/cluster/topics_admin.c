@@ -13,6 +13,7 @@
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/handlers/cluster/topic_defaults.h"
+#include "broker/network/authorize.h"
 #include "broker/network/client_quota.h"
 #include "broker/network/worker.h"
 #include "raft-meta/fsm/command.h"
@@ -278,6 +279,11 @@ static void on_topics_created(struct request *r)
             continue;
         if (o->topic_id.len == sizeof t->topic_id.b && !in->validate_only)
             memcpy(t->topic_id.b, o->topic_id.data, sizeof t->topic_id.b);
+        /* Kafka counts these two numbers among the configs (KIP-525). */
+        if (!authorize_allows(r, ACL_DESCRIBE_CONFIGS, ACL_TOPIC, t->name)) {
+            t->topic_config_error_code = err_to_wire(ERR_TOPIC_AUTHORIZATION_FAILED);
+            continue;
+        }
         t->num_partitions = o->partition_count;
         t->replication_factor = (int16_t)o->replication_factor;
         if (!describe_created(r, &in->topics.v[p->slot[i]], t)) {
@@ -330,6 +336,8 @@ void handle_create_topics(struct request *r)
         t->name = in->topics.v[i].name;
         if (admin_is_duplicate(sorted, in->topics.n, t->name)) {
             topic_refuse(r, t, ERR_INVALID_REQUEST, "Duplicate topic name.");
+        } else if ((e = admin_authorize_creation(r, t->name)) != ERR_NONE) {
+            topic_refuse(r, t, e, "Authorization failed.");
         } else if (admin_has_nul(t->name)) {
             topic_refuse(r, t, ERR_INVALID_TOPIC_EXCEPTION, "Topic name contains a zero byte");
         } else if (p->count == ADMIN_ITEMS_MAX) {
@@ -430,7 +438,24 @@ static bool collect_deletions(struct request *r, struct deletions *d)
            admin_sorted_names(r, ids, d->id_count, &d->ids);
 }
 
-static enum err check_deletion(const struct request *r, const struct deletions *all, int32_t i,
+/* Delete on the cluster allows the deletion of every topic, as in Kafka. */
+static enum err authorize_deletion(struct request *r, struct str name, const struct uuid *id)
+{
+    if (authorize_allows(r, ACL_DELETE, ACL_CLUSTER, ACL_CLUSTER_NAME))
+        return ERR_NONE;
+    if (str_is_null(name))
+        return authorize_topic_id(r, ACL_DELETE, id, target_topic(r, name, id));
+
+    enum err e = authorize(r, ACL_DESCRIBE, ACL_TOPIC, name);
+
+    if (e != ERR_NONE)
+        return e;
+    e = authorize_item(r, name);
+    return e != ERR_NONE && target_topic(r, name, NULL) == NULL ? ERR_UNKNOWN_TOPIC_OR_PARTITION
+                                                                : e;
+}
+
+static enum err check_deletion(struct request *r, const struct deletions *all, int32_t i,
                                const char **why)
 {
     struct str name;
@@ -453,6 +478,11 @@ static enum err check_deletion(const struct request *r, const struct deletions *
         *why = "Duplicate topic id.";
         return ERR_INVALID_REQUEST;
     }
+
+    enum err e = authorize_deletion(r, name, &id);
+
+    if (e != ERR_NONE)
+        return e;
     if (admin_has_nul(name)) {
         *why = "This server does not host this topic-partition.";
         return ERR_UNKNOWN_TOPIC_OR_PARTITION;
@@ -616,6 +646,9 @@ void handle_create_partitions(struct request *r)
             t->error_message = request_text(r, "Duplicate topic name.");
             continue;
         }
+        t->error_code = err_to_wire(authorize_item(r, t->name));
+        if (t->error_code != 0)
+            continue;
         if (admin_has_nul(t->name)) {
             t->error_code = err_to_wire(ERR_UNKNOWN_TOPIC_OR_PARTITION);
             continue;

@@ -4,10 +4,6 @@
 
 #include "broker/groups/coordinator.h"
 
-/* What may be done with a group where everything is allowed, as a bit set of AclOperation numbers:
- * READ DELETE DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS. */
-#define GROUP_OPERATIONS 0x0D48
-
 /* Ids without NUL, which commands cannot carry; whether it may be empty depends on the API. */
 bool group_id_is_sound(struct str id);
 static inline bool group_id_is_valid(struct str id)
@@ -20,7 +16,8 @@ MUST_USE bool group_copy_bytes(struct arena *a, struct bytes b, struct bytes *ou
 /* A random UUID in the usual form. */
 struct str group_draw_uuid(struct request *r);
 
-/* A request that names several groups asks for one after the other; then it is sent. run() and
+/* A request that names several groups asks for one after the other; then it is sent. Each group is
+ * authorized by the API's rule. run() and
  * refuse() fill the part of the answer that belongs to the group at that place. */
 void group_ask_each(struct request *r, const struct str_array *ids,
                     void (*run)(struct group_call *call, struct live_group *g),
@@ -31,5 +28,15 @@ int32_t group_asked_at(const struct request *r);
  * ERR_COORDINATOR_NOT_AVAILABLE. */
 MUST_USE enum err group_check_coordinator(const struct request *r, const struct image *i,
                                           struct str id);
+
+/* ---- topics that the request's principal may not describe; on the group's owner ---- */
+
+bool group_hides_topic(const struct request *r, const struct live_group *g, struct str topic);
+/* Whether the set has a partition of such a topic. */
+bool group_hides_any(const struct request *r, const struct live_group *g,
+                     const struct partition_set *s);
+/* The partitions of the set that are of other topics. The caller clears the result. */
+struct partition_set group_visible_partitions(const struct request *r, const struct live_group *g,
+                                              const struct partition_set *s);
 
 #endif

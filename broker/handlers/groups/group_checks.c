@@ -2,6 +2,7 @@
 #include "broker/handlers/groups/group.h"
 
 #include "broker/context/node_context.h"
+#include "broker/network/authorize.h"
 
 bool group_id_is_sound(struct str id)
 {
@@ -38,4 +39,41 @@ enum err group_check_coordinator(const struct request *r, const struct image *i,
     if (node < 0)
         return ERR_COORDINATOR_NOT_AVAILABLE;
     return node == r->home->config->node_id ? ERR_NONE : ERR_NOT_COORDINATOR;
+}
+
+bool group_hides_topic(const struct request *r, const struct live_group *g, struct str topic)
+{
+    return !authorize_allows_on(group_worker(g), r, ACL_DESCRIBE, ACL_TOPIC, topic);
+}
+
+static bool hides_id(const struct request *r, const struct live_group *g, const struct uuid *id)
+{
+    const struct topic_image *t = image_topic_by_id(group_image_now(g), id);
+
+    return t != NULL && group_hides_topic(r, g, t->name);
+}
+
+bool group_hides_any(const struct request *r, const struct live_group *g,
+                     const struct partition_set *s)
+{
+    for (int32_t i = 0; authorize_is_enabled(r) && i < s->n; i = partition_set_topic_end(s, i))
+        if (hides_id(r, g, &s->v[i].topic))
+            return true;
+    return false;
+}
+
+struct partition_set group_visible_partitions(const struct request *r, const struct live_group *g,
+                                              const struct partition_set *s)
+{
+    struct partition_set visible = {0};
+
+    for (int32_t i = 0, end; i < s->n; i = end) {
+        bool hidden = authorize_is_enabled(r) && hides_id(r, g, &s->v[i].topic);
+
+        end = partition_set_topic_end(s, i);
+        for (int32_t p = i; p < end && !hidden; p++)
+            partition_set_add(&visible, &s->v[p]);
+    }
+    partition_set_end(&visible);
+    return visible;
 }

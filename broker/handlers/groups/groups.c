@@ -152,13 +152,15 @@ static bool fill_synced_migrant(struct request *r, const struct live_group *g,
                                 const struct consumer_member *m)
 {
     struct sync_group_response *out = r->response;
+    struct partition_set visible = group_visible_partitions(r, g, &m->assigned);
     size_t size;
     uint8_t *assignment = consumer_assignment_write(
-        &m->assigned, group_image_now(g), protocol_metadata_version(&m->protocols[0]), &size);
+        &visible, group_image_now(g), protocol_metadata_version(&m->protocols[0]), &size);
     bool ok =
         group_copy_bytes(&r->arena, (struct bytes){assignment, (int32_t)size}, &out->assignment);
 
     free(assignment);
+    partition_set_clear(&visible);
     out->protocol_type = STR_LIT(CONSUMER_PROTOCOL);
     return ok && arena_str(&r->arena, m->protocols[0].name, &out->protocol_name);
 }

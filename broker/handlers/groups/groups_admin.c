@@ -7,7 +7,9 @@
 #include "broker/handlers/groups/group.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
+#include "broker/network/authorize.h"
 #include "broker/network/worker.h"
+#include "raft-meta/groups/consumer_protocol.h"
 
 #include <stdlib.h>
 #include <strings.h>
@@ -111,14 +113,15 @@ static bool fill_groups(struct request *r, const struct image *newer)
     struct listing *l = listing_of(r);
     const struct list_groups_request *in = r->body;
     struct list_groups_response *out = r->response;
+    bool sees_all = authorize_allows_in(r, newer, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
     int32_t n = 0;
 
-    (void)newer;
     if (!add_empty(l, image_groups(l->image)) ||
         !CODEC_ARRAY(&r->arena, out->groups, l->count, list_groups_response_listed_group))
         return false;
     for (const struct listed *g = l->live; g != NULL; g = g->next) {
-        if (!passes(&in->states_filter, g->state) || !passes(&in->types_filter, g->type))
+        if (!passes(&in->states_filter, g->state) || !passes(&in->types_filter, g->type) ||
+            !(sees_all || authorize_allows_in(r, newer, ACL_DESCRIBE, ACL_GROUP, g->id)))
             continue;
         out->groups.v[n].group_id = g->id;
         out->groups.v[n].protocol_type =
@@ -176,12 +179,14 @@ static void ask_next(struct request *r)
     struct series *s = series_of(r);
 
     while (++s->at < s->count) {
-        if (group_id_is_sound(s->ids[s->at])) {
+        enum err e = authorize_item(r, s->ids[s->at]);
+
+        if (e == ERR_NONE && group_id_is_sound(s->ids[s->at])) {
             s->call.group = s->ids[s->at];
             coordinator_ask(&s->call);
             return;
         }
-        s->call.refuse(r, ERR_INVALID_GROUP_ID);
+        s->call.refuse(r, e != ERR_NONE ? e : ERR_INVALID_GROUP_ID);
     }
     group_send(&s->call);
 }
@@ -223,7 +228,35 @@ static void refuse_description(struct request *r, enum err e)
     out->groups.v[s->at].error_code = err_to_wire(e);
 }
 
-static bool describe_members(struct request *r, const struct group_classic *g,
+struct viewer {
+    const struct request *request;
+    const struct live_group *group;
+};
+
+static bool is_hidden(void *ctx, struct str topic)
+{
+    const struct viewer *v = ctx;
+
+    return group_hides_topic(v->request, v->group, topic);
+}
+
+/* Whether a consumer is assigned a topic that the request's principal may not describe. */
+static bool has_hidden_topic(const struct request *r, const struct live_group *live,
+                             const struct group_classic *g)
+{
+    struct viewer v = {r, live};
+
+    if (!authorize_is_enabled(r) || !str_eq_lit(classic_protocol_type(g), CONSUMER_PROTOCOL))
+        return false;
+    for (const struct classic_member *m = classic_member_next(g, NULL); m != NULL;
+         m = classic_member_next(g, m))
+        if (consumer_assignment_has_topic(m->assignment, is_hidden, &v))
+            return true;
+    return false;
+}
+
+/* With `without_topics`, the members' subscriptions and assignments are left empty. */
+static bool describe_members(struct request *r, const struct group_classic *g, bool without_topics,
                              struct describe_groups_response_described_group *out)
 {
     bool stable = classic_group_state(g) == CLASSIC_STABLE;
@@ -242,9 +275,11 @@ static bool describe_members(struct request *r, const struct group_classic *g,
             !arena_str(&r->arena, str_is_null(m->client_id) ? STR_EMPTY : m->client_id,
                        &to->client_id) ||
             !arena_str(&r->arena, m->client_host, &to->client_host) ||
-            (stable && !group_listing_add(&series_of(r)->call.listing, &r->arena,
-                                          classic_protocol_of(g, m), &to->member_metadata)) ||
-            !group_copy_bytes(&r->arena, m->assignment, &to->member_assignment))
+            (stable && !without_topics &&
+             !group_listing_add(&series_of(r)->call.listing, &r->arena, classic_protocol_of(g, m),
+                                &to->member_metadata)) ||
+            !group_copy_bytes(&r->arena, without_topics ? BYTES_NULL : m->assignment,
+                              &to->member_assignment))
             return false;
     }
     return true;
@@ -268,7 +303,8 @@ static void run_describe(struct group_call *call, struct live_group *live)
     }
     refuse_description(r, found || r->version < 6 ? ERR_NONE : ERR_GROUP_ID_NOT_FOUND);
     if (in->include_authorized_operations && out->error_code == 0)
-        out->authorized_operations = GROUP_OPERATIONS;
+        out->authorized_operations =
+            authorize_operations(r, group_image_now(live), ACL_GROUP, call->group);
     if (!found) {
         out->group_state = STR_LIT("Dead");
         if (out->error_code != 0)
@@ -282,7 +318,7 @@ static void run_describe(struct group_call *call, struct live_group *live)
     if (!arena_str(&r->arena, str_is_null(type) ? STR_EMPTY : type, &out->protocol_type) ||
         (classic_group_state(g) == CLASSIC_STABLE &&
          !arena_str(&r->arena, classic_protocol_name(g), &out->protocol_data)) ||
-        !describe_members(r, g, out))
+        !describe_members(r, g, has_hidden_topic(r, live, g), out))
         group_overflow(call);
     else
         group_reply(call, false);

@@ -7,6 +7,8 @@
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/groups/group.h"
 #include "broker/handlers/handlers.h"
+#include "broker/network/authorize.h"
+#include "broker/network/request_audit.h"
 #include "broker/network/worker.h"
 #include "broker/groups/topic_search.h"
 
@@ -61,6 +63,26 @@ static bool fill_assignment(struct request *r, const struct partition_set *s,
     return true;
 }
 
+/* A member is not told of a topic that its principal may not describe. Such a topic can be in its
+ * assignment after a revocation, or if a regular expression was matched for another principal. */
+static bool tell_assignment(struct request *r, struct live_group *g, const struct partition_set *s)
+{
+    struct consumer_group_heartbeat_response *out = r->response;
+
+    out->assignment = arena_alloc(&r->arena, sizeof *out->assignment);
+    if (out->assignment == NULL)
+        return false;
+    if (!group_hides_any(r, g, s))
+        return fill_assignment(r, s, out->assignment);
+
+    struct partition_set visible = group_visible_partitions(r, g, s);
+    bool ok = fill_assignment(r, &visible, out->assignment);
+
+    partition_set_clear(&visible);
+    group_note_withheld(g);
+    return ok;
+}
+
 static void run_heartbeat(struct group_call *call, struct live_group *g)
 {
     struct beat *b = CONTAINER_OF(call, struct beat, call);
@@ -99,10 +121,11 @@ static void run_heartbeat(struct group_call *call, struct live_group *g)
     out->member_epoch = a.member != NULL ? a.member->epoch : in->member_epoch;
     out->heartbeat_interval_ms = group_setting(g, "consumer.heartbeat.interval.ms");
     out->member_id = b->member_id;
-    if (a.member != NULL && a.assignment) {
-        out->assignment = arena_alloc(&r->arena, sizeof *out->assignment);
-        call->overflow =
-            out->assignment == NULL || !fill_assignment(r, &a.member->assigned, out->assignment);
+    if (a.member != NULL) {
+        a.assignment = a.assignment || group_has_withheld(g);
+        call->overflow = a.assignment && !tell_assignment(r, g, &a.member->assigned);
+        if (authorize_is_enabled(r))
+            group_refresh_pattern(g, a.member->regex, r->principal);
     }
     group_carry_out(g);
     group_reply(call, a.assignment);
@@ -208,6 +231,16 @@ static void on_searched(struct topic_search *s)
     }
 }
 
+static enum err authorize_subscription(struct request *r)
+{
+    const struct consumer_group_heartbeat_request *in = r->body;
+    enum err e = ERR_NONE;
+
+    for (int32_t t = 0; t < in->subscribed_topic_names.n && e == ERR_NONE; t++)
+        e = authorize(r, ACL_DESCRIBE, ACL_TOPIC, in->subscribed_topic_names.v[t]);
+    return e;
+}
+
 void handle_consumer_group_heartbeat(struct request *r)
 {
     const struct consumer_group_heartbeat_request *in = r->body;
@@ -226,12 +259,15 @@ void handle_consumer_group_heartbeat(struct request *r)
         .request = r, .group = in->group_id, .run = run_heartbeat, .refuse = refuse_heartbeat};
     if (is_off(r))
         refuse_because(r, ERR_UNSUPPORTED_VERSION, "");
+    else if (authorize_subscription(r) != ERR_NONE)
+        refuse_because(r, ERR_TOPIC_AUTHORIZATION_FAILED, "Topic authorization failed.");
     else if (problem != NULL || !group_id_is_sound(in->group_id))
         refuse_because(r, ERR_INVALID_REQUEST, problem != NULL ? problem : "GroupId is invalid.");
     else if (!str_is_null(in->server_assignor) && !has_assignor(assignors, in->server_assignor))
         refuse_assignor(r, assignors);
     else if (in->subscribed_topic_regex.len > 0) {
         b->search.pattern.text = in->subscribed_topic_regex;
+        b->search.viewer = r->principal;
         b->search.done = on_searched;
         r->handler_state = b;
         topic_search_start(r->worker->searcher, &b->search);
@@ -338,6 +374,24 @@ static bool describe_member(struct request *r, const struct image *image,
            describe_partitions(r, image, &m->target, &out->target_assignment);
 }
 
+/* The subscribed names count too. Otherwise the result would tell whether such a topic exists. */
+static bool has_hidden_topic(const struct request *r, const struct live_group *live,
+                             const struct group_consumer *g)
+{
+    const struct str *checked = NULL; /* members with the same names share the array */
+
+    for (const struct consumer_member *m = consumer_member_next(g, NULL);
+         m != NULL && authorize_is_enabled(r); m = consumer_member_next(g, m)) {
+        for (int32_t t = 0; m->topics != checked && t < m->topic_count; t++)
+            if (group_hides_topic(r, live, m->topics[t]))
+                return true;
+        checked = m->topics;
+        if (group_hides_any(r, live, &m->assigned) || group_hides_any(r, live, &m->target))
+            return true;
+    }
+    return false;
+}
+
 static void run_describe(struct group_call *call, struct live_group *live)
 {
     struct request *r = call->request;
@@ -364,8 +418,17 @@ static void run_describe(struct group_call *call, struct live_group *live)
         group_reply(call, false);
         return;
     }
+    if (has_hidden_topic(r, live, g)) {
+        refuse_description(r, ERR_TOPIC_AUTHORIZATION_FAILED);
+        out->error_message = STR_LIT(
+            "The group has described topic(s) that the client is not authorized to describe.");
+        request_audit_denial(r, ACL_DESCRIBE, ACL_GROUP, call->group);
+        group_reply(call, false);
+        return;
+    }
     if (in->include_authorized_operations)
-        out->authorized_operations = GROUP_OPERATIONS;
+        out->authorized_operations =
+            authorize_operations(r, group_image_now(live), ACL_GROUP, call->group);
     out->group_state = consumer_state_name(consumer_group_state(g));
     out->group_epoch = consumer_epoch(g);
     out->assignment_epoch = consumer_target_epoch(g);

@@ -12,6 +12,7 @@
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/handlers/partitions/waiter.h"
+#include "broker/network/authorize.h"
 #include "broker/network/worker.h"
 
 struct deletion {
@@ -48,9 +49,10 @@ static void settle(struct delete_records *s, struct deletion *d, enum err e)
 static void begin(struct request *r, struct delete_records *s, struct str topic, int64_t offset,
                   struct deletion *d)
 {
-    /* Authorization, once it exists: DELETE on the topic. */
-    enum err e = target_named_replica(r, topic, d->out->partition_index, &d->replica);
+    enum err e = authorize_item(r, topic);
 
+    if (e == ERR_NONE)
+        e = target_named_replica(r, topic, d->out->partition_index, &d->replica);
     if (e == ERR_NONE) {
         arena_hold(&r->arena, d->replica, release_replica);
         e = target_is_internal(topic)

@@ -27,6 +27,9 @@
  * What lags and is throttled gets nothing while too much has been sent (replication/throttle.h);
  * its follower waits for that, and not for the records that are there.
  *
+ * A follower needs no ACL. A consumer is authorized in every pass, so a request that was waiting
+ * when its right was revoked gets no records.
+ *
  * A consumer may be sent to a follower in its own rack, and be served by it (KIP-392).
  */
 #include <stdlib.h>
@@ -35,7 +38,9 @@
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/handlers/partitions/waiter.h"
+#include "broker/network/authorize.h"
 #include "broker/network/worker.h"
+#include "protocol/base/hmap.h"
 #include "protocol/records/compress.h"
 #include "protocol/wire/fetch_tags.h"
 
@@ -76,6 +81,9 @@ struct fetch {
     int32_t replica_id; /* -1: consumer; -2: debugging consumer */
     int64_t broker_epoch;
     bool follower; /* it is who it says */
+    /* Of a client that gives a replica id and is no follower. */
+    enum err denial;
+    bool hides_leaders;
     /* Of how far the log is committed: that goes with records, or after TELL_LATER_NS. */
     struct replica_delay tells_later;
     size_t bytes_max, bytes_min, bytes;
@@ -129,14 +137,26 @@ static void drop_all(void *p)
     fetch_session_end(s->context);
 }
 
+static enum err authorize_reader(struct request *r, const struct fetch *s,
+                                 const struct fetch_partition *at)
+{
+    if (s->replica_id >= 0 || !authorize_is_enabled(r))
+        return s->denial;
+    if (!by_topic_id(r))
+        return authorize_item(r, at->topic_name);
+    return authorize_topic_id(r, ACL_READ, &at->topic_id, target_topic(r, STR_NULL, &at->topic_id));
+}
+
 /* Each pass looks anew: the topic may have been deleted, or come to this node. */
 static enum err locate(struct request *r, struct fetch *s, struct fetch_item *item)
 {
     const struct uuid *id = by_topic_id(r) ? &item->at->topic_id : NULL;
+    enum err denial = authorize_reader(r, s, item->at);
 
     replica_unref(item->replica);
     item->replica = NULL;
-    /* Authorization, once it exists: READ on the topic, before anything is told about it. */
+    if (denial != ERR_NONE)
+        return denial;
     if (s->replica_id >= 0 && !s->follower)
         return item->at->current_leader_epoch >= 0 ? ERR_UNKNOWN_LEADER_EPOCH
                                                    : ERR_NOT_LEADER_OR_FOLLOWER;
@@ -304,7 +324,7 @@ static void read_again(struct request *r, struct fetch *s, int32_t i)
 {
     struct fetch_item *item = &s->items[i];
 
-    if (is_idle(s, i))
+    if (is_idle(s, i) && authorize_reader(r, s, item->at) == ERR_NONE)
         return;
     drop_read(item);
     item->must_load = false;
@@ -474,7 +494,7 @@ static bool fill_response(struct request *r, struct fetch *s, const int32_t *inc
     for (int32_t i = 0; i < n; i++)
         topics += i == 0 || !same_topic(s->items[included[i]].at, s->items[included[i - 1]].at);
     if (!CODEC_ARRAY(&r->arena, out->responses, topics, fetch_response_fetchable_topic_response) ||
-        (r->version >= 16 && !CODEC_ARRAY_PLAIN(&r->arena, ids, n + 1)))
+        (r->version >= 16 && !s->hides_leaders && !CODEC_ARRAY_PLAIN(&r->arena, ids, n + 1)))
         return false;
     for (int32_t i = 0, t = 0; i < n; t++) {
         struct fetch_response_fetchable_topic_response *topic = &out->responses.v[t];
@@ -824,6 +844,7 @@ static bool view_request(struct request *r, bool from_follower, struct fetch_req
         .session_epoch = r->version >= 7 ? in->session_epoch : -1,
         .by_topic_id = by_topic_id(r),
         .from_follower = from_follower,
+        .owner = hash_bytes(0, r->principal->name.ptr, (size_t)r->principal->name.len),
         .partitions = named,
         .partition_count = (int32_t)count,
         .forgotten = named + count,
@@ -868,6 +889,19 @@ static bool is_follower(const struct request *r, int32_t replica_id)
            target_is_peer(r, replica_id, &token) && b->epoch == in->replica_state.replica_epoch;
 }
 
+/* A client that gives a replica id needs ClusterAction, as in Kafka, and is then told to retry. So
+ * is one with a token, because it may be a follower whose registration has not arrived here yet. */
+static void authorize_pretender(struct request *r, struct fetch *s)
+{
+    struct uuid token;
+
+    s->hides_leaders = !authorize_allows(r, ACL_CLUSTER_ACTION, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    if (request_listener(r)->inter_broker && fetch_tags_token(r->body, &token))
+        return;
+    if (authorize_cluster(r, ACL_CLUSTER_ACTION) != ERR_NONE)
+        s->denial = ERR_TOPIC_AUTHORIZATION_FAILED;
+}
+
 static void take_reader(struct request *r, struct fetch *s)
 {
     const struct fetch_request *in = r->body;
@@ -876,6 +910,8 @@ static void take_reader(struct request *r, struct fetch *s)
     s->broker_epoch = r->version >= 15 ? in->replica_state.replica_epoch : -1;
     s->follower = s->replica_id >= 0 && is_follower(r, s->replica_id);
     atomic_init(&s->tells_later.on, s->follower && !r->home->config->rack_aware_readers);
+    if (s->replica_id >= 0 && !s->follower)
+        authorize_pretender(r, s);
     if (s->replica_id >= 0 && !s->follower &&
         worker_first_offence(r->worker, request_peer_host(r), "no follower"))
         log_warn(r->home->logger, "fetch",
