@@ -181,7 +181,8 @@ static enum err apply_end(struct change *c, const MetaTxnEnd *end)
 
 static enum err apply_expire(struct change *c, const MetaTxnExpire *expire)
 {
-    enum err e = load_as_coordinator(c, expire->producer);
+    enum err e =
+        expire->by_operator ? load(c, expire->producer) : load_as_coordinator(c, expire->producer);
 
     if (e != ERR_NONE)
         return e;
@@ -193,7 +194,7 @@ static enum err apply_expire(struct change *c, const MetaTxnExpire *expire)
         txn_table_remove(c->table, c->txn.id);
         return ERR_NONE;
     }
-    decide(c, TXN_RESULT_TIMED_OUT, true);
+    decide(c, expire->by_operator ? TXN_RESULT_FENCED : TXN_RESULT_TIMED_OUT, true);
     bump_epoch(c);
     store(c);
     return ERR_NONE;
