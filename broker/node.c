@@ -10,6 +10,7 @@
 #include "broker/handlers/api_table.h"
 #include "broker/network/acceptor.h"
 #include "broker/groups/coordinator.h"
+#include "broker/txn/txn_service.h"
 #include "broker/context/features.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/groups/group_metrics.h"
@@ -262,6 +263,13 @@ static void on_delta(void *ctx, const struct image_delta *delta)
         coordinator_shards_moved(n->workers[i]->coordinator);
 }
 
+static void on_txns(void *ctx, const struct image *before, const struct image *after)
+{
+    (void)before;
+    (void)after;
+    txn_service_on_image(ctx);
+}
+
 static void on_voter_link(void *ctx, int32_t node_id, bool up)
 {
     struct node *n = ctx;
@@ -351,6 +359,7 @@ static void fill_raft_options(struct node *n, struct raft_node_options *o)
         .disk_ctx = n->private->options.raft_disk_ctx,
         .slot = &n->images,
         .on_delta = on_delta,
+        .on_txns = on_txns,
         .on_voter_link = on_voter_link,
         .knows_features = knows_features,
         .on_note_raft_files = on_note_raft_files,
@@ -397,6 +406,7 @@ static void on_listening(struct message *m)
     raft_node_register_metrics(n->raft, n->metrics);
     p->cluster_metrics = cluster_metrics_new(n);
     group_metrics_register(n);
+    txn_metrics_register(n);
 }
 
 static void on_meta_start(struct loop *loop, void *ctx)
@@ -540,7 +550,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
         return e;
 
     const struct worker_options worker_options = {
-        .apis = &api_table, .services = {&group_service}, .on_quiet = on_worker_quiet};
+        .apis = &api_table, .services = {&group_service, &txn_service}, .on_quiet = on_worker_quiet};
 
     n->workers = xcalloc((size_t)n->config->workers, sizeof *n->workers);
     for (int i = 0; i < n->config->workers; i++) {

@@ -714,6 +714,17 @@ void group_commit(struct group_call *call, struct live_group *g, MetaCommitOffse
     submit(call, done);
 }
 
+void group_commit_pending(struct group_call *call, struct live_group *g, MetaTxnOffsets *body,
+                          void (*done)(struct group_call *call, enum err e))
+{
+    body->commit->group = call->group_text;
+    body->commit->coordinator_epoch = g->epoch;
+    meta_group_batch__item__init(&call->ticket.item);
+    call->ticket.item.body_case = META_GROUP_BATCH__ITEM__BODY_TXN_OFFSETS;
+    call->ticket.item.txn_offsets = body;
+    submit(call, done);
+}
+
 void group_forget(struct group_call *call, struct live_group *g,
                   void (*done)(struct group_call *call, enum err e))
 {
@@ -991,6 +1002,11 @@ void coordinator_shards_moved(struct coordinator *c)
 {
     if (!atomic_exchange(&c->told, true))
         loop_post(c->worker->loop, &c->moved);
+}
+
+struct group_batch *coordinator_batch(struct coordinator *c)
+{
+    return c->batch;
 }
 
 struct coordinator *coordinator_new(struct worker *w)

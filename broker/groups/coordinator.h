@@ -34,6 +34,8 @@ bool coordinator_is_quiet(const struct coordinator *c);
 void coordinator_free(struct coordinator *c); /* after its loop has ended */
 /* Who coordinates has changed; from any thread. */
 void coordinator_shards_moved(struct coordinator *c);
+/* The worker's batch, which transactions use too. */
+struct group_batch *coordinator_batch(struct coordinator *c);
 
 /* One request on its way; the handler makes it in the request's arena, first in its own state. */
 struct group_call {
@@ -137,5 +139,8 @@ void group_forget(struct group_call *call, struct live_group *g,
  * epoch are set here. The group may be gone by then. */
 void group_commit(struct group_call *call, struct live_group *g, MetaCommitOffsets *body,
                   void (*done)(struct group_call *call, enum err e));
+/* The same for the offsets of a transaction. */
+void group_commit_pending(struct group_call *call, struct live_group *g, MetaTxnOffsets *body,
+                          void (*done)(struct group_call *call, enum err e));
 
 #endif

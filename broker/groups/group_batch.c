@@ -5,6 +5,7 @@
 #include "broker/context/node_context.h"
 #include "broker/network/worker.h"
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/fsm_txn.h"
 
 #define ITEMS_MAX 4096
 #define BYTES_MAX (256 << 10) /* as much as joins an entry of the quorum's log */
@@ -14,6 +15,7 @@ struct group_batch {
     struct list waiting, flying;
     struct message flush; /* posted, so that those of one turn go together */
     bool posted, is_flying;
+    bool only_freeing; /* the next command takes only items that a full disk does not refuse */
     struct proposal proposal;
     MetaCommand command;
     MetaGroupBatch body;
@@ -42,20 +44,55 @@ static void post(struct group_batch *b)
     loop_post(b->worker->loop, &b->flush);
 }
 
+static bool is_of_transaction(const MetaGroupBatch__Item *item)
+{
+    return item->body_case != META_GROUP_BATCH__ITEM__BODY_CHANGE &&
+           item->body_case != META_GROUP_BATCH__ITEM__BODY_COMMIT;
+}
+
 /* Of item `i`; an outcome without items speaks for all of them. */
-static enum err error_of(const struct proposal *p, size_t i)
+static enum err take_result(struct group_ticket *t, const struct proposal *p, size_t i)
 {
     enum err e = p->err;
 
     if (e == ERR_NONE)
         e = (enum err)p->outcome->error;
-    if (e == ERR_NONE && i < p->outcome->n_items)
-        e = (enum err)p->outcome->items[i]->error;
+    if (e == ERR_NONE && i < p->outcome->n_items) {
+        const MetaItemOutcome *item = p->outcome->items[i];
+
+        t->producer_id = item->producer_id;
+        t->producer_epoch = (int16_t)item->producer_epoch;
+        e = (enum err)item->error;
+        if (is_of_transaction(&t->item)) /* a fenced producer must not be told to retry */
+            return e;
+    }
     if (e == ERR_TOO_LARGE)
         return ERR_GROUP_MAX_SIZE_REACHED;
     return e == ERR_NONE || e == ERR_NOT_COORDINATOR || e == ERR_GROUP_MAX_SIZE_REACHED
                ? e
                : ERR_COORDINATOR_NOT_AVAILABLE;
+}
+
+/* A full disk has refused the command. If that was for the sake of other items, the ends of
+ * transactions go again, by themselves. */
+static void retry_freeing(struct group_batch *b)
+{
+    struct list freeing;
+
+    list_init(&freeing);
+    list_for_each_safe (n, &b->flying) {
+        if (txn_item_frees(&list_entry(n, struct group_ticket, node)->item)) {
+            list_remove(n);
+            list_push_back(&freeing, n);
+        }
+    }
+    if (list_empty(&b->flying)) {
+        list_splice_back(&b->flying, &freeing);
+        return;
+    }
+    b->only_freeing = !list_empty(&freeing);
+    list_splice_back(&freeing, &b->waiting);
+    list_splice_back(&b->waiting, &freeing);
 }
 
 static void on_applied(struct proposal *p)
@@ -65,10 +102,12 @@ static void on_applied(struct proposal *p)
 
     if (p->err == ERR_REQUEST_TIMED_OUT && MUTANT(33))
         list_splice_back(&b->waiting, &b->flying);
+    if (p->err == ERR_NO_SPACE)
+        retry_freeing(b);
     for (size_t i = 0; (n = list_pop_front(&b->flying)) != NULL; i++) {
         struct group_ticket *t = list_entry(n, struct group_ticket, node);
 
-        t->done(t, error_of(p, i));
+        t->done(t, take_result(t, p, i));
     }
     proposal_release(p);
     b->is_flying = false;
@@ -86,20 +125,23 @@ static void on_flush(struct message *m)
     b->posted = false;
     meta_command__init(&b->command);
     meta_group_batch__init(&b->body);
+    b->command.body_case = META_COMMAND__BODY_GROUP_BATCH;
     while (!list_empty(&b->waiting) && b->body.n_items < ITEMS_MAX && bytes < BYTES_MAX) {
         struct group_ticket *t = list_entry(list_first(&b->waiting), struct group_ticket, node);
         size_t size = protobuf_c_message_get_packed_size(&t->item.base);
 
-        if (bytes > 0 && bytes + size > BYTES_MAX)
+        if (bytes > 0 && (bytes + size > BYTES_MAX || (b->only_freeing && !txn_item_frees(&t->item))))
             break;
+        if (is_of_transaction(&t->item))
+            b->command.body_case = META_COMMAND__BODY_TXN_BATCH;
         bytes += size;
         b->items[b->body.n_items++] = &t->item;
         list_remove(&t->node);
         list_push_back(&b->flying, &t->node);
     }
     b->body.items = b->items;
-    b->command.body_case = META_COMMAND__BODY_GROUP_BATCH;
-    b->command.group_batch = &b->body;
+    b->command.group_batch = &b->body; /* `txn_batch` is the same member of the union */
+    b->only_freeing = false;
     b->proposal = (struct proposal){
         .command = &b->command,
         .lane = NODE_LANE_WORKER(b->worker->index),
@@ -130,6 +172,16 @@ void group_batch_free(struct group_batch *b)
 void group_batch_add(struct group_batch *b, struct group_ticket *t)
 {
     list_push_back(&b->waiting, &t->node);
+    if (MUTANT(47) && !is_of_transaction(&t->item)) {
+        list_for_each_safe (n, &b->waiting) {
+            if (n == &t->node)
+                break;
+            if (list_entry(n, struct group_ticket, node)->item.body_case == META_GROUP_BATCH__ITEM__BODY_TXN_OFFSETS) {
+                list_remove(n);
+                list_push_back(&b->waiting, n);
+            }
+        }
+    }
     post(b);
 }
 
@@ -138,15 +190,27 @@ bool group_batch_is_idle(const struct group_batch *b)
     return !b->posted && !b->is_flying && list_empty(&b->waiting);
 }
 
+/* NULL: the item changes no group's records or offsets by name. */
+static const char *group_of_item(const MetaGroupBatch__Item *item)
+{
+    switch (item->body_case) {
+    case META_GROUP_BATCH__ITEM__BODY_CHANGE:
+        return item->change->group;
+    case META_GROUP_BATCH__ITEM__BODY_COMMIT:
+        return item->commit->group;
+    case META_GROUP_BATCH__ITEM__BODY_TXN_OFFSETS:
+        return item->txn_offsets->commit->group;
+    default:
+        return NULL;
+    }
+}
+
 static bool any_concerns(const struct list *tickets, struct str group)
 {
     list_for_each (n, tickets) {
-        const MetaGroupBatch__Item *item = &list_entry(n, struct group_ticket, node)->item;
-        const char *id = item->body_case == META_GROUP_BATCH__ITEM__BODY_CHANGE
-                             ? item->change->group
-                             : item->commit->group;
+        const char *id = group_of_item(&list_entry(n, struct group_ticket, node)->item);
 
-        if (str_eq(group, str_from(id)))
+        if (id != NULL && str_eq(group, str_from(id)))
             return true;
     }
     return false;

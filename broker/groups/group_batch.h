@@ -2,7 +2,7 @@
  *
  * One command is on its way at a time, and holds all that came up meanwhile, in order [H13]: so a
  * commit stands behind whatever its group had decided before, and 50,000 commits a second are a few
- * hundred commands. Each part is judged on its own.
+ * hundred commands. Each part is judged on its own. The items of transactions travel with them.
  *
  * Thread: the worker's.
  */
@@ -23,8 +23,12 @@ struct group_ticket {
     struct list_node node; /* the batch's */
     MetaGroupBatch__Item item;
     /* ERR_NOT_COORDINATOR; ERR_GROUP_MAX_SIZE_REACHED: more than a command or the cluster holds;
-     * ERR_COORDINATOR_NOT_AVAILABLE: its fate is not known. */
+     * ERR_COORDINATOR_NOT_AVAILABLE: its fate is not known. An item of a transaction may have
+     * any error of the state machine. */
     void (*done)(struct group_ticket *t, enum err e);
+    /* Valid in `done`, after InitProducerId and after an EndTxn that bumps the epoch. */
+    int64_t producer_id;
+    int16_t producer_epoch;
 };
 void group_ticket_change(struct group_ticket *t, MetaGroupChange *change);
 void group_ticket_commit(struct group_ticket *t, MetaCommitOffsets *commit);

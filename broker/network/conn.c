@@ -47,6 +47,7 @@ struct conn {
     struct loop_timer unmute;
     uint64_t muted_until_ns; /* 0: it is not muted */
     uint64_t active_ns;
+    uint64_t live_index;
     bool blocked;      /* the socket takes no more for now */
     bool reading_over; /* the peer ended its side, or sent what cannot be followed */
     bool hung_up;      /* nothing can be sent any more; pump_on() reads what has arrived (C6) */
@@ -79,6 +80,16 @@ void conn_set_principal(struct conn *c, struct str user)
 struct quota_cache *conn_quota_cache(struct conn *c)
 {
     return &c->quotas;
+}
+
+uint64_t conn_live_index(const struct conn *c)
+{
+    return c->live_index;
+}
+
+void conn_set_live_index(struct conn *c, uint64_t index)
+{
+    c->live_index = index;
 }
 
 struct conn *conn_of_node(struct list_node *n)
@@ -718,6 +729,7 @@ void conn_open(struct worker *w, struct stream *s, const struct listener_config 
     ioqueue_init(&c->out);
     loop_timer_init(&c->unmute, w->loop, on_unmute);
     c->active_ns = loop_now_ns(w->loop);
+    c->live_index = image_index(worker_image(w));
     list_push_back(&w->conns, &c->node);
     counter_add(&w->metrics.connections_accepted, 1);
     stream_attach(s, w->loop, on_event, c);

@@ -52,6 +52,11 @@ struct principal *conn_principal(const struct conn *c);
 /* Requests that start from now on belong to User:`user`. */
 void conn_set_principal(struct conn *c, struct str user);
 
+/* A Raft index that had been applied before the client sent its current request, if the client
+ * awaits responses. It starts as the index at which the connection was opened. */
+uint64_t conn_live_index(const struct conn *c);
+void conn_set_live_index(struct conn *c, uint64_t index);
+
 /* For request.c. */
 void conn_request_answered(struct conn *c);
 void conn_request_appended(struct conn *c, struct request *r);

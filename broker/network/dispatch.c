@@ -125,6 +125,7 @@ static bool echoes_text(const struct api_desc *api)
     case API_DELETE_GROUPS:
     case API_CONSUMER_GROUP_HEARTBEAT:
     case API_CONSUMER_GROUP_DESCRIBE:
+    case API_DESCRIBE_TRANSACTIONS:
         return true;
     default:
         return false;

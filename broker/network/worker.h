@@ -23,6 +23,7 @@ struct coordinator;
 struct decompressor;
 struct topic_searcher;
 struct topic_settings_cache;
+struct txn_coordinator;
 struct worker;
 
 /* Per-worker counters; registered under Kafka's names in worker_metrics.c. */
@@ -106,6 +107,7 @@ struct worker {
     struct decompressor *decompressor;
     struct coordinator *coordinator; /* of the groups that are this worker's */
     struct topic_searcher *searcher;
+    struct txn_coordinator *txns;
     struct authorizer_cache *authorizer_cache; /* NULL until the first decision */
     struct worker_metrics metrics;
 };

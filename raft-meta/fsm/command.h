@@ -93,6 +93,20 @@ static inline struct str proto_view(const char *field)
 {
     return field != NULL ? str_from(field) : STR_EMPTY;
 }
+/* For a message that is only packed or read, never freed. The null string gives an empty field. */
+static inline ProtobufCBinaryData proto_borrow(struct str s)
+{
+    union {
+        const char *text;
+        uint8_t *data; /* the generated structs have no const */
+    } bytes = {.text = s.ptr};
+
+    return (ProtobufCBinaryData){.len = s.len > 0 ? (size_t)s.len : 0, .data = bytes.data};
+}
+static inline struct str proto_bytes_view(const ProtobufCBinaryData *field)
+{
+    return field->len > 0 ? (struct str){(const char *)field->data, (int32_t)field->len} : STR_EMPTY;
+}
 /* False unless the field holds exactly 16 bytes. */
 MUST_USE bool proto_uuid(const ProtobufCBinaryData *field, struct uuid *out);
 

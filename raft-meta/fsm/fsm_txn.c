@@ -18,18 +18,13 @@ struct change {
     bool has_result; /* the client is to get txn.producer_id and txn.producer_epoch */
 };
 
-static struct str text_of(const ProtobufCBinaryData *b)
-{
-    return (struct str){b->len > 0 ? (const char *)b->data : "", (int32_t)b->len};
-}
-
 static enum err load(struct change *c, const MetaTxnProducer *producer)
 {
     if (producer == NULL || producer->transactional_id.len == 0 ||
         producer->transactional_id.len > TXN_ID_MAX)
         return ERR_INVALID_REQUEST;
 
-    struct str id = text_of(&producer->transactional_id);
+    struct str id = proto_bytes_view(&producer->transactional_id);
     const struct txn_image *stored = txn_table_find(c->table, id);
 
     c->producer = producer;
@@ -311,7 +306,7 @@ static enum err check_enrolment(const struct change *c, const MetaTxnEnrol *enro
             return ERR_CONCURRENT_TRANSACTIONS;
     }
     for (size_t g = 0; g < enrol->n_groups; g++)
-        groups += txn_has_group(stored(c), text_of(&enrol->groups[g])) ? 0 : 1;
+        groups += txn_has_group(stored(c), proto_bytes_view(&enrol->groups[g])) ? 0 : 1;
     return check_limits(c, partitions, groups);
 }
 
@@ -333,7 +328,7 @@ static enum err apply_enrol(struct change *c, const MetaTxnEnrol *enrol)
     for (struct new_partitions at = {0}; next_new(c, enrol, &at);)
         txn_table_enrol_partition(c->table, c->txn.id, &at.partition);
     for (size_t g = 0; g < enrol->n_groups; g++)
-        txn_table_enrol_group(c->table, c->txn.id, text_of(&enrol->groups[g]));
+        txn_table_enrol_group(c->table, c->txn.id, proto_bytes_view(&enrol->groups[g]));
     return ERR_NONE;
 }
 

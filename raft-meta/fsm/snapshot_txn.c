@@ -19,17 +19,6 @@ struct sink {
     void *ctx;
 };
 
-static ProtobufCBinaryData view(struct str s)
-{
-    /* The generated struct has no const, and packing only reads it. */
-    union {
-        const char *text;
-        uint8_t *data;
-    } bytes = {.text = s.ptr};
-
-    return (ProtobufCBinaryData){.len = (size_t)s.len, .data = bytes.data};
-}
-
 static void write_partition(uint8_t *out, const struct topic_partition *p)
 {
     memcpy(out, p->topic.b, sizeof p->topic.b);
@@ -63,7 +52,7 @@ static void list_enrolments(MetaSnapshotTxn *m, const struct txn_image *x)
         m->partitions.len += PARTITION_SIZE;
     }
     for (struct str group = STR_NULL; txn_group_next(x, &group);)
-        m->groups[m->n_groups++] = view(group);
+        m->groups[m->n_groups++] = proto_borrow(group);
 }
 
 static void put_txn(const struct sink *to, const struct txn_image *x)
@@ -71,7 +60,7 @@ static void put_txn(const struct sink *to, const struct txn_image *x)
     MetaSnapshotRecord r = META_SNAPSHOT_RECORD__INIT;
     MetaSnapshotTxn m = META_SNAPSHOT_TXN__INIT;
 
-    m.id = view(x->id);
+    m.id = proto_borrow(x->id);
     m.producer_id = x->producer_id;
     m.producer_epoch = x->producer_epoch;
     m.previous_producer_id = x->previous_producer_id;
@@ -143,11 +132,6 @@ void snapshot_txn_put(const struct image *i, void (*put)(void *ctx, const MetaSn
 
 /* ---- decoding ---- */
 
-static struct str text_of(const ProtobufCBinaryData *b)
-{
-    return (struct str){b->len > 0 ? (const char *)b->data : "", (int32_t)b->len};
-}
-
 /* False if the image has no such partition. */
 static bool read_partition(const struct image *i, const uint8_t *bytes, struct topic_partition *p)
 {
@@ -175,7 +159,7 @@ static const char *take_totals(struct txn_table *t, const MetaSnapshotTxnTotals 
 
 static bool txn_is_valid(const struct txn_table *t, const MetaSnapshotTxn *m)
 {
-    if (m->id.len == 0 || m->id.len > TXN_ID_MAX || txn_table_find(t, text_of(&m->id)) != NULL)
+    if (m->id.len == 0 || m->id.len > TXN_ID_MAX || txn_table_find(t, proto_bytes_view(&m->id)) != NULL)
         return false;
     if (m->producer_id < 0 || m->producer_epoch < 0 || m->producer_epoch > TXN_EPOCH_MAX ||
         m->previous_producer_id < -1 || m->previous_epoch < -1 ||
@@ -191,7 +175,7 @@ static bool txn_is_valid(const struct txn_table *t, const MetaSnapshotTxn *m)
 static const char *take_txn(struct image *i, const MetaSnapshotTxn *m)
 {
     struct txn_table *t = image_edit_txns(i);
-    struct str id = text_of(&m->id);
+    struct str id = proto_bytes_view(&m->id);
 
     if (!txn_is_valid(t, m))
         return "a transactional id is invalid";
@@ -217,7 +201,7 @@ static const char *take_txn(struct image *i, const MetaSnapshotTxn *m)
         txn_table_enrol_partition(t, id, &p);
     }
     for (size_t g = 0; g < m->n_groups; g++)
-        txn_table_enrol_group(t, id, text_of(&m->groups[g]));
+        txn_table_enrol_group(t, id, proto_bytes_view(&m->groups[g]));
     return NULL;
 }
 

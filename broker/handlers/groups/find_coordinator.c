@@ -1,17 +1,19 @@
-/* broker/handlers/groups/find_coordinator.c -- FindCoordinator: which node decides for a group.
+/* broker/handlers/groups/find_coordinator.c -- FindCoordinator: which node coordinates a group or a
+ * transactional id. Both hash onto the same shards. Share groups have no coordinators.
  *
- * Transactions and share groups have no coordinators yet. A producer would ask for its
- * transactions' again and again until it times out; that it may not have one stops it at once, in
- * every client. */
+ * Below TRANSACTIONS_LEVEL a producer would ask again and again until it times out. An
+ * authorization error stops it at once, in every client. */
 #include "broker/context/node_context.h"
 #include "broker/handlers/groups/group.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/network/authorize.h"
+#include "broker/txn/txn_call.h"
 
 enum key_type { KEY_GROUP = 0, KEY_TRANSACTION = 1, KEY_SHARE = 2 }; /* Kafka's numbers */
 
-#define NOT_BUILT "fluxmq does not support transactions or share groups yet"
+#define NOT_BUILT "fluxmq does not support share groups"
+#define TOO_OLD "Transactions need the feature fluxmq.version at level 9 or higher. Raise it with kafka-features."
 #define NOBODY    "The coordinator is not available."
 
 static enum err authorize_key(struct request *r, int8_t type, struct str key)
@@ -41,15 +43,16 @@ static enum err find(struct request *r, int8_t type, struct str key,
         out->error_message = authorize_message(e);
         return e;
     }
-    if (type != KEY_GROUP)
-        out->error_message = STR_LIT(NOT_BUILT);
-    if (type == KEY_TRANSACTION) {
+    if (type == KEY_TRANSACTION && !txn_is_enabled(request_image(r))) {
+        out->error_message = STR_LIT(TOO_OLD);
         target_warn_transactional(r, key);
         return ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
     }
-    if (type != KEY_GROUP)
+    if (type != KEY_GROUP && type != KEY_TRANSACTION) {
+        out->error_message = STR_LIT(NOT_BUILT);
         return type == KEY_SHARE ? ERR_COORDINATOR_NOT_AVAILABLE : ERR_INVALID_REQUEST;
-    if (!group_id_is_sound(key))
+    }
+    if (type == KEY_GROUP && !group_id_is_sound(key))
         return ERR_INVALID_GROUP_ID;
     node = image_groups(request_image(r))->shards[group_shard_of(key)].node;
     if (node < 0 || !target_endpoint(r, node, &out->host, &out->port, &rack)) {

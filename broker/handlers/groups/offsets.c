@@ -6,13 +6,13 @@
  */
 #include "broker/context/node_context.h"
 #include "broker/handlers/cluster/admin.h"
+#include "broker/handlers/groups/commit.h"
 #include "broker/handlers/groups/group.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/network/authorize.h"
 #include "broker/network/worker.h"
 #include "protocol/base/mutant.h"
-#include "protocol/base/utf8.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/image/commit_history.h"
 
@@ -52,41 +52,15 @@ static void on_committed(struct group_call *call, enum err e)
                   e == ERR_GROUP_MAX_SIZE_REACHED ? ERR_INVALID_COMMIT_OFFSET_SIZE : e);
 }
 
-/* A member commits for the epoch that it knows, while the group may be in the next already: that
- * counts for what is still its own. */
-static bool has_held_all(const struct commit *c, struct live_group *g)
-{
-    const struct offset_commit_request *in = c->call.request->body;
-    const struct group_consumer *consumer = group_of(g)->consumer;
-
-    for (size_t t = 0; consumer != NULL && t < c->body.n_topics; t++) {
-        const MetaCommitOffsets__Topic *topic = c->body.topics[t];
-        struct topic_partition at;
-
-        memcpy(at.topic.b, topic->topic_id.data, sizeof at.topic.b);
-        for (size_t p = 0; p < topic->n_partitions; p++) {
-            at.partition = topic->partitions[p];
-            if (!consumer_has_held(consumer, in->member_id, in->generation_id_or_member_epoch, &at))
-                return false;
-        }
-    }
-    return consumer != NULL;
-}
-
 static enum err check_commit(const struct commit *c, struct live_group *g)
 {
     const struct request *r = c->call.request;
     const struct offset_commit_request *in = r->body;
     int32_t generation = in->generation_id_or_member_epoch;
-    enum err e;
 
     if (generation >= 0 && !group_exists(g))
         return r->version >= 9 ? ERR_GROUP_ID_NOT_FOUND : ERR_ILLEGAL_GENERATION;
-    e = group_on_commit(group_of(g), in->member_id, in->group_instance_id, generation,
-                        group_now_ns(g));
-    return (e == ERR_STALE_MEMBER_EPOCH || e == ERR_ILLEGAL_GENERATION) && has_held_all(c, g)
-               ? ERR_NONE
-               : e;
+    return commit_check_member(g, in->member_id, in->group_instance_id, generation, &c->body);
 }
 
 static void run_commit(struct group_call *call, struct live_group *g)
@@ -102,69 +76,34 @@ static void run_commit(struct group_call *call, struct live_group *g)
     group_commit(call, g, &c->body, on_committed);
 }
 
-static enum err check_partition(
-    const struct request *r, const struct topic_image *t, bool by_id,
-    const struct offset_commit_request_offset_commit_request_partition *p)
-{
-    if (t == NULL && by_id)
-        return ERR_UNKNOWN_TOPIC_ID;
-    if (t == NULL || topic_partition(t, p->partition_index) == NULL)
-        return ERR_UNKNOWN_TOPIC_OR_PARTITION;
-    /* Despite its name, Kafka applies this limit to the length of a Java string. */
-    if (utf8_java_length(p->committed_metadata) >
-        config_number(r->home->config, request_image(r), "offset.metadata.max.bytes"))
-        return ERR_OFFSET_METADATA_TOO_LARGE;
-    return ERR_NONE;
-}
-
 /* What of a topic can be committed goes into `to`; the answer says of each partition whether it
  * does. False without memory. */
 static bool take_topic(struct request *r, enum err group_denial,
                        const struct offset_commit_request_offset_commit_request_topic *in,
                        struct offset_commit_response_offset_commit_response_topic *out,
-                       MetaCommitOffsets__Topic *to)
+                       MetaCommitOffsets *to)
 {
-    bool by_id = r->version >= 10;
-    const struct topic_image *t = target_topic(r, in->name, by_id ? &in->topic_id : NULL);
-    size_t count = (size_t)in->partitions.n;
-    enum err denial = group_denial;
+    struct commit_topic topic;
 
-    if (denial == ERR_NONE)
-        denial = by_id ? authorize_topic_id(r, ACL_READ, &in->topic_id, t)
-                       : authorize(r, ACL_READ, ACL_TOPIC, in->name);
     out->name = in->name;
     out->topic_id = in->topic_id;
-    to->partitions = arena_array(&r->arena, count, sizeof *to->partitions);
-    to->offsets = arena_array(&r->arena, count, sizeof *to->offsets);
-    to->leader_epochs = arena_array(&r->arena, count, sizeof *to->leader_epochs);
-    to->metadata = arena_array(&r->arena, count, sizeof *to->metadata);
-    to->topic_id.data = arena_alloc(&r->arena, sizeof t->id.b);
     if (!CODEC_ARRAY(&r->arena, out->partitions, in->partitions.n,
                      offset_commit_response_offset_commit_response_partition) ||
-        to->partitions == NULL || to->offsets == NULL || to->leader_epochs == NULL ||
-        to->metadata == NULL || to->topic_id.data == NULL)
+        !commit_topic_begin(&topic, r, group_denial, in->name,
+                            r->version >= 10 ? &in->topic_id : NULL, in->partitions.n))
         return false;
-    if (t != NULL)
-        memcpy(to->topic_id.data, t->id.b, to->topic_id.len = sizeof t->id.b);
     for (int32_t i = 0; i < in->partitions.n; i++) {
         const struct offset_commit_request_offset_commit_request_partition *p =
             &in->partitions.v[i];
-        enum err e = denial != ERR_NONE ? denial : check_partition(r, t, by_id, p);
-        size_t n = to->n_partitions;
+        struct committed_offset offset = {.offset = p->committed_offset,
+                                          .leader_epoch = p->committed_leader_epoch,
+                                          .metadata = p->committed_metadata};
 
         out->partitions.v[i].partition_index = p->partition_index;
-        out->partitions.v[i].error_code = err_to_wire(e);
-        if (e != ERR_NONE)
-            continue;
-        to->partitions[n] = p->partition_index;
-        to->offsets[n] = p->committed_offset;
-        to->leader_epochs[n] = p->committed_leader_epoch;
-        to->metadata[n] =
-            (ProtobufCBinaryData){.len = (size_t)MAX(p->committed_metadata.len, 0),
-                                  .data = (uint8_t *)(uintptr_t)p->committed_metadata.ptr};
-        to->n_partitions++;
+        out->partitions.v[i].error_code =
+            err_to_wire(commit_topic_add(&topic, p->partition_index, &offset));
     }
-    to->n_offsets = to->n_leader_epochs = to->n_metadata = to->n_partitions;
+    commit_topic_end(&topic, to);
     return true;
 }
 
@@ -173,9 +112,8 @@ static struct commit *make_commit(struct request *r, enum err group_denial)
     const struct offset_commit_request *in = r->body;
     struct commit *c = arena_alloc(&r->arena, sizeof *c);
     size_t count = (size_t)in->topics.n;
-    MetaCommitOffsets__Topic *topics = arena_array(&r->arena, count, sizeof *topics);
 
-    if (c == NULL || topics == NULL)
+    if (c == NULL)
         return NULL;
     meta_commit_offsets__init(&c->body);
     c->call.group_text = admin_text(r, in->group_id);
@@ -187,11 +125,8 @@ static struct commit *make_commit(struct request *r, enum err group_denial)
     for (size_t i = 0; i < count; i++) {
         struct offset_commit_response *out = r->response;
 
-        meta_commit_offsets__topic__init(&topics[i]);
-        if (!take_topic(r, group_denial, &in->topics.v[i], &out->topics.v[i], &topics[i]))
+        if (!take_topic(r, group_denial, &in->topics.v[i], &out->topics.v[i], &c->body))
             return NULL;
-        if (topics[i].n_partitions > 0)
-            c->body.topics[c->body.n_topics++] = &topics[i];
     }
     return c;
 }
