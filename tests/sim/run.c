@@ -5,11 +5,13 @@
 
 #include "tests/sim/workloads/client.h"
 #include "tests/sim/workloads/keyed.h"
+#include "tests/sim/workloads/workload_txn.h"
 #include "tests/sim/copies.h"
 #include "tests/sim/faults.h"
-#include "tests/sim/checkers/oracle_group.h"
+#include "tests/sim/checkers/oracle_txn.h"
 #include "tests/sim/world/raft_disk_sim.h"
 #include "tests/sim/checkers/watch.h"
+#include "tests/sim/checkers/watch_txn.h"
 
 #define CLIENT_MACHINE_FIRST 100
 #define DRIVER_MACHINE       99
@@ -154,10 +156,12 @@ static void draw_latest(struct plan *p)
     for (int i = WORKLOAD_LATEST; i < WORKLOAD_COUNT; i++) {
         uint64_t x = p->seed * UINT64_C(0x9fb21c651e98df25) + 5 + (uint64_t)i;
 
-        if (!draw_chance(&x, 25))
+        if (!draw_chance(&x, i == WORKLOAD_TRANSACTIONS ? 0 : 25))
             continue;
         p->workloads |= 1u << i;
         p->clients[i] = i == WORKLOAD_STATIC ? 1 + (int)draw_below(&x, 2) : 1;
+        if (i == WORKLOAD_TRANSACTIONS)
+            p->clients[i] = 2 + (int)draw_below(&x, 2);
     }
     for (int i = FAULT_LATEST; i < FAULT_COUNT; i++) {
         uint64_t x = p->seed * UINT64_C(0xdb4f0b9175ae2165) + 6 + (uint64_t)i;
@@ -369,7 +373,8 @@ static enum client_age draw_age(struct run *r, enum workload w)
 {
     /* Who makes topics must be new enough to learn their ids, or those of voters' directories;
      * static members to say who they are. */
-    if (w == WORKLOAD_TOPICS || w == WORKLOAD_VOTERS || w == WORKLOAD_STATIC || w == WORKLOAD_KEYED)
+    if (w == WORKLOAD_TOPICS || w == WORKLOAD_VOTERS || w == WORKLOAD_STATIC ||
+        w == WORKLOAD_KEYED || w == WORKLOAD_TRANSACTIONS)
         return CLIENT_NEWEST;
     return (enum client_age)sim_below(r->sim, DICE_CLIENTS, 3);
 }
@@ -416,6 +421,7 @@ static void start_clients(struct run *r)
         [WORKLOAD_GROUP_ADMIN] = workload_group_admin,
         [WORKLOAD_STATIC] = workload_static,
         [WORKLOAD_KEYED] = keyed_writer,
+        [WORKLOAD_TRANSACTIONS] = workload_transactions,
     };
 
     for (int w = 0; w < WORKLOAD_COUNT; w++)
@@ -425,6 +431,8 @@ static void start_clients(struct run *r)
         start_client(r, WORKLOAD_KEYED, keyed_reader);
         start_client(r, WORKLOAD_KEYED, keyed_operator);
     }
+    if (r->txns != NULL)
+        start_client(r, WORKLOAD_TRANSACTIONS, workload_committed_reader);
 }
 
 bool run_was_quiet(const struct run *r, uint64_t since_ns)
@@ -435,6 +443,11 @@ bool run_was_quiet(const struct run *r, uint64_t since_ns)
 bool run_has(const struct run *r, enum extra e)
 {
     return r->node_count > 1 && (r->plan.extras & (1u << e)) != 0;
+}
+
+bool run_has_workload(const struct run *r, enum workload w)
+{
+    return (r->plan.workloads & (1u << w)) != 0;
 }
 
 /* ---- the phases ---- */
@@ -449,6 +462,8 @@ static void make_topics(struct run *r, struct client *c)
     }
     if ((r->plan.workloads & (1u << WORKLOAD_KEYED)) != 0)
         keyed_begin(c);
+    if (r->txns != NULL)
+        txn_begin(c);
 }
 
 static void wait_for_clients(struct run *r)
@@ -467,8 +482,7 @@ static void wait_for_clients(struct run *r)
     }
 }
 
-/* False: too many of its logs are damaged. */
-static bool can_be_served(const struct run *r, int topic, int32_t partition)
+bool run_can_serve(const struct run *r, int topic, int32_t partition)
 {
     return !oracle_is_damaged(r->oracle, topic, partition) &&
            (r->watch == NULL || watch_serves_without(r->watch, topic, partition, 0));
@@ -483,7 +497,7 @@ static void read_everything(struct run *r, struct client *c)
         if (!oracle_is_shared(o, t))
             continue;
         for (int32_t i = 0; i < oracle_topic_partitions(o, t); i++) {
-            uint64_t patience = can_be_served(r, t, i) ? CONVERGE_NS : SIM_S(1);
+            uint64_t patience = run_can_serve(r, t, i) ? CONVERGE_NS : SIM_S(1);
 
             if (patience < CONVERGE_NS)
                 oracle_need_not_be_read(o, t, i);
@@ -519,7 +533,7 @@ static void write_everywhere(struct run *r, struct client *c, int down)
         for (int32_t i = 0; i < oracle_topic_partitions(o, t); i++) {
             int code;
 
-            if (!can_be_served(r, t, i) ||
+            if (!run_can_serve(r, t, i) ||
                 (down != 0 && !watch_serves_without(r->watch, t, i, down)))
                 continue;
             sim_checked(r->sim, "H48o");
@@ -577,6 +591,10 @@ static void serve(struct run *r, struct client *c)
             await_cluster(r, watch_is_whole, CONVERGE_NS);
         }
     }
+    if (r->txns != NULL) {
+        txn_await_all_ended(c);
+        watch_await_markers_retired(r);
+    }
     write_everywhere(r, c, 0);
     if (r->watch != NULL)
         await_cluster(r, watch_is_level, SERVE_NS);
@@ -620,6 +638,8 @@ static void drive(void *arg)
     sim_trace(r->sim, "last read");
     read_everything(r, &c);
     keyed_finish(&c);
+    if (r->txns != NULL)
+        txn_read_everything(&c);
     if (r->watch != NULL)
         watch_compare_producers(r->watch);
     client_deinit(&c);
@@ -642,6 +662,8 @@ void run_seed(struct run *r, const struct plan *p, const struct sim_options *o)
     if (has_observers(p))
         sim_count(r->sim, "observers from the start");
     r->groups = group_oracle_new(r->sim, run_has(r, EXTRA_TIMERS));
+    if (run_has_workload(r, WORKLOAD_TRANSACTIONS))
+        r->txns = txn_oracle_new(r->sim, r->oracle, r->groups);
     r->faults = faults_new(r);
     r->driver = process_new(r->sim, DRIVER_MACHINE, "driver");
     (void)fiber_spawn(r->driver, "driver", drive, r);

@@ -38,7 +38,8 @@
     X(ELECTIONS, "elections of preferred leaders") /* with several nodes only */                   \
     X(GROUP_ADMIN, "groups deleted")                                                               \
     X(STATIC, "static members of groups")                                                          \
-    X(KEYED, "keys and tombstones in a compacted topic")
+    X(KEYED, "keys and tombstones in a compacted topic")                                           \
+    X(TRANSACTIONS, "transactions")
 
 enum workload {
 #define WORKLOAD_ENUM_(name, text) WORKLOAD_##name,
@@ -149,6 +150,7 @@ void plan_draw(struct plan *p, uint64_t seed);
 struct faults;
 struct group_oracle;
 struct keyed;
+struct txn_oracle;
 struct watch;
 
 struct run {
@@ -157,6 +159,7 @@ struct run {
     struct oracle *oracle;
     struct group_oracle *groups;
     struct keyed *keyed;                 /* NULL without WORKLOAD_KEYED */
+    struct txn_oracle *txns;             /* NULL without WORKLOAD_TRANSACTIONS */
     struct machine *machines[NODES_MAX]; /* [i]: node i + 1 */
     int node_count;
     struct faults *faults;
@@ -165,7 +168,7 @@ struct run {
     bool stopping;          /* clients finish */
     int clients_running;
     uint64_t clients_mask; /* bit i: number i after the first still runs */
-    int next_client;
+    int next_client, next_transactional_id;
     uint64_t operations;
     uint64_t disturbed_ns; /* when a fault was last in force; UINT64_MAX: one is */
     uint64_t harmed_ns;    /* the same of all but those of wall clocks */
@@ -180,5 +183,8 @@ struct machine *run_machine(const struct run *r, int node);
 /* H48 e: was the cluster left in peace since then? */
 bool run_was_quiet(const struct run *r, uint64_t since_ns);
 bool run_has(const struct run *r, enum extra e);
+bool run_has_workload(const struct run *r, enum workload w);
+/* False: too many of the partition's logs are damaged. */
+bool run_can_serve(const struct run *r, int topic, int32_t partition);
 
 #endif

@@ -1148,10 +1148,11 @@ static void check_placed(struct oracle *o, int topic, int32_t partition)
 
 struct producer_last {
     int64_t producer_id;
+    int16_t producer_epoch;
     int32_t sequence;
 };
 
-/* P5: in the log the sequences of a producer follow each other. */
+/* P5: in the log the sequences of a producer follow each other within each of its epochs. */
 static void check_sequences(struct oracle *o, int topic, int32_t partition, int64_t start,
                             int64_t end)
 {
@@ -1167,12 +1168,20 @@ static void check_sequences(struct oracle *o, int topic, int32_t partition, int6
             continue;
         while (k < count && last[k].producer_id != v->producer_id)
             k++;
-        if (k < count && v->sequence <= last[k].sequence)
+        if (k < count && v->producer_epoch < last[k].producer_epoch)
+            sim_violation(o->sim, "P5",
+                          "%s-%d, offset %lld: epoch %d of producer %lld comes after %d",
+                          topic_at(o, topic)->name, partition, (long long)i, v->producer_epoch,
+                          (long long)v->producer_id, last[k].producer_epoch);
+
+        bool continues = k < count && v->producer_epoch == last[k].producer_epoch;
+
+        if (continues && v->sequence <= last[k].sequence)
             sim_violation(o->sim, "P5",
                           "%s-%d, offset %lld: sequence %d of producer %lld comes after %d",
                           topic_at(o, topic)->name, partition, (long long)i, v->sequence,
                           (long long)v->producer_id, last[k].sequence);
-        if (k < count && v->sequence != last[k].sequence + 1 && p->cut_count == 0)
+        if (continues && v->sequence != last[k].sequence + 1 && p->cut_count == 0)
             sim_violation(o->sim, "P5",
                           "%s-%d, offset %lld: sequence %d of producer %lld comes right after %d",
                           topic_at(o, topic)->name, partition, (long long)i, v->sequence,
@@ -1181,6 +1190,7 @@ static void check_sequences(struct oracle *o, int topic, int32_t partition, int6
             last = xrealloc(last, (count + 1) * sizeof *last);
             last[count++].producer_id = v->producer_id;
         }
+        last[k].producer_epoch = v->producer_epoch;
         last[k].sequence = v->sequence;
         sim_checked(o->sim, "P5");
     }

@@ -163,6 +163,7 @@ struct oracle_batch {
     int32_t base_sequence;
     int16_t acks;
     bool by_name; /* not by topic id: a successor of the same name may get it */
+    bool transactional;
 };
 
 enum oracle_outcome {

@@ -9,6 +9,11 @@ struct commit {
     uint64_t began_ns, ended_ns; /* UINT64_MAX: it has no answer */
     bool refused, deletes;
     bool is_late; /* it must be refused (G4) */
+    int32_t generation;
+    /* Of a transaction, where `ended_ns` says since when it is known to be committed: */
+    uint64_t stored_ns;      /* when it was acknowledged as pending; UINT64_MAX: it was not */
+    enum group_pending when; /* and when else it may be stored */
+    int64_t passed_for;      /* the older offset that a stable OffsetFetch returned; 0: none did */
 };
 
 struct ownership {
@@ -179,7 +184,8 @@ static struct commit *begin(struct group_oracle *o, int group, int topic, int32_
                                                     .topic = topic,
                                                     .partition = partition,
                                                     .began_ns = sim_now(o->sim),
-                                                    .ended_ns = UINT64_MAX};
+                                                    .ended_ns = UINT64_MAX,
+                                                    .stored_ns = UINT64_MAX};
     return &o->commits[o->commit_count - 1];
 }
 
@@ -188,31 +194,75 @@ int64_t group_oracle_committing(struct group_oracle *o, int group, int topic, in
 {
     const struct told *told = told_before(o, group, sim_now(o->sim));
     int holder = holding_of(o, group, topic, partition)->member;
+    struct commit *c = begin(o, group, topic, partition);
 
-    begin(o, group, topic, partition)->is_late =
-        generation < told->generation || (holder != 0 && holder != member);
+    c->generation = generation;
+    c->is_late =
+        member != 0 && (generation < told->generation || (holder != 0 && holder != member));
     return (int64_t)o->commit_count;
 }
 
-void group_oracle_committed(struct group_oracle *o, int64_t offset, enum group_outcome outcome)
+static void check_not_late(struct group_oracle *o, int64_t offset, enum group_outcome outcome)
 {
-    struct commit *c = &o->commits[offset - 1];
+    const struct commit *c = &o->commits[offset - 1];
     bool is_late = c->is_late && !may_be_former(o, c->group, c->began_ns);
 
-    c->refused = outcome == GROUP_REFUSED;
     if (is_late)
         sim_checked(o->sim, "G4");
-    if (outcome != GROUP_COMMITTED)
-        return;
-    if (is_late)
+    if (is_late && outcome == GROUP_COMMITTED)
         sim_violation(
             o->sim, "G4",
             "group %d: offset %lld of partition %d of topic %d is committed, though others "
             "had been told of a later generation or owner before it was sent",
             c->group, (long long)offset, c->partition, c->topic);
+}
+
+void group_oracle_committed(struct group_oracle *o, int64_t offset, enum group_outcome outcome)
+{
+    struct commit *c = &o->commits[offset - 1];
+
+    c->refused = outcome == GROUP_REFUSED;
+    check_not_late(o, offset, outcome);
+    if (outcome != GROUP_COMMITTED)
+        return;
     c->ended_ns = sim_now(o->sim);
     if (o->erasures_open[c->group] == 0)
         o->kept_ns[c->group] = MIN(o->kept_ns[c->group], c->ended_ns);
+}
+
+void group_oracle_pending_stored(struct group_oracle *o, int64_t offset, enum group_pending when)
+{
+    check_not_late(o, offset, GROUP_COMMITTED);
+    o->commits[offset - 1].stored_ns = sim_now(o->sim);
+    o->commits[offset - 1].when = when;
+}
+
+static void check_not_passed(struct group_oracle *o, const struct commit *c)
+{
+    if (c->ended_ns != UINT64_MAX && c->passed_for != 0)
+        sim_violation(o->sim, "P7",
+                      "group %d: a transaction has committed offset %zu of partition %d of topic "
+                      "%d, but OffsetFetch had returned the older offset %lld as stable",
+                      c->group, (size_t)(c - o->commits) + 1, c->partition, c->topic,
+                      (long long)c->passed_for);
+}
+
+void group_oracle_pending_committed(struct group_oracle *o, int64_t offset)
+{
+    struct commit *c = &o->commits[offset - 1];
+
+    if (c->stored_ns == UINT64_MAX)
+        return;
+    c->ended_ns = sim_now(o->sim);
+    check_not_passed(o, c);
+}
+
+/* From when on the commit cannot be stored any more. */
+static uint64_t last_stored_ns(const struct commit *c)
+{
+    if (c->when == PENDING_ANY_TIME)
+        return UINT64_MAX;
+    return c->when == PENDING_ONCE ? MIN(c->stored_ns, c->ended_ns) : c->ended_ns;
 }
 
 /* Its next generation is its first again. */
@@ -322,10 +372,31 @@ void group_oracle_fetched(struct group_oracle *o, int group, int topic, int32_t 
         sim_violation(o->sim, "P6", "group %d: partition %d of topic %d has offset %lld, which %s",
                       group, partition, topic, (long long)offset,
                       found->refused ? "was refused" : "was committed elsewhere");
-    if (known != NULL && found->ended_ns < known->began_ns)
+    if (known != NULL && last_stored_ns(found) < known->began_ns)
         sim_violation(o->sim, "P6",
                       "group %d: partition %d of topic %d has offset %lld again, but %zu was "
                       "%s after it",
                       group, partition, topic, (long long)offset, (size_t)(known - o->commits) + 1,
                       known->deletes ? "a deletion" : "committed");
+}
+
+void group_oracle_fetched_stable(struct group_oracle *o, int group, int topic, int32_t partition,
+                                 uint64_t asked_ns, int64_t offset)
+{
+    int32_t generation = told_before(o, group, asked_ns)->generation;
+
+    for (size_t i = offset < 0 ? 0 : (size_t)offset; i < o->commit_count; i++) {
+        struct commit *c = &o->commits[i];
+        bool is_overtaken = c->generation > 0 && c->generation < generation &&
+                            c->began_ns < asked_ns && !may_be_former(o, group, c->began_ns);
+        bool is_plain = c->ended_ns != UINT64_MAX && c->stored_ns == UINT64_MAX;
+
+        if (c->deletes || is_plain || !concerns(c, group, topic, partition) ||
+            (c->stored_ns >= asked_ns && !is_overtaken) || may_be_deleted(o, c, topic, partition) ||
+            (offset > 0 && last_stored_ns(&o->commits[offset - 1]) >= c->began_ns))
+            continue;
+        sim_checked(o->sim, "P7");
+        c->passed_for = offset;
+        check_not_passed(o, c);
+    }
 }

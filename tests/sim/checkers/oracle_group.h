@@ -13,6 +13,11 @@
  * found. A commit without an answer may come into force at any time, or never. A deletion is a
  * commit of nothing: what was committed before it does not come back.
  *
+ * A commit of a transaction is *pending* until the transaction commits. Its place among the other
+ * commits is where it was stored, not where it was committed. OffsetFetch with require_stable must
+ * not return an older offset while it is pending, nor before it is stored if the group has gone on
+ * to a later generation (KIP-447).
+ *
  * Where expired offsets are looked for within the run, a group that has neither members nor offsets
  * is forgotten, and begins again with its first generation: until a commit was acknowledged nothing
  * is said of its generations. So it is with one that is deleted.
@@ -49,15 +54,24 @@ void group_oracle_alive(struct group_oracle *o, int member, uint64_t until_ns);
 
 enum group_outcome { GROUP_COMMITTED, GROUP_REFUSED, GROUP_UNKNOWN };
 /* The offset that client `member` is to commit now; `generation` is a member's epoch where the
- * group speaks the consumer protocol. */
+ * group speaks the consumer protocol. Member 0 is a client that has not joined. */
 int64_t group_oracle_committing(struct group_oracle *o, int group, int topic, int32_t partition,
                                 int member, int32_t generation);
 void group_oracle_committed(struct group_oracle *o, int64_t offset, enum group_outcome outcome);
+/* The commit is one of a transaction, and TxnOffsetCommit has acknowledged it. If an earlier
+ * attempt had no response, it may be stored again. */
+enum group_pending { PENDING_ONCE, PENDING_UNTIL_DECIDED, PENDING_ANY_TIME };
+void group_oracle_pending_stored(struct group_oracle *o, int64_t offset, enum group_pending when);
+/* Its transaction is known to have committed. */
+void group_oracle_pending_committed(struct group_oracle *o, int64_t offset);
 /* The same of a deletion of what is committed for a partition; topic -1: of the whole group. */
 int64_t group_oracle_deleting(struct group_oracle *o, int group, int topic, int32_t partition);
 void group_oracle_deleted(struct group_oracle *o, int64_t number, enum group_outcome outcome);
 /* -1: there is none. */
 void group_oracle_fetched(struct group_oracle *o, int group, int topic, int32_t partition,
                           uint64_t asked_ns, int64_t offset);
+/* The same in addition, if the request had require_stable. */
+void group_oracle_fetched_stable(struct group_oracle *o, int group, int topic, int32_t partition,
+                                 uint64_t asked_ns, int64_t offset);
 
 #endif

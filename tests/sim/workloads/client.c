@@ -567,6 +567,7 @@ struct iobuf *client_make_batch(struct client *c, const struct oracle_batch *b,
     record_batch_builder_init(&builder, 0);
     builder.codec = pick_codec(c, produce_version);
     builder.compression_level = 1; /* the fastest of each */
+    builder.attributes = b->transactional ? RECORD_BATCH_TRANSACTIONAL : 0;
     builder.producer_id = b->producer_id;
     builder.producer_epoch = b->producer_epoch;
     builder.base_sequence = b->base_sequence;
@@ -655,6 +656,8 @@ static bool check_batch(struct client *c, const struct oracle_mark *m, struct or
         return false;
     }
     oracle_read_batch(o, m, f, b->base_offset, record_batch_last_offset(b));
+    if (record_batch_is_control(b) && c->run->txns != NULL)
+        return true; /* oracle_txn.h judges markers */
     if (record_iterator_init(&it, b, RECORDS_WHOLE, NULL, (size_t)256 << 20) != ERR_NONE) {
         oracle_read_garbage(o, f->topic, f->partition, b->base_offset, "an unknown codec");
         return false;

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/checkers/oracle_txn.h"
 #include "tests/sim/workloads/client.h"
 
 #define CURSORS_MAX 6
@@ -278,6 +279,12 @@ static void turn_to_replica(struct consumer *k, struct cursor *at, int32_t repli
     at->dirty = true;
 }
 
+/* Whether an open transaction can keep records from it. */
+static bool is_held_back(const struct consumer *k)
+{
+    return k->c->run->txns != NULL && k->isolation == 1;
+}
+
 /* Returns how many bytes of records it had. */
 static int32_t take_partition(struct consumer *k, struct cursor *at,
                               const struct fetch_response_partition_data *d)
@@ -303,6 +310,8 @@ static int32_t take_partition(struct consumer *k, struct cursor *at,
         return 0;
     }
     oracle_fetched(oracle_of(c), &at->mark, &f);
+    if (c->run->txns != NULL && !k->debugging)
+        txn_oracle_fetched(c->run->txns, &at->mark, at->topic, k->isolation == 1, d);
     if (d->preferred_read_replica >= 0)
         turn_to_replica(k, at, d->preferred_read_replica);
     if (d->records.len <= 0)
@@ -377,7 +386,7 @@ static void take_answer(struct consumer *k, const struct fetch_response *a)
             bytes += take_partition(k, at, d);
         }
     }
-    if (bytes == 0 && !failed)
+    if (bytes == 0 && !failed && !is_held_back(k))
         check_nothing(k);
     if (k->session && a->session_id != 0) {
         session_of(k)->id = a->session_id;
@@ -402,6 +411,12 @@ static void check_woken(const struct consumer *k, uint64_t sent_ns)
         if (at->lost || at->node != k->node)
             continue;
         since_ns = oracle_known_since(oracle_of(k->c), at->topic, at->partition, at->position);
+        if (is_held_back(k)) {
+            uint64_t stable_ns =
+                txn_oracle_stable_since(k->c->run->txns, at->topic, at->partition, at->position);
+
+            since_ns = MAX(since_ns, stable_ns);
+        }
         if (since_ns == UINT64_MAX)
             continue;
         sim_checked(s, "H48e");

@@ -13,10 +13,11 @@
  * An administrator deletes groups whose members are away, and offsets that nobody uses.
  */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-#include "tests/sim/workloads/client.h"
-#include "tests/sim/checkers/oracle_group.h"
+#include "tests/sim/workloads/member.h"
+#include "tests/sim/checkers/oracle_txn.h"
 
 #define MEMBER_ID_SIZE 80
 #define SHARE_MAX      32 /* partitions of one member */
@@ -41,6 +42,7 @@ struct member {
         bool leaving; /* to be given up, and still read: `modern` */
     } share[SHARE_MAX];
     int share_count;
+    bool stays_outside; /* it commits without joining (member.h) */
     bool has_committed; /* since the last join */
     bool has_said;      /* the coordinator has heard all of it: `modern` */
     uint64_t asked_ns;  /* the first heartbeat since the last answer; 0: each was answered */
@@ -486,6 +488,13 @@ static void heartbeat(struct member *m)
         learn(m, API_HEARTBEAT, ((const struct heartbeat_response *)answer)->error_code);
 }
 
+/* The offset to commit. */
+static int64_t next_offset(struct member *m, int topic, int32_t partition)
+{
+    return group_oracle_committing(oracle_of(m), m->group, topic, partition,
+                                   m->stays_outside ? 0 : m->c->number, m->generation);
+}
+
 /* True: it was acknowledged. */
 static bool commit(struct member *m, int topic, int32_t partition)
 {
@@ -493,8 +502,7 @@ static bool commit(struct member *m, int topic, int32_t partition)
     struct offset_commit_request q;
     struct offset_commit_request_offset_commit_request_topic t;
     struct offset_commit_request_offset_commit_request_partition p;
-    int64_t offset =
-        group_oracle_committing(oracle_of(m), m->group, topic, partition, c->number, m->generation);
+    int64_t offset = next_offset(m, topic, partition);
     const struct offset_commit_response *a;
     void *answer = NULL;
     int16_t code;
@@ -532,7 +540,7 @@ static bool commit(struct member *m, int topic, int32_t partition)
 }
 
 /* Names or ids; version by version. */
-static void fetch_offset(struct member *m, int topic, int32_t partition)
+static int16_t ask_offset(struct member *m, int topic, int32_t partition, bool require_stable)
 {
     struct client *c = m->c;
     int16_t version = client_version(c, API_OFFSET_FETCH);
@@ -565,8 +573,9 @@ static void fetch_offset(struct member *m, int topic, int32_t partition)
         q.groups.v = &group;
         q.groups.n = 1;
     }
+    q.require_stable = require_stable && version >= 7;
     if (ask(m, API_OFFSET_FETCH, &q, SIM_S(5), &answer) != ERR_NONE)
-        return;
+        return ERR_REQUEST_TIMED_OUT;
     a = answer;
     code = version < 8 ? a->error_code : a->groups.v[0].error_code;
     if (code == ERR_NONE && version < 8) {
@@ -576,9 +585,24 @@ static void fetch_offset(struct member *m, int topic, int32_t partition)
         code = a->groups.v[0].topics.v[0].partitions.v[0].error_code;
         offset = a->groups.v[0].topics.v[0].partitions.v[0].committed_offset;
     }
+    if (code == ERR_UNSTABLE_OFFSET_COMMIT && q.require_stable) {
+        sim_count(c->run->sim, "offset unstable");
+        return code;
+    }
     learn(m, API_OFFSET_FETCH, code);
-    if (code == ERR_NONE)
-        group_oracle_fetched(oracle_of(m), m->group, topic, partition, asked_ns, offset);
+    if (code != ERR_NONE)
+        return code;
+    group_oracle_fetched(oracle_of(m), m->group, topic, partition, asked_ns, offset);
+    if (q.require_stable)
+        group_oracle_fetched_stable(oracle_of(m), m->group, topic, partition, asked_ns, offset);
+    if (c->run->txns != NULL)
+        txn_oracle_offset_fetched(c->run->txns, offset);
+    return ERR_NONE;
+}
+
+static void fetch_offset(struct member *m, int topic, int32_t partition)
+{
+    (void)ask_offset(m, topic, partition, m->c->run->txns != NULL && client_chance(m->c, 0.5));
 }
 
 /* `epoch` -1: for good; -2: another process of the same instance will come (static members). */
@@ -721,14 +745,12 @@ static void work(struct member *m)
     }
 }
 
-/* Until the group has worked once more after all faults. */
-static void belong(struct client *c, bool is_static)
+static struct member draw_member(struct client *c, int group)
 {
     static const int32_t sessions[] = {1000, 3000, 6000};
-    int tries = 20;
     struct member m = {
         .c = c,
-        .group = (int)client_below(c, GROUPS_MAX),
+        .group = group,
         .generation = -1,
         .session_ms = sessions[client_below(c, 3)],
         .rebalance_ms = 1000 + (int32_t)client_below(c, 5000),
@@ -738,6 +760,15 @@ static void belong(struct client *c, bool is_static)
     if (m.modern)
         m.session_ms = MODERN_SESSION_MS;
     (void)snprintf(m.name, sizeof m.name, "g%d", m.group);
+    return m;
+}
+
+/* Until the group has worked once more after all faults. */
+static void belong(struct client *c, bool is_static)
+{
+    struct member m = draw_member(c, (int)client_below(c, GROUPS_MAX));
+    int tries = 20;
+
     if (is_static)
         (void)snprintf(m.instance, sizeof m.instance, "i%d", c->number);
     while (!c->run->stopping || !m.has_committed) {
@@ -773,6 +804,82 @@ void workload_group(struct client *c)
 void workload_static(struct client *c)
 {
     belong(c, true);
+}
+
+/* ---- members for transactional producers ---- */
+
+struct member *member_new(struct client *c, int group, bool joins)
+{
+    struct member *m = xmalloc(sizeof *m);
+
+    *m = draw_member(c, group);
+    m->stays_outside = !joins;
+    return m;
+}
+
+void member_free(struct member *m)
+{
+    if (!m->stays_outside && turn_to_coordinator(m))
+        leave(m);
+    free(m);
+}
+
+void member_poll(struct member *m)
+{
+    if (m->stays_outside || !turn_to_coordinator(m))
+        return;
+    if (m->generation >= 0) {
+        if (client_chance(m->c, 0.6))
+            heartbeat(m);
+        else
+            work(m);
+    } else if (m->modern ? beat(m) : join_group(m)) {
+        for (int i = 0; i < m->share_count; i++)
+            (void)member_fetch_offset(m, m->share[i].topic, m->share[i].partition, true);
+    }
+}
+
+bool member_begin_commit(struct member *m, struct member_commit *out)
+{
+    struct client *c = m->c;
+
+    *out = (struct member_commit){
+        .group_id = str_from(m->name), .member_id = str_from(m->id), .generation = m->generation};
+    if (m->stays_outside) {
+        out->topic = (int)client_below(c, (uint64_t)c->run->plan.topics);
+        out->partition = client_pick_partition(c, out->topic);
+    } else if (m->generation >= 0 && m->share_count > 0) {
+        uint64_t i = client_below(c, (uint64_t)m->share_count);
+
+        out->topic = m->share[i].topic;
+        out->partition = m->share[i].partition;
+    } else {
+        return false;
+    }
+    out->offset = next_offset(m, out->topic, out->partition);
+    return true;
+}
+
+bool member_turn_to_coordinator(struct member *m)
+{
+    return turn_to_coordinator(m);
+}
+
+void member_learn(struct member *m, int16_t code)
+{
+    learn(m, API_OFFSET_COMMIT, code);
+}
+
+bool member_commit(struct member *m, int topic, int32_t partition)
+{
+    return turn_to_coordinator(m) && commit(m, topic, partition);
+}
+
+int16_t member_fetch_offset(struct member *m, int topic, int32_t partition, bool require_stable)
+{
+    if (!turn_to_coordinator(m))
+        return ERR_COORDINATOR_NOT_AVAILABLE;
+    return ask_offset(m, topic, partition, require_stable);
 }
 
 /* ---- who deletes ---- */

@@ -6,6 +6,7 @@
  * the oracle holds a single replica to more than that.
  */
 #include "tests/sim/workloads/keyed.h"
+#include "tests/sim/workloads/workload_txn.h"
 
 #define TIMEOUT_MS   4000
 #define REPLICAS_MAX 4
@@ -28,7 +29,7 @@ static bool draw_move(struct client *c, struct move *m)
 {
     int32_t all = c->run->node_count;
 
-    *m = (struct move){.topic = keyed_topic_or(c, client_pick_lasting(c))};
+    *m = (struct move){.topic = txn_topic_or(c, keyed_topic_or(c, client_pick_lasting(c)))};
     if (m->topic < 0)
         return false;
     m->partition = client_pick_partition(c, m->topic);
@@ -255,7 +256,7 @@ void workload_elections(struct client *c)
 
         client_think(c);
         client_pause(c, SIM_MS(500));
-        topic = keyed_topic_or(c, client_pick_lasting(c));
+        topic = txn_topic_or(c, keyed_topic_or(c, client_pick_lasting(c)));
         if (topic >= 0 && client_connect(c, SIM_S(5)))
             elect_preferred(c, topic, client_pick_partition(c, topic));
     }
