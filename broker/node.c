@@ -549,8 +549,9 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     if (e != ERR_NONE)
         return e;
 
-    const struct worker_options worker_options = {
-        .apis = &api_table, .services = {&group_service, &txn_service}, .on_quiet = on_worker_quiet};
+    const struct worker_options worker_options = {.apis = &api_table,
+                                                  .services = {&group_service, &txn_service},
+                                                  .on_quiet = on_worker_quiet};
 
     n->workers = xcalloc((size_t)n->config->workers, sizeof *n->workers);
     for (int i = 0; i < n->config->workers; i++) {

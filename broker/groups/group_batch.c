@@ -130,7 +130,8 @@ static void on_flush(struct message *m)
         struct group_ticket *t = list_entry(list_first(&b->waiting), struct group_ticket, node);
         size_t size = protobuf_c_message_get_packed_size(&t->item.base);
 
-        if (bytes > 0 && (bytes + size > BYTES_MAX || (b->only_freeing && !txn_item_frees(&t->item))))
+        if (bytes > 0 &&
+            (bytes + size > BYTES_MAX || (b->only_freeing && !txn_item_frees(&t->item))))
             break;
         if (is_of_transaction(&t->item))
             b->command.body_case = META_COMMAND__BODY_TXN_BATCH;
@@ -176,7 +177,8 @@ void group_batch_add(struct group_batch *b, struct group_ticket *t)
         list_for_each_safe (n, &b->waiting) {
             if (n == &t->node)
                 break;
-            if (list_entry(n, struct group_ticket, node)->item.body_case == META_GROUP_BATCH__ITEM__BODY_TXN_OFFSETS) {
+            if (list_entry(n, struct group_ticket, node)->item.body_case ==
+                META_GROUP_BATCH__ITEM__BODY_TXN_OFFSETS) {
                 list_remove(n);
                 list_push_back(&b->waiting, n);
             }

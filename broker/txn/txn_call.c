@@ -29,7 +29,8 @@ enum err txn_check_coordinator(const struct node *n, const struct image *i, stru
     return ERR_NONE;
 }
 
-void txn_producer_fill(MetaTxnProducer *out, const struct txn_producer *p, int32_t coordinator_epoch)
+void txn_producer_fill(MetaTxnProducer *out, const struct txn_producer *p,
+                       int32_t coordinator_epoch)
 {
     meta_txn_producer__init(out);
     out->transactional_id = proto_borrow(p->transactional_id);

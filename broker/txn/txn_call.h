@@ -28,7 +28,8 @@ MUST_USE enum err txn_check_coordinator(const struct node *n, const struct image
                                         int32_t *epoch);
 
 /* It borrows the transactional id. */
-void txn_producer_fill(MetaTxnProducer *out, const struct txn_producer *p, int32_t coordinator_epoch);
+void txn_producer_fill(MetaTxnProducer *out, const struct txn_producer *p,
+                       int32_t coordinator_epoch);
 void txn_call_init(struct txn_call *call, struct request *r, const struct txn_producer *p,
                    int32_t coordinator_epoch);
 /* Makes `enrol` the call's item, with these partitions. False: the arena is used up. */

@@ -105,7 +105,8 @@ static inline ProtobufCBinaryData proto_borrow(struct str s)
 }
 static inline struct str proto_bytes_view(const ProtobufCBinaryData *field)
 {
-    return field->len > 0 ? (struct str){(const char *)field->data, (int32_t)field->len} : STR_EMPTY;
+    return field->len > 0 ? (struct str){(const char *)field->data, (int32_t)field->len}
+                          : STR_EMPTY;
 }
 /* False unless the field holds exactly 16 bytes. */
 MUST_USE bool proto_uuid(const ProtobufCBinaryData *field, struct uuid *out);

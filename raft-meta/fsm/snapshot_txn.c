@@ -159,7 +159,8 @@ static const char *take_totals(struct txn_table *t, const MetaSnapshotTxnTotals 
 
 static bool txn_is_valid(const struct txn_table *t, const MetaSnapshotTxn *m)
 {
-    if (m->id.len == 0 || m->id.len > TXN_ID_MAX || txn_table_find(t, proto_bytes_view(&m->id)) != NULL)
+    if (m->id.len == 0 || m->id.len > TXN_ID_MAX ||
+        txn_table_find(t, proto_bytes_view(&m->id)) != NULL)
         return false;
     if (m->producer_id < 0 || m->producer_epoch < 0 || m->producer_epoch > TXN_EPOCH_MAX ||
         m->previous_producer_id < -1 || m->previous_epoch < -1 ||

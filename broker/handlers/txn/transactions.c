@@ -184,7 +184,8 @@ struct addition {
 struct additions {
     int32_t unfinished;
     bool overflow;
-    struct add_partitions_to_txn_response_add_partitions_to_txn_result single; /* before version 4 */
+    struct add_partitions_to_txn_response_add_partitions_to_txn_result
+        single; /* before version 4 */
 };
 
 static void finish_one(struct request *r)
@@ -209,7 +210,8 @@ static void finish_addition(struct addition *a, enum err e)
 
     for (int32_t t = 0; t < a->result->topic_results.n; t++) {
         for (int32_t p = 0; p < a->result->topic_results.v[t].results_by_partition.n; p++) {
-            int16_t *code = &a->result->topic_results.v[t].results_by_partition.v[p].partition_error_code;
+            int16_t *code =
+                &a->result->topic_results.v[t].results_by_partition.v[p].partition_error_code;
 
             if (*code == 0)
                 *code = wire_error(r, e);
@@ -249,9 +251,10 @@ static void on_partitions_added(struct group_ticket *t, enum err e)
 
 /* Lists the partitions in the response, and those without an error also in `a`. `refusal` is the
  * error of all of them, if any. False: the arena is used up. */
-static bool take_partitions(struct request *r, struct addition *a,
-                            const struct add_partitions_to_txn_request_add_partitions_to_txn_transaction *in,
-                            enum err refusal, bool *has_errors)
+static bool take_partitions(
+    struct request *r, struct addition *a,
+    const struct add_partitions_to_txn_request_add_partitions_to_txn_transaction *in,
+    enum err refusal, bool *has_errors)
 {
     size_t total = 0;
 
@@ -263,8 +266,10 @@ static bool take_partitions(struct request *r, struct addition *a,
                      add_partitions_to_txn_response_add_partitions_to_txn_topic_result))
         return false;
     for (int32_t t = 0; t < in->topics.n; t++) {
-        const struct add_partitions_to_txn_request_add_partitions_to_txn_topic *from = &in->topics.v[t];
-        struct add_partitions_to_txn_response_add_partitions_to_txn_topic_result *to = &a->result->topic_results.v[t];
+        const struct add_partitions_to_txn_request_add_partitions_to_txn_topic *from =
+            &in->topics.v[t];
+        struct add_partitions_to_txn_response_add_partitions_to_txn_topic_result *to =
+            &a->result->topic_results.v[t];
         enum err e = refusal == ERR_NONE && r->version < 4
                          ? authorize(r, ACL_WRITE, ACL_TOPIC, from->name)
                          : refusal;
@@ -310,8 +315,9 @@ static enum err verify(struct addition *a, const struct txn_image *x)
 }
 
 /* Returns false if the arena is used up. Otherwise it finishes the addition now or later. */
-static bool add_partitions(struct request *r, struct addition *a,
-                           const struct add_partitions_to_txn_request_add_partitions_to_txn_transaction *in)
+static bool add_partitions(
+    struct request *r, struct addition *a,
+    const struct add_partitions_to_txn_request_add_partitions_to_txn_transaction *in)
 {
     struct txn_producer producer = {in->transactional_id, in->producer_id, in->producer_epoch};
     enum err refusal = r->version < 4 ? authorize_item(r, in->transactional_id) : ERR_NONE;

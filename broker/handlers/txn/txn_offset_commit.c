@@ -67,7 +67,8 @@ static enum err check_member(const struct commit *c, struct live_group *g)
     if (generation >= 0 && !group_exists(g))
         return knows_kip_1319 ? ERR_GROUP_ID_NOT_FOUND : ERR_ILLEGAL_GENERATION;
 
-    enum err e = commit_check_member(g, in->member_id, in->group_instance_id, generation, &c->offsets);
+    enum err e =
+        commit_check_member(g, in->member_id, in->group_instance_id, generation, &c->offsets);
 
     /* Only a plain commit has to wait for the assignment of its generation. */
     if (e == ERR_REBALANCE_IN_PROGRESS)
