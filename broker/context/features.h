@@ -9,6 +9,7 @@
 #include "protocol/base/check.h"
 #include "raft-meta/image/image.h"
 #include "raft-meta/fsm/feature_levels.h"
+#include "raft-meta/image/txn_table.h"
 
 struct supported_feature {
     const char *name;
@@ -27,22 +28,32 @@ static const struct supported_feature supported_features[] = {
 #define SUPPORTED_FEATURE_COUNT ((int32_t)ARRAY_COUNT(supported_features))
 
 /* Kafka's features whose behaviour comes with a level of `fluxmq.version`. From that level on they
- * are reported as finalized at 1, and they cannot be turned off. They are neither stored nor
- * registered, so nodes that do not report them can stay in the cluster. */
+ * are reported as finalized at `max`, and only transaction.version can be lowered. They are neither
+ * stored nor registered as features, so nodes that do not report them can stay in the cluster. */
 struct implied_feature {
     const char *name;
-    int16_t since_level;
+    int16_t since_level, max;
 };
 
 static const struct implied_feature implied_features[] = {
-    {"eligible.leader.replicas.version", FIRST_LEVEL},
-    {"group.version", GROUPS_LEVEL},
+    {"eligible.leader.replicas.version", FIRST_LEVEL, 1},
+    {"group.version", GROUPS_LEVEL, 1},
+    {TRANSACTION_VERSION, TRANSACTIONS_LEVEL, TRANSACTION_VERSION_MAX},
 };
 #define IMPLIED_FEATURE_COUNT ((int32_t)ARRAY_COUNT(implied_features))
 
+/* Whether the state machine takes updates of the feature. */
+static inline bool implied_is_adjustable(const struct image *image, const struct implied_feature *f)
+{
+    return f->since_level == TRANSACTIONS_LEVEL &&
+           image_feature(image, "fluxmq.version") >= TRANSACTIONS_LEVEL;
+}
+
 static inline int16_t implied_level(const struct image *image, const struct implied_feature *f)
 {
-    return image_feature(image, "fluxmq.version") >= f->since_level ? 1 : 0;
+    if (implied_is_adjustable(image, f))
+        return txn_table_version(image_txns(image));
+    return image_feature(image, "fluxmq.version") >= f->since_level ? f->max : 0;
 }
 
 #endif

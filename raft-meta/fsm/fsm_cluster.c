@@ -1,6 +1,8 @@
 /* raft-meta/fsm/fsm_cluster.c -- the cluster itself: its formation, features and producer ids. */
 #include "raft-meta/fsm/fsm_internal.h"
 
+#include "raft-meta/image/txn_table.h"
+
 #define FEATURE_NAME_MAX       255
 #define FEATURES_FINALIZED_MAX 64
 #define PRODUCER_ID_BLOCK      1000
@@ -46,12 +48,35 @@ MetaOutcome *fsm_form_cluster(struct fsm_step *s, const MetaFormCluster *c)
 
 /* ---- features ---- */
 
+/* Every node that knows TRANSACTIONS_LEVEL knows all its levels, without registering them. */
+static bool is_transaction_version(const struct fsm_step *s, const char *name)
+{
+    return str_eq_lit(proto_view(name), TRANSACTION_VERSION) &&
+           image_feature(s->after, "fluxmq.version") >= TRANSACTIONS_LEVEL;
+}
+
+static int16_t level_of(const struct fsm_step *s, const char *name)
+{
+    if (is_transaction_version(s, name))
+        return txn_table_version(image_txns(s->after));
+    return image_feature(s->after, name);
+}
+
+static void set_level(struct fsm_step *s, const char *name, int16_t level)
+{
+    if (is_transaction_version(s, name))
+        image_edit_txns(s->after)->versions_disabled =
+            (int16_t)(TRANSACTION_VERSION_MAX - MIN(level, TRANSACTION_VERSION_MAX));
+    else
+        image_put_feature(s->after, proto_view(name), level);
+}
+
 /* The refusal of one update, in Kafka's words; false when it may be. */
 static bool feature_refused(const struct fsm_step *s, int32_t node,
                             const MetaUpdateFeatures__Update *u, MetaItemOutcome *item)
 {
     struct str name = proto_view(u->name);
-    int16_t current = image_feature(s->after, u->name);
+    int16_t current = level_of(s, u->name);
     const char *problem = NULL;
     struct errmsg why;
 
@@ -77,7 +102,7 @@ static bool feature_refused(const struct fsm_step *s, int32_t node,
     }
     for (const struct broker_image *b = image_broker_next(s->after, -1);
          problem == NULL && b != NULL; b = image_broker_next(s->after, b->id)) {
-        int32_t min = 0, max = 0;
+        int32_t min = 0, max = is_transaction_version(s, u->name) ? TRANSACTION_VERSION_MAX : 0;
 
         for (int32_t f = 0; f < b->feature_count; f++) {
             if (str_eq(b->features[f].name, name)) {
@@ -127,9 +152,9 @@ MetaOutcome *fsm_update_features(struct fsm_step *s, int32_t node, const MetaUpd
     for (size_t i = 0; i < c->n_updates && !(refused && c->all_or_nothing); i++) {
         const MetaUpdateFeatures__Update *u = c->updates[i];
 
-        if (o->items[i]->error != ERR_NONE || image_feature(s->after, u->name) == u->level)
+        if (o->items[i]->error != ERR_NONE || level_of(s, u->name) == u->level)
             continue;
-        image_put_feature(s->after, proto_view(u->name), (int16_t)u->level);
+        set_level(s, u->name, (int16_t)u->level);
         changed = true;
     }
     if (changed) {

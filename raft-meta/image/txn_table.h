@@ -18,7 +18,8 @@
 /* With this many due markers, a partition cannot be enrolled (CONCURRENT_TRANSACTIONS). */
 #define DUE_MARKERS_MAX 16384
 
-/* The highest level of Kafka's feature transaction.version. */
+/* Kafka's feature by which clients choose the protocol. Both protocols work at all its levels. */
+#define TRANSACTION_VERSION     "transaction.version"
 #define TRANSACTION_VERSION_MAX 2
 
 /* How a transaction ended. Snapshots rely on this order. */
@@ -46,6 +47,11 @@ struct txn_table {
     int64_t marker_count;
     int64_t bytes; /* an estimate that is the same on every node */
 };
+
+static inline int16_t txn_table_version(const struct txn_table *t)
+{
+    return (int16_t)(TRANSACTION_VERSION_MAX - t->versions_disabled);
+}
 
 /* ---- transactional ids ---- */
 

@@ -63,16 +63,17 @@ static void add_implied_features(const struct request *r, struct api_versions_re
 {
     for (int32_t i = 0; i < IMPLIED_FEATURE_COUNT; i++) {
         struct str name = str_from(implied_features[i].name);
+        int16_t level = implied_level(request_image(r), &implied_features[i]);
 
         /* Before v4, clients fail on a range that starts at 0, so Kafka leaves it out too. */
         if (r->version >= 4)
             out->supported_features.v[out->supported_features.n++] =
-                (struct api_versions_response_supported_feature_key){.name = name,
-                                                                     .max_version = 1};
-        if (implied_level(request_image(r), &implied_features[i]) > 0)
+                (struct api_versions_response_supported_feature_key){
+                    .name = name, .max_version = implied_features[i].max};
+        if (level > 0)
             out->finalized_features.v[out->finalized_features.n++] =
                 (struct api_versions_response_finalized_feature_key){
-                    .name = name, .min_version_level = 1, .max_version_level = 1};
+                    .name = name, .min_version_level = level, .max_version_level = level};
     }
 }
 

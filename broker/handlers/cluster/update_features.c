@@ -12,10 +12,12 @@ static const struct supported_feature *feature_find(const struct node *n, struct
     return NULL;
 }
 
-static const struct implied_feature *implied_find(struct str name)
+/* The handler state is the image by which the request was split into a command and the rest. */
+static const struct implied_feature *implied_find(const struct request *r, struct str name)
 {
     for (int32_t i = 0; i < IMPLIED_FEATURE_COUNT; i++)
-        if (str_eq_lit(name, implied_features[i].name))
+        if (str_eq_lit(name, implied_features[i].name) &&
+            !implied_is_adjustable(r->handler_state, &implied_features[i]))
             return &implied_features[i];
     return NULL;
 }
@@ -28,9 +30,9 @@ static struct str implied_refusal(struct request *r, const struct implied_featur
 
     struct str why = STR_LIT("fluxmq cannot disable this feature.");
 
-    if (level < 0 || level > 1)
-        why = STR_LIT("The supported versions are 0-1.");
-    else if (level == 1)
+    if (level < 0 || level > f->max)
+        why = request_text(r, "The supported versions are 0-%d.", f->max);
+    else if (level > 0)
         why = request_text(r, "Upgrade fluxmq.version to %d, which enables it.", f->since_level);
     return request_text(r, "Invalid update version %d for feature %s. %.*s", level, f->name,
                         STR_ARG(why));
@@ -49,7 +51,7 @@ static void send_results(struct request *r, const MetaOutcome *o)
                   update_features_response_updatable_feature_result);
     for (int32_t i = 0; i < out->results.n; i++) {
         const struct update_features_request_feature_update_key *u = &in->feature_updates.v[i];
-        const struct implied_feature *implied = implied_find(u->feature);
+        const struct implied_feature *implied = implied_find(r, u->feature);
         struct update_features_response_updatable_feature_result *result = &out->results.v[i];
 
         result->feature = u->feature;
@@ -99,6 +101,8 @@ static MetaUpdateFeatures__Update *update_of(
     u->upgrade_type = r->version == 0 ? (in->allow_downgrade ? 2 : 1) : in->upgrade_type;
     u->supported_min = s != NULL ? s->min : 0;
     u->supported_max = s != NULL ? s->max : 0;
+    if (str_eq_lit(in->feature, TRANSACTION_VERSION))
+        u->supported_max = TRANSACTION_VERSION_MAX;
     return u->name != NULL ? u : NULL;
 }
 
@@ -114,6 +118,7 @@ void handle_update_features(struct request *r)
         request_overflow(r);
         return;
     }
+    r->handler_state = request_keep_image(r);
     meta_command__init(command);
     meta_update_features__init(update);
     update->validate_only = in->validate_only;
@@ -121,7 +126,7 @@ void handle_update_features(struct request *r)
     update->updates =
         arena_array(&r->arena, (size_t)in->feature_updates.n + 1, sizeof *update->updates);
     for (int32_t i = 0; i < in->feature_updates.n; i++) {
-        const struct implied_feature *implied = implied_find(in->feature_updates.v[i].feature);
+        const struct implied_feature *implied = implied_find(r, in->feature_updates.v[i].feature);
 
         if (implied != NULL) {
             refused |= in->feature_updates.v[i].max_version_level !=
