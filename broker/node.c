@@ -14,7 +14,9 @@
 #include "broker/context/features.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/groups/group_metrics.h"
+#include "broker/cluster/marker_writer.h"
 #include "broker/cluster/membership.h"
+#include "broker/cluster/unknown_txns.h"
 #include "broker/cluster/quorum_setup.h"
 #include "broker/replicas/scrubber.h"
 #include "broker/replicas/transitions.h"
@@ -38,6 +40,8 @@ struct node_private {
     struct acceptor *acceptor;
     struct membership *membership;
     struct cluster_metrics *cluster_metrics;
+    struct marker_writer *markers;
+    struct unknown_txns *unknown_txns;
     /* start, on the meta thread */
     struct message raft_ready, logs_ready, listening, stop;
     bool raft_is_ready, logs_are_ready, stopping;
@@ -109,6 +113,7 @@ static void on_joined(void *ctx)
         log_manager_set_aside_strays(n->logs, claim_folder, n);
     report_metadata(n);
     log_manager_start(n->logs);
+    marker_writer_start(p->markers);
     /* The node is ready before any client gets a response, because main.c skips the clean stop if
      * a signal arrives while the node is not ready. */
     atomic_store(&n->ready, true);
@@ -181,6 +186,8 @@ static void on_tick(struct loop_timer *t)
     image_unref(i);
     transitions_retry(p->node->transitions, env_now_ns(p->node->env));
     membership_tick(p->membership);
+    marker_writer_tick(p->markers);
+    unknown_txns_tick(p->unknown_txns);
     loop_timer_set(t, env_now_ns(p->node->env) + REPLICA_TICK_NS);
 }
 
@@ -259,15 +266,19 @@ static void on_delta(void *ctx, const struct image_delta *delta)
         warn_of_shared_addresses(n, membership_incarnation(n->private->membership), delta);
     if (delta->topic_count > 0)
         membership_on_topics_changed(n->private->membership);
+    if (delta->topic_count > 0 || delta->brokers_changed)
+        marker_writer_on_leaders(n->private->markers);
     for (int i = 0; delta->coordinators_changed && i < n->worker_count; i++)
         coordinator_shards_moved(n->workers[i]->coordinator);
 }
 
 static void on_txns(void *ctx, const struct image *before, const struct image *after)
 {
+    struct node *n = ctx;
+
     (void)before;
-    (void)after;
-    txn_service_on_image(ctx);
+    marker_writer_on_txns(n->private->markers, after);
+    txn_service_on_image(n);
 }
 
 static void on_voter_link(void *ctx, int32_t node_id, bool up)
@@ -544,6 +555,8 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     });
     n->fetch_sessions = fetch_session_cache_new(n->env, n->config->fetch_session_slots);
     n->transitions = transitions_new(n);
+    p->markers = marker_writer_new(n);
+    p->unknown_txns = unknown_txns_new(n);
 
     e = env_loop_new(n->env, "fluxmq-meta", on_meta_start, n, &n->meta_loop, why);
     if (e != ERR_NONE)
@@ -659,6 +672,8 @@ static void on_left(void *ctx)
 
     loop_timer_stop(&p->tick);
     membership_end(p->membership);
+    marker_writer_end(p->markers);
+    unknown_txns_end(p->unknown_txns);
     p->scrubber_over.run = on_scrubber_over;
     if (n->fetchers != NULL)
         scrubber_end(n->scrubber, n->meta_loop, &p->scrubber_over);
@@ -698,6 +713,8 @@ void node_free(struct node *n)
         fetchers_free(n->fetchers);
     scrubber_free(n->scrubber);
     membership_free(p->membership);
+    marker_writer_free(p->markers);
+    unknown_txns_free(p->unknown_txns);
     cluster_metrics_free(p->cluster_metrics);
     commit_history_free(n->commit_history);
     image_slot_deinit(&n->images);

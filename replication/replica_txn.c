@@ -7,9 +7,7 @@
 #include "replication/first_sequences.h"
 #include "replication/replica_internal.h"
 
-/* Whether `serial` comes after that of the log's last marker, which is -1 if there is none. Serials
- * count modulo 2^31. */
-static bool is_after(int32_t serial, int32_t last)
+bool txn_serial_is_after(int32_t serial, int32_t last)
 {
     uint32_t distance = ((uint32_t)serial - (uint32_t)last) & INT32_MAX;
 
@@ -32,7 +30,7 @@ static enum err append_due(struct replica *r, const struct marker_source *due, i
         int32_t last = log_producer(r->log, m.producer_id).coordinator_epoch;
 
         /* R12: a repeated marker would end the producer's next transaction. */
-        if (is_after(m.serial, last) || (MUTANT(41) && m.serial == last)) {
+        if (txn_serial_is_after(m.serial, last) || (MUTANT(41) && m.serial == last)) {
             enum err e = log_append_marker(r->log, &m, leader_epoch, now_unix_ms);
 
             if (e != ERR_NONE)
@@ -161,7 +159,7 @@ enum err replica_admit_transactional(struct replica *r, const struct replica_app
     struct producer_view p = log_producer(r->log, a->batch->producer_id);
 
     /* and must not follow the marker of its own. */
-    if (!is_after(a->txn->serial, p.coordinator_epoch) && !MUTANT(39))
+    if (!txn_serial_is_after(a->txn->serial, p.coordinator_epoch) && !MUTANT(39))
         return ERR_TRANSACTION_COORDINATOR_FENCED;
     if (p.producer_epoch < 0 && !may_be_first(r, a) && !MUTANT(44))
         return ERR_OUT_OF_ORDER_SEQUENCE_NUMBER;

@@ -13,6 +13,10 @@
 #include "replication/replica_manager.h"
 #include "storage/log/log_txn.h"
 
+/* Whether `serial` comes after that of the log's last marker, which is -1 if there is none. Serials
+ * count modulo 2^31. */
+bool txn_serial_is_after(int32_t serial, int32_t last);
+
 /* A partition's due markers, as some image has them. */
 struct marker_source {
     /* Finds the first marker of a decision above *decision, and sets *decision. False: none. It is

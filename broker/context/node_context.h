@@ -21,6 +21,7 @@
 enum node_lane {
     NODE_LANE_SELF = 1,     /* registration, leaving */
     NODE_LANE_REPLICAS = 2, /* ISR proposals, replicas gone offline; unfencing, behind them */
+    NODE_LANE_MARKERS = 4,  /* markers that are written or can be retired */
     NODE_LANE_REMOVAL = 8,  /* removal offsets of compacted partitions */
     NODE_LANE_WORKER_0 = 16,
 };

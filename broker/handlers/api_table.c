@@ -42,6 +42,7 @@ static const struct api_row rows[] = {
     API(DESCRIBE_TRANSACTIONS, handle_describe_transactions, EACH(DESCRIBE, TRANSACTIONAL_ID)),
     API(LIST_TRANSACTIONS, handle_list_transactions, EACH(DESCRIBE, TRANSACTIONAL_ID)),
     API(OFFSET_FOR_LEADER_EPOCH, handle_offset_for_leader_epoch, EACH(DESCRIBE, TOPIC)),
+    API(WRITE_TXN_MARKERS, handle_write_txn_markers, EACH(ALTER, CLUSTER)),
     API(DESCRIBE_CONFIGS, handle_describe_configs, EACH(DESCRIBE_CONFIGS, TOPIC)),
     API(ALTER_CONFIGS, handle_alter_configs, EACH(ALTER_CONFIGS, TOPIC)),
     API(DESCRIBE_LOG_DIRS, handle_describe_log_dirs, EACH(DESCRIBE, CLUSTER)),

@@ -53,6 +53,7 @@ handler_fn handle_sync_group;
 handler_fn handle_txn_offset_commit;
 handler_fn handle_unregister_broker;
 handler_fn handle_update_features;
+handler_fn handle_write_txn_markers;
 
 /* Whether it was a follower's question for a sum (PeerSumQuestion); then it has taken the request.
  */

@@ -6,11 +6,14 @@
  * appends of one connection to one partition happen in request order [H11]. Then the request waits,
  * if its acks ask for it, until every partition is acknowledged or the timeout is over.
  *
+ * A transactional batch is verified right before each attempt to append it (produce_txn.h).
+ *
  * Errors are Kafka's, partition by partition; a request whose acks are none of 0, 1 and -1, or
  * whose batches are transactional while it names no transactional id, is refused for all of them.
  */
 #include "broker/context/node_context.h"
 #include "broker/handlers/handlers.h"
+#include "broker/handlers/partitions/produce_txn.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/handlers/partitions/waiter.h"
 #include "broker/network/authorize.h"
@@ -64,11 +67,17 @@ struct produce {
     atomic_int rooms_awaited;
     struct request *request;
     bool failed;
+    struct produce_txn *txn; /* NULL: no batch is transactional */
 };
 
 static struct produce *produce_of(struct request *r)
 {
     return r->handler_state;
+}
+
+struct produce_txn *produce_txn_of(struct request *r)
+{
+    return produce_of(r)->txn;
 }
 
 static bool by_topic_id(const struct request *r)
@@ -383,6 +392,16 @@ static bool is_for_pool(const struct append *a)
 
 static void walk(struct request *r);
 
+/* By its header alone, which is then in *b. */
+static bool is_transactional(const struct append *a, struct record_batch *b)
+{
+    const struct records *records = &a->in->records;
+
+    return records->len > 0 &&
+           record_batch_parse(records->ptr, (size_t)records->len, b) == ERR_NONE &&
+           record_batch_is_transactional(b);
+}
+
 static void validate_on_pool(struct request *r)
 {
     struct produce *s = produce_of(r);
@@ -409,17 +428,13 @@ static void wait_for_room(struct produce *s)
         s->cramped_count--;
         a->room.ready = on_room;
         a->room_for = s;
-        log_wait_for_room(replica_log(a->replica), (size_t)a->verdict->batch.size_bytes, &a->room);
-    }
-}
 
-/* Transactions do not exist yet: no partition can have been added to one. */
-static enum err check_batch(struct append *a)
-{
-    if (!record_batch_is_transactional(&a->verdict->batch))
-        return ERR_NONE;
-    a->out->error_message = STR_LIT("Partition was not added to the transaction");
-    return ERR_INVALID_TXN_STATE;
+        size_t size = (size_t)a->verdict->batch.size_bytes;
+
+        if (s->txn != NULL) /* it may have been a due marker that found no room */
+            size = MAX(size, (size_t)LOG_MARKER_BYTES);
+        log_wait_for_room(replica_log(a->replica), size, &a->room);
+    }
 }
 
 static void count_append(struct request *r, const struct append *a, bool duplicate)
@@ -435,7 +450,8 @@ static void count_append(struct request *r, const struct append *a, bool duplica
 }
 
 /* False: there is no room yet. */
-static bool append(struct request *r, struct produce *s, struct append *a)
+static bool append(struct request *r, struct produce *s, struct append *a,
+                   const struct replica_txn *txn)
 {
     struct replica_append_result result;
     enum err e = replica_append(a->replica,
@@ -445,11 +461,16 @@ static bool append(struct request *r, struct produce *s, struct append *a)
                                     .acks = s->acks,
                                     .now_unix_ms = a->rules->now_unix_ms,
                                     .leader_epoch = -1,
+                                    .txn = txn,
                                 },
                                 &result);
 
     if (e == ERR_AGAIN)
         return false;
+    if (e == ERR_TRANSACTION_COORDINATOR_FENCED) { /* a retry sees a newer image */
+        a->out->error_message = STR_LIT("The transaction ended while the batch was verified");
+        e = ERR_NOT_ENOUGH_REPLICAS;
+    }
     if (e != ERR_NONE) {
         /* Kafka tells the start offset only with errors that concern the batch. */
         if (e != ERR_NOT_LEADER_OR_FOLLOWER && e != ERR_KAFKA_STORAGE_ERROR &&
@@ -512,13 +533,49 @@ static void judge(struct request *r, struct append *a)
     if (a->err != ERR_NONE) {
         answer_faults(r, a);
         answer_error(a, a->err);
+    }
+}
+
+/* The image lacks the transaction of the batch at `next`. Those that follow will lack it too, so
+ * one wait or one enrolment serves them all. */
+static void catch_up(struct request *r, struct produce *s)
+{
+    const struct topic_image *t;
+    struct record_batch b;
+
+    if (!produce_txn_begin(r, &s->appends[s->next].verdict->batch, s->count - s->next)) {
+        request_overflow(r);
         return;
     }
+    for (struct append *a = &s->appends[s->next]; a < s->appends + s->count; a++) {
+        if (is_transactional(a, &b) &&
+            (a->state == APPEND_VALIDATED ||
+             (a->state == APPEND_NEW && find_replica(r, a, &t) == ERR_NONE)))
+            produce_txn_add(r, a->replica, &b);
+    }
+    produce_txn_catch_up(r, walk);
+}
 
-    enum err e = check_batch(a);
+/* False: the request goes on later, or has ended. */
+static bool verify(struct request *r, struct produce *s, struct append *a, struct replica_txn *txn)
+{
+    enum err e = produce_txn_verify(r, a->replica, &a->verdict->batch, txn, &a->out->error_message);
 
-    if (e != ERR_NONE)
+    if (e == ERR_AGAIN)
+        catch_up(r, s);
+    else if (e != ERR_NONE)
         answer_error(a, e);
+    return e != ERR_AGAIN;
+}
+
+static void note_refusals(struct request *r, const struct produce *s)
+{
+    struct record_batch b;
+
+    for (const struct append *a = s->appends; a < s->appends + s->count; a++) {
+        if (a->err != ERR_NONE && is_transactional(a, &b))
+            produce_txn_refused(r, a->topic->name, a->in->index, &b, a->err);
+    }
 }
 
 /* Stored or refused: a rewritten copy is not needed any more. */
@@ -537,12 +594,17 @@ static void walk(struct request *r)
 
     for (; s->next < s->count; s->next++) {
         struct append *a = &s->appends[s->next];
+        struct replica_txn verified, *txn = NULL;
 
         if (a->state == APPEND_NEW && !prepare(r, s, a))
             return;
         if (a->state == APPEND_VALIDATED)
             judge(r, a);
-        if (a->state != APPEND_VALIDATED || append(r, s, a)) {
+        if (a->state == APPEND_VALIDATED && record_batch_is_transactional(&a->verdict->batch))
+            txn = &verified;
+        if (txn != NULL && !verify(r, s, a, txn))
+            return;
+        if (a->state != APPEND_VALIDATED || append(r, s, a, txn)) {
             drop_rewritten(a);
             continue;
         }
@@ -552,10 +614,13 @@ static void walk(struct request *r)
         if (s->cramped_count == ROOMS_MAX || a->rewritten != NULL || a->room_for != NULL)
             break;
     }
-    if (s->cramped_count > 0)
+    if (s->cramped_count > 0) {
         wait_for_room(s);
-    else
-        all_appended(r);
+        return;
+    }
+    if (s->txn != NULL)
+        note_refusals(r, s);
+    all_appended(r);
 }
 
 /* ---- the request ---- */
@@ -601,14 +666,18 @@ static bool has_transactional(const struct produce *s)
     struct record_batch b;
 
     for (int32_t i = 0; i < s->count; i++) {
-        const struct records *records = &s->appends[i].in->records;
-
-        if (records->len > 0 &&
-            record_batch_parse(records->ptr, (size_t)records->len, &b) == ERR_NONE &&
-            record_batch_is_transactional(&b))
+        if (is_transactional(&s->appends[i], &b))
             return true;
     }
     return false;
+}
+
+static bool prepare_txn(struct request *r, struct produce *s)
+{
+    if (!has_transactional(s))
+        return true;
+    s->txn = arena_alloc(&r->arena, sizeof *s->txn);
+    return s->txn != NULL;
 }
 
 /* What refuses the request as a whole, though it is told partition by partition. */
@@ -618,9 +687,9 @@ static enum err check_request(struct request *r, const struct produce *s)
 
     if (in->acks != -1 && in->acks != 0 && in->acks != 1)
         return ERR_INVALID_REQUIRED_ACKS;
-    if (str_is_null(in->transactional_id) && has_transactional(s))
+    if (s->txn != NULL && str_is_null(in->transactional_id))
         return ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
-    if (!str_is_null(in->transactional_id) && has_transactional(s))
+    if (s->txn != NULL)
         return authorize(r, ACL_WRITE, ACL_TRANSACTIONAL_ID, in->transactional_id);
     return ERR_NONE;
 }
@@ -651,7 +720,7 @@ void handle_produce(struct request *r)
     r->handler_state = s;
     s->request = r;
     s->acks = in->acks;
-    if (!lay_out(r, s)) {
+    if (!lay_out(r, s) || !prepare_txn(r, s)) {
         request_overflow(r);
         return;
     }

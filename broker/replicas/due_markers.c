@@ -1,0 +1,35 @@
+#include "broker/replicas/due_markers.h"
+
+struct topic_partition topic_partition_of(struct replica *r)
+{
+    const struct log_identity *id = log_identity(replica_log(r));
+
+    return (struct topic_partition){id->topic_id, id->partition};
+}
+
+static bool next_marker(const void *due, uint64_t *decision, struct log_marker *out)
+{
+    const struct due_marker *m = due_markers_next(due, *decision);
+
+    if (m == NULL)
+        return false;
+    *decision = m->decision;
+    *out = (struct log_marker){.producer_id = m->producer_id,
+                               .serial = m->serial,
+                               .producer_epoch = m->producer_epoch,
+                               .commit = m->commit};
+    return true;
+}
+
+struct marker_source marker_source_of(const struct due_markers *due)
+{
+    return (struct marker_source){next_marker, due};
+}
+
+const struct txn_image *txn_ongoing_in(const struct txn_table *t, int64_t producer_id,
+                                       const struct topic_partition *p)
+{
+    const struct txn_image *x = txn_table_find_ongoing(t, producer_id);
+
+    return x != NULL && txn_has_partition(x, p) ? x : NULL;
+}
