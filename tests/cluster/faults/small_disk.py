@@ -153,13 +153,23 @@ class Scenario:
             return out if len(out) == PARTITIONS else None
         return patiently(ask, PATIENCE_S, pause=0.1)
 
-    def restart(self, stop, when):
-        before = self.ends("first")
+    def restart(self, stop, when, ends):
+        # A new leader can hold a record that the full followers cannot copy. It then answers
+        # ListOffsets with OFFSET_NOT_AVAILABLE, as Kafka does, so the records are fetched.
+        def is_readable():
+            """the last committed record of each partition"""
+            read = set()
+            for node, partitions in self.by_leader("first").items():
+                if node > 0:
+                    with self.cluster.nodes[node].connect() as conn:
+                        found = wire.fetch(conn, [("first", [(p, ends[p] - 1) for p in partitions])])
+                    read |= {p.index for p in found if p.records}
+            return len(read) == PARTITIONS
+
         for node in self.cluster.nodes:
             stop(node)
         self.cluster.start()
-        patiently(lambda: all(end >= before[p] for p, end in self.ends("first").items()),
-                  PATIENCE_S)
+        patiently(is_readable, PATIENCE_S, pause=0.1)
         self.groups_work(when, 3)
 
     def delete_records(self, topic):
@@ -196,8 +206,9 @@ class Scenario:
             return
         self.fill("first")
         self.groups_work("on the full disk", 600)
-        self.restart(self.cluster.kill, "after kill -9")
-        self.restart(self.cluster.stop, "after a clean stop")
+        ends = self.ends("first")
+        self.restart(self.cluster.kill, "after kill -9", ends)
+        self.restart(self.cluster.stop, "after a clean stop", ends)
         deleted = self.cluster.ask(lambda conn: wire.delete_topics(conn, ["first"]))
         self.check(deleted == {"first": 0}, f"DeleteTopics: {deleted}")
         self.resumes("the deletion of a topic")

@@ -56,7 +56,8 @@ FILTERS = [
 ]
 TOOL_RUNS = [
     "--alter --entity-type users --entity-name bob --add-config producer_byte_rate=1024,request_percentage=50",
-    "--alter --entity-type users --entity-name bob --entity-type clients --entity-default --add-config consumer_byte_rate=99",
+    "--alter --entity-type users --entity-name bob --entity-type clients --entity-default "
+    "--add-config consumer_byte_rate=99",
     "--alter --entity-type clients --entity-name x --add-config producer_byte_rate=0",
     "--alter --entity-type ips --entity-default --add-config connection_creation_rate=100000",
     "--describe --entity-type users --entity-name bob",

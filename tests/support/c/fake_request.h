@@ -10,6 +10,7 @@
 
 #include <stdio.h>
 
+#include "broker/network/client_quota.h"
 #include "broker/network/request.h"
 
 enum fixture_end { PENDING, SENT, SILENT, SILENT_FAILED, REJECTED };
@@ -51,6 +52,14 @@ void request_reject(struct request *r, const char *reason)
     (void)reason;
     assert_int_equal(fixture_of(r)->end, PENDING);
     fixture_of(r)->end = REJECTED;
+}
+
+/* These requests have no quotas. */
+bool client_quota_admit_partitions(struct request *r, int64_t count, bool may_refuse)
+{
+    (void)count;
+    (void)may_refuse;
+    return r->quotas == NULL;
 }
 
 void request_overflow(struct request *r)
