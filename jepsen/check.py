@@ -1,0 +1,49 @@
+"""Judges a history. If an observations.edn lies beside it, that is checked too.
+
+The exit code is 0 for valid, 1 for invalid, 2 for a file that cannot be read, and 3 for unknown.
+"""
+
+import argparse
+import gc
+import sys
+from pathlib import Path
+
+from jepsen.checker.history import History, Malformed, read_history
+from jepsen.checker.verdict import EXIT_CODES, Verdict, judge
+
+
+class Unreadable(Exception):
+    pass
+
+
+def check_file(path: Path) -> tuple[History, Verdict]:
+    """`path` is a history, or the folder of a run."""
+    path = path / "history.edn" if path.is_dir() else path
+    gc.disable()  # a history has millions of objects and no reference cycles
+    try:
+        with path.open("rb") as f:
+            history = read_history(f)
+        path = path.with_name("observations.edn")
+        return history, judge(history, path.read_bytes().splitlines() if path.exists() else ())
+    except Malformed as e:
+        raise Unreadable(f"{path}: {e}") from None
+    except OSError as e:
+        raise Unreadable(f"{path}: {e.strerror}") from None
+    finally:
+        gc.enable()
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="./dev jepsen check", description=__doc__)
+    parser.add_argument("history", type=Path, help="history.edn, or the folder of a run")
+    try:
+        _, verdict = check_file(parser.parse_args().history)
+    except Unreadable as e:
+        print(e, file=sys.stderr)
+        return 2
+    print("\n".join(verdict.summary()))
+    return EXIT_CODES[verdict.name]
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,138 @@
+"""Checks observations.edn: what a run saw that Jepsen's history has no form for.
+
+jepsen/README.md lists the kinds of observation and their fields.
+"""
+
+from bisect import bisect_right
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from typing import Any
+
+from jepsen.checker.findings import Findings
+from jepsen.checker.history import Malformed, read_events
+
+Event = dict[str, Any]
+
+# The harness has established these by itself, and their :value says what it saw.
+ANOMALIES = ("replicas-differ", "node-crashed", "admin-change-lost")
+
+
+@dataclass
+class Offsets:
+    """Of one group and key."""
+
+    attempted: set[int] = field(default_factory=set)
+    times: list[int] = field(default_factory=list)  # from each time on, the offset is at least ...
+    floors: list[int] = field(default_factory=list)  # ... this one
+
+    def raise_floor(self, time_ns: int, offset: int) -> None:
+        if not self.floors or offset > self.floors[-1]:
+            self.times.append(time_ns)
+            self.floors.append(offset)
+
+    def floor_at(self, time_ns: int) -> int:
+        count = bisect_right(self.times, time_ns)
+        return self.floors[count - 1] if count else -1
+
+
+@dataclass
+class Observations:
+    findings: Findings
+    run: Event = field(default_factory=dict)
+    incomplete: list[str] = field(default_factory=list)
+    recovery_s: list[float] = field(default_factory=list)
+    offsets: dict[tuple[str, int], Offsets] = field(default_factory=lambda: defaultdict(Offsets))
+    offset_reads: list[Event] = field(default_factory=list)
+    owners: dict[tuple[str, int, int], str] = field(default_factory=dict)
+    last_written: dict[str, int | None] = field(default_factory=dict)
+    maybe_written: dict[str, set[int | None]] = field(default_factory=lambda: defaultdict(set))
+
+    def add(self, event: Event) -> None:
+        f = event["f"]
+        handlers: dict[str, Callable[[Event], None]] = {
+            "commit": self.commit, "committed": self.committed, "owns": self.owns,
+            "keyed-write": self.keyed_write, "keyed-read": self.keyed_read,
+            "recovery": self.recovery, "run": self.run.update}
+        if f in ANOMALIES:
+            self.findings.add(f, str(event["value"]))
+        elif f == "incomplete":
+            self.incomplete.append(str(event["value"]))
+        elif f in handlers:
+            handlers[f](event)
+        else:
+            raise ValueError(f"there is no observation :{f}")
+
+    def commit(self, event: Event) -> None:
+        for key, offset in event["offsets"].items():
+            if event["type"] != "fail":
+                self.offsets[event["group"], key].attempted.add(offset)
+            if event["type"] == "ok":
+                self.offsets[event["group"], key].raise_floor(event["time"], offset)
+
+    def committed(self, event: Event) -> None:
+        for key, offset in event["offsets"].items():
+            known = self.offsets[event["group"], key]
+            floor = known.floor_at(event["invoked"])
+            if offset < floor:
+                self.findings.add("committed-offset-regression",
+                                  f"At {event['time'] / 1e9:.3f} s, group {event['group']} had offset "
+                                  f"{offset} for key {key}, after it had {floor}.")
+            known.raise_floor(event["time"], offset)
+        self.offset_reads.append(event)
+
+    def owns(self, event: Event) -> None:
+        for key in event["keys"]:
+            owner = self.owners.setdefault((event["group"], event["generation"], key), event["member"])
+            if owner != event["member"]:
+                self.findings.add("two-owners", f"In generation {event['generation']} of group "
+                                  f"{event['group']}, {owner} and {event['member']} owned key {key}.")
+
+    def keyed_write(self, event: Event) -> None:
+        if event["type"] == "ok":
+            self.last_written[event["key"]] = event["value"]
+        elif event["type"] == "info":  # it may take effect at any later time
+            self.maybe_written[event["key"]].add(event["value"])
+
+    def keyed_read(self, event: Event) -> None:
+        for key in sorted({*self.last_written, *event["values"]}):
+            found, expected = event["values"].get(key), self.last_written.get(key)
+            if found == expected or found in self.maybe_written.get(key, ()):
+                continue
+            if expected is not None:
+                self.findings.add("lost-last-value", f"On {event['replica']}, key {key} has {found}. "
+                                  f"Its last acknowledged value is {expected}.")
+            elif key in self.last_written:
+                self.findings.add("resurrected-key",
+                                  f"On {event['replica']}, key {key} has {found}, but it was deleted.")
+            else:
+                self.findings.add("phantom-read",
+                                  f"On {event['replica']}, key {key} has {found}, which was never written.")
+
+    def recovery(self, event: Event) -> None:
+        if event["seconds"] is not None:
+            self.recovery_s.append(float(event["seconds"]))
+        if event["seconds"] is None or event["seconds"] > event["bound"]:
+            self.findings.add("slow-recovery", f"After healing, it took more than {event['bound']} s "
+                              f"until {event['value']}.")
+
+    def finish(self) -> None:
+        """A commit is written when it completes, which can be after a read that saw it."""
+        for event in self.offset_reads:
+            for key, offset in event["offsets"].items():
+                if offset >= 0 and offset not in self.offsets[event["group"], key].attempted:
+                    self.findings.add("committed-offset-invented", f"Group {event['group']} had offset "
+                                      f"{offset} for key {key}, which no consumer has committed.")
+
+
+def check(lines: Iterable[bytes], findings: Findings) -> Observations:
+    observations = Observations(findings)
+    for line, event in read_events(lines):
+        try:
+            observations.add(event)
+        except KeyError as e:
+            raise Malformed(line, f":{e.args[0]} is missing") from None
+        except (ValueError, TypeError, AttributeError) as e:
+            raise Malformed(line, str(e)) from None
+    observations.finish()
+    return observations

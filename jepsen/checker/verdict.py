@@ -1,0 +1,72 @@
+"""Runs all checks on one run, and decides whether it is valid, invalid or unknown."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from jepsen.checker import cycles, logs, observations, order
+from jepsen.checker.findings import HARMLESS, Findings
+from jepsen.checker.history import DATA_FUNCTIONS, History
+
+# A run with less success than this says too little about the broker.
+OK_SHARE_MIN = 0.5
+RECORDS_READ_MIN = 10
+
+EXIT_CODES = {"valid": 0, "invalid": 1, "unknown": 3}
+
+
+@dataclass
+class Verdict:
+    findings: Findings
+    observed: observations.Observations
+    operation_count: int
+    ok_count: int
+    fault_count: int  # that were proven to be in force
+    doubts: list[str]  # why the run cannot be called valid, even without an anomaly
+
+    @property
+    def allowed(self) -> frozenset[str]:
+        """A run names the anomalies that docs/durability.md allows under its faults and settings."""
+        return HARMLESS | frozenset(self.observed.run.get("allowed", ()))
+
+    @property
+    def anomalies(self) -> list[str]:
+        return sorted(set(self.findings.counts) - self.allowed)
+
+    @property
+    def name(self) -> str:
+        return "invalid" if self.anomalies else "unknown" if self.doubts else "valid"
+
+    def summary(self) -> list[str]:
+        lines = []
+        for name, count in sorted(self.findings.counts.items()):
+            lines.append(f"{name}: {count}" + (" (allowed)" if name in self.allowed else ""))
+            for example in self.findings.examples[name][:3] if name not in self.allowed else ():
+                where = f" See line {', '.join(map(str, example.lines))}." if example.lines else ""
+                lines.append(f"    {example.text}{where}")
+        return [*lines, *self.doubts, f"{self.name}: {self.operation_count} operations, "
+                f"{self.ok_count} succeeded, {self.fault_count} faults took effect"]
+
+
+def judge(history: History, observation_lines: Iterable[bytes] = ()) -> Verdict:
+    findings = Findings()
+    observed = observations.check(observation_lines, findings)
+    by_key = logs.build(history.operations, findings)
+    logs.check_reads(history.operations, by_key, findings)
+    logs.check_writes(history.operations, by_key, findings)
+    order.check(history.operations, by_key, findings)
+    order.count_redeliveries(history.operations, findings)
+    cycles.check(history.operations, by_key, findings)
+
+    # Empty polls succeed even when the cluster is down, so they do not count as successes.
+    telling = [op for op in history.operations
+               if op.f in DATA_FUNCTIONS and (op.sends or op.polls or op.type != "ok")]
+    fault_count = sum(event.is_fault and event.in_force_ns is not None for event in history.nemesis)
+    doubts = list(observed.incomplete)
+    if sum(op.type == "ok" for op in telling) < OK_SHARE_MIN * len(telling):
+        doubts.append(f"Less than {OK_SHARE_MIN:.0%} of the sends and polls succeeded.")
+    if sum(len(log.reader) for log in by_key.values()) < RECORDS_READ_MIN:
+        doubts.append(f"Fewer than {RECORDS_READ_MIN} records were read.")
+    if fault_count == 0:
+        doubts.append("No fault took effect.")
+    return Verdict(findings, observed, len(history.operations),
+                   sum(op.type == "ok" for op in history.operations), fault_count, doubts)
