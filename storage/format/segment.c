@@ -262,9 +262,11 @@ enum err segment_locate(const struct segment_view *v, int64_t offset, uint64_t f
     uint64_t start = best_start(v, offset, from);
     enum err e = locate_from(v, offset, start, out);
 
-    /* An index is a hint: if it led astray, the way from the front is slow and right. What was
-     * found must be a batch that begins at or before the offset, or the first one there is. */
-    if (start > from && e != ERR_AGAIN && (e != ERR_NONE || out->batch.base_offset > offset))
+    /* An index is a hint: if it led astray, the way from the front is slow and right. A batch that
+     * begins after the offset is right only if the walk has passed the one before it, which shows
+     * that the offset lies in a gap. */
+    if (start > from && e != ERR_AGAIN &&
+        (e != ERR_NONE || (out->batch.base_offset > offset && out->position == start)))
         e = locate_from(v, offset, from, out);
     return e;
 }
