@@ -45,7 +45,8 @@ ARROWS = {
     },
     "storage": {
         "tools": ["dir", "log", "format"],
-        "dir": ["log", "format"],
+        "dir": ["cleaner", "log", "format"],
+        "cleaner": ["log", "format"],
         "log": ["format"],
         "format": [],
         "os": [],

@@ -248,6 +248,10 @@ struct topic_settings {
 void config_topic_settings(const struct config *c, const struct image *i, struct str topic,
                            struct topic_settings *out);
 
+/* The log.cleaner.* keys that are not defaults of topics. */
+struct cleaner_config;
+void config_cleaner(const struct config *c, const struct image *i, struct cleaner_config *out);
+
 /* Whose replicas on this node are throttled: of each partition, whether `key`
  * ({leader,follower}.replication.throttled.replicas) names it. To be freed; NULL: none. */
 bool *config_throttled(const struct config *c, const struct image *i, const struct topic_image *t,

@@ -7,6 +7,7 @@
  * counts as absent.
  */
 #include "broker/config/config_keys.h"
+#include "storage/cleaner/cleaner.h"
 
 #include <stdio.h>
 
@@ -169,6 +170,14 @@ static int64_t read_number(struct topic_reader *r, const char *key)
     return v;
 }
 
+static double parse_checked_double(struct str text)
+{
+    double v = 0;
+
+    CHECK(config_parse_double(config_trim(text), &v));
+    return v;
+}
+
 static bool read_bool(struct topic_reader *r, const char *key)
 {
     return str_eq_nocase(read_text(r, key), "true");
@@ -225,6 +234,11 @@ void config_topic_settings(const struct config *c, const struct image *i, struct
                 .producer_id_expiration_ms = config_number(c, i, "producer.id.expiration.ms"),
                 .cleanup_delete = config_list_has(policy, "delete"),
                 .cleanup_compact = config_list_has(policy, "compact"),
+                .min_cleanable_dirty_ratio =
+                    parse_checked_double(read_text(&r, "min.cleanable.dirty.ratio")),
+                .delete_retention_ms = read_number(&r, "delete.retention.ms"),
+                .min_compaction_lag_ms = read_number(&r, "min.compaction.lag.ms"),
+                .max_compaction_lag_ms = read_number(&r, "max.compaction.lag.ms"),
             },
         .max_message_bytes = (int32_t)read_number(&r, "max.message.bytes"),
         .timestamp_before_max_ms = read_number(&r, "message.timestamp.before.max.ms"),
@@ -236,6 +250,22 @@ void config_topic_settings(const struct config *c, const struct image *i, struct
     out->compacted = out->log.cleanup_compact;
     out->log_append_time = str_eq_lit(read_text(&r, "message.timestamp.type"), "LogAppendTime");
     read_compression(&r, out);
+}
+
+void config_cleaner(const struct config *c, const struct image *i, struct cleaner_config *out)
+{
+    bool enabled = str_eq_nocase(config_trim(config_value(c, i, "log.cleaner.enable")), "true");
+
+    *out = (struct cleaner_config){
+        .threads = enabled ? config_number(c, i, "log.cleaner.threads") : 0,
+        .backoff_ms = config_number(c, i, "log.cleaner.backoff.ms"),
+        .dedupe_buffer_bytes = config_number(c, i, "log.cleaner.dedupe.buffer.size"),
+        .io_buffer_bytes = config_number(c, i, "log.cleaner.io.buffer.size"),
+        .load_factor =
+            parse_checked_double(config_value(c, i, "log.cleaner.io.buffer.load.factor")),
+        .io_bytes_per_second =
+            parse_checked_double(config_value(c, i, "log.cleaner.io.max.bytes.per.second")),
+    };
 }
 
 bool *config_throttled(const struct config *c, const struct image *i, const struct topic_image *t,

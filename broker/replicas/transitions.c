@@ -402,8 +402,13 @@ static void carry_out(struct node *n, const struct transition *x)
 {
     const struct topic_image *t;
 
-    if (x->everything || x->all_configs)
+    if (x->everything || x->all_configs) {
+        struct cleaner_config cleaner;
+
         set_throttles(n, x->after);
+        config_cleaner(n->config, x->after, &cleaner);
+        log_manager_configure_cleaner(n->logs, &cleaner);
+    }
 
     if (x->brokers)
         follow_brokers(n, x);

@@ -1,7 +1,8 @@
-/* storage/dir/log_checkpoints.c -- writes the three offset checkpoint files of a log directory. */
+/* storage/dir/log_checkpoints.c -- writes the offset checkpoint files of a log directory. */
 #include <stdlib.h>
 
 #include "storage/dir/log_manager.h"
+#include "storage/log/log_cleaning.h"
 
 static enum err write_text(struct log_dir *d, const char *name, struct text *lines, int count,
                            struct errmsg *why)
@@ -128,6 +129,30 @@ static void end_writing(struct log_dir *d, struct log **all, size_t count)
     }
 }
 
+/* This file is only for Kafka and its tools. fluxmq never reads it, because it goes by topic name,
+ * and because Kafka's cleaned offset promises less than ours. */
+static enum err write_cleaner_offsets(struct log_dir *d, struct log **all, size_t count,
+                                      struct errmsg *why) REQUIRES(d->checkpoint_lock)
+{
+    char path[LOG_PATH_MAX];
+    struct text lines = {.ptr = NULL};
+    int line_count = 0;
+    enum err e = ERR_NONE;
+
+    for (size_t i = 0; i < count; i++) {
+        if (all[i]->dir == d)
+            add_offset(&lines, &line_count, &all[i]->id, log_cleaned_offset(all[i]));
+    }
+    if (line_count > 0)
+        e = write_text(d, FILE_CLEANER, &lines, line_count, why);
+    else if (!d->lacks_cleaner_checkpoint && log_dir_path(d, FILE_CLEANER, path))
+        e = disk_unlink(d->env, path, why);
+    text_deinit(&lines);
+    e = e == ERR_NOT_FOUND ? ERR_NONE : e;
+    d->lacks_cleaner_checkpoint = line_count == 0 && e == ERR_NONE;
+    return e;
+}
+
 static enum err write_checkpoints(struct log_dir *d, struct errmsg *why)
     REQUIRES(d->checkpoint_lock)
 {
@@ -172,6 +197,7 @@ static enum err write_checkpoints(struct log_dir *d, struct errmsg *why)
         end_writing(d, all, count);
         log_dir_forget_names(d, left);
         log_dir_names_synced(d, changed); /* with the checkpoints' own */
+        e = write_cleaner_offsets(d, all, count, why);
     }
     free_logs(all, count);
     text_deinit(&recovery);

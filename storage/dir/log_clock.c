@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "storage/log/cleaner.h"
 #include "storage/dir/log_manager.h"
 
 #define TICK_NS          UINT64_C(1000000000)
@@ -94,7 +93,8 @@ static bool is_partition_file(const char *name)
 {
     return (strspn(name, "0123456789") == 20 && name[20] == '.') ||
            strcmp(name, "partition.metadata") == 0 ||
-           strcmp(name, "leader-epoch-checkpoint") == 0 || strcmp(name, FILE_GAPS) == 0;
+           strcmp(name, "leader-epoch-checkpoint") == 0 || strcmp(name, FILE_GAPS) == 0 ||
+           strcmp(name, FILE_CLEANED) == 0;
 }
 
 /* What cannot be removed, disk_remove_tree() tells of. */
@@ -187,7 +187,6 @@ static void retain(struct log_manager *m, int64_t now_unix_ms)
     const struct log_manager_options *o = &m->options;
     size_t count;
     struct log **all = log_manager_all(m, &count);
-    uint64_t missing = 0;
 
     for (size_t i = 0; i < count; i++) {
         int64_t limit =
@@ -195,13 +194,9 @@ static void retain(struct log_manager *m, int64_t now_unix_ms)
 
         if (!m->closing && limit >= 0)
             (void)log_maintain(all[i], limit, now_unix_ms);
-        mutex_lock(&all[i]->lock);
-        missing += cleaner_missing(&all[i]->config);
-        mutex_unlock(&all[i]->lock);
         log_unref(all[i]);
     }
     free(all);
-    atomic_store_explicit(&m->cleaner_missing.value, missing, memory_order_relaxed);
 }
 
 static void maintain_job(struct job *j)
@@ -291,4 +286,5 @@ void log_manager_start(struct log_manager *m)
     }
     m->start_message.run = on_start;
     loop_post(m->loop, &m->start_message);
+    cleaner_start(m->cleaner, m->loop);
 }

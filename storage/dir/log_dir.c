@@ -72,6 +72,7 @@ void log_manager_unref(struct log_manager *m)
     }
     for (struct list_node *n; (n = list_pop_front(&m->unnamed)) != NULL;)
         free(list_entry(n, struct unnamed, node));
+    cleaner_free(m->cleaner);
     free_dirs(m);
     hmap_deinit(&m->by_id);
     mutex_deinit(&m->lock);
@@ -115,7 +116,12 @@ void log_dir_set_offline(struct log_dir *d, const char *why)
 
 void log_manager_allow_cleaning(struct log_manager *m, bool allowed)
 {
-    atomic_store(&m->cleaning_allowed, allowed);
+    cleaner_allow(m->cleaner, allowed);
+}
+
+void log_manager_configure_cleaner(struct log_manager *m, const struct cleaner_config *config)
+{
+    cleaner_configure(m->cleaner, config);
 }
 
 uint64_t log_manager_oldest_io_ns(const struct log_manager *m)
@@ -208,6 +214,43 @@ static enum err open_dirs(struct log_manager *m, bool adopt, int *good, struct e
     return e;
 }
 
+static struct log **all_logs(void *ctx, size_t *count)
+{
+    return log_manager_all(ctx, count);
+}
+
+static int64_t high_watermark(void *ctx, struct log *l)
+{
+    const struct log_manager_options *o = &((struct log_manager *)ctx)->options;
+
+    return o->high_watermark != NULL ? o->high_watermark(o->ctx, l) : log_end_offset(l);
+}
+
+static void ref_for_cleaner(void *ctx)
+{
+    log_manager_ref(ctx);
+}
+
+static void unref_for_cleaner(void *ctx)
+{
+    log_manager_unref(ctx);
+}
+
+static struct cleaner *new_cleaner(struct log_manager *m)
+{
+    struct cleaner_owner owner = {
+        .all_logs = all_logs,
+        .high_watermark = high_watermark,
+        .ref = ref_for_cleaner,
+        .unref = unref_for_cleaner,
+        .ctx = m,
+        .dirs = m->dirs,
+        .dir_count = m->dir_count,
+    };
+
+    return cleaner_new(m->env, m->logger, &owner);
+}
+
 enum err log_manager_new(const struct log_manager_options *o, bool adopt, struct log_manager **out,
                          struct errmsg *why)
 {
@@ -228,6 +271,7 @@ enum err log_manager_new(const struct log_manager_options *o, bool adopt, struct
     m->dirs = xcalloc((size_t)o->dir_count, sizeof *m->dirs);
     m->dir_count = o->dir_count;
     m->started_clean = true;
+    m->cleaner = new_cleaner(m);
     for (int i = 0; i < o->dir_count; i++)
         log_dir_init(&m->dirs[i], m, i, o->dirs[i]);
 
@@ -858,7 +902,5 @@ void log_manager_register_metrics(struct log_manager *m, struct metrics *metrics
                          "Partition logs on this node", count_logs, m);
     metrics_add_callback(metrics, METRIC_GAUGE, "fluxmq_log_oldest_io_seconds", "",
                          "Age of the oldest unfinished disk operation", oldest_io_seconds, m);
-    metrics_add(metrics, METRIC_GAUGE, "fluxmq_log_cleaner_missing", "",
-                "Partitions whose topic asks for compaction, which is not implemented",
-                &m->cleaner_missing);
+    cleaner_register_metrics(m->cleaner, metrics);
 }

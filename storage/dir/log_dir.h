@@ -26,6 +26,7 @@
 #include "protocol/base/env.h"
 #include "protocol/base/logger.h"
 #include "protocol/base/metrics.h"
+#include "storage/cleaner/cleaner.h"
 #include "storage/log/log.h"
 #include "storage/format/storage_life.h"
 
@@ -69,11 +70,13 @@ MUST_USE enum err log_manager_new(const struct log_manager_options *o, bool adop
 void log_manager_open_all(struct log_manager *m, struct loop *loop, struct message *done);
 /* The cluster knows this incarnation, and with it what the directories vouch for. */
 void log_manager_on_registered(struct log_manager *m);
-/* Starts retention, checkpoints and the sync behind the tail. */
+/* Starts retention, compaction, checkpoints and the sync behind the tail. */
 void log_manager_start(struct log_manager *m);
 /* No log is compacted until this is called with true. The caller does that once fluxmq.version has
  * reached the level of compaction, because older software ignores an unfinished swap. */
 void log_manager_allow_cleaning(struct log_manager *m, bool allowed);
+/* Until the first call, the cleaner has no threads. */
+void log_manager_configure_cleaner(struct log_manager *m, const struct cleaner_config *config);
 /* Clean stop: everything synced, trimmed, checkpointed, the marker written. The manager is gone for
  * the caller; logs that are still borrowed stay readable. [pool or stop] */
 void log_manager_close(struct log_manager *m);

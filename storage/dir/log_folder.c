@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "storage/dir/log_manager.h"
+#include "storage/format/swap_files.h"
 
 struct wanted_entry {
     const char *name;
@@ -96,6 +97,8 @@ static void compare_entry(void *ctx, const struct dir_entry *e)
         c->indexes_seen += s != NULL && s->times.stored_count > 0;
     } else if (strcmp(e->name, "leader-epoch-checkpoint") == 0) {
         c->has_epochs = true;
+    } else if (swap_file_name(e->name)) {
+        errmsg_set(&c->difference, "compaction has left %s", e->name);
     } else if (strcmp(e->name, FILE_CLEANED) == 0) {
         c->has_cleaned_state = true;
     } else if (strcmp(e->name, "partition.metadata") == 0) {

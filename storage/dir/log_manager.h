@@ -31,6 +31,7 @@ struct unnamed {
 #define FILE_RECOVERY      "recovery-point-offset-checkpoint"
 #define FILE_REPLICATION   "replication-offset-checkpoint"
 #define FILE_START_OFFSETS "log-start-offset-checkpoint"
+#define FILE_CLEANER       "cleaner-offset-checkpoint"
 #define RAFT_FOLDER        "fluxmq-raft" /* in metadata.log.dir; raft-meta owns it */
 
 /* What we write into the marker; Kafka writes the epoch that it was registered with. */
@@ -64,8 +65,7 @@ struct log_manager {
     struct job tick_job, maintain_job, removal_job, registered_job, starts_job;
     bool starts_wanted, starts_running;
 
-    _Atomic bool cleaning_allowed;
-    struct counter cleaner_missing; /* partitions that ask for compaction */
+    struct cleaner *cleaner;
 };
 
 /* ---- log_dir_identity.c ---- */

@@ -110,6 +110,7 @@ void log_manager_close(struct log_manager *m)
     mutex_lock(&m->lock);
     m->closing = true;
     mutex_unlock(&m->lock);
+    cleaner_stop(m->cleaner);
     if (m->loop != NULL) {
         m->stop_message.run = log_manager_on_stop;
         loop_post(m->loop, &m->stop_message);

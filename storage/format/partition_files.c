@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "storage/format/swap_files.h"
+
 static void push_offset(int64_t **v, int *count, int64_t offset)
 {
     if ((*count & (*count - 1)) == 0) /* grows at each power of two */
@@ -50,6 +52,8 @@ static void sort_entry(void *ctx, const struct dir_entry *e)
         push_name(&f->cuts, &f->cut_count, e->name);
     else if (strcmp(e->name, FILE_GAPS) == 0)
         f->gaps = true;
+    else if (swap_file_name(e->name))
+        f->swaps = true;
     else if (ends_with(e->name, ".fluxmq-cut") || ends_with(e->name, ".deleted") ||
              ends_with(e->name, ".cleaned") || ends_with(e->name, ".tmp"))
         push_name(&f->leftovers, &f->leftover_count, e->name);

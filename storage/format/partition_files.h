@@ -27,6 +27,7 @@ struct folder {
     char **cuts; /* names of what an earlier recovery cut */
     int cut_count;
     bool gaps;  /* it has FILE_GAPS */
+    bool swaps; /* a cleaner has left files; see swap_files.h */
     bool links; /* one of its entries is a symbolic link */
 };
 MUST_USE enum err folder_read(struct env *env, const char *path, struct folder *out,

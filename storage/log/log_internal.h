@@ -1,5 +1,5 @@
 /* storage/log/log_internal.h -- the inside of a log and of a log directory, shared by the files of
- * storage/log/ and storage/dir/. No other product code includes it.
+ * storage/log/, storage/cleaner/ and storage/dir/. No other product code includes it.
  *
  * Locks, outermost first:
  *   log.sync_lock  one sync at a time; held across disk waits, pool threads only
@@ -79,12 +79,12 @@ struct log_cleaning {
 
     /* The cleaner's own notes. */
     int64_t rounds;
-    int64_t trailed_offset;     /* the target that the log has been below since trailing_since_ns */
-    uint64_t trailing_since_ns; /* 0: the log has reached its target */
-    uint64_t due_since_ns;      /* 0: no round is due */
-    uint64_t retry_ns;          /* no round starts before this time */
-    uint64_t removal_round_ns;  /* no round that only removes tombstones starts before this time */
-    int failures;               /* rounds that have failed in a row */
+    int64_t trailed_offset; /* the target that the log has been below since trailing_since_ns */
+    uint64_t trailing_since_ns;
+    uint64_t due_since_ns;     /* 0: no round is due */
+    uint64_t retry_ns;         /* no round starts before this time */
+    uint64_t removal_round_ns; /* no round that only removes tombstones starts before this time */
+    int failures;              /* rounds that have failed in a row */
     int64_t uncleanable_offset;
     char *uncleanable_reason; /* NULL unless the last round failed */
 };
@@ -252,8 +252,9 @@ struct log_dir {
     bool life_ended;             /* an error was met: the next start may not trust it */
     struct published *published; /* NULL: there is no witness */
 
-    struct mutex checkpoint_lock; /* one writer of the checkpoints; held across disk waits */
-    bool stopped;                 /* under it: the last checkpoints are written */
+    struct mutex checkpoint_lock;  /* one writer of the checkpoints; held across disk waits */
+    bool stopped;                  /* under it: the last checkpoints are written */
+    bool lacks_cleaner_checkpoint; /* under it: that file is known not to exist */
     struct mutex lock;
     struct list sync_awaited, sync_behind; /* by sync_need; each log holds a reference */
     int syncers;

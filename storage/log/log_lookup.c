@@ -313,8 +313,9 @@ static enum err search_segment(struct log *l, struct segment *segment, int64_t t
     return explain(&s, e);
 }
 
-/* The next segment behind `after` whose records may matter; NULL at the end. */
-static struct segment *next_segment(struct log *l, int64_t after, int64_t offset_limit)
+/* The first segment with records at or after `from`, and where it ends now; NULL at the end. It may
+ * begin before `from`, if the cleaner has just merged it with one that was searched. */
+static struct segment *next_segment(struct log *l, int64_t from, int64_t offset_limit, int64_t *end)
 {
     struct segment *found = NULL;
 
@@ -322,7 +323,8 @@ static struct segment *next_segment(struct log *l, int64_t after, int64_t offset
     for (int i = 0; i < l->segment_count && found == NULL; i++) {
         struct segment *s = l->segments[i];
 
-        if (s->base_offset > after && s->base_offset < offset_limit && s->size_bytes > 0)
+        *end = s->next_offset;
+        if (*end > from && MAX(s->base_offset, from) < offset_limit && s->size_bytes > 0)
             found = segment_ref(s);
     }
     mutex_unlock(&l->lock);
@@ -334,13 +336,13 @@ enum err log_offset_for_timestamp(struct log *l, int64_t timestamp_ms, int64_t o
 {
     struct errmsg why = {""};
     enum err e = ERR_NOT_FOUND;
-    int64_t after = -1;
+    int64_t from = -1, end = -1;
 
     *out = (struct timestamp_offset){-1, -1, -1};
     if (log_offline_reason(l) != NULL)
         return ERR_KAFKA_STORAGE_ERROR;
     for (struct segment *s;
-         e == ERR_NOT_FOUND && (s = next_segment(l, after, offset_limit)) != NULL;) {
+         e == ERR_NOT_FOUND && (s = next_segment(l, from, offset_limit, &end)) != NULL;) {
         mutex_lock(&l->lock);
         bool young_enough = s->max_timestamp_ms >= timestamp_ms;
 
@@ -350,7 +352,7 @@ enum err log_offset_for_timestamp(struct log *l, int64_t timestamp_ms, int64_t o
         if (is_gone(l, s, e))
             e = ERR_NOT_FOUND;
         else
-            after = s->base_offset;
+            from = end;
         segment_unref(s);
     }
     if (e == ERR_NOT_FOUND)
@@ -434,17 +436,18 @@ enum err log_max_timestamp(struct log *l, int64_t offset_limit, struct timestamp
 {
     struct errmsg why = {""};
     enum err e = ERR_NONE;
-    int64_t after = -1;
+    int64_t from = -1, end = -1;
 
     *out = (struct timestamp_offset){-1, -1, -1};
     if (log_offline_reason(l) != NULL)
         return ERR_KAFKA_STORAGE_ERROR;
-    for (struct segment *s; e == ERR_NONE && (s = next_segment(l, after, offset_limit)) != NULL;) {
+    for (struct segment *s;
+         e == ERR_NONE && (s = next_segment(l, from, offset_limit, &end)) != NULL;) {
         e = max_of_segment(l, s, offset_limit, out, &why);
         if (is_gone(l, s, e))
             e = ERR_NONE;
         else
-            after = s->base_offset;
+            from = end;
         segment_unref(s);
     }
     return refuse(l, e, &why);

@@ -94,6 +94,14 @@ static bool read_space(const struct log_dir *d, struct space_reading *out)
     return true;
 }
 
+uint64_t log_space_usable_bytes(const struct log *l)
+{
+    struct space_reading space;
+
+    (void)read_space(l->dir, &space);
+    return space.usable_bytes;
+}
+
 /* ---- claims ---- */
 
 static uint64_t block_ceiling(uint64_t bytes)

@@ -49,10 +49,13 @@ void log_space_open(struct log_dir *dirs, int dir_count, const struct log_dir *m
 
 /* Claims the space to extend a file of the log from `allocated_end` to at least `needed_end`, and
  * to at most `wanted_end`. Returns ERR_NO_SPACE if `needed_end` would break B1. After a success the
- * caller allocates and then calls log_space_end_claim(). Under `structure`. */
+ * caller allocates and then calls log_space_end_claim(). Under `structure`, unless it wants no
+ * preallocation. */
 MUST_USE enum err log_space_claim(struct log *l, uint64_t allocated_end, uint64_t needed_end,
                                   uint64_t wanted_end, struct space_claim *out, struct errmsg *why);
 void log_space_end_claim(struct log *l, const struct space_claim *c);
+/* The free bytes above the reserve of the log's file system. */
+uint64_t log_space_usable_bytes(const struct log *l);
 /* The log now has at most `bytes` of preallocation. Under `structure`. */
 void log_space_lower_preallocation(struct log *l, uint64_t bytes);
 

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "storage/log/cleaner.h"
 #include "storage/log/log_internal.h"
 
 static bool move_file(struct log *l, int64_t base_offset, const char *suffix, const char *trash)
@@ -260,7 +259,7 @@ static int64_t retained_start(const struct log *l, int64_t limit, int64_t now_un
     int64_t start = l->start_offset, size = 0;
     int i = 0;
 
-    if (!cleaner_may_trim(c))
+    if (!c->cleanup_delete) /* cleanup.policy=compact alone keeps every key [H26] */
         return start;
     for (int k = 0; k < l->segment_count; k++)
         size += (int64_t)l->segments[k]->size_bytes;

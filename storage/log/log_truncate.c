@@ -137,6 +137,29 @@ struct cut {
     int64_t end; /* a batch goes whole: at most `offset` */
 };
 
+/* Where the batches before `position` end, which is below the next one's base offset in a gap. */
+static enum err end_before(const struct segment_view *v, uint64_t position, int64_t *end)
+{
+    uint8_t buffer[BATCH_READER_SMALL];
+    struct batch_reader r;
+    struct record_batch b;
+    struct errmsg ignored;
+    uint64_t last = 0;
+
+    *end = v->base_offset;
+    if (position == 0)
+        return ERR_NONE;
+
+    enum err e = segment_boundary(v, 0, position - 1, &last);
+
+    batch_reader_init(&r, v->file, last, position, buffer, sizeof buffer);
+    if (e == ERR_NONE)
+        e = batch_reader_next(&r, false, &b, &ignored);
+    if (e == ERR_NONE)
+        *end = record_batch_last_offset(&b) + 1;
+    return e;
+}
+
 static enum err cut_find(struct log *l, int64_t offset, struct cut *c, struct errmsg *why)
 {
     struct segment *last = NULL;
@@ -147,6 +170,8 @@ static enum err cut_find(struct log *l, int64_t offset, struct cut *c, struct er
     while (c->keep < l->segment_count && l->segments[c->keep]->base_offset < offset)
         last = l->segments[c->keep++];
     mutex_unlock(&l->lock);
+    if (last != NULL)
+        c->end = MIN(offset, last->next_offset);
     if (last == NULL || last->next_offset <= offset)
         return ERR_NONE;
 
@@ -162,6 +187,9 @@ static enum err cut_find(struct log *l, int64_t offset, struct cut *c, struct er
     if (e == ERR_NONE) {
         c->position = at.position;
         c->end = MIN(offset, at.batch.base_offset);
+        /* No checkpoint may say more than where the log will really end. */
+        if (at.batch.base_offset > last->base_offset)
+            e = end_before(&c->view, at.position, &c->end);
     } else if (e == ERR_NOT_FOUND) { /* what was behind its last batch is gone already */
         c->position = c->view.size_bytes;
         e = ERR_NONE;

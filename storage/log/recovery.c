@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
+#include "storage/format/swap_files.h"
 #include "storage/log/log_internal.h"
 
 /* ---- a recovery in progress ---- */
@@ -13,10 +14,11 @@ struct recovery {
     struct log *l;
     struct folder *folder;
     int64_t recovery_point, start_offset;
-    bool ended;      /* the log's end was found; what follows is set aside */
-    bool cut;        /* something was */
-    int32_t epoch;   /* of the last batch of the tail so far, INT32_MIN: none was read */
-    bool scanned;    /* the tail was read: epochs from it are known */
+    int64_t touched_offset; /* below it, our own cleaner may have left gaps inside segments */
+    bool ended;             /* the log's end was found; what follows is set aside */
+    bool cut;               /* something was */
+    int32_t epoch;          /* of the last batch of the tail so far, INT32_MIN: none was read */
+    bool scanned;           /* the tail was read: epochs from it are known */
     bool gaps;       /* offsets may be missing: FILE_GAPS, or what a cleaner thinned out was seen */
     uint8_t *buffer; /* BATCH_READER_LARGE */
     struct errmsg why;
@@ -115,7 +117,8 @@ static bool fits(struct recovery *r, const struct segment *s, const struct recor
      * Who leaps over a gap into the next segment is contradicted by that one; and behind one that
      * is too wide for a segment's offsets a batch stands alone. */
     if (b->base_offset < s->next_offset ||
-        (gap && (w->dense || s->size_bytes == 0) && !may_have_gaps(r)) ||
+        (gap && (w->dense || s->size_bytes == 0) && b->base_offset > r->touched_offset &&
+         !may_have_gaps(r)) ||
         (gap && record_batch_last_offset(b) >= w->next_base) ||
         (s->size_bytes > 0 && !segment_can_hold(s, record_batch_last_offset(b)))) {
         errmsg_set(&r->why, "position %llu: found base offset %lld, expected %lld",
@@ -164,7 +167,8 @@ static enum err walk(struct recovery *r, struct segment *s, struct file *f, uint
             return e;
         if (w->unsynced == UINT64_MAX && record_batch_last_offset(&b) >= r->recovery_point)
             w->unsynced = s->size_bytes;
-        r->gaps = r->gaps || gap || b.record_count != b.last_offset_delta + 1;
+        r->gaps = r->gaps || (gap && b.base_offset > r->touched_offset) ||
+                  (b.record_count != b.last_offset_delta + 1 && b.base_offset >= r->touched_offset);
         last = (int64_t)s->size_bytes;
         left_gap = gap;
         began_epoch = epoch != INT32_MIN && b.partition_leader_epoch > epoch;
@@ -950,6 +954,60 @@ static void close_files(struct log *l)
     }
 }
 
+/* Completes or rolls back what a cleaner left unfinished, and then lists the directory. */
+static enum err read_folder(struct log *l, struct folder *f, struct errmsg *why)
+{
+    struct swap_files swaps;
+    enum err e = folder_read(l->env, l->folder, f, why);
+
+    if (e != ERR_NONE || !f->swaps)
+        return e;
+    folder_deinit(f);
+    e = swap_files_read(l->env, l->folder, &swaps, why);
+    for (int i = 0; e == ERR_NONE && i < swaps.committed_count; i++) {
+        const struct swap_segment *s = &swaps.committed[i];
+
+        if (s->damage.text[0] != '\0') {
+            errmsg_set(why, "%020lld.log" SUFFIX_SWAP ": %s", (long long)s->base_offset,
+                       s->damage.text);
+            e = ERR_CORRUPT;
+        } else {
+            log_info(l->logger, "storage",
+                     "%s: completing the interrupted compaction of offsets %lld to %lld", l->folder,
+                     (long long)s->base_offset, (long long)s->next_offset - 1);
+        }
+    }
+    if (e == ERR_NONE)
+        e = swap_files_finish(l->env, l->folder, &swaps, why);
+    swap_files_deinit(&swaps);
+    return e == ERR_NONE ? folder_read(l->env, l->folder, f, why) : e;
+}
+
+/* Recovers the log, and brings fluxmq-cleaned into line with what was found. */
+static enum err recover_cleaned(struct recovery *r, const struct folder *f, int64_t start_offset)
+{
+    struct log *l = r->l;
+    enum err e = log_load_cleaned(l, &r->why);
+    bool is_damaged = e == ERR_CORRUPT;
+    struct cleaned_state state = log_cleaned_state(l);
+
+    if (is_damaged)
+        log_warn(l->logger, "storage", "%s; the log will be compacted again from its start",
+                 r->why.text);
+    else if (e != ERR_NONE)
+        return e;
+    r->touched_offset = is_damaged ? INT64_MAX : state.touched_offset;
+    e = recover(r, f, start_offset);
+    if (e != ERR_NONE)
+        return e;
+    if (is_damaged) {
+        state.touched_offset = log_end_offset(l);
+        return log_store_cleaned(l, &state, &r->why);
+    }
+    /* If Kafka has had the directory since, it may have truncated the log and appended to it. */
+    return log_lower_cleaned(l, l->dir->marker == MARKER_KAFKA ? 0 : log_end_offset(l), &r->why);
+}
+
 void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
 {
     struct recovery r = {.l = l, .epoch = INT32_MIN, .recovery_point = recovery_point};
@@ -958,7 +1016,7 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
 
     log_path(l, "", path);
 
-    enum err e = folder_read(l->env, path, &f, &r.why);
+    enum err e = read_folder(l, &f, &r.why);
 
     if (e == ERR_NONE) {
         r.buffer = xmalloc(BATCH_READER_LARGE);
@@ -968,9 +1026,7 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
         if (f.links)
             atomic_store(&l->dir->shared->spans_file_systems, true);
         remove_leftovers(l, &f);
-        e = log_load_cleaned(l, &r.why);
-        if (e == ERR_NONE)
-            e = recover(&r, &f, start_offset);
+        e = recover_cleaned(&r, &f, start_offset);
         if (e == ERR_NONE && r.gaps && l->dir->marker == MARKER_KAFKA) /* no later start knows */
             e = log_note_gaps(l, &r.why);
         free(r.buffer);
