@@ -1,5 +1,6 @@
 #include "broker/handlers/api_table.h"
 
+#include "broker/handlers/audit_changes.h"
 #include "broker/handlers/handlers.h"
 
 #define API(key, handler, rule) [API_##key] = {handler, rule}
@@ -43,6 +44,9 @@ static const struct api_row rows[] = {
     API(LIST_TRANSACTIONS, handle_list_transactions, EACH(DESCRIBE, TRANSACTIONAL_ID)),
     API(OFFSET_FOR_LEADER_EPOCH, handle_offset_for_leader_epoch, EACH(DESCRIBE, TOPIC)),
     API(WRITE_TXN_MARKERS, handle_write_txn_markers, EACH(ALTER, CLUSTER)),
+    API(DESCRIBE_ACLS, handle_describe_acls, WHOLE_CLUSTER(DESCRIBE)),
+    API(CREATE_ACLS, handle_create_acls, EACH(ALTER, CLUSTER)),
+    API(DELETE_ACLS, handle_delete_acls, EACH(ALTER, CLUSTER)),
     API(DESCRIBE_CONFIGS, handle_describe_configs, EACH(DESCRIBE_CONFIGS, TOPIC)),
     API(ALTER_CONFIGS, handle_alter_configs, EACH(ALTER_CONFIGS, TOPIC)),
     API(DESCRIBE_LOG_DIRS, handle_describe_log_dirs, EACH(DESCRIBE, CLUSTER)),
@@ -69,4 +73,5 @@ static const struct api_row rows[] = {
     API(REMOVE_RAFT_VOTER, handle_remove_raft_voter, WHOLE_CLUSTER(ALTER)),
 };
 
-const struct api_table api_table = {.rows = rows, .count = ARRAY_COUNT(rows)};
+const struct api_table api_table = {
+    .rows = rows, .count = ARRAY_COUNT(rows), .audit = audit_changes};

@@ -31,6 +31,8 @@ struct api_row {
 struct api_table {
     const struct api_row *rows;
     size_t count;
+    /* If the audit log is on, it is called for each request when its handler has ended it. */
+    void (*audit)(const struct request *r);
 };
 
 /* Stops the process if a handler has no valid rule. */

@@ -53,6 +53,8 @@ static void request_end(struct request *r)
     struct conn *c = r->conn;
 
     CHECK(r->state == REQUEST_STARTED || r->state == REQUEST_APPENDED);
+    if (r->home->audit != NULL)
+        r->worker->options.apis->audit(r);
     r->state = REQUEST_ANSWERED;
     loop_timer_stop(&r->timer);
     if (c == NULL) {

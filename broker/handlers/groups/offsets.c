@@ -11,6 +11,7 @@
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/network/authorize.h"
+#include "broker/network/request_audit.h"
 #include "broker/network/worker.h"
 #include "protocol/base/mutant.h"
 #include "protocol/wire/own_tags.h"
@@ -21,6 +22,7 @@
 struct commit {
     struct group_call call; /* first: the request's handler state */
     MetaCommitOffsets body;
+    struct image *before; /* only if the commit may be an operator's and the audit log is on */
 };
 
 static void refuse_commit(struct request *r, enum err e)
@@ -46,10 +48,41 @@ static void settle_commit(struct request *r, enum err e)
     }
 }
 
+/* Operators and consumers without a group both commit from outside the group. Only a commit that
+ * moves an offset back is taken for an administrative change. */
+static void audit_rewinds(const struct commit *c, enum err result)
+{
+    const struct group_image *g = group_table_find(image_groups(c->before), c->call.group);
+
+    for (size_t t = 0; g != NULL && t < c->body.n_topics; t++) {
+        const MetaCommitOffsets__Topic *to = c->body.topics[t];
+        struct topic_partition at;
+        struct committed_offset from;
+
+        memcpy(at.topic.b, to->topic_id.data, sizeof at.topic.b);
+
+        const struct topic_image *topic = image_topic_by_id(c->before, &at.topic);
+
+        for (size_t p = 0; topic != NULL && p < to->n_partitions; p++) {
+            at.partition = to->partitions[p];
+            if (group_image_offset(g, &at, &from) && to->offsets[p] < from.offset)
+                request_audit_change(c->call.request, ACL_READ, ACL_GROUP, c->call.group,
+                                     err_to_wire(result), "rewind %.*s-%d from offset %lld to %lld",
+                                     STR_ARG(topic->name), at.partition, (long long)from.offset,
+                                     (long long)to->offsets[p]);
+        }
+    }
+}
+
 static void on_committed(struct group_call *call, enum err e)
 {
-    settle_commit(call->request,
-                  e == ERR_GROUP_MAX_SIZE_REACHED ? ERR_INVALID_COMMIT_OFFSET_SIZE : e);
+    const struct commit *c = CONTAINER_OF(call, struct commit, call);
+
+    if (e == ERR_GROUP_MAX_SIZE_REACHED)
+        e = ERR_INVALID_COMMIT_OFFSET_SIZE;
+    settle_commit(call->request, e);
+    if (c->before != NULL)
+        audit_rewinds(c, e);
 }
 
 static enum err check_commit(const struct commit *c, struct live_group *g)
@@ -150,6 +183,8 @@ void handle_offset_commit(struct request *r)
         request_send(r);
         return;
     }
+    if (in->generation_id_or_member_epoch < 0 && request_is_audited(r))
+        c->before = request_keep_image(r);
     c->call.request = r;
     c->call.group = in->group_id;
     c->call.run = run_commit;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "broker/context/node_context.h"
+#include "broker/network/authorize.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/cleaning_findings.h"
@@ -268,9 +269,16 @@ static bool fill_log_dirs(struct request *r, const struct image *i)
 
 void handle_describe_log_dirs(struct request *r)
 {
-    /* Authorization, once it exists: DESCRIBE on the cluster. */
-    (void)request_response(r);
-    request_send_made(r, fill_log_dirs);
+    struct describe_log_dirs_response *out = request_response(r);
+    enum err e = authorize_item(r, ACL_CLUSTER_NAME);
+
+    if (e == ERR_NONE) {
+        request_send_made(r, fill_log_dirs);
+        return;
+    }
+    if (r->version >= 3) /* before, the empty list of directories says it */
+        out->error_code = err_to_wire(e);
+    request_send(r);
 }
 
 /* ---- DescribeProducers ---- */
@@ -311,9 +319,14 @@ static void describe_partition(struct request *r, struct str topic,
         return;
     }
 
-    /* Authorization, once it exists: READ on the topic. */
-    enum err e = target_named_replica(r, topic, out->partition_index, &replica);
+    enum err e = authorize_item(r, topic);
 
+    if (e != ERR_NONE) {
+        out->error_code = err_to_wire(e);
+        out->error_message = authorize_message(e);
+        return;
+    }
+    e = target_named_replica(r, topic, out->partition_index, &replica);
     if (e == ERR_NONE)
         fill_producers(r, replica, out);
     else
