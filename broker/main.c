@@ -22,6 +22,7 @@
 #include "broker/os/audit_file.h"
 #include "broker/os/cli_machine.h"
 #include "broker/config/config.h"
+#include "broker/config/config_tls.h"
 #include "broker/os/env_uv.h"
 #include "broker/http/http.h"
 #include "broker/node.h"
@@ -135,9 +136,9 @@ static void report_listeners(const struct process *p)
 
         if (!l->controller)
             log_info(&((struct process *)(uintptr_t)p)->logger, "main",
-                     "listening on %s://%s:%d, advertised as %s:%d", l->name,
+                     "listening on %s://%s:%d%s, advertised as %s:%d", l->name,
                      l->host[0] != '\0' ? l->host : "*", node_listener_port(p->node, i),
-                     l->advertised_host,
+                     p->node->listener_layers[i] != NULL ? " with TLS" : "", l->advertised_host,
                      l->advertised_port != 0 ? l->advertised_port : node_listener_port(p->node, i));
     }
 }
@@ -423,7 +424,8 @@ static int run(struct process *p, const struct config_arguments *a)
         return e == ERR_CONFIG ? EXIT_USAGE : EXIT_FINDING;
     }
     if (p->http != NULL)
-        log_info(&p->logger, "main", "metrics on http://%s:%d/metrics", p->config->metrics_host,
+        log_info(&p->logger, "main", "metrics on %s://%s:%d/metrics",
+                 config_metrics_uses_tls(p->config) ? "https" : "http", p->config->metrics_host,
                  http_server_port(p->http));
 
     wait_for_signal(p, &signals, a);

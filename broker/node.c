@@ -11,6 +11,7 @@
 #include "broker/network/acceptor.h"
 #include "broker/groups/coordinator.h"
 #include "broker/txn/txn_service.h"
+#include "broker/config/config_tls.h"
 #include "broker/context/features.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/groups/group_metrics.h"
@@ -22,6 +23,7 @@
 #include "broker/replicas/transitions.h"
 #include "broker/security/audit.h"
 #include "broker/security/quota_buckets.h"
+#include "broker/tls/tls_listeners.h"
 #include "raft-meta/image/commit_history.h"
 
 #define REPLICA_TICK_NS    1000000000u
@@ -234,6 +236,7 @@ static void on_raft_ready(struct message *m)
     char text[64];
     struct errmsg why;
 
+    tls_listeners_reload(n->tls); /* the image may name other certificates than the file */
     (void)snprintf(text, sizeof text, "%.*s", STR_ARG(cluster_id));
     if (n->config->cluster_id != NULL && strcmp(n->config->cluster_id, text) != 0)
         log_warn(n->logger, "node",
@@ -262,6 +265,8 @@ static void on_delta(void *ctx, const struct image_delta *delta)
     transitions_push(n->transitions, delta);
     if (delta->config_count > 0 && n->private->raft_is_ready)
         follow_overrides(n, delta->after);
+    if (delta->config_count > 0)
+        tls_listeners_reload(n->tls);
     if (delta->brokers_changed)
         warn_of_shared_addresses(n, membership_incarnation(n->private->membership), delta);
     if (delta->topic_count > 0)
@@ -353,7 +358,8 @@ static void fill_raft_options(struct node *n, struct raft_node_options *o)
         .joins_voters =
             str_eq_lit(config_value(c, NULL, "controller.quorum.auto.join.enable"), "true"),
         .secret = c->cluster_secret,
-        .allow_insecure_peers = c->allow_insecure_peers,
+        .allow_insecure_peers = c->allow_insecure_peers || config_tls_authenticates_peers(c),
+        .layer = n->controller_layer,
         .cluster_id = cluster_id_to_form_with(n),
         .had_raft_files = log_manager_had_raft_files(n->logs),
         .ballast_bytes = RAFT_BALLAST_BYTES,
@@ -496,6 +502,7 @@ static void start_fetchers(struct node *n)
         .request_bytes_max = (size_t)c->socket_request_max_bytes,
         .connect_timeout_ns = CONNECT_TIMEOUT_NS,
         .lost_links = &n->lost_links,
+        .layer = n->inter_broker_layer,
     });
     fetchers_register_metrics(n->fetchers, n->metrics);
     n->scrubber = scrubber_new(n, loops[count - 1]);
@@ -536,8 +543,10 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
         n, &(struct membership_options){
                .on_joined = on_joined, .on_left = on_left, .on_failed = start_failed, .ctx = n});
 
-    enum err e = open_logs(n, why);
+    enum err e = tls_listeners_start(n, why);
 
+    if (e == ERR_NONE)
+        e = open_logs(n, why);
     if (e != ERR_NONE)
         return e; /* the process ends */
     n->replicas = replica_manager_new(&(struct replica_manager_options){
@@ -702,10 +711,12 @@ void node_free(struct node *n)
 {
     struct node_private *p = n->private;
 
+    tls_listeners_stop(n->tls);
     for (int i = 0; i < n->worker_count; i++)
         worker_free(n->workers[i]);
     free(n->workers);
     env_loop_stop(n->meta_loop);
+    tls_listeners_free(n->tls);
     transitions_free(n->transitions);
     fetch_session_cache_free(n->fetch_sessions);
     replica_manager_free(n->replicas);

@@ -16,18 +16,19 @@ BELOW_NETWORK = ["network", "security", "context", "config"]
 # rows below it. "." holds the files that lie directly in the top-level folder.
 ARROWS = {
     "broker": {
-        ".": ["cli", "http", "handlers", "cluster", "txn", "groups", "replicas", *BELOW_NETWORK, "os"],
-        "cli": ["cluster", "security", "config", "os"],
-        "http": ["security", "context"],
+        ".": ["cli", "http", "tls", "handlers", "cluster", "txn", "groups", "replicas", *BELOW_NETWORK, "os"],
+        "cli": ["cluster", "tls", "security", "config", "os"],
+        "http": ["tls", "security", "context"],
         "handlers": ["handlers/txn", "handlers/groups", "handlers/cluster", "handlers/partitions", *BELOW_NETWORK],
         "handlers/txn": ["handlers/groups", "handlers/partitions", "txn", "groups", *BELOW_NETWORK],
         "handlers/groups": ["handlers/cluster", "handlers/partitions", "txn", "groups", *BELOW_NETWORK],
-        "handlers/cluster": ["handlers/partitions", "replicas", *BELOW_NETWORK],
+        "handlers/cluster": ["handlers/partitions", "tls", "replicas", *BELOW_NETWORK],
         "handlers/partitions": ["txn", "replicas", *BELOW_NETWORK],
         "cluster": ["replicas", *BELOW_NETWORK],
         "txn": ["groups", *BELOW_NETWORK],
         "groups": BELOW_NETWORK,
         "replicas": BELOW_NETWORK,
+        "tls": [*BELOW_NETWORK, "os"],
         "network": ["security", "context", "config"],
         "security": ["context", "config"],
         "context": ["config"],

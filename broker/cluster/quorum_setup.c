@@ -1,5 +1,7 @@
 #include "broker/cluster/quorum_setup.h"
 
+#include "broker/config/config_tls.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,7 +28,7 @@ static int32_t founding_wait_ms(const struct config *c)
         return 0;
     if (configured >= 0)
         return (int32_t)configured;
-    if (c->cluster_secret == NULL && !c->allow_insecure_peers)
+    if (c->cluster_secret == NULL && !c->allow_insecure_peers && !config_tls_authenticates_peers(c))
         return WAIT_WITHOUT_SECRET_MS;
 
     const char *host = config_controller_listener(c)->host;

@@ -11,6 +11,7 @@
 #include <strings.h>
 
 #include "broker/os/cli_machine.h"
+#include "broker/config/config_tls.h"
 #include "broker/config/properties.h"
 
 /* Far more than PROPERTIES_FILE_BYTES_MAX and an argument list can need. */
@@ -131,9 +132,9 @@ enum err config_flag_to_override(const char *flag, const char *value, bool *take
         {"--adopt-log-dirs", "adopt.log.dirs=true", NULL},
         {"--recovery-mode", "", NULL},          /* the log is always recovered */
         {"--enable-consumer-groups", "", NULL}, /* they always work */
-        {"--enable-tls", "", "TLS is not built yet"},
-        {"--tls-cert", "%s", "TLS is not built yet"},
-        {"--tls-key", "%s", "TLS is not built yet"},
+        {"--enable-tls", "tls.enable=true", NULL},
+        {"--tls-cert", "ssl.certificate.location=%s", NULL},
+        {"--tls-key", "ssl.key.location=%s", NULL},
         {"--enable-acl", "", "access control is not built yet"},
         {"--acl-config", "%s", "access control is not built yet"},
         {"--super-users", "%s", "access control is not built yet"},
@@ -451,6 +452,8 @@ static enum err resolve(struct config *c, struct errmsg *why)
         (err = config_resolve_listeners(c, why)) != ERR_NONE)
         return err;
     config_warn_of_unused_listener_values(c);
+    if (config_resolve_tls(c, why) != ERR_NONE)
+        return ERR_CONFIG;
     return config_resolve_voters(c, why);
 }
 
@@ -481,7 +484,7 @@ enum err config_load(const struct config_arguments *a, struct config **out, stru
     enum err err = a->file != NULL ? load_file(c, a->file, why) : ERR_NONE;
 
     if (err == ERR_NONE)
-        err = config_load_kafka_variables(c, a->variables, why);
+        err = config_load_kafka_variables(c, a, why);
     if (err == ERR_NONE)
         err = load_environment(c, a->environment, why);
     if (err == ERR_NONE)

@@ -10,6 +10,10 @@
 #include "storage/cleaner/cleaner.h"
 
 #include <stdio.h>
+#include <stdlib.h>
+
+#include "broker/config/config_listener_keys.h"
+#include "broker/config/config_tls.h"
 
 static struct str node_name(const struct config *c, char out[16])
 {
@@ -512,6 +516,73 @@ static bool describe_unknown(struct describer *d, const struct config_entry *e,
     return true;
 }
 
+/* One line for listener.name.NAME.KEY. `dynamic` and `fixed` are null where there is no such value.
+ */
+static bool describe_listener_key(struct describer *d, struct str name, struct str dynamic,
+                                  struct str fixed, struct config_described *out)
+{
+    struct str scope;
+    const struct config_key *base = config_listener_key_find(name, &scope);
+    struct config_key k = *base;
+
+    k.name = arena_printf(d->arena, "%.*s", STR_ARG(name)).ptr;
+    k.read_only = !config_tls_key_is_dynamic(base);
+    if (k.name == NULL)
+        return false;
+    d->count = 0;
+    if (!str_is_null(dynamic))
+        add_synonym(d, &k, dynamic, CONFIG_SOURCE_DYNAMIC_BROKER);
+    if (!str_is_null(fixed))
+        add_synonym(d, &k, fixed, CONFIG_SOURCE_STATIC_BROKER);
+    add_broker_synonyms(d, base->name);
+    return finish_entry(d, &k, str_is_null(dynamic) ? fixed : dynamic, out);
+}
+
+static int by_name(const void *a, const void *b)
+{
+    return str_cmp(((const struct config_described *)a)->name,
+                   ((const struct config_described *)b)->name);
+}
+
+static enum err describe_listener_keys(struct describer *d, struct config_described *out,
+                                       int32_t *count)
+{
+    const struct config_listener_setting *first = d->c->store->listener_settings, *s;
+    const struct config_entry *own = NULL;
+    int32_t own_count = 0, before = *count;
+    struct str v, scope;
+
+    (void)image_config_entries(d->i, CONFIG_BROKER, str_from(d->self), &own, &own_count);
+    for (s = first; s != NULL; s = s->next)
+        if (!image_config_get(d->i, CONFIG_BROKER, str_from(d->self), str_from(s->name), &v) &&
+            !describe_listener_key(d, str_from(s->name), STR_NULL, str_from(s->value.text),
+                                   &out[(*count)++]))
+            return ERR_TOO_LARGE;
+    for (int32_t n = 0; n < own_count; n++) {
+        if (config_listener_key_find(own[n].key, &scope) == NULL)
+            continue;
+        for (s = first; s != NULL && !str_eq_lit(own[n].key, s->name);)
+            s = s->next;
+        if (!describe_listener_key(d, own[n].key, own[n].value,
+                                   s != NULL ? str_from(s->value.text) : STR_NULL,
+                                   &out[(*count)++]))
+            return ERR_TOO_LARGE;
+    }
+    if (*count > before)
+        qsort(out, (size_t)*count, sizeof *out, by_name);
+    return ERR_NONE;
+}
+
+static size_t broker_lines_max(const struct describer *d)
+{
+    const struct config_entry *own = NULL;
+    int32_t own_count = 0;
+
+    (void)image_config_entries(d->i, CONFIG_BROKER, str_from(d->self), &own, &own_count);
+    return (size_t)config_broker_key_count + (size_t)d->c->store->unknown_count +
+           (size_t)d->c->store->listener_setting_count + (size_t)own_count;
+}
+
 static enum err describe_broker(struct describer *d, struct config_described *out, int32_t *count)
 {
     const struct config_store *s = d->c->store;
@@ -536,7 +607,7 @@ static enum err describe_broker(struct describer *d, struct config_described *ou
     for (; u < s->unknown_count; u++)
         if (!describe_unknown(d, &s->unknown[u], &out[(*count)++]))
             return ERR_TOO_LARGE;
-    return ERR_NONE;
+    return describe_listener_keys(d, out, count);
 }
 
 enum err config_describe_plain_topic(const struct config *c, const struct image *i, struct arena *a,
@@ -588,9 +659,6 @@ enum err config_describe(const struct config *c, const struct image *i, enum con
                          int32_t *count)
 {
     struct describer d = {.c = c, .i = i, .arena = a};
-    size_t max = type == CONFIG_BROKER
-                     ? (size_t)config_broker_key_count + (size_t)c->store->unknown_count
-                     : (size_t)MAX(config_metrics_key_count, config_group_key_count);
 
     if (type == CONFIG_TOPIC) {
         enum err err = config_describe_plain_topic(c, i, a, out, count);
@@ -601,6 +669,11 @@ enum err config_describe(const struct config *c, const struct image *i, enum con
     node_name(c, d.self);
     if (type == CONFIG_BROKER && name.len > 0 && !str_eq_lit(name, d.self))
         return ERR_NOT_FOUND;
+
+    size_t max = type == CONFIG_BROKER
+                     ? broker_lines_max(&d)
+                     : (size_t)MAX(config_metrics_key_count, config_group_key_count);
+
     *out = arena_array(a, max, sizeof **out);
     if (*out == NULL)
         return ERR_TOO_LARGE;

@@ -10,9 +10,12 @@
 #include <ctype.h>
 #include <stdlib.h>
 
+#include "broker/os/cli_machine.h"
+
 #define PREFIX         "KAFKA_"
 #define PREFIX_LEN     (sizeof PREFIX - 1)
 #define NAME_BYTES_MAX 256
+#define SECRETS_DIR    "/etc/kafka/secrets/"
 
 static bool starts_with(const char *text, const char *start)
 {
@@ -71,25 +74,58 @@ static bool is_for_another_program(const char *key, const char *value)
                                &fault);
 }
 
-/* The image's start script makes the key store's location and passwords from these. */
-static bool asks_for_tls(const char *name)
+/* The image's start script makes the stores' locations and passwords from these variables. Each
+ * names a file in SECRETS_DIR. Returns the key, or NULL. */
+static const char *key_of_secret(const char *name)
 {
-    return starts_with(name, "KAFKA_SSL_") &&
-           (ends_with(name, "_FILENAME") || ends_with(name, "_CREDENTIALS"));
+    static const char *const keys[][2] = {
+        {"KAFKA_SSL_KEYSTORE_FILENAME", "ssl.keystore.location"},
+        {"KAFKA_SSL_KEYSTORE_CREDENTIALS", "ssl.keystore.password"},
+        {"KAFKA_SSL_KEY_CREDENTIALS", "ssl.key.password"},
+        {"KAFKA_SSL_TRUSTSTORE_FILENAME", "ssl.truststore.location"},
+        {"KAFKA_SSL_TRUSTSTORE_CREDENTIALS", "ssl.truststore.password"},
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(keys); i++)
+        if (strcmp(name, keys[i][0]) == 0)
+            return keys[i][1];
+    return NULL;
 }
 
-static enum err load_variable(struct config *c, const char *name, const char *value,
-                              struct errmsg *why)
+static enum err load_secret(struct config *c, const struct config_files *files, const char *name,
+                            const char *file, struct errmsg *why)
+{
+    char path[sizeof SECRETS_DIR + NAME_BYTES_MAX], *content = NULL;
+    struct errmsg reason;
+    size_t size = 0;
+    struct config_setting s = {
+        .key = key_of_secret(name),
+        .value = path,
+        .from = {.origin = ORIGIN_ENVIRONMENT, .variable = config_keep(c->store, str_from(name))}};
+
+    (void)snprintf(path, sizeof path, SECRETS_DIR "%s", file);
+    if (ends_with(name, "_FILENAME"))
+        return config_set(c, &s, why);
+    if (files == NULL ||
+        files->read(path, CONFIG_PROVIDED_BYTES_MAX, &content, &size, &reason) != ERR_NONE) {
+        /* The reason repeats the value, which may be the password itself by mistake. */
+        errmsg_set(why, "%s: expected the name of a readable file in " SECRETS_DIR, name);
+        return ERR_CONFIG;
+    }
+    s.value = config_keep(c->store, (struct str){content, (int32_t)size});
+    free(content);
+    return config_set(c, &s, why);
+}
+
+static enum err load_variable(struct config *c, const struct config_files *files, const char *name,
+                              const char *value, struct errmsg *why)
 {
     char key[NAME_BYTES_MAX];
 
     if (is_for_java(name) || is_service_link(name, value))
         return ERR_NONE;
-    if (asks_for_tls(name)) {
-        errmsg_set(why, "%s: TLS is not built yet, so fluxmq does not start; remove this variable",
-                   name);
-        return ERR_CONFIG;
-    }
+    if (key_of_secret(name) != NULL)
+        return load_secret(c, files, name, value, why);
     key_of(name, key);
     if (is_for_another_program(key, value)) {
         config_warn(c->store, LOG_INFO,
@@ -162,22 +198,27 @@ static void take_cluster_id(struct config *c, const char *value)
         c->cluster_id = config_keep(c->store, str_from(value));
 }
 
-enum err config_load_kafka_variables(struct config *c, const char *const *variables,
+enum err config_load_kafka_variables(struct config *c, const struct config_arguments *a,
                                      struct errmsg *why)
 {
     const char *cluster_id = NULL;
 
-    for (; variables != NULL && *variables != NULL; variables++) {
+    for (const char *const *variables = a->variables; variables != NULL && *variables != NULL;
+         variables++) {
         const char *equals = strchr(*variables, '=');
         char name[NAME_BYTES_MAX];
 
-        /* An empty variable counts as not set: Compose makes one from every unset ${NAME}. */
-        if (equals == NULL || equals[1] == '\0' || equals - *variables >= NAME_BYTES_MAX)
+        if (equals == NULL || equals - *variables >= NAME_BYTES_MAX)
             continue;
         (void)snprintf(name, sizeof name, "%.*s", (int)(equals - *variables), *variables);
+        /* An empty variable counts as not set: Compose makes one from every unset ${NAME}. For one
+         * key, the empty value is how Kafka's users say "off". */
+        if (equals[1] == '\0' && !ends_with(name, "_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM"))
+            continue;
         if (strcmp(name, "CLUSTER_ID") == 0)
             cluster_id = equals + 1;
-        else if (starts_with(name, PREFIX) && load_variable(c, name, equals + 1, why) != ERR_NONE)
+        else if (starts_with(name, PREFIX) &&
+                 load_variable(c, a->files, name, equals + 1, why) != ERR_NONE)
             return ERR_CONFIG;
     }
     derive_listeners(c);

@@ -91,6 +91,11 @@ const struct config_key config_broker_keys[] = {
     WORKS("controller.listener.names", LIST, "CONTROLLER", "", NULL, DEVIATES,
           "Names of the listeners for traffic between nodes, which serve no clients. The first "
           "name that also appears in listeners is used. Kafka has no default."),
+    WORKS("controller.plaintext.mode", STRING, "off", "in:off|accept|connect", NULL,
+          OURS | UNLISTED,
+          "Moves a running cluster's controller listener to TLS. With accept or connect, the "
+          "listener also accepts nodes without TLS. With connect, this node still connects without "
+          "TLS."),
     ACCEPTED("controller.quorum.append.linger.ms", INT, "25", "[0,]", NULL, 0,
              "How long the quorum's leader gathers records before it writes them; fluxmq batches "
              "pending commands without a delay."),
@@ -312,9 +317,7 @@ const struct config_key config_broker_keys[] = {
           "leaders."),
     WORKS("listener.security.protocol.map", STRING,
           "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT", "", NULL,
-          0,
-          "Which protocol each listener speaks, NAME:PROTOCOL. Only PLAINTEXT is built yet; a "
-          "listener that is mapped to SSL or SASL is refused."),
+          0, "Which protocol each listener speaks, as NAME:PROTOCOL."),
     WORKS("listeners", LIST, "PLAINTEXT://:9092,CONTROLLER://127.0.0.1:9093", "", NULL, DEVIATES,
           "The addresses that this node binds, as NAME://host:port. An empty host means all "
           "addresses, an IPv6 address is written in brackets, and port 0 means any free port. "
@@ -469,6 +472,10 @@ const struct config_key config_broker_keys[] = {
              "How many of Kafka's metrics are recorded."),
     ACCEPTED("metrics.sample.window.ms", LONG, "30000", "[1,]", NULL, 0,
              "Length of one sample of Kafka's rates."),
+    WORKS("metrics.security.protocol", STRING, "PLAINTEXT", "in:PLAINTEXT|SSL", NULL,
+          OURS | UNLISTED,
+          "With SSL, metrics.listener serves HTTPS. Keys with the prefix listener.name.metrics. "
+          "apply to it alone."),
     WORKS("min.insync.replicas", INT, "2", "[1,]", "min.insync.replicas",
           DYNAMIC | CLUSTER_ONLY | DEVIATES,
           "How many replicas must have a record before acks=all is acknowledged, and at most the "
@@ -735,8 +742,8 @@ const struct config_key config_broker_keys[] = {
              "Longest message during SASL authentication."),
     WORKS("security.inter.broker.protocol", STRING, "PLAINTEXT",
           "in:PLAINTEXT|SSL|SASL_PLAINTEXT|SASL_SSL", NULL, 0,
-          "Protocol between nodes when inter.broker.listener.name is not set. Only PLAINTEXT is "
-          "built yet."),
+          "If inter.broker.listener.name is not set, brokers replicate over the listener that has "
+          "this protocol as its name."),
     REFUSED("security.providers", STRING, NULL, "", NULL, 0,
             "Java classes of security providers; fluxmq cannot load Java classes."),
     ACCEPTED("share.coordinator.append.linger.ms", INT, "-1", "[-1,]", NULL, 0,
@@ -775,62 +782,66 @@ const struct config_key config_broker_keys[] = {
           "Maximum size of a request. A larger one closes its connection."),
     ACCEPTED("socket.send.buffer.bytes", INT, "102400", "", NULL, 0,
              "Send buffer of client sockets; fluxmq lets the kernel tune it."),
-    ACCEPTED("ssl.allow.dn.changes", BOOLEAN, "false", "", NULL, 0,
-             "Whether a new certificate may have another name."),
-    ACCEPTED("ssl.allow.san.changes", BOOLEAN, "false", "", NULL, 0,
-             "Whether a new certificate may have other alternative names."),
-    ACCEPTED("ssl.cipher.suites", LIST, "", "", NULL, 0,
-             "Cipher suites of TLS; empty is the library's choice."),
-    REFUSED("ssl.client.auth", STRING, "none", "in:required|requested|none", NULL, 0,
-            "Whether clients must show a certificate. TLS is not built yet, so a node that is "
-            "asked for it does not start."),
-    ACCEPTED("ssl.enabled.protocols", LIST, "TLSv1.2,TLSv1.3", "", NULL, 0,
-             "Versions of TLS that are on."),
-    ACCEPTED("ssl.endpoint.identification.algorithm", STRING, "https", "", NULL, 0,
-             "How a peer's certificate is compared with its host name."),
+    WORKS("ssl.allow.dn.changes", BOOLEAN, "false", "", NULL, 0,
+          "Whether kafka-configs may set a certificate with another distinguished name."),
+    WORKS("ssl.allow.san.changes", BOOLEAN, "false", "", NULL, 0,
+          "Whether kafka-configs may set a certificate that lacks a subject alternative name of "
+          "the current one."),
+    WORKS("ssl.certificate.location", STRING, NULL, "", NULL, OURS | UNLISTED,
+          "PEM file with the node's certificate and its issuers, in place of a key store. The flag "
+          "--tls-cert sets it."),
+    WORKS("ssl.cipher.suites", LIST, "", "", NULL, 0,
+          "The cipher suites, by the names that Java uses. If empty, those with forward secrecy "
+          "and AES-GCM or ChaCha20 are enabled."),
+    WORKS("ssl.client.auth", STRING, "none", "in:required|requested|none", NULL, 0,
+          "Whether clients must show a certificate. A SASL_SSL listener and the metrics listener "
+          "use this key only with their own prefix."),
+    WORKS("ssl.enabled.protocols", LIST, "TLSv1.2,TLSv1.3", "", NULL, 0,
+          "The enabled versions of TLS. Versions before TLSv1.2 are ignored."),
+    WORKS("ssl.endpoint.identification.algorithm", STRING, "https", "", NULL, 0,
+          "With https, a node checks that another node's certificate names the host that it "
+          "connected to. An empty value turns the check off."),
     REFUSED("ssl.engine.factory.class", CLASS, NULL, "", NULL, 0,
             "A Java class that makes TLS engines; fluxmq cannot load Java classes."),
-    REFUSED("ssl.key.password", PASSWORD, NULL, "", NULL, 0,
-            "Password of the private key. TLS is not built yet, so a node that is asked for it "
-            "does not start."),
+    WORKS("ssl.key.location", STRING, NULL, "", NULL, OURS | UNLISTED,
+          "PEM file with the node's private key, in place of a key store. The flag --tls-key sets "
+          "it."),
+    WORKS("ssl.key.password", PASSWORD, NULL, "", NULL, 0,
+          "Password of the private key. If not set, the password of the key store is tried."),
     ACCEPTED("ssl.keymanager.algorithm", STRING, "SunX509", "", NULL, 0,
              "Algorithm of Java's key manager."),
-    REFUSED("ssl.keystore.certificate.chain", PASSWORD, NULL, "", NULL, 0,
-            "The node's certificates as PEM. TLS is not built yet, so a node that is asked for it "
-            "does not start."),
-    REFUSED("ssl.keystore.key", PASSWORD, NULL, "", NULL, 0,
-            "The node's private key as PEM. TLS is not built yet, so a node that is asked for it "
-            "does not start."),
-    REFUSED("ssl.keystore.location", STRING, NULL, "", NULL, 0,
-            "File with the node's key and certificates. TLS is not built yet, so a node that is "
-            "asked for it does not start."),
-    REFUSED("ssl.keystore.password", PASSWORD, NULL, "", NULL, 0,
-            "Password of the key store. TLS is not built yet, so a node that is asked for it does "
-            "not start."),
-    ACCEPTED("ssl.keystore.type", STRING, "JKS", "", NULL, 0, "Format of the key store."),
-    ACCEPTED("ssl.principal.mapping.rules", STRING, "DEFAULT", "", NULL, 0,
-             "Rules that turn certificate names into principals."),
+    WORKS("ssl.keystore.certificate.chain", PASSWORD, NULL, "", NULL, 0,
+          "The node's certificate and its issuers, as PEM text."),
+    WORKS("ssl.keystore.key", PASSWORD, NULL, "", NULL, 0, "The node's private key, as PEM text."),
+    WORKS("ssl.keystore.location", STRING, NULL, "", NULL, 0,
+          "File with the node's private key and certificates. It is loaded again when it changes."),
+    WORKS("ssl.keystore.password", PASSWORD, NULL, "", NULL, 0, "Password of the key store."),
+    WORKS("ssl.keystore.type", STRING, "JKS", "", NULL, 0,
+          "JKS, PKCS12 or PEM. Each of these is recognized by its content."),
+    WORKS("ssl.principal.mapping.rules", STRING, "DEFAULT", "", NULL, 0,
+          "Rules that turn the distinguished name of a client's certificate into a user name."),
     ACCEPTED("ssl.protocol", STRING, "TLSv1.3", "", NULL, 0, "Preferred version of TLS."),
     ACCEPTED("ssl.provider", STRING, NULL, "", NULL, 0, "Java provider of TLS."),
     ACCEPTED("ssl.secure.random.implementation", STRING, NULL, "", NULL, 0,
              "Java source of random numbers for TLS."),
     ACCEPTED("ssl.trustmanager.algorithm", STRING, "PKIX", "", NULL, 0,
              "Algorithm of Java's trust manager."),
-    REFUSED("ssl.truststore.certificates", PASSWORD, NULL, "", NULL, 0,
-            "Trusted certificates as PEM. TLS is not built yet, so a node that is asked for it "
-            "does not start."),
-    REFUSED("ssl.truststore.location", STRING, NULL, "", NULL, 0,
-            "File with trusted certificates. TLS is not built yet, so a node that is asked for it "
-            "does not start."),
-    REFUSED("ssl.truststore.password", PASSWORD, NULL, "", NULL, 0,
-            "Password of the trust store. TLS is not built yet, so a node that is asked for it "
-            "does not start."),
-    ACCEPTED("ssl.truststore.type", STRING, "JKS", "", NULL, 0, "Format of the trust store."),
+    WORKS("ssl.truststore.certificates", PASSWORD, NULL, "", NULL, 0,
+          "The trusted certificates, as PEM text."),
+    WORKS("ssl.truststore.location", STRING, NULL, "", NULL, 0,
+          "File with the trusted certificates. It is loaded again when it changes. Without a trust "
+          "store, the machine's authorities are trusted."),
+    WORKS("ssl.truststore.password", PASSWORD, NULL, "", NULL, 0, "Password of the trust store."),
+    WORKS("ssl.truststore.type", STRING, "JKS", "", NULL, 0,
+          "JKS, PKCS12 or PEM. Each of these is recognized by its content."),
     REFUSED("super.users", STRING, NULL, "", NULL, UNLISTED,
             "Principals that access rules do not bind. Access control is not built yet, so a node "
             "that is asked for it does not start."),
     ACCEPTED("telemetry.max.bytes", INT, "1048576", "[1,]", NULL, 0,
              "Longest metrics push of a client."),
+    WORKS("tls.enable", BOOLEAN, "false", "", NULL, OURS | UNLISTED,
+          "Makes every client listener use TLS, whatever listener.security.protocol.map says. The "
+          "flag --enable-tls sets it."),
     ACCEPTED("transaction.abort.timed.out.transaction.cleanup.interval.ms", INT, "10000", "[1,]",
              NULL, 0, "How often transactions that ran out of time are aborted."),
     ACCEPTED("transaction.max.timeout.ms", INT, "900000", "[1,]", NULL, 0,

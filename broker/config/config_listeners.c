@@ -4,7 +4,7 @@
  * [H38] A listener is NAME://host:port: the name in any case, IPv6 in brackets, an empty host for
  * all addresses, port 0 for any free one. Its protocol is what listener.security.protocol.map says
  * of the name; without a map a name that is a protocol means itself, and the controller's names
- * mean PLAINTEXT. Only PLAINTEXT is built: whatever asks for more is refused, never weakened.
+ * mean PLAINTEXT.
  *
  * [H27] A node is told of the quorum by controller.quorum.voters, or by
  * controller.quorum.bootstrap.servers alone, or not at all. Only voters that the list names form a
@@ -18,6 +18,7 @@
 #include <strings.h>
 
 #include "broker/config/config_listener_keys.h"
+#include "broker/config/config_tls.h"
 
 static enum err bad(const struct config *c, const char *key, struct errmsg *why, const char *fmt,
                     ...) __attribute__((format(printf, 4, 5)));
@@ -126,11 +127,8 @@ static enum err protocol_of(const struct config *c, struct listener_config *l, s
                    "found the listener %s, expected a protocol for it in "
                    "listener.security.protocol.map",
                    l->name);
-    if (security_protocol_has_tls(protocol))
-        return bad(c, "listeners", why,
-                   "the listener %s asks for %s, which is not built yet; fluxmq does not start, "
-                   "because it would serve that listener without protection",
-                   l->name, security_protocol_name(protocol));
+    if (!l->controller && config_static_bool(c, "tls.enable"))
+        protocol = security_protocol_has_sasl(protocol) ? SECURITY_SASL_SSL : SECURITY_SSL;
     if (security_protocol_has_sasl(protocol))
         return bad(c, "listeners", why,
                    "the listener %s asks for %s, which is not built yet; fluxmq does not start, "
@@ -363,6 +361,14 @@ static enum err resolve_controller_protocol(struct config *c, struct errmsg *why
     struct str names = config_static_text(c, "controller.listener.names"), first;
     struct listener_config l = {.controller = true};
 
+    /* Only one is opened, so the protection of another would be ignored. */
+    for (int i = 0; i < c->listener_count; i++)
+        if (own != NULL && c->listeners[i].controller &&
+            c->listeners[i].security_protocol != own->security_protocol)
+            return bad(c, "controller.listener.names", why,
+                       "%s and %s have different security protocols, but a node opens only one "
+                       "controller listener; to move it to TLS, see controller.plaintext.mode",
+                       own->name, c->listeners[i].name);
     if (own != NULL)
         l = *own;
     else if (config_list_next(&names, &first) && copy_upper(l.name, sizeof l.name, first) &&
@@ -491,7 +497,8 @@ static enum err check_peers_protected(const struct config *c, const char *key, s
     for (int i = 0; i < c->voter_count; i++) {
         if (c->voters[i].node_id == c->node_id || is_loopback(c->voters[i].host))
             continue;
-        if (c->cluster_secret != NULL || c->allow_insecure_peers)
+        if (c->cluster_secret != NULL || c->allow_insecure_peers ||
+            config_tls_authenticates_peers(c))
             continue;
         return bad(c, key, why,
                    "names the remote host %s, but without a secret any client of the controller "

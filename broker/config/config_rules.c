@@ -1,5 +1,7 @@
 /* broker/config/config_rules.c -- rules that span several keys of a resource. */
 #include "broker/config/config_keys.h"
+#include "broker/config/config_listener_keys.h"
+#include "broker/config/config_tls.h"
 
 #include <stdio.h>
 
@@ -119,11 +121,36 @@ static struct str value_after(const struct config *c, const struct image *i, boo
 
 /* Kafka stores names that it does not know, for plug-ins; we have none, and answer no success for
  * what will have no effect. */
+/* The stores of one listener on one broker can be changed. */
+static enum err check_tls_entry(const struct config_entry *e, const struct config_key *k,
+                                bool has_prefix, bool cluster_wide, struct errmsg *why)
+{
+    if (!config_tls_key_is_dynamic(k))
+        errmsg_set(why, "Cannot update these configs dynamically: [%.*s]", STR_ARG(e->key));
+    else if (!has_prefix)
+        errmsg_set(why,
+                   "These security configs can be dynamically updated only per-listener using the "
+                   "listener prefix: [%s]",
+                   k->name);
+    else if (cluster_wide)
+        errmsg_set(why,
+                   "Cannot update these configs at default cluster level, broker id must be "
+                   "specified: [%.*s]",
+                   STR_ARG(e->key));
+    else
+        return ERR_NONE;
+    return ERR_INVALID_REQUEST;
+}
+
 enum err config_check_broker_entry(const struct config_entry *e, bool cluster_wide,
                                    struct errmsg *why)
 {
+    struct str scope;
     const struct config_key *k = config_key_find(e->key);
+    const struct config_key *of_listener = config_listener_key_find(e->key, &scope);
 
+    if (of_listener != NULL || (k != NULL && config_tls_key_is_dynamic(k)))
+        return check_tls_entry(e, k != NULL ? k : of_listener, k == NULL, cluster_wide, why);
     if (k == NULL) {
         errmsg_set(why, "Unknown broker config name: %.*s", STR_ARG(e->key));
         return ERR_INVALID_CONFIG;

@@ -48,8 +48,8 @@ void config_warn_of_unused_listener_values(const struct config *c);
 
 /* ---- config_environment.c ---- */
 
-/* Reads the KAFKA_* variables and CLUSTER_ID from "NAME=value" strings, which end with NULL. */
-MUST_USE enum err config_load_kafka_variables(struct config *c, const char *const *variables,
+/* Reads the KAFKA_* variables and CLUSTER_ID from a->variables. */
+MUST_USE enum err config_load_kafka_variables(struct config *c, const struct config_arguments *a,
                                               struct errmsg *why);
 
 /* ---- config_providers.c ---- */

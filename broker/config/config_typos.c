@@ -445,7 +445,7 @@ enum err config_check_typing(const struct config *c, const struct config_key *k,
                    place, swallowed);
         return ERR_CONFIG;
     }
-    if (mistake == NULL)
+    if (mistake == NULL || (k->sensitive && strstr(v->text, "-----BEGIN ") != NULL))
         return ERR_NONE;
     /* Any text can be a secret, and a running cluster cannot change its secret node by node. */
     if (k->sensitive) {

@@ -32,7 +32,9 @@ struct fetchers;
 struct node_private;
 struct quota_buckets;
 struct scrubber;
+struct stream_layer;
 struct supported_feature;
+struct tls_listeners;
 struct transitions;
 struct worker;
 
@@ -53,6 +55,10 @@ struct node {
     struct commit_history *commit_history;
     struct connection_limits connections;
     struct quota_buckets *quota_buckets;
+    struct tls_listeners *tls; /* NULL: no listener uses TLS */
+    /* TLS for each client listener and for connections between nodes. NULL means plaintext. */
+    struct stream_layer *listener_layers[CONFIG_LISTENERS_MAX];
+    struct stream_layer *inter_broker_layer, *controller_layer;
     struct offences offences;
     struct lost_links lost_links;
     struct raft_node *raft;

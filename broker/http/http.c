@@ -193,7 +193,7 @@ static void set_up(struct http_server *s, struct evconnlistener *listener)
     evhttp_set_max_body_size(s->http, BODY_BYTES_MAX);
     evhttp_set_allowed_methods(s->http, UINT16_MAX); /* on_request() refuses the others */
     evhttp_set_gencb(s->http, on_request, s);
-    s->connections = http_connections_new(s->base, s->http);
+    s->connections = http_connections_new(s->base, s->http, s->node->tls);
 }
 
 enum err http_server_start(struct node *n, const char *host, int port, struct http_server **out,

@@ -2,12 +2,15 @@
 
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
+#include <event2/bufferevent_ssl.h>
 #include <event2/event.h>
 #include <event2/http.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <sys/socket.h>
 
+#include "broker/tls/tls_context.h"
+#include "broker/tls/tls_listeners.h"
 #include "protocol/base/check.h"
 
 #define INPUT_BYTES_MAX  65536
@@ -22,6 +25,7 @@ struct slot {
 struct http_connections {
     struct slot slots[HTTP_CONNECTIONS_MAX];
     uint64_t uses;
+    struct tls_listeners *tls; /* may be NULL */
     /* libevent asks for a connection's buffers before it makes the connection. So the newest one
      * gets its slot afterwards: by the event, or when the next one is accepted. */
     struct bufferevent *newest;
@@ -91,10 +95,24 @@ static void on_input(struct evbuffer *input, const struct evbuffer_cb_info *chan
     (void)shutdown(bufferevent_getfd(ctx), SHUT_RDWR);
 }
 
+static struct bufferevent *buffers_new(struct event_base *base, struct tls_listeners *tls)
+{
+    struct tls_context *context = tls_listeners_metrics_context(tls);
+
+    if (context == NULL)
+        return bufferevent_socket_new(base, -1, 0);
+
+    SSL *ssl = tls_context_open(context, NULL, NULL);
+
+    tls_context_unref(context);
+    return bufferevent_openssl_socket_new(base, -1, ssl, BUFFEREVENT_SSL_ACCEPTING,
+                                          BEV_OPT_CLOSE_ON_FREE);
+}
+
 static struct bufferevent *on_accept(struct event_base *base, void *ctx)
 {
     struct http_connections *all = ctx;
-    struct bufferevent *buffers = bufferevent_socket_new(base, -1, 0);
+    struct bufferevent *buffers = buffers_new(base, all->tls);
 
     CHECK(buffers != NULL);
     CHECK(evbuffer_add_cb(bufferevent_get_input(buffers), on_input, buffers) != NULL);
@@ -152,10 +170,12 @@ void http_connections_on_request(struct http_connections *all, struct evhttp_req
     }
 }
 
-struct http_connections *http_connections_new(struct event_base *base, struct evhttp *http)
+struct http_connections *http_connections_new(struct event_base *base, struct evhttp *http,
+                                              struct tls_listeners *tls)
 {
     struct http_connections *all = xcalloc(1, sizeof *all);
 
+    all->tls = tls;
     all->give_slot = event_new(base, -1, 0, on_give_slot, all);
     CHECK(all->give_slot != NULL);
     evhttp_set_bevcb(http, on_accept, all);

@@ -16,8 +16,10 @@ struct event_base;
 struct evhttp;
 struct evhttp_request;
 struct http_connections;
+struct tls_listeners;
 
-struct http_connections *http_connections_new(struct event_base *base, struct evhttp *http);
+struct http_connections *http_connections_new(struct event_base *base, struct evhttp *http,
+                                              struct tls_listeners *tls);
 /* Call it after evhttp_free(), which closes the connections. */
 void http_connections_free(struct http_connections *all);
 

@@ -6,6 +6,7 @@
 #include "broker/network/conn.h"
 #include "broker/network/connection_rate.h"
 #include "broker/network/worker.h"
+#include "protocol/base/stream_layer.h"
 
 struct acceptor {
     struct node *node;
@@ -106,6 +107,7 @@ static void on_accept(void *ctx, struct stream *s)
 
     struct handover *h = xcalloc(1, sizeof *h);
 
+    s = stream_layer_wrap(n->listener_layers[a->listener - n->config->listeners], s, NULL);
     *h = (struct handover){.worker = w, .stream = s, .listener = a->listener};
     h->message.run = on_handover;
     loop_post(w->loop, &h->message);

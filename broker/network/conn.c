@@ -92,6 +92,11 @@ void conn_set_live_index(struct conn *c, uint64_t index)
     c->live_index = index;
 }
 
+struct conn *conn_of_stream(const struct stream *s)
+{
+    return s->ctx;
+}
+
 struct conn *conn_of_node(struct list_node *n)
 {
     return list_entry(n, struct conn, node);

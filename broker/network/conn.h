@@ -47,6 +47,8 @@ void conn_run_postponed(struct worker *w);
 /* The worker's bytes in flight have fallen: reading may go on. */
 void conn_resume_starved(struct worker *w);
 
+/* The connection that conn_open() made of this stream. */
+struct conn *conn_of_stream(const struct stream *s);
 /* Borrowed. It is User:ANONYMOUS until conn_set_principal(). */
 struct principal *conn_principal(const struct conn *c);
 /* Requests that start from now on belong to User:`user`. */

@@ -131,6 +131,7 @@ static void on_connected(struct connecting *c, enum err err, struct stream *s)
     struct peer_link *l = CONTAINER_OF(c, struct peer_link, connecting);
 
     if (err == ERR_NONE) {
+        s = stream_layer_wrap(l->options.layer, s, l->host);
         l->stream = s;
         stream_attach(s, l->options.loop, on_event, l);
         stream_want(s, STREAM_READABLE);

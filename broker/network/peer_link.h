@@ -9,6 +9,7 @@
 
 #include "protocol/base/env.h"
 #include "protocol/base/logger.h"
+#include "protocol/base/stream_layer.h"
 
 struct peer_link_options {
     struct env *env;
@@ -17,6 +18,7 @@ struct peer_link_options {
     const char *part;        /* that logs: "fetcher" */
     size_t answer_bytes_max; /* a longer one ends the connection */
     uint64_t connect_timeout_ns;
+    struct stream_layer *layer; /* NULL: plaintext */
     /* It is there; or it could not be made, or has been lost. */
     void (*on_change)(void *ctx, bool up);
     /* A frame without its length, valid during the call. An error: it makes no sense, and the

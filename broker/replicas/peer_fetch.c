@@ -849,6 +849,7 @@ struct peer_fetch *peer_fetch_new(const struct peer_fetch_options *o)
                                  .part = "fetcher",
                                  .answer_bytes_max = o->answer_bytes_max,
                                  .connect_timeout_ns = o->connect_timeout_ns,
+                                 .layer = o->layer,
                                  .on_change = on_link,
                                  .on_frame = take_frame,
                                  .on_turn = on_turn,

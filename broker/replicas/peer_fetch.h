@@ -33,6 +33,7 @@ struct peer_fetch_options {
     struct replica_fetcher_config fetch;
     size_t answer_bytes_max; /* a longer one ends the connection */
     uint64_t connect_timeout_ns;
+    struct stream_layer *layer;    /* NULL: plaintext */
     struct lost_links *lost_links; /* may be NULL */
 };
 

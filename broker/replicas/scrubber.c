@@ -720,6 +720,7 @@ struct scrubber *scrubber_new(struct node *n, struct loop *loop)
                                  .part = "scrub",
                                  .answer_bytes_max = ANSWER_BYTES_MAX,
                                  .connect_timeout_ns = CONNECT_NS,
+                                 .layer = n->inter_broker_layer,
                                  .on_change = on_link,
                                  .on_frame = on_frame,
                                  .on_turn = on_turn,

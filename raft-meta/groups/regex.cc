@@ -5,19 +5,20 @@
 #include <cstdio>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace
 {
 
 constexpr int64_t REGEX_MEMORY_MAX = 1 << 20;
 
-RE2::Options options()
+RE2::Options options(bool captures)
 {
     RE2::Options o;
 
     o.set_max_mem(REGEX_MEMORY_MAX);
     o.set_log_errors(false);
-    o.set_never_capture(true);
+    o.set_never_capture(!captures);
     return o;
 }
 
@@ -72,15 +73,25 @@ struct regex {
     RE2 re2;
 };
 
-struct regex *regex_new(const char *pattern, size_t size, char *why, size_t why_size)
+static struct regex *compile(std::string_view pattern, bool captures, char *why, size_t why_size)
 {
-    auto *r = new regex{RE2(with_python_group_names({pattern, size}), options())};
+    auto *r = new regex{RE2(with_python_group_names(pattern), options(captures))};
 
     if (r->re2.ok())
         return r;
     (void)std::snprintf(why, why_size, "%s", r->re2.error().c_str());
     delete r;
     return nullptr;
+}
+
+struct regex *regex_new(const char *pattern, size_t size, char *why, size_t why_size)
+{
+    return compile({pattern, size}, false, why, why_size);
+}
+
+struct regex *regex_new_with_groups(const char *pattern, size_t size, char *why, size_t why_size)
+{
+    return compile({pattern, size}, true, why, why_size);
 }
 
 void regex_free(struct regex *r)
@@ -91,4 +102,34 @@ void regex_free(struct regex *r)
 bool regex_matches(const struct regex *r, const char *text, size_t size)
 {
     return RE2::FullMatch(re2::StringPiece(text, size), r->re2);
+}
+
+int regex_group_count(const struct regex *r)
+{
+    return r->re2.NumberOfCapturingGroups();
+}
+
+int regex_group_named(const struct regex *r, const char *name, size_t size)
+{
+    const auto &groups = r->re2.NamedCapturingGroups();
+    auto found = groups.find(std::string(name, size));
+
+    return found != groups.end() ? found->second : -1;
+}
+
+bool regex_find(const struct regex *r, const char *text, size_t size, size_t from,
+                struct regex_span *spans)
+{
+    int count = regex_group_count(r) + 1;
+    std::vector<re2::StringPiece> groups(static_cast<size_t>(count));
+
+    if (!r->re2.Match(re2::StringPiece(text, size), from, size, RE2::UNANCHORED, groups.data(),
+                      count))
+        return false;
+    for (const auto &group : groups) {
+        size_t begin = group.data() != nullptr ? static_cast<size_t>(group.data() - text) : 0;
+
+        *spans++ = {begin, begin + group.size()};
+    }
+    return true;
 }

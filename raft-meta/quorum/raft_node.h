@@ -50,8 +50,9 @@ struct raft_node_options {
     int advertised_port;
     const char *secret; /* cluster.secret; NULL or "": peers must come from loopback [H25] */
     bool allow_insecure_peers;
-    const char *cluster_id; /* to form with: from a formatted dir, or "" for a random one */
-    bool had_raft_files;    /* meta.properties says that this voter has had them [H1] */
+    struct stream_layer *layer; /* of the connections between nodes; NULL: plaintext */
+    const char *cluster_id;     /* to form with: from a formatted dir, or "" for a random one */
+    bool had_raft_files;        /* meta.properties says that this voter has had them [H1] */
     /* The operator chose the directory id (--initial-controllers), so an earlier disk may have had
      * the same one. */
     bool directory_id_was_chosen;

@@ -800,6 +800,7 @@ enum err quorum_init(struct raft_node *n, struct errmsg *why)
                                     .voter_count = count,
                                     .secret = n->o.secret,
                                     .allow_insecure = n->o.allow_insecure_peers,
+                                    .layer = n->o.layer,
                                     .on_frame = on_frame,
                                     .check_cluster = founding_check_cluster,
                                     .on_legacy_call = founding_on_legacy_call,

@@ -8,6 +8,7 @@
 #include "protocol/base/hmap.h"
 #include "protocol/wire/api.h"
 #include "raft-meta/transport/raft_wire.h"
+#include "protocol/base/stream_layer.h"
 
 struct refusal_text {
     const char *label, *text;
@@ -552,6 +553,7 @@ static struct peer_conn *conn_new(struct transport *t, struct stream *s, struct 
 {
     struct peer_conn *c = xcalloc(1, sizeof *c);
 
+    s = stream_layer_wrap(t->o.layer, s, p != NULL ? p->dialed_host : NULL);
     c->t = t;
     c->stream = s;
     c->peer = p;
@@ -677,7 +679,8 @@ static void dial(struct peer *p)
     if (p->failures >= TRIES_PER_PLACE && !p->proved_legacy)
         p->address++;
     p->address %= p->address_count;
-    p->connecting.host = p->addresses[p->address].host;
+    (void)snprintf(p->dialed_host, sizeof p->dialed_host, "%s", p->addresses[p->address].host);
+    p->connecting.host = p->dialed_host;
     p->connecting.port = p->addresses[p->address].port;
     p->connecting.deadline_ns = now_ns(p->t) + CONNECT_NS;
     p->connecting.done = on_connected;

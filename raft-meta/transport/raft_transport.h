@@ -103,6 +103,7 @@ struct transport_options {
     int voter_count;
     const char *secret; /* "" or NULL: none. Borrowed likewise. */
     bool allow_insecure;
+    struct stream_layer *layer; /* of every connection; NULL: plaintext */
     /* A frame of a peer that has proved who it is. `answer`: it came on a connection that we
      * dialed. Payload valid during the call. False: it makes no sense, the connection is closed. */
     bool (*on_frame)(void *ctx, const struct peer_identity *from, bool answer,

@@ -108,6 +108,7 @@ struct peer {
     struct voter addresses[ADDRESSES_MAX];
     int address_count, address;
     struct connecting connecting;
+    char dialed_host[256]; /* of that attempt; `addresses` may change meanwhile */
     struct loop_timer retry;
     struct peer_conn *conn;
     struct peer_identity last; /* whom the last connection had reached */

@@ -15,6 +15,7 @@
 #include "broker/handlers/handlers.h"
 #include "broker/network/authorize.h"
 #include "broker/network/worker.h"
+#include "broker/tls/tls_listeners.h"
 #include "raft-meta/fsm/command.h"
 
 #define ALTER_TIMEOUT_MS 30000
@@ -40,6 +41,11 @@ struct alteration {
     MetaSetConfigs command;
     size_t command_bytes;
     struct arena memory; /* of the command */
+    /* The change of this broker's own configs, if there is one, and whether its TLS listeners can
+     * use it. */
+    const struct change *own;
+    enum err tls_err;
+    struct errmsg tls_why;
 };
 
 /* ---- judging ---- */
@@ -81,6 +87,10 @@ static void judge(struct request *r, struct alteration *a, struct change *c)
         return;
     c->err = config_check_alter(r->home->config, request_image(r), (enum config_resource)c->type,
                                 c->name, c->ops, c->op_count, a->replace_all, &a->memory, &why);
+    if (c->err == ERR_NONE && c == a->own) {
+        c->err = a->tls_err;
+        why = a->tls_why;
+    }
     if (c->err == ERR_INVALID_CONFIG && c->type == CONFIG_TOPIC &&
         image_topic(request_image(r), c->name) == NULL) {
         c->err = ERR_UNKNOWN_TOPIC_OR_PARTITION;
@@ -294,6 +304,35 @@ static void release_memory(void *memory)
     arena_deinit(memory);
 }
 
+/* On the pool, because it reads the stores. */
+static void check_certificates(struct request *r)
+{
+    struct alteration *a = r->handler_state;
+
+    a->tls_err = tls_listeners_check_change(r->home->tls, a->own->ops, a->own->op_count,
+                                            a->replace_all, &a->tls_why);
+}
+
+/* A client that is not authorized must not make the node read files. */
+static void find_own(struct request *r, struct alteration *a)
+{
+    int32_t id;
+
+    for (struct change *c = a->changes; c < a->changes + a->count; c++) {
+        if (c->err != ERR_NONE || c->type != CONFIG_BROKER || !parse_int32(c->name, &id) ||
+            id != r->home->config->node_id)
+            continue;
+        c->err = authorize_configs(r, ACL_ALTER_CONFIGS, c->type, c->name);
+        c->message = authorize_message(c->err);
+        if (c->err == ERR_NONE && a->own != NULL) { /* "1" and "01" */
+            c->err = ERR_INVALID_REQUEST;
+            c->message = STR_LIT("Each resource must appear at most once.");
+        } else if (c->err == ERR_NONE) {
+            a->own = c;
+        }
+    }
+}
+
 static void alter(struct request *r, struct alteration *a)
 {
     if (!mark_duplicates(r, a)) {
@@ -303,6 +342,13 @@ static void alter(struct request *r, struct alteration *a)
     arena_init(&a->memory, r->arena.bytes_max);
     arena_hold(&r->arena, &a->memory, release_memory);
     r->handler_state = a;
+    find_own(r, a);
+    if (a->own != NULL && r->home->tls != NULL) {
+        request_on_pool(r, JOB_SHORT, check_certificates, propose_next);
+        return;
+    }
+    if (a->own != NULL)
+        check_certificates(r); /* without a TLS listener, it reads no file */
     propose_next(r);
 }
 

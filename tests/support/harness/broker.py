@@ -107,6 +107,7 @@ class Broker:
         self.heap, self.log_level = heap, log_level
         self.process = None
         self.starts = 0
+        self.tls = None  # an ssl.SSLContext for connect(), if the listener uses TLS
         self.config = os.path.join(self.dir, "server.properties")
         self.log_path = os.path.join(self.dir, "broker.log")
         atexit.register(self.kill)
@@ -211,7 +212,7 @@ class Broker:
         return time.monotonic() - self.started
 
     def connect(self, client_id="checked-client", timeout=30.0):
-        return wire.Connection(self.host, self.port, client_id, timeout)
+        return wire.Connection(self.host, self.port, client_id, timeout, self.tls)
 
     def kill(self):
         """kill -9."""

@@ -247,13 +247,15 @@ def encode_request(api, version, correlation_id, body, client_id="checked-client
 class Connection:
     """One socket. call() waits for its answer; send() and receive() pipeline."""
 
-    def __init__(self, host, port, client_id="checked-client", timeout=30.0):
+    def __init__(self, host, port, client_id="checked-client", timeout=30.0, tls=None):
         self.client_id = client_id
         self.sock = socket.create_connection((host, port), timeout=timeout)
         self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if self.sock.getsockname() == self.sock.getpeername():  # TCP's self-connect on loopback
             self.sock.close()
             raise ConnectionRefusedError("connected to itself")
+        if tls:  # an ssl.SSLContext
+            self.sock = tls.wrap_socket(self.sock, server_hostname=host)
         self.buffer = bytearray()
         self.correlation_id = 0
         self.pending = {}  # correlation id -> (api, version), in the order of sending

@@ -211,9 +211,8 @@ static void variables_that_ask_for_protection_are_refused(void **state)
     struct fixture *f = *state;
 
     refuses(f, "", LIST("KAFKA_AUTHORIZER_CLASS_NAME=a.B"), "KAFKA_AUTHORIZER_CLASS_NAME: auth");
-    refuses(f, "", LIST("KAFKA_SSL_KEY_PASSWORD=" SECRET), "TLS is not built");
-    refuses(f, "", LIST("KAFKA_SSL_KEYSTORE_FILENAME=k.jks"), "TLS is not built");
-    refuses(f, "", LIST("KAFKA_ADVERTISED_LISTENERS=SSL://b:1"), "asks for SSL");
+    refuses(f, "", LIST("KAFKA_SSL_KEY_CREDENTIALS=" SECRET), "file in /etc/kafka/secrets/");
+    refuses(f, "", LIST("KAFKA_ADVERTISED_LISTENERS=SSL://b:1"), "has no private key");
     refuses(f, "", LIST("KAFKA_LISTENER_NAME_SASL__SSL_SCRAM___SHA___256_SASL_JAAS_CONFIG=" SECRET),
             "listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config: found a value");
 }

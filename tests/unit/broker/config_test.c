@@ -506,15 +506,12 @@ static void protection_that_does_not_exist_is_refused(void **state)
     static const char *const refused[] = {
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "super.users=User:admin",
-        "ssl.keystore.location=/etc/keystore",
-        "ssl.keystore.password=secret",
-        "ssl.truststore.certificates=PEM",
-        "ssl.client.auth=required",
+        "ssl.engine.factory.class=com.example.Factory",
         "sasl.enabled.mechanisms=PLAIN",
         "sasl.jaas.config=x",
         "sasl.mechanism.inter.broker.protocol=PLAIN",
         "listener.name.plaintext.plain.sasl.jaas.config=x",
-        "listener.name.plaintext.ssl.keystore.location=/x",
+        "listener.name.plaintext.ssl.keystore.locaton=/x",
         "security.inter.broker.protocol=SSL",
         "listeners=SSL://:9092",
         "listeners=SASL_PLAINTEXT://:9092",
@@ -531,7 +528,7 @@ static void protection_that_does_not_exist_is_refused(void **state)
     (void)state;
     for (size_t i = 0; i < ARRAY_COUNT(refused); i++)
         assert_refused(refused[i], "");
-    assert_refused("ssl.keystore.password=hunter2", "found a value");
+    assert_refused("delegation.token.secret.key=hunter2", "found a value");
     c = load_ok("authorizer.class.name=\nsuper.users=\nssl.client.auth=none\n"
                 "sasl.enabled.mechanisms=GSSAPI\nremote.log.storage.system.enable=FALSE\n"
                 "ssl.keystore.location=\nconfig.providers=\n");
@@ -666,8 +663,7 @@ static void flags_become_overrides(void **state)
         {"--adopt-log-dirs", NULL, "adopt.log.dirs=true"},
         {"--recovery-mode", NULL, ""},
     };
-    static const char *const refused[] = {"--enable-tls", "--tls-cert", "--enable-acl",
-                                          "--super-users"};
+    static const char *const refused[] = {"--enable-acl", "--super-users"};
     struct errmsg why = {""};
     bool takes_value;
     char out[512];
@@ -775,7 +771,7 @@ static void bad_listeners_are_refused(void **state)
         {"listeners=PLAINTEXT://:1,plaintext://:2", "found PLAINTEXT twice"},
         {"listeners=PLAINTEXT://:1,CONTROLLER://h:1", "would bind the same port 1"},
         {"listeners=INSIDE://:1", "expected a protocol for it"},
-        {"listeners=SSL://:1", "which is not built yet"},
+        {"listeners=SSL://:1", "has no private key"},
         {"listeners=CONTROLLER://:1", "at least one listener that controller.listener.names"},
         {"listeners=PLAINTEXT://0.0.0.0:9092", "not a routable address"},
         {"listeners=PLAINTEXT://[::]:9092", "not a routable address"},
@@ -1245,7 +1241,8 @@ static void changes_get_kafkas_verdict(void **state)
         {CONFIG_BROKER, "x", "log.retention.ms", "5", ERR_INVALID_REQUEST,
          "Node id must be an integer, but it is: x"},
         {CONFIG_BROKER, "1", "ssl.keystore.location", "/x", ERR_INVALID_REQUEST,
-         "Cannot update these configs dynamically: [ssl.keystore.location]"},
+         "These security configs can be dynamically updated only per-listener using the listener "
+         "prefix: [ssl.keystore.location]"},
         {CONFIG_GROUP, "g", "consumer.session.timeout.ms", "5", ERR_INVALID_CONFIG,
          "consumer.session.timeout.ms must be greater than or equal to "
          "group.consumer.min.session.timeout.ms"},

@@ -1,0 +1,43 @@
+/* broker/tls/key_store.h -- the keys and certificates in a PEM text, a PKCS12 store or a JKS store.
+ *
+ * The content decides the format, so a wrong ssl.keystore.type does no harm.
+ *
+ * Thread: any. Nothing here does I/O. No message contains a password or a part of a key.
+ */
+#ifndef FLUXMQ_BROKER_TLS_KEY_STORE_H
+#define FLUXMQ_BROKER_TLS_KEY_STORE_H
+
+#include <openssl/x509.h>
+
+#include "protocol/base/bytes.h"
+#include "protocol/base/err.h"
+
+struct key_store {
+    EVP_PKEY *key; /* the first private key, or NULL */
+    STACK_OF(X509) * certificates;
+};
+
+struct key_store_access {
+    const char *store_password; /* NULL: the integrity of the store is not checked */
+    const char *key_password;   /* NULL: the store's password */
+    bool skip_keys;             /* the store is used as a trust store */
+};
+
+void key_store_init(struct key_store *s);
+void key_store_deinit(struct key_store *s);
+/* Adds what `content` holds to `s`. Returns ERR_CONFIG if it cannot be read. */
+MUST_USE enum err key_store_add(struct key_store *s, struct bytes content,
+                                const struct key_store_access *access, struct errmsg *why);
+/* The key's certificate, followed by its issuers. The certificates are borrowed, and the caller
+ * frees the stack. It is empty if no certificate belongs to the key. */
+STACK_OF(X509) * key_store_chain(const struct key_store *s);
+
+/* The readers of the three formats, for key_store_add() and the fuzz target. */
+MUST_USE enum err key_store_add_pem(struct key_store *s, struct bytes content,
+                                    const struct key_store_access *access, struct errmsg *why);
+MUST_USE enum err key_store_add_jks(struct key_store *s, struct bytes content,
+                                    const struct key_store_access *access, struct errmsg *why);
+MUST_USE enum err key_store_add_pkcs12(struct key_store *s, struct bytes content,
+                                       const struct key_store_access *access, struct errmsg *why);
+
+#endif

@@ -1,0 +1,56 @@
+/* broker/tls/tls_context.h -- one set of certificates and TLS options, for both ends of
+ * connections.
+ *
+ * A reload makes a new context. A connection keeps what it was opened with.
+ *
+ * Sessions are never resumed, so every connection is checked against the current trust store.
+ *
+ * Thread: a context never changes and is reference-counted, so any thread may use it.
+ */
+#ifndef FLUXMQ_BROKER_TLS_CONTEXT_H
+#define FLUXMQ_BROKER_TLS_CONTEXT_H
+
+#include <openssl/ssl.h>
+#include <stdatomic.h>
+
+#include "broker/tls/tls_settings.h"
+
+struct tls_context {
+    atomic_int references;
+    SSL_CTX *ssl;
+    STACK_OF(X509) * chain; /* its own certificate first; empty if it has none */
+    struct principal_rules *rules;
+    bool verifies_host, has_trust_store;
+    /* In seconds since 1970: the first expiry in the own chain, and the last in the trust store.
+     * 0: there is no such certificate. */
+    int64_t chain_expires_s, trust_expires_s;
+};
+
+/* The files of `s` must have been read. Returns ERR_CONFIG with the key that is at fault. */
+MUST_USE enum err tls_context_new(const struct tls_settings *s, struct tls_context **out,
+                                  struct errmsg *why);
+struct tls_context *tls_context_ref(struct tls_context *c);
+void tls_context_unref(struct tls_context *c); /* `c` may be NULL */
+
+/* NULL if the context has no certificate of its own. */
+X509 *tls_context_certificate(const struct tls_context *c);
+
+/* Why a handshake or a connection failed. */
+struct tls_failure {
+    const char *kind; /* a constant text, the same for repeats */
+    struct errmsg why;
+    char subject[256]; /* of the peer's certificate, if it was refused */
+};
+
+/* A new connection without a BIO. `dialed_host` is NULL on the accepting side. `failure` is where a
+ * refused certificate is noted, and must live as long as the connection. It may be NULL. */
+SSL *tls_context_open(const struct tls_context *c, const char *dialed_host,
+                      struct tls_failure *failure);
+/* Completes `failure` after a call on `ssl` has failed. It must run on the thread of that call. */
+void tls_explain_failure(SSL *ssl, struct tls_failure *failure);
+/* The user that the peer's certificate maps to, or NULL if the peer sent none. The caller frees it.
+ * Returns false, with `failure`, if no rule applies. */
+MUST_USE bool tls_context_user(const struct tls_context *c, SSL *ssl, char **user,
+                               struct tls_failure *failure);
+
+#endif

@@ -1,0 +1,46 @@
+/* broker/tls/tls_listeners.h -- the certificates of a node's TLS listeners, and their reloading.
+ *
+ * Every second, the files and this broker's dynamic configs are compared with what is in use. If
+ * they differ, new connections get a new context. If the new one is bad, the old one stays.
+ *
+ * Thread: any, unless a function says otherwise. A node without TLS has no struct tls_listeners,
+ * and so none of its threads.
+ */
+#ifndef FLUXMQ_BROKER_TLS_LISTENERS_H
+#define FLUXMQ_BROKER_TLS_LISTENERS_H
+
+#include "broker/context/node_context.h"
+
+#define TLS_RELOAD_INTERVAL_NS UINT64_C(1000000000)
+#define TLS_EXPIRY_WARNING_S   (INT64_C(30) * 86400)
+
+struct tls_context;
+
+/* Loads the certificates, and sets n->tls and the node's layers if a listener uses TLS. Returns
+ * ERR_CONFIG if a certificate cannot be loaded. */
+MUST_USE enum err tls_listeners_start(struct node *n, struct errmsg *why);
+/* After all streams are closed, and before the loops that they were on are stopped. */
+void tls_listeners_stop(struct tls_listeners *all);
+/* After those loops have stopped. */
+void tls_listeners_free(struct tls_listeners *all);
+
+/* In these functions, `all` may be NULL. */
+
+/* Compares now, without waiting for the result. */
+void tls_listeners_reload(struct tls_listeners *all);
+/* Whether the listeners could use what AlterConfigs is about to make of this broker's configs, by
+ * Kafka's rules. It waits for the disk. Returns ERR_INVALID_REQUEST if not. */
+MUST_USE enum err tls_listeners_check_change(struct tls_listeners *all, const struct config_op *ops,
+                                             int32_t count, bool replace_all, struct errmsg *why);
+/* A reference to the context of the metrics listener, or NULL if that does not use TLS. */
+struct tls_context *tls_listeners_metrics_context(struct tls_listeners *all);
+
+struct tls_listener_state {
+    const char *name;
+    int64_t expires_s; /* the own chain or the trust store, whichever ends first; 0: neither */
+    bool reload_failed;
+};
+/* Returns false if there is no listener with that index. */
+bool tls_listeners_state(struct tls_listeners *all, int index, struct tls_listener_state *out);
+
+#endif

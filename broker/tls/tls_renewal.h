@@ -1,0 +1,26 @@
+/* broker/tls/tls_renewal.h -- whether a new context may replace a listener's current one.
+ *
+ * Thread: any.
+ */
+#ifndef FLUXMQ_BROKER_TLS_RENEWAL_H
+#define FLUXMQ_BROKER_TLS_RENEWAL_H
+
+#include "broker/tls/tls_context.h"
+
+struct tls_renewal {
+    const struct tls_context *current, *next;
+    const char *host;  /* the advertised one; NULL: none */
+    bool is_for_peers; /* other nodes connect to the listener */
+    /* Kafka's rules for kafka-configs, unless ssl.allow.dn.changes or ssl.allow.san.changes. */
+    bool keeps_subject, keeps_alternative_names;
+};
+
+/* Refuses a context that would break what works with the current one. */
+MUST_USE bool tls_renewal_is_safe(const struct tls_renewal *r, struct errmsg *why);
+/* Whether a node with the trust store of `judge` accepts the certificate of `c`. If not, *reason is
+ * a constant text. */
+bool tls_is_trusted(const struct tls_context *c, const struct tls_context *judge,
+                    const char **reason);
+bool tls_has_same_subject(const struct tls_context *a, const struct tls_context *b);
+
+#endif

@@ -1,0 +1,51 @@
+/* broker/tls/tls_stream.h -- TLS on a stream of the env, as protocol/base/stream_layer.h describes.
+ *
+ * Invariants
+ *  T1  The stream's loop does no public-key operation and never waits for the disk. Both run on
+ *      helper loops.
+ *  T2  Bytes leave the caller's queue only when their ciphertext is with the kernel. So a caller
+ *      that closes after its queue has emptied loses nothing.
+ *  T3  An idle connection holds no buffer.
+ *  T4  At most TLS_BEGUN_MAX accepted handshakes of one loop hold OpenSSL's state. The others wait
+ *      with one byte read, and every handshake ends within TLS_HANDSHAKE_NS.
+ *
+ * Thread: the stream's loop.
+ */
+#ifndef FLUXMQ_BROKER_TLS_STREAM_H
+#define FLUXMQ_BROKER_TLS_STREAM_H
+
+#include "broker/tls/tls_context.h"
+#include "protocol/base/env.h"
+
+#define TLS_HANDSHAKE_NS UINT64_C(10000000000)
+#define TLS_BEGUN_MAX    256
+/* If others wait, a handshake that has taken this long gives up its place. */
+#define TLS_GRACE_NS UINT64_C(1000000000)
+
+/* The handshakes of one loop. */
+struct tls_handshakes;
+
+/* `cpu` and `disk` are the helper loops. They must be stopped after the last stream has been
+ * closed, and before `loop` is stopped. */
+struct tls_handshakes *tls_handshakes_new(struct loop *loop, struct loop *cpu, struct loop *disk);
+/* After `loop` has stopped. */
+void tls_handshakes_free(struct tls_handshakes *h);
+
+/* The owner of the certificates. It outlives its streams, and is called on a stream's loop. */
+struct tls_owner {
+    struct tls_handshakes *(*handshakes_of)(struct tls_owner *o, struct loop *loop);
+    /* The handshake of an accepted stream has succeeded. `user` is NULL if the peer sent no
+     * certificate. To refuse the peer, it fills `failure` and returns false. */
+    bool (*admit)(struct tls_owner *o, struct stream *s, const char *user,
+                  struct tls_failure *failure);
+    /* Not called for a peer that connects and closes without sending anything. */
+    void (*on_failure)(struct tls_owner *o, const struct stream *s, const char *dialed_host,
+                       const struct tls_failure *failure);
+    bool accepts_plaintext; /* an accepted stream that does not start with TLS is passed through */
+};
+
+/* Takes over `inner` and the reference to `context`. */
+struct stream *tls_stream_new(struct tls_owner *owner, struct tls_context *context,
+                              struct stream *inner, const char *dialed_host);
+
+#endif
