@@ -990,6 +990,22 @@ void oracle_read_record(struct oracle *o, const struct oracle_mark *m, const str
         durable(o, f->topic, f->partition, m->cuts, offset + 1);
 }
 
+void oracle_read_marker(struct oracle *o, const struct oracle_mark *m, const struct oracle_fetch *f,
+                        int64_t offset)
+{
+    if (!tells(o, m, f->topic, f->partition) || offset >= f->high_watermark ||
+        !is_certain(o, m, f->topic, f->partition))
+        return;
+
+    struct entry *e = entry_at(o, part_at(o, f->topic, f->partition), offset);
+
+    if (e->value == 0)
+        return;
+    check_replaced(o, &o->sent[e->value], 0, e, offset, m->cuts);
+    if (e->cuts <= m->cuts)
+        *e = (struct entry){.value = 0};
+}
+
 void oracle_read_garbage(struct oracle *o, int topic, int32_t partition, int64_t offset,
                          const char *what)
 {

@@ -200,6 +200,9 @@ void oracle_read_batch(struct oracle *o, const struct oracle_mark *m, struct ora
                        int64_t base_offset, int64_t last_offset);
 void oracle_read_record(struct oracle *o, const struct oracle_mark *m, const struct oracle_fetch *f,
                         int64_t offset, int32_t leader_epoch, uint64_t value);
+/* A transaction marker is at this offset, and so no record is. */
+void oracle_read_marker(struct oracle *o, const struct oracle_mark *m, const struct oracle_fetch *f,
+                        int64_t offset);
 /* Bytes that are no batch, a wrong CRC, a record that nobody has sent: `what` says it. Legal only
  * where the disk was damaged on purpose. */
 void oracle_read_garbage(struct oracle *o, int topic, int32_t partition, int64_t offset,

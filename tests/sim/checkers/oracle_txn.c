@@ -252,6 +252,7 @@ int txn_oracle_batch(struct txn_oracle *o, int txn, const struct oracle_batch *b
         .offset = -1,
         .next = *bucket,
     };
+    memcpy(o->batches.v[o->batches.n - 1].lives, o->records->lives, sizeof o->records->lives);
     *bucket = o->batches.n;
     return o->batches.n - 1;
 }

@@ -49,8 +49,9 @@ struct txn_batch {
     int txn, topic;
     int32_t partition, sequence, count;
     struct txn_keys keys;
-    int cuts;       /* of the partition, when the batch was made */
-    int64_t offset; /* as acknowledged; -1: not known */
+    int cuts;                        /* of the partition, when the batch was made */
+    int64_t offset;                  /* as acknowledged; -1: not known */
+    int lives[ORACLE_NODES_MAX + 1]; /* of each node, when the batch was made */
     bool unanswered;
     int next; /* in its bucket, + 1 */
 };
@@ -63,7 +64,7 @@ struct txn_offset {
 
 /* What one Fetch response said of a partition. */
 struct sight {
-    int node, cuts;
+    int node, lives, cuts;
     int64_t log_start_offset, last_stable_offset, high_watermark;
     int64_t first, last; /* of the batches of a read_committed response; -1: none */
     int aborted_at, aborted_count;

@@ -161,13 +161,22 @@ static void read_batches(struct txn_oracle *o, const struct place_read *at,
     }
 }
 
-/* T5: the batch at the last stable offset must belong to a transaction that may still be open. */
+static bool is_leader(const struct txn_oracle *o, const struct place_read *at)
+{
+    const struct part *p = topic_at(o->records, at->topic)->parts[at->partition];
+
+    return o->records->nodes == 1 ||
+           (p->leader_count > 0 && p->leaders[p->leader_count - 1] == at->node);
+}
+
+/* T5: on the leader, the batch at the last stable offset must belong to a transaction that may
+ * still be open. A follower may be catching up. */
 static void check_not_held(struct txn_oracle *o, const struct oracle_mark *m,
                            const struct place_read *at, int64_t last_stable_offset)
 {
     const struct txn_part *p = txn_part_at(o, at->topic, at->partition);
 
-    if (!oracle_was_settled(o->records, 0, m->asked_ns) ||
+    if (!is_leader(o, at) || !oracle_was_settled(o->records, 0, m->asked_ns) ||
         oracle_damaged_nodes(o->records, at->topic, at->partition) != 0)
         return;
     sim_checked(o->sim, "T5");
@@ -205,6 +214,7 @@ void txn_oracle_fetched(struct txn_oracle *o, const struct oracle_mark *m, int t
 {
     struct place_read at = place_of(o, topic, d->partition_index, m->node);
     struct sight sight = {.node = m->node,
+                          .lives = o->records->lives[m->node],
                           .cuts = m->cuts,
                           .log_start_offset = d->log_start_offset,
                           .last_stable_offset = d->last_stable_offset,
@@ -252,6 +262,7 @@ uint64_t txn_oracle_stable_since(const struct txn_oracle *o, int topic, int32_t 
 struct span {
     int64_t producer_id;
     int64_t first, marker; /* `first` is the marker's offset if no batch comes before it */
+    int batch;             /* the first; -1: none, or not known */
     bool aborted;
     bool may_begin_earlier; /* below the log start offset */
 };
@@ -310,7 +321,7 @@ static void check_first_sequence(struct txn_oracle *o, const struct place_read *
 static struct span span_ending_at(struct txn_oracle *o, const struct place_read *at, int index)
 {
     const struct logged *marker = &o->replay.log.v[index], *first = NULL, *previous = NULL;
-    struct span span = {marker->producer_id, marker->offset, marker->offset,
+    struct span span = {marker->producer_id,          marker->offset, marker->offset, -1,
                         marker->kind == LOGGED_ABORT, false};
 
     for (int i = index - 1; i >= 0 && previous == NULL; i--) {
@@ -324,6 +335,7 @@ static struct span span_ending_at(struct txn_oracle *o, const struct place_read 
         }
         first = e;
         span.first = e->offset;
+        span.batch = e->batch;
         if (e->batch >= 0)
             check_ended(o, at, e, marker);
     }
@@ -360,6 +372,7 @@ static void check_all_ended(const struct txn_oracle *o, const struct place_read 
     }
 }
 
+/* A restart can set the high watermark back below a marker that is known to be replicated. */
 static void check_stable(const struct txn_oracle *o, const struct place_read *at,
                          const struct sight *s, const struct span *span)
 {
@@ -367,6 +380,8 @@ static void check_stable(const struct txn_oracle *o, const struct place_read *at
                           ? s->last_stable_offset == s->log_start_offset
                           : oracle_is_trimmed(o->records, at->topic, at->partition);
 
+    if (span->batch < 0 || o->batches.v[span->batch].lives[s->node] != s->lives)
+        return;
     if (span->first < s->last_stable_offset && span->marker >= s->high_watermark && !is_clamped)
         sim_violation(o->sim, "T2",
                       "%s-%d: m%d had the last stable offset %" PRId64 " and the high watermark "

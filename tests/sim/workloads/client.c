@@ -656,8 +656,10 @@ static bool check_batch(struct client *c, const struct oracle_mark *m, struct or
         return false;
     }
     oracle_read_batch(o, m, f, b->base_offset, record_batch_last_offset(b));
-    if (record_batch_is_control(b) && c->run->txns != NULL)
-        return true; /* oracle_txn.h judges markers */
+    if (record_batch_is_control(b) && c->run->txns != NULL) {
+        oracle_read_marker(o, m, f, b->base_offset);
+        return true;
+    }
     if (record_iterator_init(&it, b, RECORDS_WHOLE, NULL, (size_t)256 << 20) != ERR_NONE) {
         oracle_read_garbage(o, f->topic, f->partition, b->base_offset, "an unknown codec");
         return false;

@@ -69,7 +69,7 @@ static void delay_request(struct txn_producer *p, int16_t api_key, const void *r
     struct txn_delayed *d = &p->delayed[p->delayed_count++];
     struct ioqueue out;
 
-    *d = (struct txn_delayed){.node = c->link->node, .api_key = api_key};
+    *d = (struct txn_delayed){.socket = c->link->socket, .node = c->link->node, .api_key = api_key};
     ioqueue_init(&out);
     CHECK(request_encode(api_find(api_key), client_version(c, api_key), c->correlation_next++,
                          STR_LIT("late"), request, &out) == ERR_NONE);
@@ -81,12 +81,7 @@ static void delay_request(struct txn_producer *p, int16_t api_key, const void *r
         d->size += slice->len;
     }
     ioqueue_deinit(&out);
-    /* A client that does not wait for ApiVersions can send on a connection that the node has not
-     * accepted yet. */
-    if (p->style != TXN_SIMPLE || client_chance(c, 0.5)) {
-        d->socket = c->link->socket;
-        c->link->socket = NULL;
-    }
+    c->link->socket = NULL;
     client_close(c);
     sim_trace(c->run->sim, "c%d: %s to m%d is delayed", c->number, api_find(api_key)->name,
               d->node);
@@ -95,13 +90,8 @@ static void delay_request(struct txn_producer *p, int16_t api_key, const void *r
 static void deliver(struct txn_producer *p, struct txn_delayed *d)
 {
     struct client *c = p->c;
-    const struct machine *m = run_machine(c->run, d->node);
-    uint64_t deadline = now_of(p) + SIM_MS(100);
 
-    if (d->socket == NULL && net_connect(c->process, machine_number(m), machine_port(m), deadline,
-                                         &d->socket) != ERR_NONE)
-        d->socket = NULL;
-    if (d->socket != NULL && net_write(d->socket, d->bytes, d->size, deadline) == ERR_NONE) {
+    if (net_write(d->socket, d->bytes, d->size, now_of(p) + SIM_MS(100)) == ERR_NONE) {
         sim_trace(c->run->sim, "c%d: the delayed %s goes to m%d", c->number,
                   api_find(d->api_key)->name, d->node);
         sim_count(c->run->sim, d->api_key == API_END_TXN ? "delayed EndTxn delivered"
@@ -123,8 +113,7 @@ void txn_deliver_delayed(struct txn_producer *p, double chance)
             deliver(p, d);
             continue;
         }
-        if (d->socket != NULL)
-            net_close(d->socket);
+        net_close(d->socket);
         *d = p->delayed[--p->delayed_count];
     }
 }

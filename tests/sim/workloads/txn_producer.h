@@ -17,9 +17,7 @@
 enum txn_style {
     TXN_JAVA,       /* uses the newer protocol if the cluster has it */
     TXN_LIBRDKAFKA, /* always uses the older protocol */
-    /* Uses the older protocol, sends no ApiVersions on a new connection, and keeps its epoch after
-     * it has given a batch up. */
-    TXN_SIMPLE,
+    TXN_SIMPLE,     /* the same, and keeps its epoch after it has given a batch up */
 };
 
 /* How a step ended, in the terms of the Java client. */
@@ -39,7 +37,7 @@ struct txn_lane {
 };
 
 struct txn_delayed {
-    struct net_socket *socket; /* NULL: the node accepts the connection late as well */
+    struct net_socket *socket;
     int node;
     int16_t api_key;
     uint8_t *bytes; /* NULL: they have been sent */
