@@ -15,6 +15,7 @@
 
 #include "broker/cli/cli_client.h"
 #include "broker/cli/cluster_status.h"
+#include "broker/cli/status_transactions.h"
 #include "protocol/base/utf8.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/command.h"
@@ -549,6 +550,8 @@ static void ask_node(struct gathering *g, struct cli_client *witness, struct sta
     check_address(g, n, members.node_id);
     for (int32_t i = 0; r != NULL && !n->wrong_address && i < r->results.n; i++)
         take_directory(g, n->id, &r->results.v[i]);
+    if (r != NULL && !n->wrong_address)
+        status_ask_transactions(c, &g->a, &g->s);
     cli_client_close(c);
 }
 
@@ -684,6 +687,7 @@ int cli_status(int argc, char **argv)
     free(g->s.partitions);
     free(g->s.troubles);
     free(g->s.cleaning);
+    free(g->s.transactions);
     free(g->s.foreign);
     arena_deinit(&g->a);
     free(g);

@@ -534,6 +534,34 @@ static void print_cleaning(const struct cluster_status *s, int limit, struct tex
     add_more(t, s->cleaning_count + s->more_cleaning, limit);
 }
 
+static void print_transactions(const struct cluster_status *s, int limit, struct text *t)
+{
+    if (s->transaction_count == 0)
+        return;
+    text_add(t, "open transactions:\n");
+    for (int32_t i = 0; i < MIN(s->transaction_count, limit); i++) {
+        const struct status_transaction *x = &s->transactions[i];
+        char buffer[UTF8_ESCAPE_SIZE];
+
+        text_add(t, "  ");
+        for (struct str rest = x->id; rest.len > 0;) {
+            struct str next = utf8_escape_next(&rest, UTF8_PLAIN, buffer);
+
+            text_add(t, "%.*s", STR_ARG(next));
+        }
+        text_add(t, " (producer %" PRId64 "): open for ", x->producer_id);
+        add_duration(t, x->age_ms);
+        text_add(t, ", times out after ");
+        add_duration(t, x->timeout_ms);
+        if (x->partition_count > 0)
+            text_add(t, "; read_committed consumers of %.*s-%d", STR_ARG(x->topic), x->partition);
+        if (x->partition_count > 1)
+            text_add(t, " and %" PRId64 " more partitions", x->partition_count - 1);
+        text_add(t, x->partition_count > 0 ? " wait for it\n" : "\n");
+    }
+    add_more(t, s->transaction_count + s->more_transactions, limit);
+}
+
 static void print_partitions(const struct cluster_status *s, enum standing which, int limit,
                              struct text *t)
 {
@@ -575,6 +603,7 @@ void status_print(const struct cluster_status *s, int limit, struct text *out)
     for (enum standing k = OFFLINE; k > WELL; k--)
         print_partitions(s, k, limit, out);
     print_cleaning(s, limit, out);
+    print_transactions(s, limit, out);
     if (n.well)
         text_add(out, "all is well\n");
 }
@@ -739,6 +768,28 @@ static void print_json_partitions(const struct cluster_status *s, int limit, str
     text_add(t, "]");
 }
 
+static void print_json_transactions(const struct cluster_status *s, int limit, struct text *t)
+{
+    text_add(t, ",\"open_transactions\":[");
+    for (int32_t i = 0; i < MIN(s->transaction_count, limit); i++) {
+        const struct status_transaction *x = &s->transactions[i];
+
+        text_add(t, "%s{", i > 0 ? "," : "");
+        add_json_str(t, "transactional_id", x->id);
+        text_add(t,
+                 ",\"producer_id\":%" PRId64 ",\"age_ms\":%" PRId64
+                 ",\"timeout_ms\":%d,\"partition_count\":%" PRId64,
+                 x->producer_id, x->age_ms, x->timeout_ms, x->partition_count);
+        if (x->partition_count > 0) {
+            text_add(t, ",");
+            add_json_str(t, "topic", x->topic);
+            text_add(t, ",\"partition\":%d", x->partition);
+        }
+        text_add(t, "}");
+    }
+    text_add(t, "]");
+}
+
 void status_print_json(const struct cluster_status *s, int limit, struct text *out)
 {
     struct status_totals n;
@@ -758,6 +809,7 @@ void status_print_json(const struct cluster_status *s, int limit, struct text *o
     print_json_partitions(s, limit, out);
     print_json_nodes("controllers", s->controllers, s->controller_count, out);
     print_json_foreign(s, out);
+    print_json_transactions(s, limit, out);
     print_json_troubles("compaction", s->cleaning, MIN(s->cleaning_count, limit), out);
     text_add(out, ",\"compaction_needs_upgrade\":%s", s->below_cleaning_level ? "true" : "false");
     text_add(out, "}\n");

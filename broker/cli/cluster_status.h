@@ -65,6 +65,16 @@ struct status_foreign {
     struct str cluster_id;
 };
 
+/* An open transaction. read_committed consumers of its partitions wait for it. */
+struct status_transaction {
+    struct str id;
+    int64_t producer_id, age_ms;
+    int32_t timeout_ms;
+    struct str topic; /* of its first partition; null: it has none, and only commits offsets */
+    int32_t partition;
+    int64_t partition_count;
+};
+
 struct cluster_status {
     struct str cluster_id;
     int32_t quorum_leader, quorum_epoch; /* leader -1: the node that was asked knows none */
@@ -88,6 +98,10 @@ struct cluster_status {
     /* A compacted topic exists, and fluxmq.version is too low for cleaning. The cluster still
      * counts as well, because a rolling upgrade waits for that before it raises the level. */
     bool below_cleaning_level;
+    /* The oldest first. They end by their timeouts, so the cluster still counts as well. */
+    struct status_transaction *transactions;
+    int32_t transaction_count;
+    int64_t more_transactions;
     /* Of all partitions those of which something may have to be said. */
     struct status_partition *partitions;
     int64_t partition_count, partitions_total, topics_total;

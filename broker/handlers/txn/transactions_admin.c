@@ -122,24 +122,32 @@ static bool take_states(struct request *r, struct filter *f)
     return true;
 }
 
+/* The entry after `x`, or the first one. Monitoring asks for the few ongoing transactions. */
+static const struct txn_image *next_candidate(const struct filter *f, const struct txn_image *x)
+{
+    const struct txn_table *t = image_txns(f->image);
+
+    if (f->states == 1U << TXN_ONGOING)
+        return txn_table_next_ongoing(t, x != NULL ? x->producer_id : -1);
+    return txn_table_next(t, x != NULL ? x->id : STR_NULL);
+}
+
 static bool list_ids(struct request *r, const struct filter *f)
 {
     struct list_transactions_response *out = r->response;
-    const struct txn_table *t = image_txns(f->image);
     int32_t count = 0;
 
-    for (const struct txn_image *x = txn_table_next(t, STR_NULL); x != NULL;
-         x = txn_table_next(t, x->id))
+    for (const struct txn_image *x = next_candidate(f, NULL); x != NULL; x = next_candidate(f, x))
         count += is_listed(f, x) ? 1 : 0;
     /* The budget is for what a client can make up, not for what the node has in memory anyway. */
-    r->arena.bytes_max += (size_t)t->bytes;
+    r->arena.bytes_max += (size_t)image_txns(f->image)->bytes;
     if (!CODEC_ARRAY(&r->arena, out->transaction_states, count,
                      list_transactions_response_transaction_state))
         return false;
-    /* Time passes between the two walks, so the duration filter may find more in the second. */
+    /* The meta thread may correct cluster time, so the duration filter may now find more. */
     out->transaction_states.n = 0;
-    for (const struct txn_image *x = txn_table_next(t, STR_NULL);
-         x != NULL && out->transaction_states.n < count; x = txn_table_next(t, x->id)) {
+    for (const struct txn_image *x = next_candidate(f, NULL);
+         x != NULL && out->transaction_states.n < count; x = next_candidate(f, x)) {
         if (!is_listed(f, x))
             continue;
 

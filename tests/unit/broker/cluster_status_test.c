@@ -401,7 +401,7 @@ static void json_says_the_same(void **state)
         "\"leader\":1,\"replicas\":[1,2,3],\"isr\":[1,2],"
         "\"why\":\"2 of 3 replicas in sync; node 3 is fenced (for 12 s): "
         "a \\\"quote\\\"\\u000a\"}],\"controllers\":[],\"other_clusters\":[],"
-        "\"compaction\":[],\"compaction_needs_upgrade\":false}\n");
+        "\"open_transactions\":[],\"compaction\":[],\"compaction_needs_upgrade\":false}\n");
     text_deinit(&out);
 }
 
@@ -418,6 +418,25 @@ static void assert_prints(const struct fixture *f, bool well, const char *words)
 }
 
 /* A rolling upgrade waits until the cluster is well, and raises the level only afterwards. */
+static void open_transactions_are_named(void **state)
+{
+    struct fixture *f = *state;
+    struct status_transaction open = {.id = STR_LIT("pay\nments"),
+                                      .producer_id = 7,
+                                      .age_ms = 45000,
+                                      .timeout_ms = 600000,
+                                      .topic = STR_LIT("orders"),
+                                      .partition = 2,
+                                      .partition_count = 3};
+
+    f->s.transactions = &open;
+    f->s.transaction_count = 1;
+    assert_prints(
+        f, true,
+        "open transactions:\n  pay\\x0aments (producer 7): open for 45 s, times out after 10 min; "
+        "read_committed consumers of orders-2 and 2 more partitions wait for it\n");
+}
+
 static void compaction_has_a_section_of_its_own(void **state)
 {
     struct fixture *f = *state;
@@ -458,6 +477,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(clusters_are_told_apart, setup, teardown),
         cmocka_unit_test_setup_teardown(an_address_of_another_cluster_is_a_finding, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(open_transactions_are_named, setup, teardown),
         cmocka_unit_test_setup_teardown(compaction_has_a_section_of_its_own, setup, teardown),
         cmocka_unit_test_setup_teardown(lists_are_bounded, setup, teardown),
         cmocka_unit_test_setup_teardown(json_says_the_same, setup, teardown),
