@@ -19,6 +19,7 @@
 
 #include "broker/cli/cli.h"
 #include "broker/cli/cli_predecessor.h"
+#include "broker/config/config_authorizer.h"
 #include "broker/os/audit_file.h"
 #include "broker/os/cli_machine.h"
 #include "broker/config/config.h"
@@ -26,7 +27,9 @@
 #include "broker/os/env_uv.h"
 #include "broker/http/http.h"
 #include "broker/node.h"
+#include "broker/security/acl_file.h"
 #include "broker/security/audit.h"
+#include "broker/security/authorizer.h"
 #include "commit.h"
 
 #define OVERRIDES_MAX 256
@@ -43,6 +46,7 @@ struct process {
     char audit_path[PATH_MAX + 1]; /* a longer path is truncated, and open() refuses it */
     struct audit_file audit_file;
     struct audit *audit;
+    struct authorizer authorizer;
     struct node *node;
     struct http_server *http;
     sem_t stopped;
@@ -341,7 +345,7 @@ static bool is_secured(const struct config *c)
     for (int i = 0; i < c->listener_count; i++)
         if (c->listeners[i].security_protocol != 0)
             return true;
-    return config_value(c, NULL, "authorizer.class.name").len > 0;
+    return config_has_authorizer(c);
 }
 
 static enum err start_audit(struct process *p, struct errmsg *why)
@@ -369,6 +373,30 @@ static enum err start_audit(struct process *p, struct errmsg *why)
     enum err e = audit_file_check(&p->audit_file, why);
 
     return e != ERR_NONE ? e : audit_new(&o, &p->audit, why);
+}
+
+static enum err load_authorizer(struct process *p, struct errmsg *why)
+{
+    struct str file = config_value(p->config, NULL, "acl.config.file");
+    char path[PATH_MAX + 1]; /* a longer path is truncated, and open() refuses it */
+    char *text = NULL;
+    size_t size = 0;
+    struct errmsg problem;
+
+    p->authorizer.super_users = config_value(p->config, NULL, "super.users");
+    p->authorizer.allow_if_no_acl = config_allows_if_no_acl(p->config);
+    if (file.len <= 0)
+        return ERR_NONE;
+    (void)snprintf(path, sizeof path, "%.*s", STR_ARG(file));
+
+    enum err e = cli_read_file(path, ACL_FILE_BYTES_MAX, &text, &size, &problem);
+
+    if (e == ERR_NONE)
+        e = acl_file_parse(path, text, size, &p->authorizer.file_acls, &problem);
+    if (e != ERR_NONE)
+        errmsg_set(why, "acl.config.file: %s", problem.text);
+    free(text);
+    return e;
 }
 
 static int run(struct process *p, const struct config_arguments *a)
@@ -415,6 +443,11 @@ static int run(struct process *p, const struct config_arguments *a)
     enum err e = start_audit(p, &why);
 
     o.audit = p->audit;
+    if (config_has_authorizer(p->config)) {
+        o.authorizer = &p->authorizer;
+        log_info(&p->logger, "main", "ACLs are enforced, %d of them from acl.config.file",
+                 acl_table_count(&p->authorizer.file_acls));
+    }
     if (e == ERR_NONE)
         e = node_start(&o, &p->node, &why);
     if (e == ERR_NONE && p->config->metrics_port >= 0)
@@ -479,12 +512,18 @@ static int load_and_run(struct arguments *a)
         fprintf(stderr, "fluxmq server: %s\n", why.text);
         return EXIT_USAGE;
     }
-    if (a->print_config)
+    if (load_authorizer(&p, &why) != ERR_NONE) {
+        fprintf(stderr, "fluxmq server: %s\n", why.text);
+        code = EXIT_USAGE;
+    } else if (a->print_config) {
         config_print(p.config, stdout);
-    else
+    } else {
         code = run(&p, &c);
-    if (p.node == NULL || code == EXIT_OK) /* else threads may still read it; the process ends */
+    }
+    if (p.node == NULL || code == EXIT_OK) { /* else threads may still read them */
+        acl_table_drop(&p.authorizer.file_acls);
         config_free(p.config);
+    }
     return code;
 }
 

@@ -6,6 +6,7 @@
 
 #include "broker/cluster/address_warnings.h"
 #include "broker/cluster/cluster_metrics.h"
+#include "broker/config/config_authorizer.h"
 #include "broker/groups/group_service.h"
 #include "broker/handlers/api_table.h"
 #include "broker/network/acceptor.h"
@@ -516,6 +517,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     struct node *n = xcalloc(1, sizeof *n);
     struct node_private *p = xcalloc(1, sizeof *p);
 
+    CHECK((o->authorizer != NULL) == config_has_authorizer(o->config));
     n->env = o->env;
     n->logger = o->logger;
     n->audit = o->audit;
@@ -572,6 +574,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
         return e;
 
     const struct worker_options worker_options = {.apis = &api_table,
+                                                  .authorizer = o->authorizer,
                                                   .services = {&group_service, &txn_service},
                                                   .on_quiet = on_worker_quiet};
 

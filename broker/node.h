@@ -16,6 +16,8 @@ struct node_options {
     struct env *env;
     struct logger *logger;
     struct audit *audit; /* NULL: the audit log is off */
+    /* It must be given if and only if the configuration names an authorizer. */
+    const struct authorizer *authorizer;
     const struct config *config;
     /* The libuv loop under a loop of the real env, for raft_disk_uv; NULL in the simulator. */
     struct uv_loop_s *(*uv_loop)(struct loop *loop);

@@ -3,6 +3,7 @@
  * Each source only notes text (config_set); what is wrong is judged once all have spoken, so that
  * a flag can put right what a file says. Then the values that code reads by name are filled in.
  */
+#include "broker/config/config_authorizer.h"
 #include "broker/config/config_sources.h"
 
 #include <stdarg.h>
@@ -116,28 +117,35 @@ static enum err load_overrides(struct config *c, const struct config_arguments *
 
 /* ---- what a flag means ---- */
 
+/* The flag also takes commas between principals. No distinguished name contains ",User:". */
+static void separate_users(char *list)
+{
+    for (char *comma = strchr(list, ','); comma != NULL; comma = strchr(comma + 1, ','))
+        if (strncmp(comma + 1 + strspn(comma + 1, " "), "User:", 5) == 0)
+            *comma = ';';
+}
+
 enum err config_flag_to_override(const char *flag, const char *value, bool *takes_value,
                                  char out[512], struct errmsg *why)
 {
     static const struct {
         const char *flag, *format; /* with %s: the flag takes a value */
-        const char *refusal;
     } flags[] = {
-        {"--host", "host=%s", NULL},
-        {"--port", "port=%s", NULL},
-        {"--data-dir", "log.dirs=%s", NULL},
-        {"--broker-id", "node.id=%s", NULL},
-        {"--log-level", "log.level=%s", NULL},
-        {"--metrics-port", "metrics.listener=127.0.0.1:%s", NULL},
-        {"--adopt-log-dirs", "adopt.log.dirs=true", NULL},
-        {"--recovery-mode", "", NULL},          /* the log is always recovered */
-        {"--enable-consumer-groups", "", NULL}, /* they always work */
-        {"--enable-tls", "tls.enable=true", NULL},
-        {"--tls-cert", "ssl.certificate.location=%s", NULL},
-        {"--tls-key", "ssl.key.location=%s", NULL},
-        {"--enable-acl", "", "access control is not built yet"},
-        {"--acl-config", "%s", "access control is not built yet"},
-        {"--super-users", "%s", "access control is not built yet"},
+        {"--host", "host=%s"},
+        {"--port", "port=%s"},
+        {"--data-dir", "log.dirs=%s"},
+        {"--broker-id", "node.id=%s"},
+        {"--log-level", "log.level=%s"},
+        {"--metrics-port", "metrics.listener=127.0.0.1:%s"},
+        {"--adopt-log-dirs", "adopt.log.dirs=true"},
+        {"--recovery-mode", ""},          /* the log is always recovered */
+        {"--enable-consumer-groups", ""}, /* they always work */
+        {"--enable-tls", "tls.enable=true"},
+        {"--tls-cert", "ssl.certificate.location=%s"},
+        {"--tls-key", "ssl.key.location=%s"},
+        {"--enable-acl", "authorizer.class.name=" CONFIG_STANDARD_AUTHORIZER},
+        {"--acl-config", "acl.config.file=%s"},
+        {"--super-users", "super.users=%s"},
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(flags); i++) {
@@ -146,10 +154,6 @@ enum err config_flag_to_override(const char *flag, const char *value, bool *take
         *takes_value = strstr(flags[i].format, "%s") != NULL;
         if (out == NULL)
             return ERR_NONE;
-        if (flags[i].refusal != NULL) {
-            errmsg_set(why, "%s: %s", flag, flags[i].refusal);
-            return ERR_CONFIG;
-        }
         if (*takes_value) {
             size_t prefix = strlen(flags[i].format) - 2;
 
@@ -158,6 +162,8 @@ enum err config_flag_to_override(const char *flag, const char *value, bool *take
                 return ERR_CONFIG;
             }
             snprintf(out, 512, "%.*s%s", (int)prefix, flags[i].format, value);
+            if (strcmp(flag, "--super-users") == 0)
+                separate_users(out);
         } else {
             snprintf(out, 512, "%s", flags[i].format);
         }
@@ -449,6 +455,7 @@ static enum err resolve(struct config *c, struct errmsg *why)
     resolve_words(c);
     if ((err = judge_together(c, why)) != ERR_NONE || (err = resolve_dirs(c, why)) != ERR_NONE ||
         (err = resolve_metrics(c, why)) != ERR_NONE ||
+        (err = config_check_authorizer(c, why)) != ERR_NONE ||
         (err = config_resolve_listeners(c, why)) != ERR_NONE)
         return err;
     config_warn_of_unused_listener_values(c);

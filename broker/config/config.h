@@ -156,8 +156,8 @@ struct config_arguments {
 };
 
 /* What a flag of `fluxmq server` means as "key=value": --host, --port, --data-dir, --broker-id,
- * --log-level, --metrics-port, --adopt-log-dirs, and those that ask for TLS or access control
- * (ERR_CONFIG with the reason). Empty for a flag that changes nothing (--recovery-mode).
+ * --log-level, --metrics-port, --adopt-log-dirs, and those that ask for TLS or access control.
+ * Empty for a flag that changes nothing (--recovery-mode).
  * ERR_NOT_FOUND for any other. `value` is NULL for a flag without one; *takes_value says whether
  * it must have one. `out` may be NULL to ask only that. */
 MUST_USE enum err config_flag_to_override(const char *flag, const char *value, bool *takes_value,

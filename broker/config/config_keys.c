@@ -7,6 +7,9 @@
 #include "broker/config/config_keys.h"
 
 const struct config_key config_broker_keys[] = {
+    WORKS("acl.config.file", STRING, NULL, "", NULL, OURS,
+          "A JSON file of ACLs that this node enforces together with those of the cluster. It is "
+          "read at the start. The flag --acl-config sets it."),
     ACCEPTED("add.partitions.to.txn.retry.backoff.max.ms", INT, "100", "[0,]", NULL, 0,
              "Upper bound of the pause between attempts to verify a partition with its transaction "
              "coordinator."),
@@ -21,8 +24,8 @@ const struct config_key config_broker_keys[] = {
           "listener that is left out is advertised as it is bound, with this machine's name in "
           "place of an empty host. 0.0.0.0 cannot be advertised. The controller listener may be "
           "listed, and is advertised only to other nodes."),
-    ACCEPTED("allow.everyone.if.no.acl.found", BOOLEAN, "false", "", NULL, UNLISTED,
-             "What an authorizer does where no rule matches."),
+    WORKS("allow.everyone.if.no.acl.found", BOOLEAN, "false", "", NULL, UNLISTED,
+          "With an authorizer, whether every client may use a resource that no ACL matches."),
     WORKS("allow.insecure.peers", BOOLEAN, "false", "", NULL, OURS,
           "Accepts nodes on other hosts without cluster.secret. Any program that reaches the "
           "controller listener can then change the cluster's metadata."),
@@ -36,9 +39,9 @@ const struct config_key config_broker_keys[] = {
     WORKS("audit.log", STRING, "auto", "", NULL, OURS,
           "Where the audit log goes: the path of a file, stderr or off. With auto, it goes to "
           "stderr if the node has an authorizer or a listener with TLS or SASL."),
-    REFUSED("authorizer.class.name", STRING, "", "", NULL, 0,
-            "The class that decides who may do what. Access control is not built yet, so a node "
-            "that is asked for it does not start."),
+    WORKS("authorizer.class.name", STRING, "", "", NULL, 0,
+          "Set it to org.apache.kafka.metadata.authorizer.StandardAuthorizer to enforce ACLs. The "
+          "flag --enable-acl does that. Any other class is refused."),
     WORKS("auto.create.topics.enable", BOOLEAN, "true", "", NULL, 0,
           "Whether a Metadata request or a producer that names an unknown topic creates it, with "
           "num.partitions and default.replication.factor."),
@@ -834,9 +837,9 @@ const struct config_key config_broker_keys[] = {
     WORKS("ssl.truststore.password", PASSWORD, NULL, "", NULL, 0, "Password of the trust store."),
     WORKS("ssl.truststore.type", STRING, "JKS", "", NULL, 0,
           "JKS, PKCS12 or PEM. Each of these is recognized by its content."),
-    REFUSED("super.users", STRING, NULL, "", NULL, UNLISTED,
-            "Principals that access rules do not bind. Access control is not built yet, so a node "
-            "that is asked for it does not start."),
+    WORKS("super.users", STRING, NULL, "", NULL, UNLISTED,
+          "The principals that may do everything, separated by semicolons, such as "
+          "User:admin;User:operator. The flag --super-users sets it."),
     ACCEPTED("telemetry.max.bytes", INT, "1048576", "[1,]", NULL, 0,
              "Longest metrics push of a client."),
     WORKS("tls.enable", BOOLEAN, "false", "", NULL, OURS | UNLISTED,

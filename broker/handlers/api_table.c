@@ -55,7 +55,7 @@ static const struct api_row rows[] = {
     API(OFFSET_DELETE, handle_offset_delete, WHOLE(DELETE, GROUP, offset_delete_request, group_id)),
     API(ELECT_LEADERS, handle_elect_leaders, EACH(ALTER, CLUSTER)),
     API(INCREMENTAL_ALTER_CONFIGS, handle_incremental_alter_configs, EACH(ALTER_CONFIGS, TOPIC)),
-    API(ALTER_PARTITION_REASSIGNMENTS, handle_alter_partition_reassignments, WHOLE_CLUSTER(ALTER)),
+    API(ALTER_PARTITION_REASSIGNMENTS, handle_alter_partition_reassignments, EACH(ALTER, CLUSTER)),
     API(LIST_PARTITION_REASSIGNMENTS, handle_list_partition_reassignments, WHOLE_CLUSTER(DESCRIBE)),
     API(DESCRIBE_CLIENT_QUOTAS, handle_describe_client_quotas, WHOLE_CLUSTER(DESCRIBE_CONFIGS)),
     API(ALTER_CLIENT_QUOTAS, handle_alter_client_quotas, EACH(ALTER_CONFIGS, CLUSTER)),

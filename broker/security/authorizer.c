@@ -2,32 +2,20 @@
 
 #include <stdlib.h>
 
+#include "broker/config/config_authorizer.h"
 #include "protocol/base/hmap.h"
 
 #define ALL_OPERATIONS (ACL_BIT(ACL_TWO_PHASE_COMMIT + 1) - ACL_BIT(ACL_READ))
 #define IMPLY_DESCRIBE                                                                             \
     (ACL_BIT(ACL_READ) | ACL_BIT(ACL_WRITE) | ACL_BIT(ACL_DELETE) | ACL_BIT(ACL_ALTER))
 
-/* Kafka trims each entry as Java does. */
-static struct str trimmed(struct str s)
-{
-    while (s.len > 0 && (uint8_t)s.ptr[0] <= ' ')
-        s = (struct str){s.ptr + 1, s.len - 1};
-    while (s.len > 0 && (uint8_t)s.ptr[s.len - 1] <= ' ')
-        s.len--;
-    return s;
-}
-
 static bool is_super_user(const struct authorizer *a, const struct principal *p)
 {
-    struct str list = a->super_users;
+    struct str list = a->super_users, principal;
 
-    for (int32_t start = 0, end = 0; start < list.len; start = ++end) {
-        while (end < list.len && list.ptr[end] != ';')
-            end++;
-        if (str_eq(trimmed((struct str){list.ptr + start, end - start}), p->name))
+    while (config_next_super_user(&list, &principal))
+        if (str_eq(principal, p->name))
             return true;
-    }
     return false;
 }
 

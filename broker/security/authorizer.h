@@ -18,9 +18,8 @@
 #include "broker/security/principal.h"
 #include "raft-meta/image/acl_table.h"
 
-/* It borrows both `super_users` and the table. */
 struct authorizer {
-    struct str super_users; /* the value of super.users: principals between semicolons */
+    struct str super_users; /* the value of super.users, borrowed from the configuration */
     bool allow_if_no_acl;
     struct acl_table file_acls;
 };

@@ -127,6 +127,31 @@ static bool alter_topic(
     return true;
 }
 
+static void refuse_reassignments(struct request *r, enum err e)
+{
+    const struct alter_partition_reassignments_request *in = r->body;
+    struct alter_partition_reassignments_response *out = r->response;
+
+    out->error_code = err_to_wire(e);
+    out->error_message = authorize_message(e);
+    for (int32_t t = 0; t < in->topics.n; t++) {
+        const struct alter_partition_reassignments_request_reassignable_topic *from =
+            &in->topics.v[t];
+        struct alter_partition_reassignments_response_reassignable_topic_response *to =
+            &out->responses.v[t];
+
+        to->name = from->name;
+        REQUEST_ARRAY(r, to->partitions, from->partitions.n,
+                      alter_partition_reassignments_response_reassignable_partition_response);
+        for (int32_t p = 0; p < from->partitions.n; p++) {
+            to->partitions.v[p].partition_index = from->partitions.v[p].partition_index;
+            to->partitions.v[p].error_code = out->error_code;
+            to->partitions.v[p].error_message = out->error_message;
+        }
+    }
+    request_send(r);
+}
+
 void handle_alter_partition_reassignments(struct request *r)
 {
     const struct alter_partition_reassignments_request *in = r->body;
@@ -135,6 +160,7 @@ void handle_alter_partition_reassignments(struct request *r)
     MetaAlterReassignments *alter = arena_alloc(&r->arena, sizeof *alter);
     struct places *places;
     int64_t count = 0;
+    enum err denial = authorize_item(r, ACL_CLUSTER_NAME);
 
     for (int32_t t = 0; t < in->topics.n; t++)
         count += in->topics.v[t].partitions.n;
@@ -143,6 +169,10 @@ void handle_alter_partition_reassignments(struct request *r)
                   alter_partition_reassignments_response_reassignable_topic_response);
     if (command == NULL || alter == NULL || places == NULL) {
         request_overflow(r);
+        return;
+    }
+    if (denial != ERR_NONE) {
+        refuse_reassignments(r, denial);
         return;
     }
     out->allow_replication_factor_change = in->allow_replication_factor_change;

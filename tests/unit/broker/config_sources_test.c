@@ -262,7 +262,7 @@ static void an_unresolved_placeholder_is_an_error(void **state)
         {PROVIDERS "cluster.secret=${dir:safe:../safe-not/all}", "must not contain '/'"},
         {PROVIDERS "num.partitions=${env:S}", "found the value of ${env:S}, expected a number"},
         {PROVIDERS "listeners=${env:S}", "found the value of ${env:S}, expected NAME://"},
-        {PROVIDERS "super.users=${env:S}", "which is not supported yet"},
+        {PROVIDERS "create.topic.policy.class.name=${env:S}", "which is not supported yet"},
     };
     struct fixture *f = *state;
     char *large = xmalloc(CONFIG_PROVIDED_BYTES_MAX + 1);

@@ -504,8 +504,9 @@ static void bad_values_say_where_and_what(void **state)
 static void protection_that_does_not_exist_is_refused(void **state)
 {
     static const char *const refused[] = {
-        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-        "super.users=User:admin",
+        "authorizer.class.name=com.example.Authorizer",
+        "authorizer.class.name=kafka.security.authorizer.AclAuthorizer",
+        "acl.config.file=/etc/acls.json", /* no authorizer would enforce it */
         "ssl.engine.factory.class=com.example.Factory",
         "sasl.enabled.mechanisms=PLAIN",
         "sasl.jaas.config=x",
@@ -662,8 +663,12 @@ static void flags_become_overrides(void **state)
         {"--metrics-port", "9000", "metrics.listener=127.0.0.1:9000"},
         {"--adopt-log-dirs", NULL, "adopt.log.dirs=true"},
         {"--recovery-mode", NULL, ""},
+        {"--enable-acl", NULL,
+         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"},
+        {"--acl-config", "acls.json", "acl.config.file=acls.json"},
+        {"--super-users", "User:CN=a,O=b, User:c;User:d",
+         "super.users=User:CN=a,O=b; User:c;User:d"},
     };
-    static const char *const refused[] = {"--enable-acl", "--super-users"};
     struct errmsg why = {""};
     bool takes_value;
     char out[512];
@@ -675,11 +680,6 @@ static void flags_become_overrides(void **state)
             ERR_NONE);
         assert_string_equal(out, cases[i].expected);
         assert_int_equal(takes_value, cases[i].value != NULL);
-    }
-    for (size_t i = 0; i < ARRAY_COUNT(refused); i++) {
-        assert_int_equal(config_flag_to_override(refused[i], "x", &takes_value, out, &why),
-                         ERR_CONFIG);
-        assert_contains(why.text, "not built yet");
     }
     assert_int_equal(config_flag_to_override("--port", NULL, &takes_value, out, &why), ERR_CONFIG);
     assert_int_equal(config_flag_to_override("--wat", NULL, &takes_value, out, &why),
