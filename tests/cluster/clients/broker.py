@@ -30,6 +30,7 @@ num.partitions=3
 offsets.topic.replication.factor=1
 transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
+transaction.abort.timed.out.transaction.cleanup.interval.ms=500
 auto.create.topics.enable=false
 group.initial.rebalance.delay.ms=0
 group.consumer.min.session.timeout.ms=6000

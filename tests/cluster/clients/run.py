@@ -27,6 +27,7 @@ from tests.cluster.clients import groups
 from tests.support.harness import kafka_wire
 from tests.cluster.clients import records
 from tests.cluster.clients import toolchains
+from tests.cluster.clients import transactions
 from tests.cluster.clients.driver import ClientError, Driver
 from tests.cluster.clients.proxy import Cut, Hold, Proxy, Tamper, Watch
 from tests.cluster.clients.records import PARTITIONS, place
@@ -559,17 +560,25 @@ def run_all(options, run, ready):
         c.driver.allow(CLIENT_SECONDS_MAX)
         try:
             greet(c)
-            if not (options.groups or options.migrations):
+            if not (options.groups or options.migrations or options.transactions):
                 (tampered if options.tamper else matrix)(c)
         except (Failure, ClientError) as error:
             c.failures.append(f"start: {error}")
+
+    def in_transactions(c):
+        c.driver.allow(CLIENT_SECONDS_MAX)
+        transactions.run(c)
 
     with concurrent.futures.ThreadPoolExecutor(options.jobs) as pool:
         list(pool.map(whole, clients))
         if not options.tamper:
             readers, read_all = cross(clients)
             list(pool.map(read_all, readers))
-    if not options.tamper:
+    if not (options.tamper or options.groups or options.migrations):
+        # The clients mostly wait for their own timers.
+        with concurrent.futures.ThreadPoolExecutor(len(clients) or 1) as pool:
+            list(pool.map(in_transactions, clients))
+    if not (options.tamper or options.transactions):
         # A third of the time a group waits for somebody who was killed.
         with concurrent.futures.ThreadPoolExecutor(options.jobs + 1) as pool:
             list(pool.map(lambda c: in_groups(c, options.migrations), clients))
@@ -610,6 +619,7 @@ def arguments():
     parser.add_argument("--work", metavar="DIR", help="keep plans, notes, reads and logs here")
     parser.add_argument("--jobs", type=int, default=2, help="clients at the same time (2)")
     parser.add_argument("--groups", action="store_true", help="only the consumer groups")
+    parser.add_argument("--transactions", action="store_true", help="only the transactions")
     parser.add_argument("--migrations", type=int, metavar="N",
                         help="only groups that go over to KIP-848 and back, N times each, in use")
     parser.add_argument("--tamper", action="store_true", help="prove that the comparison sees")

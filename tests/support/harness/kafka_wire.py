@@ -680,9 +680,9 @@ def fetch(conn, topics, version=12, **options):
 LATEST, EARLIEST = -1, -2
 
 
-def list_offsets(conn, topics, version=7):
+def list_offsets(conn, topics, version=7, read_committed=False):
     """topics: [(name, [(partition, timestamp)])] -> {(name, partition): (error, timestamp, offset)}"""
-    w = Writer(is_flexible(LIST_OFFSETS, version)).i32(-1).i8(0).count(len(topics))
+    w = Writer(is_flexible(LIST_OFFSETS, version)).i32(-1).i8(int(read_committed)).count(len(topics))
     for name, partitions in topics:
         w.string(name).count(len(partitions))
         for index, timestamp in partitions:

@@ -4,6 +4,7 @@
  * simple consumer (partitions and offsets given by us, no group), `join` the one of groups. A test
  * program: memory that lives as long as the process is not freed.
  */
+#include <ctype.h>
 #include <jansson.h>
 #include <librdkafka/rdkafka.h>
 #include <stdbool.h>
@@ -735,6 +736,185 @@ static json_t *do_offsets(rd_kafka_t *rk, const json_t *c)
     return json_pack("{s:o}", "offsets", list);
 }
 
+/* --- transactions ---------------------------------------------------------------------- */
+
+static json_t *producers; /* name -> the handle's address */
+
+static rd_kafka_t *producer_of(const json_t *c)
+{
+    return (rd_kafka_t *)(intptr_t)int_of(producers, text_of(c, "name"));
+}
+
+/* The answer for the result of a call about transactions. */
+static json_t *txn_result(rd_kafka_error_t *error)
+{
+    return error ? failed(rd_kafka_error_code(error)) : json_object();
+}
+
+static void on_txn_delivery(rd_kafka_t *rk, const rd_kafka_message_t *m, void *opaque)
+{
+    (void)rk;
+    if (m->err)
+        *(rd_kafka_resp_err_t *)opaque = m->err;
+}
+
+static rd_kafka_t *new_transactional(const json_t *c)
+{
+    rd_kafka_conf_t *conf = rd_kafka_conf_new();
+
+    set(conf, "transactional.id", text_of(c, "id"));
+    set_int(conf, "transaction.timeout.ms", json_object_get(c, "timeout_ms"));
+    rd_kafka_conf_set_dr_msg_cb(conf, on_txn_delivery);
+    rd_kafka_conf_set_opaque(conf, calloc(1, sizeof(rd_kafka_resp_err_t)));
+    return new_handle(RD_KAFKA_PRODUCER, conf, text_of(c, "bootstrap"));
+}
+
+static rd_kafka_error_t *send_in_transaction(rd_kafka_t *rk, const char *topic,
+                                             const json_t *records)
+{
+    rd_kafka_resp_err_t *err = rd_kafka_opaque(rk);
+    rd_kafka_topic_t *rkt = rd_kafka_topic_new(rk, topic, NULL);
+    const struct rd_kafka_metadata *metadata;
+    rd_kafka_error_t *error = rd_kafka_begin_transaction(rk);
+
+    /* Else it finds the topic only a second later. */
+    if (!rd_kafka_metadata(rk, 0, rkt, &metadata, TIMEOUT_MS))
+        rd_kafka_metadata_destroy(metadata);
+    for (size_t i = 0; !error && !*err && i < json_array_size(records); i++) {
+        const json_t *record = json_array_get(records, i), *value = json_array_get(record, 1);
+
+        if (rd_kafka_produce(rkt, (int32_t)json_integer_value(json_array_get(record, 0)),
+                             RD_KAFKA_MSG_F_COPY, (void *)json_string_value(value),
+                             json_string_length(value), NULL, 0, NULL))
+            *err = rd_kafka_last_error();
+    }
+    if (rd_kafka_flush(rk, TIMEOUT_MS))
+        *err = RD_KAFKA_RESP_ERR__TIMED_OUT;
+    rd_kafka_topic_destroy(rkt);
+    return error || !*err ? error : rd_kafka_error_new(*err, "a record was not delivered");
+}
+
+static rd_kafka_error_t *end_transaction(rd_kafka_t *rk, const json_t *c)
+{
+    return json_is_true(json_object_get(c, "commit")) ? rd_kafka_commit_transaction(rk, TIMEOUT_MS)
+                                                      : rd_kafka_abort_transaction(rk, TIMEOUT_MS);
+}
+
+static rd_kafka_t *new_committed_reader(const json_t *c)
+{
+    rd_kafka_conf_t *conf = rd_kafka_conf_new();
+    rd_kafka_topic_partition_list_t *topics = rd_kafka_topic_partition_list_new(1);
+
+    set(conf, "group.id", text_of(c, "group"));
+    set(conf, "isolation.level", "read_committed");
+    set(conf, "enable.auto.commit", "false");
+    set(conf, "auto.offset.reset", "earliest");
+    set(conf, "fetch.wait.max.ms", "50");
+    rd_kafka_t *rk = new_handle(RD_KAFKA_CONSUMER, conf, text_of(c, "bootstrap"));
+
+    rd_kafka_poll_set_consumer(rk);
+    rd_kafka_topic_partition_list_add(topics, text_of(c, "topic"), RD_KAFKA_PARTITION_UA);
+    rd_kafka_subscribe(rk, topics);
+    rd_kafka_topic_partition_list_destroy(topics);
+    return rk;
+}
+
+/* Adds `count` records to `records`, and the offsets after them to `next`. */
+static rd_kafka_error_t *take(rd_kafka_t *rk, const json_t *c, bool upper, json_t *records,
+                              rd_kafka_topic_partition_list_t *next)
+{
+    time_t deadline = time(NULL) + READ_SECONDS_MAX;
+
+    while ((int64_t)json_array_size(records) < int_of(c, "count")) {
+        if (time(NULL) > deadline)
+            return rd_kafka_error_new(RD_KAFKA_RESP_ERR__TIMED_OUT, "too few records");
+        rd_kafka_message_t *m = rd_kafka_consumer_poll(rk, 200);
+        rd_kafka_resp_err_t err = m ? m->err : RD_KAFKA_RESP_ERR_NO_ERROR;
+
+        if (m && !err) {
+            char *text = m->payload;
+
+            for (size_t i = 0; upper && i < m->len; i++)
+                text[i] = (char)toupper((unsigned char)text[i]);
+            json_array_append_new(records, json_pack("[i,s%]", m->partition, text, m->len));
+            rd_kafka_topic_partition_list_del(next, text_of(c, "topic"), m->partition);
+            rd_kafka_topic_partition_list_add(next, text_of(c, "topic"), m->partition)->offset =
+                m->offset + 1;
+        }
+        if (m)
+            rd_kafka_message_destroy(m);
+        if (err)
+            return rd_kafka_error_new(err, "the consumer failed");
+    }
+    return NULL;
+}
+
+static json_t *do_txn_open(rd_kafka_t *admin, const json_t *c)
+{
+    rd_kafka_t *rk = new_transactional(c);
+
+    (void)admin;
+    if (!producers)
+        producers = json_object();
+    json_object_set_new(producers, text_of(c, "name"), json_integer((intptr_t)rk));
+    return txn_result(rd_kafka_init_transactions(rk, TIMEOUT_MS));
+}
+
+static json_t *do_txn_send(rd_kafka_t *admin, const json_t *c)
+{
+    (void)admin;
+    return txn_result(
+        send_in_transaction(producer_of(c), text_of(c, "topic"), json_object_get(c, "records")));
+}
+
+static json_t *do_txn_end(rd_kafka_t *admin, const json_t *c)
+{
+    (void)admin;
+    return txn_result(end_transaction(producer_of(c), c));
+}
+
+static json_t *do_txn_close(rd_kafka_t *admin, const json_t *c)
+{
+    (void)admin;
+    rd_kafka_destroy(producer_of(c));
+    return json_object();
+}
+
+static json_t *do_txn_read(rd_kafka_t *admin, const json_t *c)
+{
+    rd_kafka_t *rk = new_committed_reader(c);
+    json_t *records = json_array();
+    rd_kafka_error_t *error = take(rk, c, false, records, rd_kafka_topic_partition_list_new(1));
+
+    (void)admin;
+    rd_kafka_consumer_close(rk);
+    rd_kafka_destroy(rk);
+    return error ? txn_result(error) : json_pack("{s:o}", "records", records);
+}
+
+static json_t *do_txn_transform(rd_kafka_t *admin, const json_t *c)
+{
+    rd_kafka_t *producer = new_transactional(c), *consumer = new_committed_reader(c);
+    rd_kafka_topic_partition_list_t *next = rd_kafka_topic_partition_list_new(1);
+    json_t *records = json_array();
+    rd_kafka_error_t *error = rd_kafka_init_transactions(producer, TIMEOUT_MS);
+
+    (void)admin;
+    if (!error)
+        error = take(consumer, c, true, records, next);
+    if (!error)
+        error = send_in_transaction(producer, text_of(c, "sink"), records);
+    if (!error)
+        error = rd_kafka_send_offsets_to_transaction(
+            producer, next, rd_kafka_consumer_group_metadata(consumer), TIMEOUT_MS);
+    if (!error)
+        error = end_transaction(producer, c);
+    rd_kafka_consumer_close(consumer);
+    rd_kafka_destroy(consumer);
+    rd_kafka_destroy(producer);
+    return txn_result(error);
+}
+
 static json_t *do_version(rd_kafka_t *rk, const json_t *c)
 {
     (void)rk;
@@ -746,13 +926,25 @@ static const struct {
     const char *name;
     json_t *(*run)(rd_kafka_t *admin, const json_t *command);
 } commands[] = {
-    {"version", do_version},     {"create", do_create},
-    {"describe", do_describe},   {"config", do_config},
-    {"alter", do_alter},         {"grow", do_grow},
-    {"offsets", do_offsets},     {"delete_records", do_delete_records},
-    {"delete", do_delete},       {"produce", do_produce},
-    {"read", do_read},           {"join", do_join},
+    {"version", do_version},
+    {"create", do_create},
+    {"describe", do_describe},
+    {"config", do_config},
+    {"alter", do_alter},
+    {"grow", do_grow},
+    {"offsets", do_offsets},
+    {"delete_records", do_delete_records},
+    {"delete", do_delete},
+    {"produce", do_produce},
+    {"read", do_read},
+    {"join", do_join},
     {"committed", do_committed},
+    {"txn_open", do_txn_open},
+    {"txn_send", do_txn_send},
+    {"txn_end", do_txn_end},
+    {"txn_close", do_txn_close},
+    {"txn_read", do_txn_read},
+    {"txn_transform", do_txn_transform},
 };
 
 int main(int argc, char **argv)

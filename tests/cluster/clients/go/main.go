@@ -45,6 +45,13 @@ type command struct {
 	Until       string            `json:"until"`
 	Instance    string            `json:"instance"`
 	Ahead       int64             `json:"ahead"`
+	Name        string            `json:"name"`
+	ID          string            `json:"id"`
+	TimeoutMs   int               `json:"timeout_ms"`
+	Records     [][]any           `json:"records"`
+	Commit      bool              `json:"commit"`
+	Count       int               `json:"count"`
+	Sink        string            `json:"sink"`
 }
 
 type answer map[string]any
@@ -132,6 +139,19 @@ func run(admin *kadm.Client, c *command) (answer, error) {
 	case "offsets":
 		found, err := offsets(ctx, admin, c)
 		return answer{"offsets": found}, err
+	case "txn_open":
+		return nil, txnOpen(ctx, c)
+	case "txn_send":
+		return nil, txnSend(ctx, c)
+	case "txn_end":
+		return nil, producers[c.Name].EndTransaction(ctx, kgo.TransactionEndTry(c.Commit))
+	case "txn_close":
+		producers[c.Name].Close()
+		return nil, nil
+	case "txn_read":
+		return txnRead(ctx, c)
+	case "txn_transform":
+		return nil, txnTransform(ctx, c)
 	case "delete_records":
 		before := kadm.Offsets{}
 		for p, offset := range c.Before {

@@ -55,6 +55,7 @@ public final class Client {
     private static final HexFormat HEX = HexFormat.of();
 
     private final Admin admin;
+    private final Transactions transactions = new Transactions();
 
     private Client(String bootstrap) {
         admin = Admin.create(Map.of("bootstrap.servers", bootstrap,
@@ -113,6 +114,12 @@ public final class Client {
                 }
             }
             case "committed" -> committed(topic, c, answer.putArray("offsets"));
+            case "txn_open" -> transactions.open(c);
+            case "txn_send" -> transactions.send(c);
+            case "txn_end" -> transactions.end(c);
+            case "txn_close" -> transactions.close(c);
+            case "txn_read" -> Transactions.read(c, answer.putArray("records"));
+            case "txn_transform" -> Transactions.transform(c);
             default -> throw new IllegalArgumentException("unknown command");
         }
     }

@@ -206,6 +206,7 @@ const commands = {
   delete: (admin, { topic }) => admin.deleteTopics({ topics: [topic] }),
   produce: (admin, c) => produce(c),
   join: (admin, c) => join(c),
+  ...require('./transactions')(connect),
   committed: async (admin, { group, topic, partitions }) => {
     const found = await admin.fetchOffsets({ groupId: group, topics: [topic] })
     return { offsets: byPartition(partitions, 'offset', found[0].partitions) }

@@ -1,5 +1,6 @@
 """aiokafka under the commands of tests/cluster/README.md."""
 import asyncio
+import contextlib
 import sys
 
 import aiokafka
@@ -26,9 +27,37 @@ class Client:
         self.bootstrap = bootstrap
         self.admin = AIOKafkaAdminClient(bootstrap_servers=bootstrap,
                                          request_timeout_ms=TIMEOUT_MS)
+        self.producers = {}
 
     async def version(self):
         return {"version": aiokafka.__version__}
+
+    async def txn_open(self, name, bootstrap, id, timeout_ms):
+        self.producers[name] = transactional(bootstrap, id, timeout_ms)
+        await self.producers[name].start()
+
+    async def txn_send(self, name, topic, records):
+        await send_in_transaction(self.producers[name], topic, [(p, text.encode()) for p, text in records])
+
+    async def txn_end(self, name, commit):
+        await end_transaction(self.producers[name], commit)
+
+    async def txn_close(self, name):
+        with contextlib.suppress(aiokafka.errors.KafkaError):  # a fenced one raises its error again
+            await self.producers.pop(name).stop()
+
+    async def txn_read(self, bootstrap, group, topic, count):
+        async with committed_reader(bootstrap, group, topic) as consumer:
+            return commands.texts(await take(consumer, count))
+
+    async def txn_transform(self, bootstrap, id, timeout_ms, group, topic, sink, count, commit):
+        async with transactional(bootstrap, id, timeout_ms) as producer, \
+                committed_reader(bootstrap, group, topic) as consumer:
+            taken = await take(consumer, count)
+            await send_in_transaction(producer, sink, [(p, value.upper()) for p, _, value in taken])
+            await producer.send_offsets_to_transaction(
+                {aiokafka.TopicPartition(topic, p): o for p, o in commands.next_offsets(taken)}, group)
+            await end_transaction(producer, commit)
 
     async def create(self, topic, partitions, config):
         wanted = NewTopic(topic, partitions, 1, topic_configs=config)
@@ -176,6 +205,31 @@ class consumer_of:
 
     async def __aexit__(self, *_):
         await self.consumer.stop()
+
+
+def transactional(bootstrap, transactional_id, timeout_ms):
+    return aiokafka.AIOKafkaProducer(bootstrap_servers=bootstrap, transactional_id=transactional_id,
+                                     transaction_timeout_ms=timeout_ms)
+
+
+async def send_in_transaction(producer, topic, records):
+    await producer.begin_transaction()
+    await asyncio.gather(*[await producer.send(topic, value, partition=p) for p, value in records])
+
+
+def end_transaction(producer, commit):
+    return producer.commit_transaction() if commit else producer.abort_transaction()
+
+
+def committed_reader(bootstrap, group, topic):
+    return aiokafka.AIOKafkaConsumer(topic, bootstrap_servers=bootstrap, group_id=group, enable_auto_commit=False,
+                                     auto_offset_reset="earliest", isolation_level="read_committed",
+                                     fetch_max_wait_ms=50)
+
+
+async def take(consumer, count):
+    messages = [await asyncio.wait_for(consumer.getone(), commands.READ_SECONDS_MAX) for _ in range(count)]
+    return [(m.partition, m.offset, m.value) for m in messages]
 
 
 async def offsets_at_time(consumer, assigned, ms):

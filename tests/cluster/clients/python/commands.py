@@ -94,6 +94,24 @@ class Membership:
         self.pending = {tp: o for tp, o in self.pending.items() if offsets.get(tp) != o}
 
 
+def take(count, poll):
+    """The first `count` of the (partition, offset, value) that calls of poll() return."""
+    taken, deadline = [], time.monotonic() + READ_SECONDS_MAX
+    while len(taken) < count:
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"only {len(taken)} records after {READ_SECONDS_MAX} s")
+        taken += poll()
+    return taken[:count]
+
+
+def texts(taken):
+    return {"records": [[partition, value.decode()] for partition, _, value in taken]}
+
+
+def next_offsets(taken):
+    return {partition: offset + 1 for partition, offset, _ in taken}.items()
+
+
 def serve(client, error_name, run=lambda answer: answer):
     """Answers commands by the client's methods of their names; `run` awaits what they return."""
     for text in sys.stdin:

@@ -1,4 +1,5 @@
 """confluent-kafka (librdkafka) under the commands of tests/cluster/README.md."""
+import contextlib
 import sys
 
 import confluent_kafka as ck
@@ -19,6 +20,7 @@ class Client:
     def __init__(self, bootstrap):
         self.bootstrap = bootstrap
         self.admin = ca.AdminClient({"bootstrap.servers": bootstrap})
+        self.producers = {}
 
     def version(self):
         return {"version": f"{ck.__version__} (librdkafka {ck.libversion()[0]})"}
@@ -166,6 +168,70 @@ class Client:
             group, [ck.TopicPartition(topic, p) for p in range(partitions)])
         found = only(self.admin.list_consumer_group_offsets([asked])).topic_partitions
         return {"offsets": [tp.offset for tp in sorted(found, key=lambda tp: tp.partition)]}
+
+    def txn_open(self, name, bootstrap, id, timeout_ms):
+        self.producers[name] = transactional(bootstrap, id, timeout_ms)
+
+    def txn_send(self, name, topic, records):
+        send_in_transaction(self.producers[name], topic, records)
+
+    def txn_end(self, name, commit):
+        end_transaction(self.producers[name], commit)
+
+    def txn_close(self, name):
+        del self.producers[name]
+
+    def txn_read(self, bootstrap, group, topic, count):
+        with taking(bootstrap, group, topic, count) as (_, taken):
+            return commands.texts(taken)
+
+    def txn_transform(self, bootstrap, id, timeout_ms, group, topic, sink, count, commit):
+        producer = transactional(bootstrap, id, timeout_ms)
+        with taking(bootstrap, group, topic, count) as (consumer, taken):
+            send_in_transaction(producer, sink, [(p, value.upper()) for p, _, value in taken])
+            offsets = [ck.TopicPartition(topic, p, o) for p, o in commands.next_offsets(taken)]
+            producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata(), TIMEOUT)
+            end_transaction(producer, commit)
+
+
+def transactional(bootstrap, transactional_id, timeout_ms):
+    producer = ck.Producer({"bootstrap.servers": bootstrap, "transactional.id": transactional_id,
+                            "transaction.timeout.ms": timeout_ms})
+    producer.init_transactions(TIMEOUT)
+    return producer
+
+
+def send_in_transaction(producer, topic, records):
+    answers = []
+    producer.list_topics(topic, TIMEOUT)  # else it finds the topic only a second later
+    producer.begin_transaction()
+    for partition, value in records:
+        producer.produce(topic, value, partition=partition, on_delivery=lambda e, _: answers.append(e))
+    if producer.flush(TIMEOUT):
+        raise TimeoutError("records without an answer")
+    for error in filter(None, answers):
+        raise ck.KafkaException(error)
+
+
+def end_transaction(producer, commit):
+    (producer.commit_transaction if commit else producer.abort_transaction)(TIMEOUT)
+
+
+@contextlib.contextmanager
+def taking(bootstrap, group, topic, count):
+    consumer = ck.Consumer({"bootstrap.servers": bootstrap, "group.id": group, "enable.auto.commit": False,
+                            "auto.offset.reset": "earliest", "isolation.level": "read_committed",
+                            "fetch.wait.max.ms": 50})
+
+    def poll():
+        m = consumer.poll(0.2)
+        if m is not None and m.error():
+            raise ck.KafkaException(m.error())
+        return [] if m is None else [(m.partition(), m.offset(), m.value())]
+
+    with contextlib.closing(consumer):
+        consumer.subscribe([topic])
+        yield consumer, commands.take(count, poll)
 
 
 def error_name(error):

@@ -1,4 +1,5 @@
 """kafka-python under the commands of tests/cluster/README.md."""
+import contextlib
 import sys
 
 import kafka
@@ -16,6 +17,7 @@ class Client:
     def __init__(self, bootstrap):
         self.admin = kafka.KafkaAdminClient(bootstrap_servers=bootstrap,
                                             request_timeout_ms=TIMEOUT_MS)
+        self.producers = {}
 
     def version(self):
         return {"version": kafka.__version__}
@@ -135,6 +137,62 @@ class Client:
     def committed(self, bootstrap, group, topic, partitions):
         found = self.admin.list_group_offsets({group: assignment(topic, partitions)})[group]
         return {"offsets": [o.offset for o in list_by(assignment(topic, partitions), found)]}
+
+    def txn_open(self, name, bootstrap, id, timeout_ms):
+        self.producers[name] = transactional(bootstrap, id, timeout_ms)
+
+    def txn_send(self, name, topic, records):
+        send_in_transaction(self.producers[name], topic, [(p, text.encode()) for p, text in records])
+
+    def txn_end(self, name, commit):
+        end_transaction(self.producers[name], commit)
+
+    def txn_close(self, name):
+        self.producers.pop(name).close(timeout=1)
+
+    def txn_read(self, bootstrap, group, topic, count):
+        with taking(bootstrap, group, topic, count) as taken:
+            return commands.texts(taken)
+
+    def txn_transform(self, bootstrap, id, timeout_ms, group, topic, sink, count, commit):
+        with contextlib.closing(transactional(bootstrap, id, timeout_ms)) as producer, \
+                taking(bootstrap, group, topic, count) as taken:
+            send_in_transaction(producer, sink, [(p, value.upper()) for p, _, value in taken])
+            producer.send_offsets_to_transaction(
+                {kafka.TopicPartition(topic, p): kafka.OffsetAndMetadata(o, "", -1)
+                 for p, o in commands.next_offsets(taken)}, group)
+            end_transaction(producer, commit)
+
+
+def transactional(bootstrap, transactional_id, timeout_ms):
+    producer = kafka.KafkaProducer(bootstrap_servers=bootstrap, transactional_id=transactional_id,
+                                   transaction_timeout_ms=timeout_ms)
+    producer.init_transactions()
+    return producer
+
+
+def send_in_transaction(producer, topic, records):
+    producer.begin_transaction()
+    for future in [producer.send(topic, value, partition=p) for p, value in records]:
+        future.get(TIMEOUT_MS / 1000)
+
+
+def end_transaction(producer, commit):
+    (producer.commit_transaction if commit else producer.abort_transaction)()
+
+
+@contextlib.contextmanager
+def taking(bootstrap, group, topic, count):
+    """It uses the group's offsets but does not join it, for the reason that CANNOT gives in run.py."""
+    consumer = kafka.KafkaConsumer(bootstrap_servers=bootstrap, group_id=group, enable_auto_commit=False,
+                                   auto_offset_reset="earliest", isolation_level="read_committed",
+                                   fetch_max_wait_ms=50)
+    try:
+        consumer.assign(assignment(topic, len(consumer.partitions_for_topic(topic))))
+        yield commands.take(count, lambda: [(m.partition, m.offset, m.value)
+                                            for ms in consumer.poll(200).values() for m in ms])
+    finally:
+        consumer.close(autocommit=False)
 
 
 class Revocation(kafka.ConsumerRebalanceListener):
