@@ -40,7 +40,7 @@ struct tls_listener {
 struct tls_listeners {
     struct node *node;
     struct mutex lock;
-    struct tls_listener listeners[CONFIG_LISTENERS_MAX + 2];
+    struct tls_listener listeners[TLS_LISTENERS_MAX];
     int count;
     struct loop *disk;
     struct loop_timer timer; /* on `disk` */
@@ -240,7 +240,7 @@ static bool check_change(struct tls_listener *l, const struct config_op *ops, in
 enum err tls_listeners_check_change(struct tls_listeners *all, const struct config_op *ops,
                                     int32_t count, bool replace_all, struct errmsg *why)
 {
-    bool changed[ARRAY_COUNT(all->listeners)] = {false};
+    bool changed[TLS_LISTENERS_MAX] = {false};
     int listeners = all != NULL ? all->count : 0;
     struct errmsg reason;
     struct str scope;

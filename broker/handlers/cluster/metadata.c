@@ -17,6 +17,7 @@
 #include "broker/replicas/transitions.h"
 #include "raft-meta/fsm/command.h"
 #include "protocol/base/hmap.h"
+#include "broker/tls/tls_listeners.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/fsm.h"
 
@@ -665,6 +666,32 @@ static uint32_t process_of(const struct uuid *incarnation)
     return (uint32_t)hash_bytes(0, incarnation->b, sizeof incarnation->b);
 }
 
+/* False: there is no memory. */
+static bool add_certificates(struct request *r, struct peer_members *all)
+{
+    int64_t now_s = request_unix_ms(r) / 1000;
+    struct tls_listener_state l;
+
+    if (!CODEC_ARRAY(&r->arena, all->certificates, TLS_LISTENERS_MAX,
+                     peer_members_peer_certificate))
+        return false;
+    all->certificates.n = 0;
+    for (int i = 0; tls_listeners_state(r->home->tls, i, &l); i++) {
+        int64_t left_s = l.expires_s != 0 ? l.expires_s - now_s : INT64_MAX;
+
+        if (left_s > TLS_EXPIRY_WARNING_S && !l.reload_failed)
+            continue;
+
+        struct peer_members_peer_certificate *c = &all->certificates.v[all->certificates.n++];
+
+        c->listener = str_from(l.name);
+        c->expires_in_s = left_s;
+        c->expires_soon = left_s <= TLS_EXPIRY_WARNING_S;
+        c->reload_failed = l.reload_failed;
+    }
+    return true;
+}
+
 /* For `fluxmq status`, which sends the same tag. False: there is no memory. */
 static bool add_members(struct request *r, const struct image *i)
 {
@@ -695,7 +722,8 @@ static bool add_members(struct request *r, const struct image *i)
             all.process = m->process;
         }
     }
-    return own_tag_put(&r->arena, &out->unknown_tags, OWN_TAG_MEMBERS, &peer_members_desc, &all);
+    return add_certificates(r, &all) &&
+           own_tag_put(&r->arena, &out->unknown_tags, OWN_TAG_MEMBERS, &peer_members_desc, &all);
 }
 
 void handle_describe_cluster(struct request *r)

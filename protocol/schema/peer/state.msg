@@ -20,6 +20,11 @@ data PeerMembers 0 flexible 0+
         ShuttingDown    bool    0+
         ForMs           int64   0+
         Cause           string  0+  null = null
+    Certificates  []PeerCertificate  0+  tag 0      # of the responding node, if they need attention
+        Listener      string  0+
+        ExpiresInS    int64   0+
+        ExpiresSoon   bool    0+
+        ReloadFailed  bool    0+
 
 # Of a directory in DescribeLogDirs.
 data PeerLogDirState 0 flexible 0+
