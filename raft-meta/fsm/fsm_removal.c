@@ -17,7 +17,7 @@ static bool names_all_replicas(const struct image *i, const struct partition_ima
     for (int16_t r = 0; r < p->replica_count; r++) {
         const struct broker_image *b = image_broker(i, p->replicas[r]);
 
-        if ((b == NULL || b->epoch != item->broker_epochs[r]) && !MUTANT(70) && !MUTANT(71))
+        if ((b == NULL || b->epoch != item->broker_epochs[r]) && !MUTANT(71))
             return false;
     }
     return true;

@@ -102,7 +102,7 @@ static int generation_of(const struct keyed_model *m, const struct keyed_reading
             b->base_sequence < g->count - b->last_offset_delta)
             return i;
     }
-    sim_violation(m->sim, "K1",
+    sim_violation(m->sim, "KV1",
                   "%s on m%d: the batch at offset %" PRId64 " was never sent (producer %" PRId64
                   ", sequence %d)",
                   m->name, r->node, b->base_offset, b->producer_id, b->base_sequence);
@@ -115,11 +115,11 @@ static void read_record(const struct keyed_model *m, struct keyed_reading *r, in
     uint8_t key[KEY_SIZE];
     uint8_t value[VALUE_SIZE_MAX];
 
-    sim_checked(m->sim, "K1");
+    sim_checked(m->sim, "KV1");
     if (sequence < 0 || sequence >= g->count ||
         !same_bytes(record->key, key_of(g, sequence, key)) ||
         !same_bytes(record->value, value_of(g, sequence, value)))
-        sim_violation(m->sim, "K1", "%s on m%d: the record at offset %" PRId64 " has changed",
+        sim_violation(m->sim, "KV1", "%s on m%d: the record at offset %" PRId64 " has changed",
                       m->name, r->node, record->offset);
     r->generations[index].latest[g->records[sequence].key] = sequence + 1;
     r->record_count++;
@@ -160,8 +160,9 @@ void keyed_model_read(const struct keyed_model *m, struct keyed_reading *r,
     while (e == ERR_NONE && (e = record_iterator_next(&it, &record)) == ERR_NONE)
         read_record(m, r, index, b->base_sequence + record.offset_delta, &record);
     if (e != ERR_NOT_FOUND)
-        sim_violation(m->sim, "K1", "%s on m%d: the batch at offset %" PRId64 " cannot be read: %s",
-                      m->name, r->node, b->base_offset, err_name(e));
+        sim_violation(m->sim, "KV1",
+                      "%s on m%d: the batch at offset %" PRId64 " cannot be read: %s", m->name,
+                      r->node, b->base_offset, err_name(e));
     record_iterator_deinit(&it);
 }
 
@@ -186,13 +187,13 @@ static void judge_keys(const struct keyed_model *m, const struct keyed_reading *
 
         if (expected[key] == 0 || offset < r->start_offset)
             continue;
-        sim_checked(m->sim, is_value(g, expected[key]) ? "K2" : "K3");
+        sim_checked(m->sim, is_value(g, expected[key]) ? "KV2" : "KV3");
         if (is_value(g, expected[key]) && seen->latest[key] != expected[key])
-            sim_violation(m->sim, "K2", "%s on m%d: the last value at offset %" PRId64 " is gone",
+            sim_violation(m->sim, "KV2", "%s on m%d: the last value at offset %" PRId64 " is gone",
                           m->name, r->node, offset);
         if (!is_value(g, expected[key]) && is_value(g, seen->latest[key]) &&
             promise->saw_all_tombstones)
-            sim_violation(m->sim, "K3",
+            sim_violation(m->sim, "KV3",
                           "%s on m%d: the key that offset %" PRId64
                           " deleted has the value of offset %" PRId64,
                           m->name, r->node, offset, seen->base_offset + seen->latest[key] - 1);
@@ -208,7 +209,7 @@ static void judge_presence(const struct keyed_model *m, const struct keyed_readi
         promise->is_complete ? g->acked_count : MIN(g->kept_count, r->end_offset - g->base_offset);
 
     if (needed > r->generations[index].end_sequence && g->base_offset + needed > r->start_offset)
-        sim_violation(m->sim, "K2",
+        sim_violation(m->sim, "KV2",
                       "%s on m%d: the batch of producer %" PRId64 " that ends at offset %" PRId64
                       " is gone; the log is [%" PRId64 ", %" PRId64 ")",
                       m->name, r->node, g->producer_id, g->base_offset + needed - 1,
@@ -247,9 +248,9 @@ void keyed_model_compare(const struct keyed_model *m, const struct keyed_reading
             if (!is_value(&m->generations[i], seen->latest[key]) || offset < b->start_offset ||
                 (seen->is_displaced && b->start_offset > 0))
                 continue;
-            sim_checked(m->sim, "K5");
+            sim_checked(m->sim, "KV5");
             if (b->generations[i].latest[key] != seen->latest[key])
-                sim_violation(m->sim, "K5",
+                sim_violation(m->sim, "KV5",
                               "%s: offset %" PRId64 " is a last value on m%d, but not on m%d",
                               m->name, offset, a->node, b->node);
         }

@@ -5,13 +5,13 @@
  * empty batch, therefore says which value each of those keys must have in that log. This stays true
  * when a power failure or an unclean election takes the end of the log.
  *
- *  K1  A record has the key and the value that were sent with its producer id and sequence number.
- *  K2  The last value of each key is in the log.
- *  K3  A deleted key has no value.
- *  K4  A read below the high watermark advances, and offsets only grow.
- *  K5  All replicas have the same last values, and the same bytes above their touched offsets.
- *  K6  The removal offset is never above the leader's log end offset. After healing, it passes
- *      every tombstone, and the tombstones are removed.
+ *  KV1  A record has the key and the value that were sent with its producer id and sequence number.
+ *  KV2  The last value of each key is in the log.
+ *  KV3  A deleted key has no value.
+ *  KV4  A read below the high watermark advances, and offsets only grow.
+ *  KV5  All replicas have the same last values, and the same bytes above their touched offsets.
+ *  KV6  The removal offset is never above the leader's log end offset. After healing, it passes
+ *       every tombstone, and the tombstones are removed.
  */
 #ifndef FLUXMQ_TESTS_SIM_KEYED_MODEL_H
 #define FLUXMQ_TESTS_SIM_KEYED_MODEL_H
@@ -70,7 +70,7 @@ struct keyed_reading {
     struct generation_reading generations[KEYED_GENERATIONS_MAX];
 };
 
-/* Takes the next batch of a pass, whose CRC is valid, and checks K1. */
+/* Takes the next batch of a pass, whose CRC is valid, and checks KV1. */
 void keyed_model_read(const struct keyed_model *m, struct keyed_reading *r,
                       const struct record_batch *b);
 
@@ -85,10 +85,10 @@ struct keyed_promise {
     /* The log also reaches the last acknowledged record. */
     bool is_complete;
 };
-/* Checks K2 and K3. */
+/* Checks KV2 and KV3. */
 void keyed_model_judge(const struct keyed_model *m, const struct keyed_reading *r,
                        const struct keyed_promise *promise);
-/* Checks that `b` has each last value of `a`, for two passes that end at the same offset (K5). */
+/* Checks that `b` has each last value of `a`, for two passes that end at the same offset (KV5). */
 void keyed_model_compare(const struct keyed_model *m, const struct keyed_reading *a,
                          const struct keyed_reading *b);
 

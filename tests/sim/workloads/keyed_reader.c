@@ -149,12 +149,12 @@ static bool take_batches(struct client *c, struct pass *pass, const struct recor
     struct record_batch b;
 
     for (bool first = true; it.left > 0; first = false) {
-        sim_checked(c->run->sim, "K4");
+        sim_checked(c->run->sim, "KV4");
         if (record_batch_next(&it, &b) != ERR_NONE || !record_batch_crc_ok(&b) ||
             (first ? record_batch_last_offset(&b) : b.base_offset) < r->end_offset) {
             if (is_damaged(c, pass->partition))
                 return false;
-            sim_violation(c->run->sim, "K4",
+            sim_violation(c->run->sim, "KV4",
                           "%s on m%d: an invalid or repeated batch comes after offset %" PRId64,
                           m->name, r->node, r->end_offset);
         }
@@ -202,13 +202,13 @@ static void check_node(struct client *c, const struct pass *pass, const char *na
     const struct replica_look *l = &pass->after;
 
     if (l->scrubber_differs)
-        sim_violation(c->run->sim, "K5", "%s on m%d: the scrubber reports a difference", name,
+        sim_violation(c->run->sim, "KV5", "%s on m%d: the scrubber reports a difference", name,
                       pass->reading.node);
     if (l->view.role != PARTITION_LEADER || !l->is_in_sync)
         return;
-    sim_checked(c->run->sim, "K6");
+    sim_checked(c->run->sim, "KV6");
     if (l->removal_offset > l->view.log_end_offset)
-        sim_violation(c->run->sim, "K6",
+        sim_violation(c->run->sim, "KV6",
                       "%s: the removal offset is %" PRId64
                       ", but the log of the leader m%d ends at "
                       "%" PRId64,
@@ -229,7 +229,7 @@ static void judge(struct client *c, const struct pass *pass, bool is_last)
     if (pass->high_watermark < pass->after.touched_offset)
         return;
     if (pass->is_stuck)
-        sim_violation(c->run->sim, "K4",
+        sim_violation(c->run->sim, "KV4",
                       "%s on m%d: a read from offset %" PRId64
                       " does not advance; the high watermark is %" PRId64,
                       m->name, pass->reading.node, pass->reading.end_offset, pass->high_watermark);
@@ -302,7 +302,7 @@ static bool survey_once(struct client *c, int32_t partition, struct survey *s)
 static void pause_until(struct client *c, uint64_t deadline, int32_t partition, const char *what)
 {
     if (sim_now(c->run->sim) >= deadline)
-        sim_violation(c->run->sim, "K6", "keyed-%d: %s after %llu s without faults", partition,
+        sim_violation(c->run->sim, "KV6", "keyed-%d: %s after %llu s without faults", partition,
                       what, (unsigned long long)(SETTLE_NS / SIM_S(1)));
     fiber_sleep(c->run->sim, SIM_MS(500));
 }
@@ -321,7 +321,7 @@ static void check_replicas(struct client *c, int32_t partition, struct survey *s
         keyed_model_compare(m, &p->reading, &s->passes[0].reading);
         keyed_model_compare(m, &s->passes[0].reading, &p->reading);
         if (p->hash != s->passes[0].hash)
-            sim_violation(c->run->sim, "K5",
+            sim_violation(c->run->sim, "KV5",
                           "%s: m%d and m%d have different bytes above the touched offset %" PRId64,
                           m->name, s->passes[0].reading.node, p->reading.node, p->hashed_from);
     }
@@ -346,7 +346,7 @@ static void await_removal(struct client *c, int32_t partition, struct survey *s)
         fiber_sleep(c->run->sim, SIM_S(1));
         check_replicas(c, partition, s);
     }
-    sim_checked(c->run->sim, "K6");
+    sim_checked(c->run->sim, "KV6");
     sim_count(c->run->sim, "all tombstones removed");
 }
 
@@ -361,7 +361,7 @@ void keyed_finish(struct client *c)
         if (is_damaged(c, i))
             continue;
         check_replicas(c, i, s);
-        if (!clocks_jumped && keyed_is_cleaned(c) && c->run->plan.seed == UINT64_MAX)
+        if (!clocks_jumped && keyed_is_cleaned(c))
             await_removal(c, i, s);
     }
     free(s);
