@@ -3,15 +3,17 @@
  * The first byte chooses: an entry as it is in the log; one command without its frame; the same,
  * completed by the controller. Whatever decodes is applied twice, to equal images: the state
  * machine answers every command, never stops, gives equal digests, and what it made survives a
- * snapshot.
+ * snapshot. If the byte's highest bit is set, the cluster has transactions.
  */
 #include <stdlib.h>
+#include <string.h>
 
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/controller/controller.h"
 #include "raft-meta/fsm/fsm.h"
 #include "raft-meta/image/image_edit.h"
 #include "raft-meta/fsm/snapshot.h"
+#include "raft-meta/image/txn_table.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -47,6 +49,52 @@ static struct image *cluster(void)
     return i;
 }
 
+/* Node 1 coordinates everything in epoch 1. Id "a" is idle with a due marker, and "b" is ongoing in
+ * its last epoch. */
+static void add_transactions(struct image *i)
+{
+    struct txn_table *t = image_edit_txns(i);
+    struct topic_partition first = {.topic = {{7}}};
+    struct txn_image x = {.id = STR_LIT("a"),
+                          .previous_producer_id = -1,
+                          .previous_epoch = -1,
+                          .serial = 2,
+                          .timeout_ms = 1000,
+                          .state = TXN_COMMITTED};
+
+    image_put_feature(i, STR_LIT("fluxmq.version"), TRANSACTIONS_LEVEL);
+    image_set_next_producer_id(i, 2);
+    for (int32_t shard = 0; shard < GROUP_SHARDS; shard++)
+        image_edit_groups(i)->shards[shard] = (struct group_shard){.node = 1, .epoch = 1};
+    txn_table_put(t, &x);
+    txn_table_add_marker(t, &first, &(struct due_marker){.decision = ++t->decisions, .serial = 1});
+    x.id = STR_LIT("b");
+    x.producer_id = 1;
+    x.producer_epoch = INT16_MAX - 1;
+    x.state = TXN_ONGOING;
+    txn_table_put(t, &x);
+    txn_table_enrol_partition(t, x.id, &first);
+}
+
+static void check_decodes(const struct snapshot *s, uint64_t digest)
+{
+    uint8_t *bytes = xmalloc(s->bytes_total);
+    struct image *decoded;
+    struct errmsg why;
+    size_t size = 0;
+
+    for (size_t k = 0; k < s->part_count; k++) {
+        memcpy(bytes + size, s->parts[k].bytes, s->parts[k].size);
+        size += s->parts[k].size;
+    }
+
+    enum err e = snapshot_decode(bytes, size, &decoded, &why);
+
+    CHECK(e == ERR_NONE && snapshot_digest(decoded) == digest);
+    image_unref(decoded);
+    free(bytes);
+}
+
 static bool is_voter(void *ctx, int32_t node)
 {
     (void)ctx;
@@ -80,9 +128,14 @@ static void apply_entry(struct fsm_step *s, const uint8_t *data, size_t size)
     }
 }
 
-static uint64_t run(enum mode mode, const uint8_t *data, size_t size)
+static uint64_t run(uint8_t choice, const uint8_t *data, size_t size)
 {
+    enum mode mode = (enum mode)(choice % MODE_COUNT);
     struct image *base = cluster();
+
+    if (choice >= 0x80)
+        add_transactions(base);
+
     struct fsm_step *s = fsm_begin(base, 11);
     uint8_t dice = 0;
     struct controller k = {
@@ -102,6 +155,7 @@ static uint64_t run(enum mode mode, const uint8_t *data, size_t size)
     (void)fsm_finish(s);
     digest = snapshot_digest(fsm_step_image(s));
     snapshot_encode(fsm_step_image(s), &snapshot);
+    check_decodes(&snapshot, digest);
     snapshot_deinit(&snapshot);
     fsm_step_free(s);
     image_unref(base);
@@ -114,8 +168,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     if (size == 0 || size > (256 << 10))
         return 0;
-    first = run((enum mode)(data[0] % MODE_COUNT), data + 1, size - 1);
-    second = run((enum mode)(data[0] % MODE_COUNT), data + 1, size - 1);
+    first = run(data[0], data + 1, size - 1);
+    second = run(data[0], data + 1, size - 1);
     CHECK(first == second);
     return 0;
 }
