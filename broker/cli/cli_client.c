@@ -10,6 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "broker/tls/tls_context.h"
 #include "protocol/wire/frame.h"
 
 #define API_KEYS_MAX 128
@@ -17,6 +18,8 @@
 
 struct cli_client {
     int fd;
+    SSL *ssl; /* NULL: plaintext */
+    struct tls_failure failure;
     int answer_ms;
     int32_t correlation_id;
     int16_t version_min[API_KEYS_MAX], version_max[API_KEYS_MAX]; /* max -1: not offered */
@@ -126,8 +129,43 @@ static int connect_to(const char *host, int port, struct errmsg *why)
     return fd;
 }
 
-static bool send_all(int fd, const uint8_t *p, size_t size, int64_t deadline_ms, struct errmsg *why)
+/* After a call on `ssl` that did not succeed: the events to wait for, or 0 with `why`. */
+static short tls_events(struct cli_client *c, int result, struct errmsg *why)
 {
+    int error = SSL_get_error(c->ssl, result);
+
+    if (error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE)
+        return error == SSL_ERROR_WANT_READ ? POLLIN : POLLOUT;
+    tls_explain_failure(c->ssl, &c->failure);
+    errmsg_set(why, "TLS: %.500s", c->failure.why.text);
+    return 0;
+}
+
+/* Sends `from`, or receives into `to` if that is not NULL. */
+static bool transfer_by_tls(struct cli_client *c, const uint8_t *from, uint8_t *to, size_t size,
+                            int64_t deadline_ms, struct errmsg *why)
+{
+    for (size_t done = 0, n = 0; done < size; done += n) {
+        if (to != NULL ? SSL_read_ex(c->ssl, to + done, size - done, &n)
+                       : SSL_write_ex(c->ssl, from + done, size - done, &n))
+            continue;
+
+        short events = tls_events(c, 0, why);
+
+        if (events == 0 || !wait_for(c->fd, events, deadline_ms, why))
+            return false;
+        n = 0;
+    }
+    return true;
+}
+
+static bool send_all(struct cli_client *c, const uint8_t *p, size_t size, int64_t deadline_ms,
+                     struct errmsg *why)
+{
+    int fd = c->fd;
+
+    if (c->ssl != NULL)
+        return transfer_by_tls(c, p, NULL, size, deadline_ms, why);
     while (size > 0) {
         ssize_t n = send(fd, p, size, MSG_NOSIGNAL);
 
@@ -143,8 +181,13 @@ static bool send_all(int fd, const uint8_t *p, size_t size, int64_t deadline_ms,
     return true;
 }
 
-static bool receive_all(int fd, uint8_t *p, size_t size, int64_t deadline_ms, struct errmsg *why)
+static bool receive_all(struct cli_client *c, uint8_t *p, size_t size, int64_t deadline_ms,
+                        struct errmsg *why)
 {
+    int fd = c->fd;
+
+    if (c->ssl != NULL)
+        return transfer_by_tls(c, NULL, p, size, deadline_ms, why);
     while (size > 0) {
         ssize_t n = recv(fd, p, size, 0);
 
@@ -176,7 +219,7 @@ static bool send_request(struct cli_client *c, const struct api_desc *api, int16
     for (size_t i = 0; ok && i < q.count; i++) {
         const struct ioslice *s = ioqueue_at(&q, i);
 
-        ok = send_all(c->fd, s->buf->ptr + s->offset, s->len, deadline_ms, why);
+        ok = send_all(c, s->buf->ptr + s->offset, s->len, deadline_ms, why);
     }
     ioqueue_deinit(&q);
     return ok;
@@ -188,7 +231,7 @@ static uint8_t *receive_frame(struct cli_client *c, struct arena *a, size_t *siz
 {
     uint8_t head[FRAME_LENGTH_SIZE], *frame;
 
-    if (!receive_all(c->fd, head, sizeof head, deadline_ms, why))
+    if (!receive_all(c, head, sizeof head, deadline_ms, why))
         return NULL;
     *size = load_be32(head);
     frame = *size <= CLIENT_ANSWER_SIZE_MAX ? arena_alloc(a, *size) : NULL;
@@ -198,7 +241,7 @@ static uint8_t *receive_frame(struct cli_client *c, struct arena *a, size_t *siz
                    *size);
         return NULL;
     }
-    return receive_all(c->fd, frame, *size, deadline_ms, why) ? frame : NULL;
+    return receive_all(c, frame, *size, deadline_ms, why) ? frame : NULL;
 }
 
 static void *receive_response(struct cli_client *c, const struct api_desc *api, int16_t version,
@@ -243,12 +286,30 @@ void *cli_client_ask(struct cli_client *c, int16_t api_key, const void *request,
 
 /* ---- opening ---- */
 
-/* Connects and sends ApiVersions in version 0, which every server supports. */
-static struct cli_client *begin_opening(struct cli_opening *o)
+/* Sends ApiVersions in version 0, which every server supports. If a TLS handshake must come first,
+ * it goes as far as it can without waiting for the node, and is called again when that has
+ * responded. */
+static bool ask_for_versions(struct cli_client *c, struct errmsg *why)
 {
     const struct api_desc *api = api_find(API_API_VERSIONS);
-    int fd = connect_to(o->address.host, o->address.port, &o->why);
+    int64_t deadline_ms = now_ms() + CLIENT_ANSWER_MS;
     struct api_versions_request q;
+    int result;
+
+    while (c->ssl != NULL && (result = SSL_do_handshake(c->ssl)) != 1) {
+        short events = tls_events(c, result, why);
+
+        if (events != POLLOUT || !wait_for(c->fd, POLLOUT, deadline_ms, why))
+            return events == POLLIN;
+    }
+    codec_init(api->request, &q);
+    /* A node that has refused our certificate may have closed already. Its alert says more. */
+    return send_request(c, api, 0, &q, deadline_ms, why) || c->ssl != NULL;
+}
+
+static struct cli_client *begin_opening(const struct cli_security *security, struct cli_opening *o)
+{
+    int fd = connect_to(o->address.host, o->address.port, &o->why);
     struct cli_client *c;
 
     if (fd < 0)
@@ -256,8 +317,11 @@ static struct cli_client *begin_opening(struct cli_opening *o)
     c = xcalloc(1, sizeof *c);
     c->fd = fd;
     c->answer_ms = CLIENT_ANSWER_MS;
-    codec_init(api->request, &q);
-    if (send_request(c, api, 0, &q, now_ms() + CLIENT_ANSWER_MS, &o->why))
+    if (security->tls != NULL) {
+        c->ssl = tls_context_open(security->tls, o->address.host, &c->failure);
+        CHECK(SSL_set_fd(c->ssl, fd) == 1);
+    }
+    if (ask_for_versions(c, &o->why))
         return c;
     cli_client_close(c);
     return NULL;
@@ -289,14 +353,28 @@ static void give_up(struct cli_opening *o)
     o->client = NULL;
 }
 
-void cli_clients_open(struct cli_opening *v, int count, int grace_ms)
+/* A listener closes the connection of a client that has the wrong security protocol. */
+static void give_up_with_hint(struct cli_opening *o)
+{
+    struct errmsg cause = o->why;
+
+    if (strstr(cause.text, "closed") != NULL || strstr(cause.text, "reset") != NULL)
+        errmsg_set(&o->why, "%.300s; %s", cause.text,
+                   o->client->ssl != NULL
+                       ? "check that the listener uses TLS, and see the node's log"
+                       : "if the listener uses TLS, pass --command-config");
+    give_up(o);
+}
+
+void cli_clients_open(const struct cli_security *security, struct cli_opening *v, int count,
+                      int grace_ms)
 {
     struct pollfd waiting[CLI_ADDRESSES_MAX]; /* poll() skips an entry whose fd is negative */
     int left = 0;
 
     CHECK(count <= CLI_ADDRESSES_MAX);
     for (int i = 0; i < count; i++) {
-        v[i].client = begin_opening(&v[i]);
+        v[i].client = begin_opening(security, &v[i]);
         waiting[i] =
             (struct pollfd){.fd = v[i].client != NULL ? v[i].client->fd : -1, .events = POLLIN};
         left += v[i].client != NULL;
@@ -308,12 +386,18 @@ void cli_clients_open(struct cli_opening *v, int count, int grace_ms)
         for (int i = 0; i < count; i++) {
             if (waiting[i].revents == 0)
                 continue;
+
+            struct cli_client *c = v[i].client;
+            bool has_asked = c->correlation_id > 0;
+
+            if (!has_asked && ask_for_versions(c, &v[i].why))
+                continue;
             waiting[i].fd = -1;
             left--;
-            if (learn_versions(v[i].client, deadline_ms, &v[i].why))
+            if (has_asked && learn_versions(c, deadline_ms, &v[i].why))
                 deadline_ms = MIN(deadline_ms, now_ms() + grace_ms);
             else
-                give_up(&v[i]);
+                give_up_with_hint(&v[i]);
         }
     }
     for (int i = 0; i < count; i++) {
@@ -325,12 +409,13 @@ void cli_clients_open(struct cli_opening *v, int count, int grace_ms)
     }
 }
 
-struct cli_client *cli_client_open(const char *host, int port, struct errmsg *why)
+struct cli_client *cli_client_open(const struct cli_security *security, const char *host, int port,
+                                   struct errmsg *why)
 {
     struct cli_opening o = {.address.port = port};
 
     (void)snprintf(o.address.host, sizeof o.address.host, "%s", host);
-    cli_clients_open(&o, 1, 0);
+    cli_clients_open(security, &o, 1, 0);
     if (o.client == NULL)
         *why = o.why;
     return o.client;
@@ -345,6 +430,7 @@ void cli_client_close(struct cli_client *c)
 {
     if (c == NULL)
         return;
+    SSL_free(c->ssl);
     close(c->fd);
     free(c);
 }

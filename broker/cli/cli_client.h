@@ -6,6 +6,7 @@
 #ifndef FLUXMQ_BROKER_CLI_CLIENT_H
 #define FLUXMQ_BROKER_CLI_CLIENT_H
 
+#include "broker/cli/cli_security.h"
 #include "protocol/wire/api.h"
 #include "protocol/base/arena.h"
 
@@ -31,7 +32,8 @@ bool cli_addresses_parse(struct cli_addresses *l, const char *list);
 struct cli_client;
 
 /* Connects and asks which APIs there are. NULL: `why` says what stood in the way. */
-struct cli_client *cli_client_open(const char *host, int port, struct errmsg *why);
+struct cli_client *cli_client_open(const struct cli_security *security, const char *host, int port,
+                                   struct errmsg *why);
 
 struct cli_opening {
     struct cli_address address;
@@ -41,7 +43,8 @@ struct cli_opening {
 /* Opens at most CLI_ADDRESSES_MAX clients. It connects to one address after the other, and then
  * waits for all responses together: CLIENT_ANSWER_MS in total, and at most `grace_ms` after the
  * first node has responded. */
-void cli_clients_open(struct cli_opening *v, int count, int grace_ms);
+void cli_clients_open(const struct cli_security *security, struct cli_opening *v, int count,
+                      int grace_ms);
 /* Replaces CLIENT_ANSWER_MS for the later requests of this client. */
 void cli_client_set_timeout(struct cli_client *c, int answer_ms);
 void cli_client_close(struct cli_client *c); /* NULL is allowed */

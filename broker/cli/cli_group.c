@@ -37,6 +37,7 @@ struct state {
 
 struct group_command {
     struct cli_addresses addresses;
+    struct cli_security security;
     struct arena a; /* every answer stays until the end */
     struct errmsg why;
     struct str group;
@@ -128,14 +129,14 @@ static struct cli_client *open_any(struct group_command *g)
     struct cli_client *c = NULL;
 
     for (int i = 0; i < g->addresses.n && c == NULL; i++)
-        c = cli_client_open(g->addresses.v[i].host, g->addresses.v[i].port, &g->why);
+        c = cli_client_open(&g->security, g->addresses.v[i].host, g->addresses.v[i].port, &g->why);
     return c;
 }
 
 static struct cli_client *open_at(struct group_command *g, struct str host, int32_t port)
 {
     char *name = proto_str(host);
-    struct cli_client *c = cli_client_open(name, port, &g->why);
+    struct cli_client *c = cli_client_open(&g->security, name, port, &g->why);
 
     free(name);
     return c;
@@ -506,6 +507,9 @@ static int parse(int argc, char **argv, struct group_command *g)
             g->yes = true;
         } else if (rewinds && (value = cli_option(argc, argv, i, "--to", &used)) != NULL) {
             g->to = value;
+        } else if ((value = cli_option(argc, argv, i, "--command-config", &used)) != NULL) {
+            if (cli_security_load(&g->security, value, &g->why) != ERR_NONE)
+                return usage("--command-config: ", g->why.text);
         } else if ((value = cli_option(argc, argv, i, "--bootstrap", &used)) != NULL ||
                    (value = cli_option(argc, argv, i, "--bootstrap-server", &used)) != NULL) {
             if (!cli_addresses_parse(&g->addresses, value))
@@ -543,6 +547,7 @@ int cli_group(int argc, char **argv)
     code = parse(argc, argv, g);
     if (code == EXIT_OK)
         code = run(g);
+    cli_security_deinit(&g->security);
     arena_deinit(&g->a);
     free(g);
     return code;

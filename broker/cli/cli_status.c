@@ -28,6 +28,7 @@
 
 struct gathering {
     struct cli_addresses addresses;
+    struct cli_security security;
     int given_count; /* the first addresses are those of the command line */
     /* One for each address. A client that has failed, or has become the witness, is NULL here. */
     struct cli_opening opened[CLI_ADDRESSES_MAX];
@@ -192,7 +193,7 @@ static void open_new_addresses(struct gathering *g)
     g->opened_count = g->addresses.n;
     for (int i = from; i < g->opened_count; i++)
         g->opened[i].address = g->addresses.v[i];
-    cli_clients_open(&g->opened[from], g->opened_count - from, IDENTITY_MS);
+    cli_clients_open(&g->security, &g->opened[from], g->opened_count - from, IDENTITY_MS);
     for (const struct cli_opening *o = &g->opened[from]; o < &g->opened[g->opened_count]; o++)
         if (o->client == NULL)
             fprintf(stderr, "fluxmq status: %s:%d: %s\n", o->address.host, o->address.port,
@@ -497,6 +498,18 @@ static void take_directory(struct gathering *g, int32_t node,
     take_cleaning(g, &t, &s);
 }
 
+static void take_certificates(struct gathering *g, int32_t node, const struct peer_members *m)
+{
+    for (int32_t i = 0; i < m->certificates.n; i++) {
+        const struct peer_members_peer_certificate *c = &m->certificates.v[i];
+
+        g->s.certificates = xrealloc(g->s.certificates, ((size_t)g->s.certificate_count + 1) *
+                                                            sizeof *g->s.certificates);
+        g->s.certificates[g->s.certificate_count++] = (struct status_certificate){
+            node, c->listener, c->expires_in_s, c->expires_soon, c->reload_failed};
+    }
+}
+
 /* Another unfenced node with the same advertised address, or NULL. */
 static const struct status_node *find_sharer(const struct gathering *g, const struct status_node *n)
 {
@@ -548,6 +561,8 @@ static void ask_node(struct gathering *g, struct cli_client *witness, struct sta
     if (r == NULL)
         n->silence = arena_printf(&g->a, "%s", g->why.text);
     check_address(g, n, members.node_id);
+    if (r != NULL && !n->wrong_address)
+        take_certificates(g, n->id, &members);
     for (int32_t i = 0; r != NULL && !n->wrong_address && i < r->results.n; i++)
         take_directory(g, n->id, &r->results.v[i]);
     if (r != NULL && !n->wrong_address)
@@ -574,7 +589,7 @@ static void ask_nodes(struct gathering *g, struct cli_client *witness)
             v[count].address.port = n->port;
             nodes[count++] = n;
         }
-        cli_clients_open(v, count, CLIENT_ANSWER_MS);
+        cli_clients_open(&g->security, v, count, CLIENT_ANSWER_MS);
         for (int i = 0; i < count; i++)
             ask_node(g, witness, nodes[i], &v[i]);
     }
@@ -651,6 +666,9 @@ static int parse(int argc, char **argv, struct gathering *g, int32_t *limit, boo
         } else if ((value = cli_option(argc, argv, i, "--limit", &used)) != NULL) {
             if (!parse_int32(str_from(value), limit) || *limit < 0)
                 return usage("--limit: expected a number of lines, found ", value);
+        } else if ((value = cli_option(argc, argv, i, "--command-config", &used)) != NULL) {
+            if (cli_security_load(&g->security, value, &g->why) != ERR_NONE)
+                return usage("--command-config: ", g->why.text);
         } else if ((value = cli_option(argc, argv, i, "--bootstrap", &used)) != NULL ||
                    (value = cli_option(argc, argv, i, "--bootstrap-server", &used)) != NULL) {
             if (!cli_addresses_parse(&g->addresses, value))
@@ -689,6 +707,8 @@ int cli_status(int argc, char **argv)
     free(g->s.cleaning);
     free(g->s.transactions);
     free(g->s.foreign);
+    free(g->s.certificates);
+    cli_security_deinit(&g->security);
     arena_deinit(&g->a);
     free(g);
     return code;

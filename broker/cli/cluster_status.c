@@ -412,6 +412,10 @@ void status_count(const struct cluster_status *s, struct status_totals *out)
         out->nodes_away += is_away(&s->controllers[i]);
     for (int32_t i = 0; i < s->voter_count; i++)
         out->voters_behind += is_behind(s, &s->voters[i]);
+    /* A certificate that only expires soon must not hold up a rolling restart. */
+    for (int32_t i = 0; i < s->certificate_count; i++)
+        out->well =
+            out->well && !s->certificates[i].reload_failed && s->certificates[i].expires_in_s > 0;
     out->well = out->well && out->offline + out->under_replicated + out->under_min_isr == 0 &&
                 out->nodes_away + out->voters_behind == 0;
 }
@@ -562,6 +566,26 @@ static void print_transactions(const struct cluster_status *s, int limit, struct
     add_more(t, s->transaction_count + s->more_transactions, limit);
 }
 
+static void print_certificates(const struct cluster_status *s, int limit, struct text *t)
+{
+    if (s->certificate_count > 0)
+        text_add(t, "certificates:\n");
+    for (int32_t i = 0; i < MIN(s->certificate_count, limit); i++) {
+        const struct status_certificate *c = &s->certificates[i];
+
+        text_add(t, "  node %d, listener %.*s: ", c->node, STR_ARG(c->listener));
+        if (c->expires_in_s <= 0)
+            text_add(t, "its certificate or trust store has expired; ");
+        else if (c->expires_soon)
+            text_add(t, "its certificate or trust store expires in %.1f days; ",
+                     (double)c->expires_in_s / 86400);
+        text_add(t, c->reload_failed
+                        ? "it has refused the changed files, and the node's log says why\n"
+                        : "replace the file\n");
+    }
+    add_more(t, s->certificate_count, limit);
+}
+
 static void print_partitions(const struct cluster_status *s, enum standing which, int limit,
                              struct text *t)
 {
@@ -604,6 +628,7 @@ void status_print(const struct cluster_status *s, int limit, struct text *out)
         print_partitions(s, k, limit, out);
     print_cleaning(s, limit, out);
     print_transactions(s, limit, out);
+    print_certificates(s, limit, out);
     if (n.well)
         text_add(out, "all is well\n");
 }
@@ -736,6 +761,20 @@ static void print_json_troubles(const char *key, const struct status_trouble *tr
     text_add(t, "]");
 }
 
+static void print_json_certificates(const struct cluster_status *s, struct text *t)
+{
+    text_add(t, ",\"certificates\":[");
+    for (int32_t i = 0; i < s->certificate_count; i++) {
+        const struct status_certificate *c = &s->certificates[i];
+
+        text_add(t, "%s{\"node\":%d,", i > 0 ? "," : "", c->node);
+        add_json_str(t, "listener", c->listener);
+        text_add(t, ",\"expires_in_s\":%" PRId64 ",\"reload_failed\":%s}", c->expires_in_s,
+                 c->reload_failed ? "true" : "false");
+    }
+    text_add(t, "]");
+}
+
 static void print_json_partitions(const struct cluster_status *s, int limit, struct text *t)
 {
     static const char *const names[STANDINGS] = {"well", "reassigning", "under_replicated",
@@ -812,5 +851,6 @@ void status_print_json(const struct cluster_status *s, int limit, struct text *o
     print_json_transactions(s, limit, out);
     print_json_troubles("compaction", s->cleaning, MIN(s->cleaning_count, limit), out);
     text_add(out, ",\"compaction_needs_upgrade\":%s", s->below_cleaning_level ? "true" : "false");
+    print_json_certificates(s, out);
     text_add(out, "}\n");
 }

@@ -75,6 +75,14 @@ struct status_transaction {
     int64_t partition_count;
 };
 
+/* A TLS listener whose certificate expires soon, or that has refused a new one. */
+struct status_certificate {
+    int32_t node;
+    struct str listener;
+    int64_t expires_in_s; /* negative: it has expired */
+    bool expires_soon, reload_failed;
+};
+
 struct cluster_status {
     struct str cluster_id;
     int32_t quorum_leader, quorum_epoch; /* leader -1: the node that was asked knows none */
@@ -102,6 +110,8 @@ struct cluster_status {
     struct status_transaction *transactions;
     int32_t transaction_count;
     int64_t more_transactions;
+    struct status_certificate *certificates;
+    int32_t certificate_count;
     /* Of all partitions those of which something may have to be said. */
     struct status_partition *partitions;
     int64_t partition_count, partitions_total, topics_total;

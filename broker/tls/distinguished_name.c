@@ -86,21 +86,18 @@ static void print_attribute(FILE *out, const X509_NAME_ENTRY *entry)
     const ASN1_OBJECT *type = X509_NAME_ENTRY_get_object(entry);
     const ASN1_STRING *value = X509_NAME_ENTRY_get_data(entry);
     const char *keyword = keyword_of(type);
-    uint8_t *text = NULL;
-    int size = keyword != NULL && is_text(ASN1_STRING_type(value))
-                   ? ASN1_STRING_to_UTF8(&text, value)
-                   : -1;
 
     if (keyword != NULL)
         (void)fputs(keyword, out);
     else
         print_oid(out, type);
     (void)fputc('=', out);
-    if (size >= 0)
-        print_escaped(out, (struct str){(const char *)text, size});
+    /* Java 17 reads every kind of string as UTF-8, even a BMPString. */
+    if (keyword != NULL && is_text(ASN1_STRING_type(value)))
+        print_escaped(out, (struct str){(const char *)ASN1_STRING_get0_data(value),
+                                        ASN1_STRING_length(value)});
     else
         print_as_der(out, value);
-    OPENSSL_free(text);
 }
 
 static int component_of(const X509_NAME *name, int entry)

@@ -401,7 +401,8 @@ static void json_says_the_same(void **state)
         "\"leader\":1,\"replicas\":[1,2,3],\"isr\":[1,2],"
         "\"why\":\"2 of 3 replicas in sync; node 3 is fenced (for 12 s): "
         "a \\\"quote\\\"\\u000a\"}],\"controllers\":[],\"other_clusters\":[],"
-        "\"open_transactions\":[],\"compaction\":[],\"compaction_needs_upgrade\":false}\n");
+        "\"open_transactions\":[],\"compaction\":[],\"compaction_needs_upgrade\":false,"
+        "\"certificates\":[]}\n");
     text_deinit(&out);
 }
 

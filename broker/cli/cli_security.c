@@ -1,0 +1,88 @@
+#include "broker/cli/cli_security.h"
+
+#include <signal.h>
+#include <stdlib.h>
+
+#include "broker/config/config_keys.h"
+#include "broker/os/cli_machine.h"
+#include "broker/tls/tls_context.h"
+
+struct str cli_security_value(const struct cli_security *s, const char *key)
+{
+    for (size_t i = s->properties.count; i > 0; i--)
+        if (strcmp(s->properties.items[i - 1].key, key) == 0)
+            return config_trim(str_from(s->properties.items[i - 1].value));
+    return STR_NULL;
+}
+
+/* A client's defaults are those of a broker. ssl.ca.location is librdkafka's trust store. */
+static struct str tls_value(void *ctx, const char *key)
+{
+    struct str value = cli_security_value(ctx, key);
+
+    if (str_is_null(value) && strcmp(key, "ssl.truststore.location") == 0)
+        value = cli_security_value(ctx, "ssl.ca.location");
+    return str_is_null(value) ? str_from(config_key_find(str_from(key))->default_value) : value;
+}
+
+static enum err load_tls(struct cli_security *s, struct errmsg *why)
+{
+    struct tls_settings settings;
+
+    tls_settings_init(&settings, tls_value, s);
+
+    enum err e = tls_settings_read_files(&settings, why);
+
+    if (e == ERR_NONE)
+        e = tls_context_new(&settings, &s->tls, why);
+    tls_settings_deinit(&settings);
+    (void)signal(SIGPIPE, SIG_IGN); /* OpenSSL writes to the socket without MSG_NOSIGNAL */
+    return e;
+}
+
+static enum err resolve(struct cli_security *s, struct errmsg *why)
+{
+    struct str name = cli_security_value(s, "security.protocol");
+    int protocol = str_is_null(name) ? SECURITY_PLAINTEXT : security_protocol_find(name);
+
+    if (protocol < 0) {
+        errmsg_set(why, "security.protocol: expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL");
+        return ERR_CONFIG;
+    }
+    if (security_protocol_has_sasl(protocol)) {
+        errmsg_set(why, "security.protocol: SASL is not built yet");
+        return ERR_CONFIG;
+    }
+    s->protocol = (enum security_protocol)protocol;
+    return security_protocol_has_tls(protocol) ? load_tls(s, why) : ERR_NONE;
+}
+
+enum err cli_security_load(struct cli_security *s, const char *path, struct errmsg *why)
+{
+    struct properties properties;
+    struct errmsg reason;
+    char *bytes = NULL;
+    size_t size = 0;
+
+    cli_security_deinit(s);
+    if (cli_read_file(path, (size_t)PROPERTIES_FILE_BYTES_MAX, &bytes, &size, why) != ERR_NONE)
+        return ERR_CONFIG;
+
+    enum err e = properties_parse(bytes, size, &properties, &reason);
+
+    free(bytes);
+    if (e == ERR_NONE) {
+        s->properties = properties;
+        e = resolve(s, &reason);
+    }
+    if (e != ERR_NONE)
+        errmsg_set(why, "%.100s: %.400s", path, reason.text);
+    return e == ERR_NONE ? ERR_NONE : ERR_CONFIG;
+}
+
+void cli_security_deinit(struct cli_security *s)
+{
+    tls_context_unref(s->tls);
+    properties_deinit(&s->properties);
+    *s = (struct cli_security){0};
+}
