@@ -9,6 +9,7 @@
 #include "protocol/records/record_batch.h"
 #include "storage/format/index.h"
 #include "storage/format/segment.h"
+#include "storage/format/swap_files.h"
 #include "storage/format/txn_index.h"
 
 #define SMALL_FILE_BYTES_MAX ((size_t)1 << 30)
@@ -751,6 +752,7 @@ static bool is_text(const char *name)
         "replication-offset-checkpoint",
         "log-start-offset-checkpoint",
         "cleaner-offset-checkpoint",
+        "fluxmq-cleaned",
         ".kafka_cleanshutdown",
     };
 
@@ -794,6 +796,8 @@ bool dump_file(struct env *env, const char *path, const struct dump_options *o,
         dump_text(&d);
         return d.good;
     }
+    if (swap_file_name(d.name) && strstr(d.name, ".log.") != NULL)
+        suffix = ".log"; /* a segment that a cleaner has not put in place yet */
     for (size_t i = 0; suffix != NULL && i < ARRAY_COUNT(kinds); i++) {
         if (strcmp(suffix, kinds[i].suffix) == 0) {
             kinds[i].dump(&d);

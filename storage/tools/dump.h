@@ -1,9 +1,10 @@
 /* storage/tools/dump.h -- prints a partition's files as Kafka's DumpLogSegments prints them, line
  * by line.
  *
- * By the file's suffix: .log and .checkpoint (batches; with `deep` their records too), .index,
- * .timeindex, .txnindex, .snapshot (producers). What is text already (leader-epoch-checkpoint,
- * partition.metadata, meta.properties and the offset checkpoints) is shown as it is.
+ * By the file's suffix: .log, .log.cleaned, .log.swap and .checkpoint (batches; with `deep` their
+ * records too), .index, .timeindex, .txnindex, .snapshot (producers). What is text already
+ * (leader-epoch-checkpoint, partition.metadata, meta.properties and the offset checkpoints) is
+ * shown as it is.
  *
  * Deviations, all of them where Kafka's tool ends with a stack trace: bytes behind the last batch
  * that are none (preallocated zeros) are counted in its own words, "Found N invalid bytes at the

@@ -289,6 +289,10 @@ static void plan_finding(struct repair_plan *p, const char *folder, const struct
     case FINDING_LOG_END:
         plan_lives(p, folder);
         break;
+    case FINDING_CLEANED_STATE:
+        (void)add_step(p, REPAIR_RESET_CLEANED, folder, f->path,
+                       "rewrite it, so that the log is compacted again from its start");
+        break;
     case FINDING_CHECKPOINT:
         break; /* the directory's checkpoints are written anew */
     default:
@@ -306,13 +310,32 @@ static bool epoch_is_planned(const struct repair_plan *p, const char *folder)
     return false;
 }
 
+/* The other steps go by the final names of the segments, so they are left to a second plan. */
+static bool plan_swap(struct repair_plan *p, struct env *env, const char *folder)
+{
+    struct errmsg why = {""};
+    struct swap_files swaps;
+
+    if (swap_files_read(env, folder, &swaps, &why) != ERR_NONE)
+        return false;
+
+    bool is_needed = swaps.name_count > 0;
+
+    if (is_needed)
+        (void)add_step(
+            p, REPAIR_FINISH_SWAP, folder, folder,
+            "finish the interrupted compaction; then run `fluxmq repair` again for the damage");
+    swap_files_deinit(&swaps);
+    return is_needed;
+}
+
 void repair_plan_partition(struct repair_plan *p, struct env *env, const char *folder,
                            const struct partition_facts *facts, const struct verify_report *r)
 {
     bool epochs_go_back;
     const struct finding *cut = first_damage(env, r, &epochs_go_back), *goes_back = NULL;
 
-    if (r->weights[FINDING_DAMAGE] == 0)
+    if (r->weights[FINDING_DAMAGE] == 0 || plan_swap(p, env, folder))
         return;
     if (cut != NULL) {
         plan_cut(p, env, folder, cut);
@@ -789,6 +812,28 @@ static enum err rewrite_metadata(struct env *env, const struct repair_step *s, s
     return e;
 }
 
+static enum err finish_swap(struct env *env, const char *folder, struct errmsg *why)
+{
+    struct swap_files swaps;
+    enum err e = swap_files_read(env, folder, &swaps, why);
+
+    if (e == ERR_NONE)
+        e = swap_files_finish(env, folder, &swaps, why);
+    swap_files_deinit(&swaps);
+    return e;
+}
+
+/* Nothing is known to be clean, and any part of the log may have gaps. */
+static enum err reset_cleaned(struct env *env, const char *folder, struct errmsg *why)
+{
+    struct cleaned_state state = CLEANED_STATE_NONE;
+    int64_t first, active;
+    enum err e =
+        replay_partition(NULL, env, folder, 0, false, &first, &active, &state.touched_offset, why);
+
+    return e == ERR_NONE ? cleaned_state_write(env, folder, &state, why) : e;
+}
+
 static int64_t start_of(const struct log_dir_facts *dirs, size_t dir_count, const char *folder)
 {
     const char *slash = strrchr(folder, '/');
@@ -867,6 +912,12 @@ enum err repair_apply(const struct repair_plan *p, struct env *env,
             break;
         case REPAIR_FORGET_CLEAN_STATE:
             e = forget_clean_state(env, s, why);
+            break;
+        case REPAIR_FINISH_SWAP:
+            e = finish_swap(env, s->folder, why);
+            break;
+        case REPAIR_RESET_CLEANED:
+            e = reset_cleaned(env, s->folder, why);
             break;
         case REPAIR_REBUILD_INDEX:
         case REPAIR_REBUILD_EPOCHS:

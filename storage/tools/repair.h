@@ -9,6 +9,7 @@
  *   rebuild    indexes, the transaction index and leader-epoch-checkpoint from the batches
  *   set aside  a file that cannot be trusted and is not needed, as NAME.cut
  *   rewrite    an offset checkpoint from its sound lines and from the logs
+ *   finish     an interrupted compaction in a damaged partition; the next plan repairs the rest
  * and, where nothing can be derived (a topic id, a directory's identity, an unreadable file), a
  * line that says so. Of what a crash leaves nothing is touched: a start repairs it. No .cut file is
  * written over: the second one of a name is STEM.2.cut.
@@ -31,6 +32,8 @@ enum repair_kind {
     REPAIR_REWRITE_METADATA,
     REPAIR_REWRITE_CHECKPOINT,
     REPAIR_FORGET_CLEAN_STATE,
+    REPAIR_FINISH_SWAP,
+    REPAIR_RESET_CLEANED,
     REPAIR_IMPOSSIBLE,
 };
 

@@ -94,6 +94,21 @@ static void read_metadata(struct walk *w, struct partition_summary *out)
     free(p);
 }
 
+static void read_cleaned_state(struct walk *w)
+{
+    struct errmsg why = {""};
+    char path[VERIFY_PATH_MAX];
+    enum err e = cleaned_state_read(w->env, w->folder, &w->cleaned, &why);
+
+    if (e == ERR_NONE)
+        return;
+    folder_file(w, FILE_CLEANED, path);
+    verify_report_add(w->report, e == ERR_CORRUPT ? FINDING_CLEANED_STATE : FINDING_IO,
+                      FINDING_DAMAGE, path, 0, -1, -1, "%s",
+                      e == ERR_CORRUPT ? "the file does not match its CRC" : why.text);
+    w->cleaned.touched_offset = INT64_MAX; /* no gap is taken for damage, as at a start */
+}
+
 /* ---- which files there are ---- */
 
 struct listing {
@@ -125,6 +140,12 @@ static void push_snapshot(struct walk *w, int64_t offset)
     w->snapshots[w->snapshot_count++] = (struct snapshot_file){.offset = offset};
 }
 
+static void push_log(struct listing *l, int64_t base)
+{
+    l->logs = xrealloc(l->logs, (size_t)(l->log_count + 1) * sizeof *l->logs);
+    l->logs[l->log_count++] = base; /* names come sorted */
+}
+
 static void list_file(void *ctx, const struct dir_entry *e)
 {
     static const struct {
@@ -144,8 +165,16 @@ static void list_file(void *ctx, const struct dir_entry *e)
         return;
     }
     if (segment_name_offset(e->name, ".log", &offset)) {
-        l->logs = xrealloc(l->logs, (size_t)(l->log_count + 1) * sizeof *l->logs);
-        l->logs[l->log_count++] = offset; /* names come sorted */
+        if (!swap_files_replace(&l->w->swaps, offset))
+            push_log(l, offset);
+        return;
+    }
+    if (segment_name_offset(e->name, ".log" SUFFIX_SWAP, &offset) &&
+        offset < l->w->swaps.first_cleaned) {
+        push_log(l, offset);
+        note_stray(l, e->name,
+                   "a compacted segment that the next start puts in place; it is verified instead "
+                   "of the segments that it replaces");
         return;
     }
     if (segment_name_offset(e->name, ".snapshot", &offset)) {
@@ -167,7 +196,7 @@ static void list_file(void *ctx, const struct dir_entry *e)
         return;
     }
     if (strcmp(e->name, "leader-epoch-checkpoint") == 0 ||
-        strcmp(e->name, "partition.metadata") == 0 ||
+        strcmp(e->name, "partition.metadata") == 0 || strcmp(e->name, FILE_CLEANED) == 0 ||
         (l->metadata_log &&
          (strcmp(e->name, "quorum-state") == 0 || ends_with(e->name, ".checkpoint"))))
         return;
@@ -193,7 +222,8 @@ static void list_orphan(void *ctx, const struct dir_entry *e)
         if (l->logs[i] == offset)
             return;
     }
-    note_stray(l, e->name, "an index without a .log file");
+    if (!swap_files_replace(&l->w->swaps, offset))
+        note_stray(l, e->name, "an index without a .log file");
 }
 
 static void look_for_files(void *ctx, const struct dir_entry *e)
@@ -325,6 +355,7 @@ static void walk_deinit(struct walk *w)
     producer_state_deinit(&w->producers);
     leader_epochs_deinit(&w->epochs);
     decompressor_deinit(&w->scratch);
+    swap_files_deinit(&w->swaps);
     free(w->snapshots);
     free(w->buffer);
 }
@@ -344,7 +375,8 @@ void verify_partition(struct env *env, const char *path, const struct partition_
     l.metadata_log = strcmp(out->topic, "__cluster_metadata") == 0;
     r->partitions++;
     walk_init(&w);
-    if (dir_list(env, path, list_file, &l, &why) != ERR_NONE ||
+    if (swap_files_read(env, path, &w.swaps, &why) != ERR_NONE ||
+        dir_list(env, path, list_file, &l, &why) != ERR_NONE ||
         dir_list(env, path, list_orphan, &l, &why) != ERR_NONE) {
         verify_report_add(r, FINDING_IO, FINDING_DAMAGE, path, 0, -1, -1, "%s", why.text);
         free(l.logs);
@@ -353,6 +385,7 @@ void verify_partition(struct env *env, const char *path, const struct partition_
     }
     read_epochs(&w);
     read_metadata(&w, out);
+    read_cleaned_state(&w);
 
     int64_t first = l.log_count > 0 ? l.logs[0] : MAX(facts->start_offset, (int64_t)0);
 

@@ -49,6 +49,7 @@ enum finding_kind {
     FINDING_CLEAN_STATE,
     FINDING_STRAY,
     FINDING_REPLICAS,
+    FINDING_CLEANED_STATE,
     FINDING_KINDS,
 };
 const char *finding_kind_name(enum finding_kind kind);

@@ -5,9 +5,11 @@
 #ifndef FLUXMQ_STORAGE_VERIFY_INTERNAL_H
 #define FLUXMQ_STORAGE_VERIFY_INTERNAL_H
 
+#include "storage/format/cleaned_state.h"
 #include "storage/format/leader_epoch.h"
 #include "storage/format/producer_state.h"
 #include "storage/format/segment.h"
+#include "storage/format/swap_files.h"
 #include "storage/format/txn_index.h"
 #include "storage/tools/verify.h"
 
@@ -33,6 +35,8 @@ struct walk {
     bool ended;                                    /* torn: nothing behind counts */
     bool whole;                                    /* no fault so far that hides batches */
     bool gaps;                                     /* FILE_GAPS: they are legal anywhere */
+    struct cleaned_state cleaned;
+    struct swap_files swaps; /* the log is walked as a start would find it after finishing these */
     bool last_segment, only_segment;
     int64_t next_base; /* of the segment behind, INT64_MAX */
 
@@ -69,7 +73,15 @@ struct segment_walk {
 
 static inline bool walk_in_cleaned(const struct walk *w, int64_t offset)
 {
-    return w->gaps || w->options->allow_gaps || offset < w->facts->first_dirty;
+    return w->gaps || w->options->allow_gaps || offset < w->facts->first_dirty ||
+           offset < w->cleaned.touched_offset;
+}
+/* Only Kafka's cleaner leaves gaps between segments. It has been at work if its checkpoint is ahead
+ * of fluxmq-cleaned. */
+static inline bool walk_may_skip_to_segment(const struct walk *w, int64_t base)
+{
+    return w->gaps || w->options->allow_gaps ||
+           (base <= w->facts->first_dirty && w->facts->first_dirty > w->cleaned.cleaned_offset);
 }
 /* What is wrong at this offset is as a crash leaves it. */
 static inline enum finding_weight walk_weight(const struct walk *w, int64_t offset)

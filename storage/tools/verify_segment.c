@@ -495,7 +495,7 @@ static void check_begin(struct walk *w, const struct segment_walk *s)
 
     if (w->next_offset < 0 || s->base == w->next_offset || s->base == w->other_next)
         return;
-    if (s->base > expected && walk_in_cleaned(w, s->base - 1))
+    if (s->base > expected && walk_may_skip_to_segment(w, s->base))
         return;
     verify_report_add(w->report, FINDING_OFFSETS,
                       s->base > expected ? walk_weight(w, w->next_offset) : FINDING_DAMAGE, s->path,

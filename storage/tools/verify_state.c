@@ -37,8 +37,10 @@ void walk_load_first_snapshot(struct walk *w, int64_t base)
         if (w->snapshots[i].offset != base)
             continue;
         w->snapshots[i].seen = true;
+        /* The marker of a transaction that was open here may have been removed since. */
         if (read_snapshot(w, base, &w->producers, path))
-            w->producers_complete = true;
+            w->producers_complete =
+                producer_state_first_open(&w->producers) >= w->cleaned.touched_offset;
     }
 }
 
@@ -65,7 +67,8 @@ static void check_producer(struct walk *w, const char *path, int64_t offset,
     const struct producer_batch *b = replayed != NULL ? last_batch(replayed) : NULL;
 
     /* Where the cleaner has been, batches that counted may be gone. */
-    if (w->facts->first_dirty > 0 && (a == NULL || walk_in_cleaned(w, a->last_offset)))
+    if (MAX(w->facts->first_dirty, w->cleaned.touched_offset) > 0 &&
+        (a == NULL || walk_in_cleaned(w, a->last_offset)))
         return;
     if (replayed == NULL) {
         verify_report_add(w->report, FINDING_SNAPSHOT, FINDING_DAMAGE, path, 0, offset, -1,

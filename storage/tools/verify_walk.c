@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "storage/tools/verify_internal.h"
 
@@ -30,6 +31,7 @@ const char *finding_kind_name(enum finding_kind kind)
         "clean state",
         "stray file",
         "replicas differ",
+        "fluxmq-cleaned",
     };
 
     return kind >= 0 && kind < FINDING_KINDS ? names[kind] : "?";
@@ -105,7 +107,14 @@ void walk_path(const struct walk *w, int64_t base, const char *suffix, char out[
     char name[SEGMENT_NAME_SIZE];
 
     segment_file_name(base, suffix, name);
-    (void)snprintf(out, VERIFY_PATH_MAX, "%s/%s", w->folder, name);
+
+    size_t n = strlen(name);
+    bool is_swap = false;
+
+    for (int i = 0; i < w->swaps.name_count && swap_files_replace(&w->swaps, base); i++)
+        is_swap = is_swap || (strncmp(w->swaps.names[i], name, n) == 0 &&
+                              strcmp(w->swaps.names[i] + n, SUFFIX_SWAP) == 0);
+    (void)snprintf(out, VERIFY_PATH_MAX, "%s/%s%s", w->folder, name, is_swap ? SUFFIX_SWAP : "");
 }
 
 uint8_t *walk_slurp(struct walk *w, const char *path, size_t *size)
