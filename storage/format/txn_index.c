@@ -103,6 +103,9 @@ bool txn_index_decode(struct txn_index *x, const uint8_t *p, size_t size, int64_
         if (load_be16(p) != 0 || t.producer_id < 0 || t.first_offset < 0 || t.last_offset <= last ||
             t.first_offset > t.last_offset)
             return false;
+        /* A power failure can leave zeros, which would abort producer 0 from offset 0 on. */
+        if (t.last_offset == 0 && t.last_stable_offset == 0)
+            return false;
         last = t.last_offset;
         txn_index_append(x, &t);
     }

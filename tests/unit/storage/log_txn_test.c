@@ -1,6 +1,7 @@
 /* Transactions in a log: the last stable offset, the aborted list, .txnindex and serials. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -134,6 +135,31 @@ static void a_lost_or_damaged_index_is_rebuilt(void **state)
         assert_int_equal(log_fixture_file_size(f, FIRST_INDEX), size);
         assert_int_equal(f->log->segments[0]->aborted->v[0].producer_id, 9);
     }
+}
+
+/* A power failure can keep the size of a new index and lose its bytes. The snapshot is from before
+ * the first abort, so it has no sums. */
+static void an_index_of_zeros_lists_no_transaction(void **state)
+{
+    struct log_fixture *f = *state;
+    char path[1024];
+
+    write_record(f, 0, 0);
+    end(f, 0, true, 1);
+    log_fixture_close(f);
+    log_fixture_path(f, path, FIRST_INDEX);
+
+    FILE *index = fopen(path, "w");
+
+    assert_non_null(index);
+    assert_int_equal(ftruncate(fileno(index), TXN_INDEX_ENTRY_BYTES), 0);
+    assert_int_equal(fclose(index), 0);
+    log_fixture_open(f);
+
+    struct log_read_result r = read_committed(f, 0, 1);
+
+    assert_int_equal(r.aborted_count, 0);
+    free(r.aborted);
 }
 
 /* M111. An earlier version, or Kafka, would trust the file. */
@@ -306,6 +332,7 @@ int main(void)
         TEST(a_read_lists_only_the_aborts_of_its_bytes),
         TEST(a_long_transaction_is_listed_behind_short_ones),
         TEST(a_lost_or_damaged_index_is_rebuilt),
+        TEST(an_index_of_zeros_lists_no_transaction),
         TEST(the_index_is_synced_before_the_snapshot),
         TEST(files_of_kafka_and_of_earlier_versions_open),
         TEST(an_unreplicated_marker_holds_the_last_stable_offset),
