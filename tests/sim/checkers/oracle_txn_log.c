@@ -114,7 +114,8 @@ static void skipped_advance(struct skipped *s, const struct fetch_response_parti
 static void read_batch(struct txn_oracle *o, const struct place_read *at, struct skipped *s,
                        const struct record_batch *b)
 {
-    int index = skipped_index(s, b->producer_id);
+    bool is_transactional = record_batch_is_transactional(b);
+    int index = is_transactional ? skipped_index(s, b->producer_id) : -1;
     struct logged entry = {LOGGED_RECORDS,    b->base_offset,   b->producer_id,
                            b->producer_epoch, b->base_sequence, -1};
 
@@ -134,7 +135,8 @@ static void read_batch(struct txn_oracle *o, const struct place_read *at, struct
     }
     if (!o->replay.is_on)
         return;
-    *ROWS_ADD(o->replay.log) = entry;
+    if (is_transactional)
+        *ROWS_ADD(o->replay.log) = entry;
     if (at->topic == o->compacted_topic && entry.batch >= 0 && index < 0)
         note_values(o, at, b, entry.batch);
 }
@@ -155,8 +157,9 @@ static void read_batches(struct txn_oracle *o, const struct place_read *at,
                           "%s: offset %" PRId64 " was read, and the last stable offset is %" PRId64,
                           at->name, b.base_offset, d->last_stable_offset);
         skipped_advance(&s, d, sight->last);
-        /* The cleaner leaves empty batches, which consumers pass over. */
-        if (record_batch_is_transactional(&b) && b.record_count > 0)
+        /* The cleaner leaves empty batches, and makes committed ones plain. */
+        if (b.record_count > 0 &&
+            (record_batch_is_transactional(&b) || at->topic == o->compacted_topic))
             read_batch(o, at, &s, &b);
     }
 }
@@ -397,36 +400,44 @@ static bool names_span(const struct aborted *a, const struct span *span)
                                     : a->first_offset == span->first);
 }
 
+static bool overlaps(const struct span *span, const struct sight *s)
+{
+    return span->marker >= s->first && (span->first <= s->last || span->may_begin_earlier);
+}
+
 static void check_aborted(const struct txn_oracle *o, const struct place_read *at,
                           const struct sight *s, const struct spans *spans)
 {
     const struct aborted *list = o->aborted.v + s->aborted_at;
     const char *name = oracle_topic_name(o->records, at->topic);
-    int explained = 0;
 
     sim_checked(o->sim, "T3");
     for (int k = 0; k < spans->n; k++) {
         const struct span *span = &spans->v[k];
-        bool is_listed = false;
+        bool is_fine = !span->aborted || span->first == span->marker || span->first > s->last ||
+                       span->marker < s->first;
 
-        if (!span->aborted || span->marker < s->first ||
-            (span->first > s->last && !span->may_begin_earlier))
-            continue;
-        for (int i = 0; i < s->aborted_count; i++)
-            is_listed = is_listed || names_span(&list[i], span);
-        explained += is_listed;
-        if (!is_listed && span->first < span->marker && span->first <= s->last)
+        for (int i = 0; i < s->aborted_count && !is_fine; i++)
+            is_fine = names_span(&list[i], span);
+        if (!is_fine)
             sim_violation(o->sim, "T3",
                           "%s-%d: m%d returned [%" PRId64 ", %" PRId64 "] without the aborted "
                           "transaction from %" PRId64 " to %" PRId64,
                           name, at->partition, s->node, s->first, s->last, span->first,
                           span->marker);
     }
-    if (explained != s->aborted_count)
-        sim_violation(o->sim, "T3",
-                      "%s-%d: m%d returned [%" PRId64 ", %" PRId64 "] with %d aborted "
-                      "transactions, and the log has %d of them there",
-                      name, at->partition, s->node, s->first, s->last, s->aborted_count, explained);
+    for (int i = 0; i < s->aborted_count; i++) {
+        bool is_fine = false;
+
+        for (int k = 0; k < spans->n && !is_fine; k++)
+            is_fine = names_span(&list[i], &spans->v[k]) && overlaps(&spans->v[k], s);
+        if (!is_fine)
+            sim_violation(o->sim, "T3",
+                          "%s-%d: m%d returned [%" PRId64 ", %" PRId64 "] with producer %" PRId64
+                          " aborted from %" PRId64 ", which the log does not have there",
+                          name, at->partition, s->node, s->first, s->last, list[i].producer_id,
+                          list[i].first_offset);
+    }
 }
 
 /* Each response is compared with the first replay of its partition, and then forgotten. */

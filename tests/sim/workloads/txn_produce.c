@@ -137,6 +137,15 @@ static void sequence_refused(struct delivery *d, struct sending *s)
     d->has_failed = true;
 }
 
+/* A deleted topic is no longer enrolled, and a request by name may find another of that name. */
+static bool may_be_other_topic(const struct delivery *d, const struct sending *s)
+{
+    const struct run *r = d->p->c->run;
+
+    return oracle_topic_state(r->oracle, s->b.topic) != TOPIC_THERE ||
+           (s->b.by_name && s->b.topic >= r->plan.topics && !d->is_compacted);
+}
+
 static void take_response(struct delivery *d, struct sending *s, const struct produce_response *a)
 {
     struct client *c = d->p->c;
@@ -147,9 +156,8 @@ static void take_response(struct delivery *d, struct sending *s, const struct pr
     r = &a->responses.v[0].partition_responses.v[0];
     sim_trace(c->run->sim, "c%d: batch %d: error %d, offset %" PRId64, c->number, s->number,
               r->error_code, r->base_offset);
-    /* In the older protocol, a request by name may find a newer topic, which is not enrolled. */
-    if (r->error_code != ERR_NONE && s->b.topic >= c->run->plan.topics && !d->is_compacted &&
-        s->b.by_name && r->error_code != ERR_NOT_LEADER_OR_FOLLOWER) {
+    if (r->error_code != ERR_NONE && r->error_code != ERR_NOT_LEADER_OR_FOLLOWER &&
+        may_be_other_topic(d, s)) {
         report(d, s, TXN_UNCERTAIN, -1);
         d->has_failed = true;
         return;

@@ -9,6 +9,7 @@
  */
 #include <string.h>
 
+#include "tests/sim/checkers/watch.h"
 #include "tests/sim/workloads/txn_producer.h"
 #include "tests/sim/workloads/workload_txn.h"
 
@@ -210,6 +211,18 @@ static void run_instance(struct application *a)
 
 /* ---- the application ---- */
 
+/* As in Kafka, an id cannot be used while one of its markers cannot be written. */
+static bool may_be_stuck(struct run *r)
+{
+    if (r->watch != NULL)
+        (void)watch_is_whole(r->watch); /* it tells the oracle of replicas that went with a disk */
+    for (int topic = 0; topic < oracle_topic_count(r->oracle); topic++)
+        for (int32_t i = 0; i < oracle_topic_partitions(r->oracle, topic); i++)
+            if (oracle_topic_state(r->oracle, topic) == TOPIC_THERE && !run_can_serve(r, topic, i))
+                return true;
+    return false;
+}
+
 /* Most use the same classic group or the same group of the consumer protocol, and so meet. */
 static struct member *choose_member(struct client *c)
 {
@@ -251,13 +264,15 @@ void workload_transactions(struct client *c)
         client_think(c);
         if (start_instance(&a))
             run_instance(&a);
+        else if (c->run->stopping && may_be_stuck(c->run))
+            break;
     }
     while (a.p.delayed_count > 0) {
         txn_deliver_delayed(&a.p, 0.5);
         client_pause(c, SIM_MS(10));
     }
     /* Only the timeout can end this one. */
-    if (client_chance(c, 0.2)) {
+    if (a.has_finished && client_chance(c, 0.2)) {
         begin(&a.p);
         (void)take_step(&a);
         sim_count(c->run->sim, "transaction left open");
