@@ -12,6 +12,7 @@
 
 #include "broker/network/client_quota.h"
 #include "broker/network/request.h"
+#include "tests/support/c/fake_authorize.h"
 
 enum fixture_end { PENDING, SENT, SILENT, SILENT_FAILED, REJECTED };
 

@@ -14,9 +14,12 @@
 #include "broker/handlers/handlers.h"
 #include "broker/network/worker.h"
 #include "broker/node.h"
+#include "broker/security/principal.h"
+#include "broker/txn/txn_enrol.h"
 #include "broker/replicas/scrubber.h"
 #include "broker/config/topic_settings_cache.h"
 #include "protocol/records/compress.h"
+#include "raft-meta/image/txn_table.h"
 #include "tests/support/c/test_env.h"
 #include "tests/support/c/fake_log.h"
 
@@ -29,6 +32,8 @@ struct image {
     struct partition_image here, there;
     struct broker_image brokers[2];
     struct endpoint_image endpoints[2];
+    struct txn_table txns;
+    int16_t level; /* of every feature */
 };
 
 struct fixture {
@@ -44,6 +49,7 @@ struct fixture {
     /* The request under test. */
     struct request r;
     struct api_desc api;
+    struct principal *principal;
     int end; /* enum fixture_end */
     int appended, pool_jobs, posts, proposals;
     bool turns_are_long;
@@ -52,6 +58,9 @@ struct fixture {
     uint64_t deadline_ns;
     void (*proposed)(struct request *r);
     const MetaCommand *command; /* the last proposal, in the request's memory */
+    struct barrier_wait *barrier;
+    void (*enrolled)(struct request *r, enum err e);
+    int32_t enrolling; /* partitions */
 };
 
 #include "tests/support/c/fake_request.h"
@@ -147,7 +156,36 @@ void scrubber_sum(struct scrubber *s, struct sum_task *t)
     t->done(t);
 }
 
+/* ---- the quorum ---- */
+
+void raft_node_barrier(struct raft_node *n, struct barrier_wait *w)
+{
+    ((struct fixture *)n)->barrier = w;
+}
+
+bool txn_enrol_partitions(struct request *r, const struct txn_producer *producer,
+                          const struct topic_partition *partitions, int32_t count,
+                          void (*done)(struct request *r, enum err e))
+{
+    (void)producer;
+    (void)partitions;
+    fixture_of(r)->enrolling = count;
+    fixture_of(r)->enrolled = done;
+    return true;
+}
+
 /* ---- the image ---- */
+
+const struct txn_table *image_txns(const struct image *i)
+{
+    return &i->txns;
+}
+
+int16_t image_feature(const struct image *i, const char *name)
+{
+    (void)name;
+    return i->level;
+}
 
 struct image *image_ref(struct image *i)
 {
@@ -359,6 +397,8 @@ static int fixture_setup(void **state)
     f->config.fetch_max_bytes = 1000000;
     f->node.env = &f->t.env;
     f->node.config = &f->config;
+    f->principal = principal_new_anonymous("test");
+    f->node.raft = (struct raft_node *)f;
     f->node.replicas =
         replica_manager_new(&(struct replica_manager_options){.env = &f->t.env,
                                                               .node_id = 1,
@@ -387,6 +427,8 @@ static int fixture_teardown(void **state)
     replica_manager_free(f->node.replicas);
     for (int i = 0; i < FIXTURE_LOGS; i++)
         assert_int_equal(f->logs[i].refs, 1);
+    principal_unref(f->principal);
+    txn_table_drop(&f->image.txns);
     fetch_session_cache_free(f->node.fetch_sessions);
     topic_settings_cache_free(f->worker.topic_settings);
     decompressor_deinit(f->worker.decompressor);
@@ -408,6 +450,7 @@ static void *fixture_request(struct fixture *f, int16_t api, int16_t version)
                             .worker = &f->worker,
                             .home = &f->node,
                             .version = version};
+    f->r.principal = f->principal;
     f->r.api = api_find(api);
     assert_true(version >= f->r.api->version_min && version <= f->r.api->version_max);
     arena_init(&f->r.arena, 64 * 1024 * 1024);

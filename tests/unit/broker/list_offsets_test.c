@@ -459,14 +459,6 @@ static void deletion_waits_for_live_replicas(void **state)
     assert_int_equal(f->logs[0].start, 30);
 }
 
-static struct barrier_wait *check_asked;
-
-void raft_node_barrier(struct raft_node *n, struct barrier_wait *w)
-{
-    (void)n;
-    check_asked = w;
-}
-
 /* An eligible replica that is away may lead by now [H48h]. */
 static void deletion_asks_the_quorum_who_leads(void **state)
 {
@@ -487,8 +479,8 @@ static void deletion_asks_the_quorum_who_leads(void **state)
 
         expect_end(f, PENDING);
         f->image.here.leader = cases[i].leader;
-        check_asked->err = cases[i].check;
-        check_asked->done(check_asked);
+        f->barrier->err = cases[i].check;
+        f->barrier->done(f->barrier);
         fixture_run(f);
         expect_end(f, SENT);
         assert_int_equal(p->error_code, cases[i].answer);

@@ -8,6 +8,8 @@
 #include <string.h>
 #include <cmocka.h>
 
+#include "protocol/records/crc32c.h"
+#include "raft-meta/fsm/feature_levels.h"
 #include "tests/support/c/handler_fixture.h"
 
 /* A batch of three records, in the arena as if it had been received. */
@@ -275,6 +277,17 @@ static void other_acks_are_refused(void **state)
 }
 
 /* Transactions do not exist yet: their batches are never stored. */
+/* The request has waited for the image in vain, and its barrier ends with `e`. */
+static void end_barrier(struct fixture *f, enum err e)
+{
+    while (f->deadline != NULL)
+        fixture_expire(f);
+    assert_non_null(f->barrier);
+    f->barrier->err = e;
+    f->barrier->done(f->barrier);
+    f->barrier = NULL;
+}
+
 static void transactional_batches_are_refused(void **state)
 {
     struct fixture *f = *state;
@@ -289,8 +302,125 @@ static void transactional_batches_are_refused(void **state)
     request(f, 9, 1)->transactional_id = STR_LIT("tx");
     add(f, "a", 1, 0, batch_as(f, 0, RECORD_BATCH_TRANSACTIONAL, 1));
     produce(f);
-    expect_error(f, 0, ERR_INVALID_TXN_STATE);
+    end_barrier(f, ERR_NONE);
+    expect_error(f, 0, ERR_INVALID_TXN_STATE); /* the cluster's level has no transactions */
     assert_int_equal(f->logs[0].end, 100);
+}
+
+/* Producer 9 of "tx" has enrolled so many partitions of "a". */
+static void set_transaction(struct fixture *f, int16_t epoch, int32_t partitions)
+{
+    f->image.level = TRANSACTIONS_LEVEL;
+    txn_table_put(&f->image.txns,
+                  &(struct txn_image){.id = STR_LIT("tx"),
+                                      .producer_id = 9,
+                                      .producer_epoch = epoch,
+                                      .serial = 1,
+                                      .state = partitions > 0 ? TXN_ONGOING : TXN_EMPTY});
+    for (int32_t p = 0; p < partitions; p++)
+        txn_table_enrol_partition(&f->image.txns, STR_LIT("tx"),
+                                  &(struct topic_partition){{{1}}, p});
+}
+
+/* To both partitions of "a", and to one that is not led here. */
+static void produce_in_transaction(struct fixture *f, int16_t version)
+{
+    request(f, version, 1)->transactional_id = STR_LIT("tx");
+    add(f, "a", 1, 0, batch_as(f, 0, RECORD_BATCH_TRANSACTIONAL, 1));
+    add(f, "a", 1, 1, batch_as(f, 0, RECORD_BATCH_TRANSACTIONAL, 1));
+    add(f, "elsewhere", 3, 0, batch_as(f, 0, RECORD_BATCH_TRANSACTIONAL, 1));
+    produce(f);
+}
+
+static void an_image_that_lags_is_awaited_without_a_barrier(void **state)
+{
+    struct fixture *f = *state;
+
+    set_transaction(f, 0, 0);
+    produce_in_transaction(f, 11);
+    expect_end(f, PENDING);
+    set_transaction(f, 0, 2);
+    fixture_expire(f);
+    expect_end(f, SENT);
+    assert_null(f->barrier);
+    assert_int_equal(answer(f, 0)->base_offset, 100);
+    assert_int_equal(answer(f, 1)->base_offset, 100);
+}
+
+static void a_partition_that_is_not_enrolled_is_refused_after_a_barrier(void **state)
+{
+    struct fixture *f = *state;
+
+    set_transaction(f, 0, 1);
+    for (int16_t version = 10; version <= 11; version++) {
+        produce_in_transaction(f, version);
+        end_barrier(f, ERR_NONE);
+        assert_int_equal(answer(f, 0)->error_code, ERR_NONE);
+        expect_error(f, 1, version == 10 ? ERR_INVALID_TXN_STATE : ERR_TRANSACTION_ABORTABLE);
+    }
+    produce_in_transaction(f, 11);
+    end_barrier(f, ERR_REQUEST_TIMED_OUT);
+    expect_error(f, 1, ERR_NOT_ENOUGH_REPLICAS);
+    assert_int_equal(f->logs[1].end, 100);
+}
+
+static void the_newer_protocol_enrols_all_partitions_at_once(void **state)
+{
+    static const enum err errors[][2] = {
+        {ERR_PRODUCER_FENCED, ERR_INVALID_PRODUCER_EPOCH},
+        {ERR_CONCURRENT_TRANSACTIONS, ERR_CONCURRENT_TRANSACTIONS},
+        {ERR_COORDINATOR_NOT_AVAILABLE, ERR_NOT_ENOUGH_REPLICAS},
+        {ERR_POLICY_VIOLATION, ERR_TRANSACTION_ABORTABLE},
+    };
+    struct fixture *f = *state;
+
+    set_transaction(f, 0, 0);
+    for (size_t i = 0; i < ARRAY_COUNT(errors); i++) {
+        produce_in_transaction(f, 12);
+        f->enrolled(&f->r, errors[i][0]);
+        expect_error(f, 1, errors[i][1]);
+    }
+    produce_in_transaction(f, 13);
+    assert_int_equal(f->enrolling, 2);
+    set_transaction(f, 0, 2);
+    f->enrolled(&f->r, ERR_NONE);
+    assert_int_equal(answer(f, 1)->base_offset, 100);
+    expect_error(f, 2, ERR_NOT_LEADER_OR_FOLLOWER);
+}
+
+static void a_batch_is_verified_again_after_a_wait_for_room(void **state)
+{
+    struct fixture *f = *state;
+
+    set_transaction(f, 0, 2);
+    f->logs[0].append_err = ERR_AGAIN;
+    produce_in_transaction(f, 11);
+    set_transaction(f, 1, 0); /* it has timed out */
+    f->logs[0].append_err = ERR_NONE;
+    f->logs[0].room->ready(f->logs[0].room);
+    fixture_run(f);
+    expect_error(f, 0, ERR_INVALID_PRODUCER_EPOCH);
+}
+
+/* M44 */
+static void a_retriable_refusal_holds_the_next_batch_back(void **state)
+{
+    struct fixture *f = *state;
+
+    set_transaction(f, 0, 0);
+    produce_in_transaction(f, 11);
+    end_barrier(f, ERR_REQUEST_TIMED_OUT);
+    set_transaction(f, 0, 2);
+    request(f, 11, 1)->transactional_id = STR_LIT("tx");
+
+    struct records second = batch_as(f, 0, RECORD_BATCH_TRANSACTIONAL, 1);
+    uint8_t *bytes = (uint8_t *)(uintptr_t)second.ptr;
+
+    store_be32(bytes + 53, 3); /* the base sequence; the CRC at 17 covers all from 21 on */
+    store_be32(bytes + 17, crc32c(0, bytes + 21, (size_t)second.len - 21));
+    add(f, "a", 1, 0, second);
+    produce(f);
+    expect_error(f, 0, ERR_OUT_OF_ORDER_SEQUENCE_NUMBER);
 }
 
 static void unknown_and_offline_partitions_are_refused(void **state)
@@ -544,6 +674,11 @@ int main(void)
         fixture_test(a_repeated_partition_is_refused),
         fixture_test(other_acks_are_refused),
         fixture_test(transactional_batches_are_refused),
+        fixture_test(an_image_that_lags_is_awaited_without_a_barrier),
+        fixture_test(a_partition_that_is_not_enrolled_is_refused_after_a_barrier),
+        fixture_test(the_newer_protocol_enrols_all_partitions_at_once),
+        fixture_test(a_batch_is_verified_again_after_a_wait_for_room),
+        fixture_test(a_retriable_refusal_holds_the_next_batch_back),
         fixture_test(unknown_and_offline_partitions_are_refused),
         fixture_test(the_answer_names_the_leader),
         fixture_test(acks_0_is_never_answered),

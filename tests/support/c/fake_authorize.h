@@ -1,0 +1,101 @@
+/* tests/support/c/fake_authorize.h -- broker/network/authorize.h for tests of handlers: there is no
+ * authorizer and no audit log. It defines the functions, so that the real ones are not linked.
+ *
+ * fake_request.h includes it.
+ */
+#ifndef FLUXMQ_TESTS_FAKE_AUTHORIZE_H
+#define FLUXMQ_TESTS_FAKE_AUTHORIZE_H
+
+#include "broker/network/authorize.h"
+#include "broker/network/request_audit.h"
+
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wunused-parameter"
+
+bool authorize_is_enabled(const struct request *r)
+{
+    return false;
+}
+
+enum err authorize(struct request *r, enum acl_operation operation, enum acl_resource resource,
+                   struct str name)
+{
+    return ERR_NONE;
+}
+
+enum err authorize_cluster(struct request *r, enum acl_operation operation)
+{
+    return ERR_NONE;
+}
+
+enum err authorize_item(struct request *r, struct str name)
+{
+    return ERR_NONE;
+}
+
+enum err authorize_configs(struct request *r, enum acl_operation operation, int8_t config_type,
+                           struct str name)
+{
+    return ERR_NONE;
+}
+
+enum err authorize_topic_id(struct request *r, enum acl_operation operation, const struct uuid *id,
+                            const struct topic_image *t)
+{
+    return ERR_NONE;
+}
+
+bool authorize_allows(struct request *r, enum acl_operation operation, enum acl_resource resource,
+                      struct str name)
+{
+    return true;
+}
+
+bool authorize_allows_any(struct request *r, enum acl_operation operation,
+                          enum acl_resource resource)
+{
+    return true;
+}
+
+bool authorize_allows_on(struct worker *w, const struct request *r, enum acl_operation operation,
+                         enum acl_resource resource, struct str name)
+{
+    return true;
+}
+
+bool authorize_allows_in(const struct request *r, const struct image *i,
+                         enum acl_operation operation, enum acl_resource resource, struct str name)
+{
+    return true;
+}
+
+int32_t authorize_operations(const struct request *r, const struct image *i,
+                             enum acl_resource resource, struct str name)
+{
+    return 0;
+}
+
+struct str authorize_message(enum err e)
+{
+    return STR_NULL;
+}
+
+bool request_is_audited(const struct request *r)
+{
+    return false;
+}
+
+void request_audit_denial(const struct request *r, enum acl_operation operation,
+                          enum acl_resource resource, struct str name)
+{
+}
+
+void request_audit_change(const struct request *r, enum acl_operation operation,
+                          enum acl_resource resource, struct str name, int16_t error_code,
+                          const char *format, ...)
+{
+}
+
+#pragma GCC diagnostic pop
+
+#endif
