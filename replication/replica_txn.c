@@ -29,7 +29,7 @@ static enum err append_due(struct replica *r, const struct marker_source *due, i
     for (uint64_t decision = r->txn.decision; due->next(due->ctx, &decision, &m);) {
         int32_t last = log_producer(r->log, m.producer_id).coordinator_epoch;
 
-        /* R12: a repeated marker would end the producer's next transaction. */
+        /* R15: a repeated marker would end the producer's next transaction. */
         if (txn_serial_is_after(m.serial, last) || (MUTANT(41) && m.serial == last)) {
             enum err e = log_append_marker(r->log, &m, leader_epoch, now_unix_ms);
 
@@ -150,7 +150,7 @@ static bool may_be_first(struct replica *r, const struct replica_append *a)
 
 enum err replica_admit_transactional(struct replica *r, const struct replica_append *a)
 {
-    /* R13: the batch must not pass the marker of its producer's last transaction, */
+    /* R16: the batch must not pass the marker of its producer's last transaction, */
     enum err e = MUTANT(95) ? ERR_NONE : append_due(r, &a->txn->due, a->now_unix_ms);
 
     if (e != ERR_NONE)

@@ -2,7 +2,7 @@
  *
  * The quorum decides transactions, and numbers its decisions. The leader appends the marker of each
  * decision itself. A marker carries the serial of its transaction, and the log remembers each
- * producer's last one. The rules are R12 to R14 in replication/README.md.
+ * producer's last one. The rules are R15 to R17 in replication/README.md.
  *
  * Thread: any. Every append of a leader holds the replica's lock, so nothing is appended between a
  * look at the log's producers and the append that depends on it.

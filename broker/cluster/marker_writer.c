@@ -27,6 +27,7 @@ struct led_partition {
     uint64_t goal_decision;
     int64_t goal_offset;
     bool sync_requested; /* for that goal */
+    bool lacks_room;
     /* The decisions that the quorum is to hear of. The tick repeats what it has not taken. */
     uint64_t retire, written;
 };
@@ -92,22 +93,29 @@ static void enqueue(struct list *queue, struct led_partition *p)
     list_push_back(queue, &p->in_queue);
 }
 
-static bool leads(const struct marker_writer *w, const struct image *i,
-                  const struct topic_partition *id)
+/* -1: another broker leads the partition, or it is gone. */
+static int32_t own_leader_epoch(const struct marker_writer *w, const struct image *i,
+                                const struct topic_partition *id)
 {
     const struct topic_image *t = image_topic_by_id(i, &id->topic);
     const struct partition_image *p = t != NULL ? topic_partition(t, id->partition) : NULL;
 
-    return p != NULL && p->leader == w->node->config->node_id;
+    return p != NULL && p->leader == w->node->config->node_id ? p->leader_epoch : -1;
 }
 
-/* Queues the partitions that are led here and have a due marker after that decision. */
+/* Queues the partitions that are led here and have a due marker after that decision. Consumers wait
+ * for these, so they go before the partitions that the tick has queued. */
 static void find_due(struct marker_writer *w, const struct image *i, uint64_t decision)
 {
+    struct list found;
+
+    list_init(&found);
     for (struct due_cursor c = due_cursor_after(decision); txn_table_due_next(image_txns(i), &c);) {
-        if (leads(w, i, &c.partition))
-            enqueue(&w->ready, track(w, &c.partition));
+        if (own_leader_epoch(w, i, &c.partition) >= 0)
+            enqueue(&found, track(w, &c.partition));
     }
+    list_splice_back(&found, &w->ready);
+    list_splice_back(&w->ready, &found);
 }
 
 /* ---- one partition ---- */
@@ -118,7 +126,7 @@ static void report(struct marker_writer *w, struct led_partition *p)
         list_push_back(&w->reports, &p->in_reports);
 }
 
-/* R14: under the older protocol, the producer's next transaction waits until the quorum has heard
+/* R17: under the older protocol, the producer's next transaction waits until the quorum has heard
  * that the marker is in the log. */
 static void note_appended(struct marker_writer *w, struct led_partition *p,
                           const struct due_markers *due, uint64_t decision)
@@ -195,15 +203,22 @@ static enum err write_markers(struct marker_writer *w, struct led_partition *p,
 static void serve(struct marker_writer *w, const struct image *i, struct led_partition *p)
 {
     const struct due_markers *due = txn_table_due(image_txns(i), &p->id);
+    int32_t leader_epoch = own_leader_epoch(w, i, &p->id);
     struct marker_progress progress;
 
-    if (due == NULL || !leads(w, i, &p->id)) {
+    if (due == NULL || leader_epoch < 0) {
         forget(w, p);
         return;
     }
-    if (write_markers(w, p, due, &progress) != ERR_NONE)
-        enqueue(&w->waiting, p); /* the replica follows the image with a delay, or lacks room */
-    if (progress.leader_epoch < 0)
+
+    enum err e = write_markers(w, p, due, &progress);
+
+    if (e == ERR_AGAIN && !p->lacks_room) /* the log normally makes room within a moment */
+        w->poll_ns = POLL_NS_MIN;
+    p->lacks_room = e == ERR_AGAIN;
+    if (e != ERR_NONE || progress.leader_epoch != leader_epoch)
+        enqueue(&w->waiting, p);
+    if (progress.leader_epoch != leader_epoch) /* the replica follows the image with a delay */
         return;
     note_appended(w, p, due, progress.decision);
     note_safe(w, p, &progress);

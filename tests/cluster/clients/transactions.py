@@ -10,7 +10,7 @@ import time
 
 from tests.cluster.clients.driver import ClientError
 from tests.cluster.clients.records import PARTITIONS
-from tests.support.harness import kafka_wire
+from tests.support.harness import kafka_wire, txn_wire
 from tests.support.harness.cluster import patiently
 
 LONG_MS = 60_000
@@ -88,6 +88,9 @@ def create(c, name):
     topic = f"{c.run.prefix}-{c.name}-{name}"
     with connect(c) as conn:
         kafka_wire.create_topics(conn, [kafka_wire.Topic(topic, PARTITIONS)])
+        # Apache Kafka makes its coordinators when they are first asked for, and not every client waits that long.
+        patiently(lambda: txn_wire.find_coordinator(conn, topic)[0] == txn_wire.init(conn, topic)[0] == 0,
+                  SETTLE_SECONDS_MAX, pause=0.1)
     patiently(lambda: latest_offsets(c, topic, committed=False), SETTLE_SECONDS_MAX)
     return topic
 

@@ -293,6 +293,20 @@ static void a_producer_with_a_due_marker_does_not_expire(void **state)
     assert_int_equal(log_producer(f->log, 9).coordinator_epoch, 4);
 }
 
+/* M43 */
+static void a_flood_of_producers_does_not_push_a_serial_out(void **state)
+{
+    struct log_fixture *f = *state;
+    struct completed_transaction ended;
+
+    end(f, 9, true, 4);
+    for (int64_t id = 10; id < 10 + (int64_t)PRODUCERS_PER_LOG_MAX; id++)
+        (void)producer_state_update(&f->log->producers, &(struct record_batch){.producer_id = id},
+                                    &ended);
+    assert_int_equal(log_producer(f->log, 10).producer_epoch, -1);
+    assert_int_equal(log_producer(f->log, 9).coordinator_epoch, 4);
+}
+
 /* M43. The follower may become the leader without the second marker, and must then write it. */
 static void a_follower_that_starts_late_learns_the_replicated_serials(void **state)
 {
@@ -339,6 +353,7 @@ int main(void)
         TEST(the_last_stable_offset_is_not_below_the_log_start),
         TEST(open_transactions_stay_in_order),
         TEST(a_producer_with_a_due_marker_does_not_expire),
+        TEST(a_flood_of_producers_does_not_push_a_serial_out),
         TEST(a_follower_that_starts_late_learns_the_replicated_serials),
         TEST(no_epoch_keeps_a_marker_out),
     };
