@@ -101,8 +101,8 @@ class Side:
         touch_memory(3 * records * size)
         return self._measured(lambda: self.clients.load("produce", *self._target(), records, size, *settings))
 
-    def consume(self, records):
-        return self._measured(lambda: self.clients.load("consume", *self._target(), records))
+    def consume(self, records, *settings):
+        return self._measured(lambda: self.clients.load("consume", *self._target(), records, *settings))
 
     def paced(self, records, size, rate, *settings):
         """-> latencies"""

@@ -1,9 +1,11 @@
-/* bench/load/rdkafka_load.c -- librdkafka as load: fills a topic, reads it back, or sends at a pace.
+/* bench/load/rdkafka_load.c -- librdkafka as load: fills a topic, reads it back, or sends at a
+ * pace.
  *
  *   rdkafka_load produce BOOTSTRAP TOPIC PARTITIONS RECORDS BYTES [KEY=VALUE ...]
  *   rdkafka_load paced   BOOTSTRAP TOPIC PARTITIONS RECORDS BYTES RATE [KEY=VALUE ...]
- *   rdkafka_load consume BOOTSTRAP TOPIC PARTITIONS RECORDS          from the beginning, assigned
+ *   rdkafka_load consume BOOTSTRAP TOPIC PARTITIONS RECORDS [KEY=VALUE ...]
  *
+ * `consume` reads assigned partitions from the beginning.
  * `produce` goes as fast as it can; both do so with acks=all and what KEY=VALUE sets in librdkafka.
  *
  * Prints one JSON object: records, bytes, seconds, and for `paced` the latencies in microseconds
@@ -53,6 +55,18 @@ static void set(rd_kafka_conf_t *c, const char *key, const char *value)
         fail(key, why);
 }
 
+static void set_all(rd_kafka_conf_t *c, char **settings)
+{
+    for (; *settings != NULL; settings++) {
+        char *value = strchr(*settings, '=');
+
+        if (value == NULL)
+            fail("not KEY=VALUE", *settings);
+        *value = '\0';
+        set(c, *settings, value + 1);
+    }
+}
+
 static void on_delivered(rd_kafka_t *client, const rd_kafka_message_t *m, void *opaque)
 {
     struct run *r = opaque;
@@ -76,14 +90,7 @@ static rd_kafka_t *producer(const char *bootstrap, struct run *r, const char *li
     set(c, "acks", "all");
     set(c, "linger.ms", linger_ms);
     set(c, "queue.buffering.max.messages", "1000000");
-    for (; *settings != NULL; settings++) {
-        char *value = strchr(*settings, '=');
-
-        if (value == NULL)
-            fail("not KEY=VALUE", *settings);
-        *value = '\0';
-        set(c, *settings, value + 1);
-    }
+    set_all(c, settings);
     rd_kafka_conf_set_opaque(c, r);
     rd_kafka_conf_set_dr_msg_cb(c, on_delivered);
 
@@ -200,7 +207,8 @@ static void paced(struct run *r, const char *topic, int partitions, size_t size,
            l[n * 999 / 1000], l[n - 1]);
 }
 
-static void consume(const char *bootstrap, const char *topic, int partitions, long records)
+static void consume(const char *bootstrap, const char *topic, int partitions, long records,
+                    char **settings)
 {
     rd_kafka_conf_t *c = rd_kafka_conf_new();
     rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(partitions);
@@ -211,6 +219,7 @@ static void consume(const char *bootstrap, const char *topic, int partitions, lo
     set(c, "group.id", "unused"); /* demanded by the API; partitions are assigned */
     set(c, "enable.auto.commit", "false");
     set(c, "queued.min.messages", "1000000");
+    set_all(c, settings);
 
     rd_kafka_t *k = rd_kafka_new(RD_KAFKA_CONSUMER, c, why, sizeof why);
 
@@ -257,7 +266,7 @@ int main(int argc, char **argv)
 
     r.records = atol(argv[5]);
     if (strcmp(argv[1], "consume") == 0) {
-        consume(argv[2], argv[3], partitions, r.records);
+        consume(argv[2], argv[3], partitions, r.records, argv + 6);
     } else if (strcmp(argv[1], "produce") == 0 && argc >= 7) {
         r.client = producer(argv[2], &r, "5", argv + 7);
         produce(&r, argv[3], partitions, (size_t)atol(argv[6]));
