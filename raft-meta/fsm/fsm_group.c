@@ -171,17 +171,17 @@ static void commit_topic(struct fsm_step *s, const MetaCommitOffsets *c,
         if (topic_partition(topic, place.partition) == NULL || o.metadata.len > METADATA_MAX ||
             (c->adopted && has_offset(groups, proto_view(c->group), &place)))
             continue;
+        if (g == NULL)
+            g = group_table_make(groups, proto_view(c->group));
         if (like != NULL) {
             struct pending_offset pending = *like;
 
             pending.place = place;
             pending.value = o;
-            group_table_put_pending(groups, proto_view(c->group), &pending);
-            continue;
+            group_table_put_pending(groups, g, &pending);
+        } else {
+            put_committed(groups, g, &place, &o, UINT64_MAX);
         }
-        if (g == NULL)
-            g = group_table_make(groups, proto_view(c->group));
-        put_committed(groups, g, &place, &o, UINT64_MAX);
     }
 }
 
@@ -246,14 +246,17 @@ void fsm_put_pending(struct fsm_step *s, const MetaCommitOffsets *c,
 void fsm_settle_pending(struct fsm_step *s, struct str group, int64_t producer_id, bool commit)
 {
     struct group_table *t = image_edit_groups(s->after);
-    const struct group_image *g;
     struct pending_offset p;
 
-    while ((g = group_table_find(t, group)) != NULL && group_image_pending_of(g, producer_id, &p)) {
+    if (group_table_find(t, group) == NULL)
+        return;
+    for (struct group_image *g = group_table_make(t, group);
+         group_image_pending_of(g, producer_id, &p);) {
         if (commit && image_topic_by_id(s->after, &p.place.topic) != NULL)
-            put_committed(t, group_table_make(t, group), &p.place, &p.value, p.order);
-        group_table_remove_pending(t, group, &p);
+            put_committed(t, g, &p.place, &p.value, p.order);
+        group_table_remove_pending(t, g, &p);
     }
+    group_table_remove_if_empty(t, group);
 }
 
 static enum err apply_item(struct fsm_step *s, int32_t node, const MetaGroupBatch__Item *i)

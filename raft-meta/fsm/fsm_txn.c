@@ -263,14 +263,13 @@ static void begin_unless_ongoing(struct change *c)
 /* A walk over the partitions of an enrolment that exist and are not enrolled yet. A topic may have
  * been deleted since the request arrived. */
 struct new_partitions {
+    const struct txn_image *txn;
     size_t topic, index;
     struct topic_partition partition;
 };
 
 static bool next_new(const struct change *c, const MetaTxnEnrol *enrol, struct new_partitions *at)
 {
-    const struct txn_image *x = stored(c);
-
     for (; at->topic < enrol->n_topics; at->topic++, at->index = 0) {
         const MetaTxnEnrol__Topic *named = enrol->topics[at->topic];
         const struct topic_image *t = proto_uuid(&named->topic_id, &at->partition.topic)
@@ -280,7 +279,7 @@ static bool next_new(const struct change *c, const MetaTxnEnrol *enrol, struct n
         while (t != NULL && at->index < named->n_partitions) {
             at->partition.partition = named->partitions[at->index++];
             if (topic_partition(t, at->partition.partition) != NULL &&
-                !txn_has_partition(x, &at->partition))
+                !txn_has_partition(at->txn, &at->partition))
                 return true;
         }
     }
@@ -299,14 +298,15 @@ static enum err check_limits(const struct change *c, int64_t new_partitions, int
 
 static enum err check_enrolment(const struct change *c, const MetaTxnEnrol *enrol)
 {
+    const struct txn_image *x = stored(c);
     int64_t partitions = 0, groups = 0;
 
-    for (struct new_partitions at = {0}; next_new(c, enrol, &at); partitions++) {
+    for (struct new_partitions at = {.txn = x}; next_new(c, enrol, &at); partitions++) {
         if (due_markers_count(txn_table_due(c->table, &at.partition)) >= DUE_MARKERS_MAX)
             return ERR_CONCURRENT_TRANSACTIONS;
     }
     for (size_t g = 0; g < enrol->n_groups; g++)
-        groups += txn_has_group(stored(c), proto_bytes_view(&enrol->groups[g])) ? 0 : 1;
+        groups += txn_has_group(x, proto_bytes_view(&enrol->groups[g])) ? 0 : 1;
     return check_limits(c, partitions, groups);
 }
 
@@ -325,10 +325,13 @@ static enum err apply_enrol(struct change *c, const MetaTxnEnrol *enrol)
     if (e != ERR_NONE)
         return e;
     begin_unless_ongoing(c);
-    for (struct new_partitions at = {0}; next_new(c, enrol, &at);)
-        txn_table_enrol_partition(c->table, c->txn.id, &at.partition);
+
+    struct txn_image *x = txn_table_modify(c->table, c->txn.id);
+
+    for (struct new_partitions at = {.txn = x}; next_new(c, enrol, &at);)
+        txn_table_enrol_partition(c->table, x, &at.partition);
     for (size_t g = 0; g < enrol->n_groups; g++)
-        txn_table_enrol_group(c->table, c->txn.id, proto_bytes_view(&enrol->groups[g]));
+        txn_table_enrol_group(c->table, x, proto_bytes_view(&enrol->groups[g]));
     return ERR_NONE;
 }
 
@@ -352,7 +355,7 @@ static enum err apply_offsets(struct change *c, const MetaTxnOffsets *offsets)
     if (e != ERR_NONE)
         return e;
     begin_unless_ongoing(c);
-    txn_table_enrol_group(c->table, c->txn.id, group);
+    txn_table_enrol_group(c->table, txn_table_modify(c->table, c->txn.id), group);
     fsm_put_pending(c->step, offsets->commit,
                     &(struct pending_offset){.producer_id = c->txn.producer_id,
                                              .producer_epoch = c->txn.producer_epoch,

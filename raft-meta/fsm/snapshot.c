@@ -902,7 +902,7 @@ static bool take_offsets(struct decoder *d, const MetaSnapshotOffsets *m)
         if (p.place.partition < 0)
             return bad(d, "the partition of a committed offset is invalid");
         if (m->pending)
-            group_table_put_pending(t, str_from(d->group), &p);
+            group_table_put_pending(t, group_table_make(t, str_from(d->group)), &p);
         else
             group_table_put_offset(t, group_table_make(t, str_from(d->group)), &p.place, &p.value);
     }

@@ -194,15 +194,20 @@ static const char *take_txn(struct image *i, const MetaSnapshotTxn *m)
                          .update_ms = m->update_ms,
                          .usual_group = m->usual_group,
                      });
+    if (m->state != TXN_ONGOING)
+        return NULL;
+
+    struct txn_image *x = txn_table_modify(t, id);
+
     for (size_t at = 0; at < m->partitions.len; at += PARTITION_SIZE) {
         struct topic_partition p;
 
         if (!read_partition(i, m->partitions.data + at, &p))
             return "a transaction has a partition that does not exist";
-        txn_table_enrol_partition(t, id, &p);
+        txn_table_enrol_partition(t, x, &p);
     }
     for (size_t g = 0; g < m->n_groups; g++)
-        txn_table_enrol_group(t, id, proto_bytes_view(&m->groups[g]));
+        txn_table_enrol_group(t, x, proto_bytes_view(&m->groups[g]));
     return NULL;
 }
 

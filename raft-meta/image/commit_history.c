@@ -3,6 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raft-meta/image/image_edit.h"
+#include "raft-meta/image/txn_table.h"
+
 #define AGE_MAX_MS (30ll * 24 * 3600 * 1000)
 /* If every offset changes between two of them, each costs as much as the table. */
 #define BYTES_MAX (128ll << 20)
@@ -106,13 +109,26 @@ static int64_t monotonic_ms(const struct commit_history *h)
     return (int64_t)(env_now_ns(h->env) / 1000000u);
 }
 
+/* Returns a reference. Old transaction tables would take memory that BYTES_MAX does not count. */
+static struct image *without_transactions(struct image *i)
+{
+    if (image_txns(i)->bytes == 0)
+        return image_ref(i);
+
+    struct image *copy = image_edit(i);
+
+    txn_table_drop(image_edit_txns(copy));
+    *image_edit_txns(copy) = (struct txn_table){0};
+    return copy;
+}
+
 void commit_history_add(struct commit_history *h, struct image *i, int64_t age_ms)
 {
     int64_t now_ms = image_time_ms(i);
 
     mutex_lock(&h->lock);
     if (h->count_max > 0 && is_due(h, i)) {
-        h->kept[h->count++] = (struct kept){image_ref(i), monotonic_ms(h) - age_ms};
+        h->kept[h->count++] = (struct kept){without_transactions(i), monotonic_ms(h) - age_ms};
         while (h->count > 1 && now_ms - image_time_ms(h->kept[0].image) > AGE_MAX_MS)
             drop(h, 0);
         while (h->count > h->count_max ||

@@ -545,12 +545,12 @@ static int64_t pending_bytes(const struct pmap_item *item)
            CONTAINER_OF(item, const struct pending_item, item)->pub.value.metadata.len;
 }
 
-void group_table_put_pending(struct group_table *t, struct str id, const struct pending_offset *p)
+void group_table_put_pending(struct group_table *t, struct group_image *g,
+                             const struct pending_offset *p)
 {
     size_t size = (size_t)MAX(p->value.metadata.len, 0);
     struct pending_item *n = xcalloc(1, sizeof *n + size);
     const struct pmap_item *before;
-    struct group_image *g;
 
     pmap_item_init(&n->item, &pending_type);
     n->item.key = pending_key(n->key, p);
@@ -558,7 +558,6 @@ void group_table_put_pending(struct group_table *t, struct str id, const struct 
     if (size > 0)
         memcpy(n->metadata, p->value.metadata.ptr, size);
     n->pub.value.metadata = (struct str){n->metadata, (int32_t)size};
-    g = group_table_make(t, id);
     before = pmap_find(&g->pending, n->item.key);
     count(t, g, pending_bytes(&n->item) - (before != NULL ? pending_bytes(before) : 0));
     if (before == NULL) {
@@ -571,8 +570,8 @@ void group_table_put_pending(struct group_table *t, struct str id, const struct 
     pmap_put(&g->pending, &n->item);
 }
 
-static void remove_pending(struct group_table *t, struct group_image *g,
-                           const struct pending_offset *p)
+void group_table_remove_pending(struct group_table *t, struct group_image *g,
+                                const struct pending_offset *p)
 {
     uint8_t key[PENDING_KEY_SIZE];
     const struct pmap_item *item = pmap_find(&g->pending, pending_key(key, p));
@@ -599,19 +598,16 @@ void group_table_supersede_pending(struct group_table *t, struct group_image *g,
             return;
         at = CONTAINER_OF(item, const struct pending_item, item)->pub;
         if (at.order <= order)
-            remove_pending(t, g, &at);
+            group_table_remove_pending(t, g, &at);
     }
 }
 
-void group_table_remove_pending(struct group_table *t, struct str id,
-                                const struct pending_offset *p)
+void group_table_remove_if_empty(struct group_table *t, struct str id)
 {
-    struct group_image *g = group_modify(t, id);
+    const struct group_image *g = group_table_find(t, id);
 
-    if (g == NULL)
-        return;
-    remove_pending(t, g, p);
-    drop_if_empty(t, id, g);
+    if (g != NULL)
+        drop_if_empty(t, id, g);
 }
 
 /* ---- the whole ---- */

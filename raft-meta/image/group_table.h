@@ -98,7 +98,8 @@ void group_table_put_record(struct group_table *t, struct str id, struct bytes k
 struct group_image *group_table_make(struct group_table *t, struct str id);
 void group_table_put_offset(struct group_table *t, struct group_image *g,
                             const struct topic_partition *p, const struct committed_offset *o);
-void group_table_put_pending(struct group_table *t, struct str id, const struct pending_offset *p);
+void group_table_put_pending(struct group_table *t, struct group_image *g,
+                             const struct pending_offset *p);
 
 void group_table_remove_record(struct group_table *t, struct str id, struct bytes key);
 void group_table_clear_records(struct group_table *t, struct str id);
@@ -108,8 +109,10 @@ void group_table_remove_offset(struct group_table *t, struct str id,
 /* Drops the partition's pending offsets whose order is at most `order`. The group stays. */
 void group_table_supersede_pending(struct group_table *t, struct group_image *g,
                                    const struct topic_partition *p, uint64_t order);
-void group_table_remove_pending(struct group_table *t, struct str id,
+void group_table_remove_pending(struct group_table *t, struct group_image *g,
                                 const struct pending_offset *p);
+/* Removes the group if it has neither records nor offsets. */
+void group_table_remove_if_empty(struct group_table *t, struct str id);
 void group_table_remove(struct group_table *t, struct str id);
 
 #endif

@@ -268,38 +268,41 @@ bool txn_takes_usual_group(const struct txn_image *x, struct str group)
     return x->state == TXN_ONGOING && x->usual_group == txn_group_hash(group);
 }
 
-static struct txn_item *ongoing_modify(struct txn_table *t, struct str id)
+struct txn_image *txn_table_modify(struct txn_table *t, struct str id)
 {
     struct txn_item *x = txn_of(pmap_modify(&t->ids, text_key(id)));
 
     CHECK(x != NULL && x->pub.state == TXN_ONGOING);
-    return x;
+    return &x->pub;
 }
 
-static void count_enrolled(struct txn_table *t, struct txn_item *x, int64_t bytes)
+static struct txn_item *own_item_of(struct txn_image *x)
 {
-    x->enrolled_bytes += bytes;
+    return CONTAINER_OF(x, struct txn_item, pub);
+}
+
+static void count_enrolled(struct txn_table *t, struct txn_image *x, int64_t bytes)
+{
+    own_item_of(x)->enrolled_bytes += bytes;
     t->bytes += bytes;
 }
 
-void txn_table_enrol_partition(struct txn_table *t, struct str id, const struct topic_partition *p)
+void txn_table_enrol_partition(struct txn_table *t, struct txn_image *x,
+                               const struct topic_partition *p)
 {
-    struct txn_item *x = ongoing_modify(t, id);
     uint8_t key[PARTITION_KEY_SIZE];
 
-    if (txn_has_partition(&x->pub, p))
+    if (txn_has_partition(x, p))
         return;
-    put_text(&x->partitions, partition_key(key, p), STR_EMPTY);
+    put_text(&own_item_of(x)->partitions, partition_key(key, p), STR_EMPTY);
     count_enrolled(t, x, ENROLMENT_BYTES);
 }
 
-void txn_table_enrol_group(struct txn_table *t, struct str id, struct str group)
+void txn_table_enrol_group(struct txn_table *t, struct txn_image *x, struct str group)
 {
-    struct txn_item *x = ongoing_modify(t, id);
-
-    if (txn_has_group(&x->pub, group))
+    if (txn_has_group(x, group))
         return;
-    put_text(&x->groups, text_key(group), STR_EMPTY);
+    put_text(&own_item_of(x)->groups, text_key(group), STR_EMPTY);
     count_enrolled(t, x, ENROLMENT_BYTES + group.len);
 }
 
@@ -538,13 +541,16 @@ void txn_table_remove_topic(struct txn_table *t, const struct uuid *topic)
         txn_table_retire(t, &p, UINT64_MAX);
     for (const struct txn_image *x = txn_table_next_ongoing(t, -1); x != NULL;
          x = txn_table_next_ongoing(t, x->producer_id)) {
-        while (first_of_topic(&item_of(x)->partitions, topic, &p)) {
-            struct txn_item *own = ongoing_modify(t, x->id);
+        if (!first_of_topic(&item_of(x)->partitions, topic, &p))
+            continue;
 
-            (void)pmap_remove(&own->partitions, partition_key(key, &p));
+        struct txn_image *own = txn_table_modify(t, x->id);
+
+        while (first_of_topic(&item_of(own)->partitions, topic, &p)) {
+            (void)pmap_remove(&own_item_of(own)->partitions, partition_key(key, &p));
             count_enrolled(t, own, -ENROLMENT_BYTES);
-            x = &own->pub;
         }
+        x = own;
     }
 }
 

@@ -161,9 +161,12 @@ void txn_table_drop(struct txn_table *t);
  * transaction must keep its producer id, and no other ongoing transaction may have it. */
 void txn_table_put(struct txn_table *t, const struct txn_image *x);
 void txn_table_remove(struct txn_table *t, struct str id); /* not while it is ongoing */
-/* The transaction must be ongoing. */
-void txn_table_enrol_partition(struct txn_table *t, struct str id, const struct topic_partition *p);
-void txn_table_enrol_group(struct txn_table *t, struct str id, struct str group);
+/* An ongoing transaction, for enrolments. It is valid until the table is changed by its id again.
+ */
+struct txn_image *txn_table_modify(struct txn_table *t, struct str id);
+void txn_table_enrol_partition(struct txn_table *t, struct txn_image *x,
+                               const struct topic_partition *p);
+void txn_table_enrol_group(struct txn_table *t, struct txn_image *x, struct str group);
 
 /* The marker's decision must be greater than those of the partition's other markers. */
 void txn_table_add_marker(struct txn_table *t, const struct topic_partition *p,

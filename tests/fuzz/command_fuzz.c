@@ -73,7 +73,7 @@ static void add_transactions(struct image *i)
     x.producer_epoch = INT16_MAX - 1;
     x.state = TXN_ONGOING;
     txn_table_put(t, &x);
-    txn_table_enrol_partition(t, x.id, &first);
+    txn_table_enrol_partition(t, txn_table_modify(t, x.id), &first);
 }
 
 static void check_decodes(const struct snapshot *s, uint64_t digest)

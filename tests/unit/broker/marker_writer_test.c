@@ -480,7 +480,7 @@ static void set_ongoing(struct fixture *f)
 
     txn_table_put(
         t, &(struct txn_image){.id = STR_LIT("tx"), .producer_id = PRODUCER, .state = TXN_ONGOING});
-    txn_table_enrol_partition(t, STR_LIT("tx"), &f->id);
+    txn_table_enrol_partition(t, txn_table_modify(t, STR_LIT("tx")), &f->id);
     publish(f);
 }
 

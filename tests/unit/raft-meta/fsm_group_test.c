@@ -302,7 +302,8 @@ static void snapshot_holds_groups(void **state)
     for (int i = 0; i < 40; i++)
         assert_int_equal(meta_do(m, commit(m, "g1", i, i, "")), ERR_NONE);
     restored = image_edit(m->image);
-    group_table_put_pending(image_edit_groups(restored), STR_LIT("g1"), &p);
+    group_table_put_pending(image_edit_groups(restored),
+                            group_table_make(image_edit_groups(restored), STR_LIT("g1")), &p);
     image_unref(m->image);
     m->image = restored;
     bytes = flat(m->image, &size);
@@ -411,7 +412,8 @@ static void offsets_expire_by_their_age(void **state)
     assert_true(is_over);
     /* An open transaction will say something about this one. */
     next = image_edit(m->image);
-    group_table_put_pending(image_edit_groups(next), STR_LIT("g"), &p);
+    group_table_put_pending(image_edit_groups(next),
+                            group_table_make(image_edit_groups(next), STR_LIT("g")), &p);
     image_unref(m->image);
     m->image = next;
     assert_int_equal(due(m, NULL, 5000, &is_over), 2);

@@ -5,7 +5,9 @@
 
 #include "raft-meta/fsm/fsm_txn.h"
 #include "raft-meta/groups/offset_expiry.h"
+#include "raft-meta/image/commit_history.h"
 #include "raft-meta/image/txn_table.h"
+#include "tests/support/c/test_env.h"
 
 #define ID "id"
 
@@ -622,6 +624,29 @@ static void a_transaction_may_span_10000_partitions_and_1000_groups(void **state
     assert_int_equal(meta_do(m, delete_topic("t")), ERR_NONE);
 }
 
+static void the_history_of_offsets_keeps_no_transactions(void **state)
+{
+    struct meta *m = *state;
+    struct test_env t;
+    int64_t found_ms;
+
+    test_env_init(&t);
+    (void)init(m, ID);
+    assert_int_equal(commit(m, NULL, "g", 5, V1), ERR_NONE);
+
+    struct commit_history *h = commit_history_new(&t.env, 2);
+
+    commit_history_add(h, m->image, 0);
+
+    struct image *kept = commit_history_find(h, INT64_MAX, &found_ms);
+
+    assert_non_null(group_table_find(image_groups(kept), STR_LIT("g")));
+    assert_null(txn_table_find(image_txns(kept), STR_LIT(ID)));
+    image_unref(kept);
+    commit_history_free(h);
+    test_env_deinit(&t);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -645,6 +670,7 @@ int main(void)
         TEST(full_tables_refuse_growth_but_no_decision),
         TEST(a_partition_with_too_many_due_markers_refuses_alone),
         TEST(a_transaction_may_span_10000_partitions_and_1000_groups),
+        TEST(the_history_of_offsets_keeps_no_transactions),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
