@@ -15,6 +15,7 @@
 
 #include "broker/cli/cli_client.h"
 #include "broker/cli/cluster_status.h"
+#include "broker/cli/status_rights.h"
 #include "broker/cli/status_transactions.h"
 #include "protocol/base/utf8.h"
 #include "protocol/wire/own_tags.h"
@@ -600,8 +601,8 @@ static void ask_nodes(struct gathering *g, struct cli_client *witness)
 
 static bool gather(struct gathering *g, struct cli_client *c)
 {
-    if (!ask_quorum(g, c) || !ask_cluster(g, c) || !ask_reassignments(g, c) ||
-        !ask_partitions(g, c) || !ask_all_min_isr(g, c))
+    if (!status_check_rights(c, &g->a, &g->why) || !ask_quorum(g, c) || !ask_cluster(g, c) ||
+        !ask_reassignments(g, c) || !ask_partitions(g, c) || !ask_all_min_isr(g, c))
         return false;
     ask_nodes(g, c);
     compare_given_addresses(g, c);

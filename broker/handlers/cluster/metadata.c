@@ -619,6 +619,9 @@ void handle_describe_topic_partitions(struct request *r)
         if (e != ERR_NONE) {
             out->topics.v[n].name = names[n];
             out->topics.v[n].error_code = err_to_wire(e);
+            if (e != ERR_TOPIC_AUTHORIZATION_FAILED)
+                out->topics.v[n].topic_authorized_operations =
+                    authorize_operations(r, i, ACL_TOPIC, names[n]);
         } else if (!describe_topic(r, i, t, resumed ? in->cursor->partition_index : 0, &room,
                                    &out->topics.v[n])) {
             request_overflow(r);
