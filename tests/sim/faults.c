@@ -1069,6 +1069,13 @@ void faults_replace(struct faults *f, int node)
     faults_bring_back(f, node);
 }
 
+void faults_bring_back_alone(struct faults *f, int node)
+{
+    start_again(f, node);
+    f->patients[node].changing = false;
+    disturb(f, false);
+}
+
 void faults_bring_back(struct faults *f, int node)
 {
     start_again(f, node);

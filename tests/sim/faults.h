@@ -25,6 +25,8 @@ void faults_heal(struct faults *f);
 /* After that: a node goes down and stays so, until it is brought back and ready. */
 void faults_take_down(struct faults *f, int node);
 void faults_bring_back(struct faults *f, int node);
+/* The same while another node is still down, so it does not wait until all are ready. */
+void faults_bring_back_alone(struct faults *f, int node);
 
 /* After healing, with all replicas in sync: an empty machine replaces the node, and gets ready. */
 void faults_replace(struct faults *f, int node);

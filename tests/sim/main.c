@@ -80,6 +80,8 @@ static const char *const expected_later[] = {
     "voter added",
     "voter removed",
     "cluster upgraded",
+    "compacted log read",
+    "all tombstones removed",
     "small disk filled by records",
     "joined a group",
     "offset committed",

@@ -9,9 +9,10 @@
  *  KV2  The last value of each key is in the log.
  *  KV3  A deleted key has no value.
  *  KV4  A read below the high watermark advances, and offsets only grow.
- *  KV5  All replicas have the same last values, and the same bytes above their touched offsets.
- *  KV6  The removal offset is never above the leader's log end offset. After healing, it passes
- *       every tombstone, and the tombstones are removed.
+ *  KV5  All replicas have the same last values. Above the touched offsets they have the same bytes,
+ *       and no offset is missing.
+ *  KV6  The removal offset never passes the end of the leader's log, or of an absent replica's.
+ *       After healing, it passes every tombstone, and the tombstones are removed.
  */
 #ifndef FLUXMQ_TESTS_SIM_KEYED_MODEL_H
 #define FLUXMQ_TESTS_SIM_KEYED_MODEL_H
@@ -67,6 +68,7 @@ struct keyed_reading {
     int64_t start_offset, end_offset;
     int64_t last_tombstone; /* its offset + 1, or 0 */
     int64_t record_count;
+    int64_t last_gap; /* behind the highest offset that is known to be missing, or 0 */
     struct generation_reading generations[KEYED_GENERATIONS_MAX];
 };
 

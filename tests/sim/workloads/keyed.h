@@ -35,7 +35,8 @@ void keyed_operator(struct client *c);
 int keyed_topic_or(struct client *c, int topic);
 /* From now on, every replica cleans its whole log soon after each write. */
 void keyed_clean_eagerly(struct client *c);
-/* After healing, in some runs: deletes keys while a replica is down, and brings it back later. */
+/* After healing, in some runs: deletes keys while a replica is down, and brings it back later.
+ * If the topic allows unclean elections, that replica may then be made the leader. */
 void keyed_leave_one_behind(struct client *c);
 
 /* ---- keyed_reader.c ---- */
@@ -43,6 +44,8 @@ void keyed_leave_one_behind(struct client *c);
 void keyed_reader(struct client *c);
 /* Whether the cluster has reached the level at which logs are cleaned. */
 bool keyed_is_cleaned(struct client *c);
+/* The highest removal offset of partition 0 that a node shows. */
+int64_t keyed_removal_offset(struct client *c);
 /* The last checks, when all replicas are in sync and no client writes. */
 void keyed_finish(struct client *c);
 

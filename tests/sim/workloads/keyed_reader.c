@@ -84,6 +84,17 @@ bool keyed_is_cleaned(struct client *c)
     return false;
 }
 
+int64_t keyed_removal_offset(struct client *c)
+{
+    struct replica_look l;
+    int64_t highest = 0;
+
+    for (int node = 1; node <= c->run->node_count; node++)
+        if (look(c, node, 0, &l))
+            highest = MAX(highest, l.removal_offset);
+    return highest;
+}
+
 /* A flipped bit in a base offset is outside the CRC, and may have been copied to other replicas. */
 static bool is_damaged(struct client *c, int32_t partition)
 {
@@ -161,6 +172,10 @@ static bool take_batches(struct client *c, struct pass *pass, const struct recor
         if (b.base_offset >= pass->high_watermark)
             break;
         keyed_model_read(m, r, &b);
+        if (b.base_offset > r->end_offset)
+            r->last_gap = b.base_offset;
+        if (b.record_count <= b.last_offset_delta)
+            r->last_gap = b.base_offset + 1;
         r->end_offset = record_batch_last_offset(&b) + 1;
         if (b.base_offset >= pass->hashed_from)
             pass->hash = hash_bytes(pass->hash, b.ptr, (size_t)b.size_bytes);
@@ -204,6 +219,11 @@ static void check_node(struct client *c, const struct pass *pass, const char *na
     if (l->scrubber_differs)
         sim_violation(c->run->sim, "KV5", "%s on m%d: the scrubber reports a difference", name,
                       pass->reading.node);
+    if (pass->reading.last_gap > MAX(l->touched_offset, l->view.log_start_offset))
+        sim_violation(c->run->sim, "KV5",
+                      "%s on m%d: records below offset %" PRId64
+                      " are missing, but the touched offset is %" PRId64,
+                      name, pass->reading.node, pass->reading.last_gap, l->touched_offset);
     if (l->view.role != PARTITION_LEADER || !l->is_in_sync)
         return;
     sim_checked(c->run->sim, "KV6");

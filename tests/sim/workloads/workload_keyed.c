@@ -199,17 +199,18 @@ static void retry_until(struct client *c, uint64_t deadline, const char *what)
     fiber_sleep(c->run->sim, SIM_MS(50));
 }
 
-void keyed_clean_eagerly(struct client *c)
+static void set_config(struct client *c, const struct topic_setting *s)
 {
-    static const struct topic_setting settings[] = {
-        {"cleanup.policy", "compact"},
-        {"max.compaction.lag.ms", "400"},
-    };
     uint64_t deadline = sim_now(c->run->sim) + HEALED_NS;
 
-    for (size_t i = 0; i < ARRAY_COUNT(settings); i++)
-        while (!client_set_config(c, c->run->keyed->topic, &settings[i]))
-            retry_until(c, deadline, "a change of the keyed topic's config");
+    while (!client_set_config(c, c->run->keyed->topic, s))
+        retry_until(c, deadline, "a change of the keyed topic's config");
+}
+
+void keyed_clean_eagerly(struct client *c)
+{
+    set_config(c, &(struct topic_setting){"cleanup.policy", "compact"});
+    set_config(c, &(struct topic_setting){"max.compaction.lag.ms", "400"});
 }
 
 static void write_batches(struct client *c, int count, double tombstone_share)
@@ -229,37 +230,50 @@ static void reassign(struct client *c, uint32_t nodes)
         retry_until(c, deadline, "a reassignment of keyed-0");
 }
 
-/* Returns a node with a replica of partition 0 that the cluster can do without, or 0. */
-static int pick_absentee(struct client *c)
+static uint32_t replicas_of(const struct run *r)
 {
-    const struct run *r = c->run;
-    int topic = r->keyed->topic;
-    int node = 1 + (int)client_below(c, (uint64_t)r->node_count);
-
-    if ((oracle_replica_nodes(r->oracle, topic, 0) & (1u << node)) == 0 ||
-        oracle_is_damaged(r->oracle, topic, 0) || oracle_damaged_nodes(r->oracle, topic, 0) != 0 ||
-        r->keyed->partitions[0].model.generation_count > KEYED_GENERATIONS_MAX - 4)
-        return 0;
-    return keyed_is_cleaned(c) && watch_serves_without(r->watch, topic, 0, node) &&
-                   watch_can_spare(r->watch, node)
-               ? node
-               : 0;
+    return oracle_replica_nodes(r->oracle, r->keyed->topic, 0);
 }
 
-void keyed_leave_one_behind(struct client *c)
+/* Returns one of `nodes` that the cluster can do without, or 0. */
+static int pick_absentee(struct client *c, uint32_t nodes)
+{
+    int node;
+
+    do
+        node = 1 + (int)client_below(c, (uint64_t)c->run->node_count);
+    while ((nodes & (1u << node)) == 0);
+    return watch_can_spare(c->run->watch, node) ? node : 0;
+}
+
+static int64_t acknowledged_end(const struct run *r)
+{
+    const struct keyed_model *m = &r->keyed->partitions[0].model;
+    const struct generation *g = &m->generations[m->generation_count - 1];
+
+    return g->base_offset + g->acked_count;
+}
+
+static void check_removal_waits(struct client *c, int node, int64_t its_end)
+{
+    int64_t removal_offset = keyed_removal_offset(c);
+
+    sim_checked(c->run->sim, "KV6");
+    if (removal_offset > its_end)
+        sim_violation(c->run->sim, "KV6",
+                      "keyed-0: the removal offset is %" PRId64
+                      ", but the log of the absent m%d ends at %" PRId64,
+                      removal_offset, node, its_end);
+}
+
+static void delete_keys_without(struct client *c, int node)
 {
     struct run *r = c->run;
-    int node = r->keyed != NULL && client_chance(c, 0.6) ? pick_absentee(c) : 0;
-
-    if (node == 0)
-        return;
-
-    uint32_t replicas = oracle_replica_nodes(r->oracle, r->keyed->topic, 0);
+    uint32_t replicas = replicas_of(r);
     /* The oracle does not follow a partition that is left with a single replica. */
     bool is_removed = __builtin_popcount(replicas) > 2 && client_chance(c, 0.5);
+    int64_t its_end = acknowledged_end(r);
 
-    keyed_clean_eagerly(c);
-    write_batches(c, 4, 0);
     faults_take_down(r->faults, node);
     c->shunned = node;
     if (is_removed)
@@ -268,8 +282,55 @@ void keyed_leave_one_behind(struct client *c)
     fiber_sleep(r->sim, ABSENCE_NS);
     if (is_removed)
         reassign(c, replicas);
+    else
+        check_removal_waits(c, node, its_end);
     c->shunned = 0;
     faults_bring_back(r->faults, node);
     sim_count(r->sim, is_removed ? "replica added again with its old log"
                                  : "keys deleted while a replica was down");
+}
+
+/* The other replica removes values in favour of records that `node` lacks, and then goes down. */
+static void elect_uncleanly(struct client *c, int node, int other)
+{
+    struct run *r = c->run;
+
+    oracle_replication(r->oracle, r->keyed->topic, 2, 1);
+    set_config(c, &(struct topic_setting){"min.insync.replicas", "1"});
+    reassign(c, 1u << node | 1u << other);
+    faults_take_down(r->faults, node);
+    c->shunned = node;
+    write_batches(c, 4, 0.25);
+    fiber_sleep(r->sim, ABSENCE_NS / 2);
+    faults_take_down(r->faults, other);
+    faults_bring_back_alone(r->faults, node);
+    c->shunned = other;
+    write_batches(c, 1 + (int)client_below(c, 4), 0.25);
+    c->shunned = 0;
+    faults_bring_back(r->faults, other);
+    sim_count(r->sim, "unclean election of a compacted partition");
+}
+
+void keyed_leave_one_behind(struct client *c)
+{
+    const struct run *r = c->run;
+    int topic = r->keyed->topic;
+    bool is_unclean = oracle_is_unclean(r->oracle, topic);
+
+    if (client_chance(c, 0.4) || __builtin_popcount(replicas_of(r)) < 2 || !keyed_is_cleaned(c) ||
+        oracle_was_ever_damaged(r->oracle, topic, 0) ||
+        r->keyed->partitions[0].model.generation_count > KEYED_GENERATIONS_MAX - 8)
+        return;
+
+    int node = pick_absentee(c, replicas_of(r));
+    int other = is_unclean ? pick_absentee(c, replicas_of(r) & ~(1u << node)) : 0;
+
+    if (node == 0 || (other == 0 && !watch_serves_without(r->watch, topic, 0, node)))
+        return;
+    keyed_clean_eagerly(c);
+    write_batches(c, 4, 0);
+    if (other != 0)
+        elect_uncleanly(c, node, other);
+    else
+        delete_keys_without(c, node);
 }
