@@ -17,11 +17,14 @@
 #include "broker/replicas/fetchers.h"
 #include "broker/groups/group_metrics.h"
 #include "broker/cluster/marker_writer.h"
+#include "broker/cluster/initial_users.h"
 #include "broker/cluster/membership.h"
 #include "broker/cluster/unknown_txns.h"
 #include "broker/cluster/quorum_setup.h"
 #include "broker/replicas/scrubber.h"
 #include "broker/replicas/transitions.h"
+#include "broker/security/sasl_service.h"
+#include "broker/tls/tls_http.h"
 #include "broker/security/audit.h"
 #include "broker/security/quota_buckets.h"
 #include "broker/tls/tls_listeners.h"
@@ -48,7 +51,8 @@ struct node_private {
     /* start, on the meta thread */
     struct message raft_ready, logs_ready, listening, stop;
     bool raft_is_ready, logs_are_ready, stopping;
-    bool logs_are_closing; /* nobody may ask them any more */
+    bool has_initial_users; /* and this is the first start */
+    bool logs_are_closing;  /* nobody may ask them any more */
     /* max.connections.per.ip.overrides as last looked up */
     char *overrides;
     bool overrides_wait;
@@ -104,6 +108,10 @@ static void report_metadata(struct node *n)
              image_topic_count(i), image_partition_count(i),
              (int)(counts.active_brokers + counts.fenced_brokers));
     quorum_warn_of_non_voters(n->config, i, n->logger);
+    if (n->private->has_initial_users && user_table_count(image_users(i)) == 0)
+        log_warn(n->logger, "node",
+                 "this node was formatted with --add-scram, but the cluster has no SCRAM users, "
+                 "because a node without them has formed it; give the option to every voter");
     image_unref(i);
 }
 
@@ -388,6 +396,21 @@ static void fill_raft_options(struct node *n, struct raft_node_options *o)
         o->uv_loop = n->private->options.uv_loop(n->meta_loop);
 }
 
+/* An adopted directory may hold first users whose passwords were changed in Kafka since. */
+static enum err start_raft(struct node *n, struct raft_node_options *o, struct errmsg *why)
+{
+    struct initial_users *users = initial_users_new();
+    enum err e =
+        initial_users_load(users, n->env, n->logger, o->dir, !n->config->adopt_log_dirs, why);
+
+    n->private->has_initial_users = users->count > 0 && !o->had_raft_files;
+    o->form_users = initial_users_command(users, n->env);
+    if (e == ERR_NONE || o->had_raft_files)
+        e = raft_node_new(o, n->meta_loop, &n->private->raft_ready, &n->raft, why);
+    initial_users_free(users);
+    return e;
+}
+
 static void on_listening(struct message *m)
 {
     struct node_private *p = CONTAINER_OF(m, struct node_private, listening);
@@ -416,7 +439,7 @@ static void on_listening(struct message *m)
     enum err e = quorum_setup(n->config, &setup, &o, &why);
 
     if (e == ERR_NONE)
-        e = raft_node_new(&o, n->meta_loop, &p->raft_ready, &n->raft, &why);
+        e = start_raft(n, &o, &why);
     if (e != ERR_NONE) {
         start_failed(n, e, why.text);
         return;
@@ -504,6 +527,7 @@ static void start_fetchers(struct node *n)
         .connect_timeout_ns = CONNECT_TIMEOUT_NS,
         .lost_links = &n->lost_links,
         .layer = n->inter_broker_layer,
+        .login = n->sasl_login,
     });
     fetchers_register_metrics(n->fetchers, n->metrics);
     n->scrubber = scrubber_new(n, loops[count - 1]);
@@ -547,6 +571,8 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
 
     enum err e = tls_listeners_start(n, why);
 
+    if (e == ERR_NONE)
+        e = sasl_service_new(n, tls_http_call, why);
     if (e == ERR_NONE)
         e = open_logs(n, why);
     if (e != ERR_NONE)
@@ -732,6 +758,7 @@ void node_free(struct node *n)
     cluster_metrics_free(p->cluster_metrics);
     commit_history_free(n->commit_history);
     image_slot_deinit(&n->images);
+    sasl_service_free(n);
     metrics_free(n->metrics);
     acceptor_free(p->acceptor);
     connection_limits_deinit(&n->connections);

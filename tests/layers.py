@@ -30,7 +30,7 @@ ARROWS = {
         "replicas": BELOW_NETWORK,
         "tls": [*BELOW_NETWORK, "os"],
         "network": ["security", "context", "config"],
-        "security": ["context", "config"],
+        "security": ["context", "config", "os"],
         "context": ["config"],
         "config": ["os"],
         "os": [],

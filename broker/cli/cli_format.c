@@ -8,9 +8,11 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "broker/config/config_keys.h"
 #include "broker/os/env_uv.h"
+#include "broker/cluster/initial_users.h"
 #include "broker/cluster/initial_voters.h"
 #include "storage/format/checkpoint.h"
 #include "storage/dir/log_manager.h"
@@ -25,6 +27,8 @@ struct arguments {
     bool standalone, no_initial_controllers, ignore_formatted, random_uuid;
     const char *overrides[OVERRIDES_MAX];
     int override_count;
+    const char *users[INITIAL_USERS_MAX]; /* of --add-scram */
+    int user_count;
 };
 
 struct directory {
@@ -40,6 +44,7 @@ struct format {
     struct env *env;
     struct config *config;
     struct initial_voters voters;
+    struct initial_users *users;
     struct directory dirs[CONFIG_DIRS_MAX + 1];
     int dir_count;
 };
@@ -98,13 +103,26 @@ static bool take_option(struct arguments *a, int argc, char **argv, int at, int 
     return false;
 }
 
+static bool take_user(struct arguments *a, int argc, char **argv, int at, int *used)
+{
+    const char *user = cli_option(argc, argv, at, "--add-scram", used);
+
+    if (user == NULL)
+        user = cli_option(argc, argv, at, "-S", used);
+    if (user != NULL && a->user_count < INITIAL_USERS_MAX)
+        a->users[a->user_count] = user;
+    a->user_count += user != NULL;
+    return user != NULL;
+}
+
 static int parse(int argc, char **argv, struct arguments *a)
 {
     for (int i = 1, used = 1; i < argc; i += used) {
         const char *pair;
 
         used = 1;
-        if (take_flag(a, argv[i]) || take_option(a, argc, argv, i, &used))
+        if (take_flag(a, argv[i]) || take_option(a, argc, argv, i, &used) ||
+            take_user(a, argc, argv, i, &used))
             continue;
         pair = cli_option(argc, argv, i, "--override", &used);
         if (pair == NULL) {
@@ -119,6 +137,10 @@ static int parse(int argc, char **argv, struct arguments *a)
                          "");
         a->overrides[a->override_count++] = pair;
     }
+    if (a->user_count > INITIAL_USERS_MAX)
+        return usage("at most 256 --add-scram options are allowed; add more users with "
+                     "kafka-configs",
+                     "");
     if (a->random_uuid)
         return argc == 2 ? EXIT_OK : usage("--random-uuid takes no other option", "");
     if (a->cluster_id == NULL)
@@ -249,8 +271,9 @@ static bool list_directories(struct format *f, struct errmsg *why)
 static void find_data(void *ctx, const struct dir_entry *e)
 {
     static const char *const harmless[] = {
-        "lost+found",          FILE_META ".tmp",    "bootstrap.checkpoint",
-        INITIAL_VOTERS_FOLDER, INITIAL_VOTERS_NAME, INITIAL_VOTERS_NAME ".tmp",
+        "lost+found",          FILE_META ".tmp",          "bootstrap.checkpoint",
+        INITIAL_VOTERS_FOLDER, INITIAL_VOTERS_NAME,       INITIAL_VOTERS_NAME ".tmp",
+        INITIAL_USERS_FILE,    INITIAL_USERS_FILE ".tmp",
     };
     struct errmsg *found = ctx;
 
@@ -393,6 +416,27 @@ static bool write_voters(const struct format *f, const char *dir, struct errmsg 
     return e == ERR_NONE;
 }
 
+static bool write_users(const struct format *f, const char *dir, struct errmsg *why)
+{
+    char path[PATH_BYTES_MAX];
+
+    if (!path_in(dir, INITIAL_USERS_FILE, path, why))
+        return false;
+    if (f->users->count == 0) { /* an interrupted run may have left one */
+        enum err e = disk_unlink(f->env, path, why);
+
+        return e == ERR_NONE || e == ERR_NOT_FOUND;
+    }
+
+    struct iobuf *bytes = initial_users_encode(f->users, env_unix_ms(f->env));
+    mode_t mask = umask(S_IRWXG | S_IRWXO); /* passwords can be guessed against its keys */
+    enum err e = file_replace(f->env, path, bytes->ptr, bytes->len, why);
+
+    (void)umask(mask);
+    iobuf_unref(bytes);
+    return e == ERR_NONE;
+}
+
 static bool remove_files_of_waiting(const struct format *f, const char *dir, struct errmsg *why)
 {
     char path[PATH_BYTES_MAX];
@@ -430,7 +474,7 @@ static bool write_directory(const struct format *f, const struct directory *d, s
         m.directory_id = d->unused_id;
     if (!path_in(d->path, FILE_META, path, why) ||
         (d->is_unused && !remove_files_of_waiting(f, d->path, why)) ||
-        (d->is_metadata && !write_voters(f, d->path, why)))
+        (d->is_metadata && !(write_voters(f, d->path, why) && write_users(f, d->path, why))))
         return false;
     (void)snprintf(m.cluster_id, sizeof m.cluster_id, "%s", f->a.cluster_id);
     meta_properties_format(&t, &m);
@@ -462,6 +506,17 @@ static int format_directories(struct format *f)
     return ok ? EXIT_OK : EXIT_FINDING;
 }
 
+static int read_users(struct format *f)
+{
+    struct errmsg why;
+
+    for (int i = 0; i < f->a.user_count; i++) {
+        if (initial_users_add(f->users, f->env, str_from(f->a.users[i]), &why) != ERR_NONE)
+            return usage("--add-scram: ", why.text);
+    }
+    return EXIT_OK;
+}
+
 static int configure_and_format(struct format *f, struct config_arguments sources)
 {
     struct errmsg why = {""};
@@ -477,9 +532,13 @@ static int configure_and_format(struct format *f, struct config_arguments source
     if (f->a.release_version != NULL)
         (void)fprintf(stderr, "fluxmq format: --release-version has no effect: a new cluster "
                               "starts at the highest fluxmq.version of its software\n");
-    code = choose_voters(f);
+    f->users = initial_users_new();
+    code = read_users(f);
+    if (code == EXIT_OK)
+        code = choose_voters(f);
     if (code == EXIT_OK)
         code = format_directories(f);
+    initial_users_free(f->users);
     config_free(f->config);
     return code;
 }

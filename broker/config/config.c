@@ -445,7 +445,7 @@ static enum err judge_together(const struct config *c, struct errmsg *why)
     return judge_pairs(c, why);
 }
 
-static enum err resolve(struct config *c, struct errmsg *why)
+static enum err resolve(struct config *c, const struct config_arguments *a, struct errmsg *why)
 {
     enum err err = resolve_node_id(c, why);
 
@@ -461,7 +461,10 @@ static enum err resolve(struct config *c, struct errmsg *why)
     config_warn_of_unused_listener_values(c);
     if (config_resolve_tls(c, why) != ERR_NONE)
         return ERR_CONFIG;
-    return config_resolve_voters(c, why);
+    if (config_resolve_sasl_controller(c, a, why) != ERR_NONE ||
+        config_resolve_voters(c, why) != ERR_NONE)
+        return ERR_CONFIG;
+    return config_resolve_sasl_listeners(c, a, why);
 }
 
 /* ---- the whole ---- */
@@ -501,7 +504,7 @@ enum err config_load(const struct config_arguments *a, struct config **out, stru
     if (err == ERR_NONE)
         err = judge(c, why);
     if (err == ERR_NONE)
-        err = resolve(c, why);
+        err = resolve(c, a, why);
     if (err != ERR_NONE) {
         config_conceal(c, why);
         config_free(c);

@@ -74,6 +74,9 @@ struct config_key {
     bool ours;         /* Kafka has no such key */
 };
 
+struct sasl_login_settings; /* sasl_settings.h */
+struct sasl_server_settings;
+
 struct listener_config {
     char name[64];  /* upper case */
     char host[256]; /* as configured; "" = all addresses */
@@ -82,7 +85,8 @@ struct listener_config {
     bool controller;   /* named by controller.listener.names: the peer port, not for clients */
     bool inter_broker; /* the one client listener by which other nodes replicate */
     char advertised_host[256];
-    int advertised_port; /* 0: the bound port (listeners with :0) */
+    int advertised_port;                     /* 0: the bound port (listeners with :0) */
+    const struct sasl_server_settings *sasl; /* NULL unless its clients must use SASL */
 };
 
 #define CONFIG_CLUSTER_ID_BYTES_MAX 63
@@ -131,6 +135,8 @@ struct config {
     int32_t broker_session_timeout_ms, broker_heartbeat_interval_ms;
     int32_t listen_backlog;
     const char *cluster_secret; /* NULL: none */
+    /* NULL if the inter-broker listener has no SASL, or if no other node can join this one. */
+    const struct sasl_login_settings *inter_broker_login;
     bool allow_insecure_peers;
     char metrics_host[256];
     int metrics_port;           /* -1: off */

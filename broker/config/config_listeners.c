@@ -129,11 +129,6 @@ static enum err protocol_of(const struct config *c, struct listener_config *l, s
                    l->name);
     if (!l->controller && config_static_bool(c, "tls.enable"))
         protocol = security_protocol_has_sasl(protocol) ? SECURITY_SASL_SSL : SECURITY_SSL;
-    if (security_protocol_has_sasl(protocol))
-        return bad(c, "listeners", why,
-                   "the listener %s asks for %s, which is not built yet; fluxmq does not start, "
-                   "because it would serve that listener without protection",
-                   l->name, security_protocol_name(protocol));
     l->security_protocol = (int16_t)protocol;
     return ERR_NONE;
 }

@@ -60,6 +60,15 @@ bool config_is_provider_key(const char *key);
 MUST_USE enum err config_resolve_placeholders(struct config *c, const struct config_arguments *a,
                                               struct errmsg *why);
 
+/* ---- config_sasl.c ---- */
+
+/* Before the voters are resolved: it may set c->cluster_secret. */
+MUST_USE enum err config_resolve_sasl_controller(struct config *c, const struct config_arguments *a,
+                                                 struct errmsg *why);
+/* After the voters are resolved. */
+MUST_USE enum err config_resolve_sasl_listeners(struct config *c, const struct config_arguments *a,
+                                                struct errmsg *why);
+
 /* ---- config_typos.c ---- */
 
 /* Records a key that the table does not have, with a warning. ERR_CONFIG if it is a known key in a

@@ -31,6 +31,8 @@ struct audit;
 struct fetchers;
 struct node_private;
 struct quota_buckets;
+struct sasl_listener;
+struct sasl_login;
 struct scrubber;
 struct stream_layer;
 struct supported_feature;
@@ -60,6 +62,8 @@ struct node {
     struct stream_layer *listener_layers[CONFIG_LISTENERS_MAX];
     struct stream_layer *inter_broker_layer, *controller_layer;
     struct offences offences;
+    struct sasl_listener *sasl;    /* one for each listener; NULL if none has SASL */
+    struct sasl_login *sasl_login; /* at other brokers; NULL: none is needed */
     struct lost_links lost_links;
     struct raft_node *raft;
     struct loop *meta_loop;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "broker/context/node_context.h"
+#include "broker/network/authenticator.h"
 #include "broker/network/client_quota.h"
 #include "broker/network/dispatch.h"
 #include "broker/network/worker.h"
@@ -32,7 +33,8 @@ struct conn {
     struct stream *stream;
     const struct listener_config *listener;
     struct principal *principal;
-    struct list requests; /* in order of arrival */
+    struct authenticator *authenticator; /* NULL: no SASL */
+    struct list requests;                /* in order of arrival */
     int request_count;
     int64_t inflight_bytes;
     struct ioqueue out;
@@ -67,6 +69,11 @@ const char *conn_peer_host(const struct conn *c)
 struct principal *conn_principal(const struct conn *c)
 {
     return c->principal;
+}
+
+struct authenticator *conn_authenticator(const struct conn *c)
+{
+    return c->authenticator;
 }
 
 void conn_set_principal(struct conn *c, struct str user)
@@ -154,6 +161,7 @@ void conn_close(struct conn *c)
     counter_add(&w->metrics.connections_closed, 1);
     stream_close(c->stream);
     principal_unref(c->principal);
+    authenticator_free(c->authenticator);
     free(c);
     conn_resume_starved(w);
 }
@@ -343,6 +351,8 @@ static bool may_take_more(const struct conn *c)
 {
     const struct config *config = c->worker->node->config;
 
+    if (authenticator_is_pending(c->authenticator) && c->request_count > 0)
+        return false; /* A1: the outcome of one frame decides how the next is read */
     return !c->reading_over && c->muted_until_ns == 0 &&
            c->request_count < config->connection_inflight_requests_max &&
            (c->request_count == 0 || c->inflight_bytes < config->connection_inflight_bytes_max) &&
@@ -376,7 +386,8 @@ static void pump_on(struct conn *c, bool must)
             }
             must = false;
             r->principal = principal_ref(c->principal);
-            dispatch_start(r);
+            if (c->authenticator == NULL || authenticator_admit(c->authenticator, r))
+                dispatch_start(r);
             continue;
         }
         if (supersede(c))
@@ -486,8 +497,31 @@ static void refuse_length(struct conn *c, enum err e)
     refuse(c, &why);
 }
 
+/* A1 to A3 of authenticator.h. A bare token may have any length, also 0. */
+static bool unauthenticated_frame_begin(struct conn *c)
+{
+    size_t length = load_be32(c->length);
+    bool is_token = authenticator_expects_token(c->authenticator);
+
+    if (!is_token && (not_kafka(c->length) != NULL || length < REQUEST_HEADER_MIN)) {
+        refuse_length(c, ERR_MALFORMED);
+        return false;
+    }
+    if (!authenticator_begin_frame(c->authenticator, length)) {
+        c->reading_over = true;
+        return false;
+    }
+    c->frame = is_token ? authenticator_token_frame(c->authenticator, length, &c->frame_have)
+                        : worker_frame_new(c->worker, length);
+    account(c, (int64_t)c->frame_have);
+    return true;
+}
+
 static bool frame_begin(struct conn *c)
 {
+    if (authenticator_is_pending(c->authenticator))
+        return unauthenticated_frame_begin(c);
+
     size_t length = 0;
     enum err e = frame_length(c->length, sizeof c->length,
                               (size_t)c->worker->node->config->socket_request_max_bytes, &length);
@@ -560,7 +594,9 @@ static enum err read_some(struct conn *c, size_t *n)
     uint8_t *scratch = c->worker->scratch;
     size_t rest = c->frame != NULL ? c->frame->len - c->frame_have : 0;
     bool direct = rest > SHORT_READ_BYTES && (rest > WORKER_SCRATCH_BYTES / 2 || c->large_frames);
-    size_t most = c->large_frames ? SHORT_READ_BYTES : WORKER_SCRATCH_BYTES;
+    size_t most = c->large_frames || authenticator_is_pending(c->authenticator)
+                      ? SHORT_READ_BYTES
+                      : WORKER_SCRATCH_BYTES;
     enum err e = direct
                      ? stream_read(c->stream, worker_frame_bytes(c->frame) + c->frame_have, rest, n)
                      : stream_read(c->stream, scratch, most, n);
@@ -592,7 +628,8 @@ static bool may_finish(const struct conn *c)
 {
     const struct worker *w = c->worker;
 
-    return c->frame != NULL && (w->finishing == NULL || w->finishing == c);
+    return c->frame != NULL && !authenticator_is_pending(c->authenticator) &&
+           (w->finishing == NULL || w->finishing == c);
 }
 
 static bool is_starved(const struct conn *c)
@@ -730,6 +767,7 @@ void conn_open(struct worker *w, struct stream *s, const struct listener_config 
     c->stream = s;
     c->listener = listener;
     c->principal = principal_new_anonymous(stream_peer_host(s));
+    c->authenticator = authenticator_new(c, w, listener);
     list_init(&c->requests);
     ioqueue_init(&c->out);
     loop_timer_init(&c->unmute, w->loop, on_unmute);

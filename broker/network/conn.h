@@ -27,6 +27,7 @@
 #include "protocol/base/list.h"
 #include "protocol/base/env.h"
 
+struct authenticator;
 struct conn;
 struct listener_config;
 struct principal;
@@ -58,6 +59,9 @@ void conn_set_principal(struct conn *c, struct str user);
  * awaits responses. It starts as the index at which the connection was opened. */
 uint64_t conn_live_index(const struct conn *c);
 void conn_set_live_index(struct conn *c, uint64_t index);
+
+/* NULL if the listener does not ask for SASL. */
+struct authenticator *conn_authenticator(const struct conn *c);
 
 /* For request.c. */
 void conn_request_answered(struct conn *c);

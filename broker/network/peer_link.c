@@ -4,13 +4,18 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "broker/security/sasl_client.h"
 #include "protocol/wire/frame.h"
 
-#define BUFFER_BYTES ((size_t)64 * 1024)
+#define BUFFER_BYTES     ((size_t)64 * 1024)
+#define LOGIN_TIMEOUT_MS 10000
+#define LOGIN_POLL_MS    5  /* while the login's secret is not there yet */
+#define SESSION_PERCENT  85 /* as Kafka's clients */
 
 void peer_link_init(struct peer_link *l, const struct peer_link_options *o)
 {
     *l = (struct peer_link){.options = *o};
+    ioqueue_init(&l->sending);
     ioqueue_init(&l->out);
 }
 
@@ -23,6 +28,13 @@ void peer_link_hang_up(struct peer_link *l)
     l->stream = NULL;
     ioqueue_deinit(&l->out);
     ioqueue_init(&l->out);
+    ioqueue_deinit(&l->sending);
+    ioqueue_init(&l->sending);
+    if (l->sasl != NULL)
+        loop_timer_stop(&l->login_timer);
+    sasl_client_free(l->sasl);
+    l->sasl = NULL;
+    l->next_login_ns = 0;
     free(l->in);
     l->in = NULL;
     l->in_have = l->in_capacity = 0;
@@ -39,6 +51,98 @@ void peer_link_refuse(struct peer_link *l, const char *reason)
     log_warn(l->options.logger, l->options.part, "closing the connection to node %d: %s", l->peer,
              reason);
     lose(l);
+}
+
+static void flush(struct peer_link *l)
+{
+    enum err e = stream_send(l->stream, &l->sending);
+
+    if (e == ERR_CLOSED)
+        lose(l);
+    else
+        stream_want(l->stream, STREAM_READABLE | (e == ERR_AGAIN ? STREAM_WRITABLE : 0u));
+}
+
+/* ---- logging in ---- */
+
+static void fail_login(struct peer_link *l, const struct errmsg *why)
+{
+    sasl_login_failed(l->options.login, l->peer, why->text);
+    lose(l);
+}
+
+static void continue_login(struct peer_link *l)
+{
+    struct errmsg why = {""};
+    enum err e = sasl_client_send(l->sasl, &l->sending, &why);
+
+    if (e == ERR_AGAIN) {
+        loop_timer_set(&l->login_timer, after_ms(env_now_ns(l->options.env), LOGIN_POLL_MS));
+    } else if (e != ERR_NONE) {
+        fail_login(l, &why);
+    } else {
+        /* A later login waits behind the caller's requests, which have timeouts of their own. */
+        if (l->login_deadline_ns != 0)
+            loop_timer_set(&l->login_timer, l->login_deadline_ns);
+        flush(l);
+    }
+}
+
+static void on_login_timer(struct loop_timer *t)
+{
+    struct peer_link *l = CONTAINER_OF(t, struct peer_link, login_timer);
+
+    if (l->login_deadline_ns != 0 && env_now_ns(l->options.env) >= l->login_deadline_ns)
+        lose(l);
+    else if (!sasl_client_awaits_response(l->sasl))
+        continue_login(l);
+    else /* the timer was a little early */
+        loop_timer_set(t, l->login_deadline_ns);
+    l->options.on_turn(l->options.ctx);
+}
+
+static void begin_login(struct peer_link *l, uint64_t deadline_ns)
+{
+    l->sasl = sasl_client_new(l->options.login);
+    l->login_deadline_ns = deadline_ns;
+    loop_timer_init(&l->login_timer, l->options.loop, on_login_timer);
+    continue_login(l);
+}
+
+static void finish_login(struct peer_link *l)
+{
+    uint64_t session_ns = ns_of_ms(sasl_client_session_ms(l->sasl));
+
+    l->next_login_ns =
+        session_ns > 0 ? env_now_ns(l->options.env) + session_ns / 100 * SESSION_PERCENT : 0;
+    loop_timer_stop(&l->login_timer);
+    sasl_client_free(l->sasl);
+    l->sasl = NULL;
+    if (l->login_deadline_ns != 0) {
+        l->options.on_change(l->options.ctx, true);
+    } else {
+        ioqueue_splice(&l->sending, &l->out);
+        flush(l);
+    }
+}
+
+static bool is_for_login(const struct peer_link *l, const uint8_t *frame)
+{
+    return l->sasl != NULL &&
+           (l->login_deadline_ns != 0 || load_be32(frame) == SASL_CLIENT_CORRELATION_ID);
+}
+
+static void take_login_response(struct peer_link *l, const uint8_t *frame, size_t size)
+{
+    struct errmsg why = {""};
+
+    if (sasl_client_receive(l->sasl, (struct bytes){frame, to_int32_checked((int64_t)size)},
+                            &why) != ERR_NONE)
+        fail_login(l, &why);
+    else if (sasl_client_is_done(l->sasl))
+        finish_login(l);
+    else
+        continue_login(l);
 }
 
 /* ---- receiving ---- */
@@ -58,8 +162,12 @@ static bool take_frames(struct peer_link *l)
         }
         if (l->in_have - used < FRAME_LENGTH_SIZE + length)
             break;
-        if (l->options.on_frame(l->options.ctx, l->in + used + FRAME_LENGTH_SIZE, length) !=
-            ERR_NONE) {
+        if (is_for_login(l, l->in + used + FRAME_LENGTH_SIZE)) {
+            take_login_response(l, l->in + used + FRAME_LENGTH_SIZE, length);
+            if (l->stream == NULL)
+                return false;
+        } else if (l->options.on_frame(l->options.ctx, l->in + used + FRAME_LENGTH_SIZE, length) !=
+                   ERR_NONE) {
             peer_link_refuse(l, "its response is malformed or does not match the request");
             return false;
         }
@@ -105,12 +213,14 @@ static void on_readable(struct peer_link *l)
 
 void peer_link_send(struct peer_link *l)
 {
-    enum err e = stream_send(l->stream, &l->out);
-
-    if (e == ERR_CLOSED)
-        lose(l);
-    else
-        stream_want(l->stream, STREAM_READABLE | (e == ERR_AGAIN ? STREAM_WRITABLE : 0u));
+    if (l->sasl != NULL)
+        return;
+    if (l->next_login_ns != 0 && env_now_ns(l->options.env) >= l->next_login_ns) {
+        begin_login(l, 0);
+        return;
+    }
+    ioqueue_splice(&l->sending, &l->out);
+    flush(l);
 }
 
 static void on_event(struct stream *s, unsigned events)
@@ -122,7 +232,7 @@ static void on_event(struct stream *s, unsigned events)
     else if (events & STREAM_HANGUP)
         lose(l);
     if (l->stream != NULL && (events & STREAM_WRITABLE))
-        peer_link_send(l);
+        flush(l);
     l->options.on_turn(l->options.ctx);
 }
 
@@ -139,7 +249,10 @@ static void on_connected(struct connecting *c, enum err err, struct stream *s)
         log_debug(l->options.logger, l->options.part, "node %d at %s:%d cannot be reached: %s",
                   l->peer, l->host, l->port, err_name(err));
     }
-    l->options.on_change(l->options.ctx, err == ERR_NONE);
+    if (err == ERR_NONE && l->options.login != NULL)
+        begin_login(l, after_ms(env_now_ns(l->options.env), LOGIN_TIMEOUT_MS));
+    else
+        l->options.on_change(l->options.ctx, err == ERR_NONE);
     l->options.on_turn(l->options.ctx);
 }
 

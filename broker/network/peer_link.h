@@ -1,6 +1,9 @@
 /* broker/network/peer_link.h -- a connection that this node makes to another one's inter-broker
  * listener: whole frames in both directions.
  *
+ * With SASL, the link is up only when it has logged in. If most of its session has passed at a
+ * send, it logs in again (KIP-368), and holds the caller's frames back until that is done.
+ *
  * Thread: the loop's. Callbacks run from the loop, but for on_change(false), which also runs inside
  * peer_link_dial(), _send() and _refuse().
  */
@@ -11,6 +14,9 @@
 #include "protocol/base/logger.h"
 #include "protocol/base/stream_layer.h"
 
+struct sasl_client;
+struct sasl_login;
+
 struct peer_link_options {
     struct env *env;
     struct logger *logger;
@@ -19,6 +25,7 @@ struct peer_link_options {
     size_t answer_bytes_max; /* a longer one ends the connection */
     uint64_t connect_timeout_ns;
     struct stream_layer *layer; /* NULL: plaintext */
+    struct sasl_login *login;   /* NULL: no SASL */
     /* It is there; or it could not be made, or has been lost. */
     void (*on_change)(void *ctx, bool up);
     /* A frame without its length, valid during the call. An error: it makes no sense, and the
@@ -38,6 +45,11 @@ struct peer_link {
     struct ioqueue out;    /* the caller appends whole frames, and sends */
     uint8_t *in;           /* bytes received, from the beginning of a frame on */
     size_t in_have, in_capacity;
+    struct ioqueue sending;     /* what may go to the stream */
+    struct sasl_client *sasl;   /* while it logs in */
+    uint64_t login_deadline_ns; /* of the first login; 0 after that */
+    uint64_t next_login_ns;     /* 0: the session does not expire */
+    struct loop_timer login_timer;
 };
 
 void peer_link_init(struct peer_link *l, const struct peer_link_options *o);

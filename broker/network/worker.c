@@ -202,6 +202,8 @@ enum err worker_new(struct node *n, int index, const struct worker_options *o, s
     w->index = index;
     list_init(&w->conns);
     list_init(&w->starved);
+    list_init(&w->unauthenticated);
+    list_init(&w->token_checks);
     list_init(&w->flush);
     list_init(&w->postponed);
     w->run_postponed.run = on_run_postponed;

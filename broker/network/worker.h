@@ -84,7 +84,11 @@ struct worker {
     _Atomic int conn_count; /* read by whoever accepts */
     int64_t inflight_bytes; /* received and not yet answered */
     int64_t inflight_bytes_max;
-    struct list starved;   /* connections that wait for inflight_bytes to fall */
+    struct list starved;         /* connections that wait for inflight_bytes to fall */
+    struct list unauthenticated; /* authenticator.h, A3: those with a large frame, oldest first */
+    int64_t unauthenticated_bytes;
+    struct list token_checks; /* requests (job.node) whose OAuth token waits for the pool */
+    bool is_checking_token;
     struct list postponed; /* connections whose next request waits for another turn */
     struct message run_postponed;
     bool run_postponed_posted;

@@ -167,6 +167,7 @@ static struct peer_fetch *new_shard(struct fetchers *f, const struct peer *p, in
                             ANSWER_OVERHEAD_MAX,
         .connect_timeout_ns = o->connect_timeout_ns,
         .layer = o->layer,
+        .login = o->login,
         .lost_links = o->lost_links,
     });
 

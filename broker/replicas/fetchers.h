@@ -31,6 +31,7 @@ struct fetchers_options {
     size_t request_bytes_max; /* socket.request.max.bytes: no batch of a leader's log is larger */
     uint64_t connect_timeout_ns;
     struct stream_layer *layer;    /* NULL: plaintext */
+    struct sasl_login *login;      /* NULL: no SASL */
     struct lost_links *lost_links; /* learns of lost connections to leaders; may be NULL */
 };
 

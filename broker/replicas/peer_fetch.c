@@ -850,6 +850,7 @@ struct peer_fetch *peer_fetch_new(const struct peer_fetch_options *o)
                                  .answer_bytes_max = o->answer_bytes_max,
                                  .connect_timeout_ns = o->connect_timeout_ns,
                                  .layer = o->layer,
+                                 .login = o->login,
                                  .on_change = on_link,
                                  .on_frame = take_frame,
                                  .on_turn = on_turn,

@@ -34,6 +34,7 @@ struct peer_fetch_options {
     size_t answer_bytes_max; /* a longer one ends the connection */
     uint64_t connect_timeout_ns;
     struct stream_layer *layer;    /* NULL: plaintext */
+    struct sasl_login *login;      /* NULL: no SASL */
     struct lost_links *lost_links; /* may be NULL */
 };
 

@@ -721,6 +721,7 @@ struct scrubber *scrubber_new(struct node *n, struct loop *loop)
                                  .answer_bytes_max = ANSWER_BYTES_MAX,
                                  .connect_timeout_ns = CONNECT_NS,
                                  .layer = n->inter_broker_layer,
+                                 .login = n->sasl_login,
                                  .on_change = on_link,
                                  .on_frame = on_frame,
                                  .on_turn = on_turn,

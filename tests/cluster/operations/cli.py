@@ -106,7 +106,7 @@ def usage_and_configuration(binary, work):
     refused(binary, "--enable-tls without a certificate is refused", 2, "", "server", "--enable-tls")
     refused(binary, "an ACL file without an authorizer is refused", 2, "--enable-acl", "server", "--acl-config", "a.json")
     path, _ = configured(work, "sasl", STOCK.replace("PLAINTEXT:PLAINTEXT\n", "PLAINTEXT:SASL_PLAINTEXT\n"))
-    refused(binary, "a SASL listener is refused", 2, "SASL_PLAINTEXT", "server", "--config", path)
+    refused(binary, "a SASL listener with Kerberos is refused", 2, "GSSAPI", "server", "--config", path)
     path, _ = configured(work, "acl", STOCK, "authorizer.class.name=com.example.Authorizer\n")
     refused(binary, "another authorizer is refused", 2, "authorizer.class.name", "server", "--config", path)
     path, _ = configured(work, "two", STOCK.replace("voters=1@", "voters=2@192.0.2.7:9093,1@"))

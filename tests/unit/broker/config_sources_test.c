@@ -213,8 +213,9 @@ static void variables_that_ask_for_protection_are_refused(void **state)
     refuses(f, "", LIST("KAFKA_AUTHORIZER_CLASS_NAME=a.B"), "KAFKA_AUTHORIZER_CLASS_NAME: auth");
     refuses(f, "", LIST("KAFKA_SSL_KEY_CREDENTIALS=" SECRET), "file in /etc/kafka/secrets/");
     refuses(f, "", LIST("KAFKA_ADVERTISED_LISTENERS=SSL://b:1"), "has no private key");
-    refuses(f, "", LIST("KAFKA_LISTENER_NAME_SASL__SSL_SCRAM___SHA___256_SASL_JAAS_CONFIG=" SECRET),
-            "listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config: found a value");
+    refuses(f, "listeners=SASL_PLAINTEXT://:1\nsasl.enabled.mechanisms=SCRAM-SHA-256\n",
+            LIST("KAFKA_LISTENER_NAME_SASL__PLAINTEXT_SCRAM___SHA___256_SASL_JAAS_CONFIG=" SECRET),
+            "sasl_plaintext.scram-sha-256.sasl.jaas.config: expected the word `required`");
 }
 
 /* ---- config providers ---- */

@@ -1,0 +1,40 @@
+/* broker/os/http_client.h -- one HTTP request, by libevent. Redirects are not followed.
+ *
+ * Thread: any that may block, so never a worker.
+ */
+#ifndef FLUXMQ_BROKER_HTTP_CLIENT_H
+#define FLUXMQ_BROKER_HTTP_CLIENT_H
+
+#include <stdatomic.h>
+
+#include "protocol/base/bytes.h"
+#include "protocol/base/err.h"
+
+#define HTTP_CLIENT_BODY_BYTES_MAX ((size_t)1 << 20)
+
+struct ssl_st;
+
+struct http_call {
+    const char *url;
+    const char *authorization;    /* the header's value; NULL: none */
+    const char *form;             /* the body of a POST; NULL: GET */
+    int64_t timeout_ms;           /* of the whole call, without the lookup of the host */
+    const atomic_bool *cancelled; /* may be NULL */
+    /* For https: a new TLS connection that verifies `host`. The call frees it. */
+    struct ssl_st *(*open_tls)(void *ctx, const char *host);
+    void *ctx;
+};
+
+struct http_result {
+    int status;
+    char *body; /* terminated; the caller frees it */
+    size_t size;
+};
+
+/* Returns ERR_NONE for a response of any status, and otherwise ERR_IO. */
+MUST_USE enum err http_client_call(const struct http_call *call, struct http_result *out,
+                                   struct errmsg *why);
+/* The text as a form's value. The caller frees it. */
+char *http_client_escape(const char *text);
+
+#endif

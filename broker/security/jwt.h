@@ -1,0 +1,40 @@
+/* broker/security/jwt.h -- checks a signed JSON Web Token (RFC 7519) against a key set (RFC 7517).
+ *
+ * cjose verifies the signatures, and Jansson reads the JSON.
+ *
+ * Invariant: the token never chooses how it is checked. Its algorithm must be RSA or ECDSA and fit
+ * the type of a key in the set. Keys and URLs in its header are not used.
+ *
+ * Thread: any. A key set never changes. Verifying may take a millisecond, so it runs on the pool.
+ */
+#ifndef FLUXMQ_BROKER_JWT_H
+#define FLUXMQ_BROKER_JWT_H
+
+#include "broker/config/sasl_settings.h"
+
+#define JWT_BYTES_MAX    (64 * 1024)
+#define JWT_KEYS_MAX     256
+#define JWT_RSA_BITS_MIN 2048
+
+struct jwt_keys;
+
+/* Leaves out keys that cannot verify a token. Error: ERR_MALFORMED, also if no key is left. */
+MUST_USE enum err jwt_keys_parse(struct str json, struct jwt_keys **out, struct errmsg *why);
+int jwt_keys_count(const struct jwt_keys *k);
+struct jwt_keys *jwt_keys_ref(struct jwt_keys *k);
+/* `k` may be NULL. */
+void jwt_keys_unref(struct jwt_keys *k);
+
+struct jwt_verdict {
+    const char *cause;       /* NULL if the token is valid; otherwise a constant for the log */
+    bool may_be_of_new_key;  /* a newer key set might accept it */
+    struct str subject;      /* in the arena; empty unless the signature is valid */
+    int64_t expires_unix_ms; /* without the allowed clock skew */
+};
+
+struct jwt_verdict jwt_verify(const struct jwt_keys *keys, const struct oauth_claims *expected,
+                              struct str token, int64_t now_unix_ms, struct arena *a);
+/* The expiry that a token claims, for the token's owner. Returns false if it is not a JWT. */
+MUST_USE bool jwt_peek_expiry(struct str token, int64_t *unix_ms);
+
+#endif

@@ -1,0 +1,30 @@
+/* broker/security/oauth_provider.h -- gets key sets and tokens from an OAuth provider or a file.
+ *
+ * Invariant: a message never repeats a token, a secret, or the query of a URL.
+ * Thread: any that may block, so never a worker.
+ */
+#ifndef FLUXMQ_BROKER_OAUTH_PROVIDER_H
+#define FLUXMQ_BROKER_OAUTH_PROVIDER_H
+
+#include <stdatomic.h>
+
+#include "broker/os/http_client.h"
+#include "broker/security/jwt.h"
+
+/* Makes an HTTP call, with the JAAS options for TLS. It is tls_http_call(), which lies in a higher
+ * folder. */
+typedef enum err oauth_transport(const struct jaas_option *options, struct http_call call,
+                                 struct http_result *out, struct errmsg *why);
+
+bool oauth_is_file(const struct oauth_endpoint *e);
+
+/* `cancelled` may be NULL. */
+MUST_USE enum err oauth_fetch_keys(oauth_transport *transport, const struct oauth_endpoint *e,
+                                   const atomic_bool *cancelled, struct jwt_keys **out,
+                                   struct errmsg *why);
+/* Uses the client credentials grant (RFC 6749, 4.4), or reads the file. The caller frees *out. */
+MUST_USE enum err oauth_fetch_token(oauth_transport *transport,
+                                    const struct sasl_login_settings *login,
+                                    const atomic_bool *cancelled, char **out, struct errmsg *why);
+
+#endif

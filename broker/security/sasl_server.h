@@ -1,0 +1,49 @@
+/* broker/security/sasl_server.h -- the server's side of one SASL exchange: PLAIN (RFC 4616), SCRAM,
+ * or OAUTHBEARER (RFC 7628).
+ *
+ * Invariant: what the client is told, and the work that is done, are the same for a user that does
+ * not exist and for a wrong password. Only `cause` differs.
+ *
+ * This is a core. broker/network/authenticator.h runs it on a connection.
+ */
+#ifndef FLUXMQ_BROKER_SASL_SERVER_H
+#define FLUXMQ_BROKER_SASL_SERVER_H
+
+#include "broker/config/sasl_settings.h"
+#include "broker/security/scram.h"
+
+#define SASL_USER_BYTES_MAX 1024
+
+struct sasl_server {
+    enum sasl_mechanism mechanism;
+    /* The name that the client claims, which is empty before it has named one. For OAUTHBEARER it
+     * is the optional authorization id. */
+    struct str user;
+    bool user_exists;
+    struct scram scram;
+    struct arena arena;
+};
+
+enum sasl_outcome {
+    SASL_CONTINUE, /* send `text`, and wait for the next message */
+    SASL_ACCEPT,   /* send `text`; the client is `user` */
+    SASL_VERIFY,   /* `text` is a token, in the message, that decides who the client is */
+    SASL_REJECT,
+};
+
+struct sasl_step {
+    enum sasl_outcome outcome;
+    struct str text;
+    const char *cause;   /* SASL_REJECT: a constant for the log */
+    const char *message; /* SASL_REJECT: Kafka's text for the client; NULL: its general one */
+};
+
+struct sasl_server *sasl_server_new(enum sasl_mechanism mechanism);
+/* `s` may be NULL. */
+void sasl_server_free(struct sasl_server *s);
+/* It may be called again only after SASL_CONTINUE. */
+struct sasl_step sasl_server_step(struct sasl_server *s, const struct jaas_option *plain_users,
+                                  const struct user_table *scram_users,
+                                  const uint8_t entropy[SCRAM_RANDOM_BYTES], struct str message);
+
+#endif
