@@ -5,9 +5,8 @@
 
 const struct config_key config_topic_keys[] = {
     WORKS("cleanup.policy", LIST, "delete", "list:compact|delete", NULL, DYNAMIC,
-          "With delete, old segments are deleted by time and size. With compact, Kafka keeps the "
-          "last value of each key. Compaction is not implemented, so a topic with only compact "
-          "keeps all its records."),
+          "With delete, old segments are deleted by time and size. With compact, the last value of "
+          "each key is kept, and records need a key."),
     WORKS("compression.gzip.level", INT, "-1", "gzip", NULL, DYNAMIC,
           "Level of gzip when compression.type makes the broker compress with it; -1 is the "
           "library's default."),
@@ -19,8 +18,8 @@ const struct config_key config_topic_keys[] = {
           "uncompressed, the broker rewrites batches that use another codec."),
     WORKS("compression.zstd.level", INT, "3", "[-131072,22]", NULL, DYNAMIC,
           "Level of zstd when compression.type makes the broker compress with it."),
-    ACCEPTED("delete.retention.ms", LONG, "86400000", "[0,]", NULL, DYNAMIC,
-             "How long compaction keeps a tombstone."),
+    WORKS("delete.retention.ms", LONG, "86400000", "[0,]", NULL, DYNAMIC,
+          "How long compaction keeps a tombstone or a transaction marker at least."),
     ACCEPTED("errors.deadletterqueue.group.enable", BOOLEAN, "false", "", NULL, DYNAMIC,
              "Whether share groups may write dead letters to this topic."),
     WORKS("file.delete.delay.ms", LONG, "60000", "[0,]", NULL, DYNAMIC,
@@ -42,8 +41,9 @@ const struct config_key config_topic_keys[] = {
     ACCEPTED(
         "local.retention.ms", LONG, "-2", "[-2,]", NULL, DYNAMIC,
         "Time kept on local disks when older segments are in remote storage; -2 is retention.ms."),
-    ACCEPTED("max.compaction.lag.ms", LONG, "9223372036854775807", "[1,]", NULL, DYNAMIC,
-             "A record is compacted at the latest after this time."),
+    WORKS("max.compaction.lag.ms", LONG, "9223372036854775807", "[1,]", NULL, DYNAMIC,
+          "A log with an uncompacted record of this age is rolled and compacted, whatever its "
+          "dirty ratio."),
     WORKS("max.decompressed.message.bytes", INT, "2147483639", "[0,]", NULL, DYNAMIC,
           "Largest size of one record of a compressed batch, once decompressed; a batch that has a "
           "larger one is refused."),
@@ -55,10 +55,10 @@ const struct config_key config_topic_keys[] = {
           "How far a record's timestamp may be behind the node's clock."),
     WORKS("message.timestamp.type", STRING, "CreateTime", "in:CreateTime|LogAppendTime", NULL,
           DYNAMIC, "CreateTime keeps the producer's timestamps, LogAppendTime writes the node's."),
-    ACCEPTED("min.cleanable.dirty.ratio", DOUBLE, "0.5", "[0,1]", NULL, DYNAMIC,
-             "Share of uncompacted bytes from which a log is compacted."),
-    ACCEPTED("min.compaction.lag.ms", LONG, "0", "[0,]", NULL, DYNAMIC,
-             "A record stays uncompacted for at least this time."),
+    WORKS("min.cleanable.dirty.ratio", DOUBLE, "0.5", "[0,1]", NULL, DYNAMIC,
+          "Share of uncompacted bytes above which a log is compacted."),
+    WORKS("min.compaction.lag.ms", LONG, "0", "[0,]", NULL, DYNAMIC,
+          "A record stays uncompacted for at least this time."),
     WORKS("min.insync.replicas", INT, "2", "[1,]", NULL, DYNAMIC | DEVIATES,
           "How many replicas must have a record before acks=all is acknowledged, and at most the "
           "replication factor. Kafka's default is 1."),

@@ -176,6 +176,33 @@ enum err config_check_broker_entry(const struct config_entry *e, bool cluster_wi
     return ERR_NONE;
 }
 
+/* As in Kafka, one change may at most halve or double the number of the cleaner's threads. */
+static enum err check_cleaner_threads(const struct config *c, const struct image *image,
+                                      bool cluster_wide, const struct config_entry *entries,
+                                      int32_t count, struct errmsg *why)
+{
+    static const char key[] = "log.cleaner.threads";
+    const struct config_entry *e = find_entry(entries, count, key);
+    struct str before = config_value(c, image, key);
+    int64_t now = 0, wanted = 0;
+
+    if (e == NULL)
+        return ERR_NONE;
+    if (cluster_wide && !image_config_get(image, CONFIG_BROKER, STR_EMPTY, str_from(key), &before))
+        before = config_static_text(c, key);
+    if (!config_parse_integer(CONFIG_TYPE_INT, config_trim(before), &now) ||
+        !config_parse_integer(CONFIG_TYPE_INT, config_trim(e->value), &wanted) || wanted == now)
+        return ERR_NONE;
+    if (wanted >= MAX(now / 2, 1) && wanted <= MAX(now * 2, 1))
+        return ERR_NONE;
+    errmsg_set(
+        why,
+        "Invalid value %lld for configuration %s: Value must be at least 1, and between half "
+        "and double the current value %lld",
+        (long long)wanted, key, (long long)now);
+    return ERR_INVALID_REQUEST;
+}
+
 enum err config_check_broker(const struct config *c, const struct image *image, bool cluster_wide,
                              const struct config_entry *entries, int32_t count, struct errmsg *why)
 {
@@ -193,7 +220,7 @@ enum err config_check_broker(const struct config *c, const struct image *image, 
                         "at least 1");
         return ERR_INVALID_REQUEST;
     }
-    return ERR_NONE;
+    return check_cleaner_threads(c, image, cluster_wide, entries, count, why);
 }
 
 /* One of the broker's bounds of a group's value. */

@@ -1236,6 +1236,9 @@ static void changes_get_kafkas_verdict(void **state)
         {CONFIG_BROKER, "", "min.insync.replicas", "1", ERR_NONE, ""},
         {CONFIG_BROKER, "1", "max.connections", "6000", ERR_NONE, ""},
         {CONFIG_BROKER, "1", "log.cleaner.threads", "2", ERR_NONE, ""},
+        {CONFIG_BROKER, "", "log.cleaner.threads", "3", ERR_INVALID_REQUEST,
+         "Invalid value 3 for configuration log.cleaner.threads: Value must be at least 1, and "
+         "between half and double the current value 1"},
         {CONFIG_BROKER, "2", "log.retention.ms", "5", ERR_INVALID_REQUEST,
          "Unexpected broker id, expected 1, but received 2"},
         {CONFIG_BROKER, "x", "log.retention.ms", "5", ERR_INVALID_REQUEST,
