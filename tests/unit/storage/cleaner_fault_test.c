@@ -277,6 +277,7 @@ static void a_swap_does_not_undo_a_truncation(void **state)
     assert_int_equal(cleaner_fixture_leftovers(c), 0);
 }
 
+/* M88 */
 static void a_round_goes_on_after_retention(void **state)
 {
     struct cleaner_fixture *c = *state;
