@@ -155,7 +155,7 @@ include(broker/packaging/packaging.cmake)
 # Load for tests/cluster and bench, which run the release build.
 add_executable(raw_producer tests/cluster/producers/raw_producer.c)
 target_link_libraries(raw_producer PRIVATE fluxmq_warnings fluxmq_protocol)
-foreach(load commit_load group_load produce_latency txn_load)
+foreach(load commit_load group_load keyed_load produce_latency txn_load)
     add_executable(${load} bench/load/${load}.c bench/load/raw_client.c)
     target_link_libraries(${load} PRIVATE fluxmq_warnings fluxmq_protocol)
 endforeach()
