@@ -508,10 +508,8 @@ static void protection_that_does_not_exist_is_refused(void **state)
         "authorizer.class.name=kafka.security.authorizer.AclAuthorizer",
         "acl.config.file=/etc/acls.json", /* no authorizer would enforce it */
         "ssl.engine.factory.class=com.example.Factory",
-        "sasl.enabled.mechanisms=PLAIN",
-        "sasl.jaas.config=x",
-        "sasl.mechanism.inter.broker.protocol=PLAIN",
-        "listener.name.plaintext.plain.sasl.jaas.config=x",
+        "sasl.server.callback.handler.class=com.example.Handler",
+        "listener.name.plaintext.plain.sasl.server.callback.handler.class=com.example.Handler",
         "listener.name.plaintext.ssl.keystore.locaton=/x",
         "security.inter.broker.protocol=SSL",
         "listeners=SSL://:9092",
