@@ -201,7 +201,7 @@ void handle_offset_commit(struct request *r)
 /* What the principal may not see of one group of the request. */
 struct denials {
     enum err group;
-    enum err *topics; /* for each topic that the request names */
+    enum err *topics; /* for each topic that the request names; NULL if it names none */
 };
 
 struct fetch {
@@ -210,7 +210,7 @@ struct fetch {
     /* All versions as the newest: groups of topics. */
     struct offset_fetch_request_offset_fetch_request_group *groups;
     int32_t group_count;
-    struct denials *denials; /* for each group */
+    struct denials *denials; /* for each group; NULL without an authorizer */
     struct image *past;      /* NULL: the offsets of now are asked for */
 };
 
@@ -251,9 +251,10 @@ static bool fill_named(struct request *r, const struct image *i, const struct gr
         const struct topic_image *t =
             by_id ? image_topic_by_id(i, &from->topic_id) : image_topic(i, from->name);
         struct topic_partition at = {.topic = t != NULL ? t->id : (struct uuid){{0}}};
-        enum err e =
-            denials[n] == ERR_NONE && t == NULL && by_id ? ERR_UNKNOWN_TOPIC_ID : denials[n];
+        enum err e = denials != NULL ? denials[n] : ERR_NONE;
 
+        if (e == ERR_NONE && t == NULL && by_id)
+            e = ERR_UNKNOWN_TOPIC_ID;
         to->name = from->name;
         to->topic_id = from->topic_id;
         if (!CODEC_ARRAY(&r->arena, to->partitions, from->partition_indexes.n,
@@ -380,10 +381,11 @@ static bool fill_fetched(struct request *r, const struct image *i)
     for (int32_t n = 0; n < f->group_count; n++) {
         const struct offset_fetch_request_offset_fetch_request_group *in = &f->groups[n];
         struct offset_fetch_response_offset_fetch_response_group *to = &out->groups.v[n];
+        struct denials denied = f->denials != NULL ? f->denials[n] : (struct denials){0};
         const struct group_image *g;
 
         to->group_id = in->group_id;
-        e = f->denials[n].group;
+        e = denied.group;
         if (e == ERR_NONE && !group_id_is_sound(in->group_id))
             e = ERR_INVALID_GROUP_ID;
         if (e == ERR_NONE && f->past == NULL)
@@ -397,7 +399,7 @@ static bool fill_fetched(struct request *r, const struct image *i)
         to->error_code = err_to_wire(e);
         if (in->topics.n < 0 ? !fill_all(r, i, g, to)
                              : ((e == ERR_NONE || r->version == 1) &&
-                                !fill_named(r, i, g, in, f->denials[n].topics, to)))
+                                !fill_named(r, i, g, in, denied.topics, to)))
             return false;
     }
     if (r->version < 8 && !flatten(r))
@@ -432,7 +434,9 @@ static bool authorize_fetch(struct request *r, struct fetch *f)
         struct denials *d = &f->denials[n];
 
         d->group = authorize_item(r, in->group_id);
-        d->topics = arena_array(&r->arena, (size_t)MAX(in->topics.n, 1), sizeof *d->topics);
+        if (in->topics.n <= 0)
+            continue;
+        d->topics = arena_array(&r->arena, (size_t)in->topics.n, sizeof *d->topics);
         if (d->topics == NULL)
             return false;
         for (int32_t t = 0; t < in->topics.n && d->group == ERR_NONE; t++) {
@@ -451,7 +455,7 @@ static void answer_fetch(struct fetch *f)
 {
     struct request *r = f->request;
 
-    if (!authorize_fetch(r, f))
+    if (authorize_is_enabled(r) && !authorize_fetch(r, f))
         request_overflow(r);
     else if (asks_for_much(f))
         request_send_made(r, fill_fetched);

@@ -72,7 +72,7 @@ bool authorize_allows_in(const struct request *r, const struct image *i,
 int32_t authorize_operations(const struct request *r, const struct image *i,
                              enum acl_resource resource, struct str name)
 {
-    return 0;
+    return resource == ACL_GROUP ? 0x0D48 : resource == ACL_TOPIC ? 0x0DF8 : 0x1FA0;
 }
 
 struct str authorize_message(enum err e)

@@ -10,7 +10,9 @@
 #include <cmocka.h>
 
 #include "broker/handlers/cluster/admin.h"
+#include "broker/replicas/fetchers.h"
 #include "broker/replicas/transitions.h"
+#include "broker/tls/tls_listeners.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/command.h"
 #include "tests/support/c/handler_fixture.h"
@@ -20,6 +22,20 @@ void transitions_after(struct transitions *t, struct loop *loop, struct message 
     (void)t;
     (void)loop;
     m->run(m);
+}
+
+enum err tls_listeners_check_change(struct tls_listeners *all, const struct config_op *ops,
+                                    int32_t count, bool replace_all, struct errmsg *why)
+{
+    (void)all, (void)ops, (void)count, (void)replace_all, (void)why;
+    return ERR_NONE;
+}
+
+bool fetchers_finding(struct fetchers *f, const struct log_identity *id,
+                      char out[FETCH_FINDING_SIZE])
+{
+    (void)f, (void)id, (void)out;
+    return false;
 }
 
 enum err config_check_topic(const struct config_entry *entries, int32_t count, struct errmsg *why)

@@ -1,5 +1,6 @@
 /* What clients ask of groups, from the handler to the stored decision, and Metadata: only the
  * connection, the worker and the quorum are stand-ins, which answer at once. */
+#include "broker/tls/tls_listeners.h"
 #include "tests/support/c/meta_fixture.h"
 
 #include "broker/groups/coordinator.h"
@@ -34,6 +35,12 @@ struct fixture {
 #include "tests/support/c/fake_request.h"
 
 /* ---- the connection ---- */
+
+bool tls_listeners_state(struct tls_listeners *all, int index, struct tls_listener_state *out)
+{
+    (void)all, (void)index, (void)out;
+    return false;
+}
 
 void request_propose(struct request *r, MetaCommand *command, int32_t timeout_ms,
                      void (*done)(struct request *r))

@@ -13,6 +13,8 @@ struct fixture {
     struct request r;
     struct metadata_request body;
     struct metadata_request_metadata_request_topic topic;
+    struct metadata_response response;
+    struct metadata_response_metadata_response_topic result;
     uint64_t now_ns, parked_until_ns;
     void (*resume)(struct request *r);
     bool sent;
@@ -62,6 +64,8 @@ static int setup(void **state)
     create_led_by(f->m, "other", 3);
     f->now_ns = 1000 * MS;
     f->r = (struct request){.home = &f->node, .body = &f->body, .conn = (struct conn *)f};
+    f->r.response = &f->response;
+    f->response.topics.v = &f->result;
     arena_init(&f->r.arena, 1 << 20);
     *state = f;
     return 0;
@@ -118,6 +122,9 @@ static void only_a_response_that_names_the_lost_leader_waits(void **state)
     assert_false(is_held_for(f, "other"));
     assert_false(is_held_for(f, "unknown"));
     assert_false(is_held(f, 0));
+    f->result.error_code = ERR_TOPIC_AUTHORIZATION_FAILED;
+    assert_false(is_held_for(f, "t"));
+    f->result.error_code = 0;
     assert_true(is_held_for(f, "t"));
     assert_true(is_held(f, -1));
     f->topic.name = STR_NULL;
