@@ -221,7 +221,13 @@ if(FLUXMQ_TESTS)
             tests/sim/checkers/oracle_topic.c)
         target_link_libraries(sim_oracle_check PRIVATE fluxmq_warnings fluxmq_sim_core dep_cmocka)
         add_test(NAME sim.oracle COMMAND sim_oracle_check)
-        set_tests_properties(sim.oracle PROPERTIES TIMEOUT 120 ENVIRONMENT # it ends runs in the middle
+        file(GLOB ORACLES CONFIGURE_DEPENDS tests/sim/checkers/oracle*.c)
+        list(FILTER ORACLES EXCLUDE REGEX "_check\\.c$")
+        add_executable(sim_oracle_txn_check tests/sim/checkers/oracle_txn_check.c ${ORACLES})
+        target_link_libraries(sim_oracle_txn_check PRIVATE fluxmq_warnings fluxmq_sim_core dep_cmocka)
+        target_link_options(sim_oracle_txn_check PRIVATE -Wl,--undefined=__wrap_crc32c)
+        add_test(NAME sim.oracle_txn COMMAND sim_oracle_txn_check)
+        set_tests_properties(sim.oracle sim.oracle_txn PROPERTIES TIMEOUT 120 ENVIRONMENT # they end runs in the middle
             "ASAN_OPTIONS=detect_leaks=0")
         add_test(NAME sim.regressions COMMAND fluxmq_sim --regressions
             ${CMAKE_SOURCE_DIR}/tests/sim/regressions)

@@ -12,7 +12,8 @@
 /* Number, the plan (tests/sim/farm.h) that brings about what shows it, and what is broken. A number
  * above 100 is a second way to break the same rule: 112 is another M12. Those of the quorum (18,
  * 24) are listed in tests/sim/raft_only/mutants.py, and so are those above 1000, which leave out a
- * rule of raft_io_guard.h: 1025 is G25. */
+ * rule of raft_io_guard.h: 1025 is G25. Those that only a unit test catches are in
+ * tests/unit/mutants.py. */
 #define MUTANTS(X)                                                                                 \
     X(1, "n=3", "acks=all is answered before anybody has replicated it")                           \
     X(2, "n=3", "min.insync.replicas counts as 1")                                                 \
@@ -54,6 +55,19 @@
     X(62, "n=3,e=208", "a restored copy leaves the original's brokers unfenced")                   \
     X(63, "n=3,w=47,f=1000001,e=200",                                                              \
       "a restored copy forgets the original when it has registered")                               \
+    X(11, "n=3,w=40004,f=1", "the last stable offset passes an unreplicated marker")               \
+    X(14, "n=1,w=40004,f=411", "a late EndTxn or timeout ends the next transaction")               \
+    X(15, "n=1,w=40004,f=1", "a new leader does not write older due markers")                      \
+    X(38, "n=1,w=40004,f=1", "an abandoned connection may end a transaction")                      \
+    X(41, "n=1,w=40004,f=1", "a new leader repeats a marker")                                      \
+    X(42, "n=1,w=40004,f=4", "a marker is retired before it is synced")                            \
+    X(46, "n=1,w=40004,f=1", "a transaction rewinds a later offset commit")                        \
+    X(49, "n=1,w=40004,f=1", "transactions time out by the time of commands")                      \
+    X(50, "n=1,w=40014,f=1", "the last stable offset may be below the log start")                  \
+    X(51, "n=1,w=40024,f=1", "the markers of a deleted topic stay due")                            \
+    X(90, "n=3,w=40004,f=180010", "a partition is enrolled before its last marker is written")     \
+    X(95, "n=1,w=40004,f=1", "a batch overtakes its producer's due marker")                        \
+    X(111, "n=1,w=40004,f=4", "a producer snapshot relies on an unsynced index")                   \
     X(140, "n=3,w=2001,f=0", "a group's state carries the time of the last command")
 
 #ifdef FLUXMQ_MUTANTS

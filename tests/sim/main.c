@@ -26,7 +26,7 @@
 #include "tests/sim/farm.h"
 
 #define CHUNK            100 /* seeds of one line in the ledger */
-#define TOTALS_MAX       256
+#define TOTALS_MAX       384
 #define SHOWN_FAILURES   5
 #define MUTANT_SEEDS     10000
 #define OUTPUT_SHOWN_MAX 60000
@@ -96,6 +96,18 @@ static const char *const expected_later[] = {
     "election: unclean",
     "answer left unread",
     "not enough replicas after the append",
+    "transaction committed, v1",
+    "transaction committed, v2",
+    "transaction aborted, v1",
+    "transaction aborted, v2",
+    "transaction timed out",
+    "transaction protocol switched",
+    "producer fenced by a successor",
+    "epoch bumped (KIP-360)",
+    "delayed EndTxn delivered",
+    "aborted batch skipped",
+    "offset of a transaction fetched",
+    "offset unstable",
 };
 
 /* An invariant that was never compared with anything proves nothing, either. */
@@ -106,7 +118,8 @@ static const char *const checked_of_clusters[] = {
     "H40",  "H48a", "H48b", "H48c", "H48d", "H48i", "H48j",
     "H48k", "H48m", "H48p", "P3",   "Q31",  "R2",   "R6",
 };
-static const char *const checked_later[] = {"B1", "B2", "G1", "G2", "G3", "P6"};
+static const char *const checked_later[] = {"B1", "B2", "G1", "G2", "G3", "P6", "P7",
+                                            "T1", "T2", "T3", "T4", "T5", "T6"};
 
 struct total {
     char what[72];

@@ -156,7 +156,7 @@ static void draw_latest(struct plan *p)
     for (int i = WORKLOAD_LATEST; i < WORKLOAD_COUNT; i++) {
         uint64_t x = p->seed * UINT64_C(0x9fb21c651e98df25) + 5 + (uint64_t)i;
 
-        if (!draw_chance(&x, i == WORKLOAD_TRANSACTIONS ? 0 : 25))
+        if (!draw_chance(&x, i == WORKLOAD_TRANSACTIONS ? 30 : 25))
             continue;
         p->workloads |= 1u << i;
         p->clients[i] = i == WORKLOAD_STATIC ? 1 + (int)draw_below(&x, 2) : 1;

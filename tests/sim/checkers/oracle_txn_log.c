@@ -408,7 +408,7 @@ static bool overlaps(const struct span *span, const struct sight *s)
 static void check_aborted(const struct txn_oracle *o, const struct place_read *at,
                           const struct sight *s, const struct spans *spans)
 {
-    const struct aborted *list = o->aborted.v + s->aborted_at;
+    const struct aborted *list = s->aborted_count > 0 ? &o->aborted.v[s->aborted_at] : NULL;
     const char *name = oracle_topic_name(o->records, at->topic);
 
     sim_checked(o->sim, "T3");

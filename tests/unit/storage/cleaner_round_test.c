@@ -1,5 +1,5 @@
 /* What one round of compaction keeps and removes (K1 to K5, K9). A test that names a mutant fails
- * with that planted bug; tests/unit/storage/cleaner_mutants.py checks this. */
+ * with that planted bug; tests/unit/mutants.py checks this. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,0 +1,58 @@
+"""Checks that a named unit test catches each planted bug that the simulator does not.
+
+    python3 tests/unit/mutants.py build/mutants
+
+Each test must pass without its bug and fail with it. The exit code is 1 otherwise.
+"""
+
+import argparse
+import os
+import subprocess
+import sys
+
+# Number: (what is broken, test program, test).
+MUTANTS = {
+    39: ("a batch follows its marker", "marker_writer", "a_batch_does_not_follow_the_marker_of_its_transaction"),
+    43: ("a producer with a due marker is forgotten", "log_txn", "a_producer_with_a_due_marker_does_not_expire"),
+    44: ("a second batch passes the first", "marker_writer", "a_second_batch_does_not_pass_a_refused_first_one"),
+    45: ("pending offsets expire", "fsm_txn", "a_group_with_only_pending_offsets_does_not_expire"),
+    47: ("a rebalance overtakes an offset", "txn_requests", "a_rebalance_does_not_overtake_a_pending_offset"),
+    48: ("a full disk refuses decisions", "txn_requests", "a_full_disk_refuses_no_decision"),
+    76: ("committed batches stay transactional", "cleaner_round", "committed_batches_stop_being_transactional"),
+    77: ("records that are not synced supersede others", "cleaner_round", "a_round_syncs_what_it_relies_on"),
+    78: ("aborted records enter the key map", "cleaner_round", "aborted_records_supersede_nothing"),
+    79: ("the first batch of a leader epoch goes", "cleaner_round", "the_first_batch_of_each_epoch_stays"),
+    80: ("a producer's last batches go", "cleaner_round", "a_retry_is_recognized_after_compaction"),
+    81: ("position hints survive a swap", "cleaner_round", "no_position_of_the_old_file_is_used"),
+    82: ("an index entry goes before its marker", "cleaner_round", "an_index_entry_stays_as_long_as_its_marker"),
+    83: ("the input is not checked", "cleaner_fault", "a_damaged_batch_is_not_signed_again"),
+    84: ("a swap ignores a truncation", "cleaner_fault", "a_swap_does_not_undo_a_truncation"),
+    85: ("inputs go before the commit is synced", "cleaner_recovery", "power_may_fail_at_each_step_of_a_swap"),
+    86: ("open transactions enter the key map", "cleaner_round", "an_open_transaction_limits_the_round"),
+    87: ("a producer's last marker goes", "cleaner_round", "the_last_marker_of_a_producer_stays"),
+    88: ("a swap ignores retention", "cleaner_fault", "a_round_goes_on_after_retention"),
+}
+
+
+def passes(program, test, mutant):
+    environment = {**os.environ, "FLUXMQ_TEST": test, "FLUXMQ_MUTANT": str(mutant)}
+    run = subprocess.run([program], env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                         errors="replace", timeout=300, check=False)
+    return f"[       OK ] {test}\n" in run.stdout
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("build", help="a build directory of the preset `mutants`")
+    build = parser.parse_args().build
+    missed = 0
+    for mutant, (bug, name, test) in MUTANTS.items():
+        program = os.path.join(build, f"{name}_test")
+        caught = passes(program, test, 0) and not passes(program, test, mutant)
+        missed += not caught
+        print(f"M{mutant} {bug}: {'caught' if caught else 'NOT CAUGHT'} by {test}", flush=True)
+    return 1 if missed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
