@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "broker/tls/tls_context.h"
+#include "broker/security/sasl_client.h"
 #include "protocol/wire/frame.h"
 
 #define API_KEYS_MAX 128
@@ -20,6 +21,8 @@ struct cli_client {
     int fd;
     SSL *ssl; /* NULL: plaintext */
     struct tls_failure failure;
+    const struct cli_security *security;
+    int64_t next_login_ms; /* 0: it has no SASL session that expires */
     int answer_ms;
     int32_t correlation_id;
     int16_t version_min[API_KEYS_MAX], version_max[API_KEYS_MAX]; /* max -1: not offered */
@@ -205,6 +208,19 @@ static bool receive_all(struct cli_client *c, uint8_t *p, size_t size, int64_t d
 
 /* ---- requests ---- */
 
+static bool send_queue(struct cli_client *c, struct ioqueue *q, int64_t deadline_ms,
+                       struct errmsg *why)
+{
+    for (size_t i = 0; i < q->count; i++) {
+        const struct ioslice *s = ioqueue_at(q, i);
+
+        if (!send_all(c, s->buf->ptr + s->offset, s->len, deadline_ms, why))
+            return false;
+    }
+    ioqueue_consume(q, q->bytes_total);
+    return true;
+}
+
 static bool send_request(struct cli_client *c, const struct api_desc *api, int16_t version,
                          const void *request, int64_t deadline_ms, struct errmsg *why)
 {
@@ -216,11 +232,7 @@ static bool send_request(struct cli_client *c, const struct api_desc *api, int16
          ERR_NONE;
     if (!ok)
         errmsg_set(why, "the request cannot be encoded as %s version %d", api->name, version);
-    for (size_t i = 0; ok && i < q.count; i++) {
-        const struct ioslice *s = ioqueue_at(&q, i);
-
-        ok = send_all(c, s->buf->ptr + s->offset, s->len, deadline_ms, why);
-    }
+    ok = ok && send_queue(c, &q, deadline_ms, why);
     ioqueue_deinit(&q);
     return ok;
 }
@@ -266,6 +278,53 @@ static void *receive_response(struct cli_client *c, const struct api_desc *api, 
     return NULL;
 }
 
+static bool log_in(struct cli_client *c, struct errmsg *why)
+{
+    struct sasl_client *sasl = sasl_client_new_blocking(&c->security->login, c->security->token);
+    int64_t deadline_ms = now_ms() + CLIENT_ANSWER_MS;
+    struct errmsg cause = {""};
+    struct ioqueue q;
+    struct arena a;
+    bool ok = true;
+
+    ioqueue_init(&q);
+    arena_init(&a, CLIENT_ANSWER_SIZE_MAX);
+    while (ok && !sasl_client_is_done(sasl)) {
+        const uint8_t *frame = NULL;
+        size_t size = 0;
+
+        if (sasl_client_send(sasl, &q, &cause) == ERR_NONE &&
+            send_queue(c, &q, deadline_ms, &cause))
+            frame = receive_frame(c, &a, &size, deadline_ms, &cause);
+        ok = frame != NULL &&
+             sasl_client_receive(sasl, (struct bytes){frame, (int32_t)size}, &cause) == ERR_NONE;
+    }
+    if (!ok)
+        errmsg_set(why, "the SASL login failed: %.400s", cause.text);
+    c->next_login_ms =
+        sasl_client_session_ms(sasl) > 0 ? now_ms() + sasl_client_session_ms(sasl) / 2 : 0;
+    arena_deinit(&a);
+    ioqueue_deinit(&q);
+    sasl_client_free(sasl);
+    return ok;
+}
+
+static bool was_closed(const struct errmsg *why)
+{
+    return strstr(why->text, "closed") != NULL || strstr(why->text, "reset") != NULL;
+}
+
+/* A SASL listener answers ApiVersions, and closes the connection at the request after it. */
+static void hint_at_sasl(const struct cli_client *c, struct errmsg *why)
+{
+    struct errmsg cause = *why;
+
+    if (c->correlation_id == 2 && !security_protocol_has_sasl((int)c->security->protocol) &&
+        was_closed(&cause))
+        errmsg_set(why, "%.300s; if the listener asks for SASL, pass a login in --command-config",
+                   cause.text);
+}
+
 void *cli_client_ask(struct cli_client *c, int16_t api_key, const void *request, struct arena *a,
                      struct errmsg *why)
 {
@@ -279,9 +338,15 @@ void *cli_client_ask(struct cli_client *c, int16_t api_key, const void *request,
     int16_t version = to_int16_checked(MIN(api->version_max_stable, c->version_max[api_key]));
     int64_t deadline_ms = now_ms() + c->answer_ms;
 
-    if (!send_request(c, api, version, request, deadline_ms, why))
+    if ((c->next_login_ms != 0 && now_ms() >= c->next_login_ms && !log_in(c, why)) ||
+        !send_request(c, api, version, request, deadline_ms, why))
         return NULL;
-    return receive_response(c, api, version, deadline_ms, a, why);
+
+    void *response = receive_response(c, api, version, deadline_ms, a, why);
+
+    if (response == NULL)
+        hint_at_sasl(c, why);
+    return response;
 }
 
 /* ---- opening ---- */
@@ -316,6 +381,7 @@ static struct cli_client *begin_opening(const struct cli_security *security, str
         return NULL;
     c = xcalloc(1, sizeof *c);
     c->fd = fd;
+    c->security = security;
     c->answer_ms = CLIENT_ANSWER_MS;
     if (security->tls != NULL) {
         c->ssl = tls_context_open(security->tls, o->address.host, &c->failure);
@@ -358,7 +424,7 @@ static void give_up_with_hint(struct cli_opening *o)
 {
     struct errmsg cause = o->why;
 
-    if (strstr(cause.text, "closed") != NULL || strstr(cause.text, "reset") != NULL)
+    if (was_closed(&cause))
         errmsg_set(&o->why, "%.300s; %s", cause.text,
                    o->client->ssl != NULL
                        ? "check that the listener uses TLS, and see the node's log"
@@ -394,10 +460,12 @@ void cli_clients_open(const struct cli_security *security, struct cli_opening *v
                 continue;
             waiting[i].fd = -1;
             left--;
-            if (has_asked && learn_versions(c, deadline_ms, &v[i].why))
-                deadline_ms = MIN(deadline_ms, now_ms() + grace_ms);
-            else
+            if (!has_asked || !learn_versions(c, deadline_ms, &v[i].why))
                 give_up_with_hint(&v[i]);
+            else if (security_protocol_has_sasl((int)security->protocol) && !log_in(c, &v[i].why))
+                give_up(&v[i]);
+            else
+                deadline_ms = MIN(deadline_ms, now_ms() + grace_ms);
         }
     }
     for (int i = 0; i < count; i++) {

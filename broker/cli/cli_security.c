@@ -1,11 +1,17 @@
 #include "broker/cli/cli_security.h"
 
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "broker/config/config_keys.h"
 #include "broker/os/cli_machine.h"
 #include "broker/tls/tls_context.h"
+#include "broker/tls/tls_http.h"
+
+/* Far more than a properties file and a JAAS file can need. */
+#define ARENA_BYTES_MAX ((size_t)64 << 20)
 
 struct str cli_security_value(const struct cli_security *s, const char *key)
 {
@@ -40,6 +46,45 @@ static enum err load_tls(struct cli_security *s, struct errmsg *why)
     return e;
 }
 
+/* A client has no keys of single mechanisms. sasl.mechanisms is librdkafka's name. */
+static const char *sasl_value(const struct sasl_source *source, const char *mechanism,
+                              const char *key)
+{
+    struct str value = cli_security_value(source->ctx, key);
+
+    (void)mechanism;
+    if (str_is_null(value) && strcmp(key, "sasl.mechanism") == 0)
+        value = cli_security_value(source->ctx, "sasl.mechanisms");
+    return str_is_null(value) ? NULL : arena_printf(source->arena, "%.*s", STR_ARG(value)).ptr;
+}
+
+static const char *sasl_place(const struct sasl_source *source, const char *mechanism,
+                              const char *key, char out[512])
+{
+    (void)source;
+    (void)mechanism;
+    (void)snprintf(out, 512, "%s", key);
+    return out;
+}
+
+static enum err load_sasl(struct cli_security *s, struct errmsg *why)
+{
+    const struct sasl_source source = {.value = sasl_value,
+                                       .where = sasl_place,
+                                       .ctx = s,
+                                       .variables = (const char *const *)environ,
+                                       .files = &cli_config_files,
+                                       .arena = &s->arena};
+
+    arena_init(&s->arena, ARENA_BYTES_MAX);
+    if (sasl_read_login(&source, "sasl.mechanism", &s->login, why) != ERR_NONE)
+        return ERR_CONFIG;
+    if (s->login.mechanism != SASL_OAUTHBEARER)
+        return ERR_NONE;
+    (void)signal(SIGPIPE, SIG_IGN); /* libevent writes to the socket without MSG_NOSIGNAL */
+    return oauth_fetch_token(tls_http_call, &s->login, NULL, &s->token, why);
+}
+
 static enum err resolve(struct cli_security *s, struct errmsg *why)
 {
     struct str name = cli_security_value(s, "security.protocol");
@@ -49,10 +94,8 @@ static enum err resolve(struct cli_security *s, struct errmsg *why)
         errmsg_set(why, "security.protocol: expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL");
         return ERR_CONFIG;
     }
-    if (security_protocol_has_sasl(protocol)) {
-        errmsg_set(why, "security.protocol: SASL is not built yet");
+    if (security_protocol_has_sasl(protocol) && load_sasl(s, why) != ERR_NONE)
         return ERR_CONFIG;
-    }
     s->protocol = (enum security_protocol)protocol;
     return security_protocol_has_tls(protocol) ? load_tls(s, why) : ERR_NONE;
 }
@@ -83,6 +126,8 @@ enum err cli_security_load(struct cli_security *s, const char *path, struct errm
 void cli_security_deinit(struct cli_security *s)
 {
     tls_context_unref(s->tls);
+    free(s->token);
+    arena_deinit(&s->arena);
     properties_deinit(&s->properties);
     *s = (struct cli_security){0};
 }

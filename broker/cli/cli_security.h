@@ -10,12 +10,17 @@
 
 #include "broker/config/config_listener_keys.h"
 #include "broker/config/properties.h"
+#include "broker/config/sasl_settings.h"
 
 /* Zeroed, it means plaintext. */
 struct cli_security {
     struct properties properties;
     enum security_protocol protocol;
     struct tls_context *tls; /* NULL: the protocol has no TLS */
+    /* If the protocol has SASL: */
+    struct sasl_login_settings login;
+    char *token; /* for OAUTHBEARER */
+    struct arena arena;
 };
 
 /* Replaces what `s` holds. Returns ERR_CONFIG with "path: reason". */
