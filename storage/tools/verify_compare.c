@@ -15,6 +15,7 @@
 
 #include "protocol/records/crc32c.h"
 #include "storage/format/cleaned_state.h"
+#include "storage/format/swap_files.h"
 #include "storage/tools/last_values.h"
 #include "storage/tools/verify_internal.h"
 
@@ -27,6 +28,7 @@ struct side {
     struct batch_reader reader;
     uint8_t *buffer;
     bool ended;
+    bool is_swapping; /* a crash has interrupted a swap, so some of its segments may be missing */
     /* The batch it stands at; behind everything once it has ended. */
     int64_t offset, next_offset;
     uint64_t position;
@@ -41,6 +43,7 @@ static void take_segment(void *ctx, const struct dir_entry *e)
     struct side *s = ctx;
     int64_t offset;
 
+    s->is_swapping = s->is_swapping || segment_name_offset(e->name, ".log" SUFFIX_SWAP, &offset);
     if (e->is_dir || !segment_name_offset(e->name, ".log", &offset))
         return;
     s->segments = xrealloc(s->segments, (size_t)(s->segment_count + 1) * sizeof *s->segments);
@@ -526,43 +529,62 @@ static bool same_topic(struct env *env, const char *name, const struct compared_
     return true;
 }
 
+static bool has_unfinished_swap(const struct comparison *c)
+{
+    for (const struct side *s = c->sides; s < c->sides + c->count; s++) {
+        if (!s->is_swapping)
+            continue;
+        verify_report_add(c->report, FINDING_REPLICAS, FINDING_NOTE, s->of->path, 0, -1, -1,
+                          "%s is not compared, because a crash interrupted the cleaner in %s; "
+                          "start and stop that node first",
+                          c->name, s->of->directory);
+        return true;
+    }
+    return false;
+}
+
+static void compare_sides(struct comparison *c)
+{
+    struct value_comparison values = {.name = c->name, .report = c->report};
+    int64_t begin = 0;
+
+    for (const struct side *s = c->sides; s < c->sides + c->count; s++) {
+        values.from = MAX(values.from, start_offset(s));
+        values.to = MAX(values.to, touched_offset(s));
+        begin = MAX(begin, s->of->facts.first_dirty);
+        c->committed = MIN(c->committed, s->of->facts.high_watermark);
+    }
+    begin = MAX(begin, MAX(values.from, values.to));
+    values.weight = values.to <= c->committed ? FINDING_DAMAGE : FINDING_CRASH;
+    if (values.from < values.to)
+        compare_values(&values, c->sides, c->count);
+    for (struct side *s = c->sides; s < c->sides + c->count; s++) {
+        seek(s, begin);
+        while (!s->ended && s->offset < begin)
+            advance(s);
+    }
+    while (compare_next(c))
+        ;
+    end_difference(c);
+    c->report->partitions++;
+}
+
 void verify_compare(struct env *env, const char *name, const struct compared_replica *replicas,
                     int count, struct verify_report *r)
 {
+    if (!same_topic(env, name, replicas, count, r))
+        return;
+
     struct comparison c = {.sides = xcalloc((size_t)count, sizeof *c.sides),
                            .count = count,
                            .name = name,
                            .committed = INT64_MAX,
                            .report = r};
-    struct value_comparison values = {.name = name, .report = r};
-    int64_t begin = 0;
 
-    if (!same_topic(env, name, replicas, count, r)) {
-        free(c.sides);
-        return;
-    }
-    for (int i = 0; i < count; i++) {
+    for (int i = 0; i < count; i++)
         side_init(&c.sides[i], env, &replicas[i]);
-        values.from = MAX(values.from, start_offset(&c.sides[i]));
-        values.to = MAX(values.to, touched_offset(&c.sides[i]));
-        begin = MAX(begin, replicas[i].facts.first_dirty);
-        c.committed = MIN(c.committed, replicas[i].facts.high_watermark);
-    }
-    begin = MAX(begin, MAX(values.from, values.to));
-    values.weight = values.to <= c.committed ? FINDING_DAMAGE : FINDING_CRASH;
-    if (values.from < values.to)
-        compare_values(&values, c.sides, count);
-    for (int i = 0; i < count; i++) {
-        struct side *s = &c.sides[i];
-
-        seek(s, begin);
-        while (!s->ended && s->offset < begin)
-            advance(s);
-    }
-    while (compare_next(&c))
-        ;
-    end_difference(&c);
-    r->partitions++;
+    if (!has_unfinished_swap(&c))
+        compare_sides(&c);
     for (int i = 0; i < count; i++)
         side_deinit(&c.sides[i]);
     free(c.sides);

@@ -268,6 +268,14 @@ static void an_aborted_record_is_no_last_value(void **state)
     txn_index_deinit(&aborted);
 }
 
+static void a_log_with_an_unfinished_swap_is_not_compared(void **state)
+{
+    struct copies *c = *state;
+
+    fixture_put_text(&c->of[1], FIXTURE_LOG_0 ".swap", "");
+    expect(c, FINDING_NOTE, "a crash interrupted the cleaner in b", 0);
+}
+
 static void add_keys(struct last_values *v, int side, const char *value)
 {
     struct record_batch_builder builder;
@@ -323,6 +331,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(below_the_touched_offset_last_values_are_compared, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(an_aborted_record_is_no_last_value, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_log_with_an_unfinished_swap_is_not_compared, setup,
+                                        teardown),
         cmocka_unit_test(of_too_many_keys_the_same_share_is_compared),
         cmocka_unit_test_setup_teardown(a_topic_made_anew_is_another_one, setup, teardown),
     };
