@@ -55,6 +55,14 @@
     X(62, "n=3,e=208", "a restored copy leaves the original's brokers unfenced")                   \
     X(63, "n=3,w=47,f=1000001,e=200",                                                              \
       "a restored copy forgets the original when it has registered")                               \
+    X(70, "n=3,w=20000,f=1,s=5000", "the removal offset goes by the ISR alone")                    \
+    X(72, "n=3,w=20000,f=1,s=5000", "a log that ends below the removal offset is kept")            \
+    X(73, "n=3,w=20000,f=1,s=5000,e=10", "a compacted log is kept after an unclean election")      \
+    X(75, "n=3,w=20400,f=1,s=15000", "a follower does not take over the touched offset")           \
+    X(77, "n=1,w=20000,f=20d", "records that are not synced supersede others")                     \
+    X(80, "n=3,w=20400,f=1", "the cleaner removes a producer's last batches")                      \
+    X(81, "n=1,w=20000,f=20d", "position hints survive a swap")                                    \
+    X(83, "n=1,w=20000,f=40000", "the cleaner does not check its input")                           \
     X(11, "n=3,w=40004,f=1", "the last stable offset passes an unreplicated marker")               \
     X(14, "n=1,w=40004,f=411", "a late EndTxn or timeout ends the next transaction")               \
     X(15, "n=1,w=40004,f=1", "a new leader does not write older due markers")                      \
