@@ -52,6 +52,9 @@ static const char server_help[] =
     "  --enable-acl          enforce ACLs (docs/authorization.md)      authorizer.class.name\n"
     "  --super-users LIST    such as 'User:admin;User:operator'        super.users\n"
     "  --acl-config FILE     also enforce the ACLs of this JSON file   acl.config.file\n"
+    "  --enable-tls          use TLS on the client listeners           tls.enable\n"
+    "  --tls-cert FILE       the certificate and its issuers, as PEM   ssl.certificate.location\n"
+    "  --tls-key FILE        the private key, as PEM                   ssl.key.location\n"
     "  --adopt-log-dirs      take over the data directories of a single Kafka node that was\n"
     "                        stopped cleanly\n"
     "  --recovery-mode       accepted without effect: logs are always recovered\n"
@@ -160,6 +163,7 @@ static const char repair_help[] =
 
 static const char status_help[] =
     "Usage: fluxmq status [--bootstrap HOST:PORT[,HOST:PORT]...] [--limit N] [--json]\n"
+    "                     [--command-config FILE]\n"
     "\n"
     "Reports the state of a running cluster: the quorum, the nodes and their disks. It lists\n"
     "each partition that is offline, under min ISR, under-replicated or being reassigned, with\n"
@@ -168,6 +172,7 @@ static const char status_help[] =
     "  --bootstrap HOST:PORT  client listeners of any nodes (default: localhost:9092).\n"
     "                         The first node that knows the quorum's leader gives the report.\n"
     "                         An address of another cluster is reported as a problem.\n"
+    "  --command-config FILE  a Kafka client's properties, for a secured listener\n"
     "  --limit N              print at most N lines for each kind of problem (default: 10)\n"
     "  --json                 print the report as one JSON object\n"
     "\n"
@@ -190,6 +195,7 @@ static const char group_help[] =
     "  --yes      commit the offsets instead of only showing them. The group must have no\n"
     "             members. If a partition had no offset in that state, its offset is deleted,\n"
     "             and consumers start where auto.offset.reset says.\n"
+    "  --command-config FILE  a Kafka client's properties, for a secured listener\n"
     "\n"
     "Exit codes: 0 success, 1 there is no such state or the rewind was refused, 2 wrong usage,\n"
     "3 no node responded.\n";

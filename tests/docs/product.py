@@ -8,6 +8,7 @@ from pathlib import Path
 
 from tests.support.harness import kafka_wire
 from tests.support.harness.broker import Broker
+from tests.support.harness.certificates import Authority
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -25,8 +26,11 @@ def output(*command):
 
 
 def ask(binary):
-    """Starts one node. Its scrape describes every metric, also those that have no series yet."""
+    """Starts one node with TLS. Its scrape describes every metric, also those that have no series yet."""
     with Broker(fluxmq=binary) as broker:
+        authority = Authority(broker.dir)
+        broker.properties = {"tls.enable": "true", **authority.issue("/CN=node", [broker.host]).properties()}
+        broker.tls = authority.client()
         broker.start()
         with broker.connect() as connection:
             apis, supported, finalized = kafka_wire.api_versions_full(connection)
