@@ -73,7 +73,7 @@ def librdkafka(cache):
 def java(version):
     def prepare(cache):
         need("java", "javac", "mvn")
-        sources = ["java/Client.java", "java/Member.java", "java/Transactions.java"]
+        sources = ["java/Client.java", "java/Member.java", "java/Transactions.java", "java/Security.java"]
 
         def fetch(directory):
             run(["mvn", "-q", "-B", "-f", os.path.join(HERE, "java/pom.xml"),
@@ -99,7 +99,7 @@ def franz_go(cache):
     # go.mod pins the newest franz-go, which wants Go 1.26; older.mod the last one for Go 1.21.
     mod = "go.mod" if (int(found[1]), int(found[2])) >= (1, 26) else "older.mod"
     files = ["go/main.go", "go/member.go", "go/consumer_protocol.go", "go/no_consumer_protocol.go",
-             "go/transactions.go", f"go/{mod}", f"go/{mod.replace('.mod', '.sum')}"]
+             "go/transactions.go", "go/security.go", f"go/{mod}", f"go/{mod.replace('.mod', '.sum')}"]
 
     def build(directory):
         run(["go", "build", f"-modfile={mod}", "-o", f"{directory}/client", "."],

@@ -473,7 +473,7 @@ def tool_outputs(broker, runner):
             time.sleep(1)  # Kafka's broker learns of a change after its controller has answered
         code, out, err = runner.run(name, "", [flag, f"{broker.host}:{broker.secure_port}", "--command-config",
                                                str(path), *run.split()])
-        yield code, sorted(out.splitlines()), [line for line in err.splitlines() if not line.startswith("\t")]
+        yield code, sorted(out.splitlines()), [line for line in err.splitlines() if "Exception: " in line]
 
 
 def beside_kafka(options, work):

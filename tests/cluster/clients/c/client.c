@@ -71,8 +71,33 @@ static void set_int(rd_kafka_conf_t *conf, const char *key, const json_t *value)
     set(conf, key, text);
 }
 
+/* The file that MATRIX_SECURITY names (see secure.py), or NULL. */
+static json_t *load_security(rd_kafka_conf_t *conf)
+{
+    const char *path = getenv("MATRIX_SECURITY"), *key;
+    json_t *security = path ? json_load_file(path, 0, NULL) : NULL, *value;
+
+    json_object_foreach(json_object_get(security, "librdkafka"), key, value)
+        set(conf, key, json_string_value(value));
+    return security;
+}
+
+/* Debian's librdkafka cannot fetch a token itself. */
+static void set_token(rd_kafka_t *rk, const json_t *security)
+{
+    const char *token = text_of(security, "token");
+    char error[256];
+
+    if (token && rd_kafka_oauthbearer_set_token(rk, token, (time(NULL) + 3600) * 1000, "unused",
+                                                NULL, 0, error, sizeof(error))) {
+        fprintf(stderr, "%s\n", error);
+        exit(2);
+    }
+}
+
 static rd_kafka_t *new_handle(rd_kafka_type_t type, rd_kafka_conf_t *conf, const char *bootstrap)
 {
+    json_t *security = load_security(conf);
     char error[256];
 
     set(conf, "bootstrap.servers", bootstrap);
@@ -82,6 +107,8 @@ static rd_kafka_t *new_handle(rd_kafka_type_t type, rd_kafka_conf_t *conf, const
         fprintf(stderr, "%s\n", error);
         exit(2);
     }
+    set_token(rk, security);
+    json_decref(security);
     return rk;
 }
 

@@ -69,7 +69,7 @@ type line struct {
 }
 
 func main() {
-	client, err := kgo.NewClient(kgo.SeedBrokers(os.Args[1]), kgo.RetryTimeout(timeout))
+	client, err := newClient(kgo.SeedBrokers(os.Args[1]), kgo.RetryTimeout(timeout))
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(2)
@@ -274,7 +274,7 @@ func produce(ctx context.Context, c *command) error {
 	if c.BatchBytes > 0 {
 		options = append(options, kgo.ProducerBatchMaxBytes(c.BatchBytes))
 	}
-	client, err := kgo.NewClient(options...)
+	client, err := newClient(options...)
 	if err != nil {
 		return err
 	}
@@ -324,7 +324,7 @@ func recordOf(topic string, note *line) (*kgo.Record, error) {
 }
 
 func read(ctx context.Context, c *command) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap))
+	client, err := newClient(kgo.SeedBrokers(c.Bootstrap))
 	if err != nil {
 		return err
 	}

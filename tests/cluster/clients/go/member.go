@@ -132,7 +132,7 @@ func join(c *command) error {
 	if c.Instance != "" {
 		options = append(options, kgo.InstanceID(c.Instance))
 	}
-	client, err := kgo.NewClient(options...)
+	client, err := newClient(options...)
 	if err != nil {
 		return err
 	}

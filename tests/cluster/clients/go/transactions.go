@@ -25,7 +25,7 @@ func consumerOptions(c *command) []kgo.Opt {
 }
 
 func txnOpen(ctx context.Context, c *command) error {
-	client, err := kgo.NewClient(producerOptions(c)...)
+	client, err := newClient(producerOptions(c)...)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func take(ctx context.Context, poll func(context.Context, int) kgo.Fetches,
 }
 
 func txnRead(ctx context.Context, c *command) (answer, error) {
-	client, err := kgo.NewClient(consumerOptions(c)...)
+	client, err := newClient(consumerOptions(c)...)
 	if err != nil {
 		return nil, err
 	}

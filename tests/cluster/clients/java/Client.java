@@ -58,8 +58,8 @@ public final class Client {
     private final Transactions transactions = new Transactions();
 
     private Client(String bootstrap) {
-        admin = Admin.create(Map.of("bootstrap.servers", bootstrap,
-                "default.api.timeout.ms", TIMEOUT_MS, "request.timeout.ms", TIMEOUT_MS));
+        admin = Admin.create(Security.with(Map.of("bootstrap.servers", bootstrap,
+                "default.api.timeout.ms", TIMEOUT_MS, "request.timeout.ms", TIMEOUT_MS)));
     }
 
     public static void main(String[] args) throws Exception {
@@ -197,7 +197,7 @@ public final class Client {
         List<ObjectNode> notes = new ArrayList<>();
         List<Future<RecordMetadata>> answers = new ArrayList<>();
         try (var plan = Files.newBufferedReader(Path.of(c.get("plan").asText()));
-                var producer = new KafkaProducer<>(config, new ByteArraySerializer(),
+                var producer = new KafkaProducer<>(Security.with(config), new ByteArraySerializer(),
                         new ByteArraySerializer())) {
             for (String line = plan.readLine(); line != null; line = plan.readLine()) {
                 ObjectNode note = (ObjectNode) JSON.readTree(line);
@@ -234,10 +234,10 @@ public final class Client {
 
     private static void read(String topic, JsonNode c) throws Exception {
         List<ObjectNode> lines = new ArrayList<>();
-        try (var consumer = new KafkaConsumer<>(Map.<String, Object>of(
+        try (var consumer = new KafkaConsumer<>(Security.with(Map.of(
                 "bootstrap.servers", c.get("bootstrap").asText(), "enable.auto.commit", false,
                 "auto.offset.reset", "none", "default.api.timeout.ms", TIMEOUT_MS,
-                "max.poll.records", 5000), new ByteArrayDeserializer(),
+                "max.poll.records", 5000)), new ByteArrayDeserializer(),
                 new ByteArrayDeserializer())) {
             List<TopicPartition> assignment = assignment(topic, c);
             consumer.assign(assignment);

@@ -55,7 +55,7 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
         out = Files.newBufferedWriter(Path.of(c.get("out").asText()));
         until = Path.of(c.get("until").asText());
         ahead = c.path("ahead").asLong();
-        consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(),
+        consumer = new KafkaConsumer<>(Security.with(config), new ByteArrayDeserializer(),
                 new ByteArrayDeserializer());
         consumer.subscribe(StreamSupport.stream(c.get("topics").spliterator(), false)
                 .map(JsonNode::asText).toList(), this);

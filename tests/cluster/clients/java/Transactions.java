@@ -80,21 +80,21 @@ final class Transactions {
     }
 
     private static KafkaProducer<String, String> newProducer(JsonNode c) {
-        var producer = new KafkaProducer<>(Map.<String, Object>of(
+        var producer = new KafkaProducer<>(Security.with(Map.of(
                 "bootstrap.servers", c.get("bootstrap").asText(),
                 "transactional.id", c.get("id").asText(),
-                "transaction.timeout.ms", c.get("timeout_ms").asInt()),
+                "transaction.timeout.ms", c.get("timeout_ms").asInt())),
                 new StringSerializer(), new StringSerializer());
         producer.initTransactions();
         return producer;
     }
 
     private static KafkaConsumer<String, String> newConsumer(JsonNode c) {
-        var consumer = new KafkaConsumer<>(Map.<String, Object>of(
+        var consumer = new KafkaConsumer<>(Security.with(Map.of(
                 "bootstrap.servers", c.get("bootstrap").asText(),
                 "group.id", c.get("group").asText(), "isolation.level", "read_committed",
                 "enable.auto.commit", false, "auto.offset.reset", "earliest",
-                "fetch.max.wait.ms", 50), new StringDeserializer(), new StringDeserializer());
+                "fetch.max.wait.ms", 50)), new StringDeserializer(), new StringDeserializer());
         consumer.subscribe(List.of(c.get("topic").asText()));
         return consumer;
     }

@@ -31,9 +31,27 @@ const COMPRESSION = {
   zstd: CompressionTypes.ZSTD,
 }
 
+// The options for the file that MATRIX_SECURITY names (see secure.py).
+const security = () => {
+  if (!process.env.MATRIX_SECURITY) return {}
+  const s = JSON.parse(fs.readFileSync(process.env.MATRIX_SECURITY))
+  const identity = s.identity && fs.readFileSync(s.identity)
+  return {
+    connectionTimeout: TIMEOUT_MS,
+    ssl: { ca: fs.readFileSync(s.authority), cert: identity, key: identity },
+    sasl: s.mechanism && {
+      mechanism: s.mechanism.toLowerCase(),
+      username: s.user,
+      password: s.password,
+      oauthBearerProvider: async () => ({ value: s.token }),
+    },
+  }
+}
+
 const connect = bootstrap =>
   new Kafka({
     brokers: [bootstrap],
+    ...security(),
     requestTimeout: TIMEOUT_MS,
     retry: { initialRetryTime: 50, retries: 8 },
     logCreator: () => ({ log }) => console.error(log.message, log.error || ''),

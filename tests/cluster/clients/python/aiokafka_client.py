@@ -4,6 +4,7 @@ import contextlib
 import sys
 
 import aiokafka
+from aiokafka.abc import AbstractTokenProvider
 from aiokafka.admin import (AIOKafkaAdminClient, NewPartitions, NewTopic, RecordsToDelete)
 from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
 from aiokafka.coordinator.assignors.roundrobin import RoundRobinPartitionAssignor
@@ -20,12 +21,21 @@ def raise_code(code):
         raise for_code(code)
 
 
+class Token(AbstractTokenProvider):
+    async def token(self):
+        return commands.security()["token"]
+
+
+def connection(bootstrap):
+    return commands.connection(bootstrap, Token)
+
+
 class Client:
     """Each command is one coroutine; one loop runs them all."""
 
     def __init__(self, bootstrap):
         self.bootstrap = bootstrap
-        self.admin = AIOKafkaAdminClient(bootstrap_servers=bootstrap,
+        self.admin = AIOKafkaAdminClient(**connection(bootstrap),
                                          request_timeout_ms=TIMEOUT_MS)
         self.producers = {}
 
@@ -104,7 +114,7 @@ class Client:
                       in_flight=None, batch_bytes=None):
         options = {"enable_idempotence": idempotent, "max_batch_size": batch_bytes}
         producer = aiokafka.AIOKafkaProducer(
-            bootstrap_servers=bootstrap, linger_ms=5, request_timeout_ms=TIMEOUT_MS, acks="all",
+            **connection(bootstrap), linger_ms=5, request_timeout_ms=TIMEOUT_MS, acks="all",
             compression_type=None if compression == "none" else compression,
             **{k: v for k, v in options.items() if v is not None})
         await producer.start()
@@ -144,7 +154,7 @@ class Client:
                    ahead=0):
         member = commands.Membership(out, until, ahead)
         consumer = aiokafka.AIOKafkaConsumer(
-            bootstrap_servers=bootstrap, group_id=group, group_instance_id=instance,
+            **connection(bootstrap), group_id=group, group_instance_id=instance,
             enable_auto_commit=False, auto_offset_reset="earliest", session_timeout_ms=session_ms,
             heartbeat_interval_ms=300, partition_assignment_strategy=[ASSIGNORS[protocol]])
         committing = asyncio.Lock()  # partitions are revoked beside us, not in getmany()
@@ -195,7 +205,7 @@ class consumer_of:
     def __init__(self, bootstrap, topic, partitions):
         self.assigned = [aiokafka.TopicPartition(topic, p) for p in range(partitions)]
         self.consumer = aiokafka.AIOKafkaConsumer(
-            bootstrap_servers=bootstrap, group_id=None, enable_auto_commit=False,
+            **connection(bootstrap), group_id=None, enable_auto_commit=False,
             auto_offset_reset="none", request_timeout_ms=TIMEOUT_MS)
 
     async def __aenter__(self):
@@ -208,7 +218,7 @@ class consumer_of:
 
 
 def transactional(bootstrap, transactional_id, timeout_ms):
-    return aiokafka.AIOKafkaProducer(bootstrap_servers=bootstrap, transactional_id=transactional_id,
+    return aiokafka.AIOKafkaProducer(**connection(bootstrap), transactional_id=transactional_id,
                                      transaction_timeout_ms=timeout_ms)
 
 
@@ -222,7 +232,7 @@ def end_transaction(producer, commit):
 
 
 def committed_reader(bootstrap, group, topic):
-    return aiokafka.AIOKafkaConsumer(topic, bootstrap_servers=bootstrap, group_id=group, enable_auto_commit=False,
+    return aiokafka.AIOKafkaConsumer(topic, **connection(bootstrap), group_id=group, enable_auto_commit=False,
                                      auto_offset_reset="earliest", isolation_level="read_committed",
                                      fetch_max_wait_ms=50)
 

@@ -5,11 +5,35 @@ stdout, with "error" when it failed. tests/cluster/README.md lists the commands.
 """
 import json
 import os
+import ssl
 import sys
 import time
 import traceback
 
 READ_SECONDS_MAX = 20
+
+
+def security():
+    """The content of the file that MATRIX_SECURITY names (see secure.py), or nothing."""
+    if "MATRIX_SECURITY" not in os.environ:
+        return {}
+    with open(os.environ["MATRIX_SECURITY"], encoding="utf-8") as f:
+        return json.load(f)
+
+
+def connection(bootstrap, token_provider):
+    """The options with which kafka-python and aiokafka connect."""
+    s = security()
+    if not s:
+        return {"bootstrap_servers": bootstrap}
+    context = ssl.create_default_context(cafile=s["authority"])
+    if "identity" in s:
+        context.load_cert_chain(s["identity"])
+    options = {"bootstrap_servers": bootstrap, "security_protocol": "SSL", "ssl_context": context}
+    if "mechanism" in s:
+        options.update(security_protocol="SASL_SSL", sasl_mechanism=s["mechanism"], sasl_plain_username=s["user"],
+                       sasl_plain_password=s["password"], sasl_oauth_token_provider=token_provider())
+    return options
 
 
 def unhex(text):

@@ -10,6 +10,11 @@ import commands
 TIMEOUT = 15
 
 
+def connection(bootstrap):
+    s = commands.security()
+    return {"bootstrap.servers": bootstrap, **s.get("librdkafka", {}), **s.get("librdkafka_oidc", {})}
+
+
 def only(futures):
     """The result of a call about one thing."""
     (future,) = futures.values()
@@ -19,7 +24,7 @@ def only(futures):
 class Client:
     def __init__(self, bootstrap):
         self.bootstrap = bootstrap
-        self.admin = ca.AdminClient({"bootstrap.servers": bootstrap})
+        self.admin = ca.AdminClient({**connection(bootstrap)})
         self.producers = {}
 
     def version(self):
@@ -63,7 +68,7 @@ class Client:
 
     def produce(self, bootstrap, topic, plan, out, compression="none", idempotent=None,
                 in_flight=None, batch_bytes=None):
-        options = {"bootstrap.servers": bootstrap, "compression.type": compression,
+        options = {**connection(bootstrap), "compression.type": compression,
                    "enable.idempotence": idempotent, "batch.size": batch_bytes,
                    "max.in.flight.requests.per.connection": in_flight, "linger.ms": 5,
                    "delivery.timeout.ms": TIMEOUT * 1000}
@@ -90,7 +95,7 @@ class Client:
         commands.save(out, notes)
 
     def read(self, bootstrap, topic, partitions, out, offsets=None, time=None):
-        consumer = ck.Consumer({"bootstrap.servers": bootstrap, "group.id": "assigned-only",
+        consumer = ck.Consumer({**connection(bootstrap), "group.id": "assigned-only",
                                 "enable.auto.commit": False, "auto.offset.reset": "error"})
         watermarks = [consumer.get_watermark_offsets(ck.TopicPartition(topic, p), TIMEOUT)
                       for p in range(partitions)]
@@ -117,7 +122,7 @@ class Client:
 
     def join(self, bootstrap, group, topics, protocol, session_ms, out, until, instance=None,
              ahead=0):
-        config = {"bootstrap.servers": bootstrap, "group.id": group, "enable.auto.commit": False,
+        config = {**connection(bootstrap), "group.id": group, "enable.auto.commit": False,
                   "auto.offset.reset": "earliest"}
         if instance:
             config["group.instance.id"] = instance
@@ -195,7 +200,7 @@ class Client:
 
 
 def transactional(bootstrap, transactional_id, timeout_ms):
-    producer = ck.Producer({"bootstrap.servers": bootstrap, "transactional.id": transactional_id,
+    producer = ck.Producer({**connection(bootstrap), "transactional.id": transactional_id,
                             "transaction.timeout.ms": timeout_ms})
     producer.init_transactions(TIMEOUT)
     return producer
@@ -219,7 +224,7 @@ def end_transaction(producer, commit):
 
 @contextlib.contextmanager
 def taking(bootstrap, group, topic, count):
-    consumer = ck.Consumer({"bootstrap.servers": bootstrap, "group.id": group, "enable.auto.commit": False,
+    consumer = ck.Consumer({**connection(bootstrap), "group.id": group, "enable.auto.commit": False,
                             "auto.offset.reset": "earliest", "isolation.level": "read_committed",
                             "fetch.wait.max.ms": 50})
 

@@ -6,6 +6,7 @@ import kafka
 from kafka.admin import ConfigResource, OffsetSpec
 from kafka.coordinator.assignors.cooperative_sticky import CooperativeStickyAssignor
 from kafka.coordinator.assignors.range import RangePartitionAssignor
+from kafka.net.sasl.oauth import AbstractTokenProvider
 
 import commands
 
@@ -13,9 +14,18 @@ TIMEOUT_MS = 15000
 ASSIGNORS = {"cooperative-sticky": CooperativeStickyAssignor, "range": RangePartitionAssignor}
 
 
+class Token(AbstractTokenProvider):
+    def token(self):
+        return commands.security()["token"]
+
+
+def connection(bootstrap):
+    return commands.connection(bootstrap, Token)
+
+
 class Client:
     def __init__(self, bootstrap):
-        self.admin = kafka.KafkaAdminClient(bootstrap_servers=bootstrap,
+        self.admin = kafka.KafkaAdminClient(**connection(bootstrap),
                                             request_timeout_ms=TIMEOUT_MS)
         self.producers = {}
 
@@ -63,7 +73,7 @@ class Client:
         options = {"enable_idempotence": idempotent, "batch_size": batch_bytes,
                    "max_in_flight_requests_per_connection": in_flight}
         producer = kafka.KafkaProducer(
-            bootstrap_servers=bootstrap, linger_ms=5, request_timeout_ms=TIMEOUT_MS,
+            **connection(bootstrap), linger_ms=5, request_timeout_ms=TIMEOUT_MS,
             delivery_timeout_ms=TIMEOUT_MS + 1000, reconnect_backoff_max_ms=200,
             compression_type=None if compression == "none" else compression,
             **{k: v for k, v in options.items() if v is not None})
@@ -81,7 +91,7 @@ class Client:
         commands.save(out, [line for line, _ in sent])
 
     def read(self, bootstrap, topic, partitions, out, offsets=None, time=None):
-        consumer = kafka.KafkaConsumer(bootstrap_servers=bootstrap, group_id=None,
+        consumer = kafka.KafkaConsumer(**connection(bootstrap), group_id=None,
                                        auto_offset_reset="none", enable_auto_commit=False,
                                        reconnect_backoff_max_ms=200)
         assigned = assignment(topic, partitions)
@@ -109,7 +119,7 @@ class Client:
              ahead=0):
         member = commands.Membership(out, until, ahead)
         consumer = kafka.KafkaConsumer(
-            bootstrap_servers=bootstrap, group_id=group, group_instance_id=instance,
+            **connection(bootstrap), group_id=group, group_instance_id=instance,
             enable_auto_commit=False, auto_offset_reset="earliest", session_timeout_ms=session_ms,
             heartbeat_interval_ms=300, partition_assignment_strategy=[ASSIGNORS[protocol]])
 
@@ -165,7 +175,7 @@ class Client:
 
 
 def transactional(bootstrap, transactional_id, timeout_ms):
-    producer = kafka.KafkaProducer(bootstrap_servers=bootstrap, transactional_id=transactional_id,
+    producer = kafka.KafkaProducer(**connection(bootstrap), transactional_id=transactional_id,
                                    transaction_timeout_ms=timeout_ms)
     producer.init_transactions()
     return producer
@@ -184,7 +194,7 @@ def end_transaction(producer, commit):
 @contextlib.contextmanager
 def taking(bootstrap, group, topic, count):
     """It uses the group's offsets but does not join it, for the reason that CANNOT gives in run.py."""
-    consumer = kafka.KafkaConsumer(bootstrap_servers=bootstrap, group_id=group, enable_auto_commit=False,
+    consumer = kafka.KafkaConsumer(**connection(bootstrap), group_id=group, enable_auto_commit=False,
                                    auto_offset_reset="earliest", isolation_level="read_committed",
                                    fetch_max_wait_ms=50)
     try:
