@@ -167,7 +167,7 @@ static const char status_help[] =
     "\n"
     "Reports the state of a running cluster: the quorum, the nodes and their disks. It lists\n"
     "each partition that is offline, under min ISR, under-replicated or being reassigned, with\n"
-    "the reason.\n"
+    "the reason. It also lists transactions that have been open for more than a second.\n"
     "\n"
     "  --bootstrap HOST:PORT  client listeners of any nodes (default: localhost:9092).\n"
     "                         The first node that knows the quorum's leader gives the report.\n"
