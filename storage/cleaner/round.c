@@ -325,6 +325,18 @@ static enum err map_step(struct round *r, uint64_t bytes)
 
 /* ---- the second pass ---- */
 
+/* Retention deletes a segment by its youngest record. If every round merged young records into the
+ * oldest segment, that segment would never expire. */
+static bool would_delay_retention(const struct log *l, const struct segment *first,
+                                  const struct segment *s) REQUIRES(l->lock)
+{
+    const struct log_config *c = &l->config;
+
+    return c->cleanup_delete && c->retention_ms >= 0 && first->first_timestamp_ms >= 0 &&
+           MAX(s->max_timestamp_ms, (int64_t)0) - first->first_timestamp_ms >
+               MAX(c->retention_ms, c->segment_ms);
+}
+
 /* While room is short, fewer segments are merged, so that less is copied at once. */
 static void form_group(struct round *r)
 {
@@ -341,7 +353,8 @@ static void form_group(struct round *r)
         bytes += s->size_bytes;
         entries += index_count(&s->offsets);
         if (s != first && (bytes > bytes_max || entries > r->merged_entries_max ||
-                           !segment_can_hold(first, s->next_offset - 1)))
+                           !segment_can_hold(first, s->next_offset - 1) ||
+                           would_delay_retention(r->log, first, s)))
             break;
         if (s->size_bytes > 0)
             r->group_next_offset = s->next_offset;

@@ -262,6 +262,8 @@ enum err log_manager_new(const struct log_manager_options *o, bool adopt, struct
     m->logger = o->logger;
     m->options = *o;
     m->options.dirs = NULL;
+    /* The broker's default may be compact while a topic's own policy is not. */
+    m->options.default_config.cleanup_compact = false;
     if (o->cluster_id != NULL)
         (void)snprintf(m->cluster_id, sizeof m->cluster_id, "%s", o->cluster_id);
     mutex_init(&m->lock, m->env);

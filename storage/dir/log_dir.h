@@ -52,7 +52,7 @@ struct log_manager_options {
      * and the reserve there grows to cover it. NULL: nothing. */
     const _Atomic uint64_t *quorum_reserve_bytes;
     struct uuid incarnation;          /* of this process */
-    struct log_config default_config; /* until log_configure() */
+    struct log_config default_config; /* until log_configure(); it never compacts a log */
     /* The high watermark, for retention and for the checkpoint; pool thread. */
     int64_t (*high_watermark)(void *ctx, struct log *l);
     void *ctx;

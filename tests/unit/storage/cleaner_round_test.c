@@ -422,6 +422,23 @@ static void segments_are_merged_within_their_limits(void **state)
     assert_false(log_fixture_exists(&c->f, "00000000000000000004.snapshot"));
 }
 
+static void merging_does_not_keep_old_records_from_retention(void **state)
+{
+    struct cleaner_fixture *c = *state;
+
+    c->f.config.cleanup_delete = true;
+    c->f.config.retention_ms = c->f.config.segment_ms = 10000;
+    log_configure(c->f.log, &c->f.config);
+    put(c, "a=1", .timestamp_ms = 1000);
+    clean(c);
+    put(c, "b=1", .timestamp_ms = 9000);
+    clean(c);
+    put(c, "c=1", .timestamp_ms = 17000);
+    clean(c);
+    assert_int_equal(log_maintain(c->f.log, INT64_MAX, 20000), 1);
+    assert_log(c, "2:c=1");
+}
+
 static void merged_offsets_fit_31_bits(void **state)
 {
     struct cleaner_fixture *c = *state;
@@ -479,6 +496,7 @@ int main(void)
         TEST(no_position_of_the_old_file_is_used),
         TEST(an_unchanged_segment_is_left_alone),
         TEST(segments_are_merged_within_their_limits),
+        TEST(merging_does_not_keep_old_records_from_retention),
         TEST(merged_offsets_fit_31_bits),
         TEST(a_lookup_by_time_finds_a_record_that_stays),
     };

@@ -114,6 +114,22 @@ static void a_topic_is_cleaned_once_its_policy_says_so(void **state)
     assert_log(c, "2:a=2");
 }
 
+/* The fixture's configuration is also the default, and it configures only partition 0 at a start.
+ */
+static void the_brokers_default_policy_cleans_nothing(void **state)
+{
+    struct cleaner_fixture *c = *state;
+
+    log_unref(switch_partition(c));
+    put(c, "a=1 a=2");
+    roll(c);
+    log_fixture_close(&c->f);
+    c->f.id.partition = 0;
+    log_fixture_open(&c->f);
+    enable(c, &usual);
+    assert_true(metric(c, "fluxmq_log_cleaner_rounds_total") == 0);
+}
+
 static void a_round_waits_for_the_dirty_ratio(void **state)
 {
     struct cleaner_fixture *c = *state;
@@ -292,6 +308,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(nothing_is_cleaned_until_it_is_allowed_and_enabled),
         TEST(a_topic_is_cleaned_once_its_policy_says_so),
+        TEST(the_brokers_default_policy_cleans_nothing),
         TEST(a_round_waits_for_the_dirty_ratio),
         TEST(the_maximum_lag_rolls_and_cleans_a_quiet_log),
         TEST(a_follower_that_trails_its_leader_rolls_and_cleans),
