@@ -126,7 +126,7 @@ class Side:
             conn.call(wire.INCREMENTAL_ALTER_CONFIGS, 0, body.bytes())
 
     def clean(self, meanwhile: Callable[[], None] = lambda: time.sleep(0.01)) -> Cleaning:
-        megabytes = sum(map(os.path.getsize, self.segments())) / 1e6
+        megabytes = sum(map(os.path.getsize, sorted(self.segments())[:-1])) / 1e6  # without the active segment
         cpu, began = self.cpu_s(), time.monotonic()
         self.lower_dirty_ratio()
         wait_for(self.is_clean, meanwhile)
@@ -195,9 +195,9 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--fluxmq", required=True, help="the binary; the load generators lie beside it")
     parser.add_argument("--kafka", required=True, help="the folder of Apache Kafka's jars")
-    parser.add_argument("--megabytes", type=int, default=200, help="of each partition; four times as many for latency")
+    parser.add_argument("--megabytes", type=int, default=128, help="of each partition; four times as many for latency")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--keys", type=int, default=3_000_000, help="the larger number of keys")
+    parser.add_argument("--keys", type=int, default=2_000_000, help="the larger number of keys")
     options = parser.parse_args()
     report, tools = Report(), os.path.dirname(options.fluxmq)
     with (Broker(fluxmq=options.fluxmq, properties=PROPERTIES) as ours,
