@@ -53,7 +53,7 @@ class Setup:
             "listener.name.sasl.plain.sasl.jaas.config": sasl.jaas("PLAIN", user_alice=PASSWORD),
             "listener.name.short.plain.sasl.jaas.config": sasl.jaas("PLAIN", user_alice=PASSWORD),
             "listener.name.short.connections.max.reauth.ms": SESSION_MS,
-            "group.initial.rebalance.delay.ms": 0, "audit.log": "none",
+            "group.initial.rebalance.delay.ms": 0, "audit.log": "off",
             "group.consumer.min.heartbeat.interval.ms": 500, "group.consumer.heartbeat.interval.ms": 500,
             **self.authority.issue("/CN=node", [broker.host]).properties(), **provider.properties()}
         broker.start()
