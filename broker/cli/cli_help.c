@@ -178,7 +178,8 @@ static const char status_help[] =
     "\n"
     "docs/troubleshooting.md has the steps for each problem.\n"
     "\n"
-    "Exit codes: 0 all is well, 1 a problem was found, 2 wrong usage, 3 no node responded.\n";
+    "Exit codes: 0 all is well, 1 a problem was found, 2 wrong usage, 3 no node responded or\n"
+    "the principal lacks a right (docs/authorization.md).\n";
 
 static const char group_help[] =
     "Usage: fluxmq group history GROUP [--bootstrap HOST:PORT[,HOST:PORT]...]\n"

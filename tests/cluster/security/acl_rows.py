@@ -96,9 +96,9 @@ row("DeleteTopics", "Delete Cluster", lambda w, v: delete_topics(w, ["a-missing"
 # ---- configs ----
 
 
-def config_resources(rights):
-    topics = [(TOPIC, name) for name in TOPICS] if rights == "Topic" else []
-    return topics or ([(GROUP, "a-group"), (GROUP, "hidden")] if rights == "Group" else [(BROKER, ""), (METRICS, "a-m")])
+def config_resources(of):
+    return {"Topic": [(TOPIC, name) for name in TOPICS], "Group": [(GROUP, "a-group"), (GROUP, "hidden")],
+            "Cluster": [(BROKER, ""), (METRICS, "a-m")]}[of]
 
 
 def alter_configs(of, **operation):
@@ -112,8 +112,8 @@ def alter_configs(of, **operation):
 
 for resource in ("Topic", "Group", "Cluster"):
     row("DescribeConfigs", f"DescribeConfigs {resource}", lambda w, v, of=resource: {"Resources": [
-        {"ResourceType": kind, "ResourceName": name, "ConfigurationKeys": None} for kind, name in config_resources(of)]},
-        resource, ignored=["Configs"])
+        {"ResourceType": kind, "ResourceName": name, "ConfigurationKeys": None}
+        for kind, name in config_resources(of)]}, resource, ignored=["Configs"])
     row("AlterConfigs", f"AlterConfigs {resource}", lambda w, v, of=resource: alter_configs(of), resource)
     row("IncrementalAlterConfigs", f"AlterConfigs {resource}",
         lambda w, v, of=resource: alter_configs(of, ConfigOperation=0), resource)
