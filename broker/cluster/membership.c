@@ -85,6 +85,10 @@ static void fill_endpoints(struct membership *m, struct own_proposal *o, MetaReg
         e->port = l->advertised_port != 0 ? l->advertised_port : node_listener_port(m->node, i);
         e->security_protocol = l->security_protocol;
         r->endpoints[r->n_endpoints++] = e;
+        if (l->inter_broker) { /* it comes first (broker/context/peer_listener.h) */
+            r->endpoints[r->n_endpoints - 1] = r->endpoints[0];
+            r->endpoints[0] = e;
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "broker/context/node_context.h"
+#include "broker/context/peer_listener.h"
 #include "broker/network/conn.h"
 #include "broker/network/request.h"
 #include "broker/network/worker.h"
@@ -99,6 +100,12 @@ static struct client_quotas *look_up(const struct request *r, struct quota_cache
     return cache->quotas;
 }
 
+static bool claims_to_follow(const struct request *r, int32_t replica_id)
+{
+    return replica_id >= 0 &&
+           peer_listener_admits(r->listener, image_broker(worker_image(r->worker), replica_id));
+}
+
 /* A client that only claims to be a follower gets no records, so it gains no bandwidth by it. */
 static bool is_exempt(const struct request *r)
 {
@@ -107,10 +114,10 @@ static bool is_exempt(const struct request *r)
 
     switch (r->api->key) {
     case API_FETCH:
-        return r->listener->inter_broker &&
-               (r->version >= 15 ? fetch->replica_state.replica_id : fetch->replica_id) >= 0;
+        return claims_to_follow(r, r->version >= 15 ? fetch->replica_state.replica_id
+                                                    : fetch->replica_id);
     case API_OFFSET_FOR_LEADER_EPOCH:
-        return r->listener->inter_broker && r->version >= 3 && epochs->replica_id >= 0;
+        return r->version >= 3 && claims_to_follow(r, epochs->replica_id);
     case API_SASL_HANDSHAKE:
     case API_SASL_AUTHENTICATE:
         return true;

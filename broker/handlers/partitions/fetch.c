@@ -35,6 +35,7 @@
 #include <stdlib.h>
 
 #include "broker/context/node_context.h"
+#include "broker/context/peer_listener.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/handlers/partitions/waiter.h"
@@ -896,7 +897,8 @@ static void authorize_pretender(struct request *r, struct fetch *s)
     struct uuid token;
 
     s->hides_leaders = !authorize_allows(r, ACL_CLUSTER_ACTION, ACL_CLUSTER, ACL_CLUSTER_NAME);
-    if (request_listener(r)->inter_broker && fetch_tags_token(r->body, &token))
+    if (peer_listener_admits(request_listener(r), image_broker(request_image(r), s->replica_id)) &&
+        fetch_tags_token(r->body, &token))
         return;
     if (authorize_cluster(r, ACL_CLUSTER_ACTION) != ERR_NONE)
         s->denial = ERR_TOPIC_AUTHORIZATION_FAILED;

@@ -1,6 +1,7 @@
 #include "broker/handlers/partitions/target.h"
 
 #include "broker/context/node_context.h"
+#include "broker/context/peer_listener.h"
 #include "broker/network/worker.h"
 #include "broker/replicas/follower_token.h"
 #include "protocol/base/hmap.h"
@@ -83,7 +84,8 @@ bool target_is_peer(const struct request *r, int32_t node_id, const struct uuid 
 {
     const struct broker_image *b = image_broker(request_image(r), node_id);
 
-    return request_listener(r)->inter_broker && b != NULL && node_id != r->home->config->node_id &&
+    return b != NULL && peer_listener_admits(request_listener(r), b) &&
+           node_id != r->home->config->node_id &&
            follower_token_fits(token, b, image_broker(request_image(r), r->home->config->node_id));
 }
 

@@ -44,9 +44,9 @@ MUST_USE bool target_copy_ids(struct request *r, struct int32_array *out, const 
  * by asking for them. (__cluster_metadata is none of them: it is no topic at all.) */
 bool target_is_internal(struct str topic);
 
-/* Whether the request comes from that node: by the inter-broker listener, and with the token of its
- * registration, which only members of the cluster know. Its registration may not have reached us
- * yet. */
+/* Whether the request comes from that node: by the inter-broker listener of either node, and with
+ * the token of its registration, which only members of the cluster know. Its registration may not
+ * have reached us yet. */
 bool target_is_peer(const struct request *r, int32_t node_id, const struct uuid *token);
 
 /* Logs, once for each peer, that it asks for transactions, which are not built yet. */

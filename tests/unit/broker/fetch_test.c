@@ -530,6 +530,24 @@ static void nobody_acknowledges_for_a_follower(void **state)
     }
 }
 
+/* During a rolling change of inter.broker.listener.name, the two nodes have different ones. */
+static void a_follower_may_use_its_own_inter_broker_listener(void **state)
+{
+    struct fixture *f = *state;
+
+    admit_follower(f);
+    f->listener.inter_broker = false;
+    (void)snprintf(f->listener.name, sizeof f->listener.name, "BROKER");
+    f->image.endpoints[1].listener = STR_LIT("CLIENT");
+    follower_request(f, 100);
+    fetch(f);
+    assert_int_equal(answer(f, 0)->error_code, ERR_UNKNOWN_LEADER_EPOCH);
+    f->image.endpoints[1].listener = STR_LIT("BROKER");
+    follower_request(f, 100);
+    fetch(f);
+    assert_int_equal(answer(f, 0)->error_code, 0);
+}
+
 /* One whose log has parted from ours has acknowledged nothing, and hears where ours starts. */
 static void a_follower_that_must_cut_acknowledges_nothing(void **state)
 {
@@ -956,6 +974,7 @@ int main(void)
         fixture_test(followers_are_told_to_come_again),
         fixture_test(a_followers_fetch_is_its_acknowledgement),
         fixture_test(nobody_acknowledges_for_a_follower),
+        fixture_test(a_follower_may_use_its_own_inter_broker_listener),
         fixture_test(a_follower_that_must_cut_acknowledges_nothing),
         fixture_test(the_next_fetch_ends_a_followers_wait),
         fixture_test(a_follower_hears_of_the_high_watermark),
