@@ -101,7 +101,7 @@ def refusals(conn):
            txn.produce, conn, start(conn, "refusals-2"), other, 3, b"x", 12)
 
 
-def reading(conn, waiting):
+def reading(conn, waiting, is_kafka):
     place = create(conn, "reading")
     p = start(conn, "reading")
     for sequence in range(3):
@@ -109,7 +109,9 @@ def reading(conn, waiting):
         ask(txn.end, conn, p, False)
     write(conn, p, place, 3, b"committed")
     check(stable_offset(conn, place) == 6, "ListOffsets stops at the open transaction")
-    check(fetch(conn, place, 2, partition_bytes=1)[1] == [(p.id, 2)], "a read of one batch lists one abort")
+    aborted = fetch(conn, place, 2, partition_bytes=1)[1]
+    check((p.id, 2) in aborted, "a read of one batch lists its abort", aborted)
+    check(is_kafka or len(aborted) == 1, "and no other, where Apache Kafka may list more", aborted)
     check(describe_producers(conn, place)[p.id][2] == 6, "DescribeProducers shows where the transaction begins")
     waiting.send(wire.FETCH, 11, fetch_body(place, 6, min_bytes=1, max_wait_ms=2 * PATIENCE * 1000))
     ask(txn.end, conn, p, True)
@@ -242,7 +244,7 @@ def main():
             return checks.finish()
         with broker.connect(timeout=PATIENCE) as conn, broker.connect(timeout=PATIENCE) as waiting:
             refusals(conn)
-            reading(conn, waiting)
+            reading(conn, waiting, is_kafka=not broker.binary)
             deleting(conn)
             if broker.binary:
                 operator(conn)

@@ -213,7 +213,7 @@ static void expect_report(struct fixture *f, uint64_t retire, uint64_t written, 
 {
     struct proposal *p = f->proposal;
 
-    assert_non_null(p);
+    CHECK(p != NULL);
     assert_int_equal(p->command->retire_markers->n_items, 1);
     assert_int_equal(p->command->retire_markers->items[0]->leader_epoch, f->state.leader_epoch);
     assert_int_equal(p->command->retire_markers->items[0]->decision, retire);
@@ -233,7 +233,7 @@ static void end_barrier(struct fixture *f, enum err e)
 {
     struct barrier_wait *w = f->barrier;
 
-    assert_non_null(w);
+    CHECK(w != NULL);
     f->barrier = NULL;
     w->err = e;
     w->done(w);
