@@ -274,9 +274,12 @@ static void propose(struct marker_writer *w)
 
     meta_retire_markers__init(c);
     c->items = own_array(o, MIN(w->partitions.count, (size_t)REPORTS_MAX), sizeof *c->items);
-    while (c->n_items < REPORTS_MAX && !list_empty(&w->reports))
-        c->items[c->n_items++] =
-            item_of(o, list_entry(list_pop_front(&w->reports), struct led_partition, in_reports));
+    list_for_each_safe (n, &w->reports) {
+        if (c->n_items == REPORTS_MAX)
+            break;
+        c->items[c->n_items++] = item_of(o, list_entry(n, struct led_partition, in_reports));
+        list_remove(n);
+    }
     o->proposal.command->body_case = META_COMMAND__BODY_RETIRE_MARKERS;
     o->proposal.command->retire_markers = c;
     w->proposing = true;

@@ -318,7 +318,7 @@ static void set_transaction(struct fixture *f, int16_t epoch, int32_t partitions
                                       .serial = 1,
                                       .state = partitions > 0 ? TXN_ONGOING : TXN_EMPTY});
     for (int32_t p = 0; p < partitions; p++)
-        txn_table_enrol_partition(&f->image.txns, STR_LIT("tx"),
+        txn_table_enrol_partition(&f->image.txns, txn_table_modify(&f->image.txns, STR_LIT("tx")),
                                   &(struct topic_partition){{{1}}, p});
 }
 
