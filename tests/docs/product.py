@@ -1,13 +1,14 @@
 """What a fluxmq binary says about itself: its APIs, features, metrics and subcommands."""
 
+import json
 import re
 import subprocess
 import urllib.request
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.support.harness import kafka_wire
-from tests.support.harness.broker import Broker
+from tests.support.harness import kafka_wire, oauth_provider
+from tests.support.harness.broker import Broker, free_ports
 from tests.support.harness.certificates import Authority
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -25,11 +26,23 @@ def output(*command):
     return subprocess.check_output(command, text=True)
 
 
+def oauth_listener(broker):
+    key_set = Path(broker.dir, "keys.json")
+    key_set.write_text(json.dumps({"keys": [oauth_provider.Key(broker.dir, "only").jwk]}))
+    clients = f"PLAINTEXT://{broker.bootstrap},OAUTH://{broker.host}:{free_ports(1)[0]}"
+    return {"listeners": f"{clients},CONTROLLER://{broker.host}:{broker.controller_port}",
+            "advertised.listeners": clients,
+            "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,OAUTH:SASL_SSL",
+            "sasl.enabled.mechanisms": "OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url": key_set.as_uri(),
+            "sasl.oauthbearer.expected.issuer": "issuer", "sasl.oauthbearer.expected.audience": "kafka"}
+
+
 def ask(binary):
-    """Starts one node with TLS. Its scrape describes every metric, also those that have no series yet."""
+    """Starts one node with TLS and SASL. Its scrape describes every metric, also those that have no series yet."""
     with Broker(fluxmq=binary) as broker:
         authority = Authority(broker.dir)
         broker.properties = {"tls.enable": "true", **authority.issue("/CN=node", [broker.host]).properties()}
+        broker.properties.update(oauth_listener(broker))
         broker.tls = authority.client()
         broker.start()
         with broker.connect() as connection:
