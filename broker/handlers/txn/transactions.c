@@ -135,17 +135,11 @@ static enum err check_init(struct request *r)
     return ERR_NONE;
 }
 
-void handle_init_transactions(struct request *r)
+static void initialize(struct request *r)
 {
     const struct init_producer_id_request *in = r->body;
     struct txn_producer producer = {in->transactional_id, in->producer_id, in->producer_epoch};
     const struct txn_image *stored = NULL;
-
-    if (str_is_null(in->transactional_id) || !txn_is_enabled(request_image(r))) {
-        handle_init_producer_id(r);
-        return;
-    }
-
     struct init *init = arena_alloc(&r->arena, sizeof *init);
     enum err e = check_init(r);
 
@@ -166,6 +160,54 @@ void handle_init_transactions(struct request *r)
     init->call.ticket.item.body_case = META_GROUP_BATCH__ITEM__BODY_TXN_INIT;
     init->call.ticket.item.txn_init = &init->body;
     txn_call_submit(&init->call, on_initialized);
+}
+
+struct level_check {
+    struct barrier_wait barrier;
+    struct request *request;
+};
+
+static void on_level_known(struct barrier_wait *w)
+{
+    struct request *r = CONTAINER_OF(w, struct level_check, barrier)->request;
+
+    if (txn_is_enabled(request_image(r)))
+        initialize(r);
+    else if (w->err == ERR_NONE)
+        handle_init_producer_id(r);
+    else
+        send_init(r, ERR_COORDINATOR_NOT_AVAILABLE, NULL);
+}
+
+/* The refusal below TRANSACTIONS_LEVEL is fatal for a producer. Right after the upgrade, a node
+ * that knows the new level may have sent the producer here, so the refusal needs a barrier. */
+static void confirm_level(struct request *r)
+{
+    struct level_check *check = arena_alloc(&r->arena, sizeof *check);
+
+    if (check == NULL) {
+        request_overflow(r);
+        return;
+    }
+    *check = (struct level_check){
+        .request = r,
+        .barrier = {.loop = r->worker->loop,
+                    .done = on_level_known,
+                    .deadline_ns = after_ms(request_now_ns(r), INIT_WAIT_MS)},
+    };
+    raft_node_barrier(r->home->raft, &check->barrier);
+}
+
+void handle_init_transactions(struct request *r)
+{
+    const struct init_producer_id_request *in = r->body;
+
+    if (str_is_null(in->transactional_id))
+        handle_init_producer_id(r);
+    else if (txn_is_enabled(request_image(r)))
+        initialize(r);
+    else
+        confirm_level(r);
 }
 
 /* ---- AddPartitionsToTxn ---- */

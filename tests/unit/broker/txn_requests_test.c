@@ -31,6 +31,7 @@ struct fixture {
     void (*posted)(struct request *r);
     int end; /* enum fixture_end */
     int posts, pool_jobs;
+    struct image *lagging; /* if set, requests see it until the next barrier */
     bool disk_is_full;
     int commands;
     int32_t items[8]; /* the body cases of the last command */
@@ -40,7 +41,9 @@ struct fixture {
 
 const struct image *request_image(const struct request *r)
 {
-    return fixture_of(r)->m->image;
+    const struct fixture *f = fixture_of(r);
+
+    return f->lagging != NULL ? f->lagging : f->m->image;
 }
 
 void handle_init_producer_id(struct request *r)
@@ -119,7 +122,7 @@ void proposal_release(struct proposal *p)
 
 void raft_node_barrier(struct raft_node *n, struct barrier_wait *w)
 {
-    (void)n;
+    ((struct fixture *)n)->lagging = NULL;
     w->err = ERR_NONE;
     w->done(w);
 }
@@ -444,6 +447,18 @@ static void a_full_disk_refuses_no_decision(void **state)
     assert_int_equal(add_error(f), ERR_COORDINATOR_NOT_AVAILABLE);
 }
 
+/* The stand-in for the refusal fails the test. */
+static void a_coordinator_that_lags_behind_the_upgrade_refuses_no_producer(void **state)
+{
+    struct fixture *f = *state;
+    struct image *before_upgrade = image_new();
+
+    f->lagging = before_upgrade;
+    begin_init(f);
+    assert_int_equal(init_error(f), ERR_NONE);
+    image_unref(before_upgrade);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -452,6 +467,7 @@ int main(void)
         TEST(an_abandoned_connection_cannot_end_the_next_transaction),
         TEST(a_partition_is_added_when_its_leader_knows_the_last_decision),
         TEST(init_waits_for_the_markers_of_its_id),
+        TEST(a_coordinator_that_lags_behind_the_upgrade_refuses_no_producer),
         TEST(a_node_that_stops_ends_its_waits),
         TEST(a_transaction_times_out_in_a_quiet_cluster),
         TEST(an_idle_id_expires),
