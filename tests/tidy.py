@@ -36,7 +36,8 @@ PROTO_ROOMS = {"raft-meta", "broker"}
 # The doors to the system. Everything else goes through protocol/base/env.h.
 SYSTEM_FILES = {
     "broker/os/env_uv.c", "broker/os/env_uv.h", "broker/main.c", "broker/http/http.c",
-    "broker/http/http_connections.c", "broker/os/http_client.c",
+    "broker/http/http_connections.c", "broker/os/http_client.c", "broker/os/audit_file.c",
+    "broker/security/ip_address.c",
     "storage/os/disk_posix.c", "storage/os/disk_posix.h",
     "raft-meta/libraft/raft_disk_uv.c", "raft-meta/libraft/raft_disk_uv.h",
 }

@@ -2,7 +2,6 @@
  *
  * A change is validated here, and stored by a SetConfigs command (broker/security/quota_entity.h).
  */
-#include <arpa/inet.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,6 +11,7 @@
 #include "broker/handlers/handlers.h"
 #include "broker/network/authorize.h"
 #include "broker/network/request_audit.h"
+#include "broker/security/ip_address.h"
 #include "broker/security/quota_entity.h"
 
 #define ALTER_TIMEOUT_MS 30000
@@ -27,30 +27,13 @@ static int index_of(const char *const *names, int count, struct str text)
     return -1;
 }
 
-/* The form in which connections report their address. Returns the null string for other text. */
-static struct str canonical_address(struct str text, char out[INET6_ADDRSTRLEN])
-{
-    struct in6_addr address;
-
-    if (text.len >= INET6_ADDRSTRLEN || admin_has_nul(text))
-        return STR_NULL;
-    (void)snprintf(out, INET6_ADDRSTRLEN, "%.*s", STR_ARG(text));
-    if (inet_pton(AF_INET, out, &address) == 1)
-        return str_from(inet_ntop(AF_INET, &address, out, INET6_ADDRSTRLEN));
-    if (inet_pton(AF_INET6, out, &address) != 1)
-        return STR_NULL;
-    if (IN6_IS_ADDR_V4MAPPED(&address))
-        return str_from(inet_ntop(AF_INET, address.s6_addr + 12, out, INET6_ADDRSTRLEN));
-    return str_from(inet_ntop(AF_INET6, &address, out, INET6_ADDRSTRLEN));
-}
-
 /* ---- DescribeClientQuotas ---- */
 
 struct filter {
     struct quota_entity entity;
     bool any_name[QUOTA_PARTS];
     bool strict;
-    char address[INET6_ADDRSTRLEN];
+    char address[IP_ADDRESS_SIZE];
 };
 
 static enum err add_component(struct filter *f,
@@ -75,8 +58,9 @@ static enum err add_component(struct filter *f,
     if (part < 0 || why->text[0] != '\0')
         return ERR_INVALID_REQUEST;
 
-    struct str address =
-        part == QUOTA_IP && c->match.len > 0 ? canonical_address(c->match, f->address) : STR_NULL;
+    struct str address = part == QUOTA_IP && c->match.len > 0
+                             ? ip_address_canonical(c->match, f->address)
+                             : STR_NULL;
 
     f->entity.has[part] = true;
     f->entity.name[part] = str_is_null(address) ? c->match : address;
@@ -235,7 +219,7 @@ static struct str encode_entity(const struct alter_client_quotas_request_entry_d
                                 struct quota_entity *e, struct quota_resource_name *storage,
                                 struct errmsg *why)
 {
-    char address[INET6_ADDRSTRLEN];
+    char address[IP_ADDRESS_SIZE];
 
     if (!read_entity(in, e, why))
         return STR_NULL;
@@ -243,7 +227,7 @@ static struct str encode_entity(const struct alter_client_quotas_request_entry_d
     struct quota_entity canonical = *e;
 
     if (e->has[QUOTA_IP] && !str_is_null(e->name[QUOTA_IP])) {
-        canonical.name[QUOTA_IP] = canonical_address(e->name[QUOTA_IP], address);
+        canonical.name[QUOTA_IP] = ip_address_canonical(e->name[QUOTA_IP], address);
         if (str_is_null(canonical.name[QUOTA_IP])) {
             errmsg_set(why,
                        "%.*s is not a valid IP address. fluxmq does not resolve host names here.",
