@@ -20,7 +20,7 @@ ARROWS = {
         "cli": ["cluster", "tls", "security", "config", "os"],
         "http": ["tls", "security", "context"],
         "handlers": ["handlers/txn", "handlers/groups", "handlers/cluster", "handlers/partitions", *BELOW_NETWORK],
-        "handlers/txn": ["handlers/groups", "handlers/partitions", "txn", "groups", *BELOW_NETWORK],
+        "handlers/txn": ["handlers/groups", "handlers/cluster", "handlers/partitions", "txn", "groups", *BELOW_NETWORK],
         "handlers/groups": ["handlers/cluster", "handlers/partitions", "txn", "groups", *BELOW_NETWORK],
         "handlers/cluster": ["handlers/partitions", "tls", "replicas", *BELOW_NETWORK],
         "handlers/partitions": ["txn", "replicas", *BELOW_NETWORK],

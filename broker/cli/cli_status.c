@@ -16,7 +16,7 @@
 #include "broker/cli/cli_client.h"
 #include "broker/cli/cluster_status.h"
 #include "broker/cli/status_rights.h"
-#include "broker/cli/status_transactions.h"
+#include "broker/cli/cli_transactions.h"
 #include "protocol/base/utf8.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/command.h"
@@ -567,7 +567,7 @@ static void ask_node(struct gathering *g, struct cli_client *witness, struct sta
     for (int32_t i = 0; r != NULL && !n->wrong_address && i < r->results.n; i++)
         take_directory(g, n->id, &r->results.v[i]);
     if (r != NULL && !n->wrong_address)
-        status_ask_transactions(c, &g->a, &g->s);
+        cli_transactions_ask(c, &g->a, &g->s);
     cli_client_close(c);
 }
 

@@ -223,7 +223,8 @@ def administering(conn):
     start(conn, "admin-empty")
     ask(txn.add_partitions, conn, p, [T1, T2])
     found = txn.describe(conn, p.name)
-    check(found._replace(start_ms=0) == (0, "Ongoing", 600000, 0, p.id, p.epoch, {T1, T2}), "DescribeTransactions", found)
+    check(found._replace(start_ms=0) == (0, "Ongoing", 600000, 0, p.id, p.epoch, {T1, T2}),
+          "DescribeTransactions", found)
     check(abs(found.start_ms / 1000 - time.time()) < 600, "its start is a wall-clock time", found)
     check(txn.describe(conn, "admin-empty").start_ms == -1, "an empty transaction has no start")
     check([txn.describe(conn, name).error for name in ("none", "")] == [ID_NOT_FOUND, INVALID_REQUEST], "unknown ids")

@@ -70,7 +70,8 @@ def commands(tools, conn):
     tools.transactions("forceTerminateTransaction --transactionalId second")
     eventually("forceTerminateTransaction frees the readers", ([], True), lambda: txn.read_committed(conn, T0))
     expect("its producer cannot commit", FENCED, txn.end, conn, p, True, 5)
-    tools.features("describe", "transaction.version SupportedMinVersion: 0 SupportedMaxVersion: 2 FinalizedVersionLevel: 2")
+    tools.features("describe",
+                   "transaction.version SupportedMinVersion: 0 SupportedMaxVersion: 2 FinalizedVersionLevel: 2")
     tools.features("downgrade --feature transaction.version=1", "was downgraded to 1")
     tools.features("disable --feature transaction.version", "was disabled")
     tools.features("upgrade --feature transaction.version=2", "was upgraded to 2")

@@ -170,7 +170,8 @@ def list_transactions(conn, states=(), producer_ids=(), duration_ms=-1, pattern=
     r = conn.call(LIST_TRANSACTIONS, 2, w.i64(duration_ms).string(pattern).tags().bytes())
     r.i32()
     error, unknown = r.i16(), r.array(r.string)
-    return error, unknown, {name: state for name, _, state, _ in r.array(lambda: (r.string(), r.i64(), r.string(), r.tags()))}
+    listed = r.array(lambda: (r.string(), r.i64(), r.string(), r.tags()))
+    return error, unknown, {name: state for name, _, state, _ in listed}
 
 
 def set_feature(conn, name, level, downgrade=False):

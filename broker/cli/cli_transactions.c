@@ -1,5 +1,5 @@
-/* broker/cli/status_transactions.c -- see status_transactions.h. */
-#include "broker/cli/status_transactions.h"
+/* broker/cli/cli_transactions.c -- see cli_transactions.h. */
+#include "broker/cli/cli_transactions.h"
 
 #include <stdlib.h>
 #include <time.h>
@@ -48,7 +48,7 @@ static void take(struct cluster_status *s,
     s->transactions[s->transaction_count++] = x;
 }
 
-void status_ask_transactions(struct cli_client *c, struct arena *a, struct cluster_status *s)
+void cli_transactions_ask(struct cli_client *c, struct arena *a, struct cluster_status *s)
 {
     struct str ongoing = STR_LIT("Ongoing");
     struct list_transactions_request list;
