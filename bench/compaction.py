@@ -186,7 +186,8 @@ def measure_latency(side: Side, megabytes: int, report: Report) -> None:
     runs: list[float] = []
     side.clean(lambda: runs.append(side.probe_p99_us()))
     busy = statistics.median(runs[:-1] or runs)  # cleaning has ended during the last run
-    report.say(f"Produce p99: {side.broker.name}", f"{idle:.0f} us, and {busy:.0f} us during cleaning ({len(runs)} runs)")
+    report.say(f"Produce p99: {side.broker.name}",
+               f"{idle:.0f} us, and {busy:.0f} us during cleaning ({len(runs)} runs)")
     if side.broker.binary:
         report.target("  p99 during cleaning over p99 without", busy / idle, "x", 2)
 

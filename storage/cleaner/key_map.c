@@ -14,6 +14,9 @@ bool key_map_init(struct key_map *m, uint64_t records, uint64_t budget_bytes, do
     uint64_t budget = MAX(budget_bytes, (uint64_t)KEY_MAP_BYTES_MIN);
     uint64_t wanted = MIN(MAX(records, (uint64_t)1), ORDINALS_MAX);
     uint64_t words = MIN((wanted + 63) / 64, budget / BITS_SHARE / (2 * sizeof(uint64_t)));
+
+    CHECK(words > 0);
+
     uint64_t bits_bytes = 2 * words * sizeof(uint64_t);
     double load = MIN(MAX(load_factor, 0.01), 1.0);
     /* If the budget allows it, the table stays emptier than it must, because probes are shorter. */

@@ -105,7 +105,9 @@ static bool is_gone(struct round *r, int input)
     bool gone = r->inputs[input].segment->is_gone;
 
     mutex_unlock(&r->log->lock);
-    return gone && !MUTANT(84) && !MUTANT(88);
+    if (MUTANT(84))
+        return false;
+    return gone && !MUTANT(88);
 }
 
 /* ---- the beginning ---- */

@@ -99,8 +99,10 @@ enum round_state cleaner_fixture_finish(struct cleaner_fixture *c, struct round 
 {
     enum round_state state = ROUND_RUNNING;
 
-    while (state == ROUND_RUNNING)
+    for (int slices = 0; state == ROUND_RUNNING; slices++) {
+        CHECK(slices < 1000);
         state = round_slice(r, 1 << 20);
+    }
     c->progress = *round_progress(r);
     round_free(r);
     return state;

@@ -35,6 +35,17 @@ static struct round *begin_writing(struct cleaner_fixture *c)
     return r;
 }
 
+/* Runs a round over a log of two batches until it has written both, so that the swap comes next. */
+static struct round *run_until_the_swap(struct cleaner_fixture *c)
+{
+    struct round *r = begin_writing(c);
+    uint64_t first_batch = round_progress(r)->written_bytes;
+
+    while (round_progress(r)->written_bytes == first_batch)
+        assert_int_equal(round_slice(r, 1), ROUND_RUNNING);
+    return r;
+}
+
 /* ---- bad input ---- */
 
 /* Each round ends inside the one batch, and the next goes on from there. */
@@ -268,7 +279,7 @@ static void a_swap_does_not_undo_a_truncation(void **state)
     put(c, "a=2");
     roll(c);
 
-    struct round *r = begin_writing(c);
+    struct round *r = run_until_the_swap(c);
 
     assert_int_equal(log_truncate(c->f.log, 2), ERR_NONE);
     put(c, "c=1");
@@ -290,7 +301,7 @@ static void a_round_goes_on_after_retention(void **state)
     put(c, "a=2 c=1 a=3", .timestamp_ms = c->f.t.unix_ms);
     roll(c);
 
-    struct round *r = begin_writing(c);
+    struct round *r = run_until_the_swap(c);
 
     assert_int_equal(log_maintain(c->f.log, INT64_MAX, c->f.t.unix_ms), 1);
     assert_int_equal(cleaner_fixture_finish(c, r), ROUND_DONE);
