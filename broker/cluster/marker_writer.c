@@ -291,9 +291,14 @@ static void propose(struct marker_writer *w)
 static void run(struct marker_writer *w, const struct image *i)
 {
     uint64_t poll_ns = w->poll_ns;
+    int served = 0;
 
-    for (int n = 0; n < TURN_PARTITIONS && !list_empty(&w->ready); n++)
-        serve(w, i, list_entry(list_pop_front(&w->ready), struct led_partition, in_queue));
+    list_for_each_safe (n, &w->ready) {
+        if (served++ == TURN_PARTITIONS)
+            break;
+        list_remove(n);
+        serve(w, i, list_entry(n, struct led_partition, in_queue));
+    }
     propose(w);
     if (!list_empty(&w->ready) && !loop_timer_is_set(&w->turn))
         loop_timer_set(&w->turn, env_now_ns(w->node->env) + POLL_NS_MIN);
