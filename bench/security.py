@@ -136,7 +136,8 @@ def measure_acls(report: Report, nodes: dict[str, Node], guarded: dict[str, Node
     for node in guarded.values():
         node.add_acls(o.acls)
     both = {**nodes, **{f"{name} with ACLs": node for name, node in guarded.items()}}
-    cpu = medians({name: partial(node.single_requests, o.requests) for name, node in both.items()}, o.rounds, o.warm / 2)
+    cpu = medians({name: partial(node.single_requests, o.requests) for name, node in both.items()},
+                  o.rounds, o.warm / 2)
     us = {name: (cpu[f"{name} with ACLs"]["produce"], cpu[name]["produce"]) for name in nodes}
     report.target(f"{o.acls:,} ACLs, more CPU for a Produce", percent_more(*us["fluxmq"]), "%", 5)
     for name, (with_acls, without) in us.items():

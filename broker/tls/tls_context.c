@@ -12,8 +12,9 @@
 #include "broker/tls/principal_rules.h"
 
 /* AES-128 comes first, because it costs the least CPU. */
-#define SUITES_1_3            "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
-#define SUITES_1_2            "ECDHE+AES128+AESGCM:ECDHE+AESGCM:ECDHE+CHACHA20"
+#define SUITES_1_3 "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
+#define SUITES_1_2 "ECDHE+AES128+AESGCM:ECDHE+AESGCM:ECDHE+CHACHA20"
+
 #define SUITES_TEXT_BYTES_MAX 4096
 /* A server names the authorities that it trusts, so that a client can choose its certificate. */
 #define NAMED_AUTHORITIES_MAX 64

@@ -11,7 +11,7 @@
 
 #include "broker/context/node_context.h"
 
-#define TLS_LISTENERS_MAX      (CONFIG_LISTENERS_MAX + 2) /* with those of controllers and metrics */
+#define TLS_LISTENERS_MAX      (CONFIG_LISTENERS_MAX + 2) /* plus controllers and metrics */
 #define TLS_RELOAD_INTERVAL_NS UINT64_C(1000000000)
 #define TLS_EXPIRY_WARNING_S   (INT64_C(30) * 86400)
 
