@@ -1,4 +1,4 @@
-"""Reads history.edn, and pairs each invocation with its completion (jepsen/README.md)."""
+"""Reads history.edn, and pairs each invocation with its completion (README.md has the format)."""
 
 import json
 import re
@@ -15,6 +15,7 @@ DATA_FUNCTIONS = ("send", "poll", "txn")
 # Nearly all lines have this form, and json reads their values ten times as fast as edn.loads().
 USUAL_LINE = re.compile(r"\{:type :(invoke|ok|fail|info), :process (\d+), :f :(send|poll|txn), "
                         r":value (\[\[:[-\d\[\]{} ,:sendpoli]*), :time (\d+)\}$")
+USUAL_INVOCATION = re.compile(r"\[(?:\[:send \d+ \d+\] ?|\[:poll\] ?)+\]")
 TO_JSON = str.maketrans({"{": "[", "}": "]", " ": ",", ",": None})
 
 
@@ -56,6 +57,21 @@ class History:
     nemesis: list[NemesisEvent] = field(default_factory=list)
 
 
+class Unread:
+    """The value of an invocation, as EDN."""
+
+    __slots__ = ("text",)
+
+    def __init__(self, text: str) -> None:
+        self.text = text
+
+    def __len__(self) -> int:
+        return self.text.count(":")
+
+    def __iter__(self) -> Iterator[Any]:
+        return iter(edn.loads(self.text))
+
+
 def integer(value: Any) -> int:
     if type(value) is not int:
         raise ValueError(f"found {value!r:.40}, expected an integer")
@@ -92,6 +108,10 @@ def read_line(text: str) -> dict[str, Any]:
     usual = USUAL_LINE.match(text)
     if usual:
         kind, process, f, value, time_ns = usual.groups()
+        if kind == "invoke" and USUAL_INVOCATION.fullmatch(value):
+            # The completion repeats the values, so they are read only if it has none.
+            return {"type": kind, "process": int(process), "f": f, "time": int(time_ns),
+                    "value": Unread(value)}
         value = value.replace(":send", '"send"').replace(":poll", '"poll"').replace("nil", "null")
         try:
             return {"type": kind, "process": int(process), "f": f, "time": int(time_ns),

@@ -1,6 +1,6 @@
 """Checks observations.edn: what a run saw that Jepsen's history has no form for.
 
-jepsen/README.md lists the kinds of observation and their fields.
+README.md lists the kinds of observation and their fields.
 """
 
 from bisect import bisect_right
