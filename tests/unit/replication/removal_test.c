@@ -1,5 +1,5 @@
-/* What replicas tell each other about compaction, and what the leader makes of it (R14, F11 to F13).
- * Node 1 has a compacted log of 100 records, which it has cleaned up to offset 80. */
+/* What replicas tell each other about compaction, and what the leader makes of it (R14, F11 to
+ * F13). Node 1 has a compacted log of 100 records, which it has cleaned up to offset 80. */
 #include "replication/replica_manager.h"
 #include "tests/support/c/test_env.h"
 
@@ -105,8 +105,8 @@ static enum err fetch(struct fixture *f, int32_t node, int64_t offset, struct fo
 
 static void report(struct fixture *f, int32_t node, int64_t cleaned_offset)
 {
-    assert_int_equal(fetch(f, node, 99, (struct follower_cleaning){.cleaned_offset = cleaned_offset}),
-                     ERR_NONE);
+    assert_int_equal(
+        fetch(f, node, 99, (struct follower_cleaning){.cleaned_offset = cleaned_offset}), ERR_NONE);
 }
 
 static const struct removal_view *tick(struct fixture *f)
