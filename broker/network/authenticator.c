@@ -60,14 +60,20 @@ static void log_failure(const struct authenticator *a, const struct request *r, 
              a->listener->name, client.text, cause);
 }
 
-void authenticator_report(struct authenticator *a, const struct request *r, const char *cause)
+bool authenticator_record(struct authenticator *a, const struct request *r, const char *cause)
 {
     if (a->has_reported)
-        return;
+        return false;
     a->has_reported = true;
     count(a, a->has_authenticated ? SASL_REAUTHENTICATION_FAILED : SASL_AUTHENTICATION_FAILED);
     audit_failure(a, r, cause);
-    log_failure(a, r, cause);
+    return true;
+}
+
+void authenticator_report(struct authenticator *a, const struct request *r, const char *cause)
+{
+    if (authenticator_record(a, r, cause))
+        log_failure(a, r, cause);
 }
 
 static void end_failed(struct request *r)

@@ -170,6 +170,8 @@ void conn_log_refusal(const struct conn *c, const struct refusal *why)
 {
     char key[96];
 
+    if (authenticator_is_pending(c->authenticator))
+        authenticator_record(c->authenticator, NULL, why->kind);
     /* The key holds nothing that a client can vary without bound. */
     (void)snprintf(key, sizeof key, "%d %s", why->api != NULL ? why->api->key : -1, why->kind);
     if (worker_first_offence(c->worker, conn_peer_host(c), key))

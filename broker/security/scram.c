@@ -113,7 +113,7 @@ static const struct scram_credential *decoy_model(const struct scram *s,
 static bool is_salt_of_kafka(struct bytes salt)
 {
     for (int32_t i = 0; i < salt.len; i++)
-        if (memchr(BASE_36, salt.ptr[i], 36) == NULL)
+        if (salt.ptr[i] == '\0' || strchr(BASE_36, salt.ptr[i]) == NULL)
             return false;
     return salt.len >= 20 && salt.len < SCRAM_SALT_TEXT_SIZE;
 }

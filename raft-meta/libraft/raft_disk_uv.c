@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -341,12 +342,23 @@ static int unmark_and_put(struct raft_io *io, unsigned trailing, struct raft_io_
 
 /* ---- the disk ---- */
 
+/* The log and the snapshots hold SCRAM keys. libraft makes its files private, but a segment that
+ * was truncated or repaired is not. A directory that belongs to another user stays as it is. */
+static void make_private(const char *dir)
+{
+    struct stat status;
+
+    if (stat(dir, &status) == 0 && (status.st_mode & (S_IRWXG | S_IRWXO)) != 0)
+        (void)chmod(dir, status.st_mode & (S_ISGID | S_IRWXU));
+}
+
 enum err raft_disk_uv_new(struct env *env, struct uv_loop_s *loop, const char *dir,
                           struct raft_disk_uv **out, struct errmsg *why)
 {
     *out = NULL;
     if (check_aio(why) != ERR_NONE)
         return ERR_IO;
+    make_private(dir);
 
     struct raft_disk_uv *d = xcalloc(1, sizeof *d);
     int rv;

@@ -28,6 +28,7 @@ WAYS = ["SSL", "MTLS", *sasl.MODULES]
 # These do not re-authenticate (KIP-368), so their sessions must not expire. librdkafka does from 2.2.0 on.
 NEEDS_LONG_SESSIONS = {"librdkafka", "aiokafka"}
 SESSION_MS = 5000
+RENEWALS = 'kafka_server_socket_server_metrics_successful_reauthentication_total{listener="SHORT"}'
 
 
 class Setup:
@@ -46,8 +47,8 @@ class Setup:
         broker.properties = {
             "listeners": f"{listeners},CONTROLLER://{broker.host}:{broker.controller_port}",
             "advertised.listeners": listeners,
-            "listener.security.protocol.map": ",".join(
-                f"{name}:{p}" for name, p in {**protocols, "PLAINTEXT": "PLAINTEXT", "CONTROLLER": "PLAINTEXT"}.items()),
+            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT," + ",".join(
+                f"{name}:{protocol}" for name, protocol in protocols.items()),
             "listener.name.mtls.ssl.client.auth": "required",
             "sasl.enabled.mechanisms": ",".join(sasl.MODULES),
             "listener.name.sasl.plain.sasl.jaas.config": sasl.jaas("PLAIN", user_alice=PASSWORD),
@@ -135,7 +136,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
     parser.add_argument("--fluxmq", required=True, help="the binary")
     parser.add_argument("--whole", action="store_true", help="all scenarios, which takes minutes")
-    parser.add_argument("--clients", help="names, separated by commas; without --whole, only the newer Java client runs")
+    parser.add_argument("--clients", help="names with commas; by default all, but java-4.1.1 only with --whole")
     parser.add_argument("--work", metavar="DIR", help="keep the clients' files and logs here")
     options = parser.parse_args()
     names = [name for name in run.CLIENTS if options.whole or name != "java-4.1.1"]
@@ -146,7 +147,7 @@ def main():
         setup = Setup(broker, temporary, provider)
         clients = list(pool.map(
             lambda name: all_ways(setup, options.work or temporary, name, ready[name], options.whole), ready))
-        renewals = broker.metric('kafka_server_socket_server_metrics_successful_reauthentication_total{listener="SHORT"}')
+        renewals = broker.metric(RENEWALS)
         print(f"{renewals:.0f} SASL sessions were renewed")
         failed = run.report(clients, missing)
         if failed:

@@ -204,6 +204,12 @@ def bad_frames(broker):
                 sasl.handshake(conn, mechanism)
                 if sasl.authenticate(conn, data).error != 58 or not sasl.is_closed(conn):
                     check(False, "a truncated message is refused", (mechanism, data))
+    before = broker.metric(METRIC % "failed_authentication_total")
+    with connect(broker) as conn:
+        sasl.handshake(conn, "PLAIN")
+        conn.send(sasl.AUTHENTICATE, 1, struct.pack(">i", 100) + b"short")
+        check(sasl.is_closed(conn) and broker.metric(METRIC % "failed_authentication_total") == before + 1,
+              "a truncated request is refused and counted")
     with connect(broker) as conn:
         conn.sock.sendall(struct.pack(">i", 524289))
         check(sasl.is_closed(conn), "a large frame is refused at its length")
@@ -266,6 +272,10 @@ def key_rotation(broker, provider, work):
 
 def secrets_are_hidden(broker, provider):
     with broker.connect() as conn:
+        change = wire.Writer(False).count(1).i8(4).string("1").count(1)
+        change.string("listener.name.secure.plain.sasl.jaas.config").i8(0).string(sasl.jaas("PLAIN", user_bob=BOB))
+        refusal = conn.call(wire.INCREMENTAL_ALTER_CONFIGS, 0, change.boolean(False).bytes())
+        check((refusal.i32(), refusal.count(), refusal.i16())[2] != 0, "a JAAS line cannot be changed at run time")
         described = conn.call(wire.DESCRIBE_CONFIGS, 1, wire.Writer(False).count(1).i8(4).string("1").count(None)
                               .boolean(True).bytes()).data
     with urllib.request.urlopen(f"http://127.0.0.1:{broker.metrics_port}/metrics") as f:
@@ -278,6 +288,7 @@ def secrets_are_hidden(broker, provider):
     holders = [p for p in files if b"admin" in p.read_bytes()]
     dumps = [subprocess.run([broker.binary, "dump", p], capture_output=True, check=False) for p in holders]
     shown = {"DescribeConfigs": described, "metrics": metrics, "--print-config": printed.stdout + printed.stderr,
+             "an error": refusal.data,
              "log": Path(broker.log_path).read_bytes(), "audit log": Path(broker.properties["audit.log"]).read_bytes(),
              "dump": b"".join(d.stdout + d.stderr for d in dumps), "data": b"".join(p.read_bytes() for p in files)}
     check(all(b"plain.sasl.jaas.config" in shown[name] for name in ("DescribeConfigs", "--print-config")),
@@ -287,6 +298,7 @@ def secrets_are_hidden(broker, provider):
         check(text and not any(secret in text for secret in secrets), f"no secret is in: {name}")
     check(len(holders) >= 2 and all(p.stat().st_mode & 0o077 == 0 for p in holders),
           "files with credentials are private", [(p, oct(p.stat().st_mode)) for p in holders])
+    check((data / "fluxmq-raft").stat().st_mode & 0o077 == 0, "so is the directory of the Raft log")
 
 
 def reporting(broker):

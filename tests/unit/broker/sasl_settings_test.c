@@ -79,7 +79,7 @@ static void refuses(const char *file, const char *const *settings, const char *c
 
 static const char *password_of(const struct config *c, const char *user)
 {
-    return jaas_option(c->listeners[0].sasl->plain_users, user);
+    return c != NULL ? jaas_option(c->listeners[0].sasl->plain_users, user) : NULL;
 }
 
 static void a_line_has_javas_quotes_escapes_and_comments(void **state)
