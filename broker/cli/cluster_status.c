@@ -561,7 +561,9 @@ static void print_transactions(const struct cluster_status *s, int limit, struct
             text_add(t, "; read_committed consumers of %.*s-%d", STR_ARG(x->topic), x->partition);
         if (x->partition_count > 1)
             text_add(t, " and %" PRId64 " more partitions", x->partition_count - 1);
-        text_add(t, x->partition_count > 0 ? " wait for it\n" : "\n");
+        text_add(t, x->partition_count > 0
+                        ? " wait for it\n"
+                        : "; it has no partitions, but a group may wait for its offsets\n");
     }
     add_more(t, s->transaction_count + s->more_transactions, limit);
 }

@@ -8,6 +8,7 @@
 struct txn_coordinator {
     struct txn_waits waits;
     struct txn_expiry *expiry; /* only on worker 0 */
+    uint64_t next_warning_ns;  /* about an InitProducerId that waits for a marker */
 };
 
 /* It needs group_service, which owns the worker's batch. */

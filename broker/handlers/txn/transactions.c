@@ -16,12 +16,16 @@
 #include "broker/txn/txn_call.h"
 #include "broker/txn/txn_service.h"
 #include "protocol/base/mutant.h"
+#include "protocol/base/utf8.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm_txn.h"
 
 /* After these times the client gets CONCURRENT_TRANSACTIONS, and retries. */
 #define INIT_WAIT_MS  5000
 #define ENROL_WAIT_MS 1000
+
+#define WARNING_PAUSE_MS 60000 /* for each worker */
+#define LOGGED_ID_MAX    200
 
 /* Versions before KIP-588 do not know PRODUCER_FENCED. */
 static int16_t wire_error(const struct request *r, enum err e)
@@ -67,6 +71,7 @@ struct init {
     MetaTxnInit body;
     struct txn_wait wait;
     int64_t former_producer_id; /* it differs from the new one if the epochs were used up */
+    bool found_ongoing;         /* a new instance sent it while a transaction was open */
 };
 
 static void send_init(struct request *r, enum err e, const struct group_ticket *result)
@@ -92,10 +97,54 @@ static bool markers_are_retired(struct txn_wait *w, const struct txn_table *t)
            !txn_table_has_unretired(t, init->call.ticket.producer_id);
 }
 
+static struct str logged_id(const struct init *init)
+{
+    const struct init_producer_id_request *in = init->call.request->body;
+
+    return utf8_prefix(in->transactional_id, LOGGED_ID_MAX);
+}
+
+static bool has_marker_of(const struct due_markers *due, const struct init *init)
+{
+    for (const struct due_marker *m = due_markers_next(due, 0); m != NULL;
+         m = due_markers_next(due, m->decision)) {
+        if (m->producer_id == init->former_producer_id ||
+            m->producer_id == init->call.ticket.producer_id)
+            return true;
+    }
+    return false;
+}
+
+/* The client sees only CONCURRENT_TRANSACTIONS. The pause also bounds the cost of the search. */
+static void warn_of_due_marker(const struct init *init)
+{
+    struct worker *w = init->call.request->worker;
+    const struct image *i = worker_image(w);
+    uint64_t now_ns = env_now_ns(w->node->env);
+
+    if (w->txns->waits.closed || now_ns < w->txns->next_warning_ns)
+        return;
+    w->txns->next_warning_ns = after_ms(now_ns, WARNING_PAUSE_MS);
+    for (struct due_cursor at = due_cursor_after(0); txn_table_due_next(image_txns(i), &at);) {
+        const struct topic_image *topic = image_topic_by_id(i, &at.partition.topic);
+
+        if (topic == NULL || !has_marker_of(txn_table_due(image_txns(i), &at.partition), init))
+            continue;
+        log_warn(w->node->logger, "txn",
+                 "%.*s: InitProducerId got CONCURRENT_TRANSACTIONS, because an earlier transaction "
+                 "waits for the marker in %.*s-%d; check with `fluxmq status` that this partition "
+                 "has a leader, its min ISR and disk space",
+                 STR_ARG(logged_id(init)), STR_ARG(topic->name), at.partition.partition);
+        return;
+    }
+}
+
 static void on_markers_retired(struct txn_wait *w, enum err e)
 {
     struct init *init = CONTAINER_OF(w, struct init, wait);
 
+    if (e != ERR_NONE)
+        warn_of_due_marker(init);
     send_init(init->call.request, e, &init->call.ticket);
 }
 
@@ -115,6 +164,11 @@ static void on_initialized(struct group_ticket *t, enum err e)
         send_init(r, e, t);
         return;
     }
+    if (init->found_ongoing)
+        log_info(r->home->logger, "txn",
+                 "%.*s: InitProducerId from %s has fenced producer %lld, which had an open "
+                 "transaction",
+                 STR_ARG(logged_id(init)), request_peer(r), (long long)init->former_producer_id);
     init->wait = (struct txn_wait){.is_met = markers_are_retired, .done = on_markers_retired};
     txn_wait_start(&r->worker->txns->waits, &init->wait, INIT_WAIT_MS);
 }
@@ -154,6 +208,7 @@ static void initialize(struct request *r)
         return;
     }
     init->former_producer_id = stored != NULL ? stored->producer_id : -1;
+    init->found_ongoing = stored != NULL && stored->state == TXN_ONGOING && in->producer_id == -1;
     meta_txn_init__init(&init->body);
     init->body.producer = &init->call.producer;
     init->body.timeout_ms = in->transaction_timeout_ms;

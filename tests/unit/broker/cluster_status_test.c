@@ -436,6 +436,8 @@ static void open_transactions_are_named(void **state)
         f, true,
         "open transactions:\n  pay\\x0aments (producer 7): open for 45 s, times out after 10 min; "
         "read_committed consumers of orders-2 and 2 more partitions wait for it\n");
+    open.partition_count = 0;
+    assert_prints(f, true, "10 min; it has no partitions, but a group may wait for its offsets\n");
 }
 
 static void compaction_has_a_section_of_its_own(void **state)

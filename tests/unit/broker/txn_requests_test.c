@@ -32,6 +32,8 @@ struct fixture {
     int end; /* enum fixture_end */
     int posts, pool_jobs;
     struct image *lagging; /* if set, requests see it until the next barrier */
+    struct logger logger;
+    char line[1024]; /* the last one that was logged */
     bool disk_is_full;
     int commands;
     int32_t items[8]; /* the body cases of the last command */
@@ -243,6 +245,13 @@ static const struct api_row rows[] = {
 };
 static const struct api_table apis = {.rows = rows, .count = ARRAY_COUNT(rows)};
 
+static void keep_line(void *ctx, const char *line, size_t size)
+{
+    struct fixture *f = ctx;
+
+    (void)snprintf(f->line, sizeof f->line, "%.*s", (int)size, line);
+}
+
 static int setup(void **state)
 {
     const char *overrides[] = {"node.id=1", "transactional.id.expiration.ms=7200000"};
@@ -263,6 +272,8 @@ static int setup(void **state)
     assert_int_equal(meta_do(f->m, create_topic("t", 2, 1)), ERR_NONE);
     assert_int_equal(config_load(&a, &f->config, &why), ERR_NONE);
     f->node.env = &f->t.env;
+    logger_init(&f->logger, &f->t.env, LOG_INFO, false, keep_line, f);
+    f->node.logger = &f->logger;
     f->node.config = f->config;
     f->node.raft = (struct raft_node *)f;
     f->node.workers = f->workers;
@@ -351,6 +362,32 @@ static void init_waits_for_the_markers_of_its_id(void **state)
     assert_int_equal(init_error(f), ERR_NONE);
 }
 
+static void init_logs_that_it_has_fenced_an_open_transaction(void **state)
+{
+    struct fixture *f = *state;
+
+    begin_init(f);
+    assert_string_equal(f->line, "");
+    add_partition(f, &f->conn, 0);
+    begin_init(f);
+    assert_non_null(strstr(f->line, "id: InitProducerId from "));
+    assert_non_null(strstr(f->line, "which had an open transaction"));
+    report_markers(f, true);
+}
+
+static void init_logs_the_partition_that_it_waits_for(void **state)
+{
+    struct fixture *f = *state;
+
+    add_partition(f, &f->conn, 1);
+    for (int waits = 0; waits <= 12; waits++) {
+        begin_init(f);
+        pass_ms(f, 5000);
+        assert_int_equal(strstr(f->line, "waits for the marker in t-1") != NULL, waits % 12 == 0);
+        f->line[0] = '\0';
+    }
+}
+
 static void a_node_that_stops_ends_its_waits(void **state)
 {
     struct fixture *f = *state;
@@ -360,6 +397,7 @@ static void a_node_that_stops_ends_its_waits(void **state)
     txn_service.close(&f->worker);
     assert_int_equal(init_error(f), ERR_CONCURRENT_TRANSACTIONS);
     assert_true(txn_service.is_quiet(&f->worker));
+    assert_null(strstr(f->line, "waits for the marker"));
 }
 
 /* M49 */
@@ -467,6 +505,8 @@ int main(void)
         TEST(an_abandoned_connection_cannot_end_the_next_transaction),
         TEST(a_partition_is_added_when_its_leader_knows_the_last_decision),
         TEST(init_waits_for_the_markers_of_its_id),
+        TEST(init_logs_that_it_has_fenced_an_open_transaction),
+        TEST(init_logs_the_partition_that_it_waits_for),
         TEST(a_coordinator_that_lags_behind_the_upgrade_refuses_no_producer),
         TEST(a_node_that_stops_ends_its_waits),
         TEST(a_transaction_times_out_in_a_quiet_cluster),
