@@ -214,7 +214,8 @@ static void attempt(struct delivery *d, struct sending **open, int count)
         if (client_send(c, API_PRODUCE, q, SIM_MS(q->timeout_ms)) != ERR_NONE)
             break;
     }
-    while (c->link->in_flight_count > 0 && client_receive(c, &answer) == ERR_NONE)
+    while (answered < sent && c->link->in_flight_count > 0 &&
+           client_receive(c, &answer) == ERR_NONE)
         take_response(d, open[answered++], answer);
     if (answered < sent)
         client_leader_moved(c, d->lane->topic, d->lane->partition, -1, -1);
