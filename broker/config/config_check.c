@@ -41,6 +41,8 @@ static void format_double(double v, char *out, size_t size)
         if (strtod(out, NULL) == v)
             break;
     }
+    if (strstr(out, "e+") != NULL && v > -1e7 && v < 1e7) /* 50, not 5e+01 */
+        snprintf(out, size, "%.0f", v);
     if (strpbrk(out, ".e") == NULL) {
         size_t used = strlen(out);
 

@@ -465,6 +465,7 @@ static void bad_values_say_where_and_what(void **state)
         {"log.cleanup.policy=compact,shred", "found shred, expected one of: compact, delete"},
         {"process.roles=broker,boss", "found boss, expected one of: broker, controller"},
         {"log.cleaner.min.cleanable.ratio=1.5", "found 1.5, expected no more than 1"},
+        {"log.cleaner.min.cleanable.ratio=50", "found 50.0, expected no more than 1"},
         {"log.level=loud", "expected one of (case insensitive): error, warn, info"},
         {"node.id=-3", "node.id: found -3, expected at least 0"},
         {"log.dirs=/a,,/b", "log.dirs: found /a,,/b, expected no empty values in the list"},
