@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
+#include "storage/log/log_cleaning.h"
 #include "storage/log/recovery.h"
 
 struct aborted_file {
@@ -200,10 +201,12 @@ static enum err correct_file(struct log *l, struct segment *s, const struct abor
     bool too_long = file->size > (size_t)right * TXN_INDEX_ENTRY_BYTES;
 
     index_path(l, s, path);
+    /* The cleaner replaces these files, and leaves the sums in the snapshots as they were. */
     if (file->wrong && (too_long || right < count))
-        log_warn(l->logger, "storage",
-                 "%s did not match its segment and is rebuilt; it lists %u aborted transactions",
-                 path, count);
+        logger_write(
+            l->logger, s->base_offset < log_touched_offset(l) ? LOG_DEBUG : LOG_WARN, "storage",
+            "%s did not match its segment and is rebuilt; it lists %u aborted transactions", path,
+            count);
 
     enum err e = too_long ? txn_index_cut(l->env, path, right, why) : ERR_NONE;
 

@@ -64,6 +64,7 @@ void log_fixture_open(struct log_fixture *f)
     struct errmsg why = {""};
     struct log_manager_options o = {
         .env = &f->t.env,
+        .logger = f->logger,
         .dirs = f->dirs,
         .dir_count = f->dir_count,
         .node_id = 1,

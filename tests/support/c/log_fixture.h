@@ -21,6 +21,7 @@ struct log_fixture {
     int64_t reserve_bytes;  /* 0 */
     uint8_t life;           /* counts log_fixture_open(); the first byte of each incarnation */
     bool opened;            /* open_all has reported */
+    struct logger *logger;  /* NULL; set it before log_fixture_open() */
     struct message done;
     struct file_ops broken; /* for a test that replaces a file's calls */
 };

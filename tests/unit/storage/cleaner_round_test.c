@@ -331,6 +331,34 @@ static void an_index_entry_stays_as_long_as_its_marker(void **state)
     assert_int_equal(log_last_stable_offset(c->f.log, 4), 4);
 }
 
+static void fail_on_txnindex(void *ctx, const char *line, size_t size)
+{
+    (void)ctx;
+    if (memmem(line, size, ".txnindex", strlen(".txnindex")) != NULL)
+        fail_msg("logged: %.*s", (int)size, line);
+}
+
+/* The snapshot has the sum of the .txnindex that the round has replaced. */
+static void a_crash_after_a_round_brings_no_warning_about_its_index(void **state)
+{
+    struct cleaner_fixture *c = *state;
+    static struct logger logger;
+
+    put(c, "a=1", .producer_id = 7, TRANSACTIONAL);
+    cleaner_fixture_end_transaction(c, 7, false);
+    put(c, "a=2", .producer_id = 7, .sequence = 1, TRANSACTIONAL);
+    cleaner_fixture_end_transaction(c, 7, false);
+    log_set_removal_offset(c->f.log, 4);
+    clean(c);
+    pass_retention(c);
+    clean(c);
+    log_fixture_crash(&c->f);
+    logger_init(&logger, &c->f.t.env, LOG_WARN, false, fail_on_txnindex, NULL);
+    c->f.logger = &logger;
+    log_fixture_open(&c->f);
+    assert_log(c, "(0-0) | (2-2) | 3:abort");
+}
+
 /* M87: the serial in a producer's last marker keeps a replica from applying a marker twice. */
 static void the_last_marker_of_a_producer_stays(void **state)
 {
@@ -491,6 +519,7 @@ int main(void)
         TEST(the_first_batch_of_each_epoch_stays),
         TEST(a_retry_is_recognized_after_compaction),
         TEST(an_index_entry_stays_as_long_as_its_marker),
+        TEST(a_crash_after_a_round_brings_no_warning_about_its_index),
         TEST(the_last_marker_of_a_producer_stays),
         TEST(the_batches_of_an_expired_producer_go),
         TEST(no_position_of_the_old_file_is_used),
