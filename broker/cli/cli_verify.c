@@ -336,6 +336,10 @@ static int print_comparison(const struct survey *s, size_t alone)
     const struct verify_report *r = &s->report;
     uint64_t counted = r->weights[FINDING_DAMAGE] + (s->strict ? r->weights[FINDING_CRASH] : 0);
 
+    if (r->compacted > 0)
+        printf("compared the last value of each key in the compacted part of %" PRIu64
+               " partition%s; those batches are not counted below\n",
+               r->compacted, r->compacted == 1 ? "" : "s");
     printf("compared %" PRIu64 " partitions: %" PRIu64 " batches with %" PRIu64
            " bytes are the same everywhere; %zu partitions are in only one directory\n",
            r->partitions, r->batches, r->bytes, alone);

@@ -295,10 +295,13 @@ static void check_epoch_ends(struct walk *w, int64_t start, int64_t end)
 
     folder_file(w, "leader-epoch-checkpoint", path);
     if (!w->has_epochs) {
-        /* fluxmq writes it with the second segment: the epochs of one are in its batches. */
-        if (w->last_epoch >= 0 && w->facts->known && !(w->facts->ours && w->only_segment))
-            verify_report_add(w->report, FINDING_EPOCH_CHECKPOINT, walk_weight(w, start), path, 0,
-                              -1, -1, "the file is missing, but the log has leader epoch %d",
+        /* fluxmq writes it at the first sync after the second segment has begun: the epochs of one
+         * segment are in its batches. */
+        int64_t due = w->facts->ours ? w->second_base : start;
+
+        if (w->last_epoch >= 0 && w->facts->known && due != INT64_MAX)
+            verify_report_add(w->report, FINDING_EPOCH_CHECKPOINT, walk_weight(w, due), path, 0, -1,
+                              -1, "the file is missing, but the log has leader epoch %d",
                               w->last_epoch);
         return;
     }
@@ -323,8 +326,8 @@ static void walk_logs(struct walk *w, const struct listing *l)
 {
     char path[VERIFY_PATH_MAX];
 
+    w->second_base = l->log_count > 1 ? l->logs[1] : INT64_MAX;
     for (int i = 0; i < l->log_count; i++) {
-        w->only_segment = l->log_count == 1;
         w->last_segment = i + 1 == l->log_count;
         w->next_base = w->last_segment ? INT64_MAX : l->logs[i + 1];
         if (!w->ended) {

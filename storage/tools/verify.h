@@ -77,6 +77,7 @@ struct verify_report {
     size_t count, capacity;
     uint64_t weights[3]; /* all findings, by weight */
     uint64_t bytes, partitions, segments, batches, records;
+    uint64_t compacted; /* the partitions in which verify_compare() compared last values */
 };
 void verify_report_deinit(struct verify_report *r);
 /* Moves everything of `from` behind `to`. */

@@ -556,8 +556,10 @@ static void compare_sides(struct comparison *c)
     }
     begin = MAX(begin, MAX(values.from, values.to));
     values.weight = values.to <= c->committed ? FINDING_DAMAGE : FINDING_CRASH;
-    if (values.from < values.to)
+    if (values.from < values.to) {
         compare_values(&values, c->sides, c->count);
+        c->report->compacted++;
+    }
     for (struct side *s = c->sides; s < c->sides + c->count; s++) {
         seek(s, begin);
         while (!s->ended && s->offset < begin)

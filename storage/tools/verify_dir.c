@@ -356,7 +356,7 @@ static const char *stray_reason(const struct dir_entry *e)
         FILE_DISK_LIFE,    FILE_PUBLISHED};
 
     if (ends_with(e->name, "-delete"))
-        return "a partition that is scheduled for deletion";
+        return "old segments or a deleted replica, which the node removes when it runs";
     if (ends_with(e->name, "-stray"))
         return "a stray partition: the cluster metadata did not assign it to this node";
     if (ends_with(e->name, "-future"))

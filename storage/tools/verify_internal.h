@@ -37,8 +37,9 @@ struct walk {
     bool gaps;                                     /* FILE_GAPS: they are legal anywhere */
     struct cleaned_state cleaned;
     struct swap_files swaps; /* the log is walked as a start would find it after finishing these */
-    bool last_segment, only_segment;
-    int64_t next_base; /* of the segment behind, INT64_MAX */
+    bool last_segment;
+    int64_t second_base; /* INT64_MAX if the log has one segment */
+    int64_t next_base;   /* of the segment behind, INT64_MAX */
 
     struct leader_epochs epochs;
     bool has_epochs;

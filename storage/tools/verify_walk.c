@@ -67,6 +67,7 @@ void verify_report_merge(struct verify_report *to, struct verify_report *from)
     to->segments += from->segments;
     to->batches += from->batches;
     to->records += from->records;
+    to->compacted += from->compacted;
     free(from->v);
     *from = (struct verify_report){.v = NULL};
 }

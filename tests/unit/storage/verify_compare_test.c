@@ -73,6 +73,7 @@ static void copies_that_are_alike_have_no_finding(void **state)
     assert_int_equal(r.count, 0);
     assert_int_equal(r.batches, 41);
     assert_int_equal(r.partitions, 1);
+    assert_int_equal(r.compacted, 0);
     verify_report_deinit(&r);
 }
 
@@ -228,6 +229,7 @@ static void expect_nothing(struct copies *c, uint64_t same)
     compare(c, &r);
     assert_int_equal(r.count, 0);
     assert_int_equal(r.batches, same);
+    assert_int_equal(r.compacted, 1);
     verify_report_deinit(&r);
 }
 

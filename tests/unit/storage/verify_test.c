@@ -138,6 +138,28 @@ static void a_torn_tail_is_no_damage(void **state)
     fixture_expect(f, FINDING_DAMAGE, FINDING_BATCH, "too few for a batch");
 }
 
+/* The first sync after a roll writes the file, and the cleaner rolls logs that are idle. */
+static void a_crash_may_come_before_the_first_epoch_checkpoint(void **state)
+{
+    struct folder_fixture *f = *state;
+    const char *missing = "the file is missing";
+    struct errmsg why;
+    char path[512];
+
+    assert_int_equal(disk_unlink(&f->t.env, fixture_path(f, path, ".kafka_cleanshutdown"), &why),
+                     ERR_NONE);
+    assert_int_equal(
+        disk_unlink(&f->t.env, fixture_path(f, path, "orders-0/leader-epoch-checkpoint"), &why),
+        ERR_NONE);
+    fixture_put_text(f, "recovery-point-offset-checkpoint", "0\n1\norders 0 60\n");
+    fixture_expect(f, FINDING_DAMAGE, FINDING_EPOCH_CHECKPOINT, missing); /* Kafka's directory */
+    fixture_put_text(f, "fluxmq-format", "version=1\n");
+    fixture_expect(f, FINDING_CRASH, FINDING_EPOCH_CHECKPOINT, missing);
+    fixture_expect_clean(f);
+    fixture_put_text(f, "recovery-point-offset-checkpoint", "0\n1\norders 0 63\n");
+    fixture_expect(f, FINDING_DAMAGE, FINDING_EPOCH_CHECKPOINT, missing);
+}
+
 /* Each number of an index entry is held to the log; an index may not lack entries either. */
 static void indexes_are_held_to_the_log(void **state)
 {
@@ -235,6 +257,8 @@ static void small_files_are_checked(void **state)
     fixture_directory_files(f);
     fixture_put_text(f, "orders-0/strange", "");
     fixture_expect(f, FINDING_NOTE, FINDING_STRAY, "an unknown file");
+    fixture_put_text(f, "orders-0.0123456789abcdef0123456789abcdef-delete", "");
+    fixture_expect(f, FINDING_NOTE, FINDING_STRAY, "old segments");
 }
 
 /* One topic has one id in all its partitions. */
@@ -255,14 +279,22 @@ static void two_ids_of_one_topic_are_found(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_whole_directory_is_clean),       TEST(a_flipped_record_bit_is_found),
-        TEST(a_wrong_base_offset_is_found),     TEST(a_wrong_leader_epoch_is_found),
-        TEST(a_negative_leader_epoch_is_found), TEST(the_walk_goes_on_behind_a_broken_frame),
-        TEST(missing_ends_are_found),           TEST(zeros_behind_the_log_are_no_finding),
-        TEST(a_torn_tail_is_no_damage),         TEST(indexes_are_held_to_the_log),
-        TEST(derived_state_is_recomputed),      TEST(gaps_are_legal_where_the_cleaner_was),
-        TEST(small_files_are_checked),          TEST(two_ids_of_one_topic_are_found),
+        TEST(a_whole_directory_is_clean),
+        TEST(a_flipped_record_bit_is_found),
+        TEST(a_wrong_base_offset_is_found),
+        TEST(a_wrong_leader_epoch_is_found),
+        TEST(a_negative_leader_epoch_is_found),
+        TEST(the_walk_goes_on_behind_a_broken_frame),
+        TEST(missing_ends_are_found),
+        TEST(zeros_behind_the_log_are_no_finding),
+        TEST(a_torn_tail_is_no_damage),
+        TEST(indexes_are_held_to_the_log),
+        TEST(derived_state_is_recomputed),
+        TEST(gaps_are_legal_where_the_cleaner_was),
+        TEST(small_files_are_checked),
+        TEST(two_ids_of_one_topic_are_found),
         TEST(odd_records_are_no_damage),
+        TEST(a_crash_may_come_before_the_first_epoch_checkpoint),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
