@@ -459,7 +459,8 @@ static enum err resolve(struct config *c, const struct config_arguments *a, stru
         (err = config_resolve_listeners(c, why)) != ERR_NONE)
         return err;
     config_warn_of_unused_listener_values(c);
-    if (config_resolve_tls(c, why) != ERR_NONE)
+    if (config_refuse_misspelt_protection(c, why) != ERR_NONE ||
+        config_resolve_tls(c, why) != ERR_NONE)
         return ERR_CONFIG;
     if (config_resolve_sasl_controller(c, a, why) != ERR_NONE ||
         config_resolve_voters(c, why) != ERR_NONE)

@@ -15,7 +15,7 @@
 #define CONFIG_UNKNOWN_MAX           1000
 #define CONFIG_LISTENER_SETTINGS_MAX 1000
 #define CONFIG_PLACEHOLDERS_MAX      64          /* in one value */
-#define CONFIG_PROVIDED_BYTES_MAX    (64 * 1024) /* of a value after its placeholders are replaced */
+#define CONFIG_PROVIDED_BYTES_MAX    (64 * 1024) /* of a value with its placeholders replaced */
 
 /* One key and value as a source gives them. */
 struct config_setting {
@@ -76,6 +76,9 @@ MUST_USE enum err config_resolve_sasl_listeners(struct config *c, const struct c
  */
 MUST_USE enum err config_note_unknown(struct config *c, const struct config_setting *s,
                                       struct errmsg *why);
+/* After the listeners are resolved. ERR_CONFIG if a listener has TLS or SASL, and an unknown key
+ * resembles a security key that is not set. */
+MUST_USE enum err config_refuse_misspelt_protection(const struct config *c, struct errmsg *why);
 /* The lines of --print-config for the keys that the table does not have. */
 void config_print_unknown(const struct config *c, FILE *out);
 /* Refuses a value that holds quotes, a comment, an invisible character or the following line. */

@@ -11,6 +11,8 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "broker/config/config_listener_keys.h"
+
 #define KEY_BYTES_MAX 128 /* longer text is compared with no known key */
 #define TYPO_EDITS    2   /* a key this near to a known one is a typo and not a secret */
 #define HIDDEN        "[hidden]"
@@ -339,6 +341,73 @@ const char *config_misspelt_quorum_key(const struct config *c, const char **mean
             return key;
     }
     return NULL;
+}
+
+/* ---- misspelt security keys ---- */
+
+static bool has_secured_listener(const struct config *c)
+{
+    for (int i = 0; i < c->listener_count; i++)
+        if (c->listeners[i].security_protocol != SECURITY_PLAINTEXT)
+            return true;
+    return config_controller_protocol(c) != SECURITY_PLAINTEXT;
+}
+
+/* Whether `key` is `known` with a typing error, without its last part, or with a longer one. */
+static bool resembles(const char *key, const char *known)
+{
+    size_t size = strlen(key), known_size = strlen(known);
+
+    if (size == (size_t)(strrchr(known, '.') - known) && strncmp(key, known, size) == 0)
+        return true;
+    if (strncmp(key, known, known_size) == 0)
+        return strchr(key + known_size, '.') == NULL;
+    return edit_distance(key, known, TYPO_EDITS + 1) <= TYPO_EDITS;
+}
+
+/* Whether `key` is meant to be listener.name.LISTENER.`known`, but has another prefix. */
+static bool has_wrong_listener_prefix(const char *key, const char *known)
+{
+    const char *at = strstr(key, known);
+
+    return strncmp(key, "listener", 8) == 0 && strncmp(known, "ssl.", 4) == 0 && at != NULL &&
+           strcmp(at, known) == 0;
+}
+
+enum err config_refuse_misspelt_protection(const struct config *c, struct errmsg *why)
+{
+    /* Without one of these keys, a node starts and lets more clients do more. */
+    static const char *const protections[] = {
+        "authorizer.class.name",   "acl.config.file",       "ssl.client.auth",
+        "ssl.truststore.location", "ssl.enabled.protocols", "ssl.cipher.suites",
+    };
+
+    if (!has_secured_listener(c))
+        return ERR_NONE;
+    for (const struct config_unknown *u = c->store->unknown_lines; u != NULL; u = u->next) {
+        char buffer[KEY_BYTES_MAX] = "", source[256];
+
+        if (u->key == NULL || u->from.text[0] == '\0')
+            continue;
+
+        const char *key = normalize(u->key, buffer);
+
+        for (size_t i = 0; i < ARRAY_COUNT(protections); i++) {
+            bool of_listener = has_wrong_listener_prefix(key, protections[i]);
+
+            if (!of_listener &&
+                (!resembles(key, protections[i]) || config_is_set(c, protections[i])))
+                continue;
+            errmsg_set(
+                why,
+                "%s: %.128s: unknown key that resembles %s%s; fluxmq does not start, because "
+                "it may lack a protection that was meant; correct or remove the key",
+                config_source_name(c, &u->from, source), u->key,
+                of_listener ? "listener.name.LISTENER." : "", protections[i]);
+            return ERR_CONFIG;
+        }
+    }
+    return ERR_NONE;
 }
 
 /* ---- values ---- */

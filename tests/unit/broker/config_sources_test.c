@@ -401,6 +401,35 @@ static void unknown_keys_are_shown_with_the_nearest_known_one(void **state)
     assert_shown(f, "\ncom.example.plugin=[hidden]  # s.properties:2, unknown key, ignored\n");
 }
 
+#define TLS_NODE                                                                                   \
+    "listeners=SSL://:9092\nsecurity.inter.broker.protocol=SSL\nssl.keystore.location=/node.p12\n"
+
+static void a_secured_node_refuses_a_misspelt_protection(void **state)
+{
+    static const char *const cases[][2] = {
+        {"authoriser.class.name", "authorizer.class.name"},
+        {"authorizer.class", "authorizer.class.name"},
+        {"ssl.clientauth", "ssl.client.auth"},
+        {"ssl.client.authentication", "ssl.client.auth"},
+        {"ssl.trustore.location", "ssl.truststore.location"},
+        {"listeners.name.ssl.ssl.client.auth", "listener.name.LISTENER.ssl.client.auth"},
+    };
+    struct fixture *f = *state;
+    char text[300];
+
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        (void)snprintf(text, sizeof text, TLS_NODE "%s=" SECRET, cases[i][0]);
+        refuses(f, text, NULL, cases[i][0]);
+        assert_shown(f, "s.properties:4: ");
+        assert_shown(f, cases[i][1]);
+        accepts(f, text + strlen(TLS_NODE), NULL); /* a node without TLS and SASL */
+    }
+    refuses(f, TLS_NODE, LIST("KAFKA_CFG_SSL_CLIENT_AUTH=required"), "resembles ssl.client.auth");
+    accepts(f, TLS_NODE "ssl.clientauth=required\nssl.client.auth=required", NULL);
+    accepts(f, TLS_NODE "ssl.clientauth=\nssl=true\nssl.client.auth.plugin=x", NULL);
+    accepts(f, TLS_NODE "confluent.metrics.reporter.ssl.truststore.location=/ca.pem", NULL);
+}
+
 /* load() fails if the secret is shown. */
 static void a_misplaced_secret_is_not_shown(void **state)
 {
@@ -452,6 +481,7 @@ int main(void)
         TEST(byte_order_marks_are_skipped),
         TEST(typing_mistakes_are_refused_with_their_cause),
         TEST(unknown_keys_are_shown_with_the_nearest_known_one),
+        TEST(a_secured_node_refuses_a_misspelt_protection),
         TEST(a_misplaced_secret_is_not_shown),
     };
 
