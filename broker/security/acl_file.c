@@ -137,7 +137,7 @@ static bool is_user(struct str principal)
            principal.ptr[prefix.len] != ' ' && principal.ptr[principal.len - 1] != ' ';
 }
 
-static bool can_match(const struct acl *a, struct errmsg *why)
+bool acl_can_match(const struct acl *a, struct errmsg *why)
 {
     bool is_wildcard = str_eq(a->name, ACL_WILDCARD);
 
@@ -192,7 +192,7 @@ static bool read_acl(json_t *entry, struct acl *a, struct errmsg *why)
            read_text(entry, "host", ACL_WILDCARD, &a->host, why) &&
            read_text(entry, "resource_name",
                      a->resource == ACL_CLUSTER ? ACL_CLUSTER_NAME : STR_NULL, &a->name, why) &&
-           can_match(a, why) && acl_check(a, why) == ERR_NONE;
+           acl_can_match(a, why) && acl_check(a, why) == ERR_NONE;
 }
 
 /* ---- the file ---- */

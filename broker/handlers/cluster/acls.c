@@ -9,6 +9,8 @@
 #include "broker/handlers/handlers.h"
 #include "broker/network/authorize.h"
 #include "broker/network/worker.h"
+#include "broker/context/node_context.h"
+#include "broker/security/acl_file.h"
 #include "broker/security/authorizer.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm_acl.h"
@@ -83,6 +85,27 @@ struct acl admin_acl_to_create(const struct create_acls_request_acl_creation *in
     };
 }
 
+/* Kafka accepts an ACL that can never match, such as a denial for a host name. Its creator believes
+ * that it applies, so the node warns of the first one in each request. */
+static void warn_of_useless_acl(const struct request *r)
+{
+    const struct create_acls_request *in = r->body;
+    const struct create_acls_response *out = r->response;
+
+    for (int32_t i = 0; i < out->results.n; i++) {
+        struct acl a = admin_acl_to_create(&in->creations.v[i]);
+        struct errmsg why;
+
+        if (out->results.v[i].error_code != 0 || acl_can_match(&a, &why))
+            continue;
+        log_warn(r->home->logger, "acl",
+                 "%s has created an ACL (%s %s) that can never match, and should delete it: %s",
+                 request_peer_host(r), acl_permission_name(a.permission),
+                 acl_operation_name(a.operation), why.text);
+        return;
+    }
+}
+
 /* The items without an error are those of the command, in its order. */
 static void on_created(struct request *r)
 {
@@ -100,6 +123,7 @@ static void on_created(struct request *r)
         out->results.v[i].error_code = err_to_wire(o != NULL ? (enum err)o->error : whole);
         out->results.v[i].error_message = o != NULL ? outcome_message(r, o) : why;
     }
+    warn_of_useless_acl(r);
     request_send(r);
 }
 

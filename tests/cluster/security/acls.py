@@ -188,6 +188,15 @@ def file_acls(broker, admin):
     check(produce(carol, "filed") == TOPIC_DENIED, "a denial of the cluster overrides the file")
 
 
+def useless_acls(broker, admin):
+    """Kafka accepts an ACL with a host name, so fluxmq does too."""
+    denial = Acl("bob", "Write", "Topic", "filed", permission="Deny", host="build.example")
+    create_acls(admin, [denial._replace(host="10.1.2.3"), denial, denial._replace(operation="Read")])
+    eventually("a warning", lambda: "build.example\", expected *, an IP address" in broker.log_since_start())
+    check(broker.log_since_start().count("can never match") == 1 and count_acls(admin, denial) == 1,
+          "an ACL that can never match is created, with one warning for the request", broker.log_tail())
+
+
 def status(node, admin):
     """`fluxmq status` connects to the node of `admin` as User:ANONYMOUS, which has no right so far."""
     def run():
@@ -254,7 +263,7 @@ def one_node(binary):
         admin = broker.connect(client_id="admin")
         create(admin, "log-shown", "log-secret")
         create_acls(admin, [Acl("alice", "Read", "Group", "*"), Acl("alice", "Describe", "Topic", "log-shown")])
-        for case in (revoking, own_fields, regular_expressions, classic_groups, file_acls):
+        for case in (revoking, own_fields, regular_expressions, classic_groups, file_acls, useless_acls):
             case(broker, admin)
         audit_log(broker, admin, audit_path)
 
