@@ -525,6 +525,18 @@ static void warn_of_trust(const struct tls_listener *l)
                  l->name, reason);
 }
 
+static void warn_of_host(const struct tls_listener *l)
+{
+    if (l->config != NULL && !l->config->controller &&
+        tls_context_certificate(l->context) != NULL &&
+        !tls_is_for_host(l->context, l->config->advertised_host))
+        log_warn(l->all->node->logger, "tls",
+                 "the certificate of listener %s does not name its advertised host %s, so clients "
+                 "and nodes that verify host names will refuse it; add the host to its subject "
+                 "alternative names, or change advertised.listeners",
+                 l->name, l->config->advertised_host);
+}
+
 static enum err load(struct tls_listener *l, struct errmsg *why)
 {
     struct tls_settings s;
@@ -544,6 +556,7 @@ static enum err load(struct tls_listener *l, struct errmsg *why)
     }
     report(l, "uses");
     warn_of_trust(l);
+    warn_of_host(l);
     return ERR_NONE;
 }
 

@@ -35,6 +35,11 @@ static bool is_for_host(X509 *certificate, const char *host)
     return as_address == -2 ? X509_check_host(certificate, host, 0, 0, NULL) == 1 : as_address == 1;
 }
 
+bool tls_is_for_host(const struct tls_context *c, const char *host)
+{
+    return is_for_host(tls_context_certificate(c), host);
+}
+
 static bool has_name(const GENERAL_NAMES *names, GENERAL_NAME *name)
 {
     for (int i = 0; i < sk_GENERAL_NAME_num(names); i++)

@@ -22,5 +22,7 @@ MUST_USE bool tls_renewal_is_safe(const struct tls_renewal *r, struct errmsg *wh
 bool tls_is_trusted(const struct tls_context *c, const struct tls_context *judge,
                     const char **reason);
 bool tls_has_same_subject(const struct tls_context *a, const struct tls_context *b);
+/* Whether the certificate names the host. The context must have a certificate. */
+bool tls_is_for_host(const struct tls_context *c, const char *host);
 
 #endif

@@ -294,6 +294,9 @@ def peers(binary, ca):
         check(cluster.ask(lambda conn: round_trip(conn, "t"), [1, 2, 3]),
               "three nodes replicate over mutual TLS, without cluster.secret")
 
+        warning = "does not name its advertised host"
+        check(logged(cluster.nodes[5], warning) and warning not in cluster.nodes[1].log_since_start(),
+              "a node warns at its start if its certificate is for another host")
         cluster.create("wrong-host", replicas=[[5, 1]])
         check(logged(cluster.nodes[1], "is not for this host name"), "a follower refuses a leader for another host")
         cluster.launch([4])
