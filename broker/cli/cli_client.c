@@ -428,7 +428,8 @@ static void give_up_with_hint(struct cli_opening *o)
         errmsg_set(&o->why, "%.300s; %s", cause.text,
                    o->client->ssl != NULL
                        ? "check that the listener uses TLS, and see the node's log"
-                       : "if the listener uses TLS, pass --command-config");
+                       : "if the listener uses TLS, pass --command-config with "
+                         "security.protocol=SSL or SASL_SSL");
     give_up(o);
 }
 

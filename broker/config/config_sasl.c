@@ -109,7 +109,8 @@ enum err config_resolve_sasl_controller(struct config *c, const struct config_ar
     c->cluster_secret = login.password;
     config_warn(c->store, LOG_INFO,
                 "cluster.secret is not set, so the password of the %s login of the controller "
-                "listener %s takes its place; it must be the same on all nodes",
+                "listener %s takes its place; it must be the same on all nodes, and messages about "
+                "cluster.secret refer to it",
                 sasl_mechanism_name(login.mechanism), s.listener);
     return ERR_NONE;
 }
