@@ -655,8 +655,8 @@ static bool is_held_up(const struct conn *c)
 
 static bool may_read(const struct conn *c)
 {
-    if (c->reading_over || c->leftover != NULL || !(c->frame != NULL || may_take_more(c)) ||
-        is_held_up(c))
+    if (c->reading_over || c->leftover != NULL || c->muted_until_ns != 0 ||
+        !(c->frame != NULL || may_take_more(c)) || is_held_up(c))
         return false;
     return !is_starved(c) || may_finish(c);
 }

@@ -15,8 +15,8 @@
  *  C6  Every whole request that has arrived is served, in order, even if the peer has since closed
  *      or reset the connection: a producer with acks=0 waits for nothing before it closes.
  * Responses that can no longer be sent are dropped, and a Fetch does not wait for records then.
- *  CQ  While a quota mutes the connection, no request starts and no new frame is read. Responses
- *      still leave.
+ *  CQ  While a quota mutes the connection, no request starts and nothing is read, not even the rest
+ *      of a frame, because its memory could not be given back. Responses still leave.
  *
  * Thread: the worker's.
  */

@@ -491,6 +491,27 @@ static void a_connection_that_ends_lets_the_next_one_finish(void **state)
     close_other(first);
 }
 
+/* A muted connection gives up the right to finish (B3). If it still received its frame, any number
+ * of them could hold a whole request each beyond the worker's share. */
+static void a_muted_connection_receives_nothing(void **state)
+{
+    struct fixture *f = *state;
+
+    f->script->read_max = 4096;
+    f->worker->inflight_bytes_max = 66000;
+    feed_large(f, 7, 90000);
+    f->script->in_size -= 80000;
+    run(f);
+    conn_mute(f->script->stream.ctx, env_now_ns(&f->t.env) + ns_of_ms(500));
+    f->script->in_size += 80000;
+    run(f);
+    assert_true(f->worker->inflight_bytes <= 10000);
+    test_env_advance_ms(&f->t, 500);
+    test_env_run(&f->t);
+    run(f);
+    assert_int_equal(f->script->out_size, 20);
+}
+
 /* A peer that sends much and reads nothing is not read any more (B3), and served when it does. */
 static void a_peer_that_does_not_read_is_not_read(void **state)
 {
@@ -1081,6 +1102,7 @@ int main(void)
         CASE(a_request_beyond_the_share_is_received),
         CASE(reading_goes_on_when_the_worker_holds_less),
         CASE(a_connection_that_ends_lets_the_next_one_finish),
+        CASE(a_muted_connection_receives_nothing),
         CASE(a_peer_that_does_not_read_is_not_read),
         CASE(garbage_closes_after_the_answers),
         CASE(tls_hello_closes),
