@@ -4,6 +4,7 @@
 
 #include "broker/context/node_context.h"
 #include "broker/context/peer_listener.h"
+#include "broker/network/authenticator.h"
 #include "broker/network/conn.h"
 #include "broker/network/request.h"
 #include "broker/network/worker.h"
@@ -118,6 +119,8 @@ static bool is_exempt(const struct request *r)
                                                     : fetch->replica_id);
     case API_OFFSET_FOR_LEADER_EPOCH:
         return r->version >= 3 && claims_to_follow(r, epochs->replica_id);
+    case API_API_VERSIONS: /* before their logins, all clients would share ANONYMOUS's quota */
+        return authenticator_is_pending(conn_authenticator(r->conn));
     case API_SASL_HANDSHAKE:
     case API_SASL_AUTHENTICATE:
         return true;
