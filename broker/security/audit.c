@@ -146,10 +146,18 @@ static struct tally *add_tally(struct audit *a, struct hmap *m, enum audit_kind 
     return t;
 }
 
-static void record(struct audit *a, enum audit_kind kind, struct str source_fields,
+/* A client needs no right to have a change refused, so refusals are counted like denials (AU3). */
+static bool may_have_changed(const struct audit_event *e)
+{
+    return e->kind == AUDIT_CHANGE && (e->result == ERR_NONE || e->result == ERR_REQUEST_TIMED_OUT);
+}
+
+static void record(struct audit *a, const struct audit_event *e, struct str source_fields,
                    struct str fields) REQUIRES(a->lock)
 {
-    if (kind == AUDIT_CHANGE && append_line(a, fields, false, 1, AUDIT_PENDING_BYTES_MAX))
+    enum audit_kind kind = e->kind;
+
+    if (may_have_changed(e) && append_line(a, fields, false, 1, AUDIT_PENDING_BYTES_MAX))
         return;
 
     struct tally *same = find_tally(&a->details, fields);
@@ -191,7 +199,7 @@ void audit_record(struct audit *a, const struct audit_event *e)
     add_details(&f, e);
     mutex_lock(&a->lock);
     counter_add(&a->events[e->kind], 1);
-    record(a, e->kind, source_fields, (struct str){f.text, (int32_t)f.size});
+    record(a, e, source_fields, (struct str){f.text, (int32_t)f.size});
 
     bool wakes = a->pending.size > 0 && !a->is_woken;
 

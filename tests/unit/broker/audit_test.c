@@ -129,6 +129,27 @@ static void each_change_has_a_line(void **state)
     assert_int_equal(lines_with(f, "\"result\":\"OK\"", &events), 500);
 }
 
+/* A client needs no right to have a change refused, for example by naming a topic twice. */
+static void refused_changes_do_not_hide_a_real_one(void **state)
+{
+    struct fixture *f = *state;
+    char name[400];
+    long events;
+
+    for (int i = 0; i < 40000; i++) {
+        (void)snprintf(name, sizeof name, "%390d", i);
+        audit_record(f->audit, &(struct audit_event){.kind = AUDIT_CHANGE,
+                                                     .principal = STR_LIT("User:mallory"),
+                                                     .resource_name = str_from(name),
+                                                     .result = ERR_INVALID_REQUEST});
+    }
+    record(f, AUDIT_CHANGE, "User:admin", "192.0.2.1", name);
+    pass_seconds(f, 11);
+    assert_int_equal(lines_with(f, "\"result\":\"OK\"", &events), 1);
+    assert_int_equal(lines_with(f, "User:mallory", &events), AUDIT_DETAILS_PER_SOURCE_MAX + 1);
+    assert_int_equal(events, 40000);
+}
+
 static void a_flood_does_not_hide_another_client(void **state)
 {
     struct fixture *f = *state;
@@ -206,6 +227,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_denial_is_written_at_once_and_its_repeats_are_counted),
         TEST(each_change_has_a_line),
+        TEST(refused_changes_do_not_hide_a_real_one),
         TEST(a_flood_does_not_hide_another_client),
         TEST(events_from_more_addresses_than_the_limit_are_counted),
         TEST(a_full_disk_loses_details_but_no_count),
