@@ -154,6 +154,13 @@ static enum err load_file(struct log *l, struct segment *s, const struct produce
     return ERR_NONE;
 }
 
+/* No aborted record remains below the cleaned offset, so no reader needs such a segment's entries.
+ * If Kafka has had the directory, the stored cleaned offset does not count. */
+static bool is_cleaned(const struct log *l, const struct segment *s)
+{
+    return s->next_offset <= log_cleaned_offset(l) && l->dir->marker != MARKER_KAFKA;
+}
+
 enum err log_aborted_load(struct log *l, const struct producer_state *snapshot, int64_t offset,
                           struct aborted_files *out, struct errmsg *why)
 {
@@ -168,7 +175,7 @@ enum err log_aborted_load(struct log *l, const struct producer_state *snapshot, 
         struct segment *s = l->segments[i];
 
         e = load_file(l, s, snapshot, offset, &out->v[i], why);
-        if (out->v[i].wrong) {
+        if (out->v[i].wrong && !is_cleaned(l, s)) {
             out->rebuild_from = MIN(out->rebuild_from, s->base_offset);
             out->rebuild_until = s->next_offset;
         }

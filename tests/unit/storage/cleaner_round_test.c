@@ -359,6 +359,33 @@ static void a_crash_after_a_round_brings_no_warning_about_its_index(void **state
     assert_log(c, "(0-0) | (2-2) | 3:abort");
 }
 
+/* The round has moved the entry to the first segment, so that file differs from the snapshot's sum.
+ * A replay would notice the damaged record, which otherwise only a reader does. */
+static void a_crash_after_a_round_replays_no_cleaned_segment(void **state)
+{
+    struct cleaner_fixture *c = *state;
+
+    put(c, "a=1");
+    roll(c);
+    put(c, "a=2", .producer_id = 7, TRANSACTIONAL);
+    cleaner_fixture_end_transaction(c, 7, false);
+    put(c, "b=1");
+    clean(c);
+    assert_log(c, "0:a=1 | (1-1) | 2:abort | 3:b=1");
+    log_fixture_close(&c->f); /* stores the recovery point */
+    log_fixture_open(&c->f);
+    put(c, "a=3", .producer_id = 8, TRANSACTIONAL);
+    cleaner_fixture_end_transaction(c, 8, false);
+    log_sync(c->f.log);
+    log_fixture_crash(&c->f);
+    log_fixture_flip(&c->f, "00000000000000000000.log", RECORD_BATCH_HEADER_SIZE + 5);
+    log_fixture_open(&c->f);
+    assert_null(log_offline_reason(c->f.log));
+    log_fixture_flip(&c->f, "00000000000000000000.log", RECORD_BATCH_HEADER_SIZE + 5);
+    assert_log(c, "0:a=1 | (1-1) | 2:abort | 3:b=1 | 4:a=3 T | 5:abort");
+    assert_int_equal(c->f.log->segments[1]->aborted->count, 1);
+}
+
 /* M87: the serial in a producer's last marker keeps a replica from applying a marker twice. */
 static void the_last_marker_of_a_producer_stays(void **state)
 {
@@ -520,6 +547,7 @@ int main(void)
         TEST(a_retry_is_recognized_after_compaction),
         TEST(an_index_entry_stays_as_long_as_its_marker),
         TEST(a_crash_after_a_round_brings_no_warning_about_its_index),
+        TEST(a_crash_after_a_round_replays_no_cleaned_segment),
         TEST(the_last_marker_of_a_producer_stays),
         TEST(the_batches_of_an_expired_producer_go),
         TEST(no_position_of_the_old_file_is_used),
