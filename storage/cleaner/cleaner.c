@@ -5,6 +5,7 @@
 
 #include "storage/cleaner/cleaner_internal.h"
 #include "storage/cleaner/due.h"
+#include "storage/cleaner/key_map.h"
 
 #define SLICE_BYTES       ((double)(4 << 20))
 #define SLICES_PER_SECOND 10 /* under a rate limit, so that the load on the disk is even */
@@ -440,6 +441,24 @@ void cleaner_free(struct cleaner *c)
     free(c);
 }
 
+/* Kafka's configuration accepts any number for these two keys, so they cannot be refused. */
+static void warn_of_odd_values(struct cleaner *c, const struct cleaner_config *config)
+{
+    bool is_tiny = config->dedupe_buffer_bytes < KEY_MAP_BYTES_MIN;
+    bool is_odd = !(config->load_factor >= KEY_MAP_LOAD_MIN && config->load_factor <= 1);
+
+    if (atomic_exchange(&c->has_tiny_buffer, is_tiny) != is_tiny && is_tiny)
+        log_warn(c->logger, "cleaner",
+                 "log.cleaner.dedupe.buffer.size is %lld, so each key map gets only %d bytes and "
+                 "compaction is very slow. Raise it, or remove it to get the default",
+                 (long long)config->dedupe_buffer_bytes, KEY_MAP_BYTES_MIN);
+    if (atomic_exchange(&c->has_odd_load_factor, is_odd) != is_odd && is_odd)
+        log_warn(c->logger, "cleaner",
+                 "log.cleaner.io.buffer.load.factor is %g, so the nearest value between %g and 1 "
+                 "is used. Correct it, or remove it to get the default",
+                 config->load_factor, KEY_MAP_LOAD_MIN);
+}
+
 void cleaner_configure(struct cleaner *c, const struct cleaner_config *config)
 {
     double rate = config->io_bytes_per_second;
@@ -452,6 +471,7 @@ void cleaner_configure(struct cleaner *c, const struct cleaner_config *config)
         .io_bytes_per_second = rate < 0 ? 0 : MAX(rate, 1.0),
     };
 
+    warn_of_odd_values(c, config);
     mutex_lock(&c->lock);
     if (valid.io_bytes_per_second != c->config.io_bytes_per_second)
         c->io_free_ns = 0;

@@ -52,6 +52,7 @@ struct cleaner {
     struct job scan_job;
     struct mutex scan_lock; /* held while a scan runs */
     _Atomic bool is_stopped;
+    _Atomic bool has_tiny_buffer, has_odd_load_factor; /* each has been logged */
 
     /* Of the loop's thread. */
     struct loop_timer timer;

@@ -18,7 +18,7 @@ bool key_map_init(struct key_map *m, uint64_t records, uint64_t budget_bytes, do
     CHECK(words > 0);
 
     uint64_t bits_bytes = 2 * words * sizeof(uint64_t);
-    double load = MIN(MAX(load_factor, 0.01), 1.0);
+    double load = MIN(MAX(load_factor, KEY_MAP_LOAD_MIN), 1.0);
     /* If the budget allows it, the table stays emptier than it must, because probes are shorter. */
     uint64_t roomy = (uint64_t)((double)MIN(wanted, words * 64) / MIN(load, 0.7)) + 2;
     uint64_t slots = MIN(MIN(roomy, SLOTS_MAX), (budget - bits_bytes) / sizeof(struct key_slot));

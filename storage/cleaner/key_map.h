@@ -17,6 +17,7 @@
 
 /* A smaller budget is raised to this, so that every round makes progress. */
 #define KEY_MAP_BYTES_MIN 256
+#define KEY_MAP_LOAD_MIN  0.01
 
 struct __attribute__((packed, aligned(4))) key_slot {
     uint64_t low, high;

@@ -214,6 +214,33 @@ static void rounds_go_on_after_the_map_was_full(void **state)
     assert_true(metric(c, "fluxmq_log_cleaner_rounds_total") == 2);
 }
 
+static void count_warning(void *ctx, const char *line, size_t size)
+{
+    *(int *)ctx += memmem(line, size, "log.cleaner.", strlen("log.cleaner.")) != NULL;
+}
+
+static void a_value_out_of_range_is_logged_once(void **state)
+{
+    struct cleaner_fixture *c = *state;
+    struct cleaner_config odd = usual;
+    static struct logger logger;
+    static int warnings;
+
+    log_fixture_close(&c->f);
+    logger_init(&logger, &c->f.t.env, LOG_WARN, false, count_warning, &warnings);
+    c->f.logger = &logger;
+    log_fixture_open(&c->f);
+    log_manager_configure_cleaner(c->f.manager, &usual);
+    assert_int_equal(warnings, 0);
+    odd.dedupe_buffer_bytes = -1;
+    log_manager_configure_cleaner(c->f.manager, &odd);
+    assert_int_equal(warnings, 1);
+    odd.load_factor = 5;
+    log_manager_configure_cleaner(c->f.manager, &odd);
+    log_manager_configure_cleaner(c->f.manager, &odd);
+    assert_int_equal(warnings, 2);
+}
+
 static void reads_and_writes_keep_to_the_rate_limit(void **state)
 {
     struct cleaner_fixture *c = *state;
@@ -314,6 +341,7 @@ int main(void)
         TEST(a_follower_that_trails_its_leader_rolls_and_cleans),
         TEST(a_tombstone_gets_a_round_of_its_own),
         TEST(rounds_go_on_after_the_map_was_full),
+        TEST(a_value_out_of_range_is_logged_once),
         TEST(reads_and_writes_keep_to_the_rate_limit),
         TEST(threads_share_the_buffer),
         TEST(a_stop_abandons_the_round),
