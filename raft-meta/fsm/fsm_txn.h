@@ -8,8 +8,8 @@
  *      markers in one step. No limit refuses it.
  *  X2  A command that was meant for one transaction never ends or joins a later one. In the newer
  *      protocol the epoch names the transaction. In the older one, the coordinator names the
- * serial. X3  A producer is given epochs up to TXN_EPOCH_MAX, so that a marker can always carry the
- * next.
+ *      serial.
+ *  X3  A producer is given epochs up to TXN_EPOCH_MAX, so that a marker can always carry the next.
  */
 #ifndef FLUXMQ_RAFT_META_FSM_TXN_H
 #define FLUXMQ_RAFT_META_FSM_TXN_H

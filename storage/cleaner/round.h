@@ -8,9 +8,9 @@
  *  K9   A round reads only records that are committed, decided and on stable storage. Otherwise a
  *       value could be removed in favour of one that is lost later.
  *  K10  The touched offset and a producer snapshot at the round's limit are on stable storage
- * before the first swap. The cleaned offset is stored after the last. K11  A swap happens only if
- * the log was not truncated since the round began, and if all inputs are still part of it.
- * Otherwise it would bring records back (S14).
+ *       before the first swap. The cleaned offset is stored after the last.
+ *  K11  A swap happens only if the log was not truncated since the round began, and if all inputs
+ *       are still part of it. Otherwise it would bring records back (S14).
  *
  * Thread: one pool thread at a time, without a lock of the log.
  */

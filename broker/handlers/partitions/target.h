@@ -49,7 +49,7 @@ bool target_is_internal(struct str topic);
  * have reached us yet. */
 bool target_is_peer(const struct request *r, int32_t node_id, const struct uuid *token);
 
-/* Logs, once for each peer, that it asks for transactions, which are not built yet. */
+/* Logs, once for each peer, that it asks for transactions, which need a higher fluxmq.version. */
 void target_warn_transactional(struct request *r, struct str transactional_id);
 
 /* KIP-951: who leads now, so that the client need not ask for metadata first. */
