@@ -254,4 +254,6 @@ if(FLUXMQ_TESTS)
         add_subdirectory(tests/wire)
     endif()
     add_test(NAME tidy COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/tests/tidy.py ${CMAKE_BINARY_DIR})
+    # The longest tests start first, so that no core is idle at the end.
+    set_tests_properties(sim.regressions sim.raft tidy PROPERTIES COST 100)
 endif()
