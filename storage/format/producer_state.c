@@ -243,7 +243,8 @@ static bool find_duplicate(const struct producer *p, const struct record_batch *
 {
     if (p->producer_epoch != b->producer_epoch)
         return false;
-    for (int i = 0; i < p->batch_count; i++) {
+    /* The newest comes first, because the oldest may only stand in for forgotten batches. */
+    for (int i = p->batch_count - 1; i >= 0; i--) {
         const struct producer_batch *k = &p->batches[i];
 
         if (k->last_sequence != record_batch_last_sequence(b) ||
@@ -594,6 +595,32 @@ static struct producer as_before(const struct producer_state *s, const struct pr
     return then;
 }
 
+/* If later batches have pushed all those before `offset` out of an idempotent producer's memory,
+ * this is the sequence at which the forgotten ones ended. Otherwise it is negative. */
+static int32_t forgotten_sequence(const struct producer *p, int64_t offset)
+{
+    const struct producer_batch *oldest = &p->batches[0];
+
+    if (offset <= 0 || has_marker(p) || p->txn_first_offset >= 0 ||
+        p->batch_count < PRODUCER_BATCHES_KEPT || oldest->last_offset < offset)
+        return -1;
+    return (int32_t)MAX((int64_t)oldest->last_sequence - oldest->offset_delta - 1, (int64_t)-1);
+}
+
+/* One batch over all offsets before `offset` stands in for the forgotten ones. Without it, the
+ * follower would take a delayed copy of one of them for the first batch of a new producer (P5). */
+static struct producer with_stand_in(const struct producer *p, int64_t offset)
+{
+    struct producer then = *p;
+
+    then.batch_count = 1;
+    then.batches[0].last_sequence = forgotten_sequence(p, offset);
+    then.batches[0].last_offset = offset - 1;
+    then.batches[0].offset_delta = (int32_t)MIN(offset - 1, (int64_t)INT32_MAX);
+    then.last_timestamp_ms = then.batches[0].timestamp_ms;
+    return then;
+}
+
 uint8_t *producer_state_encode_before(const struct producer_state *s, int64_t offset,
                                       uint32_t count_max, size_t *size)
 {
@@ -606,11 +633,12 @@ uint8_t *producer_state_encode_before(const struct producer_state *s, int64_t of
          p = p->older) {
         uint32_t *left = has_marker(p) ? &marked_left : &others_left;
         bool wrote_before = p->batch_count > 0 && p->batches[0].last_offset < offset;
+        bool has_forgotten = forgotten_sequence(p, offset) >= 0;
 
-        if (*left == 0 || !(wrote_before || has_marker(p)))
+        if (*left == 0 || !(wrote_before || has_forgotten || has_marker(p)))
             continue;
         (*left)--;
-        then[count] = as_before(s, p, offset);
+        then[count] = has_forgotten ? with_stand_in(p, offset) : as_before(s, p, offset);
         then[count].newer = oldest;
         oldest = &then[count++];
     }

@@ -167,6 +167,27 @@ static void who_wrote_last_is_told_first(void **state)
     free(p);
 }
 
+/* Five unreplicated batches push an acknowledged one out of the leader's memory. */
+static void a_follower_learns_where_forgotten_batches_ended(void **state)
+{
+    struct producer_state *s = *state, t;
+    struct errmsg why;
+    size_t size;
+
+    for (int32_t i = 0; i <= PRODUCER_BATCHES_KEPT; i++)
+        put(s, data(1, 0, 10 + 2 * i, 2, 98 + 2 * i, 1000));
+
+    uint8_t *p = producer_state_encode_before(s, 100, 10, &size);
+
+    producer_state_init(&t, 2);
+    assert_int_equal(producer_state_decode(&t, p, size, &why), ERR_NONE);
+    assert_int_equal(check(&t, data(1, 0, 10, 2, 100, 1000), NULL),
+                     ERR_OUT_OF_ORDER_SEQUENCE_NUMBER);
+    put(&t, data(1, 0, 12, 2, 100, 1000));
+    producer_state_deinit(&t);
+    free(p);
+}
+
 /* A restart makes nobody young again, or daily ones would keep all who ever wrote. But an hour is
  * left to each: record time may lie, and a retry may be under way. */
 static void silence_goes_on_after_a_restart(void **state)
@@ -258,6 +279,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(sequences_wrap),
         TEST(epochs_fence),
+        TEST(a_follower_learns_where_forgotten_batches_ended),
         TEST(unknown_producer_may_begin_anywhere),
         TEST(only_silence_expires),
         TEST(a_new_producer_takes_the_place_of_the_most_silent),
