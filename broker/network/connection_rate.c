@@ -1,34 +1,22 @@
 #include "broker/network/connection_rate.h"
 
-#include <stdlib.h>
-
 #include "broker/context/node_context.h"
 #include "broker/network/worker.h"
 #include "broker/security/quota_buckets.h"
 
 #define DELAY_NS UINT64_C(1000000000)
 
-struct delayed {
-    struct list_node node;
-    struct stream *stream;
-    uint64_t close_ns;
-};
-
 static void close_until(struct connection_rate *c, uint64_t now_ns)
 {
-    struct list_node *n;
-
-    while ((n = list_first(&c->delayed)) != NULL) {
-        struct delayed *d = list_entry(n, struct delayed, node);
+    for (; c->delayed_count > 0; c->delayed_count--) {
+        const struct delayed_connection *d = &c->delayed[c->delayed_first];
 
         if (d->close_ns > now_ns) {
             loop_timer_set(&c->timer, d->close_ns);
             return;
         }
-        (void)list_pop_front(&c->delayed);
-        c->delayed_count--;
         stream_close(d->stream);
-        free(d);
+        c->delayed_first = (c->delayed_first + 1) % CONNECTION_RATE_DELAYED_MAX;
     }
 }
 
@@ -42,7 +30,6 @@ static void on_timer(struct loop_timer *t)
 void connection_rate_init(struct connection_rate *c, struct worker *w)
 {
     *c = (struct connection_rate){.worker = w};
-    list_init(&c->delayed);
     loop_timer_init(&c->timer, w->loop, on_timer);
 }
 
@@ -102,11 +89,11 @@ bool connection_rate_admit(struct connection_rate *c, struct stream *s)
         return false;
     }
 
-    struct delayed *d = xcalloc(1, sizeof *d);
+    struct delayed_connection *d =
+        &c->delayed[(c->delayed_first + c->delayed_count) % CONNECTION_RATE_DELAYED_MAX];
 
     d->stream = s;
     d->close_ns = env_now_ns(w->node->env) + DELAY_NS;
-    list_push_back(&c->delayed, &d->node);
     if (c->delayed_count++ == 0)
         loop_timer_set(&c->timer, d->close_ns);
     return false;

@@ -16,11 +16,16 @@
 
 struct worker;
 
+struct delayed_connection {
+    struct stream *stream;
+    uint64_t close_ns;
+};
+
 struct connection_rate {
     struct worker *worker;
     struct loop_timer timer;
-    struct list delayed; /* in the order of their deadlines */
-    int delayed_count;
+    struct delayed_connection delayed[CONNECTION_RATE_DELAYED_MAX]; /* a ring, the oldest first */
+    int delayed_first, delayed_count;
 };
 
 void connection_rate_init(struct connection_rate *c, struct worker *w);
