@@ -69,7 +69,7 @@ class Unread:
         return self.text.count(":")
 
     def __iter__(self) -> Iterator[Any]:
-        return iter(edn.loads(self.text))
+        yield from edn.loads(self.text)
 
 
 def integer(value: Any) -> int:
