@@ -148,7 +148,8 @@ room(raft-meta fluxmq_protocol dep_raft dep_uv dep_crypto dep_re2)
 # raft-meta reaches the disk through env alone; tests of it bring storage/disk_posix themselves.
 room(broker fluxmq_replication fluxmq_raft_meta dep_uv dep_event dep_ssl dep_jansson dep_cjose)
 
-add_executable(fluxmq broker/main.c)
+# Only in the preset `mutants`, the variable FLUXMQ_MUTANT switches a planted bug on.
+add_executable(fluxmq broker/main.c $<$<BOOL:${FLUXMQ_MUTANTS}>:tests/support/c/planted.c>)
 target_link_libraries(fluxmq PRIVATE fluxmq_warnings fluxmq_broker)
 add_custom_target(commit_header
     COMMAND ${CMAKE_COMMAND} -DSOURCE=${CMAKE_SOURCE_DIR} -DOUT=${GENERATED}/commit.h

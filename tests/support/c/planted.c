@@ -1,5 +1,5 @@
-/* tests/support/c/planted.c -- in the preset `mutants` a unit test runs with the bug that the
- * variable FLUXMQ_MUTANT names: so it is seen to fail. */
+/* tests/support/c/planted.c -- in the preset `mutants` a unit test or the server runs with the bug
+ * that the variable FLUXMQ_MUTANT names: so it is seen to fail. */
 #include <stdlib.h>
 
 #include "protocol/base/mutant.h"
