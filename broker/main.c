@@ -561,7 +561,7 @@ int main(int argc, char **argv)
     static const struct command commands[] = {
         {"server", cli_server}, {"dump", cli_dump},     {"verify", cli_verify},
         {"repair", cli_repair}, {"status", cli_status}, {"group", cli_group},
-        {"format", run_format},
+        {"format", run_format}, {"health", cli_health},
     };
 
     if (argc < 2 || strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0 ||

@@ -14,6 +14,7 @@ static const char program_help[] =
     "  verify   check the data directories of a stopped node\n"
     "  repair   show how to repair a damaged data directory, and repair it on request\n"
     "  status   report what is wrong in a running cluster, and why\n"
+    "  health   ask one node whether it is ready, as a container's health check\n"
     "  group    show a consumer group's earlier committed offsets, or rewind to them\n"
     "\n"
     "  fluxmq COMMAND --help   print the options of one command\n"
@@ -181,6 +182,18 @@ static const char status_help[] =
     "Exit codes: 0 all is well, 1 a problem was found, 2 wrong usage, 3 no node responded or\n"
     "the principal lacks a right (docs/authorization.md).\n";
 
+static const char health_help[] =
+    "Usage: fluxmq health [URL]\n"
+    "\n"
+    "Sends one HTTP request to a node's metrics.listener and prints the first line of the\n"
+    "response. It waits for up to 3 seconds. The default URL is http://127.0.0.1:9644/ready.\n"
+    "HTTPS is not supported.\n"
+    "\n"
+    "  fluxmq health                                # has the node joined its cluster?\n"
+    "  fluxmq health http://127.0.0.1:9644/in-sync  # have its replicas caught up too?\n"
+    "\n"
+    "Exit codes: 0 the status was 200, 1 it was another, 2 wrong usage, 3 no response.\n";
+
 static const char group_help[] =
     "Usage: fluxmq group history GROUP [--bootstrap HOST:PORT[,HOST:PORT]...]\n"
     "       fluxmq group rewind GROUP --to WHEN [--yes] [--bootstrap ...]\n"
@@ -208,7 +221,7 @@ int cli_print_help(FILE *out, const char *command)
     } texts[] = {
         {"server", server_help}, {"dump", dump_help},     {"verify", verify_help},
         {"repair", repair_help}, {"status", status_help}, {"group", group_help},
-        {"format", format_help},
+        {"format", format_help}, {"health", health_help},
     };
 
     if (command == NULL) {

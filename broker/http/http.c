@@ -12,6 +12,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "broker/context/in_sync.h"
 #include "broker/http/http_connections.h"
 
 #define CONNECTION_IDLE_S 10
@@ -61,6 +62,19 @@ static void answer_metrics(struct http_server *s, struct evhttp_request *r)
     free(text);
 }
 
+static void answer_in_sync(struct http_server *s, struct evhttp_request *r)
+{
+    struct errmsg why;
+    char line[sizeof why.text + 1];
+
+    if (in_sync_now(s->node, &why)) {
+        answer_text(r, HTTP_OK, "in sync\n");
+        return;
+    }
+    (void)snprintf(line, sizeof line, "%s\n", why.text);
+    answer_text(r, HTTP_SERVUNAVAIL, line);
+}
+
 static void on_request(struct evhttp_request *r, void *ctx)
 {
     struct http_server *s = ctx;
@@ -76,8 +90,10 @@ static void on_request(struct evhttp_request *r, void *ctx)
         answer_metrics(s, r);
     else if (strcmp(path, "/live") == 0)
         answer_text(r, HTTP_OK, "live\n");
+    else if (strcmp(path, "/in-sync") == 0)
+        answer_in_sync(s, r);
     else if (strcmp(path, "/ready") != 0)
-        answer_text(r, HTTP_NOTFOUND, "try /metrics, /live or /ready\n");
+        answer_text(r, HTTP_NOTFOUND, "try /metrics, /live, /ready or /in-sync\n");
     else if (node_is_ready(s->node))
         answer_text(r, HTTP_OK, "ready\n");
     else

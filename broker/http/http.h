@@ -6,6 +6,7 @@
  *   GET /metrics  Prometheus text
  *   GET /live     200 while the process runs
  *   GET /ready    200 once this node is registered, unfenced and accepting; else 503
+ *   GET /in-sync  200 once it has also caught up (broker/context/in_sync.h); else 503 and why
  */
 #ifndef FLUXMQ_BROKER_HTTP_H
 #define FLUXMQ_BROKER_HTTP_H
