@@ -7,13 +7,35 @@
 #include <string.h>
 
 #include "protocol/base/hmap.h"
+#include "protocol/base/metric_set.h"
 #include "protocol/base/utf8.h"
+
+struct metric_lines {
+    FILE *file;
+    const char *name;
+};
+
+/* During a scrape, `text` holds the series that the set's collect() has written. */
+struct set_member {
+    struct metric_lines lines;
+    char *text;
+    size_t size;
+};
+
+struct metric_set {
+    struct metric_set *next;
+    void (*collect)(void *ctx, struct metric_lines *const *out);
+    void *ctx;
+    size_t count;
+    struct set_member members[];
+};
 
 struct entry {
     enum metric_kind kind;
     const char *name, *help;
     char *labels;
-    const struct counter *counter; /* one of these four */
+    const struct counter *counter; /* one of these five */
+    struct set_member *member;
     const struct histogram *histogram;
     double (*read)(void *ctx);
     void (*write)(void *ctx, struct metric_lines *out);
@@ -25,6 +47,7 @@ struct metrics {
     struct mutex lock;
     struct entry *entries GUARDED_BY(lock);
     size_t count GUARDED_BY(lock), capacity GUARDED_BY(lock);
+    struct metric_set *sets GUARDED_BY(lock);
 };
 
 /* ---- histograms ---- */
@@ -122,6 +145,10 @@ void metrics_free(struct metrics *m) NO_LOCK_CHECK
     for (size_t i = 0; i < m->count; i++)
         free(m->entries[i].labels);
     free(m->entries);
+    for (struct metric_set *s = m->sets, *next; s != NULL; s = next) {
+        next = s->next;
+        free(s);
+    }
     mutex_deinit(&m->lock);
     free(m);
 }
@@ -168,10 +195,52 @@ void metrics_add_family(struct metrics *m, enum metric_kind kind, const char *na
     add_entry(m, (struct entry){.kind = kind, .write = write, .ctx = ctx}, name, "", help);
 }
 
-struct metric_lines {
-    FILE *file;
-    const char *name;
-};
+void metrics_add_set(struct metrics *m, const struct metric_description *metrics, size_t count,
+                     void (*collect)(void *ctx, struct metric_lines *const *out), void *ctx)
+{
+    struct metric_set *s = xcalloc(1, sizeof *s + count * sizeof *s->members);
+
+    CHECK(count <= METRIC_SET_MAX);
+    s->collect = collect;
+    s->ctx = ctx;
+    s->count = count;
+    for (size_t i = 0; i < count; i++) {
+        s->members[i].lines.name = metrics[i].name;
+        add_entry(m, (struct entry){.kind = metrics[i].kind, .member = &s->members[i]},
+                  metrics[i].name, "", metrics[i].help);
+    }
+    mutex_lock(&m->lock);
+    s->next = m->sets;
+    m->sets = s;
+    mutex_unlock(&m->lock);
+}
+
+static void collect_set(struct metric_set *s)
+{
+    struct metric_lines *out[METRIC_SET_MAX];
+
+    for (size_t i = 0; i < s->count; i++) {
+        out[i] = &s->members[i].lines;
+        out[i]->file = open_memstream(&s->members[i].text, &s->members[i].size);
+        CHECK(out[i]->file != NULL);
+    }
+    s->collect(s->ctx, out);
+    for (size_t i = 0; i < s->count; i++)
+        CHECK(fclose(s->members[i].lines.file) == 0);
+}
+
+void metric_count(struct metric_lines *out, const char *labels, int64_t value)
+{
+    if (labels[0] != '\0')
+        fprintf(out->file, "%s{%s} %" PRId64 "\n", out->name, labels, value);
+    else
+        fprintf(out->file, "%s %" PRId64 "\n", out->name, value);
+}
+
+void metric_value(struct metric_lines *out, double value)
+{
+    fprintf(out->file, "%s %.15g\n", out->name, value);
+}
 
 void metric_line(struct metric_lines *out, double value, const char *fmt, ...)
 {
@@ -230,6 +299,14 @@ static void write_group(FILE *f, const struct entry *entries, size_t i, size_t e
     const struct entry *first = &entries[i];
     double value = 0;
 
+    if (first->member != NULL) {
+        DCHECK(end - i == 1);
+        if (first->member->text != NULL) /* NULL: its set is still being registered */
+            fwrite(first->member->text, 1, first->member->size, f);
+        free(first->member->text);
+        first->member->text = NULL;
+        return;
+    }
     if (first->write != NULL) {
         DCHECK(end - i == 1);
         first->write(first->ctx, &(struct metric_lines){f, first->name});
@@ -263,6 +340,8 @@ char *metrics_scrape(struct metrics *m, size_t *size)
 
     CHECK(f != NULL);
     mutex_lock(&m->lock);
+    for (struct metric_set *s = m->sets; s != NULL; s = s->next)
+        collect_set(s);
     qsort(m->entries, m->count, sizeof *m->entries, by_name_and_labels);
     for (size_t i = 0, end; i < m->count; i = end) {
         const struct entry *e = &m->entries[i];
