@@ -6,6 +6,7 @@
 
 #include "protocol/base/hmap.h"
 #include "replication/replica_manager.h"
+#include "replication/replica_traffic.h"
 #include "replication/replica_txn.h"
 
 /* Of replica_txn.c. */
@@ -55,6 +56,8 @@ struct replica {
     struct partition_state *pending GUARDED_BY(lock);
     struct replica_txn_state txn GUARDED_BY(lock);
     bool removed GUARDED_BY(lock);
+    _Atomic uint64_t traffic[TRAFFIC_KINDS];
+    struct traffic collected_traffic GUARDED_BY(lock);
 };
 
 /* What the metrics tell of all replicas. */
@@ -84,6 +87,7 @@ struct replica_manager {
     void *removal_ctx;
     struct throttle *leader_throttle, *follower_throttle;
     _Atomic uint64_t isr_shrinks, isr_expands, added, unknown_transactions;
+    _Atomic uint64_t unattributed_traffic[TRAFFIC_KINDS];
     struct replica_txn_observer txns;
     struct first_sequences *first_sequences;
 };

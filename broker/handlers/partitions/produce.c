@@ -20,6 +20,7 @@
 #include "broker/network/worker.h"
 #include "broker/config/topic_settings_cache.h"
 #include "protocol/records/record_batch.h"
+#include "replication/replica_traffic.h"
 
 /* Compressed batches from this size on are looked into on the pool: decompressing one takes longer
  * than the hop there and back, and the worker's other connections would wait. */
@@ -190,8 +191,10 @@ static void finish(struct request *r)
     struct produce *s = produce_of(r);
     bool failed = false;
 
-    for (int32_t i = 0; i < s->count; i++)
-        failed = failed || s->appends[i].err != ERR_NONE;
+    for (const struct append *a = s->appends; a < s->appends + s->count; a++) {
+        failed = failed || a->err != ERR_NONE;
+        replica_traffic_on_produce(r->home->replicas, a->replica, a->err != ERR_NONE);
+    }
     if (failed)
         counter_add(&r->worker->metrics.failed_produce_requests, 1);
     if (s->acks == 0) {
@@ -447,6 +450,8 @@ static void count_append(struct request *r, const struct append *a, bool duplica
     }
     counter_add(&m->bytes_in, (uint64_t)a->in->records.len);
     counter_add(&m->messages_in, (uint64_t)a->verdict->batch.record_count);
+    replica_traffic_on_append(a->replica, (size_t)a->in->records.len,
+                              a->verdict->batch.record_count);
 }
 
 /* False: there is no room yet. */
