@@ -77,18 +77,29 @@ bool cli_addresses_parse(struct cli_addresses *l, const char *list)
 
 /* ---- the socket ---- */
 
-static bool wait_for(int fd, short events, int64_t deadline_ms, struct errmsg *why)
+static int answer_ms_of(const struct cli_security *s)
 {
-    struct pollfd p = {.fd = fd, .events = events};
+    return s->inside != NULL ? s->inside->answer_ms : CLIENT_ANSWER_MS;
+}
+
+static struct pollfd cancellation_of(const struct cli_security *s)
+{
+    return (struct pollfd){.fd = s->inside != NULL ? s->inside->cancel_fd : -1, .events = POLLIN};
+}
+
+static bool wait_for(const struct cli_security *s, int fd, short events, int64_t deadline_ms,
+                     struct errmsg *why)
+{
+    struct pollfd p[] = {{.fd = fd, .events = events}, cancellation_of(s)};
     int64_t left = deadline_ms - now_ms();
 
-    if (left > 0 && poll(&p, 1, (int)left) > 0)
+    if (left > 0 && poll(p, 2, (int)left) > 0 && p[1].revents == 0)
         return true;
     errmsg_set(why, "the node did not respond in time");
     return false;
 }
 
-static int dial(const struct addrinfo *to, struct errmsg *why)
+static int dial(const struct cli_security *s, const struct addrinfo *to, struct errmsg *why)
 {
     int fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     socklen_t size = sizeof(int);
@@ -98,7 +109,7 @@ static int dial(const struct addrinfo *to, struct errmsg *why)
         return fd;
     failure = errno;
     if (fd >= 0 && failure == EINPROGRESS) {
-        if (!wait_for(fd, POLLOUT, now_ms() + CLIENT_CONNECT_MS, why)) {
+        if (!wait_for(s, fd, POLLOUT, now_ms() + CLIENT_CONNECT_MS, why)) {
             close(fd);
             return -1;
         }
@@ -112,12 +123,17 @@ static int dial(const struct addrinfo *to, struct errmsg *why)
 }
 
 /* To the first of its addresses that answers. */
-static int connect_to(const char *host, int port, struct errmsg *why)
+static int connect_to(const struct cli_security *s, const char *host, int port, struct errmsg *why)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found = NULL;
     char service[16];
     int fd = -1;
 
+    if (s->inside != NULL && port == s->inside->advertised_port &&
+        strcmp(host, s->inside->advertised_host) == 0) {
+        host = s->inside->bound_host;
+        port = s->inside->bound_port;
+    }
     (void)snprintf(service, sizeof service, "%d", port);
 
     int e = getaddrinfo(host, service, &hints, &found);
@@ -127,7 +143,7 @@ static int connect_to(const char *host, int port, struct errmsg *why)
         return -1;
     }
     for (const struct addrinfo *to = found; to != NULL && fd < 0; to = to->ai_next)
-        fd = dial(to, why);
+        fd = dial(s, to, why);
     freeaddrinfo(found);
     return fd;
 }
@@ -155,7 +171,7 @@ static bool transfer_by_tls(struct cli_client *c, const uint8_t *from, uint8_t *
 
         short events = tls_events(c, 0, why);
 
-        if (events == 0 || !wait_for(c->fd, events, deadline_ms, why))
+        if (events == 0 || !wait_for(c->security, c->fd, events, deadline_ms, why))
             return false;
         n = 0;
     }
@@ -176,7 +192,7 @@ static bool send_all(struct cli_client *c, const uint8_t *p, size_t size, int64_
             errmsg_set(why, "%s", strerror(errno));
             return false;
         }
-        if (n < 0 && !wait_for(fd, POLLOUT, deadline_ms, why))
+        if (n < 0 && !wait_for(c->security, fd, POLLOUT, deadline_ms, why))
             return false;
         p += MAX(n, 0);
         size -= (size_t)MAX(n, 0);
@@ -198,7 +214,7 @@ static bool receive_all(struct cli_client *c, uint8_t *p, size_t size, int64_t d
             errmsg_set(why, "%s", n == 0 ? "the connection was closed" : strerror(errno));
             return false;
         }
-        if (n < 0 && !wait_for(fd, POLLIN, deadline_ms, why))
+        if (n < 0 && !wait_for(c->security, fd, POLLIN, deadline_ms, why))
             return false;
         p += MAX(n, 0);
         size -= (size_t)MAX(n, 0);
@@ -281,7 +297,7 @@ static void *receive_response(struct cli_client *c, const struct api_desc *api, 
 static bool log_in(struct cli_client *c, struct errmsg *why)
 {
     struct sasl_client *sasl = sasl_client_new_blocking(&c->security->login, c->security->token);
-    int64_t deadline_ms = now_ms() + CLIENT_ANSWER_MS;
+    int64_t deadline_ms = now_ms() + answer_ms_of(c->security);
     struct errmsg cause = {""};
     struct ioqueue q;
     struct arena a;
@@ -357,14 +373,14 @@ void *cli_client_ask(struct cli_client *c, int16_t api_key, const void *request,
 static bool ask_for_versions(struct cli_client *c, struct errmsg *why)
 {
     const struct api_desc *api = api_find(API_API_VERSIONS);
-    int64_t deadline_ms = now_ms() + CLIENT_ANSWER_MS;
+    int64_t deadline_ms = now_ms() + answer_ms_of(c->security);
     struct api_versions_request q;
     int result;
 
     while (c->ssl != NULL && (result = SSL_do_handshake(c->ssl)) != 1) {
         short events = tls_events(c, result, why);
 
-        if (events != POLLOUT || !wait_for(c->fd, POLLOUT, deadline_ms, why))
+        if (events != POLLOUT || !wait_for(c->security, c->fd, POLLOUT, deadline_ms, why))
             return events == POLLIN;
     }
     codec_init(api->request, &q);
@@ -374,7 +390,7 @@ static bool ask_for_versions(struct cli_client *c, struct errmsg *why)
 
 static struct cli_client *begin_opening(const struct cli_security *security, struct cli_opening *o)
 {
-    int fd = connect_to(o->address.host, o->address.port, &o->why);
+    int fd = connect_to(security, o->address.host, o->address.port, &o->why);
     struct cli_client *c;
 
     if (fd < 0)
@@ -382,7 +398,7 @@ static struct cli_client *begin_opening(const struct cli_security *security, str
     c = xcalloc(1, sizeof *c);
     c->fd = fd;
     c->security = security;
-    c->answer_ms = CLIENT_ANSWER_MS;
+    c->answer_ms = answer_ms_of(security);
     if (security->tls != NULL) {
         c->ssl = tls_context_open(security->tls, o->address.host, &c->failure);
         CHECK(SSL_set_fd(c->ssl, fd) == 1);
@@ -436,7 +452,7 @@ static void give_up_with_hint(struct cli_opening *o)
 void cli_clients_open(const struct cli_security *security, struct cli_opening *v, int count,
                       int grace_ms)
 {
-    struct pollfd waiting[CLI_ADDRESSES_MAX]; /* poll() skips an entry whose fd is negative */
+    struct pollfd waiting[CLI_ADDRESSES_MAX + 1]; /* poll() skips an entry whose fd is negative */
     int left = 0;
 
     CHECK(count <= CLI_ADDRESSES_MAX);
@@ -447,9 +463,11 @@ void cli_clients_open(const struct cli_security *security, struct cli_opening *v
         left += v[i].client != NULL;
     }
 
-    int64_t deadline_ms = now_ms() + CLIENT_ANSWER_MS;
+    int64_t deadline_ms = now_ms() + answer_ms_of(security);
 
-    while (left > 0 && poll(waiting, (nfds_t)count, (int)MAX(deadline_ms - now_ms(), 0)) > 0) {
+    waiting[count] = cancellation_of(security);
+    while (left > 0 && poll(waiting, (nfds_t)count + 1, (int)MAX(deadline_ms - now_ms(), 0)) > 0 &&
+           waiting[count].revents == 0) {
         for (int i = 0; i < count; i++) {
             if (waiting[i].revents == 0)
                 continue;

@@ -12,6 +12,16 @@
 #include "broker/config/properties.h"
 #include "broker/config/sasl_settings.h"
 
+/* How a client differs if it runs inside a node, as those of the web console do. */
+struct cli_inside {
+    int cancel_fd; /* once it is readable, every wait fails */
+    int answer_ms; /* replaces CLIENT_ANSWER_MS */
+    /* A node in a container may be unable to reach its own advertised address. So a connection to
+     * that address goes to the bound one. */
+    const char *advertised_host, *bound_host;
+    int advertised_port, bound_port;
+};
+
 /* Zeroed, it means plaintext. */
 struct cli_security {
     struct properties properties;
@@ -21,6 +31,7 @@ struct cli_security {
     struct sasl_login_settings login;
     char *token; /* for OAUTHBEARER */
     struct arena arena;
+    const struct cli_inside *inside; /* borrowed; NULL for a command */
 };
 
 /* Replaces what `s` holds. Returns ERR_CONFIG with "path: reason". */

@@ -7,13 +7,13 @@
  *
  * Every other address is asked which cluster it belongs to.
  */
-#include "broker/cli/cli.h"
+#include "broker/cli/cli_status.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "broker/cli/cli_client.h"
+#include "broker/cli/cli.h"
 #include "broker/cli/cluster_status.h"
 #include "broker/cli/status_rights.h"
 #include "broker/cli/cli_transactions.h"
@@ -29,7 +29,8 @@
 
 struct gathering {
     struct cli_addresses addresses;
-    struct cli_security security;
+    const struct cli_security *security;
+    FILE *notes;     /* for the addresses that fail; NULL: they are not reported */
     int given_count; /* the first addresses are those of the command line */
     /* One for each address. A client that has failed, or has become the witness, is NULL here. */
     struct cli_opening opened[CLI_ADDRESSES_MAX];
@@ -41,6 +42,14 @@ struct gathering {
     int32_t trouble_capacity;
     struct list_partition_reassignments_response *moving; /* NULL: not asked for */
 };
+
+static void note_failure(struct gathering *g, const struct cli_address *at,
+                         const struct errmsg *why)
+{
+    if (g->notes != NULL)
+        fprintf(g->notes, "fluxmq status: %s:%d: %s\n", at->host, at->port, why->text);
+    g->why = *why;
+}
 
 /* ---- the quorum ---- */
 
@@ -181,7 +190,7 @@ static bool is_witness(struct gathering *g, struct cli_client *c, const struct c
 {
     if (ask_quorum(g, c) && ask_cluster(g, c))
         return true;
-    fprintf(stderr, "fluxmq status: %s:%d: %s\n", at->host, at->port, g->why.text);
+    note_failure(g, at, &g->why);
     cli_client_close(c);
     return false;
 }
@@ -194,11 +203,10 @@ static void open_new_addresses(struct gathering *g)
     g->opened_count = g->addresses.n;
     for (int i = from; i < g->opened_count; i++)
         g->opened[i].address = g->addresses.v[i];
-    cli_clients_open(&g->security, &g->opened[from], g->opened_count - from, IDENTITY_MS);
+    cli_clients_open(g->security, &g->opened[from], g->opened_count - from, IDENTITY_MS);
     for (const struct cli_opening *o = &g->opened[from]; o < &g->opened[g->opened_count]; o++)
         if (o->client == NULL)
-            fprintf(stderr, "fluxmq status: %s:%d: %s\n", o->address.host, o->address.port,
-                    o->why.text);
+            note_failure(g, &o->address, &o->why);
 }
 
 /* The first that knows who leads the quorum, else the first that answers at all: a node that was
@@ -301,7 +309,7 @@ static void compare_given_addresses(struct gathering *g, struct cli_client *witn
             continue;
         cli_client_set_timeout(c, IDENTITY_MS);
         if (!compare_clusters(g, witness, c, str_from(at->host), at->port))
-            fprintf(stderr, "fluxmq status: %s:%d: %s\n", at->host, at->port, g->why.text);
+            note_failure(g, at, &g->why);
     }
 }
 
@@ -590,7 +598,7 @@ static void ask_nodes(struct gathering *g, struct cli_client *witness)
             v[count].address.port = n->port;
             nodes[count++] = n;
         }
-        cli_clients_open(&g->security, v, count, CLIENT_ANSWER_MS);
+        cli_clients_open(g->security, v, count, CLIENT_ANSWER_MS);
         for (int i = 0; i < count; i++)
             ask_node(g, witness, nodes[i], &v[i]);
     }
@@ -601,12 +609,57 @@ static void ask_nodes(struct gathering *g, struct cli_client *witness)
 
 static bool gather(struct gathering *g, struct cli_client *c)
 {
-    if (!status_check_rights(c, &g->a, &g->why) || !ask_quorum(g, c) || !ask_cluster(g, c) ||
-        !ask_reassignments(g, c) || !ask_partitions(g, c) || !ask_all_min_isr(g, c))
+    if (!status_check_rights(c, &g->a, g->notes, &g->why) || !ask_quorum(g, c) ||
+        !ask_cluster(g, c) || !ask_reassignments(g, c) || !ask_partitions(g, c) ||
+        !ask_all_min_isr(g, c))
         return false;
     ask_nodes(g, c);
     compare_given_addresses(g, c);
     return true;
+}
+
+static struct gathering *gathering_new(const struct cli_security *security, FILE *notes)
+{
+    struct gathering *g = xcalloc(1, sizeof *g);
+
+    g->security = security;
+    g->notes = notes;
+    arena_init(&g->a, ANSWERS_BYTES_MAX);
+    return g;
+}
+
+static void gathering_free(struct gathering *g)
+{
+    for (int i = 0; i < g->opened_count; i++)
+        cli_client_close(g->opened[i].client);
+    free(g->s.partitions);
+    free(g->s.troubles);
+    free(g->s.cleaning);
+    free(g->s.transactions);
+    free(g->s.foreign);
+    free(g->s.certificates);
+    arena_deinit(&g->a);
+    free(g);
+}
+
+bool cli_status_json(const struct cli_security *security, const struct cli_addresses *addresses,
+                     int limit, struct text *out, struct errmsg *why)
+{
+    struct gathering *g = gathering_new(security, NULL);
+
+    g->addresses = *addresses;
+    g->given_count = addresses->n;
+
+    struct cli_client *c = find_witness(g);
+    bool ok = c != NULL && gather(g, c);
+
+    if (ok)
+        status_print_json(&g->s, limit, out);
+    else
+        *why = g->why;
+    cli_client_close(c);
+    gathering_free(g);
+    return ok;
 }
 
 /* The report quotes paths, host names and messages from the nodes, which may hold any bytes. */
@@ -656,7 +709,8 @@ static int usage(const char *what, const char *found)
     return EXIT_USAGE;
 }
 
-static int parse(int argc, char **argv, struct gathering *g, int32_t *limit, bool *json)
+static int parse(int argc, char **argv, struct gathering *g, struct cli_security *security,
+                 int32_t *limit, bool *json)
 {
     for (int i = 1, used = 1; i < argc; i += used) {
         const char *value;
@@ -668,7 +722,7 @@ static int parse(int argc, char **argv, struct gathering *g, int32_t *limit, boo
             if (!parse_int32(str_from(value), limit) || *limit < 0)
                 return usage("--limit: expected a number of lines, found ", value);
         } else if ((value = cli_option(argc, argv, i, "--command-config", &used)) != NULL) {
-            if (cli_security_load(&g->security, value, &g->why) != ERR_NONE)
+            if (cli_security_load(security, value, &g->why) != ERR_NONE)
                 return usage("--command-config: ", g->why.text);
         } else if ((value = cli_option(argc, argv, i, "--bootstrap", &used)) != NULL ||
                    (value = cli_option(argc, argv, i, "--bootstrap-server", &used)) != NULL) {
@@ -688,6 +742,7 @@ static int parse(int argc, char **argv, struct gathering *g, int32_t *limit, boo
 
 int cli_status(int argc, char **argv)
 {
+    struct cli_security security = {0};
     struct gathering *g;
     int32_t limit = 10;
     bool json = false;
@@ -696,21 +751,11 @@ int cli_status(int argc, char **argv)
     for (int i = 1; i < argc; i++)
         if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0)
             return cli_print_help(stdout, "status");
-    g = xcalloc(1, sizeof *g);
-    arena_init(&g->a, ANSWERS_BYTES_MAX);
-    code = parse(argc, argv, g, &limit, &json);
+    g = gathering_new(&security, stderr);
+    code = parse(argc, argv, g, &security, &limit, &json);
     if (code == EXIT_OK)
         code = run(g, limit, json);
-    for (int i = 0; i < g->opened_count; i++)
-        cli_client_close(g->opened[i].client);
-    free(g->s.partitions);
-    free(g->s.troubles);
-    free(g->s.cleaning);
-    free(g->s.transactions);
-    free(g->s.foreign);
-    free(g->s.certificates);
-    cli_security_deinit(&g->security);
-    arena_deinit(&g->a);
-    free(g);
+    gathering_free(g);
+    cli_security_deinit(&security);
     return code;
 }

@@ -88,7 +88,7 @@ static enum right describe_transactions(struct cli_client *c, struct arena *a, s
                : GRANTED;
 }
 
-bool status_check_rights(struct cli_client *c, struct arena *a, struct errmsg *why)
+bool status_check_rights(struct cli_client *c, struct arena *a, FILE *notes, struct errmsg *why)
 {
     static const struct {
         enum right (*ask)(struct cli_client *c, struct arena *a, struct errmsg *why);
@@ -114,7 +114,8 @@ bool status_check_rights(struct cli_client *c, struct arena *a, struct errmsg *w
     }
     if (used > 0) {
         errmsg_set(why,
-                   "the principal of this connection lacks these rights: %s. Grant them with "
+                   STATUS_RIGHTS_MISSING
+                   "%s. Grant them with "
                    "kafka-acls, or connect as another user with --command-config",
                    missing);
         return false;
@@ -122,8 +123,8 @@ bool status_check_rights(struct cli_client *c, struct arena *a, struct errmsg *w
 
     enum right right = describe_transactions(c, a, why);
 
-    if (right == DENIED)
-        (void)fprintf(stderr, "fluxmq status: open transactions may be missing, because the "
-                              "principal lacks Describe on the transactional id '*'\n");
+    if (right == DENIED && notes != NULL)
+        (void)fprintf(notes, "fluxmq status: open transactions may be missing, because the "
+                             "principal lacks Describe on the transactional id '*'\n");
     return right != NO_RESPONSE;
 }

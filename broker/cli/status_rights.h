@@ -6,10 +6,15 @@
 #ifndef FLUXMQ_BROKER_STATUS_RIGHTS_H
 #define FLUXMQ_BROKER_STATUS_RIGHTS_H
 
+#include <stdio.h>
+
 #include "broker/cli/cli_client.h"
 
+/* The message about missing rights starts with these words. */
+#define STATUS_RIGHTS_MISSING "the principal of this connection lacks these rights: "
+
 /* False if a right is missing or the node does not respond; `why` says which. If only the right to
- * see transactions is missing, it says so on standard error and returns true. */
-bool status_check_rights(struct cli_client *c, struct arena *a, struct errmsg *why);
+ * see transactions is missing, it says so on `notes`, unless that is NULL, and returns true. */
+bool status_check_rights(struct cli_client *c, struct arena *a, FILE *notes, struct errmsg *why);
 
 #endif

@@ -90,6 +90,14 @@ const struct config_key config_broker_keys[] = {
     WORKS("connections.max.reauth.ms", LONG, "0", "", NULL, 0,
           "Time after which a SASL client must authenticate again (KIP-368). 0: no limit, other "
           "than the expiry of an OAuth token."),
+    WORKS("console.allowed.hosts", LIST, "", "", NULL, OURS | UNLISTED,
+          "Further host names by which browsers may reach the web console, without ports."),
+    WORKS("console.enable", STRING, "auto", "ini:auto|true|false", NULL, OURS | UNLISTED,
+          "Whether metrics.listener serves the web console. With auto, it does so only if it "
+          "listens on a loopback address."),
+    WORKS("console.listener.name", STRING, "", "", NULL, OURS | UNLISTED,
+          "The listener through which the web console reads the cluster. If it is empty, the "
+          "console prefers a listener that authenticates its clients."),
     ACCEPTED("controlled.shutdown.enable", BOOLEAN, "true", "", NULL, 0,
              "Whether leaders are moved away before the process ends; fluxmq always does it."),
     WORKS("controller.listener.names", LIST, "CONTROLLER", "", NULL, DEVIATES,

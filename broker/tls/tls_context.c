@@ -322,6 +322,32 @@ enum err tls_context_new(const struct tls_settings *s, struct tls_context **out,
     return ERR_NONE;
 }
 
+struct tls_context *tls_context_new_client_of(const struct tls_context *listener)
+{
+    struct tls_context *c = xcalloc(1, sizeof *c);
+    STACK_OF(X509) *anchors = X509_STORE_get1_all_certs(SSL_CTX_get_cert_store(listener->ssl));
+
+    c->references = 1;
+    c->verifies_host = listener->verifies_host;
+    c->ssl = SSL_CTX_new(TLS_client_method());
+    CHECK(c->ssl != NULL && anchors != NULL);
+    SSL_CTX_set_security_level(c->ssl, SECURITY_LEVEL);
+    SSL_CTX_set_options(c->ssl, SSL_OP_NO_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF);
+
+    X509_STORE *trusted = SSL_CTX_get_cert_store(c->ssl);
+
+    CHECK(X509_STORE_set_flags(trusted, X509_V_FLAG_PARTIAL_CHAIN) == 1);
+    if (!listener->has_trust_store)
+        (void)SSL_CTX_set_default_verify_dir(c->ssl);
+    for (int i = 0; i < sk_X509_num(anchors); i++)
+        (void)X509_STORE_add_cert(trusted, sk_X509_value(anchors, i));
+    for (int i = 0; i < sk_X509_num(listener->chain); i++)
+        (void)X509_STORE_add_cert(trusted, sk_X509_value(listener->chain, i));
+    sk_X509_pop_free(anchors, X509_free);
+    ERR_clear_error();
+    return c;
+}
+
 struct tls_context *tls_context_ref(struct tls_context *c)
 {
     atomic_fetch_add(&c->references, 1);

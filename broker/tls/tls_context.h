@@ -29,6 +29,9 @@ struct tls_context {
 /* The files of `s` must have been read. Returns ERR_CONFIG with the key that is at fault. */
 MUST_USE enum err tls_context_new(const struct tls_settings *s, struct tls_context **out,
                                   struct errmsg *why);
+/* A context for a client of the listeners that are configured like `listener`. It trusts the trust
+ * store and the chain of `listener`. It has no certificate, so it cannot pass for the node. */
+struct tls_context *tls_context_new_client_of(const struct tls_context *listener);
 struct tls_context *tls_context_ref(struct tls_context *c);
 void tls_context_unref(struct tls_context *c); /* `c` may be NULL */
 

@@ -413,6 +413,15 @@ struct tls_context *tls_listeners_metrics_context(struct tls_listeners *all)
     return last != NULL && last->use == FOR_METRICS ? context_of(last) : NULL;
 }
 
+struct tls_context *tls_listeners_context(struct tls_listeners *all,
+                                          const struct listener_config *listener)
+{
+    for (int i = 0; all != NULL && i < all->count; i++)
+        if (all->listeners[i].config == listener)
+            return context_of(&all->listeners[i]);
+    return NULL;
+}
+
 static void write_expiry(void *ctx, struct metric_lines *out)
 {
     struct tls_listeners *all = ctx;

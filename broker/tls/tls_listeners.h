@@ -35,6 +35,9 @@ MUST_USE enum err tls_listeners_check_change(struct tls_listeners *all, const st
                                              int32_t count, bool replace_all, struct errmsg *why);
 /* A reference to the context of the metrics listener, or NULL if that does not use TLS. */
 struct tls_context *tls_listeners_metrics_context(struct tls_listeners *all);
+/* A reference to the context of a listener for clients, or NULL if that does not use TLS. */
+struct tls_context *tls_listeners_context(struct tls_listeners *all,
+                                          const struct listener_config *listener);
 
 struct tls_listener_state {
     const char *name;

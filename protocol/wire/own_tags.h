@@ -22,6 +22,7 @@ enum own_tag {
     OWN_TAG_SUM = 28012,
     OWN_TAG_AS_OF = 28013,
     OWN_TAG_MEMBERS = 28020,
+    OWN_TAG_TRAFFIC = 28021, /* DescribeCluster: broker/handlers/cluster/traffic.h */
 };
 
 /* Bytes as a tag, in the order of their numbers. False without memory. */
