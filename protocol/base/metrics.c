@@ -1,4 +1,5 @@
 #include "protocol/base/metrics.h"
+#include "protocol/base/metrics_buckets.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -98,6 +99,18 @@ void histogram_record(struct histogram *h, uint64_t value_us)
 void histogram_deinit(struct histogram *h)
 {
     free(atomic_load_explicit(&h->buckets, memory_order_relaxed));
+}
+
+bool histogram_bucket(const struct histogram *h, size_t index, uint64_t *limit_us, uint64_t *count)
+{
+    if (index >= BUCKETS)
+        return false;
+
+    const struct counter *buckets = atomic_load_explicit(&h->buckets, memory_order_acquire);
+
+    *limit_us = bucket_limit(index);
+    *count = buckets != NULL ? counter_get(&buckets[index]) : 0;
+    return true;
 }
 
 /* Value at quantile q (0..1) in microseconds, 0 when empty. */

@@ -9,6 +9,7 @@
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/cluster/metadata_hold.h"
+#include "broker/handlers/cluster/traffic.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/network/authorize.h"
 #include "broker/network/client_quota.h"
@@ -774,7 +775,7 @@ void handle_describe_cluster(struct request *r)
             return;
         }
     }
-    if (add_members(r, i))
+    if (add_members(r, i) && traffic_add(r))
         request_send(r);
     else
         request_overflow(r);
