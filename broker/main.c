@@ -17,6 +17,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "broker/admin/admin_commands.h"
 #include "broker/cli/cli.h"
 #include "broker/cli/cli_predecessor.h"
 #include "broker/config/config_authorizer.h"
@@ -564,19 +565,33 @@ int main(int argc, char **argv)
         {"format", run_format}, {"health", cli_health},
     };
 
-    if (argc < 2 || strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0 ||
-        strcmp(argv[1], "help") == 0) {
-        (void)cli_print_help(argc < 2 ? stderr : stdout, argc > 2 ? argv[2] : NULL);
+    bool wants_help = argc < 2 || strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0 ||
+                      strcmp(argv[1], "help") == 0;
+    const struct admin_command *admin = argc > 1 ? admin_command_find(argv[1 + wants_help]) : NULL;
+
+    if (admin != NULL && wants_help)
+        return admin_command_help(admin, argc - 3, argv + 3);
+    if (admin != NULL)
+        return admin_run(admin, argc - 1, argv + 1);
+    if (wants_help && argc <= 2) {
+        cli_print_program_help(argc < 2 ? stderr : stdout, admin_commands_print);
         return argc < 2 ? EXIT_USAGE : EXIT_OK;
     }
+    if (wants_help && cli_print_help(stdout, argv[2]) == EXIT_OK)
+        return EXIT_OK;
     if (strcmp(argv[1], "--version") == 0 || strcmp(argv[1], "version") == 0) {
         printf("fluxmq %s (commit %s)\n", FLUXMQ_VERSION, FLUXMQ_COMMIT);
         return EXIT_OK;
     }
-    for (size_t i = 0; i < ARRAY_COUNT(commands); i++)
+
+    const char *name = argv[1 + wants_help];
+    struct admin_nearest nearest = {.typed = {name, (int32_t)strcspn(name, "=")}};
+
+    for (size_t i = 0; i < ARRAY_COUNT(commands); i++) {
         if (strcmp(argv[1], commands[i].name) == 0)
             return commands[i].run(argc - 1, argv + 1);
-    fprintf(stderr, "fluxmq: no command %.*s (see `fluxmq --help`)\n", (int)strcspn(argv[1], "="),
-            argv[1]);
-    return EXIT_USAGE;
+        admin_nearest_offer(&nearest, str_from(commands[i].name));
+    }
+    admin_command_refuse(&nearest);
+    return wants_help ? EXIT_OK : EXIT_USAGE;
 }

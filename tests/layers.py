@@ -16,7 +16,9 @@ BELOW_NETWORK = ["network", "security", "context", "config"]
 # rows below it. "." holds the files that lie directly in the top-level folder.
 ARROWS = {
     "broker": {
-        ".": ["cli", "http", "tls", "handlers", "cluster", "txn", "groups", "replicas", *BELOW_NETWORK, "os"],
+        ".": ["admin", "cli", "http", "tls", "handlers", "cluster", "txn", "groups", "replicas",
+              *BELOW_NETWORK, "os"],
+        "admin": ["cli", "security", "config", "os"],
         "cli": ["cluster", "tls", "security", "config", "os"],
         "http": ["tls", "security", "context"],
         "handlers": ["handlers/txn", "handlers/groups", "handlers/cluster", "handlers/partitions", *BELOW_NETWORK],

@@ -9,7 +9,8 @@
 
 enum { EXIT_OK = 0, EXIT_FINDING = 1, EXIT_USAGE = 2, EXIT_UNREACHABLE = 3 };
 
-/* `command` NULL: the program's own help. False when there is no such command. */
+void cli_print_program_help(FILE *out, void (*print_more_commands)(FILE *out));
+/* Returns EXIT_USAGE if there is no such command. */
 int cli_print_help(FILE *out, const char *command);
 
 /* argv[0] is the subcommand's name. */

@@ -87,13 +87,23 @@ static struct pollfd cancellation_of(const struct cli_security *s)
     return (struct pollfd){.fd = s->inside != NULL ? s->inside->cancel_fd : -1, .events = POLLIN};
 }
 
+/* A command that catches a signal finishes its request first. */
+static int poll_until(struct pollfd *v, nfds_t count, int64_t deadline_ms)
+{
+    int ready;
+
+    do
+        ready = poll(v, count, (int)MAX(deadline_ms - now_ms(), 0));
+    while (ready < 0 && errno == EINTR);
+    return ready;
+}
+
 static bool wait_for(const struct cli_security *s, int fd, short events, int64_t deadline_ms,
                      struct errmsg *why)
 {
     struct pollfd p[] = {{.fd = fd, .events = events}, cancellation_of(s)};
-    int64_t left = deadline_ms - now_ms();
 
-    if (left > 0 && poll(p, 2, (int)left) > 0 && p[1].revents == 0)
+    if (now_ms() < deadline_ms && poll_until(p, 2, deadline_ms) > 0 && p[1].revents == 0)
         return true;
     errmsg_set(why, "the node did not respond in time");
     return false;
@@ -452,6 +462,12 @@ static void give_up_with_hint(struct cli_opening *o)
 void cli_clients_open(const struct cli_security *security, struct cli_opening *v, int count,
                       int grace_ms)
 {
+    cli_clients_open_within(security, v, count, grace_ms, CLIENT_ANSWER_MS);
+}
+
+void cli_clients_open_within(const struct cli_security *security, struct cli_opening *v, int count,
+                             int grace_ms, int answer_ms)
+{
     struct pollfd waiting[CLI_ADDRESSES_MAX + 1]; /* poll() skips an entry whose fd is negative */
     int left = 0;
 
@@ -466,7 +482,7 @@ void cli_clients_open(const struct cli_security *security, struct cli_opening *v
     int64_t deadline_ms = now_ms() + answer_ms_of(security);
 
     waiting[count] = cancellation_of(security);
-    while (left > 0 && poll(waiting, (nfds_t)count + 1, (int)MAX(deadline_ms - now_ms(), 0)) > 0 &&
+    while (left > 0 && poll_until(waiting, (nfds_t)count + 1, deadline_ms) > 0 &&
            waiting[count].revents == 0) {
         for (int i = 0; i < count; i++) {
             if (waiting[i].revents == 0)

@@ -45,6 +45,9 @@ struct cli_opening {
  * first node has responded. */
 void cli_clients_open(const struct cli_security *security, struct cli_opening *v, int count,
                       int grace_ms);
+/* The same with another limit than CLIENT_ANSWER_MS. */
+void cli_clients_open_within(const struct cli_security *security, struct cli_opening *v, int count,
+                             int grace_ms, int answer_ms);
 /* Replaces CLIENT_ANSWER_MS for the later requests of this client. */
 void cli_client_set_timeout(struct cli_client *c, int answer_ms);
 void cli_client_close(struct cli_client *c); /* NULL is allowed */

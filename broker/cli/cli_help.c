@@ -16,7 +16,9 @@ static const char program_help[] =
     "  status   report what is wrong in a running cluster, and why\n"
     "  health   ask one node whether it is ready, as a container's health check\n"
     "  group    show a consumer group's earlier committed offsets, or rewind to them\n"
-    "\n"
+    "\n";
+
+static const char program_help_end[] =
     "  fluxmq COMMAND --help   print the options of one command\n"
     "  fluxmq --version        print the version and the commit\n"
     "\n"
@@ -214,6 +216,13 @@ static const char group_help[] =
     "Exit codes: 0 success, 1 there is no such state or the rewind was refused, 2 wrong usage,\n"
     "3 no node responded.\n";
 
+void cli_print_program_help(FILE *out, void (*print_more_commands)(FILE *out))
+{
+    fputs(program_help, out);
+    print_more_commands(out);
+    fputs(program_help_end, out);
+}
+
 int cli_print_help(FILE *out, const char *command)
 {
     static const struct {
@@ -224,10 +233,6 @@ int cli_print_help(FILE *out, const char *command)
         {"format", format_help}, {"health", health_help},
     };
 
-    if (command == NULL) {
-        fputs(program_help, out);
-        return EXIT_OK;
-    }
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         if (strcmp(texts[i].command, command) == 0) {
             fputs(texts[i].text, out);

@@ -1,0 +1,49 @@
+#include "broker/admin/admin_commands.h"
+
+#include "broker/admin/admin_output.h"
+
+const struct admin_command *const admin_commands[] = {
+    NULL,
+};
+
+const struct admin_command *admin_command_find(const char *name)
+{
+    for (size_t i = 0; admin_commands[i] != NULL && name != NULL; i++)
+        if (strcmp(admin_commands[i]->name, name) == 0)
+            return admin_commands[i];
+    return NULL;
+}
+
+void admin_commands_print(FILE *out)
+{
+    fputs("These commands manage and use a running cluster:\n\n", out);
+    for (size_t i = 0; admin_commands[i] != NULL; i++)
+        fprintf(out, "  %-13s  %s\n", admin_commands[i]->name, admin_commands[i]->summary);
+    fputc('\n', out);
+}
+
+int admin_command_help(const struct admin_command *command, int argc, char **argv)
+{
+    struct admin_options options;
+    struct errmsg why;
+    struct arena arena;
+
+    arena_init(&arena, ADMIN_ARENA_BYTES_MAX);
+
+    bool is_whole = admin_options_parse(command, argc, argv, &arena, &options, &why);
+
+    (void)is_whole; /* only the action matters, and without one the overview is printed */
+    admin_help_print(stdout, command, options.action);
+    arena_deinit(&arena);
+    return EXIT_OK;
+}
+
+void admin_command_refuse(struct admin_nearest *nearest)
+{
+    for (size_t i = 0; admin_commands[i] != NULL; i++)
+        admin_nearest_offer(nearest, str_from(admin_commands[i]->name));
+    fputs("fluxmq: no command ", stderr);
+    admin_write_text(stderr, nearest->typed);
+    fprintf(stderr, "%s\n",
+            nearest->found ? admin_nearest_hint(nearest) : " (see `fluxmq --help`)");
+}

@@ -1,0 +1,20 @@
+/* broker/admin/admin_commands.h -- the list of admin commands. */
+#ifndef FLUXMQ_BROKER_ADMIN_COMMANDS_H
+#define FLUXMQ_BROKER_ADMIN_COMMANDS_H
+
+#include "broker/admin/admin.h"
+#include "broker/admin/admin_text.h"
+
+/* In the order of `fluxmq --help`, with NULL at the end. */
+extern const struct admin_command *const admin_commands[];
+
+/* Returns NULL if `name` is NULL or names no admin command. */
+const struct admin_command *admin_command_find(const char *name);
+/* Prints their lines of `fluxmq --help`. */
+void admin_commands_print(FILE *out);
+/* Runs `fluxmq help COMMAND [SUBCOMMAND]`. `argv` has the words after the command. */
+int admin_command_help(const struct admin_command *command, int argc, char **argv);
+/* Says that there is no such command. The other commands have been offered to `nearest`. */
+void admin_command_refuse(struct admin_nearest *nearest);
+
+#endif
