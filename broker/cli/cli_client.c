@@ -462,7 +462,7 @@ static void give_up_with_hint(struct cli_opening *o)
 void cli_clients_open(const struct cli_security *security, struct cli_opening *v, int count,
                       int grace_ms)
 {
-    cli_clients_open_within(security, v, count, grace_ms, CLIENT_ANSWER_MS);
+    cli_clients_open_within(security, v, count, grace_ms, answer_ms_of(security));
 }
 
 void cli_clients_open_within(const struct cli_security *security, struct cli_opening *v, int count,
@@ -479,7 +479,7 @@ void cli_clients_open_within(const struct cli_security *security, struct cli_ope
         left += v[i].client != NULL;
     }
 
-    int64_t deadline_ms = now_ms() + answer_ms_of(security);
+    int64_t deadline_ms = now_ms() + answer_ms;
 
     waiting[count] = cancellation_of(security);
     while (left > 0 && poll_until(waiting, (nfds_t)count + 1, deadline_ms) > 0 &&
