@@ -402,19 +402,26 @@ int64_t producer_state_first_open(const struct producer_state *s)
     return s->open_first != NULL ? s->open_first->txn_first_offset : INT64_MAX;
 }
 
-int64_t producer_state_first_unstable(struct producer_state *s, int64_t high_watermark)
+int64_t producer_state_first_unstable(const struct producer_state *s, int64_t high_watermark)
 {
     int64_t first = producer_state_first_open(s);
+
+    for (uint32_t i = 0; i < s->ended_count; i++) {
+        if (s->ended[i].offset >= high_watermark)
+            first = MIN(first, s->ended[i].first_offset);
+    }
+    return first;
+}
+
+void producer_state_forget_markers(struct producer_state *s, int64_t high_watermark)
+{
     uint32_t kept = 0;
 
     for (uint32_t i = 0; i < s->ended_count; i++) {
-        if (s->ended[i].offset < high_watermark)
-            continue;
-        first = MIN(first, s->ended[i].first_offset);
-        s->ended[kept++] = s->ended[i];
+        if (s->ended[i].offset >= high_watermark)
+            s->ended[kept++] = s->ended[i];
     }
     s->ended_count = kept;
-    return first;
 }
 
 /* ---- snapshots ---- */

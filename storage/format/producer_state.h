@@ -126,8 +126,10 @@ void producer_state_loaded(struct producer_state *s, uint64_t now_ns, int64_t no
 /* First offset of the earliest open transaction; INT64_MAX when none is open. */
 int64_t producer_state_first_open(const struct producer_state *s);
 /* The same, counting a transaction as open while its marker is not below `high_watermark`: a
- * marker that can still be lost decides nothing (P7). Forgets those below it. */
-int64_t producer_state_first_unstable(struct producer_state *s, int64_t high_watermark);
+ * marker that can still be lost decides nothing (P7). */
+int64_t producer_state_first_unstable(const struct producer_state *s, int64_t high_watermark);
+/* The markers below `high_watermark` are replicated, so they need not be remembered. */
+void producer_state_forget_markers(struct producer_state *s, int64_t high_watermark);
 
 /* NULL: it is not known. */
 const struct producer *producer_state_find(const struct producer_state *s, int64_t producer_id);
@@ -137,9 +139,10 @@ const struct producer **producer_state_sorted(const struct producer_state *s, ui
 
 /* The snapshot file's bytes; malloc'ed. Who wrote last stands last. */
 uint8_t *producer_state_encode(const struct producer_state *s, size_t *size);
-/* The same without what was appended at `offset` or behind it, and of no more than `count_max`
- * producers with a marker and as many without: those who wrote last. Who replays the log from
- * `offset` on learns the rest. */
+/* A snapshot of the state before `offset`, for a follower that replicates from there. It holds the
+ * `count_max` most recent producers that have a marker, and as many that have none. If a producer's
+ * batches before `offset` are forgotten, one batch that covers all earlier offsets replaces them.
+ */
 uint8_t *producer_state_encode_before(const struct producer_state *s, int64_t offset,
                                       uint32_t count_max, size_t *size);
 /* A copy of a snapshot with the section "FMQ3" at its end; malloc'ed. */

@@ -306,7 +306,7 @@ int log_maintain(struct log *l, int64_t offset_limit, int64_t now_unix_ms)
         producer_state_expire_unless(&l->producers, env_now_ns(l->env),
                                      l->config.producer_id_expiration_ms,
                                      l->observer.keeps_producer, l->observer.ctx);
-        (void)producer_state_first_unstable(&l->producers, offset_limit); /* forgets what ended */
+        producer_state_forget_markers(&l->producers, offset_limit);
         mutex_unlock(&l->lock);
         count = log_delete_below_start(l);
         if (moved)

@@ -89,6 +89,10 @@ int64_t log_last_stable_offset(struct log *l, int64_t high_watermark)
     int64_t first = MUTANT(11) ? producer_state_first_open(&l->producers)
                                : producer_state_first_unstable(&l->producers, high_watermark);
 
+    /* While appends wait, log_roll() reads the producers without the lock, so they must not change.
+     */
+    if (!l->room_closed && !MUTANT(11))
+        producer_state_forget_markers(&l->producers, high_watermark);
     /* Retention and DeleteRecords may pass an open transaction. A consumer that is sent below the
      * log start offset would reset its position for ever. */
     if (!MUTANT(50))

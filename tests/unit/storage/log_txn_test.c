@@ -230,6 +230,21 @@ static void an_unreplicated_marker_holds_the_last_stable_offset(void **state)
     assert_int_equal(log_last_stable_offset(f->log, 3), 3);
 }
 
+/* A roll encodes the producers without the log's lock. */
+static void a_reader_changes_no_producer_during_a_roll(void **state)
+{
+    struct log_fixture *f = *state;
+
+    write_record(f, 9, 0);
+    end(f, 9, true, 1);
+    f->log->room_closed = true;
+    assert_int_equal(log_last_stable_offset(f->log, 2), 2);
+    assert_int_equal(f->log->producers.ended_count, 1);
+    f->log->room_closed = false;
+    assert_int_equal(log_last_stable_offset(f->log, 2), 2);
+    assert_int_equal(f->log->producers.ended_count, 0);
+}
+
 /* M50 */
 static void the_last_stable_offset_is_not_below_the_log_start(void **state)
 {
@@ -350,6 +365,7 @@ int main(void)
         TEST(the_index_is_synced_before_the_snapshot),
         TEST(files_of_kafka_and_of_earlier_versions_open),
         TEST(an_unreplicated_marker_holds_the_last_stable_offset),
+        TEST(a_reader_changes_no_producer_during_a_roll),
         TEST(the_last_stable_offset_is_not_below_the_log_start),
         TEST(open_transactions_stay_in_order),
         TEST(a_producer_with_a_due_marker_does_not_expire),
