@@ -16,6 +16,12 @@ void cluster_time_follow(struct cluster_time *t, int64_t command_ms, uint64_t no
     t->record_due_ms = command_ms + CLUSTER_TIME_RECORD_INTERVAL_MS;
 }
 
+void cluster_time_lead(struct cluster_time *t, int64_t command_ms, uint64_t now_ns)
+{
+    if (cluster_time_age_ms(t, command_ms, now_ns) > CLUSTER_TIME_LATE_MS)
+        t->record_due_ms = 0;
+}
+
 int64_t cluster_time_stamp(struct cluster_time *t, int64_t last_ms, uint64_t now_ns,
                            int64_t unix_ms)
 {

@@ -23,6 +23,7 @@
 
 /* A restart of all nodes loses at most this much of the time that they had been running. */
 #define CLUSTER_TIME_RECORD_INTERVAL_MS 60000
+#define CLUSTER_TIME_LATE_MS            500 /* see cluster_time_lead() */
 
 struct cluster_time {
     _Atomic int64_t offset_ms; /* cluster time minus this process's monotonic time */
@@ -32,6 +33,10 @@ struct cluster_time {
 /* A command with this time was applied, and this node did not write it as the present leader. Call
  * it before the image is published, so that a reader of the image never has an older clock. */
 void cluster_time_follow(struct cluster_time *t, int64_t command_ms, uint64_t now_ns);
+
+/* The leader has applied a command with this time. If the command took long to commit, it sets the
+ * followers' clocks back by that much, so a record of the time becomes due at once. */
+void cluster_time_lead(struct cluster_time *t, int64_t command_ms, uint64_t now_ns);
 
 /* The time that the leader writes into its next command. `last_ms` is the time of the last applied
  * command, or 0 if there was none. The wall clock `unix_ms` is used only in that case. */

@@ -128,7 +128,9 @@ enum err node_apply(struct raft_node *n, uint64_t index, const void *bytes, size
     image_unref(n->image);
     n->image = image_ref(fsm_step_image(s));
     atomic_store_explicit(&n->applied_index.value, index, memory_order_relaxed);
-    if (!node_leads(n))
+    if (node_leads(n))
+        cluster_time_lead(&n->o.slot->time, image_time_ms(n->image), node_now_ns(n));
+    else
         cluster_time_follow(&n->o.slot->time, image_time_ms(n->image), node_now_ns(n));
     if (n->state != STATE_LOADING) {
         image_slot_publish(n->o.slot, n->image);

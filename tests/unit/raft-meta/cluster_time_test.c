@@ -67,6 +67,19 @@ static void a_quiet_leader_records_the_time_once_a_minute(void **state)
     assert_false(cluster_time_needs_record(&t, 120 * S));
 }
 
+static void a_late_commit_makes_a_record_due(void **state)
+{
+    struct cluster_time t = {0};
+
+    (void)state;
+    cluster_time_follow(&t, FORMED, 0);
+    cluster_time_lead(&t, FORMED + 1900, 2 * S);
+    assert_false(cluster_time_needs_record(&t, 2 * S));
+    cluster_time_lead(&t, FORMED + 1900, 3 * S);
+    assert_true(cluster_time_needs_record(&t, 3 * S));
+    assert_false(cluster_time_needs_record(&t, 4 * S));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -75,6 +88,7 @@ int main(void)
         cmocka_unit_test(a_follower_counts_on_without_commands),
         cmocka_unit_test(a_node_that_was_cut_off_takes_the_time_of_the_new_leader),
         cmocka_unit_test(a_quiet_leader_records_the_time_once_a_minute),
+        cmocka_unit_test(a_late_commit_makes_a_record_due),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
