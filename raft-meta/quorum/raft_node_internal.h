@@ -244,6 +244,8 @@ bool proposals_may_go_on(const struct raft_node *n); /* what was waited for has 
 /* A command of the controller's own; copied. p->done runs on the loop. It is forgotten with the
  * leadership. */
 void proposals_decide(struct raft_node *n, const MetaCommand *c, struct proposal *p);
+/* Calls `decide`. Its decisions enter the log before every command that is waiting. */
+void proposals_decide_first(struct raft_node *n, void (*decide)(struct raft_node *n));
 /* A command of this node was applied; takes the outcome. */
 void proposals_resolve(struct raft_node *n, const MetaCommand *c, uint64_t index, MetaOutcome *o);
 /* The image has jumped over commands that were not seen. */

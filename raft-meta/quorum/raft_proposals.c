@@ -808,6 +808,18 @@ void proposals_decide(struct raft_node *n, const MetaCommand *c, struct proposal
     node_post_pump(n);
 }
 
+void proposals_decide_first(struct raft_node *n, void (*decide)(struct raft_node *n))
+{
+    struct list waiting;
+
+    if (!n->flying && !list_empty(&n->sent))
+        take_back(n); /* pack_and_fly() would put these in front */
+    list_init(&waiting);
+    list_splice_back(&waiting, &n->control);
+    decide(n);
+    list_splice_back(&n->control, &waiting);
+}
+
 void raft_node_end_waits(struct raft_node *n)
 {
     n->waits_end_ns = node_now_ns(n) + LAST_WAIT_MS * 1000000ull;

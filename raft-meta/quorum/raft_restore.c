@@ -261,7 +261,9 @@ static void on_decided(struct proposal *p)
 
     if (n->restore != NULL && p->err != ERR_NONE) {
         n->restore->led_term = 0;
-        n->restore->retry_ns = node_now_ns(n) + RETRY_NS;
+        /* If it waited after a lost leadership, the next term would begin with a registration. */
+        if (p->err != ERR_NOT_CONTROLLER)
+            n->restore->retry_ns = node_now_ns(n) + RETRY_NS;
     }
     proposal_release(p);
     free(p);
@@ -416,5 +418,5 @@ void restore_update(struct raft_node *n)
         finish(n, true);
     else if (node_leads(n) && n->restore->led_term != n->raft.current_term &&
              node_now_ns(n) >= n->restore->retry_ns)
-        take_over(n);
+        proposals_decide_first(n, take_over); /* a registration may wait since an earlier term */
 }
