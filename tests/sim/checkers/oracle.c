@@ -4,7 +4,6 @@
 #include "tests/sim/checkers/oracle_internal.h"
 
 #define OFFSETS_MAX 4000000 /* of one partition: more is a lie */
-#define EPOCHS_MAX  100000
 #define SETTLE_NS   SIM_S(10)
 
 struct oracle *oracle_new(struct sim *s, int nodes)
@@ -184,19 +183,24 @@ void oracle_leader(struct oracle *o, int topic, int32_t partition, int32_t leade
 
     if (leader < 0 || epoch < 0)
         return;
-    CHECK(epoch < EPOCHS_MAX);
-    if (epoch >= p->leader_count) {
-        p->leaders = xrealloc(p->leaders, (size_t)(epoch + 1) * sizeof *p->leaders);
-        memset(p->leaders + p->leader_count, 0,
-               (size_t)(epoch + 1 - p->leader_count) * sizeof *p->leaders);
-        p->leader_count = epoch + 1;
-    }
-    if (p->leaders[epoch] != 0)
+
+    int32_t at = p->leader_count;
+
+    while (at > 0 && p->leaders[at - 1].epoch > epoch)
+        at--;
+    if (at > 0 && p->leaders[at - 1].epoch == epoch) {
         sim_checked(o->sim, "P3");
-    if (p->leaders[epoch] != 0 && p->leaders[epoch] != leader)
-        sim_violation(o->sim, "P3", "%s-%d: nodes %d and %d both lead in epoch %d",
-                      topic_at(o, topic)->name, partition, p->leaders[epoch], leader, epoch);
-    p->leaders[epoch] = leader;
+        if (p->leaders[at - 1].node != leader)
+            sim_violation(o->sim, "P3", "%s-%d: nodes %d and %d both lead in epoch %d",
+                          topic_at(o, topic)->name, partition, p->leaders[at - 1].node, leader,
+                          epoch);
+        return;
+    }
+    p->leaders = xrealloc(p->leaders, (size_t)(p->leader_count + 1) * sizeof *p->leaders);
+    memmove(p->leaders + at + 1, p->leaders + at,
+            (size_t)(p->leader_count - at) * sizeof *p->leaders);
+    p->leaders[at] = (struct epoch_leader){epoch, leader};
+    p->leader_count++;
 }
 
 /* Until somebody has said where the replicas are, each node may have one. */
@@ -934,8 +938,10 @@ static bool is_for_predecessor(const struct oracle *o, const struct oracle_fetch
                                const struct sent *v)
 {
     const struct topic *t = topic_at(o, f->topic);
+    /* If one attempt is known to be in the predecessor, only another one can be here. */
+    int elsewhere = v->acked || v->offset >= 0;
 
-    return v->attempts > 0 && v->topic != f->topic && v->by_name && !v->acked && v->offset < 0 &&
+    return v->attempts > elsewhere && v->topic != f->topic && v->by_name &&
            v->partition == f->partition && strcmp(topic_at(o, v->topic)->name, t->name) == 0;
 }
 

@@ -29,6 +29,11 @@ struct told {
     int64_t start;
 };
 
+/* A flipped bit in a batch's leader epoch can raise the partition's epoch by millions. */
+struct epoch_leader {
+    int32_t epoch, node;
+};
+
 struct part {
     struct entry *entries;
     int64_t entry_count, entry_capacity;
@@ -55,7 +60,7 @@ struct part {
     uint32_t target;                        /* where they are in the end; 0: not certain */
     int moves_open;                         /* asked for without an answer */
     int wounded_in[ORACLE_NODES_MAX + 1];   /* by node: in which of its lives */
-    int32_t *leaders;                       /* by epoch; 0: not known */
+    struct epoch_leader *leaders;           /* in the order of their epochs */
     int32_t leader_count;
 };
 

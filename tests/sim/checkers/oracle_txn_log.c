@@ -169,26 +169,49 @@ static bool is_leader(const struct txn_oracle *o, const struct place_read *at)
     const struct part *p = topic_at(o->records, at->topic)->parts[at->partition];
 
     return o->records->nodes == 1 ||
-           (p->leader_count > 0 && p->leaders[p->leader_count - 1] == at->node);
+           (p->leader_count > 0 && p->leaders[p->leader_count - 1].node == at->node);
+}
+
+static bool ended_long_ago(const struct txn_oracle *o, const struct oracle_mark *m,
+                           const struct txn_batch *b)
+{
+    uint64_t ended_ns = o->txns.v[b->txn].ended_ns;
+
+    return ended_ns != NEVER && m->asked_ns > ended_ns + SIM_S(5);
+}
+
+static bool may_be_open_below(const struct txn_oracle *o, const struct oracle_mark *m,
+                              const struct txn_part *p, int64_t offset)
+{
+    for (int i = 0; i < p->batches.n; i++) {
+        const struct txn_batch *b = &o->batches.v[p->batches.v[i]];
+
+        if (b->offset < offset && !ended_long_ago(o, m, b))
+            return true;
+    }
+    return false;
 }
 
 /* T5: on the leader, the batch at the last stable offset must belong to a transaction that may
- * still be open. A follower may be catching up. */
+ * still be open. If retention has passed the first batch of an open transaction, that transaction
+ * holds the last stable offset at the log start offset. A follower may be catching up. */
 static void check_not_held(struct txn_oracle *o, const struct oracle_mark *m,
-                           const struct place_read *at, int64_t last_stable_offset)
+                           const struct place_read *at, int64_t last_stable_offset,
+                           int64_t log_start_offset)
 {
     const struct txn_part *p = txn_part_at(o, at->topic, at->partition);
 
     if (!is_leader(o, at) || !oracle_was_settled(o->records, 0, m->asked_ns) ||
         oracle_damaged_nodes(o->records, at->topic, at->partition) != 0)
         return;
+    if (last_stable_offset == log_start_offset && may_be_open_below(o, m, p, log_start_offset))
+        return;
     sim_checked(o->sim, "T5");
     for (int i = 0; i < p->batches.n; i++) {
         const struct txn_batch *b = &o->batches.v[p->batches.v[i]];
         uint64_t ended_ns = o->txns.v[b->txn].ended_ns;
 
-        if (b->offset == last_stable_offset && b->cuts == m->cuts && ended_ns != NEVER &&
-            m->asked_ns > ended_ns + SIM_S(5))
+        if (b->offset == last_stable_offset && b->cuts == m->cuts && ended_long_ago(o, m, b))
             sim_violation(o->sim, "T5",
                           "%s: transaction %d ended %" PRIu64 " ms ago, and still holds the last "
                           "stable offset at %" PRId64,
@@ -241,7 +264,7 @@ void txn_oracle_fetched(struct txn_oracle *o, const struct oracle_mark *m, int t
         return;
     if (d->last_stable_offset < d->high_watermark) {
         sim_count(o->sim, "last stable offset below the high watermark");
-        check_not_held(o, m, &at, d->last_stable_offset);
+        check_not_held(o, m, &at, d->last_stable_offset, d->log_start_offset);
     }
     keep_sight(o, txn_part_at(o, topic, at.partition), &sight, d);
 }

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define MACHINES_MAX      128
+#define MACHINES_MAX      164 /* up to 64 clients, from machine 100 on */
 #define PORT_ANY_FIRST    30000
 #define LOOPBACK_NS       SIM_US(20)
 #define RESENT_AFTER_NS   SIM_MS(100) /* what was held by a cut comes about so long after it */
