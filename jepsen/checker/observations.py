@@ -7,22 +7,26 @@ from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
+from math import inf
 from typing import Any
 
 from jepsen.checker.findings import Findings
-from jepsen.checker.history import Malformed, read_events
+from jepsen.checker.history import Malformed, integer, read_events
 
 Event = dict[str, Any]
+OffsetRead = tuple[str, int, int, int, int]  # group, key, offset, the floor when it was invoked, time
 
 # The harness has established these by itself, and their :value says what it saw.
-ANOMALIES = ("replicas-differ", "node-crashed", "admin-change-lost")
+ANOMALIES = ("replicas-differ", "node-crashed", "admin-change-lost", "acl-bypassed")
 
 
 @dataclass
 class Offsets:
     """Of one group and key."""
 
-    attempted: set[int] = field(default_factory=set)
+    attempted: dict[int, int] = field(default_factory=dict)  # by offset: when its last commit completed
+    uncertain: set[int] = field(default_factory=set)  # of :info commits, which may take effect at any later time
+    lowest_uncertain: float = inf
     times: list[int] = field(default_factory=list)  # from each time on, the offset is at least ...
     floors: list[int] = field(default_factory=list)  # ... this one
 
@@ -35,6 +39,12 @@ class Offsets:
         count = bisect_right(self.times, time_ns)
         return self.floors[count - 1] if count else -1
 
+    def may_go_back_to(self, offset: int) -> bool:
+        """Whether a commit that arrived late explains the offset, or a consumer that went on from such a commit."""
+        passed_ns = self.times[bisect_right(self.floors, offset)]
+        return offset in self.uncertain or (self.lowest_uncertain < offset
+                                            and self.attempted.get(offset, -1) > passed_ns)
+
 
 @dataclass
 class Observations:
@@ -43,7 +53,7 @@ class Observations:
     incomplete: list[str] = field(default_factory=list)
     recovery_s: list[float] = field(default_factory=list)
     offsets: dict[tuple[str, int], Offsets] = field(default_factory=lambda: defaultdict(Offsets))
-    offset_reads: list[Event] = field(default_factory=list)
+    offset_reads: list[OffsetRead] = field(default_factory=list)
     owners: dict[tuple[str, int, int], str] = field(default_factory=dict)
     last_written: dict[str, int | None] = field(default_factory=dict)
     maybe_written: dict[str, set[int | None]] = field(default_factory=lambda: defaultdict(set))
@@ -64,22 +74,21 @@ class Observations:
             raise ValueError(f"there is no observation :{f}")
 
     def commit(self, event: Event) -> None:
-        for key, offset in event["offsets"].items():
-            if event["type"] != "fail":
-                self.offsets[event["group"], key].attempted.add(offset)
+        for key, offset in event["offsets"].items() if event["type"] != "fail" else ():
+            known = self.offsets[event["group"], key]
+            known.attempted[offset] = integer(event["time"])
             if event["type"] == "ok":
-                self.offsets[event["group"], key].raise_floor(event["time"], offset)
+                known.raise_floor(event["time"], integer(offset))
+            else:
+                known.uncertain.add(offset)
+                known.lowest_uncertain = min(known.lowest_uncertain, offset)
 
     def committed(self, event: Event) -> None:
         for key, offset in event["offsets"].items():
             known = self.offsets[event["group"], key]
-            floor = known.floor_at(event["invoked"])
-            if offset < floor:
-                self.findings.add("committed-offset-regression",
-                                  f"At {event['time'] / 1e9:.3f} s, group {event['group']} had offset "
-                                  f"{offset} for key {key}, after it had {floor}.")
+            floor = known.floor_at(integer(event["invoked"]))
+            self.offset_reads.append((event["group"], key, integer(offset), floor, integer(event["time"])))
             known.raise_floor(event["time"], offset)
-        self.offset_reads.append(event)
 
     def owns(self, event: Event) -> None:
         for key in event["keys"]:
@@ -118,11 +127,14 @@ class Observations:
 
     def finish(self) -> None:
         """A commit is written when it completes, which can be after a read that saw it."""
-        for event in self.offset_reads:
-            for key, offset in event["offsets"].items():
-                if offset >= 0 and offset not in self.offsets[event["group"], key].attempted:
-                    self.findings.add("committed-offset-invented", f"Group {event['group']} had offset "
-                                      f"{offset} for key {key}, which no consumer has committed.")
+        for group, key, offset, floor, time_ns in self.offset_reads:
+            known = self.offsets[group, key]
+            if offset < floor and not (offset >= 0 and known.may_go_back_to(offset)):
+                self.findings.add("committed-offset-regression", f"At {time_ns / 1e9:.3f} s, group {group} had "
+                                  f"offset {offset} for key {key}, after it had {floor}.")
+            if offset >= 0 and offset not in known.attempted:
+                self.findings.add("committed-offset-invented", f"Group {group} had offset {offset} for key {key}, "
+                                  "which no consumer has committed.")
 
 
 def check(lines: Iterable[bytes], findings: Findings) -> Observations:

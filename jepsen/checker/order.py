@@ -68,8 +68,10 @@ def check(operations: list[Operation], logs: Logs, findings: Findings) -> None:
             check_sends(op, process, logs, findings)
 
 
-def count_redeliveries(operations: list[Operation], findings: Findings) -> None:
-    """Records that subscribed consumers received again in an operation that succeeded."""
+def count_redeliveries(operations: list[Operation], exactly_once: bool, findings: Findings) -> None:
+    """Records that subscribed consumers received again in an operation that succeeded. With `exactly_once`, each such
+    operation has committed its offsets in a transaction, so a second delivery is an anomaly."""
+    name = "processed-twice" if exactly_once else "redelivery"
     subscribed: set[int] = set()
     delivered: dict[int, dict[int, int]] = defaultdict(dict)
     for op in operations:
@@ -79,4 +81,4 @@ def count_redeliveries(operations: list[Operation], findings: Findings) -> None:
             for _, value in records:
                 first = delivered[key].setdefault(value, op.line)
                 if first != op.line:
-                    findings.add("redelivery", f"{value} of key {key} was delivered again.", first, op.line)
+                    findings.add(name, f"{value} of key {key} was delivered again.", first, op.line)

@@ -54,7 +54,7 @@ def judge(history: History, observation_lines: Iterable[bytes] = ()) -> Verdict:
     logs.check_reads(history.operations, by_key, findings)
     logs.check_writes(history.operations, by_key, findings)
     order.check(history.operations, by_key, findings)
-    order.count_redeliveries(history.operations, findings)
+    order.count_redeliveries(history.operations, bool(observed.run.get("exactly-once")), findings)
     cycles.check(history.operations, by_key, findings)
 
     # Empty polls succeed even when the cluster is down, so they do not count as successes.

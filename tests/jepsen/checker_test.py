@@ -89,6 +89,10 @@ DELETED = [WRITE % ("ok", 1), WRITE % ("ok", "nil")]
 
 OBSERVED = [
     ("committed-offset-regression", [*COMMITS, COMMITTED % (5, 21)], [*COMMITS, COMMITTED % (5, 19)]),
+    ("committed-offset-regression", [COMMIT % ("info", 3, 5), *COMMITS, COMMITTED % (5, 21)],
+     [COMMIT % ("info", 5, 5), *COMMITS, COMMITTED % (5, 21)]),
+    ("committed-offset-regression", [*COMMITS, COMMIT % ("ok", 6, 30), COMMITTED % (6, 31)],
+     [COMMIT % ("info", 5, 5), *COMMITS, COMMIT % ("ok", 6, 30), COMMITTED % (6, 31)]),
     ("committed-offset-invented", [COMMITTED % (5, 1), COMMIT % ("fail", 5, 100)],
      [COMMITTED % (5, 1), COMMIT % ("info", 5, 100)]),
     ("two-owners", [OWNS % (1, "a"), OWNS % (1, "b")], [OWNS % (1, "a"), OWNS % (2, "b")]),
@@ -97,6 +101,8 @@ OBSERVED = [
     ("slow-recovery", [RECOVERY % "nil"], [RECOVERY % 9.5]),
     ("replicas-differ", ['{:f :replicas-differ, :value "t-0"}'], []),
     ("node-crashed", ['{:f :node-crashed, :value "n1"}'], []),
+    ("admin-change-lost", ['{:f :admin-change-lost, :value "On node 1, t was deleted and exists."}'], []),
+    ("acl-bypassed", ['{:f :acl-bypassed, :value "t holds 3 records."}'], []),
 ]
 
 
@@ -124,6 +130,15 @@ class Checker(unittest.TestCase):
     def test_interleaved_transactions_are_reported_and_allowed(self):
         found = verdict_of(correct(1, 2000))
         self.assertEqual((found.name, set(found.findings.counts)), ("valid", {"G0", "int-send-skip"}))
+
+    def test_a_second_delivery_is_an_anomaly_only_with_offsets_in_transactions(self):
+        def delivered_twice(first_outcome):
+            return [*correct(1, 100), *op(A, send(K, 0, 1)), *assign(B, [K], "subscribe"),
+                    *op(B, poll(K, (0, 1)), kind=first_outcome), *op(B, poll(K, (0, 1)))]
+        exactly_once = ["{:f :run, :exactly-once true}"]
+        self.assertEqual(verdict_of(delivered_twice("ok"), exactly_once).anomalies, ["processed-twice"])
+        self.assertEqual(verdict_of(delivered_twice("fail"), exactly_once).name, "valid")
+        self.assertEqual(verdict_of(delivered_twice("ok")).name, "valid")
 
     def test_a_run_can_allow_a_loss(self):
         events = correct(1, 100) + op(A, send(K, 0, 1))

@@ -70,18 +70,22 @@ def librdkafka(cache):
     return [cache.directory("librdkafka", [source], build, versions) + "/client"]
 
 
+def java_jars(cache, version):
+    need("java", "javac", "mvn")
+
+    def fetch(directory):
+        run(["mvn", "-q", "-B", "-f", os.path.join(HERE, "java/pom.xml"),
+             f"-Dkafka.version={version}", f"-DoutputDirectory={directory}",
+             "-DincludeScope=runtime",
+             "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"])
+
+    return cache.directory(f"java-{version}-jars", ["java/pom.xml"], fetch)
+
+
 def java(version):
     def prepare(cache):
-        need("java", "javac", "mvn")
         sources = ["java/Client.java", "java/Member.java", "java/Transactions.java", "java/Security.java"]
-
-        def fetch(directory):
-            run(["mvn", "-q", "-B", "-f", os.path.join(HERE, "java/pom.xml"),
-                 f"-Dkafka.version={version}", f"-DoutputDirectory={directory}",
-                 "-DincludeScope=runtime",
-                 "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"])
-
-        jars = cache.directory(f"java-{version}-jars", ["java/pom.xml"], fetch)
+        jars = java_jars(cache, version)
 
         def build(directory):
             run(["javac", "-Xlint:all,-classfile", "-Werror", "-cp", f"{jars}/*", "-d", directory,
