@@ -10,6 +10,7 @@ from pathlib import Path
 
 from jepsen.checker.history import History, Malformed, read_history
 from jepsen.checker.verdict import EXIT_CODES, Verdict, judge
+from jepsen.report import write_report
 
 
 class Unreadable(Exception):
@@ -36,9 +37,14 @@ def check_file(path: Path) -> tuple[History, Verdict]:
 def main() -> int:
     parser = argparse.ArgumentParser(prog="./dev jepsen check", description=__doc__)
     parser.add_argument("history", type=Path, help="history.edn, or the folder of a run")
+    parser.add_argument("--report", action="store_true", help="also write report.html beside the history")
+    options = parser.parse_args()
+    path = options.history / "history.edn" if options.history.is_dir() else options.history
     try:
-        _, verdict = check_file(parser.parse_args().history)
-    except Unreadable as e:
+        history, verdict = check_file(path)
+        if options.report:
+            write_report(path.parent, history, verdict, path.name)
+    except (Unreadable, OSError) as e:
         print(e, file=sys.stderr)
         return 2
     print("\n".join(verdict.summary()))

@@ -38,6 +38,11 @@ class Operation:
     polls: list[tuple[int, Records]] | tuple[()] = ()  # (key, records), in the order of the polls
     keys: frozenset[int] = frozenset()  # that were assigned, or that a rebalance moved
 
+    @property
+    def is_telling(self) -> bool:
+        """Whether it says something about the cluster. An empty poll succeeds even when the cluster is down."""
+        return self.f in DATA_FUNCTIONS and bool(self.sends or self.polls or self.type != "ok")
+
 
 @dataclass(slots=True)
 class NemesisEvent:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from jepsen.checker import cycles, logs, observations, order
 from jepsen.checker.findings import HARMLESS, Findings
-from jepsen.checker.history import DATA_FUNCTIONS, History
+from jepsen.checker.history import History
 
 # A run with less success than this says too little about the broker.
 OK_SHARE_MIN = 0.5
@@ -57,9 +57,7 @@ def judge(history: History, observation_lines: Iterable[bytes] = ()) -> Verdict:
     order.count_redeliveries(history.operations, bool(observed.run.get("exactly-once")), findings)
     cycles.check(history.operations, by_key, findings)
 
-    # Empty polls succeed even when the cluster is down, so they do not count as successes.
-    telling = [op for op in history.operations
-               if op.f in DATA_FUNCTIONS and (op.sends or op.polls or op.type != "ok")]
+    telling = [op for op in history.operations if op.is_telling]
     fault_count = sum(event.is_fault and event.in_force_ns is not None for event in history.nemesis)
     doubts = list(observed.incomplete)
     if sum(op.type == "ok" for op in telling) < OK_SHARE_MIN * len(telling):

@@ -1,0 +1,128 @@
+"""Writes report.html: one file without scripts or links, with the verdict, two plots and the anomalies.
+
+Invariant: every text that comes from a history or a broker passes through escape().
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from html import escape
+from pathlib import Path
+from statistics import median
+
+from jepsen import plots
+from jepsen.checker.findings import Example
+from jepsen.checker.history import History
+from jepsen.checker.verdict import Verdict
+
+LINE_CHARACTERS_MAX = 600
+LINES_PER_EXAMPLE_MAX = 12
+FAULT_ROWS_MAX = 2000
+
+MEANINGS = {
+    "unseen": "No poll returned a committed value.",
+    "lost-write": "No poll returned a committed value, although one returned a later value of that key.",
+    "torn-transaction": "Polls returned only some of the values of a transaction.",
+    "G1a": "A poll returned a value of an operation that failed.",
+    "precommitted-read": "An operation polled a value that it sent itself.",
+    "phantom-read": "A read returned a value that was never written.",
+    "duplicate": "One value has two offsets.",
+    "inconsistent-offsets": "One offset has two values.",
+    "poll-skip": "An assigned consumer skipped a record between two operations.",
+    "nonmonotonic-poll": "An assigned consumer went back between two operations.",
+    "nonmonotonic-send": "A producer's later operation got an earlier offset.",
+    "int-poll-skip": "A consumer skipped a record within one operation.",
+    "int-nonmonotonic-poll": "A consumer went back within one operation.",
+    "int-nonmonotonic-send": "A later send of one operation got an earlier offset.",
+    "G1c": "Operations polled each other's values in a cycle.",
+    "G1c-realtime": "Polls and real time form a cycle, such as a poll that ended before its value was sent.",
+    "G0": "The writes of transactions are interleaved, which Kafka permits.",
+    "int-send-skip": "Other records lie between two sends of one operation, which Kafka permits.",
+    "redelivery": "A group received a record again, which Kafka permits outside transactions.",
+    "processed-twice": "Two committed transactions of a group consumed the same record.",
+    "committed-offset-regression": "A group's committed offset went back.",
+    "committed-offset-invented": "A group had an offset that no consumer has committed.",
+    "two-owners": "Two members of a group owned a partition in one generation.",
+    "resurrected-key": "A deleted key of a compacted topic has a value again.",
+    "lost-last-value": "A key of a compacted topic lacks its last acknowledged value.",
+    "slow-recovery": "The cluster took too long to recover after the faults were healed.",
+    "replicas-differ": "The replicas of a partition differ below the high watermark.",
+    "node-crashed": "A node ended although no fault had stopped it.",
+    "admin-change-lost": "A node lacks an acknowledged change of a topic.",
+    "acl-bypassed": "A node accepted a write that an ACL denies.",
+}
+
+STYLE = """
+body { font: 15px/1.45 system-ui, sans-serif; color: #1b1f24; background: #fff; max-width: 1000px; margin: 2em auto;
+       padding: 0 1em; overflow-wrap: anywhere }
+h1 { font-size: 1.6em; padding: .4em .7em; color: #fff; border-radius: 4px }
+h1.valid { background: #1a7f37 } h1.invalid { background: #b3261e } h1.unknown { background: #8a6100 }
+h2 { font-size: 1.2em; margin: 1.6em 0 .4em } summary { cursor: pointer; margin: .5em 0 }
+table { border-collapse: collapse } th, td { text-align: left; vertical-align: top; padding: .15em 1.2em .15em 0 }
+th { overflow-wrap: normal } li { margin: .6em 0 } svg { width: 100%; font-size: 12px }
+pre { white-space: pre-wrap; background: #f3f4f6; padding: .5em; margin: .3em 0; font-size: 12px }
+.legend span { margin-right: 1.2em; white-space: nowrap }
+"""
+
+
+def table(rows: Iterable[Sequence[object]], heading: Sequence[str] = ()) -> str:
+    lines = ["<tr>" + "".join(f"<th>{name}</th>" for name in heading)] if heading else []
+    lines += ["<tr>" + "".join(f"<td>{escape(str(cell))}</td>" for cell in row) for row in rows]
+    return "<table>" + "\n".join(lines) + "</table>"
+
+
+def overview(history: History, verdict: Verdict) -> str:
+    outcomes = Counter(op.type for op in history.operations)
+    rows: list[tuple[str, object]] = [
+        (str(name).capitalize(), ", ".join(map(str, value)) if isinstance(value, list) else value)
+        for name, value in verdict.observed.run.items() if name not in ("f", "time") and value != []]
+    rows += [("Operations", f"{verdict.operation_count:,}: {outcomes['ok']:,} succeeded, {outcomes['fail']:,} failed, "
+                            f"{outcomes['info']:,} with an unknown outcome"),
+             ("Faults in force", verdict.fault_count)]
+    if recovery_s := verdict.observed.recovery_s:
+        rows.append(("Recovery", f"median {median(recovery_s):.1f} s, at most {max(recovery_s):.1f} s"))
+    return "".join(f"<p><b>{escape(doubt)}</b></p>" for doubt in verdict.doubts) + table(rows)
+
+
+def read_lines(path: Path, wanted: set[int]) -> dict[int, str]:
+    if not wanted:
+        return {}
+    with path.open("rb") as f:
+        texts = {number: raw.decode("utf-8", "replace").strip() for number, raw in enumerate(f, 1) if number in wanted}
+    return {number: text[:LINE_CHARACTERS_MAX] + " …" * (len(text) > LINE_CHARACTERS_MAX)
+            for number, text in texts.items()}
+
+
+def example_item(example: Example, lines: dict[int, str]) -> str:
+    shown = "".join(f"<pre><b>line {number}</b> {escape(lines.get(number, ''))}</pre>"
+                    for number in example.lines[:LINES_PER_EXAMPLE_MAX])
+    return f"<li>{escape(example.text)}{shown}</li>"
+
+
+def findings(names: Sequence[str], verdict: Verdict, lines: dict[int, str], is_open: bool) -> str:
+    parts = []
+    for name in names:
+        count, examples = verdict.findings.counts[name], verdict.findings.examples[name]
+        parts.append(f"<details{' open' * is_open}><summary><b>{escape(name)}</b> ({count:,}) {MEANINGS.get(name, '')}"
+                     f"</summary><ol>{''.join(example_item(example, lines) for example in examples)}</ol>"
+                     + f"<p>These are the first {len(examples)}.</p>" * (count > len(examples)) + "</details>")
+    return "\n".join(parts)
+
+
+def write_report(folder: Path, history: History, verdict: Verdict, history_name: str = "history.edn") -> Path:
+    lines = read_lines(folder / history_name, {
+        number for examples in verdict.findings.examples.values() for example in examples for number in example.lines})
+    allowed = sorted(set(verdict.findings.counts) & verdict.allowed)
+    faults = [(f"{event.asked_ns / 1e9:.1f}", event.f, "" if event.value is None else event.value,
+               "no" if event.in_force_ns is None else "yes") for event in history.nemesis[:FAULT_ROWS_MAX]]
+    title = verdict.name.capitalize() + (": " + ", ".join(verdict.anomalies) if verdict.anomalies else "")
+    page = [
+        '<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">',
+        """<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">""",
+        f"<title>{escape(title)}</title><style>{STYLE}</style>",
+        f'<h1 class="{verdict.name}">{escape(title)}</h1>', overview(history, verdict), plots.draw(history),
+        "<h2>Anomalies</h2>", findings(verdict.anomalies, verdict, lines, True) or "<p>None was found.</p>",
+        "<h2>Allowed findings</h2>" + findings(allowed, verdict, lines, False) if allowed else "",
+        "<h2>Faults</h2>", table(faults, ("Second", "Event", "Details", "Proven")) if faults else "<p>None.</p>"]
+    path = folder / "report.html"
+    path.write_text("\n".join(page) + "\n", encoding="utf-8", errors="replace")
+    return path
