@@ -5,6 +5,8 @@
 
 #include "protocol/base/hmap.h"
 #include "protocol/base/list.h"
+#include "replication/replica_manager.h"
+#include "replication/replica_watch.h"
 
 /* Kafka's min.incremental.fetch.session.eviction.ms. */
 #define EVICTION_NS (120ull * 1000000000u)
@@ -13,10 +15,23 @@
 #define EPOCH_INITIAL 0
 #define EPOCH_FINAL   (-1)
 
+/* A context can take this many changed partitions before it must grow. */
+#define SPARE_ITEMS 8
+
+/* How many idle partitions one request checks for R18. */
+#ifdef NDEBUG
+#define VERIFIED_MAX 0
+#else
+#define VERIFIED_MAX 4
+#endif
+
 /* A partition in a session. Counted under the session's lock: contexts outlive its removal, and
  * borrow its name. */
 struct cached {
-    struct list_node order; /* in the session; unlinked once removed */
+    struct list_node link; /* in the session's active or idle list; unlinked once removed */
+    uint64_t rank;         /* a lower one gets its bytes first */
+    bool is_idle;
+    struct replica_watch watch; /* while it is idle */
     struct hmap_node node;
     int refs;
     struct fetch_partition at; /* as last requested; topic_name is `name` or null */
@@ -26,22 +41,26 @@ struct cached {
     char name[];
 };
 
-/* Thousands of partitions are copied for each request of a follower: that is under a lock of the
- * session's own, taken after the cache's, where others do not wait. */
+/* Thousands of partitions may be copied for one request: that is under a lock of the session's own,
+ * taken after the cache's and before any replica's, where others do not wait. */
 struct fetch_session {
     struct hmap_node node;      /* in the cache by id, while `cached_here` */
     struct list_node last_used; /* in the cache, the longest unused first */
     int refs;                   /* the cache's and each context's, under the cache's lock */
     bool cached_here;
-    int32_t id, epoch;
+    int32_t id, epoch; /* the epoch is changed under both locks */
     uint64_t owner;
     bool privileged, by_topic_id;
     /* Kafka decides both when a session is used, not when room is wanted. */
     bool evictable_by_all, evictable_by_privileged;
     uint64_t created_ns, used_ns;
     struct mutex lock;
-    struct list order;      /* of struct cached */
-    struct hmap partitions; /* of struct cached; changed under both locks */
+    struct list active, idle; /* of struct cached */
+    uint64_t next_rank;
+    struct fetch_reader reader; /* of the last incremental request */
+    struct watch_set watches;
+    const struct fetch_context *listener; /* the context that listens to the watches, or NULL */
+    struct hmap partitions;               /* of struct cached; changed under both locks */
 };
 
 struct fetch_session_cache {
@@ -53,6 +72,7 @@ struct fetch_session_cache {
     int64_t partition_count GUARDED_BY(lock); /* in all sessions */
     _Atomic int64_t shown_sessions, shown_partitions;
     struct counter evictions GUARDED_BY(lock);
+    struct counter visits GUARDED_BY(lock);
     uint64_t seed;
 };
 
@@ -72,8 +92,9 @@ struct fetch_context {
     bool privileged, by_topic_id;
     struct fetch_session *session; /* incremental: one reference */
     int32_t session_epoch;         /* as this request left it */
-    int32_t count;
-    struct context_item items[];
+    int32_t count, capacity;
+    int32_t session_size; /* incremental: the session's partitions, as this request left them */
+    struct context_item *items;
 };
 
 /* ---- one session's partitions ---- */
@@ -145,14 +166,101 @@ static struct cached *session_add(struct fetch_session *s, const struct fetch_pa
         e->at.topic_name = (struct str){e->name, (int32_t)name_size};
     }
     cached_request(e, p, s->privileged);
-    list_push_back(&s->order, &e->order);
+    e->rank = s->next_rank++;
+    list_push_back(&s->active, &e->link);
     hmap_insert(&s->partitions, &e->node, partition_hash(s->partitions.seed, p, s->by_topic_id));
     return e;
 }
 
+static void activate(struct fetch_session *s, struct cached *e)
+{
+    if (!e->is_idle)
+        return;
+    replica_watch_stop(&e->watch);
+    e->is_idle = false;
+    list_remove(&e->link);
+    list_push_back(&s->active, &e->link);
+}
+
+static void activate_all(struct fetch_session *s)
+{
+    list_for_each_safe (n, &s->idle)
+        activate(s, list_entry(n, struct cached, link));
+}
+
+/* Returns an idle partition that has changed and is now active, or NULL. */
+static struct cached *activate_changed(struct fetch_session *s)
+{
+    struct replica_watch *w = watch_set_take(&s->watches);
+
+    if (w == NULL)
+        return NULL;
+
+    struct cached *e = CONTAINER_OF(w, struct cached, watch);
+
+    *w = (struct replica_watch){.set = NULL};
+    activate(s, e);
+    return e;
+}
+
+static struct replica_fetch report_of(const struct fetch_session *s, const struct cached *e)
+{
+    return (struct replica_fetch){
+        .replica = s->reader.replica_id,
+        .broker_epoch = s->reader.broker_epoch,
+        .leader_epoch = e->at.current_leader_epoch,
+        .fetch_offset = e->at.fetch_offset,
+        .durable_end_offset = e->at.durable_end_offset,
+        .log_start_offset = e->at.log_start_offset,
+        .cleaning = e->at.cleaning,
+    };
+}
+
+/* R18: the partition stays active if the same request would get another response for it. Whether
+ * an unconfirmed log is accepted depends on the touched offset, which no watch sees. */
+static void maybe_make_idle(struct fetch_session *s, struct cached *e,
+                            const struct fetch_outcome *o)
+{
+    if (o->at_end_of == NULL || o->err != ERR_NONE || o->diverging || o->has_cleaned ||
+        o->preferred_read_replica >= 0 || e->at.wants_producers || e->at.cleaning.is_unconfirmed)
+        return;
+
+    struct replica_fetch report = report_of(s, e);
+
+    if (!replica_watch_start(&e->watch, &s->watches, o->at_end_of, o->moves,
+                             s->privileged ? &report : NULL))
+        return;
+    e->is_idle = true;
+    list_remove(&e->link);
+    list_push_back(&s->idle, &e->link);
+}
+
+/* Checks R18 for the idle partitions that were checked longest ago. */
+static void verify_idle(struct fetch_session *s)
+{
+    for (int i = 0; i < VERIFIED_MAX && !list_empty(&s->idle); i++) {
+        struct cached *e = list_entry(list_pop_front(&s->idle), struct cached, link);
+        const struct replica_fetch report = report_of(s, e);
+        const struct replica_read q = {
+            .log = {.offset = e->at.fetch_offset},
+            .leader_epoch = e->at.current_leader_epoch,
+            .last_fetched_epoch = e->at.last_fetched_epoch,
+            .read_committed = s->reader.read_committed,
+            .replica_id = s->reader.replica_id,
+            .from_any = s->reader.from_any,
+            .cleaning = e->at.cleaning,
+        };
+
+        list_push_back(&s->idle, &e->link);
+        replica_watch_verify(&e->watch, &q, s->privileged ? &report : NULL,
+                             &(struct known_offsets){e->high_watermark, e->log_start_offset});
+    }
+}
+
 static void session_remove(struct fetch_session *s, struct cached *e)
 {
-    list_remove(&e->order);
+    activate(s, e);
+    list_remove(&e->link);
     hmap_remove(&s->partitions, &e->node);
     cached_unref(e);
 }
@@ -164,8 +272,10 @@ static void session_unref(struct fetch_session *s)
     if (--s->refs > 0)
         return;
     CHECK(!s->cached_here);
-    while ((n = list_first(&s->order)) != NULL)
-        session_remove(s, list_entry(n, struct cached, order));
+    activate_all(s);
+    while ((n = list_first(&s->active)) != NULL)
+        session_remove(s, list_entry(n, struct cached, link));
+    watch_set_deinit(&s->watches);
     hmap_deinit(&s->partitions);
     mutex_deinit(&s->lock);
     free(s);
@@ -255,6 +365,11 @@ void fetch_session_cache_register_metrics(struct fetch_session_cache *c, struct 
     metrics_add(m, METRIC_COUNTER,
                 "kafka_server_fetchsessioncache_incrementalfetchsessionevictions_total", "",
                 "Incremental fetch sessions that were evicted", &c->evictions);
+}
+
+uint64_t fetch_session_cache_visits(const struct fetch_session_cache *c)
+{
+    return counter_get(&c->visits);
 }
 
 static void cache_touch(struct fetch_session_cache *c, struct fetch_session *s, uint64_t now_ns)
@@ -350,8 +465,10 @@ static int32_t next_epoch(int32_t epoch)
 static struct fetch_context *context_new(struct fetch_session_cache *c, enum context_kind kind,
                                          const struct fetch_request_view *q, size_t capacity)
 {
-    struct fetch_context *x = xcalloc(1, sizeof *x + capacity * sizeof x->items[0]);
+    struct fetch_context *x = xcalloc(1, sizeof *x);
 
+    x->items = xcalloc(MAX(capacity, (size_t)1), sizeof *x->items);
+    x->capacity = (int32_t)capacity;
     x->cache = c;
     x->kind = kind;
     x->owner = q->owner;
@@ -411,30 +528,81 @@ static struct fetch_context *context_of_request(struct fetch_session_cache *c,
     return x;
 }
 
+static void context_add(struct fetch_context *x, struct cached *e)
+{
+    CHECK(x->count < x->capacity);
+    e->refs++;
+    x->items[x->count++] = (struct context_item){
+        .at = e->at,
+        .entry = e,
+        .named = e->named,
+        .high_watermark = e->high_watermark,
+        .log_start_offset = e->log_start_offset,
+    };
+    e->named = false;
+}
+
+struct ranked {
+    uint64_t rank;
+    struct cached *entry;
+};
+
+static int by_rank(const void *a, const void *b)
+{
+    const struct ranked *x = a, *y = b;
+
+    return (x->rank > y->rank) - (x->rank < y->rank);
+}
+
+/* Puts the active partitions in the order of their ranks, and returns how many there are. */
+static size_t sort_active(struct fetch_session *s)
+{
+    size_t count = 0;
+    uint64_t last = 0;
+    bool sorted = true;
+
+    list_for_each (n, &s->active) {
+        uint64_t rank = list_entry(n, struct cached, link)->rank;
+
+        sorted = sorted && rank >= last;
+        last = rank;
+        count++;
+    }
+    if (sorted)
+        return count;
+
+    struct ranked *all = xmalloc(count * sizeof *all);
+
+    for (size_t i = 0; i < count; i++) {
+        struct cached *e = list_entry(list_pop_front(&s->active), struct cached, link);
+
+        all[i] = (struct ranked){e->rank, e};
+    }
+    qsort(all, count, sizeof *all, by_rank);
+    for (size_t i = 0; i < count; i++)
+        list_push_back(&s->active, &all[i].entry->link);
+    free(all);
+    return count;
+}
+
 /* Takes over a reference of the session, which the request left in `epoch`. */
 static struct fetch_context *context_of_session(struct fetch_session_cache *c,
                                                 const struct fetch_request_view *q,
                                                 struct fetch_session *s, int32_t epoch)
 {
     mutex_lock(&s->lock);
+    while (activate_changed(s) != NULL)
+        continue;
+    verify_idle(s);
 
-    struct fetch_context *x = context_new(c, CONTEXT_INCREMENTAL, q, s->partitions.count);
+    size_t capacity = MIN(sort_active(s) + SPARE_ITEMS, s->partitions.count);
+    struct fetch_context *x = context_new(c, CONTEXT_INCREMENTAL, q, capacity);
 
     x->session = s;
     x->session_epoch = epoch;
-    list_for_each (n, &s->order) {
-        struct cached *e = list_entry(n, struct cached, order);
-
-        e->refs++;
-        x->items[x->count++] = (struct context_item){
-            .at = e->at,
-            .entry = e,
-            .named = e->named,
-            .high_watermark = e->high_watermark,
-            .log_start_offset = e->log_start_offset,
-        };
-        e->named = false;
-    }
+    x->session_size = (int32_t)s->partitions.count;
+    list_for_each (n, &s->active)
+        context_add(x, list_entry(n, struct cached, link));
     mutex_unlock(&s->lock);
     return x;
 }
@@ -450,6 +618,7 @@ static enum err session_update(struct fetch_session_cache *c, struct fetch_sessi
         struct cached *e = session_find(s, &q->partitions[i]);
 
         if (e != NULL) {
+            activate(s, e);
             cached_request(e, &q->partitions[i], s->privileged);
             e->named = true;
             continue;
@@ -469,6 +638,23 @@ static enum err session_update(struct fetch_session_cache *c, struct fetch_sessi
         c->partition_count--;
     }
     return ERR_NONE;
+}
+
+static bool reader_eq(const struct fetch_reader *a, const struct fetch_reader *b)
+{
+    return a->replica_id == b->replica_id && a->broker_epoch == b->broker_epoch &&
+           a->read_committed == b->read_committed && a->from_any == b->from_any &&
+           a->rights_and_rack == b->rights_and_rack;
+}
+
+/* The request counts for the partitions that stay idle, and for no others (R19). */
+static void begin_request(struct fetch_session *s, const struct fetch_request_view *q,
+                          uint64_t now_ns) REQUIRES(s->lock)
+{
+    if (!reader_eq(&s->reader, &q->reader))
+        activate_all(s);
+    s->reader = q->reader;
+    atomic_store(&s->watches.fetched_ns, now_ns);
 }
 
 /* *out: the session, with a reference for the request; NULL after an error, or when it has nothing
@@ -493,12 +679,15 @@ static enum err begin_incremental(struct fetch_session_cache *c, const struct fe
 
     enum err e = session_update(c, s, q, now_ns);
 
+    s->epoch = next_epoch(s->epoch); /* also after an error: it overtakes an earlier request */
+    if (e == ERR_NONE)
+        begin_request(s, q, now_ns);
     mutex_unlock(&s->lock);
     if (e != ERR_NONE || s->partitions.count == 0) {
         cache_remove(c, s);
         return e;
     }
-    *epoch = s->epoch = next_epoch(s->epoch);
+    *epoch = s->epoch;
     s->refs++;
     *out = s;
     return ERR_NONE;
@@ -544,6 +733,7 @@ void fetch_session_end(struct fetch_context *x)
         struct fetch_session_cache *c = x->cache;
 
         mutex_lock(&x->session->lock);
+        CHECK(x->session->listener != x);
         for (int32_t i = 0; i < x->count; i++)
             cached_unref(x->items[i].entry);
         mutex_unlock(&x->session->lock);
@@ -551,6 +741,7 @@ void fetch_session_end(struct fetch_context *x)
         session_unref(x->session);
         mutex_unlock(&c->lock);
     }
+    free(x->items);
     free(x);
 }
 
@@ -563,6 +754,64 @@ const struct fetch_partition *fetch_context_at(const struct fetch_context *x, in
 {
     CHECK(i >= 0 && i < x->count);
     return &x->items[i].at;
+}
+
+int32_t fetch_context_idle_count(const struct fetch_context *x)
+{
+    return x->kind == CONTEXT_INCREMENTAL ? x->session_size - x->count : 0;
+}
+
+/* A request that a newer one has overtaken leaves the session alone. */
+static bool is_current(const struct fetch_context *x) REQUIRES(x->session->lock)
+{
+    return x->session->epoch == x->session_epoch;
+}
+
+bool fetch_context_take_changed(struct fetch_context *x)
+{
+    if (fetch_context_idle_count(x) == 0)
+        return true;
+
+    struct fetch_session *s = x->session;
+    struct cached *e;
+    bool all = true;
+
+    mutex_lock(&x->session->lock);
+    if (is_current(x)) {
+        while (x->count < x->capacity && (e = activate_changed(s)) != NULL)
+            context_add(x, e);
+        all = x->count < x->capacity || watch_set_fired_count(&s->watches) == 0;
+    }
+    mutex_unlock(&x->session->lock);
+    return all;
+}
+
+int32_t fetch_context_capacity(const struct fetch_context *x)
+{
+    return x->capacity;
+}
+
+/* The capacity at least doubles, so a request grows only a few times. */
+void fetch_context_grow(struct fetch_context *x)
+{
+    int32_t needed = x->count + watch_set_fired_count(&x->session->watches) + SPARE_ITEMS;
+
+    x->capacity = MIN(MAX(needed, 2 * x->capacity), x->session_size);
+    x->items = xrealloc(x->items, (size_t)x->capacity * sizeof *x->items);
+}
+
+void fetch_context_listen(struct fetch_context *x, void (*on_changed)(void *ctx), void *ctx)
+{
+    struct fetch_session *s = x->session;
+
+    if (s == NULL)
+        return;
+    mutex_lock(&x->session->lock);
+    if (on_changed != NULL ? is_current(x) : s->listener == x) {
+        s->listener = on_changed != NULL ? x : NULL;
+        watch_set_listen(&s->watches, on_changed, ctx);
+    }
+    mutex_unlock(&x->session->lock);
 }
 
 bool fetch_context_is_named(const struct fetch_context *x, int32_t i)
@@ -612,24 +861,28 @@ static enum err commit_incremental(struct fetch_session_cache *c, struct fetch_c
         mutex_unlock(&c->lock);
         return ERR_INVALID_FETCH_SESSION_EPOCH;
     }
+    counter_add(&c->visits, (uint64_t)x->count);
     mutex_lock(&s->lock); /* before the next request of the session can begin */
     mutex_unlock(&c->lock);
     for (int32_t i = 0; i < x->count; i++) {
         struct cached *e = x->items[i].entry;
 
-        if (!fetch_context_includes(x, i, &outcomes[i]))
-            continue;
-        cached_told(e, &outcomes[i]);
-        if (outcomes[i].records_bytes > 0 && list_linked(&e->order)) {
-            list_remove(&e->order);
-            list_push_back(&s->order, &e->order);
+        CHECK(list_linked(&e->link) && !e->is_idle); /* only a newer request could change that */
+        if (fetch_context_includes(x, i, &outcomes[i]))
+            cached_told(e, &outcomes[i]);
+        if (outcomes[i].records_bytes > 0) {
+            e->rank = s->next_rank++;
+            list_remove(&e->link);
+            list_push_back(&s->active, &e->link);
+        } else {
+            maybe_make_idle(s, e, &outcomes[i]);
         }
     }
     mutex_unlock(&s->lock);
     return ERR_NONE;
 }
 
-/* Not in the cache yet. */
+/* Not in the cache yet. All its partitions are active. */
 static struct fetch_session *session_new(const struct fetch_context *x,
                                          const struct fetch_outcome *outcomes, uint64_t now_ns)
 {
@@ -642,7 +895,9 @@ static struct fetch_session *session_new(const struct fetch_context *x,
     s->by_topic_id = x->by_topic_id;
     s->created_ns = now_ns;
     mutex_init(&s->lock, x->cache->env);
-    list_init(&s->order);
+    list_init(&s->active);
+    list_init(&s->idle);
+    watch_set_init(&s->watches, x->cache->env);
     hmap_init(&s->partitions, x->cache->seed);
     for (int32_t i = 0; i < x->count; i++)
         cached_told(session_add(s, &x->items[i].at), &outcomes[i]);

@@ -1,4 +1,4 @@
-/* replication/fetch_session.h -- incremental fetch sessions (KIP-227), a pure core.
+/* replication/fetch_session.h -- incremental fetch sessions (KIP-227).
  *
  * A session remembers which partitions a client fetches and what it was told last, so that
  * requests carry only changes and answers only news. What a session shows is what full fetches
@@ -11,6 +11,12 @@
  *
  * A request may overlap the one before it in the same session (the client gave up waiting): the
  * newer one wins, and the older one's answer is INVALID_FETCH_SESSION_EPOCH.
+ *
+ * A partition of a session is active or idle, and an incremental request visits only the active
+ * ones. A partition becomes idle when a response leaves nothing to report about it. It becomes
+ * active when a request names it, when its replica changes (replica_watch.h), or when the reader
+ * changes. So a partition that is not visited has nothing to report (R18). Builds without NDEBUG,
+ * such as the simulator's, check that for some idle partitions in each request.
  *
  * Thread: the cache has a lock inside and is shared by all workers; a context belongs to the
  * request that made it.
@@ -30,10 +36,13 @@
 #define FETCH_SESSION_PARTITIONS_MAX 200000
 
 struct fetch_session_cache;
+struct replica;
 
 struct fetch_session_cache *fetch_session_cache_new(struct env *env, int32_t slots);
 void fetch_session_cache_free(struct fetch_session_cache *c);
 void fetch_session_cache_register_metrics(struct fetch_session_cache *c, struct metrics *m);
+/* How many partitions all incremental requests that were answered have visited. */
+uint64_t fetch_session_cache_visits(const struct fetch_session_cache *c);
 
 /* One partition of a request or session. */
 struct fetch_partition {
@@ -50,7 +59,16 @@ struct fetch_partition {
     struct follower_cleaning cleaning;
 };
 
+/* All that decides a partition's response, apart from its replica and its fetch_partition. */
+struct fetch_reader {
+    int32_t replica_id;
+    int64_t broker_epoch;
+    bool read_committed, from_any;
+    uint64_t rights_and_rack; /* a hash that changes with the ACLs, the client's host or its rack */
+};
+
 struct fetch_request_view {
+    struct fetch_reader reader;
     int32_t session_id, session_epoch;
     bool by_topic_id;   /* version >= 13 */
     bool from_follower; /* privileged: a replica of the cluster */
@@ -72,9 +90,20 @@ MUST_USE enum err fetch_session_begin(struct fetch_session_cache *c,
                                       struct fetch_context **out);
 void fetch_session_end(struct fetch_context *x); /* frees the context; NULL is harmless */
 
-/* What to fetch, in the order in which bytes are to be given out. */
+/* What to fetch, in the order in which bytes are to be given out. Idle partitions are left out. */
 int32_t fetch_context_count(const struct fetch_context *x);
 const struct fetch_partition *fetch_context_at(const struct fetch_context *x, int32_t i);
+/* How many partitions of the session are not in the context. */
+int32_t fetch_context_idle_count(const struct fetch_context *x);
+/* Appends the idle partitions that have changed since, up to the context's capacity. Returns false
+ * if some did not fit. */
+bool fetch_context_take_changed(struct fetch_context *x);
+int32_t fetch_context_capacity(const struct fetch_context *x);
+/* Raises the capacity. Earlier results of fetch_context_at() become invalid. */
+void fetch_context_grow(struct fetch_context *x);
+/* From now on `on_changed` is called when an idle partition changes; NULL ends that. It runs on any
+ * thread with locks held, so it may only post a message. */
+void fetch_context_listen(struct fetch_context *x, void (*on_changed)(void *ctx), void *ctx);
 /* Whether an incremental request names it, or only its session has it. */
 bool fetch_context_is_named(const struct fetch_context *x, int32_t i);
 
@@ -90,6 +119,10 @@ struct fetch_outcome {
     int32_t preferred_read_replica; /* -1: none */
     bool diverging, tells_producers;
     bool has_cleaned; /* the leader's cleaned offset is not the one that the follower knows */
+    /* If the reader is at the end and the partition may become idle: the replica, borrowed, and
+     * replica_moves() as of the read. Otherwise NULL. */
+    struct replica *at_end_of;
+    uint64_t moves;
 };
 /* Whether partition i must be in the answer: always in a full or sessionless one; in an
  * incremental one only with records, an error, or news. */

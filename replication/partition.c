@@ -678,8 +678,7 @@ void partition_on_log(struct partition *p, const struct log_view *log, uint64_t 
     }
 }
 
-static void note_fetch(struct member *m, const struct replica_fetch *f, const struct log_view *log,
-                       uint64_t now_ns)
+static void note_offsets(struct member *m, const struct replica_fetch *f)
 {
     m->log_end_offset = f->fetch_offset;
     m->durable_end_offset =
@@ -688,6 +687,12 @@ static void note_fetch(struct member *m, const struct replica_fetch *f, const st
     /* Nothing is left to clean below the log start offset. */
     m->cleaned_offset = MIN(MAX(f->cleaning.cleaned_offset, f->log_start_offset), f->fetch_offset);
     m->fetched_epoch = f->broker_epoch >= 0 ? f->broker_epoch : m->registered_epoch;
+}
+
+static void note_fetch(struct member *m, const struct replica_fetch *f, const struct log_view *log,
+                       uint64_t now_ns)
+{
+    note_offsets(m, f);
 
     int64_t end = log->durable_counts ? m->durable_end_offset : m->log_end_offset;
 
@@ -739,6 +744,38 @@ enum err partition_on_replica_fetch(struct partition *p, const struct replica_fe
     advance_high_watermark(p, log, now_ns, out);
     maybe_settle_durable(p, log, now_ns, out);
     return ERR_NONE;
+}
+
+bool partition_is_follower_idle(const struct partition *p, const struct replica_fetch *f,
+                                const struct log_view *log)
+{
+    const struct member *m = find_member(p, f->replica);
+
+    if (partition_check_leader(p, f->leader_epoch) != ERR_NONE || m == NULL || !m->in_isr ||
+        counted_end(m, log->durable_counts) != log->log_end_offset)
+        return false;
+
+    struct member again = *m;
+
+    note_offsets(&again, f);
+    return again.log_end_offset == m->log_end_offset &&
+           again.durable_end_offset == m->durable_end_offset &&
+           again.log_start_offset == m->log_start_offset &&
+           again.cleaned_offset == m->cleaned_offset && again.fetched_epoch == m->fetched_epoch;
+}
+
+/* It leaves the member as note_fetch() would have, while the leader's log ended where the
+ * follower's does. */
+void partition_on_idle_fetch(struct partition *p, int32_t replica, uint64_t fetched_ns)
+{
+    struct member *m = find_member(p, replica);
+
+    CHECK(p->role == PARTITION_LEADER && m != NULL);
+    if (moment(fetched_ns) <= m->found_ns) /* the last Fetch that was counted is not older */
+        return;
+    m->mark_end = m->found_end = m->log_end_offset;
+    m->mark_ns = m->found_ns = m->near_ns = moment(fetched_ns);
+    m->caught_up_ns = MAX(m->caught_up_ns, moment(fetched_ns));
 }
 
 bool partition_lower_high_watermark(struct partition *p, int64_t offset)

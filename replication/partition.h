@@ -153,6 +153,13 @@ struct replica_fetch {
 MUST_USE enum err partition_on_replica_fetch(struct partition *p, const struct replica_fetch *f,
                                              const struct log_view *log, uint64_t now_ns,
                                              struct effects *out);
+/* Leader: whether the follower is in the ISR, has the whole log, and has already reported `f`. To
+ * repeat such a Fetch changes nothing but the time at which the follower was caught up (R19). */
+bool partition_is_follower_idle(const struct partition *p, const struct replica_fetch *f,
+                                const struct log_view *log);
+/* An idle follower last repeated its Fetch at `fetched_ns`. The caller reports this before any
+ * event that depends on that time: a new state, another Fetch, or a tick after an append. */
+void partition_on_idle_fetch(struct partition *p, int32_t replica, uint64_t fetched_ns);
 /* The ISR proposal made in `partition_epoch` was refused, or its outcome is unknown (it then stays
  * in the maximal ISR until a newer partition epoch is seen). One that succeeded is seen as a newer
  * partition epoch; what comes later about it changes nothing. */

@@ -20,6 +20,13 @@ struct replica_txn_state {
     uint64_t open_since_ns;
 };
 
+/* What a log changes without the replica's lock. Its observer is called only after some disk work,
+ * and not at all if that fails, so the tick looks at these too (R18). */
+struct unlocked_facts {
+    int64_t log_start_offset, cleaned_offset;
+    bool is_offline;
+};
+
 struct replica {
     /* In the manager, and under its lock. */
     struct hmap_node node;
@@ -31,15 +38,17 @@ struct replica {
     struct log *log; /* one reference */
     struct mutex lock;
     struct partition *partition GUARDED_BY(lock);
-    struct list waits GUARDED_BY(lock);          /* in the order they came */
-    struct list follower_waits GUARDED_BY(lock); /* those that wait for the log's end */
-    _Atomic uint64_t moves;                      /* counted with the lock held */
-    bool durable_wanted GUARDED_BY(lock);        /* flush.messages=1 */
-    bool durable_promised GUARDED_BY(lock);      /* the image says that it has been so (R5) */
-    int32_t partition_epoch GUARDED_BY(lock);    /* last told */
-    int32_t recovering_epoch GUARDED_BY(lock);   /* the greatest that began so [H21c] */
-    bool compacted_only GUARDED_BY(lock);        /* cleanup.policy=compact */
-    bool compacted GUARDED_BY(lock);             /* cleanup.policy contains compact */
+    struct list waits GUARDED_BY(lock);            /* in the order they came */
+    struct list follower_waits GUARDED_BY(lock);   /* those that wait for the log's end */
+    struct list watches GUARDED_BY(lock);          /* of idle partitions in fetch sessions */
+    struct unlocked_facts ticked GUARDED_BY(lock); /* as of the last tick */
+    _Atomic uint64_t moves;                        /* counted with the lock held */
+    bool durable_wanted GUARDED_BY(lock);          /* flush.messages=1 */
+    bool durable_promised GUARDED_BY(lock);        /* the image says that it has been so (R5) */
+    int32_t partition_epoch GUARDED_BY(lock);      /* last told */
+    int32_t recovering_epoch GUARDED_BY(lock);     /* the greatest that began so [H21c] */
+    bool compacted_only GUARDED_BY(lock);          /* cleanup.policy=compact */
+    bool compacted GUARDED_BY(lock);               /* cleanup.policy contains compact */
     int64_t delete_retention_ms GUARDED_BY(lock);
     bool is_electable GUARDED_BY(lock); /* in the ISR or the ELR */
     /* From the last response that this follower took: its leader epoch, and the leader's cleaned
@@ -115,6 +124,11 @@ enum err replica_admit_transactional(struct replica *r, const struct replica_app
 void replica_tick_txns(struct replica *r);
 /* For log_observer.keeps_producer. */
 bool replica_manager_keeps_producer(void *manager, int64_t producer_id);
+/* Of replica_watch.c: fires all watches, or those of one follower. */
+void replica_fire_watches(struct replica *r) REQUIRES(r->lock);
+void replica_fire_watches_of(struct replica *r, int32_t follower) REQUIRES(r->lock);
+/* Updates `ticked`, and returns whether it has changed. */
+bool replica_note_unlocked_facts(struct replica *r) REQUIRES(r->lock);
 /* Everyone looks again. */
 void replica_wake_all(struct replica *r) REQUIRES(r->lock);
 /* Takes a state in; not while the log is being cut. */

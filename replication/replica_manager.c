@@ -42,7 +42,7 @@ void replica_unref(struct replica *r)
 {
     if (r == NULL || atomic_fetch_sub_explicit(&r->refs, 1, memory_order_acq_rel) > 1)
         return;
-    CHECK(list_empty(&r->waits) && list_empty(&r->follower_waits));
+    CHECK(list_empty(&r->waits) && list_empty(&r->follower_waits) && list_empty(&r->watches));
     partition_free(r->partition);
     free(r->pending);
     log_unref(r->log);
@@ -96,6 +96,7 @@ static void wake(struct replica_wait *w, enum replica_event event)
 static void count_move(struct replica *r) REQUIRES(r->lock)
 {
     (void)atomic_fetch_add_explicit(&r->moves, 1, memory_order_release);
+    replica_fire_watches(r);
 }
 
 uint64_t replica_moves(const struct replica *r)
@@ -345,6 +346,7 @@ static struct replica *replica_new(struct replica_manager *m, struct log *log,
     r->partition = partition_new(m->options.node_id, high_watermark_checkpoint);
     list_init(&r->waits);
     list_init(&r->follower_waits);
+    list_init(&r->watches);
     r->recovering_epoch = -1;
     r->partition_epoch = -1;
     r->confirmed_epoch = -1;
@@ -420,6 +422,7 @@ static void count_isr_change(struct replica *r, int before, bool led) REQUIRES(r
 void replica_take_state(struct replica *r, const struct partition_state *s, struct effects *effects)
 {
     CHECK(!r->cutting);
+    replica_fire_watches(r); /* the new state is judged with the idle followers' times (R19) */
     if (s->partition_epoch >= r->partition_epoch) {
         r->durable_promised = s->durable;
         r->is_electable = s->is_electable;
@@ -772,7 +775,8 @@ enum err replica_read(struct replica *r, const struct replica_read *q,
         return e;
     if (options.offset < log_start_offset(r->log) || options.offset > log_end_offset(r->log))
         return ERR_OFFSET_OUT_OF_RANGE;
-    if (options.offset >= options.offset_limit || out->held_back)
+    out->at_end = options.offset >= options.offset_limit;
+    if (out->at_end || out->held_back)
         return ERR_NONE; /* nothing to read yet; beyond the high watermark one waits [H18] */
     e = log_read(r->log, &options, &out->data);
     if (e != ERR_NONE)
@@ -786,6 +790,9 @@ enum err replica_read(struct replica *r, const struct replica_read *q,
 static enum err count_fetch(struct replica *r, const struct replica_fetch *f,
                             struct effects *effects) REQUIRES(r->lock)
 {
+    /* A late request of an earlier session may overwrite what the current one reported (R19). */
+    replica_fire_watches_of(r, f->replica);
+
     struct log_view view = replica_log_view(r);
     int64_t low = partition_low_watermark(r->partition, &view);
     enum err e = partition_on_replica_fetch(r->partition, f, &view, replica_now_ns(r), effects);
@@ -994,6 +1001,8 @@ static void tick_one(struct replica_manager *m, struct replica *r, uint64_t lag_
 
     partition_on_tick(r->partition, &view, lag_max_ns, replica_now_ns(r), &effects);
     replica_apply(r, &effects);
+    if (replica_note_unlocked_facts(r))
+        count_move(r);
     count_in(m->counting, r);
     mutex_unlock(&r->lock);
     replica_tell_node(r, &effects);

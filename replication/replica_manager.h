@@ -156,6 +156,7 @@ struct replica_read_result {
     int64_t high_watermark, last_stable_offset, log_start_offset;
     int32_t leader_id, leader_epoch;
     uint64_t moves;          /* replica_moves() just then */
+    bool at_end;             /* the reader has everything that it may read now */
     int32_t diverging_epoch; /* -1: none */
     int64_t diverging_end_offset;
     /* Of followers. */
@@ -171,9 +172,9 @@ MUST_USE enum err replica_read(struct replica *r, const struct replica_read *q,
 
 /* A follower's Fetch: what it says of its log is counted if its last epoch shows that the logs
  * agree up to there; else *out says where they part (diverging_epoch). Once per request and
- * partition of its session, named or not; then replica_read(). Sets also log_start_offset and
- * high_watermark, in every case. Errors: as partition_on_replica_fetch(), ERR_KAFKA_STORAGE_ERROR,
- * ERR_UNKNOWN_TOPIC_OR_PARTITION. */
+ * active partition of its session, named or not; then replica_read(). Sets also log_start_offset
+ * and high_watermark, in every case. Errors: as partition_on_replica_fetch(),
+ * ERR_KAFKA_STORAGE_ERROR, ERR_UNKNOWN_TOPIC_OR_PARTITION. */
 MUST_USE enum err replica_on_fetch(struct replica *r, const struct replica_fetch *f,
                                    int32_t last_fetched_epoch, struct replica_read_result *out);
 /* partition_preferred_replica() */

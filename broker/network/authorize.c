@@ -4,6 +4,7 @@
 #include "broker/network/request_audit.h"
 #include "broker/network/worker.h"
 #include "broker/security/authorizer.h"
+#include "protocol/base/hmap.h"
 
 static enum err error_of(enum acl_resource resource)
 {
@@ -40,22 +41,42 @@ static const struct api_rule *rule_of(const struct request *r)
     return &r->worker->options.apis->rows[r->api->key].rule;
 }
 
+static struct authorizer_cache *cache_of(struct worker *w)
+{
+    if (w->authorizer_cache == NULL)
+        w->authorizer_cache = authorizer_cache_new(w->options.authorizer, w->seed);
+    return w->authorizer_cache;
+}
+
 /* A null name stands for any resource of the type. */
 static bool cache_allows(struct worker *w, const struct request *r, enum acl_operation operation,
                          enum acl_resource resource, struct str name)
 {
     if (w->options.authorizer == NULL)
         return true;
-    if (w->authorizer_cache == NULL)
-        w->authorizer_cache = authorizer_cache_new(w->options.authorizer, w->seed);
-    return (authorizer_cache_operations(w->authorizer_cache, image_acls(worker_image(w)),
-                                        r->principal, resource, name) &
+    return (authorizer_cache_operations(cache_of(w), image_acls(worker_image(w)), r->principal,
+                                        resource, name) &
             ACL_BIT(operation)) != 0;
 }
 
 bool authorize_is_enabled(const struct request *r)
 {
     return r->worker->options.authorizer != NULL;
+}
+
+uint64_t authorize_fingerprint(struct request *r)
+{
+    struct worker *w = r->worker;
+
+    if (!authorize_is_enabled(r))
+        return 0;
+
+    /* Each worker counts its own generations. */
+    const uint64_t version[] = {
+        (uint64_t)w->index, authorizer_cache_generation(cache_of(w), image_acls(worker_image(w)))};
+
+    return hash_bytes(hash_bytes(0, version, sizeof version), r->principal->host.ptr,
+                      (size_t)r->principal->host.len);
 }
 
 bool authorize_allows_on(struct worker *w, const struct request *r, enum acl_operation operation,

@@ -245,6 +245,17 @@ static uint32_t decide(const struct authorizer_cache *c, const struct principal 
                              : authorizer_operations(c->authorizer, &c->acls, p, resource, name);
 }
 
+uint64_t authorizer_cache_generation(struct authorizer_cache *c,
+                                     const struct acl_table *cluster_acls)
+{
+    if (!acl_table_is_same(&c->acls, cluster_acls)) {
+        acl_table_drop(&c->acls);
+        c->acls = acl_table_share(cluster_acls);
+        c->generation++;
+    }
+    return c->generation;
+}
+
 uint32_t authorizer_cache_operations(struct authorizer_cache *c,
                                      const struct acl_table *cluster_acls,
                                      const struct principal *p, enum acl_resource resource,
@@ -252,20 +263,16 @@ uint32_t authorizer_cache_operations(struct authorizer_cache *c,
 {
     uint8_t key[CACHE_KEY_BYTES];
     uint32_t key_size = make_key(key, p, resource, name);
+    uint64_t generation = authorizer_cache_generation(c, cluster_acls);
 
-    if (!acl_table_is_same(&c->acls, cluster_acls)) {
-        acl_table_drop(&c->acls);
-        c->acls = acl_table_share(cluster_acls);
-        c->generation++;
-    }
     if (key_size == 0)
         return decide(c, p, resource, name);
 
     struct cache_slot *slot = &c->slots[hash_bytes(c->seed, key, key_size) % CACHE_SLOTS];
 
-    if (slot->generation != c->generation || slot->key_size != key_size ||
+    if (slot->generation != generation || slot->key_size != key_size ||
         memcmp(slot->key, key, key_size) != 0) {
-        slot->generation = c->generation;
+        slot->generation = generation;
         slot->operations = decide(c, p, resource, name);
         slot->key_size = key_size;
         memcpy(slot->key, key, key_size);

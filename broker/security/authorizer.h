@@ -38,6 +38,9 @@ uint32_t authorizer_operations_on_any(const struct authorizer *a,
 struct authorizer_cache;
 struct authorizer_cache *authorizer_cache_new(const struct authorizer *a, uint64_t seed);
 void authorizer_cache_free(struct authorizer_cache *c); /* NULL is harmless */
+/* A number that rises whenever the cache is given other ACLs, as it may be by this call. */
+uint64_t authorizer_cache_generation(struct authorizer_cache *c,
+                                     const struct acl_table *cluster_acls);
 /* As authorizer_operations(). If `name` is null, as authorizer_operations_on_any(). */
 uint32_t authorizer_cache_operations(struct authorizer_cache *c,
                                      const struct acl_table *cluster_acls,

@@ -1,7 +1,7 @@
 /* broker/handlers/partitions/fetch.c -- Fetch, versions 4 to 18, from consumers and followers.
  *
- * One pass reads every partition of the session or request in the order in which bytes are given
- * out (KIP-74): the first batch of the first partition that has any is returned whole, whatever
+ * One pass reads every partition of the context in the order in which bytes are given out
+ * (KIP-74): the first batch of the first partition that has any is returned whole, whatever
  * the limits, so that a consumer always gets on. What must come from the disk first is loaded on
  * the pool, and the pass is made again.
  *
@@ -12,15 +12,16 @@
  * that leaves something behind completes at once, too: whole batches, or the rest of a segment,
  * come to a little less than min.bytes, and who catches up would wait each time.
  *
- * A follower may have tens of thousands of partitions in its session. So a request reads again only
- * what has moved (replica_moves()), and goes through all of them in several turns of the worker.
+ * A session may have tens of thousands of partitions. Its idle ones are not in the context, and
+ * join it if they change while the request waits (R18). A request reads again only what has moved
+ * (replica_moves()), and goes through a large context in several turns of the worker.
  *
  * Records go from the log into the answer as slices, uncopied.
  *
  * A follower (replica id >= 0) is one that comes in by the inter-broker listener and says its
  * registered broker epoch and the token of that registration; whoever else says that he is one is
  * told to come again. It reads to the log's end, and asking is acknowledging: each request counts
- * for all partitions of its session (partition.h), once, before anything is read. Its wait ends
+ * for all partitions of its session (R19), once, before anything is read. Its wait ends
  * also when the high watermark moves beyond what it knows [H18], and when its next Fetch arrives
  * [H12].
  *
@@ -44,6 +45,7 @@
 #include "protocol/base/hmap.h"
 #include "protocol/records/compress.h"
 #include "protocol/wire/fetch_tags.h"
+#include "replication/replica_traffic.h"
 
 /* Reading again after loading normally finds everything in memory; under memory pressure it may be
  * gone again. Then the answer goes out without what is not there. */
@@ -77,7 +79,8 @@ struct fetch_item {
 struct fetch {
     struct waiter waiter; /* first: waiter_of() */
     struct fetch_context *context;
-    struct fetch_item *items;
+    struct fetch_item *items; /* as many as the context's capacity */
+    bool items_on_heap;       /* once they have grown; before that they are in the arena */
     int32_t count;
     int32_t replica_id; /* -1: consumer; -2: debugging consumer */
     int64_t broker_epoch;
@@ -92,6 +95,7 @@ struct fetch {
     bool read_committed;
     bool from_any;   /* a consumer that may be served by followers (KIP-392) */
     struct str rack; /* where it is, when it is to be sent to one nearby; null: not */
+    bool is_in_rack; /* this node is in that rack */
     bool last;       /* the pass that makes the answer */
     int32_t next;    /* to be read in this pass */
     bool must_load;  /* something of what this pass has read */
@@ -135,7 +139,48 @@ static void drop_all(void *p)
         drop_read(&s->items[i]);
         replica_unref(s->items[i].replica);
     }
+    if (s->items_on_heap)
+        free(s->items);
     fetch_session_end(s->context);
+}
+
+/* Makes items for what the context has gained. */
+static void add_items(struct fetch *s, bool counted)
+{
+    for (; s->count < fetch_context_count(s->context); s->count++) {
+        struct fetch_item *item = &s->items[s->count];
+
+        *item =
+            (struct fetch_item){.at = fetch_context_at(s->context, s->count), .counted = counted};
+        drop_read(item);
+    }
+}
+
+/* Takes in the idle partitions that have changed. They were idle when the request began, so it has
+ * already counted for them (R19). Returns false if some did not fit. */
+static bool take_changed(struct fetch *s)
+{
+    bool all = fetch_context_take_changed(s->context);
+
+    add_items(s, true);
+    return all;
+}
+
+/* The request must not be waiting, because the waiter has one entry for each item. */
+static void grow_items(struct fetch *s)
+{
+    fetch_context_grow(s->context);
+
+    struct fetch_item *items = xmalloc((size_t)fetch_context_capacity(s->context) * sizeof *items);
+
+    for (int32_t i = 0; i < s->count; i++) {
+        items[i] = s->items[i];
+        items[i].at = fetch_context_at(s->context, i);
+    }
+    if (s->items_on_heap)
+        free(s->items);
+    s->items = items;
+    s->items_on_heap = true;
 }
 
 static enum err authorize_reader(struct request *r, const struct fetch *s,
@@ -358,6 +403,8 @@ static void read_all(struct request *r)
 {
     struct fetch *s = fetch_of(r);
 
+    while (!take_changed(s))
+        grow_items(s);
     s->next = 0;
     s->bytes = 0;
     s->must_load = false;
@@ -528,7 +575,18 @@ static void send_error(struct request *r, enum err e, int32_t session_id)
     request_send(r);
 }
 
-static struct fetch_outcome outcome_of(const struct fetch_item *item)
+/* Two responses depend on changes that no watch sees. A debugging consumer reads a follower's log
+ * to its end, and a leader outside the consumer's rack may find a replica in it at any time. */
+static bool may_become_idle(const struct request *r, const struct fetch *s,
+                            const struct fetch_item *item)
+{
+    return item->read.at_end && (s->follower || s->replica_id == -1) &&
+           (str_is_null(s->rack) || s->is_in_rack ||
+            item->read.leader_id != r->home->config->node_id);
+}
+
+static struct fetch_outcome outcome_of(const struct request *r, const struct fetch *s,
+                                       const struct fetch_item *item)
 {
     bool whole = item->err == ERR_NONE;
 
@@ -543,6 +601,8 @@ static struct fetch_outcome outcome_of(const struct fetch_item *item)
         .tells_producers = item->tells_producers,
         .has_cleaned =
             item->read.cleaning.cleaned_offset != item->at->cleaning.leader_cleaned_offset,
+        .at_end_of = may_become_idle(r, s, item) ? item->replica : NULL,
+        .moves = item->read.moves,
     };
 }
 
@@ -554,6 +614,8 @@ static void count_answer(struct request *r, const struct fetch *s)
     for (int32_t i = 0; i < s->count; i++) {
         const struct fetch_item *item = &s->items[i];
 
+        replica_traffic_on_fetch(r->home->replicas, item->replica,
+                                 s->follower ? 0 : item->read.data.bytes, item->err != ERR_NONE);
         failed = failed || item->err != ERR_NONE;
         throttled += item->read.throttled ? item->read.data.bytes : 0;
     }
@@ -579,7 +641,7 @@ static void answer(struct request *r)
         return;
     }
     for (int32_t i = 0; i < s->count; i++) {
-        outcomes[i] = outcome_of(&s->items[i]);
+        outcomes[i] = outcome_of(r, s, &s->items[i]);
         if (fetch_context_includes(s->context, i, &outcomes[i]))
             included[n++] = i;
     }
@@ -631,10 +693,37 @@ static void read_last(struct request *r)
     read_all(r);
 }
 
+static void stop_waiting(struct request *r, void (*after)(struct request *r))
+{
+    struct fetch *s = fetch_of(r);
+
+    fetch_context_listen(s->context, NULL, NULL);
+    waiter_stop(&s->waiter, after);
+}
+
 static void complete(struct request *r)
 {
     r->on_superseded = NULL;
-    waiter_stop(&fetch_of(r)->waiter, read_last);
+    stop_waiting(r, read_last);
+}
+
+static void on_superseded(struct request *r)
+{
+    fetch_of(r)->superseded = true;
+}
+
+/* More partitions have changed than the request has items for. It starts over with more. */
+static void start_over(struct request *r)
+{
+    if (fetch_of(r)->follower)
+        r->on_superseded = on_superseded;
+    stop_waiting(r, read_all);
+}
+
+/* On any thread. */
+static void on_idle_changed(void *waiter)
+{
+    waiter_check_later(waiter);
 }
 
 /* Returns replica_moves(). */
@@ -686,8 +775,16 @@ static void check(struct request *r)
     int32_t looked = 0;
     bool news = false;
 
+    if (!take_changed(s)) {
+        start_over(r);
+        return;
+    }
     for (int32_t i = 0; i < s->count && !news; i++) {
-        if (s->items[i].replica == NULL || !waiter_take_woken(&s->waiter, i))
+        if (i == s->next) { /* it has just joined */
+            read_again(r, s, s->next++);
+            news = s->items[i].err != ERR_NONE;
+        }
+        if (news || s->items[i].replica == NULL || !waiter_take_woken(&s->waiter, i))
             continue;
         news = watch_and_look(s, i);
         if (++looked % WORKER_TURN_ITEMS == 0 && worker_turn_is_long(r->worker)) {
@@ -735,7 +832,7 @@ static void park(struct request *r, struct fetch *s)
 {
     uint64_t until_ns = wait_until_ns(r, s);
 
-    if (!waiter_init(&s->waiter, r, s->count, check, expire)) {
+    if (!waiter_init(&s->waiter, r, fetch_context_capacity(s->context), check, expire)) {
         request_overflow(r);
         return;
     }
@@ -744,6 +841,7 @@ static void park(struct request *r, struct fetch *s)
     if (atomic_load(&s->tells_later.on))
         until_ns = MIN(until_ns, request_now_ns(r) + TELL_LATER_NS);
     waiter_set_deadline(&s->waiter, until_ns);
+    fetch_context_listen(s->context, on_idle_changed, &s->waiter);
     check(r); /* nothing stands in a list yet: it looks at all */
 }
 
@@ -756,7 +854,7 @@ static void answer_or_wait(struct request *r)
 {
     struct fetch *s = fetch_of(r);
     const struct fetch_request *in = r->body;
-    int32_t known = 0;
+    int32_t known = fetch_context_idle_count(s->context);
     bool news = s->superseded || r->conn == NULL;
 
     /* What was never here is told along with the rest, as in Kafka: a client that goes on asking
@@ -809,7 +907,7 @@ static void view_partition(struct fetch_partition *out, const struct fetch_reque
 }
 
 /* The request as the session cache wants to see it; false without memory. */
-static bool view_request(struct request *r, bool from_follower, struct fetch_request_view *q)
+static bool view_request(struct request *r, const struct fetch *s, struct fetch_request_view *q)
 {
     const struct fetch_request *in = r->body;
     int64_t count = 0, forgotten = 0;
@@ -844,7 +942,18 @@ static bool view_request(struct request *r, bool from_follower, struct fetch_req
         .session_id = r->version >= 7 ? in->session_id : 0,
         .session_epoch = r->version >= 7 ? in->session_epoch : -1,
         .by_topic_id = by_topic_id(r),
-        .from_follower = from_follower,
+        .from_follower = s->follower,
+        .reader =
+            {
+                .replica_id = s->replica_id,
+                .broker_epoch = s->broker_epoch,
+                .read_committed = s->read_committed,
+                .from_any = s->from_any,
+                .rights_and_rack = s->follower
+                                       ? 0
+                                       : hash_bytes(authorize_fingerprint(r) + s->is_in_rack,
+                                                    s->rack.ptr, (size_t)MAX(s->rack.len, 0)),
+            },
         .owner = hash_bytes(0, r->principal->name.ptr, (size_t)r->principal->name.len),
         .partitions = named,
         .partition_count = (int32_t)count,
@@ -859,21 +968,12 @@ static bool take_context(struct request *r, struct fetch *s)
     const struct fetch_request *in = r->body;
 
     s->items =
-        arena_array(&r->arena, (size_t)fetch_context_count(s->context) + 1, sizeof *s->items);
+        arena_array(&r->arena, (size_t)fetch_context_capacity(s->context) + 1, sizeof *s->items);
     if (s->items == NULL)
         return false;
-    s->count = fetch_context_count(s->context);
-    for (int32_t i = 0; i < s->count; i++) {
-        s->items[i].at = fetch_context_at(s->context, i);
-        drop_read(&s->items[i]);
-    }
+    add_items(s, false);
     s->bytes_max = (size_t)MAX(MIN(in->max_bytes, r->home->config->fetch_max_bytes), 0);
     s->bytes_min = MIN((size_t)MAX(in->min_bytes, 0), s->bytes_max);
-    s->read_committed = in->isolation_level == 1 && !s->follower;
-    s->from_any = s->replica_id == -1 && r->version >= 11;
-    s->rack = s->from_any && in->rack_id.len > 0 && r->home->config->rack_aware_readers
-                  ? in->rack_id
-                  : STR_NULL;
     return true;
 }
 
@@ -911,6 +1011,13 @@ static void take_reader(struct request *r, struct fetch *s)
     s->replica_id = r->version >= 15 ? in->replica_state.replica_id : in->replica_id;
     s->broker_epoch = r->version >= 15 ? in->replica_state.replica_epoch : -1;
     s->follower = s->replica_id >= 0 && is_follower(r, s->replica_id);
+    s->read_committed = in->isolation_level == 1 && !s->follower;
+    s->from_any = s->replica_id == -1 && r->version >= 11;
+    s->rack = s->from_any && in->rack_id.len > 0 && r->home->config->rack_aware_readers
+                  ? in->rack_id
+                  : STR_NULL;
+    s->is_in_rack = !str_is_null(s->rack) &&
+                    is_in_rack(&(struct rack_query){r, s->rack}, r->home->config->node_id);
     atomic_init(&s->tells_later.on, s->follower && !r->home->config->rack_aware_readers);
     if (s->replica_id >= 0 && !s->follower)
         authorize_pretender(r, s);
@@ -921,11 +1028,6 @@ static void take_reader(struct request *r, struct fetch *s)
                  "not that broker, did not use the inter-broker listener, or its registration has "
                  "not reached this node yet (logged once per peer)",
                  request_peer(r), s->replica_id);
-}
-
-static void on_superseded(struct request *r)
-{
-    fetch_of(r)->superseded = true;
 }
 
 void handle_fetch(struct request *r)
@@ -946,7 +1048,7 @@ void handle_fetch(struct request *r)
         return;
     }
     take_reader(r, s);
-    if (!view_request(r, s->follower, &q)) {
+    if (!view_request(r, s, &q)) {
         request_overflow(r);
         return;
     }

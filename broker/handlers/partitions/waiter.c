@@ -6,6 +6,7 @@ bool waiter_init(struct waiter *w, struct request *r, int32_t count,
     w->request = r;
     w->check = check;
     w->expire = expire;
+    w->after = NULL;
     w->count = count;
     w->entries = arena_array(&r->arena, (size_t)MAX(count, 1), sizeof *w->entries);
     return w->entries != NULL;

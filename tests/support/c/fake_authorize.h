@@ -17,6 +17,14 @@ bool authorize_is_enabled(const struct request *r)
     return false;
 }
 
+/* A test changes it to stand for a change of the ACLs. */
+uint64_t fake_acl_version;
+
+uint64_t authorize_fingerprint(struct request *r)
+{
+    return fake_acl_version;
+}
+
 enum err authorize(struct request *r, enum acl_operation operation, enum acl_resource resource,
                    struct str name)
 {

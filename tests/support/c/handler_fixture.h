@@ -51,7 +51,7 @@ struct fixture {
     struct api_desc api;
     struct principal *principal;
     int end; /* enum fixture_end */
-    int appended, pool_jobs, posts, proposals;
+    int appended, pool_jobs, posts, proposals, isr_proposals;
     bool turns_are_long;
     void (*posted)(struct request *r);
     void (*deadline)(struct request *r);
@@ -267,9 +267,9 @@ void config_topic_settings(const struct config *c, const struct image *i, struct
 
 static void on_alter_isr(void *ctx, const struct log_identity *id, const struct effect *e)
 {
-    (void)ctx;
     (void)id;
     (void)e;
+    ((struct fixture *)ctx)->isr_proposals++;
 }
 
 static void on_offline(void *ctx, const struct log_identity *id, const char *why)
@@ -405,7 +405,8 @@ static int fixture_setup(void **state)
                                                               .throttle_samples = 11,
                                                               .throttle_sample_ns = 1000000000,
                                                               .on_alter_isr = on_alter_isr,
-                                                              .on_offline = on_offline});
+                                                              .on_offline = on_offline,
+                                                              .ctx = f});
     f->node.fetch_sessions = fetch_session_cache_new(&f->t.env, 10);
     f->worker.node = &f->node;
     list_init(&f->worker.producer_id_waiters);

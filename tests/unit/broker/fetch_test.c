@@ -948,6 +948,279 @@ static void old_versions_have_no_sessions(void **state)
     assert_int_equal(bytes_of(f, 0), 1000);
 }
 
+/* ---- idle partitions of a session (R18, R19) ---- */
+
+struct session {
+    int32_t id, epoch;
+    bool of_follower;
+};
+
+/* The session's next request, which names no partition yet. */
+static struct fetch_request *next_request(struct fixture *f, struct session *s)
+{
+    if (s->of_follower)
+        follower_request(f, 100);
+    else
+        request(f, 13);
+
+    struct fetch_request *in = f->r.body;
+
+    in->topics.n = 0;
+    in->session_id = s->id;
+    in->session_epoch = s->epoch++;
+    return in;
+}
+
+static void name_in(struct fixture *f, int32_t partition, int64_t offset)
+{
+    struct fetch_request_fetch_partition *p = add(f, NULL, 1, partition, offset);
+
+    p->current_leader_epoch = 5;
+    p->log_start_offset = 0;
+    p->high_watermark = 100;
+}
+
+/* Sends the request, and returns how many partitions it has visited. */
+static uint64_t visits_of_fetch(struct fixture *f)
+{
+    uint64_t before = fetch_session_cache_visits(f->node.fetch_sessions);
+
+    fetch(f);
+    while (f->end == PENDING)
+        fixture_expire(f);
+    return fetch_session_cache_visits(f->node.fetch_sessions) - before;
+}
+
+/* A session for a-0 and a-1, or for MANY partitions, all of which are idle. */
+static struct session idle_session(struct fixture *f, bool of_follower, bool many)
+{
+    struct session s = {.of_follower = of_follower};
+
+    next_request(f, &s);
+    name_in(f, 0, 100);
+    if (many)
+        name_many(f);
+    else
+        name_in(f, 1, 100);
+    (void)visits_of_fetch(f);
+    s.id = response(f)->session_id;
+    next_request(f, &s);
+    assert_int_equal(visits_of_fetch(f), many ? MANY : 2);
+    next_request(f, &s);
+    assert_int_equal(visits_of_fetch(f), 0);
+    return s;
+}
+
+static void admit_follower_to_a(struct fixture *f)
+{
+    admit_follower(f);
+    fixture_add_follower(f, 1);
+}
+
+static void tick(struct fixture *f)
+{
+    while (!replica_manager_tick(f->node.replicas, 30000000000u))
+        continue;
+}
+
+static void visit_only_what_changed(struct fixture *f, bool of_follower)
+{
+    struct log *logs = add_many(f);
+    struct session s = idle_session(f, of_follower, true);
+    uint64_t before = fetch_session_cache_visits(f->node.fetch_sessions);
+
+    next_request(f, &s);
+    fetch(f);
+    expect_end(f, PENDING);
+    append(f, 0);
+    fixture_run(f);
+    assert_int_equal(bytes_of(f, 0), 100);
+    assert_int_equal(fetch_session_cache_visits(f->node.fetch_sessions) - before, 1);
+
+    next_request(f, &s);
+    name_in(f, 0, 101);
+    assert_int_equal(visits_of_fetch(f), 1);
+    assert_int_equal(high_watermark_of(f), 101);
+    next_request(f, &s);
+    assert_int_equal(visits_of_fetch(f), 0);
+    remove_many(f, logs); /* the session holds no reference to them */
+}
+
+static void a_consumers_fetch_visits_only_what_changed(void **state)
+{
+    visit_only_what_changed(*state, false);
+}
+
+static void a_followers_fetch_visits_only_what_changed(void **state)
+{
+    admit_follower_to_a(*state);
+    visit_only_what_changed(*state, true);
+}
+
+static void append_to(struct fixture *f, int32_t partition)
+{
+    struct record_batch b = {.record_count = 1};
+    struct replica_append_result out;
+    struct replica *r = replica_manager_find(f->node.replicas, &f->logs[0].id.topic_id, partition);
+
+    assert_int_equal(
+        replica_append(r, &(struct replica_append){.batch = &b, .acks = 1, .leader_epoch = -1},
+                       &out),
+        ERR_NONE);
+    replica_unref(r);
+}
+
+static void a_waiting_fetch_takes_in_any_number_of_changes(void **state)
+{
+    struct fixture *f = *state;
+    struct log *logs = add_many(f);
+    struct session s = idle_session(f, false, true);
+
+    next_request(f, &s)->min_bytes = 300 * 100;
+    fetch(f);
+    for (int32_t p = 0; p < 300; p++) {
+        assert_int_equal(f->end, PENDING);
+        append_to(f, p);
+        if (p < 100 || p % 50 == 49) /* first one by one, then in bursts */
+            fixture_run(f);
+    }
+    for (int i = 0; i < 300; i++)
+        assert_int_equal(bytes_of(f, i), 100);
+    remove_many(f, logs);
+}
+
+/* The partition that was served last stands behind the other, whichever changed first. */
+static void idle_partitions_keep_their_turn(void **state)
+{
+    struct fixture *f = *state;
+    struct session s = idle_session(f, false, false);
+
+    append(f, 0);
+    next_request(f, &s);
+    (void)visits_of_fetch(f);
+    next_request(f, &s);
+    name_in(f, 0, 101);
+    (void)visits_of_fetch(f);
+
+    append(f, 0);
+    append(f, 1);
+    next_request(f, &s)->max_bytes = 100;
+    (void)visits_of_fetch(f);
+    assert_int_equal(answer(f, 0)->partition_index, 1);
+    assert_int_equal(bytes_of(f, 0), 100);
+    assert_int_equal(bytes_of(f, 1), 0);
+
+    next_request(f, &s)->max_bytes = 100; /* a-0 got no bytes, and is not idle for that */
+    name_in(f, 1, 101);
+    (void)visits_of_fetch(f);
+    assert_int_equal(answer(f, 0)->partition_index, 0);
+    assert_int_equal(bytes_of(f, 0), 100);
+}
+
+static void an_idle_partition_reports_a_new_leader_and_a_deletion(void **state)
+{
+    struct fixture *f = *state;
+    struct session s = idle_session(f, false, false);
+
+    next_request(f, &s);
+    fetch(f);
+    fixture_move_leader(f, 0);
+    fixture_run(f);
+    assert_int_equal(answer(f, 0)->error_code, ERR_FENCED_LEADER_EPOCH);
+
+    replica_manager_remove(f->node.replicas, &f->logs[1].id.topic_id, 1);
+    next_request(f, &s);
+    assert_int_equal(visits_of_fetch(f), 2);
+    assert_int_equal(answer(f, 1)->error_code, ERR_NOT_LEADER_OR_FOLLOWER);
+}
+
+/* The log does not call its observer if it fails to delete the segments. */
+static void an_idle_partition_reports_its_log_start_by_the_next_tick(void **state)
+{
+    struct fixture *f = *state;
+    struct session s = idle_session(f, false, false);
+
+    f->logs[1].start = 40;
+    tick(f);
+    next_request(f, &s);
+    assert_int_equal(visits_of_fetch(f), 1);
+    assert_int_equal(answer(f, 0)->log_start_offset, 40);
+}
+
+static void another_reader_visits_every_partition(void **state)
+{
+    struct fixture *f = *state;
+    struct session s = idle_session(f, false, false);
+
+    fake_acl_version++;
+    next_request(f, &s);
+    assert_int_equal(visits_of_fetch(f), 2);
+    next_request(f, &s)->isolation_level = 1;
+    assert_int_equal(visits_of_fetch(f), 2);
+}
+
+static void an_idle_follower_stays_in_the_isr_while_it_fetches(void **state)
+{
+    struct fixture *f = *state;
+
+    admit_follower_to_a(f);
+
+    struct session s = idle_session(f, true, false);
+
+    test_env_advance_ms(&f->t, 60000);
+    next_request(f, &s);
+    assert_int_equal(visits_of_fetch(f), 0);
+    test_env_advance_ms(&f->t, 20000);
+    append(f, 0);
+    tick(f);
+    assert_int_equal(f->isr_proposals, 0);
+    test_env_advance_ms(&f->t, 11000); /* now its last Fetch is more than 30 s old */
+    tick(f);
+    assert_int_equal(f->isr_proposals, 1);
+}
+
+/* A Fetch counts for the idle partitions only until the follower removes them from its session. */
+static void a_forgotten_partition_is_not_caught_up_any_more(void **state)
+{
+    struct fixture *f = *state;
+
+    admit_follower_to_a(f);
+
+    struct session s = idle_session(f, true, false);
+    struct fetch_request *in = next_request(f, &s);
+
+    assert_true(
+        CODEC_ARRAY(&f->r.arena, in->forgotten_topics_data, 1, fetch_request_forgotten_topic));
+    in->forgotten_topics_data.v[0].topic_id = f->logs[0].id.topic_id;
+    assert_true(CODEC_ARRAY_PLAIN(&f->r.arena, in->forgotten_topics_data.v[0].partitions, 1));
+    (void)visits_of_fetch(f);
+    test_env_advance_ms(&f->t, 60000);
+    next_request(f, &s);
+    (void)visits_of_fetch(f);
+    append(f, 0);
+    append(f, 1);
+    tick(f);
+    assert_int_equal(f->isr_proposals, 1);
+}
+
+static void a_late_fetch_of_another_session_is_corrected(void **state)
+{
+    struct fixture *f = *state;
+
+    admit_follower_to_a(f);
+    f->logs[0].epoch_end = 100;
+
+    struct session s = idle_session(f, true, false);
+
+    follower_request(f, 90);
+    (void)visits_of_fetch(f);
+    next_request(f, &s);
+    assert_int_equal(visits_of_fetch(f), 1);
+    test_env_advance_ms(&f->t, 60000);
+    tick(f);
+    assert_int_equal(f->isr_proposals, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -990,6 +1263,16 @@ int main(void)
         fixture_test(a_session_answers_only_news),
         fixture_test(session_errors_are_the_whole_answer),
         fixture_test(old_versions_have_no_sessions),
+        fixture_test(a_consumers_fetch_visits_only_what_changed),
+        fixture_test(a_followers_fetch_visits_only_what_changed),
+        fixture_test(a_waiting_fetch_takes_in_any_number_of_changes),
+        fixture_test(idle_partitions_keep_their_turn),
+        fixture_test(an_idle_partition_reports_a_new_leader_and_a_deletion),
+        fixture_test(an_idle_partition_reports_its_log_start_by_the_next_tick),
+        fixture_test(another_reader_visits_every_partition),
+        fixture_test(an_idle_follower_stays_in_the_isr_while_it_fetches),
+        fixture_test(a_forgotten_partition_is_not_caught_up_any_more),
+        fixture_test(a_late_fetch_of_another_session_is_corrected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
