@@ -60,6 +60,8 @@ struct posix_file {
     /* What came since room was made last, by either way: decides whether the next step is mapped.
      */
     _Atomic uint64_t bytes_copied, bytes_pwritten;
+    /* The size at the last sync, and its growth since the sync before; UINT64_MAX: no sync yet. */
+    _Atomic uint64_t synced_size, bytes_per_sync;
 };
 
 struct posix_view {
@@ -299,7 +301,8 @@ static enum err posix_open(struct env *env, const char *path, unsigned flags, st
     f->path = xstrdup(path);
     f->read_only = (flags & FILE_READ_ONLY) != 0;
     f->size = (uint64_t)st.st_size;
-    f->ready_end = (uint64_t)st.st_size;
+    f->ready_end = f->synced_size = (uint64_t)st.st_size;
+    f->bytes_per_sync = UINT64_MAX;
     mutex_init(&f->lock, env);
     *out = &f->base;
     return ERR_NONE;
@@ -358,6 +361,21 @@ static bool is_written_in_small_pieces(struct posix_file *f)
     return copied > 0 && pwritten / 4 <= copied;
 }
 
+static uint64_t unsynced_bytes(const struct posix_file *f)
+{
+    uint64_t size = atomic_load(&f->size);
+
+    return size - MIN(size, atomic_load(&f->synced_size));
+}
+
+/* A sync writes a mapped step's populated zeros, and after that a whole folio of up to megabytes
+ * for each store into it. So a step is mapped only if it is likely to be full before the next sync.
+ */
+static bool fills_between_syncs(const struct posix_file *f, uint64_t step_bytes)
+{
+    return MAX(atomic_load(&f->bytes_per_sync), unsynced_bytes(f)) >= step_bytes;
+}
+
 static enum err posix_ready(struct file *file, uint64_t end, struct errmsg *why)
 {
     struct posix_file *f = posix(file);
@@ -367,8 +385,8 @@ static enum err posix_ready(struct file *file, uint64_t end, struct errmsg *why)
         return ERR_NONE;
 
     /* An unmapped step leaves the file's size alone: it then ends with its last record. */
-    bool map =
-        is_written_in_small_pieces(f) && end - begin > DISK_STEP_UNMAPPED_BYTES && !f->no_fallocate;
+    bool map = is_written_in_small_pieces(f) && end - begin > DISK_STEP_UNMAPPED_BYTES &&
+               fills_between_syncs(f, end - begin) && !f->no_fallocate;
 
     if (!f->no_fallocate && allocate(f->fd, map ? 0 : FALLOC_FL_KEEP_SIZE, begin, end) != 0) {
         if (errno != EOPNOTSUPP && errno != ENOSYS)
@@ -638,12 +656,15 @@ static enum err posix_load(struct file *file, uint64_t offset, size_t size)
 
 static enum err posix_sync(struct file *file, struct errmsg *why)
 {
+    struct posix_file *f = posix(file);
     int r;
 
+    atomic_store(&f->bytes_per_sync, unsynced_bytes(f));
+    atomic_store(&f->synced_size, posix_size(file));
     do {
-        r = fdatasync(posix(file)->fd);
+        r = fdatasync(f->fd);
     } while (r != 0 && errno == EINTR);
-    return r == 0 ? ERR_NONE : fail(why, "fdatasync failed", posix(file)->path);
+    return r == 0 ? ERR_NONE : fail(why, "fdatasync failed", f->path);
 }
 
 /* msync() is Linux's fdatasync() of a range. No page of the map is touched. */

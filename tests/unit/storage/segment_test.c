@@ -142,6 +142,40 @@ static void large_pieces_are_not_mapped(void **state)
     free(p);
 }
 
+/* Prepares a step of 100,000 bytes, fills it with small writes, and says whether it was mapped. */
+static bool fill_step(struct file *f, bool sync_twice)
+{
+    static const uint8_t piece[1000];
+    uint64_t begin = file_size(f);
+    struct iobuf *view;
+    struct errmsg why;
+
+    assert_int_equal(file_ready(f, begin + 100 * sizeof piece, &why), ERR_NONE);
+    for (int i = 0; i < 100; i++) {
+        assert_int_equal(file_write(f, file_size(f), piece, sizeof piece, &why), ERR_NONE);
+        if (sync_twice && i % 50 == 49)
+            assert_int_equal(file_sync(f, &why), ERR_NONE);
+    }
+    assert_int_equal(file_view(f, begin + 50000, 100, &view), ERR_NONE);
+
+    bool mapped = view->ptr != NULL;
+
+    iobuf_unref(view);
+    return mapped;
+}
+
+/* Each sync of a mapped step would write far more than was appended. */
+static void a_file_that_is_synced_often_is_not_mapped(void **state)
+{
+    struct file *f = open_new(*state);
+
+    (void)fill_step(f, true);
+    assert_false(fill_step(f, true));
+    assert_false(fill_step(f, false));
+    assert_true(fill_step(f, false)); /* the syncs have ended */
+    file_unref(f);
+}
+
 /* A step of the smallest size leaves the file's size alone: it ends with its last byte. */
 static void small_steps_do_not_show(void **state)
 {
@@ -233,6 +267,7 @@ int main(void)
         TEST(names_are_kafkas),
         TEST(views_outlive_everything),
         TEST(large_pieces_are_not_mapped),
+        TEST(a_file_that_is_synced_often_is_not_mapped),
         TEST(small_steps_do_not_show),
         TEST(a_mapped_page_may_refuse_a_store),
         TEST(what_was_loaded_is_there_without_a_page_cache),
