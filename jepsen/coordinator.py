@@ -24,7 +24,8 @@ import threading
 import time
 
 from jepsen import trial
-from jepsen.trial import TROUBLE, check, checks, netns, now, patiently, say, wire
+from jepsen.runner import sandbox
+from jepsen.trial import TROUBLE, check, checks, now, patiently, say, wire
 
 from tests.support.harness import group_wire as groups
 from tests.cluster.clients import toolchains
@@ -395,7 +396,7 @@ def main():
     p.add_argument("--logs", action="store_true", help="show what the nodes said when it took long")
     p.set_defaults(interval=100)
     o = p.parse_args()
-    netns.enter()
+    sandbox.enter()
     with trial.Trial(o, PROPERTIES) as t:
         t.begin()
         c = Coordinators(t, o)

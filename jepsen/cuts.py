@@ -20,6 +20,7 @@ import sys
 import time
 
 from jepsen import trial
+from jepsen.runner import sandbox
 from jepsen.trial import check, checks, netns, now, say
 
 # Seconds. Time-outs: an election 0.5, a session and the clients' requests 3, a follower's lag 5.
@@ -140,7 +141,7 @@ def main():
     p.add_argument("--kinds", nargs="+", choices=KINDS, default=list(KINDS))
     p.add_argument("--lengths", nargs="+", type=float, default=LENGTHS, metavar="S")
     o = p.parse_args()
-    netns.enter()
+    sandbox.enter()
     with trial.Trial(o, PROPERTIES) as t:
         t.begin()
         cuts = Cuts(t, o)

@@ -13,7 +13,8 @@ import shutil
 import sys
 
 from jepsen import trial
-from jepsen.trial import check, checks, netns, now, patiently, say, wire
+from jepsen.runner import sandbox
+from jepsen.trial import check, checks, now, patiently, say, wire
 
 FIRST, LATER = 3, (4, 5)
 MOVED_S = 60.0
@@ -80,7 +81,7 @@ def replace(t, victim, plant):
 def main():
     p = trial.parser(__doc__, plants=["away"])
     o = p.parse_args()
-    netns.enter()
+    sandbox.enter()
     with trial.Trial(o) as t:
         t.begin()
         fill(t)

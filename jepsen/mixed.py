@@ -17,7 +17,8 @@ import sys
 import time
 
 from jepsen import trial
-from jepsen.trial import check, checks, netns, now, wire
+from jepsen.runner import sandbox
+from jepsen.trial import check, checks, now, wire
 
 PARTS = ["load", "power", "voter"]
 EXISTS = 36  # by an attempt whose answer was lost
@@ -145,7 +146,7 @@ def main():
     p.add_argument("--only", nargs="+", choices=PARTS, default=PARTS)
     o = p.parse_args()
     new = o.fluxmq
-    netns.enter()
+    sandbox.enter()
     with trial.Trial(o, PROPERTIES) as t:
         boots = t.own_boot_ids()
         if "load" in o.only:

@@ -23,7 +23,8 @@ import time
 from collections import Counter, defaultdict
 
 from jepsen import trial
-from jepsen.trial import check, checks, netns, now, say, wire
+from jepsen.runner import sandbox
+from jepsen.trial import check, checks, now, say, wire
 
 from tests.support.harness import peer_wire
 from tests.support.harness.peer_wire import HEADER, HELLO, PROOF, REFUSAL, STATE, frame, frames
@@ -286,7 +287,7 @@ def main():
     p.add_argument("minutes", type=float, nargs="?", default=5.0)
     p.add_argument("--strangers", type=int, default=16, help="connections at a time")
     o = p.parse_args()
-    netns.enter()
+    sandbox.enter()
     with trial.Trial(o) as t:
         capture = Capture(t)
         t.begin()

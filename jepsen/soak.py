@@ -16,7 +16,8 @@ import threading
 import time
 
 from jepsen import trial
-from jepsen.trial import check, checks, netns, now, say, wire
+from jepsen.runner import sandbox
+from jepsen.trial import check, checks, now, say, wire
 
 MORE = 0.10
 BULK, BULK_PARTITIONS, BULK_BYTES = "bulk", 6, 32768
@@ -123,7 +124,7 @@ def main():
     p.add_argument("--settled", type=float, default=300.0, metavar="S", help="from when on to compare")
     o = p.parse_args()
     o.interval = max(o.interval, 200)  # what it writes stays
-    netns.enter()
+    sandbox.enter()
     with trial.Trial(o, {"log.retention.check.interval.ms": 1000}) as t:
         t.begin()
         t.create(BULK, BULK_PARTITIONS, configs=BULK_CONFIGS)

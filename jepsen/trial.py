@@ -1,6 +1,6 @@
 """Three nodes in networks of their own, under load, and the verdict when the faults are over.
 
-    netns.enter()
+    sandbox.enter()
     with Trial(options) as t:                   # started, with a topic for each client
         t.begin()
         ...faults: t.net, t.kill(), ...; check(ok, "what must hold", detail)...
@@ -25,6 +25,7 @@ import tempfile
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+from jepsen.runner import replicas
 from tests.support.harness import checks
 from tests.support.harness import kafka_wire as wire
 from tests.support.harness import netns
@@ -137,13 +138,10 @@ class Trial(Cluster):
         """The directories of the stopped nodes."""
         codes = [self.stop(i) for i in self.nodes]
         check(codes == [0] * len(codes), "every node stops with exit code 0", codes)
-        dirs = [d for b in self.nodes.values() for d in b.log_dirs]
-        done = subprocess.run([self.options.fluxmq, "verify", "--compare", *dirs],
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-        lines = done.stdout.strip().split("\n")
+        equal, lines = replicas.compare(self.options.fluxmq, self)
         for line in lines[-2:]:
             say(line)
-        check(done.returncode == 0, "the replicas' logs are equal below the high watermark",
+        check(equal, "the replicas' logs are equal below the high watermark",
                    "\n".join(lines[:10]))
 
     def __exit__(self, kind, error, _):

@@ -8,6 +8,10 @@
  * ftruncate) or sync (fsync, fdatasync, syncfs, sync_file_range). An empty or missing file
  * means no faults; it is looked at again at every call.
  *
+ * A write to a file that was opened with O_DSYNC belongs to both classes. The line
+ * "slow MILLISECONDS PATH" delays the calls of both classes instead. If FAULTIO_HITS names a file,
+ * one byte is appended to it for each call that fails or is delayed.
+ *
  * Stores through a mapping are not calls and are not seen here. Calls that the C library makes
  * itself, and io_uring, are not seen either. */
 #define _GNU_SOURCE
@@ -47,6 +51,24 @@ static bool read_fault(struct fault *f)
     return sscanf(line, "%15s %d %399s", f->class, &f->number, f->path) == 3;
 }
 
+static bool applies(const struct fault *f, const char *class, int fd)
+{
+    if (strcmp(f->class, class) == 0 || strcmp(f->class, "slow") == 0)
+        return true;
+    return strcmp(f->class, "sync") == 0 && (fcntl(fd, F_GETFL) & O_DSYNC) != 0;
+}
+
+static void count_hit(void)
+{
+    const char *hits = getenv("FAULTIO_HITS");
+    long fd = hits ? syscall(SYS_openat, AT_FDCWD, hits, O_WRONLY | O_APPEND | O_CLOEXEC) : -1;
+
+    if (fd >= 0) {
+        syscall(SYS_write, fd, ".", 1);
+        syscall(SYS_close, fd);
+    }
+}
+
 /* Whether a call of this class on this descriptor fails now; sets errno when it does. A file that
  * was renamed or deleted is known by its last name. */
 static bool fails(const char *class, int fd)
@@ -55,7 +77,7 @@ static bool fails(const char *class, int fd)
     char link[64], path[4096];
     int saved = errno;
 
-    if (!read_fault(&f) || strcmp(f.class, class) != 0) {
+    if (!read_fault(&f) || !applies(&f, class, fd)) {
         errno = saved;
         return false;
     }
@@ -67,6 +89,12 @@ static bool fails(const char *class, int fd)
     path[n] = '\0';
     if (strstr(path, f.path) == NULL)
         return false;
+    count_hit();
+    if (strcmp(f.class, "slow") == 0) {
+        usleep((useconds_t)f.number * 1000);
+        errno = saved;
+        return false;
+    }
     errno = f.number;
     return true;
 }

@@ -69,9 +69,9 @@ def free_ports(count):
 class BootId:
     """For Broker(wrapper=boot.wrapper): its own boot id, by which it knows a page cache that is gone."""
 
-    def __init__(self, path, rng):
+    def __init__(self, path, rng, propagation="private"):
         self.path, self.rng = path, rng
-        self.wrapper = ["unshare", "-m", "--propagation", "private", "sh", "-c",
+        self.wrapper = ["unshare", "-m", "--propagation", propagation, "sh", "-c",
                         'mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@"', path]
         self.renew()
 

@@ -107,7 +107,11 @@ class Network:
     # ---------------------------------------------------------------- probes
 
     def socket_at(self, i, kind=socket.SOCK_DGRAM):
-        """A socket of node i; a thread of its own goes there to make it."""
+        """A socket of node i."""
+        return self.made_at(i, lambda: socket.socket(socket.AF_INET, kind))
+
+    def made_at(self, i, what):
+        """Returns what(), which a thread of its own calls in the namespace of node i."""
         made = []
 
         def make():
@@ -115,7 +119,7 @@ class Network:
                 with open("/proc/%d/ns/net" % self.holders[i].pid) as f:
                     if ctypes.CDLL(None, use_errno=True).setns(f.fileno(), CLONE_NEWNET):
                         raise OSError(ctypes.get_errno(), "setns")
-            made.append(socket.socket(socket.AF_INET, kind))
+            made.append(what())
 
         thread = threading.Thread(target=make)
         thread.start()

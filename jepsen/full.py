@@ -1,0 +1,62 @@
+"""Runs each workload with each kind of fault and with a mix, and prints the table of docs/fault-testing.md.
+
+A cell is named WORKLOAD.FAULT, such as txn.kill. Cells that have a result are not run again, unless --rerun names them.
+No cell allows any loss.
+"""
+
+import math
+import sys
+import zlib
+
+from jepsen.faults.catalogue import KINDS
+from jepsen.runner import batch
+from jepsen.runner.session import Result
+from jepsen.workloads import WORKLOADS
+
+FAULTS_MIN, OPERATIONS_MIN = 1000, 10**6
+
+ROWS = {
+    **{kind: ["--faults", kind] for kind in KINDS},
+    # With three nodes, these two would add little to `isolate`.
+    "halves": ["--faults", "halves", "--nodes", "5"],
+    "bridge": ["--faults", "bridge", "--nodes", "5"],
+    # With this setting, the schedule also takes the power from a majority and from all nodes.
+    "power-loss-synced": ["--faults", "power-loss", "--set", "flush.messages=1"],
+    "mix": ["--faults", "mix"],
+}
+
+
+def cells(seed: int) -> batch.Runs:
+    count = len(ROWS) * len(WORKLOADS)
+    faults = max(6, math.ceil((FAULTS_MIN / len(WORKLOADS) - len(KINDS)) / (len(ROWS) - 1)))  # a mix has each kind
+    common = ["--fault-count", str(faults), "--operations", str(math.ceil(OPERATIONS_MIN / count)), "--rate", "500",
+              "--strict"]
+    return {f"{workload}.{row}": ["--workload", workload, *arguments, *common,
+                                  "--seed", str(zlib.crc32(f"{seed} {workload} {row}".encode()) % 10**6)]
+            for row, arguments in reversed(ROWS.items()) for workload in WORKLOADS}  # the longest cells come first
+
+
+def make_table(results: dict[str, Result]) -> str:
+    def cell(result: Result | None) -> str:
+        return "-" if not result else str(result.faults) if result.verdict == "valid" else f"**{result.verdict}**"
+
+    rows = [["Fault", *WORKLOADS, "Operations", "Longest recovery"]]
+    for row in ROWS:
+        found = [results.get(f"{workload}.{row}") for workload in WORKLOADS]
+        rows.append([row, *map(cell, found), f"{sum(r.operations for r in found if r):,}",
+                     f"{max((r.recovery_s for r in found if r), default=0):.1f} s"])
+    every = results.values()
+    return (f"{batch.table(rows)}\n\n{sum(r.verdict == 'valid' for r in every)} of {len(ROWS) * len(WORKLOADS)} cells "
+            f"are valid, with {sum(r.faults for r in every):,} faults and {sum(r.operations for r in every):,} "
+            "operations.")
+
+
+def main() -> int:
+    parser = batch.make_parser("full", __doc__, jobs=4)
+    parser.add_argument("--seed", type=int, default=1, metavar="N", help="decides the cells' seeds (default: 1)")
+    options = parser.parse_args()
+    return batch.Batch(cells(options.seed), options, lambda _, result: result.verdict == "valid").run(make_table)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

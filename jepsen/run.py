@@ -1,0 +1,146 @@
+"""Runs a workload against a cluster under faults, reads everything, and checks the history.
+
+The last line is the result folder, with history.edn, the nodes' logs and report.html. The exit code is 0 for valid,
+1 for invalid, 2 if the run could not start, and 3 for unknown. docs/fault-testing.md has the details.
+"""
+
+import argparse
+import math
+import os
+import random
+import re
+import subprocess
+import sys
+import textwrap
+from pathlib import Path
+
+from jepsen.faults import catalogue, targets
+from jepsen.runner import session
+from jepsen.runner.plan import ROOT, Choice, Loss, Plan
+from jepsen.workloads import WORKLOADS
+
+# The harness decides where a node listens, stores and logs, and how it is secured.
+OWN_KEYS = re.compile(r"(node|broker)\.id|process\.roles|(advertised\.)?listeners|listener\..*|(metadata\.)?log\.dirs?"
+                      r"|controller\.(listener\.names|quorum\.(voters|bootstrap\.servers))|cluster\.secret"
+                      r"|(security\.)?inter\.broker\.(listener\.name|protocol)|(ssl|sasl)\..*|authorizer\.class\.name"
+                      r"|super\.users|(metrics|admin|console)\.listener")
+# The workloads' topics have settings of their own, which would hide a node's default for these.
+NODE_AND_TOPIC_KEYS = ("min.insync.replicas", "unclean.leader.election.enable")
+
+
+def amount(text: str) -> float:
+    if not 0 <= float(text) < math.inf:
+        raise argparse.ArgumentTypeError(f"{text} is not a number of 0 or more")
+    return float(text)
+
+
+def positive(text: str) -> int:
+    if int(text) < 1:
+        raise argparse.ArgumentTypeError(f"{text} is less than 1")
+    return int(text)
+
+
+def setting(text: str) -> tuple[str, str]:
+    match = re.fullmatch(r"\s*([\w.-]+)\s*=\s*(.*)", text)
+    if not match:
+        raise argparse.ArgumentTypeError(f"{text!r} is not of the form key=value")
+    return match[1], match[2].strip()
+
+
+def properties_file(name: str) -> list[tuple[str, str]]:
+    try:
+        text = re.sub(r"\\\n\s*", "", Path(name).read_text())
+    except (OSError, UnicodeError) as e:
+        raise argparse.ArgumentTypeError(f"cannot read {name}: {e}") from None
+    return [setting(line) for line in text.splitlines() if line.strip() and line.lstrip()[0] not in "#!"]
+
+
+def binary(name: str) -> Path:
+    if not (os.path.isfile(name) and os.access(name, os.X_OK)):
+        raise argparse.ArgumentTypeError(f"{name} is not a program")
+    return Path(name).resolve()
+
+
+def add_binary_option(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--fluxmq", type=binary, metavar="BIN", default=str(ROOT / "build/release/fluxmq"),
+                        help="the binary to test (default: the release build)")
+
+
+def make_parser() -> argparse.ArgumentParser:
+    lists = {"workloads": [*WORKLOADS], "faults": [*catalogue.KINDS], "groups of faults": [*catalogue.GROUPS],
+             "targets": [*catalogue.ANY, targets.LAST_ISR]}
+    parser = argparse.ArgumentParser(
+        prog="./dev jepsen run", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter,
+        epilog="\n".join(textwrap.fill(f"{title}: {', '.join(names)}", 100, subsequent_indent="  ",
+                                       break_on_hyphens=False) for title, names in lists.items()))
+    add = parser.add_argument
+    add("--workload", choices=WORKLOADS, default="txn", metavar="W", help="what the clients do (default: txn)")
+    add("--faults", default="mix", metavar="F,G", help="kinds of fault, each with an optional :TARGET (default: mix)")
+    add("--time", type=amount, metavar="S", help="seconds of load and faults (default: 60)")
+    add("--seed", type=int, metavar="N", help="decides the schedule (default: a random one)")
+    add("--nodes", type=int, choices=(3, 5), default=3)
+    add("--set", type=setting, action="extend", nargs="+", default=[], metavar="KEY=VALUE",
+        help="a line of each node's server.properties, or flush.messages for the topics")
+    add("--broker", choices=("fluxmq", "kafka"), default="fluxmq")
+    add("--config", type=properties_file, default=[], metavar="FILE", help="take the settings of a server.properties")
+    add("--topic-set", type=setting, action="append", default=[], metavar="KEY=VALUE", help="a config of each topic")
+    add("--acks", choices=("all", "1", "0"), default="all", help="of the producers")
+    add("--strict", action="store_true", help="do not allow the losses that docs/durability.md allows")
+    add("--fault-count", type=positive, default=0, metavar="N", help="go on until N faults have taken effect")
+    add("--operations", type=positive, default=0, metavar="N", help="go on until N operations have completed")
+    add("--rate", type=positive, default=200, metavar="N", help="operations per second, at most (default: 200)")
+    add("--patience", type=positive, default=120, metavar="S", help="seconds that recovery may take (default: 120)")
+    add("--out", type=Path, metavar="DIR", help="the result folder (default: a new one in build/jepsen)")
+    add_binary_option(parser)
+    return parser
+
+
+def apply_settings(plan: Plan, options: argparse.Namespace) -> None:
+    if own := [key for key, _ in options.set if OWN_KEYS.fullmatch(key)]:
+        raise ValueError(f"the harness sets {own[0]} itself")
+    if own := [key for key, _ in options.config if OWN_KEYS.fullmatch(key)]:
+        print(f"These keys of the file are ignored, because the harness sets them: {', '.join(own)}")
+    for key, value in [*options.config, *options.set]:
+        if key in (*NODE_AND_TOPIC_KEYS, "flush.messages"):
+            plan.topic_settings[key] = value
+        if key != "flush.messages" and not OWN_KEYS.fullmatch(key):
+            plan.node_settings[key] = value
+    plan.topic_settings.update(options.topic_set)
+    if not plan.topic_settings.get("min.insync.replicas", "2").isdecimal():
+        raise ValueError("min.insync.replicas must be a number")
+
+
+def make_plan(options: argparse.Namespace) -> Plan:
+    counted = options.fault_count or options.operations
+    plan = Plan(options.workload, catalogue.parse(options.faults), options.fluxmq, nodes=options.nodes,
+                seed=random.randrange(10**6) if options.seed is None else options.seed,
+                seconds=options.time if options.time is not None else 0 if counted else 60,
+                fault_count=options.fault_count, operation_count=options.operations, rate=options.rate,
+                acks=options.acks, patience_s=options.patience, strict=options.strict, folder=options.out)
+    apply_settings(plan, options)
+    if plan.folder and plan.folder.is_dir() and any(plan.folder.iterdir()):
+        raise ValueError(f"{plan.folder} is not empty")
+    if plan.nodes < 5 and any(c == Choice(c.kind, targets.LAST_ISR) and catalogue.KINDS[c.kind].loss is Loss.DISK
+                              for c in plan.faults):
+        raise ValueError("wipe:last-isr needs --nodes 5, because the quorum must keep a majority of its disks")
+    if options.broker == "kafka":
+        plan.kafka = Path(subprocess.check_output([ROOT / "tests/support/kafka-control/setup"], text=True).strip())
+    missing = catalogue.drop_unavailable(plan)
+    if missing and (options.faults not in ("mix", "all") or not plan.faults):
+        raise ValueError(" ".join(missing))
+    for sentence in missing:
+        print(sentence)
+    return plan
+
+
+def main() -> int:
+    parser = make_parser()
+    try:
+        plan = make_plan(parser.parse_args())
+    except ValueError as e:
+        parser.error(str(e))
+    return session.run(plan)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,203 @@
+"""The cluster under test. Each node has its own network, disk and clock, as far as the machine allows."""
+
+import functools
+import os
+import random
+import shutil
+import signal
+import subprocess
+from collections.abc import Callable, Collection, Mapping
+from pathlib import Path
+from typing import Any, TypeVar
+
+from jepsen.interface import Recorder, Security
+from jepsen.runner import sandbox
+from jepsen.runner.plan import ROOT, Plan
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness import loop_fs, netns
+from tests.support.harness.broker import BootId, NotReady
+from tests.support.harness.certificates import Authority
+from tests.support.harness.cluster import Cluster
+
+T = TypeVar("T")
+
+DISK_MEGABYTES = 512
+NO_ANSWER = (OSError, NotReady, wire.WireError, wire.KafkaError)
+
+# The timeouts are short enough for a fault of a few seconds to outlast them.
+SETTINGS = {
+    "broker.heartbeat.interval.ms": "500",
+    "broker.session.timeout.ms": "3000",
+    "replica.lag.time.max.ms": "3000",
+    "replica.socket.timeout.ms": "5000",
+    "leader.imbalance.check.interval.seconds": "5",
+    "offsets.topic.num.partitions": "3",
+    "offsets.topic.replication.factor": "3",
+    "transaction.state.log.num.partitions": "3",
+    "transaction.state.log.replication.factor": "3",
+    "transaction.state.log.min.isr": "2",
+}
+
+
+def faketime_library() -> Path | None:
+    return next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
+
+
+@functools.cache
+def why_no_disks() -> str | None:
+    if reason := sandbox.why_no_namespaces() or loop_fs.why_not():
+        return str(reason)
+    trial = ("mount -t tmpfs none /tmp && cd /tmp && truncate -s 8M image && mkfs.ext4 -q image && mkdir disk "
+             "&& mount -o loop image disk")
+    done = subprocess.run(["unshare", "--mount", "sh", "-c", trial], capture_output=True, text=True, check=False)
+    return f"it needs loop devices ({done.stderr.strip()})" if done.returncode else None
+
+
+def replace_text(path: Path, text: str) -> None:
+    """A node that reads the file meanwhile sees all of the old text or all of the new."""
+    new = path.with_suffix(".new")
+    new.write_text(text)
+    new.replace(path)
+
+
+class Machine:
+    """What one node runs on."""
+
+    def __init__(self, directory: Path, namespaces: bool, own_disk: bool) -> None:
+        directory.mkdir()
+        self.disk: Any = loop_fs.LoopFs(DISK_MEGABYTES) if own_disk else None
+        self.data = Path(self.disk.mount_point if self.disk else directory) / "data"
+        # As a slave, the node's mount namespace lets go of another node's disk when that is unmounted.
+        self.boot: Any = BootId(str(directory / "boot-id"), random.Random(), "slave") if namespaces else None
+        self.clock_file, self.io_file, self.io_hits = directory / "clock", directory / "io", directory / "io-hits"
+        self.clock_file.write_text("+0\n")
+        self.io_hits.touch()
+
+    def environment(self, libraries: Collection[Path]) -> dict[str, str]:
+        return {"LD_PRELOAD": " ".join(map(str, libraries)),
+                "FAULTIO": str(self.io_file), "FAULTIO_HITS": str(self.io_hits),
+                "FAKETIME_TIMESTAMP_FILE": str(self.clock_file), "FAKETIME_CACHE_DURATION": "1",
+                "FAKETIME_DONT_FAKE_MONOTONIC": "1", "FAKETIME_FORCE_MONOTONIC_FIX": "0", "NO_FAKE_STAT": "1",
+                "JAVA_TOOL_OPTIONS": "-XX:TieredStopAtLevel=1 -XX:-UsePerfData"}
+
+
+def preloaded_libraries(needs: Collection[str], scratch: Path) -> list[Path]:
+    libraries = []
+    if "faultio" in needs:
+        libraries.append(scratch / "faultio.so")
+        subprocess.run(["cc", "-shared", "-fPIC", "-O1", "-o", libraries[0], ROOT / "tests/support/c/faultio.c"],
+                       check=True)
+    if "faketime" in needs and (faketime := faketime_library()):
+        libraries.append(faketime)
+    return libraries
+
+
+class Nodes(Cluster):
+    """Only the main thread starts and ends nodes."""
+
+    def __init__(self, plan: Plan, settings: Mapping[str, str], needs: Collection[str], scratch: Path, folder: Path,
+                 recorder: Recorder) -> None:
+        self.plan, self.recorder, self.scratch = plan, recorder, scratch
+        self.ids = list(range(1, plan.nodes + 1))
+        namespaces = not sandbox.why_no_namespaces()
+        self.net: Any = netns.Network(plan.nodes) if namespaces else None
+        self.machines = {i: Machine(scratch / f"node-{i}", namespaces, not why_no_disks()) for i in self.ids}
+        self.libraries = preloaded_libraries(needs, scratch)
+        self.may_exit: set[int] = set()  # the nodes that a fault entitles to exit with an error
+        self.chores: list[tuple[str, Callable[[], bool]]] = []  # recovery calls each until it returns True
+        self.probe_count = 0
+        broker = {"kafka": plan.kafka, "log_level": "INFO"} if plan.kafka else {"fluxmq": plan.fluxmq}
+        super().__init__(plan.nodes, {**SETTINGS, **settings, **plan.node_settings}, self.place, **broker)
+        self.patience = plan.patience_s
+        for i, node in self.nodes.items():
+            node.log_path, node.config = str(folder / f"node-{i}.log"), str(folder / f"node-{i}.properties")
+
+    def place(self, i: int) -> dict[str, Any]:
+        machine = self.machines[i]
+        options = {"log_dirs": [str(machine.data)], "environment": machine.environment(self.libraries)}
+        if self.net:
+            return {**options, "host": self.net.address(i), "wrapper": self.net.wrapper(i) + machine.boot.wrapper}
+        return {**options, "wrapper": ["setpriv", "--pdeathsig", "KILL"]}
+
+    def use_tls(self) -> Security:
+        """Call it before the start."""
+        authority = Authority(self.scratch)
+        admin = authority.issue("/CN=admin", sorted({node.host for node in self.nodes.values()}))
+        self.properties.update({
+            **admin.properties(), "listener.security.protocol.map": "CONTROLLER:SSL,PLAINTEXT:SSL",
+            "ssl.client.auth": "required", "super.users": "User:CN=admin",
+            "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"})
+        for node in self.nodes.values():
+            node.tls = authority.client(admin)
+        return Security(authority, admin, authority.issue("/CN=client"))
+
+    def ask_once(self, i: int, question: Callable[[Any], T], timeout_s: float = 5) -> T | None:
+        """Returns None if the node does not answer, or answers with an error."""
+        try:
+            with self.nodes[i].connect(timeout=timeout_s) as connection:
+                return question(connection)
+        except NO_ANSWER:
+            return None
+
+    def create_probe_topic(self, leaders: Collection[int], configs: Mapping[str, str]) -> str:
+        """Tries to create a topic with one partition on each of these nodes. Recovery deletes it."""
+        self.probe_count += 1
+        name = f"jepsen-probe-{self.probe_count}"
+        topic = wire.Topic(name, configs=dict(configs), replicas=[[i] for i in leaders])
+        self.ask_once(self.ids[0], lambda c: wire.create_topics(c, [topic], timeout_ms=2000), timeout_s=2)
+        self.chores.append(("a topic could be deleted", lambda: self.ask_once(
+            self.ids[0], lambda c: wire.delete_topics(c, [name])[name]) in (0, 3)))  # or it does not exist
+        return name
+
+    def note_exit(self, i: int, code: int | None) -> None:
+        """A death by a signal counts as a crash under every fault."""
+        if code is not None and code > 0 and i in self.may_exit:
+            return
+        how = ("did not stop in time" if code is None else f"exited with code {code}" if code >= 0
+               else f"was ended by {signal.Signals(-code).name}")
+        self.recorder.observe("node-crashed", value=f"Node {i} {how}. Its log ends: {self.nodes[i].log_tail(3)}")
+
+    def collect_exited(self) -> list[int]:
+        """Returns the nodes that have ended by themselves since the last call."""
+        exited = [i for i, node in self.nodes.items() if node.ended() is not None]
+        for i in exited:
+            self.note_exit(i, self.nodes[i].ended())
+            self.kill(i)
+        return exited
+
+    def signal_all(self, ids: Collection[int], number: signal.Signals) -> list[int]:
+        """Returns those of the nodes that were running."""
+        self.collect_exited()
+        running = [i for i in ids if self.nodes[i].process]
+        for i in running:
+            os.kill(self.nodes[i].pid, number)
+        return running
+
+    def kill_all(self, ids: Collection[int]) -> list[int]:
+        killed = self.signal_all(ids, signal.SIGKILL)
+        for i in killed:
+            self.kill(i)
+        return killed
+
+    def stop_all(self, ids: Collection[int]) -> list[int]:
+        stopped = self.signal_all(ids, signal.SIGTERM)
+        for i in stopped:
+            try:
+                code = self.nodes[i].process.wait(self.patience)
+            except subprocess.TimeoutExpired:
+                code = None
+            self.kill(i)
+            if code != (128 + signal.SIGTERM if self.plan.kafka else 0):
+                self.note_exit(i, code)
+        return stopped
+
+    def launch_missing(self, ids: Collection[int]) -> None:
+        self.collect_exited()
+        self.may_exit -= set(ids)
+        if missing := [i for i in ids if not self.nodes[i].process]:
+            self.launch(missing)
+
+    def keep_data(self, folder: Path) -> None:
+        for i, machine in self.machines.items():
+            shutil.copytree(machine.data, folder / f"node-{i}-data", ignore=shutil.ignore_patterns("*.ballast"),
+                            copy_function=lambda a, b: subprocess.run(["cp", "--sparse=always", a, b], check=False))

@@ -1,0 +1,78 @@
+"""Everything that defines one run, and the anomalies that docs/durability.md allows in it."""
+
+import enum
+from collections.abc import Collection
+from dataclasses import dataclass, field
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+RESULTS = ROOT / "build" / "jepsen"
+
+# The ways in which a history shows that acknowledged records were lost and their offsets were used again.
+LOST_RECORDS = ("unseen", "lost-write", "torn-transaction", "inconsistent-offsets", "poll-skip", "int-poll-skip",
+                "nonmonotonic-poll", "int-nonmonotonic-poll", "nonmonotonic-send", "int-nonmonotonic-send",
+                "lost-last-value", "resurrected-key")
+
+
+class Loss(enum.Enum):
+    """What a fault takes from a node."""
+
+    NOTHING = enum.auto()
+    PAGE_CACHE = enum.auto()
+    DISK = enum.auto()
+
+
+@dataclass(frozen=True)
+class Choice:
+    """One entry of --faults."""
+
+    kind: str
+    target: str | None = None  # None: the schedule chooses
+
+    def __str__(self) -> str:
+        return f"{self.kind}:{self.target}" if self.target else self.kind
+
+
+@dataclass
+class Plan:
+    workload: str
+    faults: list[Choice]
+    fluxmq: Path  # it also compares the replicas of Apache Kafka
+    kafka: Path | None = None  # the folder of its jars, if Apache Kafka is tested
+    seed: int = 1
+    nodes: int = 3
+    # The load goes on until all three have been reached.
+    seconds: float = 0
+    fault_count: int = 0
+    operation_count: int = 0
+    rate: float = 200
+    acks: str = "all"
+    node_settings: dict[str, str] = field(default_factory=dict)
+    topic_settings: dict[str, str] = field(default_factory=dict)
+    patience_s: float = 120  # for a start, and for recovery after healing
+    strict: bool = False
+    folder: Path | None = None
+
+    @property
+    def broker(self) -> str:
+        return "kafka" if self.kafka else "fluxmq"
+
+    @property
+    def syncs_before_acknowledging(self) -> bool:
+        return self.topic_settings.get("flush.messages", self.node_settings.get("log.flush.interval.messages")) == "1"
+
+    def why_loss_is_allowed(self, losses: Collection[tuple[Loss, int]]) -> str | None:
+        """`losses` has, for each fault of the run, what it took and from how many nodes."""
+        if self.strict or not losses:
+            return None
+        if self.acks != "all":
+            return f"the producers used acks={self.acks}"
+        if self.topic_settings.get("unclean.leader.election.enable", "").lower() == "true":
+            return "unclean leader election was enabled"
+        min_isr = min(3, int(self.topic_settings.get("min.insync.replicas", 2)))
+        for loss, nodes in losses:
+            if nodes >= min_isr and loss is Loss.DISK:
+                return f"{nodes} of the nodes lost their disks at once, with a min ISR of {min_isr}"
+            if nodes >= min_isr and loss is Loss.PAGE_CACHE and not self.syncs_before_acknowledging:
+                return f"{nodes} of the nodes lost unsynced data at once, with a min ISR of {min_isr}"
+        return None

@@ -1,0 +1,48 @@
+"""The order, targets and durations of the faults. They depend only on the plan and its seed."""
+
+import random
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+
+from jepsen.faults.catalogue import KINDS
+from jepsen.faults.targets import LAST_ISR
+from jepsen.runner.plan import Choice, Plan
+
+# A short fault ends before the nodes' session and replica timeouts of 3 seconds, and a long one outlasts them.
+SHORT_S, LONG_S = (0.2, 1.5), (3.5, 5.0)
+SECOND_FAULTS = ("kill", "stop", "pause")
+OVERLAP_SHARE = 0.4
+
+
+@dataclass(frozen=True)
+class Step:
+    kind: str
+    target: str
+    seconds: float
+    seed: int  # for the choices that depend on the state of the cluster
+    second: "Step | None" = None  # it begins and ends while this fault is in force
+
+
+def rounds(rng: random.Random, items: list[Choice]) -> Iterator[Choice]:
+    """Every item comes once before any comes again."""
+    while items:
+        yield from rng.sample(items, len(items))
+
+
+def steps(plan: Plan) -> Iterator[Step]:
+    rng = random.Random(plan.seed)
+    targets: dict[str, list[str]] = {}
+
+    def step(choice: Choice) -> Step:
+        if not targets.get(choice.kind):
+            usual = KINDS[choice.kind].usual_targets(plan)
+            targets[choice.kind] = rng.sample(usual, len(usual))
+        seconds = round(rng.uniform(*rng.choice([SHORT_S, LONG_S])), 1)
+        return Step(choice.kind, choice.target or targets[choice.kind].pop(), seconds, rng.getrandbits(32))
+
+    seconds = [choice for choice in plan.faults if choice.kind in SECOND_FAULTS and choice.target != LAST_ISR]
+    for choice in rounds(rng, plan.faults):
+        first = step(choice)
+        if seconds and KINDS[choice.kind].overlaps and choice.target != LAST_ISR and rng.random() < OVERLAP_SHARE:
+            first = replace(first, second=step(rng.choice(seconds)))
+        yield first
