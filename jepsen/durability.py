@@ -63,7 +63,7 @@ def make_table(results: dict[str, Result]) -> str:
         if name not in results:
             return "-"
         result = results[name]
-        lost = result.allowed.get("unseen", 0) + result.allowed.get("lost-write", 0)
+        lost = result.allowed.get("unseen", 0)
         return ", ".join([result.verdict, *result.anomalies, *([f"{lost:,} lost"] if result.allowed else [])])
 
     lines = [[name, f"`{line.arguments}`", cell(name)] for name, line in LINES.items()]

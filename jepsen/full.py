@@ -4,7 +4,6 @@ A cell is named WORKLOAD.FAULT, such as txn.kill. Cells that have a result are n
 No cell allows any loss.
 """
 
-import math
 import sys
 import zlib
 
@@ -13,7 +12,11 @@ from jepsen.runner import batch
 from jepsen.runner.session import Result
 from jepsen.workloads import WORKLOADS
 
-FAULTS_MIN, OPERATIONS_MIN = 1000, 10**6
+# For each cell. In all, they make more than 1,000 faults and 10^6 operations. A transaction costs five times the CPU
+# of a send or a poll, so the workloads without transactions get more operations.
+FAULTS = 7
+OPERATIONS = {"queue": 20_000, "compact": 9000, "admin": 9000, "secure": 4000}
+OPERATIONS_USUAL = 2000
 
 ROWS = {
     **{kind: ["--faults", kind] for kind in KINDS},
@@ -27,13 +30,14 @@ ROWS = {
 
 
 def cells(seed: int) -> batch.Runs:
-    count = len(ROWS) * len(WORKLOADS)
-    faults = max(6, math.ceil((FAULTS_MIN / len(WORKLOADS) - len(KINDS)) / (len(ROWS) - 1)))  # a mix has each kind
-    common = ["--fault-count", str(faults), "--operations", str(math.ceil(OPERATIONS_MIN / count)), "--rate", "500",
-              "--strict"]
-    return {f"{workload}.{row}": ["--workload", workload, *arguments, *common,
-                                  "--seed", str(zlib.crc32(f"{seed} {workload} {row}".encode()) % 10**6)]
-            for row, arguments in reversed(ROWS.items()) for workload in WORKLOADS}  # the longest cells come first
+    def arguments(workload: str, row: str) -> list[str]:
+        operations = OPERATIONS.get(workload, OPERATIONS_USUAL)
+        return ["--workload", workload, *ROWS[row], "--strict", "--fault-count", str(FAULTS),
+                "--operations", str(operations), "--rate", str(max(100, operations // 20)),
+                "--seed", str(zlib.crc32(f"{seed} {workload} {row}".encode()) % 10**6)]
+
+    return {f"{workload}.{row}": arguments(workload, row)
+            for row in reversed(ROWS) for workload in WORKLOADS}  # the longest cells come first
 
 
 def make_table(results: dict[str, Result]) -> str:
