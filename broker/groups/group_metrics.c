@@ -1,37 +1,47 @@
 #include "broker/groups/group_metrics.h"
 
 #include "broker/context/node_context.h"
-#include "broker/network/worker.h"
+#include "protocol/base/metric_set.h"
 #include "raft-meta/groups/group.h"
 
 /* Clients make as many groups as they like, so each metric but the sum per group has a limit. */
 #define SERIES_MAX_KEY "metrics.consumergroup.series.max"
 
+enum { LAG_SUM, OMITTED, LAG, CURRENT_OFFSET, EXPIRING, MEMBERS, STATE, GENERATION, METRICS };
+
+static const struct metric_description descriptions[METRICS] = {
+    [LAG_SUM] = {METRIC_GAUGE, "fluxmq_consumergroup_lag_sum",
+                 "Lag of a group over all partitions that this node leads; no group is left out"},
+    [OMITTED] = {METRIC_GAUGE, "fluxmq_group_metric_series_omitted",
+                 "Series that " SERIES_MAX_KEY
+                 " omits from each per-group or per-partition metric"},
+    [LAG] = {METRIC_GAUGE, "kafka_consumergroup_lag",
+             "Records below the high watermark that a group has not committed"},
+    [CURRENT_OFFSET] = {METRIC_GAUGE, "kafka_consumergroup_current_offset",
+                        "Committed offset of a group"},
+    [EXPIRING] = {METRIC_GAUGE, "fluxmq_consumergroup_expiring_records",
+                  "Records that a group has not committed, and that retention will delete "
+                  "within a tenth of retention.ms"},
+    [MEMBERS] = {METRIC_GAUGE, "kafka_consumergroup_members", "Members of a group"},
+    [STATE] = {METRIC_GAUGE, "fluxmq_consumergroup_state",
+               "Always 1; the label state is the group's current state"},
+    [GENERATION] = {METRIC_GAUGE, "fluxmq_consumergroup_generation",
+                    "Generation, or group epoch, of a group"},
+};
+
+/* One scrape. It visits each group and each committed offset once. */
 struct writing {
     struct node *node;
-    struct metric_lines *out;
+    struct metric_lines *const *out;
     const struct image *image;
-    int64_t left;
+    int64_t limit;
+    int64_t groups, offsets, expiring; /* the series so far, including omitted ones */
     char group[2 * METRIC_LABEL_MAX + 1];
 };
 
 static int64_t series_max(const struct node *n)
 {
     return config_number(n->config, NULL, SERIES_MAX_KEY);
-}
-
-static void write_all(struct node *n, struct metric_lines *out,
-                      void (*write)(struct writing *w, const struct group_image *g))
-{
-    struct image *i = image_slot_acquire(&n->images);
-    struct writing w = {.node = n, .out = out, .image = i, .left = series_max(n)};
-
-    for (const struct group_image *g = group_table_next(image_groups(i), STR_NULL);
-         g != NULL && w.left > 0; g = group_table_next(image_groups(i), group_image_id(g))) {
-        (void)metric_label(group_image_id(g), w.group);
-        write(&w, g);
-    }
-    image_unref(i);
 }
 
 /* ---- offsets, by the partition's leader ---- */
@@ -74,52 +84,31 @@ static bool next_led(struct node *n, const struct image *i, const struct group_i
     return false;
 }
 
-static void write_led(struct writing *w, const struct led_offset *o, int64_t value)
+static void write_led(struct writing *w, int metric, const struct led_offset *o, int64_t value)
 {
-    metric_line(w->out, (double)value, "consumergroup=\"%s\",topic=\"%.*s\",partition=\"%d\"",
-                w->group, STR_ARG(o->topic), o->at.partition);
-    w->left--;
+    metric_line(w->out[metric], (double)value,
+                "consumergroup=\"%s\",topic=\"%.*s\",partition=\"%d\"", w->group, STR_ARG(o->topic),
+                o->at.partition);
 }
 
-static void write_lag(struct writing *w, const struct group_image *g)
+static void write_offsets(struct writing *w, const struct group_image *g)
 {
-    struct led_offset o = {.at = TOPIC_PARTITION_FIRST};
-
-    while (w->left > 0 && next_led(w->node, w->image, g, &o))
-        write_led(w, &o, o.lag);
-}
-
-static void write_offset(struct writing *w, const struct group_image *g)
-{
-    struct led_offset o = {.at = TOPIC_PARTITION_FIRST};
-
-    while (w->left > 0 && next_led(w->node, w->image, g, &o))
-        write_led(w, &o, o.offset);
-}
-
-/* It uses up none of the limit, so every group is written. */
-static void write_lag_sum(struct writing *w, const struct group_image *g)
-{
-    struct led_offset o = {.at = TOPIC_PARTITION_FIRST};
+    struct led_offset o = {.at = TOPIC_PARTITION_FIRST, .wants_expiring = w->expiring < w->limit};
     bool leads_any = false;
     double sum = 0;
 
     while (next_led(w->node, w->image, g, &o)) {
         leads_any = true;
         sum += (double)o.lag;
+        if (w->offsets++ < w->limit) {
+            write_led(w, LAG, &o, o.lag);
+            write_led(w, CURRENT_OFFSET, &o, o.offset);
+        }
+        if (o.expiring > 0 && w->expiring++ < w->limit)
+            write_led(w, EXPIRING, &o, o.expiring);
     }
     if (leads_any)
-        metric_line(w->out, sum, "consumergroup=\"%s\"", w->group);
-}
-
-static void write_unread(struct writing *w, const struct group_image *g)
-{
-    struct led_offset o = {.at = TOPIC_PARTITION_FIRST, .wants_expiring = true};
-
-    while (w->left > 0 && next_led(w->node, w->image, g, &o)) {
-        if (o.expiring > 0)
-            write_led(w, &o, o.expiring);
-    }
+        metric_line(w->out[LAG_SUM], sum, "consumergroup=\"%s\"", w->group);
 }
 
 int64_t group_expiring_records(struct node *n, const struct image *i, const struct group_image *g)
@@ -132,26 +121,6 @@ int64_t group_expiring_records(struct node *n, const struct image *i, const stru
     return records;
 }
 
-static void write_expiring(void *ctx, struct metric_lines *out)
-{
-    write_all(ctx, out, write_unread);
-}
-
-static void write_lags(void *ctx, struct metric_lines *out)
-{
-    write_all(ctx, out, write_lag);
-}
-
-static void write_lag_sums(void *ctx, struct metric_lines *out)
-{
-    write_all(ctx, out, write_lag_sum);
-}
-
-static void write_current_offsets(void *ctx, struct metric_lines *out)
-{
-    write_all(ctx, out, write_offset);
-}
-
 /* ---- members, by the group's coordinator ---- */
 
 static bool is_ours(const struct writing *w, const struct group_image *g)
@@ -160,52 +129,22 @@ static bool is_ours(const struct writing *w, const struct group_image *g)
            w->node->config->node_id;
 }
 
-static void write_member_count(struct writing *w, const struct group_image *g)
-{
-    if (!is_ours(w, g))
-        return;
-    metric_line(w->out, group_stored_member_count(g), "consumergroup=\"%s\"", w->group);
-    w->left--;
-}
-
-static void write_generation(struct writing *w, const struct group_image *g)
-{
-    struct group_summary s;
-
-    if (!is_ours(w, g) || !group_stored_summary(g, &s))
-        return;
-    metric_line(w->out, s.generation, "consumergroup=\"%s\",type=\"%s\"", w->group,
-                group_stored_is_consumer(g) ? "consumer" : "classic");
-    w->left--;
-}
-
-static void write_state(struct writing *w, const struct group_image *g)
+static void write_membership(struct writing *w, const struct group_image *g)
 {
     static const struct group_options any = {.classic = {.size_max = INT32_MAX, .seed = 1},
                                              .consumer = {.seed = 1}};
+    struct group_summary s;
     struct group live;
 
-    if (!is_ours(w, g) || group_init(&live, &any, g, 0) != ERR_NONE)
+    metric_line(w->out[MEMBERS], group_stored_member_count(g), "consumergroup=\"%s\"", w->group);
+    if (group_stored_summary(g, &s))
+        metric_line(w->out[GENERATION], s.generation, "consumergroup=\"%s\",type=\"%s\"", w->group,
+                    group_stored_is_consumer(g) ? "consumer" : "classic");
+    if (group_init(&live, &any, g, 0) != ERR_NONE)
         return;
-    metric_line(w->out, 1, "consumergroup=\"%s\",state=\"%.*s\"", w->group,
+    metric_line(w->out[STATE], 1, "consumergroup=\"%s\",state=\"%.*s\"", w->group,
                 STR_ARG(group_state_name(&live)));
     group_deinit(&live);
-    w->left--;
-}
-
-static void write_members(void *ctx, struct metric_lines *out)
-{
-    write_all(ctx, out, write_member_count);
-}
-
-static void write_states(void *ctx, struct metric_lines *out)
-{
-    write_all(ctx, out, write_state);
-}
-
-static void write_generations(void *ctx, struct metric_lines *out)
-{
-    write_all(ctx, out, write_generation);
 }
 
 /* ---- what the limit leaves out ---- */
@@ -224,49 +163,25 @@ static void write_omitted_of(struct node *n, struct metric_lines *out, const cha
                  (long long)omitted, (long long)count, per);
 }
 
-static void write_omitted(void *ctx, struct metric_lines *out)
+static void collect(void *ctx, struct metric_lines *const *out)
 {
     struct node *n = ctx;
     struct image *i = image_slot_acquire(&n->images);
-    struct writing w = {.node = n, .image = i};
-    int64_t offsets = 0, groups = 0;
+    struct writing w = {.node = n, .out = out, .image = i, .limit = series_max(n)};
 
     for (const struct group_image *g = group_table_next(image_groups(i), STR_NULL); g != NULL;
          g = group_table_next(image_groups(i), group_image_id(g))) {
-        struct led_offset o = {.at = TOPIC_PARTITION_FIRST};
-
-        groups += is_ours(&w, g);
-        while (next_led(n, i, g, &o))
-            offsets++;
+        (void)metric_label(group_image_id(g), w.group);
+        write_offsets(&w, g);
+        if (is_ours(&w, g) && w.groups++ < w.limit)
+            write_membership(&w, g);
     }
     image_unref(i);
-    write_omitted_of(n, out, "group", groups);
-    write_omitted_of(n, out, "partition", offsets);
+    write_omitted_of(n, out[OMITTED], "group", w.groups);
+    write_omitted_of(n, out[OMITTED], "partition", w.offsets);
 }
 
 void group_metrics_register(struct node *n)
 {
-    metrics_add_family(
-        n->metrics, METRIC_GAUGE, "fluxmq_consumergroup_lag_sum",
-        "Lag of a group over all partitions that this node leads; no group is left out",
-        write_lag_sums, n);
-    metrics_add_family(n->metrics, METRIC_GAUGE, "fluxmq_group_metric_series_omitted",
-                       "Series that " SERIES_MAX_KEY
-                       " omits from each per-group or per-partition metric",
-                       write_omitted, n);
-    metrics_add_family(n->metrics, METRIC_GAUGE, "kafka_consumergroup_lag",
-                       "Records below the high watermark that a group has not committed",
-                       write_lags, n);
-    metrics_add_family(n->metrics, METRIC_GAUGE, "kafka_consumergroup_current_offset",
-                       "Committed offset of a group", write_current_offsets, n);
-    metrics_add_family(n->metrics, METRIC_GAUGE, "fluxmq_consumergroup_expiring_records",
-                       "Records that a group has not committed, and that retention will delete "
-                       "within a tenth of retention.ms",
-                       write_expiring, n);
-    metrics_add_family(n->metrics, METRIC_GAUGE, "kafka_consumergroup_members",
-                       "Members of a group", write_members, n);
-    metrics_add_family(n->metrics, METRIC_GAUGE, "fluxmq_consumergroup_state",
-                       "Always 1; the label state is the group's current state", write_states, n);
-    metrics_add_family(n->metrics, METRIC_GAUGE, "fluxmq_consumergroup_generation",
-                       "Generation, or group epoch, of a group", write_generations, n);
+    metrics_add_set(n->metrics, descriptions, METRICS, collect, n);
 }
