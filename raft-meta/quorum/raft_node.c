@@ -533,6 +533,7 @@ void raft_node_register_metrics(struct raft_node *n, struct metrics *m)
         m, METRIC_COUNTER, "fluxmq_raft_dropped_messages_total", "",
         "Raft messages dropped because their sender or receiver was not the voter that they name",
         &n->dropped_messages);
+    raft_metrics_register(n, m);
     node_sessions_register_metrics(n, m);
     if (n->transport != NULL)
         transport_register_metrics(n->transport, m);

@@ -25,6 +25,7 @@
 #include "raft-meta/libraft/raft_change.h"
 #include "raft-meta/libraft/raft_disk_uv.h"
 #include "raft-meta/libraft/raft_io_guard.h"
+#include "raft-meta/quorum/raft_metrics.h"
 #include "raft-meta/quorum/raft_node.h"
 #include "raft-meta/libraft/raft_space.h"
 #include "raft-meta/transport/raft_wire.h"
@@ -180,6 +181,7 @@ struct raft_node {
     struct counter commands, entries, entry_bytes, refused, snapshots, applied_index;
     struct counter forwarded, retried, elections, dropped_messages;
     struct counter balanced, recovered, controller_index;
+    struct raft_metrics metrics;
 };
 
 /* ---- raft_node.c ---- */

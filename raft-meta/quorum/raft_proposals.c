@@ -242,6 +242,8 @@ static void on_applied(struct raft_apply *request, int status, void *result)
 
     (void)result;
     n->flying = false;
+    if (status == 0)
+        raft_metrics_on_commit(n);
     if (status != 0 && (n->state == STATE_CLOSING || node_is_alone(n)))
         refuse_list(n, &n->sent, n->state == STATE_CLOSING ? ERR_CLOSED : ERR_REQUEST_TIMED_OUT);
     quorum_update(n);
@@ -327,6 +329,7 @@ static void fly(struct raft_node *n, struct packing *k)
     memcpy(buf.base, bytes, buf.len);
     free(bytes);
     n->flying = true;
+    n->metrics.proposed_ns = node_now_ns(n);
     n->apply.data = n;
     while ((node = list_pop_front(&k->packed)) != NULL) {
         struct submission *s = submission_at(node);

@@ -156,6 +156,7 @@ int quorum_send(void *ctx, const struct raft_message *m)
         !quorum_parse_address(n, m->server_address, &node_id, &e.to_directory) ||
         transport_peer(n->transport, node_id) == NULL)
         return RAFT_NOCONNECTION;
+    raft_metrics_on_sent(n, m->type);
     e.installing = is_installing(n, node_id);
     ioqueue_init(&out);
     if (m->type == RAFT_IO_INSTALL_SNAPSHOT) {
@@ -259,6 +260,7 @@ static bool deliver(struct raft_node *n, const struct peer_identity *from,
         wire_drop(m);
         return true; /* no fault of the connection: its sender may know an older configuration */
     }
+    raft_metrics_on_received(n, m->type);
     m->server_address = address;
     guard_receive(n->guard, m, e->installing);
     return true;
@@ -510,6 +512,7 @@ void quorum_update(struct raft_node *n)
     if (n->state == STATE_CLOSING || n->state == STATE_FAILED)
         return;
     quorum_refresh_leader(n);
+    raft_metrics_update(n);
     make_view(n, &v);
     mutex_lock(&n->view_lock);
     copy_view(&n->view, &v);

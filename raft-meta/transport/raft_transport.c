@@ -1023,6 +1023,10 @@ void transport_register_metrics(struct transport *t, struct metrics *m)
                 &t->bytes_in);
     metrics_add(m, METRIC_COUNTER, "fluxmq_peer_bytes_out_total", "", "Bytes sent to peers",
                 &t->bytes_out);
+    metrics_add(m, METRIC_COUNTER, "kafka_server_raftchannelmetrics_incoming_byte_total", "",
+                "The same as fluxmq_peer_bytes_in_total", &t->bytes_in);
+    metrics_add(m, METRIC_COUNTER, "kafka_server_raftchannelmetrics_outgoing_byte_total", "",
+                "The same as fluxmq_peer_bytes_out_total", &t->bytes_out);
     metrics_add(m, METRIC_COUNTER, "fluxmq_peer_connects_total", "",
                 "Attempts to connect to a peer", &t->connects);
     metrics_add(m, METRIC_COUNTER, "fluxmq_peer_connections_total", "",
