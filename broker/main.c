@@ -26,6 +26,7 @@
 #include "broker/config/config.h"
 #include "broker/config/config_tls.h"
 #include "broker/os/env_uv.h"
+#include "broker/os/process_metrics.h"
 #include "broker/http/http.h"
 #include "broker/node.h"
 #include "broker/security/acl_file.h"
@@ -330,6 +331,9 @@ static void bound_queued_bytes(struct config *c)
 static enum err start_metrics(struct process *p, struct errmsg *why)
 {
     const struct config *c = p->config;
+
+    process_metrics_register(p->node->metrics);
+
     enum err e = http_server_start(p->node, c->metrics_host, c->metrics_port, &p->http, why);
 
     if (e == ERR_NONE || c->metrics_is_configured)

@@ -10,6 +10,7 @@
 #include "broker/groups/group_service.h"
 #include "broker/handlers/api_table.h"
 #include "broker/network/acceptor.h"
+#include "broker/network/load_metrics.h"
 #include "broker/groups/coordinator.h"
 #include "broker/txn/txn_service.h"
 #include "broker/config/config_tls.h"
@@ -21,6 +22,7 @@
 #include "broker/cluster/membership.h"
 #include "broker/cluster/unknown_txns.h"
 #include "broker/cluster/quorum_setup.h"
+#include "broker/replicas/partition_metrics.h"
 #include "broker/replicas/scrubber.h"
 #include "broker/replicas/transitions.h"
 #include "broker/security/sasl_service.h"
@@ -46,6 +48,8 @@ struct node_private {
     struct acceptor *acceptor;
     struct membership *membership;
     struct cluster_metrics *cluster_metrics;
+    struct partition_metrics *partition_metrics;
+    struct load_metrics *load_metrics;
     struct marker_writer *markers;
     struct unknown_txns *unknown_txns;
     /* start, on the meta thread */
@@ -616,6 +620,8 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     log_manager_register_metrics(n->logs, n->metrics);
     replica_manager_register_metrics(n->replicas, n->metrics);
     fetch_session_cache_register_metrics(n->fetch_sessions, n->metrics);
+    p->partition_metrics = partition_metrics_new(n);
+    p->load_metrics = load_metrics_new(n);
 
     *out = n;
     log_manager_open_all(n->logs, n->meta_loop, &p->logs_ready);
@@ -756,6 +762,8 @@ void node_free(struct node *n)
     marker_writer_free(p->markers);
     unknown_txns_free(p->unknown_txns);
     cluster_metrics_free(p->cluster_metrics);
+    partition_metrics_free(p->partition_metrics);
+    free(p->load_metrics);
     commit_history_free(n->commit_history);
     image_slot_deinit(&n->images);
     sasl_service_free(n);

@@ -480,6 +480,8 @@ const struct config_key config_broker_keys[] = {
           "host:port of /metrics, /live and /ready; none turns them off. If the key is not set and "
           "the default port is taken, the node warns and runs without them."),
     ACCEPTED("metrics.num.samples", INT, "2", "[1,]", NULL, 0, "Samples of Kafka's rates."),
+    WORKS("metrics.partition.series.max", INT, "2000", "[0,]", NULL, OURS | UNLISTED,
+          "Maximum number of replicas on a node that have metric series with a partition label."),
     ACCEPTED("metrics.recording.level", STRING, "INFO", "", NULL, 0,
              "How many of Kafka's metrics are recorded."),
     ACCEPTED("metrics.sample.window.ms", LONG, "30000", "[1,]", NULL, 0,
@@ -488,6 +490,9 @@ const struct config_key config_broker_keys[] = {
           OURS | UNLISTED,
           "With SSL, metrics.listener serves HTTPS. Keys with the prefix listener.name.metrics. "
           "apply to it alone."),
+    WORKS("metrics.topic.series.max", INT, "1000", "[0,]", NULL, OURS | UNLISTED,
+          "Maximum number of topics on a node that have their own series of traffic and size. "
+          "With 0, only the node's totals are exported."),
     WORKS("min.insync.replicas", INT, "2", "[1,]", "min.insync.replicas",
           DYNAMIC | CLUSTER_ONLY | DEVIATES,
           "How many replicas must have a record before acks=all is acknowledged, and at most the "

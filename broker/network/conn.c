@@ -159,6 +159,7 @@ void conn_close(struct conn *c)
     atomic_fetch_sub(&w->conn_count, 1);
     connection_limits_close(&w->node->connections, stream_peer_host(c->stream));
     counter_add(&w->metrics.connections_closed, 1);
+    worker_count_connection(w, c->listener, -1);
     stream_close(c->stream);
     principal_unref(c->principal);
     authenticator_free(c->authenticator);
@@ -777,6 +778,7 @@ void conn_open(struct worker *w, struct stream *s, const struct listener_config 
     c->live_index = image_index(worker_image(w));
     list_push_back(&w->conns, &c->node);
     counter_add(&w->metrics.connections_accepted, 1);
+    worker_count_connection(w, listener, 1);
     stream_attach(s, w->loop, on_event, c);
     update_interest(c);
 }

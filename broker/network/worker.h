@@ -9,6 +9,7 @@
 #ifndef FLUXMQ_BROKER_WORKER_H
 #define FLUXMQ_BROKER_WORKER_H
 
+#include "broker/config/config.h"
 #include "protocol/base/env.h"
 #include "protocol/base/list.h"
 #include "protocol/base/metrics.h"
@@ -38,6 +39,7 @@ struct worker_metrics {
     struct counter requests[128], errors[128]; /* by API key */
     struct histogram latency[128];             /* by API key */
     struct counter duplicate_batches;
+    _Atomic int connections[CONFIG_LISTENERS_MAX]; /* open ones, by listener */
     struct histogram rebalances; /* of groups, from the first change to the last member's share */
     struct histogram turns;      /* of its loop, in which nobody else is served */
 };
@@ -136,6 +138,8 @@ struct image *worker_image(struct worker *w);
 MUST_USE enum err worker_new(struct node *n, int index, const struct worker_options *o,
                              struct worker **out, struct errmsg *why);
 void worker_register_metrics(struct worker *w);
+/* `change` is 1 for a connection that was opened, and -1 for one that was closed. */
+void worker_count_connection(struct worker *w, const struct listener_config *listener, int change);
 /* Closes all connections; requests under way end as orphans. From any thread. */
 void worker_close_connections(struct worker *w);
 /* Ends the loop, which must have no orphans left. From the main thread. */

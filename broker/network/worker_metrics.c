@@ -7,6 +7,16 @@
 #include "broker/context/node_context.h"
 #include "protocol/wire/api.h"
 
+void worker_count_connection(struct worker *w, const struct listener_config *listener, int change)
+{
+    const struct config *c = w->node->config;
+
+    for (int i = 0; i < c->listener_count; i++) {
+        if (&c->listeners[i] == listener)
+            atomic_fetch_add(&w->metrics.connections[i], change);
+    }
+}
+
 void worker_register_metrics(struct worker *w)
 {
     struct metrics *m = w->node->metrics;
@@ -20,13 +30,13 @@ void worker_register_metrics(struct worker *w)
           "Record bytes fetched by followers");
     COUNT(messages_in, "kafka_server_brokertopicmetrics_messagesin_total", "Records produced");
     COUNT(produce_requests, "kafka_server_brokertopicmetrics_totalproducerequests_total",
-          "Produce requests, counted once for each partition");
+          "Produce requests; a topic's series counts each of its partitions");
     COUNT(fetch_requests, "kafka_server_brokertopicmetrics_totalfetchrequests_total",
-          "Fetch requests, counted once for each partition");
+          "Fetch requests; a topic's series counts each partition that was read");
     COUNT(failed_produce_requests, "kafka_server_brokertopicmetrics_failedproducerequests_total",
-          "Failed Produce requests, counted once for each partition");
+          "Produce requests in which a partition failed; a topic's series counts each one");
     COUNT(failed_fetch_requests, "kafka_server_brokertopicmetrics_failedfetchrequests_total",
-          "Failed Fetch requests, counted once for each partition");
+          "Fetch requests in which a partition failed; a topic's series counts each one");
     COUNT(connections_accepted, "fluxmq_connections_accepted_total", "Connections accepted");
     COUNT(connections_closed, "fluxmq_connections_closed_total", "Connections closed");
     COUNT(connections_rejected, "fluxmq_connections_rejected_total",

@@ -15,7 +15,9 @@
 
 struct metric_description {
     enum metric_kind kind;
-    const char *name, *help; /* constants; no other entry has the name */
+    /* Both are constants. If `help` is NULL, the series follow those of a metric with this name
+     * that was registered before. */
+    const char *name, *help;
 };
 
 /* At each scrape, `collect` writes the series of metrics[i] to out[i]. */

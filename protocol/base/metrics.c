@@ -11,6 +11,8 @@
 #include "protocol/base/metric_set.h"
 #include "protocol/base/utf8.h"
 
+#define SORTS_LAST "~" /* as the labels of an entry */
+
 struct metric_lines {
     FILE *file;
     const char *name;
@@ -220,7 +222,7 @@ void metrics_add_set(struct metrics *m, const struct metric_description *metrics
     for (size_t i = 0; i < count; i++) {
         s->members[i].lines.name = metrics[i].name;
         add_entry(m, (struct entry){.kind = metrics[i].kind, .member = &s->members[i]},
-                  metrics[i].name, "", metrics[i].help);
+                  metrics[i].name, SORTS_LAST, metrics[i].help);
     }
     mutex_lock(&m->lock);
     s->next = m->sets;
