@@ -5,6 +5,7 @@ The exit code is 0 for valid, 1 for invalid, 2 for a file that cannot be read, a
 
 import argparse
 import gc
+import os
 import sys
 from pathlib import Path
 
@@ -31,6 +32,7 @@ def check_file(path: Path) -> tuple[History, Verdict]:
     except OSError as e:
         raise Unreadable(f"{path}: {e.strerror}") from None
     finally:
+        gc.freeze()  # or else the first collection would visit all of them
         gc.enable()
 
 
@@ -47,8 +49,8 @@ def main() -> int:
     except (Unreadable, OSError) as e:
         print(e, file=sys.stderr)
         return 2
-    print("\n".join(verdict.summary()))
-    return EXIT_CODES[verdict.name]
+    print("\n".join(verdict.summary()), flush=True)
+    os._exit(EXIT_CODES[verdict.name])  # freeing the objects one by one would take seconds
 
 
 if __name__ == "__main__":

@@ -105,6 +105,19 @@ def write_read_edges(operations: list[Operation], logs: Logs) -> Edges:
     return edges
 
 
+def concurrent_write_read_edges(operations: list[Operation], logs: Logs) -> Edges:
+    """The few write-read edges that real time does not imply."""
+    edges: Edges = defaultdict(set)
+    for op in operations:
+        for key, records in op.polls if op.type == "ok" else ():
+            writer = logs[key].writer
+            for _, value in records:
+                w = writer.get(value, op)
+                if (w.line > op.invoked_line or w.type == "info") and w is not op and w.type != "fail":
+                    edges[op].add(w)
+    return edges
+
+
 def write_write_edges(logs: Logs) -> Edges:
     edges: Edges = defaultdict(set)
     for log in logs.values():
@@ -114,12 +127,18 @@ def write_write_edges(logs: Logs) -> Edges:
     return edges
 
 
-def check(operations: list[Operation], logs: Logs, findings: Findings) -> None:
+def check_reads(operations: list[Operation], logs: Logs, findings: Findings) -> None:
+    if not Removal(operations, concurrent_write_read_edges(operations, logs), True).next_cycle():
+        return  # this small graph has a cycle whenever one of the two large ones has
     edges = write_read_edges(operations, logs)
     if any(op.sends for op in edges):  # only an operation that polls and sends can be in such a cycle
         report("G1c", "sent a value that the next one polled", Removal(operations, edges, False), findings)
     report("G1c-realtime", "sent a value that the next one polled, or ended before the next one began",
            Removal(operations, edges, True), findings)
+
+
+def check(operations: list[Operation], logs: Logs, findings: Findings) -> None:
+    check_reads(operations, logs, findings)
     if any(len(op.sends) > 1 for op in operations):
         report("G0", "wrote directly before the next one",
                Removal(operations, write_write_edges(logs), False), findings)

@@ -29,6 +29,8 @@ class Keyword(str):
 def read_atom(token: str) -> Any:
     if token[0] == ":" and len(token) > 1:
         return Keyword(token[1:])
+    if token.isdigit() and token.isascii() and len(token) <= 40:
+        return int(token)
     if token[0] == '"':
         try:
             return json.loads(token, strict=False)

@@ -2,6 +2,7 @@
 
 import json
 import re
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
@@ -9,14 +10,19 @@ from typing import Any
 from jepsen.checker import edn
 
 Send = tuple[int, int | None, int]  # key, offset, value
-Records = list[list[int]]  # [[offset, value], ...], in the order of delivery
+Records = tuple[tuple[int, int], ...]  # (offset, value), in the order of delivery
 
 DATA_FUNCTIONS = ("send", "poll", "txn")
-# Nearly all lines have this form, and json reads their values ten times as fast as edn.loads().
-USUAL_LINE = re.compile(r"\{:type :(invoke|ok|fail|info), :process (\d+), :f :(send|poll|txn), "
-                        r":value (\[\[:[-\d\[\]{} ,:sendpoli]*), :time (\d+)\}$")
-USUAL_INVOCATION = re.compile(r"\[(?:\[:send \d+ \d+\] ?|\[:poll\] ?)+\]")
-TO_JSON = str.maketrans({"{": "[", "}": "]", " ": ",", ",": None})
+# Nearly all lines match USUAL_LINE, with their fields in any order. It has checked the form of the value, so the value
+# can be read as JSON, which is ten times as fast as edn.loads(). TO_JSON turns both :send and :poll into 0.
+USUAL_SEND = rb"\[:send \d+ (?:\d+|\[\d+ \d+\])\]"
+USUAL_POLL = rb"\[:poll(?: \{(?:\d+ \[(?:\[\d+ \d+\],? ?)*\](?:,? )?)*\})?\]"
+USUAL_LINE = re.compile(rb"\{(?:(?::type :(invoke|ok|fail|info)|:process (\d{1,18})|:f :(send|poll|txn)"
+                        rb"|:value (\[(?:(?:%s|%s),? ?)+\])|:time (\d{1,18})|:index \d+)(?:,? |(?=\})))+\}\s*"
+                        % (USUAL_SEND, USUAL_POLL))
+TO_JSON = bytes.maketrans(b":{} ", b"0[],"), b"sendpol,"
+WORDS = {word.encode(): word for word in (*DATA_FUNCTIONS, "invoke", "ok", "fail", "info")}
+read_json = json.JSONDecoder().raw_decode
 
 
 class Malformed(Exception):
@@ -62,21 +68,6 @@ class History:
     nemesis: list[NemesisEvent] = field(default_factory=list)
 
 
-class Unread:
-    """The value of an invocation, as EDN."""
-
-    __slots__ = ("text",)
-
-    def __init__(self, text: str) -> None:
-        self.text = text
-
-    def __len__(self) -> int:
-        return self.text.count(":")
-
-    def __iter__(self) -> Iterator[Any]:
-        yield from edn.loads(self.text)
-
-
 def integer(value: Any) -> int:
     if type(value) is not int:
         raise ValueError(f"found {value!r:.40}, expected an integer")
@@ -89,7 +80,7 @@ def read_records(records: Any) -> Records:
     for offset, value in records:
         if type(offset) is not int or type(value) is not int:
             raise ValueError("a polled record is [offset value]")
-    return records
+    return tuple(map(tuple, records))
 
 
 def read_micro_operations(op: Operation, value: Any) -> None:
@@ -103,51 +94,78 @@ def read_micro_operations(op: Operation, value: Any) -> None:
         elif micro[0] != "poll":
             raise ValueError("a micro-operation is :send or :poll")
         elif len(micro) > 1 and micro[1]:
-            found = micro[1]  # a map, or on a usual line its keys and values in turn
-            pairs = found.items() if type(found) is dict else zip(found[::2], found[1::2], strict=True)
-            polls += [(integer(key), read_records(records)) for key, records in pairs]
+            polls += [(integer(key), read_records(records)) for key, records in micro[1].items()]
     op.sends, op.polls = sends or (), polls or ()
 
 
-def read_line(text: str) -> dict[str, Any]:
-    usual = USUAL_LINE.match(text)
-    if usual:
-        kind, process, f, value, time_ns = usual.groups()
-        if kind == "invoke" and USUAL_INVOCATION.fullmatch(value):
-            # The completion repeats the values, so they are read only if it has none.
-            return {"type": kind, "process": int(process), "f": f, "time": int(time_ns),
-                    "value": Unread(value)}
-        value = value.replace(":send", '"send"').replace(":poll", '"poll"').replace("nil", "null")
-        try:
-            return {"type": kind, "process": int(process), "f": f, "time": int(time_ns),
-                    "value": json.loads(value.translate(TO_JSON))}
-        except (ValueError, RecursionError):
-            pass  # edn.loads() reads it, or says what is wrong
-    event = edn.loads(text)
+def read_usual_micro_operations(op: Operation, text: bytes) -> None:
+    sends: list[Send] = []
+    polls: list[tuple[int, Records]] = []
+    for micro in read_json(text.translate(*TO_JSON).decode())[0]:
+        if len(micro) == 3:
+            _, key, sent = micro
+            sends.append((key, None, sent) if type(sent) is int else (key, sent[0], sent[1]))
+        elif len(micro) == 2:
+            found = iter(micro[1])  # keys and their records, in turn
+            for key in found:
+                polls.append((key, tuple(map(tuple, next(found)))))
+    op.sends, op.polls = sends or (), polls or ()
+
+
+def read_line(number: int, raw: bytes) -> dict[str, Any] | None:
+    """Returns None for a blank line or a comment."""
+    try:
+        text = raw.decode("utf-8-sig" if number == 1 else "utf-8").strip()
+        if not text or text[0] == ";":
+            return None
+        event = edn.loads(text)
+    except ValueError as e:
+        raise Malformed(number, str(e)) from None
     if not isinstance(event, dict):
-        raise ValueError("a line holds one map")
+        raise Malformed(number, "a line holds one map")
     return event
 
 
 def read_events(lines: Iterable[bytes]) -> Iterator[tuple[int, dict[str, Any]]]:
     """Yields (line number, map) for each line that is not blank."""
     for number, raw in enumerate(lines, 1):
-        try:
-            text = raw.decode("utf-8-sig" if number == 1 else "utf-8").strip()
-            event = read_line(text) if text and text[0] != ";" else None
-        except ValueError as e:
-            raise Malformed(number, str(e)) from None
-        if event is not None:
+        if (event := read_line(number, raw)) is not None:
             yield number, event
 
 
 class Reader:
     def __init__(self) -> None:
         self.history = History()
-        self.open: dict[int, tuple[Operation, Any]] = {}  # by process, with the invocation's value
-        self.sent: set[tuple[int, int]] = set()
+        self.open: dict[int, tuple[Operation, Any]] = {}  # by process, with its value (bytes if it is not read yet)
+        self.sent: dict[int, set[int]] = defaultdict(set)  # by key
         self.asked: dict[str, NemesisEvent] = {}
         self.time_ns = 0
+
+    def add_usual(self, line: int, raw: bytes) -> bool:
+        """Does what add() does, for a usual line without a mistake. Otherwise it returns False."""
+        usual = USUAL_LINE.fullmatch(raw)
+        if not usual or None in (fields := usual.groups()):
+            return False
+        kind, process, f, value, time_ns = WORDS[fields[0]], int(fields[1]), WORDS[fields[2]], fields[3], int(fields[4])
+        if time_ns < self.time_ns or (kind == "invoke") == (process in self.open):
+            return False
+        if kind == "invoke":  # the completion repeats the value, so it is read only if that has none
+            op = Operation(process, f, line, time_ns)
+            self.open[process] = op, value
+            self.history.operations.append(op)
+        else:
+            op, invoked = self.open[process]
+            if op.f != f or type(invoked) is not bytes or invoked.count(b":") != value.count(b":"):
+                return False
+            try:
+                read_usual_micro_operations(op, value)
+            except ValueError:  # EDN, but not JSON
+                return False
+            del self.open[process]
+            op.type, op.line, op.time_ns = kind, line, time_ns
+            self.note_sends(op)
+        self.time_ns = time_ns
+        return True
 
     def add(self, line: int, event: dict[str, Any]) -> None:
         kind, process, f, time_ns = event["type"], event["process"], event["f"], integer(event["time"])
@@ -182,6 +200,8 @@ class Reader:
     def complete(self, line: int, event: dict[str, Any]) -> None:
         op, invoked_value = self.open.pop(event["process"])
         op.type, op.line, op.time_ns = event["type"], line, self.time_ns
+        if type(invoked_value) is bytes:
+            invoked_value = edn.loads(invoked_value.decode())
         value = event.get("value") or invoked_value
         if op.f in ("assign", "subscribe"):
             op.keys = frozenset(map(integer, value or ()))
@@ -192,22 +212,26 @@ class Reader:
         read_micro_operations(op, value)
         if "rebalance-log" in event:
             op.keys = frozenset(key for entry in event["rebalance-log"] for key in entry["keys"])
+        self.note_sends(op)
+
+    def note_sends(self, op: Operation) -> None:
         for key, _, sent in op.sends:
-            if (key, sent) in self.sent:
+            if sent in self.sent[key]:
                 raise ValueError(f"the value {sent} was sent to key {key} before")
-            self.sent.add((key, sent))
+            self.sent[key].add(sent)
 
 
 def read_history(lines: Iterable[bytes]) -> History:
     reader = Reader()
-    for line, event in read_events(lines):
+    for line, raw in enumerate(lines, 1):
         try:
-            reader.add(line, event)
+            if not reader.add_usual(line, raw) and (event := read_line(line, raw)) is not None:
+                reader.add(line, event)
         except KeyError as e:
             raise Malformed(line, f":{e.args[0]} is missing") from None
         except ValueError as e:
             raise Malformed(line, str(e)) from None
-        except (TypeError, IndexError):
+        except (TypeError, IndexError, AttributeError):
             raise Malformed(line, "a value does not have the form that its :f needs") from None
     for op, _ in reader.open.values():
         raise Malformed(op.invoked_line, "this invocation has no completion")

@@ -166,6 +166,9 @@ class Checker(unittest.TestCase):
         other = [b"#jepsen.history.Op{:index 7 " + line[1:].replace(b",", b"") + b"\r\n" for line in usual]
         other[0] = b"\xef\xbb\xbf" + other[0]
         self.assertEqual(repr(read_history(other)), repr(read_history(usual)))
+        reordered = [b"{:index 7, " + b", ".join(line[1:-1].rsplit(b", ", 1)[::-1]) + b"}" for line in usual]
+        mixed = [random.Random(i).choice(forms) for i, forms in enumerate(zip(usual, reordered, other, strict=True))]
+        self.assertEqual(repr(read_history(mixed)), repr(read_history(usual)))
 
     def test_fuzzed_histories_are_judged_or_refused(self):
         rng = random.Random(1)

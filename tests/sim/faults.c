@@ -581,21 +581,6 @@ static void cut_nodes(struct faults *f, int node)
     net_heal(n);
 }
 
-void faults_isolate(struct faults *f, int node, bool on)
-{
-    struct net *n = sim_net(sim_of(f));
-
-    disturb(f, on);
-    for (int other = 1; on && other <= f->run->node_count; other++) {
-        if (other != node) {
-            net_cut(n, node, other, true);
-            net_cut(n, other, node, true);
-        }
-    }
-    if (!on)
-        net_heal(n);
-}
-
 static void slow_nodes(struct faults *f, int node)
 {
     struct net *n = sim_net(sim_of(f));

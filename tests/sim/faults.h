@@ -19,8 +19,6 @@ bool faults_are_over(const struct faults *f);
 /* For a client that knows the moment: the workers of a node are short of cores, until it says no
  * more. */
 void faults_starve(struct faults *f, int node, bool on);
-/* The node and the other nodes lose sight of each other, or regain it. Clients reach all. */
-void faults_isolate(struct faults *f, int node, bool on);
 /* Takes everything back; starts anew who is down or has an error of its disk. */
 void faults_heal(struct faults *f);
 

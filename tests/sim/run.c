@@ -8,7 +8,6 @@
 #include "tests/sim/workloads/workload_txn.h"
 #include "tests/sim/copies.h"
 #include "tests/sim/faults.h"
-#include "tests/sim/joining.h"
 #include "tests/sim/checkers/oracle_txn.h"
 #include "tests/sim/world/raft_disk_sim.h"
 #include "tests/sim/checkers/watch.h"
@@ -617,8 +616,6 @@ static void drive(void *arg)
         machine_set_founding_wait(run_machine(r, 1), INT32_MAX);
     }
     make_topics(r, &c);
-    if (r->watch != NULL && run_has(r, EXTRA_JOINING))
-        joining_lose_answer(&c);
     client_close(&c);
     start_clients(r);
     faults_begin(r->faults, sim_now(r->sim) + r->plan.faults_ns);

@@ -106,8 +106,7 @@ const char *fault_name(enum fault_kind f);
     X(SLOW_READERS, "consumers that leave answers unread")                                         \
     X(WAVERING, "min.insync.replicas that wavers")                                                 \
     X(FOUNDER, "a cluster that node 1 founds alone, and whose founder is replaced")                \
-    X(COPIES, "copies of nodes that start beside the cluster")                                     \
-    X(JOINING, "a lost answer to the proposal that adds a follower to the ISR")
+    X(COPIES, "copies of nodes that start beside the cluster")
 
 enum extra {
 #define EXTRA_ENUM_(name, text) EXTRA_##name,

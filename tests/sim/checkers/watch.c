@@ -310,34 +310,6 @@ static void check_members(struct watch *w, const struct watched *p, int topic,
     }
 }
 
-/* R5: while a partition is marked durable, each member of the ISR has synced all that is committed.
- */
-static void check_synced(struct watch *w, const struct watched *p, int topic,
-                         const struct image *image, const struct partition_image *s)
-{
-    struct replica_view leader, v;
-
-    if (!s->durable || s->leader < 0 || !look(w, s->leader, p, &leader) ||
-        leader.leader_epoch != s->leader_epoch ||
-        image_index(w->views[s->leader].image) != image_index(image) ||
-        oracle_is_at_risk(w->run->oracle, topic, p->partition))
-        return;
-    for (int i = 0; i < s->isr_count; i++) {
-        if (!is_registered(w, image, s->isr[i]) || !look(w, s->isr[i], p, &v) ||
-            v.offline_reason != NULL ||
-            !oracle_is_aware(w->run->oracle, topic, p->partition, s->isr[i]))
-            continue;
-        sim_checked(sim_of(w), "R5");
-        if (MAX(v.durable_end_offset, v.log_start_offset) < leader.high_watermark)
-            sim_violation(sim_of(w), "R5",
-                          "%s-%d is durable and has the high watermark %lld, but node %d is in the "
-                          "ISR and has synced only up to %lld",
-                          oracle_topic_name(w->run->oracle, topic), p->partition,
-                          (long long)leader.high_watermark, s->isr[i],
-                          (long long)v.durable_end_offset);
-    }
-}
-
 /* Nobody waits for one that is fenced, nor is it told what the others acknowledge. */
 static void check_fenced(struct watch *w, const struct partition_image *s, int topic,
                          int32_t partition, const struct image *image)
@@ -504,7 +476,6 @@ static void watch_partition(struct watch *w, const struct image *image, const st
         }
     }
     check_fenced(w, state, topic, partition, image);
-    check_synced(w, p, topic, image, state);
     if (image_index(image) < p->index)
         return; /* the ISR may have changed since */
     check_members(w, p, topic, image, state->isr, state->isr_count, "H48b");

@@ -201,8 +201,6 @@ struct topic_setting {
  * it. The settings replace those that are drawn. */
 int workload_create_apart(struct client *c, const char *name, int partitions,
                           const struct topic_setting *settings, int count);
-/* The same for one partition with two replicas, of which one is enough to acknowledge a write. */
-int workload_create_pair(struct client *c, const char *name);
 /* These two ask once, and return whether the change was acknowledged. */
 bool client_set_config(struct client *c, int topic, const struct topic_setting *s);
 bool client_reassign(struct client *c, int topic, int32_t partition, uint32_t nodes);

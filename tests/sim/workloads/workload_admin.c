@@ -143,25 +143,29 @@ static void wish_setting(struct topic_wish *w, const struct topic_setting *s)
     w->configs[i].value = str_from(s->value);
 }
 
-static bool create_as_wished(struct client *c, const char *name, int partitions,
-                             struct topic_wish *w)
+static bool create_topic(struct client *c, const char *name, int partitions,
+                         const struct topic_setting *settings, int count)
 {
     struct oracle *o = oracle_of(c);
     int topic = oracle_topic_creating(o, name, partitions);
     bool uncertain = false;
+    struct topic_wish w;
 
-    oracle_replication(o, topic, w->replicas, w->min_isr);
-    if (w->unclean)
+    draw_wish(c, &w);
+    for (int i = 0; i < count; i++)
+        wish_setting(&w, &settings[i]);
+    oracle_replication(o, topic, w.replicas, w.min_isr);
+    if (w.unclean)
         oracle_may_elect_unclean(o, topic);
-    oracle_setting_changing(o, topic, SETTING_FLUSH, w->flush);
-    oracle_setting_changed(o, topic, SETTING_FLUSH, w->flush);
+    oracle_setting_changing(o, topic, SETTING_FLUSH, w.flush);
+    oracle_setting_changed(o, topic, SETTING_FLUSH, w.flush);
     while (!c->run->stopping) {
         struct uuid id = {{0}};
         int code = -1000;
 
         arena_reset(&c->arena);
         if (client_connect(c, SIM_S(5)))
-            code = create_once(c, name, partitions, w, &id);
+            code = create_once(c, name, partitions, &w, &id);
         if (code == ERR_TOPIC_ALREADY_EXISTS && !uncertain)
             sim_violation(c->run->sim, "P8", "topic %s exists before it was created", name);
         if ((code == ERR_NONE || code == ERR_TOPIC_ALREADY_EXISTS) &&
@@ -174,28 +178,6 @@ static bool create_as_wished(struct client *c, const char *name, int partitions,
         fiber_sleep(c->run->sim, SIM_MS(30));
     }
     return false;
-}
-
-static bool create_topic(struct client *c, const char *name, int partitions,
-                         const struct topic_setting *settings, int count)
-{
-    struct topic_wish w;
-
-    draw_wish(c, &w);
-    for (int i = 0; i < count; i++)
-        wish_setting(&w, &settings[i]);
-    return create_as_wished(c, name, partitions, &w);
-}
-
-int workload_create_pair(struct client *c, const char *name)
-{
-    int topic = oracle_topic_count(oracle_of(c));
-    struct topic_wish w = {.replicas = 2, .min_isr = 1};
-
-    wish(&w, "min.insync.replicas", w.min_isr);
-    CHECK(create_as_wished(c, name, 1, &w));
-    oracle_set_apart(oracle_of(c), topic);
-    return topic;
 }
 
 bool workload_create_topic(struct client *c, const char *name, int partitions)
