@@ -15,7 +15,7 @@ from jepsen.workloads import WORKLOADS
 # For each cell. In all, they make more than 1,000 faults and 10^6 operations. A transaction costs five times the CPU
 # of a send or a poll, so the workloads without transactions get more operations.
 FAULTS = 7
-OPERATIONS = {"queue": 20_000, "compact": 9000, "admin": 9000, "secure": 4000}
+OPERATIONS = {"queue": 22_000, "compact": 9000, "admin": 9000, "secure": 4000}
 OPERATIONS_USUAL = 2000
 
 ROWS = {

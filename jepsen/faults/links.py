@@ -119,4 +119,4 @@ def delay(aim: Aim) -> Fault:
     delay_s = aim.rng.choice([0.03, 0.1, 0.3, 0.8])
     with degraded(aim, Shape(delay_s=delay_s, jitter_s=delay_s / 5)):
         _, took_s = send_probes(aim.nodes.net, aim.victims[0], CLIENTS, 1, 0)
-        yield Probe(took_s >= delay_s, f"{delay_s * 1000:.0f} ms of delay each way; a probe took {took_s * 1000:.0f} ms")
+        yield Probe(took_s >= delay_s, f"{delay_s * 1000:.0f} ms of delay; a probe took {took_s * 1000:.0f} ms")

@@ -47,7 +47,7 @@ def wait_until(nodes: Nodes, condition: Callable[[], bool], deadline: float) -> 
     return True
 
 
-def recover(nodes: Nodes, topics: Sequence[str], under_load: bool = True) -> float | None:
+def recover(nodes: Nodes, topics: Sequence[str]) -> float | None:
     """Returns the seconds since the call, or None if recovery took longer than the run's patience."""
     began, recorder = time.monotonic(), nodes.recorder
 
@@ -60,9 +60,11 @@ def recover(nodes: Nodes, topics: Sequence[str], under_load: bool = True) -> flo
 
     nodes.launch_missing(nodes.ids)
     chores, nodes.chores = nodes.chores, []
-    if not all(reach(*chore) for chore in chores) or not reach("every replica was in sync", InSync(nodes, topics), True):
+    if not all(reach(*chore) for chore in chores):
+        return None
+    if not reach("every replica was in sync", InSync(nodes, topics), timed=True):
         return None
     goal = recorder.ok_count + SUCCESSES
-    if under_load and not reach("the clients succeeded again", lambda: recorder.ok_count >= goal, True):
+    if not reach("the clients succeeded again", lambda: recorder.ok_count >= goal, timed=True):
         return None
     return time.monotonic() - began
