@@ -12,11 +12,10 @@ from jepsen.runner import batch
 from jepsen.runner.session import Result
 from jepsen.workloads import WORKLOADS
 
-# For each cell. In all, they make more than 1,000 faults and 10^6 operations. A transaction costs five times the CPU
-# of a send or a poll, so the workloads without transactions get more operations.
-FAULTS = 7
-OPERATIONS = {"queue": 22_000, "compact": 9000, "admin": 9000, "secure": 4000}
-OPERATIONS_USUAL = 2000
+# For each cell. In all, they make more than 1,000 faults and 10^6 operations. A pipelined send costs a small part of
+# the CPU of any other operation, so that workload gets most of them.
+FAULTS = 6
+OPERATIONS, OPERATIONS_USUAL = {"pipeline": 45_000}, 800
 
 ROWS = {
     **{kind: ["--faults", kind] for kind in KINDS},
@@ -33,7 +32,7 @@ def cells(seed: int) -> batch.Runs:
     def arguments(workload: str, row: str) -> list[str]:
         operations = OPERATIONS.get(workload, OPERATIONS_USUAL)
         return ["--workload", workload, *ROWS[row], "--strict", "--fault-count", str(FAULTS),
-                "--operations", str(operations), "--rate", str(max(100, operations // 20)),
+                "--operations", str(operations), "--rate", str(max(100, operations // 10)),
                 "--seed", str(zlib.crc32(f"{seed} {workload} {row}".encode()) % 10**6)]
 
     return {f"{workload}.{row}": arguments(workload, row)

@@ -65,6 +65,15 @@ class Session:
         offset: int | None = message.offset()
         return offset if offset is not None and offset >= 0 else None
 
+    def send_all(self, records: list[list[Any]]) -> list[int | str | None]:
+        """Sends (topic, partition, value) at once. Returns each offset, or the name of the record's error."""
+        reports: list[list[tuple[Any, Any]]] = [[] for _ in records]
+        for (topic, partition, value), into in zip(records, reports, strict=True):
+            self.producer.produce(topic, value, None, partition, on_delivery=lambda *r, into=into: into.append(r))
+        while not all(reports):
+            self.producer.poll(1)
+        return [error.name() if error else message.offset() for (error, message), in reports]
+
     def begin(self) -> None:
         self.producer.begin_transaction()
 

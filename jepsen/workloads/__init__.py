@@ -9,6 +9,7 @@ from jepsen.workloads import keyed
 from jepsen.workloads.acls import ForbiddenWriter
 from jepsen.workloads.churn import Mover, TopicChurn
 from jepsen.workloads.load import PREFIX, TOPICS, Actor
+from jepsen.workloads.pipeline import Pipeline
 from jepsen.workloads.processes import Member, OffsetReader, Process, Sender, Transactor, Transformer
 from jepsen.workloads.workload import Workload
 
@@ -26,6 +27,7 @@ def in_both_groups(member: Callable[[str, Group], Actor], libraries: tuple[str, 
 
 WORKLOADS: dict[str, Callable[[], interface.Workload]] = {
     "queue": lambda: Workload(several(6, Process)),
+    "pipeline": lambda: Workload([Pipeline(), *several(2, Process)]),
     "groups": lambda: Workload([*in_both_groups(Member, BOTH), *several(3, Sender), Process(JAVA)]),
     "txn": lambda: Workload(several(5, Transactor)),
     "exactly-once": lambda: Workload([*in_both_groups(Transformer, BOTH), Transactor(JAVA)]),
