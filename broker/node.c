@@ -20,6 +20,7 @@
 #include "broker/cluster/marker_writer.h"
 #include "broker/cluster/initial_users.h"
 #include "broker/cluster/membership.h"
+#include "broker/cluster/offset_export.h"
 #include "broker/cluster/unknown_txns.h"
 #include "broker/cluster/quorum_setup.h"
 #include "broker/replicas/partition_metrics.h"
@@ -52,6 +53,7 @@ struct node_private {
     struct load_metrics *load_metrics;
     struct marker_writer *markers;
     struct unknown_txns *unknown_txns;
+    struct offset_export *offset_export;
     /* start, on the meta thread */
     struct message raft_ready, logs_ready, listening, stop;
     bool raft_is_ready, logs_are_ready, stopping;
@@ -63,6 +65,7 @@ struct node_private {
     uint64_t overrides_again_ns; /* a host had no address; 0: all had */
     struct loop_timer tick;
     /* stop */
+    struct message export_over;
     struct message scrubber_over, fetchers_over, raft_closed, workers_quiet, transitions_over;
     _Atomic int quiet_workers;
     struct job close_logs;
@@ -203,6 +206,7 @@ static void on_tick(struct loop_timer *t)
     membership_tick(p->membership);
     marker_writer_tick(p->markers);
     unknown_txns_tick(p->unknown_txns);
+    offset_export_tick(p->offset_export);
     loop_timer_set(t, env_now_ns(p->node->env) + REPLICA_TICK_NS);
 }
 
@@ -598,6 +602,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     n->transitions = transitions_new(n);
     p->markers = marker_writer_new(n);
     p->unknown_txns = unknown_txns_new(n);
+    p->offset_export = offset_export_new(n);
 
     e = env_loop_new(n->env, "fluxmq-meta", on_meta_start, n, &n->meta_loop, why);
     if (e != ERR_NONE)
@@ -708,6 +713,18 @@ static void on_scrubber_over(struct message *m)
     fetchers_end(p->node->fetchers, p->node->meta_loop, &p->fetchers_over);
 }
 
+static void on_export_over(struct message *m)
+{
+    struct node_private *p = CONTAINER_OF(m, struct node_private, export_over);
+    struct node *n = p->node;
+
+    p->scrubber_over.run = on_scrubber_over;
+    if (n->fetchers != NULL)
+        scrubber_end(n->scrubber, n->meta_loop, &p->scrubber_over);
+    else
+        on_fetchers_over(&p->fetchers_over);
+}
+
 /* Nothing here leads any more, as far as others could take over [H30]. */
 static void on_left(void *ctx)
 {
@@ -718,11 +735,8 @@ static void on_left(void *ctx)
     membership_end(p->membership);
     marker_writer_end(p->markers);
     unknown_txns_end(p->unknown_txns);
-    p->scrubber_over.run = on_scrubber_over;
-    if (n->fetchers != NULL)
-        scrubber_end(n->scrubber, n->meta_loop, &p->scrubber_over);
-    else
-        on_fetchers_over(&p->fetchers_over);
+    p->export_over.run = on_export_over;
+    offset_export_end(p->offset_export, &p->export_over);
 }
 
 static void on_stop(struct message *m)
@@ -761,6 +775,7 @@ void node_free(struct node *n)
     membership_free(p->membership);
     marker_writer_free(p->markers);
     unknown_txns_free(p->unknown_txns);
+    offset_export_free(p->offset_export);
     cluster_metrics_free(p->cluster_metrics);
     partition_metrics_free(p->partition_metrics);
     free(p->load_metrics);

@@ -14,6 +14,7 @@
 #include "broker/os/cli_machine.h"
 #include "broker/config/config_tls.h"
 #include "broker/config/properties.h"
+#include "raft-meta/fsm/fsm.h"
 
 /* Far more than PROPERTIES_FILE_BYTES_MAX and an argument list can need. */
 #define ARENA_BYTES_MAX ((size_t)64 * 1024 * 1024)
@@ -319,6 +320,19 @@ static enum err resolve_metrics(struct config *c, struct errmsg *why)
     return ERR_NONE;
 }
 
+static enum err check_export_topic(const struct config *c, struct errmsg *why)
+{
+    struct str name = config_static_text(c, "offsets.export.topic");
+    bool is_reserved =
+        str_eq_lit(name, "__cluster_metadata") || str_eq_lit(name, "__transaction_state") ||
+        str_eq_lit(name, "__share_group_state") || str_eq_lit(name, "__remote_log_metadata");
+
+    if (name.len > 0 && (is_reserved || topic_name_is_bad(name, why)))
+        return bad(c, "offsets.export.topic", why,
+                   "__consumer_offsets, or a legal topic name that Kafka does not reserve");
+    return ERR_NONE;
+}
+
 static void resolve_numbers(struct config *c)
 {
     const struct {
@@ -455,6 +469,7 @@ static enum err resolve(struct config *c, const struct config_arguments *a, stru
     resolve_words(c);
     if ((err = judge_together(c, why)) != ERR_NONE || (err = resolve_dirs(c, why)) != ERR_NONE ||
         (err = resolve_metrics(c, why)) != ERR_NONE ||
+        (err = check_export_topic(c, why)) != ERR_NONE ||
         (err = config_check_authorizer(c, why)) != ERR_NONE ||
         (err = config_resolve_listeners(c, why)) != ERR_NONE)
         return err;

@@ -517,6 +517,9 @@ const struct config_key config_broker_keys[] = {
     WORKS("offsets.commit.timeout.ms", INT, "5000", "[1,]", NULL, 0,
           "How long an offset commit, or another group response that needs confirmation, may wait "
           "for the quorum."),
+    WORKS("offsets.export.topic", STRING, "", "", NULL, OURS | UNLISTED,
+          "Name of a read-only topic into which the cluster copies committed offsets, for tools "
+          "such as Burrow. Set the same name on every broker. Empty turns the export off."),
     ACCEPTED("offsets.load.buffer.size", INT, "5242880", "[1,]", NULL, 0,
              "Read size when Kafka loads its offsets topic."),
     WORKS("offsets.retention.check.interval.ms", LONG, "600000", "[1,]", NULL, 0,

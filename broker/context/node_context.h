@@ -23,6 +23,7 @@ enum node_lane {
     NODE_LANE_REPLICAS = 2, /* ISR proposals, replicas gone offline; unfencing, behind them */
     NODE_LANE_MARKERS = 4,  /* markers that are written or can be retired */
     NODE_LANE_REMOVAL = 8,  /* removal offsets of compacted partitions */
+    NODE_LANE_EXPORT = 9,   /* creation of offsets.export.topic */
     NODE_LANE_WORKER_0 = 16,
 };
 #define NODE_LANE_WORKER(i) ((uint32_t)(NODE_LANE_WORKER_0 + (i)))

@@ -5,6 +5,7 @@
 
 #include "storage/dir/clean_state.h"
 #include "storage/dir/log_manager.h"
+#include "storage/format/export_topic_id.h"
 
 #define CLEAN_STATE_BYTES_MAX ((size_t)1 << 30)
 #define METADATA_BYTES_MAX    ((size_t)4 << 10)
@@ -659,6 +660,17 @@ static void report_unknown(struct log_dir *d, const struct dir_entry *e)
              e->name);
 }
 
+/* The offset export may have the name of Kafka's __consumer_offsets. */
+static bool is_export(struct log_dir *d, const char *folder)
+{
+    struct log_identity id = {.partition = -1};
+    struct errmsg ignored;
+    bool blank;
+
+    return read_identity(d, folder, &id, &blank, &ignored) == ERR_NONE &&
+           export_topic_id_matches(&id.topic_id);
+}
+
 static void survey_entry(void *ctx, const struct dir_entry *e)
 {
     struct survey *s = ctx;
@@ -671,7 +683,7 @@ static void survey_entry(void *ctx, const struct dir_entry *e)
         return;
     }
     account_for(d, e->name);
-    if (topic_is_internal(&id)) {
+    if (topic_is_internal(&id) && !is_export(d->dir, e->name)) {
         log_info(d->dir->logger, "storage", "%s/%s: Kafka's internal log is left untouched",
                  d->dir->path, e->name);
         return;

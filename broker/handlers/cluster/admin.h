@@ -36,6 +36,8 @@ bool admin_is_duplicate(const struct str *sorted, int32_t n, struct str name);
 /* Whether Kafka uses the name for one of its own logs. Such a topic is never created here: a tool
  * that found it would trust its contents, and nothing would ever be written to it. */
 bool admin_topic_is_reserved(struct str name);
+/* Whether the name is that of offsets.export.topic, which only the brokers create. */
+bool admin_topic_is_export(const struct request *r, struct str name);
 /* A topic of a CreateTopics command with all defaults; NULL when the budget is used up. */
 MetaCreateTopics__Topic *admin_create_topic(struct request *r, struct str name);
 /* A topic may be created with Create on the cluster or on the topic (KIP-277). */

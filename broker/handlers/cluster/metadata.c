@@ -157,7 +157,7 @@ static bool fill_topic(struct request *r, const struct image *i, const struct to
 
     out->name = t->name;
     out->topic_id = t->id;
-    out->is_internal = target_is_internal(t->name);
+    out->is_internal = target_topic_is_internal(t);
     if (in->include_topic_authorized_operations)
         out->topic_authorized_operations = authorize_operations(r, i, ACL_TOPIC, t->name);
     if (!CODEC_ARRAY(&r->arena, out->partitions, t->partition_count,
@@ -364,11 +364,11 @@ static void on_auto_created(struct request *r)
     transitions_after(r->home->transitions, r->worker->loop, &r->message);
 }
 
-static bool may_create(const struct image *i,
+static bool may_create(const struct request *r, const struct image *i,
                        const struct metadata_request_metadata_request_topic *t)
 {
     return !str_is_null(t->name) && topic_name_ok(t->name) && image_topic(i, t->name) == NULL &&
-           !admin_topic_is_reserved(t->name);
+           !admin_topic_is_reserved(t->name) && !admin_topic_is_export(r, t->name);
 }
 
 /* NULL: nothing to create, or no memory for it. */
@@ -391,7 +391,7 @@ static MetaCommand *auto_create_command(struct request *r)
     create->default_replication_factor = r->home->config->default_replication_factor;
     create->topics = arena_array(&r->arena, (size_t)in->topics.n + 1, sizeof *create->topics);
     for (int32_t k = 0; k < in->topics.n && create->topics != NULL; k++) {
-        if (out->topics.v[k].error_code != 0 || !may_create(i, &in->topics.v[k]) ||
+        if (out->topics.v[k].error_code != 0 || !may_create(r, i, &in->topics.v[k]) ||
             create->n_topics == most)
             continue;
         if (!client_quota_admit_partitions(r, r->home->config->num_partitions, true))
@@ -502,7 +502,7 @@ static bool describe_topic(
 
     out->name = t->name;
     out->topic_id = t->id;
-    out->is_internal = target_is_internal(t->name);
+    out->is_internal = target_topic_is_internal(t);
     out->topic_authorized_operations = authorize_operations(r, i, ACL_TOPIC, t->name);
     if (!CODEC_ARRAY(
             &r->arena, out->partitions, n,

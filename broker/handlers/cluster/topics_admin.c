@@ -114,11 +114,23 @@ bool admin_topic_is_reserved(struct str name)
            str_eq_lit(name, "__remote_log_metadata");
 }
 
+bool admin_topic_is_export(const struct request *r, struct str name)
+{
+    return name.len > 0 &&
+           str_eq(name, config_value(r->home->config, NULL, "offsets.export.topic"));
+}
+
 /* A topic that cannot be made under its name says so before anything is wrong with its configs. */
 static enum err check_topic(struct request *r,
                             const struct create_topics_request_creatable_topic *in,
                             struct errmsg *why)
 {
+    if (admin_topic_is_export(r, in->name) && image_topic(request_image(r), in->name) == NULL) {
+        errmsg_set(why,
+                   "Topic %.*s is the offsets.export.topic, which the brokers create themselves.",
+                   STR_ARG(in->name));
+        return ERR_INVALID_REQUEST;
+    }
     /* Refused here and not by the state machine, whose decisions must match those of older nodes.
      * The state machine does refuse the metadata log's name, and reports a topic that an older
      * release created as existing. */

@@ -49,13 +49,14 @@ static void settle(struct delete_records *s, struct deletion *d, enum err e)
 static void begin(struct request *r, struct delete_records *s, struct str topic, int64_t offset,
                   struct deletion *d)
 {
+    const struct topic_image *t = target_topic(r, topic, NULL);
     enum err e = authorize_item(r, topic);
 
     if (e == ERR_NONE)
-        e = target_named_replica(r, topic, d->out->partition_index, &d->replica);
+        e = target_whole_replica(r, t, d->out->partition_index, &d->replica);
     if (e == ERR_NONE) {
         arena_hold(&r->arena, d->replica, release_replica);
-        e = target_is_internal(topic)
+        e = target_topic_is_internal(t)
                 ? ERR_INVALID_TOPIC_EXCEPTION
                 : replica_delete_records(d->replica, offset, &d->requested, &d->out->low_watermark);
     }

@@ -325,7 +325,7 @@ static enum err find_replica(struct request *r, struct append *a,
         return e;
     if (t != NULL) {
         a->topic_id = t->id;
-        if (target_is_internal(t->name))
+        if (target_topic_is_internal(t))
             return ERR_INVALID_TOPIC_EXCEPTION;
     }
     e = target_replica(r, t, by_id, a->in->index, &a->replica);

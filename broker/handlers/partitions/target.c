@@ -5,6 +5,7 @@
 #include "broker/network/worker.h"
 #include "broker/replicas/follower_token.h"
 #include "protocol/base/hmap.h"
+#include "storage/format/export_topic_id.h"
 
 const struct topic_image *target_topic(const struct request *r, struct str name,
                                        const struct uuid *id)
@@ -78,6 +79,11 @@ bool target_is_internal(struct str topic)
 {
     return str_eq_lit(topic, "__consumer_offsets") || str_eq_lit(topic, "__transaction_state") ||
            str_eq_lit(topic, "__share_group_state");
+}
+
+bool target_topic_is_internal(const struct topic_image *t)
+{
+    return target_is_internal(t->name) || export_topic_id_matches(&t->id);
 }
 
 bool target_is_peer(const struct request *r, int32_t node_id, const struct uuid *token)

@@ -43,6 +43,8 @@ MUST_USE bool target_copy_ids(struct request *r, struct int32_array *out, const 
 /* Kafka keeps its own state in these topics: clients may neither write nor trim them, nor make them
  * by asking for them. (__cluster_metadata is none of them: it is no topic at all.) */
 bool target_is_internal(struct str topic);
+/* The same for a topic that exists, which may also be offsets.export.topic. */
+bool target_topic_is_internal(const struct topic_image *t);
 
 /* Whether the request comes from that node: by the inter-broker listener of either node, and with
  * the token of its registration, which only members of the cluster know. Its registration may not
