@@ -2,7 +2,13 @@
 
 #include "broker/admin/admin_output.h"
 
+extern const struct admin_command admin_node_command, admin_cluster_command,
+    admin_debug_bundle_command;
+
 const struct admin_command *const admin_commands[] = {
+    &admin_node_command,
+    &admin_cluster_command,
+    &admin_debug_bundle_command,
     NULL,
 };
 

@@ -9,6 +9,7 @@
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/cluster/metadata_hold.h"
+#include "broker/handlers/cluster/scrape.h"
 #include "broker/handlers/cluster/traffic.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/network/authorize.h"
@@ -776,7 +777,7 @@ void handle_describe_cluster(struct request *r)
         }
     }
     if (add_members(r, i) && traffic_add(r))
-        request_send(r);
+        scrape_and_send(r);
     else
         request_overflow(r);
 }

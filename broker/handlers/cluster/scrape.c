@@ -1,0 +1,32 @@
+#include "broker/handlers/cluster/scrape.h"
+
+#include <stdlib.h>
+
+#include "broker/context/node_context.h"
+#include "broker/network/authorize.h"
+#include "protocol/wire/own_tags.h"
+
+static void collect(struct request *r)
+{
+    struct describe_cluster_response *out = r->response;
+    size_t size = 0;
+    char *text = metrics_scrape(r->home->metrics, &size);
+
+    if (size <= SCRAPE_BYTES_MAX) {
+        r->arena.bytes_max += 2 * size; /* the tag, and its copy in the encoded response */
+        (void)!own_tag_add(&r->arena, &out->unknown_tags, OWN_TAG_METRICS, text, size);
+    }
+    free(text);
+}
+
+void scrape_and_send(struct request *r)
+{
+    const struct describe_cluster_request *in = r->body;
+
+    if (own_tag_find(in->unknown_tags, OWN_TAG_METRICS) == NULL ||
+        authorize_cluster(r, ACL_DESCRIBE) != ERR_NONE ||
+        authorize_cluster(r, ACL_DESCRIBE_CONFIGS) != ERR_NONE)
+        request_send(r);
+    else
+        request_on_pool(r, JOB_LONG, collect, request_send);
+}
