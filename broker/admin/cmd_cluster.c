@@ -27,8 +27,7 @@ static int rebalance(struct admin *a)
     struct survey survey;
     struct plan plan;
 
-    if (!plan_report_read_flags(a, &limits) || !survey_cluster(a, &survey) ||
-        !survey_sizes(a, &survey) ||
+    if (!plan_report_read_flags(a, &limits) || !survey_for_plan(a, &survey, -1) ||
         (!leaders_only && !move_throttles_read(a, &survey, limits.rate, &throttles)))
         return a->failure;
     plan_rebalance(&plan, &survey.layout, leaders_only);

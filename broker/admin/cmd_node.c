@@ -101,13 +101,12 @@ static bool make_plan(struct decommission *d)
     struct admin *a = d->a;
 
     plan_deinit(&d->plan);
-    if (!survey_cluster(a, &d->survey))
+    if (!survey_for_plan(a, &d->survey, -1))
         return false;
     for (int32_t i = 0; i < d->ids.n; i++)
         if (!check_known(a, &d->survey.layout, d->ids.v[i], ", or it has been removed already"))
             return false;
-    if (!survey_sizes(a, &d->survey) ||
-        !move_throttles_read(a, &d->survey, d->limits.rate, &d->throttles))
+    if (!move_throttles_read(a, &d->survey, d->limits.rate, &d->throttles))
         return false;
     plan_decommission(&d->plan, &d->survey.layout, d->ids);
     return true;
@@ -274,8 +273,8 @@ static int maintenance(struct admin *a)
     struct plan plan;
 
     if (!parse_ids(a, &ids) || !admin_at_most_one(a, "--end --force") ||
-        !survey_cluster(a, &survey) || !check_known(a, &survey.layout, ids.v[0], "") ||
-        !survey_sizes(a, &survey))
+        !survey_for_plan(a, &survey, ends ? ids.v[0] : -1) ||
+        !check_known(a, &survey.layout, ids.v[0], ""))
         return a->failure;
     (ends ? plan_end_maintenance : plan_maintenance)(&plan, &survey.layout, ids.v[0]);
 

@@ -316,14 +316,18 @@ static void show_progress(struct runner *r)
     const struct plan *plan = r->plan;
     int64_t bytes = r->done_bytes, elapsed_ms = admin_now_ms() - r->began_ms;
     char copied[ADMIN_TEXT_SIZE], total[ADMIN_TEXT_SIZE], elapsed[ADMIN_TEXT_SIZE];
+    int64_t timeout_ms = r->a->timeout_ms;
 
+    r->a->timeout_ms =
+        MIN(timeout_ms, (int64_t)PROGRESS_MS); /* a node that hangs must not hold up the moves */
     for (int32_t n = 0; n < plan->layout->node_count && r->stalled_ms == 0; n++)
         bytes += arrived_bytes(r, plan->layout->nodes[n].id);
+    r->a->timeout_ms = timeout_ms;
 
     struct str line = admin_printf(
         r->a, "%d of %d moves done, %d running, %s of %s copied, after %s", r->done, plan->moves,
         r->running.n, admin_format_bytes(bytes, copied), admin_format_bytes(plan->bytes, total),
-        admin_format_duration(elapsed_ms / 1000 * 1000, elapsed));
+        admin_format_duration(elapsed_ms - (elapsed_ms > 1000 ? elapsed_ms % 1000 : 0), elapsed));
 
     (r->a->json ? admin_warn : admin_say)(r->a, "%s", line.ptr);
     fflush(stdout);

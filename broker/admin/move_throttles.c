@@ -67,6 +67,13 @@ static bool read_rates(struct admin *a, struct move_throttles *t, int32_t node)
 
         if (c->synonyms.n > 0 && c->synonyms.v[0].source == CONFIG_SOURCE_DYNAMIC_BROKER)
             t->own_rate[node][str_eq_lit(c->name, FOLLOWER_RATE)] = c->synonyms.v[0].value;
+        for (int32_t k = 0; k < c->synonyms.n && !admin_has(a, "--throttle"); k++) {
+            int64_t inherited;
+
+            if (c->synonyms.v[k].source != CONFIG_SOURCE_DYNAMIC_BROKER &&
+                parse_int64(c->synonyms.v[k].value, &inherited) && inherited > 0)
+                t->rate = MIN(t->rate, inherited);
+        }
     }
     return r != NULL;
 }
@@ -91,9 +98,10 @@ bool move_throttles_read(struct admin *a, struct survey *s, int64_t rate,
         .own_rate = admin_alloc(a, (size_t)l->node_count, sizeof *out->own_rate)};
     if (!survey_topic_configs(a, s, LEADER_LIST " " FOLLOWER_LIST, take_list, out))
         return false;
-    for (int32_t n = 0; n < l->node_count; n++) {
+    for (int32_t n = 0; n < l->node_count; n++)
         if (l->nodes[n].broker && l->nodes[n].up && !read_rates(a, out, n))
             return false;
+    for (int32_t n = 0; n < l->node_count; n++) {
         l->nodes[n].send_rate = rate_in_effect(out, out->own_rate[n][THROTTLE_LEADER]);
         l->nodes[n].fetch_rate = rate_in_effect(out, out->own_rate[n][THROTTLE_FOLLOWER]);
     }

@@ -23,7 +23,8 @@ struct move_throttles {
     bool has_leftovers;                     /* an earlier run has left some of its values */
 };
 
-/* Reads the throttles, and notes in the layout which rate will apply on each node. */
+/* Reads the throttles, and notes in the layout which rate will apply on each node. Without
+ * --throttle, a lower rate that the operator has set for the whole cluster replaces `rate`. */
 MUST_USE bool move_throttles_read(struct admin *a, struct survey *s, int64_t rate,
                                   struct move_throttles *out);
 /* Whether the operator has given this node, an index into the layout, a rate of its own. */

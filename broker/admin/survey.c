@@ -3,6 +3,8 @@
 #include <stdlib.h>
 
 #include "broker/admin/admin_client.h"
+#include "broker/admin/admin_output.h"
+#include "broker/admin/admin_system.h"
 #include "broker/admin/admin_text.h"
 #include "broker/config/config.h"
 #include "protocol/wire/own_tags.h"
@@ -10,6 +12,7 @@
 #define NODES_MAX       4096
 #define TOPICS_PER_ASK  200
 #define CONFIG_KEYS_MAX 4
+#define SETTLE_MS       12000 /* above the default of broker.session.timeout.ms */
 
 /* ---- nodes ---- */
 
@@ -282,7 +285,7 @@ static bool take_sizes(struct admin *a, struct survey *s,
     return true;
 }
 
-bool survey_sizes(struct admin *a, struct survey *s)
+static bool ask_sizes(struct admin *a, struct survey *s)
 {
     for (struct layout_node *n = s->layout.nodes; n < s->layout.nodes + s->layout.node_count; n++) {
         if (!n->broker || !n->up)
@@ -300,6 +303,27 @@ bool survey_sizes(struct admin *a, struct survey *s)
         }
     }
     return true;
+}
+
+bool survey_for_plan(struct admin *a, struct survey *out, int32_t starting)
+{
+    struct admin_retry retry = {.deadline_ms =
+                                    admin_now_ms() + MIN(a->timeout_ms, (int64_t)SETTLE_MS)};
+
+    for (bool first = true; survey_cluster(a, out); first = false) {
+        int32_t node = layout_find(&out->layout, starting);
+        bool ok = ask_sizes(a, out);
+
+        if (ok ? node < 0 || out->layout.nodes[node].up : a->failure != EXIT_UNREACHABLE)
+            return ok;
+        if (first && ok)
+            admin_warn(a, "waiting for node %d to start", starting);
+        else if (first)
+            admin_warn(a, "%s; waiting for it to respond or to be fenced", a->why.text);
+        if (admin_is_interrupted() || !admin_retry(&retry))
+            return ok;
+    }
+    return false;
 }
 
 /* ---- configs ---- */

@@ -18,9 +18,13 @@ struct survey {
 MUST_USE bool survey_nodes(struct admin *a, struct survey *out);
 /* The nodes, and the partitions with their min ISR and their running reassignments. */
 MUST_USE bool survey_cluster(struct admin *a, struct survey *out);
-/* Adds the sizes of partitions and the free space, which every running broker must report. Fails
- * if a broker has a topic that the principal may not describe, because a plan would miss it. */
-MUST_USE bool survey_sizes(struct admin *a, struct survey *s);
+/* The same, with the sizes of partitions and the free space, which every running broker must
+ * report. It fails if a broker has a topic that the principal may not describe, because a plan
+ * would miss that topic.
+ *
+ * If a broker cannot be reached, it may just have died, so this waits a little for it to be fenced.
+ * It waits as long for the node `starting` to come up, unless that is -1. */
+MUST_USE bool survey_for_plan(struct admin *a, struct survey *out, int32_t starting);
 
 /* These return an index into the layout, or -1. */
 int32_t survey_find_topic(const struct survey *s, struct str name);
