@@ -55,7 +55,7 @@ def make_table(results: dict[str, Result]) -> str:
 
 
 def main() -> int:
-    parser = batch.make_parser("full", __doc__, jobs=4)
+    parser = batch.make_parser("full", __doc__, jobs=6)
     parser.add_argument("--seed", type=int, default=1, metavar="N", help="decides the cells' seeds (default: 1)")
     options = parser.parse_args()
     return batch.Batch(cells(options.seed), options, lambda _, result: result.verdict == "valid").run(make_table)

@@ -8,10 +8,11 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 RESULTS = ROOT / "build" / "jepsen"
 
-# The ways in which a history shows that acknowledged records were lost and their offsets were used again.
+# The ways in which a history shows that acknowledged records were lost and their offsets were used again. A
+# retried record then has two offsets, and a consumer whose offset lies beyond the end of the log starts again.
 LOST_RECORDS = ("unseen", "lost-write", "torn-transaction", "inconsistent-offsets", "poll-skip", "int-poll-skip",
                 "nonmonotonic-poll", "int-nonmonotonic-poll", "nonmonotonic-send", "int-nonmonotonic-send",
-                "lost-last-value", "resurrected-key")
+                "lost-last-value", "resurrected-key", "duplicate", "processed-twice", "committed-offset-regression")
 
 
 class Loss(enum.Enum):
