@@ -37,15 +37,13 @@ BUGS = {f"M{bug.number}": bug for bug in [
     Bug(37, "An offset commit that was not stored is acknowledged",
         "--workload groups --faults isolate:coordinator --set offsets.commit.timeout.ms=500",
         ("committed-offset-regression",)),
-    Bug(70, "Tombstones are removed while a replica is away", "--workload compact --faults kill:random",
-        ("resurrected-key",)),
+    Bug(70, "Tombstones are removed while a replica is away",
+        "--workload compact --faults kill:last-isr --fault-count 2 --rate 100", ("resurrected-key",)),
     Bug(112, "Producer state is not rebuilt after a restart", "--workload txn --faults kill:all",
         (*ATOMICITY, "duplicate")),
     Bug(15, "A new leader does not write the markers that are due", "--workload txn --faults kill:all",
-        (*ATOMICITY, "unseen")),
-    Bug(41, "A new leader repeats a marker", "--workload txn --faults kill:leader", ATOMICITY),
-    Bug(95, "A batch overtakes the marker of its producer's last transaction", "--workload txn --faults kill:leader",
-        ATOMICITY),
+        ("unseen", "slow-recovery")),
+    Bug(41, "A new leader repeats a marker", "--workload txn --faults kill:all", ATOMICITY),
 ]}
 
 

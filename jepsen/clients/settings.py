@@ -53,7 +53,8 @@ def common(context: Context, library: str) -> Settings:
 
 
 def producer(context: Context, library: str, transactional_id: str | None = None) -> Settings:
-    settings = common(context, library) | {
+    settings: Settings = {
+        **common(context, library),
         "linger.ms": 0, "request.timeout.ms": REQUEST_TIMEOUT_MS, "delivery.timeout.ms": DELIVERY_TIMEOUT_MS,
         "acks": "all", "enable.idempotence": "true"}
     if library == JAVA:
@@ -68,7 +69,8 @@ def producer(context: Context, library: str, transactional_id: str | None = None
 
 def consumer(context: Context, library: str, group: Group | None = None) -> Settings:
     # A fetch waits for a few records, which costs less CPU than a response for each of them.
-    settings = common(context, library) | {
+    settings: Settings = {
+        **common(context, library),
         "isolation.level": "read_committed", "auto.offset.reset": "earliest", "enable.auto.commit": "false",
         "check.crcs": "true", "fetch.min.bytes": 1000}
     if library == LIBRDKAFKA:

@@ -106,6 +106,11 @@ class Actor:
             self.connection.close()
         self.connection = None
 
+    def log(self, error: ClientError) -> None:
+        """The history lacks the errors that occur outside an operation, such as those of InitProducerId."""
+        with (self.context.folder / "client-errors.log").open("a") as log:
+            log.write(f"{self.recorder.now_ns() / 1e9:.3f} s, {type(self).__name__} {self.number}: {error}\n")
+
     def run(self) -> None:
         while not self.context.stop.is_set():
             due = time.monotonic() + self.interval_s
@@ -113,7 +118,8 @@ class Actor:
                 if not self.connection:
                     self.connect()
                 self.step()
-            except ClientError:
+            except ClientError as e:
+                self.log(e)
                 self.disconnect()
                 due = time.monotonic() + BACKOFF_S
             time.sleep(max(0, min(due - time.monotonic(), 1)))

@@ -14,6 +14,7 @@ from jepsen.workloads.load import BACKOFF_S, KEY_OF, KEYS, PREFIX, Actor, as_row
 SEND, POLL = Keyword("send"), Keyword("poll")
 LOST, GAINED = -1, -2  # in the place of an offset in an agent's response
 NOT_A_NUMBER = -1  # no operation sends this value, so the checker reports a phantom read
+DIGITS_MAX = 18
 
 # The chance of each, per operation.
 REASSIGN, CRASH, ABORT, ABANDON = 1 / 128, 1 / 1000, 1 / 32, 1 / 300
@@ -122,7 +123,8 @@ class Process(Actor):
                 op.is_fenced |= op.first.pop(key, None) is not None
                 op.next.pop(key, None)
                 continue
-            records.setdefault(key, []).append([offset, int(text) if text.isdecimal() else NOT_A_NUMBER])
+            value = int(text) if text.isdecimal() and len(text) <= DIGITS_MAX else NOT_A_NUMBER
+            records.setdefault(key, []).append([offset, value])
             op.first.setdefault(key, offset)
             op.next[key] = offset + 1
             self.load.recent[key] = max(self.load.recent[key], offset)
