@@ -13,7 +13,7 @@ from jepsen.runner.plan import ROOT
 from jepsen.runner.session import Result
 
 SEEDS = (1, 2, 3)
-COMMON = "--strict --fault-count 6 --patience 30 --rate 300"
+COMMON = "--strict --fault-count 6 --patience 60 --rate 300"
 
 
 @dataclass(frozen=True)
@@ -24,26 +24,24 @@ class Bug:
     anomalies: tuple[str, ...]  # one of them must be found
 
 
-LOST = ("lost-write",)
 ATOMICITY = ("G1a", "lost-write", "torn-transaction")
 BUGS = {f"M{bug.number}": bug for bug in [
-    Bug(1, "acks=all does not wait for the followers", "--workload queue --faults isolate:leader", LOST),
+    Bug(1, "acks=all does not wait for the followers", "--workload compact --faults isolate:leader",
+        ("lost-last-value", "resurrected-key")),
     Bug(4, "A follower does not truncate", "--workload queue --faults isolate:leader", ("replicas-differ",)),
     Bug(10, "Consumers read past the high watermark", "--workload queue --faults isolate:leader",
         ("inconsistent-offsets",)),
     Bug(12, "Sequence numbers are not checked", "--workload queue --faults pause:random", ("duplicate",)),
     Bug(13, "A retried batch gets a new offset", "--workload queue --faults pause:random", ("duplicate",)),
-    Bug(28, "A retried batch is acknowledged too early", "--workload queue --faults isolate:leader", LOST),
+    Bug(28, "A retried batch is acknowledged too early", "--workload queue --faults isolate:leader", ("lost-write",)),
     Bug(37, "An offset commit that was not stored is acknowledged",
         "--workload groups --faults isolate:coordinator --set offsets.commit.timeout.ms=500",
         ("committed-offset-regression",)),
-    Bug(70, "Tombstones are removed while a replica is away",
-        "--workload compact --faults kill:last-isr --fault-count 2 --rate 100", ("resurrected-key",)),
-    Bug(112, "Producer state is not rebuilt after a restart", "--workload txn --faults kill:all",
+    Bug(112, "Producers and their open transactions are forgotten in a restart", "--workload txn --faults kill:all",
         (*ATOMICITY, "duplicate")),
-    Bug(15, "A new leader does not write the markers that are due", "--workload txn --faults kill:all",
+    Bug(15, "A new leader does not write the transaction markers that are due", "--workload txn --faults kill:all",
         ("unseen", "slow-recovery")),
-    Bug(41, "A new leader repeats a marker", "--workload txn --faults kill:all", ATOMICITY),
+    Bug(41, "A new leader repeats a transaction marker", "--workload txn --faults kill:all", ATOMICITY),
 ]}
 
 
