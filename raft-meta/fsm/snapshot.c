@@ -8,10 +8,9 @@
 #include "protocol/base/hmap.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm.h"
+#include "raft-meta/fsm/snapshot_security.h"
 #include "raft-meta/fsm/snapshot_txn.h"
-#include "raft-meta/image/acl_table.h"
 #include "raft-meta/image/image_edit.h"
-#include "raft-meta/image/user_table.h"
 
 #define PARTITIONS_PER_RECORD 64
 /* A last_known_end is written as the numbers that it consists of. */
@@ -315,27 +314,6 @@ static void put_configs(struct encoder *e, const struct image *i)
     }
 }
 
-static void put_users(struct encoder *e, const struct user_table *users, int32_t mechanism)
-{
-    for (const struct scram_credential *c = user_table_next(users, mechanism, STR_NULL); c != NULL;
-         c = user_table_next(users, mechanism, c->user)) {
-        MetaSnapshotRecord r = META_SNAPSHOT_RECORD__INIT;
-        MetaSnapshotUser m = META_SNAPSHOT_USER__INIT;
-
-        m.user = proto_str(c->user);
-        m.mechanism = c->mechanism;
-        m.iterations = c->iterations;
-        m.salt = view(c->salt.ptr, (size_t)c->salt.len);
-        m.stored_key = view(c->stored_key.ptr, (size_t)c->stored_key.len);
-        m.server_key = view(c->server_key.ptr, (size_t)c->server_key.len);
-        m.decoy_key = view(users->decoy_key, sizeof users->decoy_key);
-        r.body_case = META_SNAPSHOT_RECORD__BODY_USER;
-        r.user = &m;
-        put_record(e, &r);
-        free(m.user);
-    }
-}
-
 static void put_lanes(struct encoder *e, const struct image *i)
 {
     for (const struct lane_image *l = image_lane_next(i, NULL); l != NULL;
@@ -502,27 +480,6 @@ static void put_offsets(struct encoder *e, const struct group_image *g)
     }
 }
 
-static bool put_acl(void *encoder, const struct acl *a)
-{
-    MetaSnapshotRecord r = META_SNAPSHOT_RECORD__INIT;
-    MetaSnapshotAcl m = META_SNAPSHOT_ACL__INIT;
-    struct texts t;
-
-    t.count = 0;
-    m.resource = a->resource;
-    m.pattern = a->pattern;
-    m.operation = a->operation;
-    m.permission = a->permission;
-    m.name = text(&t, a->name);
-    m.principal = text(&t, a->principal);
-    m.host = text(&t, a->host);
-    r.body_case = META_SNAPSHOT_RECORD__BODY_ACL;
-    r.acl = &m;
-    put_record(encoder, &r);
-    texts_free(&t);
-    return true;
-}
-
 /* What the finalized features let every node know: voters are in the image from fluxmq.version 2
  * on, groups from 3. */
 static uint16_t format_of(const struct image *i)
@@ -571,7 +528,7 @@ static void put_manifest(const struct image *i, struct snapshot *s)
     free(list);
 }
 
-static void put_txn_record(void *encoder, const MetaSnapshotRecord *r)
+static void put_for_module(void *encoder, const MetaSnapshotRecord *r)
 {
     put_record(encoder, r);
 }
@@ -589,9 +546,7 @@ void snapshot_encode(const struct image *i, struct snapshot *out)
     put_voters(&e, i);
     put_topics(&e, i);
     put_configs(&e, i);
-    put_users(&e, image_users(i), SCRAM_SHA_256);
-    put_users(&e, image_users(i), SCRAM_SHA_512);
-    acl_table_find(image_acls(i), &ACL_FILTER_ALL, put_acl, &e);
+    snapshot_security_put(i, put_for_module, &e);
     put_lanes(&e, i);
     put_coordinators(&e, i);
     for (const struct group_image *g = group_table_next(image_groups(i), STR_NULL); g != NULL;
@@ -599,7 +554,7 @@ void snapshot_encode(const struct image *i, struct snapshot *out)
         put_group(&e, g);
         put_offsets(&e, g);
     }
-    snapshot_txn_put(i, put_txn_record, &e);
+    snapshot_txn_put(i, put_for_module, &e);
     end_chunk(&e);
     put_manifest(i, out);
 }
@@ -816,21 +771,6 @@ static bool take_configs(struct decoder *d, const MetaSnapshotConfigs *m)
     return true;
 }
 
-static bool take_user(struct decoder *d, const MetaSnapshotUser *m)
-{
-    struct scram_credential c = {.user = proto_view(m->user),
-                                 .mechanism = m->mechanism,
-                                 .iterations = m->iterations,
-                                 .salt = {m->salt.data, (int32_t)m->salt.len},
-                                 .stored_key = {m->stored_key.data, (int32_t)m->stored_key.len},
-                                 .server_key = {m->server_key.data, (int32_t)m->server_key.len}};
-
-    if (!scram_credential_is_valid(&c) || m->decoy_key.len != USER_DECOY_KEY_BYTES)
-        return bad(d, "a SCRAM credential is malformed");
-    user_table_put(image_edit_users(d->image), &c, m->decoy_key.data);
-    return true;
-}
-
 static bool take_lane(struct decoder *d, const MetaSnapshotLane *m)
 {
     MetaOutcome *o = meta_outcome__unpack(NULL, m->outcome.len, m->outcome.data);
@@ -909,24 +849,6 @@ static bool take_offsets(struct decoder *d, const MetaSnapshotOffsets *m)
     return true;
 }
 
-static bool take_acl(struct decoder *d, const MetaSnapshotAcl *m)
-{
-    struct acl a = {
-        .resource = (enum acl_resource)m->resource,
-        .pattern = (enum acl_pattern)m->pattern,
-        .operation = (enum acl_operation)m->operation,
-        .permission = (enum acl_permission)m->permission,
-        .name = str_from(m->name),
-        .principal = str_from(m->principal),
-        .host = str_from(m->host),
-    };
-    struct errmsg why;
-
-    if (acl_check(&a, &why) != ERR_NONE)
-        return bad(d, "an ACL is invalid");
-    return acl_table_put(image_edit_acls(d->image), &a) || bad(d, "there are too many ACLs");
-}
-
 static bool take_record(struct decoder *d, const uint8_t *bytes, size_t size)
 {
     MetaSnapshotRecord *r = meta_snapshot_record__unpack(NULL, size, bytes);
@@ -957,10 +879,9 @@ static bool take_record(struct decoder *d, const uint8_t *bytes, size_t size)
         ok = take_configs(d, r->configs);
         break;
     case META_SNAPSHOT_RECORD__BODY_USER:
-        ok = take_user(d, r->user);
-        break;
     case META_SNAPSHOT_RECORD__BODY_ACL:
-        ok = take_acl(d, r->acl);
+        d->problem = snapshot_security_take(d->image, r);
+        ok = d->problem == NULL;
         break;
     case META_SNAPSHOT_RECORD__BODY_LANE:
         ok = take_lane(d, r->lane);
