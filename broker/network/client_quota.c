@@ -25,25 +25,6 @@ struct client_quotas {
 
 /* ---- finding the quotas ---- */
 
-/* A new client starts with the credit of one sample, so its rate is close to the quota from the
- * first second on. Mutations come in bursts, and start with the whole window as in Kafka. */
-static struct quota_rate rate_of(const struct config *c, enum quota_type type, double limit)
-{
-    bool is_mutation = type == QUOTA_MUTATION;
-    double samples = (double)config_number(
-        c, NULL, is_mutation ? "controller.quota.window.num" : "quota.window.num");
-    double seconds = (double)config_number(c, NULL,
-                                           is_mutation ? "controller.quota.window.size.seconds"
-                                                       : "quota.window.size.seconds");
-    double per_second = type == QUOTA_REQUEST ? limit / 100 * 1e9 : limit;
-    double capacity = per_second * seconds * (is_mutation ? samples : MAX(samples - 1, 1));
-
-    return (struct quota_rate){.per_second = per_second,
-                               .initial = is_mutation ? capacity : per_second * seconds,
-                               .capacity = capacity,
-                               .debt_max = type == QUOTA_REQUEST ? capacity : 0};
-}
-
 static struct client_quotas *client_quotas_new(const struct request *r, uint64_t client_id_hash)
 {
     struct client_quotas *q = xcalloc(1, sizeof *q);
@@ -60,7 +41,7 @@ static struct client_quotas *client_quotas_new(const struct request *r, uint64_t
         if (found[i].limit == 0)
             continue;
         q->applies = true;
-        q->rates[i] = rate_of(c, (enum quota_type)i, found[i].limit);
+        q->rates[i] = quota_rate_of(c, (enum quota_type)i, found[i].limit);
         q->buckets[i] = quota_bucket_acquire(r->home->quota_buckets, (enum quota_type)i,
                                              found[i].by_user ? r->principal->user : STR_NULL,
                                              found[i].by_client_id ? client_id : STR_NULL);

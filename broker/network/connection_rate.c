@@ -42,12 +42,7 @@ void connection_rate_deinit(struct connection_rate *c)
 /* `address` is null for the bucket of the whole node. */
 static uint64_t take(struct node *n, struct str address, double limit, bool may_refuse)
 {
-    double sample = limit * (double)config_number(n->config, NULL, "quota.window.size.seconds");
-    int64_t samples = MAX(config_number(n->config, NULL, "quota.window.num") - 1, (int64_t)1);
-    /* A client opens several connections when it starts, so the bucket starts full. */
-    const struct quota_rate rate = {.per_second = limit,
-                                    .initial = sample * (double)samples,
-                                    .capacity = sample * (double)samples};
+    const struct quota_rate rate = quota_rate_of(n->config, QUOTA_CONNECTION, limit);
     struct quota_bucket *b =
         quota_bucket_acquire(n->quota_buckets, QUOTA_CONNECTION, STR_NULL, address);
     uint64_t now_ns = env_now_ns(n->env);

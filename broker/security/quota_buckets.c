@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "broker/config/config.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/utf8.h"
 
@@ -34,6 +35,27 @@ struct quota_buckets {
     int idle_count, shown_count;
     struct counter throttled[QUOTA_TYPES];
 };
+
+/* A new client starts with the credit of one sample, so its rate is close to the quota from the
+ * first second on. Mutations and connections come in bursts, and start with the whole window as in
+ * Kafka. */
+struct quota_rate quota_rate_of(const struct config *c, enum quota_type type, double limit)
+{
+    bool is_mutation = type == QUOTA_MUTATION;
+    bool starts_full = is_mutation || type == QUOTA_CONNECTION;
+    double samples = (double)config_number(
+        c, NULL, is_mutation ? "controller.quota.window.num" : "quota.window.num");
+    double seconds = (double)config_number(c, NULL,
+                                           is_mutation ? "controller.quota.window.size.seconds"
+                                                       : "quota.window.size.seconds");
+    double per_second = type == QUOTA_REQUEST ? limit / 100 * 1e9 : limit;
+    double capacity = per_second * seconds * (is_mutation ? samples : MAX(samples - 1, 1));
+
+    return (struct quota_rate){.per_second = per_second,
+                               .initial = starts_full ? capacity : per_second * seconds,
+                               .capacity = capacity,
+                               .debt_max = type == QUOTA_REQUEST ? capacity : 0};
+}
 
 struct quota_buckets *quota_buckets_new(struct env *env)
 {
