@@ -21,7 +21,6 @@
 #include "broker/cli/cli.h"
 #include "broker/cli/cli_predecessor.h"
 #include "broker/config/config_authorizer.h"
-#include "broker/os/audit_file.h"
 #include "broker/os/cli_machine.h"
 #include "broker/config/config.h"
 #include "broker/config/config_tls.h"
@@ -29,9 +28,7 @@
 #include "broker/os/process_metrics.h"
 #include "broker/http/http.h"
 #include "broker/node.h"
-#include "broker/security/acl_file.h"
-#include "broker/security/audit.h"
-#include "broker/security/authorizer.h"
+#include "broker/security_setup.h"
 #include "commit.h"
 
 #define OVERRIDES_MAX 256
@@ -45,10 +42,7 @@ struct process {
     struct env *env;
     struct config *config;
     struct logger logger;
-    char audit_path[PATH_MAX + 1]; /* a longer path is truncated, and open() refuses it */
-    struct audit_file audit_file;
-    struct audit *audit;
-    struct authorizer authorizer;
+    struct security_setup security;
     struct node *node;
     struct http_server *http;
     sem_t stopped;
@@ -345,65 +339,6 @@ static enum err start_metrics(struct process *p, struct errmsg *why)
     return ERR_NONE;
 }
 
-static bool is_secured(const struct config *c)
-{
-    for (int i = 0; i < c->listener_count; i++)
-        if (c->listeners[i].security_protocol != 0)
-            return true;
-    return config_has_authorizer(c);
-}
-
-static enum err start_audit(struct process *p, struct errmsg *why)
-{
-    struct str target = config_value(p->config, NULL, "audit.log");
-    bool is_auto = str_eq_lit(target, "auto");
-
-    if (str_eq_lit(target, "off") || (is_auto && !is_secured(p->config)))
-        return ERR_NONE;
-    p->audit_file.logger = &p->logger;
-    if (!is_auto && !str_eq_lit(target, "stderr")) {
-        if (target.len <= 0 || memchr(target.ptr, '/', (size_t)target.len) == NULL) {
-            errmsg_set(why,
-                       "audit.log: found \"%.*s\", expected auto, stderr, off, or a path with "
-                       "a slash in it, such as ./audit.log",
-                       STR_ARG(target));
-            return ERR_CONFIG;
-        }
-        (void)snprintf(p->audit_path, sizeof p->audit_path, "%.*s", STR_ARG(target));
-        p->audit_file.path = p->audit_path;
-    }
-
-    const struct audit_options o = {
-        .env = p->env, .write = audit_file_write, .ctx = &p->audit_file};
-    enum err e = audit_file_check(&p->audit_file, why);
-
-    return e != ERR_NONE ? e : audit_new(&o, &p->audit, why);
-}
-
-static enum err load_authorizer(struct process *p, struct errmsg *why)
-{
-    struct str file = config_value(p->config, NULL, "acl.config.file");
-    char path[PATH_MAX + 1]; /* a longer path is truncated, and open() refuses it */
-    char *text = NULL;
-    size_t size = 0;
-    struct errmsg problem;
-
-    p->authorizer.super_users = config_value(p->config, NULL, "super.users");
-    p->authorizer.allow_if_no_acl = config_allows_if_no_acl(p->config);
-    if (file.len <= 0)
-        return ERR_NONE;
-    (void)snprintf(path, sizeof path, "%.*s", STR_ARG(file));
-
-    enum err e = cli_read_file(path, ACL_FILE_BYTES_MAX, &text, &size, &problem);
-
-    if (e == ERR_NONE)
-        e = acl_file_parse(path, text, size, &p->authorizer.file_acls, &problem);
-    if (e != ERR_NONE)
-        errmsg_set(why, "acl.config.file: %s", problem.text);
-    free(text);
-    return e;
-}
-
 static int run(struct process *p, const struct config_arguments *a)
 {
     struct node_options o = {.logger = &p->logger,
@@ -445,13 +380,13 @@ static int run(struct process *p, const struct config_arguments *a)
     o.env = p->env;
     wait_for_predecessor(p->config, &p->logger);
 
-    enum err e = start_audit(p, &why);
+    enum err e = security_start_audit(&p->security, p->config, p->env, &p->logger, &why);
 
-    o.audit = p->audit;
+    o.audit = p->security.audit;
     if (config_has_authorizer(p->config)) {
-        o.authorizer = &p->authorizer;
+        o.authorizer = &p->security.authorizer;
         log_info(&p->logger, "main", "ACLs are enforced, %d of them from acl.config.file",
-                 acl_table_count(&p->authorizer.file_acls));
+                 acl_table_count(&p->security.authorizer.file_acls));
     }
     if (e == ERR_NONE)
         e = node_start(&o, &p->node, &why);
@@ -476,7 +411,7 @@ static int run(struct process *p, const struct config_arguments *a)
     while (sem_wait(&p->stopped) != 0)
         ;
     node_free(p->node);
-    audit_free(p->audit);
+    audit_free(p->security.audit);
     env_uv_free(p->env);
     return EXIT_OK;
 }
@@ -517,7 +452,7 @@ static int load_and_run(struct arguments *a)
         fprintf(stderr, "fluxmq server: %s\n", why.text);
         return EXIT_USAGE;
     }
-    if (load_authorizer(&p, &why) != ERR_NONE) {
+    if (security_load_authorizer(&p.security, p.config, &why) != ERR_NONE) {
         fprintf(stderr, "fluxmq server: %s\n", why.text);
         code = EXIT_USAGE;
     } else if (a->print_config) {
@@ -526,7 +461,7 @@ static int load_and_run(struct arguments *a)
         code = run(&p, &c);
     }
     if (p.node == NULL || code == EXIT_OK) { /* else threads may still read them */
-        acl_table_drop(&p.authorizer.file_acls);
+        acl_table_drop(&p.security.authorizer.file_acls);
         config_free(p.config);
     }
     return code;

@@ -65,11 +65,21 @@ static enum err check_super_users(const struct config *c, struct errmsg *why)
     return ERR_NONE;
 }
 
+static bool is_audit_target(struct str target)
+{
+    return str_eq_lit(target, "auto") || str_eq_lit(target, "stderr") ||
+           str_eq_lit(target, "off") ||
+           (target.len > 0 && memchr(target.ptr, '/', (size_t)target.len) != NULL);
+}
+
 enum err config_check_authorizer(const struct config *c, struct errmsg *why)
 {
     bool has_super_users = config_value(c, NULL, "super.users").len > 0;
     bool has_file = config_value(c, NULL, "acl.config.file").len > 0;
 
+    if (!is_audit_target(config_value(c, NULL, "audit.log")))
+        return refuse(c, "audit.log", why,
+                      "auto, stderr, off, or a path with a slash in it, such as ./audit.log");
     if (!config_has_authorizer(c)) {
         if (has_file)
             return refuse(c, "acl.config.file", why,

@@ -1,4 +1,4 @@
-/* broker/config/config_authorizer.h -- the keys of the authorizer.
+/* broker/config/config_authorizer.h -- the keys of the authorizer and the audit log.
  *
  * Thread: any.
  */
