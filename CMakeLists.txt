@@ -148,6 +148,16 @@ room(raft-meta fluxmq_protocol dep_raft dep_uv dep_crypto dep_re2)
 # raft-meta reaches the disk through env alone; tests of it bring storage/disk_posix themselves.
 room(broker fluxmq_replication fluxmq_raft_meta dep_uv dep_event dep_ssl dep_jansson dep_cjose)
 
+file(GLOB CONSOLE_FILES CONFIGURE_DEPENDS broker/console/web/*.html broker/console/web/*.css
+    broker/console/web/*.js broker/console/web/*.svg)
+add_custom_command(
+    OUTPUT ${GENERATED}/console_assets.c
+    COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/broker/console/embed.py
+        ${GENERATED}/console_assets.c ${CONSOLE_FILES}
+    DEPENDS ${CONSOLE_FILES} broker/console/embed.py
+    COMMENT "console_assets.c")
+target_sources(fluxmq_broker PRIVATE ${GENERATED}/console_assets.c)
+
 # Only in the preset `mutants`, the variable FLUXMQ_MUTANT switches a planted bug on.
 add_executable(fluxmq broker/main.c $<$<BOOL:${FLUXMQ_MUTANTS}>:tests/support/c/planted.c>)
 target_link_libraries(fluxmq PRIVATE fluxmq_warnings fluxmq_broker)

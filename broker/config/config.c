@@ -4,6 +4,7 @@
  * a flag can put right what a file says. Then the values that code reads by name are filled in.
  */
 #include "broker/config/config_authorizer.h"
+#include "broker/config/config_console.h"
 #include "broker/config/config_sources.h"
 
 #include <stdarg.h>
@@ -471,7 +472,8 @@ static enum err resolve(struct config *c, const struct config_arguments *a, stru
         (err = resolve_metrics(c, why)) != ERR_NONE ||
         (err = check_export_topic(c, why)) != ERR_NONE ||
         (err = config_check_authorizer(c, why)) != ERR_NONE ||
-        (err = config_resolve_listeners(c, why)) != ERR_NONE)
+        (err = config_resolve_listeners(c, why)) != ERR_NONE ||
+        (err = config_check_console(c, why)) != ERR_NONE)
         return err;
     config_warn_of_unused_listener_values(c);
     if (config_refuse_misspelt_protection(c, why) != ERR_NONE ||

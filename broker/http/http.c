@@ -12,8 +12,13 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "broker/config/config_console.h"
+#include "broker/config/config_tls.h"
 #include "broker/context/in_sync.h"
 #include "broker/http/http_connections.h"
+#include "broker/http/http_console.h"
+#include "broker/http/http_scrapes.h"
+#include "broker/network/worker.h"
 
 #define CONNECTION_IDLE_S 10
 #define HEADER_BYTES_MAX  16384
@@ -26,7 +31,10 @@ struct http_server {
     struct event_base *base;
     struct evhttp *http;
     struct http_connections *connections;
-    int stop_fd;
+    struct http_scrapes *scrapes;
+    struct http_console *console; /* NULL until its first request */
+    bool is_loopback;
+    int stop_fd; /* once it is readable, it stays so */
     struct event *stop;
     pthread_t thread;
     int port;
@@ -53,13 +61,19 @@ static void answer_text(struct evhttp_request *r, int status, const char *text)
     answer(r, status, "text/plain; charset=utf-8", text, strlen(text));
 }
 
-static void answer_metrics(struct http_server *s, struct evhttp_request *r)
+/* The console is made when it is first asked for, so it costs an idle node nothing. */
+static void answer_console(struct http_server *s, struct evhttp_request *r, const char *path)
 {
-    size_t size = 0;
-    char *text = metrics_scrape(s->node->metrics, &size);
+    if (s->console == NULL) {
+        const struct console_options options = {.node = s->node,
+                                                .authorizer =
+                                                    s->node->workers[0]->options.authorizer,
+                                                .is_loopback = s->is_loopback,
+                                                .cancel_fd = s->stop_fd};
 
-    answer(r, HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", text, size);
-    free(text);
+        s->console = http_console_new(s->base, s->connections, &options);
+    }
+    http_console_serve(s->console, r, path);
 }
 
 static void answer_in_sync(struct http_server *s, struct evhttp_request *r)
@@ -79,15 +93,18 @@ static void on_request(struct evhttp_request *r, void *ctx)
 {
     struct http_server *s = ctx;
     enum evhttp_cmd_type method = evhttp_request_get_command(r);
+    bool only_reads = method == EVHTTP_REQ_GET || method == EVHTTP_REQ_HEAD;
     const char *path = evhttp_uri_get_path(evhttp_request_get_evhttp_uri(r));
 
     http_connections_on_request(s->connections, r);
     if (path == NULL)
         path = "";
-    if (method != EVHTTP_REQ_GET && method != EVHTTP_REQ_HEAD)
+    if ((only_reads || method == EVHTTP_REQ_POST) && console_owns_path(path))
+        answer_console(s, r, path);
+    else if (!only_reads)
         answer_text(r, HTTP_BADMETHOD, "GET only\n");
     else if (strcmp(path, "/metrics") == 0)
-        answer_metrics(s, r);
+        http_scrapes_serve(s->scrapes, r);
     else if (strcmp(path, "/live") == 0)
         answer_text(r, HTTP_OK, "live\n");
     else if (strcmp(path, "/in-sync") == 0)
@@ -120,7 +137,7 @@ static void on_accept_failed(struct evconnlistener *listener, void *ctx)
         (void)evconnlistener_disable(listener);
 }
 
-static int bound_port(struct evconnlistener *listener)
+static void note_address(struct http_server *s, struct evconnlistener *listener)
 {
     union {
         struct sockaddr any;
@@ -130,7 +147,13 @@ static int bound_port(struct evconnlistener *listener)
     socklen_t size = sizeof address;
 
     CHECK(getsockname(evconnlistener_get_fd(listener), &address.any, &size) == 0);
-    return ntohs(address.any.sa_family == AF_INET6 ? address.v6.sin6_port : address.v4.sin_port);
+    if (address.any.sa_family == AF_INET6) {
+        s->port = ntohs(address.v6.sin6_port);
+        s->is_loopback = IN6_IS_ADDR_LOOPBACK(&address.v6.sin6_addr);
+    } else {
+        s->port = ntohs(address.v4.sin_port);
+        s->is_loopback = ntohl(address.v4.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
+    }
 }
 
 static struct evconnlistener *listen_on(struct event_base *base, const char *host, int port,
@@ -184,6 +207,8 @@ static void drop_log_line(int severity, const char *text)
 static void server_free(struct http_server *s)
 {
     if (s->http != NULL) {
+        http_console_free(s->console);
+        http_scrapes_free(s->scrapes);
         evhttp_free(s->http);
         http_connections_free(s->connections);
         event_free(s->stop);
@@ -197,7 +222,7 @@ static void server_free(struct http_server *s)
 
 static void set_up(struct http_server *s, struct evconnlistener *listener)
 {
-    s->port = bound_port(listener);
+    note_address(s, listener);
     s->http = evhttp_new(s->base);
     s->stop = event_new(s->base, s->stop_fd, EV_READ, on_stop, s->base);
     CHECK(s->http != NULL && s->stop != NULL);
@@ -210,6 +235,19 @@ static void set_up(struct http_server *s, struct evconnlistener *listener)
     evhttp_set_allowed_methods(s->http, UINT16_MAX); /* on_request() refuses the others */
     evhttp_set_gencb(s->http, on_request, s);
     s->connections = http_connections_new(s->base, s->http, s->node->tls);
+    s->scrapes = http_scrapes_new(s->base, s->connections, s->node->metrics);
+}
+
+static void log_console(const struct http_server *s, const char *host)
+{
+    const struct config *c = s->node->config;
+
+    if (config_console_is_on(c, s->is_loopback) && config_console_listener(c) != NULL)
+        log_info(s->node->logger, "main",
+                 strchr(host, ':') != NULL ? "web console on %s://[%s]:%d/"
+                                           : "web console on %s://%s:%d/",
+                 config_metrics_uses_tls(c) ? "https" : "http",
+                 host[0] != '\0' ? host : "localhost", s->port);
 }
 
 enum err http_server_start(struct node *n, const char *host, int port, struct http_server **out,
@@ -229,6 +267,7 @@ enum err http_server_start(struct node *n, const char *host, int port, struct ht
     if (listener != NULL) {
         set_up(s, listener);
         if (pthread_create(&s->thread, NULL, serve, s) == 0) {
+            log_console(s, host);
             *out = s;
             return ERR_NONE;
         }

@@ -1,12 +1,13 @@
 /* broker/http/http.h -- /metrics, /live, /ready on a listener of their own (loopback by default).
  *
  * One thread runs the HTTP server of libevent. It reads counters and the published image, and never
- * touches the data path.
+ * touches the data path. Scrapes and the console's calls run on other threads (http_jobs.h).
  *
  *   GET /metrics  Prometheus text
  *   GET /live     200 while the process runs
  *   GET /ready    200 once this node is registered, unfenced and accepting; else 503
  *   GET /in-sync  200 once it has also caught up (broker/context/in_sync.h); else 503 and why
+ *   GET /         the web console, with /console/ and /api/ (broker/console/console.h)
  */
 #ifndef FLUXMQ_BROKER_HTTP_H
 #define FLUXMQ_BROKER_HTTP_H

@@ -13,6 +13,9 @@
 #include "broker/tls/tls_listeners.h"
 #include "protocol/base/check.h"
 
+/* If more connections are responding, one of those is replaced. So a new connection is not replaced
+ * by the very next one before its request has been read. */
+#define RESPONDING_MAX   (HTTP_CONNECTIONS_MAX - 16)
 #define INPUT_BYTES_MAX  65536
 #define UNSENT_BYTES_MAX (64U << 20) /* of all responses but the oldest and the newest */
 
@@ -20,6 +23,7 @@ struct slot {
     struct evhttp_connection *connection; /* NULL: the slot is free */
     uint64_t last_use;
     bool is_responding;
+    struct evhttp_request *deferred; /* its ticket is last_use */
 };
 
 struct http_connections {
@@ -34,8 +38,13 @@ struct http_connections {
 
 static void on_close(struct evhttp_connection *connection, void *ctx)
 {
+    struct slot *s = ctx;
+
     (void)connection;
-    *(struct slot *)ctx = (struct slot){0};
+    /* If the connection has failed, libevent has detached the request and leaves it to us. */
+    if (s->deferred != NULL && evhttp_request_get_connection(s->deferred) == NULL)
+        evhttp_request_free(s->deferred);
+    *s = (struct slot){0};
 }
 
 static bool goes_before(const struct slot *a, const struct slot *b)
@@ -45,12 +54,17 @@ static bool goes_before(const struct slot *a, const struct slot *b)
 
 static struct slot *free_slot(struct http_connections *all)
 {
-    struct slot *first = &all->slots[0];
+    struct slot *first = &all->slots[0], *first_responding = NULL;
+    int responding = 0;
 
-    for (int i = 1; i < HTTP_CONNECTIONS_MAX; i++) {
-        if (goes_before(&all->slots[i], first)) /* a free slot goes before all others */
-            first = &all->slots[i];
+    for (struct slot *s = all->slots; s < all->slots + HTTP_CONNECTIONS_MAX; s++) {
+        if (goes_before(s, first)) /* a free slot goes before all others */
+            first = s;
+        if (s->is_responding && (responding++ == 0 || goes_before(s, first_responding)))
+            first_responding = s;
     }
+    if (first->connection != NULL && responding > RESPONDING_MAX)
+        first = first_responding;
     if (first->connection != NULL)
         evhttp_connection_free(first->connection);
     return first;
@@ -147,7 +161,7 @@ static void bound_unsent(struct http_connections *all)
 
         for (struct slot *s = all->slots; s < all->slots + HTTP_CONNECTIONS_MAX; s++) {
             unsent += unsent_bytes(s);
-            if (s->is_responding && (oldest == NULL || s->last_use < oldest->last_use))
+            if (unsent_bytes(s) > 0 && (oldest == NULL || s->last_use < oldest->last_use))
                 oldest = s;
         }
         if (oldest == NULL || unsent - unsent_bytes(oldest) <= UNSENT_BYTES_MAX)
@@ -168,6 +182,50 @@ void http_connections_on_request(struct http_connections *all, struct evhttp_req
         s->is_responding = true;
         evhttp_request_set_on_complete_cb(request, on_sent, s);
     }
+}
+
+uint64_t http_connections_defer(struct http_connections *all, struct evhttp_request *request)
+{
+    struct evhttp_connection *connection = evhttp_request_get_connection(request);
+    struct bufferevent *buffers = evhttp_connection_get_bufferevent(connection);
+    struct slot *s = all->slots;
+    bufferevent_data_cb on_write = NULL;
+    bufferevent_event_cb on_event = NULL;
+    void *ctx = NULL;
+
+    while (s->connection != connection) /* it got its slot before its first byte was read */
+        CHECK(++s < all->slots + HTTP_CONNECTIONS_MAX);
+    /* libevent ends the process if it reads in this state. Its response sets the callbacks anew. */
+    (void)bufferevent_disable(buffers, EV_READ);
+    bufferevent_getcb(buffers, NULL, &on_write, &on_event, &ctx);
+    bufferevent_setcb(buffers, NULL, on_write, on_event, ctx);
+    s->deferred = request;
+    return s->last_use;
+}
+
+static struct slot *slot_of(struct http_connections *all, uint64_t ticket)
+{
+    for (struct slot *s = all->slots; s < all->slots + HTTP_CONNECTIONS_MAX; s++)
+        if (s->deferred != NULL && s->last_use == ticket)
+            return s;
+    return NULL;
+}
+
+bool http_connections_is_deferred(struct http_connections *all, uint64_t ticket)
+{
+    return slot_of(all, ticket) != NULL;
+}
+
+struct evhttp_request *http_connections_resume(struct http_connections *all, uint64_t ticket)
+{
+    bound_unsent(all);
+
+    struct slot *s = slot_of(all, ticket);
+    struct evhttp_request *request = s != NULL ? s->deferred : NULL;
+
+    if (s != NULL)
+        s->deferred = NULL;
+    return request;
 }
 
 struct http_connections *http_connections_new(struct event_base *base, struct evhttp *http,

@@ -10,6 +10,9 @@
 #ifndef FLUXMQ_BROKER_HTTP_CONNECTIONS_H
 #define FLUXMQ_BROKER_HTTP_CONNECTIONS_H
 
+#include <stdbool.h>
+#include <stdint.h>
+
 #define HTTP_CONNECTIONS_MAX 64
 
 struct event_base;
@@ -25,5 +28,12 @@ void http_connections_free(struct http_connections *all);
 
 /* Until the response has been sent, the request's connection is the last to be replaced. */
 void http_connections_on_request(struct http_connections *all, struct evhttp_request *request);
+
+/* For a request that gets its response later. Its connection may close meanwhile, so the caller
+ * keeps the ticket that this returns, and not the request. */
+uint64_t http_connections_defer(struct http_connections *all, struct evhttp_request *request);
+bool http_connections_is_deferred(struct http_connections *all, uint64_t ticket);
+/* Returns the request, to which the caller must respond at once, or NULL if it is gone. */
+struct evhttp_request *http_connections_resume(struct http_connections *all, uint64_t ticket);
 
 #endif

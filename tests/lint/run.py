@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 """Runs clang-tidy, ruff, mypy and shellcheck on every source file that exempt.txt does not list.
 
-mypy runs only on Python outside tests/. Exits 1 if a tool has a finding.
+mypy runs only on Python outside tests/. tsc and ESLint check the web console's scripts.
+Exits 1 if a tool has a finding.
 """
 
 import argparse
 import json
 import os
+import shutil
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -14,6 +16,8 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
+CACHE = Path(os.environ.get("FLUXMQ_CACHE") or Path.home() / ".cache/fluxmq")
+WEB = "broker/console/web/"
 
 
 def exempt_files():
@@ -32,6 +36,8 @@ def language(name):
         return "c"
     if name.endswith(".h"):
         return "header"
+    if name.startswith(WEB) and name.endswith((".js", ".ts")):
+        return "web"
     with open(ROOT / name, "rb") as f:
         first = f.readline(100).strip()
     if name.endswith(".py") or (first.startswith(b"#!") and b"python" in first):
@@ -43,13 +49,25 @@ def language(name):
 
 def python_tools():
     """The folder with the pinned ruff and mypy. They are installed on first use."""
-    venv = Path(os.environ.get("FLUXMQ_CACHE") or Path.home() / ".cache/fluxmq") / "lint"
+    venv = CACHE / "lint"
     wanted, installed = HERE / "requirements.txt", venv / "requirements.txt"
     if not installed.exists() or installed.read_text() != wanted.read_text():
         subprocess.run([sys.executable, "-m", "venv", "--clear", venv], check=True)
         subprocess.run([venv / "bin/pip", "install", "-q", "--disable-pip-version-check", "-r", wanted], check=True)
         installed.write_text(wanted.read_text())
     return venv / "bin"
+
+
+def web_commands():
+    """The pinned tsc and ESLint are installed on first use. They always check all scripts."""
+    wanted, folder = HERE / "web", CACHE / "lint-web"
+    lock, installed = (wanted / "package-lock.json").read_text(), folder / "installed.json"
+    shutil.copytree(wanted, folder, dirs_exist_ok=True)
+    if not installed.exists() or installed.read_text() != lock:
+        subprocess.run(["npm", "ci", "--silent", "--ignore-scripts", "--no-audit", "--no-fund"], cwd=folder, check=True)
+        installed.write_text(lock)
+    yield [folder / "node_modules/.bin/tsc", "--project", WEB]
+    yield [folder / "node_modules/.bin/eslint", "--config", folder / "eslint.config.mjs", WEB]
 
 
 def commands(files, build):
@@ -63,6 +81,8 @@ def commands(files, build):
         yield [tools / "mypy", "--cache-dir", build / "mypy", *typed]
     if of["shell"]:
         yield ["shellcheck", "--external-sources", *of["shell"]]
+    if any(language(n) == "web" for n in files):
+        yield from web_commands()
     for name in of["c"]:
         yield ["clang-tidy-14", "--quiet", "-p", build, "--header-filter=.*", "--line-filter", only_new, name]
     for name in of["header"]:  # Its own .c file covers a header. The others may hold inline functions.

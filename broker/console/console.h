@@ -1,0 +1,71 @@
+/* broker/console/console.h -- the web console: its files and its API, without the HTTP server.
+ *
+ * The console reads the cluster as a Kafka client, with the login of the person at the browser. The
+ * brokers therefore authenticate, authorize and audit each of its requests. It sends nothing from
+ * the node's own memory to a browser.
+ *
+ * Invariants
+ *  C1  If the console's listener has SASL, no request reaches a broker without the login of a
+ * session. C2  Only the APIs of console_relay.c and a consumer's Fetch are sent. None of them
+ * changes anything. C3  A request whose Host header is not a name of this node gets neither a file
+ * nor data. C4  Sessions, connections, pending calls and response sizes are bounded
+ * (docs/limits.md).
+ *
+ * Thread: the HTTP thread, which owns all state. Between console_begin() and console_finish(), a
+ * call belongs to the thread that runs it. So there is no lock.
+ */
+#ifndef FLUXMQ_BROKER_CONSOLE_H
+#define FLUXMQ_BROKER_CONSOLE_H
+
+#include "broker/context/node_context.h"
+
+struct authorizer;
+struct console;
+struct console_call;
+
+struct console_options {
+    struct node *node;
+    const struct authorizer *authorizer; /* NULL: none */
+    bool is_loopback;                    /* the HTTP listener is bound to a loopback address */
+    int cancel_fd;                       /* once it is readable, running calls end */
+};
+
+/* A header that is missing is NULL. */
+struct console_request {
+    bool is_post;
+    const char *path, *host, *authorization, *content_type, *fetch_site;
+    const char *peer; /* the client's IP address */
+    struct str body;
+};
+
+struct console_response {
+    int status;
+    const char *content_type;
+    const char *body;
+    size_t size;
+    char *to_free; /* the body if the receiver must free it, or NULL if the body is a constant */
+};
+
+/* Every response of the console has these headers. A NULL name ends the list. */
+extern const char *const console_headers[][2];
+
+bool console_owns_path(const char *path);
+
+struct console *console_new(const struct console_options *o);
+/* Every call must have been finished. `c` may be NULL. */
+void console_free(struct console *c);
+
+/* Either fills `out` and returns NULL, or returns a call. The caller runs the call on a thread that
+ * may block, and then finishes it. */
+struct console_call *console_begin(struct console *c, const struct console_request *r,
+                                   struct console_response *out);
+/* Logins need no session, so they must not share threads with other calls. */
+bool console_call_is_login(const struct console_call *call);
+void console_call_run(struct console_call *call);
+/* Frees the call, which need not have run. */
+void console_finish(struct console *c, struct console_call *call, struct console_response *out);
+
+/* Ends old sessions and connections. Returns false if none is left. */
+bool console_expire(struct console *c);
+
+#endif

@@ -1,0 +1,275 @@
+#include "broker/console/console_call.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "broker/cli/cli_status.h"
+#include "broker/cli/status_rights.h"
+#include "broker/console/console_hosts.h"
+#include "broker/console/console_records.h"
+#include "broker/console/console_relay.h"
+#include "protocol/base/utf8.h"
+#include "protocol/wire/own_tags.h"
+
+#define STATUS_FINDINGS_MAX 20
+#define FETCH_BYTES         (1 << 20)
+#define FETCH_VERSION       12 /* the last one that names the topic */
+
+/* ---- responses ---- */
+
+static struct console_response response_of(int status, char *json, size_t size)
+{
+    return (struct console_response){status, "application/json; charset=utf-8", json, size, json};
+}
+
+struct console_response console_json(int status, json_t *body)
+{
+    char *text = json_dumps(body, JSON_COMPACT);
+
+    CHECK(text != NULL);
+    json_decref(body);
+    return response_of(status, text, strlen(text));
+}
+
+struct console_response console_error(int status, const char *fmt, ...)
+{
+    char text[1024], printable[2 * sizeof text];
+    va_list args;
+
+    va_start(args, fmt);
+    (void)vsnprintf(text, sizeof text, fmt, args);
+    va_end(args);
+    (void)utf8_escape(str_from(text), UTF8_PLAIN, printable, sizeof printable);
+    return console_json(status, json_pack("{s:s}", "error", printable));
+}
+
+/* ---- asking a broker ---- */
+
+static void fail(struct console_call *call, const struct errmsg *why)
+{
+    if (console_link_was_refused(why))
+        call->response =
+            console_error(CONSOLE_NEEDS_LOGIN, "The cluster does not accept this login.");
+    else
+        call->response = console_error(CONSOLE_NODE_FAILED, "Node %d cannot be read: %s.",
+                                       call->link->node_id, why->text);
+}
+
+/* Returns NULL after it has set the call's response. */
+static void *ask(struct console_call *call, int16_t api_key, int16_t version_max,
+                 const void *request)
+{
+    struct console_link *l = call->link;
+    struct errmsg why;
+
+    /* The broker may have closed a connection that was kept, so that one gets a second try. */
+    for (int tries = l->client != NULL ? 2 : 1; tries > 0; tries--) {
+        if (l->client == NULL && !console_link_open(l, call->options, &why))
+            break;
+        cli_client_limit(l->client, api_key, version_max);
+
+        void *response = cli_client_ask(l->client, api_key, request, &call->arena, &why);
+
+        if (response != NULL)
+            return response;
+        cli_client_close(l->client);
+        l->client = NULL;
+        if (strstr(why.text, "response claims") != NULL)
+            errmsg_set(&why, "its response is larger than the %zu MiB that the console takes",
+                       CONSOLE_KAFKA_BYTES_MAX >> 20);
+        if (strstr(why.text, "in time") != NULL)
+            break;
+    }
+    fail(call, &why);
+    return NULL;
+}
+
+/* ---- actions ---- */
+
+void console_call_login(struct console_call *call)
+{
+    struct errmsg why;
+
+    if (console_link_open(call->link, call->options, &why))
+        call->response.status = CONSOLE_OK; /* console_finish() adds the session */
+    else
+        fail(call, &why);
+}
+
+void console_call_status(struct console_call *call)
+{
+    struct console_link *l = call->link;
+    struct cli_addresses *self = xcalloc(1, sizeof *self);
+    struct errmsg why = {""};
+    struct text out = {0};
+
+    console_link_prepare(l, call->options);
+    (void)snprintf(self->v[0].host, sizeof self->v[0].host, "%s", l->inside.advertised_host);
+    self->v[0].port = l->inside.advertised_port;
+    self->n = 1;
+    if (cli_status_json(&l->security, self, STATUS_FINDINGS_MAX, &out, &why))
+        call->response = response_of(CONSOLE_OK, out.ptr, out.size);
+    else if (strstr(why.text, STATUS_RIGHTS_MISSING) == why.text)
+        call->response =
+            console_error(CONSOLE_FORBIDDEN, "The cluster's health needs Describe on the cluster, "
+                                             "and Describe and DescribeConfigs on the topic '*'.");
+    else
+        fail(call, &why);
+    free(self);
+}
+
+void console_call_kafka(struct console_call *call)
+{
+    const char *name = json_string_value(json_object_get(call->arguments, "api"));
+    struct console_relayed r;
+    struct errmsg why;
+
+    if (!console_relay_parse(name != NULL ? name : "", json_object_get(call->arguments, "request"),
+                             &call->arena, &r, &why)) {
+        call->response = console_error(CONSOLE_BAD_REQUEST, "%s", why.text);
+        return;
+    }
+
+    const void *response = ask(call, r.api->key, r.version_max, r.request);
+
+    if (response == NULL)
+        return;
+
+    size_t size = codec_print(r.api->response, r.version_max, response, NULL, 0);
+
+    if (size > CONSOLE_RESPONSE_BYTES_MAX) {
+        call->response =
+            console_error(CONSOLE_NODE_FAILED,
+                          "The response to %s is larger than the %zu MiB that the console sends.",
+                          name, CONSOLE_RESPONSE_BYTES_MAX >> 20);
+        return;
+    }
+    call->response = response_of(CONSOLE_OK, xmalloc(size + 1), size);
+    (void)codec_print(r.api->response, r.version_max, response, call->response.to_free, size + 1);
+}
+
+static struct fetch_response_partition_data *fetch(struct console_call *call, struct str name,
+                                                   int32_t index, int64_t offset,
+                                                   bool read_committed)
+{
+    struct fetch_request_fetch_partition partition;
+    struct fetch_request_fetch_topic topic;
+    struct fetch_request q;
+
+    codec_init(&fetch_request_fetch_partition_desc, &partition);
+    codec_init(&fetch_request_fetch_topic_desc, &topic);
+    codec_init(&fetch_request_desc, &q);
+    partition.partition = index;
+    partition.fetch_offset = offset;
+    partition.partition_max_bytes = q.max_bytes = FETCH_BYTES;
+    topic.topic = name;
+    topic.partitions.v = &partition;
+    q.topics.v = &topic;
+    topic.partitions.n = q.topics.n = 1;
+    q.isolation_level = read_committed ? 1 : 0;
+
+    struct fetch_response *r = ask(call, API_FETCH, FETCH_VERSION, &q);
+
+    if (r != NULL && r->responses.n == 1 && r->responses.v[0].partitions.n == 1)
+        return &r->responses.v[0].partitions.v[0];
+    if (r != NULL && r->throttle_time_ms > 0)
+        call->response =
+            console_error(CONSOLE_TOO_MANY, "A quota throttles this user. Try again in %d ms.",
+                          r->throttle_time_ms);
+    else if (r != NULL)
+        call->response = console_error(CONSOLE_NODE_FAILED, "The Fetch failed with %s.",
+                                       err_name((enum err)r->error_code));
+    return NULL;
+}
+
+void console_call_records(struct console_call *call)
+{
+    json_int_t partition = 0, offset = 0, limit = CONSOLE_RECORDS_MAX;
+    const char *topic = NULL;
+
+    if (json_unpack(call->arguments, "{s:s,s:I,s:I,s?I}", "topic", &topic, "partition", &partition,
+                    "offset", &offset, "limit", &limit) != 0 ||
+        partition < 0 || partition > INT32_MAX || offset < 0 || limit < 1 ||
+        limit > CONSOLE_RECORDS_MAX) {
+        call->response = console_error(
+            CONSOLE_BAD_REQUEST, "Give a topic, a partition, an offset and a limit of 1 to %d.",
+            CONSOLE_RECORDS_MAX);
+        return;
+    }
+
+    /* Only read_committed lists the aborted transactions, and it ends at the last stable offset. */
+    struct fetch_response_partition_data *p =
+        fetch(call, str_from(topic), (int32_t)partition, offset, true);
+
+    if (p != NULL && p->error_code == 0 && p->records.len <= 0 && offset < p->high_watermark) {
+        int64_t stable = p->last_stable_offset;
+
+        p = fetch(call, str_from(topic), (int32_t)partition, offset, false);
+        if (p != NULL) /* a transaction that has ended since then may have been aborted */
+            p->last_stable_offset = MIN(stable, offset);
+    }
+    if (p != NULL)
+        call->response = console_json(CONSOLE_OK, console_records_json(p, offset, (int)limit));
+}
+
+void console_call_traffic(struct console_call *call)
+{
+    struct describe_cluster_request q;
+
+    codec_init(&describe_cluster_request_desc, &q);
+    CHECK(own_tag_add(&call->arena, &q.unknown_tags, OWN_TAG_TRAFFIC, "", 0));
+
+    const struct describe_cluster_response *r = ask(call, API_DESCRIBE_CLUSTER, INT16_MAX, &q);
+
+    if (r == NULL)
+        return;
+
+    const struct bytes *tag = own_tag_find(r->unknown_tags, OWN_TAG_TRAFFIC);
+    json_t *traffic =
+        tag != NULL ? json_loadb((const char *)tag->ptr, (size_t)tag->len, 0, NULL) : NULL;
+
+    if (traffic != NULL)
+        call->response = console_json(CONSOLE_OK, traffic);
+    else
+        call->response = console_error(CONSOLE_FORBIDDEN,
+                                       "The traffic of node %d needs Describe on the cluster, and "
+                                       "a release that has the console.",
+                                       call->link->node_id);
+}
+
+/* ---- running ---- */
+
+static bool evades_host_acl(const struct console_call *call)
+{
+    const struct console_login *login = &call->link->login;
+    struct str user = str_from(login->user != NULL ? login->user : PRINCIPAL_ANONYMOUS);
+    struct image *image = image_slot_acquire(&call->options->node->images);
+    /* Only the broker reads the user's name from a token. */
+    bool evades =
+        console_evades_host_acl(call->options->authorizer, image_acls(image),
+                                login->mechanism == SASL_OAUTHBEARER ? STR_NULL : user, call->peer);
+
+    image_unref(image);
+    return evades;
+}
+
+bool console_call_is_login(const struct console_call *call)
+{
+    return call->action == console_call_login;
+}
+
+void console_call_run(struct console_call *call)
+{
+    arena_init(&call->arena, CONSOLE_KAFKA_BYTES_MAX);
+    /* A login shows no data. Refusing it here would tell a stranger which users have such ACLs. */
+    if (call->options->authorizer != NULL && !console_call_is_login(call) && evades_host_acl(call))
+        call->response =
+            console_error(CONSOLE_FORBIDDEN,
+                          "An ACL for certain hosts gives this user more rights from the node than "
+                          "from %s. The console connects from the node, so it shows nothing.",
+                          call->peer);
+    else
+        call->action(call);
+    arena_deinit(&call->arena);
+}

@@ -1,0 +1,108 @@
+#include "broker/console/console_link.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "broker/config/config_console.h"
+#include "broker/tls/tls_context.h"
+#include "broker/tls/tls_listeners.h"
+
+struct console_link *console_link_new(const struct console_session *s, int32_t node_id,
+                                      int64_t now_ms)
+{
+    struct console_link *l = xcalloc(1, sizeof *l);
+
+    l->session = s->number;
+    l->node_id = node_id;
+    l->created_ms = now_ms;
+    l->login = console_login_of(s->login.mechanism, s->login.user, s->login.secret);
+    return l;
+}
+
+void console_link_free(struct console_link *l)
+{
+    if (l == NULL)
+        return;
+    cli_client_close(l->client);
+    tls_context_unref(l->security.tls);
+    console_login_deinit(&l->login);
+    free(l);
+}
+
+static const char *bound_host_of(const struct listener_config *listener)
+{
+    if (listener->host[0] == '\0' || strcmp(listener->host, "0.0.0.0") == 0)
+        return "127.0.0.1";
+    return strcmp(listener->host, "::") == 0 ? "::1" : listener->host;
+}
+
+void console_link_prepare(struct console_link *l, const struct console_options *o)
+{
+    const struct config *config = o->node->config;
+    const struct listener_config *listener = config_console_listener(config);
+    int port = node_listener_port(o->node, (int)(listener - config->listeners));
+    struct tls_context *tls = tls_listeners_context(o->node->tls, listener);
+
+    CHECK(l->login.user != NULL ||
+          !security_protocol_has_sasl(listener->security_protocol)); /* C1 */
+    l->inside = (struct cli_inside){
+        .cancel_fd = o->cancel_fd,
+        .answer_ms = CONSOLE_ANSWER_MS,
+        .advertised_host = listener->advertised_host,
+        .advertised_port = listener->advertised_port != 0 ? listener->advertised_port : port,
+        .bound_host = bound_host_of(listener),
+        .bound_port = port,
+    };
+    tls_context_unref(l->security.tls);
+    l->security = (struct cli_security){
+        .protocol = (enum security_protocol)listener->security_protocol,
+        .tls = tls != NULL ? tls_context_new_client_of(tls) : NULL,
+        .login = {.mechanism = l->login.mechanism,
+                  .user = l->login.user,
+                  .password = l->login.secret},
+        .token = l->login.secret,
+        .inside = &l->inside,
+    };
+    tls_context_unref(tls);
+}
+
+static bool find_address(const struct console_link *l, struct node *n, struct cli_address *out,
+                         struct errmsg *why)
+{
+    if (l->node_id == n->config->node_id) {
+        (void)snprintf(out->host, sizeof out->host, "%s", l->inside.advertised_host);
+        out->port = l->inside.advertised_port;
+        return true;
+    }
+
+    const char *listener = config_console_listener(n->config)->name;
+    struct image *image = image_slot_acquire(&n->images);
+    const struct broker_image *b = image != NULL ? image_broker(image, l->node_id) : NULL;
+    const struct endpoint_image *e = b != NULL && !b->fenced ? node_endpoint(b, listener) : NULL;
+
+    if (e != NULL) {
+        (void)snprintf(out->host, sizeof out->host, "%.*s", STR_ARG(e->host));
+        out->port = e->port;
+    } else {
+        errmsg_set(why, "it does not serve, or has no listener %s", listener);
+    }
+    if (image != NULL)
+        image_unref(image);
+    return e != NULL;
+}
+
+bool console_link_open(struct console_link *l, const struct console_options *o, struct errmsg *why)
+{
+    struct cli_address address;
+
+    console_link_prepare(l, o);
+    if (find_address(l, o->node, &address, why))
+        l->client = cli_client_open(&l->security, address.host, address.port, why);
+    return l->client != NULL;
+}
+
+bool console_link_was_refused(const struct errmsg *why)
+{
+    return strstr(why->text, "Authentication failed") != NULL ||
+           strstr(why->text, "does not accept the token") != NULL;
+}

@@ -1,0 +1,39 @@
+/* broker/console/console_link.h -- a connection of the console to one broker, with one user's
+ * login.
+ *
+ * Thread: one at a time. Opening blocks, and closing does not.
+ */
+#ifndef FLUXMQ_BROKER_CONSOLE_LINK_H
+#define FLUXMQ_BROKER_CONSOLE_LINK_H
+
+#include "broker/cli/cli_client.h"
+#include "broker/console/console.h"
+#include "broker/console/console_sessions.h"
+
+#define CONSOLE_ANSWER_MS 5000
+
+struct console_link {
+    uint64_t session; /* 0: the anonymous user */
+    int32_t node_id;
+    int64_t created_ms;
+    struct console_login login;
+    struct cli_inside inside;
+    struct cli_security security;
+    struct cli_client *client; /* NULL until it is opened */
+};
+
+/* It copies the login. */
+struct console_link *console_link_new(const struct console_session *s, int32_t node_id,
+                                      int64_t now_ms);
+/* `l` may be NULL. */
+void console_link_free(struct console_link *l);
+
+/* Fills l->security and l->inside without connecting. */
+void console_link_prepare(struct console_link *l, const struct console_options *o);
+/* Connects and logs in. The address comes from the cluster's metadata, never from a browser. */
+MUST_USE bool console_link_open(struct console_link *l, const struct console_options *o,
+                                struct errmsg *why);
+/* Whether a client's error says that a broker refused the login. */
+bool console_link_was_refused(const struct errmsg *why);
+
+#endif

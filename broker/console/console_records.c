@@ -1,0 +1,145 @@
+#include "broker/console/console_records.h"
+
+#include <openssl/evp.h>
+#include <stdlib.h>
+
+#include "protocol/records/record_batch.h"
+
+struct page {
+    struct fetch_response_partition_data *fetched;
+    json_t *records;
+    int64_t next_offset;
+    size_t limit, bytes;
+};
+
+static bool is_full(const struct page *p)
+{
+    return json_array_size(p->records) >= p->limit || p->bytes >= CONSOLE_PAGE_BYTES_MAX;
+}
+
+/* Returns null or {"size", "base64"}. The latter may hold only the first bytes. */
+static json_t *field_json(struct page *p, struct bytes b)
+{
+    if (b.len < 0)
+        return json_null();
+
+    int shown = MIN(b.len, CONSOLE_FIELD_BYTES_MAX);
+    unsigned char *text = xcalloc((size_t)shown / 3 + 2, 4);
+
+    if (shown > 0)
+        (void)EVP_EncodeBlock(text, b.ptr, shown);
+
+    json_t *j = json_pack("{s:i,s:s}", "size", b.len, "base64", text);
+
+    p->bytes += (size_t)shown;
+    free(text);
+    return j;
+}
+
+static json_t *headers_json(struct page *p, struct bytes rest)
+{
+    json_t *all = json_array();
+    struct bytes value;
+    struct str key;
+
+    while (json_array_size(all) < CONSOLE_HEADERS_MAX && p->bytes < 2 * CONSOLE_PAGE_BYTES_MAX &&
+           record_header_next(&rest, &key, &value))
+        (void)json_array_append_new(
+            all, json_pack("{s:o,s:o}", "key",
+                           field_json(p, (struct bytes){(const uint8_t *)key.ptr, key.len}),
+                           "value", field_json(p, value)));
+    return all;
+}
+
+/* Returns the aborted transaction that the batch belongs to, or NULL. */
+static struct fetch_response_aborted_transaction *abort_of(const struct page *p,
+                                                           const struct record_batch *b)
+{
+    for (int32_t i = 0; i < p->fetched->aborted_transactions.n; i++) {
+        struct fetch_response_aborted_transaction *t = &p->fetched->aborted_transactions.v[i];
+
+        if (t->producer_id == b->producer_id && t->first_offset <= b->base_offset)
+            return t;
+    }
+    return NULL;
+}
+
+static const char *transaction_of(const struct page *p, const struct record_batch *b,
+                                  const struct record *r)
+{
+    if (record_batch_is_control(b)) /* its key is a version and a type */
+        return r->key.len >= 4 && load_be16(r->key.ptr + 2) == 1 ? "commit marker" : "abort marker";
+    if (!record_batch_is_transactional(b))
+        return NULL;
+    if (r->offset >= p->fetched->last_stable_offset)
+        return "unstable";
+    return abort_of(p, b) != NULL ? "aborted" : "committed";
+}
+
+static void add_record(struct page *p, const struct record_batch *b, const struct record *r)
+{
+    json_t *j =
+        json_pack("{s:I,s:I,s:s,s:I,s:s?,s:i}", "offset", (json_int_t)r->offset, "timestamp",
+                  (json_int_t)r->timestamp, "compression", compression_name(record_batch_codec(b)),
+                  "producerId", (json_int_t)b->producer_id, "transaction", transaction_of(p, b, r),
+                  "headerCount", r->header_count);
+
+    (void)json_object_set_new(j, "key", field_json(p, r->key));
+    (void)json_object_set_new(j, "value", field_json(p, r->value));
+    (void)json_object_set_new(j, "headers", headers_json(p, r->headers));
+    (void)json_array_append_new(p->records, j);
+}
+
+/* Returns ERR_NOT_FOUND if it has read the whole batch, and ERR_NONE if the page is full. */
+static enum err add_batch(struct page *p, const struct record_batch *b)
+{
+    struct record_iterator it;
+    struct record r;
+    enum err e = record_iterator_init(&it, b, RECORDS_WHOLE, NULL, CONSOLE_DECOMPRESSED_BYTES_MAX);
+
+    if (e != ERR_NONE)
+        return e;
+    it.record_bytes_max = CONSOLE_RECORD_BYTES_MAX;
+    while (!is_full(p) && (e = record_iterator_next(&it, &r)) == ERR_NONE) {
+        if (r.offset < p->next_offset || r.offset == INT64_MAX)
+            continue;
+        add_record(p, b, &r);
+        p->next_offset = r.offset + 1;
+    }
+    record_iterator_deinit(&it);
+    return e;
+}
+
+json_t *console_records_json(struct fetch_response_partition_data *p, int64_t offset, int limit)
+{
+    struct record_batch_iterator batches = {p->records.ptr, (size_t)MAX(p->records.len, 0)};
+    struct page page = {p, json_array(), offset, (size_t)MIN(limit, CONSOLE_RECORDS_MAX), 0};
+    struct record_batch b;
+
+    while (!is_full(&page) && record_batch_next(&batches, &b) == ERR_NONE &&
+           record_batch_last_offset(&b) < INT64_MAX) {
+        enum err e = add_batch(&page, &b);
+        struct fetch_response_aborted_transaction *ended =
+            record_batch_is_control(&b) ? abort_of(&page, &b) : NULL;
+
+        if (e == ERR_NONE)
+            break;
+        if (e != ERR_NOT_FOUND) {
+            (void)json_array_append_new(
+                page.records,
+                json_pack("{s:I,s:s}", "offset", (json_int_t)MAX(page.next_offset, b.base_offset),
+                          "unreadable",
+                          e == ERR_TOO_LARGE ? "The batch is too large for the console."
+                                             : "The batch cannot be decoded."));
+            page.bytes = CONSOLE_PAGE_BYTES_MAX; /* one such batch is enough work for a page */
+        }
+        if (ended != NULL)
+            ended->first_offset = INT64_MAX;
+        page.next_offset = MAX(page.next_offset, record_batch_last_offset(&b) + 1);
+    }
+    return json_pack("{s:i,s:I,s:I,s:I,s:I,s:o}", "errorCode", p->error_code, "logStartOffset",
+                     (json_int_t)p->log_start_offset, "lastStableOffset",
+                     (json_int_t)p->last_stable_offset, "highWatermark",
+                     (json_int_t)p->high_watermark, "nextOffset", (json_int_t)page.next_offset,
+                     "records", page.records);
+}

@@ -1,0 +1,36 @@
+// The table of the configs of a topic or a node.
+
+import {check, kafka} from "./api.js";
+import {badge, h, muted} from "./dom.js";
+import {Table} from "./table.js";
+
+export const TOPIC = 2;
+export const BROKER = 4;
+const DEFAULT = 5;
+const SOURCES = ["unknown", "topic", "node, dynamic", "cluster, dynamic", "node's file", "default"];
+
+/**
+ * @param {number} resourceType
+ * @param {string} resourceName
+ * @returns {Pick<Page, "parts" | "load">}
+ */
+export function configs(resourceType, resourceName) {
+  /** @type {Table<Config>} */
+  const table = new Table("Configs", "There are no configs.", [
+    {title: "Source", value: (c) => c.configSource,
+      show: (c) => badge(SOURCES[c.configSource] ?? "other", c.configSource === DEFAULT ? "" : "accent")},
+    {title: "Key", value: (c) => c.name, style: "wrap"},
+    {title: "Value", value: (c) => c.value ?? "", style: "wrap",
+      show: (c) => c.value === null ? muted(c.isSensitive ? "hidden" : "null") : h("code", {}, c.value)},
+  ]);
+  return {
+    parts: [table.element],
+    async load() {
+      const node = resourceType === BROKER ? Number(resourceName) : undefined;
+      const request = {resources: [{resourceType, resourceName, configurationKeys: null}]};
+      const [result] = (await kafka("DescribeConfigs", request, node)).results;
+      check(result.errorCode, "describe the configs");
+      table.show(result.configs);
+    },
+  };
+}

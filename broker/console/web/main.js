@@ -1,0 +1,142 @@
+// Finds the page of an address, and loads it again and again while it is shown.
+
+import {ApiError, call, keepToken, messageOf, NEEDS_LOGIN} from "./api.js";
+import {button, fill, h, notice, stack, update, visible} from "./dom.js";
+import {loginForm} from "./login.js";
+import {aclsPage} from "./page_acls.js";
+import {groupPage, groupsPage} from "./page_groups.js";
+import {nodePage, nodesPage} from "./page_nodes.js";
+import {overviewPage} from "./page_overview.js";
+import {recordsPage} from "./page_records.js";
+import {partitionsPage, topicConfigsPage, topicsPage} from "./page_topics.js";
+import {transactionsPage} from "./page_transactions.js";
+
+const REFRESH_MS = 5000;
+const REST_FACTOR = 5; // a page that is slow to load waits this many times as long, to spare the cluster
+const REST_MAX_MS = 30000;
+
+/** @param {string} selector */
+const find = (selector) => /** @type {HTMLElement} */ (document.querySelector(selector));
+const main = find("main"), nav = find("header nav"), account = find("#account");
+
+/** Identifies what is shown. A page stops loading when this changes. */
+let visit = 0;
+
+/** @param {string[]} path @returns {Page | undefined} */
+function pageAt([section = "", name, tab, ...rest]) {
+  switch (section) {
+  case "":
+  case "health":
+    return overviewPage(section === "health");
+  case "nodes":
+    return name === undefined ? nodesPage() : nodePage(name);
+  case "topics":
+    if (name === undefined) return topicsPage();
+    if (tab === "records") return recordsPage(name, ...rest);
+    return tab === "configs" ? topicConfigsPage(name) : partitionsPage(name);
+  case "groups":
+    return name === undefined ? groupsPage() : groupPage(name);
+  case "transactions":
+    return transactionsPage();
+  case "acls":
+    return aclsPage();
+  default:
+    return undefined;
+  }
+}
+
+function currentPath() {
+  try {
+    return location.hash.slice(2).split("/").map(decodeURIComponent);
+  } catch {
+    return ["invalid"];
+  }
+}
+
+/** @param {number} ms */
+async function rest(ms) {
+  await new Promise((resolve) => setTimeout(resolve, ms));
+  while (document.hidden) {
+    await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, {once: true}));
+  }
+}
+
+/** @param {Page} page @param {HTMLElement} alerts @param {number} own the visit */
+async function keepLoading(page, alerts, own) {
+  for (let hasLoaded = false; own === visit;) {
+    const began = performance.now();
+    /** @type {Set<string>} */
+    const problems = new Set();
+    let failure;
+    try {
+      await page.load(problems);
+      hasLoaded = true;
+    } catch (error) {
+      if (own === visit && error instanceof ApiError && error.status === NEEDS_LOGIN) return start();
+      failure = messageOf(error) + (hasLoaded ? " What you see below is out of date." : "");
+    }
+    if (own !== visit) return;
+    update(alerts, failure !== undefined && notice("bad", failure), [...problems].map((text) => notice("warn", text)));
+    main.dataset.state = hasLoaded ? "loaded" : "failed";
+    if (page.refreshMs === 0) return;
+    const restMs = Math.min(REST_FACTOR * (performance.now() - began), REST_MAX_MS);
+    await rest(Math.max(page.refreshMs ?? REFRESH_MS, restMs));
+  }
+}
+
+function showPage() {
+  if (nav.hidden) return; // the login form is shown
+  const path = currentPath(), page = pageAt(path), alerts = h("div", {class: "stack", role: "alert"});
+  const title = page?.title ?? "There is no such page";
+  const focused = document.activeElement?.closest("main") ? document.activeElement.getAttribute("name") : null;
+  visit++;
+  document.title = `${visible(title)} · fluxmq`;
+  for (const a of nav.querySelectorAll("a")) a.ariaCurrent = a.hash === `#/${path[0]}` ? "page" : null;
+  main.dataset.state = "loading";
+  fill(main, stack(h("h1", {}, title), alerts, page?.parts));
+  (focused === null ? main : document.getElementsByName(focused)[0] ?? main).focus({preventScroll: true});
+  scrollTo(0, 0);
+  if (page) void keepLoading(page, alerts, visit);
+}
+
+async function logOut() {
+  await call("logout").catch(() => {}); // without its token, the session expires by itself
+  keepToken(null);
+  await start();
+}
+
+async function start() {
+  visit++;
+  /** @type {Session} */
+  let session;
+  try {
+    session = await call("session");
+  } catch (error) {
+    fill(main, notice("bad", messageOf(error)));
+    return;
+  }
+  nav.hidden = session.needsLogin;
+  if (session.needsLogin) {
+    keepToken(null);
+    document.title = "Log in · fluxmq";
+    main.dataset.state = "login";
+    fill(account);
+    fill(main, loginForm(session.mechanisms, start));
+    find("input:enabled").focus();
+    return;
+  }
+  fill(account,
+    h("span", {title: `fluxmq ${session.version}`}, session.user && `${session.user} on `, `node ${session.node}`),
+    session.user !== null && button("Log out", logOut));
+  showPage();
+}
+
+addEventListener("hashchange", showPage);
+addEventListener("keydown", (event) => {
+  const filter = main.querySelector("input[type=search]:not([hidden])");
+  if (event.key === "/" && filter instanceof HTMLElement && !(event.target instanceof HTMLInputElement)) {
+    event.preventDefault();
+    filter.focus();
+  }
+});
+void start();

@@ -1,0 +1,117 @@
+// The list of topics, and the partitions and configs of one topic.
+
+import {allTopics, describeCluster, EARLIEST, keyOf, LATEST, listOffsets, logDirs, oneTopic, placesOf, sizesOf}
+  from "./cluster.js";
+import {configs, TOPIC} from "./configs.js";
+import {address, badge, h, link, stack, tiles, update} from "./dom.js";
+import {bytes, count, sum} from "./format.js";
+import {numbers, Table} from "./table.js";
+
+/** @typedef {{text: string, tone: import("./dom.js").Tone, rank: number}} State */
+
+/** @param {Partition[]} partitions @returns {State} */
+function stateOf(partitions) {
+  const offline = partitions.filter((p) => p.leaderId < 0).length;
+  const behind = partitions.filter((p) => p.isrNodes.length < p.replicaNodes.length).length;
+  /** @param {number} n */
+  const some = (n) => partitions.length > 1 ? `${count(n)} ` : "";
+  if (offline > 0) return {text: `${some(offline)}offline`, tone: "bad", rank: 0};
+  if (behind > 0) return {text: `${some(behind)}under-replicated`, tone: "warn", rank: 1};
+  return {text: "in sync", tone: "good", rank: 2};
+}
+
+/** @type {import("./table.js").Column<{state: State}>} */
+const STATE = {title: "State", value: (row) => `${row.state.rank} ${row.state.text}`,
+  show: (row) => badge(row.state.text, row.state.tone)};
+
+/** @param {Set<string>} problems */
+const loadSizes = async (problems) => sizesOf(await logDirs(problems, await describeCluster()));
+
+/** @param {string} name @param {"partitions" | "records" | "configs"} current */
+export function topicTabs(name, current) {
+  return h("nav", {"aria-label": "Topic"}, ["Partitions", "Records", "Configs"].map((tab) => h("a", {
+    href: address("topics", name, tab.toLowerCase()),
+    ...tab.toLowerCase() === current ? {"aria-current": "page"} : {},
+  }, tab)));
+}
+
+/** @returns {Page} */
+export function topicsPage() {
+  const figures = stack();
+  /** @type {Table<Topic & {state: State, size: number | undefined}>} */
+  const table = new Table("All topics", "There is no topic that you may describe.", [
+    {title: "Name", value: (t) => t.name, style: "wrap",
+      show: (t) => [link(t.name, "topics", t.name), " ", t.isInternal && badge("internal")]},
+    STATE,
+    numbers("Partitions", (t) => t.partitions.length),
+    numbers("Replicas", (t) => t.partitions[0]?.replicaNodes.length),
+    numbers("Size", (t) => t.size, bytes),
+  ]);
+  return {
+    title: "Topics",
+    parts: [figures, table.element],
+    async load(problems) {
+      const [topics, sizes] = await Promise.all([allTopics(), loadSizes(problems)]);
+      const rows = topics.map((t) => ({
+        ...t,
+        state: stateOf(t.partitions),
+        size: sum(t.partitions.map((p) => sizes.get(keyOf(t.name, p.partitionIndex)))),
+      }));
+      update(figures, tiles([
+        ["Topics", count(rows.length)],
+        ["Partitions", count(sum(rows.map((t) => t.partitions.length)))],
+        ["Size of one replica", bytes(sum(rows.map((t) => t.size)))],
+      ]));
+      table.show(rows);
+    },
+  };
+}
+
+/** @param {Partition} p @param {number} id */
+function replicaBadge(p, id) {
+  if (id === p.leaderId) return badge(`${id} leader`, "accent");
+  if (p.offlineReplicas.includes(id)) return badge(`${id} offline`, "bad");
+  return p.isrNodes.includes(id) ? badge(id) : badge(`${id} not in sync`, "warn");
+}
+
+/** @param {string} name @returns {Page} */
+export function partitionsPage(name) {
+  const figures = stack();
+  /** @type {Table<Partition & {state: State, start?: number, end?: number, size?: number}>} */
+  const table = new Table("Partitions", "The topic has no partitions.", [
+    {title: "Partition", value: (p) => p.partitionIndex,
+      show: (p) => link(p.partitionIndex, "topics", name, "records", p.partitionIndex)},
+    STATE,
+    {title: "Replicas", value: (p) => p.leaderId, show: (p) => p.replicaNodes.map((id) => replicaBadge(p, id))},
+    numbers("Start offset", (p) => p.start),
+    numbers("End offset", (p) => p.end),
+    numbers("Size", (p) => p.size, bytes),
+  ]);
+  return {
+    title: name,
+    parts: [topicTabs(name, "partitions"), figures, table.element],
+    async load(problems) {
+      const topic = await oneTopic(name);
+      const [starts, ends, sizes] = await Promise.all([
+        listOffsets(problems, placesOf(topic), EARLIEST), listOffsets(problems, placesOf(topic), LATEST),
+        loadSizes(problems)]);
+      const rows = topic.partitions.map((p) => {
+        const key = keyOf(name, p.partitionIndex);
+        return {...p, state: stateOf([p]), start: starts.get(key), end: ends.get(key), size: sizes.get(key)};
+      });
+      update(figures, tiles([
+        ["Partitions", count(rows.length)],
+        ["Replicas", count(rows[0]?.replicaNodes.length)],
+        ["Retained offsets", count(sum(rows.map((p) => sum([p.end, p.start === undefined ? undefined : -p.start]))))],
+        ["Size of one replica", bytes(sum(rows.map((p) => p.size)))],
+      ]));
+      table.show(rows);
+    },
+  };
+}
+
+/** @param {string} name @returns {Page} */
+export function topicConfigsPage(name) {
+  const {parts, load} = configs(TOPIC, name);
+  return {title: name, parts: [topicTabs(name, "configs"), ...parts], load, refreshMs: 0};
+}

@@ -1,0 +1,94 @@
+// The JSON that the pages read. Only the type checker uses this file.
+
+/** A page has its elements from the start, and load() fills them. */
+interface Page {
+  title: string;
+  parts: HTMLElement[];
+  /** Adds a sentence to `problems` for each part that it cannot read. It throws if it has nothing to show. */
+  load(problems: Set<string>): Promise<void>;
+  /** The time between loads. 0: it loads once. */
+  refreshMs?: number;
+}
+
+interface Session { needsLogin: boolean; mechanisms: string[]; user?: string | null; node?: number; version?: string }
+interface Traffic { ms: number; bytesIn: number; bytesOut: number; recordsIn: number; produce: [number, number][] }
+
+interface Finding { why?: string; node?: number; topic?: string; partition?: number; directory?: string }
+interface Status {
+  well: boolean; topics: number; partition_count: number;
+  offline: number; under_min_isr: number; under_replicated: number; reassigning: number;
+  quorum: { leader: number; voters: Finding[] };
+  nodes: (Finding & { id: number; serves: boolean })[];
+  controllers: Finding[]; other_clusters: Finding[]; disks: Finding[]; partitions: Finding[]; compaction: Finding[];
+  compaction_needs_upgrade: boolean;
+  open_transactions: { transactional_id: string; age_ms: number }[];
+  certificates: { node: number; listener: string; expires_in_s: number; reload_failed: boolean }[];
+}
+
+interface Field { size: number; base64: string }
+interface KafkaRecord {
+  offset: number; timestamp: number; compression: string; producerId: number; transaction: string | null;
+  key: Field | null; value: Field | null; headers: { key: Field; value: Field | null }[]; headerCount: number;
+  unreadable?: string;
+}
+interface Records { errorCode: number; nextOffset: number; highWatermark: number; records: KafkaRecord[] }
+
+interface Broker { brokerId: number; host: string; port: number; rack: string | null; isFenced: boolean }
+interface Partition {
+  partitionIndex: number; leaderId: number; replicaNodes: number[]; isrNodes: number[]; offlineReplicas: number[];
+}
+interface Topic { errorCode: number; name: string; isInternal: boolean; partitions: Partition[] }
+interface LogDir {
+  errorCode: number; logDir: string; totalBytes: number; usableBytes: number;
+  topics: { name: string; partitions: { partitionIndex: number; partitionSize: number }[] }[];
+}
+interface Config { name: string; value: string | null; configSource: number; isSensitive: boolean }
+interface Voter { replicaId: number; logEndOffset: number; lastCaughtUpTimestamp: number }
+interface ListedGroup { groupId: string; protocolType: string; groupState: string; groupType: string }
+interface Member { memberId: string; clientId: string; clientHost: string }
+interface Assigned { topicName: string; partitions: number[] }
+interface Transaction {
+  errorCode: number; transactionalId: string; transactionState: string; transactionTimeoutMs: number;
+  transactionStartTimeMs: number; producerId: number; producerEpoch: number;
+  topics: { topic: string; partitions: number[] }[];
+}
+interface Acl { principal: string; host: string; operation: number; permissionType: number }
+interface AclResource { resourceType: number; resourceName: string; patternType: number; acls: Acl[] }
+
+/** The responses of Kafka's APIs, with the fields that the pages use. */
+interface Responses {
+  DescribeCluster: { clusterId: string; brokers: Broker[]; clusterAuthorizedOperations: number };
+  Metadata: { topics: Topic[] };
+  DescribeLogDirs: { errorCode: number; results: LogDir[] };
+  DescribeConfigs: { results: { errorCode: number; configs: Config[] }[] };
+  DescribeQuorum: {
+    errorCode: number;
+    topics: { partitions: {
+      leaderId: number; leaderEpoch: number; highWatermark: number; currentVoters: Voter[]; observers: Voter[];
+    }[] }[];
+  };
+  ListOffsets: { topics: { name: string; partitions: { partitionIndex: number; errorCode: number; offset: number }[] }[] };
+  FindCoordinator: { coordinators: { errorCode: number; nodeId: number }[] };
+  ListGroups: { errorCode: number; groups: ListedGroup[] };
+  DescribeGroups: {
+    groups: {
+      errorCode: number; groupState: string; protocolType: string; protocolData: string;
+      members: (Member & { memberAssignment: string })[];
+    }[];
+  };
+  ConsumerGroupDescribe: {
+    groups: {
+      errorCode: number; groupState: string; assignorName: string;
+      members: (Member & { assignment: { topicPartitions: Assigned[] } })[];
+    }[];
+  };
+  OffsetFetch: {
+    groups: {
+      errorCode: number; groupId: string;
+      topics: { name: string; partitions: { partitionIndex: number; committedOffset: number }[] }[];
+    }[];
+  };
+  ListTransactions: { errorCode: number; transactionStates: { transactionalId: string; producerId: number; transactionState: string }[] };
+  DescribeTransactions: { transactionStates: Transaction[] };
+  DescribeAcls: { errorCode: number; resources: AclResource[] };
+}

@@ -1,0 +1,162 @@
+#include "broker/http/http_console.h"
+
+#include <event2/buffer.h>
+#include <event2/event.h>
+#include <event2/http.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "broker/http/http_jobs.h"
+#include "broker/security/ip_address.h"
+
+#define EXPIRY_INTERVAL_S 10
+#define NICENESS          10 /* the data path goes first */
+
+struct http_console {
+    struct console *console;
+    struct http_connections *connections;
+    struct http_jobs *calls, *logins;
+    struct event *expiry; /* pending while there are sessions or connections */
+};
+
+struct call_job {
+    struct http_job job;
+    struct http_console *owner;
+    struct console_call *call;
+    uint64_t ticket;
+};
+
+static void on_body_sent(const void *body, size_t size, void *to_free)
+{
+    (void)body;
+    (void)size;
+    free(to_free);
+}
+
+static void respond(struct evhttp_request *r, const struct console_response *response)
+{
+    struct evkeyvalq *headers = evhttp_request_get_output_headers(r);
+    char length[24];
+
+    (void)snprintf(length, sizeof length, "%zu", response->size);
+    (void)evhttp_add_header(headers, "Content-Type", response->content_type);
+    (void)evhttp_add_header(headers, "Content-Length", length);
+    for (size_t i = 0; console_headers[i][0] != NULL; i++)
+        (void)evhttp_add_header(headers, console_headers[i][0], console_headers[i][1]);
+    if (evhttp_request_get_command(r) == EVHTTP_REQ_HEAD)
+        free(response->to_free);
+    else
+        CHECK(evbuffer_add_reference(evhttp_request_get_output_buffer(r), response->body,
+                                     response->size, on_body_sent, response->to_free) == 0);
+    evhttp_send_reply(r, response->status, NULL, NULL);
+}
+
+static void schedule_expiry(struct http_console *h)
+{
+    const struct timeval interval = {.tv_sec = EXPIRY_INTERVAL_S};
+
+    if (!evtimer_pending(h->expiry, NULL))
+        (void)evtimer_add(h->expiry, &interval);
+}
+
+static void on_expiry(evutil_socket_t fd, short events, void *ctx)
+{
+    struct http_console *h = ctx;
+
+    (void)fd;
+    (void)events;
+    if (console_expire(h->console))
+        schedule_expiry(h);
+}
+
+static void run_call(struct http_job *j)
+{
+    console_call_run(CONTAINER_OF(j, struct call_job, job)->call);
+}
+
+static void on_call_done(struct http_job *j)
+{
+    struct call_job *c = CONTAINER_OF(j, struct call_job, job);
+    struct evhttp_request *r = http_connections_resume(c->owner->connections, c->ticket);
+    struct console_response response;
+
+    console_finish(c->owner->console, c->call, &response);
+    if (r != NULL)
+        respond(r, &response);
+    else
+        free(response.to_free);
+    schedule_expiry(c->owner);
+    free(c);
+}
+
+static const char *peer_of(struct evhttp_request *r, char out[IP_ADDRESS_SIZE])
+{
+    char *text = NULL;
+    ev_uint16_t port = 0;
+
+    evhttp_connection_get_peer(evhttp_request_get_connection(r), &text, &port);
+    if (text == NULL) /* an IPv6 address may end with its interface */
+        return "";
+    return str_is_null(ip_address_canonical((struct str){text, (int32_t)strcspn(text, "%")}, out))
+               ? ""
+               : out;
+}
+
+void http_console_serve(struct http_console *h, struct evhttp_request *r, const char *path)
+{
+    const struct evkeyvalq *headers = evhttp_request_get_input_headers(r);
+    struct evbuffer *body = evhttp_request_get_input_buffer(r);
+    int32_t size = to_int32_checked((int64_t)evbuffer_get_length(body));
+    char peer[IP_ADDRESS_SIZE];
+    const struct console_request request = {
+        .is_post = evhttp_request_get_command(r) == EVHTTP_REQ_POST,
+        .path = path,
+        .host = evhttp_find_header(headers, "Host"),
+        .authorization = evhttp_find_header(headers, "Authorization"),
+        .content_type = evhttp_find_header(headers, "Content-Type"),
+        .fetch_site = evhttp_find_header(headers, "Sec-Fetch-Site"),
+        .peer = peer_of(r, peer),
+        .body = {size > 0 ? (const char *)evbuffer_pullup(body, -1) : "", size},
+    };
+    struct console_response response;
+    struct console_call *call = console_begin(h->console, &request, &response);
+
+    if (call == NULL) {
+        respond(r, &response);
+        return;
+    }
+
+    struct call_job *c = xcalloc(1, sizeof *c);
+
+    *c = (struct call_job){.job = {.run = run_call, .done = on_call_done},
+                           .owner = h,
+                           .call = call,
+                           .ticket = http_connections_defer(h->connections, r)};
+    http_jobs_add(console_call_is_login(call) ? h->logins : h->calls, &c->job);
+}
+
+struct http_console *http_console_new(struct event_base *base, struct http_connections *connections,
+                                      const struct console_options *options)
+{
+    struct http_console *h = xcalloc(1, sizeof *h);
+
+    h->console = console_new(options);
+    h->connections = connections;
+    h->calls = http_jobs_new(
+        base, (struct http_jobs_options){"fluxmq-console", HTTP_JOB_THREADS_MAX, NICENESS});
+    h->logins = http_jobs_new(base, (struct http_jobs_options){"fluxmq-login", 1, NICENESS});
+    h->expiry = evtimer_new(base, on_expiry, h);
+    CHECK(h->expiry != NULL);
+    return h;
+}
+
+void http_console_free(struct http_console *h)
+{
+    if (h == NULL)
+        return;
+    http_jobs_free(h->calls);
+    http_jobs_free(h->logins);
+    event_free(h->expiry);
+    console_free(h->console);
+    free(h);
+}
