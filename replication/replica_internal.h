@@ -66,7 +66,7 @@ struct replica {
     struct replica_txn_state txn GUARDED_BY(lock);
     bool removed GUARDED_BY(lock);
     _Atomic uint64_t traffic[TRAFFIC_KINDS];
-    struct traffic collected_traffic GUARDED_BY(lock);
+    struct traffic collected_traffic; /* of the thread that collects */
 };
 
 /* What the metrics tell of all replicas. */
@@ -96,7 +96,6 @@ struct replica_manager {
     void *removal_ctx;
     struct throttle *leader_throttle, *follower_throttle;
     _Atomic uint64_t isr_shrinks, isr_expands, added, unknown_transactions;
-    _Atomic uint64_t unattributed_traffic[TRAFFIC_KINDS];
     struct replica_txn_observer txns;
     struct first_sequences *first_sequences;
 };

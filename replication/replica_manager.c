@@ -401,10 +401,8 @@ void replica_manager_remove(struct replica_manager *m, const struct uuid *topic_
     if (r != NULL)
         forget(m, r);
     mutex_unlock(&m->lock);
-    if (r == NULL)
-        return;
-    replica_traffic_retire(r);
-    take_out(r);
+    if (r != NULL)
+        take_out(r);
 }
 
 /* ---- the image moved ---- */

@@ -1,11 +1,8 @@
 /* replication/replica_traffic.h -- counts what clients write to and read from each replica.
  *
- * The counters are part of the replica, so counting takes no lookup and no lock. The reader of the
- * counters is given each increment exactly once: by replica_traffic_collect() while the replica
- * exists, and by replica_traffic_unattributed() after its removal. A sum of what it was given
- * therefore never falls when a partition moves to another node.
+ * The counters are part of the replica, so counting takes no lookup and no lock.
  *
- * Thread: any.
+ * Thread: any may count; one at a time may collect.
  */
 #ifndef FLUXMQ_REPLICATION_REPLICA_TRAFFIC_H
 #define FLUXMQ_REPLICATION_REPLICA_TRAFFIC_H
@@ -15,7 +12,6 @@
 #include <stdint.h>
 
 struct replica;
-struct replica_manager;
 
 enum traffic_kind {
     TRAFFIC_BYTES_IN,
@@ -33,17 +29,12 @@ struct traffic {
 };
 
 void replica_traffic_on_append(struct replica *r, size_t bytes, int32_t records);
-/* These count one partition of a response. `r` is NULL if the request found no replica of it. */
-void replica_traffic_on_produce(struct replica_manager *m, struct replica *r, bool failed);
-void replica_traffic_on_fetch(struct replica_manager *m, struct replica *r, size_t consumer_bytes,
-                              bool failed);
+/* These count one partition of a response. They do nothing if `r` is NULL. */
+void replica_traffic_on_produce(struct replica *r, bool failed);
+void replica_traffic_on_fetch(struct replica *r, size_t consumer_bytes, bool failed);
 
-/* Adds to *sum what was counted since the last call for this replica, and returns what was counted
- * since the replica was opened. */
+/* Returns what was counted since the replica was opened, and adds to *sum what was counted since
+ * the last call. So a sum over a topic's replicas does not fall when one of them is removed. */
 struct traffic replica_traffic_collect(struct replica *r, struct traffic *sum);
-/* What found no replica, plus what removed replicas had counted since their last collection. */
-struct traffic replica_traffic_unattributed(const struct replica_manager *m);
-/* For replica_manager_remove(). */
-void replica_traffic_retire(struct replica *r);
 
 #endif

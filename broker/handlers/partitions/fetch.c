@@ -614,8 +614,8 @@ static void count_answer(struct request *r, const struct fetch *s)
     for (int32_t i = 0; i < s->count; i++) {
         const struct fetch_item *item = &s->items[i];
 
-        replica_traffic_on_fetch(r->home->replicas, item->replica,
-                                 s->follower ? 0 : item->read.data.bytes, item->err != ERR_NONE);
+        replica_traffic_on_fetch(item->replica, s->follower ? 0 : item->read.data.bytes,
+                                 item->err != ERR_NONE);
         failed = failed || item->err != ERR_NONE;
         throttled += item->read.throttled ? item->read.data.bytes : 0;
     }

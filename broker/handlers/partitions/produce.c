@@ -193,7 +193,7 @@ static void finish(struct request *r)
 
     for (const struct append *a = s->appends; a < s->appends + s->count; a++) {
         failed = failed || a->err != ERR_NONE;
-        replica_traffic_on_produce(r->home->replicas, a->replica, a->err != ERR_NONE);
+        replica_traffic_on_produce(a->replica, a->err != ERR_NONE);
     }
     if (failed)
         counter_add(&r->worker->metrics.failed_produce_requests, 1);
