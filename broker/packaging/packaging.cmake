@@ -18,6 +18,7 @@ install(FILES ${PACKAGING}/completion.zsh RENAME _fluxmq
 install(FILES ${PACKAGING}/sysusers.conf RENAME fluxmq.conf DESTINATION lib/sysusers.d)
 # As a sample, so that installing again overwrites no configuration.
 install(FILES ${PACKAGING}/server.properties DESTINATION ${CMAKE_INSTALL_DATADIR}/fluxmq)
+install(DIRECTORY ${PACKAGING}/monitoring DESTINATION ${CMAKE_INSTALL_DATADIR}/fluxmq)
 # The manual's links to the source tree, such as those to a folder's README, work only there.
 install(FILES README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE THIRD-PARTY.md TYPE DOC)
 install(DIRECTORY docs TYPE DOC)

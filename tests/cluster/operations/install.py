@@ -53,6 +53,8 @@ def main():
         check(f"ExecStart={fluxmq} server" in unit, "the unit starts the installed binary")
         printed = output(fluxmq, "server", "--config", prefix / "share/fluxmq/server.properties", "--print-config")
         check("/var/lib/fluxmq/data" in printed, "the sample configuration is valid")
+        monitoring = sorted(path.name for path in (prefix / "share/fluxmq/monitoring").iterdir())
+        check(monitoring == ["alerts.yml", "dashboard.json"], "the alert rules and the dashboard are there", monitoring)
     return checks.finish()
 
 

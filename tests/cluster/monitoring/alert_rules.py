@@ -1,0 +1,132 @@
+"""Tests each alert rule with `promtool test rules`: quiet on healthy series, and firing in time on faulty ones."""
+
+import json
+import re
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+from typing import NamedTuple
+
+from tests.support.harness import checks
+from tests.support.harness.checks import check
+
+ROOT = Path(__file__).resolve().parents[3]
+RULES = ROOT / "broker/packaging/monitoring/alerts.yml"
+CONTROLLER = "kafka_controller_kafkacontroller_"
+REPLICAS = "kafka_server_replicamanager_"
+NODE = {"instance": "a"}
+FAULT_MINUTE = 80  # the faulty series are the healthy ones until then
+
+
+class Case(NamedTuple):
+    """`series` maps a series of node a to its healthy and its faulty value. (start, step) stands for a slope."""
+    series: dict
+    quiet_minutes: int  # after the fault begins, the alert does not fire for so long
+    labels: dict
+
+
+def above_zero(name, minutes, labels):
+    return Case({name: (0, 1)}, minutes, labels)
+
+
+CASES = {
+    "FluxmqNodeDown": Case({"up": (1, 0), "fluxmq_raft_applied_index": (5, None), 'up{job="other"}': (0, 0)}, 2, NODE),
+    "FluxmqNoActiveController": Case({CONTROLLER + "activecontrollercount": (1, 0),
+                                      CONTROLLER + 'activecontrollercount{instance="b"}': (0, 0)}, 1, {}),
+    "FluxmqBrokerFenced": above_zero(CONTROLLER + "fencedbrokercount", 5, {}),
+    "FluxmqOfflinePartitions": above_zero(CONTROLLER + "offlinepartitionscount", 1, {}),
+    "FluxmqUnderMinIsr": above_zero(REPLICAS + "underminisrpartitioncount", 1, {}),
+    "FluxmqUnderReplicated": above_zero(REPLICAS + "underreplicatedpartitions", 10, {}),
+    # A follower that catches up is healthy, however far behind it is.
+    "FluxmqFollowerFallsBehind": Case({"kafka_server_replicafetchermanager_maxlag": ((90000, -100), (90000, 100))},
+                                      15, NODE),
+    # Node b restarts, and reports 0 until it has loaded the metadata.
+    "FluxmqUncleanElection": Case({"kafka_controller_controllerstats_uncleanleaderelections_total": (3, 4),
+                                   'kafka_controller_controllerstats_uncleanleaderelections_total{instance="b"}':
+                                       ("3x77 0 3x30", "3x77 0 3x30")}, 0, {}),
+    "FluxmqReplicaDiffers": Case({'fluxmq_replica_differs{topic="t"}': (None, 1)}, 0, NODE),
+    "FluxmqReplicaOffline": above_zero(REPLICAS + "offlinereplicacount", 1, NODE),
+    "FluxmqLogDirectoryOffline": above_zero("kafka_log_logmanager_offlinelogdirectorycount", 0, NODE),
+    "FluxmqDiskFull": above_zero("fluxmq_log_directories_below_reserve", 1, NODE),
+    "FluxmqDiskFillsUp": Case({'fluxmq_log_directory_available_bytes{path="/d"}': (16, 14),
+                               'fluxmq_log_directory_capacity_bytes{path="/d"}': (100, 100)},
+                              10, {**NODE, "path": "/d"}),
+    "FluxmqTombstonesHeld": Case({'fluxmq_log_cleaner_removal_held_partitions{replica="2"}': (None, 1)}, 360, {}),
+    "FluxmqFileDescriptorsRunOut": Case({"process_open_fds": (89, 91), "process_max_fds": (100, 100),
+                                         "fluxmq_raft_applied_index": (5, 5), 'process_open_fds{job="other"}': (99, 99),
+                                         'process_max_fds{job="other"}': (100, 100)}, 5, NODE),
+    "FluxmqConsumerLagGrows": Case({'fluxmq_consumergroup_lag_sum{consumergroup="g"}': (20000, (20100, 100))},
+                                   15, {"consumergroup": "g"}),
+    "FluxmqUnreadRecordsExpire": Case({'fluxmq_consumergroup_expiring_records{consumergroup="g",topic="t"}': (None, 9)},
+                                      5, {"consumergroup": "g", "topic": "t"}),
+    "FluxmqTransactionHoldsReaders": Case({"fluxmq_transaction_oldest_open_seconds": (299, 301)}, 1, {}),
+    "FluxmqOffsetExportStalled": Case({"fluxmq_offset_export_timestamp_seconds": ((0, 60), 0),
+                                       'fluxmq_offset_export_timestamp_seconds{instance="b"}': (0, 0)}, 5, {}),
+    "FluxmqCertificateExpires": Case({"fluxmq_tls_certificate_expiry_timestamp_seconds": (31 * 86400, 29 * 86400)},
+                                     0, NODE),
+    "FluxmqCertificateRefused": above_zero("fluxmq_tls_reload_failed", 10, NODE),
+    "FluxmqOauthKeysUnavailable": Case({"fluxmq_oauth_key_fetch_failures_total": (7, (10, 1))}, 0, NODE),
+}
+
+
+def values(value, count):
+    if value is None:
+        return " ".join(["_"] * count)
+    start, step = value if isinstance(value, tuple) else (value, 0)
+    return " ".join(str(start + step * i) for i in range(count))
+
+
+def selector(name, labels):
+    return name + "{" + ",".join(f'{key}="{value}"' for key, value in labels.items()) + "}"
+
+
+def input_series(case, is_faulty, minutes):
+    for series, (healthy, faulty) in case.series.items():
+        labels = {"job": "c", **NODE, **dict(re.findall(r'(\w+)="([^"]*)"', series))}
+        if isinstance(healthy, str):
+            text = healthy
+        elif is_faulty:
+            text = values(healthy, FAULT_MINUTE) + " " + values(faulty, minutes - FAULT_MINUTE + 1)
+        else:
+            text = values(healthy, minutes + 1)
+        yield {"series": selector(series.split("{")[0], labels), "values": text}
+
+
+def expectation(name, minute, labels=None):
+    """With no labels, the alert has never fired up to that minute."""
+    firing = f'ALERTS{{alertname="{name}",alertstate="firing"}}'
+    if labels is None:
+        return {"expr": f"max_over_time({firing}[1d])", "eval_time": f"{minute}m", "exp_samples": []}
+    return {"expr": f"sum without (alertname, alertstate, severity) ({firing})", "eval_time": f"{minute}m",
+            "exp_samples": [{"labels": selector("", {"job": "c", **labels}), "value": 1}]}
+
+
+def run_case(name, case, directory):
+    due = FAULT_MINUTE + case.quiet_minutes
+    tests = [{"interval": "1m", "input_series": list(input_series(case, False, due)),
+              "promql_expr_test": [expectation(name, due)]},
+             {"interval": "1m", "input_series": list(input_series(case, True, due)),
+              "promql_expr_test": [expectation(name, due - 1), expectation(name, due, case.labels)]}]
+    path = Path(directory, name + ".yml")
+    path.write_text(json.dumps({"rule_files": [str(RULES)], "evaluation_interval": "1m", "tests": tests}))
+    result = subprocess.run(["promtool", "test", "rules", path], capture_output=True, text=True, check=False)
+    check(result.returncode == 0, f"{name} fires after {case.quiet_minutes} minutes, and only on its fault",
+          result.stdout + result.stderr)
+
+
+def main():
+    text = RULES.read_text()
+    alerts = set(re.findall(r"- alert: (\w+)", text))
+    check(alerts == set(CASES), "each rule has a case", alerts ^ set(CASES))
+    documented = set(re.findall(r"(?m)^\| `(\w+)` \| (?:counter|gauge) ", (ROOT / "docs/monitoring.md").read_text()))
+    unknown = set(re.findall(r"\b(?:kafka|fluxmq|process)_\w+", text)) - documented
+    check(not unknown, "the rules use only metrics that a node exports", unknown)
+    with tempfile.TemporaryDirectory() as directory:
+        for name, case in CASES.items():
+            run_case(name, case, directory)
+    return checks.finish()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
