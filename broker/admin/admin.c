@@ -101,6 +101,34 @@ bool admin_at_most_one(struct admin *a, const char *names)
     return true;
 }
 
+bool admin_check_properties(struct admin *a, const char *known)
+{
+    const char *text;
+
+    for (int at = 0; (text = admin_options_next(&a->options, "--property", &at)) != NULL;) {
+        struct admin_nearest nearest = {.typed = {text, (int32_t)strcspn(text, "=")}};
+
+        admin_nearest_offer_words(&nearest, known);
+        if (nearest.found && str_eq(nearest.best, nearest.typed) && text[nearest.typed.len] == '=')
+            continue;
+        admin_fail(a, EXIT_USAGE, "--property: found \"%.*s\", expected KEY=VALUE with one of: %s",
+                   MIN(nearest.typed.len, 100), text, known);
+        return false;
+    }
+    return true;
+}
+
+const char *admin_property(const struct admin *a, const char *key)
+{
+    const char *text, *value = NULL;
+    size_t size = strlen(key);
+
+    for (int at = 0; (text = admin_options_next(&a->options, "--property", &at)) != NULL;)
+        if (strncmp(text, key, size) == 0 && text[size] == '=')
+            value = text + size + 1;
+    return value;
+}
+
 struct str admin_operand(const struct admin *a, int index)
 {
     return index < a->options.operand_count ? str_from(a->options.operands[index]) : STR_NULL;
@@ -130,6 +158,11 @@ bool admin_confirm(struct admin *a, const char *deed)
         return true;
     admin_fail(a, EXIT_FINDING, "nothing has been changed");
     return false;
+}
+
+bool admin_confirm_if(struct admin *a, bool is_destructive, const char *deed)
+{
+    return (!is_destructive && !admin_has(a, "--dry-run")) || admin_confirm(a, deed);
 }
 
 /* ---- memory ---- */

@@ -21,7 +21,8 @@ struct admin {
     const struct admin_command *command;
     struct admin_options options;
     bool json;
-    int64_t timeout_ms; /* for one request with its retries; a command may change it */
+    int64_t timeout_ms;  /* for one request with its retries; a command may change it */
+    int64_t response_ms; /* for one response; 0 means a little more than timeout_ms */
     /* Responses and ADMIN_ARRAY() go here. A loop that runs for long points this at an arena of
      * its own, and resets that. */
     struct arena *arena;
@@ -55,12 +56,18 @@ MUST_USE bool admin_flag_bytes(struct admin *a, const char *name, int64_t *out);
 MUST_USE bool admin_flag_time(struct admin *a, const char *name, int64_t *out);
 /* Fails with EXIT_USAGE if more than one of these flags, separated by spaces, was given. */
 MUST_USE bool admin_at_most_one(struct admin *a, const char *names);
+/* Kafka's console tools take --property KEY=VALUE. The first function fails with EXIT_USAGE if a
+ * key is not among `known`, which are separated by spaces. The second returns a value, or NULL. */
+MUST_USE bool admin_check_properties(struct admin *a, const char *known);
+const char *admin_property(const struct admin *a, const char *key);
 struct str admin_operand(const struct admin *a, int index);
 
 /* Call this after printing the plan. Returns true with --yes, or if the user agrees on a terminal.
  * Otherwise the command returns `a->failure`, which is EXIT_OK for --dry-run and else EXIT_FINDING.
  * `deed` completes "Add --yes to ...", as in "delete these topics". */
 MUST_USE bool admin_confirm(struct admin *a, const char *deed);
+/* The same for a change that needs confirmation only if it is destructive. */
+MUST_USE bool admin_confirm_if(struct admin *a, bool is_destructive, const char *deed);
 
 /* Zeroed memory in `a->arena`. If the arena is used up, these end the process with a message. */
 void *admin_alloc(struct admin *a, size_t count, size_t size);

@@ -25,7 +25,7 @@ struct admin_client {
     struct node nodes[NODES_MAX];
     int count;
     int current; /* the node that TO_ANY_NODE tries first */
-    bool was_resent;
+    bool was_resent, topic_was_unknown;
     /* The last coordinator that was found. */
     struct admin_route coordinated; /* owns its name */
     struct node *coordinator;
@@ -289,7 +289,9 @@ static enum outcome send_once(struct admin *a, struct node *n, int16_t api_key, 
                    n->address.host, n->address.port, api_find(api_key)->name);
         return OUTCOME_FAILED;
     }
-    cli_client_set_timeout(n->connection, (int)a->timeout_ms + RESPONSE_GRACE_MS);
+    cli_client_set_timeout(
+        n->connection,
+        (int)(a->response_ms > 0 ? a->response_ms : a->timeout_ms + RESPONSE_GRACE_MS));
     *response = cli_client_ask(n->connection, api_key, request, a->arena, &why);
     if (*response != NULL)
         return OUTCOME_DONE;
@@ -459,7 +461,9 @@ struct metadata_response_metadata_response_topic *admin_topic(struct admin *a, s
     struct admin_nearest nearest = {.typed = name};
     struct metadata_response *r = admin_metadata(a, &name, 1);
 
-    if (r == NULL)
+    if (a->client != NULL)
+        a->client->topic_was_unknown = false;
+    if (r == NULL || a->client == NULL)
         return NULL;
     if (r->topics.n == 1 && r->topics.v[0].error_code == ERR_UNKNOWN_TOPIC_OR_PARTITION)
         r = ask_other_brokers(a, name, r);
@@ -473,6 +477,7 @@ struct metadata_response_metadata_response_topic *admin_topic(struct admin *a, s
                       STR_NULL, "describe topic %.*s", STR_ARG(name));
         return NULL;
     }
+    a->client->topic_was_unknown = true;
     r = admin_metadata(a, NULL, -1);
     for (int32_t i = 0; r != NULL && i < r->topics.n; i++)
         admin_nearest_offer(&nearest, r->topics.v[i].name);
@@ -481,4 +486,9 @@ struct metadata_response_metadata_response_topic *admin_topic(struct admin *a, s
                              : "; `fluxmq topic list` shows the topics, and `fluxmq topic create` "
                                "adds one");
     return NULL;
+}
+
+bool admin_topic_was_unknown(const struct admin *a)
+{
+    return a->client != NULL && a->client->topic_was_unknown;
 }

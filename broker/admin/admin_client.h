@@ -49,6 +49,8 @@ bool admin_supports(const struct admin *a, int16_t api_key);
 struct metadata_response *admin_metadata(struct admin *a, const struct str *topics, int32_t count);
 /* One topic. If that does not exist, the failure names the nearest one. */
 struct metadata_response_metadata_response_topic *admin_topic(struct admin *a, struct str name);
+/* Whether the last call of admin_topic() failed because the topic does not exist. */
+bool admin_topic_was_unknown(const struct admin *a);
 
 /* The first error code in a response, and the message beside it, which may be null. */
 int16_t admin_first_error(int16_t api_key, const void *response, struct str *message);

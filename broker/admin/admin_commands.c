@@ -6,6 +6,10 @@ extern const struct admin_command admin_node_command, admin_cluster_command,
     admin_debug_bundle_command;
 
 const struct admin_command *const admin_commands[] = {
+    &admin_topic_command,
+    &admin_produce_command,
+    &admin_consume_command,
+    &admin_config_command,
     &admin_node_command,
     &admin_cluster_command,
     &admin_debug_bundle_command,

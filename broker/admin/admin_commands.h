@@ -5,6 +5,9 @@
 #include "broker/admin/admin.h"
 #include "broker/admin/admin_text.h"
 
+extern const struct admin_command admin_topic_command, admin_produce_command, admin_consume_command,
+    admin_config_command;
+
 /* In the order of `fluxmq --help`, with NULL at the end. */
 extern const struct admin_command *const admin_commands[];
 

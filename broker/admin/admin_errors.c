@@ -19,10 +19,10 @@ static const void *field_named(const struct codec_struct *d, const char *message
 /* The depth of the recursion is that of the schema. */
 static int16_t find_error(const struct codec_struct *d, const char *message, struct str *text)
 {
-    const int16_t *code = field_named(d, message, "ErrorCode");
+    const int16_t *code = field_named(d, message, "errorCode");
 
     if (code != NULL && *code != 0) {
-        const struct str *beside = field_named(d, message, "ErrorMessage");
+        const struct str *beside = field_named(d, message, "errorMessage");
 
         *text = beside != NULL ? *beside : STR_NULL;
         return *code;

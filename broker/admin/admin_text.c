@@ -235,6 +235,11 @@ bool admin_parse_time(struct str text, int64_t now_ms, int64_t *ms)
 
 /* ---- formatting ---- */
 
+const char *admin_plural(int64_t count)
+{
+    return count == 1 ? "" : "s";
+}
+
 const char *admin_format_bytes(int64_t bytes, char out[ADMIN_TEXT_SIZE])
 {
     double value = (double)bytes / 1024;

@@ -37,6 +37,9 @@ MUST_USE bool admin_parse_bytes(struct str text, int64_t *bytes);
  * 1970, or an age such as "10m", which is counted back from `now_ms`. */
 MUST_USE bool admin_parse_time(struct str text, int64_t now_ms, int64_t *ms);
 
+/* "s" unless the count is 1. */
+const char *admin_plural(int64_t count);
+
 #define ADMIN_TEXT_SIZE 40
 /* These return `out`: "1.5 GiB", "2m 5s" and "2026-01-31T12:00:00.000Z". */
 const char *admin_format_bytes(int64_t bytes, char out[ADMIN_TEXT_SIZE]);

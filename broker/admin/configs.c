@@ -1,0 +1,199 @@
+#include "broker/admin/configs.h"
+
+#include "broker/admin/admin_output.h"
+#include "broker/admin/admin_text.h"
+#include "broker/config/config_keys.h"
+
+enum { OPERATION_SET = 0, OPERATION_DELETE = 1 };
+
+const char *configs_target_text(struct admin *a, struct configs_target target)
+{
+    if (target.kind == CONFIGS_BROKER && target.name.len == 0)
+        return "the cluster";
+    return admin_printf(a, "%s %.*s",
+                        target.kind == CONFIGS_TOPIC   ? "topic"
+                        : target.kind == CONFIGS_GROUP ? "group"
+                                                       : "broker",
+                        STR_ARG(target.name))
+        .ptr;
+}
+
+/* Only a broker itself knows its static configuration. */
+static struct admin_route route_of(struct configs_target target)
+{
+    int32_t id;
+
+    return target.kind == CONFIGS_BROKER && parse_int32(target.name, &id) ? TO_NODE(id)
+                                                                          : TO_ANY_NODE;
+}
+
+json_t *configs_rows(const struct describe_configs_response_describe_configs_result *result)
+{
+    /* By Kafka's numbers. */
+    static const char *const sources[] = {"unknown", "topic",  "broker",  "cluster", "static",
+                                          "default", "logger", "metrics", "group"};
+    const char *own = result->resource_type == CONFIGS_TOPIC   ? "topic"
+                      : result->resource_type == CONFIGS_GROUP ? "group"
+                      : result->resource_name.len > 0          ? "broker"
+                                                               : "cluster";
+    json_t *rows = json_array();
+
+    for (int32_t i = 0; i < result->configs.n; i++) {
+        const struct describe_configs_response_describe_configs_resource_result *c =
+            &result->configs.v[i];
+        size_t number = (uint8_t)c->config_source;
+        const char *source = sources[number < ARRAY_COUNT(sources) ? number : 0];
+
+        admin_add_row(rows, "{so so ss sb sb}", "key", admin_json_text(c->name), "value",
+                      admin_json_text(c->value), "source", source, "overridden",
+                      strcmp(source, own) == 0, "sensitive", c->is_sensitive);
+    }
+    admin_sort_rows(rows, "key");
+    return rows;
+}
+
+json_t *configs_describe(struct admin *a, struct configs_target target)
+{
+    struct describe_configs_request_describe_configs_resource resource = {
+        .resource_type = (int8_t)target.kind,
+        .resource_name = target.name,
+        .configuration_keys.n = -1};
+    struct describe_configs_request q = {.resources = {&resource, 1}};
+    const struct describe_configs_response *r =
+        admin_call(a, route_of(target), API_DESCRIBE_CONFIGS, &q, "read the configuration of %s",
+                   configs_target_text(a, target));
+
+    if (r == NULL)
+        return NULL;
+    return r->results.n == 1 ? configs_rows(&r->results.v[0]) : json_array();
+}
+
+json_t *configs_row(const json_t *rows, struct str key)
+{
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        if (str_eq(admin_row_text(json_array_get(rows, i), "key"), key))
+            return json_array_get(rows, i);
+    return NULL;
+}
+
+bool configs_split(struct admin *a, const char *text, struct str *key, struct str *value)
+{
+    *value = str_from(text);
+    if (!admin_split(value, '=', key) || str_is_null(*value) || key->len == 0) {
+        admin_fail(a, EXIT_USAGE, "found \"%.*s\", expected KEY=VALUE such as retention.ms=3600000",
+                   MIN(key->len, 100), key->ptr);
+        return false;
+    }
+    if (value->len >= 2 && value->ptr[0] == '[' && value->ptr[value->len - 1] == ']')
+        *value = (struct str){value->ptr + 1, value->len - 2};
+    return true;
+}
+
+bool configs_is_misspelt(struct admin *a, enum configs_kind kind, const json_t *rows,
+                         struct str key)
+{
+    const struct config_key *keys = kind == CONFIGS_TOPIC   ? config_topic_keys
+                                    : kind == CONFIGS_GROUP ? config_group_keys
+                                                            : config_broker_keys;
+    int count = kind == CONFIGS_TOPIC   ? config_topic_key_count
+                : kind == CONFIGS_GROUP ? config_group_key_count
+                                        : config_broker_key_count;
+    struct admin_nearest nearest = {.typed = key};
+
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        admin_nearest_offer(&nearest, admin_row_text(json_array_get(rows, i), "key"));
+    for (int i = 0; i < count; i++)
+        admin_nearest_offer(&nearest, str_from(keys[i].name));
+    if (!nearest.found || str_eq(nearest.best, key))
+        return false;
+    admin_fail(a, EXIT_FINDING, "there is no configuration key %.*s%s", STR_ARG(key),
+               admin_nearest_hint(&nearest));
+    return true;
+}
+
+struct configs_change configs_change_begin(struct admin *a, struct configs_target target)
+{
+    struct configs_change c = {.target = target};
+
+    c.v = admin_alloc(a, (size_t)a->options.given_count + (size_t)a->options.operand_count,
+                      sizeof *c.v);
+    return c;
+}
+
+void configs_change_add(struct configs_change *c, struct str key, struct str value)
+{
+    c->v[c->n++] = (struct incremental_alter_configs_request_alterable_config){
+        .name = key,
+        .config_operation = str_is_null(value) ? OPERATION_DELETE : OPERATION_SET,
+        .value = value};
+}
+
+static bool alter(struct admin *a, const struct configs_change *c, bool validate_only)
+{
+    struct incremental_alter_configs_request_alter_configs_resource resource = {
+        .resource_type = (int8_t)c->target.kind,
+        .resource_name = c->target.name,
+        .configs = {c->v, c->n}};
+    struct incremental_alter_configs_request q = {.resources = {&resource, 1},
+                                                  .validate_only = validate_only};
+
+    return admin_call(a, route_of(c->target), API_INCREMENTAL_ALTER_CONFIGS, &q,
+                      "change the configuration of %s", configs_target_text(a, c->target)) != NULL;
+}
+
+/* A change may delete records if it alters the cleanup policy, or if it is not known to keep
+ * retention at least as long. A negative retention is unlimited. */
+static bool may_delete_records(struct str key, const json_t *row, struct str after)
+{
+    struct str before = admin_row_text(row, "value");
+    int64_t old_limit, new_limit;
+
+    if (key.len > 4 && memcmp(key.ptr, "log.", 4) == 0)
+        key = (struct str){key.ptr + 4, key.len - 4};
+    if (str_is_null(after) ? !json_is_true(json_object_get(row, "overridden"))
+                           : str_eq(before, after))
+        return false;
+    if (str_eq_lit(key, "cleanup.policy"))
+        return true;
+    if (!str_eq_lit(key, "retention.ms") && !str_eq_lit(key, "retention.bytes"))
+        return false;
+    if (str_is_null(after) || !parse_int64(after, &new_limit))
+        return true;
+    return new_limit >= 0 && (str_is_null(before) || !parse_int64(before, &old_limit) ||
+                              old_limit < 0 || new_limit < old_limit);
+}
+
+/* A plan never shows a secret, even if the node does not describe its key. */
+static json_t *shown_value(struct str key, const json_t *row, struct str value)
+{
+    static const char *const secrets[] = {"password", "secret", "jaas.config", "keystore.key"};
+    bool is_secret = json_is_true(json_object_get(row, "sensitive"));
+
+    for (size_t i = 0; i < ARRAY_COUNT(secrets); i++)
+        is_secret |= memmem(key.ptr, (size_t)key.len, secrets[i], strlen(secrets[i])) != NULL;
+    return is_secret && !str_is_null(value) ? json_string("[hidden]") : admin_json_text(value);
+}
+
+bool configs_plan(struct admin *a, struct configs_change *c, json_t *plan)
+{
+    json_t *rows = configs_describe(a, c->target);
+    bool ok = rows != NULL;
+
+    for (int32_t i = 0; ok && i < c->n; i++) {
+        struct str key = c->v[i].name;
+        const json_t *row = configs_row(rows, key);
+
+        ok = !configs_is_misspelt(a, c->target.kind, rows, key);
+        c->may_delete_records |= may_delete_records(key, row, c->v[i].value);
+        admin_add_row(plan, "{so so so}", "key", admin_json_text(key), "before",
+                      admin_json_text(admin_row_text(row, "value")), "after",
+                      shown_value(key, row, c->v[i].value));
+    }
+    json_decref(rows);
+    return ok && alter(a, c, true);
+}
+
+bool configs_apply(struct admin *a, const struct configs_change *c)
+{
+    return alter(a, c, false);
+}
