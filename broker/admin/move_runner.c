@@ -126,7 +126,7 @@ struct runner {
     struct steps running;
     int32_t next; /* the first step that may still have to start */
     int32_t done;
-    int64_t done_bytes;
+    int64_t done_bytes, shown_bytes;
     int64_t began_ms, shown_ms;
     int64_t stalled_ms; /* since when some move cannot finish; 0: all can */
     struct errmsg stall;
@@ -323,10 +323,12 @@ static void show_progress(struct runner *r)
     for (int32_t n = 0; n < plan->layout->node_count && r->stalled_ms == 0; n++)
         bytes += arrived_bytes(r, plan->layout->nodes[n].id);
     r->a->timeout_ms = timeout_ms;
+    r->shown_bytes = MAX(r->shown_bytes, bytes); /* some node may not have responded */
 
     struct str line = admin_printf(
         r->a, "%d of %d moves done, %d running, %s of %s copied, after %s", r->done, plan->moves,
-        r->running.n, admin_format_bytes(bytes, copied), admin_format_bytes(plan->bytes, total),
+        r->running.n, admin_format_bytes(r->shown_bytes, copied),
+        admin_format_bytes(plan->bytes, total),
         admin_format_duration(elapsed_ms - (elapsed_ms > 1000 ? elapsed_ms % 1000 : 0), elapsed));
 
     (r->a->json ? admin_warn : admin_say)(r->a, "%s", line.ptr);
