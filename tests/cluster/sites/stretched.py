@@ -89,7 +89,7 @@ def run(options, net, cluster):
         cluster.create(TOPIC, PARTITIONS, replication_factor=-1)
         placed = [sorted(RACKS[i] for i in p.replicas) for p in cluster.partitions([TOPIC]).values()]
         check(placed == [sorted(set(RACKS.values()))] * PARTITIONS, "each partition has a replica in each rack", placed)
-        say(f"a write with acks=all takes {write_latency_ms(cluster):.0f} ms; the round trip is {2000 * DELAY_S:.0f} ms")
+        say(f"a write with acks=all takes {write_latency_ms(cluster):.0f} ms; a round trip is {2000 * DELAY_S:.0f} ms")
         load = NotedLoad(Tools(cluster.nodes[1].dir, None, clients=["librdkafka"]), "librdkafka", cluster, TOPIC,
                          PARTITIONS, interval_ms=100)
         load.wait_ready()
