@@ -18,7 +18,8 @@ ARROWS = {
     "broker": {
         ".": ["admin", "cli", "http", "tls", "handlers", "cluster", "txn", "groups", "replicas",
               *BELOW_NETWORK, "os"],
-        "admin": ["cli", "security", "config", "os"],
+        "admin": ["planner", "cli", "security", "config", "os"],
+        "planner": [],
         "http": ["console", "tls", *BELOW_NETWORK],
         "console": ["cli", "tls", "security", "context", "config"],
         "cli": ["cluster", "tls", "security", "config", "os"],
