@@ -10,9 +10,9 @@ from tests.support.harness.loop_fs import write_back_some
 
 
 def write_error(path: Path) -> int:
-    """Returns the errno of a synced write of 64 KiB, or 0."""
+    """Returns the errno of a synced append of 64 KiB, or 0."""
     try:
-        with path.open("wb", buffering=0) as f:
+        with path.open("ab", buffering=0) as f:
             for _ in range(16):
                 f.write(bytes(4096))
             os.fsync(f.fileno())
@@ -59,7 +59,7 @@ def intercept(aim: Aim, rule: str, text: str) -> Probe:
         return all(machine.io_hits.stat().st_size for machine in machines)
 
     if not eventually(hit, 0.5):
-        aim.nodes.create_probe_topic(aim.victims, {})  # this makes an idle node write and sync
+        aim.nodes.create_probe_topic(aim.victims, {}, timeout_s=1)  # this makes an idle node write and sync
     return Probe(eventually(hit), f"{text}; calls so far: {sum(m.io_hits.stat().st_size for m in machines)}")
 
 

@@ -31,6 +31,7 @@ SETTINGS = {
     "replica.lag.time.max.ms": "3000",
     "replica.socket.timeout.ms": "5000",
     "leader.imbalance.check.interval.seconds": "5",
+    "initial.broker.registration.timeout.ms": "600000",  # Apache Kafka exits if the other nodes start slowly
     "offsets.topic.num.partitions": "3",
     "offsets.topic.replication.factor": "3",
     "transaction.state.log.num.partitions": "3",
@@ -139,12 +140,12 @@ class Nodes(Cluster):
         except NO_ANSWER:
             return None
 
-    def create_probe_topic(self, leaders: Collection[int], configs: Mapping[str, str]) -> str:
+    def create_probe_topic(self, leaders: Collection[int], configs: Mapping[str, str], timeout_s: float = 30) -> str:
         """Tries to create a topic with one partition on each of these nodes. Recovery deletes it."""
         self.probe_count += 1
         name = f"jepsen-probe-{self.probe_count}"
         topic = wire.Topic(name, configs=dict(configs), replicas=[[i] for i in leaders])
-        self.ask_once(self.ids[0], lambda c: wire.create_topics(c, [topic], timeout_ms=2000), timeout_s=2)
+        self.ask_once(self.ids[0], lambda c: wire.create_topics(c, [topic]), timeout_s)
         self.chores.append(("a topic could be deleted", lambda: self.ask_once(
             self.ids[0], lambda c: wire.delete_topics(c, [name])[name]) in (0, 3)))  # or it does not exist
         return name
