@@ -1,0 +1,43 @@
+#!/usr/bin/env bash
+# rootfs.sh BINARY DIR [LICENSES] -- makes the image's root file system in DIR, which must not exist.
+#
+# It holds the binary, the shared libraries that the binary needs, the public certificate authorities and one user.
+# LICENSES is a folder with the notices of the libraries that are linked statically. Run it as root on Debian.
+set -euo pipefail
+
+if [ $# -lt 2 ] || [ $# -gt 3 ]; then
+    echo "usage: rootfs.sh BINARY DIR [LICENSES]" >&2
+    exit 2
+fi
+binary=$1 root=$2
+source_root=$(dirname "${BASH_SOURCE[0]}")/../../..
+user=65532
+
+umask 022
+libraries=$(ldd "$binary" | grep -o '/[^ ]*')
+mkdir "$root"
+install -D "$binary" "$root/usr/bin/fluxmq"
+for library in $libraries; do
+    install -D "$library" "$root$library"
+done
+
+mkdir -p "$root"/{dev,proc,sys,etc/ssl/certs,usr/lib/ssl,var/lib}
+install -d -m 1777 "$root/tmp"
+# Group 0 may write too, because OpenShift runs an image as a random user of that group.
+install -d -m 0770 -o $user -g 0 "$root/var/lib/fluxmq"
+printf '%s\n' "root:x:0:0::/:" "fluxmq:x:$user:$user::/var/lib/fluxmq:" >"$root/etc/passwd"
+printf '%s\n' "root:x:0:" "fluxmq:x:$user:" >"$root/etc/group"
+# The C library has both of these built in.
+echo "hosts: files dns" >"$root/etc/nsswitch.conf"
+
+# OpenSSL finds an authority by the hash of its name. An OAuth provider's certificate needs these.
+cp -L /etc/ssl/certs/*.[0-9] "$root/etc/ssl/certs"
+ln -s /etc/ssl/certs "$root/usr/lib/ssl/certs"
+
+notices=$root/usr/share/doc/fluxmq
+install -D -m 0644 -t "$notices" "$source_root/LICENSE" "$source_root/THIRD-PARTY.md"
+for package in libc6 ca-certificates; do
+    install -D -m 0644 "/usr/share/doc/$package/copyright" "$notices/licenses/$package"
+done
+install -m 0644 -t "$notices/licenses" /usr/share/common-licenses/{LGPL-2.1,MPL-2.0}
+[ $# -lt 3 ] || cp "$3"/* "$notices/licenses"

@@ -1,0 +1,13 @@
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "fluxmq.name" . }}
+  {{- include "fluxmq.metadata" . | nindent 2 }}
+data:
+  server.properties: |
+    {{- include "fluxmq.properties" . | nindent 4 }}
+  {{- if and .Values.external.enabled (eq .Values.external.type "NodePort") }}
+  {{- range $id := until (int .Values.replicas) }}
+  node-port-{{ $id }}: {{ add $.Values.external.nodePort 1 $id | quote }}
+  {{- end }}
+  {{- end }}
