@@ -4,13 +4,13 @@
  * Each node remembers a few earlier states (raft-meta/image/commit_history.h), not all of them the
  * same: all are asked, and what they say is put in order.
  */
-#include "broker/cli/cli.h"
+#include "broker/cli/cli_group.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
-#include "broker/cli/cli_client.h"
+#include "broker/cli/cli.h"
 #include "protocol/base/utf8.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/command.h"
@@ -36,8 +36,9 @@ struct state {
 };
 
 struct group_command {
-    struct cli_addresses addresses;
-    struct cli_security security;
+    const struct cli_addresses *addresses;
+    const struct cli_security *security;
+    json_t **json;  /* NULL: print tables */
     struct arena a; /* every answer stays until the end */
     struct errmsg why;
     struct str group;
@@ -128,15 +129,15 @@ static struct cli_client *open_any(struct group_command *g)
 {
     struct cli_client *c = NULL;
 
-    for (int i = 0; i < g->addresses.n && c == NULL; i++)
-        c = cli_client_open(&g->security, g->addresses.v[i].host, g->addresses.v[i].port, &g->why);
+    for (int i = 0; i < g->addresses->n && c == NULL; i++)
+        c = cli_client_open(g->security, g->addresses->v[i].host, g->addresses->v[i].port, &g->why);
     return c;
 }
 
 static struct cli_client *open_at(struct group_command *g, struct str host, int32_t port)
 {
     char *name = proto_str(host);
-    struct cli_client *c = cli_client_open(&g->security, name, port, &g->why);
+    struct cli_client *c = cli_client_open(g->security, name, port, &g->why);
 
     free(name);
     return c;
@@ -269,11 +270,46 @@ static const char *offset_of(const struct position *p, char out[24])
     return out;
 }
 
+/* Each offset of a state, beside its value in a newer one. */
+static json_t *json_of(const struct state *s, const struct state *newer, const char *key,
+                       const char *newer_key)
+{
+    json_t *rows = json_array();
+    int32_t at[2] = {0, 0};
+    struct pair p;
+
+    while (next_pair(s, newer, at, &p)) {
+        const struct position *place = p.then != NULL ? p.then : p.now;
+
+        json_array_append_new(
+            rows, json_pack("{ss# si so so}", "topic", place->topic.ptr, (int)place->topic.len,
+                            "partition", place->partition, key,
+                            p.then != NULL ? json_integer(p.then->offset) : json_null(), newer_key,
+                            p.now != NULL ? json_integer(p.now->offset) : json_null()));
+    }
+    return rows;
+}
+
+static int show_as_json(const struct group_command *g)
+{
+    const struct state *newer = &g->now;
+
+    *g->json = json_array();
+    for (int i = 0; i < g->count; newer = &g->states[i++])
+        json_array_append_new(*g->json,
+                              json_pack("{si sI so}", "number", i + 1, "time_ms",
+                                        (json_int_t)g->states[i].ms, "offsets",
+                                        json_of(&g->states[i], newer, "offset", "next_offset")));
+    return EXIT_OK;
+}
+
 static int show(const struct group_command *g)
 {
     const struct state *newer = &g->now;
     char text[32], then[24], after[24];
 
+    if (g->json != NULL)
+        return show_as_json(g);
     if (g->count == 0) {
         char name[1024];
 
@@ -447,6 +483,16 @@ static int rewind_to(struct group_command *g, struct cli_client *coordinator)
                 g->to);
         return EXIT_FINDING;
     }
+    if (g->json != NULL) {
+        bool changes = g->yes && s != &g->now;
+        bool ok = !changes || (commit(g, coordinator, s) && forget(g, coordinator, s));
+
+        *g->json = json_pack("{so sb}", "offsets", json_of(s, &g->now, "new_offset", "offset"),
+                             "applied", changes && ok);
+        if (!ok)
+            fprintf(stderr, "fluxmq group: %s\n", g->why.text);
+        return ok ? EXIT_OK : EXIT_FINDING;
+    }
     if (s == &g->now) {
         printf("The group's offsets have not changed since then.\n");
         return EXIT_OK;
@@ -487,67 +533,20 @@ static int run(struct group_command *g)
     return code;
 }
 
-static int usage(const char *what, const char *found)
+int cli_group_run(const struct cli_group_request *request)
 {
-    fprintf(stderr, "fluxmq group: %s%s (see `fluxmq group --help`)\n", what, found);
-    return EXIT_USAGE;
-}
+    struct group_command *g = xcalloc(1, sizeof *g);
 
-static int parse(int argc, char **argv, struct group_command *g)
-{
-    bool rewinds = argc > 1 && strcmp(argv[1], "rewind") == 0;
-
-    if (argc < 2 || (!rewinds && strcmp(argv[1], "history") != 0))
-        return usage("expected history or rewind", "");
-    for (int i = 2, used = 1; i < argc; i += used) {
-        const char *value;
-
-        used = 1;
-        if (rewinds && strcmp(argv[i], "--yes") == 0) {
-            g->yes = true;
-        } else if (rewinds && (value = cli_option(argc, argv, i, "--to", &used)) != NULL) {
-            g->to = value;
-        } else if ((value = cli_option(argc, argv, i, "--command-config", &used)) != NULL) {
-            if (cli_security_load(&g->security, value, &g->why) != ERR_NONE)
-                return usage("--command-config: ", g->why.text);
-        } else if ((value = cli_option(argc, argv, i, "--bootstrap", &used)) != NULL ||
-                   (value = cli_option(argc, argv, i, "--bootstrap-server", &used)) != NULL) {
-            if (!cli_addresses_parse(&g->addresses, value))
-                return usage("--bootstrap: expected HOST:PORT[,HOST:PORT...] with at most 256 "
-                             "addresses, found ",
-                             value);
-        } else if (argv[i][0] != '-' && str_is_null(g->group)) {
-            g->group = str_from(argv[i]);
-        } else {
-            return usage("unknown option, or its value is missing: ", argv[i]);
-        }
-    }
-    if (str_is_null(g->group))
-        return usage("the group id is missing", "");
-    if (rewinds && g->to == NULL)
-        return usage("--to: expected a state's number from `fluxmq group history`, a time, or an "
-                     "age such as 10m",
-                     "");
-    if (g->addresses.n == 0)
-        (void)cli_addresses_add(&g->addresses, STR_LIT("localhost"));
-    return EXIT_OK;
-}
-
-int cli_group(int argc, char **argv)
-{
-    struct group_command *g;
-    int code;
-
-    for (int i = 1; i < argc; i++)
-        if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0)
-            return cli_print_help(stdout, "group");
-    g = xcalloc(1, sizeof *g);
-    g->group = STR_NULL;
+    g->addresses = request->addresses;
+    g->security = request->security;
+    g->group = request->group;
+    g->to = request->to;
+    g->yes = request->yes;
+    g->json = request->json;
     arena_init(&g->a, ANSWERS_BYTES_MAX);
-    code = parse(argc, argv, g);
-    if (code == EXIT_OK)
-        code = run(g);
-    cli_security_deinit(&g->security);
+
+    int code = run(g);
+
     arena_deinit(&g->a);
     free(g);
     return code;

@@ -15,7 +15,6 @@ static const char program_help[] =
     "  repair   show how to repair a damaged data directory, and repair it on request\n"
     "  status   report what is wrong in a running cluster, and why\n"
     "  health   ask one node whether it is ready, as a container's health check\n"
-    "  group    show a consumer group's earlier committed offsets, or rewind to them\n"
     "\n";
 
 static const char program_help_end[] =
@@ -25,9 +24,9 @@ static const char program_help_end[] =
     "To start a node without any configuration and send it a record:\n"
     "\n"
     "  fluxmq server                     # data in ./fluxmq-data, clients on port 9092\n"
-    "  kcat -b localhost:9092 -L         # lists one broker\n"
-    "  echo hello | kcat -b localhost:9092 -P -t greetings\n"
-    "  kcat -b localhost:9092 -C -t greetings -e\n"
+    "  fluxmq topic create greetings\n"
+    "  echo hello | fluxmq produce greetings\n"
+    "  fluxmq consume greetings --until-end\n"
     "\n"
     "Exit codes: 0 success, 1 a problem was found or the request was refused, 2 wrong usage or\n"
     "configuration, 3 no node could be reached.\n";
@@ -66,7 +65,7 @@ static const char server_help[] =
     "The node reads KAFKA_* and CLUSTER_ID as the apache/kafka image does (KAFKA_NODE_ID sets\n"
     "node.id). It also reads FLUXMQ_HOST, FLUXMQ_PORT, FLUXMQ_DATA_DIR and FLUXMQ_LOG_LEVEL.\n"
     "Variables override the file, and the command line overrides both. If the command line sets\n"
-    "a key twice, the last value is used. Dynamic values (kafka-configs) override all three.\n"
+    "a key twice, the last value is used. Dynamic values (fluxmq config) override all three.\n"
     "Values may use Kafka's config providers; see docs/configuration-sources.md.\n"
     "\n"
     "Clients connect to advertised.listeners. If that is not set, they get the listener's host,\n"
@@ -196,26 +195,6 @@ static const char health_help[] =
     "\n"
     "Exit codes: 0 the status was 200, 1 it was another, 2 wrong usage, 3 no response.\n";
 
-static const char group_help[] =
-    "Usage: fluxmq group history GROUP [--bootstrap HOST:PORT[,HOST:PORT]...]\n"
-    "       fluxmq group rewind GROUP --to WHEN [--yes] [--bootstrap ...]\n"
-    "\n"
-    "Shows a consumer group's earlier committed offsets, or rewinds the group to them. Each\n"
-    "node remembers some states from the last minutes, hours and days (group.offsets.history),\n"
-    "and forgets them when it restarts. The history shows each offset that changed after a\n"
-    "state, beside its value in the next newer state.\n"
-    "\n"
-    "  --to WHEN  a state's number from the history, a time such as 2026-01-31T12:00:00Z, or\n"
-    "             an age such as 90s, 10m, 2h or 3d. A time or an age selects the newest state\n"
-    "             that began at or before that moment.\n"
-    "  --yes      commit the offsets instead of only showing them. The group must have no\n"
-    "             members. If a partition had no offset in that state, its offset is deleted,\n"
-    "             and consumers start where auto.offset.reset says.\n"
-    "  --command-config FILE  a Kafka client's properties, for a secured listener\n"
-    "\n"
-    "Exit codes: 0 success, 1 there is no such state or the rewind was refused, 2 wrong usage,\n"
-    "3 no node responded.\n";
-
 void cli_print_program_help(FILE *out, void (*print_more_commands)(FILE *out))
 {
     fputs(program_help, out);
@@ -229,8 +208,8 @@ int cli_print_help(FILE *out, const char *command)
         const char *command, *text;
     } texts[] = {
         {"server", server_help}, {"dump", dump_help},     {"verify", verify_help},
-        {"repair", repair_help}, {"status", status_help}, {"group", group_help},
-        {"format", format_help}, {"health", health_help},
+        {"repair", repair_help}, {"status", status_help}, {"format", format_help},
+        {"health", health_help},
     };
 
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {

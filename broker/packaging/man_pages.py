@@ -26,7 +26,17 @@ def paragraph(text: str) -> str:
     return f".PP\n{escaped(text)}\n"
 
 
-def page(name: str, summary: str, help_text: str, version: str, see_also: list[str]) -> str:
+def subcommand_sections(binary: str, command: str) -> str:
+    text = ""
+    overview = output(binary, command, "--help")
+    for name in re.findall(rf"(?m)^(?:Usage:| {{6}}) fluxmq {command} ([a-z][a-z-]*)", overview):
+        parts = output(binary, command, name, "--help").strip().split("\n\n")
+        text += f".SH {escaped(name.upper())}\n"
+        text += "".join(paragraph(part) for part in parts if not part.startswith("Exit codes: "))
+    return text
+
+
+def page(name: str, summary: str, help_text: str, version: str, see_also: list[str], sections: str = "") -> str:
     usage = description = exit_status = ""
     for part in help_text.strip().split("\n\n"):
         if part.startswith("Usage: "):
@@ -39,18 +49,19 @@ def page(name: str, summary: str, help_text: str, version: str, see_also: list[s
     return (f'.TH {name.upper()} 1 "" "fluxmq {version}" "fluxmq manual"\n'
             f".SH NAME\n{escaped(name)} \\- {escaped(summary)}\n"
             f".SH SYNOPSIS\n.nf\n{usage}\n.fi\n"
-            f".SH DESCRIPTION\n{description}{exit_status}"
+            f".SH DESCRIPTION\n{description}{sections}{exit_status}"
             f".SH SEE ALSO\n{others}\n")
 
 
 def main(binary: str, folder: Path) -> None:
     version = output(binary, "--version").split()[1]
     overview = output(binary, "--help")
-    commands = dict(re.findall(r"(?m)^  ([a-z]+)  +(\S.*)$", overview))
+    commands = dict(re.findall(r"(?m)^  ([a-z-]+)  +(\S.*)$", overview))
     folder.mkdir(exist_ok=True)
     for command, summary in commands.items():
         name = f"fluxmq-{command}"
-        text = page(name, summary, output(binary, command, "--help"), version, ["fluxmq"])
+        text = page(name, summary, output(binary, command, "--help"), version, ["fluxmq"],
+                    subcommand_sections(binary, command))
         (folder / f"{name}.1").write_text(text)
     text = page("fluxmq", "a message broker that speaks the Kafka protocol", overview, version,
                 [f"fluxmq-{command}" for command in commands])

@@ -26,6 +26,13 @@ def output(*command):
     return subprocess.check_output(command, text=True)
 
 
+def whole_help(binary, command):
+    """The help of a command, and that of each of its subcommands."""
+    text = output(binary, command, "--help")
+    subcommands = re.findall(rf"(?m)^(?:Usage:| {{6}}) fluxmq {command} ([a-z][a-z-]*)", text)
+    return text + "".join(output(binary, command, name, "--help") for name in subcommands)
+
+
 def oauth_listener(broker):
     key_set = Path(broker.dir, "keys.json")
     key_set.write_text(json.dumps({"keys": [oauth_provider.Key(broker.dir, "only").jwk]}))
@@ -50,10 +57,10 @@ def ask(binary):
         with urllib.request.urlopen(f"http://127.0.0.1:{broker.metrics_port}/metrics") as response:
             scrape = response.read().decode()
     described = re.findall(r"(?m)^# HELP (\S+) (.*)\n# TYPE \S+ (\S+)$", scrape)
-    commands = re.findall(r"(?m)^  ([a-z]+)  +\S", output(binary, "--help"))
+    commands = re.findall(r"(?m)^  ([a-z-]+)  +\S", output(binary, "--help"))
     return Product(
         apis=apis,
         features={*supported, *finalized},
         metrics={name: (kind, text) for name, text, kind in described},
-        commands={name: output(binary, name, "--help") for name in commands},
+        commands={name: whole_help(binary, name) for name in commands},
     )
