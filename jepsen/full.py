@@ -15,7 +15,7 @@ from jepsen.workloads import WORKLOADS
 # For each cell. In all, they make more than 1,000 faults and 10^6 operations. A pipelined send costs a small part of
 # the CPU of any other operation, so that workload gets most of them.
 FAULTS = 6
-OPERATIONS, OPERATIONS_USUAL = {"pipeline": 45_000}, 800
+OPERATIONS, OPERATIONS_USUAL = {"pipeline": 48_000}, 300
 
 ROWS = {
     **{kind: ["--faults", kind] for kind in KINDS},

@@ -1,15 +1,19 @@
 """The order, targets and durations of the faults. They depend only on the plan and its seed."""
 
 import random
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from typing import TypeVar
 
 from jepsen.faults.catalogue import KINDS
 from jepsen.faults.targets import LAST_ISR
 from jepsen.runner.plan import Choice, Plan
 
+T = TypeVar("T")
+
 # A short fault ends before the nodes' session and replica timeouts of 3 seconds, and a long one outlasts them.
 SHORT_S, LONG_S = (0.2, 1.5), (3.5, 5.0)
+LENGTHS = (SHORT_S, SHORT_S, LONG_S)
 SECOND_FAULTS = ("kill", "stop", "pause")
 OVERLAP_SHARE = 0.4
 
@@ -23,7 +27,7 @@ class Step:
     second: "Step | None" = None  # it begins and ends while this fault is in force
 
 
-def rounds(rng: random.Random, items: list[Choice]) -> Iterator[Choice]:
+def rounds(rng: random.Random, items: Sequence[T]) -> Iterator[T]:
     """Every item comes once before any comes again."""
     while items:
         yield from rng.sample(items, len(items))
@@ -31,14 +35,12 @@ def rounds(rng: random.Random, items: list[Choice]) -> Iterator[Choice]:
 
 def steps(plan: Plan) -> Iterator[Step]:
     rng = random.Random(plan.seed)
-    targets: dict[str, list[str]] = {}
+    targets = {choice.kind: rounds(rng, KINDS[choice.kind].usual_targets(plan)) for choice in plan.faults}
+    lengths = rounds(rng, LENGTHS)
 
     def step(choice: Choice) -> Step:
-        if not targets.get(choice.kind):
-            usual = KINDS[choice.kind].usual_targets(plan)
-            targets[choice.kind] = rng.sample(usual, len(usual))
-        seconds = round(rng.uniform(*rng.choice([SHORT_S, LONG_S])), 1)
-        return Step(choice.kind, choice.target or targets[choice.kind].pop(), seconds, rng.getrandbits(32))
+        seconds = round(rng.uniform(*next(lengths)), 1)
+        return Step(choice.kind, choice.target or next(targets[choice.kind]), seconds, rng.getrandbits(32))
 
     seconds = [choice for choice in plan.faults if choice.kind in SECOND_FAULTS and choice.target != LAST_ISR]
     for choice in rounds(rng, plan.faults):

@@ -26,6 +26,7 @@ from jepsen.runner.schedule import steps
 from jepsen.workloads import WORKLOADS
 
 EXIT_NOT_STARTED, EXIT_INTERRUPTED = 2, 130
+ATTEMPTS = 3  # of one step, if its probe does not find it in force
 UNPROVEN_MAX = 10  # faults in a row, after which the run gives up
 
 
@@ -114,7 +115,9 @@ class Session:
                     and (recorder.ok_count >= 2 * recorder.failed_count or time.monotonic() > limit))
 
         unproven = 0
-        for step in steps(plan):
+        schedule = steps(plan)
+        step = next(schedule, None)
+        while step:
             limit = time.monotonic() + plan.patience_s
             if not self.wait_for(earned_next_fault):
                 return
@@ -132,6 +135,8 @@ class Session:
             if unproven == UNPROVEN_MAX:
                 self.give_up(f"{UNPROVEN_MAX} faults in a row did not take effect.")
                 return
+            if unproven % ATTEMPTS == 0:
+                step = next(schedule)
         self.wait_for(lambda: time.monotonic() >= end and recorder.operation_count >= plan.operation_count)
 
     def finish(self) -> None:
