@@ -128,9 +128,7 @@ json_t *console_records_json(struct fetch_response_partition_data *p, int64_t of
             (void)json_array_append_new(
                 page.records,
                 json_pack("{s:I,s:s}", "offset", (json_int_t)MAX(page.next_offset, b.base_offset),
-                          "unreadable",
-                          e == ERR_TOO_LARGE ? "The batch is too large for the console."
-                                             : "The batch cannot be decoded."));
+                          "unreadable", "The batch is too large for the console, or is damaged."));
             page.bytes = CONSOLE_PAGE_BYTES_MAX; /* one such batch is enough work for a page */
         }
         if (ended != NULL)

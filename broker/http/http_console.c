@@ -10,7 +10,7 @@
 #include "broker/security/ip_address.h"
 
 #define EXPIRY_INTERVAL_S 10
-#define NICENESS          10 /* the data path goes first */
+#define NICENESS          5 /* the data path goes first */
 
 struct http_console {
     struct console *console;

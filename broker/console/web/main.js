@@ -80,7 +80,7 @@ async function keepLoading(page, alerts, own) {
     main.dataset.state = hasLoaded ? "loaded" : "failed";
     if (page.refreshMs === 0) return;
     const restMs = Math.min(REST_FACTOR * (performance.now() - began), REST_MAX_MS);
-    await rest(Math.max(page.refreshMs ?? REFRESH_MS, restMs));
+    await rest(page.refreshMs ?? Math.max(REFRESH_MS, restMs));
   }
 }
 

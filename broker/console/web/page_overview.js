@@ -1,13 +1,13 @@
 // The cluster's health with the reasons of `fluxmq status`, and its traffic.
 
-import {ApiError, call, FORBIDDEN, optional} from "./api.js";
+import {ApiError, call, FORBIDDEN, messageOf} from "./api.js";
 import {describeCluster} from "./cluster.js";
 import {badge, h, link, muted, notice, stack, tiles, update} from "./dom.js";
 import {bytes, count, duration} from "./format.js";
 import {numbers, Table} from "./table.js";
 import {TrafficHistory} from "./traffic.js";
 
-const STATUS_MS = 5000;
+const STATUS_MS = 4000;
 const LONG_TRANSACTION_MS = 10000;
 const REASONS_SHOWN = 6;
 
@@ -67,7 +67,7 @@ function totals(s) {
 /** @param {boolean} showsAll whether every reason is listed @returns {Page} */
 export function overviewPage(showsAll) {
   const history = new TrafficHistory();
-  const name = h("p", {class: "muted"}), state = h("div", {class: "stack", role: "status"});
+  const name = h("p", {class: "muted subtitle"}), state = h("div", {class: "stack", role: "status"});
   const figures = stack(), charts = stack();
   /** @type {Status | undefined} */
   let status;
@@ -90,22 +90,23 @@ export function overviewPage(showsAll) {
     numbers("Out", (b) => history.rates.get(b.brokerId)?.bytesOut, rate),
   ]);
 
+  /** It never throws. The charts do not wait for it, because it waits for every node that hangs. */
   async function loadStatus() {
-    if (performance.now() < statusDueMs) return;
+    const began = performance.now();
+    statusDueMs = Infinity;
     try {
       status = /** @type {Status} */ (await call("status"));
-      statusDueMs = performance.now() + STATUS_MS;
+      update(state, health(status, showsAll));
+      update(figures, totals(status));
     } catch (error) {
+      const isDenied = error instanceof ApiError && error.status === FORBIDDEN;
       status = undefined;
-      update(state);
+      update(state, notice(isDenied ? "" : "warn",
+        !isDenied && "The cluster's health is unknown. ", messageOf(error)));
       update(figures);
-      if (!(error instanceof ApiError) || error.status !== FORBIDDEN) throw error;
-      statusDueMs = Infinity; // each denial is a line in the audit log
-      update(state, notice("", error.message));
-      return;
+      if (isDenied) return; // it does not ask again, because each denial is a line in the audit log
     }
-    update(state, health(status, showsAll));
-    update(figures, totals(status));
+    statusDueMs = performance.now() + Math.max(STATUS_MS, performance.now() - began);
   }
 
   return {
@@ -116,7 +117,8 @@ export function overviewPage(showsAll) {
       const cluster = await describeCluster();
       update(name, `Cluster ${cluster.id}`);
       if (cluster.mayDescribe) {
-        await Promise.all([optional(problems, loadStatus()), history.sample(problems, cluster.serving)]);
+        if (performance.now() >= statusDueMs) void loadStatus();
+        await history.sample(problems, cluster.serving);
         update(charts, history.charts());
       } else {
         update(state, notice("", "Health and traffic need Describe on the cluster. You can see your own ",

@@ -112,14 +112,21 @@ export function recordsPage(name, partitionText = "0", modeText = "newest", atTe
       const [start, end] = await Promise.all([EARLIEST, LATEST].map((t) => offsetAt(name, partition, node, t)));
       const wanted = mode === "time" ? await offsetAt(name, partition, node, at)
         : mode === "offset" ? at : mode === "oldest" ? start : Math.max(start, end - PAGE_RECORDS);
-      const first = wanted < 0 ? end : Math.max(start, Math.min(wanted, end));
-      const {records, next} = await readPage({node, topic: name, partition}, first, end);
+      let first = wanted < 0 ? end : Math.max(start, Math.min(wanted, end));
+      const place = {node, topic: name, partition};
+      let {records, next} = await readPage(place, first, end);
+      if (mode === "newest" && next < end) { // the records are large, so fewer fit on a page
+        first = end - Math.max(1, next - first);
+        ({records, next} = await readPage(place, first, end));
+      }
+      const stride = next < end && next > first ? Math.min(next - first, PAGE_RECORDS) : PAGE_RECORDS;
       if (mode === "newest") records.reverse();
       fill(list,
         h("div", {class: "bar pager"},
           h("span", {}, start === end ? `Partition ${partition} is empty.`
-            : `Partition ${partition} has the offsets ${count(start)} to ${count(end - 1)}.`),
-          step("Older", Math.max(start, first - PAGE_RECORDS), first > start), step("Newer", next, next < end)),
+            : `Partition ${partition} has the offsets ${count(start)} to ${count(end - 1)}.`,
+          partitions.length > 1 && ` The topic has ${count(partitions.length)} partitions.`),
+          step("Older", Math.max(start, first - stride), first > start), step("Newer", next, next < end)),
         h("div", {class: "columns"}, ["Offset", "Time", "Key", "Value"].map((title) => h("span", {}, title))),
         records.length > 0 ? records.map(recordElement) : h("p", {class: "empty"}, "There is no record from here on."));
     },

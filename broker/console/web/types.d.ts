@@ -6,7 +6,7 @@ interface Page {
   parts: HTMLElement[];
   /** Adds a sentence to `problems` for each part that it cannot read. It throws if it has nothing to show. */
   load(problems: Set<string>): Promise<void>;
-  /** The time between loads. 0: it loads once. */
+  /** The time between loads. 0: it loads once. The default grows with the time that a load takes. */
   refreshMs?: number;
 }
 

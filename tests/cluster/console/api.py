@@ -217,6 +217,7 @@ def main():
     # With the long session, a busy machine does not move leaders in the middle of a check.
     with fixture.secured_cluster(fluxmq, {"broker.session.timeout.ms": 60000}) as c:
         c.start()
+        fixture.create_topics(c)
         fixture.fill(c)
         for test in (logins, records, few_rights, hanging_node):
             test(c)

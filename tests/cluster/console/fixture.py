@@ -110,11 +110,15 @@ def transact(c, name, value, outcome):
         succeed(c, lambda conn: not txn_wire.end(conn, producer, outcome)[0])
 
 
-def fill(c):
-    """orders-0 has 120 records, a second apart in batches of ten. Each node leads one partition of orders."""
+def create_topics(c):
+    """Each node leads one partition of orders."""
     c.create("orders", replicas=[[2, 3, 1], [3, 1, 2], [1, 2, 3]], configs={"retention.ms": "-1"})
     for topic in ("payloads", "secret", "ledger"):
         c.create(topic)
+
+
+def fill(c):
+    """orders-0 has 120 records, a second apart in batches of ten."""
     for i in range(12):
         records = [(b"order-%d" % (10 * i + n), ORDER, [(b"source", b"shop")]) for n in range(10)]
         produce(c, "orders", 0, records, timestamp_ms=FIRST_MS + 1000 * i)

@@ -1,0 +1,70 @@
+/* tests/fuzz/console_fuzz.c -- any bytes as a Host header, as a browser's Kafka request, and as the
+ * records of a Fetch response.
+ *
+ * A refused request has a message. An accepted one can be encoded, and creates no topic. A page of
+ * records keeps to its limit.
+ */
+#include <stdlib.h>
+
+#include "broker/console/console_hosts.h"
+#include "broker/console/console_records.h"
+#include "broker/console/console_relay.h"
+
+#define LIMIT 5
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void as_host(const uint8_t *data, size_t size)
+{
+    static struct config *config;
+    char *header = xcalloc(size + 1, 1);
+    struct errmsg why;
+
+    if (config == NULL)
+        CHECK(config_load(&(struct config_arguments){0}, &config, &why) == ERR_NONE);
+    if (size > 0)
+        memcpy(header, data, size);
+    CHECK(!console_host_is_allowed(config, true, header) ||
+          console_host_is_allowed(config, false, header));
+    free(header);
+}
+
+static void as_request(const uint8_t *data, size_t size)
+{
+    json_t *j = json_loadb((const char *)data, size, JSON_ALLOW_NUL, NULL);
+    const char *api = json_string_value(json_object_get(j, "api"));
+    struct console_relayed r;
+    struct errmsg why;
+    struct arena a;
+
+    arena_init(&a, 1 << 20);
+    if (!console_relay_parse(api != NULL ? api : "", json_object_get(j, "request"), &a, &r, &why)) {
+        CHECK(why.text[0] != '\0');
+    } else {
+        CHECK(codec_size(r.api->request, r.version_max, r.request) != SIZE_MAX);
+        CHECK(r.api->key != API_METADATA ||
+              !((struct metadata_request *)r.request)->allow_auto_topic_creation);
+    }
+    arena_deinit(&a);
+    json_decref(j);
+}
+
+static void as_records(const uint8_t *data, size_t size)
+{
+    struct fetch_response_aborted_transaction aborted = {0};
+    struct fetch_response_partition_data p = {.records = {data, (int32_t)size, NULL},
+                                              .aborted_transactions = {&aborted, 1},
+                                              .last_stable_offset = 3};
+    json_t *page = console_records_json(&p, 0, LIMIT);
+
+    CHECK(page != NULL && json_array_size(json_object_get(page, "records")) <= LIMIT);
+    json_decref(page);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    as_host(data, size);
+    as_request(data, size);
+    as_records(data, size);
+    return 0;
+}
