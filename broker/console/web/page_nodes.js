@@ -64,7 +64,7 @@ export function nodesPage() {
     {title: "Directory", value: (d) => d.logDir, style: "wrap",
       show: (d) => [h("code", {}, d.logDir), " ", d.errorCode !== 0 && badge("failed", "bad")]},
     numbers("Partitions", (d) => sum(d.topics.map((t) => t.partitions.length)), count),
-    numbers("Records", usedBytes, bytes),
+    numbers("Size", usedBytes, bytes),
     numbers("Free", (d) => known(d.usableBytes), bytes),
     numbers("Capacity", (d) => known(d.totalBytes), bytes),
   ]);

@@ -97,7 +97,7 @@ export class Table {
     const from = this.#page * PAGE_ROWS;
     const shown = rows.slice(from, from + PAGE_ROWS);
     update(this.#body, shown.map((row) => h("tr", {}, this.#columns.map((column) =>
-      h("td", {class: column.style ?? ""}, (column.show ?? column.value)(row))))));
+      h("td", {class: column.style ?? "", "data-title": column.title}, (column.show ?? column.value)(row))))));
     this.#heads.forEach((head, i) =>
       head.setAttribute("aria-sort", i !== this.#sorted ? "none" : this.#descending ? "descending" : "ascending"));
     this.#empty.hidden = rows.length > 0;

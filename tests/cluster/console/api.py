@@ -42,13 +42,14 @@ def without_login(fluxmq):
                   "advertised.listeners": f"PLAINTEXT://127.0.0.1:{free_ports(1)[0]}"}
     with Broker(fluxmq=fluxmq, properties=properties).start() as b:
         web = Client(b)
-        patiently(lambda: "web console on http://127.0.0.1:" in b.log_since_start(), PATIENCE)
+        check("web console on http://127.0.0.1:" in b.log_since_start(), "the log has the console's address")
         status, headers, page = web.request("GET", "/")
         policy = headers["Content-Security-Policy"]
         check(status == 200 and b"console/main.js" in page, "/ is the console on loopback")
         check("default-src 'none'" in policy and "unsafe" not in policy, "its security policy is strict", policy)
         check("fluxmq-console" not in threads(b), "it has no thread before its first call")
-        check(web.get("status")["well"], "it reads its own node at the bound address")
+        check(patiently(lambda: web.get("status")["well"], PATIENCE),
+              "it reads its own node at the bound address")
         check("fluxmq-console" in threads(b), "that call has started a thread")
         for host, expected in [("localhost:1", 200), ("[::1]:80", 200), ("KAFKA.test", 200), ("other.test", 403),
                                ("localhost.other.test", 403), ("127.0.0.1.other.test", 403), ("", 403)]:
@@ -64,8 +65,8 @@ def without_login(fluxmq):
             check(web.request(*request)[0] == expected, f"{what} is refused")
         for api in ("CreateTopics", "DeleteTopics", "Produce", "OffsetCommit", "CreateAcls", "JoinGroup"):
             check(web.post("kafka", api=api)[0] == 400, f"{api} is not sent")
-        web.kafka("Metadata", topics=[{"name": "new"}], allowAutoTopicCreation=True)
-        check(web.kafka("Metadata", topics=None)["topics"] == [], "Metadata creates no topic")
+        (topic,) = web.kafka("Metadata", topics=[{"name": "new"}], allowAutoTopicCreation=True)["topics"]
+        check(topic["errorCode"] == 3 and not web.kafka("Metadata", topics=None)["topics"], "Metadata creates no topic")
         check(web.post("kafka", api="Metadata", node=7)[0] == 502, "a node that does not exist is an error")
         with connect(b) as s, s.makefile("rb") as f:
             s.sendall(raw_post("traffic") + b"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n" + raw_post("traffic")
@@ -82,7 +83,6 @@ def switches(fluxmq):
         with Broker(fluxmq=fluxmq, properties={"console.enable": enable}) as b:
             b.wrapper = ["sh", "-c", f'exec "$@" --override metrics.listener={host}:{b.metrics_port}', "sh"]
             b.start()
-            patiently(lambda: "metrics on" in b.log_since_start(), PATIENCE)
             got = [Client(b).request("GET", path)[0] for path in ("/", "/api/session", "/metrics")]
             check(got == [expected, expected, 200], f"on {host}, console.enable={enable} gives {expected}", got)
     done = subprocess.run([fluxmq, "server", "--print-config", "--override", "console.listener.name=NONE"],
@@ -103,7 +103,6 @@ def with_tls(fluxmq):
                 if protocol == "SSL":
                     del b.properties["listener.name.users.sasl.enabled.mechanisms"]
                 b.start()
-                patiently(lambda: "metrics on" in b.log_since_start(), PATIENCE)
                 if protocol == "SSL":
                     check(Client(b).request("GET", "/api/status")[0] == 403, "with client certificates, it is closed")
                 else:
@@ -116,7 +115,7 @@ def scram_over_tls(b):
         web = Client(b).log_in("carol", "first")
         check(len(web.kafka("DescribeCluster")["brokers"]) == 1, "a SCRAM user logs in over TLS")
         sasl_wire.alter_users(conn, [sasl_wire.credential("carol", "SCRAM-SHA-512", "second")])
-    check(web.post("status")[0] == 401 and web.post("kafka", api="Metadata")[0] == 401,
+    check(web.settle("status")[0] == 401 and web.post("kafka", api="Metadata")[0] == 401,
           "after a change of the password, the next connection ends the session")
 
 
@@ -127,7 +126,8 @@ def logins(c):
         got = {web.post(route, api="Metadata")[0] for route in ("status", "kafka", "records", "traffic")}
         check(got == {401}, f"with the token {token and 'of no session'}, no route has data", got)
     check(web.post("session")[1] == {"needsLogin": True, "mechanisms": ["PLAIN"]}, "the login page learns nothing more")
-    check(web.post("login", user="admin", password="wrong") == web.post("login", user="unknown", password="wrong"),
+    check(web.settle("login", user="admin", password="x") == web.settle("login", user="unknown", password="x")
+          == (401, {"error": "The cluster does not accept this login."}),
           "a wrong password and an unknown user look the same")
     patiently(lambda: web.post("login", user="admin", password="wrong")[0] == 429, PATIENCE)
     other = Client(c.nodes[1]).log_in("alice")
@@ -175,9 +175,9 @@ def few_rights(c):
         check(page["errorCode"] == acl_wire.TOPIC_DENIED and not page["records"], f"they cannot read {topic}", page)
     groups = {g["groupId"] for i in c.nodes for g in web.kafka("ListGroups", i)["groups"]}
     check(groups == {"billing"}, "they see only their group", groups)
-    check(web.post("status")[0] == web.post("traffic")[0] == 403, "they get neither health nor traffic")
+    check(web.settle("status")[0] == web.settle("traffic")[0] == 403, "they get neither health nor traffic")
     near, far = (Client(c.nodes[1], source).log_in("local") for source in ("127.0.0.1", "127.0.0.3"))
-    check([x.post("kafka", api="Metadata")[0] for x in (near, far)] == [200, 403],
+    check([x.settle("kafka", api="Metadata")[0] for x in (near, far)] == [200, 403],
           "an ACL for the node's address does not serve a browser at another address")
 
 

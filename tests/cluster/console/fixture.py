@@ -33,6 +33,7 @@ class Client:
 
     def __init__(self, node, source="127.0.0.1"):
         self.node, self.source, self.token = node, source, None
+        patiently(lambda: "metrics on" in node.log_since_start(), PATIENCE)
 
     def request(self, method, path, body=None, headers=None):
         """-> (status, headers, body)"""
@@ -50,13 +51,17 @@ class Client:
         status, _, text = self.request("POST", f"/api/{route}", json.dumps(body))
         return status, json.loads(text)
 
+    def settle(self, route, **body):
+        """-> (status, JSON) of the first response that a busy machine cannot explain"""
+        def final_response():
+            response = self.post(route, **body)
+            return response[0] not in (429, 502, 503) and response
+        return patiently(final_response, PATIENCE, pause=0.1)
+
     def get(self, route, **body):
-        """-> the JSON of the first response that is a success"""
-        def success():
-            status, result = self.post(route, **body)
-            assert status in (200, 429, 502, 503), (route, body, status, result)
-            return status == 200 and [result]
-        return patiently(success, PATIENCE, pause=0.1)[0]
+        status, result = self.settle(route, **body)
+        assert status == 200, (route, body, status, result)
+        return result
 
     def kafka(self, api, node=None, **request):
         return self.get("kafka", api=api, request=request, **({"node": node} if node else {}))
