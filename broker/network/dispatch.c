@@ -145,6 +145,23 @@ static struct str expand_group_id(struct client_text *t, struct str shortened)
     return STR_NULL;
 }
 
+/* Burrow 1.2 reads the offset export, and sends ListOffsets version 0 without asking which versions
+ * there are. The version is not advertised, so clients that negotiate never use it. */
+static void admit_list_offsets_v0(const struct worker *w, struct frame_header *h)
+{
+    static const struct api_desc v0 = {.key = API_LIST_OFFSETS,
+                                       .name = "ListOffsets",
+                                       .request = &list_offsets_v0_request_desc,
+                                       .response = &list_offsets_v0_response_desc,
+                                       .flexible_from = INT16_MAX,
+                                       .response_flexible_from = INT16_MAX,
+                                       .listeners = API_ON_BROKER};
+
+    if (h->api_key == API_LIST_OFFSETS && h->api_version == 0 &&
+        config_value(w->node->config, NULL, "offsets.export.topic").len > 0)
+        h->api = &v0;
+}
+
 struct request *dispatch_parse(struct conn *c, struct worker *w,
                                const struct listener_config *listener, struct iobuf *frame,
                                struct refusal *why)
@@ -152,6 +169,7 @@ struct request *dispatch_parse(struct conn *c, struct worker *w,
     struct frame_header h = {0};
     enum err e = request_header_read(frame->ptr, frame->len, &h);
 
+    admit_list_offsets_v0(w, &h);
     if (is_refused(w, &h, e, frame, why)) {
         iobuf_unref(frame);
         return NULL;

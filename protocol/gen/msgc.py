@@ -536,7 +536,7 @@ def main():
     messages = [m for r in readers for m in r.messages]
     for r in readers:  # our own: Kafka's classes know nothing of them
         for m in r.messages:
-            m.is_peer = r.path.parent.name == "peer"
+            m.is_peer = r.path.parent.name in ("peer", "removed")  # Kafka has no class for these
     try:
         check_together(apis, messages)
     except Bad as why:

@@ -1,4 +1,4 @@
-/* broker/handlers/partitions/list_offsets.c -- ListOffsets, versions 1 to 11; OffsetForLeaderEpoch.
+/* broker/handlers/partitions/list_offsets.c -- ListOffsets, versions 0 to 11; OffsetForLeaderEpoch.
  *
  * Looking for a timestamp reads segments: those partitions are answered on the pool, all of a
  * request in one job [H33]. So are thousands of partitions, whatever is asked: who watches the lag
@@ -6,6 +6,7 @@
  */
 #include "broker/context/node_context.h"
 #include "broker/handlers/handlers.h"
+#include "broker/handlers/partitions/list_offsets_v0.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/network/authorize.h"
 #include "broker/network/worker.h"
@@ -25,7 +26,7 @@ static int16_t version_of_timestamp(int64_t timestamp)
     switch (timestamp) {
     case TIMESTAMP_LATEST:
     case TIMESTAMP_EARLIEST:
-        return 1;
+        return 0;
     case TIMESTAMP_MAX:
         return 7;
     case TIMESTAMP_EARLIEST_LOCAL:
@@ -151,7 +152,9 @@ static void send_offsets(struct request *r)
 {
     const struct list_offsets *s = r->handler_state;
 
-    if (s->count > WORKER_TURN_ITEMS)
+    if (r->version == 0 && !list_offsets_v0_end(r))
+        request_overflow(r);
+    else if (s->count > WORKER_TURN_ITEMS)
         request_send_large(r);
     else
         request_send(r);
@@ -259,8 +262,13 @@ static void on_looked(struct request *r)
 
 void handle_list_offsets(struct request *r)
 {
+    if (r->version == 0 && !list_offsets_v0_begin(r)) {
+        request_overflow(r);
+        return;
+    }
+
     const struct list_offsets_request *in = r->body;
-    struct list_offsets_response *out = request_response(r);
+    struct list_offsets_response *out = r->version == 0 ? r->response : request_response(r);
     struct list_offsets *s = new_state(r);
 
     if (s == NULL) {

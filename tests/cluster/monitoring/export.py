@@ -1,6 +1,7 @@
 """offsets.export.topic holds the committed offsets, also after its leader dies and after a restart."""
 
 import argparse
+import contextlib
 import glob
 import sys
 import time
@@ -13,6 +14,7 @@ from tests.support.harness.checks import check
 from tests.support.harness.cluster import PATIENCE, Cluster, patiently
 
 EXPORT = "__consumer_offsets"
+UNKNOWN_TOPIC, UNSUPPORTED_VERSION = 3, 35
 INVALID_TOPIC, INVALID_REQUEST, TOPIC_ALREADY_EXISTS, GROUP_ID_NOT_FOUND = 17, 42, 36, 69
 
 
@@ -81,6 +83,16 @@ def check_read_only(conn, topic):
     check(patiently(is_refused, PATIENCE), "a client cannot delete its records")
 
 
+def list_offsets_v0(conn, topic, timestamp):
+    """Returns the error and the offsets of partition 0."""
+    request = wire.Writer(False).i32(-1).count(1).string(topic).count(1).i32(0).i64(timestamp).i32(1)
+    r = conn.call(wire.LIST_OFFSETS, 0, request.bytes())
+    r.count(), r.string(), r.count(), r.i32()
+    answer = r.i16(), r.array(r.i64)
+    r.end()
+    return answer
+
+
 def failover(binary):
     with Cluster(fluxmq=binary, properties={"offsets.export.topic": EXPORT}) as cluster:
         cluster.start()
@@ -128,13 +140,20 @@ def names(binary):
         broker.start()
         with broker.connect() as conn:
             wire.create_topics(conn, [wire.Topic("offsets")])
+            with contextlib.suppress(OSError, wire.WireError):
+                list_offsets_v0(conn, "offsets", wire.LATEST)
         broker.stop()
+        check("upgrade the client" in broker.log_since_start(), "without the export, ListOffsets v0 is refused")
         broker.properties["offsets.export.topic"] = "offsets"
         broker.start()
         patiently(lambda: "a client has created a topic of that name" in broker.log_since_start(), PATIENCE, 0.05)
         with broker.connect() as conn:
             answer = wire.produce(conn, "offsets", 0, wire.encode_batch([(b"k", b"v", [])]))
             check(answer.base_offset == 0, "a client's topic of the same name is left alone", answer)
+            answers = [list_offsets_v0(conn, *asked) for asked in (("offsets", wire.LATEST), ("offsets", wire.EARLIEST),
+                                                                   ("offsets", 1000), ("missing", wire.LATEST))]
+            check(answers == [(0, [1]), (0, [0]), (UNSUPPORTED_VERSION, []), (UNKNOWN_TOPIC, [])],
+                  "with the export, ListOffsets v0 gives the ends of a log", answers)
             wire.delete_topics(conn, ["offsets"])
             error = wire.create_topics(conn, [wire.Topic("offsets")], check=False)["offsets"][0]
             check(error in (INVALID_REQUEST, TOPIC_ALREADY_EXISTS), "a client cannot create the topic again", error)
