@@ -1,0 +1,47 @@
+/* tests/fuzz/admin_options_fuzz.c -- a command line of an admin command, one word on each line.
+ *
+ * Each word also goes to the parsers of times, durations and sizes.
+ */
+#include <stdlib.h>
+
+#include "broker/admin/admin_commands.h"
+
+#define WORDS_MAX 64
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void parse_value(struct str word)
+{
+    char text[ADMIN_TEXT_SIZE];
+    int64_t value, again;
+
+    if (admin_parse_duration(word, &value))
+        CHECK(value >= 0 && admin_format_duration(value, text)[0] != '\0');
+    if (admin_parse_bytes(word, &value))
+        CHECK(value >= 0 && admin_format_bytes(value, text)[0] != '\0');
+    if (admin_parse_time(word, 1000000, &value) && strlen(admin_format_time(value, text)) == 24)
+        CHECK(admin_parse_time(str_from(text), 0, &again) && again == value);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    char *text = strndup(size > 0 ? (const char *)data : "", size), *rest = text, *words[WORDS_MAX];
+    const struct admin_command *command = admin_command_find(strsep(&rest, "\n"));
+    struct admin_options options;
+    struct errmsg why = {""};
+    struct arena arena;
+    int count = 0;
+
+    while (count < WORDS_MAX && rest != NULL) {
+        words[count] = strsep(&rest, "\n");
+        parse_value(str_from(words[count++]));
+    }
+    arena_init(&arena, ADMIN_ARENA_BYTES_MAX);
+    if (command != NULL && admin_options_parse(command, count, words, &arena, &options, &why))
+        CHECK(options.wants_help || options.operand_count >= options.action->operands_min);
+    else
+        CHECK(command == NULL || why.text[0] != '\0');
+    arena_deinit(&arena);
+    free(text);
+    return 0;
+}
