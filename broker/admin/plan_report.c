@@ -174,11 +174,6 @@ static void print_steps(const struct admin *a, const json_t *steps, bool copies)
     json_decref(shown);
 }
 
-static const char *plural(int32_t count)
-{
-    return count == 1 ? "" : "s";
-}
-
 static void print_cost(const struct admin *a, const struct plan *plan,
                        const struct move_throttles *throttles)
 {
@@ -187,12 +182,12 @@ static void print_cost(const struct admin *a, const struct plan *plan,
     (void)admin_format_bytes(plan->bytes, bytes);
     if (throttles->rate == 0) {
         admin_say(a, "%d move%s will copy %s, without a throttle.", plan->moves,
-                  plural(plan->moves), bytes);
+                  admin_plural(plan->moves), bytes);
         return;
     }
     admin_say(
         a, "%d move%s will copy %s. At the throttle of %s/s for each node, that takes about %s.",
-        plan->moves, plural(plan->moves), bytes, admin_format_bytes(throttles->rate, rate),
+        plan->moves, admin_plural(plan->moves), bytes, admin_format_bytes(throttles->rate, rate),
         admin_format_duration(MIN(MAX(plan->seconds, (int64_t)1), INT64_MAX / 1000) * 1000, other));
     for (int32_t i = 0; i < plan->layout->node_count; i++) {
         const struct layout_node *n = &plan->layout->nodes[i];
@@ -220,7 +215,7 @@ static void print_plan(const struct admin *a, const struct plan *plan,
         print_cost(a, plan, throttles);
     if (others > 0)
         admin_say(a, "%d partition%s will only get another leader, which copies nothing.", others,
-                  plural(others));
+                  admin_plural(others));
 }
 
 bool plan_report(struct admin *a, const struct plan *plan, const struct move_throttles *throttles)
