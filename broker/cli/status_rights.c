@@ -116,7 +116,7 @@ bool status_check_rights(struct cli_client *c, struct arena *a, FILE *notes, str
         errmsg_set(why,
                    STATUS_RIGHTS_MISSING
                    "%s. Grant them with "
-                   "kafka-acls, or connect as another user with --command-config",
+                   "`fluxmq acl create`, or connect as another user with --command-config",
                    missing);
         return false;
     }
