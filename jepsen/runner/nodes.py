@@ -200,5 +200,7 @@ class Nodes(Cluster):
 
     def keep_data(self, folder: Path) -> None:
         for i, machine in self.machines.items():
-            shutil.copytree(machine.data, folder / f"node-{i}-data", ignore=shutil.ignore_patterns("*.ballast"),
-                            copy_function=lambda a, b: subprocess.run(["cp", "--sparse=always", a, b], check=False))
+            kept = folder / f"node-{i}-data"
+            subprocess.run(["cp", "-R", "--sparse=always", machine.data, kept], check=False)
+            for ballast in list(kept.rglob("*.ballast")):
+                ballast.unlink()
