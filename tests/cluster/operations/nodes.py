@@ -195,11 +195,23 @@ def decommission(s):
     result = s.succeeds("a dead voter is decommissioned", "node", "decommission", 2, "--yes")
     check("fewer than three voters" in result["warnings"][0], "the plan warns of the small quorum", result)
     s.succeeds("a running node is decommissioned", "node", "decommission", 4, "--throttle", 0, "--yes")
-    nodes = s.succeeds("the nodes are listed", "node", "list")["nodes"]
-    check(s.registered() == [1, 3, 5] and [n["node"] for n in nodes if n["voter"]] == [1, 3], "both are gone", nodes)
+
+    def gone():
+        """the nodes are unregistered, and node 2 has left the quorum"""
+        nodes = json.loads(s.run("node", "list", "--json").stdout)["nodes"]
+        return [(n["node"], n["voter"]) for n in nodes] == [(1, True), (3, True), (5, False)]
+    patiently(gone, s.c.patience)  # the last requests went to another node
+    check(s.registered() == [1, 3, 5], "both are gone")
     check(all(sorted(p.replicas) == [1, 3, 5] for p in s.partitions()), "each replica has stayed in its rack")
     s.check_only_operators_throttles("at the end")
     check(s.c.stop(4) == 0, "the decommissioned node stops cleanly", s.c.nodes[4].log_tail())
+
+
+def bundle_without_quorum(s):
+    s.c.kill(1)
+    path = Path(s.c.nodes[s.node].dir, "no-quorum.tar.gz")
+    files = s.succeeds("debug-bundle works without a quorum", "debug-bundle", "--output", path)["files"]
+    check({"topics.json", f"nodes/{s.node}/metrics.txt"} <= set(files), "it has what the other nodes know", files)
 
 
 def check_records(s):
@@ -225,7 +237,7 @@ def main():
             node.properties["broker.rack"] = RACKS[i]
         cluster.start()
         site = Site(options, cluster)
-        for step in (fill, mistakes, rebalance, maintenance, decommission, check_records):
+        for step in (fill, mistakes, rebalance, maintenance, decommission, check_records, bundle_without_quorum):
             step(site)
     return checks.finish()
 
