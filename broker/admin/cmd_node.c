@@ -82,6 +82,10 @@ static int list(struct admin *a)
                       "replicas", counts[i].replicas, "leaders", counts[i].leaders);
     }
     admin_print_table(a, rows, "node rack up broker voter replicas leaders");
+    if (!survey.has_quorum)
+        return admin_fail(a, EXIT_FINDING,
+                          "the metadata quorum has no leader, so this list may be out of date; "
+                          "`fluxmq status` says why");
     return EXIT_OK;
 }
 

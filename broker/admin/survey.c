@@ -87,6 +87,7 @@ static bool ask_voters(struct admin *a, struct survey *s, bool lists_controllers
 
     const struct describe_quorum_response_partition_data *p = r->topics.v[0].partitions.v;
 
+    s->has_quorum = p->leader_id >= 0;
     for (int32_t i = 0; i < p->current_voters.n; i++) {
         struct layout_node *n = node_with_id(a, &s->layout, p->current_voters.v[i].replica_id);
 
@@ -312,14 +313,17 @@ bool survey_for_plan(struct admin *a, struct survey *out, int32_t starting)
 
     for (bool first = true; survey_cluster(a, out); first = false) {
         int32_t node = layout_find(&out->layout, starting);
-        bool ok = ask_sizes(a, out);
+        bool ok = out->has_quorum && ask_sizes(a, out);
 
+        if (!out->has_quorum)
+            admin_fail(a, EXIT_UNREACHABLE,
+                       "the metadata quorum has no leader; `fluxmq status` says why");
         if (ok ? node < 0 || out->layout.nodes[node].up : a->failure != EXIT_UNREACHABLE)
             return ok;
         if (first && ok)
             admin_warn(a, "waiting for node %d to start", starting);
         else if (first)
-            admin_warn(a, "%s; waiting for it to respond or to be fenced", a->why.text);
+            admin_warn(a, "%s; trying again for a few seconds", a->why.text);
         if (admin_is_interrupted() || !admin_retry(&retry))
             return ok;
     }

@@ -11,6 +11,7 @@
 struct survey {
     struct layout layout; /* topics are sorted by name, and partitions by topic and index */
     struct str cluster_id;
+    bool has_quorum; /* false: the node that was asked knows no leader, and may be out of date */
     int32_t *first_partition; /* by topic, with one more entry for the end */
 };
 
@@ -23,7 +24,8 @@ MUST_USE bool survey_cluster(struct admin *a, struct survey *out);
  * would miss that topic.
  *
  * If a broker cannot be reached, it may just have died, so this waits a little for it to be fenced.
- * It waits as long for the node `starting` to come up, unless that is -1. */
+ * It waits as long for the quorum to elect a leader, and for the node `starting` to come up, unless
+ * that is -1. */
 MUST_USE bool survey_for_plan(struct admin *a, struct survey *out, int32_t starting);
 
 /* These return an index into the layout, or -1. */
