@@ -44,6 +44,14 @@ enum err config_check_topic(const struct config_entry *entries, int32_t count, s
     return count > 0 && str_eq_lit(entries[0].value, "?") ? ERR_INVALID_CONFIG : ERR_NONE;
 }
 
+struct str config_value(const struct config *c, const struct image *i, const char *name)
+{
+    (void)c;
+    (void)i;
+    assert_string_equal(name, "offsets.export.topic");
+    return STR_EMPTY;
+}
+
 struct str config_canonical(enum config_resource type, struct str key, struct str value)
 {
     (void)type, (void)key;
