@@ -210,6 +210,8 @@ static bool add_addresses(struct admin *a, const char *source, struct str list)
     struct str address;
 
     while (admin_split(&list, ',', &address)) {
+        if (address.len == 0 && a->bootstrap.n > 0) /* a comma at the end */
+            continue;
         while (address.len > 0 && address.ptr[0] == ' ')
             address = (struct str){address.ptr + 1, address.len - 1};
 

@@ -6,7 +6,8 @@
 #include "broker/admin/admin_system.h"
 #include "broker/admin/admin_text.h"
 
-/* A wrong address must show quickly. With --timeout, that value is used instead. */
+/* A wrong address must show quickly. A long --timeout allows a quarter of itself, so that a node
+ * that hangs leaves time to try the others. */
 #define OPEN_MS      4000
 #define PAUSE_MS_MIN 20
 #define PAUSE_MS_MAX 500
@@ -103,7 +104,9 @@ static void limit_versions(struct cli_client *connection)
 
 static int open_ms(const struct admin *a)
 {
-    return admin_has(a, "--timeout") ? (int)a->timeout_ms : OPEN_MS;
+    int timeout_ms = (int)a->timeout_ms;
+
+    return admin_has(a, "--timeout") ? MIN(timeout_ms, MAX(timeout_ms / 4, OPEN_MS)) : OPEN_MS;
 }
 
 static bool open_node(struct admin *a, struct node *n)
@@ -138,6 +141,9 @@ static void explain_bootstrap(struct admin *a, const struct cli_opening *o)
         hint = admin_printf(a, "; did you mean localhost:%d?", o->address.port).ptr;
     else if (o->address.port == 9644)
         hint = "; 9644 is the default HTTP port, and clients use 9092 by default";
+    else if (strstr(o->why.text, "does not serve") != NULL ||
+             strstr(o->why.text, "was closed") != NULL)
+        hint = "; also check that this is a client listener, and not a controller or HTTP port";
     else if (strstr(o->why.text, "refused") == NULL)
         hint = "";
     else if (port.found && port.distance > 0)

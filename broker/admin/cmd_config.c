@@ -118,14 +118,13 @@ static int run_describe(struct admin *a)
 
 static int change(struct admin *a, bool deletes)
 {
-    struct configs_change c = configs_change_begin(a, (struct configs_target){0});
+    struct configs_change c = {0};
 
     for (int i = 0; i < a->options.operand_count; i++) {
-        struct str key = admin_operand(a, i), value = STR_NULL;
-
-        if (!deletes && !configs_split(a, key.ptr, &key, &value))
+        if (deletes)
+            configs_add_deletions(a, &c, a->options.operands[i]);
+        else if (!configs_add_settings(a, &c, a->options.operands[i]))
             return a->failure;
-        configs_change_add(&c, key, value);
     }
     if (!read_target(a, &c.target))
         return a->failure;

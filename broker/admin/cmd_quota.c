@@ -6,7 +6,8 @@
 #define QUOTA_KEYS                                                                                 \
     "producer_byte_rate consumer_byte_rate request_percentage controller_mutation_rate "           \
     "connection_creation_rate"
-#define TYPE_COUNT 3
+#define SETTINGS_MAX 5 /* one for each key */
+#define TYPE_COUNT   3
 
 enum { MATCH_NAME = 0, MATCH_DEFAULT = 1 };
 
@@ -145,14 +146,20 @@ static bool alter(struct admin *a, struct entity *entity,
 
 static int run_set(struct admin *a)
 {
-    int count = a->options.operand_count;
-    struct alter_client_quotas_request_op_data *changes =
-        admin_alloc(a, (size_t)count, sizeof *changes);
+    struct alter_client_quotas_request_op_data changes[SETTINGS_MAX] = {0};
     struct entity entity;
+    int count = 0;
 
-    for (int i = 0; i < count; i++)
-        if (!read_setting(a, admin_operand(a, i), &changes[i]))
-            return a->failure;
+    for (int i = 0; i < a->options.operand_count; i++) {
+        struct str rest = admin_operand(a, i), setting;
+
+        while (admin_split(&rest, ',', &setting)) {
+            if (count == SETTINGS_MAX)
+                return admin_fail(a, EXIT_USAGE, "a quota is given more than once");
+            if (!read_setting(a, setting, &changes[count++]))
+                return a->failure;
+        }
+    }
     if (!read_entity(a, true, &entity) || !alter(a, &entity, changes, count))
         return a->failure;
 

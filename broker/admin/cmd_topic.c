@@ -28,7 +28,7 @@ static bool read_assignment(struct admin *a, struct create_topics_request_creata
 {
     struct str all = str_from(admin_flag(a, "--replica-assignment")), rest = all, replicas, id;
 
-    t->assignments.v = admin_alloc(a, (size_t)(all.len + 1), sizeof *t->assignments.v);
+    t->assignments.v = admin_alloc(a, (size_t)MAX(all.len, 0) + 1, sizeof *t->assignments.v);
     while (admin_split(&rest, ',', &replicas)) {
         struct create_topics_request_creatable_replica_assignment *p =
             &t->assignments.v[t->assignments.n];
@@ -48,19 +48,29 @@ static bool read_assignment(struct admin *a, struct create_topics_request_creata
     return true;
 }
 
-static bool read_new_topic(struct admin *a, struct create_topics_request_creatable_topic *t)
+static bool read_settings(struct admin *a, struct configs_change *c)
 {
     const char *text;
 
+    for (int at = 0; (text = admin_options_next(&a->options, "--config", &at)) != NULL;)
+        if (!configs_add_settings(a, c, text))
+            return false;
+    return true;
+}
+
+static bool read_new_topic(struct admin *a, struct create_topics_request_creatable_topic *t)
+{
+    struct configs_change c = {0};
+
+    if (!read_settings(a, &c))
+        return false;
     *t = (struct create_topics_request_creatable_topic){
         .num_partitions = (int32_t)admin_number(a, "--partitions", -1),
-        .replication_factor = (int16_t)admin_number(a, "--replication-factor", -1),
-        .configs.v = admin_alloc(a, (size_t)a->options.given_count, sizeof *t->configs.v)};
-    for (int at = 0; (text = admin_options_next(&a->options, "--config", &at)) != NULL;) {
-        struct create_topics_request_creatable_topic_config *c = &t->configs.v[t->configs.n++];
-
-        if (!configs_split(a, text, &c->name, &c->value))
-            return false;
+        .replication_factor = (int16_t)admin_number(a, "--replication-factor", -1)};
+    (void)ADMIN_ARRAY(a, t->configs, c.n, create_topics_request_creatable_topic_config);
+    for (int32_t i = 0; i < c.n; i++) {
+        t->configs.v[i].name = c.v[i].name;
+        t->configs.v[i].value = c.v[i].value;
     }
     return admin_at_most_one(a, "--replica-assignment --partitions") &&
            admin_at_most_one(a, "--replica-assignment --replication-factor") &&
@@ -145,16 +155,12 @@ static bool add_partitions(struct admin *a, struct str topic, int32_t count, boo
 
 static bool read_changes(struct admin *a, struct configs_change *c)
 {
-    struct str key, value;
     const char *text;
 
-    for (int at = 0; (text = admin_options_next(&a->options, "--config", &at)) != NULL;) {
-        if (!configs_split(a, text, &key, &value))
-            return false;
-        configs_change_add(c, key, value);
-    }
+    if (!read_settings(a, c))
+        return false;
     for (int at = 0; (text = admin_options_next(&a->options, "--delete-config", &at)) != NULL;)
-        configs_change_add(c, str_from(text), STR_NULL);
+        configs_add_deletions(a, c, text);
     if (c->n > 0 || admin_has(a, "--partitions"))
         return true;
     admin_fail(a, EXIT_USAGE, "nothing to change; give --partitions, --config or --delete-config");
@@ -164,7 +170,7 @@ static bool read_changes(struct admin *a, struct configs_change *c)
 static int run_alter(struct admin *a)
 {
     struct str name = admin_operand(a, 0);
-    struct configs_change c = configs_change_begin(a, (struct configs_target){CONFIGS_TOPIC, name});
+    struct configs_change c = {.target = {CONFIGS_TOPIC, name}};
     const struct metadata_response_metadata_response_topic *t =
         read_changes(a, &c) ? admin_topic(a, name) : NULL;
 

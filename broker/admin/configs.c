@@ -76,19 +76,6 @@ json_t *configs_row(const json_t *rows, struct str key)
     return NULL;
 }
 
-bool configs_split(struct admin *a, const char *text, struct str *key, struct str *value)
-{
-    *value = str_from(text);
-    if (!admin_split(value, '=', key) || str_is_null(*value) || key->len == 0) {
-        admin_fail(a, EXIT_USAGE, "found \"%.*s\", expected KEY=VALUE such as retention.ms=3600000",
-                   MIN(key->len, 100), key->ptr);
-        return false;
-    }
-    if (value->len >= 2 && value->ptr[0] == '[' && value->ptr[value->len - 1] == ']')
-        *value = (struct str){value->ptr + 1, value->len - 2};
-    return true;
-}
-
 bool configs_is_misspelt(struct admin *a, enum configs_kind kind, const json_t *rows,
                          struct str key)
 {
@@ -111,21 +98,69 @@ bool configs_is_misspelt(struct admin *a, enum configs_kind kind, const json_t *
     return true;
 }
 
-struct configs_change configs_change_begin(struct admin *a, struct configs_target target)
+/* A null value deletes the key. The array doubles whenever its length is a power of two. */
+static void add_key(struct admin *a, struct configs_change *c, struct str key, struct str value)
 {
-    struct configs_change c = {.target = target};
+    if ((c->n & (c->n - 1)) == 0) {
+        const void *old = c->v;
 
-    c.v = admin_alloc(a, (size_t)a->options.given_count + (size_t)a->options.operand_count,
-                      sizeof *c.v);
-    return c;
-}
-
-void configs_change_add(struct configs_change *c, struct str key, struct str value)
-{
+        c->v = admin_alloc(a, (size_t)c->n * 2 + 1, sizeof *c->v);
+        if (c->n > 0)
+            memcpy(c->v, old, (size_t)c->n * sizeof *c->v);
+    }
     c->v[c->n++] = (struct incremental_alter_configs_request_alterable_config){
         .name = key,
         .config_operation = str_is_null(value) ? OPERATION_DELETE : OPERATION_SET,
         .value = value};
+}
+
+/* A value ends at a comma outside brackets, if a dotted key and "=" follow that comma. */
+static const char *end_of_value(const char *value)
+{
+    const char *bracket = *value == '[' ? strchr(value, ']') : NULL;
+    const char *at = strchrnul(bracket != NULL ? bracket : value, ',');
+
+    for (; *at != '\0'; at = strchrnul(at + 1, ',')) {
+        size_t size = strspn(at + 1, "abcdefghijklmnopqrstuvwxyz0123456789._-");
+
+        if (at[size + 1] == '=' && memchr(at + 1, '.', size) != NULL)
+            break;
+    }
+    return at;
+}
+
+bool configs_add_settings(struct admin *a, struct configs_change *c, const char *text)
+{
+    const char *end;
+
+    do {
+        struct str key = {text, (int32_t)strcspn(text, "=")};
+
+        if (key.len == 0 || text[key.len] == '\0') {
+            admin_fail(a, EXIT_USAGE,
+                       "found \"%.*s\", expected KEY=VALUE such as retention.ms=3600000",
+                       MIN(key.len, 100), text);
+            return false;
+        }
+        text += key.len + 1;
+        end = end_of_value(text);
+
+        struct str value = {text, (int32_t)(end - text)};
+
+        if (value.len >= 2 && *text == '[' && end[-1] == ']')
+            value = (struct str){text + 1, value.len - 2};
+        add_key(a, c, key, value);
+        text = end + 1;
+    } while (*end != '\0');
+    return true;
+}
+
+void configs_add_deletions(struct admin *a, struct configs_change *c, const char *text)
+{
+    struct str rest = str_from(text), key;
+
+    while (admin_split(&rest, ',', &key))
+        add_key(a, c, key, STR_NULL);
 }
 
 static bool alter(struct admin *a, const struct configs_change *c, bool validate_only)

@@ -27,8 +27,6 @@ json_t *configs_rows(const struct describe_configs_response_describe_configs_res
 /* The row of a key, or NULL. */
 json_t *configs_row(const json_t *rows, struct str key);
 
-/* Splits "KEY=VALUE". The brackets of kafka-configs.sh around a list are removed. */
-MUST_USE bool configs_split(struct admin *a, const char *text, struct str *key, struct str *value);
 /* If `key` is unknown and resembles a known key, this records that failure and returns true. The
  * known keys are those of `rows`, which may be NULL, and those of this program. */
 bool configs_is_misspelt(struct admin *a, enum configs_kind kind, const json_t *rows,
@@ -41,10 +39,10 @@ struct configs_change {
     bool may_delete_records; /* set by configs_plan() */
 };
 
-/* Begins a change that can hold as many keys as the command line has words. */
-struct configs_change configs_change_begin(struct admin *a, struct configs_target target);
-/* A null value deletes the key. */
-void configs_change_add(struct configs_change *c, struct str key, struct str value);
+/* These add to a change, which starts with no keys. As for kafka-configs.sh, the text may be a list
+ * such as "a.b=1,c.d=[x,y]" or "a.b,c.d". A value may also have commas without brackets. */
+MUST_USE bool configs_add_settings(struct admin *a, struct configs_change *c, const char *text);
+void configs_add_deletions(struct admin *a, struct configs_change *c, const char *text);
 /* Has the cluster validate the change, and appends {key, before, after} to `plan` for each key. */
 MUST_USE bool configs_plan(struct admin *a, struct configs_change *c, json_t *plan);
 MUST_USE bool configs_apply(struct admin *a, const struct configs_change *c);

@@ -390,7 +390,7 @@ static struct queued *copy_record(struct producer *p, const struct outgoing_reco
     size_t headers_size = (size_t)r->header_count * sizeof *r->headers;
     struct queued *x = arena_alloc(&p->records, sizeof *x + headers_size + size);
 
-    admin_need_memory(x != NULL);
+    CHECK(x != NULL); /* it holds at most QUEUED_BYTES_MAX and one line */
 
     char *at = (char *)(x + 1) + headers_size;
 

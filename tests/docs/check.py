@@ -123,7 +123,7 @@ class Checker:
         for command in re.findall(r"\./dev ([a-z][\w-]*)", line):
             if command not in self.dev_commands:
                 yield "./dev command", command
-        for command, rest in re.findall(r"(?:^\s*|[(/])fluxmq ([a-z]+)\b([^|;)]*)", line):
+        for command, rest in re.findall(r"(?:^\s*|[(/])fluxmq ([a-z][a-z-]*)\b([^|;)]*)", line):
             if command not in self.product.commands and command != "help":
                 yield "subcommand", command
                 continue

@@ -1,10 +1,11 @@
 /* tests/fuzz/admin_options_fuzz.c -- a command line of an admin command, one word on each line.
  *
- * Each word also goes to the parsers of times, durations and sizes.
+ * Each word also goes to the parsers of times, durations, sizes and configuration keys.
  */
 #include <stdlib.h>
 
 #include "broker/admin/admin_commands.h"
+#include "broker/admin/configs.h"
 
 #define WORDS_MAX 64
 
@@ -23,6 +24,17 @@ static void parse_value(struct str word)
         CHECK(admin_parse_time(str_from(text), 0, &again) && again == value);
 }
 
+static void parse_settings(struct arena *arena, const char *word)
+{
+    struct admin *a = xcalloc(1, sizeof *a);
+    struct configs_change change = {0};
+
+    a->arena = arena;
+    CHECK(configs_add_settings(a, &change, word) ? change.n > 0 : a->failure == EXIT_USAGE);
+    configs_add_deletions(a, &change, word);
+    free(a);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char *text = strndup(size > 0 ? (const char *)data : "", size), *rest = text, *words[WORDS_MAX];
@@ -37,6 +49,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         parse_value(str_from(words[count++]));
     }
     arena_init(&arena, ADMIN_ARENA_BYTES_MAX);
+    for (int i = 0; i < count; i++)
+        parse_settings(&arena, words[i]);
     if (command != NULL && admin_options_parse(command, count, words, &arena, &options, &why))
         CHECK(options.wants_help || options.operand_count >= options.action->operands_min);
     else

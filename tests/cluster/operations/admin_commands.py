@@ -33,7 +33,7 @@ class Tool:
     """Runs the binary against one cluster."""
 
     def __init__(self, binary, bootstrap, *options):
-        self.binary, self.options = binary, ["--bootstrap", bootstrap, "--timeout", f"{PATIENCE // 2}s", *options]
+        self.binary, self.options = binary, ["--bootstrap", bootstrap, "--timeout", f"{PATIENCE}s", *options]
 
     def command(self, *words):
         return [self.binary, *words, *self.options]
@@ -133,7 +133,8 @@ def topics(t):
     t.out("topic", "alter", "orders", "--partitions", "3")
     t.refuses(1, "cannot be removed", "topic", "alter", "orders", "--partitions", "1")
     t.out("config", "delete", "--topic", "orders", "retention.ms", "--yes")
-    t.out("config", "set", "--topic", "orders", "max.message.bytes=2000")
+    t.out("config", "set", "--topic", "orders", "--add-config", "cleanup.policy=[delete],max.message.bytes=2000")
+    t.out("topic", "alter", "orders", "--delete-config", "cleanup.policy,segment.ms", "--yes")
     soon(lambda: t.json("topic", "describe", "orders")[0]["configs"] == {"max.message.bytes": "2000"},
          "keys are set and deleted")
     t.refuses(1, "did you mean log.retention.ms?", "config", "set", "log.retension.ms=1")
@@ -277,7 +278,7 @@ def rights(t, folder, sasl_address):
     t.out("acl", "delete", "--principal", "User:*", "--yes")
     soon(lambda: t.json("acl", "list")["acls"] == wanted[:1], "delete takes only that principal's ACLs")
 
-    t.out("quota", "set", "--user", "alice", "producer_byte_rate=1MiB", "consumer_byte_rate=5")
+    t.out("quota", "set", "--user", "alice", "producer_byte_rate=1MiB,consumer_byte_rate=5")
     soon(lambda: [q["value"] for q in t.json("quota", "list")] == [5, 1 << 20], "quotas are set")
     t.out("quota", "delete", "--user", "alice", "consumer_byte_rate", "--yes")
     soon(lambda: [q["key"] for q in t.json("quota", "list")] == ["producer_byte_rate"], "one quota is deleted")
@@ -308,7 +309,9 @@ def one_node(binary, jars):
         rights(t, Path(folder), sasl)
         check([n["role"] for n in t.json("quorum", "describe")["nodes"]] == ["leader"], "the quorum is described")
         t.refuses(1, "not among the voters", "quorum", "remove-voter", "7", "--yes")
-    t.refuses(3, "Connection refused", "topic", "list")
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        Tool(binary, f"127.0.0.1:{closed.getsockname()[1]}").refuses(3, "Connection refused", "topic", "list")
     t.refuses(2, "did you mean --partitions?", "topic", "create", "x", "--partitons", "3")
     t.refuses(2, "did you mean consume?", "consumer")
 
