@@ -45,7 +45,9 @@ def main():
         commands = [word for word in completes(prefix, "") if not word.startswith("-")]
         check({"server", "status", "group", "format"} <= set(commands), "commands complete", commands)
         check(completes(prefix, "status", "--js") == ["--json"], "options complete")
-        check(completes(prefix, "group", "re") == ["rewind"], "subcommands complete")
+        check(completes(prefix, "group", "re") == ["reset", "rewind"], "subcommands complete")
+        check(completes(prefix, "consume", "--until-e") == ["--until-end"]
+              and completes(prefix, "topic", "create", "--if") == ["--if-not-exists"], "their options complete")
         pages = [(prefix / f"share/man/man1/fluxmq-{c}.1").read_text() for c in commands]
         check(all(f"SYNOPSIS\n.nf\nfluxmq {c}" in page for c, page in zip(commands, pages, strict=True)),
               "each command has a man page")
