@@ -337,7 +337,7 @@ static void take_one(struct many *m)
     if (r.end != SEED_OK) {
         m->chunk_failed++;
         if (m->totals->failed++ < SHOWN_FAILURES)
-            print_failure(&r, 0);
+            print_failure(&r, m->a->mutant);
         else
             printf("seed %" PRIu64 ": %s %s\n", r.plan.seed, r.invariant, r.text);
         fflush(stdout);
@@ -458,7 +458,8 @@ static void print_totals(struct totals *t, double seconds)
 static int run_many(const struct arguments *a)
 {
     struct totals *t = xcalloc(1, sizeof *t);
-    struct farm *farm = farm_new(&(struct farm_options){.jobs = a->jobs, .limit_s = a->limit_s});
+    struct farm *farm = farm_new(
+        &(struct farm_options){.jobs = a->jobs, .mutant = a->mutant, .limit_s = a->limit_s});
     struct many m = {.a = a, .farm = farm, .totals = t};
     struct ledger l;
     double begin = wall_s();
