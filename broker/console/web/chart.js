@@ -1,11 +1,12 @@
 // A line chart of the last minutes, as SVG.
 
 import {fill, h} from "./dom.js";
+import {duration} from "./format.js";
 
 const WIDTH = 400, HEIGHT = 170, LEFT = 66, TOP = 10, BOTTOM = 148;
-const SPANS_MS = [30000, 60000, 120000, 300000]; // the chart widens as its history grows
+const SPAN_MIN_MS = 20000; // the chart widens as its history grows
 
-export const HISTORY_MS = SPANS_MS[SPANS_MS.length - 1];
+export const HISTORY_MS = 300000;
 
 /** @typedef {{name: string, points: [ms: number, value: number | undefined][]}} Series */
 
@@ -37,7 +38,7 @@ function stretches(points) {
 export function chart(title, format, series) {
   const points = series.flatMap((s) => s.points);
   const end = points.at(-1)?.[0] ?? 0;
-  const span = SPANS_MS.find((ms) => ms >= end - (points[0]?.[0] ?? 0)) ?? HISTORY_MS;
+  const span = Math.max(SPAN_MIN_MS, end - (points[1]?.[0] ?? end)); // the first point has no rate
   const top = ceiling(Math.max(2, ...points.map(([, value]) => value ?? 0)));
   /** @param {number} ms */
   const x = (ms) => Math.max(LEFT, WIDTH - 2 - (end - ms) / span * (WIDTH - 2 - LEFT));
@@ -60,6 +61,6 @@ export function chart(title, format, series) {
   return h("section", {class: "card chart", "aria-label": title},
     h("div", {class: "bar"}, h("h2", {}, title), legend),
     svg("svg", {viewBox: `0 0 ${WIDTH} ${HEIGHT}`, "aria-hidden": "true"}, ...grid, ...lines,
-      svg("text", {x: LEFT, y: HEIGHT - 4}, span < 60000 ? `${span / 1000} s ago` : `${span / 60000} min ago`),
+      svg("text", {x: LEFT, y: HEIGHT - 4}, `${duration(span)} ago`),
       svg("text", {x: WIDTH, y: HEIGHT - 4, "text-anchor": "end"}, "now")));
 }

@@ -63,6 +63,7 @@ export function groupsPage() {
         const commits = await optional(problems, fetchCommits(r.groups.map((g) => g.groupId), node));
         return r.groups.map((g) => ({...g, node, commits: commits?.get(g.groupId) ?? []}));
       });
+      table.preview(() => groups.map((g) => ({...g, topics: []})));
       const ends = await endsOf(problems, groups.flatMap((g) => g.commits));
       table.show(groups.map((g) => ({
         ...g,
@@ -158,6 +159,8 @@ export function groupPage(id) {
         optional(problems, describeGroup(id, found.nodeId)), fetchCommits([id], found.nodeId)]);
       const commits = fetched.get(id) ?? [];
       const rows = partitionsOf(commits, group?.members ?? []);
+      members.show(group?.members ?? []);
+      offsets.preview(() => rows);
       const ends = await endsOf(problems, rows);
       update(figures, tiles([
         ["State", group?.state ?? "–"],
@@ -166,7 +169,6 @@ export function groupPage(id) {
         ["Assignor", group?.assignor || "–"],
         ["Coordinator", `node ${found.nodeId}`],
       ]));
-      members.show(group?.members ?? []);
       offsets.show(rows.map((c) => ({...c, end: ends.get(keyOf(c.topic, c.partition)), lag: lagOf(c, ends)})));
     },
   };

@@ -92,6 +92,7 @@ export function partitionsPage(name) {
     parts: [topicTabs(name, "partitions"), figures, table.element],
     async load(problems) {
       const topic = await oneTopic(name);
+      table.preview(() => topic.partitions.map((p) => ({...p, state: stateOf([p])})));
       const [starts, ends, sizes] = await Promise.all([
         listOffsets(problems, placesOf(topic), EARLIEST), listOffsets(problems, placesOf(topic), LATEST),
         loadSizes(problems)]);

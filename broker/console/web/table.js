@@ -70,6 +70,11 @@ export class Table {
     this.#turnTo(this.#page);
   }
 
+  /** Shows incomplete rows while a page's first load goes on. @param {() => R[]} rows */
+  preview(rows) {
+    if (this.#rows.length === 0) this.show(rows());
+  }
+
   /** @param {number} column */
   #sortBy(column) {
     this.#descending = column === this.#sorted ? !this.#descending : this.#columns[column].style === "number";

@@ -16,6 +16,7 @@ from tests.support.harness.broker import Broker, free_ports
 from tests.support.harness.certificates import Authority
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import PATIENCE, patiently
+from tests.support.harness.oauth_provider import Provider
 
 
 def threads(b):
@@ -73,6 +74,10 @@ def without_login(fluxmq):
                       + b"GET /live HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
             text = f.read()
         check(text.count(b"HTTP/1.1 200") == 4 and text.endswith(b"live\n"), "pipelined requests are served in order")
+        with connect(b) as s, s.makefile("rb") as f:
+            s.sendall(b"GET /metrics HTTP/1.0\r\n\r\n")
+            s.shutdown(socket.SHUT_WR)
+            check(b" 200 " in f.readline(), "a client that has finished sending still gets its scrape")
         check(b.stop() == 0, "the node stops cleanly")
 
 
@@ -117,6 +122,21 @@ def scram_over_tls(b):
         sasl_wire.alter_users(conn, [sasl_wire.credential("carol", "SCRAM-SHA-512", "second")])
     check(web.settle("status")[0] == 401 and web.post("kafka", api="Metadata")[0] == 401,
           "after a change of the password, the next connection ends the session")
+
+
+def with_oauth(fluxmq):
+    with tempfile.TemporaryDirectory() as folder, Provider(folder) as provider, acl_wire.SecuredBroker(
+            ["alice"], fluxmq=fluxmq, properties=provider.properties()) as b:
+        b.properties.update({
+            "listener.name.users.sasl.enabled.mechanisms": "PLAIN,OAUTHBEARER", "super.users": "User:dave"})
+        web = Client(b.start())
+
+        def log_in(seconds):
+            return web.settle("login", mechanism="OAUTHBEARER", password=provider.token("dave", seconds))
+
+        web.token = patiently(lambda: log_in(3600)[1].get("token"), PATIENCE)  # once the node has the keys
+        check(web.settle("traffic")[0] == 200, "an OAuth token logs in as its subject")
+        check(log_in(-3600)[0] == 401, "an expired token does not")
 
 
 def logins(c):
@@ -214,6 +234,7 @@ def main():
     inner = ["unshare", "-rn", sys.executable, "-m", __spec__.name, "--fluxmq", fluxmq, "--in-namespace"]
     check(subprocess.run(inner).returncode == 0, "the console is on exactly where it should be")
     with_tls(fluxmq)
+    with_oauth(fluxmq)
     # With the long session, a busy machine does not move leaders in the middle of a check.
     with fixture.secured_cluster(fluxmq, {"broker.session.timeout.ms": 60000}) as c:
         c.start()
