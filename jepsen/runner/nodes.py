@@ -3,7 +3,6 @@
 import functools
 import os
 import random
-import shutil
 import signal
 import subprocess
 from collections.abc import Callable, Collection, Mapping

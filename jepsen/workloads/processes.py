@@ -7,7 +7,7 @@ from typing import Any
 from jepsen.checker import edn
 from jepsen.checker.edn import Keyword
 from jepsen.clients import settings
-from jepsen.clients.agents import ClientError
+from jepsen.clients.agents import LIBRDKAFKA, ClientError
 from jepsen.clients.settings import Group
 from jepsen.workloads.load import BACKOFF_S, KEY_OF, KEYS, PREFIX, Actor, as_rows
 
@@ -18,7 +18,7 @@ DIGITS_MAX = 18
 
 # The chance of each, per operation.
 REASSIGN, CRASH, ABORT, ABANDON = 1 / 128, 1 / 1000, 1 / 32, 1 / 300
-# A client that has retried a request has waited at least this long. The first attempt may still arrive.
+# A client waits at least this long before it retries a request.
 RETRY_BACKOFF_S = 0.08
 
 
@@ -185,7 +185,16 @@ class Member(Subscriber):
     share = 0.4
 
     def open_producer(self) -> None:
-        pass
+        self.last_success_began = 0.0
+
+    def may_arrive_again(self, began: float) -> bool:
+        """Whether an attempt of the commit that has just succeeded may still be on a connection that the client gave
+        up. A client gives a connection up when any request on it times out. Responses come in order, so that request
+        was sent after the last successful commit began. librdkafka's ConsumerGroupHeartbeat has a short timeout."""
+        is_impatient = (self.library, self.group.protocol) == (LIBRDKAFKA, "consumer")
+        timeout_ms = settings.HEARTBEAT_INTERVAL_MS if is_impatient else settings.REQUEST_TIMEOUT_MS
+        now = time.monotonic()
+        return now - began > RETRY_BACKOFF_S and now - self.last_success_began > timeout_ms / 1000
 
     def operate(self) -> None:
         op = Operation([[POLL]])
@@ -198,8 +207,9 @@ class Member(Subscriber):
         except ClientError:
             self.observe_commit(op, "info")
             return
-        if time.monotonic() - began > RETRY_BACKOFF_S:
+        if self.may_arrive_again(began):
             self.observe_commit(op, "info")
+        self.last_success_began = began
         self.observe_commit(op, "ok")
 
 

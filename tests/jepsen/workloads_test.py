@@ -111,6 +111,13 @@ class Outcomes(unittest.TestCase):
         self.assertEqual(self.operate(member, [], poll=[polled(RECORD)], commit=[ClientError()]), ("ok", False))
         self.assertEqual(self.commits(), [("info", {0: 8})])
 
+    def test_a_commit_may_arrive_again_only_after_a_timeout_and_a_retry(self):
+        member = processes.Member(LIBRDKAFKA, GROUPS[0])
+        for last_success_began, began, expected in [(8, 9.8, True), (9.5, 9.8, False), (8, 9.99, False)]:
+            member.last_success_began = last_success_began
+            with unittest.mock.patch.object(processes.time, "monotonic", lambda: 10):
+                self.assertEqual(member.may_arrive_again(began), expected)
+
     def test_damaged_values_stay_readable(self):
         for text in ("", "7 x", "9" * 5000):
             self.operate(processes.Process(), [[POLL]], poll=[polled([TOPIC, 0, 7, text])])
