@@ -3,6 +3,7 @@
 import json
 import signal
 import subprocess
+import urllib.request
 
 from tests.cluster.containers.clients import Clients
 from tests.cluster.containers.image import PACKAGING, Container
@@ -72,6 +73,8 @@ def check_compose(image, network, tools, program):
     check(len(clients.voters()) == 3, "three voters answer at the published ports")
     done = project.containers[first].execute("fluxmq", "status", "--bootstrap", f"{second}:9092")
     check("all is well" in done.stdout, "fluxmq status works inside a container", done)
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open("http://127.0.0.1:19644/") as page:
+        check(page.headers.get_content_type() == "text/html", "the console is served at the published port")
     load = clients.start_load(tools, "compose")
     for name, how in ((first, signal.SIGTERM), (second, signal.SIGKILL)):
         project.down(name, how)

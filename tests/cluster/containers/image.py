@@ -46,7 +46,9 @@ class Container:
         self.root = Path(tempfile.mkdtemp(dir=image.directory), "root")
         self.log = image.directory / f"{name}.log"
         subprocess.run(["cp", "-al", image.root, self.root], check=True)
-        mounts = {**mounts, "/etc/resolv.conf": network.resolv_conf, "/dev/null": "/dev/null",
+        hosts = self.root.parent / "hosts"
+        hosts.write_text(f"127.0.0.1 localhost\n{network.bridge.address(number)} {name}\n")
+        mounts = {**mounts, "/etc/hosts": hosts, "/etc/resolv.conf": network.resolv_conf, "/dev/null": "/dev/null",
                   "/dev/urandom": "/dev/urandom"}
         for inner, outer in mounts.items():
             point = Path(f"{self.root}{inner}")
@@ -91,8 +93,8 @@ def check_image(image, network):
     number, volume = network.attach(), image.new_volume("single")
     address = network.bridge.address(number)
 
-    def start(user=None):
-        container = Container(image, network, number, "single", [], {}, mounts, user)
+    def start(user=None, **environment):
+        container = Container(image, network, number, "single", [], environment, mounts, user)
         patiently(lambda: container.execute(*image.health_check).returncode == 0, PATIENCE, 0.1)
         return container
 
@@ -108,7 +110,12 @@ def check_image(image, network):
         done = container.execute("fluxmq", "health", url)
         check(done.returncode == code and words in done.stdout + done.stderr, f"health {url} exits with {code}", done)
     check(container.stop() == 0, "as process 1, the node stops cleanly on SIGTERM")
-    container = start()
+    container = start(KAFKA_ADVERTISED_LISTENERS="PLAINTEXT://127.0.0.1:9092")
+    done = container.execute("fluxmq", "status")
+    check("all is well" in done.stdout, "fluxmq status needs no argument inside the container", done)
+    version = container.execute("fluxmq", "--version").stdout.split()[1]
+    check(f"\nappVersion: {version}\n" in (PACKAGING / "helm/Chart.yaml").read_text(),
+          "the chart's appVersion is the binary's version", version)
     with wire.Connection(address, 9092) as conn:
         check([t.name for t in wire.metadata(conn).topics] == ["kept"], "a new container finds the data in the volume")
     container.stop()
