@@ -49,6 +49,14 @@ void request_propose(struct request *r, MetaCommand *command, int32_t timeout_ms
     fixture_of(r)->proposed = command;
 }
 
+void request_on_pool(struct request *r, enum job_class class, void (*work)(struct request *r),
+                     void (*resume)(struct request *r))
+{
+    (void)class;
+    work(r);
+    request_post(r, resume);
+}
+
 void request_park(struct request *r, uint64_t deadline_ns, void (*resume)(struct request *r))
 {
     fixture_of(r)->t.now_ns = deadline_ns;
