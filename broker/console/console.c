@@ -228,6 +228,7 @@ static struct console_call *begin_login(struct console *c, const struct console_
     } else if (c->login_count == LOGINS_MAX ||
                !console_budget_take(&c->anonymous.budget_full_ms, now_ms(c), LOGIN_COST,
                                     BUDGET_MAX)) {
+        console_sessions_forgive(&c->sessions, r->peer);
         *out = console_error(CONSOLE_TOO_MANY, "Too many logins are under way. Try again.");
     } else {
         c->login_count++;

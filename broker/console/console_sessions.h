@@ -64,7 +64,7 @@ bool console_sessions_expire(struct console_sessions *all, int64_t now_ms);
 /* Counts a login attempt. Returns false if the address has made too many. */
 MUST_USE bool console_sessions_attempt(struct console_sessions *all, const char *address,
                                        int64_t now_ms);
-/* Takes back one attempt, which has succeeded. */
+/* Takes back one attempt, which has succeeded or was not tried. */
 void console_sessions_forgive(struct console_sessions *all, const char *address);
 
 #endif
