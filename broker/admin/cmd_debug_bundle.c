@@ -195,10 +195,20 @@ static bool add_metrics(struct bundle *b, int32_t node, const char *name)
     codec_init(&describe_cluster_request_desc, &q);
     admin_need_memory(own_tag_add(b->a->arena, &q.unknown_tags, OWN_TAG_METRICS, "", 0));
 
-    const struct describe_cluster_response *r = admin_call(
-        b->a, TO_NODE(node), API_DESCRIBE_CLUSTER, &q, "read the metrics of node %d", node);
-    const struct bytes *text = r != NULL ? own_tag_find(r->unknown_tags, OWN_TAG_METRICS) : NULL;
+    struct admin_retry retry = admin_retry_begin(b->a);
+    const struct describe_cluster_response *r;
+    const struct bytes *text;
 
+    do {
+        r = admin_call(b->a, TO_NODE(node), API_DESCRIBE_CLUSTER, &q, "read the metrics of node %d",
+                       node);
+        text = r != NULL ? own_tag_find(r->unknown_tags, OWN_TAG_METRICS) : NULL;
+    } while (text != NULL && text->len == 0 && admin_retry(&retry));
+    if (text != NULL && text->len == 0) {
+        admin_fail(b->a, EXIT_FINDING, "node %d is busy collecting metrics for other clients",
+                   node);
+        return false;
+    }
     if (text != NULL)
         add_file(b, name, text->ptr, (size_t)text->len);
     else if (r != NULL)

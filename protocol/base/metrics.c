@@ -1,5 +1,6 @@
 #include "protocol/base/metrics.h"
 #include "protocol/base/metrics_buckets.h"
+#include "protocol/base/metrics_claim.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -51,6 +52,7 @@ struct metrics {
     struct entry *entries GUARDED_BY(lock);
     size_t count GUARDED_BY(lock), capacity GUARDED_BY(lock);
     struct metric_set *sets GUARDED_BY(lock);
+    atomic_bool claimed;
 };
 
 /* ---- histograms ---- */
@@ -153,6 +155,16 @@ struct metrics *metrics_new(struct env *env)
 
     mutex_init(&m->lock, env);
     return m;
+}
+
+bool metrics_claim(struct metrics *m)
+{
+    return !atomic_exchange(&m->claimed, true);
+}
+
+void metrics_release_claim(struct metrics *m)
+{
+    atomic_store(&m->claimed, false);
 }
 
 void metrics_free(struct metrics *m) NO_LOCK_CHECK

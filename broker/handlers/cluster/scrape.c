@@ -4,6 +4,7 @@
 
 #include "broker/context/node_context.h"
 #include "broker/network/authorize.h"
+#include "protocol/base/metrics_claim.h"
 #include "protocol/wire/own_tags.h"
 
 static void collect(struct request *r)
@@ -17,16 +18,22 @@ static void collect(struct request *r)
         (void)!own_tag_add(&r->arena, &out->unknown_tags, OWN_TAG_METRICS, text, size);
     }
     free(text);
+    metrics_release_claim(r->home->metrics);
 }
 
 void scrape_and_send(struct request *r)
 {
     const struct describe_cluster_request *in = r->body;
+    struct describe_cluster_response *out = r->response;
 
     if (own_tag_find(in->unknown_tags, OWN_TAG_METRICS) == NULL ||
         authorize_cluster(r, ACL_DESCRIBE) != ERR_NONE ||
         authorize_cluster(r, ACL_DESCRIBE_CONFIGS) != ERR_NONE)
         request_send(r);
+    else if (metrics_claim(r->home->metrics))
+        request_on_pool(r, JOB_SHORT, collect, request_send);
+    else if (own_tag_add(&r->arena, &out->unknown_tags, OWN_TAG_METRICS, "", 0))
+        request_send(r);
     else
-        request_on_pool(r, JOB_LONG, collect, request_send);
+        request_overflow(r);
 }

@@ -3,9 +3,10 @@
  * loopback by default and its address is not advertised.
  *
  * If the request has the tag OWN_TAG_METRICS, the response has the same tag with the text of
- * /metrics. The principal needs Describe and DescribeConfigs on the cluster.
+ * /metrics. The principal needs Describe and DescribeConfigs on the cluster. While the metrics are
+ * being collected for another request, the tag is empty, and the client asks again.
  *
- * Thread: the request's worker. The metrics are collected on the long pool. A node that stops
+ * Thread: the request's worker. The metrics are collected on the short pool. A node that stops
  * closes its logs and its quorum only after its last request has ended.
  */
 #ifndef FLUXMQ_BROKER_HANDLERS_SCRAPE_H
