@@ -192,7 +192,8 @@ class Kubelet:
             meta, spec = service["metadata"], service["spec"]
             name = f"{meta['name']}.{meta['namespace']}.svc.cluster.local"
             ready = [(endpoint, {port["name"]: port["port"] for port in part["ports"]})
-                     for part in slices if part["ports"] and part["metadata"]["ownerReferences"][0]["uid"] == meta["uid"]
+                     for part in slices
+                     if part["ports"] and part["metadata"]["ownerReferences"][0]["uid"] == meta["uid"]
                      for endpoint in part["endpoints"] or [] if endpoint["conditions"]["ready"]]
             if spec["clusterIP"] == "None":
                 names[name] = [endpoint["addresses"][0] for endpoint, _ in ready]
