@@ -35,7 +35,7 @@ BUGS = {f"M{bug.number}": bug for bug in [
     Bug(13, "A retried batch gets a new offset", "--workload queue --faults pause:random", ("duplicate",)),
     Bug(28, "A retried batch is acknowledged too early", "--workload queue --faults isolate:leader", ("lost-write",)),
     Bug(37, "An offset commit that was not stored is acknowledged",
-        "--workload groups --faults halves:coordinator --set offsets.commit.timeout.ms=500",
+        "--workload groups --faults halves:coordinator --set offsets.commit.timeout.ms=500 --fault-count 12",
         ("committed-offset-regression",)),
     Bug(112, "Producers and their open transactions are forgotten in a restart", "--workload txn --faults kill:all",
         (*ATOMICITY, "duplicate")),
