@@ -6,7 +6,7 @@ a walk backwards must run into a cycle. It is reported and opened, and the remov
 """
 
 from collections import defaultdict
-from itertools import pairwise
+from itertools import islice, pairwise
 
 from jepsen.checker.findings import Findings
 from jepsen.checker.history import Operation
@@ -14,6 +14,7 @@ from jepsen.checker.logs import Logs
 
 # The search ends after this many cycles of one kind, which keeps its time linear.
 CYCLES_MAX = 20
+G0_PREFIX = 1000  # records of each key
 
 Edges = dict[Operation, set[Operation]]  # the predecessors of each operation
 
@@ -118,10 +119,11 @@ def concurrent_write_read_edges(operations: list[Operation], logs: Logs) -> Edge
     return edges
 
 
-def write_write_edges(logs: Logs) -> Edges:
+def write_write_edges(logs: Logs, prefix: int | None) -> Edges:
     edges: Edges = defaultdict(set)
     for log in logs.values():
-        for earlier, later in pairwise(log.writer.get(log.value_at[offset]) for offset in log.position):
+        writers = (log.writer.get(log.value_at[offset]) for offset in islice(log.position, prefix))
+        for earlier, later in pairwise(writers):
             if earlier is not None and later is not None and earlier is not later:
                 edges[later].add(earlier)
     return edges
@@ -137,8 +139,15 @@ def check_reads(operations: list[Operation], logs: Logs, findings: Findings) -> 
            Removal(operations, edges, True), findings)
 
 
+def find_g0(logs: Logs, prefix: int | None) -> Removal:
+    edges = write_write_edges(logs, prefix)
+    return Removal(sorted(set(edges).union(*edges.values()), key=lambda op: op.invoked_line), edges, False)
+
+
 def check(operations: list[Operation], logs: Logs, findings: Findings) -> None:
     check_reads(operations, logs, findings)
     if any(len(op.sends) > 1 for op in operations):
-        report("G0", "wrote directly before the next one",
-               Removal(operations, write_write_edges(logs), False), findings)
+        # Concurrent transactions interleave all the time, so the beginnings of the logs mostly have enough cycles.
+        beginnings = find_g0(logs, G0_PREFIX)
+        is_enough = all(beginnings.next_cycle() for _ in range(CYCLES_MAX))
+        report("G0", "wrote directly before the next one", find_g0(logs, G0_PREFIX if is_enough else None), findings)
