@@ -404,6 +404,21 @@ void partition_on_tick(struct partition *p, const struct log_view *log, uint64_t
     }
 }
 
+bool partition_is_quiet(const struct partition *p, const struct log_view *log)
+{
+    if (p->in_flight || p->recovering || log->durable_wanted != p->durable ||
+        p->high_watermark < log->log_end_offset)
+        return false;
+    for (int i = 0; i < p->member_count; i++) {
+        const struct member *m = &p->members[i];
+
+        if (m->in_isr && m->id != p->node_id &&
+            counted_end(m, log->durable_counts) < log->log_end_offset)
+            return false;
+    }
+    return true;
+}
+
 /* ---- the image moved ---- */
 
 static int64_t registered_epoch_of(const struct partition_state *s, int i, bool *live)

@@ -175,6 +175,9 @@ void partition_on_leader_high_watermark(struct partition *p, int64_t high_waterm
 void partition_on_tick(struct partition *p, const struct log_view *log, uint64_t lag_max_ns,
                        uint64_t now_ns, struct effects *out);
 
+/* Leader: whether partition_on_tick() does nothing until another event, at any time (R20). */
+bool partition_is_quiet(const struct partition *p, const struct log_view *log);
+
 /* Leader: whether the high watermark waits for this follower, as it is in sync or about to be (R3).
  * Whoever is held up holds up all who write with acks=all then. */
 bool partition_awaits(const struct partition *p, int32_t replica, const struct log_view *log,

@@ -38,6 +38,7 @@ struct followed {
     struct hmap_node node;
     struct list_node order;  /* not while removed */
     struct list_node change; /* in to_tell or to_forget, as change_kind says */
+    struct list_node ailing; /* linked while it lags or has trouble */
     struct heap_node retry;
     struct fetch_key key;
     struct fetch_follow follow;
@@ -80,6 +81,7 @@ struct replica_fetcher {
     struct hmap partitions; /* removed ones too, until they are forgotten */
     struct list order;      /* served first comes first */
     struct list to_tell, to_forget;
+    struct list ailing; /* the only partitions that the metrics must look at */
     struct heap retries;
     int32_t count, wanted_count;
     bool quota_exceeded;
@@ -120,6 +122,7 @@ struct replica_fetcher *replica_fetcher_new(const struct replica_fetcher_config 
     list_init(&f->order);
     list_init(&f->to_tell);
     list_init(&f->to_forget);
+    list_init(&f->ailing);
     heap_init(&f->retries);
     return f;
 }
@@ -255,11 +258,29 @@ static void set_change(struct replica_fetcher *f, struct followed *p, enum chang
         list_push_back(kind == CHANGE_TELL ? &f->to_tell : &f->to_forget, &p->change);
 }
 
+static int64_t lag_of(const struct followed *p)
+{
+    return p->leader_high_watermark < 0
+               ? -1
+               : MAX(p->leader_high_watermark - p->log.log_end_offset, INT64_C(0));
+}
+
+static void note_ailing(struct replica_fetcher *f, struct followed *p)
+{
+    bool ails = !p->removed && (lag_of(p) > 0 || p->trouble != FETCH_TROUBLE_NONE);
+
+    if (ails && !list_linked(&p->ailing))
+        list_push_back(&f->ailing, &p->ailing);
+    else if (!ails && list_linked(&p->ailing))
+        list_remove(&p->ailing);
+}
+
 /* After anything about the partition has changed: what of it must the next request say? */
 static void touch(struct replica_fetcher *f, struct followed *p)
 {
     bool wanted = !p->removed && p->stage == STAGE_READY && !is_throttled(f, p);
 
+    note_ailing(f, p);
     f->wanted_count += (int32_t)wanted - (int32_t)p->wanted;
     p->wanted = wanted;
     if (wanted)
@@ -1226,13 +1247,6 @@ const struct replica_fetcher_stats *replica_fetcher_stats(const struct replica_f
     return &f->stats;
 }
 
-static int64_t lag_of(const struct followed *p)
-{
-    return p->leader_high_watermark < 0
-               ? -1
-               : MAX(p->leader_high_watermark - p->log.log_end_offset, INT64_C(0));
-}
-
 bool replica_fetcher_status(const struct replica_fetcher *f, const struct fetch_key *key,
                             struct fetch_status *out)
 {
@@ -1253,8 +1267,8 @@ int64_t replica_fetcher_lag_max(const struct replica_fetcher *f)
 {
     int64_t most = 0;
 
-    list_for_each (n, &f->order)
-        most = MAX(most, lag_of(list_entry(n, struct followed, order)));
+    list_for_each (n, &f->ailing)
+        most = MAX(most, lag_of(list_entry(n, struct followed, ailing)));
     return most;
 }
 
@@ -1263,8 +1277,8 @@ int32_t replica_fetcher_failed(const struct replica_fetcher *f, struct fetch_fai
 {
     int32_t count = 0;
 
-    list_for_each (n, &f->order) {
-        const struct followed *p = list_entry(n, struct followed, order);
+    list_for_each (n, &f->ailing) {
+        const struct followed *p = list_entry(n, struct followed, ailing);
 
         if (p->trouble == FETCH_TROUBLE_NONE || p->trouble == FETCH_TROUBLE_LEADER)
             continue;

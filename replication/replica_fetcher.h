@@ -307,10 +307,10 @@ struct fetch_status {
 /* False: not followed here. */
 bool replica_fetcher_status(const struct replica_fetcher *f, const struct fetch_key *key,
                             struct fetch_status *out);
-/* The greatest lag (Kafka's MaxLag); looks at all. */
+/* The greatest lag (Kafka's MaxLag). */
 int64_t replica_fetcher_lag_max(const struct replica_fetcher *f);
 /* Partitions that stand back for what no change of leaders explains (Kafka's
- * FailedPartitionsCount), and the first `most` of them; looks at all. */
+ * FailedPartitionsCount), and the first `most` of them. */
 struct fetch_failure {
     struct fetch_key key;
     enum fetch_trouble trouble;

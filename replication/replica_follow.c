@@ -108,8 +108,10 @@ static enum err follow_start(struct replica *r, int64_t leader_start) REQUIRES(r
     int64_t start = MIN(leader_start, partition_high_watermark(r->partition));
     enum err e = ERR_NONE;
 
-    if (start > log_start_offset(r->log))
+    if (start > log_start_offset(r->log)) {
         e = log_advance_start(r->log, start);
+        replica_count_move(r);
+    }
     if (log_kept_start_offset(r->log) < log_start_offset(r->log))
         log_keep_start(r->log); /* the leader is told of it then */
     return e;

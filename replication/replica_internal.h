@@ -31,7 +31,8 @@ struct replica {
     /* In the manager, and under its lock. */
     struct hmap_node node;
     struct list_node tick_node;
-    uint64_t round; /* in which it was ticked last */
+    uint64_t round;   /* in which it was ticked last */
+    bool is_in_quiet; /* tick_node is in that list, and not in to_tick */
 
     atomic_int refs;
     struct replica_manager *manager;
@@ -65,6 +66,8 @@ struct replica {
     struct partition_state *pending GUARDED_BY(lock);
     struct replica_txn_state txn GUARDED_BY(lock);
     bool removed GUARDED_BY(lock);
+    bool is_quiet GUARDED_BY(lock);       /* R20 */
+    unsigned counted_in GUARDED_BY(lock); /* one bit for each enum replica_total */
     _Atomic uint64_t traffic[TRAFFIC_KINDS];
     struct traffic collected_traffic; /* of the thread that collects */
 };
@@ -86,7 +89,10 @@ struct replica_manager {
     struct replica_manager_options options;
     struct mutex lock;
     struct hmap replicas GUARDED_BY(lock); /* by topic id and partition */
-    struct list to_tick GUARDED_BY(lock);  /* all of them, those that this round has had last */
+    struct list to_tick GUARDED_BY(lock);  /* the due ones, those that this round has had last */
+    struct list quiet GUARDED_BY(lock);    /* the others, the longest unvisited first */
+    bool is_round_begun GUARDED_BY(lock);
+    _Atomic int64_t standing[REPLICA_TOTALS]; /* the sums over replica.counted_in */
     uint64_t round GUARDED_BY(lock);
     uint64_t counting[REPLICA_TOTALS];     /* of this round; of the thread that ticks */
     struct counter totals[REPLICA_TOTALS]; /* of the last whole one */
@@ -123,6 +129,11 @@ enum err replica_admit_transactional(struct replica *r, const struct replica_app
 void replica_tick_txns(struct replica *r);
 /* For log_observer.keeps_producer. */
 bool replica_manager_keeps_producer(void *manager, int64_t producer_id);
+/* The replica has changed: see replica_moves(). */
+void replica_count_move(struct replica *r) REQUIRES(r->lock);
+/* Of replica_tick.c: the next round visits the replica. It takes the manager's lock. */
+void replica_make_due(struct replica *r) REQUIRES(r->lock);
+void replica_update_totals(struct replica *r) REQUIRES(r->lock);
 /* Of replica_watch.c: fires all watches, or those of one follower. */
 void replica_fire_watches(struct replica *r) REQUIRES(r->lock);
 void replica_fire_watches_of(struct replica *r, int32_t follower) REQUIRES(r->lock);

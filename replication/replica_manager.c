@@ -93,10 +93,11 @@ static void wake(struct replica_wait *w, enum replica_event event)
     w->wake(w, event); /* w may be gone now */
 }
 
-static void count_move(struct replica *r) REQUIRES(r->lock)
+void replica_count_move(struct replica *r)
 {
     (void)atomic_fetch_add_explicit(&r->moves, 1, memory_order_release);
     replica_fire_watches(r);
+    replica_make_due(r);
 }
 
 uint64_t replica_moves(const struct replica *r)
@@ -106,7 +107,7 @@ uint64_t replica_moves(const struct replica *r)
 
 void replica_wake_all(struct replica *r)
 {
-    count_move(r);
+    replica_count_move(r);
     list_for_each_safe (n, &r->waits)
         wake(list_entry(n, struct replica_wait, node), REPLICA_CHANGED);
     list_for_each_safe (n, &r->follower_waits)
@@ -125,7 +126,7 @@ static bool is_delayed(struct replica_delay *d)
  * know [H18]. */
 static void wake_followers(struct replica *r) REQUIRES(r->lock)
 {
-    count_move(r);
+    replica_count_move(r);
     if (list_empty(&r->follower_waits))
         return;
 
@@ -142,7 +143,7 @@ static void wake_followers(struct replica *r) REQUIRES(r->lock)
 
 static void wake_reached(struct replica *r) REQUIRES(r->lock)
 {
-    count_move(r);
+    replica_count_move(r);
     if (list_empty(&r->waits))
         return;
 
@@ -278,6 +279,7 @@ struct replica_manager *replica_manager_new(const struct replica_manager_options
     mutex_init(&m->lock, o->env);
     hmap_init(&m->replicas, m->seed);
     list_init(&m->to_tick);
+    list_init(&m->quiet);
     return m;
 }
 
@@ -301,6 +303,7 @@ static void take_out(struct replica *r)
 {
     mutex_lock(&r->lock);
     r->removed = true;
+    replica_update_totals(r);
     replica_wake_all(r);
     mutex_unlock(&r->lock);
     if (r->manager->follower.on_state != NULL)
@@ -798,6 +801,8 @@ static enum err count_fetch(struct replica *r, const struct replica_fetch *f,
     if (e != ERR_NONE)
         return e;
     replica_apply(r, effects);
+    if (r->is_quiet && !partition_is_quiet(r->partition, &view))
+        replica_make_due(r);
     if (partition_low_watermark(r->partition, &view) > low)
         wake_reached(r); /* DeleteRecords waits for it [H34] */
     return ERR_NONE;
@@ -950,87 +955,6 @@ void replica_manager_each(struct replica_manager *m, void (*fn)(void *ctx, struc
         replica_unref(all[i]);
     }
     free(all);
-}
-
-/* ---- the tick, in slices: raft's heartbeats share its thread ---- */
-
-#define SLICE_MAX 500 /* replicas; less than a millisecond */
-
-/* Those that this round has not had, each with a reference; fewer than SLICE_MAX: the last. */
-static int take_slice(struct replica_manager *m, struct replica *slice[SLICE_MAX])
-{
-    struct list_node *n;
-    int count = 0;
-
-    mutex_lock(&m->lock);
-    while (count < SLICE_MAX && (n = list_first(&m->to_tick)) != NULL) {
-        struct replica *r = list_entry(n, struct replica, tick_node);
-
-        if (r->round == m->round)
-            break;
-        r->round = m->round;
-        list_remove(n);
-        list_push_back(&m->to_tick, n);
-        slice[count++] = replica_ref(r);
-    }
-    mutex_unlock(&m->lock);
-    return count;
-}
-
-static void count_in(uint64_t *totals, struct replica *r) REQUIRES(r->lock)
-{
-    totals[TOTAL_REPLICAS]++;
-    totals[TOTAL_OFFLINE] += log_offline_reason(r->log) != NULL;
-    if (partition_role(r->partition) != PARTITION_LEADER)
-        return;
-    totals[TOTAL_LEADERS]++;
-    totals[TOTAL_UNDER_REPLICATED] += partition_under_replicated(r->partition);
-    totals[TOTAL_REASSIGNING] += partition_reassigning(r->partition);
-    totals[TOTAL_UNDER_MIN_ISR] += partition_under_min_isr(r->partition);
-}
-
-static void tick_one(struct replica_manager *m, struct replica *r, uint64_t lag_max_ns)
-{
-    struct effects effects;
-
-    mutex_lock(&r->lock);
-
-    struct log_view view = replica_log_view(r);
-
-    partition_on_tick(r->partition, &view, lag_max_ns, replica_now_ns(r), &effects);
-    replica_apply(r, &effects);
-    if (replica_note_unlocked_facts(r))
-        count_move(r);
-    count_in(m->counting, r);
-    mutex_unlock(&r->lock);
-    replica_tell_node(r, &effects);
-    replica_tick_removal(r);
-    replica_tick_txns(r);
-}
-
-static void end_round(struct replica_manager *m)
-{
-    for (int i = 0; i < REPLICA_TOTALS; i++) {
-        atomic_store_explicit(&m->totals[i].value, m->counting[i], memory_order_relaxed);
-        m->counting[i] = 0;
-    }
-    mutex_lock(&m->lock);
-    m->round++;
-    mutex_unlock(&m->lock);
-}
-
-bool replica_manager_tick(struct replica_manager *m, uint64_t lag_max_ns)
-{
-    struct replica *slice[SLICE_MAX];
-    int count = take_slice(m, slice);
-
-    for (int i = 0; i < count; i++) {
-        tick_one(m, slice[i], lag_max_ns);
-        replica_unref(slice[i]);
-    }
-    if (count < SLICE_MAX)
-        end_round(m);
-    return count < SLICE_MAX;
 }
 
 /* ---- metrics ---- */

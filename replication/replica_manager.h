@@ -278,8 +278,8 @@ uint64_t replica_wait_add(struct replica *r, struct replica_wait *w);
 /* Harmless when it is not (any more) registered; after it returns wake() will not be called. */
 void replica_wait_remove(struct replica *r, struct replica_wait *w);
 
-/* Followers, lag, ISR, and what the metrics count: a round over all replicas once a second, in
- * slices. True: the round is over; false: call again soon. One thread. */
+/* Followers, lag, ISR, and what the metrics count: a round over the due replicas once a second,
+ * in slices (R20). True: the round is over; false: call again soon. One thread. */
 bool replica_manager_tick(struct replica_manager *m, uint64_t lag_max_ns);
 /* Each replica in the order of topic name and partition; fn borrows it. */
 void replica_manager_each(struct replica_manager *m, void (*fn)(void *ctx, struct replica *r),

@@ -75,6 +75,7 @@ void log_manager_unref(struct log_manager *m)
     cleaner_free(m->cleaner);
     free_dirs(m);
     hmap_deinit(&m->by_id);
+    free(m->sorted);
     mutex_deinit(&m->lock);
     free(m);
 }
@@ -342,9 +343,23 @@ struct log *log_manager_find(struct log_manager *m, const struct uuid *topic_id,
     return l;
 }
 
+static void forget_order(struct log_manager *m) REQUIRES(m->lock)
+{
+    free(m->sorted);
+    m->sorted = NULL;
+    m->table_changes++;
+}
+
+void log_manager_unlist(struct log_manager *m, struct log *l)
+{
+    forget_order(m);
+    hmap_remove(&m->by_id, &l->by_id);
+}
+
 void log_manager_insert(struct log_manager *m, struct log *l)
 {
     mutex_lock(&m->lock);
+    forget_order(m);
     hmap_insert(&m->by_id, &l->by_id, hash_id(m, &l->id.topic_id, l->id.partition));
     atomic_fetch_add(&l->dir->log_count, 1);
     mutex_unlock(&m->lock);
@@ -367,17 +382,38 @@ static int by_name(const void *a, const void *b)
     return c != 0 ? c : x->dir->index - y->dir->index;
 }
 
+/* Sorting costs far more than what most callers do with each log, so the order is kept until the
+ * table changes. */
+static void keep_order(struct log_manager *m, struct log **all, size_t count, uint64_t changes)
+{
+    mutex_lock(&m->lock);
+    if (m->sorted == NULL && m->table_changes == changes) {
+        m->sorted = xmalloc(count * sizeof(struct log *));
+        memcpy(m->sorted, all, count * sizeof(struct log *));
+    }
+    mutex_unlock(&m->lock);
+}
+
 struct log **log_manager_all(struct log_manager *m, size_t *count)
 {
     mutex_lock(&m->lock);
     struct log **all = xmalloc((m->by_id.count + 1) * sizeof(struct log *));
+    uint64_t changes = m->table_changes;
+    bool is_sorted = m->sorted != NULL;
 
     *count = 0;
-    for (struct hmap_node *n = hmap_begin(&m->by_id); n != NULL; n = hmap_after(&m->by_id, n))
-        all[(*count)++] = log_ref(CONTAINER_OF(n, struct log, by_id));
+    if (is_sorted) {
+        for (; *count < m->by_id.count; (*count)++)
+            all[*count] = log_ref(m->sorted[*count]);
+    } else {
+        for (struct hmap_node *n = hmap_begin(&m->by_id); n != NULL; n = hmap_after(&m->by_id, n))
+            all[(*count)++] = log_ref(CONTAINER_OF(n, struct log, by_id));
+    }
     mutex_unlock(&m->lock);
-    if (*count > 0)
+    if (!is_sorted && *count > 1) {
         qsort(all, *count, sizeof(struct log *), by_name);
+        keep_order(m, all, *count, changes);
+    }
     return all;
 }
 
@@ -501,7 +537,7 @@ static void give_up_witness(struct log *l)
 static void take_out_of_table(struct log_manager *m, struct log *l)
 {
     mutex_lock(&m->lock);
-    hmap_remove(&m->by_id, &l->by_id);
+    log_manager_unlist(m, l);
     atomic_fetch_sub(&l->dir->log_count, 1);
     mutex_unlock(&m->lock);
     mutex_lock(&l->lock);
@@ -728,7 +764,7 @@ void log_manager_delete(struct log_manager *m, struct log *l)
     bool there = find_locked(m, &l->id.topic_id, l->id.partition) == l;
 
     if (there) {
-        hmap_remove(&m->by_id, &l->by_id);
+        log_manager_unlist(m, l);
         atomic_fetch_sub(&l->dir->log_count, 1);
     }
     mutex_unlock(&m->lock);

@@ -52,7 +52,9 @@ struct log_manager {
     struct log_dir_shared shared;
 
     struct mutex lock;
-    struct hmap by_id;    /* struct log, one reference each */
+    struct hmap by_id;   /* struct log, one reference each */
+    struct log **sorted; /* the same logs by name, without references; NULL after a change */
+    uint64_t table_changes;
     struct list unnamed;  /* struct unnamed */
     struct list removals; /* struct removal */
     uint64_t retention_due_ns, checkpoint_due_ns;
@@ -147,6 +149,8 @@ void log_dir_forget_names(struct log_dir *d, uint64_t count);
 /* Every log with a reference of its own, sorted by topic and partition; malloc'ed. */
 struct log **log_manager_all(struct log_manager *m, size_t *count);
 void log_manager_insert(struct log_manager *m, struct log *l); /* takes over the reference */
+/* Takes the log out of `by_id`. The table's reference passes to the caller. */
+void log_manager_unlist(struct log_manager *m, struct log *l) REQUIRES(m->lock);
 /* Renames a folder out of the way, to be removed after file.delete.delay.ms. */
 void log_dir_set_folder_aside(struct log_dir *d, const char *folder, const char *suffix,
                               int64_t delay_ms);

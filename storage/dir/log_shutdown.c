@@ -128,7 +128,7 @@ void log_manager_close(struct log_manager *m)
         if (atomic_load(&all[i]->dir->offline) != NULL) /* else the stop has waited for its sync */
             leave_owner(all[i]);
         mutex_lock(&m->lock);
-        hmap_remove(&m->by_id, &all[i]->by_id);
+        log_manager_unlist(m, all[i]);
         mutex_unlock(&m->lock);
         mutex_lock(&all[i]->lock);
         all[i]->closed = true;

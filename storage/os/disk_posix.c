@@ -29,6 +29,7 @@
 #define MAP_BYTES_MAX      ((uint64_t)64 << 20) /* a larger step is written by pwrite */
 #define WINDOWS_MAX        3                    /* the one before, the current, the next */
 #define PROBE_EVERY_BYTES  ((uint64_t)128 << 10)
+#define FRESH_BYTES        ((uint64_t)64 << 10)
 #define PROBES_MAX         64
 #define LOAD_CHUNK_BYTES   ((size_t)64 << 10)
 #define LIST_ENTRIES_MAX   10000000u
@@ -596,9 +597,20 @@ static int probe(int fd, uint64_t at)
     return n == 1;
 }
 
+/* The last bytes that were written, and not synced yet, count as resident, as a mapped step does.
+ * That saves each follower and each consumer at the tail two system calls for each partition. */
+static bool is_fresh(const struct posix_file *f, uint64_t offset)
+{
+    return offset >= atomic_load(&f->synced_size) && offset + FRESH_BYTES >= atomic_load(&f->size);
+}
+
 static bool posix_resident(struct file *file, uint64_t offset, size_t size)
 {
     struct posix_file *f = posix(file);
+
+    if (is_fresh(f, offset))
+        return true;
+
     uint64_t every = MAX(PROBE_EVERY_BYTES, (uint64_t)size / PROBES_MAX);
     struct window *w = window_of(f, offset, size);
     int there = 1;

@@ -617,6 +617,66 @@ static void a_round_over_many_replicas_goes_in_slices(void **state)
     free(logs);
 }
 
+static int slices_of_round(struct fixture *f)
+{
+    int slices = 1;
+
+    while (!replica_manager_tick(f->m, 30000000000ull))
+        slices++;
+    return slices;
+}
+
+/* R20. The totals still count the quiet ones, and an append makes its replica due at once. */
+static void a_round_leaves_out_quiet_replicas(void **state)
+{
+    enum { MORE = 3000 };
+    struct fixture *f = *state;
+    struct log *logs = xcalloc(MORE, sizeof *logs);
+    struct metrics *metrics = metrics_new(&f->t.env);
+    struct replica_read_result read = {.diverging_epoch = -1};
+    struct record_batch batch = {.record_count = 1};
+    struct replica_append_result appended;
+    size_t size;
+
+    for (int i = 0; i < MORE; i++) {
+        logs[i] = f->log;
+        logs[i].id.partition = i + 1;
+        logs[i].refs = 1;
+        replica_unref(replica_manager_add(f->m, &logs[i], 0));
+    }
+    add_follower(f);
+    assert_true(slices_of_round(f) > 5);
+    assert_int_equal(replica_on_fetch(f->r,
+                                      &(struct replica_fetch){.replica = 2,
+                                                              .broker_epoch = -1,
+                                                              .leader_epoch = -1,
+                                                              .fetch_offset = f->log.end},
+                                      -1, &read),
+                     ERR_NONE);
+    test_env_advance_ms(&f->t, 60000);
+    assert_int_equal(slices_of_round(f), 1);
+    assert_int_equal(f->proposals, 0);
+
+    assert_int_equal(
+        replica_append(f->r,
+                       &(struct replica_append){.batch = &batch, .acks = 1, .leader_epoch = -1},
+                       &appended),
+        ERR_NONE);
+    replica_manager_remove(f->m, &f->log.id.topic_id, MORE);
+    assert_int_equal(slices_of_round(f), 1);
+    assert_int_equal(f->proposals, 1);
+    replica_manager_register_metrics(f->m, metrics);
+
+    char *text = metrics_scrape(metrics, &size);
+
+    assert_non_null(strstr(text, "kafka_server_replicamanager_partitioncount 3000\n"));
+    free(text);
+    metrics_free(metrics);
+    for (int i = 1; i < MORE; i++)
+        replica_manager_remove(f->m, &f->log.id.topic_id, i);
+    free(logs);
+}
+
 static void the_same_log_is_one_replica(void **state)
 {
     struct fixture *f = *state;
@@ -857,6 +917,7 @@ int main(void)
         t(deletion_waits_for_live_replicas),
         t(lagging_members_are_proposed_to_leave),
         t(a_round_over_many_replicas_goes_in_slices),
+        t(a_round_leaves_out_quiet_replicas),
         t(the_same_log_is_one_replica),
         t(a_log_that_is_broken_from_the_start_is_reported),
         t(a_state_waits_for_the_cut),
