@@ -2,10 +2,12 @@
  * pace.
  *
  *   rdkafka_load produce BOOTSTRAP TOPIC PARTITIONS RECORDS BYTES [KEY=VALUE ...]
+ *   rdkafka_load spread  BOOTSTRAP TOPIC PARTITIONS RECORDS BYTES [KEY=VALUE ...]
  *   rdkafka_load paced   BOOTSTRAP TOPIC PARTITIONS RECORDS BYTES RATE [KEY=VALUE ...]
  *   rdkafka_load consume BOOTSTRAP TOPIC PARTITIONS RECORDS [KEY=VALUE ...]
  *
  * `consume` reads assigned partitions from the beginning.
+ * `spread` is `produce` with each record going to the next partition, so that batches are small.
  * `produce` goes as fast as it can; both do so with acks=all and what KEY=VALUE sets in librdkafka.
  *
  * Prints one JSON object: records, bytes, seconds, and for `paced` the latencies in microseconds
@@ -134,13 +136,13 @@ static void finish(struct run *r)
         fail("produce", "not every record was acknowledged");
 }
 
-static void produce(struct run *r, const char *topic, int partitions, size_t size)
+static void produce(struct run *r, const char *topic, int partitions, size_t size, long run)
 {
     char *value = random_value(size);
     double start = now_s();
 
     for (long i = 0; i < r->records; i++) {
-        send_one(r, topic, (int)(i / 1000 % partitions), value, size, NULL);
+        send_one(r, topic, (int)(i / run % partitions), value, size, NULL);
         if (i % 1000 == 0)
             rd_kafka_poll(r->client, 0);
     }
@@ -269,7 +271,10 @@ int main(int argc, char **argv)
         consume(argv[2], argv[3], partitions, r.records, argv + 6);
     } else if (strcmp(argv[1], "produce") == 0 && argc >= 7) {
         r.client = producer(argv[2], &r, "5", argv + 7);
-        produce(&r, argv[3], partitions, (size_t)atol(argv[6]));
+        produce(&r, argv[3], partitions, (size_t)atol(argv[6]), 1000);
+    } else if (strcmp(argv[1], "spread") == 0 && argc >= 7) {
+        r.client = producer(argv[2], &r, "5", argv + 7);
+        produce(&r, argv[3], partitions, (size_t)atol(argv[6]), 1);
     } else if (strcmp(argv[1], "paced") == 0 && argc >= 8) {
         r.client = producer(argv[2], &r, "0", argv + 8);
         paced(&r, argv[3], partitions, (size_t)atol(argv[6]), atof(argv[7]));
