@@ -23,6 +23,7 @@ int admin_fail(struct admin *a, int exit_code, const char *fmt, ...)
     va_end(arguments);
     a->why = why;
     a->failure = exit_code;
+    a->error_code = 0;
     return exit_code;
 }
 
@@ -207,33 +208,17 @@ struct str admin_printf(struct admin *a, const char *fmt, ...)
 
 static bool add_addresses(struct admin *a, const char *source, struct str list)
 {
-    struct str address;
+    struct str wrong;
+    int32_t port;
 
-    while (admin_split(&list, ',', &address)) {
-        if (address.len == 0 && a->bootstrap.n > 0) /* a comma at the end */
-            continue;
-        while (address.len > 0 && address.ptr[0] == ' ')
-            address = (struct str){address.ptr + 1, address.len - 1};
-
-        const char *scheme_end = memmem(address.ptr, (size_t)address.len, "://", 3);
-
-        if (scheme_end != NULL) /* Kafka's clients also ignore a listener's name */
-            address =
-                (struct str){scheme_end + 3, address.len - (int32_t)(scheme_end + 3 - address.ptr)};
-
-        int32_t port;
-        bool is_port = parse_int32(address, &port);
-
-        if (is_port || !cli_addresses_add(&a->bootstrap, address)) {
-            admin_fail(a, EXIT_USAGE,
-                       "%s: found \"%.*s\", expected HOST:PORT with a port from 1 to 65535, such "
-                       "as localhost:%d",
-                       source, MIN(address.len, 100), address.ptr,
-                       is_port && port > 0 && port <= 65535 ? port : 9092);
-            return false;
-        }
-    }
-    return true;
+    if (cli_addresses_add_list(&a->bootstrap, list, &wrong))
+        return true;
+    admin_fail(a, EXIT_USAGE,
+               "%s: found \"%.*s\", expected HOST:PORT with a port from 1 to 65535, such "
+               "as localhost:%d",
+               source, MIN(wrong.len, 100), wrong.ptr,
+               parse_int32(wrong, &port) && port > 0 && port <= 65535 ? port : 9092);
+    return false;
 }
 
 static bool read_common_options(struct admin *a)

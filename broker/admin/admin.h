@@ -31,7 +31,8 @@ struct admin {
     struct cli_security security;
     struct admin_client *client; /* of admin_client.c */
 
-    int failure; /* the exit code of the last failure */
+    int failure;        /* the exit code of the last failure */
+    int16_t error_code; /* of the last failure, if a node refused a request; otherwise 0 */
     struct errmsg why;
     json_t *result; /* owned; with --json, it is printed when the command returns */
 };

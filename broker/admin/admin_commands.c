@@ -50,6 +50,10 @@ void admin_command_refuse(struct admin_nearest *nearest)
         admin_nearest_offer(nearest, str_from(admin_commands[i]->name));
     fputs("fluxmq: no command ", stderr);
     admin_write_text(stderr, nearest->typed);
-    fprintf(stderr, "%s\n",
-            nearest->found ? admin_nearest_hint(nearest) : " (see `fluxmq --help`)");
+    if (nearest->found)
+        fprintf(stderr, "%s\n", admin_nearest_hint(nearest));
+    else if (nearest->typed.len > 0 && nearest->typed.ptr[0] == '-')
+        fputs("; options go after the command (see `fluxmq --help`)\n", stderr);
+    else
+        fputs(" (see `fluxmq --help`)\n", stderr);
 }

@@ -115,8 +115,11 @@ int admin_refused(struct admin *a, int16_t error_code, struct str message, const
     if (message.len > 0 && message.ptr[message.len - 1] == '.')
         message.len--;
     if (message.len <= 0)
-        return admin_fail(a, EXIT_FINDING, "cannot %s: the node responded with %s", deed,
-                          err_name(error_code));
-    return admin_fail(a, EXIT_FINDING, "cannot %s: %.*s (%s)", deed, STR_ARG(message),
-                      err_name(error_code));
+        admin_fail(a, EXIT_FINDING, "cannot %s: the node responded with %s", deed,
+                   err_name(error_code));
+    else
+        admin_fail(a, EXIT_FINDING, "cannot %s: %.*s (%s)", deed, STR_ARG(message),
+                   err_name(error_code));
+    a->error_code = error_code;
+    return EXIT_FINDING;
 }

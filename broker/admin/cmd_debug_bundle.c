@@ -308,7 +308,8 @@ static int run(struct admin *a)
     if (!cli_archive_finish(b.archive, &a->why))
         return admin_fail(a, EXIT_FINDING, "%s", a->why.text);
     json_object_set_new(a->result, "path", admin_json_text(str_from(path)));
-    admin_say(a, "Wrote %s with %zu files.%s", path, json_array_size(b.files),
+    admin_say(a, "Wrote %s with %zu file%s.%s", path, json_array_size(b.files),
+              admin_plural((int64_t)json_array_size(b.files)),
               json_array_size(b.missing) > 0 ? " manifest.json says which parts are missing." : "");
     return EXIT_OK;
 }

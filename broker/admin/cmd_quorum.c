@@ -3,9 +3,13 @@
 #include "broker/admin/admin_client.h"
 #include "broker/admin/admin_commands.h"
 #include "broker/admin/admin_output.h"
+#include "broker/admin/admin_system.h"
+
+#define VISIBLE_MS 5000
 
 struct quorum_view {
     struct str cluster_id;
+    const struct metadata_response *metadata;
     const struct describe_quorum_response *response;
     const struct describe_quorum_response_partition_data *log;
 };
@@ -36,7 +40,7 @@ static bool ask_quorum(struct admin *a, struct quorum_view *out)
         admin_refused(a, error_code, message, "describe the quorum");
         return false;
     }
-    *out = (struct quorum_view){m->cluster_id, r, r->topics.v[0].partitions.v};
+    *out = (struct quorum_view){m->cluster_id, m, r, r->topics.v[0].partitions.v};
     return true;
 }
 
@@ -154,6 +158,41 @@ static bool confirm_voters(struct admin *a, const struct quorum_view *q, int32_t
     return admin_confirm(a, change > 0 ? "add this voter" : "remove this voter");
 }
 
+/* A node that does not lead the quorum learns of a change a moment after it is acknowledged. This
+ * waits for that, so that the next command finds what it expects. */
+static void await_voter(struct admin *a, int32_t id, bool should_vote)
+{
+    struct admin_retry retry = {.deadline_ms = admin_now_ms() + VISIBLE_MS};
+    struct quorum_view q;
+
+    a->timeout_ms = MIN(a->timeout_ms, (int64_t)VISIBLE_MS);
+    while (ask_quorum(a, &q)) {
+        bool votes = false;
+
+        for (int32_t i = 0; i < q.log->current_voters.n; i++)
+            votes |= q.log->current_voters.v[i].replica_id == id;
+        if (votes == should_vote || !admin_retry(&retry))
+            return;
+    }
+}
+
+/* The quorum would wait for a node at such an address until the request times out. */
+static bool is_client_listener(struct admin *a, const struct quorum_view *q, const char *host,
+                               int32_t port)
+{
+    for (int32_t i = 0; i < q->metadata->brokers.n; i++) {
+        if (q->metadata->brokers.v[i].port != port ||
+            !str_eq(q->metadata->brokers.v[i].host, str_from(host)))
+            continue;
+        admin_fail(
+            a, EXIT_USAGE,
+            "%s:%d is a client listener of node %d; give the new voter's controller listener", host,
+            port, q->metadata->brokers.v[i].node_id);
+        return true;
+    }
+    return false;
+}
+
 static int run_add(struct admin *a)
 {
     struct cli_addresses *address = admin_alloc(a, 1, sizeof *address);
@@ -167,7 +206,8 @@ static int run_add(struct admin *a)
 
     const struct describe_quorum_response_replica_state *r = find_replica(a, false, &q);
 
-    if (r == NULL || !confirm_voters(a, &q, r->replica_id, 1))
+    if (r == NULL || is_client_listener(a, &q, address->v[0].host, address->v[0].port) ||
+        !confirm_voters(a, &q, r->replica_id, 1))
         return a->failure;
 
     const struct describe_quorum_response_listener *leaders = listener_of(&q, q.log->leader_id);
@@ -184,7 +224,13 @@ static int run_add(struct admin *a)
 
     if (admin_call(a, TO_CONTROLLER, API_ADD_RAFT_VOTER, &request, "add node %d as a voter",
                    r->replica_id) == NULL)
-        return a->failure;
+        return a->error_code != ERR_REQUEST_TIMED_OUT
+                   ? a->failure
+                   : admin_fail(a, EXIT_FINDING,
+                                "%s; also check that %.100s is its controller listener, and that "
+                                "the voters reach it",
+                                a->why.text, text.ptr);
+    await_voter(a, r->replica_id, true);
     json_object_set_new(a->result, "applied", json_true());
     admin_say(a, "Node %d is a voter now.", r->replica_id);
     return EXIT_OK;
@@ -211,6 +257,7 @@ static int run_remove(struct admin *a)
         !(removed->error_code == ERR_VOTER_NOT_FOUND && admin_was_resent(a)))
         return admin_refused(a, removed->error_code, removed->error_message, "remove voter %d",
                              r->replica_id);
+    await_voter(a, r->replica_id, false);
     json_object_set_new(a->result, "applied", json_true());
     admin_say(a, "Node %d is no longer a voter.", r->replica_id);
     return EXIT_OK;
@@ -228,11 +275,11 @@ static const struct admin_action actions[] = {
      "committed metadata log.",
      "fluxmq quorum describe\n", .run = run_describe},
     {"add-voter", "add add-controller", "ID HOST:PORT", 2, 2, NULL, "make an observer a voter",
-     "Makes a running controller that observes a dynamic quorum one of its voters. HOST:PORT is "
+     "Makes a running controller that observes the quorum one of its voters. HOST:PORT is "
      "that node's controller listener. It needs --yes or a confirmation on a terminal.",
      "fluxmq quorum add-voter 4 four:9093 --yes\n", flags, true, run_add},
     {"remove-voter", "remove remove-controller", "ID", 1, 1, "--controller-id", "remove a voter",
-     "Removes a voter from a dynamic quorum, with --yes or after a confirmation on a terminal.",
+     "Removes a voter from the quorum, with --yes or after a confirmation on a terminal.",
      "fluxmq quorum remove-voter 4 --yes\n", flags, true, run_remove},
     {0},
 };

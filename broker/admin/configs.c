@@ -1,5 +1,7 @@
 #include "broker/admin/configs.h"
 
+#include <strings.h>
+
 #include "broker/admin/admin_output.h"
 #include "broker/admin/admin_text.h"
 #include "broker/config/config_keys.h"
@@ -76,6 +78,42 @@ json_t *configs_row(const json_t *rows, struct str key)
     return NULL;
 }
 
+/* The name that a broker's default has on a topic. */
+static struct str topic_key_of(struct str key)
+{
+    static const char *const prefixes[] = {"log.cleaner.", "log."};
+
+    for (size_t i = 0; i < ARRAY_COUNT(prefixes); i++) {
+        int32_t size = (int32_t)strlen(prefixes[i]);
+
+        if (key.len > size && memcmp(key.ptr, prefixes[i], (size_t)size) == 0)
+            return (struct str){key.ptr + size, key.len - size};
+    }
+    return key;
+}
+
+/* If `key` is the name that a broker's key has on a topic, this records that failure. */
+static bool is_key_of_topics(struct admin *a, struct str key)
+{
+    const char *of_brokers = NULL;
+    bool is_of_topics = false;
+
+    for (int i = 0; i < config_topic_key_count; i++)
+        is_of_topics |= str_eq(str_from(config_topic_keys[i].name), key);
+    for (int i = 0; is_of_topics && i < config_broker_key_count; i++) {
+        struct str name = str_from(config_broker_keys[i].name);
+
+        if (str_eq(name, key))
+            return false;
+        if (str_eq(topic_key_of(name), key))
+            of_brokers = name.ptr;
+    }
+    if (of_brokers != NULL)
+        admin_fail(a, EXIT_FINDING, "%.*s is a key of topics; give --topic, or use its default %s",
+                   STR_ARG(key), of_brokers);
+    return of_brokers != NULL;
+}
+
 bool configs_is_misspelt(struct admin *a, enum configs_kind kind, const json_t *rows,
                          struct str key)
 {
@@ -87,6 +125,8 @@ bool configs_is_misspelt(struct admin *a, enum configs_kind kind, const json_t *
                                         : config_broker_key_count;
     struct admin_nearest nearest = {.typed = key};
 
+    if (kind == CONFIGS_BROKER && is_key_of_topics(a, key))
+        return true;
     for (size_t i = 0; i < json_array_size(rows); i++)
         admin_nearest_offer(&nearest, admin_row_text(json_array_get(rows, i), "key"));
     for (int i = 0; i < count; i++)
@@ -176,21 +216,29 @@ static bool alter(struct admin *a, const struct configs_change *c, bool validate
                       "change the configuration of %s", configs_target_text(a, c->target)) != NULL;
 }
 
-/* A change may delete records if it alters the cleanup policy, or if it is not known to keep
- * retention at least as long. A negative retention is unlimited. */
+static bool is_word(struct str value, const char *word)
+{
+    return value.len == (int32_t)strlen(word) && strncasecmp(value.ptr, word, strlen(word)) == 0;
+}
+
+/* A change may delete records if it alters the cleanup policy, if it may allow unclean elections,
+ * or if it is not known to keep records and tombstones at least as long. A negative limit is
+ * unlimited. A null `after` deletes the key, and the value that then applies is not known. */
 static bool may_delete_records(struct str key, const json_t *row, struct str after)
 {
     struct str before = admin_row_text(row, "value");
     int64_t old_limit, new_limit;
 
-    if (key.len > 4 && memcmp(key.ptr, "log.", 4) == 0)
-        key = (struct str){key.ptr + 4, key.len - 4};
+    key = topic_key_of(key);
     if (str_is_null(after) ? !json_is_true(json_object_get(row, "overridden"))
                            : str_eq(before, after))
         return false;
     if (str_eq_lit(key, "cleanup.policy"))
         return true;
-    if (!str_eq_lit(key, "retention.ms") && !str_eq_lit(key, "retention.bytes"))
+    if (str_eq_lit(key, "unclean.leader.election.enable"))
+        return !is_word(before, "true") && !is_word(after, "false");
+    if (!str_eq_lit(key, "retention.ms") && !str_eq_lit(key, "retention.bytes") &&
+        !str_eq_lit(key, "min.compaction.lag.ms") && !str_eq_lit(key, "delete.retention.ms"))
         return false;
     if (str_is_null(after) || !parse_int64(after, &new_limit))
         return true;

@@ -367,14 +367,30 @@ static bool is_done(struct consumer *c)
             admin_now_ms() - c->last_record_ms >= c->o->idle_ms);
 }
 
+/* Without this commit, every further run would print the records before the failure again. */
+static void commit_after_failure(struct consumer *c)
+{
+    struct errmsg why = c->a->why;
+    int failure = c->a->failure;
+
+    if (commit(c) != MEMBER_STABLE)
+        admin_warn(c->a, "%s", c->a->why.text);
+    c->a->why = why;
+    c->a->failure = failure;
+}
+
 static bool consume(struct consumer *c)
 {
     if (!assign(c))
         return false;
     while (!is_done(c)) {
         arena_reset(&c->round);
-        if (!maintain(c) || !fetch_round(c) || !bear_trouble(c))
+        if (!maintain(c))
             return false;
+        if (!fetch_round(c) || !bear_trouble(c)) {
+            commit_after_failure(c);
+            return false;
+        }
     }
     return commit(c) == MEMBER_STABLE;
 }

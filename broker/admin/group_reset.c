@@ -128,7 +128,8 @@ int groups_run_reset(struct admin *a)
     a->result =
         json_pack("{so so sb}", "group", admin_json_text(g.id), "offsets", plan, "applied", false);
     if (!g.exists)
-        admin_warn(a, "group %.*s does not exist yet%s", STR_ARG(g.id), groups_hint(a, g.id));
+        admin_warn(a, "note: the reset creates the new group %.*s%s", STR_ARG(g.id),
+                   groups_hint(a, g.id));
     admin_print_table(a, plan, "topic partition offset new_offset new_lag");
     if (!admin_confirm(a, "commit these offsets") ||
         partitions_commit(a, g.id, -1, STR_EMPTY, &l) != ERR_NONE)

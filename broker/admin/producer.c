@@ -106,6 +106,11 @@ static bool get_producer_id(struct producer *p)
     const struct init_producer_id_response *r = admin_call(
         p->a, TO_ANY_NODE, API_INIT_PRODUCER_ID, &q, "write to topic %.*s", STR_ARG(p->topic));
 
+    /* The error names the cluster, but Write on any topic is enough for a producer id. */
+    if (r == NULL && p->a->error_code == ERR_CLUSTER_AUTHORIZATION_FAILED)
+        admin_fail(p->a, EXIT_FINDING,
+                   "cannot write to topic %.*s: this principal lacks Write on the topic (%s)",
+                   STR_ARG(p->topic), err_name(ERR_CLUSTER_AUTHORIZATION_FAILED));
     if (r == NULL)
         return false;
     p->id = r->producer_id;

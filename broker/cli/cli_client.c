@@ -75,6 +75,29 @@ bool cli_addresses_parse(struct cli_addresses *l, const char *list)
     return true;
 }
 
+bool cli_addresses_add_list(struct cli_addresses *l, struct str list, struct str *wrong)
+{
+    for (int32_t start = 0, end = 0; start <= list.len; start = end + 1) {
+        int32_t port;
+
+        for (end = start; end < list.len && list.ptr[end] != ',';)
+            end++;
+        if (end == start && l->n > 0) /* a comma at the end */
+            continue;
+        while (start < end && list.ptr[start] == ' ')
+            start++;
+
+        const char *scheme_end = memmem(list.ptr + start, (size_t)(end - start), "://", 3);
+
+        if (scheme_end != NULL) /* Kafka's clients also ignore a listener's name */
+            start = (int32_t)(scheme_end + 3 - list.ptr);
+        *wrong = (struct str){list.ptr + start, end - start};
+        if (parse_int32(*wrong, &port) || !cli_addresses_add(l, *wrong))
+            return false;
+    }
+    return true;
+}
+
 /* ---- the socket ---- */
 
 static int answer_ms_of(const struct cli_security *s)

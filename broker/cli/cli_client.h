@@ -28,6 +28,8 @@ struct cli_addresses {
 bool cli_addresses_add(struct cli_addresses *l, struct str text);
 /* Some of them, with commas. */
 bool cli_addresses_parse(struct cli_addresses *l, const char *list);
+/* Reads a list as Kafka's clients read bootstrap.servers. After a failure, `wrong` is the entry. */
+MUST_USE bool cli_addresses_add_list(struct cli_addresses *l, struct str list, struct str *wrong);
 
 struct cli_client;
 

@@ -725,6 +725,7 @@ static int parse(int argc, char **argv, struct gathering *g, struct cli_security
             if (cli_security_load(security, value, &g->why) != ERR_NONE)
                 return usage("--command-config: ", g->why.text);
         } else if ((value = cli_option(argc, argv, i, "--bootstrap", &used)) != NULL ||
+                   (value = cli_option(argc, argv, i, "-b", &used)) != NULL ||
                    (value = cli_option(argc, argv, i, "--bootstrap-server", &used)) != NULL) {
             if (!cli_addresses_parse(&g->addresses, value))
                 return usage("--bootstrap: expected HOST:PORT[,HOST:PORT...] with at most 256 "
@@ -734,6 +735,13 @@ static int parse(int argc, char **argv, struct gathering *g, struct cli_security
             return usage("unknown option, or its value is missing: ", argv[i]);
         }
     }
+
+    struct str listed = cli_security_value(security, "bootstrap.servers"), wrong;
+
+    if (g->addresses.n == 0 && listed.len > 0 &&
+        !cli_addresses_add_list(&g->addresses, listed, &wrong))
+        return usage("bootstrap.servers: expected HOST:PORT, found ",
+                     arena_printf(&g->a, "%.*s", STR_ARG(wrong)).ptr);
     if (g->addresses.n == 0)
         (void)cli_addresses_add(&g->addresses, STR_LIT("localhost"));
     g->given_count = g->addresses.n;

@@ -25,7 +25,8 @@ from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster, patiently
 
 PATIENCE = 120
-PRODUCE = 0
+PRODUCE, FETCH = 0, 1
+DAMAGED = b"the proxy damages this value"
 HOSTILE = "evil\x1b]0;title\x07\u202e"
 
 
@@ -81,7 +82,10 @@ def soon(condition, what):
 
 
 class LossyProxy:
-    """The node's advertised address. While `losses` is above 0, it drops the response to every other Produce."""
+    """The node's advertised address. While `losses` is above 0, it drops the response to every other Produce.
+
+    It changes the bytes of DAMAGED in each Fetch response, so that the CRC of their batch is wrong.
+    """
 
     def __init__(self, port, target):
         self.listener, self.target = socket.create_server(("127.0.0.1", port)), target
@@ -109,6 +113,8 @@ class LossyProxy:
                     if self.produces % 2 == 1:
                         self.losses -= 1
                         return
+                if struct.unpack_from(">h", request, 4)[0] == FETCH:
+                    response = response.replace(DAMAGED, DAMAGED.upper())
                 client.sendall(response)
 
 
@@ -138,9 +144,16 @@ def topics(t):
     soon(lambda: t.json("topic", "describe", "orders")[0]["configs"] == {"max.message.bytes": "2000"},
          "keys are set and deleted")
     t.refuses(1, "did you mean log.retention.ms?", "config", "set", "log.retension.ms=1")
+    t.refuses(1, "use its default log.retention.ms", "config", "set", "--cluster", "retention.ms=1")
     t.refuses(1, "the live brokers are 1", "config", "describe", "--broker", "7")
 
-    t.out("topic", "create", "doomed")
+    t.out("topic", "create", "doomed", "-c", "min.compaction.lag.ms=5000")
+    for risky in ("unclean.leader.election.enable=TRUE", "min.compaction.lag.ms=4999", "delete.retention.ms=1"):
+        t.refuses(1, "add --yes", "config", "set", "--topic", "doomed", risky)
+    for risky in ("unclean.leader.election.enable=true", "log.cleaner.delete.retention.ms=1"):
+        t.refuses(1, "add --yes", "config", "set", "--cluster", risky)
+    t.out("config", "set", "--topic", "doomed", "unclean.leader.election.enable=False", "min.compaction.lag.ms=5001",
+          "delete.retention.ms=900000000")
     t.refuses(1, "add --yes", "topic", "delete", "doomed")
     t.refuses(1, "does not exist", "topic", "delete", "doomed", "missing", "--yes")
     t.out("topic", "delete", "doomed", "--dry-run")
@@ -221,6 +234,16 @@ def groups(t, broker, start):
     soon(lambda: [g["group"] for g in t.json("group", "list")] == ["modern", "pair"], "groups are deleted")
 
 
+def damaged_batch(t):
+    t.out("topic", "create", "damaged", "-p", "1")
+    t.out("produce", "damaged", given=b"a\nb\n")
+    t.out("produce", "damaged", given=DAMAGED)
+    runs = [t.run("consume", "damaged", "-g", "careful", "-e") for _ in range(2)]
+    check(all(r.returncode == 1 and b"cannot decode the batch at offset 2" in r.stderr for r in runs),
+          "a damaged batch stops the consumer", runs)
+    check([r.stdout for r in runs] == [b"a\nb\n", b""], "the records before it are committed", runs)
+
+
 def transactions(t, broker):
     t.out("topic", "create", "paid")
     place = ("paid", 0)
@@ -252,6 +275,10 @@ def rights(t, folder, sasl_address):
     alice = Tool(t.binary, sasl_address, "--command-config", login)
     soon(lambda: alice.run("topic", "list").returncode == 0, "the new user logs in")
     alice.refuses(1, "TOPIC_AUTHORIZATION_FAILED", "produce", "copy", given=b"x\n")
+    t.out("acl", "create", "--allow-principal", "alice", "--operation", "describe", "--topic", "copy")
+    soon(lambda: b"lacks Write on the topic" in alice.run("produce", "copy", given=b"x\n").stderr,
+         "a reader is told which right it lacks")
+    t.out("acl", "delete", "--principal", "alice", "--yes")
     Tool(t.binary, sasl_address).refuses(3, "--command-config", "topic", "list")
     t.out("acl", "create", "--allow-principal", "alice", "--producer", "--topic", "co", "--pattern", "prefixed")
     soon(lambda: alice.run("produce", "copy", given=b"x\n").returncode == 0, "a grant lets the user produce")
@@ -286,6 +313,14 @@ def rights(t, folder, sasl_address):
     soon(lambda: alice.run("topic", "list").returncode == 3, "a deleted user cannot log in")
 
 
+def status_finds_the_cluster(binary, folder, bootstrap):
+    file = folder / "client.properties"
+    file.write_text(f"bootstrap.servers=PLAINTEXT://{bootstrap},\n")
+    for options in (["-b", bootstrap], ["--command-config", file]):
+        done = subprocess.run([binary, "status", *options], capture_output=True, timeout=PATIENCE, check=False)
+        check(b"1 nodes" in done.stdout, f"status takes its address from {options[0]}", done)
+
+
 def one_node(binary, jars):
     proxy_port, sasl_port = free_ports(2)
     with Broker(**({"kafka": jars} if jars else {"fluxmq": binary})) as b, tempfile.TemporaryDirectory() as folder:
@@ -305,15 +340,19 @@ def one_node(binary, jars):
         t = Tool(binary, b.bootstrap)
         topics(t)
         groups(t, b, records(t, proxy))
+        damaged_batch(t)
         transactions(t, b)
         rights(t, Path(folder), sasl)
         check([n["role"] for n in t.json("quorum", "describe")["nodes"]] == ["leader"], "the quorum is described")
         t.refuses(1, "not among the voters", "quorum", "remove-voter", "7", "--yes")
+        if not jars:
+            status_finds_the_cluster(binary, Path(folder), b.bootstrap)
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         Tool(binary, f"127.0.0.1:{closed.getsockname()[1]}").refuses(3, "Connection refused", "topic", "list")
     t.refuses(2, "did you mean --partitions?", "topic", "create", "x", "--partitons", "3")
     t.refuses(2, "did you mean consume?", "consumer")
+    t.refuses(2, "options go after the command", "--json", "topic", "list")
 
 
 def leader_dies(binary):

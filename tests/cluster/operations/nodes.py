@@ -189,6 +189,12 @@ def decommission(s):
     s.add(5)
     s.wait_up([1, 2, 3, 4, 5])
     s.c.wait_in_sync()
+
+    def refused():
+        """add-voter refuses the client listener of node 5, once it lists that node as an observer"""
+        done = s.run("quorum", "add-voter", 5, s.c.nodes[5].bootstrap, "--dry-run")
+        return done.returncode == 2 and "is a client listener of node 5" in done.stderr
+    patiently(refused, s.c.patience)
     s.c.kill(2)
     s.wait_up([1, 3, 4, 5])
     s.refuses(1, "replica on node 2 is down", "node", "decommission", 4, "--yes")
