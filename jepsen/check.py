@@ -13,6 +13,9 @@ from jepsen.checker.history import History, Malformed, read_history
 from jepsen.checker.verdict import EXIT_CODES, Verdict, judge
 from jepsen.report import write_report
 
+NO_OBSERVATIONS = ("observations.edn is missing or empty, so crashes, replicas, recovery and committed offsets were "
+                   "not checked, and no loss is allowed.")
+
 
 class Unreadable(Exception):
     pass
@@ -26,7 +29,11 @@ def check_file(path: Path) -> tuple[History, Verdict]:
         with path.open("rb") as f:
             history = read_history(f)
         path = path.with_name("observations.edn")
-        return history, judge(history, path.read_bytes().splitlines() if path.exists() else ())
+        observations = path.read_bytes().splitlines() if path.exists() else []
+        verdict = judge(history, observations)
+        if not observations:
+            verdict.notes.append(NO_OBSERVATIONS)
+        return history, verdict
     except Malformed as e:
         raise Unreadable(f"{path}: {e}") from None
     except OSError as e:
@@ -45,7 +52,7 @@ def main() -> int:
     try:
         history, verdict = check_file(path)
         if options.report:
-            write_report(path.parent, history, verdict, path.name)
+            print(f"The report is {write_report(path.parent, history, verdict, path.name)}")
     except (Unreadable, OSError) as e:
         print(e, file=sys.stderr)
         return 2

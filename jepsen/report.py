@@ -73,14 +73,14 @@ def table(rows: Iterable[Sequence[object]], heading: Sequence[str] = ()) -> str:
 def overview(history: History, verdict: Verdict) -> str:
     outcomes = Counter(op.type for op in history.operations)
     rows: list[tuple[str, object]] = [
-        (str(name).capitalize(), ", ".join(map(str, value)) if isinstance(value, list) else value)
+        (str(name).replace("-", " ").capitalize(), ", ".join(map(str, value)) if isinstance(value, list) else value)
         for name, value in verdict.observed.run.items() if name not in ("f", "time") and value != []]
     rows += [("Operations", f"{verdict.operation_count:,}: {outcomes['ok']:,} succeeded, {outcomes['fail']:,} failed, "
                             f"{outcomes['info']:,} with an unknown outcome"),
              ("Faults in force", verdict.fault_count)]
     if recovery_s := verdict.observed.recovery_s:
         rows.append(("Recovery", f"median {median(recovery_s):.1f} s, at most {max(recovery_s):.1f} s"))
-    return "".join(f"<p><b>{escape(doubt)}</b></p>" for doubt in verdict.doubts) + table(rows)
+    return "".join(f"<p><b>{escape(text)}</b></p>" for text in (*verdict.notes, *verdict.doubts)) + table(rows)
 
 
 def read_lines(path: Path, wanted: set[int]) -> dict[int, str]:

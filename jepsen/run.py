@@ -5,6 +5,7 @@ The last line is the result folder, with history.edn, the nodes' logs and report
 """
 
 import argparse
+import contextlib
 import math
 import os
 import random
@@ -15,7 +16,8 @@ import textwrap
 from pathlib import Path
 
 from jepsen.faults import catalogue, targets
-from jepsen.runner import session
+from jepsen.runner import session, settings
+from jepsen.runner.nodes import SETTINGS
 from jepsen.runner.plan import ROOT, Choice, Loss, Plan
 from jepsen.workloads import WORKLOADS
 
@@ -29,14 +31,15 @@ NODE_AND_TOPIC_KEYS = ("min.insync.replicas", "unclean.leader.election.enable")
 
 
 def amount(text: str) -> float:
-    if not 0 <= float(text) < math.inf:
-        raise argparse.ArgumentTypeError(f"{text} is not a number of 0 or more")
-    return float(text)
+    with contextlib.suppress(ValueError):
+        if 0 <= float(text) < math.inf:
+            return float(text)
+    raise argparse.ArgumentTypeError(f"{text!r} is not a number of seconds, such as 60")
 
 
 def positive(text: str) -> int:
-    if int(text) < 1:
-        raise argparse.ArgumentTypeError(f"{text} is less than 1")
+    if not text.isdecimal() or int(text) < 1:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a whole number of 1 or more")
     return int(text)
 
 
@@ -49,10 +52,9 @@ def setting(text: str) -> tuple[str, str]:
 
 def properties_file(name: str) -> list[tuple[str, str]]:
     try:
-        text = re.sub(r"\\\n\s*", "", Path(name).read_text())
-    except (OSError, UnicodeError) as e:
+        return settings.parse_properties(Path(name).read_text(encoding="utf-8"))
+    except (OSError, ValueError) as e:
         raise argparse.ArgumentTypeError(f"cannot read {name}: {e}") from None
-    return [setting(line) for line in text.splitlines() if line.strip() and line.lstrip()[0] not in "#!"]
 
 
 def binary(name: str) -> Path:
@@ -110,6 +112,23 @@ def apply_settings(plan: Plan, options: argparse.Namespace) -> None:
         raise ValueError("min.insync.replicas must be a number")
 
 
+def check_keys(plan: Plan, options: argparse.Namespace) -> None:
+    """A node only logs a key that it ignores, and the verdict would then seem to hold for that setting.
+
+    An unknown key of a file is not refused, because a node in production would run with that file too.
+    """
+    if options.broker != "fluxmq" or not plan.node_settings:
+        return
+    remarks = settings.ignored_keys(plan.fluxmq, {**SETTINGS, **plan.node_settings})
+    for key, _ in options.set:
+        if settings.UNKNOWN in remarks.get(key, ""):
+            raise ValueError(f"--set {key}: {remarks[key]}. Correct the key, or use --topic-set for a topic's config.")
+    for key in plan.node_settings:
+        if key in remarks:
+            name = "a line of the file" if "not shown" in remarks[key] else key
+            print(f"The run does not test {name}: {remarks[key]}.")
+
+
 def make_plan(options: argparse.Namespace) -> Plan:
     counted = options.fault_count or options.operations
     plan = Plan(options.workload, catalogue.parse(options.faults), options.fluxmq, nodes=options.nodes,
@@ -118,6 +137,7 @@ def make_plan(options: argparse.Namespace) -> Plan:
                 fault_count=options.fault_count, operation_count=options.operations, rate=options.rate,
                 acks=options.acks, patience_s=options.patience, strict=options.strict, folder=options.out)
     apply_settings(plan, options)
+    check_keys(plan, options)
     if plan.folder and plan.folder.is_dir() and any(plan.folder.iterdir()):
         raise ValueError(f"{plan.folder} is not empty")
     if plan.nodes < 5 and any(c == Choice(c.kind, targets.LAST_ISR) and catalogue.KINDS[c.kind].loss is Loss.DISK

@@ -22,6 +22,7 @@ class Verdict:
     ok_count: int
     fault_count: int  # that were proven to be in force
     doubts: list[str]  # why the run cannot be called valid, even without an anomaly
+    notes: list[str]  # what was not checked; they do not change the verdict
 
     @property
     def allowed(self) -> frozenset[str]:
@@ -39,12 +40,13 @@ class Verdict:
     def summary(self) -> list[str]:
         lines = []
         for name, count in sorted(self.findings.counts.items()):
-            lines.append(f"{name}: {count}" + (" (allowed)" if name in self.allowed else ""))
+            lines.append(f"{name}: {count}" + " (allowed)" * (name in self.allowed)
+                         + " Kafka's protocol permits this." * (name in HARMLESS))
             for example in self.findings.examples[name][:3] if name not in self.allowed else ():
-                where = f" See line {', '.join(map(str, example.lines))}." if example.lines else ""
-                lines.append(f"    {example.text}{where}")
-        return [*lines, *self.doubts, f"{self.name}: {self.operation_count} operations, "
-                f"{self.ok_count} succeeded, {self.fault_count} faults took effect"]
+                where = f" See line{'s' * (len(example.lines) > 1)} {', '.join(map(str, example.lines))}."
+                lines.append(f"    {example.text}{where if example.lines else ''}")
+        return [*lines, *self.notes, *self.doubts, f"{self.name}: {self.operation_count} operations, "
+                f"{self.ok_count} succeeded, {self.fault_count} fault{'s' * (self.fault_count != 1)} took effect"]
 
 
 def judge(history: History, observation_lines: Iterable[bytes] = ()) -> Verdict:
@@ -66,5 +68,8 @@ def judge(history: History, observation_lines: Iterable[bytes] = ()) -> Verdict:
         doubts.append(f"Fewer than {RECORDS_READ_MIN} records were read.")
     if fault_count == 0:
         doubts.append("No fault took effect.")
+    notes = []
+    if observed.incomplete and findings.counts["unseen"]:
+        notes.append("The run did not finish, so an unseen record may only be unread.")
     return Verdict(findings, observed, len(history.operations),
-                   sum(op.type == "ok" for op in history.operations), fault_count, doubts)
+                   sum(op.type == "ok" for op in history.operations), fault_count, doubts, notes)

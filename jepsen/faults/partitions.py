@@ -21,7 +21,7 @@ def drop(aim: Aim, links: Iterable[Link]) -> None:
 def partition(aim: Aim, links: list[Link], text: str) -> Fault:
     drop(aim, links)
     wrong = aim.nodes.net.prove()
-    yield Probe(not wrong, f"{text}; " + (", ".join(wrong) or f"probes were lost on just {len(set(links))} links"))
+    yield Probe(not wrong, f"{text}; " + (", ".join(wrong) or f"the probe found those {len(set(links))} links down"))
     aim.nodes.net.heal()
 
 

@@ -17,7 +17,7 @@ from jepsen.faults.catalogue import KINDS
 from jepsen.interface import Context, Workload
 from jepsen.recorder import Recorder
 from jepsen.report import write_report
-from jepsen.runner import replicas, sandbox
+from jepsen.runner import replicas, sandbox, settings
 from jepsen.runner.nemesis import Nemesis
 from jepsen.runner.nodes import NO_ANSWER, Nodes, replace_text, why_no_disks
 from jepsen.runner.plan import LOST_RECORDS, RESULTS, Plan
@@ -163,7 +163,10 @@ class Session:
         # Without the final reads, a record that no poll returned proves nothing.
         unread = () if self.read_everything else ("unseen", "lost-write", "torn-transaction")
         self.recorder.observe("run", workload=plan.workload, faults=",".join(map(str, plan.faults)), seed=plan.seed,
-                              broker=plan.broker, nodes=plan.nodes, allowed=list(LOST_RECORDS if reason else unread))
+                              broker=plan.broker, nodes=plan.nodes, acks=plan.acks,
+                              node_settings=settings.for_report(plan.node_settings),
+                              topic_settings=settings.for_report(plan.topic_settings),
+                              allowed=list(LOST_RECORDS if reason else unread))
         self.recorder.close()
 
     def record(self) -> None:

@@ -10,7 +10,7 @@ from html.parser import HTMLParser
 from pathlib import Path
 
 from jepsen import plots, report
-from jepsen.check import check_file
+from jepsen.check import NO_OBSERVATIONS, check_file
 from jepsen.checker import edn
 from jepsen.checker.history import History, NemesisEvent
 from tests.jepsen.checker_test import A, B, K, op, poll, send
@@ -55,6 +55,15 @@ class Report(unittest.TestCase):
                        + [f"{{:f :run, {quoted} [{quoted}]}}"])
         self.assertFalse(page.tags & {"script", "img", "a", "link"})
         self.assertGreaterEqual(page.text.count(MARKUP), 6)
+
+    def test_missing_observations_are_named(self):
+        self.assertIn(NO_OBSERVATIONS, page_of(correct(1, 30)).text)
+        self.assertNotIn(NO_OBSERVATIONS, page_of(correct(1, 30), ["{:f :run, :seed 1}"]).text)
+
+    def test_unread_records_of_an_interrupted_run_are_explained(self):
+        interrupted, unread = ['{:f :incomplete, :value "x"}'], op(A, send(K, 0, 1))
+        self.assertIn("may only be unread", page_of(unread, interrupted).text)
+        self.assertNotIn("may only be unread", page_of(unread).text)
 
     def test_an_empty_history_has_a_report(self):
         self.assertIn("No fault took effect.", page_of([]).text)

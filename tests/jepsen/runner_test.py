@@ -12,9 +12,11 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from jepsen import full, run
+from jepsen import full, report, run
+from jepsen.check import check_file
 from jepsen.faults import catalogue, targets
-from jepsen.runner import sandbox, schedule
+from jepsen.recorder import Recorder
+from jepsen.runner import sandbox, schedule, session, settings
 from jepsen.runner.plan import ROOT, Choice, Loss, Plan
 
 
@@ -90,6 +92,42 @@ class OptionsTest(unittest.TestCase):
         self.assertEqual(plan.node_settings, {"workers": "1", "min.insync.replicas": "1", "x": "a,b"})
         self.assertEqual(plan.topic_settings, {"min.insync.replicas": "1", "flush.messages": "1"})
         self.assertRaises(ValueError, self.plan, "--set", "log.dirs=/data")
+
+    def test_a_file_has_the_syntax_of_java(self):
+        text = "\ufeff# a comment \\\r\na.b: 1\r\nc 2\n ! other\nd = x:y=z \ne=\\\\\nf=1,\\\n  2\ng=\n"
+        self.assertEqual(settings.parse_properties(text),
+                         [("a.b", "1"), ("c", "2"), ("d", "x:y=z"), ("e", "\\\\"), ("f", "1,2"), ("g", "")])
+        self.assertRaisesRegex(ValueError, "^line 2 is not", settings.parse_properties, "a=1\nhunter2\n")
+
+    def test_keys_that_the_nodes_would_ignore(self):
+        def print_config(command, **_):
+            remarks = {"num.io.threads=8": ", no effect", "flush.mesages=1": ", unknown key, ignored"}
+            lines = enumerate(Path(command[3]).read_text().splitlines(), 1)
+            return mock.Mock(stdout="".join(f"[hidden]=[hidden]  # {command[3]}:{number}{remarks.get(line, '')}\n"
+                                            for number, line in lines))
+
+        def said(*words):
+            options = run.make_parser().parse_args(["--fluxmq", sys.executable, *words])
+            plan = plan_of("none")
+            run.apply_settings(plan, options)
+            with mock.patch("subprocess.run", print_config), mock.patch("builtins.print") as printed:
+                run.check_keys(plan, options)
+            return "".join(call.args[0] for call in printed.call_args_list)
+
+        self.assertEqual(said("--set", "workers=1"), "")
+        self.assertIn("does not test num.io.threads", said("--set", "num.io.threads=8"))
+        self.assertRaisesRegex(ValueError, "flush.mesages: unknown key", said, "--set", "flush.mesages=1")
+        with tempfile.NamedTemporaryFile("w", buffering=1) as f:
+            f.write("flush.mesages=1\n")
+            self.assertIn("does not test flush.mesages", said("--config", f.name))
+
+    def test_the_report_names_the_settings_but_no_secret(self):
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        plan = self.plan("--acks", "1", "--set", "flush.messages=1", "workers=4", "a.password=hunter2")
+        session.Session.close(mock.Mock(plan=plan, recorder=Recorder(folder), nemesis=mock.Mock(losses=[])))
+        page = report.write_report(folder, *check_file(folder)).read_text()
+        for text in ("Acks</td><td>1", "Topic settings</td><td>flush.messages=1", "workers=4, a.password=[hidden]"):
+            self.assertIn(text, page)
 
 
 class SandboxTest(unittest.TestCase):
