@@ -4,6 +4,7 @@ A cell is named WORKLOAD.FAULT, such as txn.kill. Cells that have a result are n
 No cell allows any loss.
 """
 
+import itertools
 import sys
 import zlib
 
@@ -35,8 +36,9 @@ def cells(seed: int) -> batch.Runs:
                 "--operations", str(operations), "--rate", str(max(100, operations // 10)),
                 "--seed", str(zlib.crc32(f"{seed} {workload} {row}".encode()) % 10**6)]
 
-    return {f"{workload}.{row}": arguments(workload, row)
-            for row in reversed(ROWS) for workload in WORKLOADS}  # the longest cells come first
+    # The long mixes come first. After them, a run that is cut short has still tried every kind of fault.
+    order = sorted(itertools.product(WORKLOADS, ROWS), key=lambda cell: cell[1] != "mix")
+    return {f"{workload}.{row}": arguments(workload, row) for workload, row in order}
 
 
 def make_table(results: dict[str, Result]) -> str:
