@@ -48,7 +48,7 @@ def main():
         check(completes(prefix, "group", "re") == ["reset", "rewind"], "subcommands complete")
         check(completes(prefix, "consume", "--until-e") == ["--until-end"]
               and completes(prefix, "topic", "create", "--if") == ["--if-not-exists"], "their options complete")
-        pages = [(prefix / f"share/man/man1/fluxmq-{c}.1").read_text() for c in commands]
+        pages = [(prefix / f"share/man/man1/fluxmq-{c}.1").read_text().replace("\\-", "-") for c in commands]
         check(all(f"SYNOPSIS\n.nf\nfluxmq {c}" in page for c, page in zip(commands, pages, strict=True)),
               "each command has a man page")
         unit = (prefix / "lib/systemd/system/fluxmq.service").read_text()
