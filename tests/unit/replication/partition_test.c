@@ -495,6 +495,19 @@ static void a_follower_that_caught_up_is_proposed_and_holds_the_hw(void **state)
 
 /* Having what is committed is not enough: between the HW and the epoch's start may lie what an
  * earlier leader acknowledged. */
+/* H34: if it were elected, the deleted records would come back. */
+static void a_follower_with_deleted_records_is_not_proposed(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_int_equal(fetch(f, .replica = 2, .fetch_offset = 100), ERR_NONE);
+    f->log.log_start_offset = 50;
+    assert_int_equal(fetch(f, .replica = 3, .fetch_offset = 100, .log_start_offset = 20), ERR_NONE);
+    assert_null(find_effect(f, EFFECT_ALTER_ISR));
+    assert_int_equal(fetch(f, .replica = 3, .fetch_offset = 100, .log_start_offset = 50), ERR_NONE);
+    expect_proposal(f, 3, 1, 2, 3);
+}
+
 static void a_follower_below_the_epoch_start_is_not_proposed(void **state)
 {
     struct fixture *f = *state;
@@ -943,6 +956,7 @@ int main(void)
         t(a_checkpointed_hw_is_brought_into_the_log),
         t(the_low_watermark_is_of_live_replicas),
         t(a_follower_that_caught_up_is_proposed_and_holds_the_hw),
+        t(a_follower_with_deleted_records_is_not_proposed),
         t(a_follower_below_the_epoch_start_is_not_proposed),
         t(only_a_live_known_incarnation_is_proposed),
         t(who_is_about_to_join_holds_the_hw),
