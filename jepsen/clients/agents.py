@@ -88,7 +88,7 @@ class Agent:
                 if self.process:
                     print(f"The agent has exited with {self.process.returncode}, and starts again.", file=log)
                 self.process = subprocess.Popen([*self.command, str(self.path)], stdin=subprocess.PIPE,
-                                                stdout=subprocess.PIPE, stderr=log, start_new_session=True)
+                                                stdout=subprocess.PIPE, stderr=log)
             if not self.process.stdout or not self.process.stdout.readline():
                 raise ClientError(f"The agent did not start. See {self.log}.")
 

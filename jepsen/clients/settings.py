@@ -46,6 +46,8 @@ def common(context: Context, library: str) -> Settings:
         settings |= {"socket.timeout.ms": REQUEST_TIMEOUT_MS + 500, "topic.metadata.refresh.interval.ms": 2000,
                      "metadata.max.age.ms": 60000, "retry.backoff.max.ms": 300, "log_level": 4}
         if security:
+            # All clients make their handshakes at once. On a busy machine, a short limit lets none of them finish.
+            settings["socket.connection.setup.timeout.ms"] = 30000
             settings |= {"security.protocol": "SSL", "ssl.ca.location": str(security.authority.certificate),
                          "ssl.certificate.location": str(security.client.certificate),
                          "ssl.key.location": str(security.client.key)}

@@ -2,10 +2,12 @@
 
 import errno
 import os
+from functools import partial
 from pathlib import Path
 
 from jepsen.faults.fault import Aim, Fault, Probe, eventually
 from jepsen.runner.nodes import Machine, replace_text
+from tests.support.harness import kafka_wire as wire
 from tests.support.harness.loop_fs import write_back_some
 
 
@@ -51,15 +53,19 @@ def full(aim: Aim) -> Fault:
 def intercept(aim: Aim, rule: str, text: str) -> Probe:
     """Gives a rule to tests/support/c/faultio.c, which counts the node's calls that it affects."""
     machines = [aim.nodes.machines[i] for i in aim.victims]
+    # By default, a node syncs only now and then. A record for this topic makes it sync at once.
+    topic = aim.nodes.create_probe_topic(aim.victims, {"flush.messages": "1", "min.insync.replicas": "1"})
+    batch = wire.encode_batch([(None, bytes(70_000), ())])  # more than a new segment preallocates
     for machine in machines:
         machine.io_hits.write_bytes(b"")
         replace_text(machine.io_file, f"{rule} {machine.data}\n")
 
     def hit() -> bool:
+        for partition, i in enumerate(aim.victims):
+            if not aim.nodes.machines[i].io_hits.stat().st_size:
+                aim.nodes.ask_once(i, partial(wire.produce, topic=topic, partition=partition, batch=batch), 0.5)
         return all(machine.io_hits.stat().st_size for machine in machines)
 
-    if not eventually(hit, 0.5):
-        aim.nodes.create_probe_topic(aim.victims, {}, timeout_s=1)  # this makes an idle node write and sync
     return Probe(eventually(hit), f"{text}; calls so far: {sum(m.io_hits.stat().st_size for m in machines)}")
 
 

@@ -19,7 +19,9 @@ def coordinator(nodes: Nodes, workload: Workload, rng: random.Random) -> tuple[i
         name = rng.choice(ids)
         return (nodes.ask_once(asked, lambda c: txn_wire.find_coordinator(c, name)[1]),
                 f"the coordinator of transactional id {name}")
-    group = rng.choice(groups or ["jepsen"])
+    if not groups:
+        return None, ""
+    group = rng.choice(groups)
     return nodes.ask_once(asked, lambda c: group_wire.find_coordinator(c, group)), f"the coordinator of group {group}"
 
 

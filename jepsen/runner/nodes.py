@@ -139,12 +139,12 @@ class Nodes(Cluster):
         except NO_ANSWER:
             return None
 
-    def create_probe_topic(self, leaders: Collection[int], configs: Mapping[str, str], timeout_s: float = 30) -> str:
+    def create_probe_topic(self, leaders: Collection[int], configs: Mapping[str, str]) -> str:
         """Tries to create a topic with one partition on each of these nodes. Recovery deletes it."""
         self.probe_count += 1
         name = f"jepsen-probe-{self.probe_count}"
         topic = wire.Topic(name, configs=dict(configs), replicas=[[i] for i in leaders])
-        self.ask_once(self.ids[0], lambda c: wire.create_topics(c, [topic]), timeout_s)
+        self.ask_once(self.ids[0], lambda c: wire.create_topics(c, [topic]), timeout_s=30)
         self.chores.append(("a topic could be deleted", lambda: self.ask_once(
             self.ids[0], lambda c: wire.delete_topics(c, [name])[name]) in (0, 3)))  # or it does not exist
         return name
