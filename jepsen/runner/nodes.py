@@ -119,6 +119,12 @@ class Nodes(Cluster):
             return {**options, "host": self.net.address(i), "wrapper": self.net.wrapper(i) + machine.boot.wrapper}
         return {**options, "wrapper": ["setpriv", "--pdeathsig", "KILL"]}
 
+    def sync_disks(self) -> None:
+        """Kafka's format tool leaves files unsynced. A real cluster does not lose its power seconds after that."""
+        for machine in self.machines.values():
+            if machine.disk:
+                subprocess.run(["sync", "--file-system", machine.data], check=True)
+
     def use_tls(self) -> Security:
         """Call it before the start."""
         authority = Authority(self.scratch)

@@ -84,6 +84,7 @@ class Session:
         self.say(f"Starting {self.plan.nodes} nodes of {self.nodes.name}, with seed {self.plan.seed}.")
         try:
             self.nodes.start()
+            self.nodes.sync_disks()
             self.workload.setup(self.context)
         except NO_ANSWER as e:
             raise NotStarted(f"The run could not start: {e}") from None
@@ -128,7 +129,7 @@ class Session:
             self.nemesis.apply(step)
             seconds = recover(self.nodes, self.workload.topics())
             if seconds is None:
-                self.say(f"Healed, but not recovered within {plan.patience_s:g} s.")
+                self.say(f"Healed, but a node crashed twice, or recovery took more than {plan.patience_s:g} s.")
                 return
             self.say(f"Healed, and recovered after {seconds:.1f} s.")
             unproven = 0 if step.kind in proven[before:] else unproven + 1
