@@ -175,6 +175,13 @@ foreach(load commit_load group_load keyed_load produce_latency txn_load)
     add_executable(${load} bench/load/${load}.c bench/load/raw_client.c)
     target_link_libraries(${load} PRIVATE fluxmq_warnings fluxmq_protocol)
 endforeach()
+foreach(load fetch_load produce_load)
+    add_executable(${load} bench/load/${load}.c bench/load/measure.c bench/load/raw_client.c)
+    target_link_libraries(${load} PRIVATE fluxmq_warnings fluxmq_protocol)
+endforeach()
+add_executable(floor bench/floor/floor.c bench/floor/floor_log.c bench/floor/floor_requests.c
+    bench/load/raw_client.c)
+target_link_libraries(floor PRIVATE fluxmq_warnings fluxmq_protocol)
 
 # ---- tests ----
 

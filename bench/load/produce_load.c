@@ -1,0 +1,310 @@
+/* bench/load/produce_load.c -- Produce requests without a client library.
+ *
+ *   produce_load PORT TOPIC [NAME=NUMBER]...
+ *
+ *   size=100       bytes of each value, at least 16
+ *   batch=1        records in each request
+ *   connections=1  connection N writes to partition N % partitions, which this node must lead
+ *   partitions=1
+ *   depth=1        requests in flight on each connection
+ *   acks=1         1, or -1 for all
+ *   rate=0         requests per second. If it is not 0, a request is sent when it is due, however
+ *                  many are in flight, and its latency counts from that time.
+ *   ms=1000        stops sending after this time
+ *   mb=0           stops sending after this many MB of values, if it is not 0
+ *
+ * The first value of each batch begins with the time at which it was due and with a serial number.
+ * Prints one JSON object, which has the digest (digest.h) of the acknowledged records.
+ */
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <time.h>
+
+#include "bench/load/digest.h"
+#include "bench/load/measure.h"
+#include "bench/load/raw_client.h"
+#include "protocol/records/record_batch.h"
+#include "protocol/wire/frame.h"
+
+#define PRODUCE_VERSION 11
+#define TRAILING_TAGS   3 /* bytes after the batch: the partition's, topic's and request's tags */
+#define STAMP_SIZE      16
+#define IN_FLIGHT_MAX   16384
+#define TIMEOUT_S       60
+
+/* An encoded request. Only its stamp and its CRC change from one send to the next. */
+struct request {
+    uint8_t *frame, *batch, *stamp;
+    size_t frame_size, batch_size;
+};
+
+struct in_flight {
+    uint64_t due_us, first_factor;
+};
+
+struct connection {
+    int fd;
+    int32_t partition;
+    struct in_flight *ring;
+    uint64_t sent, answered;
+    uint8_t input[16384];
+    size_t input_size;
+};
+
+struct load {
+    int64_t size, batch, connections, partitions, depth, acks, rate, ms, mb;
+    struct request *requests; /* one for each partition */
+    struct connection *conns;
+    /* Over all records but the first: the sum of the value factors, and of factor * index. */
+    uint64_t factors, indexed_factors;
+    uint64_t began_us, sent, answered, digest;
+    struct latencies latencies;
+    struct arena arena;
+};
+
+static struct iobuf *make_batch(struct load *l)
+{
+    struct record_batch_builder builder;
+    struct iobuf *batch = NULL;
+    uint8_t *value = xmalloc((size_t)l->size);
+    uint64_t noise = now_us();
+    int64_t now_ms = (int64_t)time(NULL) * 1000;
+
+    record_batch_builder_init(&builder, 0);
+    for (int64_t i = 0; i < l->batch; i++) {
+        for (int64_t k = 0; k < l->size; k++) {
+            noise = noise * UINT64_C(6364136223846793005) + 1;
+            value[k] = (uint8_t)(noise >> 56);
+        }
+        record_batch_builder_add(&builder, now_ms, BYTES_NULL,
+                                 (struct bytes){value, (int32_t)l->size}, NULL, 0);
+        if (i > 0) {
+            l->factors += value_factor(value, (size_t)l->size);
+            l->indexed_factors += value_factor(value, (size_t)l->size) * (uint64_t)i;
+        }
+    }
+    if (record_batch_builder_finish(&builder, &batch) != ERR_NONE)
+        fail("cannot make a batch");
+    record_batch_builder_deinit(&builder);
+    free(value);
+    return batch;
+}
+
+static size_t first_value_position(const struct iobuf *bytes)
+{
+    struct record_batch batch;
+    struct record_iterator it;
+    struct record first;
+
+    if (record_batch_parse(bytes->ptr, bytes->len, &batch) != ERR_NONE ||
+        record_iterator_init(&it, &batch, RECORDS_WHOLE, NULL, SIZE_MAX) != ERR_NONE ||
+        record_iterator_next(&it, &first) != ERR_NONE)
+        fail("cannot read the batch");
+    record_iterator_deinit(&it);
+    return (size_t)(first.value.ptr - bytes->ptr);
+}
+
+static struct request make_request(const struct load *l, const char *topic, int32_t partition,
+                                   const struct iobuf *batch)
+{
+    struct produce_request_partition_produce_data p = {
+        .index = partition, .records = {batch->ptr, (int32_t)batch->len, NULL}};
+    struct produce_request_topic_produce_data t = {.name = str_from(topic),
+                                                   .partition_data = {&p, 1}};
+    struct produce_request body = {.transactional_id = STR_NULL,
+                                   .acks = (int16_t)l->acks,
+                                   .timeout_ms = TIMEOUT_S * 1000,
+                                   .topic_data = {&t, 1}};
+    struct request r = {.batch_size = batch->len};
+    struct ioqueue out;
+
+    ioqueue_init(&out);
+    if (request_encode(api_find(API_PRODUCE), PRODUCE_VERSION, 1, STR_LIT("bench"), &body, &out) !=
+        ERR_NONE)
+        fail("cannot encode a request");
+    r.frame = xmalloc(out.bytes_total);
+    for (size_t i = 0; i < out.count; i++) {
+        const struct ioslice *s = ioqueue_at(&out, i);
+
+        memcpy(r.frame + r.frame_size, s->buf->ptr + s->offset, s->len);
+        r.frame_size += s->len;
+    }
+    ioqueue_deinit(&out);
+    r.batch = r.frame + r.frame_size - TRAILING_TAGS - batch->len;
+    r.stamp = r.batch + first_value_position(batch);
+    return r;
+}
+
+static void send_one(struct load *l, struct connection *c, uint64_t due_us)
+{
+    const struct request *r = &l->requests[c->partition];
+
+    if (c->sent - c->answered == IN_FLIGHT_MAX)
+        fail("the broker is %d requests behind the rate", IN_FLIGHT_MAX);
+    store_be64(r->stamp, due_us);
+    store_be64(r->stamp + 8, l->sent++);
+    store_be32(
+        r->batch + RECORD_BATCH_CRC_START - 4,
+        crc32c(0, r->batch + RECORD_BATCH_CRC_START, r->batch_size - RECORD_BATCH_CRC_START));
+    c->ring[c->sent++ % IN_FLIGHT_MAX] =
+        (struct in_flight){due_us, value_factor(r->stamp, (size_t)l->size)};
+    if (send(c->fd, r->frame, r->frame_size, MSG_NOSIGNAL) != (ssize_t)r->frame_size)
+        fail("cannot send a request");
+}
+
+static void take_response(struct load *l, struct connection *c, const uint8_t *frame, size_t size)
+{
+    const struct produce_response *r =
+        read_answer(&l->arena, API_PRODUCE, PRODUCE_VERSION, frame, size);
+    const struct produce_response_partition_produce_response *p;
+    const struct in_flight *request = &c->ring[c->answered++ % IN_FLIGHT_MAX];
+
+    if (r->responses.n != 1 || r->responses.v[0].partition_responses.n != 1)
+        fail("a response is not for exactly one partition");
+    p = r->responses.v[0].partition_responses.v;
+    if (p->error_code != 0)
+        fail("partition %d refused a batch with error %d", c->partition, p->error_code);
+    l->digest +=
+        (request->first_factor + l->factors) * position_factor(c->partition, p->base_offset) +
+        l->indexed_factors;
+    l->answered++;
+    if (l->rate > 0)
+        latencies_add(&l->latencies, now_us() - request->due_us);
+    arena_reset(&l->arena);
+}
+
+static void read_responses(struct load *l, struct connection *c)
+{
+    ssize_t n = recv(c->fd, c->input + c->input_size, sizeof c->input - c->input_size, 0);
+    size_t at = 0;
+
+    if (n <= 0)
+        fail("the broker closed a connection");
+    c->input_size += (size_t)n;
+    while (c->input_size - at >= 4 && c->input_size - at - 4 >= load_be32(c->input + at)) {
+        take_response(l, c, c->input + at + 4, load_be32(c->input + at));
+        at += 4 + (size_t)load_be32(c->input + at);
+    }
+    c->input_size -= at;
+    memmove(c->input, c->input + at, c->input_size);
+}
+
+/* The time at which the next request is due. */
+static uint64_t next_due_us(const struct load *l)
+{
+    return l->rate > 0 ? l->began_us + l->sent * 1000000 / (uint64_t)l->rate : now_us();
+}
+
+static bool has_more(const struct load *l)
+{
+    return next_due_us(l) < l->began_us + (uint64_t)l->ms * 1000 &&
+           (l->mb == 0 || (int64_t)l->sent * l->batch * l->size < l->mb * 1000000);
+}
+
+/* Returns how long to wait for responses, in microseconds. */
+static uint64_t send_what_is_due(struct load *l)
+{
+    if (l->rate == 0) {
+        for (struct connection *c = l->conns; c < l->conns + l->connections; c++)
+            while (c->sent - c->answered < (uint64_t)l->depth && has_more(l))
+                send_one(l, c, now_us());
+    } else if (has_more(l)) {
+        uint64_t due = next_due_us(l), now = now_us();
+
+        if (due > now)
+            return due - now;
+        send_one(l, &l->conns[l->sent % (uint64_t)l->connections], due);
+        return 0;
+    }
+    return (uint64_t)TIMEOUT_S * 1000000;
+}
+
+static void run(struct load *l)
+{
+    struct pollfd *polls = xcalloc((size_t)l->connections, sizeof *polls);
+
+    for (int64_t i = 0; i < l->connections; i++)
+        polls[i] = (struct pollfd){.fd = l->conns[i].fd, .events = POLLIN};
+    l->began_us = now_us();
+    for (;;) {
+        uint64_t wait_us = send_what_is_due(l);
+        struct timespec wait = {(time_t)(wait_us / 1000000), (long)(wait_us % 1000000) * 1000};
+
+        if (l->answered == l->sent && !has_more(l))
+            break;
+        if (ppoll(polls, (nfds_t)l->connections, &wait, NULL) == 0 && wait.tv_sec == TIMEOUT_S)
+            fail("no response came for %d s", TIMEOUT_S);
+        for (int64_t i = 0; i < l->connections; i++)
+            if (polls[i].revents != 0)
+                read_responses(l, &l->conns[i]);
+    }
+    free(polls);
+}
+
+/* Each connection completes one request here, so that accepting it is not part of the load. */
+static void connect_all(struct load *l, const char *port)
+{
+    struct api_versions_request hello;
+
+    codec_init(&api_versions_request_desc, &hello);
+    l->conns = xcalloc((size_t)l->connections, sizeof *l->conns);
+    for (int64_t i = 0; i < l->connections; i++) {
+        l->conns[i].fd = dial_loopback(port);
+        l->conns[i].partition = (int32_t)(i % l->partitions);
+        l->conns[i].ring = xcalloc(IN_FLIGHT_MAX, sizeof *l->conns[i].ring);
+        ask(&l->arena, l->conns[i].fd, API_API_VERSIONS, 0, &hello);
+        arena_reset(&l->arena);
+    }
+}
+
+int main(int argc, char **argv)
+{
+    static struct load l = {.size = 100,
+                            .batch = 1,
+                            .connections = 1,
+                            .partitions = 1,
+                            .depth = 1,
+                            .acks = 1,
+                            .ms = 1000};
+    const struct setting settings[] = {
+        {"size", &l.size},
+        {"batch", &l.batch},
+        {"connections", &l.connections},
+        {"partitions", &l.partitions},
+        {"depth", &l.depth},
+        {"acks", &l.acks},
+        {"rate", &l.rate},
+        {"ms", &l.ms},
+        {"mb", &l.mb},
+        {NULL, NULL},
+    };
+    struct iobuf *batch;
+    int64_t records;
+
+    for (int i = 3; i < argc; i++)
+        apply_setting(settings, argv[i]);
+    if (argc < 3 || l.size < STAMP_SIZE || l.batch < 1 || l.connections < 1 || l.partitions < 1 ||
+        l.depth < 1 || l.acks == 0 || l.rate < 0 || l.ms < 1)
+        fail("usage: produce_load PORT TOPIC [NAME=NUMBER]...; see bench/load/produce_load.c");
+    prctl(PR_SET_TIMERSLACK, 1);
+    arena_init(&l.arena, (size_t)1 << 20);
+    batch = make_batch(&l);
+    l.requests = xcalloc((size_t)l.partitions, sizeof *l.requests);
+    for (int32_t p = 0; p < l.partitions; p++)
+        l.requests[p] = make_request(&l, argv[2], p, batch);
+    iobuf_unref(batch);
+    connect_all(&l, argv[1]);
+    run(&l);
+    records = (int64_t)l.answered * l.batch;
+    printf("{\"records\": %" PRId64 ", \"bytes\": %" PRId64 ", \"digest\": %" PRIu64
+           ", \"seconds\": %.6f",
+           records, records * l.size, l.digest, (double)(now_us() - l.began_us) / 1e6);
+    latencies_finish(&l.latencies);
+    puts("}");
+    return 0;
+}

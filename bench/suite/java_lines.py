@@ -1,0 +1,76 @@
+"""The lines in which four Java producers send as fast as they can."""
+
+import os
+from dataclasses import dataclass
+from functools import partial
+
+from bench.suite import machine
+from bench.suite.clients import Client, Report
+from bench.suite.servers import Server, Topic
+from bench.suite.session import FLOOR, FLUXMQ, KAFKA, Cases, Figures, Session, figures_of
+
+PARTITIONS = 3
+RETENTION = {"segment.bytes": 256 << 20, "retention.bytes": 2 << 30, "file.delete.delay.ms": 100}
+
+
+@dataclass(frozen=True)
+class Workload:
+    size: int
+    settings: str
+
+
+JSON = Workload(740, "batch.size=131072 linger.ms=1")
+LZ4 = Workload(100, "batch.size=1000000 linger.ms=10 compression.type=lz4")
+
+
+def send(jvm: Client, server: Server, topic: Topic, load: Workload, seconds: float) -> Report:
+    common = f"bootstrap.servers={server.cluster.bootstrap} acks=1 enable.idempotence=false"
+    jvm.input.write(f"{topic.name} {load.size} {round(seconds * 1000)} {common} {load.settings}\n".encode())
+    return topic.add(jvm.report(seconds))
+
+
+def compared(session: Session, load: Workload) -> Cases:
+    def case(jvm: Client, server: Server, seconds: float) -> Figures:
+        with server.topic(PARTITIONS) as topic:
+            client_before = machine.cpu_s(jvm.pid)
+            with server.cost() as cost:
+                report = send(jvm, server, topic, load, seconds)
+            client_s = machine.cpu_s(jvm.pid) - client_before
+        return figures_of(report, cost) | {"client_cpu_per_record": client_s * 1e6 / report["records"]}
+
+    servers = session.single_nodes(FLUXMQ, KAFKA, FLOOR)
+    with session.clients.java_producers() as jvm:
+        case(jvm, servers[-1], session.options.warm)  # This warms the producers' own JVM.
+        return session.in_turns({server.name: partial(case, jvm, server) for server in servers})
+
+
+def sustained(session: Session, load: Workload) -> Cases:
+    """Retention bounds the log, so a consumer checks the records while they are written."""
+    (server,) = session.single_nodes(FLUXMQ)
+    with session.clients.java_producers() as jvm:
+        with server.topic(PARTITIONS) as topic:
+            send(jvm, server, topic, load, session.options.warm)
+        with (
+            server.topic(PARTITIONS, RETENTION) as topic,
+            session.clients.follow(server.first.port, [topic.name], stamped=False) as consumer,
+        ):
+
+            def clocks() -> Figures:
+                return {
+                    "client_cores": machine.cpu_s(jvm.pid),
+                    "broker_cores": server.cpu_s(),
+                    "consumer_cores": machine.cpu_s(consumer.pid),
+                    "idle_cores": machine.idle_s(),
+                    "device_mb_per_s": machine.device_written() / 1e6,
+                    "elapsed": os.times().elapsed,
+                }
+
+            before = clocks()
+            with server.cost() as cost:
+                report = send(jvm, server, topic, load, session.options.sustain)
+                used = {key: value - before[key] for key, value in clocks().items()}
+            server.check(topic, consumer.finish())
+    session.per_second = report["per_second"]
+    elapsed = used.pop("elapsed")
+    figures = figures_of(report, cost) | {key: value / elapsed for key, value in used.items()}
+    return {FLUXMQ: [figures | {"slowest_second": min(report["per_second"])}]}

@@ -1,0 +1,126 @@
+"""One run of the suite: its options, the servers that are running, and the order of the rounds."""
+
+import statistics
+import time
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from bench.suite.clients import Clients, Report
+from bench.suite.servers import Cost, FloorCluster, Server
+from tests.support.harness.cluster import Cluster
+
+FLUXMQ, KAFKA, FLOOR, RELEASE = "fluxmq", "Kafka", "floor", "cde9b62"
+
+Figures = dict[str, float]
+Cases = dict[str, list[Figures]]  # the figures of each round, for each case of a line
+
+# With these, the files of a deleted topic and those past retention go at once, so logs stay bounded.
+PROMPT_DELETION = {"log.segment.delete.delay.ms": 100, "log.retention.check.interval.ms": 1000}
+
+
+@dataclass
+class Options:
+    fluxmq: str
+    tools: Path
+    kafka: str | None
+    baseline: str | None
+    rounds: int
+    seconds: float
+    warm: float
+    sustain: int
+    idle: int
+    spread: int
+    many: int
+
+
+class Session:
+    def __init__(self, options: Options, work: Path) -> None:
+        self.options = options
+        self.clients = Clients(options.tools, work, options.kafka)
+        self.servers: list[Server] = []
+        self.shared: list[Server] = []
+        self.per_second: list[int] = []  # records in each second, if the current line counts them
+
+    def start(self, kind: str, nodes: int = 1, name: str = "", properties: Mapping[str, int] | None = None) -> Server:
+        """Starts a server that runs until the line ends. Every server has its default number of threads."""
+        o, settings = self.options, dict(PROMPT_DELETION if properties is None else properties)
+        if kind == FLOOR:
+            cluster: Cluster = FloorCluster(1, fluxmq=o.tools / "floor")
+        elif kind == KAFKA:
+            cluster = Cluster(nodes, settings | {"log.initial.task.delay.ms": 100}, kafka=o.kafka, heap="1g")
+        else:
+            cluster = Cluster(nodes, settings, fluxmq=o.baseline if kind == RELEASE else o.fluxmq, workers=0)
+        server = Server(name or kind, cluster, self.clients)
+        self.servers.append(server)
+        cluster.start()
+        if kind == KAFKA:
+            self._warm_jvm(server)
+        return server
+
+    def _warm_jvm(self, server: Server) -> None:
+        """Many small requests make the JIT compile the paths of Produce and Fetch soonest."""
+        with server.topic(4) as topic, self.clients.follow(server.first.port, [topic.name]) as consumer:
+            server.produce(topic, 5 * self.options.warm, connections=4, partitions=4, batch=4, depth=2, acks=-1)
+            server.check(topic, consumer.finish())
+
+    def kinds(self, *wanted: str) -> list[str]:
+        """Those of the wanted kinds for which this run has a program."""
+        missing = {KAFKA: self.options.kafka is None, RELEASE: self.options.baseline is None}
+        return [kind for kind in wanted if not missing.get(kind)]
+
+    def single_nodes(self, *wanted: str) -> list[Server]:
+        """Servers of one node that stay for the next line, so that Kafka's JVM stays warm."""
+        for kind in self.kinds(*wanted):
+            if not any(server.name == kind for server in self.shared):
+                self.shared.append(self.start(kind))
+        return [server for kind in wanted for server in self.shared if server.name == kind]
+
+    def stop_shared(self) -> None:
+        self.shared = []
+        self.end_line()
+
+    def end_line(self) -> None:
+        ended = [server for server in self.servers if server not in self.shared]
+        self.servers = list(self.shared)
+        for server in ended:
+            for node in server.cluster.nodes.values():
+                node.kill()
+        for server in ended:
+            server.cluster.remove()
+
+    def in_turns(
+        self, cases: Mapping[str, Callable[[float], Figures]], warm_up: bool = True, stretch: float = 1
+    ) -> Cases:
+        """Runs each case once in each round, for `stretch` times --seconds. Each round begins with another case."""
+        o, names = self.options, list(cases)
+        for name in names if warm_up else []:
+            deadline = time.monotonic() + (o.warm if name.startswith(KAFKA) else 0)
+            cases[name](min(o.seconds, 0.5))
+            while (left := deadline - time.monotonic()) > 0.5:
+                cases[name](min(o.seconds, left))
+        results: Cases = {name: [] for name in names}
+        for number in range(o.rounds):
+            first = number % len(names)
+            for name in names[first:] + names[:first]:
+                for server in self.servers:
+                    server.wait_until_calm(0.5, 0.02)
+                results[name].append(cases[name](stretch * o.seconds))
+        return results
+
+
+def figures_of(report: Report, cost: Cost) -> Figures:
+    return {
+        "rate": (report["records"] - report.get("untimed", 0)) / report["seconds"],
+        "mb_per_s": report["bytes"] / 1e6 / report["seconds"],
+        "cpu_per_gb": cost.cpu_s / (report["bytes"] / 1e9),
+        "cpu_per_record": cost.cpu_s * 1e6 / report["records"],
+    } | ({"compiler_share": cost.compiler_s / (cost.cpu_s + cost.compiler_s)} if cost.compiler_s else {})
+
+
+def latency_of(report: Report) -> Figures:
+    return {"p50": report["p50_us"] / 1000, "p99": report["p99_us"] / 1000}
+
+
+def mean_of(parts: list[Figures]) -> Figures:
+    return {key: statistics.mean(part.get(key, 0) for part in parts) for key in parts[0]}
