@@ -13,15 +13,17 @@ import math
 import os
 import signal
 import sys
+import tempfile
+from contextlib import closing
 from dataclasses import fields
 from pathlib import Path
 
 from bench.suite import results
-from bench.suite.lines import LINES, SHAPES
+from bench.suite.lines import JAVA, LINES, SHAPES
 from bench.suite.machine import ROOT
 from bench.suite.run import run
 from bench.suite.servers import TOPIC_PARTITIONS
-from bench.suite.session import Options
+from bench.suite.session import Options, Session
 from bench.suite.targets import MISSED
 
 DEFAULTS = {"rounds": 3, "seconds": 2, "warm": 4, "sustain": 60, "idle": 10_000, "spread": 6_000, "many": 100_000}
@@ -50,15 +52,17 @@ def parse() -> argparse.Namespace:
     release = ROOT / "build" / "release"
     p.add_argument("--fluxmq", metavar="BIN", default=str(release / "fluxmq"), help="the binary to measure")
     p.add_argument("--baseline", metavar="BIN", help="the binary of release cde9b62, for the line spread")
-    p.add_argument("--kafka", metavar="DIR", help="Apache Kafka's jars; without them Kafka is left out")
+    p.add_argument("--kafka", metavar="DIR", help="Apache Kafka's jars; with '' Kafka and the Java lines are left out")
     p.add_argument("--tools", metavar="DIR", type=Path, default=release, help="has floor and the load generators")
-    out = ROOT / "build" / "bench" / "results.json"
-    p.add_argument("--out", metavar="FILE", type=Path, default=out, help="(build/bench/results.json)")
+    p.add_argument("--out", metavar="FILE", type=Path, default=results.OF_LAST_RUN, help="(build/bench/results.json)")
+    p.add_argument("--check-options", action="store_true", help=argparse.SUPPRESS)  # ./dev asks before it builds.
     o = p.parse_args()
     if not all(0 < getattr(o, name) < math.inf for name in DEFAULTS) or min(o.seconds, o.warm) < 0.05:
         p.error("every number must be positive, and --seconds and --warm at least 0.05")
     if o.idle % TOPIC_PARTITIONS or o.spread % TOPIC_PARTITIONS or o.many % (10 * TOPIC_PARTITIONS):
         p.error(f"--idle and --spread must be multiples of {TOPIC_PARTITIONS}, and --many of {10 * TOPIC_PARTITIONS}")
+    if o.check_options:
+        p.exit()
     o.fluxmq, o.kafka = os.path.abspath(o.fluxmq), o.kafka or None
     for program in (o.fluxmq, o.baseline, *(o.tools / name for name in ("floor", "produce_load", "fetch_load"))):
         if program and not (os.path.isfile(program) and os.access(program, os.X_OK)):
@@ -70,25 +74,30 @@ def parse() -> argparse.Namespace:
     return o
 
 
-def main() -> int:
-    o = parse()
-    wanted = o.only or (SHAPES if o.shapes else LINES)
-    finished = {name: r for name, r in o.earlier.items() if o.resume and name in wanted and not r.error}
-    names = [name for name in LINES if name in wanted and name not in finished]
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    try:
-        done = finished | run(Options(**{f.name: getattr(o, f.name) for f in fields(Options)}), names, o.out)
-    except KeyboardInterrupt:
-        print(f"Interrupted. The finished lines are in {o.out}, and --resume runs the others.", file=sys.stderr)
-        return 130
+def run_and_summarize(session: Session, o: argparse.Namespace) -> int:
+    wanted = o.only or (SHAPES if o.shapes else [name for name in LINES if o.kafka or name not in JAVA])
+    done = {name: r for name, r in o.earlier.items() if o.resume and name in wanted and not r.error}
+    done |= run(session, [name for name in LINES if name in wanted and name not in done], o.out)
     failed = [name for name, result in done.items() if result.error]
     missed = [name for name, r in done.items() if any(t.verdict(r.cases) == MISSED for t in LINES[name].targets)]
-    print(f"Missed: {', '.join(missed) or 'none'}. Failed: {', '.join(failed) or 'none'}. Results: {o.out}")
+    print(f"Missed: {', '.join(missed) or 'none'}. Failed: {', '.join(failed) or 'none'}. Results: {o.out}", flush=True)
     if importlib.util.find_spec("matplotlib"):
         from bench.suite import plots
 
         plots.draw(results.load(o.out), o.out.parent)
     return 2 if failed else 1 if missed else 0
+
+
+def main() -> int:
+    o = parse()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    options = Options(**{f.name: getattr(o, f.name) for f in fields(Options)})
+    with tempfile.TemporaryDirectory(prefix="bench-") as work, closing(Session(options, Path(work))) as session:
+        try:
+            return run_and_summarize(session, o)
+        except KeyboardInterrupt:
+            print(f"Interrupted. The finished lines are in {o.out}, and --resume runs the others.", file=sys.stderr)
+            return 130
 
 
 if __name__ == "__main__":

@@ -90,7 +90,9 @@ class Clients:
             raise Failed("the Java producers need Apache Kafka's jars (--kafka)")
         path = f"{self.jars}/*:{self.work}"
         if not (self.work / "FourProducers.class").exists():
-            subprocess.run(["javac", "-proc:none", "-cp", path, "-d", self.work, LOAD / "FourProducers.java"], check=True)
+            subprocess.run(
+                ["javac", "-proc:none", "-cp", path, "-d", self.work, LOAD / "FourProducers.java"], check=True
+            )
         memory = ["-Xms1g", "-Xmx1g", "-XX:+UseParallelGC", "-XX:+AlwaysPreTouch"]
         with started("java", *memory, "-cp", path, "FourProducers") as client:
             yield client

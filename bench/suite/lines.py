@@ -18,6 +18,9 @@ class Line:
     targets: list[Target]
     also_shown: tuple[str, ...] = ()
 
+    def figures(self) -> list[str]:
+        return list(dict.fromkeys([*(target.figure for target in self.targets), *self.also_shown]))
+
 
 def large(size: str, shape: dict[str, int], is_warm: bool) -> Line:
     return Line(
@@ -115,8 +118,14 @@ LINES = {
         "{many:,} partitions on one node",
         shape_lines.many_partitions,
         # Ten times the partitions count as linear if they cost at most 13 times as much.
-        [Target("start_s", None, 3), Target("rss_mb", None, 300), Target("start_s", TENTH, 13), Target("rss_mb", TENTH, 13)],
+        [
+            Target("start_s", None, 3),
+            Target("rss_mb", None, 300),
+            Target("start_s", TENTH, 13),
+            Target("rss_mb", TENTH, 13),
+        ],
         ("start_cpu_s", "stop_s"),
     ),
 }
+JAVA = ["java", "java-lz4", "minute", "minute-lz4"]
 SHAPES = ["flush-one", "idle", "consumer", "spread", "many"]

@@ -6,8 +6,11 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from bench.suite.lines import LINES
+from bench.suite.machine import ROOT
 from bench.suite.session import Cases
 from bench.suite.timeline import Timeline
+
+OF_LAST_RUN = ROOT / "build" / "bench" / "results.json"
 
 
 @dataclass

@@ -3,7 +3,6 @@
 import datetime
 import os
 import subprocess
-import tempfile
 import time
 import traceback
 from pathlib import Path
@@ -12,7 +11,7 @@ from bench.suite import machine, results, timeline
 from bench.suite.clients import Failed
 from bench.suite.lines import LINES
 from bench.suite.results import Result, Results
-from bench.suite.session import Options, Session
+from bench.suite.session import Session
 from bench.suite.targets import FIGURES, median, number
 
 
@@ -52,7 +51,7 @@ def show(name: str, result: Result) -> None:
         print(f"  FAILED: {result.error}", flush=True)
         return
     print(f"  {'':32}" + "".join(f"{case:>14}" for case in cases))
-    for figure in dict.fromkeys([*(target.figure for target in line.targets), *line.also_shown]):
+    for figure in line.figures():
         print(f"  {FIGURES[figure]:32}" + "".join(f"{number(median(cases, case, figure)):>14}" for case in cases))
     for target in line.targets:
         measured = f"{number(target.measured(cases))} ({' '.join(map(number, target.rounds(cases)))})"
@@ -60,17 +59,12 @@ def show(name: str, result: Result) -> None:
     print(f"  {result.records_checked:,} records were read back. The line took {result.took_s} s.", flush=True)
 
 
-def run(options: Options, names: list[str], out: Path) -> Results:
+def run(session: Session, names: list[str], out: Path) -> Results:
     """Each result is saved as soon as its line ends."""
     done: Results = {}
-    with tempfile.TemporaryDirectory(prefix="bench-") as work:
-        session = Session(options, Path(work))
-        try:
-            for name in names:
-                print(f"{name}: {LINES[name].title.format(**vars(options))}", flush=True)
-                done[name] = run_line(session, name)
-                results.merge_into(out, {name: done[name]})
-                show(name, done[name])
-        finally:
-            session.stop_shared()
+    for name in names:
+        print(f"{name}: {LINES[name].title.format(**vars(session.options))}", flush=True)
+        done[name] = run_line(session, name)
+        results.merge_into(out, {name: done[name]})
+        show(name, done[name])
     return done

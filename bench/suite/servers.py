@@ -71,6 +71,7 @@ class Server:
         self.name, self.cluster, self.clients = name, cluster, clients
         self.first: Broker = cluster.nodes[1]
         self.topics_made = self.records_checked = 0
+        self.has_many_partitions = False
 
     @property
     def is_kafka(self) -> bool:
@@ -162,6 +163,7 @@ class Server:
     def create_many(self, partitions: int) -> list[str]:
         """Creates that many partitions with a replica on every node. Returns the names of their topics."""
         names = [f"many{i}" for i in range(partitions // TOPIC_PARTITIONS)]
+        self.has_many_partitions = bool(names)
         for name in names:
             self.cluster.create(name, TOPIC_PARTITIONS, len(self.cluster.nodes))
         return names

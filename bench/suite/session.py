@@ -40,6 +40,7 @@ class Session:
         self.clients = Clients(options.tools, work, options.kafka)
         self.servers: list[Server] = []
         self.shared: list[Server] = []
+        self.left_to_remove: list[Server] = []  # Removing many directories is slow, so the results come first.
         self.per_second: list[int] = []  # records in each second, if the current line counts them
 
     def start(self, kind: str, nodes: int = 1, name: str = "", properties: Mapping[str, int] | None = None) -> Server:
@@ -87,6 +88,16 @@ class Session:
             for node in server.cluster.nodes.values():
                 node.kill()
         for server in ended:
+            if server.has_many_partitions:
+                self.left_to_remove.append(server)
+            else:
+                server.cluster.remove()
+
+    def close(self) -> None:
+        self.stop_shared()
+        if self.left_to_remove:
+            print("Removing the partitions' directories, which can take minutes.", flush=True)
+        for server in self.left_to_remove:
             server.cluster.remove()
 
     def in_turns(

@@ -45,7 +45,9 @@ def number(value: float | None) -> str:
     if value is None:
         return ""
     rounded = float(f"{value:.3g}")
-    return f"{rounded:,.0f}" if rounded >= 100 or rounded == 0 else f"{rounded:#.3g}" if rounded >= 0.1 else f"{rounded:.3f}"
+    if rounded >= 100 or rounded == 0:
+        return f"{rounded:,.0f}"
+    return f"{rounded:#.3g}" if rounded >= 0.1 else f"{rounded:.3f}"
 
 
 @dataclass(frozen=True)

@@ -1,0 +1,53 @@
+"""./dev bench publish: puts results of the suite into the docs.
+
+It merges the lines of a run into docs/performance/results.json. From that file it draws the plots, and rewrites the
+blocks between <!-- bench:NAME --> and <!-- /bench --> in docs/performance.md and README.md.
+"""
+
+import argparse
+import re
+import sys
+from pathlib import Path
+
+from bench.suite import report, results
+from bench.suite.machine import ROOT
+
+PUBLISHED = ROOT / "docs" / "performance" / "results.json"
+PAGES = [ROOT / "docs" / "performance.md", ROOT / "README.md"]
+BLOCK = re.compile(r"<!-- bench:([\w-]+) -->\n.*?<!-- /bench -->", re.DOTALL)
+
+
+def rendered(page: str, published: results.Results) -> str:
+    return BLOCK.sub(lambda m: f"<!-- bench:{m[1]} -->\n{report.BLOCKS[m[1]](published)}\n\n<!-- /bench -->", page)
+
+
+def main() -> int:
+    p = argparse.ArgumentParser(
+        "./dev bench publish", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    p.add_argument("file", nargs="?", type=Path, help="the results of a run (build/bench/results.json, if it exists)")
+    p.add_argument("--check", action="store_true", help="change nothing; exit with 1 if a block is not current")
+    o = p.parse_args()
+    if o.check:
+        stale = [page for page in PAGES if rendered(page.read_text(), results.load(PUBLISHED)) != page.read_text()]
+        for page in stale:
+            print(f"{page.relative_to(ROOT)} does not agree with {PUBLISHED.relative_to(ROOT)}.")
+        return 1 if stale else 0
+    if o.file and not o.file.is_file():
+        p.error(f"{o.file} is not a file")
+    try:
+        new = results.load(o.file or results.OF_LAST_RUN)
+    except (OSError, ValueError, TypeError) as error:
+        p.error(f"{o.file or results.OF_LAST_RUN} is not a file of results: {error}")
+    from bench.suite import plots  # --check works without matplotlib.
+
+    published = results.merge_into(PUBLISHED, new)
+    plots.draw(published, PUBLISHED.parent)
+    for page in PAGES:
+        page.write_text(rendered(page.read_text(), published))
+    print(f"Published {len(new)} new lines. {report.score(published)}")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
