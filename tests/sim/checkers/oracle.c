@@ -64,6 +64,7 @@ static void cut(struct part *p)
     p->damaged = p->damaged || p->damaged_on != 0;
     p->cuts[p->cut_count++] = (struct bounds){p->durable_end, INT64_MAX, INT64_MAX};
     p->kept_end = p->durable_end;
+    p->diverged = UINT32_MAX;
     /* Of which nothing was ever synced may be gone as a whole, its start too. */
     if (p->durable_end == 0)
         p->start_floor = 0;
@@ -231,6 +232,7 @@ void oracle_in_sync(struct oracle *o, int topic, int32_t partition, int node)
 {
     struct part *p = part_at(o, topic, partition);
 
+    p->diverged &= ~(1u << node);
     if ((p->wounded & ~p->damaged_on & (1u << node)) == 0 || p->wounded_in[node] == o->lives[node])
         return;
     if (over_budget(topic_at(o, topic), p))
@@ -479,6 +481,7 @@ struct oracle_mark oracle_mark(struct oracle *o, int topic, int32_t partition, i
         .kept_end = p->kept_end,
         .start_seen = p->told[node].start,
         .start_floor = p->start_floor,
+        .diverged = topic_at(o, topic)->replicas > 1 && (p->diverged & (1u << node)) != 0,
     };
 }
 
@@ -991,6 +994,8 @@ void oracle_read_record(struct oracle *o, const struct oracle_mark *m, const str
                       (long long)f->high_watermark);
     if (offset < m->start_floor || !is_certain(o, m, f->topic, f->partition))
         return; /* a batch is never cut: it may begin below the start */
+    if (m->diverged)
+        return; /* a follower serves the lost records until it has truncated its log */
     learn(o, value, offset, m->cuts, leader_epoch);
     if (flush_held(o, &o->sent[value]))
         durable(o, f->topic, f->partition, m->cuts, offset + 1);
@@ -999,7 +1004,7 @@ void oracle_read_record(struct oracle *o, const struct oracle_mark *m, const str
 void oracle_read_marker(struct oracle *o, const struct oracle_mark *m, const struct oracle_fetch *f,
                         int64_t offset)
 {
-    if (!tells(o, m, f->topic, f->partition) || offset >= f->high_watermark ||
+    if (!tells(o, m, f->topic, f->partition) || offset >= f->high_watermark || m->diverged ||
         !is_certain(o, m, f->topic, f->partition))
         return;
 
@@ -1096,6 +1101,7 @@ void oracle_deleting(struct oracle *o, int topic, int32_t partition, int64_t bef
 {
     struct part *p = part_at(o, topic, partition);
 
+    p->deletion_undone = false;
     if (before != INT64_MAX) {
         p->delete_asked = MAX(p->delete_asked, before);
         return;
@@ -1111,13 +1117,18 @@ void oracle_deleted(struct oracle *o, int topic, int32_t partition, int64_t befo
 
     if (before == INT64_MAX && p->deletions_open > 0)
         p->deletions_open--;
-    p->start_floor = MAX(p->start_floor, low_watermark);
+    /* The acknowledgement may arrive after the election that brought the records back. */
+    if (!p->deletion_undone)
+        p->start_floor = MAX(p->start_floor, low_watermark);
     p->delete_asked = MAX(p->delete_asked, low_watermark);
 }
 
 void oracle_deleted_may_return(struct oracle *o, int topic, int32_t partition)
 {
-    part_at(o, topic, partition)->start_floor = 0;
+    struct part *p = part_at(o, topic, partition);
+
+    p->start_floor = 0;
+    p->deletion_undone = true;
 }
 
 /* ---- the end ---- */

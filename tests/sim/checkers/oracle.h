@@ -142,6 +142,7 @@ struct oracle_mark {
     int64_t kept_end;   /* and the log's end at least this */
     int64_t start_seen; /* the log start offset was at least this in this life */
     int64_t start_floor;
+    bool diverged; /* the node may still hold records that the partition has lost */
 };
 struct oracle_mark oracle_mark(struct oracle *o, int topic, int32_t partition, int node);
 

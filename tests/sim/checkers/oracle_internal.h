@@ -49,11 +49,13 @@ struct part {
     int64_t expired_end;  /* what retention took below it was old enough */
     bool damaged;         /* nothing is believed any more */
     bool read_at_end;
+    bool deletion_undone; /* deleted records may have returned since the last DeleteRecords began */
     struct told told[ORACLE_NODES_MAX + 1]; /* by node */
     uint32_t replicas;                      /* bits by node; 0: not known */
     uint32_t wounded;                       /* of them */
     uint32_t damaged_on;                    /* of the wounded: for ever */
     uint32_t ever_damaged_on;               /* also of who is no replica any more */
+    uint32_t diverged;                      /* not seen in the ISR since the last cut */
     uint32_t eligible;                      /* in the ISR or the ELR; 0: not known, or nobody */
     int left_eligible;                      /* by oracle_elr_dropped(); 0: enough are again */
     uint32_t movers;                        /* who may have come, or gone */

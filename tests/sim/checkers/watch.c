@@ -376,6 +376,15 @@ static void note_min_isr(const struct watch *w, struct watched *p, int topic,
     p->min_isr = s->effective_min_isr;
 }
 
+/* If the watch missed a state, the new leader may have left the ISR in it. */
+static bool may_lead_from_outside_isr(const struct watched *p, const struct partition_image *s)
+{
+    bool missed_a_state = s->partition_epoch > p->partition_epoch + 1;
+
+    return s->leader >= 0 &&
+           ((p->isr & 1u << s->leader) == 0 || (missed_a_state && s->leader != p->leader));
+}
+
 static void note_change(struct watch *w, struct watched *p, int topic, const struct image *image,
                         const struct partition_image *s)
 {
@@ -384,7 +393,7 @@ static void note_change(struct watch *w, struct watched *p, int topic, const str
     if (s->partition_epoch <= p->partition_epoch)
         return;
     count_change(w, p, topic, isr, s);
-    if (s->leader >= 0 && (p->isr & 1u << s->leader) == 0)
+    if (may_lead_from_outside_isr(p, s))
         oracle_deleted_may_return(w->run->oracle, topic, p->partition);
     note_replicas(w, topic, p->partition, s);
     note_min_isr(w, p, topic, image, s);
