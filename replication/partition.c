@@ -188,7 +188,7 @@ static int64_t counted_end(const struct member *m, bool durable_counts)
 {
     if (m->fetched_epoch < 0 || m->fetched_epoch != m->registered_epoch)
         return -1;
-    return durable_counts ? m->durable_end_offset : m->log_end_offset;
+    return durable_counts && !MUTANT(64) ? m->durable_end_offset : m->log_end_offset;
 }
 
 /* May be proposed for the ISR: alive, and what we know of it is of its present life (KIP-903). */
@@ -367,7 +367,7 @@ void partition_on_isr_result(struct partition *p, int32_t partition_epoch, bool 
     for (int i = 0; i < p->member_count; i++) {
         struct member *m = &p->members[i];
 
-        m->unresolved = m->unresolved || (m->proposed && !refused);
+        m->unresolved = m->unresolved || (m->proposed && !refused && !MUTANT(65));
         m->proposed = false;
     }
     advance_high_watermark(p, log, now_ns, out);
