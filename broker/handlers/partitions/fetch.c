@@ -998,8 +998,20 @@ static void authorize_pretender(struct request *r, struct fetch *s)
 
     s->hides_leaders = !authorize_allows(r, ACL_CLUSTER_ACTION, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (peer_listener_admits(request_listener(r), image_broker(request_image(r), s->replica_id)) &&
-        fetch_tags_token(r->body, &token))
+        fetch_tags_token(r->body, &token)) {
+        /* This is usual after a restart of either node, so it is no warning. */
+        if (worker_first_offence(r->worker, request_peer_host(r), "other registration"))
+            log_info(r->home->logger, "fetch",
+                     "%s: a Fetch as broker %d is refused until both nodes know each other's "
+                     "current registration (logged once per peer)",
+                     request_peer(r), s->replica_id);
         return;
+    }
+    if (worker_first_offence(r->worker, request_peer_host(r), "no follower"))
+        log_warn(r->home->logger, "fetch",
+                 "%s: Fetch claims broker id %d but was not accepted as a follower: the client is "
+                 "not that broker, or did not use the inter-broker listener (logged once per peer)",
+                 request_peer(r), s->replica_id);
     if (authorize_cluster(r, ACL_CLUSTER_ACTION) != ERR_NONE)
         s->denial = ERR_TOPIC_AUTHORIZATION_FAILED;
 }
@@ -1021,13 +1033,6 @@ static void take_reader(struct request *r, struct fetch *s)
     atomic_init(&s->tells_later.on, s->follower && !r->home->config->rack_aware_readers);
     if (s->replica_id >= 0 && !s->follower)
         authorize_pretender(r, s);
-    if (s->replica_id >= 0 && !s->follower &&
-        worker_first_offence(r->worker, request_peer_host(r), "no follower"))
-        log_warn(r->home->logger, "fetch",
-                 "%s: Fetch claims broker id %d but was not accepted as a follower: the client is "
-                 "not that broker, did not use the inter-broker listener, or its registration has "
-                 "not reached this node yet (logged once per peer)",
-                 request_peer(r), s->replica_id);
 }
 
 void handle_fetch(struct request *r)
