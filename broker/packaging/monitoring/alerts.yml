@@ -188,3 +188,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} repeatedly fails to fetch the keys that verify OAuth tokens."
           description: Tokens that are signed with a new key will be refused. Check the provider's JWKS endpoint.
+
+      - alert: FluxmqAuditLogFails
+        expr: increase(fluxmq_audit_write_failures_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its audit log."
+          description: The node's log names the cause. Events lose their details when 16 MiB of them wait.

@@ -67,6 +67,7 @@ CASES = {
                                      0, NODE),
     "FluxmqCertificateRefused": above_zero("fluxmq_tls_reload_failed", 10, NODE),
     "FluxmqOauthKeysUnavailable": Case({"fluxmq_oauth_key_fetch_failures_total": (7, (10, 1))}, 0, NODE),
+    "FluxmqAuditLogFails": Case({"fluxmq_audit_write_failures_total": (7, (10, 1))}, 0, NODE),
 }
 
 
