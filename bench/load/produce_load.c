@@ -264,13 +264,13 @@ static void connect_all(struct load *l, const char *port)
 
 int main(int argc, char **argv)
 {
-    static struct load l = {.size = 100,
-                            .batch = 1,
-                            .connections = 1,
-                            .partitions = 1,
-                            .depth = 1,
-                            .acks = 1,
-                            .ms = 1000};
+    struct load l = {.size = 100,
+                     .batch = 1,
+                     .connections = 1,
+                     .partitions = 1,
+                     .depth = 1,
+                     .acks = 1,
+                     .ms = 1000};
     const struct setting settings[] = {
         {"size", &l.size},
         {"batch", &l.batch},

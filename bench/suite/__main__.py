@@ -44,7 +44,7 @@ def parse() -> argparse.Namespace:
     p.add_argument("--resume", action="store_true", help="skip the lines that have a result in --out")
     add("rounds", int, "turns of each server in a line")
     add("seconds", float, "length of a turn")
-    add("warm", float, "a JVM's warm-up before a line; five times as long after Kafka's start")
+    add("warm", float, "a JVM's warm-up before a line; eight times as long after Kafka's start")
     add("sustain", int, "seconds of the lines minute and minute-lz4")
     add("idle", int, "idle partitions of the lines idle and consumer")
     add("spread", int, "partitions of the line spread")

@@ -7,19 +7,18 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from functools import partial
 
-from bench.beside import touch_memory
 from bench.suite import machine
 from bench.suite.clients import Failed
 from bench.suite.servers import Server, Topic
 from bench.suite.session import FLOOR, FLUXMQ, KAFKA, Cases, Figures, Session, figures_of, latency_of, mean_of
 
-BACKLOG_MB_PER_S = 500  # for each of --seconds
+BACKLOG_MB_PER_S = 250  # for each of --seconds
 
 
 @contextmanager
 def backlog(session: Session, server: Server) -> Iterator[Topic]:
     """A topic with batches of 62 KB, in several segments that are on the disk."""
-    with server.topic(configs={"segment.bytes": 128 << 20}) as topic:
+    with server.topic(configs={"segment.bytes": 64 << 20}) as topic:
         mb = math.ceil(BACKLOG_MB_PER_S * min(session.options.seconds, 8))
         server.produce(topic, 60, size=1024, batch=60, depth=5, mb=mb)
         machine.evict(server.files(topic))
@@ -52,7 +51,7 @@ def followed(server: Server, topic: Topic, seconds: float, idle_topics: list[str
     """A paced producer and a waiting consumer. The latency is from when a record was due to its arrival."""
     with server.clients.follow(server.first.port, [topic.name, *idle_topics]) as consumer:
         with server.cost() as cost:
-            report = server.produce(topic, seconds, **settings)
+            report = server.produce(topic, seconds, connections=8, **settings)
         consumed = consumer.finish()
     server.check(topic, consumed)
     if consumed["session"] == 0:
@@ -64,8 +63,8 @@ def tail(session: Session) -> Cases:
     def case(server: Server, seconds: float) -> Figures:
         with server.topic() as topic:
             server.produce(topic, 0.001)
-            touch_memory(int(60e6 * seconds))
-            return followed(server, topic, seconds, [], size=1024, batch=16, rate=2000)
+            with machine.warm_memory(int(35e6 * seconds)):
+                return followed(server, topic, seconds, [], size=1024, batch=16, rate=2000)
 
     return session.in_turns({s.name: partial(case, s) for s in session.single_nodes(FLUXMQ, KAFKA)})
 

@@ -1,6 +1,6 @@
 """The lines in which four Java producers send as fast as they can."""
 
-import os
+import time
 from dataclasses import dataclass
 from functools import partial
 
@@ -29,6 +29,13 @@ def send(jvm: Client, server: Server, topic: Topic, load: Workload, seconds: flo
     return topic.add(jvm.report(seconds))
 
 
+def warm_producers(session: Session, server: Server, load: Workload) -> Client:
+    jvm = session.java_producers()
+    with server.topic(PARTITIONS) as topic, machine.compilers_first([jvm.pid]):
+        send(jvm, server, topic, load, 1.5 * session.options.warm)
+    return jvm
+
+
 def compared(session: Session, load: Workload) -> Cases:
     def case(jvm: Client, server: Server, seconds: float) -> Figures:
         with server.topic(PARTITIONS) as topic:
@@ -39,37 +46,34 @@ def compared(session: Session, load: Workload) -> Cases:
         return figures_of(report, cost) | {"client_cpu_per_record": client_s * 1e6 / report["records"]}
 
     servers = session.single_nodes(FLUXMQ, KAFKA, FLOOR)
-    with session.clients.java_producers() as jvm:
-        case(jvm, servers[-1], session.options.warm)  # This warms the producers' own JVM.
-        return session.in_turns({server.name: partial(case, jvm, server) for server in servers})
+    jvm = warm_producers(session, servers[-1], load)
+    return session.in_turns({server.name: partial(case, jvm, server) for server in servers})
 
 
 def sustained(session: Session, load: Workload) -> Cases:
     """Retention bounds the log, so a consumer checks the records while they are written."""
     (server,) = session.single_nodes(FLUXMQ)
-    with session.clients.java_producers() as jvm:
-        with server.topic(PARTITIONS) as topic:
-            send(jvm, server, topic, load, session.options.warm)
-        with (
-            server.topic(PARTITIONS, RETENTION) as topic,
-            session.clients.follow(server.first.port, [topic.name], stamped=False) as consumer,
-        ):
+    jvm = session.java_producers() if session.jvm else warm_producers(session, server, load)
+    with (
+        server.topic(PARTITIONS, RETENTION) as topic,
+        session.clients.follow(server.first.port, [topic.name], stamped=False) as consumer,
+    ):
 
-            def clocks() -> Figures:
-                return {
-                    "client_cores": machine.cpu_s(jvm.pid),
-                    "broker_cores": server.cpu_s(),
-                    "consumer_cores": machine.cpu_s(consumer.pid),
-                    "idle_cores": machine.idle_s(),
-                    "device_mb_per_s": machine.device_written() / 1e6,
-                    "elapsed": os.times().elapsed,
-                }
+        def clocks() -> Figures:
+            return {
+                "client_cores": machine.cpu_s(jvm.pid),
+                "broker_cores": server.cpu_s(),
+                "consumer_cores": machine.cpu_s(consumer.pid),
+                "idle_cores": machine.idle_s(),
+                "device_mb_per_s": machine.device_written() / 1e6,
+                "elapsed": time.monotonic(),
+            }
 
-            before = clocks()
-            with server.cost() as cost:
-                report = send(jvm, server, topic, load, session.options.sustain)
-                used = {key: value - before[key] for key, value in clocks().items()}
-            server.check(topic, consumer.finish())
+        before = clocks()
+        with server.cost() as cost:
+            report = send(jvm, server, topic, load, session.options.sustain)
+            used = {key: value - before[key] for key, value in clocks().items()}
+        server.check(topic, consumer.finish())
     session.per_second = report["per_second"]
     elapsed = used.pop("elapsed")
     figures = figures_of(report, cost) | {key: value / elapsed for key, value in used.items()}

@@ -52,16 +52,16 @@ def sustained(what: str, load: java_lines.Workload, rate: int) -> Line:
 NO_COST_OF_IDLE = [Target("p50", ALONE, 1.3), Target("cpu_per_record", ALONE, 1.3)]
 
 LINES = {
+    "16k": large("16 KB", REQUESTS_16K, is_warm=True),
+    "16k-untouched": large("16 KB", REQUESTS_16K, is_warm=False),
+    "1m": large("1 MB", REQUESTS_1M, is_warm=True),
+    "1m-untouched": large("1 MB", REQUESTS_1M, is_warm=False),
     "small": Line(
         "One 100 B record per request, 64 connections",
         produce_lines.small_requests,
         [Target("cpu_per_record", KAFKA, 0.2)],
         ("rate",),
     ),
-    "16k": large("16 KB", REQUESTS_16K, is_warm=True),
-    "16k-untouched": large("16 KB", REQUESTS_16K, is_warm=False),
-    "1m": large("1 MB", REQUESTS_1M, is_warm=True),
-    "1m-untouched": large("1 MB", REQUESTS_1M, is_warm=False),
     "tail": Line(
         "Produce and consume at the tail",
         consume_lines.tail,

@@ -1,11 +1,14 @@
 """What Linux reports about processes, memory and disks, and the state of the page cache."""
 
 import glob
+import mmap
 import os
 import platform
 import re
+import threading
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -16,16 +19,39 @@ def cpu_s(pid: int) -> float:
     return time.clock_gettime(~pid << 3 | 2)
 
 
+def _compiler_threads(pid: int) -> list[Path]:
+    found = []
+    for task in Path(f"/proc/{pid}/task").iterdir():
+        with suppress(OSError):  # The thread may have ended.
+            if "CompilerThre" in (task / "comm").read_text():
+                found.append(task)
+    return found
+
+
 def compiler_cpu_s(pid: int) -> float:
     """The part of a JVM's CPU time that its JIT compiler took."""
     total = 0
-    for task in Path(f"/proc/{pid}/task").iterdir():
-        try:
-            if "CompilerThre" in (task / "comm").read_text():
-                total += int((task / "schedstat").read_text().split()[0])
-        except OSError:  # The thread has ended.
-            continue
+    for task in _compiler_threads(pid):
+        with suppress(OSError):
+            total += int((task / "schedstat").read_text().split()[0])
     return total / 1e9
+
+
+@contextmanager
+def compilers_first(pids: list[int]) -> Iterator[None]:
+    """On few cores, the load starves the JIT compiler. As root, this gives it priority during the block."""
+
+    def renice(niceness: int) -> None:
+        for pid in pids:
+            with suppress(OSError):
+                for task in _compiler_threads(pid):
+                    os.setpriority(os.PRIO_PROCESS, int(task.name), niceness)
+
+    renice(-12)
+    try:
+        yield
+    finally:
+        renice(0)
 
 
 def _number(path: str, name: str) -> int:
@@ -58,6 +84,38 @@ def evict(paths: Iterable[str]) -> None:
         with open(path, "rb") as f:
             os.fdatasync(f.fileno())
             os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+@contextmanager
+def warm_memory(size: int) -> Iterator[None]:
+    """During the block, the page cache can grow by `size` bytes into pages that were in use a moment ago.
+
+    A virtual machine gives free pages back to its host within seconds, and the next write to them is slow. So the
+    pages are touched first, and are freed only just before the page cache needs them. They are huge pages, because
+    the page cache takes large blocks, and does not get them from small pages that were just freed.
+    """
+    step = 16 << 20
+    size += 4 * step - size % step
+    done, cached_kb = threading.Event(), _number("/proc/meminfo", "Cached")
+
+    def release(ballast: mmap.mmap) -> None:
+        for freed in range(0, size, step):
+            while (_number("/proc/meminfo", "Cached") - cached_kb) * 1024 + 3 * step < freed:
+                if done.wait(0.01):
+                    return
+            ballast.madvise(mmap.MADV_DONTNEED, freed, step)
+
+    with mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS) as ballast:
+        with suppress(OSError):  # The kernel may have no huge pages.
+            ballast.madvise(mmap.MADV_HUGEPAGE)
+        ballast[:: mmap.PAGESIZE] = bytes(size // mmap.PAGESIZE)
+        releaser = threading.Thread(target=release, args=(ballast,))
+        releaser.start()
+        try:
+            yield
+        finally:
+            done.set()
+            releaser.join()
 
 
 def unnamed_files(pid: int) -> list[str]:

@@ -3,33 +3,28 @@
 import math
 import os
 import time
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from functools import partial
 
-from bench.beside import touch_memory
+from bench.suite import machine
 from bench.suite.servers import Server, Topic
-from bench.suite.session import FLOOR, FLUXMQ, KAFKA, Cases, Figures, Session, figures_of, latency_of, mean_of
+from bench.suite.session import FLOOR, FLUXMQ, KAFKA, Cases, Figures, Session, figures_of, latency_of
 
 REQUESTS_16K = {"size": 100, "batch": 150, "depth": 5}
 REQUESTS_1M = {"size": 1024, "batch": 900, "depth": 5}
-SLICE_MB = 500  # written to one topic, which is then read back and deleted
-REPORTING_S = 3  # Linux reports a free page to the host of a virtual machine within about this time.
+TURN_MB_PER_S = 200  # A turn with large requests writes this much for each of --seconds.
+REPORTING_S = 2.5  # Linux reports a free page to the host of a virtual machine within about this time.
 
 
 def large_requests(session: Session, shape: dict[str, int], is_warm: bool) -> Cases:
-    def one_slice(server: Server, mb: int) -> Figures:
-        with server.topic() as topic:
-            if is_warm:
-                touch_memory(int(1.5e6 * mb))
-            else:
-                time.sleep(REPORTING_S)
-            with server.cost() as cost:
-                report = server.produce(topic, 30, mb=mb, **shape)
-        return figures_of(report, cost)
-
     def case(server: Server, seconds: float) -> Figures:
-        mb = math.ceil(SLICE_MB * min(seconds, 1))
-        return mean_of([one_slice(server, mb) for _ in range(math.ceil(seconds) if is_warm else 1)])
+        mb = math.ceil(TURN_MB_PER_S * min(seconds, 10))
+        with server.topic() as topic:
+            if not is_warm:
+                time.sleep(REPORTING_S)
+            with machine.warm_memory(int(1.15e6 * mb)) if is_warm else nullcontext(), server.cost() as cost:
+                report = server.produce(topic, 60, mb=mb, **shape)
+        return figures_of(report, cost)
 
     servers = session.single_nodes(FLUXMQ, KAFKA, FLOOR)
     # The line with warm memory comes first and has the same requests, so a JVM has seen them.
@@ -38,10 +33,8 @@ def large_requests(session: Session, shape: dict[str, int], is_warm: bool) -> Ca
 
 def small_requests(session: Session) -> Cases:
     def case(server: Server, seconds: float) -> Figures:
-        with server.topic(4) as topic:
-            touch_memory(200 << 20)
-            with server.cost() as cost:
-                report = server.produce(topic, seconds, connections=64, partitions=4)
+        with server.topic(4) as topic, machine.warm_memory(64 << 20), server.cost() as cost:
+            report = server.produce(topic, seconds, connections=64, partitions=4)
         return figures_of(report, cost)
 
     return session.in_turns({s.name: partial(case, s) for s in session.single_nodes(FLUXMQ, KAFKA, FLOOR)})
@@ -57,12 +50,13 @@ def flushed(session: Session, producers: int) -> Cases:
         return figures_of(report, cost) | {"device_kb": cost.device_written / 1000 / report["records"]}
 
     cases = {s.name: partial(case, s) for s in session.single_nodes(FLUXMQ, KAFKA, FLOOR)}
-    return session.in_turns(cases, warm_up=producers > 1)
+    return session.in_turns(cases, warm_up=producers > 1, stretch=1 if producers > 1 else 0.5)
 
 
 def paced(server: Server, topic: Topic, rate: int, seconds: float) -> Figures:
+    """Kafka handles one request of a connection at a time, so one connection would make its requests queue."""
     with server.cost() as cost:
-        report = server.produce(topic, seconds, rate=rate, acks=-1)
+        report = server.produce(topic, seconds, rate=rate, acks=-1, connections=8)
     return figures_of(report, cost) | latency_of(report) | {"rss_mb": server.rss_mb()}
 
 

@@ -26,20 +26,14 @@ def main() -> int:
         "./dev bench publish", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     p.add_argument("file", nargs="?", type=Path, help="the results of a run (build/bench/results.json, if it exists)")
-    p.add_argument("--check", action="store_true", help="change nothing; exit with 1 if a block is not current")
     o = p.parse_args()
-    if o.check:
-        stale = [page for page in PAGES if rendered(page.read_text(), results.load(PUBLISHED)) != page.read_text()]
-        for page in stale:
-            print(f"{page.relative_to(ROOT)} does not agree with {PUBLISHED.relative_to(ROOT)}.")
-        return 1 if stale else 0
     if o.file and not o.file.is_file():
         p.error(f"{o.file} is not a file")
     try:
         new = results.load(o.file or results.OF_LAST_RUN)
     except (OSError, ValueError, TypeError) as error:
         p.error(f"{o.file or results.OF_LAST_RUN} is not a file of results: {error}")
-    from bench.suite import plots  # --check works without matplotlib.
+    from bench.suite import plots  # The test imports this module without matplotlib.
 
     published = results.merge_into(PUBLISHED, new)
     plots.draw(published, PUBLISHED.parent)

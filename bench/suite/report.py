@@ -35,11 +35,11 @@ def setup(results: Results) -> str:
     parts = [f"{'The suite' if len(runs) == 1 else ', '.join(names)} measured {run}." for run, names in runs.items()]
     checked = sum(r.records_checked for r in results.values())
     parts.append(f"It read back and checked {number(checked / 1e6)} million acknowledged records.")
-    shares = [s for name in results if (s := figure(results, name, "compiler_share", KAFKA)) is not None]
-    if shares:
+    compiling = [f"`{name}`" for name in results if (figure(results, name, "compiler_share", KAFKA) or 0) > 0.1]
+    if compiling:
         parts.append(
-            f"Kafka's JIT compiler took {min(shares):.0%} to {max(shares):.0%} of its CPU time in a line, "
-            "which is not counted below."
+            f"In {', '.join(compiling)}, Kafka's JIT compiler still took over a tenth of its CPU time. That time is "
+            "not counted, but **these lines understate a Kafka that has run for long**."
         )
     return paragraph(" ".join(parts))
 

@@ -46,10 +46,12 @@ class Total:
 @dataclass
 class Topic:
     name: str
+    size: int = 0
     acknowledged: Total = field(default_factory=Total)
     read_back: Total = field(default_factory=Total)
 
     def add(self, report: Report) -> Report:
+        self.size += report.get("bytes", 0)
         self.acknowledged = self.acknowledged.plus([report])
         return report
 
@@ -148,7 +150,8 @@ class Server:
             """the removal of a deleted topic's files"""
             return not any(glob.glob(f"{node.log_dirs[0]}/{topic.name}-*") for node in self.cluster.nodes.values())
 
-        patiently(is_gone, 60)
+        if topic.size > 100e6:  # Freeing its pages would disturb the next turn.
+            patiently(is_gone, 60)
 
     def _wait_until_served(self, topic: Topic, partitions: int) -> None:
         """Kafka names a partition's leader before that node serves it."""

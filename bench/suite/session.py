@@ -3,10 +3,12 @@
 import statistics
 import time
 from collections.abc import Callable, Mapping
+from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
-from bench.suite.clients import Clients, Report
+from bench.suite import machine
+from bench.suite.clients import Client, Clients, Report
 from bench.suite.servers import Cost, FloorCluster, Server
 from tests.support.harness.cluster import Cluster
 
@@ -40,6 +42,8 @@ class Session:
         self.clients = Clients(options.tools, work, options.kafka)
         self.servers: list[Server] = []
         self.shared: list[Server] = []
+        self.jvm: Client | None = None
+        self.jvm_stack = ExitStack()
         self.left_to_remove: list[Server] = []  # Removing many directories is slow, so the results come first.
         self.per_second: list[int] = []  # records in each second, if the current line counts them
 
@@ -62,7 +66,8 @@ class Session:
     def _warm_jvm(self, server: Server) -> None:
         """Many small requests make the JIT compile the paths of Produce and Fetch soonest."""
         with server.topic(4) as topic, self.clients.follow(server.first.port, [topic.name]) as consumer:
-            server.produce(topic, 5 * self.options.warm, connections=4, partitions=4, batch=4, depth=2, acks=-1)
+            with machine.compilers_first(server.pids):
+                server.produce(topic, 8 * self.options.warm, connections=8, partitions=4, batch=4, acks=-1)
             server.check(topic, consumer.finish())
 
     def kinds(self, *wanted: str) -> list[str]:
@@ -77,7 +82,15 @@ class Session:
                 self.shared.append(self.start(kind))
         return [server for kind in wanted for server in self.shared if server.name == kind]
 
+    def java_producers(self) -> Client:
+        """Their JVM stays for the next line too."""
+        if self.jvm is None:
+            self.jvm = self.jvm_stack.enter_context(self.clients.java_producers())
+        return self.jvm
+
     def stop_shared(self) -> None:
+        self.jvm = None
+        self.jvm_stack.close()
         self.shared = []
         self.end_line()
 
@@ -105,11 +118,8 @@ class Session:
     ) -> Cases:
         """Runs each case once in each round, for `stretch` times --seconds. Each round begins with another case."""
         o, names = self.options, list(cases)
-        for name in names if warm_up else []:
-            deadline = time.monotonic() + (o.warm if name.startswith(KAFKA) else 0)
-            cases[name](min(o.seconds, 0.5))
-            while (left := deadline - time.monotonic()) > 0.5:
-                cases[name](min(o.seconds, left))
+        if warm_up:
+            self._warm_up(cases)
         results: Cases = {name: [] for name in names}
         for number in range(o.rounds):
             first = number % len(names)
@@ -118,6 +128,17 @@ class Session:
                     server.wait_until_calm(0.5, 0.02)
                 results[name].append(cases[name](stretch * o.seconds))
         return results
+
+    def _warm_up(self, cases: Mapping[str, Callable[[float], Figures]]) -> None:
+        o = self.options
+        with machine.compilers_first([pid for server in self.servers if server.is_kafka for pid in server.pids]):
+            for name, case in cases.items():
+                deadline = time.monotonic() + (o.warm if name == KAFKA else 0)
+                case(o.warm if name == KAFKA else min(o.seconds, 0.5))
+                while (left := deadline - time.monotonic()) > 0.5:
+                    case(left)
+        for server in self.servers:
+            server.wait_until_calm(o.warm)
 
 
 def figures_of(report: Report, cost: Cost) -> Figures:
