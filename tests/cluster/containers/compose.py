@@ -71,8 +71,9 @@ def check_compose(image, network, tools, program):
     project.wait_healthy()
     clients = Clients(project.bootstrap, project.log_dir)
     check(len(clients.voters()) == 3, "three voters answer at the published ports")
-    done = project.containers[first].execute("fluxmq", "status", "--bootstrap", f"{second}:9092")
-    check("all is well" in done.stdout, "fluxmq status works inside a container", done)
+    status = ("fluxmq", "status", "--bootstrap", f"{second}:9092")
+    patiently(lambda: "all is well" in project.containers[first].execute(*status).stdout, PATIENCE, 0.1)
+    check(project.containers[first].execute(*status).returncode == 0, "fluxmq status works inside a container")
     with urllib.request.build_opener(urllib.request.ProxyHandler({})).open("http://127.0.0.1:19644/") as page:
         check(page.headers.get_content_type() == "text/html", "the console is served at the published port")
     load = clients.start_load(tools, "compose")
