@@ -2,6 +2,8 @@
 
 #include <errno.h>
 #include <netdb.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -138,6 +140,9 @@ static int dial(const struct cli_security *s, const struct addrinfo *to, struct 
     socklen_t size = sizeof(int);
     int failure = 0;
 
+    /* Otherwise the first request after a TLS handshake waits 40 ms for a delayed ACK. */
+    if (fd >= 0)
+        (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, size);
     if (fd >= 0 && connect(fd, to->ai_addr, to->ai_addrlen) == 0)
         return fd;
     failure = errno;
@@ -329,7 +334,8 @@ static void *receive_response(struct cli_client *c, const struct api_desc *api, 
 
 static bool log_in(struct cli_client *c, struct errmsg *why)
 {
-    struct sasl_client *sasl = sasl_client_new_blocking(&c->security->login, c->security->token);
+    struct sasl_client *sasl =
+        sasl_client_new_blocking(&c->security->login, c->security->token, c->security->key_cache);
     int64_t deadline_ms = now_ms() + answer_ms_of(c->security);
     struct errmsg cause = {""};
     struct ioqueue q;

@@ -7,6 +7,7 @@
 
 #include "broker/config/config_keys.h"
 #include "broker/os/cli_machine.h"
+#include "broker/security/sasl_client.h"
 #include "broker/tls/tls_context.h"
 #include "broker/tls/tls_http.h"
 
@@ -79,6 +80,7 @@ static enum err load_sasl(struct cli_security *s, struct errmsg *why)
     arena_init(&s->arena, ARENA_BYTES_MAX);
     if (sasl_read_login(&source, "sasl.mechanism", &s->login, why) != ERR_NONE)
         return ERR_CONFIG;
+    s->key_cache = arena_alloc(&s->arena, sizeof *s->key_cache);
     if (s->login.mechanism != SASL_OAUTHBEARER)
         return ERR_NONE;
     (void)signal(SIGPIPE, SIG_IGN); /* libevent writes to the socket without MSG_NOSIGNAL */

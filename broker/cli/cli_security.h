@@ -29,7 +29,8 @@ struct cli_security {
     struct tls_context *tls; /* NULL: the protocol has no TLS */
     /* If the protocol has SASL: */
     struct sasl_login_settings login;
-    char *token; /* for OAUTHBEARER */
+    char *token;                       /* for OAUTHBEARER */
+    struct sasl_derivation *key_cache; /* in the arena; NULL inside a node */
     struct arena arena;
     const struct cli_inside *inside; /* borrowed; NULL for a command */
 };

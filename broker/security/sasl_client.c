@@ -3,6 +3,7 @@
 #include <openssl/rand.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "broker/security/sasl_text.h"
 #include "protocol/base/utf8.h"
@@ -20,6 +21,7 @@ struct sasl_client {
     const struct sasl_login_settings *settings;
     struct sasl_login *login; /* NULL in a command */
     const char *token;
+    struct sasl_derivation *cache;
     enum stage stage;
     bool awaits_response;
     struct scram scram;
@@ -28,12 +30,13 @@ struct sasl_client {
 };
 
 struct sasl_client *sasl_client_new_blocking(const struct sasl_login_settings *settings,
-                                             const char *token)
+                                             const char *token, struct sasl_derivation *cache)
 {
     struct sasl_client *c = xcalloc(1, sizeof *c);
 
     c->settings = settings;
     c->token = token;
+    c->cache = cache;
     c->scram.mechanism = (int32_t)settings->mechanism;
     arena_init(&c->arena, ARENA_BYTES_MAX);
     return c;
@@ -41,7 +44,7 @@ struct sasl_client *sasl_client_new_blocking(const struct sasl_login_settings *s
 
 struct sasl_client *sasl_client_new(struct sasl_login *login)
 {
-    struct sasl_client *c = sasl_client_new_blocking(sasl_login_settings(login), NULL);
+    struct sasl_client *c = sasl_client_new_blocking(sasl_login_settings(login), NULL, NULL);
 
     c->login = login;
     return c;
@@ -88,13 +91,31 @@ static enum err token_message(struct sasl_client *c, struct str *out)
     return ERR_NONE;
 }
 
+static void derive_keys(struct sasl_client *c)
+{
+    struct scram *s = &c->scram;
+    struct sasl_derivation *cache = c->cache;
+
+    CHECK(s->salt.len <= SCRAM_SALT_BYTES_MAX && s->iterations > 0);
+    if (cache != NULL && sasl_derivation_fits(cache, s->salt, s->iterations)) {
+        s->keys = cache->keys;
+        return;
+    }
+    scram_keys_of_password(s->mechanism, str_from(c->settings->password), s->salt, s->iterations,
+                           &s->keys);
+    if (cache == NULL)
+        return;
+    *cache = (struct sasl_derivation){
+        .salt_bytes = s->salt.len, .iterations = s->iterations, .is_done = true, .keys = s->keys};
+    memcpy(cache->salt, s->salt.ptr, (size_t)s->salt.len);
+}
+
 static enum err proof_message(struct sasl_client *c, struct str *out)
 {
     struct scram *s = &c->scram;
 
     if (c->login == NULL)
-        scram_keys_of_password(s->mechanism, str_from(c->settings->password), s->salt,
-                               s->iterations, &s->keys);
+        derive_keys(c);
     else if (!sasl_login_keys(c->login, s->salt, s->iterations, &s->keys))
         return ERR_AGAIN;
     *out = scram_client_final(s, &c->arena);

@@ -18,9 +18,11 @@ struct sasl_client;
 
 /* For a node: it takes keys and tokens from `login`, and never blocks. */
 struct sasl_client *sasl_client_new(struct sasl_login *login);
-/* For a command: it derives keys itself. `token` is borrowed, and needed only for OAUTHBEARER. */
+/* For a command: it derives keys itself. `token` is borrowed, and needed only for OAUTHBEARER.
+ * `cache` is borrowed and may be NULL. With it, a command runs PBKDF2 once for all its connections.
+ * It must be used with the same settings each time. */
 struct sasl_client *sasl_client_new_blocking(const struct sasl_login_settings *settings,
-                                             const char *token);
+                                             const char *token, struct sasl_derivation *cache);
 /* `c` may be NULL. */
 void sasl_client_free(struct sasl_client *c);
 

@@ -11,13 +11,6 @@
 #define OPAQUE_TOKEN_MS    60000 /* if the token does not say when it expires */
 #define LOG_PAUSE_MS       60000
 
-struct derivation {
-    uint8_t salt[SCRAM_SALT_BYTES_MAX];
-    int32_t salt_bytes, iterations; /* iterations 0: the slot is unused */
-    bool is_done;
-    struct scram_keys keys;
-};
-
 struct sasl_login {
     struct env *env;
     struct logger *logger;
@@ -25,7 +18,7 @@ struct sasl_login {
     oauth_transport *transport;
     struct refresher *refresher; /* NULL for PLAIN */
     struct mutex lock;
-    struct derivation derivations[DERIVATIONS] GUARDED_BY(lock);
+    struct sasl_derivation derivations[DERIVATIONS] GUARDED_BY(lock);
     unsigned derivation_count GUARDED_BY(lock);
     char *token GUARDED_BY(lock);
     uint64_t next_log_ns GUARDED_BY(lock);
@@ -33,14 +26,19 @@ struct sasl_login {
 
 /* ---- SCRAM ---- */
 
-static struct derivation *find_derivation(struct sasl_login *l, struct bytes salt,
-                                          int32_t iterations) REQUIRES(l->lock)
+bool sasl_derivation_fits(const struct sasl_derivation *d, struct bytes salt, int32_t iterations)
+{
+    return d->iterations == iterations && d->salt_bytes == salt.len &&
+           memcmp(d->salt, salt.ptr, (size_t)salt.len) == 0;
+}
+
+static struct sasl_derivation *find_derivation(struct sasl_login *l, struct bytes salt,
+                                               int32_t iterations) REQUIRES(l->lock)
 {
     for (int i = 0; i < DERIVATIONS; i++) {
-        struct derivation *d = &l->derivations[i];
+        struct sasl_derivation *d = &l->derivations[i];
 
-        if (d->iterations == iterations && d->salt_bytes == salt.len &&
-            memcmp(d->salt, salt.ptr, (size_t)salt.len) == 0)
+        if (sasl_derivation_fits(d, salt, iterations))
             return d;
     }
     return NULL;
@@ -55,7 +53,7 @@ static bool derive(void *ctx, const atomic_bool *cancelled, int64_t *next_ms, st
     for (int i = 0; i < DERIVATIONS; i++) {
         mutex_lock(&l->lock);
 
-        struct derivation d = l->derivations[i];
+        struct sasl_derivation d = l->derivations[i];
         struct bytes salt = {d.salt, d.salt_bytes};
 
         mutex_unlock(&l->lock);
@@ -79,14 +77,14 @@ bool sasl_login_keys(struct sasl_login *l, struct bytes salt, int32_t iterations
     CHECK(salt.len <= SCRAM_SALT_BYTES_MAX && iterations > 0);
     mutex_lock(&l->lock);
 
-    struct derivation *d = find_derivation(l, salt, iterations);
+    struct sasl_derivation *d = find_derivation(l, salt, iterations);
     bool is_new = d == NULL, is_done = d != NULL && d->is_done;
 
     if (is_done)
         *out = d->keys;
     if (is_new) {
         d = &l->derivations[l->derivation_count++ % DERIVATIONS];
-        *d = (struct derivation){.salt_bytes = salt.len, .iterations = iterations};
+        *d = (struct sasl_derivation){.salt_bytes = salt.len, .iterations = iterations};
         memcpy(d->salt, salt.ptr, (size_t)salt.len);
     }
     mutex_unlock(&l->lock);

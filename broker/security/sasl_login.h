@@ -12,6 +12,16 @@
 #include "broker/security/scram.h"
 #include "protocol/base/logger.h"
 
+/* The SCRAM keys of a password, for one salt and iteration count. */
+struct sasl_derivation {
+    uint8_t salt[SCRAM_SALT_BYTES_MAX];
+    int32_t salt_bytes, iterations; /* iterations 0: the slot is unused */
+    bool is_done;
+    struct scram_keys keys;
+};
+
+bool sasl_derivation_fits(const struct sasl_derivation *d, struct bytes salt, int32_t iterations);
+
 struct sasl_login;
 
 MUST_USE enum err sasl_login_new(struct env *env, struct logger *logger, oauth_transport *transport,
