@@ -519,32 +519,28 @@ static inline bool take_short_record(struct record_iterator *it, struct record *
     return true;
 }
 
-bool record_batch_survey(const struct record_batch *b, struct record_survey *out)
+struct record_run record_iterator_peek_run(const struct record_iterator *it)
 {
-    const uint8_t *p = b->ptr + RECORD_BATCH_HEADER_SIZE, *end = b->ptr + b->size_bytes;
-    int32_t last_delta = -1;
+    const struct record_batch *b = &it->batch;
+    size_t size = it->end - it->at;
 
-    if (record_batch_codec(b) != COMPRESSION_NONE || record_batch_is_log_append_time(b))
-        return false;
-    *out = (struct record_survey){.timestamp_min = INT64_MAX, .timestamp_max = INT64_MIN};
-    for (int32_t i = 0; i < b->record_count; i++) {
-        struct short_record r;
+    /* No record in a run is larger than the run, and its offset deltas continue from `index`. */
+    if (it->decompressor != NULL)
+        size = MIN(size, it->record_bytes_max);
+    if (it->failed != ERR_NONE || it->last_delta >= it->index ||
+        b->record_count > (int64_t)b->last_offset_delta + 1)
+        size = 0;
+    return record_run_take(it->ptr + it->at, size, it->index, b->record_count);
+}
 
-        p = short_record_take(p, end, &r);
-        if (p == NULL || r.offset_delta <= last_delta || r.offset_delta > b->last_offset_delta)
-            return false;
-        last_delta = r.offset_delta;
-
-        int64_t timestamp = timestamp_of(b, r.timestamp_delta);
-
-        out->has_null_key |= r.key < 0;
-        out->timestamp_min = MIN(out->timestamp_min, timestamp);
-        if (timestamp > out->timestamp_max) {
-            out->timestamp_max = timestamp;
-            out->timestamp_max_delta = r.offset_delta;
-        }
-    }
-    return p == end;
+void record_iterator_skip_run(struct record_iterator *it, const struct record_run *run)
+{
+    DCHECK(run->size_bytes <= it->end - it->at);
+    if (run->count == 0)
+        return;
+    it->at += run->size_bytes;
+    it->index += run->count;
+    it->last_delta = it->index - 1;
 }
 
 enum err record_iterator_next(struct record_iterator *it, struct record *out)

@@ -37,6 +37,7 @@
 #include "protocol/base/err.h"
 #include "protocol/base/iobuf.h"
 #include "protocol/records/compress.h"
+#include "protocol/records/record_run.h"
 
 #define RECORD_BATCH_MAGIC       2
 #define RECORD_BATCH_HEADER_SIZE 61
@@ -200,17 +201,11 @@ MUST_USE enum err record_iterator_next(struct record_iterator *it, struct record
 MUST_USE enum err record_iterator_renumber(struct record_iterator *it, struct compressor *out);
 void record_iterator_deinit(struct record_iterator *it);
 
-/* What a walk over all records of a batch has seen. */
-struct record_survey {
-    int64_t timestamp_min, timestamp_max;
-    int32_t timestamp_max_delta; /* offset delta of the first record with timestamp_max */
-    bool has_null_key;
-};
-
-/* The walk in the common case, several times as fast: an uncompressed batch with CreateTime, every
- * record short and without headers. True: its structure is what the iterator accepts, and *out is
- * filled. False says nothing about the batch; the iterator must look. */
-bool record_batch_survey(const struct record_batch *b, struct record_survey *out);
+/* Describes the ordinary records (record_run.h) that come next and are already in the window. It
+ * does not move the iterator. Its count may always be 0; record_iterator_next() then decides. */
+struct record_run record_iterator_peek_run(const struct record_iterator *it);
+/* Moves over a run that record_iterator_peek_run() has just returned. */
+void record_iterator_skip_run(struct record_iterator *it, const struct record_run *run);
 
 /* Takes the first header off `headers` (begin with a copy of record.headers); false when there is
  * none left. What a RECORDS_WHOLE iterator has returned is known to be well-formed. */

@@ -137,22 +137,71 @@ static size_t decompressed_max(const struct record_batch *b)
     return MAX((size_t)b->size_bytes * RECORD_BATCH_EXPANSION_MAX, RECORD_BATCH_DECOMPRESSED_MIN);
 }
 
-/* The common case: all records in one walk, none of which needs to be named in the answer. False:
- * nothing is known yet. */
+/* Has the effect of look_at_record() on each record of the run. If one of them might have to be
+ * named in the response, it returns false and changes nothing. */
+static bool look_at_run(const struct record_run *run, const struct record_validation *rules,
+                        struct record_verdict *v)
+{
+    int64_t earliest, latest;
+
+    if (run->count == 0)
+        return true;
+    if ((rules->compacted && run->has_null_key) ||
+        __builtin_add_overflow(v->batch.base_timestamp, run->timestamp_delta_min, &earliest) ||
+        __builtin_add_overflow(v->batch.base_timestamp, run->timestamp_delta_max, &latest))
+        return false;
+    /* If two timestamps are in time, so are all between them. RECORD_NO_TIMESTAMP is always in
+     * time, so it says nothing about the others. */
+    if (earliest < 0 || !timestamp_ok(rules, earliest) || !timestamp_ok(rules, latest))
+        return false;
+    if (latest > v->max_timestamp) {
+        v->max_timestamp = latest;
+        v->max_timestamp_offset_delta = run->timestamp_max_index;
+    }
+    return true;
+}
+
+/* The common case needs no iterator: the batch is not compressed, and is a single run. */
 static bool records_are_plainly_right(const struct record_validation *rules,
                                       struct record_verdict *v)
 {
-    struct record_survey seen;
+    const struct record_batch *b = &v->batch;
+    size_t size = (size_t)b->size_bytes - RECORD_BATCH_HEADER_SIZE;
 
-    if (!record_batch_survey(&v->batch, &seen) || (rules->compacted && seen.has_null_key))
+    if (record_batch_codec(b) != COMPRESSION_NONE)
         return false;
-    /* Between two that are in time all are, but for RECORD_NO_TIMESTAMP, which always is. */
-    if (seen.timestamp_min < 0 || !timestamp_ok(rules, seen.timestamp_min) ||
-        !timestamp_ok(rules, seen.timestamp_max))
-        return false;
-    v->max_timestamp = seen.timestamp_max;
-    v->max_timestamp_offset_delta = seen.timestamp_max_delta;
-    return true;
+
+    struct record_run run =
+        record_run_take(b->ptr + RECORD_BATCH_HEADER_SIZE, size, 0, b->record_count);
+
+    return run.count == b->record_count && run.size_bytes == size && look_at_run(&run, rules, v);
+}
+
+/* Takes runs and single records in turn, and returns what ended the iterator. After a run that
+ * look_at_run() refuses, it takes only single records, so that the time stays linear. */
+static enum err look_at_records(struct record_iterator *it, const struct record_validation *rules,
+                                bool *late, struct record_verdict *v)
+{
+    bool by_runs = true;
+
+    for (;;) {
+        struct record r;
+
+        if (by_runs) {
+            struct record_run run = record_iterator_peek_run(it);
+
+            by_runs = look_at_run(&run, rules, v);
+            if (by_runs)
+                record_iterator_skip_run(it, &run);
+        }
+
+        int32_t index = it->index;
+        enum err err = record_iterator_next(it, &r);
+
+        if (err != ERR_NONE)
+            return err;
+        look_at_record(&r, rules, index, late, v);
+    }
 }
 
 static enum err check_records(const struct record_validation *rules, struct record_verdict *v)
@@ -161,8 +210,6 @@ static enum err check_records(const struct record_validation *rules, struct reco
         return ERR_NONE;
 
     struct record_iterator it;
-    struct record r;
-    int32_t index = 0;
     size_t limit = decompressed_max(&v->batch);
     bool late = false, hasty = rules->patience_bytes > 0 && rules->patience_bytes < limit;
     enum err err = record_iterator_init(&it, &v->batch, RECORDS_SKIP, rules->scratch,
@@ -172,8 +219,7 @@ static enum err check_records(const struct record_validation *rules, struct reco
         return refuse(v, err, "the compression codec is unknown");
     it.record_bytes_max = rules->decompressed_bytes_max;
     it.any_deltas = true;
-    while ((err = record_iterator_next(&it, &r)) == ERR_NONE)
-        look_at_record(&r, rules, index++, &late, v);
+    err = look_at_records(&it, rules, &late, v);
     /* Only what every consumer can decompress is stored. */
     if (it.decompressor != NULL && it.decompressor->irregular)
         v->rewrite = RECORD_REWRITE_ALL;

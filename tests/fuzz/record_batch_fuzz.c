@@ -5,6 +5,7 @@
 #include "protocol/base/check.h"
 #include "protocol/records/crc32c.h"
 #include "protocol/records/record_batch.h"
+#include "tests/support/c/record_reference.h"
 
 #define LIMIT ((size_t)1 << 20)
 #define NOW   INT64_C(1700000001000)
@@ -60,16 +61,10 @@ static void check_batch(const struct record_batch *b, struct decompressor *scrat
     CHECK(walk(b, RECORDS_SKIP, scratch, &skip) == count);
     /* The errors may differ (a whole record is decompressed before its structure is looked at). */
     CHECK((whole == ERR_NOT_FOUND) == (skip == ERR_NOT_FOUND));
-    struct record_survey seen;
-    bool surveyed = record_batch_survey(b, &seen);
-    CHECK(!surveyed || whole == ERR_NOT_FOUND);
+    check_runs_against_iterator(b, LIMIT);
     (void)!record_batch_find_timestamp(b, NOW, 0, scratch, LIMIT, &r);
     enum err err = record_batch_find_max_timestamp(b, scratch, LIMIT, &r);
     CHECK((err == ERR_NONE) == (whole == ERR_NOT_FOUND && count > 0));
-    if (surveyed && count > 0) {
-        CHECK(r.timestamp == seen.timestamp_max);
-        CHECK(r.offset_delta == seen.timestamp_max_delta);
-    }
 }
 
 static void check_rewrite(const struct record_verdict *accepted,
@@ -129,10 +124,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         .patience_bytes = LIMIT, /* more is too slow to go through every codec */
     };
     enum err err = record_batch_validate(p, n, &rules, &v);
-    if (err == ERR_NONE)
+    if (err == ERR_NONE) {
+        check_verdict_against_iterator(err, &v, &rules);
         check_rewrite(&v, &rules);
-    else
+    } else {
         CHECK((v.reason == NULL) == (err == ERR_AGAIN));
+    }
     decompressor_deinit(&scratch);
     free(p);
     return 0;
