@@ -6,6 +6,8 @@
 #include "protocol/base/bytes.h"
 
 #define LOAD_ENTRIES 4096u
+/* A search reads this many entries at once, which takes little longer than reading one. */
+#define SEARCH_ENTRIES 256u
 
 /* Entries are appended in place; a view sees only as many as there were when it was taken. */
 struct index_tail {
@@ -269,29 +271,55 @@ bool index_get(const struct index_view *v, uint32_t i, struct index_entry *out)
     return true;
 }
 
-/* The last entry whose key (or value) is <= `wanted`: binary search, both being sorted. */
-static bool floor_by(const struct index_view *v, bool by_key, int64_t wanted,
-                     struct index_entry *out)
+static int64_t sorted_field(const struct index_entry *e, bool by_key)
 {
-    uint32_t low = 0, high = index_view_count(v); /* the answer is before `high` */
-    struct index_entry e;
+    return by_key ? e->key : e->value;
+}
+
+/* The first entry must be <= `wanted`. The loop has no branch that depends on the entries. */
+static const struct index_entry *floor_in_tail(const struct index_view *v, bool by_key,
+                                               int64_t wanted)
+{
+    const struct index_entry *e = v->tail->entries;
+
+    for (uint32_t count = v->tail_count; count > 1; count -= count / 2)
+        e = sorted_field(&e[count / 2], by_key) <= wanted ? &e[count / 2] : e;
+    return e;
+}
+
+static bool read_entries(const struct index_view *v, uint32_t first, uint32_t count, uint8_t *out)
+{
+    size_t entry_size = index_entry_size(v->kind), n_read = 0;
+
+    return v->file != NULL &&
+           file_read(v->file, first * entry_size, out, count * entry_size, &n_read) == ERR_NONE &&
+           n_read == count * entry_size;
+}
+
+/* Reads one entry for each step, until the rest of the range fits into one read. */
+static bool floor_in_file(const struct index_view *v, bool by_key, int64_t wanted,
+                          struct index_entry *out)
+{
+    uint8_t bytes[SEARCH_ENTRIES * 12];
+    uint32_t low = 0, high = v->stored_count; /* the answer is before `high` */
+    uint32_t first = 0, count = 0;            /* the entries in `bytes` */
     bool found = false;
 
-    /* The tail is asked first: the youngest entries answer without a read. */
-    if (v->tail_count > 0) {
-        const struct index_entry *first = &v->tail->entries[0];
-
-        if ((by_key ? first->key : first->value) <= wanted)
-            low = v->stored_count;
-        else
-            high = v->stored_count;
-    }
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
+        struct index_entry e;
 
-        if (!index_get(v, middle, &e))
-            return false;
-        if ((by_key ? e.key : e.value) <= wanted) {
+        if (middle < first || middle - first >= count) {
+            bool fits = high - low <= SEARCH_ENTRIES;
+
+            first = fits ? low : middle;
+            count = fits ? high - low : 1;
+            if (!read_entries(v, first, count, bytes))
+                return false;
+        }
+        index_entry_decode(v->kind, v->base_offset,
+                           bytes + (middle - first) * index_entry_size(v->kind), &e);
+        if (sorted_field(&e, by_key) <= wanted) {
             *out = e;
             found = true;
             low = middle + 1;
@@ -300,6 +328,17 @@ static bool floor_by(const struct index_view *v, bool by_key, int64_t wanted,
         }
     }
     return found;
+}
+
+/* The last entry whose key (or value) is <= `wanted`: binary search, both being sorted. */
+static inline bool floor_by(const struct index_view *v, bool by_key, int64_t wanted,
+                            struct index_entry *out)
+{
+    /* The tail is asked first: the youngest entries answer without a read. */
+    if (v->tail_count == 0 || sorted_field(&v->tail->entries[0], by_key) > wanted)
+        return floor_in_file(v, by_key, wanted, out);
+    *out = *floor_in_tail(v, by_key, wanted);
+    return true;
 }
 
 bool index_floor_key(const struct index_view *v, int64_t key, struct index_entry *out)
