@@ -24,6 +24,9 @@
 #else
 #define HAVE_X86_PATHS 0
 #endif
+#if defined(__aarch64__)
+#include <sys/auxv.h>
+#endif
 
 /* ---- slice-by-8: eight bytes a step, with one table for each of their positions ---- */
 
@@ -312,6 +315,48 @@ struct crc32c_path crc32c_path(int i)
     CHECK(i >= 0);
     CHECK(i < CRC32C_PATH_COUNT);
     return paths[i];
+}
+
+#elif defined(__aarch64__)
+
+/* ---- the CRC32 extension, which is optional in ARMv8.0 and required from ARMv8.1 on ---- */
+
+/* This is assembly, because gcc and clang 14 enable the intrinsics for one function in different
+ * ways. */
+static uint32_t crc_armv8(uint32_t crc, const void *data, size_t n)
+{
+    const uint8_t *p = data;
+
+    crc = ~crc;
+    for (; n >= 8; p += 8, n -= 8)
+        __asm__ volatile(".arch_extension crc\n\tcrc32cx %w0, %w0, %x1"
+                         : "+r"(crc)
+                         : "r"(load_le64(p)));
+    for (; n > 0; p++, n--)
+        __asm__ volatile(".arch_extension crc\n\tcrc32cb %w0, %w0, %w1" : "+r"(crc) : "r"(*p));
+    return ~crc;
+}
+
+/* The C library keeps this value in a variable, so the question makes no system call. */
+static bool have_armv8_crc(void)
+{
+    return (getauxval(AT_HWCAP) & HWCAP_CRC32) != 0;
+}
+
+uint32_t crc32c(uint32_t crc, const void *p, size_t n)
+{
+    return have_armv8_crc() ? crc_armv8(crc, p, n) : crc_table(crc, p, n);
+}
+
+struct crc32c_path crc32c_path(int i)
+{
+    CHECK(i >= 0);
+    CHECK(i < CRC32C_PATH_COUNT);
+    if (i == 0)
+        return (struct crc32c_path){"armv8-crc32", have_armv8_crc(), crc_armv8};
+    if (i == CRC32C_PATH_COUNT - 1)
+        return (struct crc32c_path){"slice-by-8", true, crc_table};
+    return (struct crc32c_path){"x86-64 only", false, crc_table};
 }
 
 #else
