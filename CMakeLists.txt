@@ -182,6 +182,11 @@ endforeach()
 add_executable(floor bench/floor/floor.c bench/floor/floor_log.c bench/floor/floor_requests.c
     bench/load/raw_client.c)
 target_link_libraries(floor PRIVATE fluxmq_warnings fluxmq_protocol)
+if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+    file(GLOB VECTOR_BENCH CONFIGURE_DEPENDS bench/micro/vector/*.c)
+    add_executable(vector_bench EXCLUDE_FROM_ALL ${VECTOR_BENCH})
+    target_link_libraries(vector_bench PRIVATE fluxmq_warnings fluxmq_broker)
+endif()
 
 # ---- tests ----
 
