@@ -6,6 +6,7 @@ functions have no names in the graph. perf needs root, or kernel.perf_event_para
 """
 
 import argparse
+import itertools
 import re
 import signal
 import subprocess
@@ -46,9 +47,12 @@ def folded_stacks(data: Path) -> Counter[str]:
     stacks: Counter[str] = Counter()
     for sample in subprocess.check_output(script, text=True, errors="replace").split("\n\n"):
         thread, *lines = sample.strip().split("\n")
-        frames = [frame_name(*match.groups()) for match in map(FRAME.fullmatch, reversed(lines)) if match]
-        if frames:
-            stacks[";".join([thread.strip(), *frames])] += 1
+        frames = [match.groups() for match in map(FRAME.fullmatch, lines) if match]
+        # Debian's libuv has no frame pointers, so perf finds false callers of it. Those lie in no binary.
+        callers = itertools.takewhile(lambda frame: frame[2] != "[unknown]", frames[1:])
+        names = [frame_name(*frame) for frame in [*frames[:1], *callers]]
+        if names:
+            stacks[";".join([thread.strip(), *reversed(names)])] += 1
     return stacks
 
 
