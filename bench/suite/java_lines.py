@@ -17,10 +17,11 @@ RETENTION = {"segment.bytes": 256 << 20, "retention.bytes": 2 << 30, "file.delet
 class Workload:
     size: int
     settings: str
+    warm_mb_per_s: int  # about what the log grows by
 
 
-JSON = Workload(740, "batch.size=131072 linger.ms=1")
-LZ4 = Workload(100, "batch.size=1000000 linger.ms=10 compression.type=lz4")
+JSON = Workload(740, "batch.size=131072 linger.ms=1", 400)
+LZ4 = Workload(100, "batch.size=1000000 linger.ms=10 compression.type=lz4", 120)
 
 
 def send(jvm: Client, server: Server, topic: Topic, load: Workload, seconds: float) -> Report:
@@ -38,7 +39,8 @@ def warm_producers(session: Session, server: Server, load: Workload) -> Client:
 
 def compared(session: Session, load: Workload) -> Cases:
     def case(jvm: Client, server: Server, seconds: float) -> Figures:
-        with server.topic(PARTITIONS) as topic:
+        warm_bytes = int(1e6 * load.warm_mb_per_s * min(seconds, session.options.seconds, 10))
+        with server.topic(PARTITIONS) as topic, machine.warm_memory(warm_bytes):
             client_before = machine.cpu_s(jvm.pid)
             with server.cost() as cost:
                 report = send(jvm, server, topic, load, seconds)

@@ -78,6 +78,11 @@ def idle_s() -> float:
     return (int(fields[4]) + int(fields[5])) / os.sysconf("SC_CLK_TCK")
 
 
+def stolen_s() -> float:
+    """The time in which the host of a virtual machine ran something else on a core, over all cores."""
+    return int(Path("/proc/stat").read_text().split(maxsplit=9)[8]) / os.sysconf("SC_CLK_TCK")
+
+
 def evict(paths: Iterable[str]) -> None:
     """Writes these files to the disk and drops them from the page cache, except for mapped pages."""
     for path in paths:

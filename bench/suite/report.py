@@ -35,6 +35,8 @@ def setup(results: Results) -> str:
     parts = [f"{'The suite' if len(runs) == 1 else ', '.join(names)} measured {run}." for run, names in runs.items()]
     checked = sum(r.records_checked for r in results.values())
     parts.append(f"It read back and checked {number(checked / 1e6)} million acknowledged records.")
+    if stolen := max((r.stolen_cores for r in results.values()), default=0):
+        parts.append(f"The host took up to {stolen:.2f} cores away during a line.")
     compiling = [f"`{name}`" for name in results if (figure(results, name, "compiler_share", KAFKA) or 0) > 0.1]
     if compiling:
         parts.append(
@@ -110,8 +112,8 @@ def minutes(results: Results) -> str:
         text = (
             f"{title(name, r)}: {target.bound:,.0f} records/s {holds}. The rate was below that in {below} of "
             f"{len(r.per_second)} seconds, and the slowest second had {number(f['slowest_second'])} records. "
-            f"The cores in use were: {cores}, with {f['idle_cores']:.2f} idle. The disk wrote "
-            f"{number(f['device_mb_per_s'])} MB/s. {bound}"
+            f"The cores in use were: {cores}, with {f['idle_cores']:.2f} idle. The kernel's threads and the host "
+            f"had the rest. The disk wrote {number(f['device_mb_per_s'])} MB/s. {bound}"
         )
         bullets.append(paragraph(text, bullet=True))
     return "\n".join(bullets) or "These lines have no results."

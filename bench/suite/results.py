@@ -20,6 +20,7 @@ class Result:
     date: str
     options: dict[str, float]
     took_s: float = 0
+    stolen_cores: float = 0
     error: str | None = None
     records_checked: int = 0
     cases: Cases = field(default_factory=dict)

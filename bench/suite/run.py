@@ -23,7 +23,7 @@ def run_line(session: Session, name: str) -> Result:
         date=datetime.date.today().isoformat(),
         options={key: value for key, value in vars(o).items() if isinstance(value, int | float)},
     )
-    began = time.monotonic()
+    began, stolen = time.monotonic(), machine.stolen_s()
     session.per_second = []
     for server in session.servers:
         server.records_checked = 0
@@ -41,6 +41,7 @@ def run_line(session: Session, name: str) -> Result:
         result.error = str(error) or repr(error)
         session.stop_shared()  # They may be in any state.
     session.end_line()
+    result.stolen_cores = round((machine.stolen_s() - stolen) / (time.monotonic() - began), 2)
     result.took_s = round(time.monotonic() - began)
     return result
 

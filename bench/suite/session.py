@@ -64,11 +64,14 @@ class Session:
         return server
 
     def _warm_jvm(self, server: Server) -> None:
-        """Many small requests make the JIT compile the paths of Produce and Fetch soonest."""
-        with server.topic(4) as topic, self.clients.follow(server.first.port, [topic.name]) as consumer:
-            with machine.compilers_first(server.pids):
-                server.produce(topic, 8 * self.options.warm, connections=8, partitions=4, batch=4, acks=-1)
-            server.check(topic, consumer.finish())
+        """Many requests make the JIT compile soonest. Several shapes and topics keep it from specializing on one."""
+        small, larger = {"batch": 1, "acks": -1}, {"batch": 150, "depth": 5, "mb": 500}
+        shapes = [small, larger, small, larger] if len(server.pids) == 1 else [small] * 2
+        with machine.compilers_first(server.pids):
+            for shape in shapes:
+                with server.topic(4) as topic, self.clients.follow(server.first.port, [topic.name]) as consumer:
+                    server.produce(topic, 8 * self.options.warm / len(shapes), connections=8, partitions=4, **shape)
+                    server.check(topic, consumer.finish())
 
     def kinds(self, *wanted: str) -> list[str]:
         """Those of the wanted kinds for which this run has a program."""
