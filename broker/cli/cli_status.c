@@ -552,7 +552,7 @@ static void check_address(struct gathering *g, struct status_node *n, int32_t re
 /* Asked for no partition a node tells of its directories alone. One that does not answer though it
  * should serve is told of. */
 static void ask_node(struct gathering *g, struct cli_client *witness, struct status_node *n,
-                     const struct cli_opening *o)
+                     struct cli_opening *o)
 {
     struct cli_client *c = o->client;
     const struct describe_log_dirs_response *r = NULL;
@@ -576,7 +576,19 @@ static void ask_node(struct gathering *g, struct cli_client *witness, struct sta
         take_directory(g, n->id, &r->results.v[i]);
     if (r != NULL && !n->wrong_address)
         cli_transactions_ask(c, &g->a, &g->s);
+    /* The node's cluster has been compared, so compare_given_addresses() can skip it. */
     cli_client_close(c);
+    o->client = NULL;
+}
+
+/* Returns the connection to the node's address that --bootstrap has opened, or NULL. */
+static struct cli_opening *find_opened(struct gathering *g, const struct status_node *n)
+{
+    for (struct cli_opening *o = g->opened; o < g->opened + g->opened_count; o++)
+        if (o->client != NULL && o->address.port == n->port &&
+            str_eq(str_from(o->address.host), n->host) && find_sharer(g, n) == NULL)
+            return o;
+    return NULL;
 }
 
 /* The nodes are opened together, so that several silent ones cost one timeout. */
@@ -584,23 +596,30 @@ static void ask_nodes(struct gathering *g, struct cli_client *witness)
 {
     struct cli_opening *v = xcalloc(CLI_ADDRESSES_MAX, sizeof *v);
     struct status_node *nodes[CLI_ADDRESSES_MAX];
+    struct cli_opening *openings[CLI_ADDRESSES_MAX];
 
     for (int32_t next = 0; next < g->s.node_count;) {
-        int count = 0;
+        int count = 0, new_count = 0;
 
         for (; next < g->s.node_count && count < CLI_ADDRESSES_MAX; next++) {
             struct status_node *n = &g->s.nodes[next];
 
             if (n->fenced || n->shutting_down)
                 continue;
-            (void)snprintf(v[count].address.host, sizeof v[count].address.host, "%.*s",
-                           STR_ARG(n->host));
-            v[count].address.port = n->port;
+
+            struct cli_opening *o = find_opened(g, n);
+
+            if (o == NULL) {
+                o = &v[new_count++];
+                (void)snprintf(o->address.host, sizeof o->address.host, "%.*s", STR_ARG(n->host));
+                o->address.port = n->port;
+            }
+            openings[count] = o;
             nodes[count++] = n;
         }
-        cli_clients_open(g->security, v, count, CLIENT_ANSWER_MS);
+        cli_clients_open(g->security, v, new_count, CLIENT_ANSWER_MS);
         for (int i = 0; i < count; i++)
-            ask_node(g, witness, nodes[i], &v[i]);
+            ask_node(g, witness, nodes[i], openings[i]);
     }
     free(v);
 }
