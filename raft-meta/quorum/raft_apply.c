@@ -300,6 +300,14 @@ static int on_snapshot_async(struct raft_fsm *fsm, struct raft_buffer *bufs[], u
     struct raft_buffer *list;
 
     snapshot_encode(n->frozen, &n->encoded);
+    /* No node could read it, so it must not replace the log. */
+    if (n->encoded.bytes_total > n->snapshot_bytes_max) {
+        log_error(n->o.logger, "raft",
+                  "the cluster's metadata has %zu bytes, which is too large for a snapshot; the "
+                  "metadata log grows until you delete topics, groups or transactional ids",
+                  n->encoded.bytes_total);
+        return RAFT_TOOBIG;
+    }
     list = raft_malloc(n->encoded.part_count * sizeof *list);
     CHECK(list != NULL);
     for (size_t i = 0; i < n->encoded.part_count; i++)
@@ -313,15 +321,16 @@ static int on_snapshot_finalize(struct raft_fsm *fsm, struct raft_buffer *bufs[]
 {
     struct raft_node *n = fsm->data;
 
-    if (*bufs != NULL)
+    if (*bufs != NULL) {
         raft_free(*bufs);
+        counter_add(&n->snapshots, 1);
+    }
     *bufs = NULL;
     *count = 0;
     n->snapshot_bytes = n->encoded.bytes_total;
     snapshot_deinit(&n->encoded);
     image_unref(n->frozen);
     n->frozen = NULL;
-    counter_add(&n->snapshots, 1);
     return 0;
 }
 

@@ -331,6 +331,7 @@ static struct raft_node *node_new(const struct raft_node_options *o, struct loop
     struct raft_node *n = xcalloc(1, sizeof *n);
 
     n->o = *o;
+    n->snapshot_bytes_max = SNAPSHOT_BYTES_MAX;
     n->ready_loop = ready_loop;
     n->ready = ready;
     (void)snprintf(n->dir, sizeof n->dir, "%s", o->dir);

@@ -128,8 +128,9 @@ struct raft_node {
     uint64_t bytes_since_snapshot, entries_since_snapshot;
     uint64_t snapshot_ns; /* when the last one was begun in this life, or 0 */
     size_t snapshot_bytes;
-    _Atomic bool snapshot_always; /* tests: after each entry, and nothing is kept behind it */
-    uint64_t restored;            /* snapshots of a leader's that were installed */
+    _Atomic size_t snapshot_bytes_max; /* SNAPSHOT_BYTES_MAX, unless a test lowers it */
+    _Atomic bool snapshot_always;      /* tests: after each entry, and nothing is kept behind it */
+    uint64_t restored;                 /* snapshots of a leader's that were installed */
 
     struct message *ready, *closed;
     struct loop *ready_loop, *closed_loop;

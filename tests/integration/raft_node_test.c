@@ -734,6 +734,26 @@ static void damaged_older_snapshot_is_removed(void **state)
     assert_int_equal(r.corrupt_count + r.torn_count, 0);
 }
 
+static void snapshot_that_is_too_large_does_not_replace_the_log(void **state)
+{
+    struct fixture *f = *state;
+    struct raft_files_report r;
+
+    assert_int_equal(start(f), ERR_NONE);
+    atomic_store(&f->raft->snapshot_bytes_max, SNAPSHOT_HEADER_SIZE);
+    atomic_store(&f->raft->snapshot_always, true);
+    create_topics(f, 10);
+    stop(f);
+    assert_int_equal(
+        raft_files_check(&(struct raft_files_options){.env = f->env, .dir = f->raft_dir}, &r,
+                         &f->why),
+        ERR_NONE);
+    assert_int_equal(r.snapshot_index, 0);
+    assert_int_equal(start(f), ERR_NONE);
+    assert_int_equal(topic_count(f), 10);
+    stop(f);
+}
+
 struct closed {
     unsigned long long first, last;
 };
@@ -1143,6 +1163,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(corrupt_metadata_is_reported_and_repaired, setup, teardown),
         cmocka_unit_test_setup_teardown(a_voter_among_others_is_not_repaired, setup, teardown),
         cmocka_unit_test_setup_teardown(damaged_notes_are_repaired, setup, teardown),
+        cmocka_unit_test_setup_teardown(snapshot_that_is_too_large_does_not_replace_the_log, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(foreign_files_are_refused, setup, teardown),
     };
 
