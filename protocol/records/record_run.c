@@ -6,6 +6,8 @@
 #define VARINT_BYTES 3
 /* With fewer records than this, the AVX2 code does not gain what its start and its end cost. */
 #define AVX2_RECORDS_MIN 32
+/* With larger records, the time goes into waiting for memory, and the scalar code is faster. */
+#define AVX2_RECORD_BYTES_MAX 512
 
 #define INLINE static inline __attribute__((always_inline))
 
@@ -132,11 +134,13 @@ struct record_run record_run_take(const uint8_t *p, size_t size, int32_t index, 
         /* If no record is ordinary, this function is called for each one and must fail fast. */
         struct record_run run = record_run_take_scalar(p, size, index, index + 1);
 
-        if (run.count > 0) {
+        if (run.count == 0)
+            return run;
+        if (run.size_bytes <= AVX2_RECORD_BYTES_MAX) {
             record_run_extend_avx2(&run, p, size, index, index_end);
             extend(&run, p, size, index, index_end);
+            return run;
         }
-        return run;
     }
 #endif
     return record_run_take_scalar(p, size, index, index_end);

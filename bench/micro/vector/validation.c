@@ -3,7 +3,7 @@
 
 #include "bench/micro/vector/forms.h"
 #include "protocol/records/record_batch.h"
-#include "protocol/records/record_run.h"
+#include "protocol/records/record_run_avx2.h"
 
 #define RECORDS 1000
 #define REPEATS 200
@@ -53,7 +53,29 @@ static uint64_t by_scalar_run(void *input)
     return by_run(input, record_run_take_scalar);
 }
 
+/* record_run_take() uses the AVX2 code only for small records, and this does so for all. */
+static struct record_run take_avx2(const uint8_t *p, size_t size, int32_t index, int32_t index_end)
+{
+    struct record_run run = record_run_take_scalar(p, size, index, index + 1);
+
+    record_run_extend_avx2(&run, p, size, index, index_end);
+
+    struct record_run rest = record_run_take_scalar(p + run.size_bytes, size - run.size_bytes,
+                                                    index + run.count, index_end);
+
+    run.count += rest.count;
+    run.size_bytes += rest.size_bytes;
+    if (rest.timestamp_delta_max > run.timestamp_delta_max)
+        run.timestamp_max_index = rest.timestamp_max_index;
+    return run;
+}
+
 static uint64_t by_avx2_run(void *input)
+{
+    return by_run(input, take_avx2);
+}
+
+static uint64_t by_chosen_run(void *input)
 {
     return by_run(input, record_run_take);
 }
@@ -135,7 +157,8 @@ void bench_validation(void)
     for (size_t i = 0; i < ARRAY_COUNT(shapes); i++) {
         const struct comparison c = {.forms = {{"iterator", by_iterator},
                                                {"scalar run", by_scalar_run},
-                                               {"*AVX2 run", by_avx2_run}}};
+                                               {"AVX2 run", by_avx2_run},
+                                               {"*chosen", by_chosen_run}}};
 
         compare_on(&shapes[i], COMPRESSION_NONE, c);
     }
