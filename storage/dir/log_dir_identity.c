@@ -94,6 +94,12 @@ static void survey_entry(void *ctx, const struct dir_entry *e)
                       strcmp(e->name, FILE_CLEAN_MARKER) == 0 ||
                       (folder_name_parse(e->name, &id) && topic_is_internal(&id));
     if (strcmp(e->name, FILE_FORMAT) == 0)
+        s->dir->format_device = e->device;
+    else if (strcmp(e->name, FILE_CLEAN_STATE) == 0)
+        s->dir->clean_state_ms = e->modified_unix_ms;
+    else if (strcmp(e->name, RAFT_FOLDER) == 0)
+        s->dir->has_raft_folder = e->is_dir;
+    if (strcmp(e->name, FILE_FORMAT) == 0)
         s->ours = true;
     else if (strcmp(e->name, FILE_CLEAN_MARKER) == 0)
         s->clean = true;
@@ -478,6 +484,9 @@ static enum err take_metadata_dir(struct log_manager *m, const char *path, struc
 static enum err refuse_moved_metadata(const struct log_manager *m, struct errmsg *why)
 {
     struct dir_entry e;
+
+    if (m->metadata->has_raft_folder)
+        return ERR_NONE;
 
     bool found = log_dir_find_entry(m->metadata, RAFT_FOLDER, &e);
 

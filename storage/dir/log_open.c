@@ -43,6 +43,7 @@ struct checked {
     struct hmap_node node;
     int64_t offsets[CHECK_KINDS]; /* -1: nothing */
     bool accounted_for; /* the survey has found the directory, or has reported it missing */
+    bool is_unchanged;  /* its log is open as the clean stop left it */
     char folder[];
 };
 
@@ -87,7 +88,7 @@ static bool check_line(void *ctx, struct str line)
         k = xmalloc(sizeof *k + size);
         for (int i = 0; i < CHECK_KINDS; i++)
             k->offsets[i] = -1;
-        k->accounted_for = false;
+        k->accounted_for = k->is_unchanged = false;
         memcpy(k->folder, folder, size);
         hmap_insert(&c->by_folder, &k->node, hmap_hash(&c->by_folder, folder, size - 1));
     }
@@ -151,11 +152,13 @@ struct opening {
     atomic_int jobs_left;
     uint64_t began_ns;
     _Atomic uint64_t reported_ns;
+    atomic_bool has_leftovers; /* a survey has found the directory of a deleted partition */
 };
 
-/* A partition directory that must be recovered. */
+/* A partition directory that is recovered unless it agrees with the clean state. */
 struct pending {
-    char *name;
+    char *name; /* NULL once it was found unchanged */
+    int64_t changed_ms;
     struct log *at_stop; /* what the clean state said before the files changed, or NULL */
 };
 
@@ -169,6 +172,10 @@ struct dir_opening {
     size_t folder_count, folder_capacity;
     _Atomic size_t next;
     atomic_int workers_left;
+    /* What the workers do with each folder, and what the last of them does afterwards. */
+    void (*visit)(struct dir_opening *d, struct pending *p);
+    void (*then)(struct dir_opening *d);
+    int64_t stopped_ms; /* when the clean state was written */
     atomic_int recovered;
     size_t clean_count;
 };
@@ -228,7 +235,8 @@ static void job_ended(struct opening *o)
 
     struct log_manager *m = o->manager;
 
-    remove_leftovers(m);
+    if (atomic_load(&o->has_leftovers))
+        remove_leftovers(m);
     log_info(m->logger, "storage", "%d partitions open after %llu ms", (int)m->by_id.count,
              (unsigned long long)((env_now_ns(m->env) - o->began_ns) / 1000000u));
     loop_post(o->loop, o->done);
@@ -244,10 +252,15 @@ static void dir_ended(struct dir_opening *d)
             log_unref(d->folders[i].at_stop);
     }
     free(d->folders);
-    /* The life before may have deleted what they name. */
+    /* The life before may have deleted what they name. An unchanged log still has its directory,
+     * and its name is recorded when that is deleted. */
     for (struct hmap_node *n = hmap_begin(&d->checks.by_folder); n != NULL;
-         n = hmap_after(&d->checks.by_folder, n))
-        log_dir_name_left(d->dir, CONTAINER_OF(n, struct checked, node)->folder);
+         n = hmap_after(&d->checks.by_folder, n)) {
+        const struct checked *k = CONTAINER_OF(n, struct checked, node);
+
+        if (!k->is_unchanged)
+            log_dir_name_left(d->dir, k->folder);
+    }
     checks_deinit(&d->checks);
     checks_deinit(&d->moved);
     log_dir_begin_life(d->dir);
@@ -470,6 +483,13 @@ static void recover_folder(struct dir_opening *d, const struct pending *p)
         log_close_files(l); /* whose tail is unsynced: a descriptor that nothing else would free */
 }
 
+static void recover_and_count(struct dir_opening *d, struct pending *p)
+{
+    recover_folder(d, p);
+    atomic_fetch_add(&d->recovered, 1);
+    say_progress(d);
+}
+
 static void run_worker(struct job *j)
 {
     struct worker *w = CONTAINER_OF(j, struct worker, job);
@@ -480,13 +500,11 @@ static void run_worker(struct job *j)
 
         if (i >= d->folder_count)
             break;
-        recover_folder(d, &d->folders[i]);
-        atomic_fetch_add(&d->recovered, 1);
-        say_progress(d);
+        d->visit(d, &d->folders[i]);
     }
     free(w);
     if (atomic_fetch_sub(&d->workers_left, 1) == 1)
-        dir_ended(d);
+        d->then(d);
 }
 
 /* ---- the survey ---- */
@@ -495,17 +513,17 @@ struct survey {
     struct dir_opening *d;
     struct clean_reader clean;
     uint8_t *clean_bytes; /* NULL: none to trust */
-    int64_t stopped_ms;   /* when the clean state was written */
     uint64_t device;      /* of the log directory */
 };
 
-static void push_folder(struct dir_opening *d, const char *name, struct log *at_stop)
+static void push_folder(struct dir_opening *d, const struct dir_entry *e, struct log *at_stop)
 {
     if (d->folder_count == d->folder_capacity) {
         d->folder_capacity = MAX(d->folder_capacity * 2, (size_t)64);
         d->folders = xrealloc(d->folders, d->folder_capacity * sizeof *d->folders);
     }
-    d->folders[d->folder_count++] = (struct pending){.name = xstrdup(name), .at_stop = at_stop};
+    d->folders[d->folder_count++] = (struct pending){
+        .name = xstrdup(e->name), .changed_ms = e->changed_unix_ms, .at_stop = at_stop};
 }
 
 static void account_for(struct dir_opening *d, const char *folder)
@@ -632,21 +650,37 @@ static struct log *read_clean(struct survey *s, const char *folder)
 }
 
 /* D7: the files outrank the clean state. */
-static bool is_unchanged(const struct survey *s, const struct dir_entry *e, struct log *l)
+static bool is_unchanged(const struct dir_opening *d, const struct pending *p)
 {
+    struct log *l = p->at_stop;
     struct log_identity id = l->id;
     struct errmsg why = {""};
     bool blank;
 
-    if (read_identity(l->dir, e->name, &id, &blank, &why) != ERR_NONE)
+    if (read_identity(l->dir, p->name, &id, &blank, &why) != ERR_NONE)
         return false; /* recover_folder() reports it */
     if (!uuid_eq(&id.topic_id, &l->id.topic_id))
         errmsg_set(&why, "partition.metadata has another topic id");
-    else if (log_matches_folder(l, e->changed_unix_ms, s->stopped_ms, &why))
+    else if (log_matches_folder(l, p->changed_ms, d->stopped_ms, &why))
         return true;
     log_info(l->logger, "storage", "%s has changed since the clean stop and is recovered: %s",
              l->folder, why.text);
     return false;
+}
+
+static void take_if_unchanged(struct dir_opening *d, struct pending *p)
+{
+    if (p->at_stop == NULL || !is_unchanged(d, p))
+        return;
+
+    /* No thread changes the table now, and no other thread has this entry. */
+    struct checked *k = check_find(&d->checks, p->name);
+
+    if (k != NULL)
+        k->is_unchanged = true;
+    log_manager_insert(d->dir->manager, p->at_stop);
+    free(p->name);
+    *p = (struct pending){.name = NULL};
 }
 
 static void report_unknown(struct log_dir *d, const struct dir_entry *e)
@@ -677,6 +711,8 @@ static void survey_entry(void *ctx, const struct dir_entry *e)
     struct dir_opening *d = s->d;
     struct log_identity id;
 
+    if (stem_of_aside(e->name, "-delete") > 0)
+        atomic_store(&d->opening->has_leftovers, true);
     /* Whatever has a partition's name counts as that partition, even if it is no directory. */
     if (!folder_name_parse(e->name, &id)) {
         report_unknown(d->dir, e);
@@ -690,24 +726,14 @@ static void survey_entry(void *ctx, const struct dir_entry *e)
     }
     if (e->is_dir && e->device != s->device)
         atomic_store(&d->dir->shared->spans_file_systems, true);
-
-    struct log *l = read_clean(s, e->name);
-
-    if (l != NULL && is_unchanged(s, e, l)) {
-        log_manager_insert(d->dir->manager, l);
-        d->clean_count++;
-    } else {
-        push_folder(d, e->name, l);
-    }
+    push_folder(d, e, read_clean(s, e->name));
 }
 
-static void note_own_files(void *ctx, const struct dir_entry *e)
+static void note_device(void *ctx, const struct dir_entry *e)
 {
     struct survey *s = ctx;
 
-    if (strcmp(e->name, FILE_CLEAN_STATE) == 0)
-        s->stopped_ms = e->modified_unix_ms;
-    else if (strcmp(e->name, FILE_FORMAT) == 0)
+    if (strcmp(e->name, FILE_FORMAT) == 0)
         s->device = e->device;
 }
 
@@ -734,15 +760,20 @@ static enum err take_marker(struct survey *s, struct errmsg *why)
     return e == ERR_NONE ? dir_sync(d->env, d->path, why) : e;
 }
 
-static void start_workers(struct dir_opening *d)
+static void start_workers(struct dir_opening *d,
+                          void (*visit)(struct dir_opening *d, struct pending *p),
+                          void (*then)(struct dir_opening *d))
 {
     int count = MAX(d->dir->manager->options.recovery_threads_per_dir, 1);
 
     count = (int)MIN((size_t)count, d->folder_count);
     if (count == 0) {
-        dir_ended(d);
+        then(d);
         return;
     }
+    d->visit = visit;
+    d->then = then;
+    atomic_store(&d->next, 0);
     atomic_store(&d->workers_left, count);
     for (int i = 0; i < count; i++) {
         struct worker *w = xcalloc(1, sizeof *w);
@@ -777,10 +808,27 @@ static void report_survey(const struct dir_opening *d)
                  dir->path, d->folder_count);
 }
 
+static void recover_the_changed(struct dir_opening *d)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < d->folder_count; i++) {
+        if (d->folders[i].name != NULL)
+            d->folders[count++] = d->folders[i];
+    }
+    d->clean_count = d->folder_count - count;
+    d->folder_count = count;
+    read_moved(d);
+    if (!d->dir->clean)
+        ask_tails(d);
+    report_survey(d);
+    start_workers(d, recover_and_count, dir_ended);
+}
+
 static void run_survey(struct job *j)
 {
     struct dir_opening *d = CONTAINER_OF(j, struct dir_opening, job);
-    struct survey s = {.d = d};
+    struct survey s = {.d = d, .device = d->dir->format_device};
     struct log_identity ignored;
     struct errmsg why = {""};
     bool clean = d->dir->clean;
@@ -790,8 +838,10 @@ static void run_survey(struct job *j)
     log_dir_read_life(d->dir);
     if (clean) /* what it vouches for holds in this page cache too: before the marker goes */
         log_dir_keep_life(d->dir);
+    d->stopped_ms = d->dir->clean_state_ms;
 
-    enum err e = dir_list(d->dir->env, d->dir->path, note_own_files, &s, &why);
+    enum err e =
+        d->dir->ours ? ERR_NONE : dir_list(d->dir->env, d->dir->path, note_device, &s, &why);
 
     if (e == ERR_NONE)
         e = take_marker(&s, &why);
@@ -802,14 +852,12 @@ static void run_survey(struct job *j)
     if (e == ERR_NONE && d->dir->marker == MARKER_OURS)
         report_missing_checked(d);
     free(s.clean_bytes);
-    read_moved(d);
-    if (e != ERR_NONE)
+    if (e != ERR_NONE) { /* then no folder was listed */
         log_dir_set_offline(d->dir, why.text);
-    else if (!clean)
-        ask_tails(d);
-    if (e == ERR_NONE)
-        report_survey(d);
-    start_workers(d);
+        dir_ended(d);
+    } else {
+        start_workers(d, take_if_unchanged, recover_the_changed);
+    }
 }
 
 void log_manager_open_all(struct log_manager *m, struct loop *loop, struct message *done)

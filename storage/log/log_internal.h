@@ -232,6 +232,11 @@ struct log_dir {
     bool adopted;       /* it was Kafka's until this start */
     bool ours;          /* it has FILE_FORMAT */
     bool has_meta;
+    /* From the first listing at the start. A listing examines every partition, so it is not
+     * repeated for these. */
+    bool has_raft_folder;
+    int64_t clean_state_ms; /* when FILE_CLEAN_STATE was written; 0: there is none */
+    uint64_t format_device; /* of FILE_FORMAT, if the directory is ours */
 
     _Atomic(const char *) offline;
     _Atomic bool below_reserve;
