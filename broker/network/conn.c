@@ -25,7 +25,7 @@
 #define FRAME_STALL_NS (60ull * 1000000000u)
 
 struct conn {
-    struct list_node node;           /* worker->conns */
+    struct list_node node;           /* worker->conns or worker->dormant */
     struct list_node flush_node;     /* worker->flush */
     struct list_node starved_node;   /* worker->starved */
     struct list_node postponed_node; /* worker->postponed */
@@ -35,6 +35,8 @@ struct conn {
     struct principal *principal;
     struct authenticator *authenticator; /* NULL: no SASL */
     struct list requests;                /* in order of arrival */
+    /* This request and all before it let a Produce start behind them (C1). NULL: none is known. */
+    struct list_node *passed;
     int request_count;
     int64_t inflight_bytes;
     struct ioqueue out;
@@ -126,6 +128,8 @@ static void account(struct conn *c, int64_t bytes)
 
 static void drop_request(struct conn *c, struct request *r)
 {
+    if (c->passed == &r->node)
+        c->passed = NULL;
     list_remove(&r->node);
     c->request_count--;
     account(c, -(int64_t)r->frame_bytes);
@@ -287,8 +291,10 @@ void conn_flush_all(struct worker *w)
     conn_resume_starved(w);
 }
 
-void conn_request_answered(struct conn *c)
+void conn_request_answered(struct conn *c, const struct request *r)
 {
+    if (r->close_after)
+        c->passed = NULL;
     if (c->frame != NULL) /* it may have waited for this: its silence was ours */
         touch(c);
     gather(c);
@@ -303,7 +309,8 @@ static struct request *next_to_start(struct conn *c)
 {
     if (c->muted_until_ns != 0)
         return NULL;
-    list_for_each (n, &c->requests) {
+    for (struct list_node *n = c->passed != NULL ? c->passed->next : c->requests.head.next;
+         n != &c->requests.head; n = n->next) {
         struct request *r = list_entry(n, struct request, node);
 
         if (r->state == REQUEST_QUEUED)
@@ -312,6 +319,7 @@ static struct request *next_to_start(struct conn *c)
             return NULL;
         if (!request_is_produce(r) || r->close_after)
             return NULL;
+        c->passed = n;
     }
     return NULL;
 }
@@ -747,6 +755,7 @@ static void on_event(struct stream *s, unsigned events)
     struct conn *c = s->ctx;
 
     if (events & STREAM_HANGUP) {
+        touch(c); /* it may still have requests to serve (C6), so it is not dormant */
         hang_up(c);
         pump(c);
         return;
@@ -793,13 +802,32 @@ static void refuse_stalled(struct conn *c)
     refuse(c, &why);
 }
 
+static uint64_t idle_for_ns(const struct conn *c, uint64_t now_ns)
+{
+    return now_ns > c->active_ns ? now_ns - c->active_ns : 0;
+}
+
+/* C7. Whatever arrives next calls touch(), which puts the connection back into worker->conns. */
+static bool may_become_dormant(const struct conn *c)
+{
+    struct list_node *last = c->worker->dormant.head.prev;
+
+    return c->frame == NULL && c->length_have == 0 && c->leftover == NULL &&
+           list_empty(&c->requests) &&
+           (list_empty(&c->worker->dormant) || conn_of_node(last)->active_ns <= c->active_ns);
+}
+
 void conn_check_idle(struct worker *w, uint64_t now_ns)
 {
     uint64_t idle_max_ns = (uint64_t)w->node->config->connections_max_idle_ms * 1000000u;
+    struct list_node *first;
 
+    while ((first = list_first(&w->dormant)) != NULL &&
+           idle_for_ns(conn_of_node(first), now_ns) >= idle_max_ns)
+        conn_close(conn_of_node(first));
     list_for_each_safe (n, &w->conns) {
         struct conn *c = list_entry(n, struct conn, node);
-        uint64_t idle_ns = now_ns > c->active_ns ? now_ns - c->active_ns : 0;
+        uint64_t idle_ns = idle_for_ns(c, now_ns);
 
         if (idle_ns < FRAME_STALL_NS && idle_ns < idle_max_ns)
             return; /* sorted: the rest has been active since */
@@ -810,6 +838,9 @@ void conn_check_idle(struct worker *w, uint64_t now_ns)
         } else if (idle_ns >= idle_max_ns && (list_empty(&c->requests) || c->blocked ||
                                               c->reading_over || c->muted_until_ns != 0)) {
             conn_close(c);
+        } else if (may_become_dormant(c)) {
+            list_remove(&c->node);
+            list_push_back(&w->dormant, &c->node);
         }
     }
 }

@@ -15,6 +15,9 @@
  *  C6  Every whole request that has arrived is served, in order, even if the peer has since closed
  *      or reset the connection: a producer with acks=0 waits for nothing before it closes.
  * Responses that can no longer be sent are dropped, and a Fetch does not wait for records then.
+ *  C7  A connection that has been silent for a minute, with no request begun or under way, is
+ *      dormant. Nothing but connections.max.idle.ms can close it, so the check for idle connections
+ *      does not visit it before that time.
  *  CQ  While a quota mutes the connection, no request starts and nothing is read, not even the rest
  *      of a frame, because its memory could not be given back. Responses still leave.
  *
@@ -64,7 +67,7 @@ void conn_set_live_index(struct conn *c, uint64_t index);
 struct authenticator *conn_authenticator(const struct conn *c);
 
 /* For request.c. */
-void conn_request_answered(struct conn *c);
+void conn_request_answered(struct conn *c, const struct request *r);
 void conn_request_appended(struct conn *c, struct request *r);
 void conn_log_refusal(const struct conn *c, const struct refusal *why);
 /* Mutes the connection until at least `until_ns` (CQ). */

@@ -63,7 +63,7 @@ static void request_end(struct request *r)
         return;
     }
     count_answer(r);
-    conn_request_answered(c);
+    conn_request_answered(c, r);
 }
 
 void *request_response(struct request *r)

@@ -201,6 +201,7 @@ enum err worker_new(struct node *n, int index, const struct worker_options *o, s
     w->options = *o;
     w->index = index;
     list_init(&w->conns);
+    list_init(&w->dormant);
     list_init(&w->starved);
     list_init(&w->unauthenticated);
     list_init(&w->token_checks);
@@ -250,6 +251,7 @@ static void on_close(struct message *m)
     struct list_node *n;
 
     w->closing = true;
+    list_splice_back(&w->conns, &w->dormant);
     while ((n = list_first(&w->conns)) != NULL)
         conn_close(conn_of_node(n));
     for (int i = 0; i < service_count(w); i++)

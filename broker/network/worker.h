@@ -83,6 +83,7 @@ struct worker {
     struct loop *loop;
     struct image_cache images;
     struct list conns;      /* the longest idle first */
+    struct list dormant;    /* those of conn.h, C7, in the same order; they are not in `conns` */
     _Atomic int conn_count; /* read by whoever accepts */
     int64_t inflight_bytes; /* received and not yet answered */
     int64_t inflight_bytes_max;

@@ -660,6 +660,24 @@ static void failed_produce_without_acks_closes(void **state)
     assert_int_equal(f->produce_count, 2);
 }
 
+/* The same holds if a Produce fails after later ones have started. */
+static void nothing_starts_behind_an_appended_produce_that_fails(void **state)
+{
+    struct fixture *f = *state;
+
+    for (int32_t i = 1; i <= 4; i++)
+        feed_produce(f, i, -1);
+    run(f);
+    request_appended(f->produce[0]);
+    request_appended(f->produce[1]);
+    request_finish_silent(f->produce[1], true);
+    request_finish_silent(f->produce[2], false);
+    run(f);
+    assert_int_equal(f->produce_count, 3);
+    answer_produce(f, 0);
+    assert_true(f->script->closed);
+}
+
 /* What one connection has sent together does not keep the others waiting: after 10 ms they have
  * their turn. */
 static void many_requests_take_several_turns(void **state)
@@ -1063,6 +1081,38 @@ static void idle_connections_close(void **state)
     assert_true(f->script->closed);
 }
 
+/* C7: the check leaves a dormant connection alone, and watches it again once it has sent bytes. */
+static void a_dormant_connection_can_still_stall(void **state)
+{
+    struct fixture *f = *state;
+
+    test_env_advance_ms(&f->t, 61000);
+    conn_check_idle(f->worker, env_now_ns(&f->t.env));
+    assert_true(list_empty(&f->worker->conns));
+    assert_false(f->script->closed);
+    feed(f, "\x00\x00\x00\x0a\x00", 5);
+    run(f);
+    assert_true(list_empty(&f->worker->dormant));
+    test_env_advance_ms(&f->t, 61000);
+    conn_check_idle(f->worker, env_now_ns(&f->t.env));
+    assert_true(f->script->closed);
+}
+
+static void a_connection_with_a_waiting_request_is_not_dormant(void **state)
+{
+    struct fixture *f = *state;
+
+    feed_produce(f, 1, -1);
+    run(f);
+    for (int minute = 0; minute < 11; minute++) {
+        test_env_advance_ms(&f->t, 61000);
+        conn_check_idle(f->worker, env_now_ns(&f->t.env));
+    }
+    assert_false(f->script->closed);
+    answer_produce(f, 0);
+    check_answers(f, (const uint32_t[]){1}, 1);
+}
+
 /* P9: what a host does is news to the log once, whichever worker meets it. */
 static void an_offence_is_news_once(void **state)
 {
@@ -1113,6 +1163,7 @@ int main(void)
         CASE(produce_requests_start_and_end_in_order),
         CASE(other_requests_wait_for_produce),
         CASE(failed_produce_without_acks_closes),
+        CASE(nothing_starts_behind_an_appended_produce_that_fails),
         CASE(many_requests_take_several_turns),
         CASE(many_configs_take_several_turns),
         CASE(large_answers_are_made_one_by_one),
@@ -1134,6 +1185,8 @@ int main(void)
         CASE(end_of_stream_within_a_request),
         CASE(stalled_frames_and_idle_connections_close),
         CASE(idle_connections_close),
+        CASE(a_dormant_connection_can_still_stall),
+        CASE(a_connection_with_a_waiting_request_is_not_dormant),
         CASE(an_offence_is_news_once),
     };
 
