@@ -151,6 +151,8 @@ static void on_ready(void *ctx)
     log_info(&p->logger, "main", "ready after %.1f ms",
              (double)(env_now_ns(p->env) - p->started_ns) / 1e6);
     notify_systemd("READY=1");
+    /* The start has freed its listings, checkpoints and older images, a tenth of the heap. */
+    (void)malloc_trim(0);
 }
 
 /* Also after the start: the quorum's own directory failed (P10). Nothing that is acknowledged

@@ -1,6 +1,7 @@
 #include "replication/partition.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "protocol/base/mutant.h"
 
@@ -475,8 +476,14 @@ static void take_members(struct partition *p, const struct partition_state *s, u
             members[i].proposed = members[i].unresolved = false;
     }
     CHECK(isr_found == s->isr_count); /* the state machine keeps the ISR inside the replicas */
-    free(p->members);
-    p->members = members;
+    /* An array that is replaced by another thread's leaves a hole in the first thread's heap. */
+    if (p->members != NULL && p->member_count == s->replica_count) {
+        memcpy(p->members, members, (size_t)s->replica_count * sizeof *members);
+        free(members);
+    } else {
+        free(p->members);
+        p->members = members;
+    }
     p->member_count = s->replica_count;
     p->isr_count = s->isr_count;
     if (newer)

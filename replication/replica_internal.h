@@ -30,6 +30,8 @@ struct unlocked_facts {
 struct replica {
     /* In the manager, and under its lock. */
     struct hmap_node node;
+    struct uuid topic_id; /* the log's, beside the node so that a lookup need not read the log */
+    int32_t index;
     struct list_node tick_node;
     uint64_t round;   /* in which it was ticked last */
     bool is_in_quiet; /* tick_node is in that list, and not in to_tick */

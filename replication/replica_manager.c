@@ -24,9 +24,8 @@ static struct replica *find(struct replica_manager *m, const struct uuid *topic_
              hmap_first_with_hash(&m->replicas, replica_hash(m, topic_id, partition));
          n != NULL; n = hmap_next_with_hash(n)) {
         struct replica *r = CONTAINER_OF(n, struct replica, node);
-        const struct log_identity *id = log_identity(r->log);
 
-        if (id->partition == partition && uuid_eq(&id->topic_id, topic_id))
+        if (r->index == partition && uuid_eq(&r->topic_id, topic_id))
             return r;
     }
     return NULL;
@@ -344,6 +343,8 @@ static struct replica *replica_new(struct replica_manager *m, struct log *log,
     atomic_init(&r->refs, 1);
     atomic_init(&r->moves, 1);
     r->manager = m;
+    r->topic_id = log_identity(log)->topic_id;
+    r->index = log_identity(log)->partition;
     r->log = log_ref(log);
     mutex_init(&r->lock, m->options.env);
     r->partition = partition_new(m->options.node_id, high_watermark_checkpoint);
@@ -937,10 +938,11 @@ static int by_name(const void *a, const void *b)
     return c != 0 ? c : uuid_cmp(&i->topic_id, &j->topic_id);
 }
 
-void replica_manager_each(struct replica_manager *m, void (*fn)(void *ctx, struct replica *r),
-                          void *ctx)
+void replica_manager_each_if(struct replica_manager *m,
+                             bool (*wanted)(void *ctx, struct replica *r),
+                             void (*fn)(void *ctx, struct replica *r), void *ctx)
 {
-    size_t count = 0;
+    size_t count = 0, kept = 0;
 
     mutex_lock(&m->lock);
 
@@ -949,12 +951,24 @@ void replica_manager_each(struct replica_manager *m, void (*fn)(void *ctx, struc
     for (struct hmap_node *n = hmap_begin(&m->replicas); n != NULL; n = hmap_after(&m->replicas, n))
         all[count++] = replica_ref(CONTAINER_OF(n, struct replica, node));
     mutex_unlock(&m->lock);
-    qsort(all, count, sizeof *all, by_name);
     for (size_t i = 0; i < count; i++) {
+        if (wanted == NULL || wanted(ctx, all[i]))
+            all[kept++] = all[i];
+        else
+            replica_unref(all[i]);
+    }
+    qsort(all, kept, sizeof *all, by_name);
+    for (size_t i = 0; i < kept; i++) {
         fn(ctx, all[i]);
         replica_unref(all[i]);
     }
     free(all);
+}
+
+void replica_manager_each(struct replica_manager *m, void (*fn)(void *ctx, struct replica *r),
+                          void *ctx)
+{
+    replica_manager_each_if(m, NULL, fn, ctx);
 }
 
 /* ---- metrics ---- */

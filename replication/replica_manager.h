@@ -284,6 +284,11 @@ bool replica_manager_tick(struct replica_manager *m, uint64_t lag_max_ns);
 /* Each replica in the order of topic name and partition; fn borrows it. */
 void replica_manager_each(struct replica_manager *m, void (*fn)(void *ctx, struct replica *r),
                           void *ctx);
+/* The same for the replicas that `wanted` accepts. It sees them in no particular order and must
+ * change nothing. Only the accepted ones are sorted, which is most of the cost. */
+void replica_manager_each_if(struct replica_manager *m,
+                             bool (*wanted)(void *ctx, struct replica *r),
+                             void (*fn)(void *ctx, struct replica *r), void *ctx);
 void replica_manager_register_metrics(struct replica_manager *m, struct metrics *metrics);
 
 #endif

@@ -253,19 +253,27 @@ struct epochs_ahead {
 
 /* What the quorum has lost, the log may still know: a leader whose epoch is not above all in it
  * would write what recovery, readers and followers take for damage. */
+static bool is_epoch_ahead(void *ctx, struct replica *r)
+{
+    const struct epochs_ahead *a = ctx;
+    const struct log_identity *id = log_identity(replica_log(r));
+    const struct topic_image *t = image_topic_by_id(a->image, &id->topic_id);
+    const struct partition_image *p = t != NULL ? topic_partition(t, id->partition) : NULL;
+
+    return p != NULL && log_latest_epoch(replica_log(r)) > p->leader_epoch;
+}
+
 static void add_epoch_ahead(void *ctx, struct replica *r)
 {
     const struct epochs_ahead *a = ctx;
     struct own_proposal *o = a->proposal;
     MetaUnfenceBroker *u = o->proposal.command->unfence_broker;
     const struct log_identity *id = log_identity(replica_log(r));
-    const struct topic_image *t = image_topic_by_id(a->image, &id->topic_id);
-    const struct partition_image *p = t != NULL ? topic_partition(t, id->partition) : NULL;
     int32_t latest = log_latest_epoch(replica_log(r));
     struct uuid *topic_id;
     MetaUnfenceBroker__Epoch *e;
 
-    if (p == NULL || latest <= p->leader_epoch)
+    if (!is_epoch_ahead(ctx, r)) /* the log was truncated meanwhile */
         return;
     if (u->epochs == NULL)
         u->epochs = own_array(o, (size_t)image_partition_count(a->image), sizeof *u->epochs);
@@ -292,7 +300,8 @@ static void unfence_broker(struct membership *m)
     o->proposal.command->body_case = META_COMMAND__BODY_UNFENCE_BROKER;
     o->proposal.command->unfence_broker = u;
     if (image_feature(image, "fluxmq.version") >= EPOCHS_LEVEL)
-        replica_manager_each(m->node->replicas, add_epoch_ahead, &(struct epochs_ahead){o, image});
+        replica_manager_each_if(m->node->replicas, is_epoch_ahead, add_epoch_ahead,
+                                &(struct epochs_ahead){o, image});
     image_unref(image);
     raft_node_propose(m->node->raft, &o->proposal);
 }

@@ -123,15 +123,19 @@ void replica_reports_offline(struct replica_reports *m, const struct log_identit
 
 /* A registration takes every replica for whole; those that recovery found broken are reported
  * before this broker may lead anything. */
-static void report_if_offline(void *ctx, struct replica *r)
+/* A replica that is offline stays so. */
+static bool is_offline(void *ctx, struct replica *r)
 {
-    struct replica_view v;
+    (void)ctx;
+    return log_offline_reason(replica_log(r)) != NULL;
+}
 
-    replica_look(r, &v);
-    if (v.offline_reason == NULL)
-        return;
-    log_offline(ctx, log_identity(replica_log(r)), v.offline_reason);
-    add_offline(ctx, log_identity(replica_log(r)), v.offline_reason);
+static void report_offline(void *ctx, struct replica *r)
+{
+    const struct log *l = replica_log(r);
+
+    log_offline(ctx, log_identity(l), log_offline_reason(l));
+    add_offline(ctx, log_identity(l), log_offline_reason(l));
 }
 
 struct untold {
@@ -158,11 +162,9 @@ static void add_if_untold(void *ctx, struct replica *r)
 {
     struct untold *u = ctx;
     const struct log_identity *id = log_identity(replica_log(r));
-    struct replica_view v;
 
-    replica_look(r, &v);
-    if (v.offline_reason != NULL && !is_told(u, id))
-        add_offline(u->reports, id, v.offline_reason);
+    if (!is_told(u, id))
+        add_offline(u->reports, id, log_offline_reason(replica_log(r)));
 }
 
 static void on_report_again(struct loop_timer *t)
@@ -171,7 +173,7 @@ static void on_report_again(struct loop_timer *t)
     struct image *image = image_slot_acquire(&m->node->images);
     struct untold u = {.reports = m, .image = image};
 
-    replica_manager_each(m->node->replicas, add_if_untold, &u);
+    replica_manager_each_if(m->node->replicas, is_offline, add_if_untold, &u);
     propose_offline(m);
     image_unref(image);
 }
@@ -413,7 +415,7 @@ void replica_reports_attach(struct replica_reports *m, struct loop *meta_loop)
 
 void replica_reports_all_offline(struct replica_reports *m)
 {
-    replica_manager_each(m->node->replicas, report_if_offline, m);
+    replica_manager_each_if(m->node->replicas, is_offline, report_offline, m);
     propose_offline(m);
 }
 
