@@ -35,6 +35,11 @@
 #define LIST_ENTRIES_MAX   10000000u
 #define DESCRIPTORS_KEPT   ((rlim_t)128) /* or a quarter, where there are few */
 
+/* When a small step is mapped; see is_dense(). */
+#define DENSE_WRITE_BYTES_MAX ((uint64_t)1 << 10)
+#define DENSE_FROM_BYTES      ((uint64_t)128 << 10)
+#define DENSE_DESCRIPTORS_MAX 4096
+
 #ifndef MADV_POPULATE_WRITE
 #define MADV_POPULATE_WRITE 23
 #endif
@@ -60,7 +65,7 @@ struct posix_file {
     uint8_t *cells; /* FILE_CELLS_BYTES_MAX of address space, in use up to ready_end; or NULL */
     /* What came since room was made last, by either way: decides whether the next step is mapped.
      */
-    _Atomic uint64_t bytes_copied, bytes_pwritten;
+    _Atomic uint64_t bytes_copied, bytes_pwritten, writes;
     /* The size at the last sync, and its growth since the sync before; UINT64_MAX: no sync yet. */
     _Atomic uint64_t synced_size, bytes_per_sync;
 };
@@ -191,7 +196,12 @@ static struct window *window_new(struct posix_file *f, uint64_t begin, uint64_t 
 
     if (p == MAP_FAILED)
         return NULL;
-    populate(p, (size_t)(end - from));
+    /* A small step may take seconds to fill. Its pages come one at a time, so that a sync writes no
+     * zeros and no large folio. */
+    if (end - begin <= DISK_STEP_UNMAPPED_BYTES)
+        (void)madvise(p, (size_t)(end - from), MADV_RANDOM);
+    else
+        populate(p, (size_t)(end - from));
 
     struct window *w = xmalloc(sizeof *w);
 
@@ -377,6 +387,18 @@ static bool fills_between_syncs(const struct posix_file *f, uint64_t step_bytes)
     return MAX(atomic_load(&f->bytes_per_sync), unsynced_bytes(f)) >= step_bytes;
 }
 
+/* Whether so many writes share a page that one fault costs less than their system calls. A log that
+ * is still short keeps a file that ends with its last record. Descriptors are numbered from the
+ * lowest free one, so the bound on the number also bounds the process's mappings. */
+static bool is_dense(struct posix_file *f, uint64_t begin)
+{
+    uint64_t writes = atomic_exchange_explicit(&f->writes, 0, memory_order_relaxed);
+    uint64_t bytes = atomic_load(&f->bytes_copied) + atomic_load(&f->bytes_pwritten);
+
+    return bytes <= writes * DENSE_WRITE_BYTES_MAX && begin >= DENSE_FROM_BYTES &&
+           f->fd < DENSE_DESCRIPTORS_MAX;
+}
+
 static enum err posix_ready(struct file *file, uint64_t end, struct errmsg *why)
 {
     struct posix_file *f = posix(file);
@@ -386,7 +408,8 @@ static enum err posix_ready(struct file *file, uint64_t end, struct errmsg *why)
         return ERR_NONE;
 
     /* An unmapped step leaves the file's size alone: it then ends with its last record. */
-    bool map = is_written_in_small_pieces(f) && end - begin > DISK_STEP_UNMAPPED_BYTES &&
+    bool dense = is_dense(f, begin) && end - begin == DISK_STEP_UNMAPPED_BYTES;
+    bool map = is_written_in_small_pieces(f) && (dense || end - begin > DISK_STEP_UNMAPPED_BYTES) &&
                fills_between_syncs(f, end - begin) && !f->no_fallocate;
 
     if (!f->no_fallocate && allocate(f->fd, map ? 0 : FALLOC_FL_KEEP_SIZE, begin, end) != 0) {
@@ -498,6 +521,8 @@ static enum err posix_write(struct file *file, uint64_t offset, const void *p, s
         atomic_fetch_add_explicit(size < MEMCPY_BELOW_BYTES ? &f->bytes_copied : &f->bytes_pwritten,
                                   size, memory_order_relaxed);
     }
+
+    atomic_fetch_add_explicit(&f->writes, 1, memory_order_relaxed);
 
     uint64_t end = offset + size;
 

@@ -3,9 +3,9 @@
  * Two ways in: a write below 32 KB into the mapped, populated step is one memcpy; everything else
  * is a pwrite (the page cache is one, readers see both). A file is extended by fallocate, so that a
  * full disk is an errno; where a mapped page cannot be written all the same, the SIGBUS is caught
- * and a pwrite says why. A step of DISK_STEP_UNMAPPED_BYTES or less belongs to
- * a file that is hardly written: it is preallocated behind the file's size and not mapped; nor is
- * one that follows large writes, or that nothing was written before.
+ * and a pwrite says why. A step of DISK_STEP_UNMAPPED_BYTES or less belongs to a file that is
+ * written slowly. Unless its writes are tiny, it is preallocated behind the file's size and not
+ * mapped. Neither is a step that follows large writes, or the first step of a file.
  *
  * Two ways out: what lies in a mapped step is handed out as memory that keeps the step mapped; all
  * else as a range of the file for sendfile. Pages that are only on disk are never dereferenced.

@@ -176,6 +176,45 @@ static void a_file_that_is_synced_often_is_not_mapped(void **state)
     file_unref(f);
 }
 
+/* Fills a step of the smallest size with writes of `size` bytes, and says whether it was mapped. */
+static bool fill_small_step(struct file *f, size_t size)
+{
+    uint64_t begin = file_size(f);
+    uint8_t piece[2048], found[sizeof piece];
+    struct iobuf *view;
+    struct errmsg why;
+    size_t n;
+
+    memset(piece, (int)(begin / DISK_STEP_UNMAPPED_BYTES) + 1, size);
+    assert_int_equal(file_ready(f, begin + DISK_STEP_UNMAPPED_BYTES, &why), ERR_NONE);
+    while (file_size(f) < begin + DISK_STEP_UNMAPPED_BYTES)
+        assert_int_equal(file_write(f, file_size(f), piece, size, &why), ERR_NONE);
+    assert_int_equal(file_read(f, file_size(f) - size, found, size, &n), ERR_NONE);
+    assert_memory_equal(found, piece, size);
+    assert_int_equal(file_view(f, begin, size, &view), ERR_NONE);
+
+    bool mapped = view->ptr != NULL;
+
+    iobuf_unref(view);
+    return mapped;
+}
+
+static void a_small_step_is_mapped_after_tiny_writes(void **state)
+{
+    struct file *f = open_new(*state);
+    struct errmsg why;
+
+    assert_false(fill_small_step(f, 256));
+    assert_false(fill_small_step(f, 256)); /* the file is still short */
+    assert_true(fill_small_step(f, 2048));
+    assert_false(fill_small_step(f, 256));
+    assert_true(fill_small_step(f, 256));
+    assert_int_equal(file_sync(f, &why), ERR_NONE);
+    assert_int_equal(file_sync(f, &why), ERR_NONE);
+    assert_false(fill_small_step(f, 256)); /* it is synced more often than a step fills */
+    file_unref(f);
+}
+
 /* A step of the smallest size leaves the file's size alone: it ends with its last byte. */
 static void small_steps_do_not_show(void **state)
 {
@@ -269,6 +308,7 @@ int main(void)
         TEST(large_pieces_are_not_mapped),
         TEST(a_file_that_is_synced_often_is_not_mapped),
         TEST(small_steps_do_not_show),
+        TEST(a_small_step_is_mapped_after_tiny_writes),
         TEST(a_mapped_page_may_refuse_a_store),
         TEST(what_was_loaded_is_there_without_a_page_cache),
         TEST(errors_have_names),
