@@ -19,6 +19,7 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/syscall.h>
 #include <sys/sysmacros.h>
 #include <sys/vfs.h>
 #include <sys/uio.h>
@@ -32,6 +33,7 @@
 #define FRESH_BYTES        ((uint64_t)64 << 10)
 #define PROBES_MAX         64
 #define LOAD_CHUNK_BYTES   ((size_t)64 << 10)
+#define LOAD_CHUNKS_MAX    32 /* of one read */
 #define LIST_ENTRIES_MAX   10000000u
 #define DESCRIPTORS_KEPT   ((rlim_t)128) /* or a quarter, where there are few */
 
@@ -42,6 +44,11 @@
 
 #ifndef MADV_POPULATE_WRITE
 #define MADV_POPULATE_WRITE 23
+#endif
+
+/* cachestat() came with Linux 6.5, and older headers lack its number. */
+#if !defined(SYS_cachestat) && (defined(__x86_64__) || defined(__aarch64__))
+#define SYS_cachestat 451
 #endif
 
 /* One mapped step of a file. Views hold it, so that it stays mapped while they are out (S2). */
@@ -58,6 +65,7 @@ struct posix_file {
     char *path; /* as it was opened, for messages */
     bool read_only, no_fallocate;
     atomic_bool kept_elsewhere; /* what was read of it is not in the page cache */
+    atomic_bool counts_pages;   /* it was loaded, and cachestat() then saw its pages */
     _Atomic uint64_t size, ready_end;
     struct mutex lock;                   /* of the window table */
     struct window *windows[WINDOWS_MAX]; /* oldest first */
@@ -622,6 +630,27 @@ static int probe(int fd, uint64_t at)
     return n == 1;
 }
 
+/* Whether the page cache has all pages of the range, which may still be on their way from the disk.
+ * Unlike probe(), this starts no read. False also if the kernel does not say. */
+static bool has_all_pages(int fd, uint64_t offset, size_t size)
+{
+#ifdef SYS_cachestat
+    struct {
+        uint64_t offset, size;
+    } range = {offset, size};
+    struct {
+        uint64_t cached, dirty, in_writeback, evicted, recently_evicted;
+    } pages = {.cached = 0};
+    uint64_t span = offset + size - page_floor(offset);
+
+    return syscall(SYS_cachestat, fd, &range, &pages, 0) == 0 &&
+           pages.cached * (uint64_t)sysconf(_SC_PAGESIZE) >= span;
+#else
+    (void)fd, (void)offset, (void)size;
+    return false;
+#endif
+}
+
 /* The last bytes that were written, and not synced yet, count as resident, as a mapped step does.
  * That saves each follower and each consumer at the tail two system calls for each partition. */
 static bool is_fresh(const struct posix_file *f, uint64_t offset)
@@ -644,6 +673,11 @@ static bool posix_resident(struct file *file, uint64_t offset, size_t size)
         window_unref(w);
         return true;
     }
+    /* A probe that misses reads a few pages out of order, and the kernel then stops reading ahead
+     * in large pieces. So a file that had to be loaded is asked in a way that reads nothing. */
+    if (size > 0 && atomic_load_explicit(&f->counts_pages, memory_order_relaxed) &&
+        !has_all_pages(f->fd, offset, size))
+        return false;
     for (uint64_t at = 0; there == 1 && at < size; at += every)
         there = probe(f->fd, offset + at);
     if (there == 1 && size > 1 && page_floor(offset + size - 1) != page_floor(offset))
@@ -669,24 +703,47 @@ static bool is_kept_elsewhere(int fd, uint64_t at)
     return true;
 }
 
+/* Reads the start of the range and drops the bytes. One large read lets the disk work on all of it
+ * at once, and every chunk of it goes to the same scratch buffer. Returns as preadv(). */
+static ssize_t read_and_drop(int fd, uint64_t offset, uint64_t size, void *scratch)
+{
+    struct iovec chunks[LOAD_CHUNKS_MAX];
+    int count = 0;
+
+    for (uint64_t at = 0; at < size && count < LOAD_CHUNKS_MAX; at += LOAD_CHUNK_BYTES)
+        chunks[count++] = (struct iovec){scratch, (size_t)MIN(size - at, LOAD_CHUNK_BYTES)};
+    return preadv(fd, chunks, count, (off_t)offset);
+}
+
+/* Plain reads let the kernel read ahead into large folios. POSIX_FADV_WILLNEED would bring single
+ * pages, which cost far more CPU time to read and to send. */
 static enum err posix_load(struct file *file, uint64_t offset, size_t size)
 {
     struct posix_file *f = posix(file);
     uint8_t *scratch = xmalloc(LOAD_CHUNK_BYTES);
-    uint64_t begin = offset;
+    uint64_t at = offset, end = MIN(offset + size, posix_size(file));
     enum err e = ERR_NONE;
-    size_t n = 1;
 
-    (void)posix_fadvise(f->fd, (off_t)offset, (off_t)size, POSIX_FADV_WILLNEED);
-    while (e == ERR_NONE && size > 0 && n > 0) {
-        e = posix_read(file, offset, scratch, MIN(size, LOAD_CHUNK_BYTES), &n);
-        offset += n;
-        size -= n;
+    while (e == ERR_NONE && at < end) {
+        ssize_t n = read_and_drop(f->fd, at, end - at, scratch);
+
+        if (n == 0)
+            break; /* truncated from outside: the next read is short, and reports it */
+        if (n > 0)
+            at += (uint64_t)n;
+        else if (errno != EINTR)
+            e = err_of_errno(errno);
     }
     free(scratch);
-    if (e == ERR_NONE && is_kept_elsewhere(f->fd, begin))
+    if (e != ERR_NONE)
+        return e;
+    if (is_kept_elsewhere(f->fd, offset))
         atomic_store_explicit(&f->kept_elsewhere, true, memory_order_relaxed);
-    return e;
+    /* What was just read must count as resident. On overlayfs, cachestat() sees no page at all. */
+    if (at > offset)
+        atomic_store_explicit(&f->counts_pages, has_all_pages(f->fd, offset, (size_t)(at - offset)),
+                              memory_order_relaxed);
+    return ERR_NONE;
 }
 
 /* ---- durability ---- */
