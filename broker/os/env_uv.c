@@ -16,6 +16,8 @@
 #include "storage/os/disk_posix.h"
 
 #define MAIL_NS 10000000u /* of a turn */
+/* Threads that sync mostly wait for the disk, so they need no core of their own. */
+#define EXTRA_SYNC_THREADS 2
 
 struct pool_queue {
     int nice; /* of its threads */
@@ -533,7 +535,8 @@ enum err env_uv_new(int pool_threads, struct env **out, struct errmsg *why)
     for (size_t i = 0; i < ARRAY_COUNT(e->pools); i++) {
         /* Where cores are few, who serves clients goes first. */
         e->pools[i].nice = i == JOB_LONG ? 5 : 0;
-        enum err err = pool_start(&e->pools[i], pool_threads, why);
+        int threads = pool_threads + (i == JOB_SYNC ? EXTRA_SYNC_THREADS : 0);
+        enum err err = pool_start(&e->pools[i], threads, why);
 
         if (err != ERR_NONE)
             return err; /* the process ends */

@@ -8,6 +8,9 @@
  * who asks meanwhile hardly notices. */
 #define SYNC_ROUND_MAX  128
 #define SYNC_BEHIND_MAX 4
+/* Syncs of different files overlap on the disk, so acknowledgements get more syncers. Background
+ * syncs alone neither start nor keep more than SYNCERS_PER_DIR. */
+#define AWAITED_SYNCERS_PER_DIR 4
 
 struct sync_job {
     struct job job;
@@ -33,7 +36,8 @@ static int take_round(struct log_dir *d, struct log *round[SYNC_ROUND_MAX + SYNC
     mutex_lock(&d->lock);
     int count = take_queued(&d->sync_awaited, SYNC_ROUND_MAX, round);
 
-    count += take_queued(&d->sync_behind, SYNC_BEHIND_MAX, round + count);
+    if (count > 0 || d->syncers <= SYNCERS_PER_DIR)
+        count += take_queued(&d->sync_behind, SYNC_BEHIND_MAX, round + count);
     if (count == 0)
         d->syncers--;
     mutex_unlock(&d->lock);
@@ -110,7 +114,7 @@ void log_dir_request_sync(struct log_dir *d, struct log *l, enum sync_need need)
         l->sync_need = need;
         list_push_back(need == SYNC_AWAITED ? &d->sync_awaited : &d->sync_behind, &l->sync_node);
     }
-    if (d->syncers < SYNCERS_PER_DIR) {
+    if (d->syncers < (need == SYNC_AWAITED ? AWAITED_SYNCERS_PER_DIR : SYNCERS_PER_DIR)) {
         d->syncers++;
         s = xcalloc(1, sizeof *s);
         s->dir = d;
