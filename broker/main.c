@@ -23,8 +23,10 @@
 #include "broker/config/config_authorizer.h"
 #include "broker/os/cli_machine.h"
 #include "broker/config/config.h"
+#include "broker/config/config_keys.h"
 #include "broker/config/config_tls.h"
 #include "broker/os/env_uv.h"
+#include "broker/os/env_uv_ring.h"
 #include "broker/os/process_metrics.h"
 #include "broker/http/http.h"
 #include "broker/node.h"
@@ -380,6 +382,8 @@ static int run(struct process *p, const struct config_arguments *a)
     CHECK(sem_init(&p->stopped, 0, 0) == 0);
 
     o.env = p->env;
+    if (str_eq_nocase(config_value(p->config, NULL, "io.uring.enable"), "true"))
+        o.stream_batch_new = env_uv_ring_new;
     wait_for_predecessor(p->config, &p->logger);
 
     enum err e = security_start_audit(&p->security, p->config, p->env, &p->logger, &why);

@@ -611,7 +611,8 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     const struct worker_options worker_options = {.apis = &api_table,
                                                   .authorizer = o->authorizer,
                                                   .services = {&group_service, &txn_service},
-                                                  .on_quiet = on_worker_quiet};
+                                                  .on_quiet = on_worker_quiet,
+                                                  .stream_batch_new = o->stream_batch_new};
 
     n->workers = xcalloc((size_t)n->config->workers, sizeof *n->workers);
     for (int i = 0; i < n->config->workers; i++) {

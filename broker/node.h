@@ -21,6 +21,7 @@ struct node_options {
     const struct config *config;
     /* The libuv loop under a loop of the real env, for raft_disk_uv; NULL in the simulator. */
     struct uv_loop_s *(*uv_loop)(struct loop *loop);
+    stream_batch_new_fn *stream_batch_new; /* for each worker; NULL without io.uring.enable */
     struct raft_io *(*raft_disk_new)(void *ctx, struct raft_node *n); /* NULL: raft_disk_uv */
     void *raft_disk_ctx;
     /* What this software says that it knows; NULL: supported_features. Older software has lower

@@ -316,6 +316,10 @@ const struct config_key config_broker_keys[] = {
     WORKS("inter.broker.listener.name", STRING, NULL, "", NULL, 0,
           "The listener that followers fetch from. It must be advertised. If it is not set, it is "
           "the one that security.inter.broker.protocol names."),
+    WORKS("io.uring.enable", BOOLEAN, "false", "", NULL, OURS | UNLISTED,
+          "Lets each worker receive and send on many plaintext connections with one system call. "
+          "This saves CPU time when many clients send small requests. If the kernel does not "
+          "permit io_uring, the node logs a warning and runs without it."),
     ACCEPTED("kafka.metrics.polling.interval.secs", INT, "10", "[1,]", NULL, 0,
              "Polling interval of Java metrics reporters."),
     ACCEPTED("kafka.metrics.reporters", LIST, "", "", NULL, 0,

@@ -27,6 +27,7 @@
 struct conn {
     struct list_node node;           /* worker->conns or worker->dormant */
     struct list_node flush_node;     /* worker->flush */
+    struct list_node readable_node;  /* worker->readable, or a list of receive_together() */
     struct list_node starved_node;   /* worker->starved */
     struct list_node postponed_node; /* worker->postponed */
     struct worker *worker;
@@ -156,6 +157,8 @@ void conn_close(struct conn *c)
         w->finishing = NULL;
     if (list_linked(&c->flush_node))
         list_remove(&c->flush_node);
+    if (list_linked(&c->readable_node))
+        list_remove(&c->readable_node);
     if (list_linked(&c->starved_node))
         list_remove(&c->starved_node);
     if (list_linked(&c->postponed_node))
@@ -226,6 +229,7 @@ static bool is_finished(const struct conn *c)
 
 static void update_interest(struct conn *c);
 static void pump(struct conn *c);
+static void receive_together(struct worker *w);
 
 static void schedule_flush(struct conn *c)
 {
@@ -278,10 +282,35 @@ static bool flush(struct conn *c)
     return true;
 }
 
+/* CB. The connections stay in worker->flush, so flush() sends the rest and sees the errors. */
+static void send_together(struct worker *w)
+{
+    struct stream_transfer transfers[STREAM_BATCH_MAX];
+    struct list_node *n = w->flush.head.next;
+
+    while (n != &w->flush.head) {
+        int count = 0;
+
+        for (; n != &w->flush.head && count < STREAM_BATCH_MAX; n = n->next) {
+            struct conn *c = list_entry(n, struct conn, flush_node);
+
+            if (c->out.bytes_total == 0 || c->blocked)
+                continue;
+            transfers[count++] = (struct stream_transfer){.stream = c->stream, .out = &c->out};
+            touch(c);
+        }
+        w->batch->send(w->batch, transfers, count);
+    }
+}
+
 void conn_flush_all(struct worker *w)
 {
     struct list_node *n;
 
+    while (!list_empty(&w->readable))
+        receive_together(w);
+    if (w->batch != NULL)
+        send_together(w);
     while ((n = list_pop_front(&w->flush)) != NULL) {
         struct conn *c = list_entry(n, struct conn, flush_node);
 
@@ -713,6 +742,56 @@ static void on_readable(struct conn *c)
     pump(c);
 }
 
+/* CB */
+static bool may_receive_together(const struct conn *c)
+{
+    return c->worker->batch != NULL && c->frame == NULL && !c->large_frames && !c->hung_up &&
+           !authenticator_is_pending(c->authenticator) && !list_linked(&c->postponed_node) &&
+           may_read(c);
+}
+
+/* Returns whether the socket had no more bytes. */
+static bool take_received(struct conn *c, const struct stream_transfer *t)
+{
+    size_t used = feed(c, t->in, t->size);
+
+    if (used < t->size)
+        keep_leftover(c, t->in + used, t->size - used);
+    touch(c);
+    return t->size > 0 && t->size < STREAM_BATCH_BYTES;
+}
+
+/* CB, for the first connections of worker->readable. A handler may close another connection, so no
+ * request starts before all received bytes are taken and the connections are in lists again. */
+static void receive_together(struct worker *w)
+{
+    struct stream_transfer transfers[STREAM_BATCH_MAX];
+    struct list drained, unread;
+    struct list_node *n;
+    int count = 0;
+
+    list_init(&drained);
+    list_init(&unread);
+    while (count < STREAM_BATCH_MAX && (n = list_pop_front(&w->readable)) != NULL) {
+        struct conn *c = list_entry(n, struct conn, readable_node);
+
+        if (may_receive_together(c))
+            transfers[count++] = (struct stream_transfer){.stream = c->stream};
+        else
+            list_push_back(&unread, n);
+    }
+    w->batch->receive(w->batch, transfers, count);
+    for (int i = 0; i < count; i++) {
+        struct conn *c = conn_of_stream(transfers[i].stream);
+
+        list_push_back(take_received(c, &transfers[i]) ? &drained : &unread, &c->readable_node);
+    }
+    while ((n = list_pop_front(&drained)) != NULL)
+        pump(list_entry(n, struct conn, readable_node));
+    while ((n = list_pop_front(&unread)) != NULL)
+        on_readable(list_entry(n, struct conn, readable_node));
+}
+
 static void update_interest(struct conn *c)
 {
     unsigned want = c->blocked ? STREAM_WRITABLE : 0;
@@ -765,7 +844,11 @@ static void on_event(struct stream *s, unsigned events)
         schedule_flush(c);
         update_interest(c);
     }
-    if (events & STREAM_READABLE)
+    if ((events & STREAM_READABLE) == 0 || list_linked(&c->readable_node))
+        return;
+    if (may_receive_together(c))
+        list_push_back(&c->worker->readable, &c->readable_node);
+    else
         on_readable(c);
 }
 

@@ -18,6 +18,9 @@
  *  C7  A connection that has been silent for a minute, with no request begun or under way, is
  *      dormant. Nothing but connections.max.idle.ms can close it, so the check for idle connections
  *      does not visit it before that time.
+ *  CB  With io.uring.enable, connections that are between two frames are read together at the end
+ *      of the turn, and small outputs are sent together. Whatever such a batch leaves undone, and
+ *      every error, takes the ordinary path in the same turn.
  *  CQ  While a quota mutes the connection, no request starts and nothing is read, not even the rest
  *      of a frame, because its memory could not be given back. Responses still leave.
  *
@@ -44,7 +47,7 @@ void conn_open(struct worker *w, struct stream *s, const struct listener_config 
 void conn_close(struct conn *c);
 /* The worker's once-a-second look: idle connections and stalled frames. */
 void conn_check_idle(struct worker *w, uint64_t now_ns);
-/* End of a turn: sends what has gathered. */
+/* End of a turn: reads the connections of CB, and sends what has gathered. */
 void conn_flush_all(struct worker *w);
 /* The next turn of what the last one had no time for. */
 void conn_run_postponed(struct worker *w);

@@ -178,11 +178,27 @@ static void on_tick(struct loop_timer *t)
 
 /* ---- life ---- */
 
+static void open_batch(struct worker *w)
+{
+    struct errmsg why = {""};
+
+    if (w->options.stream_batch_new == NULL)
+        return;
+    if (w->options.stream_batch_new(&w->batch, &why) == ERR_NONE)
+        log_info(w->node->logger, "conn", "worker %d uses io_uring", w->index);
+    else
+        log_warn(w->node->logger, "conn",
+                 "worker %d runs without io_uring, although io.uring.enable is true: %s; it needs "
+                 "Linux 5.7 or later, and a seccomp profile that permits it",
+                 w->index, why.text);
+}
+
 static void on_start(struct loop *loop, void *ctx)
 {
     struct worker *w = ctx;
 
     w->loop = loop;
+    open_batch(w);
     loop_on_turn_end(loop, on_turn_end, w);
     loop_timer_init(&w->tick, loop, on_tick);
     loop_timer_set(&w->tick, env_now_ns(loop->env) + TICK_NS);
@@ -202,6 +218,7 @@ enum err worker_new(struct node *n, int index, const struct worker_options *o, s
     w->index = index;
     list_init(&w->conns);
     list_init(&w->dormant);
+    list_init(&w->readable);
     list_init(&w->starved);
     list_init(&w->unauthenticated);
     list_init(&w->token_checks);
@@ -272,6 +289,8 @@ void worker_close_connections(struct worker *w)
 void worker_free(struct worker *w)
 {
     env_loop_stop(w->loop);
+    if (w->batch != NULL)
+        w->batch->destroy(w->batch);
     image_cache_deinit(&w->images);
     authorizer_cache_free(w->authorizer_cache);
     for (size_t i = 0; i < FRAME_CLASSES; i++) {

@@ -12,6 +12,7 @@
 #include "broker/config/config.h"
 #include "protocol/base/env.h"
 #include "protocol/base/list.h"
+#include "protocol/base/stream_batch.h"
 #include "protocol/base/metrics.h"
 #include "raft-meta/image/image.h"
 
@@ -74,6 +75,7 @@ struct worker_options {
     /* Called on the worker after worker_close_connections(), once it has no connection and no
      * request left and its services are quiet. */
     void (*on_quiet)(struct node *n);
+    stream_batch_new_fn *stream_batch_new; /* NULL: each socket has its own system calls */
 };
 
 struct worker {
@@ -87,6 +89,8 @@ struct worker {
     _Atomic int conn_count; /* read by whoever accepts */
     int64_t inflight_bytes; /* received and not yet answered */
     int64_t inflight_bytes_max;
+    struct stream_batch *batch;  /* or NULL */
+    struct list readable;        /* connections that `batch` reads at the end of this turn */
     struct list starved;         /* connections that wait for inflight_bytes to fall */
     struct list unauthenticated; /* authenticator.h, A3: those with a large frame, oldest first */
     int64_t unauthenticated_bytes;

@@ -64,6 +64,9 @@ static inline void turn_enter(struct uv_env_loop *l)
 
 void env_uv_on_stop_message(struct message *m);
 
+/* -1 if the stream is not a plain socket, as with TLS. */
+int env_uv_socket_of(const struct stream *s);
+
 /* The network operations of a loop, in env_uv_net.c. */
 enum err env_uv_listen(struct loop *loop, const struct listen_options *o, struct listener **out,
                        struct errmsg *why);

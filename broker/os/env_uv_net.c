@@ -212,6 +212,11 @@ static const struct stream_ops uv_stream_ops = {
     .close = uv_stream_close,
 };
 
+int env_uv_socket_of(const struct stream *s)
+{
+    return s->ops == &uv_stream_ops ? stream_of(s)->fd : -1;
+}
+
 static const void *address_of(const struct sockaddr_storage *s)
 {
     return s->ss_family == AF_INET6

@@ -34,6 +34,7 @@ struct script {
     uint8_t out[BYTES_MAX];
     size_t out_size;
     unsigned wanted;
+    size_t batch_received, batch_sent;
 };
 
 #define PRODUCE_MAX 8
@@ -130,10 +131,55 @@ static const struct stream_ops script_ops = {
     .close = script_close,
 };
 
+/* ---- a scripted batch (CB): it receives as the stream does, and sends at most one slice ---- */
+
+static void batch_receive(struct stream_batch *b, struct stream_transfer *transfers, int count)
+{
+    static uint8_t in[STREAM_BATCH_BYTES];
+
+    (void)b;
+    assert_in_range(count, 0, 1);
+    if (count == 0)
+        return;
+    transfers->in = in;
+    if (script_read(transfers->stream, in, sizeof in, &transfers->size) != ERR_NONE)
+        transfers->size = 0;
+    script_of(transfers->stream)->batch_received += transfers->size;
+}
+
+static void batch_send(struct stream_batch *b, struct stream_transfer *transfers, int count)
+{
+    (void)b;
+    for (struct stream_transfer *t = transfers; t < transfers + count; t++) {
+        struct script *s = script_of(t->stream);
+        const struct ioslice *first = ioqueue_at(t->out, 0);
+
+        t->size = s->reset ? 0 : MIN(first->len, s->send_room);
+        assert_true(s->out_size + t->size <= BYTES_MAX);
+        memcpy(s->out + s->out_size, first->buf->ptr + first->offset, t->size);
+        s->out_size += t->size;
+        s->send_room -= t->size;
+        s->batch_sent += t->size;
+        ioqueue_consume(t->out, t->size);
+    }
+}
+
+static void batch_destroy(struct stream_batch *b)
+{
+    free(b);
+}
+
+static enum err batch_new(struct stream_batch **out, struct errmsg *why)
+{
+    (void)why;
+    *out = xmalloc(sizeof **out);
+    **out = (struct stream_batch){batch_receive, batch_send, batch_destroy};
+    return ERR_NONE;
+}
+
 /* ---- the fixture ---- */
 
-static const struct worker_options worker_options = {.apis = &api_table,
-                                                     .services = {&group_service}};
+static struct worker_options worker_options = {.apis = &api_table, .services = {&group_service}};
 
 static int setup(void **state)
 {
@@ -310,6 +356,10 @@ static void unknown_api_versions_is_answered_like_kafka(void **state)
     run(f);
     assert_int_equal(f->script->out_size, sizeof expected);
     assert_memory_equal(f->script->out, expected, sizeof expected);
+    if (worker_options.stream_batch_new != NULL) {
+        assert_int_equal(f->script->batch_received, REQUEST_BYTES);
+        assert_true(f->script->batch_sent > 0);
+    }
     assert_false(f->script->closed);
 }
 
@@ -1190,5 +1240,8 @@ int main(void)
         CASE(an_offence_is_news_once),
     };
 
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+
+    worker_options.stream_batch_new = batch_new;
+    return failed + cmocka_run_group_tests_name("with a batch", tests, NULL, NULL);
 }
