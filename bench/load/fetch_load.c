@@ -48,7 +48,7 @@ struct reader {
     int32_t topic_count, session_id, session_epoch;
     uint8_t *frame;
     uint64_t records, bytes, digest, fetches;
-    bool is_timing;
+    bool is_timing, must_pause;
     struct latencies latencies;
     struct arena arena;
 };
@@ -165,9 +165,16 @@ static void take_partition(struct reader *r, struct topic *t,
     struct position *at;
     int64_t before;
 
-    if (p->error_code != 0 || index < 0 || index >= t->partition_count)
+    if ((p->error_code != 0 && p->error_code != ERR_KAFKA_STORAGE_ERROR) || index < 0 ||
+        index >= t->partition_count)
         fail("the Fetch of %.*s-%d failed with error %d", STR_ARG(t->name), index, p->error_code);
     at = &t->positions[index];
+    if (p->error_code != 0) { /* The node may be out of descriptors. Like a consumer, try again. */
+        if (at->high_watermark == 0)
+            at->high_watermark = 1;
+        r->must_pause = true;
+        return;
+    }
     at->high_watermark = p->high_watermark;
     before = at->offset;
     while (record_batch_next(&it, &batch) == ERR_NONE) {
@@ -189,6 +196,9 @@ static bool fetch(struct reader *r, int32_t wait_ms)
     const struct fetch_response *response;
     uint64_t before = r->records;
 
+    if (r->must_pause)
+        poll(NULL, 0, WAIT_MS);
+    r->must_pause = false;
     send_fetch(r, wait_ms);
     response = receive_fetch(r);
     if (response->error_code != 0)

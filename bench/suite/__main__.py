@@ -92,12 +92,12 @@ def main() -> int:
     o = parse()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     options = Options(**{f.name: getattr(o, f.name) for f in fields(Options)})
-    with tempfile.TemporaryDirectory(prefix="bench-") as work, closing(Session(options, Path(work))) as session:
-        try:
+    try:
+        with tempfile.TemporaryDirectory(prefix="bench-") as work, closing(Session(options, Path(work))) as session:
             return run_and_summarize(session, o)
-        except KeyboardInterrupt:
-            print(f"Interrupted. The finished lines are in {o.out}, and --resume runs the others.", file=sys.stderr)
-            return 130
+    except KeyboardInterrupt:
+        print(f"Interrupted. The finished lines are in {o.out}, and --resume runs the others.", file=sys.stderr)
+        return 130
 
 
 if __name__ == "__main__":

@@ -10,6 +10,7 @@ from bench.suite.session import FLOOR, FLUXMQ, KAFKA
 from bench.suite.targets import BOUND_BY_CLIENT, FIGURES, MET, MISSED, UNKNOWN, median, number
 
 RATES = {"rate", "mb_per_s", "reader_mb_per_s"}  # More is better. Of the other compared figures, less is better.
+QUEUED_MS = 50  # A median latency above this means that requests piled up.
 NOT_OF_THE_BROKER = {"from_disk", "client_cpu_per_record"}
 
 
@@ -43,6 +44,8 @@ def setup(results: Results) -> str:
             f"In {', '.join(compiling)}, Kafka's JIT compiler still took over a tenth of its CPU time. That time is "
             "not counted, but **these lines understate a Kafka that has run for long**."
         )
+    if behind := [f"`{name}`" for name in results if (figure(results, name, "p50", KAFKA) or 0) > QUEUED_MS]:
+        parts.append(f"In {', '.join(behind)}, Kafka did not keep up with the rate, so its latency is that of a queue.")
     return paragraph(" ".join(parts))
 
 
@@ -154,8 +157,8 @@ def headline(results: Results) -> str:
             ("CPU microseconds per request with one record", "small", "cpu_per_record"),
             ("Records of 740 B per second from four Java producers", "java", "rate"),
             ("Acknowledgements per second of 16 producers with `flush.messages=1`", "flush", "rate"),
-            ("Median latency in ms of `acks=all` with three replicas", "replicated", "p50"),
-            ("Memory in MB of those three nodes (Kafka with heaps of 1 GiB)", "replicated", "rss_mb"),
+            ("Median latency in ms from a producer to a consumer", "tail", "p50"),
+            ("Memory in MB of three nodes (Kafka with heaps of 1 GiB)", "replicated", "rss_mb"),
         )
         if figure(results, line, name) is not None
     ]

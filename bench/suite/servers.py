@@ -2,7 +2,7 @@
 
 import glob
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
@@ -117,9 +117,9 @@ class Server:
     def produce(self, topic: Topic, seconds: float, **settings: int) -> Report:
         return topic.add(self.clients.produce(self.first.port, topic.name, seconds, **settings))
 
-    def read(self, topic: Topic, names: Sequence[str] = ()) -> Report:
-        """Reads the topic, or the topics `names` that it stands for, from their leaders, and checks them."""
-        reports = [self.clients.fetch(node.port, names or [topic.name]) for node in self.cluster.nodes.values()]
+    def read(self, topic: Topic) -> Report:
+        """Reads the topic from its leaders, and checks it. Returns the report of node 1."""
+        reports = [self.clients.fetch(node.port, [topic.name]) for node in self.cluster.nodes.values()]
         self.check(topic, *reports)
         return reports[0]
 

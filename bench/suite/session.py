@@ -1,10 +1,13 @@
 """One run of the suite: its options, the servers that are running, and the order of the rounds."""
 
+import shutil
 import statistics
 import time
 from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from bench.suite import machine
@@ -112,8 +115,12 @@ class Session:
     def close(self) -> None:
         self.stop_shared()
         if self.left_to_remove:
-            print("Removing the partitions' directories, which can take minutes.", flush=True)
+            folders = " ".join(node.dir for server in self.left_to_remove for node in server.cluster.nodes.values())
+            print(f"Removing many partitions, which can take minutes: {folders}", flush=True)
         for server in self.left_to_remove:
+            with ThreadPoolExecutor(16) as pool:  # Each removal waits for the disk.
+                for node in server.cluster.nodes.values():
+                    list(pool.map(partial(shutil.rmtree, ignore_errors=True), Path(node.log_dirs[0]).iterdir()))
             server.cluster.remove()
 
     def in_turns(

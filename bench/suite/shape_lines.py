@@ -12,9 +12,11 @@ from bench.suite.produce_lines import paced
 from bench.suite.servers import TOPIC_PARTITIONS, Server, Topic
 from bench.suite.session import FLOOR, FLUXMQ, RELEASE, Cases, Figures, Session, figures_of
 from tests.support.harness import kafka_wire as wire
+from tests.support.harness.cluster import patiently
 
 ALONE, TENTH = "fluxmq alone", "a tenth"
 RATE = 2000  # requests per second to the busy partition
+STEADY_RECORDS = 250_000  # of the line spread: fluxmq maps a log only after its first 128 KiB
 
 
 def start_with(
@@ -68,6 +70,9 @@ def spread(session: Session) -> Cases:
             topic = Topic(names[0])
             stack.callback(server.read, topic)
             cases[kind] = partial(case, server, topic)
+            for _ in range(0 if kind == FLOOR else 4):
+                if topic.acknowledged.records < STEADY_RECORDS:
+                    case(server, topic, session.options.warm)
         return session.in_turns(cases, stretch=1.5)
 
 
@@ -75,6 +80,21 @@ def scale_records(positions: list[tuple[int, int]]) -> Report:
     """What a load generator would report for the records of bench/scale.py at these partitions and offsets."""
     factor = wire.crc32c(b"value") * 2 + 1
     return {"records": len(positions), "digest": factor * sum((p << 40) + offset + 1 for p, offset in positions)}
+
+
+def write_one_record_each(conn: wire.Connection, topic: Topic, name: str) -> None:
+    """A node that is out of file descriptors refuses a write until it has closed other logs, and clients retry."""
+    batch, left = wire.encode_batch([(b"key", b"value", [])]), list(range(TOPIC_PARTITIONS))
+
+    def is_written() -> bool:
+        """a record in every partition"""
+        body = wire.produce_body([(name, [(p, batch) for p in left])])
+        answers = wire.read_produce(conn.call(wire.PRODUCE, 9, body), 9)
+        topic.add(scale_records([(a.index, a.base_offset) for a in answers if not a.error]))
+        left[:] = [a.index for a in answers if a.error]
+        return not left
+
+    patiently(is_written, 120, pause=0.1)
 
 
 def many_partitions(session: Session) -> Cases:
@@ -91,23 +111,23 @@ def many_partitions(session: Session) -> Cases:
             raise Failed("a clean stop failed:\n" + server.first.log_tail())
         return time.monotonic() - began
 
-    def read_back(server: Server, names: list[str], probe: Topic) -> None:
+    def read_back(server: Server, names: list[str], everything: Topic, probe: Topic) -> None:
         server.first.start()
         server.read(probe)
-        everything = Topic("all topics")
-        for _ in names:
-            everything.add(scale_records([(p, 0) for p in range(TOPIC_PARTITIONS)]))
-        server.read(everything, names)
+        groups = [names[i : i + 4] for i in range(0, len(names), 4)]
+        server.check(everything, *(session.clients.fetch(server.first.port, group) for group in groups))
+        server.first.kill()
 
     cases, checks = {}, []
     for name, partitions in {TENTH: session.options.many // 10, FLUXMQ: session.options.many}.items():
         server, names = start_with(session, partitions, 1, name=name)
-        probe = busy_topic(server)
+        probe, everything = busy_topic(server), Topic("all topics")
         with server.first.connect(timeout=300) as conn:
-            scale.write_all(conn, names, TOPIC_PARTITIONS)
+            for topic_name in names:
+                write_one_record_each(conn, everything, topic_name)
         stop(server)
         cases[name] = partial(case, server, probe)
-        checks.append(partial(read_back, server, names, probe))
+        checks.append(partial(read_back, server, names, everything, probe))
     results = session.in_turns(dict(reversed(cases.items())), warm_up=False)
     for check in checks:
         check()
