@@ -109,7 +109,7 @@ def minutes(results: Results) -> str:
         users = {"the producers": f["client_cores"], "fluxmq": f["broker_cores"], "the consumer": f["consumer_cores"]}
         cores = ", ".join(f"{user} {used:.2f}" for user, used in users.items())
         if f["idle_cores"] < 0.15 * (sum(users.values()) + f["idle_cores"]):
-            bound = f"The machine's CPU bounds the rate, and the largest user is {max(users, key=users.__getitem__)}."
+            bound = f"The CPU bounds the rate, and the largest share goes to {max(users, key=users.__getitem__)}."
         else:
             bound = "The cores were not full, so waiting for the disk or for responses bounds the rate."
         text = (
