@@ -92,6 +92,7 @@ debian_library(event libevent_openssl libevent)
 debian_library(ssl libssl)
 debian_library(cjose cjose)
 debian_library(jansson jansson)
+debian_library(uring liburing)
 if(FLUXMQ_STATIC)
     target_link_libraries(dep_snappy INTERFACE -l:libstdc++.a m)
     add_link_options(-static-libstdc++ -static-libgcc)
@@ -146,7 +147,8 @@ room(storage fluxmq_protocol)
 room(replication fluxmq_storage)
 room(raft-meta fluxmq_protocol dep_raft dep_uv dep_crypto dep_re2)
 # raft-meta reaches the disk through env alone; tests of it bring storage/disk_posix themselves.
-room(broker fluxmq_replication fluxmq_raft_meta dep_uv dep_event dep_ssl dep_jansson dep_cjose)
+room(broker fluxmq_replication fluxmq_raft_meta dep_uv dep_event dep_ssl dep_jansson dep_cjose
+    dep_uring)
 
 file(GLOB CONSOLE_FILES CONFIGURE_DEPENDS broker/console/web/*.html broker/console/web/*.css
     broker/console/web/*.js broker/console/web/*.svg)

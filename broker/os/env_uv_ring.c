@@ -2,32 +2,24 @@
 #include "broker/os/env_uv_ring.h"
 
 #include <errno.h>
-#include <linux/io_uring.h>
+#include <liburing.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
 #include <sys/uio.h>
-#include <unistd.h>
 
 #include "broker/os/env_uv_internal.h"
 
 /* For a single stream the ordinary system call is cheaper. */
 #define STREAMS_MIN 2
 #define SLICES_MAX  8 /* of one send */
-/* A kernel that has both is Linux 5.7 or later, which also has the three operations below. */
-#define FEATURES_NEEDED (IORING_FEAT_SINGLE_MMAP | IORING_FEAT_FAST_POLL)
+#define SEND_FLAGS  (MSG_DONTWAIT | MSG_NOSIGNAL)
 
 struct ring {
     struct stream_batch batch;
     int (*socket_of)(const struct stream *s);
-    int fd;
-    struct io_uring_params layout;
-    uint8_t *queues; /* the mapped submission and completion queues */
-    size_t queues_size;
-    struct io_uring_sqe *entries; /* mapped */
-    unsigned prepared;            /* entries behind the submission queue's tail */
+    struct io_uring uring;
+    bool is_open; /* false: `uring` could not be opened again, and no transfer is made */
     struct msghdr messages[STREAM_BATCH_MAX];
     struct iovec slices[STREAM_BATCH_MAX][SLICES_MAX];
     uint8_t received[STREAM_BATCH_MAX][STREAM_BATCH_BYTES];
@@ -40,59 +32,52 @@ static struct ring *ring_of(struct stream_batch *b)
 
 /* ---- the queues ---- */
 
-static _Atomic unsigned *word_at(const struct ring *r, uint32_t offset)
+/* Returns 0 or a negative errno. */
+static int open_queues(struct ring *r)
 {
-    return (_Atomic unsigned *)(void *)(r->queues + offset);
+    struct io_uring_params params = {.flags = 0};
+    int result = io_uring_queue_init_params(STREAM_BATCH_MAX, &r->uring, &params);
+
+    /* A kernel with this feature is Linux 5.7 or later, which has the operations that are used. */
+    if (result == 0 && (params.features & IORING_FEAT_FAST_POLL) == 0) {
+        io_uring_queue_exit(&r->uring);
+        result = -ENOSYS;
+    }
+    r->is_open = result == 0;
+    return result;
 }
 
 /* The queue is empty between two calls, and has room for STREAM_BATCH_MAX entries. */
-static void prepare(struct ring *r, const struct io_uring_sqe *entry)
+static struct io_uring_sqe *next_entry(struct ring *r)
 {
-    unsigned tail = atomic_load(word_at(r, r->layout.sq_off.tail));
+    struct io_uring_sqe *entry = io_uring_get_sqe(&r->uring);
 
-    r->entries[(tail + r->prepared++) % r->layout.sq_entries] = *entry;
-}
-
-static long enter(const struct ring *r, unsigned submit, unsigned await)
-{
-    return syscall(SYS_io_uring_enter, r->fd, submit, await, IORING_ENTER_GETEVENTS, NULL, 0);
-}
-
-/* Returns how many operations the kernel has taken. If it is short of memory, it takes fewer than
- * all. The others are withdrawn, and their transfers keep the size 0. */
-static unsigned submit(struct ring *r)
-{
-    _Atomic unsigned *tail = word_at(r, r->layout.sq_off.tail);
-    unsigned first = atomic_load(tail);
-
-    atomic_store(tail, first + r->prepared);
-    (void)enter(r, r->prepared, r->prepared);
-    r->prepared = 0;
-
-    unsigned head = atomic_load(word_at(r, r->layout.sq_off.head));
-
-    atomic_store(tail, head);
-    return head - first;
+    CHECK(entry != NULL);
+    return entry;
 }
 
 /* Runs what was prepared, and sets the size of each transfer that succeeded. */
 static void run(struct ring *r, struct stream_transfer *transfers)
 {
-    const struct io_uring_cqe *completions = (void *)(r->queues + r->layout.cq_off.cqes);
-    _Atomic unsigned *head = word_at(r, r->layout.cq_off.head);
-    unsigned next = atomic_load(head), left = r->prepared > 0 ? submit(r) : 0;
+    int prepared = r->is_open ? (int)io_uring_sq_ready(&r->uring) : 0;
+    int taken = prepared > 0 ? io_uring_submit(&r->uring) : 0;
 
-    while (left > 0) {
-        if (next == atomic_load(word_at(r, r->layout.cq_off.tail))) {
-            CHECK(enter(r, 0, 1) >= 0 || errno == EINTR);
-            continue;
-        }
+    for (int i = 0; i < taken; i++) {
+        struct io_uring_cqe *completion = NULL;
+        int result;
 
-        const struct io_uring_cqe *c = &completions[next % r->layout.cq_entries];
-
-        transfers[c->user_data].size = (size_t)MAX(c->res, 0);
-        atomic_store_explicit(head, ++next, memory_order_release);
-        left--;
+        do
+            result = io_uring_wait_cqe(&r->uring, &completion);
+        while (result == -EINTR);
+        CHECK(result == 0);
+        transfers[completion->user_data].size = (size_t)MAX(completion->res, 0);
+        io_uring_cqe_seen(&r->uring, completion);
+    }
+    /* A kernel that is short of memory takes fewer than all. The others must never run, because the
+     * caller now makes those transfers itself. */
+    if (taken < prepared) {
+        io_uring_queue_exit(&r->uring);
+        (void)open_queues(r);
     }
 }
 
@@ -108,13 +93,13 @@ static void ring_receive(struct stream_batch *b, struct stream_transfer *transfe
 
         transfers[i].in = r->received[i];
         transfers[i].size = 0;
-        if (fd >= 0 && count >= STREAMS_MIN)
-            prepare(r, &(struct io_uring_sqe){.opcode = IORING_OP_RECV,
-                                              .fd = fd,
-                                              .addr = (uintptr_t)r->received[i],
-                                              .len = STREAM_BATCH_BYTES,
-                                              .msg_flags = MSG_DONTWAIT,
-                                              .user_data = (unsigned)i});
+        if (fd < 0 || count < STREAMS_MIN || !r->is_open)
+            continue;
+
+        struct io_uring_sqe *entry = next_entry(r);
+
+        io_uring_prep_recv(entry, fd, r->received[i], STREAM_BATCH_BYTES, MSG_DONTWAIT);
+        entry->user_data = (unsigned)i;
     }
     run(r, transfers);
 }
@@ -135,16 +120,13 @@ static void prepare_send(struct ring *r, int i, int fd, const struct ioqueue *ou
     }
     r->messages[i] = (struct msghdr){.msg_iov = slices, .msg_iovlen = out->count};
 
-    bool single = out->count == 1;
+    struct io_uring_sqe *entry = next_entry(r);
 
-    prepare(r, &(struct io_uring_sqe){
-                   .opcode = single ? IORING_OP_SEND : IORING_OP_SENDMSG,
-                   .fd = fd,
-                   .addr = single ? (uintptr_t)slices[0].iov_base : (uintptr_t)&r->messages[i],
-                   .len = single ? (uint32_t)slices[0].iov_len : 1,
-                   .msg_flags = MSG_DONTWAIT | MSG_NOSIGNAL,
-                   .user_data = (unsigned)i,
-               });
+    if (out->count == 1)
+        io_uring_prep_send(entry, fd, slices[0].iov_base, slices[0].iov_len, SEND_FLAGS);
+    else
+        io_uring_prep_sendmsg(entry, fd, &r->messages[i], SEND_FLAGS);
+    entry->user_data = (unsigned)i;
 }
 
 static void ring_send(struct stream_batch *b, struct stream_transfer *transfers, int count)
@@ -156,7 +138,7 @@ static void ring_send(struct stream_batch *b, struct stream_transfer *transfers,
         int fd = r->socket_of(transfers[i].stream);
 
         transfers[i].size = 0;
-        if (fd >= 0 && count >= STREAMS_MIN)
+        if (fd >= 0 && count >= STREAMS_MIN && r->is_open)
             prepare_send(r, i, fd, transfers[i].out);
     }
     run(r, transfers);
@@ -170,44 +152,9 @@ static void ring_destroy(struct stream_batch *b)
 {
     struct ring *r = ring_of(b);
 
-    if (r->entries != NULL)
-        (void)munmap(r->entries, r->layout.sq_entries * sizeof *r->entries);
-    if (r->queues != NULL)
-        (void)munmap(r->queues, r->queues_size);
-    if (r->fd >= 0)
-        (void)close(r->fd);
+    if (r->is_open)
+        io_uring_queue_exit(&r->uring);
     free(r);
-}
-
-static void *map_part(const struct ring *r, size_t size, off_t part)
-{
-    void *p = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_POPULATE, r->fd, part);
-
-    return p != MAP_FAILED ? p : NULL;
-}
-
-/* If this returns false, errno has the reason. */
-static bool set_up(struct ring *r)
-{
-    struct io_uring_params *p = &r->layout;
-
-    r->fd = (int)syscall(SYS_io_uring_setup, STREAM_BATCH_MAX, p);
-    if (r->fd < 0)
-        return false;
-    if ((p->features & FEATURES_NEEDED) != FEATURES_NEEDED) {
-        errno = ENOSYS;
-        return false;
-    }
-    r->queues_size = MAX(p->sq_off.array + p->sq_entries * sizeof(unsigned),
-                         p->cq_off.cqes + p->cq_entries * sizeof(struct io_uring_cqe));
-    r->queues = map_part(r, r->queues_size, IORING_OFF_SQ_RING);
-    if (r->queues != NULL)
-        r->entries = map_part(r, p->sq_entries * sizeof *r->entries, IORING_OFF_SQES);
-    if (r->entries == NULL)
-        return false;
-    for (unsigned i = 0; i < p->sq_entries; i++) /* each place of the queue has its own entry */
-        atomic_store(word_at(r, p->sq_off.array) + i, i);
-    return true;
 }
 
 enum err env_uv_ring_new_for(int (*socket_of)(const struct stream *s), struct stream_batch **out,
@@ -217,8 +164,11 @@ enum err env_uv_ring_new_for(int (*socket_of)(const struct stream *s), struct st
 
     r->batch = (struct stream_batch){ring_receive, ring_send, ring_destroy};
     r->socket_of = socket_of;
-    if (!set_up(r)) {
-        errmsg_set(why, "io_uring cannot be set up: %s", strerror(errno));
+
+    int result = open_queues(r);
+
+    if (result != 0) {
+        errmsg_set(why, "io_uring cannot be set up: %s", strerror(-result));
         ring_destroy(&r->batch);
         return ERR_IO;
     }
