@@ -1,6 +1,6 @@
 """./dev bench: fluxmq beside Apache Kafka and a floor, for every performance target.
 
-With the defaults it takes about a quarter of an hour, and needs an idle machine, 12 GB of free memory and 15 GB of
+With the defaults it takes about 20 minutes, and needs an idle machine, 12 GB of free memory and 15 GB of
 disk in $TMPDIR. It writes JSON and SVG plots. `./dev bench publish` then puts them into the docs. bench/README.md
 describes the method, and `./dev help` lists the other benchmarks.
 
