@@ -118,8 +118,6 @@ def count_path(cluster: Cluster, callgrind: Callgrind, path: HotPath, topic: str
     counts = {}
     for part, function in path.parts.items():
         typical = statistics.quantiles((taken[function] for taken in rounds[1:]), n=4)[0]
-        if typical == 0:
-            raise LookupError(f"{path.name} did not call {function}. If it was renamed, change bench/check.py.")
         counts[f"{path.name}: {part}"] = round(typical / STEPS)
     return counts
 
@@ -133,6 +131,15 @@ def count(binary: str) -> Counts:
             cluster.start()
             for number, path in enumerate(HOT_PATHS):
                 counts |= count_path(cluster, callgrind, path, f"topic-{number}")
+    return counts
+
+
+def count_all(binary: str) -> Counts:
+    """Only an older revision may lack a function. In the binary under test, that would hide a regression."""
+    counts = count(binary)
+    for name, instructions in counts.items():
+        if instructions == 0:
+            raise LookupError(f'Nothing was counted for "{name}". If its function was renamed, change bench/check.py.')
     return counts
 
 
@@ -160,8 +167,12 @@ def report(counts: Counts, reference: Counts) -> int:
     if counts.keys() != reference.keys():
         raise LookupError("The baseline lists other paths than bench/check.py. Run `./dev bench check --update`.")
     print(f"{'Instructions for one step':<50} {'now':>8} {'reference':>10} {'change':>8}")
-    changes = {name: now / reference[name] - 1 for name, now in counts.items()}
-    for name, change in changes.items():
+    changes = {name: now / reference[name] - 1 for name, now in counts.items() if reference[name]}
+    for name in counts:
+        if name not in changes:
+            print(f"{name:<50} {counts[name]:>8}  The reference does not call this function.")
+            continue
+        change = changes[name]
         verdict = "  REGRESSION" if change > TOLERANCE else "  better" if change < -TOLERANCE else ""
         print(f"{name:<50} {counts[name]:>8} {reference[name]:>10} {change:>+8.1%}{verdict}")
     regressed = any(change > TOLERANCE for change in changes.values())
@@ -172,12 +183,12 @@ def report(counts: Counts, reference: Counts) -> int:
 
 def run(options: argparse.Namespace) -> int:
     if options.update:
-        baseline = {"tools": tools_of(options.fluxmq), "instructions": count(options.fluxmq)}
+        baseline = {"tools": tools_of(options.fluxmq), "instructions": count_all(options.fluxmq)}
         BASELINE.write_text(json.dumps(baseline, indent=2) + "\n")
         print(f"Wrote {BASELINE.relative_to(ROOT)}.")
         return 0
     reference = count(options.against) if options.against else read_baseline(options.fluxmq)
-    return report(count(options.fluxmq), reference)
+    return report(count_all(options.fluxmq), reference)
 
 
 def main() -> int:
