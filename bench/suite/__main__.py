@@ -14,6 +14,7 @@ import os
 import signal
 import sys
 import tempfile
+import time
 from contextlib import closing
 from dataclasses import fields
 from pathlib import Path
@@ -27,6 +28,7 @@ from bench.suite.session import Options, Session
 from bench.suite.targets import MISSED
 
 DEFAULTS = {"rounds": 3, "seconds": 2, "warm": 4, "sustain": 60, "idle": 10_000, "spread": 6_000, "many": 100_000}
+CLEANUP_S = 10
 
 
 def parse() -> argparse.Namespace:
@@ -44,7 +46,7 @@ def parse() -> argparse.Namespace:
     p.add_argument("--resume", action="store_true", help="skip the lines that have a result in --out")
     add("rounds", int, "turns of each server in a line")
     add("seconds", float, "length of a turn")
-    add("warm", float, "a JVM's warm-up before a line; eight times as long after Kafka's start")
+    add("warm", float, "a JVM's warm-up before a line, at least 0.05; eight times as long after Kafka's start")
     add("sustain", int, "seconds of the lines minute and minute-lz4")
     add("idle", int, "idle partitions of the lines idle and consumer")
     add("spread", int, "partitions of the line spread")
@@ -77,6 +79,8 @@ def parse() -> argparse.Namespace:
 def run_and_summarize(session: Session, o: argparse.Namespace) -> int:
     wanted = o.only or (SHAPES if o.shapes else [name for name in LINES if o.kafka or name not in JAVA])
     done = {name: r for name, r in o.earlier.items() if o.resume and name in wanted and not r.error}
+    if done:
+        print(f"These lines have a result and are skipped: {', '.join(done)}.", flush=True)
     done |= run(session, [name for name in LINES if name in wanted and name not in done], o.out)
     failed = [name for name, result in done.items() if result.error]
     missed = [name for name, r in done.items() if any(t.verdict(r.cases) == MISSED for t in LINES[name].targets)]
@@ -88,9 +92,23 @@ def run_and_summarize(session: Session, o: argparse.Namespace) -> int:
     return 2 if failed else 1 if missed else 0
 
 
+def handle_interrupts() -> None:
+    """Ignores a second Ctrl-C for a while, because it would end the cleanup and leave the servers' logs behind."""
+    ignored_until = 0.0
+
+    def interrupt(*_: object) -> None:
+        nonlocal ignored_until
+        if time.monotonic() >= ignored_until:
+            ignored_until = time.monotonic() + CLEANUP_S
+            raise KeyboardInterrupt
+
+    signal.signal(signal.SIGINT, interrupt)
+    signal.signal(signal.SIGTERM, interrupt)
+
+
 def main() -> int:
     o = parse()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    handle_interrupts()
     options = Options(**{f.name: getattr(o, f.name) for f in fields(Options)})
     try:
         with tempfile.TemporaryDirectory(prefix="bench-") as work, closing(Session(options, Path(work))) as session:

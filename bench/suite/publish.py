@@ -39,7 +39,11 @@ def main() -> int:
     plots.draw(published, PUBLISHED.parent)
     for page in PAGES:
         page.write_text(rendered(page.read_text(), published))
-    print(f"Published {len(new)} new lines. {report.score(published)}")
+    if new:
+        print(f"Published {len(new)} new lines. {report.score(published)}")
+    else:
+        print(f"There are no results in {o.file or results.OF_LAST_RUN}. Run ./dev bench to measure some.")
+        print(f"The docs were rewritten from the results that were published before. {report.score(published)}")
     return 0
 
 
