@@ -12,7 +12,6 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "protocol/base/bytes.h"
 #include "protocol/base/check.h"
 
 /* ---- io_destroy off the loop ----
@@ -142,7 +141,8 @@ static long dispatch(long number, const long a[6])
     return 0;
 }
 
-long syscall(long number, ...)
+/* Like libc's, it reads six arguments however many were passed. The sixth is on the stack. */
+__attribute__((no_sanitize("address"))) long syscall(long number, ...)
 {
     long a[6], result;
     va_list ap;
