@@ -78,18 +78,21 @@ static void drop_queue(void *queue)
     ioqueue_deinit(queue);
 }
 
+/* `room` is what the response may still take. The range that uses it up may go beyond it. */
 static bool read_log(struct floor *f, const struct floor_log *log,
-                     const struct fetch_request_fetch_partition *in,
+                     const struct fetch_request_fetch_partition *in, int64_t *room,
                      struct fetch_response_partition_data *out)
 {
     struct ioqueue *queue = arena_alloc(&f->arena, sizeof *queue);
-    size_t position, size;
+    size_t position = 0, size = 0;
 
     if (log == NULL || queue == NULL)
         return false;
     ioqueue_init(queue);
     arena_hold(&f->arena, queue, drop_queue);
-    size = floor_log_range(log, in->fetch_offset, (size_t)in->partition_max_bytes, &position);
+    if (*room > 0)
+        size = floor_log_range(log, in->fetch_offset, (size_t)in->partition_max_bytes, &position);
+    *room -= (int64_t)size;
     if (size > 0) {
         struct floor_range *range = xmalloc(sizeof *range);
 
@@ -107,6 +110,7 @@ static bool fetch(struct floor *f, const void *request, void *response)
 {
     const struct fetch_request *in = request;
     struct fetch_response *out = response;
+    int64_t room = in->max_bytes;
 
     if (!CODEC_ARRAY(&f->arena, out->responses, in->topics.n,
                      fetch_response_fetchable_topic_response))
@@ -121,7 +125,7 @@ static bool fetch(struct floor *f, const void *request, void *response)
             return false;
         for (int32_t k = 0; k < t->partitions.n; k++)
             if (!read_log(f, find_log(f, t->topic, t->partitions.v[k].partition),
-                          &t->partitions.v[k], &answer->partitions.v[k]))
+                          &t->partitions.v[k], &room, &answer->partitions.v[k]))
                 return false;
     }
     return true;

@@ -153,7 +153,7 @@ def headline(results: Results) -> str:
     rows = [
         [what, number(figure(results, line, name)), number(figure(results, line, name, KAFKA))]
         for what, line, name in (
-            ("CPU seconds per GB produced in requests of 16 KB", "16k", "cpu_per_gb"),
+            ("CPU seconds per GB produced in requests of 1 MB", "1m", "cpu_per_gb"),
             ("CPU microseconds per request with one record", "small", "cpu_per_record"),
             ("Records of 740 B per second from four Java producers", "java", "rate"),
             ("Acknowledgements per second of 16 producers with `flush.messages=1`", "flush", "rate"),
