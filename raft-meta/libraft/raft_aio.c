@@ -12,7 +12,6 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "protocol/base/bytes.h"
 #include "protocol/base/check.h"
 
 /* ---- io_destroy off the loop ----

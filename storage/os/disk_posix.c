@@ -643,7 +643,8 @@ static bool has_all_pages(int fd, uint64_t offset, size_t size)
     } pages = {.cached = 0};
     uint64_t span = offset + size - page_floor(offset);
 
-    return syscall(SYS_cachestat, fd, &range, &pages, 0) == 0 &&
+    /* The process's own syscall() always reads six long arguments. */
+    return syscall(SYS_cachestat, (long)fd, &range, &pages, 0L, 0L, 0L) == 0 &&
            pages.cached * (uint64_t)sysconf(_SC_PAGESIZE) >= span;
 #else
     (void)fd, (void)offset, (void)size;
