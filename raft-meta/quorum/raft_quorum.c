@@ -504,6 +504,25 @@ static void fill_state(const struct raft_node *n, struct peer_state *s)
     restore_hide_addresses(n, s);
 }
 
+static bool known_voter_eq(const struct known_voter *a, const struct known_voter *b)
+{
+    return a->raft_id == b->raft_id && uuid_eq(&a->directory_id, &b->directory_id) &&
+           a->address.node_id == b->address.node_id && a->address.port == b->address.port &&
+           strcmp(a->address.host, b->address.host) == 0 && a->has_registered == b->has_registered;
+}
+
+/* The known voters are copied from elsewhere, so the bytes behind their host names are arbitrary.
+ * fill_state() zeroes everything else before it sets the fields. */
+static bool peer_state_eq(const struct peer_state *a, const struct peer_state *b)
+{
+    if (memcmp(a, b, offsetof(struct peer_state, known)) != 0 || a->known_count != b->known_count)
+        return false;
+    for (int i = 0; i < a->known_count; i++)
+        if (!known_voter_eq(&a->known[i], &b->known[i]))
+            return false;
+    return true;
+}
+
 void quorum_update(struct raft_node *n)
 {
     struct peer_state state;
@@ -520,7 +539,7 @@ void quorum_update(struct raft_node *n)
     if (n->transport == NULL)
         return;
     fill_state(n, &state);
-    if (memcmp(&state, &n->told, sizeof state) != 0) {
+    if (!peer_state_eq(&state, &n->told)) {
         memcpy(&n->told, &state, sizeof state);
         transport_set_state(n->transport, &state);
     }
