@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/elapsed.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/list.h"
 #include "replication/replica_manager.h"
@@ -375,7 +376,7 @@ uint64_t fetch_session_cache_visits(const struct fetch_session_cache *c)
 static void cache_touch(struct fetch_session_cache *c, struct fetch_session *s, uint64_t now_ns)
     REQUIRES(c->lock)
 {
-    bool old = now_ns - s->created_ns > EVICTION_NS;
+    bool old = elapsed_ns(now_ns, s->created_ns) > EVICTION_NS;
 
     if (list_linked(&s->last_used))
         list_remove(&s->last_used);
@@ -422,7 +423,7 @@ static bool evict_one(struct fetch_session_cache *c, bool privileged, size_t siz
 
     struct fetch_session *s = list_entry(oldest, struct fetch_session, last_used);
 
-    if (now_ns - s->used_ns <= EVICTION_NS) {
+    if (elapsed_ns(now_ns, s->used_ns) <= EVICTION_NS) {
         s = least_valuable(c, privileged);
         if (s == NULL || (s->privileged && !privileged) ||
             (s->privileged == privileged && s->partitions.count >= size))

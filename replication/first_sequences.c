@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "protocol/base/elapsed.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/list.h"
 
@@ -69,7 +70,8 @@ static struct refusal *find(struct first_sequences *f, uint64_t key) REQUIRES(f-
     list_for_each_safe (n, &f->by_age) {
         struct refusal *oldest = list_entry(n, struct refusal, by_age);
 
-        if (now_ns - oldest->refused_ns < REMEMBERED_NS && f->refusals.count < FIRST_SEQUENCES_MAX)
+        if (elapsed_ns(now_ns, oldest->refused_ns) < REMEMBERED_NS &&
+            f->refusals.count < FIRST_SEQUENCES_MAX)
             break;
         forget(f, oldest);
     }

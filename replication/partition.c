@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/elapsed.h"
 #include "protocol/base/mutant.h"
 
 /* Until partition_on_tick() has brought the configured one. */
@@ -655,7 +656,7 @@ static bool holds_removal_back(struct member *m, int64_t cleaned_offset, uint64_
         m->cleaned_mark_ns = moment(now_ns);
     }
     return reached < cleaned_offset &&
-           (!m->live || moment(now_ns) - m->cleaned_mark_ns > patience_ns);
+           (!m->live || elapsed_ns(moment(now_ns), m->cleaned_mark_ns) > patience_ns);
 }
 
 bool partition_review_removal(struct partition *p, int64_t cleaned_offset, uint64_t patience_ns,

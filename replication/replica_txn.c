@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "protocol/base/elapsed.h"
 #include "protocol/base/mutant.h"
 #include "replication/first_sequences.h"
 #include "replication/replica_internal.h"
@@ -209,7 +210,7 @@ void replica_tick_txns(struct replica *r)
     r->txn.open_offset = open_offset;
     if (leads)
         m->counting[TOTAL_LAST_STABLE_OFFSET_LAG] += (uint64_t)lag;
-    if (has_open && replica_now_ns(r) - r->txn.open_since_ns > m->txns.late_ns)
+    if (has_open && elapsed_ns(replica_now_ns(r), r->txn.open_since_ns) > m->txns.late_ns)
         m->counting[TOTAL_LATE_TRANSACTIONS]++;
     mutex_unlock(&r->lock);
     if (has_open && m->txns.on_open != NULL)

@@ -3,6 +3,8 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "protocol/base/elapsed.h"
+
 struct sample {
     uint64_t began_ns, bytes;
 };
@@ -53,7 +55,7 @@ static struct sample *sample_at(struct throttle *t, int32_t i) REQUIRES(t->lock)
 /* Threads read the clock before they take the lock: what is newer than `now_ns` is of now. */
 static uint64_t age_ns(const struct sample *s, uint64_t now_ns)
 {
-    return now_ns > s->began_ns ? now_ns - s->began_ns : 0;
+    return elapsed_ns(now_ns, s->began_ns);
 }
 
 static uint64_t window_ns(const struct throttle *t)

@@ -12,6 +12,7 @@
 #include "broker/context/features.h"
 #include "broker/context/node_context.h"
 #include "broker/replicas/transitions.h"
+#include "protocol/base/elapsed.h"
 #include "raft-meta/fsm/feature_levels.h"
 
 #define LEAVE_NS      5000000000ull
@@ -434,7 +435,7 @@ static void on_leave_tick(struct loop_timer *t)
     if (now_ns >= m->leaving.deadline_ns)
         leave_over(m,
                    m->leaving.handed_over ? "complete" : "timed out before the leaders were moved");
-    else if (now_ns - m->leaving.leader_seen_ns >= LEADERLESS_NS)
+    else if (elapsed_ns(now_ns, m->leaving.leader_seen_ns) >= LEADERLESS_NS)
         leave_over(m, "not possible, because the metadata quorum has no leader");
     else
         loop_timer_set(t, now_ns + LEAVE_TICK_NS);

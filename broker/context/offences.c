@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/elapsed.h"
+
 #define HOUR_NS (3600ull * 1000 * 1000 * 1000)
 
 struct offence {
@@ -55,7 +57,7 @@ bool offences_first(struct offences *o, const char *host, const char *reason)
     if (first && o->told.count >= OFFENCES_REMEMBERED) {
         uint64_t now_ns = env_now_ns(o->lock.env);
 
-        first = now_ns - o->since_ns >= HOUR_NS;
+        first = elapsed_ns(now_ns, o->since_ns) >= HOUR_NS;
         if (first) {
             forget_all(&o->told);
             o->since_ns = now_ns;

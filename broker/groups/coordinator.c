@@ -8,6 +8,7 @@
 #include "broker/groups/group_metrics.h"
 #include "broker/network/worker.h"
 #include "broker/groups/topic_search.h"
+#include "protocol/base/elapsed.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/command.h"
@@ -656,7 +657,8 @@ static void time_rebalance(struct live_group *g)
         if (g->unsettled_ns == 0)
             g->unsettled_ns = now_ns;
     } else if (g->unsettled_ns != 0) {
-        histogram_record(&g->owner->worker->metrics.rebalances, (now_ns - g->unsettled_ns) / 1000);
+        histogram_record(&g->owner->worker->metrics.rebalances,
+                         elapsed_ns(now_ns, g->unsettled_ns) / 1000);
         g->unsettled_ns = 0;
     }
 }

@@ -10,6 +10,7 @@
 #include "broker/network/worker.h"
 #include "broker/security/principal.h"
 #include "broker/security/quota_buckets.h"
+#include "protocol/base/elapsed.h"
 
 #define NS_PER_MS 1000000u
 
@@ -179,7 +180,7 @@ static void run_timed(struct request *r, void (*step)(struct request *r))
 
     uint64_t now_ns = env_now_ns(env);
 
-    (void)charge(q, QUOTA_REQUEST, (double)(now_ns - began_ns), now_ns);
+    (void)charge(q, QUOTA_REQUEST, (double)elapsed_ns(now_ns, began_ns), now_ns);
 }
 
 static bool is_timed(const struct request *r)

@@ -2,6 +2,7 @@
 
 #include "broker/context/node_context.h"
 #include "broker/network/worker.h"
+#include "protocol/base/elapsed.h"
 #include "protocol/base/metric_set.h"
 #include "protocol/base/recent_ratio.h"
 
@@ -34,7 +35,7 @@ static void write_idle(struct load_metrics *m, struct metric_lines *const *out)
     struct ratio_reading now = {.at_ns = env_now_ns(n->env)};
     double busy;
 
-    now.denominator = (double)(now.at_ns - m->started_ns) / 1000 * n->worker_count;
+    now.denominator = (double)elapsed_ns(now.at_ns, m->started_ns) / 1000 * n->worker_count;
     for (int w = 0; w < n->worker_count; w++)
         now.numerator += (double)counter_get(&n->workers[w]->metrics.turns.sum_us);
     if (!recent_ratio_read(&m->busy, now, &busy))

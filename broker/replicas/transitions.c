@@ -8,6 +8,7 @@
 #include "broker/replicas/fetchers.h"
 #include "broker/replicas/follower_token.h"
 #include "broker/config/topic_settings_cache.h"
+#include "protocol/base/elapsed.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/fsm.h"
 #include "storage/log/log_cleaning.h"
@@ -541,7 +542,7 @@ void transitions_begin(struct transitions *t)
 
 void transitions_retry(struct transitions *t, uint64_t now_ns)
 {
-    if (now_ns - t->retried_ns < RETRY_NS || !atomic_exchange(&t->incomplete, false))
+    if (elapsed_ns(now_ns, t->retried_ns) < RETRY_NS || !atomic_exchange(&t->incomplete, false))
         return;
     t->retried_ns = now_ns;
 

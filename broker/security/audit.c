@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "protocol/base/elapsed.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/logger.h"
 #include "protocol/base/utf8.h"
@@ -284,7 +285,7 @@ static void on_tick(struct loop_timer *t)
     struct audit *a = CONTAINER_OF(t, struct audit, tick);
     uint64_t now_ns = env_now_ns(a->options.env);
 
-    if (now_ns - a->window_began_ns >= AUDIT_WINDOW_NS) {
+    if (elapsed_ns(now_ns, a->window_began_ns) >= AUDIT_WINDOW_NS) {
         a->window_began_ns = now_ns;
         end_window(a);
     }

@@ -12,6 +12,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "protocol/base/elapsed.h"
+
 #define RECENT_RATIO_WINDOW_NS 30000000000ull
 
 struct ratio_reading {
@@ -26,7 +28,7 @@ struct recent_ratio {
 /* Returns false if the denominator has not grown in the window. */
 static inline bool recent_ratio_read(struct recent_ratio *r, struct ratio_reading now, double *out)
 {
-    if (now.at_ns - r->newer.at_ns >= RECENT_RATIO_WINDOW_NS) {
+    if (elapsed_ns(now.at_ns, r->newer.at_ns) >= RECENT_RATIO_WINDOW_NS) {
         r->older = r->newer;
         r->newer = now;
     }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "protocol/base/elapsed.h"
 #include "protocol/base/mutant.h"
 
 struct session {
@@ -200,12 +201,6 @@ static bool is_stalled(const struct sessions *s, const struct session *e)
     return e->last.turn_age_ns > s->o.turn_ns_max || e->last.disk_age_ns > s->o.disk_ns_max;
 }
 
-/* `now` is later than `then`, or a tick of the same moment. */
-static uint64_t since(uint64_t now_ns, uint64_t then_ns)
-{
-    return now_ns > then_ns ? now_ns - then_ns : 0;
-}
-
 static void say(struct session_decision *d, const char *fmt, ...) PRINTF(2, 3);
 static void say(struct session_decision *d, const char *fmt, ...)
 {
@@ -219,7 +214,7 @@ static void say(struct session_decision *d, const char *fmt, ...)
 static bool should_fence(struct sessions *s, struct session *e, const struct broker_image *b,
                          uint64_t now_ns, struct session_decision *d)
 {
-    uint64_t silence = since(now_ns, e->heard_ns), lag = since(now_ns, e->caught_up_ns);
+    uint64_t silence = elapsed_ns(now_ns, e->heard_ns), lag = elapsed_ns(now_ns, e->caught_up_ns);
 
     if (e->has_gone && uuid_eq(&e->gone, &b->incarnation) && now_ns >= e->ignore_until_ns) {
         say(d, FENCE_CAUSE_GONE);
@@ -249,8 +244,8 @@ static bool should_unfence(const struct sessions *s, const struct session *e,
     return e->alive && e->last.serving && !b->in_controlled_shutdown &&
            e->last.broker_epoch == b->epoch && !is_stalled(s, e) &&
            !(e->has_gone && uuid_eq(&e->gone, &b->incarnation)) &&
-           since(now_ns, e->heard_ns) <= s->o.timeout_ns &&
-           since(now_ns, e->caught_up_ns) <= s->o.timeout_ns;
+           elapsed_ns(now_ns, e->heard_ns) <= s->o.timeout_ns &&
+           elapsed_ns(now_ns, e->caught_up_ns) <= s->o.timeout_ns;
 }
 
 static bool decide(struct sessions *s, struct session *e, const struct broker_image *b,
@@ -276,7 +271,7 @@ static bool decide(struct sessions *s, struct session *e, const struct broker_im
 /* A controller that was stopped for a while has heard nobody, and must not hold it against them. */
 static void forgive_own_absence(struct sessions *s, uint64_t now_ns)
 {
-    uint64_t away = since(now_ns, s->looked_ns);
+    uint64_t away = elapsed_ns(now_ns, s->looked_ns);
 
     s->looked_ns = now_ns;
     if (away <= s->o.absence_ns || MUTANT(22))
@@ -326,7 +321,7 @@ bool sessions_is_over(const struct sessions *s, const struct image *i, int32_t n
     if (b == NULL || e == NULL || !s->begun || e->broker_epoch != b->epoch)
         return false;
     return (e->has_gone && uuid_eq(&e->gone, &b->incarnation)) ||
-           since(now_ns, e->heard_ns) > s->o.timeout_ns;
+           elapsed_ns(now_ns, e->heard_ns) > s->o.timeout_ns;
 }
 
 bool sessions_look(const struct sessions *s, int32_t node_id, struct session_look *out)

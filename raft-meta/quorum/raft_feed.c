@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/elapsed.h"
 #include "protocol/wire/api.h"
 #include "raft-meta/quorum/raft_node_internal.h"
 
@@ -241,10 +242,11 @@ static void serve(struct raft_node *n, uint64_t now_ns)
 
     for (int i = 0; i < f->follower_count; i++) {
         if (has_news(n, &f->followers[i]) ||
-            (f->followers[i].waiting && now_ns - f->followers[i].asked_ns >= WAIT_NS))
+            (f->followers[i].waiting && elapsed_ns(now_ns, f->followers[i].asked_ns) >= WAIT_NS))
             answer(n, &f->followers[i]);
     }
-    if (f->offer != NULL && !feed_is_busy(n) && now_ns - f->offer->used_ns >= SNAPSHOT_KEPT_NS) {
+    if (f->offer != NULL && !feed_is_busy(n) &&
+        elapsed_ns(now_ns, f->offer->used_ns) >= SNAPSHOT_KEPT_NS) {
         offer_free(f->offer);
         f->offer = NULL;
     }
@@ -334,7 +336,7 @@ static void follow(struct raft_node *n, uint64_t now_ns)
     }
     f->index = MAX(f->index, node_applied(n));
     if (f->source >= 0 && (transport_peer(n->transport, f->source) == NULL ||
-                           (now_ns > f->fresh_ns && now_ns - f->fresh_ns > STALE_NS))) {
+                           elapsed_ns(now_ns, f->fresh_ns) > STALE_NS)) {
         log_info(
             n->o.logger, "raft",
             "node %d has stopped sending metadata to this observer; switching to the next voter",

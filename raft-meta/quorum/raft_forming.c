@@ -23,6 +23,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "protocol/base/elapsed.h"
 #include "protocol/base/mutant.h"
 
 #define COMPLAIN_NS 5000000000u
@@ -32,7 +33,7 @@ static void complain(struct raft_node *n, const char *text)
 {
     uint64_t now = node_now_ns(n);
 
-    if (n->complained_ns != 0 && now - n->complained_ns < COMPLAIN_NS)
+    if (n->complained_ns != 0 && elapsed_ns(now, n->complained_ns) < COMPLAIN_NS)
         return;
     n->complained_ns = now;
     log_warn(n->o.logger, "raft", "%s", text);

@@ -24,6 +24,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "protocol/base/elapsed.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/libraft/raft_files.h"
 #include "raft-meta/quorum/raft_node_internal.h"
@@ -432,7 +433,7 @@ static void meet_other_cluster(struct raft_node *n, int32_t node_id, const struc
         give_way(n, node_id, s);
         return;
     }
-    if (f->reported_ns != 0 && now_ns - f->reported_ns < REPORT_NS)
+    if (f->reported_ns != 0 && elapsed_ns(now_ns, f->reported_ns) < REPORT_NS)
         return;
     f->reported_ns = now_ns;
     log_error(n->o.logger, "raft",

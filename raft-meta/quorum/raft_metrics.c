@@ -1,5 +1,6 @@
 #include "raft-meta/quorum/raft_metrics.h"
 
+#include "protocol/base/elapsed.h"
 #include "protocol/base/metric_set.h"
 #include "raft-meta/quorum/raft_node_internal.h"
 
@@ -113,7 +114,7 @@ static void collect(void *ctx, struct metric_lines *const *out)
     struct raft_metrics *m = &n->metrics;
     const char *state = atomic_load(&m->state);
     uint64_t now_ns = env_now_ns(n->o.env);
-    double seconds = (double)(now_ns - m->registered_ns) / 1e9;
+    double seconds = (double)elapsed_ns(now_ns, m->registered_ns) / 1e9;
     struct quorum_view view;
 
     if (state == NULL)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/elapsed.h"
 #include "protocol/wire/api.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/mutant.h"
@@ -855,7 +856,8 @@ void quorum_sweep(struct raft_node *n, uint64_t now_ns)
     forming_consider(n);
     founding_sweep(n);
     quorum_update(n);
-    if (n->transport == NULL || !node_leads(n) || now_ns - n->view_told_ns < VIEW_MS * 1000000ull)
+    if (n->transport == NULL || !node_leads(n) ||
+        elapsed_ns(now_ns, n->view_told_ns) < VIEW_MS * 1000000ull)
         return;
     n->view_told_ns = now_ns;
     tell_view(n, &n->view);

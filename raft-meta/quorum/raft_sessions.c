@@ -12,6 +12,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "protocol/base/elapsed.h"
 #include "protocol/wire/api.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/quorum/raft_node_internal.h"
@@ -163,8 +164,8 @@ static void recover(struct raft_node *n, uint64_t now_ns)
 
     if (n->o.recovery_wait_ms < 0)
         return;
-    c = controller_recover(n->image,
-                           now_ns - n->lost_since_ns >= (uint64_t)n->o.recovery_wait_ms * MS);
+    c = controller_recover(n->image, elapsed_ns(now_ns, n->lost_since_ns) >=
+                                         (uint64_t)n->o.recovery_wait_ms * MS);
     if (c == NULL)
         return;
     if (c->partition_change->n_items == RECOVER_MAX) /* there are more */

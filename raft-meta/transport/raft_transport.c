@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/elapsed.h"
 #include "protocol/base/hmap.h"
 #include "protocol/wire/api.h"
 #include "raft-meta/transport/raft_wire.h"
@@ -617,7 +618,7 @@ static void on_refused(struct peer *p)
         p->refused_ns = now;
         return;
     }
-    if (now - p->refused_ns < RETRY_FIRST_NS)
+    if (elapsed_ns(now, p->refused_ns) < RETRY_FIRST_NS)
         return;
     if (transport_accepted_of(t, p->last.node_id) != NULL) { /* or its end has not been read yet */
         p->refused_ns = now;
@@ -735,19 +736,19 @@ static void check_conn(struct peer_conn *c, uint64_t now)
     if (c->dead)
         return;
     if (c->phase != PHASE_OPEN) {
-        if (now - c->began_ns > HANDSHAKE_NS)
+        if (elapsed_ns(now, c->began_ns) > HANDSHAKE_NS)
             peer_conn_refuse(c, REFUSED_LATE);
         return;
     }
-    if (c->out.bytes_total > 0 && now - c->progress_ns > SILENCE_NS) {
+    if (c->out.bytes_total > 0 && elapsed_ns(now, c->progress_ns) > SILENCE_NS) {
         peer_conn_refuse(c, REFUSED_SLOW);
         return;
     }
-    if (now - c->heard_ns > SILENCE_NS) {
+    if (elapsed_ns(now, c->heard_ns) > SILENCE_NS) {
         peer_conn_kill(c);
         return;
     }
-    if (c->peer == NULL || now - c->pinged_ns < PING_NS)
+    if (c->peer == NULL || elapsed_ns(now, c->pinged_ns) < PING_NS)
         return;
     codec_init(&peer_ping_desc, &ping);
     c->pinged_ns = now;

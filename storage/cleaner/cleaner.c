@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/elapsed.h"
 #include "storage/cleaner/cleaner_internal.h"
 #include "storage/cleaner/due.h"
 #include "storage/cleaner/key_map.h"
@@ -160,7 +161,7 @@ static void note_outcome(struct cleaner_slot *s, struct log *l, enum round_state
         c->rounds++;
         c->failures = 0;
         c->retry_ns = 0;
-        c->removal_round_ns = now + (now - s->began_ns) * REMOVAL_PAUSE_FACTOR;
+        c->removal_round_ns = now + elapsed_ns(now, s->began_ns) * REMOVAL_PAUSE_FACTOR;
     } else if (state == ROUND_FAILED) {
         int64_t first_ms = MIN(MAX(backoff_ms, (int64_t)RETRY_MS_MIN), (int64_t)RETRY_MS_MAX);
 
@@ -225,7 +226,7 @@ static void account(struct cleaner_slot *s, const struct round_progress *before,
     if (state == ROUND_DONE) {
         c->rounds++;
         c->last_round = *p;
-        c->last_round_ns = now - s->began_ns;
+        c->last_round_ns = elapsed_ns(now, s->began_ns);
     }
     mutex_unlock(&c->lock);
 }

@@ -1,5 +1,6 @@
 /* storage/cleaner/cleaner_metrics.c -- the metrics of the cleaner. Those of Kafka's LogCleaner and
  * LogCleanerManager keep their names and units. */
+#include "protocol/base/elapsed.h"
 #include "storage/cleaner/cleaner_internal.h"
 #include "storage/log/log_internal.h"
 
@@ -15,7 +16,7 @@ static struct readings read_all(struct cleaner *c)
     const struct round_progress *last = &c->last_round;
     struct readings r = {
         .max_dirty_percent = 100 * c->survey.max_dirty_ratio,
-        .since_last_run_ms = (double)(env_now_ns(c->env) - c->scanned_ns) / 1e6,
+        .since_last_run_ms = (double)elapsed_ns(env_now_ns(c->env), c->scanned_ns) / 1e6,
         .max_delay_seconds = (double)c->survey.max_delay_ms / 1e3,
         .buffer_percent = 100 * last->map_utilization,
         .recopy_percent =

@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "protocol/base/elapsed.h"
+
 #define NS_PER_MINUTE 60e9
 
 bool cleanable_is_compacted(const struct log *l)
@@ -70,7 +72,7 @@ static bool has_trailed(struct log *l, uint64_t now_ns) REQUIRES(l->lock)
         c->trailing_since_ns = now_ns;
     }
     return c->stored.cleaned_offset < c->trailed_offset &&
-           now_ns - c->trailing_since_ns >= ns_of_ms(l->config.delete_retention_ms);
+           elapsed_ns(now_ns, c->trailing_since_ns) >= ns_of_ms(l->config.delete_retention_ms);
 }
 
 static bool needs_roll(struct log *l, uint64_t now_ns, int64_t now_unix_ms) REQUIRES(l->lock)
@@ -150,7 +152,8 @@ static void assess(struct log *l, int64_t stable_offset, uint64_t now_ns, int64_
     if (!out->is_due || c->due_since_ns == 0)
         c->due_since_ns = out->is_due ? now_ns : 0;
     if (out->is_due)
-        out->priority = out->dirty_ratio + (double)(now_ns - c->due_since_ns) / NS_PER_MINUTE;
+        out->priority =
+            out->dirty_ratio + (double)elapsed_ns(now_ns, c->due_since_ns) / NS_PER_MINUTE;
 }
 
 void due_check(struct log *l, int64_t high_watermark, struct due *out)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/elapsed.h"
 #include "storage/dir/clean_state.h"
 #include "storage/dir/log_manager.h"
 #include "storage/format/export_topic_id.h"
@@ -276,7 +277,8 @@ static void say_progress(struct dir_opening *d)
     struct opening *o = d->opening;
     uint64_t now = env_now_ns(d->dir->env), last = atomic_load(&o->reported_ns);
 
-    if (now - last < PROGRESS_NS || !atomic_compare_exchange_strong(&o->reported_ns, &last, now))
+    if (elapsed_ns(now, last) < PROGRESS_NS ||
+        !atomic_compare_exchange_strong(&o->reported_ns, &last, now))
         return;
     log_info(d->dir->logger, "storage", "%s: %d of %zu partitions recovered", d->dir->path,
              atomic_load(&d->recovered), d->folder_count);

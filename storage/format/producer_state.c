@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/elapsed.h"
 #include "protocol/base/mutant.h"
 #include "protocol/records/crc32c.h"
 
@@ -167,7 +168,7 @@ void producer_state_expire_unless(struct producer_state *s, uint64_t now_ns, int
         p->silent_since_ns = now_ns;
     for (struct producer *p = s->oldest, *next; p != NULL; p = next) {
         next = p->newer;
-        if ((int64_t)((now_ns - p->silent_since_ns) / 1000000u) < expiration_ms)
+        if ((int64_t)(elapsed_ns(now_ns, p->silent_since_ns) / 1000000u) < expiration_ms)
             break; /* so it is with all who wrote later */
         if (has_marker(p) && keep != NULL && keep(ctx, p->producer_id) && !MUTANT(43))
             continue;

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/elapsed.h"
 #include "storage/log/log_aborted.h"
 #include "storage/log/log_internal.h"
 
@@ -266,7 +267,7 @@ enum err log_write_snapshot(struct log *l, int64_t offset, const uint8_t *p, siz
 static uint64_t next_step(struct log *l) REQUIRES(l->lock)
 {
     uint64_t now = env_now_ns(l->env);
-    uint64_t elapsed_ms = MAX((now - l->rate_began_ns) / 1000000u, (uint64_t)1);
+    uint64_t elapsed_ms = MAX(elapsed_ns(now, l->rate_began_ns) / 1000000u, (uint64_t)1);
     uint64_t step = l->rate_began_ns == 0 ? 0 : l->rate_bytes * 1000u / elapsed_ms;
 
     l->burst_bytes += l->rate_bytes;
@@ -776,7 +777,8 @@ bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_beh
     if (l->dirty_since_ns == 1)
         l->dirty_since_ns = now;
 
-    int64_t dirty_ms = l->dirty_since_ns == 0 ? 0 : (int64_t)((now - l->dirty_since_ns) / 1000000u);
+    int64_t dirty_ms =
+        l->dirty_since_ns == 0 ? 0 : (int64_t)(elapsed_ns(now, l->dirty_since_ns) / 1000000u);
     bool due = l->dirty_since_ns != 0 &&
                (dirty_ms >= sync_behind_ms / 2 || dirty_ms >= l->config.flush_ms ||
                 l->idle_ticks >= IDLE_TICKS_MAX - 1);

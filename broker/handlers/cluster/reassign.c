@@ -11,6 +11,7 @@
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/network/authorize.h"
+#include "protocol/base/elapsed.h"
 #include "raft-meta/fsm/command.h"
 
 /* Where each outcome of the command goes. */
@@ -298,7 +299,7 @@ static void elect_next(struct request *r)
     const struct elect_leaders_request *in = r->body;
     const struct places *p = r->handler_state;
     MetaElectLeaders *elect = p->election->elect_leaders;
-    int64_t spent_ms = (int64_t)((request_now_ns(r) - r->started_ns) / 1000000);
+    int64_t spent_ms = (int64_t)(elapsed_ns(request_now_ns(r), r->started_ns) / 1000000);
 
     elect->items = p->elections + p->answered;
     elect->n_items = (size_t)MIN(p->n - p->answered, COMMAND_PARTITIONS_MAX);

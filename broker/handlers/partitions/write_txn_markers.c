@@ -14,6 +14,7 @@
 #include "broker/network/request_audit.h"
 #include "broker/network/worker.h"
 #include "broker/replicas/due_markers.h"
+#include "protocol/base/elapsed.h"
 #include "raft-meta/fsm/feature_levels.h"
 
 #define TIMEOUT_MS 20000 /* the request has none */
@@ -168,7 +169,7 @@ static void advance(struct request *r)
 {
     struct aborts *s = r->handler_state;
     bool too_late = r->conn == NULL || s->barrier.err != ERR_NONE ||
-                    request_now_ns(r) - r->started_ns > ns_of_ms(TIMEOUT_MS);
+                    elapsed_ns(request_now_ns(r), r->started_ns) > ns_of_ms(TIMEOUT_MS);
 
     for (; s->next < s->count; s->next++) {
         struct item *item = &s->items[s->next];

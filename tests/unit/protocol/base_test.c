@@ -1,6 +1,7 @@
 /* The ground floor: bytes, errors, arena, heap, hash map, iobuf. */
 #include "protocol/base/arena.h"
 #include "protocol/base/bytes.h"
+#include "protocol/base/elapsed.h"
 #include "protocol/base/err.h"
 #include "protocol/base/heap.h"
 #include "protocol/base/hmap.h"
@@ -477,6 +478,20 @@ static void ioqueue_drops_each_reference_once(void **state)
     assert_int_equal(released, 1);
 }
 
+/* ---- time ---- */
+
+/* A timestamp that is later than a cached clock reading has no age. One that was dated back to
+ * before the clock's zero keeps its age. */
+static void elapsed_time_does_not_wrap(void **state)
+{
+    (void)state;
+
+    assert_int_equal(elapsed_ns(10, 3), 7);
+    assert_int_equal(elapsed_ns(10, 10), 0);
+    assert_int_equal(elapsed_ns(10, 11), 0);
+    assert_int_equal(elapsed_ns(10, (uint64_t)10 - 25), 25);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -497,6 +512,7 @@ int main(void)
         cmocka_unit_test(ioqueue_grows_around_its_end),
         cmocka_unit_test(ioqueue_copies_only_into_its_own_room),
         cmocka_unit_test(ioqueue_drops_each_reference_once),
+        cmocka_unit_test(elapsed_time_does_not_wrap),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
