@@ -1,11 +1,10 @@
-/* raft-meta/fsm/snapshot.c -- see snapshot.h. */
-#include "raft-meta/fsm/snapshot.h"
+/* raft-meta/fsm/snapshot.c -- the image as records, and back; see snapshot_records.h. */
+#include "raft-meta/fsm/snapshot_records.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "meta_snapshot.pb-c.h"
-#include "protocol/base/hmap.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm.h"
 #include "raft-meta/fsm/snapshot_security.h"
@@ -17,49 +16,28 @@
 #define LAST_KNOWN_END_NUMBERS 4
 _Static_assert(sizeof(struct last_known_end) == LAST_KNOWN_END_NUMBERS * sizeof(int64_t),
                "no padding");
-#define MANIFEST_BYTES_MAX (1 << 20)
 /* Of one group: so many records, or their bytes, and so many offsets go into one record here. */
 #define GROUP_RECORDS_MAX       64
 #define GROUP_RECORDS_BYTES_MAX (64 << 10)
 #define OFFSETS_PER_RECORD      64
 #define BROKER_LIST_MAX         64 /* endpoints or features of one; as in fsm_broker.c */
 
-static const uint8_t magic[4] = {'F', 'M', 'Q', 'S'};
-
 /* ---- encoding ---- */
 
 struct encoder {
-    struct snapshot *out;
-    uint8_t *bytes; /* the chunk being filled */
-    size_t size, capacity;
+    const struct snapshot_sink *sink;
+    struct snapshot_position at; /* of the next record */
+    size_t skip;                 /* records that the sink does not want */
+    bool is_full;
 };
-
-static void end_chunk(struct encoder *e)
-{
-    struct snapshot *s = e->out;
-
-    if (e->size == 0)
-        return;
-    s->parts = xrealloc(s->parts, (s->part_count + 1) * sizeof *s->parts);
-    s->parts[s->part_count++] = (struct snapshot_part){e->bytes, e->size};
-    s->bytes_total += e->size;
-    e->bytes = NULL;
-    e->size = e->capacity = 0;
-}
 
 static void put_record(struct encoder *e, const MetaSnapshotRecord *r)
 {
-    size_t length = meta_snapshot_record__get_packed_size(r);
-
-    if (e->size > 0 && e->size + 4 + length > CHUNK_BYTES_MAX)
-        end_chunk(e);
-    if (e->size + 4 + length > e->capacity) {
-        e->capacity = MAX(2 * e->capacity, e->size + 4 + length + 4096);
-        e->bytes = xrealloc(e->bytes, e->capacity);
-    }
-    store_be32(e->bytes + e->size, (uint32_t)length);
-    (void)meta_snapshot_record__pack(r, e->bytes + e->size + 4);
-    e->size += 4 + length;
+    if (e->skip > 0)
+        e->skip--;
+    else if (!e->is_full)
+        e->is_full = !e->sink->put(e->sink->ctx, r, e->at);
+    e->at.record++;
 }
 
 /* The generated structs want terminated strings. They live until the record is packed. */
@@ -459,7 +437,7 @@ static void put_offsets(struct encoder *e, const struct group_image *g)
     struct offsets_message o;
 
     offsets_begin(&o, &topic);
-    while (group_image_offset_next(g, &at, &c)) {
+    while (!e->is_full && group_image_offset_next(g, &at, &c)) {
         if (o.m.n_partitions == OFFSETS_PER_RECORD || !uuid_eq(&at.topic, &topic)) {
             offsets_end(e, &o);
             topic = at.topic;
@@ -482,7 +460,7 @@ static void put_offsets(struct encoder *e, const struct group_image *g)
 
 /* What the finalized features let every node know: voters are in the image from fluxmq.version 2
  * on, groups from 3. */
-static uint16_t format_of(const struct image *i)
+uint16_t snapshot_format_of(const struct image *i)
 {
     if (image_feature(i, "fluxmq.version") >= COMPACTION_LEVEL)
         return 4;
@@ -491,111 +469,55 @@ static uint16_t format_of(const struct image *i)
     return image_next_raft_id(i) > 0 ? 2 : 1;
 }
 
-/* The header and the manifest, for the chunks in parts[1..]. */
-static void put_manifest(const struct image *i, struct snapshot *s)
-{
-    MetaSnapshotManifest m = META_SNAPSHOT_MANIFEST__INIT;
-    size_t count = s->part_count - 1, length;
-    MetaSnapshotChunk *chunks = xcalloc(count + 1, sizeof *chunks);
-    MetaSnapshotChunk **list = xcalloc(count + 1, sizeof *list);
-    uint8_t *bytes;
-
-    for (size_t k = 0; k < count; k++) {
-        meta_snapshot_chunk__init(&chunks[k]);
-        chunks[k].size = s->parts[k + 1].size;
-        chunks[k].hash =
-            hash_bytes(SNAPSHOT_HASH_SEED, s->parts[k + 1].bytes, s->parts[k + 1].size);
-        list[k] = &chunks[k];
-    }
-    m.format = format_of(i);
-    m.cluster_id = proto_str(image_cluster_id(i));
-    m.index = image_index(i);
-    m.time_ms = image_time_ms(i);
-    m.n_chunks = count;
-    m.chunks = list;
-    length = meta_snapshot_manifest__get_packed_size(&m);
-    bytes = xmalloc(SNAPSHOT_HEADER_SIZE + length);
-    (void)meta_snapshot_manifest__pack(&m, bytes + SNAPSHOT_HEADER_SIZE);
-    memcpy(bytes, magic, sizeof magic);
-    store_be16(bytes + 4, format_of(i));
-    store_be16(bytes + 6, 0);
-    store_be32(bytes + 8, (uint32_t)length);
-    store_be64(bytes + 12, hash_bytes(SNAPSHOT_HASH_SEED, bytes + SNAPSHOT_HEADER_SIZE, length));
-    s->parts[0] = (struct snapshot_part){bytes, SNAPSHOT_HEADER_SIZE + length};
-    s->bytes_total += s->parts[0].size;
-    free(m.cluster_id);
-    free(chunks);
-    free(list);
-}
-
 static void put_for_module(void *encoder, const MetaSnapshotRecord *r)
 {
     put_record(encoder, r);
 }
 
-void snapshot_encode(const struct image *i, struct snapshot *out)
+static void put_before_groups(struct encoder *e, const struct image *i)
 {
-    struct encoder e = {.out = out};
-
-    *out = (struct snapshot){.parts = xcalloc(1, sizeof *out->parts), .part_count = 1};
-    put_cluster(&e, i);
-    put_features(&e, i);
+    put_cluster(e, i);
+    put_features(e, i);
     for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
          b = image_broker_next(i, b->id))
-        put_broker(&e, b);
-    put_voters(&e, i);
-    put_topics(&e, i);
-    put_configs(&e, i);
-    snapshot_security_put(i, put_for_module, &e);
-    put_lanes(&e, i);
-    put_coordinators(&e, i);
-    for (const struct group_image *g = group_table_next(image_groups(i), STR_NULL); g != NULL;
-         g = group_table_next(image_groups(i), group_image_id(g))) {
+        put_broker(e, b);
+    put_voters(e, i);
+    put_topics(e, i);
+    put_configs(e, i);
+    snapshot_security_put(i, put_for_module, e);
+    put_lanes(e, i);
+    put_coordinators(e, i);
+}
+
+void snapshot_records_put(const struct image *i, struct snapshot_position from,
+                          const struct snapshot_sink *sink)
+{
+    struct encoder e = {.sink = sink, .skip = from.record};
+    const struct group_image *g = from.group;
+
+    if (g == NULL) {
+        put_before_groups(&e, i);
+        g = group_table_next(image_groups(i), STR_NULL);
+    }
+    for (; g != NULL && !e.is_full; g = group_table_next(image_groups(i), group_image_id(g))) {
+        e.at = (struct snapshot_position){.group = g};
         put_group(&e, g);
         put_offsets(&e, g);
     }
-    snapshot_txn_put(i, put_for_module, &e);
-    end_chunk(&e);
-    put_manifest(i, out);
-}
-
-void snapshot_deinit(struct snapshot *s)
-{
-    for (size_t k = 0; k < s->part_count; k++)
-        free(s->parts[k].bytes);
-    free(s->parts);
-    *s = (struct snapshot){0};
-}
-
-uint64_t snapshot_digest(const struct image *i)
-{
-    struct snapshot s;
-    uint64_t digest;
-
-    snapshot_encode(i, &s);
-    /* The manifest names every chunk by its hash. */
-    digest = hash_bytes(SNAPSHOT_HASH_SEED, s.parts[0].bytes, s.parts[0].size);
-    snapshot_deinit(&s);
-    return digest;
+    e.at.group = NULL;
+    if (!e.is_full)
+        snapshot_txn_put(i, put_for_module, &e);
 }
 
 /* ---- decoding ---- */
 
-struct decoder {
-    struct image *image;
-    struct uuid topic; /* whose partitions may follow */
-    bool has_topic;
-    char *group; /* whose offsets may follow; NULL: none yet */
-    const char *problem;
-};
-
-static bool bad(struct decoder *d, const char *problem)
+static bool bad(struct snapshot_records *d, const char *problem)
 {
     d->problem = problem;
     return false;
 }
 
-static bool take_cluster(struct decoder *d, const MetaSnapshotCluster *c)
+static bool take_cluster(struct snapshot_records *d, const MetaSnapshotCluster *c)
 {
     if (c->next_producer_id < 0 || c->unclean_elections < 0)
         return bad(d, "a counter is negative");
@@ -606,7 +528,7 @@ static bool take_cluster(struct decoder *d, const MetaSnapshotCluster *c)
     return true;
 }
 
-static bool take_feature(struct decoder *d, const MetaSnapshotFeature *f)
+static bool take_feature(struct snapshot_records *d, const MetaSnapshotFeature *f)
 {
     if (f->name[0] == 0 || f->level <= 0 || f->level > INT16_MAX)
         return bad(d, "a feature has no name or level");
@@ -614,7 +536,7 @@ static bool take_feature(struct decoder *d, const MetaSnapshotFeature *f)
     return true;
 }
 
-static bool take_broker(struct decoder *d, const MetaSnapshotBroker *m)
+static bool take_broker(struct snapshot_records *d, const MetaSnapshotBroker *m)
 {
     struct broker_image b = {.id = m->id,
                              .epoch = m->epoch,
@@ -664,7 +586,7 @@ done:
     return ok ? true : bad(d, "a broker's directory id is invalid");
 }
 
-static bool take_voter(struct decoder *d, const MetaSnapshotVoter *m)
+static bool take_voter(struct snapshot_records *d, const MetaSnapshotVoter *m)
 {
     struct voter_image v = {.raft_id = m->raft_id,
                             .node_id = m->node,
@@ -681,7 +603,7 @@ static bool take_voter(struct decoder *d, const MetaSnapshotVoter *m)
     return true;
 }
 
-static bool take_topic(struct decoder *d, const MetaSnapshotTopic *m)
+static bool take_topic(struct snapshot_records *d, const MetaSnapshotTopic *m)
 {
     struct str name = str_from(m->name);
     struct errmsg why;
@@ -696,7 +618,7 @@ static bool take_topic(struct decoder *d, const MetaSnapshotTopic *m)
     return true;
 }
 
-static bool take_partition(struct decoder *d, MetaSnapshotPartition *m)
+static bool take_partition(struct snapshot_records *d, MetaSnapshotPartition *m)
 {
     struct partition_image p = {
         .replicas = m->replicas,
@@ -745,7 +667,7 @@ static bool take_partition(struct decoder *d, MetaSnapshotPartition *m)
     return true;
 }
 
-static bool take_partitions(struct decoder *d, const MetaSnapshotPartitions *m)
+static bool take_partitions(struct snapshot_records *d, const MetaSnapshotPartitions *m)
 {
     struct uuid id;
 
@@ -759,7 +681,7 @@ static bool take_partitions(struct decoder *d, const MetaSnapshotPartitions *m)
     return true;
 }
 
-static bool take_configs(struct decoder *d, const MetaSnapshotConfigs *m)
+static bool take_configs(struct snapshot_records *d, const MetaSnapshotConfigs *m)
 {
     struct str name = str_from(m->name);
 
@@ -771,7 +693,7 @@ static bool take_configs(struct decoder *d, const MetaSnapshotConfigs *m)
     return true;
 }
 
-static bool take_lane(struct decoder *d, const MetaSnapshotLane *m)
+static bool take_lane(struct snapshot_records *d, const MetaSnapshotLane *m)
 {
     MetaOutcome *o = meta_outcome__unpack(NULL, m->outcome.len, m->outcome.data);
 
@@ -787,7 +709,7 @@ static bool take_lane(struct decoder *d, const MetaSnapshotLane *m)
     return true;
 }
 
-static bool take_coordinators(struct decoder *d, const MetaSnapshotCoordinators *m)
+static bool take_coordinators(struct snapshot_records *d, const MetaSnapshotCoordinators *m)
 {
     struct group_shard *shards = image_edit_groups(d->image)->shards;
 
@@ -801,7 +723,7 @@ static bool take_coordinators(struct decoder *d, const MetaSnapshotCoordinators 
     return true;
 }
 
-static bool take_group(struct decoder *d, const MetaSnapshotGroup *m)
+static bool take_group(struct snapshot_records *d, const MetaSnapshotGroup *m)
 {
     struct group_table *t = image_edit_groups(d->image);
 
@@ -816,7 +738,7 @@ static bool take_group(struct decoder *d, const MetaSnapshotGroup *m)
     return true;
 }
 
-static bool take_offsets(struct decoder *d, const MetaSnapshotOffsets *m)
+static bool take_offsets(struct snapshot_records *d, const MetaSnapshotOffsets *m)
 {
     struct group_table *t = image_edit_groups(d->image);
     struct pending_offset p = {.producer_id = m->producer_id,
@@ -849,7 +771,7 @@ static bool take_offsets(struct decoder *d, const MetaSnapshotOffsets *m)
     return true;
 }
 
-static bool take_record(struct decoder *d, const uint8_t *bytes, size_t size)
+static bool take_record(struct snapshot_records *d, const uint8_t *bytes, size_t size)
 {
     MetaSnapshotRecord *r = meta_snapshot_record__unpack(NULL, size, bytes);
     bool ok;
@@ -909,7 +831,7 @@ static bool take_record(struct decoder *d, const uint8_t *bytes, size_t size)
     return ok;
 }
 
-static bool take_chunk(struct decoder *d, const uint8_t *bytes, size_t size)
+bool snapshot_records_take(struct snapshot_records *d, const uint8_t *bytes, size_t size)
 {
     size_t at = 0;
 
@@ -930,7 +852,7 @@ static bool take_chunk(struct decoder *d, const uint8_t *bytes, size_t size)
 }
 
 /* Every topic has partitions; nothing may rely on what came later in the file. */
-static bool check_whole(struct decoder *d)
+bool snapshot_records_end(struct snapshot_records *d)
 {
     for (const struct topic_image *t = image_topic_next(d->image, STR_NULL); t != NULL;
          t = image_topic_next(d->image, t->name)) {
@@ -938,88 +860,4 @@ static bool check_whole(struct decoder *d)
             return bad(d, "a topic has no partitions");
     }
     return true;
-}
-
-static enum err read_manifest(const uint8_t *bytes, size_t size, MetaSnapshotManifest **out,
-                              struct errmsg *why)
-{
-    uint32_t length;
-
-    *out = NULL;
-    if (size < SNAPSHOT_HEADER_SIZE || size > SNAPSHOT_BYTES_MAX ||
-        memcmp(bytes, magic, sizeof magic) != 0) {
-        errmsg_set(why, "offset 0: not a snapshot of fluxmq");
-        return ERR_CORRUPT;
-    }
-    if (load_be16(bytes + 4) == 0 || load_be16(bytes + 4) > SNAPSHOT_FORMAT) {
-        errmsg_set(why, "offset 4: snapshot format %u, this software knows %u",
-                   load_be16(bytes + 4), SNAPSHOT_FORMAT);
-        return ERR_UNSUPPORTED_VERSION;
-    }
-    length = load_be32(bytes + 8);
-    if (load_be16(bytes + 6) != 0 || length > MANIFEST_BYTES_MAX ||
-        length > size - SNAPSHOT_HEADER_SIZE ||
-        hash_bytes(SNAPSHOT_HASH_SEED, bytes + SNAPSHOT_HEADER_SIZE, length) !=
-            load_be64(bytes + 12)) {
-        errmsg_set(why, "offset %d: the manifest does not match its hash", SNAPSHOT_HEADER_SIZE);
-        return ERR_CORRUPT;
-    }
-    *out = meta_snapshot_manifest__unpack(NULL, length, bytes + SNAPSHOT_HEADER_SIZE);
-    if (*out == NULL || (*out)->format != load_be16(bytes + 4) ||
-        strlen((*out)->cluster_id) > CLUSTER_ID_MAX) {
-        errmsg_set(why, "offset %d: the manifest does not decode", SNAPSHOT_HEADER_SIZE);
-        if (*out != NULL)
-            meta_snapshot_manifest__free_unpacked(*out, NULL);
-        *out = NULL;
-        return ERR_CORRUPT;
-    }
-    return ERR_NONE;
-}
-
-enum err snapshot_decode(const uint8_t *bytes, size_t size, struct image **out, struct errmsg *why)
-{
-    struct decoder d = {.image = NULL};
-    MetaSnapshotManifest *m;
-    enum err e = read_manifest(bytes, size, &m, why);
-    size_t at, chunk = 0;
-
-    *out = NULL;
-    if (e != ERR_NONE)
-        return e;
-    at = SNAPSHOT_HEADER_SIZE + load_be32(bytes + 8);
-    d.image = image_new();
-    image_set_cluster_id(d.image, str_from(m->cluster_id));
-    image_set_applied(d.image, m->index);
-    image_set_voters_epoch(d.image, m->index); /* whoever watches it looks again */
-    image_advance_time(d.image, m->time_ms);
-    for (; chunk < m->n_chunks; chunk++) {
-        uint64_t length = m->chunks[chunk]->size;
-
-        if (length > size - at ||
-            hash_bytes(SNAPSHOT_HASH_SEED, bytes + at, length) != m->chunks[chunk]->hash) {
-            d.problem = "it does not match its hash";
-            goto fail;
-        }
-        if (!take_chunk(&d, bytes + at, (size_t)length))
-            goto fail;
-        at += (size_t)length;
-    }
-    if (at != size) {
-        d.problem = "there are extra bytes after the last chunk";
-        goto fail;
-    }
-    if (!check_whole(&d))
-        goto fail;
-    image_set_applied(d.image, m->index); /* also of the topics and configs that have come since */
-    meta_snapshot_manifest__free_unpacked(m, NULL);
-    free(d.group);
-    *out = d.image;
-    return ERR_NONE;
-
-fail:
-    errmsg_set(why, "offset %zu: chunk %zu: %s", at, chunk, d.problem);
-    meta_snapshot_manifest__free_unpacked(m, NULL);
-    free(d.group);
-    image_unref(d.image);
-    return ERR_CORRUPT;
 }

@@ -22,6 +22,7 @@
 #include "raft-meta/image/image.h"
 
 #define SNAPSHOT_FORMAT      4 /* the newest; 1 has no voters, 2 no groups, 3 ends at level 7 */
+#define SNAPSHOT_MAGIC       "FMQS"
 #define SNAPSHOT_HASH_SEED   0x736e6170ull
 #define CHUNK_BYTES_MAX      (1 << 20)
 #define SNAPSHOT_HEADER_SIZE 20
@@ -38,6 +39,7 @@ struct snapshot {
     size_t bytes_total;
 };
 
+/* For small images. A large one is encoded part by part, through a plan. */
 void snapshot_encode(const struct image *i, struct snapshot *out);
 void snapshot_deinit(struct snapshot *s);
 
@@ -45,6 +47,46 @@ void snapshot_deinit(struct snapshot *s);
  * Errors: ERR_CORRUPT, ERR_UNSUPPORTED_VERSION (a newer format); `why` says what and where. */
 MUST_USE enum err snapshot_decode(const uint8_t *bytes, size_t size, struct image **out,
                                   struct errmsg *why);
+
+/* ---- encoding part by part ----
+ *
+ * The manifest comes first and has the hash of every chunk, so a plan begins by encoding the whole
+ * image once. It keeps the manifest, and where each chunk begins. It keeps the bytes of a chunk
+ * only if the chunk begins outside the groups, which are the only part that is about as large in a
+ * snapshot as in memory. */
+struct snapshot_plan;
+
+/* Takes as long as snapshot_encode(). The image must outlive the plan. */
+struct snapshot_plan *snapshot_plan_new(const struct image *i);
+void snapshot_plan_free(struct snapshot_plan *p);
+size_t snapshot_plan_bytes(const struct snapshot_plan *p);
+/* Part 0 is the header with the manifest, and each other part is a chunk. */
+size_t snapshot_plan_part_count(const struct snapshot_plan *p);
+size_t snapshot_plan_part_size(const struct snapshot_plan *p, size_t part);
+/* In any order, and from several threads at once. The caller frees `out->bytes`. */
+void snapshot_plan_encode_part(const struct snapshot_plan *p, size_t part,
+                               struct snapshot_part *out);
+
+/* ---- decoding piece by piece ----
+ *
+ * The checks and errors are those of snapshot_decode(). Besides the image, a decoder holds at most
+ * one chunk. After an error it can only be freed. */
+struct snapshot_decoder;
+
+enum snapshot_decoding {
+    SNAPSHOT_BUILD_IMAGE,
+    SNAPSHOT_CHECK_HASHES, /* records are not read, and no image is built */
+};
+
+/* `size` is that of the whole snapshot. */
+struct snapshot_decoder *snapshot_decoder_new(size_t size, enum snapshot_decoding mode);
+void snapshot_decoder_free(struct snapshot_decoder *d);
+/* Takes the next bytes, which may end anywhere. All pieces together must not exceed the size. */
+MUST_USE enum err snapshot_decoder_add(struct snapshot_decoder *d, const uint8_t *bytes,
+                                       size_t size, struct errmsg *why);
+/* Call it once, after the last piece. With SNAPSHOT_CHECK_HASHES, `*out` is NULL. */
+MUST_USE enum err snapshot_decoder_finish(struct snapshot_decoder *d, struct image **out,
+                                          struct errmsg *why);
 
 /* Equal for equal images. */
 uint64_t snapshot_digest(const struct image *i);

@@ -200,6 +200,97 @@ static void the_longest_outcome_is_restored(void **state)
     meta_outcome__free_unpacked(o, NULL);
 }
 
+/* Chunks begin before the groups, between groups, and inside one group's records and offsets. */
+static struct image *image_of_many_chunks(void)
+{
+    static char text[4000];
+    struct image *i = image_new();
+    struct group_table *t = image_edit_groups(i);
+    char name[16] = "";
+
+    memset(text, 'm', sizeof text);
+    for (int k = 0; k < 400; k++) {
+        (void)snprintf(name, sizeof name, "n%d", k);
+        image_put_config(i, CONFIG_GROUP, str_from(name), STR_LIT("k"), (struct str){text, 4000});
+        group_table_put_record(t, STR_LIT("g0"), (struct bytes){(uint8_t *)name, 4},
+                               (struct bytes){(uint8_t *)text, 4000});
+    }
+    for (int g = 0; g < 30; g++) {
+        (void)snprintf(name, sizeof name, "g%d", g);
+        for (int32_t k = 0; k < (g == 7 ? 900 : 20); k++)
+            group_table_put_offset(
+                t, group_table_make(t, str_from(name)), &(struct topic_partition){.partition = k},
+                &(struct committed_offset){.offset = k, .metadata = {text, 4000 - g}});
+    }
+    return i;
+}
+
+static void a_plan_gives_each_part_in_any_order(void **state)
+{
+    struct image *i = image_of_many_chunks();
+    struct snapshot_plan *p = snapshot_plan_new(i);
+    struct snapshot whole;
+
+    (void)state;
+    snapshot_encode(i, &whole);
+    assert_true(whole.part_count > 8);
+    assert_int_equal(snapshot_plan_part_count(p), whole.part_count);
+    assert_int_equal(snapshot_plan_bytes(p), whole.bytes_total);
+    for (size_t k = whole.part_count; k-- > 0;) {
+        struct snapshot_part part;
+
+        snapshot_plan_encode_part(p, k, &part);
+        assert_int_equal(snapshot_plan_part_size(p, k), whole.parts[k].size);
+        assert_int_equal(part.size, whole.parts[k].size);
+        assert_true(memcmp(part.bytes, whole.parts[k].bytes, part.size) == 0);
+        free(part.bytes);
+    }
+    snapshot_deinit(&whole);
+    snapshot_plan_free(p);
+    image_unref(i);
+}
+
+static enum err decode_in_pieces(const uint8_t *bytes, size_t size, size_t piece,
+                                 enum snapshot_decoding mode, struct image **out)
+{
+    struct snapshot_decoder *d = snapshot_decoder_new(size, mode);
+    enum err e = ERR_NONE;
+    struct errmsg why;
+
+    for (size_t at = 0; at < size && e == ERR_NONE; at += piece)
+        e = snapshot_decoder_add(d, bytes + at, MIN(piece, size - at), &why);
+    if (e == ERR_NONE)
+        e = snapshot_decoder_finish(d, out, &why);
+    snapshot_decoder_free(d);
+    return e;
+}
+
+static void pieces_may_end_anywhere(void **state)
+{
+    static const size_t pieces[] = {7, 4096, CHUNK_BYTES_MAX + 1, 3 * CHUNK_BYTES_MAX};
+    struct image *i = image_of_many_chunks(), *restored = NULL;
+    size_t size;
+    uint8_t *bytes = flat(i, &size);
+
+    (void)state;
+    for (size_t k = 0; k < ARRAY_COUNT(pieces); k++) {
+        assert_int_equal(decode_in_pieces(bytes, size, pieces[k], SNAPSHOT_BUILD_IMAGE, &restored),
+                         ERR_NONE);
+        assert_true(snapshot_digest(restored) == snapshot_digest(i));
+        image_unref(restored);
+    }
+    assert_int_equal(decode_in_pieces(bytes, size, 4096, SNAPSHOT_CHECK_HASHES, &restored),
+                     ERR_NONE);
+    assert_null(restored);
+    assert_int_equal(decode_in_pieces(bytes, size - 1, 4096, SNAPSHOT_CHECK_HASHES, &restored),
+                     ERR_CORRUPT);
+    bytes[size / 2] ^= 1;
+    assert_int_equal(decode_in_pieces(bytes, size, 4096, SNAPSHOT_CHECK_HASHES, &restored),
+                     ERR_CORRUPT);
+    free(bytes);
+    image_unref(i);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -210,6 +301,8 @@ int main(void)
         cmocka_unit_test(older_level_has_the_older_format),
         cmocka_unit_test(large_images_are_chunked),
         cmocka_unit_test(the_longest_outcome_is_restored),
+        cmocka_unit_test(a_plan_gives_each_part_in_any_order),
+        cmocka_unit_test(pieces_may_end_anywhere),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
