@@ -168,6 +168,13 @@ static void stop(struct fixture *f)
     f->raft = NULL;
 }
 
+/* A snapshot is encoded on another thread, and a stop abandons one that is not encoded yet. */
+static void wait_for_a_snapshot(struct fixture *f)
+{
+    while (atomic_load(&f->raft->snapshots.value) == 0)
+        usleep(1000);
+}
+
 static void on_call_done(struct proposal *p)
 {
     struct call *c = CONTAINER_OF(p, struct call, proposal);
@@ -467,6 +474,7 @@ static void snapshot_and_restart(void **state)
         assert_int_equal(call_wait(&call), ERR_NONE);
         proposal_release(&call.proposal);
     }
+    wait_for_a_snapshot(f);
     i = image_slot_acquire(&f->slot);
     digest = snapshot_digest(i);
     image_unref(i);
@@ -721,6 +729,7 @@ static void damaged_older_snapshot_is_removed(void **state)
     assert_int_equal(start(f), ERR_NONE);
     atomic_store(&f->raft->snapshot_always, true);
     create_topics(f, 10);
+    wait_for_a_snapshot(f);
     stop(f);
     make_empty_snapshot(f, "snapshot-1-1-1000");
     assert_int_equal(start(f), ERR_NONE);
@@ -868,6 +877,7 @@ static void log_before_an_installed_snapshot_is_removed(void **state)
     atomic_store(&f->raft->snapshot_always, true);
     for (int i = 0; i < 5; i++)
         (void)register_and_unfence(f, (uint8_t)(3 + i));
+    wait_for_a_snapshot(f);
     stop(f);
     assert_int_equal(raft_files_unmark_end(f->env, f->raft_dir, &f->why), ERR_NONE);
     assert_int_equal(dir_list(f->env, f->raft_dir, remove_closed, f, &f->why), ERR_NONE);
