@@ -1,10 +1,11 @@
-/* raft-meta/libraft/raft_io_guard.c -- see raft_io_guard.h for the rules G1-G30. */
+/* raft-meta/libraft/raft_io_guard.c -- see raft_io_guard.h for the rules G1-G31. */
 #include "raft-meta/libraft/raft_io_guard.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "protocol/base/mutant.h"
+#include "raft-meta/libraft/election_backoff.h"
 #include "raft-meta/transport/raft_wire.h"
 
 #define ADDRESS_MAX   256
@@ -18,6 +19,7 @@ struct guard_append {
     raft_term term;  /* when it was submitted (G11) */
     raft_index last; /* index of its last entry */
     raft_time begun;
+    raft_time overtaken;       /* when another voter was seen to have stored it; 0: not yet */
     bool told;                 /* M18: the library believes that it is stored */
     struct guard_append *next; /* in the order of submission */
 };
@@ -89,7 +91,8 @@ struct guard {
     raft_term led_term;
     raft_time led_at;
     raft_id gone_leader;
-    raft_term gone_term; /* 0: no mark */
+    raft_term gone_term;             /* 0: no mark */
+    struct election_backoff backoff; /* G31 */
 
     raft_index loaded_change; /* index of the last configuration that load() gave (G19, G20) */
     bool restart_pending, restarting, failed, busy;
@@ -185,6 +188,47 @@ static void drop_message(struct raft_message *m)
         raft_configuration_close(&m->install_snapshot.conf);
         raft_free(m->install_snapshot.data.base);
     }
+}
+
+/* ---- the election timeout (G31) ---- */
+
+static void apply_backoff(struct guard *g)
+{
+    struct raft *r = g->raft;
+    unsigned *drawn = &r->follower_state.randomized_election_timeout;
+
+    if (g->backoff.configured_ms == 0 || r->election_timeout == g->backoff.timeout_ms ||
+        MUTANT(1031))
+        return;
+    /* The library does not draw a follower's timeout again until it has been a candidate. */
+    if (r->state == RAFT_FOLLOWER)
+        *drawn = (unsigned)((uint64_t)*drawn * g->backoff.timeout_ms / r->election_timeout);
+    raft_set_election_timeout(r, g->backoff.timeout_ms);
+}
+
+static void note_stored(struct guard *g, raft_time begun)
+{
+    election_backoff_on_stored(&g->backoff, g->inner->time(g->inner) - begun);
+    apply_backoff(g);
+}
+
+static void note_vote_message(struct guard *g, const struct raft_message *m)
+{
+    if ((m->type == RAFT_IO_REQUEST_VOTE && !m->request_vote.pre_vote) ||
+        (m->type == RAFT_IO_REQUEST_VOTE_RESULT &&
+         m->request_vote_result.pre_vote != raft_tribool_true))
+        election_backoff_on_heard(&g->backoff);
+}
+
+static void note_established_leader(struct guard *g)
+{
+    const struct raft *r = g->raft;
+
+    if (!g->backoff.electing || (term_of(g, r->commit_index) != r->current_term &&
+                                 r->log.snapshot.last_term != r->current_term))
+        return;
+    election_backoff_on_established(&g->backoff);
+    apply_backoff(g);
 }
 
 /* ---- sending ---- */
@@ -660,6 +704,7 @@ static void on_recv(struct raft_io *inner, struct raft_message *m)
         return;
     }
     after_event(g, true);
+    note_vote_message(g, m);
     if (m->type == RAFT_IO_APPEND_ENTRIES_RESULT) {
         if (g->holds_acks && !MUTANT(1002)) /* G2 */
             return;
@@ -726,16 +771,31 @@ void guard_peer_lost(struct guard *g, raft_id id)
     after_event(g, true);
 }
 
-/* [H14 b] Nothing is committed without the leader's own disk. */
+/* How long another voter has had the oldest append that this leader's disk has not finished. */
+static uint64_t overtaken_for_ms(struct guard *g)
+{
+    const struct raft_configuration *c = &g->raft->configuration;
+    struct guard_append *a = g->appends;
+    raft_time now = g->inner->time(g->inner);
+
+    if (a == NULL)
+        return 0;
+    for (unsigned i = 0; i < c->n && a->overtaken == 0; i++) {
+        const struct guard_follower *f = guard_follower(g, c->servers[i].id);
+
+        if (c->servers[i].role == RAFT_VOTER && f != NULL && f->match >= a->last)
+            a->overtaken = now;
+    }
+    return a->overtaken != 0 ? now - a->overtaken : 0;
+}
+
+/* [H14 b] Nothing is committed without the leader's own disk. If the other voters' disks are as
+ * slow, a handover would only add an election to the wait. */
 static void check_own_disk(struct guard *g)
 {
-    uint64_t age = guard_append_age_ms(g);
-    unsigned timeout = g->raft->election_timeout;
-    unsigned voters = 0;
+    uint64_t age = guard_append_age_ms(g), timeout = g->raft->election_timeout;
 
-    for (unsigned i = 0; i < g->raft->configuration.n; i++)
-        voters += g->raft->configuration.servers[i].role == RAFT_VOTER;
-    if (!g->leads || voters < 2 || age < 2 * timeout) {
+    if (!g->leads || overtaken_for_ms(g) < timeout || age < 2 * timeout) {
         g->silent = false;
         return;
     }
@@ -775,6 +835,7 @@ static int guard_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick,
 
     g->tick = tick;
     g->recv = recv;
+    election_backoff_init(&g->backoff, g->raft->election_timeout);
     return g->inner->start(g->inner, msecs, on_tick, on_recv);
 }
 
@@ -1187,6 +1248,7 @@ static void after_event(struct guard *g, bool at_top)
     }
     if (MUTANT(18))
         tell_appends_early(g);
+    note_established_leader(g);
     if (leads && !g->leads && !g->barrier_pending) {
         g->leads = begin_leading(g);
     } else if (!leads) {
@@ -1360,24 +1422,29 @@ static int guard_recover(struct raft_io *io, const struct raft_configuration *co
 static int guard_set_term(struct raft_io *io, raft_term term)
 {
     struct guard *g = guard_of(io);
+    raft_time begun = g->inner->time(g->inner);
     int rv;
 
     make_room(g);
     rv = g->failed ? 0 : g->inner->set_term(g->inner, term);
     if (rv != 0)
         fail(g, "set_term", rv);
+    election_backoff_on_term(&g->backoff);
+    note_stored(g, begun);
     return 0;
 }
 
 static int guard_set_vote(struct raft_io *io, raft_id id)
 {
     struct guard *g = guard_of(io);
+    raft_time begun = g->inner->time(g->inner);
     int rv;
 
     make_room(g);
     rv = g->failed || MUTANT(118) ? 0 : g->inner->set_vote(g->inner, id);
     if (rv != 0)
         fail(g, "set_vote", rv);
+    note_stored(g, begun);
     return 0;
 }
 

@@ -60,13 +60,16 @@
  *      leader_state: the sender's id becomes the pointer `change`, and its address `promotee_id`.
  *      The next tick aborts that "promotion" and calls change->cb (seen: SIGSEGV in tickCb). A
  *      follower would mix the two leaders' entries, which index and term cannot tell apart.
+ *  G31 The election timeout grows while elections fail (election_backoff.h). The library's is
+ * fixed, so it elects no leader if the syncs of a vote take longer than that.
  *
  * And what the library lacks:
  *
  *  [H14 a] A leader tells each follower of a commit at once, as an empty AppendEntries that ends
  *      where that follower has acknowledged, and not with the next heartbeat.
  *  [H14 b] A leader whose own disk does not finish an append for 2 election timeouts hands its
- *      leadership over; after a third it falls silent until the disk answers.
+ *      leadership over; after a third it falls silent until the disk answers. Both happen only if
+ *      another voter has had that entry on its disk for an election timeout.
  *  [H15] guard_leader_gone(): the clock that the library sees jumps, and while the mark holds a
  *      candidate may disrupt that leader.
  *

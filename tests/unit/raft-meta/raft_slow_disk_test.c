@@ -1,0 +1,217 @@
+/* The real libraft behind its guard, as voter 1 of three, on a disk whose syncs take 300 ms. */
+#include "raft-meta/libraft/raft_io_guard.h"
+
+#include <stddef.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <cmocka.h>
+#include <stdlib.h>
+
+#define ADDRESS "2@x"
+#define SYNC_MS 300
+
+struct fixture {
+    struct raft raft;
+    struct raft_fsm fsm;
+    struct raft_io inner;
+    struct guard *guard;
+    raft_time now;
+    struct raft_io_append *append;
+    raft_io_append_cb append_cb;
+    raft_io_tick_cb tick;
+    raft_io_recv_cb recv;
+};
+
+static int disk_init(struct raft_io *io, raft_id id, const char *address)
+{
+    (void)io;
+    (void)id;
+    (void)address;
+    return 0;
+}
+
+static int disk_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
+                     struct raft_snapshot **snapshot, raft_index *start,
+                     struct raft_entry *entries[], size_t *count)
+{
+    (void)io;
+    *term = 3;
+    *voted_for = 0;
+    *snapshot = NULL;
+    *start = 1;
+    *entries = NULL;
+    *count = 0;
+    return 0;
+}
+
+static int disk_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick,
+                      raft_io_recv_cb recv)
+{
+    struct fixture *f = io->impl;
+
+    (void)msecs;
+    f->tick = tick;
+    f->recv = recv;
+    return 0;
+}
+
+/* Stores a term or a vote. */
+static int disk_sync(struct raft_io *io, unsigned long long value)
+{
+    (void)value;
+    ((struct fixture *)io->impl)->now += SYNC_MS;
+    return 0;
+}
+
+static int disk_append(struct raft_io *io, struct raft_io_append *request,
+                       const struct raft_entry entries[], unsigned count, raft_io_append_cb cb)
+{
+    struct fixture *f = io->impl;
+
+    (void)entries;
+    (void)count;
+    f->append = request;
+    f->append_cb = cb;
+    return 0;
+}
+
+static void disk_close(struct raft_io *io, raft_io_close_cb cb)
+{
+    cb(io);
+}
+
+static raft_time disk_time(struct raft_io *io)
+{
+    return ((struct fixture *)io->impl)->now;
+}
+
+static int shortest(struct raft_io *io, int min, int max)
+{
+    (void)io;
+    (void)max;
+    return min;
+}
+
+static int send_nowhere(void *ctx, const struct raft_message *m)
+{
+    (void)ctx;
+    (void)m;
+    return 0;
+}
+
+static void on_leading(void *ctx)
+{
+    (void)ctx;
+}
+
+static int setup(void **state)
+{
+    struct fixture *f = xcalloc(1, sizeof *f);
+
+    f->fsm.version = 1;
+    f->inner = (struct raft_io){.version = 2,
+                                .impl = f,
+                                .init = disk_init,
+                                .load = disk_load,
+                                .start = disk_start,
+                                .set_term = disk_sync,
+                                .set_vote = disk_sync,
+                                .append = disk_append,
+                                .close = disk_close,
+                                .time = disk_time,
+                                .random = shortest};
+    f->guard = guard_new(&(struct guard_options){
+        .inner = &f->inner, .raft = &f->raft, .on_leading = on_leading, .send = send_nowhere});
+    *state = f;
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    struct fixture *f = *state;
+
+    raft_close(&f->raft, NULL);
+    guard_free(f->guard);
+    free(f);
+    return 0;
+}
+
+/* Moves the clock in ticks. Voter 2 responds to each with `stored` as the end of its log. */
+static void pass_time(struct fixture *f, raft_time ms, raft_index stored)
+{
+    for (raft_time end = f->now + ms; f->now < end;) {
+        struct raft_message m = {
+            .type = RAFT_IO_APPEND_ENTRIES_RESULT,
+            .server_id = 2,
+            .server_address = ADDRESS,
+            .append_entries_result = {.term = f->raft.current_term, .last_log_index = stored}};
+
+        f->now += 50;
+        if (f->raft.state == RAFT_LEADER)
+            f->recv(&f->inner, &m);
+        f->tick(&f->inner);
+    }
+}
+
+/* Voter 1 of three wins term 4, although the vote of voter 2 takes as long as its own. */
+static void win_on_slow_disks(struct fixture *f)
+{
+    struct raft_message vote = {
+        .type = RAFT_IO_REQUEST_VOTE_RESULT,
+        .server_id = 2,
+        .server_address = ADDRESS,
+        .request_vote_result = {.term = 4, .vote_granted = true, .pre_vote = raft_tribool_false}};
+
+    assert_int_equal(raft_init(&f->raft, guard_io(f->guard), &f->fsm, 1, "own"), 0);
+    raft_set_election_timeout(&f->raft, 500);
+    assert_int_equal(raft_configuration_add(&f->raft.configuration, 1, "own", RAFT_VOTER), 0);
+    assert_int_equal(raft_configuration_add(&f->raft.configuration, 2, ADDRESS, RAFT_VOTER), 0);
+    assert_int_equal(raft_configuration_add(&f->raft.configuration, 3, "3@x", RAFT_VOTER), 0);
+    assert_int_equal(raft_start(&f->raft), 0);
+    pass_time(f, 500, 0);
+    assert_int_equal(f->raft.current_term, 4);
+    pass_time(f, 2 * (raft_time)SYNC_MS, 0);
+    f->recv(&f->inner, &vote);
+    assert_int_equal(f->raft.state, RAFT_LEADER);
+    pass_time(f, SYNC_MS, 0);
+    f->append_cb(f->append, 0);
+    pass_time(f, 50, 1);
+    assert_true(guard_leads(f->guard));
+}
+
+/* G31: the timeout covers the syncs of a vote, and returns to its setting with the first commit. */
+static void slow_votes_elect_a_leader(void **state)
+{
+    struct fixture *f = *state;
+
+    win_on_slow_disks(f);
+    assert_int_equal(f->raft.current_term, 4);
+    assert_int_equal(f->raft.election_timeout, 500);
+}
+
+/* [H14 b] A leader hands over only when another voter's disk is faster than its own. */
+static void leader_stays_while_all_disks_are_slow(void **state)
+{
+    struct fixture *f = *state;
+    struct raft_barrier entry = {0};
+
+    win_on_slow_disks(f);
+    assert_int_equal(raft_barrier(&f->raft, &entry, NULL), 0);
+    pass_time(f, 5000, 1);
+    assert_int_equal(guard_counts(f->guard)->transfers + guard_counts(f->guard)->silences, 0);
+    pass_time(f, 600, 2);
+    assert_int_equal(guard_counts(f->guard)->transfers, 1);
+    assert_int_equal(guard_counts(f->guard)->silences, 1);
+    f->append_cb(f->append, 0);
+    assert_int_equal(f->raft.commit_index, 2);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(slow_votes_elect_a_leader, setup, teardown),
+        cmocka_unit_test_setup_teardown(leader_stays_while_all_disks_are_slow, setup, teardown),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
