@@ -532,6 +532,8 @@ static void read_some(struct peer_conn *c)
         }
         counter_add(&c->t->bytes_in, n);
         c->in_size += n;
+        if (c->phase == PHASE_OPEN) /* a large frame on a slow link is not silence */
+            c->heard_ns = now_ns(c->t);
         parse(c);
     }
 }
@@ -939,17 +941,29 @@ bool transport_tell(struct transport *t, int32_t node_id, bool bulk, enum peer_f
     return ok;
 }
 
-bool transport_answer(struct transport *t, int32_t node_id, enum peer_frame_type type,
-                      const struct codec_struct *d, const void *message)
+static bool answer(struct transport *t, int32_t node_id, bool bulk, enum peer_frame_type type,
+                   const struct codec_struct *d, const void *message)
 {
     struct ioqueue frames;
     bool ok;
 
     ioqueue_init(&frames);
     peer_frame_encode(type, d, message, &frames);
-    ok = conn_send(transport_accepted_of(t, node_id), &frames, false);
+    ok = conn_send(transport_accepted_of(t, node_id), &frames, bulk);
     ioqueue_deinit(&frames);
     return ok;
+}
+
+bool transport_answer(struct transport *t, int32_t node_id, enum peer_frame_type type,
+                      const struct codec_struct *d, const void *message)
+{
+    return answer(t, node_id, false, type, d, message);
+}
+
+bool transport_answer_bulk(struct transport *t, int32_t node_id, enum peer_frame_type type,
+                           const struct codec_struct *d, const void *message)
+{
+    return answer(t, node_id, true, type, d, message);
 }
 
 bool transport_send_snapshot(struct transport *t, int32_t node_id, uint64_t last_index,
@@ -980,6 +994,13 @@ uint64_t transport_silence_ns(const struct transport *t, int32_t node_id)
     const struct peer_conn *c = transport_accepted_of(t, node_id);
 
     return c != NULL ? now_ns(t) - c->heard_ns : 0;
+}
+
+uint64_t transport_receiving_ns(const struct transport *t, int32_t node_id)
+{
+    const struct peer *p = transport_peer_of(t, node_id);
+
+    return p != NULL && p->conn != NULL && p->conn->in_size > 0 ? p->conn->heard_ns : 0;
 }
 
 const struct peer_identity *transport_peer(const struct transport *t, int32_t node_id)

@@ -156,6 +156,9 @@ bool transport_tell(struct transport *t, int32_t node_id, bool bulk, enum peer_f
 /* One message as an answer, on the connection that the node dialed. */
 bool transport_answer(struct transport *t, int32_t node_id, enum peer_frame_type type,
                       const struct codec_struct *d, const void *message);
+/* The same, but while the frame waits, those of transport_answer() overtake it. */
+bool transport_answer_bulk(struct transport *t, int32_t node_id, enum peer_frame_type type,
+                           const struct codec_struct *d, const void *message);
 /* The beginning, and chunks of `data` (a reference that is taken over) when nothing else waits.
  * Replaces one that is on its way to that node. */
 bool transport_send_snapshot(struct transport *t, int32_t node_id, uint64_t last_index,
@@ -163,6 +166,9 @@ bool transport_send_snapshot(struct transport *t, int32_t node_id, uint64_t last
 /* How long nothing has come from that node over the connection that it dialed, on which it speaks
  * as the leader; 0 when there is none. */
 uint64_t transport_silence_ns(const struct transport *t, int32_t node_id);
+/* If a part of a frame has arrived on the connection that we dial, the time of its latest bytes.
+ * Otherwise 0. */
+uint64_t transport_receiving_ns(const struct transport *t, int32_t node_id);
 /* Whether that node has an open connection to this one. */
 bool transport_is_dialed_by(const struct transport *t, int32_t node_id);
 /* Whom the dialed connection has reached; NULL when there is none. */
