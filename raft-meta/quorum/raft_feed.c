@@ -162,8 +162,10 @@ static bool fill_piece(struct raft_node *n, const struct follower *f, struct pee
     m->snapshot_index = (int64_t)o->index;
     m->snapshot_bytes = (int64_t)o->size;
     m->snapshot_offset = (int64_t)offset;
-    m->snapshot_data = (struct bytes){o->bytes + offset,
-                                      (int32_t)MIN(o->size - (size_t)offset, (size_t)PIECE_BYTES)};
+    size_t most = n->feed_piece_bytes != 0 ? n->feed_piece_bytes : PIECE_BYTES;
+
+    m->snapshot_data =
+        (struct bytes){o->bytes + offset, (int32_t)MIN(o->size - (size_t)offset, most)};
     return true;
 }
 

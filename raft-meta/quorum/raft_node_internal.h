@@ -142,6 +142,8 @@ struct raft_node {
     uint64_t leader_view_term, view_told_ns;
 
     struct feed *feed;
+    _Atomic size_t feed_piece_bytes; /* tests: the largest snapshot piece; 0: the default */
+
     struct restore *restore; /* NULL: no address is avoided */
 
     /* raft_members.c */
@@ -317,6 +319,7 @@ int32_t feed_leader(const struct raft_node *n, uint64_t *term);
 /* False: malformed. */
 bool feed_on_frame(struct raft_node *n, const struct peer_identity *from, enum peer_frame_type type,
                    struct bytes payload);
+void feed_register_metrics(struct raft_node *n, struct metrics *m);
 
 /* ---- raft_members.c ---- */
 
