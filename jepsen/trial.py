@@ -62,7 +62,9 @@ class Trial(Cluster):
         self.work = tempfile.TemporaryDirectory(prefix="jepsen-")
         properties = {**(properties or {}), **dict(x.split("=", 1) for x in options.set)}
         super().__init__(place=self.net.place, fluxmq=options.fluxmq, properties=properties)
-        build = os.path.join(ROOT, "build", "release")
+        build = os.path.dirname(os.path.abspath(options.fluxmq))
+        if not os.path.exists(os.path.join(build, "raw_producer")):
+            build = os.path.join(ROOT, "build", "release")
         # Before 2.3.0 it counts a batch that timed out as stored, and gives up when the next leader
         # rightly refuses the one behind it (librdkafka's pull request 4438).
         self.tools = Tools(self.work.name, build, clients=CLIENTS, librdkafka=newest_librdkafka(Cache()))
