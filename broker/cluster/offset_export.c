@@ -261,7 +261,7 @@ static void go_on(struct offset_export *x, bool is_wanted)
 {
     x->is_busy = is_wanted && !x->is_ended;
     if (x->is_busy) {
-        env_pool_submit(x->node->env, JOB_SHORT, &x->job);
+        env_pool_submit(x->node->env, JOB_REQUEST, &x->job);
     } else if (x->is_ended) {
         resign(x);
         x->over->run(x->over);

@@ -75,7 +75,7 @@ static void run_next(struct topic_searcher *r)
     s = list_entry(list_first(&r->searches), struct topic_search, node);
     s->image = image_ref(worker_image(r->worker));
     s->job = (struct job){.work = on_pool, .report_to = r->worker->loop, .done = on_found};
-    env_pool_submit(r->worker->node->env, JOB_LONG, &s->job);
+    env_pool_submit(r->worker->node->env, JOB_REQUEST, &s->job);
 }
 
 static void on_found(struct job *j)

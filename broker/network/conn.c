@@ -53,6 +53,7 @@ struct conn {
     uint64_t muted_until_ns; /* 0: it is not muted */
     uint64_t active_ns;
     uint64_t live_index;
+    uint64_t job_cost_ns;
     bool blocked;      /* the socket takes no more for now */
     bool reading_over; /* the peer ended its side, or sent what cannot be followed */
     bool hung_up;      /* nothing can be sent any more; pump_on() reads what has arrived (C6) */
@@ -100,6 +101,17 @@ uint64_t conn_live_index(const struct conn *c)
 void conn_set_live_index(struct conn *c, uint64_t index)
 {
     c->live_index = index;
+}
+
+uint64_t conn_job_cost_ns(const struct conn *c)
+{
+    return c->job_cost_ns;
+}
+
+/* The estimate falls slowly, so one cheap job between expensive ones does not reset it. */
+void conn_note_job_cost(struct conn *c, uint64_t cost_ns)
+{
+    c->job_cost_ns = MAX(cost_ns, c->job_cost_ns - c->job_cost_ns / 4);
 }
 
 struct conn *conn_of_stream(const struct stream *s)

@@ -73,6 +73,9 @@ struct authenticator *conn_authenticator(const struct conn *c);
 void conn_request_answered(struct conn *c, const struct request *r);
 void conn_request_appended(struct conn *c, struct request *r);
 void conn_log_refusal(const struct conn *c, const struct refusal *why);
+/* What the connection's next pool job is expected to cost, judging by its recent ones. */
+uint64_t conn_job_cost_ns(const struct conn *c);
+void conn_note_job_cost(struct conn *c, uint64_t cost_ns);
 /* Mutes the connection until at least `until_ns` (CQ). */
 void conn_mute(struct conn *c, uint64_t until_ns);
 struct quota_cache *conn_quota_cache(struct conn *c);

@@ -111,7 +111,8 @@ void request_send(struct request *r)
 void request_send_large(struct request *r)
 {
     settle_quotas(r);
-    request_on_pool(r, JOB_SHORT, encode, end_encoded);
+    /* Producers wait for what a follower gets, and the number of followers is bounded. */
+    request_on_pool(r, r->is_from_follower ? JOB_SHORT : JOB_REQUEST, encode, end_encoded);
 }
 
 static void on_made(struct request *r);
@@ -137,7 +138,7 @@ static void make_next(struct worker *w)
             continue;
         }
         w->made_from = image_ref(worker_image(w));
-        request_on_pool(r, JOB_SHORT, make, on_made);
+        request_on_pool(r, JOB_REQUEST, make, on_made);
     }
 }
 
@@ -255,6 +256,8 @@ static void job_done(struct job *j)
 {
     struct request *r = CONTAINER_OF(j, struct request, job);
 
+    if (r->conn != NULL)
+        conn_note_job_cost(r->conn, j->cost_ns);
     client_quota_run(r, r->resume);
 }
 
@@ -266,6 +269,7 @@ void request_on_pool(struct request *r, enum job_class class, void (*work)(struc
     r->job.work = job_work;
     r->job.done = job_done;
     r->job.report_to = r->worker->loop;
+    r->job.cost_ns = r->conn != NULL ? conn_job_cost_ns(r->conn) : r->job.cost_ns;
     env_pool_submit(r->home->env, class, &r->job);
 }
 

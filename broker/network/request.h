@@ -48,9 +48,10 @@ struct request {
     struct client_text text; /* for strings that are not UTF-8 */
     struct iobuf *frame;     /* the receive buffer that body points into; NULL once appended */
     enum { REQUEST_QUEUED, REQUEST_STARTED, REQUEST_APPENDED, REQUEST_ANSWERED } state;
-    bool silent;        /* answered with nothing (acks=0) */
-    bool close_after;   /* close the connection once earlier answers are out */
-    struct ioqueue out; /* the encoded answer */
+    bool silent;           /* answered with nothing (acks=0) */
+    bool close_after;      /* close the connection once earlier answers are out */
+    bool is_from_follower; /* a Fetch that has shown a broker's token */
+    struct ioqueue out;    /* the encoded answer */
     enum err encode_err;
     const struct listener_config *listener; /* that the client came in on */
     uint64_t received_ns;                   /* when its frame was whole */
@@ -123,7 +124,10 @@ void request_post(struct request *r, void (*resume)(struct request *r));
  * On the worker. */
 void request_park(struct request *r, uint64_t deadline_ns, void (*resume)(struct request *r));
 void request_unpark(struct request *r);
-/* Runs work(r) on a pool thread of that class, then resume(r) on the worker. */
+/* Work for many partitions gives up its pool thread after this time, and queues for it again. */
+#define REQUEST_SLICE_NS UINT64_C(20000000)
+/* Runs work(r) on a pool thread of that class, then resume(r) on the worker. A connection has one
+ * job at a time, so the connections take turns. */
 void request_on_pool(struct request *r, enum job_class class, void (*work)(struct request *r),
                      void (*resume)(struct request *r));
 /* Proposes `command` (borrowed until `done`; make it in the arena) and then runs done(r) on the

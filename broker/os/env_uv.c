@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <sys/random.h>
 #include <sys/eventfd.h>
 #include <time.h>
@@ -13,25 +12,14 @@
 #include <uv.h>
 
 #include "broker/os/env_uv_internal.h"
+#include "broker/os/env_uv_pool.h"
 #include "storage/os/disk_posix.h"
 
 #define MAIL_NS 10000000u /* of a turn */
-/* Threads that sync mostly wait for the disk, so they need no core of their own. */
-#define EXTRA_SYNC_THREADS 2
-
-struct pool_queue {
-    int nice; /* of its threads */
-    pthread_mutex_t lock;
-    pthread_cond_t wake;
-    struct list jobs;
-    bool stopping;
-    pthread_t *threads;
-    int thread_count;
-};
 
 struct env_uv {
     struct env env;
-    struct pool_queue pools[JOB_CLASSES];
+    struct pools *pools;
 };
 
 /* ---- clock, randomness, locks ---- */
@@ -95,83 +83,9 @@ static void env_uv_mutex_unlock(struct mutex *m)
 
 /* ---- the pool ---- */
 
-static void job_report(struct message *m)
-{
-    struct job *j = CONTAINER_OF(m, struct job, message);
-
-    j->done(j);
-}
-
-static void *pool_thread(void *arg)
-{
-    struct pool_queue *q = arg;
-
-    if (q->nice != 0)
-        (void)setpriority(PRIO_PROCESS, (id_t)gettid(), q->nice);
-    pthread_mutex_lock(&q->lock);
-    for (;;) {
-        while (list_empty(&q->jobs) && !q->stopping)
-            pthread_cond_wait(&q->wake, &q->lock);
-        if (list_empty(&q->jobs))
-            break;
-
-        struct job *j = list_entry(list_pop_front(&q->jobs), struct job, node);
-
-        pthread_mutex_unlock(&q->lock);
-
-        struct loop *report_to = j->report_to; /* without one, `work` may free the job */
-
-        j->work(j);
-        if (report_to != NULL) {
-            j->message.run = job_report;
-            loop_post(report_to, &j->message);
-        }
-        pthread_mutex_lock(&q->lock);
-    }
-    pthread_mutex_unlock(&q->lock);
-    return NULL;
-}
-
 static void env_uv_pool_submit(struct env *env, enum job_class class, struct job *j)
 {
-    struct pool_queue *q = &CONTAINER_OF(env, struct env_uv, env)->pools[class];
-
-    pthread_mutex_lock(&q->lock);
-    list_push_back(&q->jobs, &j->node);
-    pthread_cond_signal(&q->wake);
-    pthread_mutex_unlock(&q->lock);
-}
-
-static enum err pool_start(struct pool_queue *q, int threads, struct errmsg *why)
-{
-    CHECK(pthread_mutex_init(&q->lock, NULL) == 0);
-    CHECK(pthread_cond_init(&q->wake, NULL) == 0);
-    list_init(&q->jobs);
-    q->threads = xcalloc((size_t)threads, sizeof *q->threads);
-    for (int i = 0; i < threads; i++) {
-        int rv = pthread_create(&q->threads[i], NULL, pool_thread, q);
-
-        if (rv != 0) {
-            errmsg_set(why, "cannot start a pool thread: %s", strerror(rv));
-            return ERR_IO;
-        }
-        pthread_setname_np(q->threads[i], "fluxmq-pool");
-        q->thread_count++;
-    }
-    return ERR_NONE;
-}
-
-static void pool_stop(struct pool_queue *q)
-{
-    pthread_mutex_lock(&q->lock);
-    q->stopping = true;
-    pthread_cond_broadcast(&q->wake);
-    pthread_mutex_unlock(&q->lock);
-    for (int i = 0; i < q->thread_count; i++)
-        pthread_join(q->threads[i], NULL);
-    free(q->threads);
-    pthread_cond_destroy(&q->wake);
-    pthread_mutex_destroy(&q->lock);
+    pools_submit(CONTAINER_OF(env, struct env_uv, env)->pools, class, j);
 }
 
 /* ---- loops ---- */
@@ -532,14 +446,9 @@ enum err env_uv_new(int pool_threads, struct env **out, struct errmsg *why)
 
     e->env.ops = &env_uv_ops;
     e->env.disk = &disk_posix_ops;
-    for (size_t i = 0; i < ARRAY_COUNT(e->pools); i++) {
-        /* Where cores are few, who serves clients goes first. */
-        e->pools[i].nice = i == JOB_LONG ? 5 : 0;
-        int threads = pool_threads + (i == JOB_SYNC ? EXTRA_SYNC_THREADS : 0);
-        enum err err = pool_start(&e->pools[i], threads, why);
-
-        if (err != ERR_NONE)
-            return err; /* the process ends */
+    if (pools_new(pool_threads, &e->pools, why) != ERR_NONE) {
+        free(e);
+        return ERR_IO;
     }
     *out = &e->env;
     return ERR_NONE;
@@ -549,7 +458,6 @@ void env_uv_free(struct env *env)
 {
     struct env_uv *e = CONTAINER_OF(env, struct env_uv, env);
 
-    for (size_t i = 0; i < ARRAY_COUNT(e->pools); i++)
-        pool_stop(&e->pools[i]);
+    pools_free(e->pools);
     free(e);
 }

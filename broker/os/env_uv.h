@@ -10,7 +10,8 @@
 
 struct uv_loop_s;
 
-/* Starts `pool_threads` threads for each class of jobs, and two more for syncs. */
+/* Each class of jobs gets up to `pool_threads` threads, and more if it mostly waits for the disk
+ * (env_uv_pool.h). */
 MUST_USE enum err env_uv_new(int pool_threads, struct env **out, struct errmsg *why);
 /* All loops must have been stopped; jobs still queued are run first. */
 void env_uv_free(struct env *env);

@@ -20,6 +20,7 @@
 #include "protocol/base/bytes.h"
 #include "protocol/base/check.h"
 #include "protocol/base/err.h"
+#include "protocol/base/heap.h"
 #include "protocol/base/iobuf.h"
 #include "protocol/base/list.h"
 
@@ -114,13 +115,28 @@ struct job {
     void (*work)(struct job *j); /* on a pool thread; may block on the disk */
     struct loop *report_to;      /* or NULL: then `work` may free the job */
     void (*done)(struct job *j); /* on report_to, after work */
-    struct message message;      /* the pool's own */
+    /* In the classes that serve clients, a job waits longer the more it is expected to cost; 0 is
+     * unknown. Before done(), the pool may set it to the time that `work` took. */
+    uint64_t cost_ns;
+    struct message message; /* the pool's own, as is the next */
+    struct heap_node place;
 };
 
-/* Each class has threads of its own: what clients wait for (growing a segment, cold reads) never
- * queues behind the syncs of other files, and neither behind long jobs (recovery, deletion). When
- * the pool ends, the classes do in this order. */
-enum job_class { JOB_SYNC, JOB_LONG, JOB_SHORT, JOB_CLASSES };
+/* Each class has threads of its own, so a job waits only for jobs of its class. Work that a client
+ * can ask for without bound belongs in a class that serves clients. Those classes take jobs only
+ * from loops. When the pool ends, the classes do in this order. */
+enum job_class {
+    JOB_SYNC,
+    JOB_LONG, /* recovery, retention, compaction and deletion */
+    /* These four serve clients. */
+    JOB_READ,     /* cold reads for consumers, and searches by timestamp */
+    JOB_CATCH_UP, /* cold reads for followers */
+    JOB_REQUEST,  /* large requests and responses */
+    JOB_VALIDATE, /* large record batches, and the tokens of logins */
+    /* What appends and leadership changes wait for: preallocation, rolls and image deltas. */
+    JOB_SHORT,
+    JOB_CLASSES
+};
 void env_pool_submit(struct env *env, enum job_class class, struct job *j);
 
 /* ---- streams ---- */

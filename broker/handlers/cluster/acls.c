@@ -402,7 +402,7 @@ static void on_filled(struct request *r)
 /* The response is filled even if the client has gone, because the audit log reads it. */
 static void on_deleted(struct request *r)
 {
-    request_on_pool(r, JOB_SHORT, fill_on_pool, on_filled);
+    request_on_pool(r, JOB_REQUEST, fill_on_pool, on_filled);
 }
 
 void handle_delete_acls(struct request *r)

@@ -344,7 +344,7 @@ static void alter(struct request *r, struct alteration *a)
     r->handler_state = a;
     find_own(r, a);
     if (a->own != NULL && r->home->tls != NULL) {
-        request_on_pool(r, JOB_SHORT, check_certificates, propose_next);
+        request_on_pool(r, JOB_REQUEST, check_certificates, propose_next);
         return;
     }
     if (a->own != NULL)

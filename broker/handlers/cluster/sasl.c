@@ -172,7 +172,7 @@ static void verify_next(struct worker *w)
 
     w->is_checking_token = true;
     request_unpark(r);
-    request_on_pool(r, JOB_SHORT, verify_token, on_token_verified);
+    request_on_pool(r, JOB_VALIDATE, verify_token, on_token_verified);
 }
 
 static void leave_queue(struct request *r)

@@ -332,5 +332,5 @@ void handle_alter_user_scram_credentials(struct request *r)
     }
     a->denial = authorize_item(r, ACL_CLUSTER_NAME);
     r->handler_state = a;
-    request_on_pool(r, JOB_SHORT, prepare_command, on_prepared);
+    request_on_pool(r, JOB_REQUEST, prepare_command, on_prepared);
 }

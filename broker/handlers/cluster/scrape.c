@@ -30,7 +30,7 @@ void scrape_and_send(struct request *r)
                      authorize_cluster(r, ACL_DESCRIBE_CONFIGS) == ERR_NONE;
 
     if (is_wanted && metrics_claim(r->home->metrics))
-        request_on_pool(r, JOB_SHORT, collect, request_send);
+        request_on_pool(r, JOB_REQUEST, collect, request_send);
     else if (!is_wanted || own_tag_add(&r->arena, &out->unknown_tags, OWN_TAG_METRICS, "", 0))
         request_send(r);
     else

@@ -3,7 +3,7 @@
  * One pass reads every partition of the context in the order in which bytes are given out
  * (KIP-74): the first batch of the first partition that has any is returned whole, whatever
  * the limits, so that a consumer always gets on. What must come from the disk first is loaded on
- * the pool, and the pass is made again.
+ * the pool (fetch_loads.h), and the pass is made again.
  *
  * A request that finds less than min.bytes parks in the replicas' wait lists until enough can be
  * read (up to the high watermark, or the last stable offset with read_committed), something fails
@@ -38,6 +38,7 @@
 #include "broker/context/node_context.h"
 #include "broker/context/peer_listener.h"
 #include "broker/handlers/handlers.h"
+#include "broker/handlers/partitions/fetch_loads.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/handlers/partitions/waiter.h"
 #include "broker/network/authorize.h"
@@ -46,11 +47,6 @@
 #include "protocol/records/compress.h"
 #include "protocol/wire/fetch_tags.h"
 #include "replication/replica_traffic.h"
-
-/* Reading again after loading normally finds everything in memory; under memory pressure it may be
- * gone again. Then the answer goes out without what is not there. */
-#define LOAD_ATTEMPTS_MAX 3
-#define LOAD_BYTES        ((size_t)64 * 1024)
 
 /* Each record is committed once the followers have asked for what follows it. To tell them so at
  * once takes a second answer and a second request for each record, half of what replication costs;
@@ -99,7 +95,7 @@ struct fetch {
     bool last;       /* the pass that makes the answer */
     int32_t next;    /* to be read in this pass */
     bool must_load;  /* something of what this pass has read */
-    int load_attempts;
+    struct fetch_loads loads;
     bool superseded; /* before it could wait */
 };
 
@@ -376,6 +372,12 @@ static void read_again(struct request *r, struct fetch *s, int32_t i)
     item->must_load = false;
     item->preferred = -1;
     read_item(r, s, item);
+    if (item->must_load && fetch_loads_skips(&s->loads, i)) {
+        drop_read(item);
+        read_one(s, item, 0, false);
+        item->must_load = item->tells_producers = false;
+        item->read.data.more = true; /* so the request does not wait */
+    }
     if (item->err == ERR_UNKNOWN_TOPIC_OR_PARTITION && item->replica != NULL)
         item->err = target_removed(r, item->replica, by_topic_id(r));
     s->bytes += item->read.data.bytes;
@@ -665,24 +667,28 @@ static void answer(struct request *r)
 
 /* ---- loading from disk ---- */
 
-/* On the pool. */
-static void load(struct request *r)
+/* On the pool. Returns whether the partition had to be loaded. */
+static bool load(struct request *r, int32_t i)
 {
-    struct fetch *s = fetch_of(r);
+    struct fetch_item *item = &fetch_of(r)->items[i];
 
-    for (int32_t i = 0; i < s->count; i++) {
-        struct fetch_item *item = &s->items[i];
+    if (item->must_load && fetch_loads_range(replica_log(item->replica), item->at->fetch_offset,
+                                             &item->read.data) != ERR_NONE)
+        item->load_err = ERR_KAFKA_STORAGE_ERROR;
+    return item->must_load;
+}
 
-        if (!item->must_load)
-            continue;
+static void load_some(struct request *r)
+{
+    fetch_loads_run(&fetch_of(r)->loads, r, load);
+}
 
-        /* Without a position nothing is known of the size yet; one step is enough to get on. */
-        size_t bytes = item->read.data.bytes > 0 ? item->read.data.bytes
-                                                 : MAX(item->read.data.load_bytes, LOAD_BYTES);
-
-        if (log_load(replica_log(item->replica), item->at->fetch_offset, bytes) != ERR_NONE)
-            item->load_err = ERR_KAFKA_STORAGE_ERROR;
-    }
+static void load_on(struct request *r)
+{
+    if (fetch_loads_continue(&fetch_of(r)->loads, r))
+        request_on_pool(r, fetch_loads_class(r), load_some, load_on);
+    else
+        read_all(r);
 }
 
 /* ---- waiting ---- */
@@ -872,13 +878,12 @@ static void answer_or_wait(struct request *r)
         park(r, s);
 }
 
-/* What is cold goes out as it is after some attempts: sendfile then waits for the disk instead. */
 static void on_read(struct request *r)
 {
     struct fetch *s = fetch_of(r);
 
-    if (s->must_load && s->load_attempts++ < LOAD_ATTEMPTS_MAX)
-        request_on_pool(r, JOB_SHORT, load, read_all);
+    if (s->must_load && fetch_loads_begin(&s->loads, r, s->count))
+        request_on_pool(r, fetch_loads_class(r), load_some, load_on);
     else if (s->last)
         answer(r);
     else
@@ -1023,6 +1028,7 @@ static void take_reader(struct request *r, struct fetch *s)
     s->replica_id = r->version >= 15 ? in->replica_state.replica_id : in->replica_id;
     s->broker_epoch = r->version >= 15 ? in->replica_state.replica_epoch : -1;
     s->follower = s->replica_id >= 0 && is_follower(r, s->replica_id);
+    r->is_from_follower = s->follower;
     s->read_committed = in->isolation_level == 1 && !s->follower;
     s->from_any = s->replica_id == -1 && r->version >= 11;
     s->rack = s->from_any && in->rack_id.len > 0 && r->home->config->rack_aware_readers

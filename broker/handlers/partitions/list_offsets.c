@@ -1,8 +1,8 @@
 /* broker/handlers/partitions/list_offsets.c -- ListOffsets, versions 0 to 11; OffsetForLeaderEpoch.
  *
- * Looking for a timestamp reads segments: those partitions are answered on the pool, all of a
- * request in one job [H33]. So are thousands of partitions, whatever is asked: who watches the lag
- * of a large cluster names all.
+ * Looking for a timestamp reads segments, so it runs on the pool for cold reads, a slice of time
+ * in each job [H33]. A request for thousands of partitions goes to the pool whatever it asks: a
+ * client that watches the lag of a large cluster names all of them.
  */
 #include "broker/context/node_context.h"
 #include "broker/handlers/handlers.h"
@@ -57,7 +57,7 @@ struct list_offsets {
     enum replica_end end;
     bool anywhere; /* a debugging consumer also asks followers */
     struct search *searches;
-    int32_t search_count;
+    int32_t search_count, searched_count;
 };
 
 static void answer(const struct request *r,
@@ -133,19 +133,20 @@ static void look(struct request *r, struct list_offsets *s, const struct topic_i
 }
 
 /* On the pool. */
-static void search_all(struct request *r)
+static void search_some(struct request *r)
 {
     struct list_offsets *s = r->handler_state;
+    uint64_t until_ns = request_now_ns(r) + REQUEST_SLICE_NS;
 
-    for (int32_t i = 0; i < s->search_count; i++) {
-        struct search *x = &s->searches[i];
+    do {
+        struct search *x = &s->searches[s->searched_count++];
         struct log *log = replica_log(x->replica);
 
         x->found = (struct timestamp_offset){-1, -1, -1};
         x->err = x->timestamp == TIMESTAMP_MAX
                      ? log_max_timestamp(log, x->limit, &x->found)
                      : log_offset_for_timestamp(log, x->timestamp, x->limit, &x->found);
-    }
+    } while (s->searched_count < s->search_count && request_now_ns(r) < until_ns);
 }
 
 static void send_offsets(struct request *r)
@@ -164,7 +165,11 @@ static void on_searched(struct request *r)
 {
     struct list_offsets *s = r->handler_state;
 
-    for (int32_t i = 0; i < s->search_count; i++) {
+    if (s->searched_count < s->search_count && r->conn != NULL) {
+        request_on_pool(r, JOB_READ, search_some, on_searched);
+        return;
+    }
+    for (int32_t i = 0; i < s->searched_count; i++) { /* all, unless the client has gone */
         struct search *x = &s->searches[i];
 
         if (x->err != ERR_NONE)
@@ -255,7 +260,7 @@ static void on_looked(struct request *r)
     const struct list_offsets *s = r->handler_state;
 
     if (s->search_count > 0)
-        request_on_pool(r, JOB_SHORT, search_all, on_searched);
+        request_on_pool(r, JOB_READ, search_some, on_searched);
     else
         send_offsets(r);
 }
@@ -291,7 +296,7 @@ void handle_list_offsets(struct request *r)
         }
     }
     if (s->count > WORKER_TURN_ITEMS) {
-        request_on_pool(r, JOB_SHORT, look_at_all, on_looked);
+        request_on_pool(r, JOB_REQUEST, look_at_all, on_looked);
         return;
     }
     look_at_all(r);

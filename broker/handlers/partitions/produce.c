@@ -529,7 +529,7 @@ static bool prepare(struct request *r, struct produce *s, struct append *a)
         if (a->err != ERR_AGAIN)
             return true;
     }
-    request_on_pool(r, JOB_SHORT, validate_on_pool, walk);
+    request_on_pool(r, JOB_VALIDATE, validate_on_pool, walk);
     return false;
 }
 

@@ -29,7 +29,8 @@ struct thread {
 struct pool {
     struct list jobs;
     struct list idle; /* struct pool_thread */
-    int busy;
+    const char *name;
+    int busy, thread_count;
     struct fiber *drainer; /* waits for both to be empty */
 };
 
@@ -324,6 +325,17 @@ static void pool_main(void *arg)
     }
 }
 
+static void pool_add_thread(struct env_sim *e, struct pool *p)
+{
+    struct pool_thread *t = xcalloc(1, sizeof *t);
+
+    t->env = e;
+    t->pool = p;
+    p->busy++;
+    p->thread_count++;
+    t->fiber = fiber_spawn(e->o.process, p->name, pool_main, t);
+}
+
 static void sim_pool_submit(struct env *env, enum job_class class, struct job *j)
 {
     struct pool *p = &of(env)->pools[class];
@@ -332,21 +344,21 @@ static void sim_pool_submit(struct env *env, enum job_class class, struct job *j
     list_push_back(&p->jobs, &j->node);
     if (n != NULL)
         fiber_wake(list_entry(n, struct pool_thread, node)->fiber);
+    else if (p->thread_count < of(env)->o.pool_threads)
+        pool_add_thread(of(env), p);
     yield(env);
 }
 
-static void pool_start(struct env_sim *e, struct pool *p, const char *name)
+/* The threads that it does not start with are started on demand. */
+static void pool_start(struct env_sim *e, enum job_class class, const char *name, int threads)
 {
+    struct pool *p = &e->pools[class];
+
+    p->name = name;
     list_init(&p->jobs);
     list_init(&p->idle);
-    for (int i = 0; i < e->o.pool_threads; i++) {
-        struct pool_thread *t = xcalloc(1, sizeof *t);
-
-        t->env = e;
-        t->pool = p;
-        p->busy++;
-        t->fiber = fiber_spawn(e->o.process, name, pool_main, t);
-    }
+    while (p->thread_count < threads)
+        pool_add_thread(e, p);
 }
 
 void env_sim_drain(struct env *env)
@@ -1056,8 +1068,12 @@ struct env *env_sim_new(const struct env_sim_options *o)
     e->env.disk = &disk_sim_ops;
     e->o = *o;
     e->sim = process_sim(o->process);
-    pool_start(e, &e->pools[JOB_SYNC], "sync");
-    pool_start(e, &e->pools[JOB_LONG], "long");
-    pool_start(e, &e->pools[JOB_SHORT], "short");
+    pool_start(e, JOB_SYNC, "sync", o->pool_threads);
+    pool_start(e, JOB_LONG, "long", o->pool_threads);
+    pool_start(e, JOB_SHORT, "short", o->pool_threads);
+    pool_start(e, JOB_READ, "read", 0);
+    pool_start(e, JOB_CATCH_UP, "catch-up", 0);
+    pool_start(e, JOB_REQUEST, "request", 0);
+    pool_start(e, JOB_VALIDATE, "validate", 0);
     return &e->env;
 }

@@ -27,6 +27,7 @@ struct log {
      */
     int again, cold, loads;
     enum err load_err;
+    uint64_t *clock_ns, load_ns;   /* a load or a search moves this clock, if there is one */
     struct log_room_waiter *room;  /* who waits for room */
     struct timestamp_offset found; /* by any search */
     int searches;
@@ -235,6 +236,8 @@ enum err log_load(struct log *l, int64_t offset, size_t bytes)
     (void)offset;
     assert_true(bytes > 0);
     l->loads++;
+    if (l->clock_ns != NULL)
+        *l->clock_ns += l->load_ns;
     return l->load_err;
 }
 
@@ -254,6 +257,8 @@ enum err log_offset_for_timestamp(struct log *l, int64_t timestamp_ms, int64_t o
                                   struct timestamp_offset *out)
 {
     l->searches++;
+    if (l->clock_ns != NULL)
+        *l->clock_ns += l->load_ns;
     if (l->found.timestamp_ms >= timestamp_ms && l->found.offset < offset_limit)
         *out = l->found;
     return l->load_err;

@@ -52,6 +52,7 @@ struct fixture {
     struct principal *principal;
     int end; /* enum fixture_end */
     int appended, pool_jobs, posts, proposals, isr_proposals;
+    enum job_class pool_class; /* of the last job */
     bool turns_are_long;
     void (*posted)(struct request *r);
     void (*deadline)(struct request *r);
@@ -92,7 +93,7 @@ void request_unpark(struct request *r)
 void request_on_pool(struct request *r, enum job_class class, void (*work)(struct request *r),
                      void (*resume)(struct request *r))
 {
-    (void)class;
+    fixture_of(r)->pool_class = class;
     fixture_of(r)->pool_jobs++;
     work(r);
     request_post(r, resume);

@@ -277,7 +277,9 @@ int test_env_run(struct test_env *t)
         int messages;
 
         if (test_env_run_job(t, JOB_SHORT) || test_env_run_job(t, JOB_SYNC) ||
-            test_env_run_job(t, JOB_LONG)) {
+            test_env_run_job(t, JOB_LONG) || test_env_run_job(t, JOB_READ) ||
+            test_env_run_job(t, JOB_CATCH_UP) || test_env_run_job(t, JOB_REQUEST) ||
+            test_env_run_job(t, JOB_VALIDATE)) {
             ran++;
             continue;
         }

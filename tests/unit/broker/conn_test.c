@@ -814,8 +814,8 @@ static void large_answers_are_made_one_by_one(void **state)
         (void)request_response(f->produce[i]);
         request_send_made(f->produce[i], make);
     }
-    assert_true(test_env_run_job(&f->t, JOB_SHORT));
-    assert_false(test_env_run_job(&f->t, JOB_SHORT));
+    assert_true(test_env_run_job(&f->t, JOB_REQUEST));
+    assert_false(test_env_run_job(&f->t, JOB_REQUEST));
     close_other(second);
     (void)test_env_run(&f->t);
     conn_flush_all(f->worker);

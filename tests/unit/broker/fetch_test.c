@@ -1,6 +1,7 @@
 /* Fetch (broker/handlers/partitions/fetch.c): who gets how many bytes (KIP-74), when a request
  * waits and what ends the wait, and sessions [H32]. Each record of the stand-in log is a batch of
  * 100 bytes. */
+#include "broker/handlers/partitions/fetch_loads.h"
 #include "protocol/wire/fetch_tags.h"
 #include "protocol/records/record_batch.h"
 
@@ -475,6 +476,65 @@ static struct fetch_request_fetch_partition *follower_request(struct fixture *f,
     p->last_fetched_epoch = offset > 0 ? 5 : -1;
     p->high_watermark = 0;
     return p;
+}
+
+static void make_cold(struct fixture *f, int log, uint64_t load_ns)
+{
+    f->logs[log].cold = 1;
+    f->logs[log].clock_ns = &f->t.now_ns;
+    f->logs[log].load_ns = load_ns;
+}
+
+/* FL1, FL2: on a slow disk, each partition is a job of its own, on the consumers' threads. */
+static void slow_loads_give_up_their_thread(void **state)
+{
+    struct fixture *f = *state;
+
+    request(f, 12);
+    for (int i = 0; i < 3; i++) {
+        make_cold(f, i, REQUEST_SLICE_NS);
+        add(f, i < 2 ? "a" : "b", 0, i % 2, 90);
+    }
+    fetch(f);
+    assert_int_equal(f->pool_jobs, 3);
+    assert_int_equal(f->pool_class, JOB_READ);
+    for (int i = 0; i < 3; i++)
+        assert_int_equal(bytes_of(f, i), 1000);
+}
+
+/* FL3: the response has what was loaded in time and what was in memory. */
+static void what_cannot_be_loaded_in_time_is_left_for_the_next_request(void **state)
+{
+    struct fixture *f = *state;
+
+    make_cold(f, 0, FETCH_LOADS_CONSUMER_NS);
+    make_cold(f, 1, FETCH_LOADS_CONSUMER_NS);
+    f->logs[1].cold = 1000;
+    request(f, 12)->min_bytes = 50000;
+    add(f, "a", 1, 0, 90);
+    add(f, "a", 1, 1, 90);
+    add(f, "b", 2, 0, 90);
+    fetch(f);
+    assert_int_equal(f->logs[1].loads, 0);
+    assert_int_equal(bytes_of(f, 0), 1000);
+    assert_int_equal(bytes_of(f, 1), 0);
+    assert_int_equal(answer(f, 1)->error_code, ERR_NONE);
+    assert_int_equal(answer(f, 1)->high_watermark, 100);
+    assert_int_equal(bytes_of(f, 2), 1000);
+}
+
+/* FL1 */
+static void a_follower_loads_on_threads_of_its_own(void **state)
+{
+    struct fixture *f = *state;
+
+    admit_follower(f);
+    f->logs[0].epoch_end = 100;
+    make_cold(f, 0, FETCH_LOADS_CONSUMER_NS);
+    follower_request(f, 90);
+    fetch(f);
+    assert_int_equal(f->pool_class, JOB_CATCH_UP);
+    assert_int_equal(bytes_of(f, 0), 1000);
 }
 
 static int64_t high_watermark_of(struct fixture *f)
@@ -1242,6 +1302,9 @@ int main(void)
         fixture_test(deleting_the_topic_ends_the_wait),
         fixture_test(a_wake_up_under_way_at_the_deadline_does_no_harm),
         fixture_test(cold_ranges_are_loaded_first),
+        fixture_test(slow_loads_give_up_their_thread),
+        fixture_test(what_cannot_be_loaded_in_time_is_left_for_the_next_request),
+        fixture_test(a_follower_loads_on_threads_of_its_own),
         fixture_test(a_range_that_will_not_stay_is_answered_without),
         fixture_test(a_failing_load_is_that_partitions_error),
         fixture_test(followers_are_told_to_come_again),

@@ -132,6 +132,25 @@ static void special_timestamps_came_with_versions(void **state)
     expect_offset(f, 0, ERR_UNSUPPORTED_VERSION, -1, -1, -1);
 }
 
+/* On a slow disk, each partition is a job of its own, so other connections get their turns. */
+static void slow_searches_give_up_their_thread(void **state)
+{
+    struct fixture *f = *state;
+
+    list_request(f, 7);
+    for (int i = 0; i < 3; i++) {
+        f->logs[i].found = (struct timestamp_offset){7000, 42, 3};
+        f->logs[i].clock_ns = &f->t.now_ns;
+        f->logs[i].load_ns = REQUEST_SLICE_NS;
+        ask(f, i < 2 ? "a" : "b", i % 2, 6000);
+    }
+    list(f);
+    assert_int_equal(f->pool_jobs, 3);
+    assert_int_equal(f->pool_class, JOB_READ);
+    for (int i = 0; i < 3; i++)
+        expect_offset(f, i, ERR_NONE, 7000, 42, 3);
+}
+
 /* Looking into records is done on the pool, all partitions in one job; what lies beyond the
  * readable end is not found [H33]. */
 static void searches_go_to_the_pool(void **state)
@@ -596,6 +615,7 @@ int main(void)
         fixture_test(tiered_offsets_do_not_exist),
         fixture_test(special_timestamps_came_with_versions),
         fixture_test(searches_go_to_the_pool),
+        fixture_test(slow_searches_give_up_their_thread),
         fixture_test(old_versions_get_no_epoch),
         fixture_test(latest_depends_on_who_asks),
         fixture_test(a_new_leader_does_not_know_the_end),

@@ -1,0 +1,179 @@
+/* The real pools (broker/os/env_uv_pool.h). Jobs wait at a gate, so that no test depends on time.
+ */
+#include "broker/os/env_uv_pool.h"
+
+#include <dirent.h>
+#include <pthread.h>
+#include <semaphore.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <time.h>
+#include <cmocka.h>
+
+#define JOBS_MAX   256
+#define PATIENCE_S 60
+#define MS         UINT64_C(1000000)
+
+struct fixture;
+
+struct test_job {
+    struct job job;
+    struct fixture *fixture;
+    int repeats; /* how often it submits itself again, as the jobs of one connection do */
+    int started_as;
+};
+
+struct fixture {
+    struct pools *pools;
+    sem_t gate, started;
+    _Atomic int start_count;
+    struct test_job jobs[JOBS_MAX];
+    int job_count;
+};
+
+static void start(struct job *j)
+{
+    struct test_job *t = CONTAINER_OF(j, struct test_job, job);
+
+    t->started_as = atomic_fetch_add(&t->fixture->start_count, 1);
+    if (t->repeats-- > 0)
+        pools_submit(t->fixture->pools, JOB_VALIDATE, j);
+    else
+        sem_post(&t->fixture->started);
+}
+
+static void start_and_block(struct job *j)
+{
+    start(j);
+    sem_wait(&CONTAINER_OF(j, struct test_job, job)->fixture->gate);
+}
+
+static struct test_job *submit(struct fixture *f, enum job_class class, struct test_job job)
+{
+    struct test_job *t = &f->jobs[f->job_count++];
+
+    *t = job;
+    t->fixture = f;
+    pools_submit(f->pools, class, &t->job);
+    return t;
+}
+
+static void await_starts(struct fixture *f, int count)
+{
+    struct timespec until = {.tv_sec = time(NULL) + PATIENCE_S};
+
+    for (int i = 0; i < count; i++)
+        assert_int_equal(sem_timedwait(&f->started, &until), 0);
+}
+
+/* Blocks every thread of the class, and leaves `queued` more jobs waiting. */
+static void saturate(struct fixture *f, enum job_class class, int queued)
+{
+    for (int i = 0; i < pools_threads_max(class, 1) + queued; i++)
+        (void)submit(f, class, (struct test_job){.job.work = start_and_block});
+    await_starts(f, pools_threads_max(class, 1));
+}
+
+static int thread_count(void)
+{
+    DIR *tasks = opendir("/proc/self/task");
+    int count = 0;
+
+    assert_non_null(tasks);
+    while (readdir(tasks) != NULL)
+        count++;
+    closedir(tasks);
+    return count;
+}
+
+static int setup(void **state)
+{
+    struct fixture *f = xcalloc(1, sizeof *f);
+    struct errmsg why;
+
+    sem_init(&f->gate, 0, 0);
+    sem_init(&f->started, 0, 0);
+    *state = f;
+    return pools_new(1, &f->pools, &why) == ERR_NONE ? 0 : -1;
+}
+
+static int teardown(void **state)
+{
+    struct fixture *f = *state;
+
+    for (int i = 0; i < f->job_count; i++)
+        sem_post(&f->gate);
+    pools_free(f->pools);
+    free(f);
+    return 0;
+}
+
+/* J3. It runs first, because the thread of an earlier test may stay listed for a moment. */
+static void threads_for_clients_start_on_demand(void **state)
+{
+    struct fixture *f = *state;
+    int idle = thread_count();
+
+    (void)submit(f, JOB_READ, (struct test_job){.job.work = start_and_block});
+    await_starts(f, 1);
+    assert_int_equal(thread_count(), idle + 1);
+    for (int i = 0; i < 100; i++)
+        (void)submit(f, JOB_READ, (struct test_job){.job.work = start_and_block});
+    assert_int_equal(thread_count(), idle + pools_threads_max(JOB_READ, 1));
+}
+
+/* J1 */
+static void a_job_runs_while_the_classes_before_it_are_blocked(void **state)
+{
+    for (int class = 0; class < JOB_CLASSES; class ++)
+        saturate(*state, (enum job_class) class, 20);
+}
+
+/* J2 */
+static void a_cheap_job_overtakes_expensive_ones(void **state)
+{
+    struct fixture *f = *state;
+
+    saturate(f, JOB_VALIDATE, 0);
+    for (int i = 0; i < 50; i++)
+        (void)submit(f, JOB_VALIDATE,
+                     (struct test_job){.job = {.work = start, .cost_ns = 99 * MS}});
+
+    const struct test_job *cheap =
+        submit(f, JOB_VALIDATE, (struct test_job){.job = {.work = start, .cost_ns = MS}});
+
+    sem_post(&f->gate);
+    await_starts(f, 51);
+    assert_int_equal(cheap->started_as, 1);
+}
+
+/* J2: it waits until the cheap jobs have had as much time as it needs itself. */
+static void cheap_jobs_do_not_starve_an_expensive_one(void **state)
+{
+    struct fixture *f = *state;
+
+    saturate(f, JOB_VALIDATE, 0);
+
+    const struct test_job *expensive =
+        submit(f, JOB_VALIDATE, (struct test_job){.job = {.work = start, .cost_ns = 10 * MS}});
+
+    (void)submit(f, JOB_VALIDATE,
+                 (struct test_job){.job = {.work = start, .cost_ns = MS}, .repeats = 100});
+    sem_post(&f->gate);
+    await_starts(f, 2);
+    assert_int_equal(expensive->started_as, 10);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(threads_for_clients_start_on_demand, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_job_runs_while_the_classes_before_it_are_blocked, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(a_cheap_job_overtakes_expensive_ones, setup, teardown),
+        cmocka_unit_test_setup_teardown(cheap_jobs_do_not_starve_an_expensive_one, setup, teardown),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
