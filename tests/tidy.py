@@ -39,7 +39,7 @@ SYSTEM_FILES = {
     "broker/http/http_connections.c", "broker/os/http_client.c", "broker/os/audit_file.c",
     "broker/security/ip_address.c", "broker/os/process_metrics.c", "broker/admin/admin_system.c", "broker/admin/admin_text.c",
     "broker/http/http_jobs.c", "broker/console/console_hosts.c",
-    "storage/os/disk_posix.c", "storage/os/disk_posix.h",
+    "storage/os/disk_posix.c", "storage/os/disk_posix.h", "storage/os/disk_pages.c",
     "raft-meta/libraft/raft_aio.c", "raft-meta/libraft/raft_disk_uv.c", "raft-meta/libraft/raft_disk_uv.h",
 }
 SYSTEM_FILES_GLOB = re.compile(r"broker/(cli|os)/(cli|env_uv)_\w+\.[ch]$")

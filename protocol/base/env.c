@@ -256,6 +256,17 @@ enum err file_sync_from(struct file *f, uint64_t offset, struct errmsg *why)
     return f->ops->sync_from != NULL ? f->ops->sync_from(f, offset, why) : file_sync(f, why);
 }
 
+enum err file_sync_until(struct file *f, uint64_t end, struct errmsg *why)
+{
+    return f->ops->sync_until != NULL ? f->ops->sync_until(f, end, why) : file_sync(f, why);
+}
+
+enum err file_write_back(struct file *f, uint64_t offset, uint64_t size, struct errmsg *why)
+{
+    return f->ops->write_back != NULL && size > 0 ? f->ops->write_back(f, offset, size, why)
+                                                  : ERR_NONE;
+}
+
 void file_sync_begin(struct file *f)
 {
     if (f->ops->sync_begin != NULL)
@@ -450,6 +461,19 @@ enum err disk_remove_tree(struct env *env, const char *path, struct errmsg *why)
 enum err disk_space(struct env *env, const char *path, struct disk_space *out, struct errmsg *why)
 {
     return env->disk->space(env, path, out, why);
+}
+
+enum err disk_detach(struct env *env, const char *path, uint64_t offset, size_t size,
+                     struct errmsg *why)
+{
+    return env->disk->detach != NULL ? env->disk->detach(env, path, offset, size, why)
+                                     : ERR_NOT_FOUND;
+}
+
+void disk_pause(struct env *env, uint64_t ns)
+{
+    if (env->disk->pause != NULL)
+        env->disk->pause(env, ns);
 }
 
 enum err disk_lock(struct env *env, const char *path, struct file **out, struct errmsg *why)

@@ -279,6 +279,13 @@ MUST_USE enum err file_sync(struct file *f, struct errmsg *why); /* [pool] */
 /* As file_sync(), but only for the size and the bytes from `offset` on, which is below it: it does
  * not wait for all that was written before them. [pool] */
 MUST_USE enum err file_sync_from(struct file *f, uint64_t offset, struct errmsg *why);
+/* As file_sync(), but only for the size and the bytes below `end`. [pool] */
+MUST_USE enum err file_sync_until(struct file *f, uint64_t end, struct errmsg *why);
+/* Writes the range to the disk and waits for it, so that a later sync has less to do. It makes
+ * nothing durable. A failure is final, and a sync of the file may not report it again, so no sync
+ * of the file may run at the same time. [pool] */
+MUST_USE enum err file_write_back(struct file *f, uint64_t offset, uint64_t size,
+                                  struct errmsg *why);
 /* Starts writing to the disk what file_sync() will wait for, so that the syncs of many files share
  * the disk's work. A hint: nothing is promised. [pool] */
 void file_sync_begin(struct file *f);
@@ -301,7 +308,8 @@ MUST_USE enum err file_make_cells(struct file *f, uint64_t end, struct errmsg *w
 MUST_USE enum err file_store(struct file *f, uint64_t offset, uint64_t value, struct errmsg *why);
 /* Gives back what was preallocated beyond file_size() and unmaps the tail. [pool] */
 MUST_USE enum err file_trim(struct file *f, struct errmsg *why);
-/* Cuts to `size`, which must not have been published beyond [H10]. [pool] */
+/* Truncates the file to `size`. No view may reach beyond it. If one did earlier, disk_detach() must
+ * have succeeded for the byte at `size` [H10]. [pool] */
 MUST_USE enum err file_truncate(struct file *f, uint64_t size, struct errmsg *why);
 /* Reads a whole small file, at most `size_max`, into malloc'ed memory. [pool] */
 MUST_USE enum err file_slurp(struct env *env, const char *path, size_t size_max, uint8_t **out,
@@ -342,6 +350,14 @@ struct disk_identity {
 /* [pool] ERR_NOT_FOUND: this system cannot tell all of it; `why` says what is missing. */
 MUST_USE enum err disk_identify(struct env *env, const char *path, struct disk_identity *out,
                                 struct errmsg *why);
+/* Bytes that were sent from a file may still wait in socket buffers, which share the file's pages.
+ * After this call, truncating the file within the range leaves those bytes unchanged [H10]. Nothing
+ * may write to the file meanwhile, and it may grow by less than a page of zeros.
+ * ERR_NOT_FOUND: this is not possible here or now. ERR_IO. [pool] */
+MUST_USE enum err disk_detach(struct env *env, const char *path, uint64_t offset, size_t size,
+                              struct errmsg *why);
+/* Sleeps, for a job that waits until the readers of a file have finished. [pool] */
+void disk_pause(struct env *env, uint64_t ns);
 /* An exclusive lock on the file for the life of the process; ERR_EXISTS when another holds it. */
 MUST_USE enum err disk_lock(struct env *env, const char *path, struct file **out,
                             struct errmsg *why);
@@ -421,6 +437,9 @@ struct disk_ops {
     enum err (*lock)(struct env *env, const char *path, struct file **out, struct errmsg *why);
     enum err (*identify)(struct env *env, const char *path, struct disk_identity *out,
                          struct errmsg *why); /* may be NULL */
+    enum err (*detach)(struct env *env, const char *path, uint64_t offset, size_t size,
+                       struct errmsg *why);      /* may be NULL */
+    void (*pause)(struct env *env, uint64_t ns); /* may be NULL */
 };
 
 struct file_ops {
@@ -439,6 +458,9 @@ struct file_ops {
     enum err (*sync_from)(struct file *f, uint64_t offset, struct errmsg *why); /* may be NULL */
     void (*sync_begin)(struct file *f);                                         /* may be NULL */
     enum err (*sync_all)(struct file *f, struct errmsg *why);                   /* may be NULL */
+    enum err (*sync_until)(struct file *f, uint64_t end, struct errmsg *why);   /* may be NULL */
+    enum err (*write_back)(struct file *f, uint64_t offset, uint64_t size,
+                           struct errmsg *why); /* may be NULL */
     enum err (*ask_errors)(struct file *f, struct errmsg *why);
     enum err (*make_cells)(struct file *f, uint64_t end, struct errmsg *why);
     enum err (*store)(struct file *f, uint64_t offset, uint64_t value, struct errmsg *why);

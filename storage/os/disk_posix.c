@@ -26,6 +26,8 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
+#include "storage/os/disk_pages.h"
+
 #define MEMCPY_BELOW_BYTES ((size_t)32 << 10)
 #define MAP_BYTES_MAX      ((uint64_t)64 << 20) /* a larger step is written by pwrite */
 #define WINDOWS_MAX        3                    /* the one before, the current, the next */
@@ -761,21 +763,60 @@ static enum err posix_sync(struct file *file, struct errmsg *why)
     return r == 0 ? ERR_NONE : fail(why, "fdatasync failed", f->path);
 }
 
-/* msync() is Linux's fdatasync() of a range. No page of the map is touched. */
+static enum err sync_range(struct posix_file *f, uint64_t offset, uint64_t end, struct errmsg *why)
+{
+    return disk_pages_sync(f->fd, offset, end - offset) == 0 ? ERR_NONE
+                                                             : fail(why, "msync failed", f->path);
+}
+
 static enum err posix_sync_from(struct file *file, uint64_t offset, struct errmsg *why)
 {
+    return sync_range(posix(file), offset, posix_size(file), why);
+}
+
+static enum err posix_sync_until(struct file *file, uint64_t end, struct errmsg *why)
+{
     struct posix_file *f = posix(file);
-    uint64_t from = page_floor(offset);
-    size_t size = (size_t)(posix_size(file) - from);
-    void *p = mmap(NULL, size, PROT_READ, MAP_SHARED, f->fd, (off_t)from);
 
-    if (p == MAP_FAILED)
-        return posix_sync(file, why);
+    atomic_store(&f->bytes_per_sync, unsynced_bytes(f));
+    atomic_store(&f->synced_size, end);
+    return sync_range(f, 0, end, why);
+}
 
-    enum err e = msync(p, size, MS_SYNC) == 0 ? ERR_NONE : fail(why, "msync failed", f->path);
+/* Write-back write-protects mapped pages one by one, each with a TLB flush on every core that runs
+ * the process. Dropping the range's page table entries first costs one flush. The pages stay in the
+ * page cache, and a reader of the window maps them again. */
+static void unmap_written(struct posix_file *f, uint64_t offset, uint64_t end)
+{
+    struct window *windows[WINDOWS_MAX];
 
-    (void)munmap(p, size);
-    return e;
+    mutex_lock(&f->lock);
+    int count = f->window_count;
+
+    for (int i = 0; i < count; i++) {
+        windows[i] = f->windows[i];
+        atomic_fetch_add_explicit(&windows[i]->refs, 1, memory_order_relaxed);
+    }
+    mutex_unlock(&f->lock);
+    for (int i = 0; i < count; i++) {
+        struct window *w = windows[i];
+        uint64_t from = MAX(page_floor(offset), w->begin), to = page_floor(MIN(end, w->end));
+
+        if (from < to)
+            (void)madvise(w->base + (from - w->begin), (size_t)(to - from), MADV_DONTNEED);
+        window_unref(w);
+    }
+}
+
+static enum err posix_write_back(struct file *file, uint64_t offset, uint64_t size,
+                                 struct errmsg *why)
+{
+    struct posix_file *f = posix(file);
+
+    unmap_written(f, offset, offset + size);
+    return disk_pages_write_back(f->fd, offset, size) == 0
+               ? ERR_NONE
+               : fail(why, "sync_file_range failed", f->path);
 }
 
 static void posix_sync_begin(struct file *file)
@@ -896,6 +937,8 @@ static const struct file_ops posix_file_ops = {
     .load = posix_load,
     .sync = posix_sync,
     .sync_from = posix_sync_from,
+    .sync_until = posix_sync_until,
+    .write_back = posix_write_back,
     .sync_begin = posix_sync_begin,
     .sync_all = posix_sync_all,
     .ask_errors = posix_ask_errors,
@@ -1270,4 +1313,6 @@ const struct disk_ops disk_posix_ops = {
     .space = posix_space,
     .lock = posix_lock,
     .identify = posix_identify,
+    .detach = disk_pages_detach,
+    .pause = disk_pages_pause,
 };

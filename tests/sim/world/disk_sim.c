@@ -511,6 +511,25 @@ static enum err sim_sync(struct file *file, struct errmsg *why)
     return sim_sync_from(file, 0, why);
 }
 
+/* It makes nothing durable, but it consumes the file's error as a sync does. */
+static enum err sim_write_back(struct file *file, uint64_t offset, uint64_t size,
+                               struct errmsg *why)
+{
+    struct handle *h = handle_of(file);
+    struct disk *d = disk_of(file->env);
+    bool failed = h->inode->failed || hit(d, DISK_FAULT_SYNC_EIO, h->path);
+
+    if (failed) {
+        h->inode->failed = false;
+        inode_lose(h->inode);
+        d->failed_writes++;
+    }
+    sim_count(d->sim, failed ? "disk: failed write-back" : "disk: write-back");
+    wait_for_disk(file->env, "sync_file_range", d->sync_ns + size / BYTES_PER_US * 1000);
+    sim_trace(d->sim, "write back %s from %llu", h->path, (unsigned long long)offset);
+    return failed ? io_error(why, "sync_file_range failed", h->path) : ERR_NONE;
+}
+
 static enum err sim_sync_all(struct file *file, struct errmsg *why)
 {
     struct disk *d = disk_of(file->env);
@@ -616,6 +635,7 @@ static const struct file_ops file_sim_ops = {
     .load = sim_load,
     .sync = sim_sync,
     .sync_from = sim_sync_from,
+    .write_back = sim_write_back,
     .sync_all = sim_sync_all,
     .ask_errors = sim_ask_errors,
     .make_cells = sim_make_cells,
@@ -820,6 +840,27 @@ static enum err sim_identify(struct env *env, const char *path, struct disk_iden
     return ERR_NONE;
 }
 
+/* The simulated network copies what it sends, so it shares no pages. Some calls fail all the same,
+ * as on a file system that cannot detach pages. */
+static enum err sim_detach(struct env *env, const char *path, uint64_t offset, size_t size,
+                           struct errmsg *why)
+{
+    struct disk *d = disk_of(env);
+
+    (void)offset;
+    (void)size;
+    wait_for_disk(env, "a direct write", d->sync_ns);
+    if (hit(d, DISK_FAULT_WRITE_EIO, path))
+        return io_error(why, "direct write failed", path);
+    sim_count(d->sim, "disk: detach");
+    return sim_below(d->sim, DICE_DISK, 4) == 0 ? ERR_NOT_FOUND : ERR_NONE;
+}
+
+static void sim_pause(struct env *env, uint64_t ns)
+{
+    wait_for_disk(env, "a pause", ns);
+}
+
 const struct disk_ops disk_sim_ops = {
     .open = sim_open,
     .mkdir = sim_mkdir,
@@ -831,6 +872,8 @@ const struct disk_ops disk_sim_ops = {
     .space = sim_space,
     .lock = sim_lock,
     .identify = sim_identify,
+    .detach = sim_detach,
+    .pause = sim_pause,
 };
 
 /* ---- the disk's own life ---- */
