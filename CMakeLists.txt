@@ -233,7 +233,7 @@ if(FLUXMQ_TESTS)
 
     # The simulator: its core is a library of its own, with a check that needs nothing else.
     set(SIM_CORE)
-    foreach(name fiber trace sim net env_sim volume disk_sim raft_store raft_disk_sim machine
+    foreach(name fiber trace sim net env_sim volume disk_sim disk_speed raft_store raft_disk_sim machine
             small_disk)
         list(APPEND SIM_CORE tests/sim/world/${name}.c)
     endforeach()

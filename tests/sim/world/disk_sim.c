@@ -35,6 +35,7 @@ struct disk {
     struct sim *sim;
     int machine;
     uint64_t sync_ns; /* typical, of this disk */
+    struct disk_speed speed;
     struct volume volume;
     uint64_t power_failures; /* each ends a page cache, and begins another */
     uint64_t failed_writes;  /* that the file system has counted, as ext4 does */
@@ -323,6 +324,7 @@ static enum err sim_write(struct file *file, uint64_t offset, const void *p, siz
     sim_trace(d->sim, "write %s %llu+%zu", h->path, (unsigned long long)offset, size);
     sim_trace_bytes(d->sim, p, size);
     inode_write(h->inode, offset, p, size);
+    disk_speed_written(&d->speed, h->inode, size);
     h->inode->size = MAX(h->inode->size, offset + size);
     h->inode->modified_unix_ms = env_unix_ms(file->env);
     h->size = MAX(h->size, offset + size);
@@ -500,6 +502,7 @@ static enum err sim_sync_from(struct file *file, uint64_t offset, struct errmsg 
     if (early)
         inode_commit_from(h->inode, offset);
     wait_for_disk(file->env, "fdatasync", d->sync_ns);
+    disk_speed_sync(&d->speed, h->inode);
     if (!early)
         inode_commit_from(h->inode, offset);
     sim_trace(d->sim, "sync %s from %llu", h->path, (unsigned long long)offset);
@@ -535,6 +538,7 @@ static enum err sim_sync_all(struct file *file, struct errmsg *why)
     struct disk *d = disk_of(file->env);
 
     wait_for_disk(file->env, "syncfs", 2 * d->sync_ns);
+    disk_speed_sync_all(&d->speed, &d->volume);
     if (hit(d, DISK_FAULT_SYNC_EIO, handle_of(file)->path)) {
         d->failed_writes++;
         list_for_each (n, &d->volume.inodes) {
@@ -750,6 +754,7 @@ static enum err sim_dir_sync(struct env *env, const char *path, struct errmsg *w
     if (sim_below(d->sim, DICE_DISK, 2) == 0)
         dir_commit(dir);
     wait_for_disk(env, "fsync of a directory", d->sync_ns);
+    disk_speed_sync(&d->speed, dir);
     dir_commit(dir);
     inode_close(dir);
     sim_trace(d->sim, "sync names of %s", path);
@@ -952,6 +957,11 @@ struct disk *disk_new(struct sim *s, int machine, int64_t bytes, uint64_t sync_n
 struct volume *disk_volume(struct disk *d)
 {
     return &d->volume;
+}
+
+struct disk_speed *disk_speed(struct disk *d)
+{
+    return &d->speed;
 }
 
 void disk_make_directory(struct disk *d, const char *path)

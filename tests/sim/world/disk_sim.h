@@ -12,6 +12,7 @@
 #define FLUXMQ_TESTS_SIM_DISK_SIM_H
 
 #include "protocol/base/env.h"
+#include "tests/sim/world/disk_speed.h"
 #include "tests/sim/world/machine.h"
 
 struct disk;
@@ -24,6 +25,7 @@ extern const struct disk_ops disk_sim_ops;
 struct disk *disk_new(struct sim *s, int machine, int64_t bytes, uint64_t sync_ns_max);
 void disk_free(struct disk *d);
 struct volume *disk_volume(struct disk *d);
+struct disk_speed *disk_speed(struct disk *d);
 /* A directory of the operator's, durable: "/data". */
 void disk_make_directory(struct disk *d, const char *path);
 /* The process that used it is gone: its locks and open files are not any more. */

@@ -1,0 +1,29 @@
+/* tests/sim/world/disk_speed.h -- a disk that is healthy but slow, such as a cloud volume.
+ *
+ * A sync first writes the file's unsynced bytes at the disk's bandwidth, behind those of earlier
+ * syncs. It then takes a fixed latency, which syncs do not queue for. Both come on top of the
+ * simulated disk's usual delays.
+ */
+#ifndef FLUXMQ_TESTS_SIM_DISK_SPEED_H
+#define FLUXMQ_TESTS_SIM_DISK_SPEED_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+struct inode;
+struct volume;
+
+/* All zeros is a disk without limits. The first two fields may be changed at any time. */
+struct disk_speed {
+    uint64_t sync_ns;
+    uint64_t bytes_per_s;   /* 0: no limit */
+    uint64_t written_bytes; /* ever */
+    uint64_t busy_until_ns;
+};
+
+void disk_speed_written(struct disk_speed *s, struct inode *i, size_t bytes);
+/* These wait, on a fiber. */
+void disk_speed_sync(struct disk_speed *s, struct inode *i);
+void disk_speed_sync_all(struct disk_speed *s, struct volume *v);
+
+#endif
