@@ -1,6 +1,6 @@
 """Judges a history. If an observations.edn lies beside it, that is checked too.
 
-The exit code is 0 for valid, 1 for invalid, 2 for a file that cannot be read, and 3 for unknown.
+The exit code is 0 for valid, 1 for invalid or unavailable, 2 for a file that cannot be read, and 3 for unknown.
 """
 
 import argparse
@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 from jepsen.checker.history import History, Malformed, read_history
-from jepsen.checker.verdict import EXIT_CODES, Verdict, judge
+from jepsen.checker.verdict import Verdict, judge
 from jepsen.report import write_report
 
 NO_OBSERVATIONS = ("observations.edn is missing or empty, so crashes, replicas, recovery and committed offsets were "
@@ -57,7 +57,7 @@ def main() -> int:
         print(e, file=sys.stderr)
         return 2
     print("\n".join(verdict.summary()), flush=True)
-    os._exit(EXIT_CODES[verdict.name])  # freeing the objects one by one would take seconds
+    os._exit(verdict.exit_code)  # freeing the objects one by one would take seconds
 
 
 if __name__ == "__main__":

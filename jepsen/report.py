@@ -10,7 +10,8 @@ from pathlib import Path
 from statistics import median
 
 from jepsen import plots
-from jepsen.checker.findings import Example
+from jepsen.checker.availability import Availability
+from jepsen.checker.findings import Example, Findings
 from jepsen.checker.history import History
 from jepsen.checker.verdict import Verdict
 
@@ -49,6 +50,11 @@ MEANINGS = {
     "node-crashed": "A node ended although no fault had stopped it.",
     "admin-change-lost": "A node lacks an acknowledged change of a topic.",
     "acl-bypassed": "A node accepted a write that an ACL denies.",
+    "needless-fence": "A node was fenced although no fault had struck it.",
+    "needless-election": "The quorum or a partition had an election without a fault.",
+    "needless-isr-change": "An ISR changed without a fault.",
+    "long-pause": "A partition acknowledged no write for too long, although no fault was in force.",
+    "slow-return": "The service took too long to return after a fault or a planned operation.",
 }
 
 STYLE = """
@@ -98,14 +104,28 @@ def example_item(example: Example, lines: dict[int, str]) -> str:
     return f"<li>{escape(example.text)}{shown}</li>"
 
 
-def findings(names: Sequence[str], verdict: Verdict, lines: dict[int, str], is_open: bool) -> str:
+def findings(names: Sequence[str], found: Findings, lines: dict[int, str], is_open: bool) -> str:
     parts = []
     for name in names:
-        count, examples = verdict.findings.counts[name], verdict.findings.examples[name]
+        count, examples = found.counts[name], found.examples[name]
         parts.append(f"<details{' open' * is_open}><summary><b>{escape(name)}</b> ({count:,}) {MEANINGS.get(name, '')}"
                      f"</summary><ol>{''.join(example_item(example, lines) for example in examples)}</ol>"
                      + f"<p>These are the first {len(examples)}.</p>" * (count > len(examples)) + "</details>")
     return "\n".join(parts)
+
+
+def availability(checked: Availability) -> str:
+    if not checked.name:
+        return ""
+    phases = sorted(checked.longest)
+    partitions = sorted({partition for phase in phases for partition in checked.longest[phase]})
+    rows = [(partition, *(f"{checked.longest[phase][partition]:.2f}" if partition in checked.longest[phase] else ""
+                          for phase in phases)) for partition in partitions]
+    return "\n".join([
+        f"<h2>Availability: {checked.name}</h2>", *(f"<p>{escape(text)}</p>" for text in checked.measurements),
+        findings(sorted(checked.findings.counts), checked.findings, {}, True),
+        "<details><summary>The longest pause of each partition, in seconds</summary>",
+        table(rows, ("Partition", *map(escape, phases))), "</details>"])
 
 
 def write_report(folder: Path, history: History, verdict: Verdict, history_name: str = "history.edn") -> Path:
@@ -115,13 +135,17 @@ def write_report(folder: Path, history: History, verdict: Verdict, history_name:
     faults = [(f"{event.asked_ns / 1e9:.1f}", event.f, "" if event.value is None else event.value,
                "no" if event.in_force_ns is None else "yes") for event in history.nemesis[:FAULT_ROWS_MAX]]
     title = verdict.name.capitalize() + (": " + ", ".join(verdict.anomalies) if verdict.anomalies else "")
+    unavailable = verdict.observed.availability.name == "unavailable"
+    title += "; unavailable" * unavailable
     page = [
         '<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">',
         """<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">""",
         f"<title>{escape(title)}</title><style>{STYLE}</style>",
-        f'<h1 class="{verdict.name}">{escape(title)}</h1>', overview(history, verdict), plots.draw(history),
-        "<h2>Anomalies</h2>", findings(verdict.anomalies, verdict, lines, True) or "<p>None was found.</p>",
-        "<h2>Allowed findings</h2>" + findings(allowed, verdict, lines, False) if allowed else "",
+        f'<h1 class="{"invalid" if unavailable else verdict.name}">{escape(title)}</h1>',
+        overview(history, verdict), plots.draw(history),
+        "<h2>Anomalies</h2>", findings(verdict.anomalies, verdict.findings, lines, True) or "<p>None was found.</p>",
+        availability(verdict.observed.availability),
+        "<h2>Allowed findings</h2>" + findings(allowed, verdict.findings, lines, False) if allowed else "",
         "<h2>Faults</h2>", table(faults, ("Second", "Event", "Details", "Proven")) if faults else "<p>None.</p>"]
     path = folder / "report.html"
     path.write_text("\n".join(page) + "\n", encoding="utf-8", errors="replace")

@@ -1,7 +1,7 @@
 """Runs a workload against a cluster under faults, reads everything, and checks the history.
 
 The last line is the result folder, with history.edn, the nodes' logs and report.html. The exit code is 0 for valid,
-1 for invalid, 2 if the run could not start, and 3 for unknown. docs/fault-testing.md has the details.
+1 for invalid or unavailable, 2 if the run could not start, and 3 for unknown. docs/fault-testing.md has the details.
 """
 
 import argparse
@@ -16,6 +16,8 @@ import textwrap
 from pathlib import Path
 
 from jepsen.faults import catalogue, targets
+from jepsen.profile import options as profile_options
+from jepsen.profile.session import ProfileSession
 from jepsen.runner import session, settings
 from jepsen.runner.nodes import SETTINGS
 from jepsen.runner.plan import ROOT, Choice, Loss, Plan
@@ -80,7 +82,9 @@ def make_parser() -> argparse.ArgumentParser:
     add("--faults", default="mix", metavar="F,G", help="kinds of fault, each with an optional :TARGET (default: mix)")
     add("--time", type=amount, metavar="S", help="seconds of load and faults (default: 60)")
     add("--seed", type=int, metavar="N", help="decides the schedule (default: a random one)")
-    add("--nodes", type=int, choices=(3, 5), default=3)
+    add("--nodes", type=int, choices=(3, 5), help="(default: 3; the production profile has 5)")
+    add("--profile", choices=("small", "production"), default="small",
+        help="production: slow disks, large state, a background load and checks of availability")
     add("--set", type=setting, action="extend", nargs="+", default=[], metavar="KEY=VALUE",
         help="a line of each node's server.properties, or flush.messages for the topics")
     add("--broker", choices=("fluxmq", "kafka"), default="fluxmq")
@@ -94,6 +98,7 @@ def make_parser() -> argparse.ArgumentParser:
     add("--patience", type=positive, default=120, metavar="S", help="seconds that recovery may take (default: 120)")
     add("--out", type=Path, metavar="DIR", help="the result folder (default: a new one in build/jepsen)")
     add_binary_option(parser)
+    profile_options.add_to(parser)
     return parser
 
 
@@ -129,17 +134,32 @@ def check_keys(plan: Plan, options: argparse.Namespace) -> None:
             print(f"The run does not test {name}: {remarks[key]}.")
 
 
+def check_folder(plan: Plan) -> None:
+    if plan.folder and plan.folder.is_dir() and any(plan.folder.iterdir()):
+        raise ValueError(f"{plan.folder} is not empty")
+
+
+def apply_profile(plan: Plan, options: argparse.Namespace) -> None:
+    if options.profile == "small":
+        if profile_options.given(options):
+            raise ValueError("the options of the production profile need --profile production")
+    elif options.nodes == 3 or options.broker != "fluxmq":
+        raise ValueError("the production profile needs five nodes of fluxmq")
+    else:
+        profile_options.apply(plan, options)
+
+
 def make_plan(options: argparse.Namespace) -> Plan:
     counted = options.fault_count or options.operations
-    plan = Plan(options.workload, catalogue.parse(options.faults), options.fluxmq, nodes=options.nodes,
+    plan = Plan(options.workload, catalogue.parse(options.faults), options.fluxmq, nodes=options.nodes or 3,
                 seed=random.randrange(10**6) if options.seed is None else options.seed,
                 seconds=options.time if options.time is not None else 0 if counted else 60,
                 fault_count=options.fault_count, operation_count=options.operations, rate=options.rate,
                 acks=options.acks, patience_s=options.patience, strict=options.strict, folder=options.out)
     apply_settings(plan, options)
+    apply_profile(plan, options)
     check_keys(plan, options)
-    if plan.folder and plan.folder.is_dir() and any(plan.folder.iterdir()):
-        raise ValueError(f"{plan.folder} is not empty")
+    check_folder(plan)
     if plan.nodes < 5 and any(c == Choice(c.kind, targets.LAST_ISR) and catalogue.KINDS[c.kind].loss is Loss.DISK
                               for c in plan.faults):
         raise ValueError("wipe:last-isr needs --nodes 5, because the quorum must keep a majority of its disks")
@@ -159,7 +179,7 @@ def main() -> int:
         plan = make_plan(parser.parse_args())
     except ValueError as e:
         parser.error(str(e))
-    return session.run(plan)
+    return session.run(plan, ProfileSession if plan.profile else session.Session)
 
 
 if __name__ == "__main__":

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import Any
 
+from jepsen.checker.availability import OBSERVATIONS, Availability
 from jepsen.checker.findings import Findings
 from jepsen.checker.history import Malformed, integer, read_events
 
@@ -17,7 +18,7 @@ Event = dict[str, Any]
 OffsetRead = tuple[str, int, int, int, int]  # group, key, offset, the floor when it was invoked, time
 
 # The harness has established these by itself, and their :value says what it saw.
-ANOMALIES = ("replicas-differ", "node-crashed", "admin-change-lost", "acl-bypassed")
+ANOMALIES = ("replicas-differ", "node-crashed", "admin-change-lost", "acl-bypassed", "committed-offset-regression")
 
 
 @dataclass
@@ -51,6 +52,7 @@ class Observations:
     findings: Findings
     run: Event = field(default_factory=dict)
     incomplete: list[str] = field(default_factory=list)
+    availability: Availability = field(default_factory=Availability)
     recovery_s: list[float] = field(default_factory=list)
     offsets: dict[tuple[str, int], Offsets] = field(default_factory=lambda: defaultdict(Offsets))
     offset_reads: list[OffsetRead] = field(default_factory=list)
@@ -68,6 +70,8 @@ class Observations:
             self.findings.add(f, str(event["value"]))
         elif f == "incomplete":
             self.incomplete.append(str(event["value"]))
+        elif f in OBSERVATIONS:
+            self.availability.add(event)
         elif f in handlers:
             handlers[f](event)
         else:
@@ -147,4 +151,5 @@ def check(lines: Iterable[bytes], findings: Findings) -> Observations:
         except (ValueError, TypeError, AttributeError) as e:
             raise Malformed(line, str(e)) from None
     observations.finish()
+    observations.availability.finish()
     return observations

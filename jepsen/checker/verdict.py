@@ -11,7 +11,7 @@ from jepsen.checker.history import History
 OK_SHARE_MIN = 0.5
 RECORDS_READ_MIN = 10
 
-EXIT_CODES = {"valid": 0, "invalid": 1, "unknown": 3}
+EXIT_CODES = {"valid": 0, "invalid": 1, "unknown": 3, "available": 0, "unavailable": 1}
 
 
 @dataclass
@@ -37,6 +37,12 @@ class Verdict:
     def name(self) -> str:
         return "invalid" if self.anomalies else "unknown" if self.doubts else "valid"
 
+    @property
+    def exit_code(self) -> int:
+        """A failure of the history or of the availability outweighs a doubt about the other."""
+        codes = {EXIT_CODES[name] for name in (self.name, self.observed.availability.name) if name}
+        return 1 if 1 in codes else max(codes)
+
     def summary(self) -> list[str]:
         lines = []
         for name, count in sorted(self.findings.counts.items()):
@@ -46,7 +52,8 @@ class Verdict:
                 where = f" See line{'s' * (len(example.lines) > 1)} {', '.join(map(str, example.lines))}."
                 lines.append(f"    {example.text}{where if example.lines else ''}")
         return [*lines, *self.notes, *self.doubts, f"{self.name}: {self.operation_count} operations, "
-                f"{self.ok_count} succeeded, {self.fault_count} fault{'s' * (self.fault_count != 1)} took effect"]
+                f"{self.ok_count} succeeded, {self.fault_count} fault{'s' * (self.fault_count != 1)} took effect",
+                *self.observed.availability.summary()]
 
 
 def judge(history: History, observation_lines: Iterable[bytes] = ()) -> Verdict:

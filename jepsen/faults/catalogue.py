@@ -31,7 +31,8 @@ class Kind:
     def why_not(self, plan: Plan) -> str | None:
         checks: dict[str, Callable[[], str | None]] = {
             "network": why_no_namespaces,
-            "disk": why_no_disks,
+            "disk": lambda: "the production profile has modelled disks" if plan.profile else why_no_disks(),
+            "votes": lambda: "it needs every node to be a voter" if plan.voters < plan.nodes else None,
             "tun": lambda: None if links.TUN.exists() else f"it needs {links.TUN}",
             "faketime": lambda: None if faketime_library() else "it needs the package libfaketime",
             "faultio": lambda: None if shutil.which("cc") else "it needs a C compiler",
@@ -55,9 +56,9 @@ KINDS = {
     "disk-slow": Kind(disks.slow, ANY, ("faultio",)),
     "disk-fail": Kind(disks.failing, ANY, ("faultio",), Loss.PAGE_CACHE),
     "power-loss": Kind(disks.power_loss, (*ANY, LAST_ISR), ("disk",), Loss.PAGE_CACHE),
-    "damage": Kind(files.damage, ONE_NODE, ("fluxmq",), Loss.DISK),
-    "wipe": Kind(files.wipe, (*ONE_NODE, LAST_ISR), (), Loss.DISK),
-    "voters": Kind(voters.change, ONE_NODE, ("fluxmq",)),
+    "damage": Kind(files.damage, ONE_NODE, ("fluxmq", "votes"), Loss.DISK),
+    "wipe": Kind(files.wipe, (*ONE_NODE, LAST_ISR), ("votes",), Loss.DISK),
+    "voters": Kind(voters.change, ONE_NODE, ("fluxmq", "votes")),
 }
 
 GROUPS = {

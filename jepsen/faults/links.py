@@ -39,10 +39,10 @@ class Shape:
     jitter_s: float = 0  # up to this much more delay, which also reorders packets
 
 
-def open_device() -> int:
+def open_device(name: str = "slow0") -> int:
     """The device and its routes disappear when the descriptor is closed."""
     fd = os.open(TUN, os.O_RDWR | os.O_NONBLOCK)
-    fcntl.ioctl(fd, TUNSETIFF, struct.pack("16sH22x", b"slow0", IFF_TUN_WITHOUT_HEADER))
+    fcntl.ioctl(fd, TUNSETIFF, struct.pack("16sH22x", name.encode(), IFF_TUN_WITHOUT_HEADER))
     return fd
 
 

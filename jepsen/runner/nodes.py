@@ -3,6 +3,7 @@
 import functools
 import os
 import random
+import shutil
 import signal
 import subprocess
 from collections.abc import Callable, Collection, Mapping
@@ -11,12 +12,13 @@ from typing import Any, TypeVar
 
 from jepsen.interface import Recorder, Security
 from jepsen.runner import sandbox
-from jepsen.runner.plan import ROOT, Plan
+from jepsen.runner.plan import BUSY_TOPIC, ROOT, Plan, Profile
 from tests.support.harness import kafka_wire as wire
 from tests.support.harness import loop_fs, netns
 from tests.support.harness.broker import BootId, NotReady
 from tests.support.harness.certificates import Authority
 from tests.support.harness.cluster import Cluster
+from tests.support.harness.disk_model import ModelledDisk
 
 T = TypeVar("T")
 
@@ -37,6 +39,10 @@ SETTINGS = {
     "transaction.state.log.replication.factor": "3",
     "transaction.state.log.min.isr": "2",
 }
+
+# The production profile keeps the default timers. Only retention must run often, or the load would fill the memory.
+PROFILE_SETTINGS = {"workers": "4", "log.retention.check.interval.ms": "1000"}
+CACHED_S = 10  # in that profile, a node's page cache holds so many seconds of the write load
 
 
 def faketime_library() -> Path | None:
@@ -63,15 +69,23 @@ def replace_text(path: Path, text: str) -> None:
 class Machine:
     """What one node runs on."""
 
-    def __init__(self, directory: Path, namespaces: bool, own_disk: bool) -> None:
+    def __init__(self, directory: Path, namespaces: bool, own_disk: bool, profile: Profile | None) -> None:
         directory.mkdir()
         self.disk: Any = loop_fs.LoopFs(DISK_MEGABYTES) if own_disk else None
         self.data = Path(self.disk.mount_point if self.disk else directory) / "data"
+        # On tmpfs, a node truncates a log in another way than on a disk. So the profile's partitions lie beside the
+        # sandbox's tmpfs. Its Raft log stays there, because a write with O_DSYNC would wait for the real disk.
+        self.metadata = directory / "metadata" if profile else None
+        if profile:
+            self.data = directory.parents[1] / directory.name / "data"
         # As a slave, the node's mount namespace lets go of another node's disk when that is unmounted.
         self.boot: Any = BootId(str(directory / "boot-id"), random.Random(), "slave") if namespaces else None
         self.clock_file, self.io_file, self.io_hits = directory / "clock", directory / "io", directory / "io-hits"
         self.clock_file.write_text("+0\n")
         self.io_hits.touch()
+        self.model: Any = profile and ModelledDisk(
+            directory / "disk-model", mb_per_s=profile.disk_mb_per_s, sync_ms=profile.sync_ms, read_ms=profile.read_ms,
+            cache_mb=CACHED_S * profile.load_mb_per_s)
 
     def environment(self, libraries: Collection[Path]) -> dict[str, str]:
         return {"LD_PRELOAD": " ".join(map(str, libraries)),
@@ -96,25 +110,34 @@ class Nodes(Cluster):
     """Only the main thread starts and ends nodes."""
 
     def __init__(self, plan: Plan, settings: Mapping[str, str], needs: Collection[str], scratch: Path, folder: Path,
-                 recorder: Recorder) -> None:
+                 recorder: Recorder, net: netns.Network | None = None) -> None:
         self.plan, self.recorder, self.scratch = plan, recorder, scratch
         self.ids = list(range(1, plan.nodes + 1))
-        namespaces = not sandbox.why_no_namespaces()
-        self.net: Any = netns.Network(plan.nodes) if namespaces else None
-        self.machines = {i: Machine(scratch / f"node-{i}", namespaces, not why_no_disks()) for i in self.ids}
+        self.voters = self.ids[:plan.voters]
+        namespaces, own_disks = not sandbox.why_no_namespaces(), not plan.profile and not why_no_disks()
+        self.net: Any = net or (netns.Network(plan.nodes) if namespaces else None)
+        self.machines = {i: Machine(scratch / f"node-{i}", namespaces, own_disks, plan.profile) for i in self.ids}
         self.libraries = preloaded_libraries(needs, scratch)
         self.may_exit: set[int] = set()  # the nodes that a fault entitles to exit with an error
         self.chores: list[tuple[str, Callable[[], bool]]] = []  # recovery calls each until it returns True
         self.probe_count = 0
         broker = {"kafka": plan.kafka, "log_level": "INFO"} if plan.kafka else {"fluxmq": plan.fluxmq}
-        super().__init__(plan.nodes, {**SETTINGS, **settings, **plan.node_settings}, self.place, **broker)
+        own_settings = PROFILE_SETTINGS if plan.profile else SETTINGS
+        super().__init__(plan.voters, {**own_settings, **settings, **plan.node_settings}, self.place, **broker)
+        for i in self.ids[plan.voters:]:
+            self.add(i)
         self.patience = plan.patience_s
         for i, node in self.nodes.items():
+            if metadata := self.machines[i].metadata:
+                metadata.mkdir()
+                node.properties["metadata.log.dir"] = str(metadata)
             node.log_path, node.config = str(folder / f"node-{i}.log"), str(folder / f"node-{i}.properties")
 
     def place(self, i: int) -> dict[str, Any]:
         machine = self.machines[i]
-        options = {"log_dirs": [str(machine.data)], "environment": machine.environment(self.libraries)}
+        environment = machine.environment(self.libraries)
+        options = {"log_dirs": [str(machine.data)],
+                   "environment": machine.model.environment(environment) if machine.model else environment}
         if self.net:
             return {**options, "host": self.net.address(i), "wrapper": self.net.wrapper(i) + machine.boot.wrapper}
         return {**options, "wrapper": ["setpriv", "--pdeathsig", "KILL"]}
@@ -205,7 +228,11 @@ class Nodes(Cluster):
 
     def keep_data(self, folder: Path) -> None:
         for i, machine in self.machines.items():
+            for partition in list(machine.data.glob(f"{BUSY_TOPIC}-*")):  # gigabytes that the history does not cover
+                shutil.rmtree(partition)
             kept = folder / f"node-{i}-data"
             subprocess.run(["cp", "-R", "--sparse=always", machine.data, kept], check=False)
+            if machine.metadata:
+                subprocess.run(["cp", "-R", "--sparse=always", machine.metadata, kept], check=False)
             for ballast in list(kept.rglob("*.ballast")):
                 ballast.unlink()

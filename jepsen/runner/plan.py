@@ -7,6 +7,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 RESULTS = ROOT / "build" / "jepsen"
+BUSY_TOPIC = "profile-busy"  # it takes the write load of the production profile
 
 # The ways in which a history shows that acknowledged records were lost and their offsets were used again. A
 # retried record then has two offsets, and a consumer whose offset lies beyond the end of the log starts again.
@@ -34,6 +35,25 @@ class Choice:
         return f"{self.kind}:{self.target}" if self.target else self.kind
 
 
+@dataclass(frozen=True)
+class Profile:
+    """The production profile. jepsen/profile/options.py describes the fields."""
+
+    disk_mb_per_s: float = 125
+    sync_ms: float = 2
+    read_ms: float = 2
+    link_ms: float = 2
+    load_percent: float = 60
+    offsets: float = 200_000
+    pause_s: float = 1
+    return_s: float = 10
+    tools: Path = ROOT / "build" / "release"
+
+    @property
+    def load_mb_per_s(self) -> float:
+        return self.disk_mb_per_s * self.load_percent / 100
+
+
 @dataclass
 class Plan:
     workload: str
@@ -53,6 +73,12 @@ class Plan:
     patience_s: float = 120  # for a start, and for recovery after healing
     strict: bool = False
     folder: Path | None = None
+    profile: Profile | None = None
+
+    @property
+    def voters(self) -> int:
+        """The nodes with the lowest ids vote."""
+        return 3 if self.profile else self.nodes
 
     @property
     def broker(self) -> str:

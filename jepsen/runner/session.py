@@ -7,12 +7,11 @@ import tempfile
 import threading
 import time
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from jepsen.check import check_file
-from jepsen.checker.verdict import EXIT_CODES
 from jepsen.faults.catalogue import KINDS
 from jepsen.interface import Context, Workload
 from jepsen.recorder import Recorder
@@ -22,8 +21,9 @@ from jepsen.runner.nemesis import Nemesis
 from jepsen.runner.nodes import NO_ANSWER, Nodes, replace_text, why_no_disks
 from jepsen.runner.plan import LOST_RECORDS, RESULTS, Plan
 from jepsen.runner.recovery import recover
-from jepsen.runner.schedule import steps
+from jepsen.runner.schedule import Step, steps
 from jepsen.workloads import WORKLOADS
+from tests.support.harness.netns import Network
 
 EXIT_NOT_STARTED, EXIT_INTERRUPTED = 2, 130
 ATTEMPTS = 3  # of one step, if its probe does not find it in force
@@ -45,6 +45,7 @@ class Result:
     anomalies: dict[str, int]
     allowed: dict[str, int]  # the losses that occurred and were allowed
     recovery_s: float  # the longest
+    availability: str | None = None  # only the production profile checks it
 
     def __str__(self) -> str:
         return ", ".join([self.verdict, f"{self.faults} faults", f"{self.operations} operations",
@@ -53,12 +54,12 @@ class Result:
 
 
 class Session:
-    def __init__(self, plan: Plan, workload: Workload, scratch: Path, folder: Path) -> None:
+    def __init__(self, plan: Plan, workload: Workload, scratch: Path, folder: Path, net: Network | None = None) -> None:
         self.plan, self.workload, self.folder = plan, workload, folder
         self.began = time.monotonic()
         self.recorder = Recorder(folder)
         needs = {need for choice in plan.faults for need in KINDS[choice.kind].needs}
-        self.nodes = Nodes(plan, workload.node_settings, needs, scratch, folder, self.recorder)
+        self.nodes = Nodes(plan, workload.node_settings, needs, scratch, folder, self.recorder, net)
         self.nemesis = Nemesis(self.nodes, workload, self.say)
         self.context = Context(self.nodes, self.nodes.use_tls() if workload.secure else None, self.recorder,
                                threading.Event(), folder, plan.seed, plan.rate, plan.acks, plan.topic_settings)
@@ -105,6 +106,15 @@ class Session:
             time.sleep(0.05)
         return True
 
+    def topics(self) -> Sequence[str]:
+        """Their replicas must be in sync again after each fault."""
+        return self.workload.topics()
+
+    def survive(self, step: Step) -> float | None:
+        """Applies one fault and heals it. Returns as recover()."""
+        self.nemesis.apply(step)
+        return recover(self.nodes, self.topics())
+
     def apply_faults(self) -> None:
         plan, recorder, proven = self.plan, self.recorder, self.nemesis.proven
         end = time.monotonic() + plan.seconds
@@ -126,8 +136,7 @@ class Session:
             if time.monotonic() >= end and len(proven) >= plan.fault_count and every_kind:
                 break
             before = len(proven)
-            self.nemesis.apply(step)
-            seconds = recover(self.nodes, self.workload.topics())
+            seconds = self.survive(step)
             if seconds is None:
                 self.say(f"Healed, but a node crashed twice, or recovery took more than {plan.patience_s:g} s.")
                 return
@@ -197,10 +206,10 @@ class Session:
         result = Result(self.build(), verdict.name, verdict.operation_count, verdict.fault_count,
                         {name: counts[name] for name in verdict.anomalies},
                         {name: counts[name] for name in LOST_RECORDS if name in verdict.allowed and counts.get(name)},
-                        max(verdict.observed.recovery_s, default=0))
+                        max(verdict.observed.recovery_s, default=0), verdict.observed.availability.name)
         replace_text(self.folder / "result.json", json.dumps(asdict(result)) + "\n")
         print("\n".join(verdict.summary()))
-        return EXIT_CODES[verdict.name]
+        return verdict.exit_code
 
 
 def make_folder(plan: Plan) -> Path:
@@ -213,7 +222,7 @@ def make_folder(plan: Plan) -> Path:
     return folder
 
 
-def run(plan: Plan) -> int:
+def run(plan: Plan, make_session: Callable[[Plan, Workload, Path, Path], Session] = Session) -> int:
     """Returns the exit code. The last line that it prints is the result folder."""
     workload: Workload = WORKLOADS[plan.workload]()
     try:
@@ -228,7 +237,7 @@ def run(plan: Plan) -> int:
     try:
         scratch = sandbox.enter(namespaces=not sandbox.why_no_namespaces())
         tempfile.tempdir = str(scratch)
-        session = Session(plan, workload, scratch, folder)
+        session = make_session(plan, workload, scratch, folder)
         session.record()
         code = session.judge()
     except NotStarted as e:

@@ -1,6 +1,6 @@
 /* tests/cluster/producers/raw_producer.c -- an idempotent acks=all producer that loses no time.
  *
- *   raw_producer BOOTSTRAP TOPIC PARTITIONS INTERVAL_US NOTES
+ *   raw_producer BOOTSTRAP TOPIC PARTITIONS INTERVAL_US NOTES [value.bytes=N]
  *
  * README.md beside it says what every producer here does: a record into each partition every
  * INTERVAL_US, "ready" on standard output, an end when standard input ends, the format of NOTES.
@@ -29,9 +29,11 @@
 #include "protocol/wire/frame.h"
 #include "protocol/records/record_batch.h"
 
-#define NODES_MAX          16
+#define NODES_MAX          64
 #define ARENA_MAX          ((size_t)256 << 20)
-#define VALUE_BYTES        100
+#define VALUE_BYTES_MIN    100
+#define VALUE_BYTES_MAX    100000
+#define BATCH_BYTES_MAX    1000000 /* of values; below the default message.max.bytes */
 #define BATCH_RECORDS_MAX  500
 #define SLOTS              4 /* partitions become due in so many groups an interval */
 #define PRODUCE_VERSION    12
@@ -96,6 +98,7 @@ struct client {
     struct str topic;
     int32_t partition_count, ready_count;
     struct partition *partitions;
+    int32_t value_bytes;
     uint64_t interval_us, start_us;
     struct node nodes[NODES_MAX];
     int node_count;
@@ -311,7 +314,7 @@ static void make_batch(struct client *k, int32_t index, int32_t count)
     struct partition *p = &k->partitions[index];
     struct record_batch_builder b;
     struct timespec t;
-    char value[VALUE_BYTES + 1];
+    char value[VALUE_BYTES_MAX];
 
     clock_gettime(CLOCK_REALTIME, &t);
     record_batch_builder_init(&b, 0);
@@ -321,9 +324,10 @@ static void make_batch(struct client *k, int32_t index, int32_t count)
     for (int32_t i = 0; i < count; i++) {
         int n = snprintf(value, sizeof value, "%d/%lld/", index, (long long)(p->made + i));
 
-        memset(value + n, 'x', (size_t)(VALUE_BYTES - n));
+        memset(value + n, 'x', (size_t)(k->value_bytes - n));
         record_batch_builder_add(&b, (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000, BYTES_NULL,
-                                 (struct bytes){(const uint8_t *)value, VALUE_BYTES}, NULL, 0);
+                                 (struct bytes){(const uint8_t *)value, (size_t)k->value_bytes},
+                                 NULL, 0);
     }
     iobuf_unref(p->batch);
     CHECK(record_batch_builder_finish(&b, &p->batch) == ERR_NONE);
@@ -348,9 +352,10 @@ static bool wants_to_go(struct client *k, int32_t index, uint64_t now)
 
     if (p->batch_count == 0 && !k->ending) {
         int64_t count = due(k, index, now) - p->made;
+        int64_t most = MIN(BATCH_RECORDS_MAX, BATCH_BYTES_MAX / k->value_bytes);
 
         if (count > 0)
-            make_batch(k, index, (int32_t)MIN(count, (int64_t)BATCH_RECORDS_MAX));
+            make_batch(k, index, (int32_t)MIN(count, most));
     }
     return p->batch_count > 0 && !p->under_way && now >= p->not_before_us;
 }
@@ -655,11 +660,13 @@ static void take_bootstrap(struct client *k, char *list)
 
 int main(int argc, char **argv)
 {
-    struct client k = {.producer_id = -1, .stale = true};
+    struct client k = {.producer_id = -1, .stale = true, .value_bytes = VALUE_BYTES_MIN};
     uint64_t ended_us = 0;
 
-    if (argc != 6)
-        fail("usage: raw_producer BOOTSTRAP TOPIC PARTITIONS INTERVAL_US NOTES");
+    if (argc != 6 && (argc != 7 || sscanf(argv[6], "value.bytes=%d", &k.value_bytes) != 1))
+        fail("usage: raw_producer BOOTSTRAP TOPIC PARTITIONS INTERVAL_US NOTES [value.bytes=N]");
+    if (k.value_bytes < VALUE_BYTES_MIN || k.value_bytes > VALUE_BYTES_MAX)
+        fail("value.bytes is from 100 to 100000");
     take_bootstrap(&k, argv[1]);
     k.topic = str_from(argv[2]);
     k.partition_count = atoi(argv[3]);

@@ -10,7 +10,7 @@ The model (tests/support/preload) keeps the state of each page of each regular f
 
 - A write makes pages dirty and does not wait. So does an append through a mapping, and MADV_POPULATE_WRITE.
   Preallocation writes nothing. Truncating or deleting a file drops its dirty pages.
-- The disk is one queue, which is served in order at `mb_per_s`.
+- The writes form one queue, which is served in order at `mb_per_s`. While cold reads wait too, each side gets half.
 - fsync, fdatasync, msync, syncfs and a write with O_DSYNC queue the dirty pages that they cover. They then wait for
   everything in the queue, and for `sync_ms` more.
 - sync_file_range queues and waits for its range only, and without `sync_ms`. Its WRITE blocks while more than 32 MiB

@@ -63,8 +63,9 @@ static struct {
     LIST_HEAD(, cached_file) files[BUCKETS];
     LIST_HEAD(, mapping) mappings;
     STAILQ_HEAD(, request) requests;
-    /* The disk is one queue, served in order. Invariant: done_bytes <= queued_bytes. */
+    /* The writes form one queue, served in order. Invariant: done_bytes <= queued_bytes. */
     uint64_t queued_bytes, done_bytes, advanced_ns, flushed_ns;
+    uint64_t read_queued_bytes, read_done_bytes; /* the same for cold reads */
     /* The bytes that ever entered the cache, and their number at the last eviction. */
     uint64_t cache_clock, evicted_clock, evicted_at_ns;
 } disk = {.lock = PTHREAD_MUTEX_INITIALIZER,
@@ -351,17 +352,27 @@ static uint64_t submit_files(uint64_t age_ns)
     return bytes;
 }
 
+/* Reads and writes share the bandwidth. If both wait, each gets half of it. */
+static void transfer(uint64_t bytes)
+{
+    uint64_t writes = disk.queued_bytes - disk.done_bytes;
+    uint64_t reads = disk.read_queued_bytes - disk.read_done_bytes;
+    uint64_t written = MIN(writes, bytes - MIN(reads, bytes / 2));
+
+    disk.done_bytes += written;
+    disk.read_done_bytes += MIN(reads, bytes - written);
+}
+
 /* Takes the lock, and lets the disk and the kernel's flusher catch up with the clock. */
 static void enter(void)
 {
     pthread_mutex_lock(&disk.lock);
 
     uint64_t now = now_ns(), rate = disk.control->bytes_per_s;
-    uint64_t waiting = disk.queued_bytes - disk.done_bytes;
     double possible = (double)(now - disk.advanced_ns) * (double)rate / (double)NS_PER_S;
 
     if (!disk.control->stalled)
-        disk.done_bytes += rate == 0 || possible >= (double)waiting ? waiting : (uint64_t)possible;
+        transfer(rate == 0 || possible > (double)INT64_MAX ? INT64_MAX : (uint64_t)possible);
     disk.advanced_ns = now;
     for (struct request *r;
          (r = STAILQ_FIRST(&disk.requests)) != NULL && r->done_at <= disk.done_bytes; free(r))
@@ -382,10 +393,10 @@ static void leave(void)
 }
 
 /* Releases the lock while it waits, so every file may be gone afterwards. */
-static void wait_until_done(uint64_t position)
+static void wait_until(const uint64_t *done_bytes, uint64_t position)
 {
-    while (disk.done_bytes < position) {
-        uint64_t ns = disk.control->stalled ? POLL_NS : transfer_ns(position - disk.done_bytes);
+    while (*done_bytes < position) {
+        uint64_t ns = disk.control->stalled ? POLL_NS : transfer_ns(position - *done_bytes);
 
         leave();
         sleep_ns(MIN(ns, POLL_NS));
@@ -410,7 +421,7 @@ static void wait_for_range(const struct stat *st, uint64_t from, uint64_t to)
         if (r->inode == st->st_ino && r->device == st->st_dev && r->from < to && from < r->to)
             position = r->done_at;
     }
-    wait_until_done(position);
+    wait_until(&disk.done_bytes, position);
 }
 
 /* A sync ends with a flush of the device, which waits behind everything that is queued. */
@@ -419,7 +430,7 @@ static void flush_and_leave(uint64_t own_bytes)
     uint64_t began_ns = disk.advanced_ns;
 
     raise_to(&disk.control->largest_sync_bytes, own_bytes);
-    wait_until_done(disk.queued_bytes);
+    wait_until(&disk.done_bytes, disk.queued_bytes);
     leave();
     wait_while_stalled();
     sleep_for_setting(&disk.control->sync_ns);
@@ -540,7 +551,7 @@ void disk_write_back(const struct stat *file, uint64_t from, uint64_t to, unsign
     if (flags & SYNC_FILE_RANGE_WAIT_BEFORE)
         wait_for_range(file, from, to);
     if ((flags & SYNC_FILE_RANGE_WRITE) && submit(file_of(file), from, to) > 0)
-        wait_until_done(disk.queued_bytes - MIN(disk.queued_bytes, QUEUE_DEPTH_BYTES));
+        wait_until(&disk.done_bytes, disk.queued_bytes - MIN(disk.queued_bytes, QUEUE_DEPTH_BYTES));
     if (flags & SYNC_FILE_RANGE_WAIT_AFTER)
         wait_for_range(file, from, to);
     leave();
@@ -580,7 +591,6 @@ bool disk_is_cached(const struct stat *file, uint64_t from, uint64_t to)
     return cached;
 }
 
-/* A read uses up bandwidth, but does not wait behind the writes: I/O schedulers prefer reads. */
 void disk_read(const struct stat *file, uint64_t from, uint64_t to)
 {
     if (disk_is_cached(file, from, to))
@@ -591,9 +601,9 @@ void disk_read(const struct stat *file, uint64_t from, uint64_t to)
 
     uint64_t bytes = MIN(bring_into_cache(file_of(file), from, to), (uint64_t)file->st_size);
 
-    disk.queued_bytes += bytes;
+    disk.read_queued_bytes += bytes;
     disk.control->read_bytes += bytes;
     disk.control->cold_reads++;
+    wait_until(&disk.read_done_bytes, disk.read_queued_bytes);
     leave();
-    sleep_ns(transfer_ns(bytes));
 }

@@ -1,0 +1,188 @@
+"""The load that runs beside the workload in the production profile. It is not a part of the history."""
+
+import itertools
+import math
+import threading
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from typing import Any, TypeVar
+
+from jepsen.runner.nodes import NO_ANSWER, Nodes
+from jepsen.runner.plan import BUSY_TOPIC, Profile
+from tests.support.harness import group_wire
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.noted_load import NotedLoad, Tools
+
+T = TypeVar("T")
+
+BUSY_PARTITIONS, BUSY_VALUE_BYTES = 2, 10_000
+QUIET_TOPIC, QUIET_PARTITIONS, QUIET_INTERVAL_MS = "profile-quiet", 40, 50
+TOPICS = (BUSY_TOPIC, QUIET_TOPIC)
+# Retention deletes whole segments of 1 GiB, so a replica holds up to that much more.
+BUSY_CONFIGS = {"min.insync.replicas": "2", "retention.bytes": str(384 << 20), "file.delete.delay.ms": "0"}
+COMMITS_PER_S, COMMITTERS, SEEDERS = 100, 4, 16
+READ_BYTES, READ_SHARE = 1 << 20, 0.08  # of the disk's bandwidth
+REQUEST_TIMEOUT_S, BACKOFF_S = 5, 0.1
+OFFSET_OUT_OF_RANGE = 1
+
+
+class Connections:
+    """One thread's connection to each node."""
+
+    def __init__(self, nodes: Nodes) -> None:
+        self.nodes = nodes
+        self.open: dict[int, Any] = {}
+
+    def ask(self, i: int, question: Callable[[Any], T], timeout_s: float = REQUEST_TIMEOUT_S) -> T | None:
+        """Returns None after an error. The next call then connects again."""
+        try:
+            if i not in self.open:
+                self.open[i] = self.nodes.nodes[i].connect(timeout=timeout_s)
+            return question(self.open[i])
+        except NO_ANSWER:
+            if i in self.open:
+                self.open.pop(i).close()
+            return None
+
+    def close(self) -> None:
+        for connection in self.open.values():
+            connection.close()
+
+
+class Groups:
+    """Groups that each commit an offset for every quiet partition. One thread at a time works on a group."""
+
+    def __init__(self, nodes: Nodes, offsets: float) -> None:
+        self.nodes = nodes
+        self.names = [f"profile-group-{number}" for number in range(math.ceil(offsets / QUIET_PARTITIONS))]
+        self.acknowledged = dict.fromkeys(self.names, 0)  # the offset, which is also the number of commits
+        self.coordinators: dict[str, int] = {}
+
+    def ask(self, connections: Connections, group: str, question: Callable[[Any], T | None]) -> T | None:
+        """Asks the coordinator. If the result is None, the next call looks for the coordinator again."""
+        found = (connections.ask(i, partial(group_wire.find_coordinator, group=group)) for i in self.nodes.running())
+        node = self.coordinators.pop(group, None) or next(filter(None, found), None)
+        result = connections.ask(node, question) if node else None
+        if node and result is not None:
+            self.coordinators[group] = node
+        else:
+            time.sleep(BACKOFF_S)
+        return result
+
+    def commit(self, connections: Connections, group: str) -> bool:
+        offset = self.acknowledged[group] + 1
+        offsets = {(QUIET_TOPIC, partition): offset for partition in range(QUIET_PARTITIONS)}
+        if not self.ask(connections, group, lambda c: not any(group_wire.commit(c, group, offsets).values()) or None):
+            return False
+        self.acknowledged[group] = offset
+        return True
+
+    def check(self, connections: Connections, group: str) -> bool:
+        def read(connection: Any) -> list[int] | None:
+            error, found = group_wire.fetch(connection, group)
+            return None if error else [offset for _, offset in found.values()]
+
+        offsets = self.ask(connections, group, read)
+        if offsets is not None and (len(offsets) < QUIET_PARTITIONS or min(offsets) < self.acknowledged[group]):
+            self.nodes.recorder.observe("committed-offset-regression", value=(
+                f"Group {group} has {len(offsets)} offsets of {min(offsets, default=-1)} or more, after it committed "
+                f"{self.acknowledged[group]} for {QUIET_PARTITIONS} partitions."))
+        return offsets is not None
+
+    def for_each(self, attempt: Callable[[Connections, str], bool]) -> bool:
+        """Returns False if the attempts for one group kept failing for the run's patience."""
+        def work(first: int) -> bool:
+            connections = Connections(self.nodes)
+            try:
+                for group in self.names[first::SEEDERS]:
+                    deadline = time.monotonic() + self.nodes.patience
+                    while not attempt(connections, group):
+                        if time.monotonic() > deadline:
+                            return False
+                return True
+            finally:
+                connections.close()
+
+        with ThreadPoolExecutor(SEEDERS) as pool:
+            return all(pool.map(work, range(SEEDERS)))
+
+    def commit_steadily(self, first: int, stop: threading.Event) -> None:
+        connections, due = Connections(self.nodes), time.monotonic()
+        for group in itertools.cycle(self.names[first::COMMITTERS]):
+            due = max(due + COMMITTERS / COMMITS_PER_S, time.monotonic() - 1)
+            if stop.wait(due - time.monotonic()):
+                break
+            self.commit(connections, group)
+        connections.close()
+
+    def commit_count(self) -> int:
+        return sum(self.acknowledged.values())
+
+
+def read_old_records(nodes: Nodes, bytes_per_s: float, stop: threading.Event) -> None:
+    """Reads the busy partitions more slowly than they grow, so it soon falls out of the cache."""
+    connections = Connections(nodes)
+    positions, leaders = [0] * BUSY_PARTITIONS, [nodes.ids[0]] * BUSY_PARTITIONS
+
+    def read(partition: int, connection: Any) -> bool:
+        (got,) = wire.fetch(connection, [(BUSY_TOPIC, [(partition, positions[partition])])], partition_bytes=READ_BYTES)
+        if got.error == OFFSET_OUT_OF_RANGE:
+            found = wire.list_offsets(connection, [(BUSY_TOPIC, [(partition, wire.EARLIEST)])])
+            positions[partition] = max(0, found[BUSY_TOPIC, partition][2])
+        elif not got.error:
+            positions[partition] += len(got.records) // BUSY_VALUE_BYTES
+        return got.error in (0, OFFSET_OUT_OF_RANGE)
+
+    for partition in itertools.cycle(range(BUSY_PARTITIONS)):
+        if stop.wait(READ_BYTES / bytes_per_s):
+            break
+        if not connections.ask(leaders[partition], partial(read, partition)):
+            leaders[partition] = leaders[partition] % len(nodes.ids) + 1
+    connections.close()
+
+
+class Background:
+    def __init__(self, nodes: Nodes, profile: Profile) -> None:
+        self.nodes, self.profile = nodes, profile
+        self.groups = Groups(nodes, profile.offsets)
+        self.producers: list[Any] = []
+        self.stop = threading.Event()
+        self.threads: list[threading.Thread] = []
+
+    def create_topics(self) -> None:
+        """The busy partitions share their disks with the Raft log. The voters also hold more than their share of the
+        quiet partitions, so that a rebalance has work to do."""
+        def rotated(ids: list[int], count: int) -> list[list[int]]:
+            return [[ids[(first + k) % len(ids)] for k in range(3)] for first in range(count)]
+
+        nodes, skewed = self.nodes, QUIET_PARTITIONS // 4
+        nodes.create(BUSY_TOPIC, configs=BUSY_CONFIGS, replicas=rotated(nodes.voters, BUSY_PARTITIONS))
+        nodes.create(QUIET_TOPIC, configs={"min.insync.replicas": "2"},
+                     replicas=rotated(nodes.ids, QUIET_PARTITIONS - skewed) + rotated(nodes.voters, skewed))
+
+    def spawn(self, work: Callable[[], None]) -> None:
+        self.threads.append(threading.Thread(target=work, daemon=True))
+        self.threads[-1].start()
+
+    def start(self, guarded: Callable[[Callable[[], None]], None]) -> None:
+        profile = self.profile
+        tools = Tools(str(self.nodes.scratch), str(profile.tools), clients=["raw"])
+        interval_ms = BUSY_PARTITIONS * BUSY_VALUE_BYTES / (profile.load_mb_per_s * 1000)
+        self.producers = [NotedLoad(tools, "raw", self.nodes, QUIET_TOPIC, QUIET_PARTITIONS, QUIET_INTERVAL_MS),
+                          NotedLoad(tools, "raw", self.nodes, BUSY_TOPIC, BUSY_PARTITIONS, interval_ms,
+                                    [f"value.bytes={BUSY_VALUE_BYTES}"])]
+        for producer in self.producers:
+            producer.wait_ready(self.nodes.patience)
+        for first in range(COMMITTERS):
+            self.spawn(partial(guarded, partial(self.groups.commit_steadily, first, self.stop)))
+        read_rate = min(READ_SHARE * profile.disk_mb_per_s, profile.load_mb_per_s / 4) * 1e6
+        self.spawn(partial(guarded, partial(read_old_records, self.nodes, read_rate, self.stop)))
+
+    def end(self) -> None:
+        self.stop.set()
+        for thread in self.threads:
+            thread.join()
+        for producer in self.producers:
+            producer.end()
