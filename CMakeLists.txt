@@ -20,9 +20,11 @@ add_compile_options(${FLUXMQ_DEBUG_INFO} -fno-omit-frame-pointer -fno-common)
 if(FLUXMQ_SANITIZE)
     add_compile_options(-fsanitize=${FLUXMQ_SANITIZE} -fno-sanitize-recover=all)
     add_link_options(-fsanitize=${FLUXMQ_SANITIZE})
-    find_program(GOLD ld.gold)
-    if(GOLD) # it links the many tests in a third of the time
-        add_link_options(-fuse-ld=gold)
+    # lld links the many tests much faster than the default linker. gold is fast too, but it warns
+    # of each hidden symbol in clang's AddressSanitizer runtime.
+    find_program(LLD ld.lld-14)
+    if(LLD AND CMAKE_C_COMPILER_ID STREQUAL Clang)
+        add_link_options(--ld-path=${LLD})
     endif()
 endif()
 if(FLUXMQ_HARDEN)
