@@ -122,6 +122,30 @@ static struct image *without_transactions(struct image *i)
     return copy;
 }
 
+/* The memory that the kept images take beside the current one. */
+static int64_t unshared_bytes(const struct commit_history *h, const struct image *current)
+    REQUIRES(h->lock)
+{
+    int64_t bytes = 0;
+
+    for (int k = 0; k < h->count; k++)
+        bytes += group_table_unshared_bytes(
+            image_groups(h->kept[k].image),
+            image_groups(k + 1 < h->count ? h->kept[k + 1].image : current));
+    return bytes;
+}
+
+/* Two images of a large table exceed BYTES_MAX once enough of its groups have changed. */
+static bool is_too_large(const struct commit_history *h, const struct image *current)
+    REQUIRES(h->lock)
+{
+    int64_t bytes = 0;
+
+    for (int k = 0; k < h->count; k++)
+        bytes += image_groups(h->kept[k].image)->bytes;
+    return bytes > BYTES_MAX && unshared_bytes(h, current) > BYTES_MAX;
+}
+
 void commit_history_add(struct commit_history *h, struct image *i, int64_t age_ms)
 {
     int64_t now_ms = image_time_ms(i);
@@ -135,6 +159,8 @@ void commit_history_add(struct commit_history *h, struct image *i, int64_t age_m
                (h->count > 2 && h->count * image_groups(i)->bytes > BYTES_MAX))
             drop(h, least_missed(h, now_ms));
     }
+    while (is_too_large(h, i))
+        drop(h, 0);
     mutex_unlock(&h->lock);
 }
 

@@ -13,6 +13,7 @@
 
 #define SHARD_SEED           0x67726f7570ull
 #define PARTITIONS_PER_CHUNK 16
+#define SAMPLED_GROUPS_MAX   256
 #define CHUNK_KEY_SIZE       20 /* topic id, number of the chunk */
 #define PENDING_KEY_SIZE     28 /* topic id, partition, producer id */
 
@@ -103,6 +104,22 @@ const struct group_image *group_table_next(const struct group_table *t, struct s
 struct str group_image_id(const struct group_image *g)
 {
     return (struct str){g->id, g->item.key.len};
+}
+
+int64_t group_table_unshared_bytes(const struct group_table *older, const struct group_table *newer)
+{
+    int64_t count = pmap_count(&older->groups), samples = MIN(count, (int64_t)SAMPLED_GROUPS_MAX);
+    int64_t sampled = 0, changed = 0;
+
+    for (int64_t k = 0; k < samples; k++) {
+        const struct group_image *g =
+            group_of(pmap_at(&older->groups, (int32_t)(k * count / samples)));
+
+        sampled += g->bytes;
+        if (pmap_find(&newer->groups, g->item.key) != &g->item)
+            changed += g->bytes;
+    }
+    return changed > 0 ? (int64_t)((double)older->bytes * (double)changed / (double)sampled) : 0;
 }
 
 /* NULL when there is none. */

@@ -41,6 +41,10 @@ const struct group_image *group_table_find(const struct group_table *t, struct s
 /* The group with the least id greater than `after`; the null string to start; NULL ends. */
 const struct group_image *group_table_next(const struct group_table *t, struct str after);
 struct str group_image_id(const struct group_image *g);
+/* About how many of the bytes of `older` belong to groups that have changed in `newer`. It looks at
+ * a bounded sample of the groups, so the state machine must not use it. */
+int64_t group_table_unshared_bytes(const struct group_table *older,
+                                   const struct group_table *newer);
 
 /* ---- records ---- */
 

@@ -254,6 +254,22 @@ struct pmap_item *pmap_next(const struct pmap *m, struct bytes after, bool or_eq
     return best;
 }
 
+struct pmap_item *pmap_at(const struct pmap *m, int32_t rank)
+{
+    const struct pmap_node *n = m->root;
+
+    CHECK(rank >= 0 && rank < count_of(n));
+    while (rank != count_of(n->left)) {
+        if (rank < count_of(n->left)) {
+            n = n->left;
+        } else {
+            rank -= count_of(n->left) + 1;
+            n = n->right;
+        }
+    }
+    return n->item;
+}
+
 void pmap_put(struct pmap *m, struct pmap_item *item)
 {
     m->root = insert(m->root, item);
