@@ -2,15 +2,18 @@
 #include "raft-meta/libraft/raft_disk_uv.h"
 
 #include <errno.h>
+#include <malloc.h>
 #include <raft/uv.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <uv.h>
 
 #include "raft-meta/libraft/raft_aio.h"
 #include "raft-meta/libraft/raft_files.h"
+#include "raft-meta/libraft/raft_snapshot_file.h"
 
 /* Two of them are made ahead; small ones keep a small disk usable, and a start after a crash, which
  * reads what was made ahead, short. An entry that is larger gets a segment of its own size. */
@@ -29,7 +32,28 @@ struct uv_front {
     bool errored;
 };
 
+#define SNAPSHOT_PATH_MAX 1024 /* raft_uv's directory, and a name of at most 77 characters */
+
+/* A snapshot in raft_uv's directory. */
+struct stored_snapshot {
+    struct raft_snapshot head; /* without buffers; its index is 0 if there is no snapshot */
+    unsigned long long stamp;  /* the last number in its name */
+    size_t size;
+};
+
+/* raft_uv stores one snapshot at a time. */
+struct snapshot_put {
+    struct raft_io_snapshot_put inner, *request;
+    struct stored_snapshot stored;
+    const struct snapshot_reference *file; /* NULL: raft_uv writes the caller's buffers */
+    struct raft_snapshot placeholder;
+    struct raft_buffer placeholder_bytes;
+    _Atomic bool waits_for_adoption;
+};
+
 struct raft_disk_uv {
+    struct stored_snapshot newest;
+    struct snapshot_put put;
     struct raft_io io;
     struct raft_uv_transport transport;
     struct raft_tracer tracer;
@@ -73,6 +97,202 @@ static void null_close(struct raft_uv_transport *t, raft_uv_transport_close_cb c
     cb(t);
 }
 
+/* ---- snapshots as references to files (Q36) ----
+ *
+ * raft_uv stores a snapshot in four steps: it closes the open segments, writes the .meta file,
+ * writes the data file, and removes old segments and snapshots. It cannot be given a finished data
+ * file. But it calls the tracer between the second and the third step, and there our file and its
+ * .meta file are renamed to the next time stamp. raft_uv then writes a placeholder under its own
+ * stamp. That file has no .meta file, so it is ignored, and a start removes it after a crash.
+ *
+ * Until both renames have succeeded, the placeholder has no buffers. raft_uv fails to write that,
+ * and so it never removes a segment that no snapshot covers.
+ */
+
+static void snapshot_path(const struct raft_disk_uv *d, const struct raft_snapshot *s,
+                          unsigned long long stamp, const char *suffix, char out[SNAPSHOT_PATH_MAX])
+{
+    (void)snprintf(out, SNAPSHOT_PATH_MAX, "%s/snapshot-%llu-%llu-%llu%s", d->dir, s->term,
+                   s->index, stamp, suffix);
+}
+
+/* For each trace of uv_snapshot.c. Its text is in a static buffer that all instances of raft_uv
+ * share, so the step is recognized by the .meta file. */
+static void adopt_file(struct raft_disk_uv *d)
+{
+    struct snapshot_put *p = &d->put;
+    char written_meta[SNAPSHOT_PATH_MAX], meta[SNAPSHOT_PATH_MAX], data[SNAPSHOT_PATH_MAX];
+
+    if (!p->waits_for_adoption)
+        return;
+    snapshot_path(d, &p->stored.head, p->stored.stamp - 1, ".meta", written_meta);
+    if (access(written_meta, F_OK) != 0)
+        return;
+    p->waits_for_adoption = false;
+    snapshot_path(d, &p->stored.head, p->stored.stamp, "", data);
+    snapshot_path(d, &p->stored.head, p->stored.stamp, ".meta", meta);
+    (void)chmod(p->file->path, S_IRUSR | S_IWUSR); /* as raft_uv's own files */
+    /* raft_uv syncs the directory before it removes anything. */
+    if (rename(p->file->path, data) == 0 && rename(written_meta, meta) == 0)
+        p->placeholder.n_bufs = 1;
+}
+
+static struct raft_snapshot copy_head(const struct raft_snapshot *s)
+{
+    struct raft_snapshot copy = {
+        .index = s->index, .term = s->term, .configuration_index = s->configuration_index};
+
+    raft_configuration_init(&copy.configuration);
+    for (unsigned i = 0; i < s->configuration.n; i++) {
+        const struct raft_server *server = &s->configuration.servers[i];
+        int rv =
+            raft_configuration_add(&copy.configuration, server->id, server->address, server->role);
+
+        CHECK(rv == 0);
+    }
+    return copy;
+}
+
+static void forget_snapshot(struct stored_snapshot *s)
+{
+    if (s->head.index != 0)
+        raft_configuration_close(&s->head.configuration);
+    *s = (struct stored_snapshot){.size = 0};
+}
+
+static struct raft_buffer newest_reference(const struct raft_disk_uv *d)
+{
+    char path[SNAPSHOT_PATH_MAX];
+
+    snapshot_path(d, &d->newest.head, d->newest.stamp, "", path);
+    return snapshot_reference_new(path, d->newest.size);
+}
+
+static void on_put(struct raft_io_snapshot_put *inner, int status)
+{
+    struct raft_disk_uv *d = inner->data;
+    struct snapshot_put *p = &d->put;
+    char placeholder[SNAPSHOT_PATH_MAX];
+
+    p->waits_for_adoption = false;
+    if (status == 0 && p->file != NULL) {
+        snapshot_path(d, &p->stored.head, p->stored.stamp - 1, "", placeholder);
+        (void)unlink(placeholder);
+    }
+    if (status == 0) {
+        forget_snapshot(&d->newest);
+        d->newest = p->stored;
+        p->stored.head.index = 0;
+    }
+    forget_snapshot(&p->stored);
+    p->request->cb(p->request, status);
+}
+
+static int put_snapshot(struct raft_disk_uv *d, unsigned trailing,
+                        struct raft_io_snapshot_put *request, const struct raft_snapshot *s,
+                        raft_io_snapshot_put_cb cb)
+{
+    struct snapshot_put *p = &d->put;
+    const struct uv_front *front = d->io.impl;
+
+    request->cb = cb;
+    p->request = request;
+    p->inner.data = d;
+    p->file = s->n_bufs == 1 ? snapshot_reference_of(&s->bufs[0]) : NULL;
+    p->stored = (struct stored_snapshot){.head = copy_head(s), .stamp = uv_now(front->loop)};
+    for (unsigned i = 0; i < s->n_bufs; i++)
+        p->stored.size += s->bufs[i].len;
+    if (p->file != NULL) {
+        p->stored.stamp++;
+        p->stored.size = p->file->size;
+        p->placeholder_bytes = (struct raft_buffer){d->dir, 1}; /* any byte */
+        p->placeholder = p->stored.head;
+        p->placeholder.bufs = &p->placeholder_bytes;
+        p->waits_for_adoption = true;
+    }
+    return d->plain.snapshot_put(&d->io, trailing, &p->inner, p->file != NULL ? &p->placeholder : s,
+                                 on_put);
+}
+
+static int do_nothing(struct raft_io_async_work *work)
+{
+    (void)work;
+    return 0;
+}
+
+struct snapshot_get {
+    struct raft_io_async_work work;
+    struct raft_disk_uv *disk;
+    struct raft_io_snapshot_get *request;
+};
+
+static void on_get(struct raft_io_async_work *work, int status)
+{
+    struct snapshot_get *g = work->data;
+    struct raft_snapshot *s = raft_malloc(sizeof *s);
+
+    CHECK(s != NULL && status == 0);
+    *s = copy_head(&g->disk->newest.head);
+    s->bufs = raft_malloc(sizeof *s->bufs);
+    CHECK(s->bufs != NULL);
+    s->bufs[0] = newest_reference(g->disk);
+    s->n_bufs = 1;
+    g->request->cb(g->request, s, 0);
+    free(g);
+}
+
+/* libraft expects the callback later. Empty work provides that, and raft_uv waits for it when it
+ * closes. */
+static int get_snapshot(struct raft_io *io, struct raft_io_snapshot_get *request,
+                        raft_io_snapshot_get_cb cb)
+{
+    struct raft_disk_uv *d = CONTAINER_OF(io, struct raft_disk_uv, io);
+
+    if (d->newest.head.index == 0)
+        return RAFT_NOTFOUND;
+
+    struct snapshot_get *g = xmalloc(sizeof *g);
+
+    *g = (struct snapshot_get){
+        .work = {.data = g, .work = do_nothing}, .disk = d, .request = request};
+    request->cb = cb;
+
+    int rv = d->plain.async_work(io, &g->work, on_get);
+
+    if (rv != 0)
+        free(g);
+    return rv;
+}
+
+static void note_stamp(void *ctx, const struct dir_entry *e)
+{
+    struct stored_snapshot *s = ctx;
+    char prefix[64], *end;
+    size_t size =
+        (size_t)snprintf(prefix, sizeof prefix, "snapshot-%llu-%llu-", s->head.term, s->head.index);
+
+    if (strncmp(e->name, prefix, size) != 0 || e->size_bytes != s->size)
+        return;
+
+    unsigned long long stamp = strtoull(e->name + size, &end, 10);
+
+    if (*end == 0)
+        s->stamp = MAX(s->stamp, stamp);
+}
+
+/* raft_uv has read the whole file. Its bytes are freed before an image is built from the file. */
+static void refer_to_loaded(struct raft_disk_uv *d, struct raft_snapshot *s)
+{
+    struct errmsg ignored;
+
+    forget_snapshot(&d->newest);
+    d->newest = (struct stored_snapshot){.head = copy_head(s), .size = s->bufs[0].len};
+    /* If this fails, the reference names no file, and restore() reports that. */
+    (void)!dir_list(d->env, d->dir, note_stamp, &d->newest, &ignored);
+    raft_free(s->bufs[0].base);
+    s->bufs[0] = newest_reference(d);
+}
+
 /* ---- failures that raft_uv keeps to itself ----
  *
  * When it cannot close or cut a segment it sets a flag that it never reads, and goes on. A segment
@@ -92,6 +312,8 @@ static void on_trace(struct raft_tracer *t, const char *file, int line, const ch
     static const char could_not_close[] = "truncate segment ";
 
     (void)line;
+    if (strstr(file, "uv_snapshot.c") != NULL)
+        adopt_file(t->impl);
     if (strstr(file, "uv_finalize.c") != NULL &&
         strncmp(message, could_not_close, sizeof could_not_close - 1) == 0)
         take_directory_away(t->impl);
@@ -126,8 +348,14 @@ static int load_and_mark(struct raft_io *io, raft_term *term, raft_id *voted_for
                          struct raft_entry *entries[], size_t *count)
 {
     struct raft_disk_uv *d = CONTAINER_OF(io, struct raft_disk_uv, io);
-    int rv = d->plain.load(io, term, voted_for, snapshot, start, entries, count);
+    int rv;
 
+    /* The check of the files has built an image and freed it. That memory must not stay resident
+     * beside the snapshot that raft_uv now reads. */
+    (void)malloc_trim(0);
+    rv = d->plain.load(io, term, voted_for, snapshot, start, entries, count);
+    if (rv == 0 && *snapshot != NULL)
+        refer_to_loaded(d, *snapshot);
     d->marked = rv == 0;
     if (d->marked)
         raft_files_mark_end(d->env, d->dir);
@@ -162,7 +390,7 @@ static int unmark_and_put(struct raft_io *io, unsigned trailing, struct raft_io_
     struct raft_disk_uv *d = CONTAINER_OF(io, struct raft_disk_uv, io);
     int rv = trailing == 0 ? unmark(d) : 0;
 
-    return rv != 0 ? rv : d->plain.snapshot_put(io, trailing, put, snapshot, cb);
+    return rv != 0 ? rv : put_snapshot(d, trailing, put, snapshot, cb);
 }
 
 /* ---- term and vote ----
@@ -233,6 +461,7 @@ enum err raft_disk_uv_new(struct env *env, struct uv_loop_s *loop, const char *d
     d->io.set_vote = store_vote;
     d->io.truncate = unmark_and_truncate;
     d->io.snapshot_put = unmark_and_put;
+    d->io.snapshot_get = get_snapshot;
     d->io.version = 2; /* 0.15.0 has asynchronous work and forgets to say so */
     raft_uv_set_segment_size(&d->io, SEGMENT_BYTES);
     raft_uv_set_auto_recovery(&d->io, false); /* it moves on past a corrupt segment */
@@ -252,6 +481,8 @@ void raft_disk_uv_free(struct raft_disk_uv *d)
     if (d->marked && !raft_disk_uv_has_failed(d))
         raft_files_mark_end(d->env, d->dir);
     raft_uv_close(&d->io);
+    forget_snapshot(&d->newest);
+    forget_snapshot(&d->put.stored);
     free(d->dir);
     free(d);
 }

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "raft-meta/fsm/snapshot.h"
+#include "raft-meta/libraft/raft_snapshot_file.h"
 
 #define BATCH_COUNT_MAX   262144 /* as libraft */
 #define SECTOR_BYTES      512u   /* what a disk writes whole or not at all */
@@ -21,7 +21,7 @@
 
 /* ---- small readers ---- */
 
-/* Eight bytes a step: a log of 16 MiB is read at each start. t[0] is the plain table; t[k] advances
+/* Eight bytes a step: the whole log is read at each start. t[0] is the plain table; t[k] advances
  * a byte past k more. */
 struct crc_tables {
     uint32_t t[8][256];
@@ -392,22 +392,19 @@ static enum err check_snapshot(struct checker *c, const struct snapshot_name *s,
         free(p);
 
     checker_path(c, s->name, path);
-    e = file_slurp(c->o->env, path, SNAPSHOT_BYTES_MAX, &p, &size, why);
-    if (e == ERR_TOO_LARGE) {
-        checker_add_finding(c, kind, s->name, SNAPSHOT_BYTES_MAX, "it is too large");
-        return ERR_NONE;
-    }
-    if (e != ERR_NONE)
-        return e;
-    e = snapshot_decode(p, size, &image, &problem);
-    free(p);
+    e = snapshot_file_decode(c->o->env, path, &image, &problem);
     if (e == ERR_UNSUPPORTED_VERSION) { /* no damage, and nothing to cut */
         errmsg_set(why, "%s: %s: run the newer software that wrote it", path, problem.text);
         return ERR_CONFIG;
     }
-    if (e != ERR_NONE) {
-        checker_add_finding(c, kind, s->name, 0, problem.text);
+    if (e == ERR_CORRUPT || e == ERR_TOO_LARGE) {
+        checker_add_finding(c, kind, s->name, e == ERR_CORRUPT ? 0 : SNAPSHOT_BYTES_MAX,
+                            problem.text);
         return ERR_NONE;
+    }
+    if (e != ERR_NONE) {
+        errmsg_set(why, "%s: %s", path, problem.text);
+        return e;
     }
     image_unref(image);
     *sound = whole;

@@ -30,6 +30,7 @@ struct guard_put {
     struct raft_io_snapshot_put *request;
     raft_io_snapshot_put_cb cb;
     bool is_install;
+    const struct raft_snapshot *unprepared; /* until guard_install_ready() */
 };
 
 /* A send whose completion is ours to decide (G13, G15). */
@@ -963,13 +964,23 @@ static void on_snapshot_put(struct raft_io_snapshot_put *inner, int status)
         after_event(g, false);
 }
 
+static void submit_put(struct guard *g, struct guard_put *p, unsigned trailing,
+                       const struct raft_snapshot *snapshot)
+{
+    int rv = g->failed
+                 ? 0
+                 : g->inner->snapshot_put(g->inner, trailing, &p->inner, snapshot, on_snapshot_put);
+
+    if (rv != 0)
+        fail(g, "snapshot_put", rv);
+}
+
 static int guard_snapshot_put(struct raft_io *io, unsigned trailing,
                               struct raft_io_snapshot_put *request,
                               const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
 {
     struct guard *g = guard_of(io);
     struct guard_put *p;
-    int rv;
 
     if (g->closing != CLOSING_NO) /* its encoding has ended after close began; it is given up */
         return RAFT_CANCELED;
@@ -991,12 +1002,25 @@ static int guard_snapshot_put(struct raft_io *io, unsigned trailing,
         g->putting = true;
         g->put = p;
     }
-    rv = g->failed
-             ? 0
-             : g->inner->snapshot_put(g->inner, trailing, &p->inner, snapshot, on_snapshot_put);
-    if (rv != 0)
-        fail(g, "snapshot_put", rv);
+    if (p->is_install && g->options.prepare_install != NULL &&
+        !g->options.prepare_install(g->options.ctx, snapshot))
+        p->unprepared = snapshot;
+    else
+        submit_put(g, p, trailing, snapshot);
     return 0;
+}
+
+void guard_install_ready(struct guard *g, bool ok)
+{
+    const struct raft_snapshot *snapshot = g->install != NULL ? g->install->unprepared : NULL;
+
+    if (snapshot == NULL)
+        return;
+    g->install->unprepared = NULL;
+    if (ok)
+        submit_put(g, g->install, 0, snapshot);
+    else
+        fail(g, "reading the leader's snapshot", RAFT_CORRUPT);
 }
 
 struct own_id {

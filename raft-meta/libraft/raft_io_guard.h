@@ -114,6 +114,9 @@ struct guard_options {
     /* G28: the log is to be cut from `index` on; 0: it has been. False: that could not be noted
      * durably, which is final (G3). May be NULL. */
     bool (*on_cut)(void *ctx, raft_index index);
+    /* libraft has accepted the leader's snapshot and freed its log. If this returns false, the
+     * snapshot is stored only after guard_install_ready(). May be NULL. */
+    bool (*prepare_install)(void *ctx, const struct raft_snapshot *s);
     /* After each event that may have changed anything; may be NULL. Never inside libraft. */
     void (*on_event)(void *ctx);
     /* This voter's address: load() gives the raft instance the id that the newest configuration
@@ -154,6 +157,8 @@ void guard_set_peer_installing(struct guard *g, int installing);
 /* A message that came over `send`'s network; what it holds is taken over. `installing`: the flag of
  * its frame (G15). */
 void guard_receive(struct guard *g, struct raft_message *m, bool installing);
+/* Ends the wait that prepare_install began. If `ok` is false, the failure is final (G3). */
+void guard_install_ready(struct guard *g, bool ok);
 void guard_snapshot_sent(struct guard *g, raft_id to);
 /* A snapshot is on its way to this server, or being installed there. */
 bool guard_sends_snapshot(const struct guard *g, raft_id to);

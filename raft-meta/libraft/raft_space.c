@@ -6,14 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raft-meta/libraft/raft_snapshot_policy.h"
+
 #define PATH_BYTES_MAX   4096
 #define ENTRY_ROOM_BYTES (8u << 20) /* the largest entry, which gets a segment of its own size */
 #define LAST_BYTES       (4u << 20) /* the three open segments of raft_uv, and small files */
 #define CONTROL_BYTES    (8u << 20) /* kept for what makes room: deletions, fencing */
-/* Between two snapshots the log grows by up to four times the last snapshot, and as much again is
- * kept for lagging peers (raft_apply.c). Whole segments round that up. */
-#define LOG_BYTES_MIN (UINT64_C(4) << 20)
-#define LOG_BYTES_MAX (UINT64_C(52) << 20)
 
 struct raft_space {
     struct env *env;
@@ -44,7 +42,7 @@ static void publish_reserve(const struct raft_space *s)
 
     if (s->reserve_bytes != NULL)
         atomic_store(s->reserve_bytes, needed_bytes(0, s->snapshot_bytes) + 2 * snapshot +
-                                           MIN(LOG_BYTES_MIN + 8 * snapshot, LOG_BYTES_MAX) +
+                                           snapshot_policy_log_bytes_max(snapshot) +
                                            (s->has_ballast ? 0 : s->ballast_bytes));
 }
 

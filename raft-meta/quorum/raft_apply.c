@@ -3,13 +3,13 @@
 #include "raft-meta/quorum/raft_node_internal.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "raft-meta/image/txn_table.h"
+#include "raft-meta/libraft/raft_snapshot_policy.h"
 
-#define SNAPSHOT_AFTER_BYTES_MIN   ((uint64_t)1 << 20)
-#define SNAPSHOT_AFTER_BYTES_QUIET ((uint64_t)1 << 17) /* where the last one is that old */
-#define SNAPSHOT_QUIET_NS          60000000000u
+#define FOLLOWER_SILENCE_MS 10000 /* after this, no snapshot waits for the follower */
 
 static const enum config_resource config_types[] = {
     CONFIG_TOPIC, CONFIG_BROKER, CONFIG_BROKER_LOGGER, CONFIG_CLIENT_METRICS, CONFIG_GROUP};
@@ -64,35 +64,6 @@ static enum err apply_commands(struct raft_node *n, struct fsm_step *s, uint64_t
     }
 }
 
-/* Some times the last snapshot: so the log takes a bounded multiple of what it leads to, on the
- * disk, in memory and at a start, and snapshots a bounded share of what is written. */
-static uint64_t snapshots_worth(const struct raft_node *n, uint64_t least, uint64_t most)
-{
-    return MIN(MAX((uint64_t)4 * n->snapshot_bytes, least), most);
-}
-
-static bool needs_snapshot(const struct raft_node *n)
-{
-    bool quiet = node_now_ns(n) - n->snapshot_ns >= SNAPSHOT_QUIET_NS;
-
-    return n->snapshot_always ||
-           n->bytes_since_snapshot >=
-               snapshots_worth(n, quiet ? SNAPSHOT_AFTER_BYTES_QUIET : SNAPSHOT_AFTER_BYTES_MIN,
-                               SNAPSHOT_AFTER_BYTES);
-}
-
-static void count_entry(struct raft_node *n, size_t size)
-{
-    counter_add(&n->entries, 1);
-    counter_add(&n->entry_bytes, size);
-    if (n->guard == NULL)
-        return;
-    n->bytes_since_snapshot += size;
-    n->entries_since_snapshot++;
-    if (needs_snapshot(n))
-        raft_set_snapshot_threshold(&n->raft, 1);
-}
-
 static bool may_go_on(struct raft_node *n, const struct image *i)
 {
     struct errmsg why;
@@ -140,8 +111,29 @@ enum err node_apply(struct raft_node *n, uint64_t index, const void *bytes, size
     }
     fsm_step_free(s);
     proposals_answer_resolved(n);
-    count_entry(n, size);
+    counter_add(&n->entries, 1);
+    counter_add(&n->entry_bytes, size);
     return ERR_NONE;
+}
+
+static struct log_growth growth_of(const struct raft_node *n)
+{
+    return (struct log_growth){.snapshot_bytes = n->snapshot_bytes,
+                               .bytes = n->bytes_since_snapshot,
+                               .entries = n->entries_since_snapshot,
+                               .age_ns = node_now_ns(n) - n->snapshot_ns};
+}
+
+/* An entry takes space in the log even if the image had it already. */
+static void count_entry(struct raft_node *n, size_t size)
+{
+    n->bytes_since_snapshot += size;
+    n->entries_since_snapshot++;
+
+    struct log_growth g = growth_of(n);
+
+    if (n->snapshot_always || snapshot_policy_is_due(&g))
+        raft_set_snapshot_threshold(&n->raft, 1);
 }
 
 static int on_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void **result)
@@ -150,9 +142,10 @@ static int on_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void **
 
     *result = NULL;
     /* libraft counts it as applied only when we have returned. */
-    return node_apply(n, raft_last_applied(&n->raft) + 1, buf->base, buf->len) == ERR_NONE
-               ? 0
-               : RAFT_MALFORMED;
+    if (node_apply(n, raft_last_applied(&n->raft) + 1, buf->base, buf->len) != ERR_NONE)
+        return RAFT_MALFORMED;
+    count_entry(n, buf->len);
+    return 0;
 }
 
 /* ---- a snapshot of another node's: everything may have changed ---- */
@@ -220,12 +213,35 @@ static void show_jump(struct raft_node *n, const struct image *before)
     free(config_list);
 }
 
+struct dropped_image {
+    struct job job;
+    struct image *image;
+};
+
+static void work_drop(struct job *j)
+{
+    struct dropped_image *d = CONTAINER_OF(j, struct dropped_image, job);
+
+    image_unref(d->image);
+    free(d);
+}
+
+/* An image that shares nothing with the current one may be millions of allocations. */
+static void drop_on_pool(struct raft_node *n, struct image *i)
+{
+    struct dropped_image *d = xcalloc(1, sizeof *d);
+
+    d->job.work = work_drop;
+    d->image = i;
+    env_pool_submit(n->o.env, JOB_SHORT, &d->job);
+}
+
 enum err node_install(struct raft_node *n, struct image *i)
 {
     struct image *before = n->image;
 
     if (image_index(i) < image_index(before)) { /* Q1 */
-        image_unref(i);
+        drop_on_pool(n, i);
         return ERR_NONE;
     }
     if (!may_go_on(n, i)) {
@@ -242,79 +258,128 @@ enum err node_install(struct raft_node *n, struct image *i)
         show_txns(n, before);
         proposals_after_restore(n);
     }
-    image_unref(before);
+    drop_on_pool(n, before);
     return ERR_NONE;
 }
 
 static int on_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 {
     struct raft_node *n = fsm->data;
+    const struct snapshot_reference *file = snapshot_reference_of(buf);
+    enum err e = ERR_NONE;
     struct errmsg why;
     struct image *i;
-    enum err e = snapshot_decode(buf->base, buf->len, &i, &why);
 
+    CHECK(file != NULL);
+    if (!snapshot_receive_take_image(n, buf, &i)) /* this is the start of the node */
+        e = snapshot_file_decode(n->o.env, file->path, &i, &why);
     if (e != ERR_NONE) {
         n->is_too_old = e == ERR_UNSUPPORTED_VERSION;
         errmsg_set(&n->problem, "the newest snapshot: %s", why.text);
-        return RAFT_CORRUPT;
+        return e == ERR_CORRUPT ? RAFT_CORRUPT : RAFT_IOERR;
     }
-    if (node_install(n, i) != ERR_NONE)
+    if (i != NULL && node_install(n, i) != ERR_NONE)
         return RAFT_CORRUPT;
-    n->snapshot_bytes = buf->len;
+    n->snapshot_bytes = file->size;
+    n->bytes_since_snapshot = n->entries_since_snapshot = 0;
+    raft_set_snapshot_threshold(&n->raft, SNAPSHOT_NEVER);
     raft_free(buf->base);
     return 0;
 }
 
 /* ---- snapshots ---- */
 
+/* Whether a follower that still responds needs entries that a snapshot would remove. */
+static bool follower_catches_up(struct raft_node *n, unsigned trailing)
+{
+    const struct raft_configuration *c = &n->raft.configuration;
+
+    for (unsigned i = 0; i < c->n && node_leads(n); i++) {
+        const struct guard_follower *f = guard_follower(n->guard, c->servers[i].id);
+
+        if (f != NULL && f->heard > 0 &&
+            f->heard + FOLLOWER_SILENCE_MS > n->inner->time(n->inner) &&
+            f->match + trailing <= raft_last_applied(&n->raft))
+            return true;
+    }
+    return false;
+}
+
 static int on_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *count)
 {
     struct raft_node *n = fsm->data;
-    /* Kept for peers that lag: behind it they need a snapshot [H24]. The faster it is written, the
-     * more. */
-    uint64_t least = MIN(n->bytes_since_snapshot, SNAPSHOT_AFTER_BYTES_MIN);
-    uint64_t trail = n->snapshot_always        ? 1
-                     : node_voter_count(n) > 1 ? snapshots_worth(n, least, 2 * SNAPSHOT_AFTER_BYTES)
-                                               : least;
-    uint64_t each = n->bytes_since_snapshot / MAX(n->entries_since_snapshot, (uint64_t)1) + 1;
+    struct log_growth g = growth_of(n);
+    unsigned trailing =
+        n->snapshot_always ? 1 : snapshot_policy_trailing(&g, node_voter_count(n) > 1);
 
     *bufs = NULL;
     *count = 0;
-    if (n->frozen != NULL || !guard_may_snapshot(n->guard) ||
+    if (n->taking.is_active || n->guard == NULL || !guard_may_snapshot(n->guard) ||
         image_index(n->image) > raft_last_applied(&n->raft) || /* the feed was ahead */
+        (!n->snapshot_always && snapshot_policy_may_wait(&g) && follower_catches_up(n, trailing)) ||
         !raft_space_fits_snapshot(n->space, n->snapshot_bytes))
         return RAFT_BUSY;
-    n->frozen = image_ref(n->image);
-    /* libraft counts entries, we bytes: by the average since the last snapshot. */
-    raft_set_snapshot_trailing(&n->raft, (unsigned)MAX(trail / each, (uint64_t)1));
+    n->taking = (struct snapshot_taking){
+        .is_active = true, .image = image_ref(n->image), .size = n->snapshot_bytes};
+    raft_set_snapshot_trailing(&n->raft, trailing);
     raft_set_snapshot_threshold(&n->raft, SNAPSHOT_NEVER);
     n->bytes_since_snapshot = n->entries_since_snapshot = 0;
     n->snapshot_ns = node_now_ns(n);
     return 0;
 }
 
-/* On the pool: the image is immutable. */
-static int on_snapshot_async(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *count)
+static enum err write_snapshot(struct raft_node *n, const char *path)
 {
-    struct raft_node *n = fsm->data;
-    struct raft_buffer *list;
+    struct snapshot_taking *t = &n->taking;
+    struct snapshot_plan *plan = snapshot_plan_new(t->image);
+    enum err e = ERR_TOO_LARGE;
 
-    snapshot_encode(n->frozen, &n->encoded);
-    /* No node could read it, so it must not replace the log. */
-    if (n->encoded.bytes_total > n->snapshot_bytes_max) {
+    t->size = snapshot_plan_bytes(plan);
+    if (t->size <= n->snapshot_bytes_max)
+        e = snapshot_file_write(n->o.env, path, plan, &t->is_cancelled, &t->why);
+    else /* No node could read it, so it must not replace the log. */
         log_error(n->o.logger, "raft",
                   "the cluster's metadata has %zu bytes, which is too large for a snapshot; the "
                   "metadata log grows until you delete topics, groups or transactional ids",
-                  n->encoded.bytes_total);
-        return RAFT_TOOBIG;
-    }
-    list = raft_malloc(n->encoded.part_count * sizeof *list);
-    CHECK(list != NULL);
-    for (size_t i = 0; i < n->encoded.part_count; i++)
-        list[i] = (struct raft_buffer){n->encoded.parts[i].bytes, n->encoded.parts[i].size};
-    *bufs = list;
-    *count = (unsigned)n->encoded.part_count;
+                  t->size);
+    snapshot_plan_free(plan);
+    return e;
+}
+
+/* On the pool: the image is immutable. What only this image still holds is freed here too. */
+static int on_snapshot_async(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *count)
+{
+    struct raft_node *n = fsm->data;
+    struct snapshot_taking *t = &n->taking;
+    char path[PATH_BYTES_MAX + 32];
+
+    (void)snprintf(path, sizeof path, "%s/" SNAPSHOT_FILE_TEMPORARY "own", n->raft_dir);
+    t->error = write_snapshot(n, path);
+    image_unref(t->image);
+    t->image = NULL;
+    if (t->error != ERR_NONE)
+        return RAFT_IOERR;
+    *bufs = raft_malloc(sizeof **bufs);
+    CHECK(*bufs != NULL);
+    **bufs = snapshot_reference_new(path, t->size);
+    *count = 1;
     return 0;
+}
+
+/* The log is intact. Only a disk that fails stops the node (P10). */
+static void report_failure(struct raft_node *n)
+{
+    const struct snapshot_taking *t = &n->taking;
+    struct errmsg text;
+
+    if (t->error == ERR_NONE || t->error == ERR_CLOSED || t->error == ERR_TOO_LARGE)
+        return;
+    errmsg_set(&text, "cannot write a snapshot of the metadata: %s", t->why.text);
+    if (t->error == ERR_NO_SPACE || t->error == ERR_NO_DESCRIPTORS)
+        log_warn(n->o.logger, "raft", "%s; the metadata log grows until the next attempt",
+                 text.text);
+    else
+        node_fail(n, ERR_IO, text.text);
 }
 
 static int on_snapshot_finalize(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *count)
@@ -322,15 +387,23 @@ static int on_snapshot_finalize(struct raft_fsm *fsm, struct raft_buffer *bufs[]
     struct raft_node *n = fsm->data;
 
     if (*bufs != NULL) {
+        raft_free((*bufs)->base);
         raft_free(*bufs);
         counter_add(&n->snapshots, 1);
     }
     *bufs = NULL;
     *count = 0;
-    n->snapshot_bytes = n->encoded.bytes_total;
-    snapshot_deinit(&n->encoded);
-    image_unref(n->frozen);
-    n->frozen = NULL;
+    report_failure(n);
+    if (n->taking.image != NULL)
+        image_unref(n->taking.image);
+    n->taking.is_active = false;
+    n->snapshot_bytes = n->taking.size;
+
+    struct log_growth g = growth_of(n);
+
+    /* Entries that came meanwhile were measured against the size of the snapshot before. */
+    if (!n->snapshot_always && !snapshot_policy_is_due(&g))
+        raft_set_snapshot_threshold(&n->raft, SNAPSHOT_NEVER);
     return 0;
 }
 

@@ -211,6 +211,7 @@ static void on_pump(struct message *m)
         return;
     if (n->state == STATE_JOINING)
         join(n);
+    snapshot_receive_update(n);
     restore_update(n);
     node_sessions_update(n);
     proposals_pump(n);
@@ -354,6 +355,8 @@ static struct raft_node *node_new(const struct raft_node_options *o, struct loop
     n->image = image_new();
     proposals_init(n);
     feed_init(n);
+    list_init(&n->senders);
+    list_init(&n->receivers);
     quorum_prepare(n);
     n->pump.run = on_pump;
     loop_timer_init(&n->sweep, o->loop, on_sweep);
@@ -442,7 +445,10 @@ static void on_free(struct message *m)
     struct message *closed = n->closed;
     struct loop *loop = n->closed_loop;
 
-    if (n->pump_posted || n->join_asked || n->raft_is_ending || n->is_asking || n->is_deciding ||
+    n->raft_is_closed = true;
+    snapshot_receive_update(n);
+    if (!list_empty(&n->senders) || !list_empty(&n->receivers) || n->pump_posted || n->join_asked ||
+        n->raft_is_ending || n->is_asking || n->is_deciding ||
         feed_is_busy(n)) { /* they come before the next round of this one */
         loop_post(n->o.loop, m);
         return;
@@ -481,6 +487,7 @@ static void begin_close(struct raft_node *n)
     if (n->close_begun)
         return;
     n->close_begun = true;
+    n->taking.is_cancelled = true;
     loop_timer_stop(&n->sweep);
     node_sessions_deinit(n);
     quorum_deinit(n); /* nothing more is said or heard */

@@ -112,8 +112,7 @@ struct raft_node_options {
     void *ctx;
 };
 
-#define SNAPSHOT_AFTER_BYTES (16 << 20)
-#define HANDOVER_MS          500
+#define HANDOVER_MS 500
 
 /* Loads the state (snapshot and log) and joins or forms the quorum. On the meta thread. `ready` is
  * posted when this node's image has caught up with a leader (itself, or another voter) and has a
@@ -130,8 +129,8 @@ MUST_USE enum err raft_node_new(const struct raft_node_options *o, struct loop *
                                 struct message *ready, struct raft_node **out, struct errmsg *why);
 /* Refuses what waits (ERR_CLOSED), lets the entry in flight end, hands leadership over (up to
  * HANDOVER_MS), closes the connections and libraft, frees; on the meta thread; posts `closed` to
- * `closed_loop`. No last snapshot: at most SNAPSHOT_AFTER_BYTES of
- * commands are replayed at the next start, in milliseconds. Nobody may propose any more. */
+ * `closed_loop`. It takes no last snapshot: the next start replays the log since the
+ * newest one (Q35). Nobody may propose any more. */
 void raft_node_close(struct raft_node *n, struct loop *closed_loop, struct message *closed);
 
 /* One command on its way. The proposer owns it and its command until `done` has run. */

@@ -3,6 +3,7 @@
  *     raft_node.c       creates the node, runs its loop and closes it
  *     raft_start.c      checks a voter's files and identity; starts and stops libraft
  *     raft_apply.c      applies entries; takes and installs snapshots
+ *     raft_snapshot_send.c, raft_snapshot_receive.c   a snapshot from one voter to another
  *     raft_proposals.c  the way of commands and barriers: lists, lanes, the leader, the entry
  *     raft_quorum.c     the other voters: whose message is heard (G4), evidence [H15], the view
  *     raft_forming.c    an empty node forms or joins a cluster [H1]
@@ -27,6 +28,7 @@
 #include "raft-meta/libraft/raft_io_guard.h"
 #include "raft-meta/quorum/raft_metrics.h"
 #include "raft-meta/quorum/raft_node.h"
+#include "raft-meta/libraft/raft_snapshot_file.h"
 #include "raft-meta/libraft/raft_space.h"
 #include "raft-meta/transport/raft_wire.h"
 #include "raft-meta/controller/session.h"
@@ -53,6 +55,17 @@ struct seen_peer {
     struct peer_identity who;
     struct peer_state state;
     struct wire_assembly assembly; /* of an InstallSnapshot that it sends */
+};
+
+/* This voter's own snapshot, while it is being taken. */
+struct snapshot_taking {
+    bool is_active;
+    _Atomic bool is_cancelled;
+    /* While the pool writes the file, the rest belongs to the pool. */
+    struct image *image;
+    size_t size;
+    enum err error;
+    struct errmsg why;
 };
 
 struct raft_node {
@@ -123,8 +136,10 @@ struct raft_node {
     raft_id seen_leader; /* what libraft said of it when that was last looked at */
     raft_term seen_term;
 
-    struct image *frozen; /* of the snapshot being taken */
-    struct snapshot encoded;
+    struct snapshot_taking taking;
+    struct list senders, receivers; /* of snapshots, to and from other voters */
+    uint64_t receivers_begun;
+    bool raft_is_closed; /* for good: the node is about to be freed */
     uint64_t bytes_since_snapshot, entries_since_snapshot;
     uint64_t snapshot_ns; /* when the last one was begun in this life, or 0 */
     size_t snapshot_bytes;
@@ -271,6 +286,9 @@ void quorum_address(const struct raft_node *n, int32_t node_id, const struct uui
 MUST_USE bool quorum_parse_address(const struct raft_node *n, const char *address, int32_t *node_id,
                                    struct uuid *directory_id);
 /* guard_options.send */
+/* Gives a message to libraft if its sender may be heard (G4), and frees it otherwise. */
+void quorum_deliver(struct raft_node *n, const struct peer_identity *from,
+                    const struct wire_envelope *e, struct raft_message *m);
 int quorum_send(void *ctx, const struct raft_message *m);
 /* Tells the peers what they should know, and publishes the view. */
 void quorum_update(struct raft_node *n);
@@ -302,6 +320,30 @@ bool founding_check_cluster(void *ctx, const struct peer_identity *from, bool di
 /* transport_options.on_legacy_call */
 void founding_on_legacy_call(void *ctx, int32_t node_id, struct str cluster_id);
 void founding_sweep(struct raft_node *n);
+
+/* ---- raft_snapshot_send.c ---- */
+
+/* Begins an InstallSnapshot, in the place of any earlier one to that node. False: not now. */
+bool snapshot_send(struct raft_node *n, int32_t node_id, const struct wire_envelope *e,
+                   const struct raft_install_snapshot *m);
+/* Stops the transfer to that node, or to all nodes if `node_id` is negative. */
+void snapshot_send_cancel(struct raft_node *n, int32_t node_id);
+
+/* ---- raft_snapshot_receive.c ---- */
+
+/* Takes the beginning or a chunk of an InstallSnapshot. False: the frame is malformed. */
+bool snapshot_receive_frame(struct raft_node *n, const struct peer_identity *from,
+                            struct wire_assembly *a, enum peer_frame_type type,
+                            struct bytes payload);
+/* Whether all of that node's snapshot has arrived, and the guard does not have it yet (G15). */
+bool snapshot_receive_is_storing(const struct raft_node *n, int32_t node_id);
+/* Delivers snapshots that have waited, and removes files that are no longer needed. */
+void snapshot_receive_update(struct raft_node *n);
+bool snapshot_receive_prepare(void *ctx, const struct raft_snapshot *s); /* for the guard */
+/* False if the reference is not to a received snapshot. Otherwise `*out` is its image, or NULL if
+ * this node's image was already as new. */
+bool snapshot_receive_take_image(struct raft_node *n, const struct raft_buffer *b,
+                                 struct image **out);
 
 /* ---- raft_feed.c ---- */
 

@@ -141,7 +141,8 @@ static bool is_installing(struct raft_node *n, int32_t from)
 {
     const struct seen_peer *s = quorum_seen_of(n, from);
 
-    return (n->guard != NULL && guard_is_installing(n->guard)) || (s != NULL && s->assembly.active);
+    return (n->guard != NULL && guard_is_installing(n->guard)) ||
+           (s != NULL && s->assembly.active) || snapshot_receive_is_storing(n, from);
 }
 
 int quorum_send(void *ctx, const struct raft_message *m)
@@ -161,11 +162,7 @@ int quorum_send(void *ctx, const struct raft_message *m)
     e.installing = is_installing(n, node_id);
     ioqueue_init(&out);
     if (m->type == RAFT_IO_INSTALL_SNAPSHOT) {
-        struct iobuf *data;
-
-        wire_encode_snapshot(&e, &m->install_snapshot, &out, &data);
-        if (!transport_send_snapshot(n->transport, node_id, m->install_snapshot.last_index, &out,
-                                     data))
+        if (!snapshot_send(n, node_id, &e, &m->install_snapshot))
             rv = RAFT_NOCONNECTION;
     } else if (m->type == RAFT_IO_APPEND_ENTRIES) {
         unsigned next = 0;
@@ -250,7 +247,7 @@ static bool may_speak(struct raft_node *n, const struct peer_identity *from,
     return may_stranger_speak(n, from, e->from, greatest, m);
 }
 
-static bool deliver(struct raft_node *n, const struct peer_identity *from,
+void quorum_deliver(struct raft_node *n, const struct peer_identity *from,
                     const struct wire_envelope *e, struct raft_message *m)
 {
     char address[WIRE_ADDRESS_MAX];
@@ -259,30 +256,19 @@ static bool deliver(struct raft_node *n, const struct peer_identity *from,
     if (n->guard == NULL || !may_speak(n, from, e, address, m)) {
         counter_add(&n->dropped_messages, 1);
         wire_drop(m);
-        return true; /* no fault of the connection: its sender may know an older configuration */
+        return; /* no fault of the connection: its sender may know an older configuration */
     }
     raft_metrics_on_received(n, m->type);
     m->server_address = address;
     guard_receive(n->guard, m, e->installing);
-    return true;
 }
 
 static bool on_snapshot_frame(struct raft_node *n, const struct peer_identity *from,
                               enum peer_frame_type type, struct bytes payload)
 {
     struct seen_peer *s = quorum_seen_of(n, from->node_id);
-    struct wire_envelope e;
-    struct raft_message m;
-    bool done;
 
-    if (s == NULL)
-        return false;
-    if (type == PEER_SNAPSHOT_BEGIN)
-        return wire_assembly_begin(&s->assembly, payload.ptr, (size_t)payload.len) == ERR_NONE;
-    e = s->assembly.envelope;
-    if (wire_assembly_chunk(&s->assembly, payload.ptr, (size_t)payload.len, &done, &m) != ERR_NONE)
-        return false;
-    return !done || deliver(n, from, &e, &m);
+    return s != NULL && snapshot_receive_frame(n, from, &s->assembly, type, payload);
 }
 
 /* ---- the view ---- */
@@ -564,8 +550,10 @@ static bool on_frame(void *ctx, const struct peer_identity *from, bool answer,
     case PEER_APPEND_ENTRIES:
     case PEER_APPEND_ENTRIES_RESULT:
     case PEER_TIMEOUT_NOW:
-        return wire_decode(type, payload.ptr, (size_t)payload.len, &e, &m) == ERR_NONE &&
-               deliver(n, from, &e, &m);
+        if (wire_decode(type, payload.ptr, (size_t)payload.len, &e, &m) != ERR_NONE)
+            return false;
+        quorum_deliver(n, from, &e, &m);
+        return true;
     case PEER_SNAPSHOT_BEGIN:
     case PEER_SNAPSHOT_CHUNK:
         return on_snapshot_frame(n, from, type, payload);
@@ -649,6 +637,8 @@ static void on_link(void *ctx, int32_t node_id, bool up)
         n->o.on_voter_link(n->o.ctx, node_id, up);
     if (!up && s != NULL && transport_peer(n->transport, node_id) == NULL)
         s->heard = false;
+    if (!up)
+        snapshot_send_cancel(n, node_id);
     if (!up && n->guard != NULL)
         guard_peer_lost(n->guard, raft_id_of(n, node_id));
     if (up) {
@@ -656,14 +646,6 @@ static void on_link(void *ctx, int32_t node_id, bool up)
         node_sessions_on_link(n, node_id);
     }
     node_post_pump(n);
-}
-
-static void on_snapshot_sent(void *ctx, int32_t node_id)
-{
-    struct raft_node *n = ctx;
-
-    if (n->guard != NULL)
-        guard_snapshot_sent(n->guard, raft_id_of(n, node_id));
 }
 
 /* ---- evidence [H15] ---- */
@@ -829,7 +811,6 @@ enum err quorum_init(struct raft_node *n, struct errmsg *why)
                                     .on_legacy_call = founding_on_legacy_call,
                                     .on_state = on_state,
                                     .on_link = on_link,
-                                    .on_snapshot_sent = on_snapshot_sent,
                                     .on_gone = on_gone,
                                     .on_hangup = on_hangup,
                                     .on_twin = on_twin,
@@ -842,6 +823,7 @@ enum err quorum_init(struct raft_node *n, struct errmsg *why)
 void quorum_deinit(struct raft_node *n)
 {
     loop_timer_stop(&n->jump);
+    snapshot_send_cancel(n, -1);
     broker_probes_free(n->probes);
     n->probes = NULL;
     if (n->transport != NULL)

@@ -277,8 +277,8 @@ static bool has_room(void *ctx, size_t bytes, bool snapshot)
 {
     struct raft_node *n = ctx;
 
-    return snapshot ? raft_space_fits_snapshot(n->space, bytes)
-                    : raft_space_check(n->space, bytes, n->snapshot_bytes) != ROOM_NONE;
+    /* A snapshot is on the disk already, and `bytes` is the size of the reference to it. */
+    return raft_space_check(n->space, snapshot ? 0 : bytes, n->snapshot_bytes) != ROOM_NONE;
 }
 
 /* A disk that is not raft_uv tells its failures itself. */
@@ -347,6 +347,7 @@ static enum err open_disk(struct raft_node *n, raft_id id, struct errmsg *why)
                                                  .has_room = has_room,
                                                  .has_failed = disk_has_failed,
                                                  .on_cut = note_cut,
+                                                 .prepare_install = snapshot_receive_prepare,
                                                  .address = n->address,
                                                  .ctx = n});
     rv = raft_init(&n->raft, guard_io(n->guard), &n->fsm, id, n->address);
@@ -494,6 +495,7 @@ void node_end_raft(struct raft_node *n)
 {
     CHECK(!n->raft_is_ending);
     n->raft_is_ending = true;
+    n->taking.is_cancelled = true;
     n->raft_is_open = false;
     n->ended_guard = n->guard;
     n->guard = NULL; /* nobody here looks at it any more */

@@ -45,13 +45,6 @@ static const struct refusal_text refusal_texts[REFUSAL_COUNT] = {
 
 static void retry_later(struct peer *p);
 
-static void drop_snapshot(struct peer_conn *c)
-{
-    if (c->snapshot != NULL)
-        iobuf_unref(c->snapshot);
-    c->snapshot = NULL;
-}
-
 static void conn_close(struct peer_conn *c)
 {
     struct transport *t = c->t;
@@ -73,7 +66,6 @@ static void conn_close(struct peer_conn *c)
         ioqueue_deinit(&f->bytes);
         free(f);
     }
-    drop_snapshot(c);
     handshake_deinit(&c->handshake);
     if (p != NULL) {
         p->conn = NULL;
@@ -206,25 +198,22 @@ static bool next_bulk(struct peer_conn *c)
 {
     struct list_node *node = list_pop_front(&c->bulk);
 
-    if (node != NULL) {
-        struct bulk_frame *f = list_entry(node, struct bulk_frame, node);
-
-        c->bulk_bytes -= f->bytes.bytes_total;
-        ioqueue_splice(&c->out, &f->bytes);
-        ioqueue_deinit(&f->bytes);
-        free(f);
-        return true;
-    }
-    if (c->snapshot == NULL)
+    if (node == NULL)
         return false;
-    if (c->snapshot_offset < c->snapshot->len) {
-        c->snapshot_offset =
-            wire_encode_chunk(c->snapshot_index, c->snapshot, c->snapshot_offset, &c->out);
-        return true;
-    }
-    drop_snapshot(c);
-    c->t->o.on_snapshot_sent(c->t->o.ctx, c->who.node_id);
-    return c->out.bytes_total > 0;
+
+    struct bulk_frame *f = list_entry(node, struct bulk_frame, node);
+
+    c->bulk_bytes -= f->bytes.bytes_total;
+    ioqueue_splice(&c->out, &f->bytes);
+    ioqueue_deinit(&f->bytes);
+    free(f);
+    return true;
+}
+
+static void want_events(struct peer_conn *c)
+{
+    stream_want(c->stream, (c->is_paused ? 0 : (unsigned)STREAM_READABLE) |
+                               (c->out.bytes_total > 0 ? (unsigned)STREAM_WRITABLE : 0));
 }
 
 void peer_conn_flush(struct peer_conn *c)
@@ -250,7 +239,7 @@ void peer_conn_flush(struct peer_conn *c)
         peer_conn_kill(c);
         return;
     }
-    stream_want(c->stream, STREAM_READABLE | (e == ERR_AGAIN ? (unsigned)STREAM_WRITABLE : 0));
+    want_events(c);
 }
 
 static size_t conn_backlog(const struct peer_conn *c)
@@ -535,6 +524,8 @@ static void read_some(struct peer_conn *c)
         if (c->phase == PHASE_OPEN) /* a large frame on a slow link is not silence */
             c->heard_ns = now_ns(c->t);
         parse(c);
+        if (c->is_paused)
+            return;
     }
 }
 
@@ -966,22 +957,14 @@ bool transport_answer_bulk(struct transport *t, int32_t node_id, enum peer_frame
     return answer(t, node_id, true, type, d, message);
 }
 
-bool transport_send_snapshot(struct transport *t, int32_t node_id, uint64_t last_index,
-                             struct ioqueue *begin, struct iobuf *data)
+void transport_pause_reading(struct transport *t, int32_t node_id, bool paused)
 {
-    struct peer *p = transport_peer_of(t, node_id);
-    struct peer_conn *c = p != NULL ? p->conn : NULL;
+    struct peer_conn *c = transport_accepted_of(t, node_id);
 
-    if (c == NULL || c->dead || c->phase != PHASE_OPEN) {
-        ioqueue_consume(begin, begin->bytes_total);
-        iobuf_unref(data);
-        return false;
-    }
-    drop_snapshot(c);
-    c->snapshot = data;
-    c->snapshot_offset = 0;
-    c->snapshot_index = last_index;
-    return transport_send(t, node_id, begin, false);
+    if (c == NULL)
+        return;
+    c->is_paused = paused;
+    want_events(c);
 }
 
 bool transport_is_dialed_by(const struct transport *t, int32_t node_id)

@@ -118,8 +118,6 @@ struct transport_options {
     void (*on_state)(void *ctx, const struct peer_identity *from, const struct peer_state *s);
     /* The connection that we dial to that node is there, or lost. */
     void (*on_link)(void *ctx, int32_t node_id, bool up);
-    /* All of the last transport_send_snapshot() to that node is with the kernel. */
-    void (*on_snapshot_sent)(void *ctx, int32_t node_id);
     void (*on_gone)(void *ctx, const struct peer_identity *who);
     /* An open connection that this peer had dialed has ended. It may be NULL. */
     void (*on_hangup)(void *ctx, const struct peer_identity *who);
@@ -159,10 +157,9 @@ bool transport_answer(struct transport *t, int32_t node_id, enum peer_frame_type
 /* The same, but while the frame waits, those of transport_answer() overtake it. */
 bool transport_answer_bulk(struct transport *t, int32_t node_id, enum peer_frame_type type,
                            const struct codec_struct *d, const void *message);
-/* The beginning, and chunks of `data` (a reference that is taken over) when nothing else waits.
- * Replaces one that is on its way to that node. */
-bool transport_send_snapshot(struct transport *t, int32_t node_id, uint64_t last_index,
-                             struct ioqueue *begin, struct iobuf *data);
+/* Stops or resumes reading the connection on which that node has dialed us. Frames that were read
+ * already are still delivered. If the pause is too long, the connection is dropped as silent. */
+void transport_pause_reading(struct transport *t, int32_t node_id, bool paused);
 /* How long nothing has come from that node over the connection that it dialed, on which it speaks
  * as the leader; 0 when there is none. */
 uint64_t transport_silence_ns(const struct transport *t, int32_t node_id);

@@ -91,13 +91,11 @@ struct peer_conn {
     /* in */
     uint8_t *in;
     size_t in_size, in_capacity;
-    /* out: what is being written; what waits for it to end; a snapshot after that */
+    bool is_paused; /* transport_pause_reading() */
+    /* out: what is being written, and what waits for it to end */
     struct ioqueue out;
     struct list bulk;
     size_t bulk_bytes;
-    struct iobuf *snapshot;
-    size_t snapshot_offset;
-    uint64_t snapshot_index;
 };
 
 /* A voter that we dial. */

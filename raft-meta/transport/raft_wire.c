@@ -168,7 +168,7 @@ bool wire_encode_entries(const struct wire_envelope *e, const struct raft_append
 }
 
 void wire_encode_snapshot(const struct wire_envelope *e, const struct raft_install_snapshot *s,
-                          struct ioqueue *out, struct iobuf **data)
+                          size_t size, struct ioqueue *out)
 {
     struct peer_snapshot_begin_peer_snapshot_server servers[SERVERS_MAX];
     struct peer_snapshot_begin p;
@@ -188,32 +188,28 @@ void wire_encode_snapshot(const struct wire_envelope *e, const struct raft_insta
     p.conf_index = (int64_t)s->conf_index;
     p.servers.v = servers;
     p.servers.n = (int32_t)s->conf.n;
-    p.total_bytes = (int64_t)s->data.len;
+    p.total_bytes = (int64_t)size;
     ioqueue_init(&payload);
     put_envelope(e, &payload);
     put(&peer_snapshot_begin_desc, &p, &payload);
     peer_frame_write(PEER_SNAPSHOT_BEGIN, &payload, out);
     ioqueue_deinit(&payload);
-    *data = iobuf_new(s->data.len);
-    memcpy(iobuf_bytes(*data), s->data.base, s->data.len);
 }
 
-size_t wire_encode_chunk(raft_index last_index, struct iobuf *data, size_t offset,
-                         struct ioqueue *out)
+void wire_encode_chunk(raft_index last_index, size_t offset, const uint8_t *bytes, size_t size,
+                       struct ioqueue *out)
 {
-    size_t size = MIN(data->len - offset, (size_t)WIRE_CHUNK_BYTES);
     struct peer_snapshot_chunk p;
     struct ioqueue payload;
 
     codec_init(&peer_snapshot_chunk_desc, &p);
     p.last_index = (int64_t)last_index;
     p.offset = (int64_t)offset;
-    p.data = (struct bytes){data->ptr + offset, (int32_t)size};
+    p.data = (struct bytes){bytes, (int32_t)size};
     ioqueue_init(&payload);
     put(&peer_snapshot_chunk_desc, &p, &payload);
     peer_frame_write(PEER_SNAPSHOT_CHUNK, &payload, out);
     ioqueue_deinit(&payload);
-    return offset + size;
 }
 
 /* ---- decoding ---- */
@@ -431,10 +427,8 @@ void wire_drop(struct raft_message *m)
 
 void wire_assembly_reset(struct wire_assembly *a)
 {
-    if (a->active) {
+    if (a->active)
         raft_configuration_close(&a->message.conf);
-        raft_free(a->message.data.base);
-    }
     memset(a, 0, sizeof *a);
 }
 
@@ -493,20 +487,8 @@ enum err wire_assembly_begin(struct wire_assembly *a, const uint8_t *ptr, size_t
     return ok ? ERR_NONE : ERR_MALFORMED;
 }
 
-static void grow(struct wire_assembly *a, size_t size)
-{
-    void *bytes;
-
-    if (a->received + size <= a->capacity)
-        return;
-    a->capacity = MIN(a->total, MAX(2 * a->capacity, a->received + size));
-    bytes = raft_realloc(a->message.data.base, a->capacity);
-    CHECK(bytes != NULL);
-    a->message.data.base = bytes;
-}
-
-enum err wire_assembly_chunk(struct wire_assembly *a, const uint8_t *ptr, size_t size, bool *done,
-                             struct raft_message *out)
+enum err wire_assembly_chunk(struct wire_assembly *a, const uint8_t *ptr, size_t size,
+                             struct bytes *data, bool *done, struct raft_message *out)
 {
     struct input in = {.ptr = ptr, .size = size};
     struct peer_snapshot_chunk p;
@@ -520,12 +502,10 @@ enum err wire_assembly_chunk(struct wire_assembly *a, const uint8_t *ptr, size_t
     arena_deinit(&in.arena);
     if (!ok)
         return ERR_MALFORMED;
-    grow(a, (size_t)p.data.len);
-    memcpy((uint8_t *)a->message.data.base + a->received, p.data.ptr, (size_t)p.data.len);
+    *data = p.data;
     a->received += (size_t)p.data.len;
     if (a->received < a->total)
         return ERR_NONE;
-    a->message.data.len = a->total;
     memset(out, 0, sizeof *out);
     out->type = RAFT_IO_INSTALL_SNAPSHOT;
     out->server_id = a->envelope.from;

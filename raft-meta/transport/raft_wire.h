@@ -6,8 +6,8 @@
  *
  * An AppendEntries becomes several of at most WIRE_ENTRIES_BYTES_MAX each (a larger entry goes
  * alone), each complete in itself: a follower that lags is not sent everything in one.
- * An InstallSnapshot becomes a beginning and chunks, which raft_transport sends when nothing else
- * waits; wire_assembly puts them together again, and its memory grows with what has arrived.
+ * An InstallSnapshot becomes a beginning and chunks, which are sent when nothing else waits.
+ * wire_assembly checks their order, and leaves their data to its caller.
  *
  * Thread: the meta loop's.
  */
@@ -41,12 +41,12 @@ void wire_encode(const struct wire_envelope *e, const struct raft_message *m, st
 /* Frames of entries [first, *next) as one AppendEntries; true when more follow. Begin with 0. */
 bool wire_encode_entries(const struct wire_envelope *e, const struct raft_append_entries *a,
                          unsigned first, unsigned *next, struct ioqueue *out);
-/* The beginning of an InstallSnapshot, and its data as one buffer, for wire_encode_chunk(). */
+/* The beginning of an InstallSnapshot whose data has `size` bytes. `s->data` is not read. */
 void wire_encode_snapshot(const struct wire_envelope *e, const struct raft_install_snapshot *s,
-                          struct ioqueue *out, struct iobuf **data);
-/* A frame of the data from `offset` on; returns the offset behind it. */
-size_t wire_encode_chunk(raft_index last_index, struct iobuf *data, size_t offset,
-                         struct ioqueue *out);
+                          size_t size, struct ioqueue *out);
+/* A frame of at most WIRE_CHUNK_BYTES of that data, which belong at `offset`. */
+void wire_encode_chunk(raft_index last_index, size_t offset, const uint8_t *bytes, size_t size,
+                       struct ioqueue *out);
 
 /* Decodes the payload of a frame of RequestVote ... TimeoutNow. What libraft takes over (entries,
  * one batch) comes from raft_malloc; wire_drop() frees it. Errors: ERR_MALFORMED. */
@@ -58,16 +58,16 @@ void wire_drop(struct raft_message *m);
 struct wire_assembly {
     struct raft_install_snapshot message;
     struct wire_envelope envelope;
-    size_t received, capacity, total;
+    size_t received, total;
     bool active;
 };
 void wire_assembly_reset(struct wire_assembly *a);
 /* Errors: ERR_MALFORMED. A new beginning gives up what was there. */
 MUST_USE enum err wire_assembly_begin(struct wire_assembly *a, const uint8_t *ptr, size_t size);
-/* Sets *done when `out` is whole and handed over. Errors: ERR_MALFORMED (also a chunk that does
- * not continue what is there). */
+/* `data` points into the payload. After the last chunk, *done is set and `out` is the message
+ * without its data. Errors: ERR_MALFORMED (also a chunk that does not continue what is there). */
 MUST_USE enum err wire_assembly_chunk(struct wire_assembly *a, const uint8_t *ptr, size_t size,
-                                      bool *done, struct raft_message *out);
+                                      struct bytes *data, bool *done, struct raft_message *out);
 
 /* Reads libraft's encoding of a configuration, which its own reader trusts.
  * each() may be NULL. Errors: ERR_MALFORMED. */

@@ -82,12 +82,13 @@ static void one_payload(struct wire_assembly *a, enum peer_frame_type type, cons
                         size_t size)
 {
     struct raft_message m;
+    struct bytes chunk;
     bool done = false;
 
     if (type == PEER_SNAPSHOT_BEGIN) {
         (void)!wire_assembly_begin(a, data, size);
     } else if (type == PEER_SNAPSHOT_CHUNK) {
-        (void)!wire_assembly_chunk(a, data, size, &done, &m);
+        (void)!wire_assembly_chunk(a, data, size, &chunk, &done, &m);
         if (done)
             wire_drop(&m);
     } else {

@@ -8,11 +8,13 @@
 #include <cmocka.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <uv.h>
 
 #include "broker/os/env_uv.h"
 #include "raft-meta/libraft/raft_disk_uv.h"
 #include "raft-meta/libraft/raft_files.h"
+#include "raft-meta/libraft/raft_snapshot_file.h"
 
 struct fixture {
     struct env *env;
@@ -275,6 +277,111 @@ static void installed_snapshot_leaves_nothing_uncommitted(void **state)
     assert_true(guard_may_snapshot(f->guard));
 }
 
+static void install_file(struct fixture *f, const char *path, size_t size)
+{
+    struct raft_message m = {.type = RAFT_IO_INSTALL_SNAPSHOT,
+                             .server_id = 2,
+                             .server_address = "leader",
+                             .install_snapshot = {.term = 1,
+                                                  .last_index = 1000,
+                                                  .last_term = 1,
+                                                  .conf_index = 1,
+                                                  .data = snapshot_reference_new(path, size)}};
+
+    members_init(&m.install_snapshot.conf);
+    guard_receive(f->guard, &m, false);
+}
+
+static void count_snapshot_file(void *ctx, const struct dir_entry *e)
+{
+    *(int *)ctx += strstr(e->name, "snapshot-") != NULL;
+}
+
+static void on_got(struct raft_io_snapshot_get *get, struct raft_snapshot *s, int status)
+{
+    assert_int_equal(status, 0);
+    get->data = s;
+}
+
+static void assert_newest_snapshot_holds(struct fixture *f, const char *text)
+{
+    struct raft_io_snapshot_get get = {.data = NULL};
+    struct errmsg why;
+    uint8_t *bytes;
+    size_t size;
+
+    assert_int_equal(guard_io(f->guard)->snapshot_get(guard_io(f->guard), &get, on_got), 0);
+    while (get.data == NULL)
+        (void)uv_run(&f->loop, UV_RUN_ONCE);
+
+    struct raft_snapshot *s = get.data;
+    const struct snapshot_reference *file = snapshot_reference_of(&s->bufs[0]);
+
+    assert_int_equal(s->index, 1000);
+    assert_int_equal(s->configuration.n, 3);
+    assert_int_equal(file->size, strlen(text));
+    assert_int_equal(file_slurp(f->env, file->path, 100, &bytes, &size, &why), ERR_NONE);
+    assert_int_equal(size, strlen(text));
+    assert_memory_equal(bytes, text, size);
+    free(bytes);
+    raft_configuration_close(&s->configuration);
+    raft_free(s->bufs[0].base);
+    raft_free(s->bufs);
+    raft_free(s);
+}
+
+/* Q36: the file that a reference names becomes the snapshot, and no other file is left. */
+static void a_referenced_file_becomes_the_snapshot(void **state)
+{
+    struct fixture *f = *state;
+    struct errmsg why;
+    char path[128];
+    int count = 0;
+
+    (void)snprintf(path, sizeof path, "%s/" SNAPSHOT_FILE_TEMPORARY "1", f->dir);
+    assert_int_equal(file_replace(f->env, path, "the image", 9, &why), ERR_NONE);
+    install_file(f, path, 9);
+    await(f, 1000);
+    assert_int_equal(dir_list(f->env, f->dir, count_snapshot_file, &count, &why), ERR_NONE);
+    assert_int_equal(count, 2); /* the data and its .meta file */
+    assert_newest_snapshot_holds(f, "the image");
+    stop(f);
+    start(f, false);
+    assert_newest_snapshot_holds(f, "the image");
+}
+
+static void on_put(struct raft_io_snapshot_put *put, int status)
+{
+    *(int *)put->data = status;
+}
+
+/* If the file cannot be renamed, raft_uv must not replace the log by its placeholder. */
+static void a_missing_file_does_not_replace_the_log(void **state)
+{
+    struct fixture *f = *state;
+    struct raft_io *disk = raft_disk_uv_io(f->disk);
+    struct raft_buffer missing = snapshot_reference_new("/nonexistent/snapshot", 9);
+    struct raft_snapshot s = {.index = 1000,
+                              .term = 1,
+                              .configuration = f->members,
+                              .configuration_index = 1,
+                              .bufs = &missing,
+                              .n_bufs = 1};
+    int status = -1;
+    struct raft_io_snapshot_put put = {.data = &status};
+
+    hear(f, 1, 1, 1, 3, 1);
+    await(f, 4);
+    assert_int_equal(disk->snapshot_put(disk, 0, &put, &s, on_put), 0);
+    while (status == -1)
+        (void)uv_run(&f->loop, UV_RUN_ONCE);
+    assert_int_equal(status, RAFT_IOERR);
+    raft_free(missing.base);
+    stop(f);
+    start(f, false);
+    assert_int_equal(raft_last_index(&f->raft), 4);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -283,6 +390,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(contradicted_commit_is_fatal, setup, teardown),
         cmocka_unit_test_setup_teardown(installed_snapshot_leaves_nothing_uncommitted, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(a_referenced_file_becomes_the_snapshot, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_missing_file_does_not_replace_the_log, setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

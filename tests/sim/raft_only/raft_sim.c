@@ -1002,12 +1002,11 @@ static int send_message(void *ctx, const struct raft_message *m)
         return 0;
     }
     if (m->type == RAFT_IO_INSTALL_SNAPSHOT) {
-        struct iobuf *data;
+        const struct raft_buffer *data = &m->install_snapshot.data;
 
-        wire_encode_snapshot(&e, &m->install_snapshot, &q, &data);
-        for (size_t at = 0; at < data->len;)
-            at = wire_encode_chunk(m->install_snapshot.last_index, data, at, &q);
-        iobuf_unref(data);
+        CHECK(data->len <= WIRE_CHUNK_BYTES); /* receive() expects one chunk */
+        wire_encode_snapshot(&e, &m->install_snapshot, data->len, &q);
+        wire_encode_chunk(m->install_snapshot.last_index, 0, data->base, data->len, &q);
         post(s->w, (struct event){.at = s->w->now + between(s->w, 1, 20),
                                   .kind = EVENT_SENT,
                                   .server = s->number,
@@ -1040,12 +1039,17 @@ static void receive(struct server *s, int from, const uint8_t *bytes, size_t siz
             continue;
         }
         e = assembly.envelope;
-        if (f.type == PEER_SNAPSHOT_CHUNK)
-            CHECK(wire_assembly_chunk(&assembly, payload, f.length, &done, &m) == ERR_NONE);
-        else if (wire_decode(f.type, payload, f.length, &e, &m) != ERR_NONE)
+        if (f.type == PEER_SNAPSHOT_CHUNK) {
+            struct bytes data;
+
+            CHECK(wire_assembly_chunk(&assembly, payload, f.length, &data, &done, &m) == ERR_NONE);
+            CHECK(done);
+            m.install_snapshot.data.len = (size_t)data.len;
+            m.install_snapshot.data.base =
+                memcpy(raft_malloc((size_t)data.len), data.ptr, (size_t)data.len);
+        } else if (wire_decode(f.type, payload, f.length, &e, &m) != ERR_NONE) {
             violation(s->w, "server %d sends a message that cannot be right", from + 1);
-        if (!done)
-            continue;
+        }
         if (!s->up || s->life != life) {
             wire_drop(&m);
             continue;

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raft-meta/libraft/raft_snapshot_file.h"
+
 #include "protocol/base/bytes.h"
 
 #define DISK_FORMAT    1
@@ -427,7 +429,8 @@ static int load_snapshot(struct raft_store *d, const struct snapshot_name *s,
     char name[NAME_BYTES_MAX], path[PATH_BYTES_MAX];
     struct errmsg why = {""};
     struct raft_snapshot *r;
-    uint8_t *meta, *data;
+    struct file *data;
+    uint8_t *meta;
     size_t meta_size, size;
     enum err e;
     int rv = 0;
@@ -437,11 +440,13 @@ static int load_snapshot(struct raft_store *d, const struct snapshot_name *s,
     if (e != ERR_NONE)
         return failed(d, e, &why);
     snapshot_file(s, false, name);
-    e = file_slurp(d->env, path_of(d, name, path), FILE_BYTES_MAX, &data, &size, &why);
+    e = file_open(d->env, path_of(d, name, path), FILE_READ_ONLY, &data, &why);
     if (e != ERR_NONE) {
         free(meta);
         return failed(d, e, &why);
     }
+    size = (size_t)file_size(data);
+    file_unref(data);
     r = raft_calloc(1, sizeof *r);
     CHECK(r != NULL);
     r->index = s->index;
@@ -457,12 +462,8 @@ static int load_snapshot(struct raft_store *d, const struct snapshot_name *s,
     r->n_bufs = 1;
     r->bufs = raft_malloc(sizeof *r->bufs);
     CHECK(r->bufs != NULL);
-    r->bufs[0].len = size;
-    r->bufs[0].base = raft_malloc(MAX(size, (size_t)8));
-    CHECK(r->bufs[0].base != NULL);
-    memcpy(r->bufs[0].base, data, size);
+    r->bufs[0] = snapshot_reference_new(path, size);
     free(meta);
-    free(data);
     *out = r;
     return rv;
 }
@@ -850,26 +851,16 @@ static enum err write_snapshot_meta(struct raft_store *d, const struct raft_snap
     return e;
 }
 
+/* The node has written and synced the file. raft_disk_uv.c only renames it, too. */
 static enum err write_snapshot_data(struct raft_store *d, const struct raft_snapshot *snapshot,
                                     const struct snapshot_name *s, struct errmsg *why)
 {
-    char name[NAME_BYTES_MAX];
-    size_t size = 0;
-    uint8_t *p;
-    enum err e;
+    const struct snapshot_reference *file = snapshot_reference_of(&snapshot->bufs[0]);
+    char name[NAME_BYTES_MAX], path[PATH_BYTES_MAX];
 
-    for (unsigned i = 0; i < snapshot->n_bufs; i++)
-        size += snapshot->bufs[i].len;
-    p = xmalloc(size);
-    size = 0;
-    for (unsigned i = 0; i < snapshot->n_bufs; i++) {
-        memcpy(p + size, snapshot->bufs[i].base, snapshot->bufs[i].len);
-        size += snapshot->bufs[i].len;
-    }
+    CHECK(file != NULL);
     snapshot_file(s, false, name);
-    e = make_snapshot_file(d, name, p, size, why);
-    free(p);
-    return e;
+    return disk_rename(d->env, file->path, path_of(d, name, path), why);
 }
 
 /* All but the newest two snapshots, and the closed segments below the trail. */
@@ -952,11 +943,21 @@ static enum err remove_halves(struct raft_store *d, struct errmsg *why)
     return e;
 }
 
+static void remove_temporary(void *ctx, const struct dir_entry *e)
+{
+    struct errmsg ignored;
+
+    if (strncmp(e->name, "tmp-", 4) == 0)
+        (void)!remove_file(ctx, e->name, &ignored);
+}
+
 int raft_store_init(struct raft_store *d)
 {
     struct errmsg why = {""};
-    enum err e = remove_halves(d, &why);
+    enum err e = dir_list(d->env, d->dir, remove_temporary, d, &why);
 
+    if (e == ERR_NONE)
+        e = remove_halves(d, &why);
     return e == ERR_NONE ? load_metadata(d) : failed(d, e, &why);
 }
 

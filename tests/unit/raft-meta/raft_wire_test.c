@@ -184,7 +184,7 @@ static void snapshots_come_in_pieces(void **state)
     uint8_t *data = xmalloc(SIZE), *bytes;
     struct raft_message m;
     struct peer_frame f;
-    struct iobuf *held;
+    struct bytes chunk;
     struct ioqueue q;
     size_t size;
     bool done;
@@ -194,37 +194,35 @@ static void snapshots_come_in_pieces(void **state)
         data[i] = (uint8_t)(i * 7);
     raft_configuration_init(&s.conf);
     assert_int_equal(raft_configuration_add(&s.conf, 1, "1@AQAAAAAAAAAAAAAAAAAAAA", RAFT_VOTER), 0);
-    s.data = (struct raft_buffer){data, SIZE};
     ioqueue_init(&q);
-    wire_encode_snapshot(&envelope, &s, &q, &held);
+    wire_encode_snapshot(&envelope, &s, SIZE, &q);
     bytes = flatten(&q, &size);
     assert_int_equal(peer_frame_read(bytes, size, true, &f), ERR_NONE);
     assert_int_equal(wire_assembly_begin(&a, bytes + PEER_FRAME_HEADER_SIZE, f.length), ERR_NONE);
     free(bytes);
     for (size_t offset = 0; offset < SIZE;) {
-        size_t next;
+        size_t next = MIN(offset + WIRE_CHUNK_BYTES, (size_t)SIZE);
 
         ioqueue_init(&q);
-        next = wire_encode_chunk(90, held, offset, &q);
+        wire_encode_chunk(90, offset, data + offset, next - offset, &q);
         bytes = flatten(&q, &size);
         assert_int_equal(peer_frame_read(bytes, size, true, &f), ERR_NONE);
         assert_int_equal(
-            wire_assembly_chunk(&a, bytes + PEER_FRAME_HEADER_SIZE, f.length, &done, &m), ERR_NONE);
+            wire_assembly_chunk(&a, bytes + PEER_FRAME_HEADER_SIZE, f.length, &chunk, &done, &m),
+            ERR_NONE);
         assert_true(done == (next == SIZE));
-        assert_true(a.capacity <= SIZE);
+        assert_int_equal(chunk.len, next - offset);
+        assert_memory_equal(chunk.ptr, data + offset, next - offset);
         if (!done) /* the same again does not continue it */
-            assert_int_equal(
-                wire_assembly_chunk(&a, bytes + PEER_FRAME_HEADER_SIZE, f.length, &done, &m),
-                ERR_MALFORMED);
+            assert_int_equal(wire_assembly_chunk(&a, bytes + PEER_FRAME_HEADER_SIZE, f.length,
+                                                 &chunk, &done, &m),
+                             ERR_MALFORMED);
         free(bytes);
         offset = next;
     }
     assert_int_equal(m.install_snapshot.last_index, 90);
     assert_int_equal(m.install_snapshot.conf.n, 1);
-    assert_int_equal(m.install_snapshot.data.len, SIZE);
-    assert_memory_equal(m.install_snapshot.data.base, data, SIZE);
     wire_drop(&m);
-    iobuf_unref(held);
     raft_configuration_close(&s.conf);
     free(data);
 }
