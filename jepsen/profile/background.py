@@ -22,7 +22,7 @@ QUIET_TOPIC, QUIET_PARTITIONS, QUIET_INTERVAL_MS = "profile-quiet", 40, 50
 TOPICS = (BUSY_TOPIC, QUIET_TOPIC)
 # Retention deletes whole segments of 1 GiB, so a replica holds up to that much more.
 BUSY_CONFIGS = {"min.insync.replicas": "2", "retention.bytes": str(384 << 20), "file.delete.delay.ms": "0"}
-COMMITS_PER_S, COMMITTERS, SEEDERS = 100, 4, 16
+COMMITS_PER_S, COMMITTERS, SEEDERS = 100, 16, 32
 READ_BYTES, READ_SHARE = 1 << 20, 0.08  # of the disk's bandwidth
 REQUEST_TIMEOUT_S, BACKOFF_S = 5, 0.1
 OFFSET_OUT_OF_RANGE = 1
