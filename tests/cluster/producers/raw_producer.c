@@ -326,7 +326,7 @@ static void make_batch(struct client *k, int32_t index, int32_t count)
 
         memset(value + n, 'x', (size_t)(k->value_bytes - n));
         record_batch_builder_add(&b, (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000, BYTES_NULL,
-                                 (struct bytes){(const uint8_t *)value, (size_t)k->value_bytes},
+                                 (struct bytes){(const uint8_t *)value, (int32_t)k->value_bytes},
                                  NULL, 0);
     }
     iobuf_unref(p->batch);
