@@ -33,7 +33,8 @@
 #include "broker/security_setup.h"
 #include "commit.h"
 
-#define OVERRIDES_MAX 256
+#define OVERRIDES_MAX     256
+#define MAP_COUNT_DEFAULT 65530 /* of vm.max_map_count */
 #define DESCRIPTORS_WANTED                                                                         \
     20000 /* below this, thousands of partitions and clients run out [H41]                         \
            */
@@ -102,8 +103,9 @@ static void write_line(void *ctx, const char *line, size_t size)
 
 /* ---- limits [H41] ---- */
 
-/* Returns the limit; 0: there is none. */
-static int64_t raise_descriptor_limit(struct logger *l)
+/* Returns the limit; 0: there is none. Logs may use half of the memory map limit, because malloc()
+ * and new threads need mappings too. */
+static int64_t raise_descriptor_limit(struct env *env, struct logger *l)
 {
     struct rlimit limit;
     unsigned long maps = 0;
@@ -114,6 +116,7 @@ static int64_t raise_descriptor_limit(struct logger *l)
             maps = 0;
         (void)fclose(f);
     }
+    env->mappings_max = (int64_t)(maps > 0 ? maps : MAP_COUNT_DEFAULT) / 2;
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
         return 0;
     limit.rlim_cur = limit.rlim_max;
@@ -377,7 +380,7 @@ static int run(struct process *p, const struct config_arguments *a)
     bound_queued_bytes(p->config);
     log_info(&p->logger, "main", "fluxmq %s (commit %s), node %d, %d workers", FLUXMQ_VERSION,
              FLUXMQ_COMMIT, p->config->node_id, p->config->workers);
-    o.descriptors = raise_descriptor_limit(&p->logger);
+    o.descriptors = raise_descriptor_limit(p->env, &p->logger);
     config_report(p->config, &p->logger);
     CHECK(sem_init(&p->stopped, 0, 0) == 0);
 

@@ -1,6 +1,7 @@
 #include "broker/context/connection_limits.h"
 
 #include "broker/config/config_keys.h"
+#include "protocol/base/descriptors.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -189,7 +190,8 @@ bool connection_limits_spare(const struct config *c, const struct listener_confi
 int64_t connection_limits_max(const struct config *c, const struct image *i,
                               const struct listener_config *listener, int64_t descriptors)
 {
-    int64_t most = descriptors > 0 ? descriptors / 4 * 3 : INT64_MAX;
+    int64_t most =
+        descriptors > 0 ? descriptors_for_connections(descriptors, c->workers) : INT64_MAX;
 
     if (has_several_listeners(c)) {
         if (listener->inter_broker)

@@ -133,6 +133,7 @@ static void on_open_listeners(struct message *m)
         struct listen_options o = {.host = c->host,
                                    .port = c->port,
                                    .backlog = n->config->listen_backlog,
+                                   .for_clients = !connection_limits_spare(n->config, c),
                                    .on_accept = on_accept,
                                    .ctx = a};
 

@@ -32,6 +32,10 @@ struct stream_ops;
 struct env {
     const struct env_ops *ops;
     const struct disk_ops *disk;
+    /* The steps of files that are mapped for writing. At the maximum, the disk writes further steps
+     * without a mapping. A maximum of 0 means no limit. */
+    _Atomic int64_t mappings;
+    int64_t mappings_max;
 };
 
 /* ---- clock and randomness: any thread ---- */
@@ -155,6 +159,7 @@ struct listen_options {
     const char *host; /* empty or "0.0.0.0" or "::": all addresses */
     int port;         /* 0: any free one */
     int backlog;
+    bool for_clients; /* its connections may not use the reserve of descriptors.h */
     /* A connection was accepted, on the listener's loop; attach it to any loop, or close it. */
     void (*on_accept)(void *ctx, struct stream *s);
     void *ctx;
@@ -440,6 +445,8 @@ struct disk_ops {
     enum err (*detach)(struct env *env, const char *path, uint64_t offset, size_t size,
                        struct errmsg *why);      /* may be NULL */
     void (*pause)(struct env *env, uint64_t ns); /* may be NULL */
+    /* Pauses for descriptors_awaited(); may be NULL. */
+    void (*await_descriptor)(struct env *env);
 };
 
 struct file_ops {
@@ -468,6 +475,7 @@ struct file_ops {
     enum err (*truncate)(struct file *f, uint64_t size, struct errmsg *why);
     /* For stream_send of the same implementation: a descriptor, or -1 (the simulator's). */
     int (*descriptor)(struct file *f);
+    bool (*is_shared)(const struct file *f); /* for descriptors_file_is_shared(); may be NULL */
 };
 
 #endif

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/descriptors.h"
 #include "protocol/records/crc32c.h"
 
 #define NOTE_BYTES_MAX (64u << 10)
@@ -33,7 +34,9 @@ enum err raft_note_write(struct env *env, const char *dir, const char *name, con
     note_sum(text, size, sum);
     memcpy(whole, text, size);
     memcpy(whole + size, sum, sizeof sum);
-    e = file_replace(env, path, whole, size + NOTE_SUM_SIZE, why);
+    do {
+        e = file_replace(env, path, whole, size + NOTE_SUM_SIZE, why);
+    } while (descriptors_awaited(env, e));
     free(whole);
     return e;
 }
@@ -75,5 +78,8 @@ enum err raft_note_remove(struct env *env, const char *dir, const char *name, st
     if (e != ERR_NONE)
         return e;
     *strrchr(path, '/') = 0;
-    return dir_sync(env, path, why);
+    do {
+        e = dir_sync(env, path, why);
+    } while (descriptors_awaited(env, e));
+    return e;
 }

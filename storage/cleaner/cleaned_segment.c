@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/descriptors.h"
 #include "protocol/base/mutant.h"
 #include "storage/format/swap_files.h"
 
@@ -262,6 +263,17 @@ static struct segment **replace_inputs(struct cleaned_segment *c, int64_t last_b
     return inputs;
 }
 
+/* Once the swap has begun, a failure takes the log offline (K7). */
+static enum err sync_swap(struct log *l, struct errmsg *why)
+{
+    enum err e;
+
+    do {
+        e = log_sync_folder(l, why);
+    } while (descriptors_awaited(l->env, e));
+    return e;
+}
+
 /* Readers get the new segment at once, through the descriptors that wrote it. The view keeps those
  * open until the files have their final names. */
 static enum err complete(struct cleaned_segment *c, int64_t last_base_offset, struct errmsg *why)
@@ -277,7 +289,7 @@ static enum err complete(struct cleaned_segment *c, int64_t last_base_offset, st
 
     free(inputs);
     if (e == ERR_NONE)
-        e = log_sync_folder(l, why);
+        e = sync_swap(l, why);
     if (e == ERR_NONE)
         e = rename_indexes(c, SUFFIX_SWAP, "", why);
     if (e == ERR_NONE)
@@ -285,7 +297,7 @@ static enum err complete(struct cleaned_segment *c, int64_t last_base_offset, st
     if (e == ERR_NONE && c->segment->aborted == NULL)
         log_discard_file(l, c->segment->base_offset, ".txnindex");
     if (e == ERR_NONE)
-        e = log_sync_folder(l, why);
+        e = sync_swap(l, why);
     segment_view_drop(&keep_open);
     return e;
 }
@@ -300,13 +312,13 @@ enum err cleaned_segment_swap(struct cleaned_segment *c, int64_t last_base_offse
     if (e != ERR_NONE)
         return e;
     if (!MUTANT(85))
-        e = log_sync_folder(c->log, why); /* K6 */
+        e = sync_swap(c->log, why); /* K6 */
     if (e == ERR_NONE)
         e = complete(c, last_base_offset, why);
     if (e != ERR_NONE) /* K7; `structure` is still held, so no other change can come between */
         log_failed(c->log, ERR_IO, why);
     else
-        cleaned_segment_close_idle(c->log, c->segment);
+        log_descriptors_close(c->log, c->segment);
     release(c);
     return e == ERR_NONE ? ERR_NONE : ERR_IO;
 }
@@ -350,23 +362,4 @@ void cleaned_segment_discard(struct cleaned_segment *c)
     mutex_unlock(&l->structure);
     release(c);
     log_kick(l);
-}
-
-void cleaned_segment_close_idle(struct log *l, struct segment *s)
-{
-    struct file **places[] = {&s->file, &s->offsets.file, &s->times.file};
-    struct file *files[ARRAY_COUNT(places)] = {NULL};
-
-    mutex_lock(&l->lock);
-    bool is_idle = s->sealed && !s->dirty && !s->index_dirty && !l->syncing && s->views == 0;
-
-    for (size_t i = 0; i < ARRAY_COUNT(places) && is_idle; i++) {
-        files[i] = *places[i];
-        *places[i] = NULL;
-    }
-    mutex_unlock(&l->lock);
-    for (size_t i = 0; i < ARRAY_COUNT(files); i++) {
-        if (files[i] != NULL)
-            file_unref(files[i]);
-    }
 }

@@ -47,8 +47,4 @@ MUST_USE enum err cleaned_segment_swap(struct cleaned_segment *c, int64_t last_b
 /* Removes the files, if there are any. The caller does not hold `structure`. */
 void cleaned_segment_discard(struct cleaned_segment *c);
 
-/* Closes the files of a rolled segment unless they are in use, so that a round over thousands of
- * segments does not use up the descriptors. */
-void cleaned_segment_close_idle(struct log *l, struct segment *s);
-
 #endif

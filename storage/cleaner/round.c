@@ -274,7 +274,7 @@ static bool input_has_ended(const struct round *r)
 static void next_input(struct round *r)
 {
     if (r->inputs[r->at].was_closed)
-        cleaned_segment_close_idle(r->log, r->inputs[r->at].segment);
+        log_descriptors_close(r->log, r->inputs[r->at].segment);
     r->at++;
     segment_scan_restart(&r->scan);
 }

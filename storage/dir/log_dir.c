@@ -74,6 +74,7 @@ void log_manager_unref(struct log_manager *m)
         free(list_entry(n, struct unnamed, node));
     cleaner_free(m->cleaner);
     free_dirs(m);
+    descriptor_share_deinit(&m->shared.descriptors);
     hmap_deinit(&m->by_id);
     free(m->sorted);
     mutex_deinit(&m->lock);
@@ -273,6 +274,7 @@ enum err log_manager_new(const struct log_manager_options *o, bool adopt, struct
     list_init(&m->removals);
     m->dirs = xcalloc((size_t)o->dir_count, sizeof *m->dirs);
     m->dir_count = o->dir_count;
+    descriptor_share_init(&m->shared.descriptors, m->env, o->open_logs_max, m->dirs, m->dir_count);
     m->started_clean = true;
     m->cleaner = new_cleaner(m);
     for (int i = 0; i < o->dir_count; i++)

@@ -45,8 +45,8 @@ struct log_manager_options {
     int64_t retention_check_ms;     /* log.retention.check.interval.ms */
     int64_t checkpoint_interval_ms; /* log.flush.offset.checkpoint.interval.ms */
     int64_t sync_behind_ms;         /* every written partition is fdatasynced within this: 30 s */
-    /* With more logs than these open (1-3 descriptors each), those not in use are closed sooner,
-     * and recovery closes the further ones at once; 0: no limit. */
+    /* The logs' share of the file descriptors (storage/log/log_descriptors.h); 0: no limit. With
+     * more logs than this in use, the idle ones are closed sooner. */
     int64_t open_logs_max;
     /* What the quorum needs free on the file system of metadata.log.dir. It may change at any time,
      * and the reserve there grows to cover it. NULL: nothing. */

@@ -478,10 +478,7 @@ static void recover_folder(struct dir_opening *d, const struct pending *p)
     if (recovery_point <= 0 && start <= 0 && log_offline_reason(l) == NULL)
         renew_identity(l);
     log_manager_insert(m, l);
-
-    int64_t most = m->options.open_logs_max / m->dir_count;
-
-    if (most > 0 && atomic_load(&d->recovered) >= most)
+    if (!log_descriptors_keep_recovered(l))
         log_close_files(l); /* whose tail is unsynced: a descriptor that nothing else would free */
 }
 

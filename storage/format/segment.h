@@ -50,6 +50,7 @@ struct segment {
     bool index_checked;   /* the files hold what is said of them here; log_check_indexes() */
     int64_t limit_wanted; /* where a read ended that must be loaded; 0: none */
     uint8_t idle_ticks;   /* seconds since it was read or written */
+    uint64_t last_used;   /* see log_descriptors_note_use() */
     bool is_gone;         /* deleted or replaced: whoever holds this one looks again */
     uint64_t handed_end;  /* readers were given bytes of it as far as that (S2) */
     atomic_int views;     /* that are out */

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/descriptors.h"
 #include "protocol/records/crc32c.h"
 
 void txn_index_deinit(struct txn_index *x)
@@ -117,8 +118,11 @@ enum err txn_index_cut(struct env *env, const char *path, uint32_t count, struct
 {
     uint64_t size = (uint64_t)count * TXN_INDEX_ENTRY_BYTES;
     struct file *f;
-    enum err e = file_open(env, path, 0, &f, why);
+    enum err e;
 
+    do { /* the records are truncated already, so a failure would take the log offline */
+        e = file_open(env, path, 0, &f, why);
+    } while (descriptors_awaited(env, e));
     if (e != ERR_NONE)
         return e == ERR_NOT_FOUND ? ERR_NONE : e;
     if (file_size(f) > size) {

@@ -685,6 +685,7 @@ static enum err plan_read(struct log *l, const struct log_read_options *o, struc
         (s->offsets.stored_count > 0 && s->offsets.file == NULL))
         return ERR_AGAIN;
     segment_view_take(s, &p->view);
+    log_descriptors_note_use(l, s);
     p->view.resident_only = true;
     p->start_known =
         o->offset == s->base_offset || hint_find(l, o->offset, s->base_offset, &p->start);

@@ -5,6 +5,7 @@
  *   log.sync_lock  one sync at a time; held across disk waits, pool threads only
  *   log.structure  one structural change at a time (grow, roll, store indexes, trim, delete,
  *                  truncate, recover); held across disk waits, so only pool threads take it
+ *   log.opening, and then descriptor_share.lock
  *   log.lock       short; the log's fields
  *   log_dir.lock   short; lists of logs
  * `lock` and log_dir.lock are not held when a job is submitted or an observer is called.
@@ -19,6 +20,7 @@
 #include "storage/format/leader_epoch.h"
 #include "storage/format/partition_files.h"
 #include "storage/log/log.h"
+#include "storage/log/log_descriptors.h"
 #include "storage/log/log_space.h"
 #include "storage/format/producer_state.h"
 #include "storage/format/published.h"
@@ -136,6 +138,7 @@ struct log {
     bool working;            /* the job is queued or runs */
     bool room_closed;        /* a structural change is under way: appends wait */
     bool roll_wanted;
+    bool recovering;      /* log_recover() runs */
     bool truncating;      /* the recovery point stays where the truncation put it */
     _Atomic bool closed;  /* deleted, or the manager closes; jobs look without `lock` */
     bool directory_dirty; /* names were added that are not synced */
@@ -199,6 +202,7 @@ struct log_dir_shared {
      * mount. A sync of the log directory's file system does not cover them. */
     _Atomic bool spans_file_systems;
     _Atomic bool needs_space; /* appends were refused since retention was last checked */
+    struct descriptor_share descriptors;
     _Atomic uint64_t io_began_ns[IO_SLOTS];
 };
 

@@ -124,6 +124,8 @@ enum err log_load(struct log *l, int64_t offset, size_t bytes)
 
     if (s == NULL)
         return ERR_NONE;
+    if (!log_descriptors_may_send(l, s))
+        e = ERR_NO_DESCRIPTORS;
     for (int i = 0; e == ERR_AGAIN && i < ATTEMPTS_MAX; i++)
         e = load(l, s, offset, bytes, &why);
     if (is_gone(l, s, e))

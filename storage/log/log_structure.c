@@ -63,6 +63,18 @@ void log_failed(struct log *l, enum err e, const struct errmsg *why)
     mutex_unlock(&l->lock);
 }
 
+static enum err open_held(struct log *l, const char *path, unsigned flags, struct file **out,
+                          struct errmsg *why)
+{
+    enum err e;
+
+    log_descriptors_take(l);
+    do {
+        e = file_open(l->env, path, flags | log_descriptors_open_flags(l), out, why);
+    } while (log_descriptors_awaited(l, e));
+    return e;
+}
+
 /* One that is gone is a hint that is gone: log_check_indexes() makes it anew. */
 static enum err open_index(struct log *l, struct segment *s, const char *suffix, struct file **out,
                            struct errmsg *why)
@@ -71,7 +83,7 @@ static enum err open_index(struct log *l, struct segment *s, const char *suffix,
 
     segment_path(l, s->base_offset, suffix, path);
 
-    enum err e = file_open(l->env, path, 0, out, why);
+    enum err e = open_held(l, path, 0, out, why);
 
     if (e != ERR_NOT_FOUND)
         return e;
@@ -96,8 +108,6 @@ static enum err open_closed(struct log *l, struct segment *s, struct errmsg *why
     bool need_times = s->times.file == NULL && s->times.stored_count > 0;
     uint64_t size = s->size_bytes;
     bool active = s == log_active(l);
-    /* A log that was cut, and cannot be read to learn its producers anew, would go offline. */
-    unsigned held = l->truncating ? 0 : FILE_HELD;
 
     mutex_unlock(&l->lock);
     if (closed)
@@ -107,7 +117,7 @@ static enum err open_closed(struct log *l, struct segment *s, struct errmsg *why
     int slot = log_dir_io_begin(l->dir);
 
     if (need_log)
-        e = file_open(l->env, path, held, &log_file, why);
+        e = open_held(l, path, 0, &log_file, why);
     if (e == ERR_NONE && log_file != NULL && file_size(log_file) < size) {
         errmsg_set(why, "%s: found %llu bytes, expected %llu", path,
                    (unsigned long long)file_size(log_file), (unsigned long long)size);
@@ -137,6 +147,7 @@ static enum err open_closed(struct log *l, struct segment *s, struct errmsg *why
             spare[i] = NULL;
         }
         s->idle_ticks = 0;
+        log_descriptors_note_use(l, s);
         log_touch(l);
     }
     mutex_unlock(&l->lock);
@@ -166,16 +177,19 @@ void log_wait_for_openers(struct log *l)
 enum err log_view_segment(struct log *l, struct segment *s, struct segment_view *out,
                           struct errmsg *why)
 {
-    enum err e = open_segment(l, s, why);
+    mutex_lock(&l->opening);
+    s->views++; /* so that no sweep closes one of its files while the next is opened */
 
-    if (e != ERR_NONE)
-        return e;
+    enum err e = open_closed(l, s, why);
+
     mutex_lock(&l->lock);
-    if (s->file == NULL)
+    if (e == ERR_NONE && s->file == NULL)
         e = ERR_AGAIN; /* put to rest meanwhile */
-    else
+    if (e == ERR_NONE)
         segment_view_take(s, out);
+    s->views--;
     mutex_unlock(&l->lock);
+    mutex_unlock(&l->opening);
     return e;
 }
 
@@ -194,7 +208,10 @@ static enum err store_index(struct log *l, struct segment *s, struct index *x, c
     index_view_take(x, &v);
     mutex_unlock(&l->lock);
     if (v.tail_count > 0 || (make && v.stored_count == 0 && v.file == NULL)) {
-        e = index_store(&v, l->env, path, &file, why);
+        if (v.file == NULL)
+            e = open_held(l, path, FILE_CREATE, &v.file, why);
+        if (e == ERR_NONE)
+            e = index_store(&v, l->env, path, &file, why);
         if (e == ERR_NONE) {
             mutex_lock(&l->lock);
             index_stored(x, &v, file);
@@ -337,7 +354,7 @@ static enum err create_segment_file(struct log *l, int64_t base, const struct sp
 
     segment_path(l, base, ".log", path);
 
-    enum err e = file_open(l->env, path, FILE_CREATE | FILE_TRUNCATE | FILE_HELD, out, why);
+    enum err e = open_held(l, path, FILE_CREATE | FILE_TRUNCATE, out, why);
 
     if (e != ERR_NONE)
         return e == ERR_NO_DESCRIPTORS ? remove_unused(l, base, e, why) : e;
@@ -761,8 +778,6 @@ void log_rest(struct log *l)
 bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_behind_ms)
 {
     uint64_t now = env_now_ns(l->env);
-    struct file *files[48];
-    int n = 0;
 
     mutex_lock(&l->lock);
     if (atomic_exchange(&l->active, false))
@@ -783,21 +798,8 @@ bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_beh
                (dirty_ms >= sync_behind_ms / 2 || dirty_ms >= l->config.flush_ms ||
                 l->idle_ticks >= IDLE_TICKS_MAX - 1);
 
-    /* Segments that nobody reads any more give their descriptors back; not while a cut looks for
-     * its place in one. */
-    for (int i = 0; i < l->segment_count && n + 3 <= (int)ARRAY_COUNT(files); i++) {
-        struct segment *s = l->segments[i];
-
-        if (!s->sealed || s->dirty || s->index_dirty || l->syncing || s->views > 0)
-            continue;
-        if (s->idle_ticks < IDLE_TICKS_MAX && !crowded)
-            s->idle_ticks++;
-        else
-            n = take_files(s, files, n);
-    }
     mutex_unlock(&l->lock);
-    for (int i = 0; i < n; i++)
-        file_unref(files[i]);
+    log_descriptors_tick(l, crowded);
     log_kick(l);
     return due;
 }
@@ -850,6 +852,8 @@ void log_work(struct job *j)
         mutex_unlock(&l->lock);
         if (work == 0)
             break;
+        if ((work & LOG_WORK_ROOM) && log_descriptors_need_sync(l))
+            log_sync(l);
         mutex_lock(&l->structure);
         if (work & LOG_WORK_REPORT_OFFLINE)
             report_offline(l);

@@ -86,8 +86,11 @@ enum err log_sync_folder(struct log *l, struct errmsg *why)
     log_path(l, "", path);
 
     int slot = log_dir_io_begin(l->dir);
-    enum err e = dir_sync(l->env, path, why);
+    enum err e;
 
+    do {
+        e = dir_sync(l->env, path, why);
+    } while (log_descriptors_awaited(l, e));
     log_dir_io_end(l->dir, slot);
     return e;
 }

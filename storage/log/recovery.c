@@ -660,6 +660,8 @@ static enum err recover_segments(struct recovery *r, const struct folder *f)
             segment_seal(s);
             e = log_store_indexes(r->l, s, &r->why);
         }
+        if (e == ERR_NONE)
+            e = log_descriptors_limit_recovery(r->l, &r->why);
     }
     /* No segment at all: what was synced was there, under a name that was synced. */
     if (e == ERR_NONE && f->segment_count == 0 && r->recovery_point > 0) {
@@ -1014,6 +1016,7 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
     char path[LOG_PATH_MAX];
     struct folder f;
 
+    l->recovering = true;
     log_path(l, "", path);
 
     enum err e = read_folder(l, &f, &r.why);
@@ -1047,6 +1050,9 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
         numbers_of_offline(l, recovery_point, start_offset);
     }
     close_files(l);
+    mutex_lock(&l->lock);
+    l->recovering = false;
+    mutex_unlock(&l->lock);
     if (r.cut) {
         l->older_cuts = f.cuts;
         l->older_cut_count = f.cut_count;

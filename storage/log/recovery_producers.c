@@ -2,6 +2,7 @@
  * batches, during recovery and while the broker runs. */
 #include <stdlib.h>
 
+#include "protocol/base/descriptors.h"
 #include "protocol/base/mutant.h"
 #include "storage/log/log_aborted.h"
 #include "storage/log/log_internal.h"
@@ -43,6 +44,7 @@ static enum err replay_segment(struct replay *p, struct segment *s, struct errms
     }
     free(buffer);
     segment_view_drop(&v);
+    log_descriptors_close(p->l, s);
     if (e == ERR_CORRUPT) {
         struct errmsg what = *why;
 
@@ -82,12 +84,16 @@ static bool load_snapshot(struct log *l, struct producer_state *into, const stru
         struct errmsg why = {""};
         uint8_t *p;
         size_t size;
+        enum err e;
 
         if (f->snapshots[i] > end)
             continue;
         segment_file_name(f->snapshots[i], ".snapshot", name);
         log_path(l, name, path);
-        if (file_slurp(l->env, path, SMALL_FILE_BYTES_MAX, &p, &size, &why) != ERR_NONE)
+        do { /* without this snapshot, producers of deleted segments might be forgotten (P5) */
+            e = file_slurp(l->env, path, SMALL_FILE_BYTES_MAX, &p, &size, &why);
+        } while (descriptors_awaited(l->env, e));
+        if (e != ERR_NONE)
             continue;
 
         bool sound = producer_state_decode(into, p, size, &why) == ERR_NONE;
@@ -118,15 +124,12 @@ static bool knows_nothing(const struct log *l)
  * be taken for stored. So before anything is appended none can come back. */
 static enum err forget_snapshots(struct log *l, struct errmsg *why)
 {
-    char path[LOG_PATH_MAX];
-
     mutex_lock(&l->lock);
     bool gone = l->snapshot_gone;
 
     l->snapshot_gone = false;
     mutex_unlock(&l->lock);
-    log_path(l, "", path);
-    return gone ? dir_sync(l->env, path, why) : ERR_NONE;
+    return gone ? log_sync_folder(l, why) : ERR_NONE;
 }
 
 /* The process may know a later state than the files do. */
@@ -173,11 +176,12 @@ static enum err load_producers(struct log *l, struct aborted_files *files, struc
     struct producer_state state, old;
     struct replay p = {.l = l, .producers = &state, .aborted = true, .until = INT64_MAX};
     int64_t end = log_end_offset(l);
+    enum err e;
 
     log_path(l, "", path);
-
-    enum err e = folder_read(l->env, path, &f, why);
-
+    do {
+        e = folder_read(l->env, path, &f, why);
+    } while (log_descriptors_awaited(l, e));
     if (e != ERR_NONE)
         return e;
     /* One that stays would be believed once the log has grown beyond it. */

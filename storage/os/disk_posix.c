@@ -26,18 +26,19 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
+#include "protocol/base/descriptors.h"
 #include "storage/os/disk_pages.h"
 
-#define MEMCPY_BELOW_BYTES ((size_t)32 << 10)
-#define MAP_BYTES_MAX      ((uint64_t)64 << 20) /* a larger step is written by pwrite */
-#define WINDOWS_MAX        3                    /* the one before, the current, the next */
-#define PROBE_EVERY_BYTES  ((uint64_t)128 << 10)
-#define FRESH_BYTES        ((uint64_t)64 << 10)
-#define PROBES_MAX         64
-#define LOAD_CHUNK_BYTES   ((size_t)64 << 10)
-#define LOAD_CHUNKS_MAX    32 /* of one read */
-#define LIST_ENTRIES_MAX   10000000u
-#define DESCRIPTORS_KEPT   ((rlim_t)128) /* or a quarter, where there are few */
+#define MEMCPY_BELOW_BYTES  ((size_t)32 << 10)
+#define MAP_BYTES_MAX       ((uint64_t)64 << 20) /* a larger step is written by pwrite */
+#define WINDOWS_MAX         3                    /* the one before, the current, the next */
+#define PROBE_EVERY_BYTES   ((uint64_t)128 << 10)
+#define FRESH_BYTES         ((uint64_t)64 << 10)
+#define PROBES_MAX          64
+#define LOAD_CHUNK_BYTES    ((size_t)64 << 10)
+#define LOAD_CHUNKS_MAX     32 /* of one read */
+#define LIST_ENTRIES_MAX    10000000u
+#define DESCRIPTOR_PAUSE_US 10000
 
 /* When a small step is mapped; see is_dense(). */
 #define DENSE_WRITE_BYTES_MAX ((uint64_t)1 << 10)
@@ -56,6 +57,7 @@
 /* One mapped step of a file. Views hold it, so that it stays mapped while they are out (S2). */
 struct window {
     atomic_int refs;
+    struct env *env;
     uint8_t *base;
     uint64_t begin, end; /* file offsets; begin is a page boundary */
 };
@@ -177,6 +179,7 @@ static void window_unref(struct window *w)
     if (atomic_fetch_sub_explicit(&w->refs, 1, memory_order_acq_rel) != 1)
         return;
     (void)munmap(w->base, (size_t)(w->end - w->begin));
+    w->env->mappings--;
     free(w);
 }
 
@@ -195,9 +198,10 @@ static void populate(void *p, size_t size)
 /* Maps [begin, end), which fallocate has made. Failure is no error: pwrite serves as well. */
 static struct window *window_new(struct posix_file *f, uint64_t begin, uint64_t end)
 {
+    struct env *env = f->base.env;
     uint64_t from = page_floor(begin);
 
-    if (end - from > MAP_BYTES_MAX)
+    if (end - from > MAP_BYTES_MAX || (env->mappings_max > 0 && env->mappings >= env->mappings_max))
         return NULL;
     catch_bus_errors();
 
@@ -215,7 +219,8 @@ static struct window *window_new(struct posix_file *f, uint64_t begin, uint64_t 
 
     struct window *w = xmalloc(sizeof *w);
 
-    *w = (struct window){.refs = 1, .base = p, .begin = from, .end = end};
+    env->mappings++;
+    *w = (struct window){.refs = 1, .env = env, .base = p, .begin = from, .end = end};
     return w;
 }
 
@@ -276,7 +281,13 @@ static bool is_of_the_last(int fd)
 
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY)
         return false;
-    return (rlim_t)fd >= limit.rlim_cur - MIN(DESCRIPTORS_KEPT, limit.rlim_cur / 4);
+    return fd >= descriptors_reserve_start((int64_t)limit.rlim_cur);
+}
+
+static void posix_await_descriptor(struct env *env)
+{
+    (void)env;
+    (void)usleep(DESCRIPTOR_PAUSE_US);
 }
 
 static enum err posix_open(struct env *env, const char *path, unsigned flags, struct file **out,
@@ -347,6 +358,11 @@ static void posix_unref(struct file *file)
     mutex_deinit(&f->lock);
     free(f->path);
     free(f);
+}
+
+static bool posix_is_shared(const struct file *file)
+{
+    return atomic_load_explicit(&posix(file)->refs, memory_order_relaxed) > 1;
 }
 
 static uint64_t posix_size(const struct file *file)
@@ -947,6 +963,7 @@ static const struct file_ops posix_file_ops = {
     .trim = posix_trim,
     .truncate = posix_truncate,
     .descriptor = posix_descriptor,
+    .is_shared = posix_is_shared,
 };
 
 /* ---- directories ---- */
@@ -1313,6 +1330,7 @@ const struct disk_ops disk_posix_ops = {
     .space = posix_space,
     .lock = posix_lock,
     .identify = posix_identify,
+    .await_descriptor = posix_await_descriptor,
     .detach = disk_pages_detach,
     .pause = disk_pages_pause,
 };

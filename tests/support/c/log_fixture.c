@@ -74,6 +74,7 @@ void log_fixture_open(struct log_fixture *f)
         .retention_check_ms = 300000,
         .checkpoint_interval_ms = 60000,
         .sync_behind_ms = 30000,
+        .open_logs_max = f->descriptors,
         .incarnation = {{++f->life}},
         .default_config = f->config,
         .high_watermark = high_watermark,

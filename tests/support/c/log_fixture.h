@@ -19,6 +19,7 @@ struct log_fixture {
     char dir[512];
     int64_t high_watermark; /* -1: the log's end */
     int64_t reserve_bytes;  /* 0 */
+    int64_t descriptors;    /* the share of the logs; 0: no limit */
     uint8_t life;           /* counts log_fixture_open(); the first byte of each incarnation */
     bool opened;            /* open_all has reported */
     struct logger *logger;  /* NULL; set it before log_fixture_open() */

@@ -1102,15 +1102,15 @@ static void peers_come_in_when_clients_fill_the_limit(void **state)
 
     (void)state;
     assert_int_equal(connection_limits_max(c, NULL, &c->listeners[0], 1000), 10);
-    assert_int_equal(connection_limits_max(c, NULL, &c->listeners[0], 8), 6);
+    assert_int_equal(connection_limits_max(c, NULL, &c->listeners[0], 48), 6);
     config_free(c);
     c = load_ok("node.id=1\nlisteners=A://127.0.0.1:9092,B://127.0.0.1:9094\n"
                 "listener.security.protocol.map=A:PLAINTEXT,B:PLAINTEXT\n"
-                "inter.broker.listener.name=B\nmax.connections=900\n");
+                "inter.broker.listener.name=B\nmax.connections=900\nworkers=2\n");
     assert_int_equal(connection_limits_max(c, NULL, &c->listeners[0], 0), 900);
     assert_int_equal(connection_limits_max(c, NULL, &c->listeners[1], 0), INT64_MAX);
-    assert_int_equal(connection_limits_max(c, NULL, &c->listeners[0], 1000), 704);
-    assert_int_equal(connection_limits_max(c, NULL, &c->listeners[1], 1000), 750);
+    assert_int_equal(connection_limits_max(c, NULL, &c->listeners[0], 1000), 527);
+    assert_int_equal(connection_limits_max(c, NULL, &c->listeners[1], 1000), 562);
     config_free(c);
 }
 
