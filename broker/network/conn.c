@@ -1,4 +1,4 @@
-#include "broker/network/conn.h"
+#include "broker/network/conn_internal.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,44 +21,6 @@
  * so that the rest is received in place. */
 #define LARGE_FRAME_BYTES WORKER_SCRATCH_BYTES
 #define SHORT_READ_BYTES  4096
-/* A frame that has begun must go on. */
-#define FRAME_STALL_NS (60ull * 1000000000u)
-
-struct conn {
-    struct list_node node;           /* worker->conns or worker->dormant */
-    struct list_node flush_node;     /* worker->flush */
-    struct list_node readable_node;  /* worker->readable, or a list of receive_together() */
-    struct list_node starved_node;   /* worker->starved */
-    struct list_node postponed_node; /* worker->postponed */
-    struct worker *worker;
-    struct stream *stream;
-    const struct listener_config *listener;
-    struct principal *principal;
-    struct authenticator *authenticator; /* NULL: no SASL */
-    struct list requests;                /* in order of arrival */
-    /* This request and all before it let a Produce start behind them (C1). NULL: none is known. */
-    struct list_node *passed;
-    int request_count;
-    int64_t inflight_bytes;
-    struct ioqueue out;
-    uint8_t length[FRAME_LENGTH_SIZE]; /* of the frame that is arriving */
-    size_t length_have;
-    struct iobuf *frame; /* being filled */
-    size_t frame_have;
-    bool large_frames;      /* the last one was */
-    struct iobuf *leftover; /* read from the socket and not looked at yet (C3) */
-    size_t leftover_offset;
-    struct quota_cache quotas;
-    struct loop_timer unmute;
-    uint64_t muted_until_ns; /* 0: it is not muted */
-    uint64_t active_ns;
-    uint64_t live_index;
-    uint64_t job_cost_ns;
-    bool blocked;      /* the socket takes no more for now */
-    bool reading_over; /* the peer ended its side, or sent what cannot be followed */
-    bool hung_up;      /* nothing can be sent any more; pump_on() reads what has arrived (C6) */
-    bool pumping;
-};
 
 const char *conn_peer(const struct conn *c)
 {
@@ -201,7 +163,7 @@ void conn_log_refusal(const struct conn *c, const struct refusal *why)
 }
 
 /* The peer sent something that cannot be answered (C4): what came before is still served. */
-static void refuse(struct conn *c, const struct refusal *why)
+void conn_refuse(struct conn *c, const struct refusal *why)
 {
     counter_add(&c->worker->metrics.bad_requests, 1);
     conn_log_refusal(c, why);
@@ -522,7 +484,7 @@ static void frame_whole(struct conn *c)
     struct request *r = dispatch_parse(c, c->worker, c->listener, frame, &why);
 
     if (r == NULL) {
-        refuse(c, &why);
+        conn_refuse(c, &why);
         return;
     }
     account(c, (int64_t)r->frame_bytes);
@@ -546,7 +508,7 @@ static void refuse_length(struct conn *c, enum err e)
         why.kind = "too short";
         errmsg_set(&why.text, "no Kafka request has a length of %d bytes", length);
     }
-    refuse(c, &why);
+    conn_refuse(c, &why);
 }
 
 /* A1 to A3 of authenticator.h. A bare token may have any length, also 0. */
@@ -703,7 +665,7 @@ static bool is_held_up(const struct conn *c)
            !request_is_produce(first);
 }
 
-static bool may_read(const struct conn *c)
+bool conn_may_read(const struct conn *c)
 {
     if (c->reading_over || c->leftover != NULL || c->muted_until_ns != 0 ||
         !(c->frame != NULL || may_take_more(c)) || is_held_up(c))
@@ -714,7 +676,7 @@ static bool may_read(const struct conn *c)
 /* The same, and takes the right to finish when that is what lets it read. */
 static bool begin_reading(struct conn *c)
 {
-    if (!may_read(c))
+    if (!conn_may_read(c))
         return false;
     if (is_starved(c))
         c->worker->finishing = c;
@@ -759,7 +721,7 @@ static bool may_receive_together(const struct conn *c)
 {
     return c->worker->batch != NULL && c->frame == NULL && !c->large_frames && !c->hung_up &&
            !authenticator_is_pending(c->authenticator) && !list_linked(&c->postponed_node) &&
-           may_read(c);
+           conn_may_read(c);
 }
 
 /* Returns whether the socket had no more bytes. */
@@ -836,7 +798,7 @@ void conn_resume_starved(struct worker *w)
         struct conn *c = list_entry(n, struct conn, starved_node);
 
         update_interest(c);
-        if (may_read(c))
+        if (conn_may_read(c))
             touch(c); /* its silence was ours */
     }
 }
@@ -885,57 +847,4 @@ void conn_open(struct worker *w, struct stream *s, const struct listener_config 
     worker_count_connection(w, listener, 1);
     stream_attach(s, w->loop, on_event, c);
     update_interest(c);
-}
-
-static void refuse_stalled(struct conn *c)
-{
-    struct refusal why = {.kind = "stalled"};
-
-    errmsg_set(&why.text, "a request stopped arriving for %llu s, after %zu of %zu bytes",
-               FRAME_STALL_NS / 1000000000u, c->length_have + c->frame_have,
-               sizeof c->length + (c->frame != NULL ? c->frame->len : 0));
-    refuse(c, &why);
-}
-
-static uint64_t idle_for_ns(const struct conn *c, uint64_t now_ns)
-{
-    return now_ns > c->active_ns ? now_ns - c->active_ns : 0;
-}
-
-/* C7. Whatever arrives next calls touch(), which puts the connection back into worker->conns. */
-static bool may_become_dormant(const struct conn *c)
-{
-    struct list_node *last = c->worker->dormant.head.prev;
-
-    return c->frame == NULL && c->length_have == 0 && c->leftover == NULL &&
-           list_empty(&c->requests) &&
-           (list_empty(&c->worker->dormant) || conn_of_node(last)->active_ns <= c->active_ns);
-}
-
-void conn_check_idle(struct worker *w, uint64_t now_ns)
-{
-    uint64_t idle_max_ns = (uint64_t)w->node->config->connections_max_idle_ms * 1000000u;
-    struct list_node *first;
-
-    while ((first = list_first(&w->dormant)) != NULL &&
-           idle_for_ns(conn_of_node(first), now_ns) >= idle_max_ns)
-        conn_close(conn_of_node(first));
-    list_for_each_safe (n, &w->conns) {
-        struct conn *c = list_entry(n, struct conn, node);
-        uint64_t idle_ns = idle_for_ns(c, now_ns);
-
-        if (idle_ns < FRAME_STALL_NS && idle_ns < idle_max_ns)
-            return; /* sorted: the rest has been active since */
-        /* What we do not read for now is not the peer's fault. */
-        if ((c->frame != NULL || c->length_have > 0) && may_read(c) && idle_ns >= FRAME_STALL_NS) {
-            refuse_stalled(c);
-            conn_close(c);
-        } else if (idle_ns >= idle_max_ns && (list_empty(&c->requests) || c->blocked ||
-                                              c->reading_over || c->muted_until_ns != 0)) {
-            conn_close(c);
-        } else if (may_become_dormant(c)) {
-            list_remove(&c->node);
-            list_push_back(&w->dormant, &c->node);
-        }
-    }
 }

@@ -1,0 +1,62 @@
+/* broker/network/conn_idle.c -- closes the connections that are idle or have stalled. */
+#include "broker/network/conn_internal.h"
+
+#include "broker/context/node_context.h"
+#include "broker/network/dispatch.h"
+
+/* A frame that has begun must go on. */
+#define FRAME_STALL_NS (60ull * 1000000000u)
+
+static void refuse_stalled(struct conn *c)
+{
+    struct refusal why = {.kind = "stalled"};
+
+    errmsg_set(&why.text, "a request stopped arriving for %llu s, after %zu of %zu bytes",
+               FRAME_STALL_NS / 1000000000u, c->length_have + c->frame_have,
+               sizeof c->length + (c->frame != NULL ? c->frame->len : 0));
+    conn_refuse(c, &why);
+}
+
+static uint64_t idle_for_ns(const struct conn *c, uint64_t now_ns)
+{
+    return now_ns > c->active_ns ? now_ns - c->active_ns : 0;
+}
+
+/* C7. Whatever arrives next calls touch(), which puts the connection back into worker->conns. */
+static bool may_become_dormant(const struct conn *c)
+{
+    struct list_node *last = c->worker->dormant.head.prev;
+
+    return c->frame == NULL && c->length_have == 0 && c->leftover == NULL &&
+           list_empty(&c->requests) &&
+           (list_empty(&c->worker->dormant) || conn_of_node(last)->active_ns <= c->active_ns);
+}
+
+void conn_check_idle(struct worker *w, uint64_t now_ns)
+{
+    uint64_t idle_max_ns = (uint64_t)w->node->config->connections_max_idle_ms * 1000000u;
+    struct list_node *first;
+
+    while ((first = list_first(&w->dormant)) != NULL &&
+           idle_for_ns(conn_of_node(first), now_ns) >= idle_max_ns)
+        conn_close(conn_of_node(first));
+    list_for_each_safe (n, &w->conns) {
+        struct conn *c = list_entry(n, struct conn, node);
+        uint64_t idle_ns = idle_for_ns(c, now_ns);
+
+        if (idle_ns < FRAME_STALL_NS && idle_ns < idle_max_ns)
+            return; /* sorted: the rest has been active since */
+        /* What we do not read for now is not the peer's fault. */
+        if ((c->frame != NULL || c->length_have > 0) && conn_may_read(c) &&
+            idle_ns >= FRAME_STALL_NS) {
+            refuse_stalled(c);
+            conn_close(c);
+        } else if (idle_ns >= idle_max_ns && (list_empty(&c->requests) || c->blocked ||
+                                              c->reading_over || c->muted_until_ns != 0)) {
+            conn_close(c);
+        } else if (may_become_dormant(c)) {
+            list_remove(&c->node);
+            list_push_back(&w->dormant, &c->node);
+        }
+    }
+}

@@ -1,0 +1,51 @@
+/* broker/network/conn_internal.h -- what conn.c and the conn_*.c files share. */
+#ifndef FLUXMQ_BROKER_CONN_INTERNAL_H
+#define FLUXMQ_BROKER_CONN_INTERNAL_H
+
+#include "broker/network/conn.h"
+
+#include "broker/network/client_quota.h"
+#include "protocol/wire/frame.h"
+
+struct conn {
+    struct list_node node;           /* worker->conns or worker->dormant */
+    struct list_node flush_node;     /* worker->flush */
+    struct list_node readable_node;  /* worker->readable, or a list of receive_together() */
+    struct list_node starved_node;   /* worker->starved */
+    struct list_node postponed_node; /* worker->postponed */
+    struct worker *worker;
+    struct stream *stream;
+    const struct listener_config *listener;
+    struct principal *principal;
+    struct authenticator *authenticator; /* NULL: no SASL */
+    struct list requests;                /* in order of arrival */
+    /* This request and all before it let a Produce start behind them (C1). NULL: none is known. */
+    struct list_node *passed;
+    int request_count;
+    int64_t inflight_bytes;
+    struct ioqueue out;
+    uint8_t length[FRAME_LENGTH_SIZE]; /* of the frame that is arriving */
+    size_t length_have;
+    struct iobuf *frame; /* being filled */
+    size_t frame_have;
+    bool large_frames;      /* the last one was */
+    struct iobuf *leftover; /* read from the socket and not looked at yet (C3) */
+    size_t leftover_offset;
+    struct quota_cache quotas;
+    struct loop_timer unmute;
+    uint64_t muted_until_ns; /* 0: it is not muted */
+    uint64_t active_ns;
+    uint64_t live_index;
+    uint64_t job_cost_ns;
+    bool blocked;      /* the socket takes no more for now */
+    bool reading_over; /* the peer ended its side, or sent what cannot be followed */
+    bool hung_up;      /* nothing can be sent any more; pump_on() reads what has arrived (C6) */
+    bool pumping;
+};
+
+/* The peer sent something that cannot be answered (C4). */
+void conn_refuse(struct conn *c, const struct refusal *why);
+/* Whether the limits allow reading the socket. */
+bool conn_may_read(const struct conn *c);
+
+#endif
