@@ -135,8 +135,8 @@ void conn_close(struct conn *c)
         list_remove(&c->readable_node);
     if (list_linked(&c->starved_node))
         list_remove(&c->starved_node);
-    if (list_linked(&c->postponed_node))
-        list_remove(&c->postponed_node);
+    if (conn_is_postponed(c))
+        fair_queue_remove(&w->postponed, &c->postponed_node);
     atomic_fetch_sub(&w->conn_count, 1);
     connection_limits_close(&w->node->connections, stream_peer_host(c->stream));
     counter_add(&w->metrics.connections_closed, 1);
@@ -238,8 +238,7 @@ static void gather(struct conn *c)
     }
 }
 
-/* Returns false when the connection has gone. */
-static bool flush(struct conn *c)
+bool conn_flush(struct conn *c)
 {
     if (c->out.bytes_total > 0 && !c->blocked) {
         enum err e = stream_send(c->stream, &c->out);
@@ -256,7 +255,7 @@ static bool flush(struct conn *c)
     return true;
 }
 
-/* CB. The connections stay in worker->flush, so flush() sends the rest and sees the errors. */
+/* CB. The connections stay in worker->flush, so conn_flush() sends the rest and sees the errors. */
 static void send_together(struct worker *w)
 {
     struct stream_transfer transfers[STREAM_BATCH_MAX];
@@ -268,7 +267,7 @@ static void send_together(struct worker *w)
         for (; n != &w->flush.head && count < STREAM_BATCH_MAX; n = n->next) {
             struct conn *c = list_entry(n, struct conn, flush_node);
 
-            if (c->out.bytes_total == 0 || c->blocked)
+            if (c->out.bytes_total == 0 || c->blocked || conn_postpones_send(c))
                 continue;
             transfers[count++] = (struct stream_transfer){.stream = c->stream, .out = &c->out};
             touch(c);
@@ -288,7 +287,7 @@ void conn_flush_all(struct worker *w)
     while ((n = list_pop_front(&w->flush)) != NULL) {
         struct conn *c = list_entry(n, struct conn, flush_node);
 
-        if (flush(c))
+        if (!conn_postpones_send(c) && conn_flush(c))
             pump(c); /* room in the output: what was held back may start */
     }
     conn_resume_starved(w);
@@ -296,6 +295,7 @@ void conn_flush_all(struct worker *w)
 
 void conn_request_answered(struct conn *c, const struct request *r)
 {
+    c->is_follower = c->is_follower || r->is_from_follower;
     if (r->close_after)
         c->passed = NULL;
     if (c->frame != NULL) /* it may have waited for this: its silence was ours */
@@ -376,28 +376,20 @@ static bool may_take_more(const struct conn *c)
 static bool feed_leftover(struct conn *c);
 static bool read_after_hangup(struct conn *c);
 
-static void postpone(struct conn *c)
-{
-    list_push_back(&c->worker->postponed, &c->postponed_node);
-    worker_run_postponed_soon(c->worker);
-}
-
 /* Starts what may start (C5: at least one if it `must`); looks at bytes already read once there is
  * room. Handlers that answer at once come back here through conn_request_answered(): the loop is
  * then already running. */
-static void pump_on(struct conn *c, bool must)
+void conn_pump(struct conn *c, bool must)
 {
     struct request *r;
 
     if (c->pumping)
         return;
     c->pumping = true;
-    while (!list_linked(&c->postponed_node)) {
+    while (!conn_is_postponed(c)) {
         if (c->out.bytes_total < OUT_BYTES_MAX && (r = next_to_start(c)) != NULL) {
-            if (!must && worker_turn_is_long(c->worker)) {
-                postpone(c);
+            if (!must && conn_postpones_start(c))
                 break;
-            }
             must = false;
             r->principal = principal_ref(c->principal);
             if (c->authenticator == NULL || authenticator_admit(c->authenticator, r))
@@ -419,7 +411,7 @@ static void pump_on(struct conn *c, bool must)
 
 static void pump(struct conn *c)
 {
-    pump_on(c, false);
+    conn_pump(c, false);
 }
 
 static void on_unmute(struct loop_timer *t)
@@ -437,19 +429,6 @@ void conn_mute(struct conn *c, uint64_t until_ns)
         return;
     c->muted_until_ns = until_ns;
     loop_timer_set(&c->unmute, until_ns);
-}
-
-void conn_run_postponed(struct worker *w)
-{
-    struct list_node *n;
-
-    while ((n = list_pop_front(&w->postponed)) != NULL) {
-        pump_on(list_entry(n, struct conn, postponed_node), true);
-        if (worker_turn_is_long(w))
-            break;
-    }
-    if (!list_empty(&w->postponed))
-        worker_run_postponed_soon(w);
 }
 
 void conn_request_appended(struct conn *c, struct request *r)
@@ -477,6 +456,7 @@ static void frame_whole(struct conn *c)
     c->large_frames = frame->len >= LARGE_FRAME_BYTES;
     c->frame = NULL;
     c->length_have = 0;
+    c->blocking_checks = 0;
     account(c, -(int64_t)c->frame_have);
     c->frame_have = 0;
 
@@ -646,9 +626,9 @@ static bool may_finish(const struct conn *c)
            (w->finishing == NULL || w->finishing == c);
 }
 
-static bool is_starved(const struct conn *c)
+bool conn_is_starved(const struct conn *c)
 {
-    return c->worker->inflight_bytes >= c->worker->inflight_bytes_max &&
+    return !c->is_follower && c->worker->inflight_bytes >= c->worker->inflight_bytes_max &&
            c->inflight_bytes >= WORKER_SCRATCH_BYTES; /* small requests always get through */
 }
 
@@ -670,7 +650,7 @@ bool conn_may_read(const struct conn *c)
     if (c->reading_over || c->leftover != NULL || c->muted_until_ns != 0 ||
         !(c->frame != NULL || may_take_more(c)) || is_held_up(c))
         return false;
-    return !is_starved(c) || may_finish(c);
+    return !conn_is_starved(c) || may_finish(c);
 }
 
 /* The same, and takes the right to finish when that is what lets it read. */
@@ -678,7 +658,7 @@ static bool begin_reading(struct conn *c)
 {
     if (!conn_may_read(c))
         return false;
-    if (is_starved(c))
+    if (conn_is_starved(c))
         c->worker->finishing = c;
     return true;
 }
@@ -696,13 +676,13 @@ static bool read_after_hangup(struct conn *c)
     return true;
 }
 
-static void on_readable(struct conn *c)
+void conn_receive(struct conn *c)
 {
     size_t total = 0, n = 0;
     enum err e = ERR_NONE;
 
     touch(c);
-    while (e == ERR_NONE && total < READ_BYTES_PER_EVENT && !list_linked(&c->postponed_node) &&
+    while (e == ERR_NONE && total < READ_BYTES_PER_EVENT && !conn_is_postponed(c) &&
            begin_reading(c)) {
         e = read_some(c, &n);
         total += n;
@@ -716,12 +696,19 @@ static void on_readable(struct conn *c)
     pump(c);
 }
 
+static void on_readable(struct conn *c)
+{
+    if (!conn_is_postponed(c) && conn_postpones_read(c))
+        touch(c);
+    else
+        conn_receive(c);
+}
+
 /* CB */
 static bool may_receive_together(const struct conn *c)
 {
     return c->worker->batch != NULL && c->frame == NULL && !c->large_frames && !c->hung_up &&
-           !authenticator_is_pending(c->authenticator) && !list_linked(&c->postponed_node) &&
-           conn_may_read(c);
+           !authenticator_is_pending(c->authenticator) && !conn_is_postponed(c) && conn_may_read(c);
 }
 
 /* Returns whether the socket had no more bytes. */
@@ -776,8 +763,8 @@ static void update_interest(struct conn *c)
              c->worker->inflight_bytes >= c->worker->inflight_bytes_max)
         list_push_back(&c->worker->starved, &c->starved_node);
     stream_want(c->stream, c->hung_up ? 0 : want);
-    if (c->hung_up && want != 0 && !list_linked(&c->postponed_node))
-        postpone(c);
+    if (c->hung_up && want != 0)
+        conn_postpone(c, 0);
 }
 
 void conn_resume_starved(struct worker *w)
@@ -838,6 +825,7 @@ void conn_open(struct worker *w, struct stream *s, const struct listener_config 
     c->principal = principal_new_anonymous(stream_peer_host(s));
     c->authenticator = authenticator_new(c, w, listener);
     list_init(&c->requests);
+    heap_node_init(&c->postponed_node);
     ioqueue_init(&c->out);
     loop_timer_init(&c->unmute, w->loop, on_unmute);
     c->active_ns = loop_now_ns(w->loop);

@@ -10,14 +10,17 @@
  *      answers, the socket is not read.
  *  C4  What cannot be answered closes the connection, after the earlier answers are out, with one
  *      log line per peer and reason (P9).
- *  C5  Once a turn of the worker is long, what would start waits for the next, in order of arrival:
- *      many small requests sent together do not keep the other connections waiting.
+ *  C5  Once a turn of the worker is long, a request that would start, a large read and a large send
+ *      wait for a later turn, and cheap steps go before expensive ones (conn_turns.c). A
+ *      follower's connection waits neither for that nor for the worker's share of memory.
  *  C6  Every whole request that has arrived is served, in order, even if the peer has since closed
  *      or reset the connection: a producer with acks=0 waits for nothing before it closes.
  * Responses that can no longer be sent are dropped, and a Fetch does not wait for records then.
  *  C7  A connection that has been silent for a minute, with no request begun or under way, is
  *      dormant. Nothing but connections.max.idle.ms can close it, so the check for idle connections
  *      does not visit it before that time.
+ *  C8  If the worker's share of memory is used up, one connection may finish its frame. If other
+ *      frames have waited 10 s for that one, its connection is closed.
  *  CB  With io.uring.enable, connections that are between two frames are read together at the end
  *      of the turn, and small outputs are sent together. Whatever such a batch leaves undone, and
  *      every error, takes the ordinary path in the same turn.

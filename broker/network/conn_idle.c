@@ -6,6 +6,8 @@
 
 /* A frame that has begun must go on. */
 #define FRAME_STALL_NS (60ull * 1000000000u)
+/* C8. The checks are a second apart. */
+#define BLOCKING_CHECKS_MAX 10
 
 static void refuse_stalled(struct conn *c)
 {
@@ -32,11 +34,39 @@ static bool may_become_dormant(const struct conn *c)
            (list_empty(&c->worker->dormant) || conn_of_node(last)->active_ns <= c->active_ns);
 }
 
+static bool keeps_others_waiting(const struct conn *c)
+{
+    list_for_each (n, &c->worker->starved) {
+        const struct conn *other = list_entry(n, struct conn, starved_node);
+
+        if (other != c && other->frame != NULL && conn_is_starved(other))
+            return true;
+    }
+    return false;
+}
+
+/* C8 */
+static void check_finishing(struct conn *c)
+{
+    struct refusal why = {.kind = "too slow"};
+
+    if (c == NULL || c->frame == NULL || !conn_may_read(c) || !keeps_others_waiting(c) ||
+        ++c->blocking_checks < BLOCKING_CHECKS_MAX)
+        return;
+    errmsg_set(&why.text,
+               "only %zu of the %zu bytes of a request have arrived, and other clients have waited "
+               "%d s for its memory; send smaller requests, or raise queued.max.request.bytes",
+               c->frame_have, c->frame->len, BLOCKING_CHECKS_MAX);
+    conn_refuse(c, &why);
+    conn_close(c);
+}
+
 void conn_check_idle(struct worker *w, uint64_t now_ns)
 {
     uint64_t idle_max_ns = (uint64_t)w->node->config->connections_max_idle_ms * 1000000u;
     struct list_node *first;
 
+    check_finishing(w->finishing);
     while ((first = list_first(&w->dormant)) != NULL &&
            idle_for_ns(conn_of_node(first), now_ns) >= idle_max_ns)
         conn_close(conn_of_node(first));

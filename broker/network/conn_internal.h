@@ -12,7 +12,7 @@ struct conn {
     struct list_node flush_node;     /* worker->flush */
     struct list_node readable_node;  /* worker->readable, or a list of receive_together() */
     struct list_node starved_node;   /* worker->starved */
-    struct list_node postponed_node; /* worker->postponed */
+    struct heap_node postponed_node; /* worker->postponed */
     struct worker *worker;
     struct stream *stream;
     const struct listener_config *listener;
@@ -37,9 +37,13 @@ struct conn {
     uint64_t active_ns;
     uint64_t live_index;
     uint64_t job_cost_ns;
+    uint64_t start_cost_ns; /* what its requests took to start when it was last postponed */
+    int blocking_checks;    /* at how many idle checks its frame has kept others waiting (C8) */
+    bool read_is_postponed;
+    bool is_follower;  /* it has sent a Fetch with a broker's token */
     bool blocked;      /* the socket takes no more for now */
     bool reading_over; /* the peer ended its side, or sent what cannot be followed */
-    bool hung_up;      /* nothing can be sent any more; pump_on() reads what has arrived (C6) */
+    bool hung_up;      /* nothing can be sent any more; conn_pump() reads what has arrived (C6) */
     bool pumping;
 };
 
@@ -47,5 +51,26 @@ struct conn {
 void conn_refuse(struct conn *c, const struct refusal *why);
 /* Whether the limits allow reading the socket. */
 bool conn_may_read(const struct conn *c);
+/* Whether a large frame waits for the worker's share of memory. */
+bool conn_is_starved(const struct conn *c);
+/* Reads what has arrived, and starts the requests. */
+void conn_receive(struct conn *c);
+/* Starts the requests that may start. With `must`, the first one starts even in a long turn. */
+void conn_pump(struct conn *c, bool must);
+/* Sends what it can. Returns false if that has closed the connection. */
+bool conn_flush(struct conn *c);
+
+/* ---- conn_turns.c ---- */
+
+static inline bool conn_is_postponed(const struct conn *c)
+{
+    return heap_contains(&c->postponed_node);
+}
+/* Each of these returns whether the step must wait for a later turn (C5), and then arranges it. */
+bool conn_postpones_start(struct conn *c);
+bool conn_postpones_read(struct conn *c);
+bool conn_postpones_send(struct conn *c);
+/* Lets the connection go on in a later turn. It is harmless if the connection already waits. */
+void conn_postpone(struct conn *c, uint64_t cost_ns);
 
 #endif

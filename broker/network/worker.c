@@ -223,7 +223,7 @@ enum err worker_new(struct node *n, int index, const struct worker_options *o, s
     list_init(&w->unauthenticated);
     list_init(&w->token_checks);
     list_init(&w->flush);
-    list_init(&w->postponed);
+    fair_queue_init(&w->postponed);
     w->run_postponed.run = on_run_postponed;
     list_init(&w->orphans);
     list_init(&w->to_make);
@@ -291,6 +291,7 @@ void worker_free(struct worker *w)
     env_loop_stop(w->loop);
     if (w->batch != NULL)
         w->batch->destroy(w->batch);
+    fair_queue_deinit(&w->postponed);
     image_cache_deinit(&w->images);
     authorizer_cache_free(w->authorizer_cache);
     for (size_t i = 0; i < FRAME_CLASSES; i++) {

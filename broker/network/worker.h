@@ -11,6 +11,7 @@
 
 #include "broker/config/config.h"
 #include "protocol/base/env.h"
+#include "protocol/base/fair_queue.h"
 #include "protocol/base/list.h"
 #include "protocol/base/stream_batch.h"
 #include "protocol/base/metrics.h"
@@ -96,7 +97,7 @@ struct worker {
     int64_t unauthenticated_bytes;
     struct list token_checks; /* requests (job.node) whose OAuth token waits for the pool */
     bool is_checking_token;
-    struct list postponed; /* connections whose next request waits for another turn */
+    struct fair_queue postponed; /* connections whose next step waits for another turn */
     struct message run_postponed;
     bool run_postponed_posted;
     struct conn *finishing;  /* the one that may receive beyond inflight_bytes_max; see conn.c */

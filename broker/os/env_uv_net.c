@@ -21,6 +21,9 @@
 #define SMALL_BYTES_MAX ((size_t)16 * 1024) /* of files, in one sendmsg */
 #define SENDFILE_BYTES_MAX                                                                         \
     (1u << 20) /* one call's share, so that one reader cannot hold a worker */
+#define SEND_BYTES_PER_CALL ((size_t)4 << 20)
+/* For how long a range that was in the page cache is taken to be still there. */
+#define WARM_NS           100000000u
 #define PEER_TEXT_MAX     (INET6_ADDRSTRLEN + 16)
 #define ACCEPTS_PER_EVENT 64
 #define ACCEPT_RETRY_NS   100000000u
@@ -33,7 +36,17 @@ struct uv_stream {
     uv_poll_t poll;
     int fd;
     bool attached;
-    int wanted; /* libuv's event bits now started */
+    unsigned asked; /* by stream_want() */
+    int wanted;     /* libuv's event bits now started */
+    /* A response may wait long for a slow reader, and the kernel may evict its pages meanwhile.
+     * They are then loaded on the pool, because the loop must not wait for the disk. */
+    struct job load;
+    struct iobuf *loading; /* NULL: no load is under way */
+    bool is_closed;        /* during a load, which then frees the stream */
+    struct {
+        const struct file *file; /* only compared */
+        uint64_t from, to, until_ns;
+    } warm; /* the range that is being loaded, or was last found in memory */
     char peer[PEER_TEXT_MAX], host[INET6_ADDRSTRLEN];
 };
 
@@ -70,8 +83,9 @@ static void uv_stream_want(struct stream *stream, unsigned events)
 {
     struct uv_stream *s = stream_of(stream);
     int wanted = ((events & STREAM_READABLE) ? UV_READABLE : 0) |
-                 ((events & STREAM_WRITABLE) ? UV_WRITABLE : 0);
+                 ((events & STREAM_WRITABLE) && s->loading == NULL ? UV_WRITABLE : 0);
 
+    s->asked = events;
     if (wanted == s->wanted)
         return;
     s->wanted = wanted;
@@ -95,9 +109,66 @@ static enum err uv_stream_read(struct stream *stream, void *p, size_t size, size
     return ERR_NONE;
 }
 
+static void attempt_over(struct uv_env_loop *l);
+
+/* How many bytes at the front of a file's slice are in memory. If none are, `warm` names the range
+ * to load. */
+static size_t warm_bytes(struct uv_stream *s, const struct ioslice *sl)
+{
+    struct file *f = sl->buf->file;
+    uint64_t from = sl->buf->file_offset + sl->offset, now_ns = loop_now_ns(s->stream.loop);
+    size_t size = MIN(sl->len, (size_t)SENDFILE_BYTES_MAX);
+
+    if (f == s->warm.file && from >= s->warm.from && from < s->warm.to && now_ns < s->warm.until_ns)
+        return MIN(size, (size_t)(s->warm.to - from));
+
+    bool is_resident = file_resident(f, from, size);
+
+    s->warm.file = f;
+    s->warm.from = from;
+    s->warm.to = from + size;
+    s->warm.until_ns = is_resident ? now_ns + WARM_NS : 0;
+    return is_resident ? size : 0;
+}
+
+/* On the pool. If it fails, so does the send that follows. */
+static void load(struct job *j)
+{
+    const struct uv_stream *s = CONTAINER_OF(j, struct uv_stream, load);
+
+    (void)!file_load(s->loading->file, s->warm.from, (size_t)(s->warm.to - s->warm.from));
+}
+
+static void on_loaded(struct job *j)
+{
+    struct uv_stream *s = CONTAINER_OF(j, struct uv_stream, load);
+    struct uv_env_loop *l = loop_of(s->stream.loop);
+
+    iobuf_unref(s->loading);
+    s->loading = NULL;
+    s->warm.until_ns = monotonic_ns() + WARM_NS;
+    if (s->is_closed)
+        free(s);
+    else if (!uv_is_closing((uv_handle_t *)&s->poll))
+        uv_stream_want(&s->stream, s->asked);
+    attempt_over(l);
+}
+
+static void begin_load(struct uv_stream *s, const struct ioslice *sl)
+{
+    s->loading = iobuf_ref(sl->buf);
+    s->load.work = load;
+    s->load.done = on_loaded;
+    s->load.report_to = s->stream.loop;
+    loop_of(s->stream.loop)->attempts++;
+    uv_stream_want(&s->stream, s->asked);
+    env_pool_submit(s->stream.loop->env, JOB_READ, &s->load);
+}
+
 /* Where the slice's bytes are in memory: there already, or read into `room`, of which `used` bytes
  * are taken. NULL: it is for sendfile. */
-static const uint8_t *slice_bytes(const struct ioslice *sl, uint8_t *room, size_t *used)
+static const uint8_t *slice_bytes(struct uv_stream *s, const struct ioslice *sl, uint8_t *room,
+                                  size_t *used)
 {
     struct file *f = sl->buf->file;
     uint8_t *copy = room + *used;
@@ -105,7 +176,7 @@ static const uint8_t *slice_bytes(const struct ioslice *sl, uint8_t *room, size_
 
     if (sl->buf->ptr != NULL)
         return sl->buf->ptr + sl->offset;
-    if (sl->len > SMALL_BYTES_MAX - *used ||
+    if (sl->len > SMALL_BYTES_MAX - *used || warm_bytes(s, sl) < sl->len ||
         file_read(f, sl->buf->file_offset + sl->offset, copy, sl->len, &n) != ERR_NONE ||
         n != sl->len)
         return NULL;
@@ -116,7 +187,7 @@ static const uint8_t *slice_bytes(const struct ioslice *sl, uint8_t *room, size_
 /* Sends leading slices with one call, small ranges of files among them: a sendfile between two
  * sendmsg costs more than their copy, and a packet of its own, which wakes the peer once more.
  * -> -1 as sendmsg; 0: the first slice is for sendfile. */
-static ssize_t send_leading(int fd, const struct ioqueue *q)
+static ssize_t send_leading(struct uv_stream *s, const struct ioqueue *q)
 {
     uint8_t room[SMALL_BYTES_MAX];
     struct iovec iov[IOVECS_MAX];
@@ -125,7 +196,7 @@ static ssize_t send_leading(int fd, const struct ioqueue *q)
     size_t n = 0, used = 0;
 
     while (n < IOVECS_MAX && (sl = ioqueue_at(q, n)) != NULL &&
-           (bytes = slice_bytes(sl, room, &used)) != NULL) {
+           (bytes = slice_bytes(s, sl, room, &used)) != NULL) {
         iov[n].iov_base = (void *)(uintptr_t)bytes;
         iov[n].iov_len = sl->len;
         n++;
@@ -136,14 +207,21 @@ static ssize_t send_leading(int fd, const struct ioqueue *q)
     struct msghdr msg = {.msg_iov = iov, .msg_iovlen = n};
     bool more = ioqueue_at(q, n) != NULL;
 
-    return sendmsg(fd, &msg, MSG_NOSIGNAL | (more ? MSG_MORE : 0));
+    return sendmsg(s->fd, &msg, MSG_NOSIGNAL | (more ? MSG_MORE : 0));
 }
 
-static ssize_t send_file(int fd, const struct ioslice *sl)
+static ssize_t send_file(struct uv_stream *s, const struct ioslice *sl)
 {
     off_t offset = (off_t)(sl->buf->file_offset + sl->offset);
-    size_t size = MIN(sl->len, (size_t)SENDFILE_BYTES_MAX);
-    ssize_t n = sendfile(fd, sl->buf->file->ops->descriptor(sl->buf->file), &offset, size);
+    size_t size = warm_bytes(s, sl);
+
+    if (size == 0) {
+        begin_load(s, sl);
+        errno = EAGAIN;
+        return -1;
+    }
+
+    ssize_t n = sendfile(s->fd, sl->buf->file->ops->descriptor(sl->buf->file), &offset, size);
 
     if (n == 0) { /* the file is shorter than what was published: never send something else */
         errno = EIO;
@@ -156,12 +234,16 @@ static enum err uv_stream_send(struct stream *stream, struct ioqueue *q)
 {
     struct uv_stream *s = stream_of(stream);
     const struct ioslice *sl;
+    size_t before = q->bytes_total;
 
     while ((sl = ioqueue_at(q, 0)) != NULL) {
-        ssize_t n = send_leading(s->fd, q);
+        if (s->loading != NULL || before - q->bytes_total >= SEND_BYTES_PER_CALL)
+            return ERR_AGAIN;
+
+        ssize_t n = send_leading(s, q);
 
         if (n == 0)
-            n = send_file(s->fd, sl);
+            n = send_file(s, sl);
         if (n >= 0)
             ioqueue_consume(q, (size_t)n);
         else if (errno == EAGAIN || errno == EWOULDBLOCK)
@@ -187,7 +269,9 @@ static void on_stream_closed(uv_handle_t *h)
     struct uv_stream *s = h->data;
 
     close(s->fd);
-    free(s);
+    s->is_closed = true;
+    if (s->loading == NULL)
+        free(s);
 }
 
 static void uv_stream_close(struct stream *stream)

@@ -7,9 +7,7 @@
 #include <unistd.h>
 
 #include "broker/os/env_uv_internal.h"
-
-/* Without it, a stream of jobs of unknown cost would keep all others waiting (J2). */
-#define COST_MIN_NS UINT64_C(100000)
+#include "protocol/base/fair_queue.h"
 
 struct pool_kind {
     const char *name;
@@ -32,8 +30,7 @@ struct pool {
     const struct pool_kind *kind;
     pthread_mutex_t lock; /* for all that follows */
     pthread_cond_t wake;
-    struct heap jobs;
-    uint64_t started_place; /* of the job that started last */
+    struct fair_queue jobs;
     bool stopping;
     pthread_t *threads;
     size_t thread_count, threads_max, busy_count;
@@ -59,16 +56,14 @@ static void *run_jobs(void *arg)
         (void)setpriority(PRIO_PROCESS, (id_t)gettid(), p->kind->nice);
     pthread_mutex_lock(&p->lock);
     for (;;) {
-        while (p->jobs.count == 0 && !p->stopping)
+        while (fair_queue_count(&p->jobs) == 0 && !p->stopping)
             pthread_cond_wait(&p->wake, &p->lock);
-        if (p->jobs.count == 0)
+        if (fair_queue_count(&p->jobs) == 0)
             break;
 
-        struct job *j = CONTAINER_OF(heap_min(&p->jobs), struct job, place);
+        struct job *j = CONTAINER_OF(fair_queue_pop(&p->jobs), struct job, place);
         struct loop *report_to = j->report_to; /* without one, `work` may free the job */
 
-        p->started_place = j->place.key;
-        heap_remove(&p->jobs, &j->place);
         p->busy_count++;
         pthread_mutex_unlock(&p->lock);
 
@@ -102,17 +97,16 @@ static int add_thread(struct pool *p)
 /* Returns false if the class has no thread and cannot start one. */
 static bool enqueue(struct pool *p, struct job *j)
 {
-    uint64_t cost_ns = p->kind->serves_clients ? MAX(j->cost_ns, COST_MIN_NS) : 0;
-
     pthread_mutex_lock(&p->lock);
-    if (p->busy_count + p->jobs.count >= p->thread_count && p->thread_count < p->threads_max)
+    if (p->busy_count + fair_queue_count(&p->jobs) >= p->thread_count &&
+        p->thread_count < p->threads_max)
         (void)add_thread(p);
 
     bool has_thread = p->thread_count > 0;
 
     if (has_thread) {
         heap_node_init(&j->place);
-        heap_push(&p->jobs, &j->place, p->started_place + cost_ns);
+        fair_queue_push(&p->jobs, &j->place, p->kind->serves_clients ? j->cost_ns : 0);
         pthread_cond_signal(&p->wake);
     }
     pthread_mutex_unlock(&p->lock);
@@ -142,7 +136,7 @@ enum err pools_new(int threads, struct pools **out, struct errmsg *why)
         p->kind = &KINDS[i];
         CHECK(pthread_mutex_init(&p->lock, NULL) == 0);
         CHECK(pthread_cond_init(&p->wake, NULL) == 0);
-        heap_init(&p->jobs);
+        fair_queue_init(&p->jobs);
         p->threads_max = (size_t)pools_threads_max((enum job_class)i, threads);
         p->threads = xcalloc(p->threads_max, sizeof *p->threads);
         while (error == 0 && !p->kind->serves_clients && p->thread_count < p->threads_max)
@@ -174,7 +168,7 @@ void pools_free(struct pools *p)
         stop(&p->of[i]);
     for (int i = 0; i < JOB_CLASSES; i++) {
         free(p->of[i].threads);
-        heap_deinit(&p->of[i].jobs);
+        fair_queue_deinit(&p->of[i].jobs);
         pthread_cond_destroy(&p->of[i].wake);
         pthread_mutex_destroy(&p->of[i].lock);
     }

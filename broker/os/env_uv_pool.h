@@ -2,8 +2,8 @@
  *
  * Invariants
  *  J1  A job waits only for jobs of its own class, because each class has its own threads.
- *  J2  In a class that serves clients, the threads' time is shared equally. A job's place in the
- *      queue is its `cost_ns` behind the job that started last (self-clocked fair queuing).
+ *  J2  In a class that serves clients, cheap jobs overtake expensive ones without starving them
+ *      (fair_queue.h). In the other classes, jobs start in the order of their submission.
  *  J3  A class that serves clients has no thread until it has a job, and starts another thread only
  *      when all of its threads are busy.
  *

@@ -4,14 +4,16 @@
  * OpenSSL work on it, and the stream's loop sends the result (T1).
  *
  * Handshakes that have begun go first, because they hold memory. Of the others the newest goes
- * first, so a client that arrives after a flood does not wait behind it.
+ * first, so a client that arrives after a flood does not wait behind it. A handshake that this node
+ * has dialed, or that a listener for other nodes has accepted, goes before all those of clients.
  */
 #include "broker/tls/tls_stream_internal.h"
 
 #include <openssl/err.h>
 #include <stdlib.h>
 
-#define STEPS_AWAY_MAX   4
+/* A busy loop starts steps only once in each turn, so this also bounds their rate. */
+#define STEPS_AWAY_MAX   16
 #define STEP_INPUT_BYTES ((size_t)17 * 1024)
 
 static void leave(struct list_node *n)
@@ -149,6 +151,21 @@ static struct tls_stream *oldest_begun(const struct tls_handshakes *h)
     return list_entry(list_first(&h->begun), struct tls_stream, begun_node);
 }
 
+static struct tls_stream *next_fresh(const struct tls_handshakes *h)
+{
+    struct list_node *n = list_first(list_empty(&h->fresh_peers) ? &h->fresh : &h->fresh_peers);
+
+    return n != NULL ? list_entry(n, struct tls_stream, queue_node) : NULL;
+}
+
+static void queue_next_step(struct tls_stream *t)
+{
+    if (t->dialed_host != NULL || t->owner->is_for_nodes)
+        list_push_front(&t->handshakes->continuing, &t->queue_node);
+    else
+        list_push_back(&t->handshakes->continuing, &t->queue_node);
+}
+
 /* T4 */
 static bool make_room(struct tls_handshakes *h, uint64_t now_ns)
 {
@@ -173,7 +190,7 @@ static void set_timer(struct tls_handshakes *h)
 
     uint64_t at_ns = list_entry(list_first(&h->all), struct tls_stream, all_node)->deadline_ns;
 
-    if (!list_empty(&h->fresh) && h->steps_away == 0)
+    if (next_fresh(h) != NULL && h->steps_away == 0)
         at_ns = MIN(at_ns,
                     h->begun_count < TLS_BEGUN_MAX ? 0 : oldest_begun(h)->begun_ns + TLS_GRACE_NS);
     loop_timer_set(&h->timer, at_ns);
@@ -188,11 +205,11 @@ static void schedule(struct tls_handshakes *h)
             start_step(list_entry(list_first(&h->continuing), struct tls_stream, queue_node));
             continue;
         }
-        if (list_empty(&h->fresh) || !make_room(h, now_ns))
+
+        struct tls_stream *t = next_fresh(h);
+
+        if (t == NULL || !make_room(h, now_ns))
             break;
-
-        struct tls_stream *t = list_entry(list_first(&h->fresh), struct tls_stream, queue_node);
-
         t->begun_ns = now_ns;
         list_push_back(&h->begun, &t->begun_node);
         h->begun_count++;
@@ -229,7 +246,9 @@ static void on_first_byte(struct tls_stream *t)
         wait_for_peer(t);
     } else if (t->in[0] == SSL3_RT_HANDSHAKE) {
         stream_want(t->inner, 0);
-        list_push_front(&t->handshakes->fresh, &t->queue_node);
+        list_push_front(t->owner->is_for_nodes ? &t->handshakes->fresh_peers
+                                               : &t->handshakes->fresh,
+                        &t->queue_node);
     } else if (t->owner->accepts_plaintext) {
         end(t, TLS_PASSING_THROUGH);
     } else {
@@ -247,7 +266,7 @@ void tls_handshake_on_event(struct tls_stream *t, unsigned events)
         on_first_byte(t);
     } else {
         stream_want(t->inner, 0);
-        list_push_back(&t->handshakes->continuing, &t->queue_node);
+        queue_next_step(t);
     }
     schedule(t->handshakes);
 }
@@ -259,7 +278,7 @@ void tls_handshake_start(struct tls_stream *t)
     t->deadline_ns = env_now_ns(h->loop->env) + TLS_HANDSHAKE_NS;
     list_push_back(&h->all, &t->all_node);
     if (t->dialed_host != NULL)
-        list_push_back(&h->continuing, &t->queue_node);
+        queue_next_step(t);
     else
         wait_for_peer(t);
     schedule(h);
@@ -280,6 +299,7 @@ struct tls_handshakes *tls_handshakes_new(struct loop *loop, struct loop *cpu, s
     list_init(&h->all);
     list_init(&h->begun);
     list_init(&h->fresh);
+    list_init(&h->fresh_peers);
     list_init(&h->continuing);
     loop_timer_init(&h->timer, loop, on_timer);
     return h;

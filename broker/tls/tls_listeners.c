@@ -483,13 +483,14 @@ static struct stream_layer *add(struct tls_listeners *all, const char *name, int
         return NULL;
     all->count++;
     l->layer.wrap = wrap;
-    l->owner =
-        (struct tls_owner){.handshakes_of = handshakes_of,
-                           .admit = admit,
-                           .on_failure = on_failure,
-                           .accepts_plaintext = use == FOR_CONTROLLERS &&
-                                                config_controller_plaintext(all->node->config) !=
-                                                    CONTROLLER_PLAINTEXT_OFF};
+    l->owner = (struct tls_owner){
+        .handshakes_of = handshakes_of,
+        .admit = admit,
+        .on_failure = on_failure,
+        .is_for_nodes = use == FOR_CLIENTS && connection_limits_spare(all->node->config, config),
+        .accepts_plaintext =
+            use == FOR_CONTROLLERS &&
+            config_controller_plaintext(all->node->config) != CONTROLLER_PLAINTEXT_OFF};
     l->all = all;
     l->name = name;
     l->config = config;

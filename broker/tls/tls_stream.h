@@ -41,6 +41,7 @@ struct tls_owner {
     /* Not called for a peer that connects and closes without sending anything. */
     void (*on_failure)(struct tls_owner *o, const struct stream *s, const char *dialed_host,
                        const struct tls_failure *failure);
+    bool is_for_nodes;      /* clients have other listeners, so these handshakes go first */
     bool accepts_plaintext; /* an accepted stream that does not start with TLS is passed through */
 };
 

@@ -9,10 +9,11 @@ enum tls_state { TLS_HANDSHAKING, TLS_OPEN, TLS_PASSING_THROUGH, TLS_FAILED };
 struct tls_handshakes {
     struct loop *loop, *cpu, *disk;
     BIO_METHOD *bio_method;
-    struct list all;        /* by deadline */
-    struct list begun;      /* accepted ones that hold OpenSSL's state, the oldest first */
-    struct list fresh;      /* accepted ones that wait to begin, the newest first */
-    struct list continuing; /* the others that wait for a step */
+    struct list all;         /* by deadline */
+    struct list begun;       /* accepted ones that hold OpenSSL's state, the oldest first */
+    struct list fresh;       /* accepted ones that wait to begin, the newest first */
+    struct list fresh_peers; /* the same, of listeners for other nodes */
+    struct list continuing;  /* the others that wait for a step */
     int begun_count, steps_away;
     struct loop_timer timer;
 };

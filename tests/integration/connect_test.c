@@ -31,6 +31,7 @@ struct world {
     pthread_cond_t changed;
     bool done, both;
     int chain;
+    struct ioqueue out;
 };
 
 static void finish(struct world *w)
@@ -206,6 +207,69 @@ static void step_send(struct world *w)
     finish(w);
 }
 
+/* A file whose pages the kernel has evicted. */
+static struct {
+    struct file_ops ops;
+    pthread_t loop_thread;
+    _Atomic int loads;
+} evicted;
+
+static bool never_resident(struct file *f, uint64_t offset, size_t size)
+{
+    (void)f;
+    (void)offset;
+    (void)size;
+    return false;
+}
+
+static enum err count_load(struct file *f, uint64_t offset, size_t size)
+{
+    (void)f;
+    (void)offset;
+    (void)size;
+    CHECK(!pthread_equal(pthread_self(), evicted.loop_thread));
+    evicted.loads++;
+    return ERR_NONE;
+}
+
+static void on_writable(struct stream *s, unsigned events)
+{
+    struct world *w = s->ctx;
+
+    (void)events;
+    if (stream_send(s, &w->out) == ERR_AGAIN)
+        return;
+    stream_want(s, 0);
+    finish(w);
+}
+
+static void begin_to_send_evicted(struct world *w)
+{
+    struct file *f = pattern_file(w->env);
+
+    evicted.ops = *f->ops;
+    evicted.ops.resident = never_resident;
+    evicted.ops.load = count_load;
+    evicted.loop_thread = pthread_self();
+    evicted.loads = 0;
+    f->ops = &evicted.ops;
+    ioqueue_init(&w->out);
+    (void)push_pattern(&w->out, f, push_pattern(&w->out, f, 0, 170), 30000);
+    file_unref(f);
+    w->err = stream_send(w->made, &w->out);
+    w->made->on_event = on_writable;
+    stream_want(w->made, STREAM_WRITABLE);
+}
+
+static void step_close_while_loading(struct world *w)
+{
+    begin_to_send_evicted(w);
+    ioqueue_deinit(&w->out);
+    stream_close(w->made);
+    w->made = NULL;
+    finish(w);
+}
+
 static void step_close(struct world *w)
 {
     if (w->accepted != NULL)
@@ -351,6 +415,21 @@ static void memory_and_ranges_of_files_arrive_in_their_order(void **state)
     world_free(w);
 }
 
+static void evicted_ranges_are_loaded_on_the_pool(void **state)
+{
+    struct world *w = world_new();
+
+    (void)state;
+    run(w, step_connect);
+    run(w, begin_to_send_evicted);
+    assert_int_equal(w->err, ERR_AGAIN);
+    assert_int_equal(w->out.bytes_total, 0);
+    assert_true(evicted.loads >= 2);
+    ioqueue_deinit(&w->out);
+    run(w, step_close_while_loading);
+    world_free(w);
+}
+
 /* ---- messages of a loop to itself ---- */
 
 #define CHAIN 1000
@@ -392,6 +471,7 @@ int main(void)
         cmocka_unit_test(a_deadline_ends_it),
         cmocka_unit_test(one_that_is_called_off_says_nothing_and_holds_no_loop),
         cmocka_unit_test(memory_and_ranges_of_files_arrive_in_their_order),
+        cmocka_unit_test(evicted_ranges_are_loaded_on_the_pool),
         cmocka_unit_test(what_a_loop_tells_itself_is_heard),
     };
 

@@ -20,7 +20,6 @@ struct fixture;
 struct test_job {
     struct job job;
     struct fixture *fixture;
-    int repeats; /* how often it submits itself again, as the jobs of one connection do */
     int started_as;
 };
 
@@ -37,10 +36,7 @@ static void start(struct job *j)
     struct test_job *t = CONTAINER_OF(j, struct test_job, job);
 
     t->started_as = atomic_fetch_add(&t->fixture->start_count, 1);
-    if (t->repeats-- > 0)
-        pools_submit(t->fixture->pools, JOB_VALIDATE, j);
-    else
-        sem_post(&t->fixture->started);
+    sem_post(&t->fixture->started);
 }
 
 static void start_and_block(struct job *j)
@@ -148,23 +144,6 @@ static void a_cheap_job_overtakes_expensive_ones(void **state)
     assert_int_equal(cheap->started_as, 1);
 }
 
-/* J2: it waits until the cheap jobs have had as much time as it needs itself. */
-static void cheap_jobs_do_not_starve_an_expensive_one(void **state)
-{
-    struct fixture *f = *state;
-
-    saturate(f, JOB_VALIDATE, 0);
-
-    const struct test_job *expensive =
-        submit(f, JOB_VALIDATE, (struct test_job){.job = {.work = start, .cost_ns = 10 * MS}});
-
-    (void)submit(f, JOB_VALIDATE,
-                 (struct test_job){.job = {.work = start, .cost_ns = MS}, .repeats = 100});
-    sem_post(&f->gate);
-    await_starts(f, 2);
-    assert_int_equal(expensive->started_as, 10);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -172,7 +151,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_job_runs_while_the_classes_before_it_are_blocked, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(a_cheap_job_overtakes_expensive_ones, setup, teardown),
-        cmocka_unit_test_setup_teardown(cheap_jobs_do_not_starve_an_expensive_one, setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -745,6 +745,137 @@ static void many_requests_take_several_turns(void **state)
     assert_int_equal(f->produce_count, 8);
 }
 
+/* A turn that has already lasted for a second. */
+static void begin_long_turn(struct fixture *f)
+{
+    f->t.turn_began_ns = f->t.now_ns;
+    f->t.now_ns += 1000000000;
+}
+
+/* Opens another connection, whose request has started. Returns the former one. */
+static struct script *open_with_request(struct fixture *f)
+{
+    struct script *former = open_another(f);
+
+    feed_produce(f, 1, 1);
+    run(f);
+    return former;
+}
+
+static void answer_with_bytes(struct request *r, size_t size)
+{
+    static const uint8_t zeros[BYTES_MAX];
+
+    ioqueue_push_copy(&r->out, zeros, size);
+    request_finish_silent(r, false);
+}
+
+/* C5: a burst of large responses delays neither a small response nor a follower's. */
+static void large_responses_wait_for_a_later_turn(void **state)
+{
+    struct fixture *f = *state;
+    struct script *unused = open_with_request(f), *huge = open_with_request(f);
+    struct script *large = open_with_request(f), *small = open_with_request(f);
+    struct script *follower = f->script;
+
+    f->produce[3]->is_from_follower = true;
+    begin_long_turn(f);
+    answer_with_bytes(f->produce[0], 200000);
+    answer_with_bytes(f->produce[1], 100000);
+    answer_with_bytes(f->produce[2], 100);
+    answer_with_bytes(f->produce[3], 200000);
+    conn_flush_all(f->worker);
+    assert_int_equal(small->out_size, 100);
+    assert_int_equal(follower->out_size, 200000);
+    assert_int_equal(huge->out_size + large->out_size, 0);
+    conn_run_postponed(f->worker); /* even a long turn serves one, and the cheaper goes first */
+    assert_int_equal(large->out_size, 100000);
+    assert_int_equal(huge->out_size, 0);
+    (void)test_env_run(&f->t);
+    assert_int_equal(huge->out_size, 200000);
+    close_other(unused);
+    close_other(huge);
+    close_other(large);
+    close_other(small);
+}
+
+/* C5 */
+static void a_large_frame_is_read_in_a_later_turn(void **state)
+{
+    struct fixture *f = *state;
+    struct script *s = f->script;
+
+    feed_large(f, 7, 90000);
+    s->in_size -= 80000;
+    run(f);
+    s->in_size += 80000;
+    begin_long_turn(f);
+    s->stream.on_event(&s->stream, STREAM_READABLE);
+    assert_int_equal(s->in_size - s->in_at, 80000);
+    (void)test_env_run(&f->t);
+    conn_flush_all(f->worker);
+    assert_int_equal(s->out_size, 20);
+}
+
+/* Leaves a frame that holds the whole share of memory 10,000 bytes short of its end. */
+static void fill_the_share(struct fixture *f)
+{
+    f->script->read_max = 4096;
+    f->worker->inflight_bytes_max = 66000;
+    feed_large(f, 7, 90000);
+    f->script->in_size -= 10000;
+    run(f);
+}
+
+static void drip(struct fixture *f, struct script *s, int seconds)
+{
+    for (int i = 0; i < seconds && !s->closed; i++) {
+        s->in_size++;
+        s->stream.on_event(&s->stream, STREAM_READABLE);
+        f->t.now_ns += 1000000000;
+        conn_check_idle(f->worker, f->t.now_ns);
+    }
+}
+
+/* C8 */
+static void a_slow_sender_is_closed_only_if_others_wait_for_its_memory(void **state)
+{
+    struct fixture *f = *state;
+
+    fill_the_share(f);
+    drip(f, f->script, 100);
+    assert_false(f->script->closed);
+
+    struct script *slow = open_another(f);
+
+    feed_large(f, 8, 90000);
+    run(f);
+    drip(f, slow, 9);
+    assert_false(slow->closed);
+    drip(f, slow, 1);
+    assert_true(slow->closed);
+    run(f);
+    assert_int_equal(f->script->out_size, 20);
+    close_other(slow);
+}
+
+/* C5 */
+static void a_follower_does_not_wait_for_the_share_of_memory(void **state)
+{
+    struct fixture *f = *state;
+
+    fill_the_share(f);
+
+    struct script *slow = open_with_request(f);
+
+    f->produce[0]->is_from_follower = true;
+    request_finish_silent(f->produce[0], false);
+    feed_large(f, 8, 90000);
+    run(f);
+    assert_int_equal(f->script->out_size, 20);
+    close_other(slow);
+}
+
 static const char *no_environment(const char *name)
 {
     (void)name;
@@ -782,6 +913,7 @@ static void many_configs_take_several_turns(void **state)
     run(f);
     assert_int_equal(test_env_run(&f->t), 3);
     conn_flush_all(f->worker);
+    assert_int_equal(test_env_run(&f->t), 1); /* the response is large, so sending is a step too */
     check_answers(f, (const uint32_t[]){7}, 1);
     assert_true(f->script->out_size > 3 * 10000);
     arena_deinit(&arena);
@@ -1234,6 +1366,10 @@ int main(void)
         CASE(end_of_stream_with_a_full_socket),
         CASE(end_of_stream_within_a_request),
         CASE(stalled_frames_and_idle_connections_close),
+        CASE(large_responses_wait_for_a_later_turn),
+        CASE(a_large_frame_is_read_in_a_later_turn),
+        CASE(a_slow_sender_is_closed_only_if_others_wait_for_its_memory),
+        CASE(a_follower_does_not_wait_for_the_share_of_memory),
         CASE(idle_connections_close),
         CASE(a_dormant_connection_can_still_stall),
         CASE(a_connection_with_a_waiting_request_is_not_dormant),

@@ -14,7 +14,7 @@
 
 #define STORE       "tests/fuzz/corpus/key_store/pkcs8.pem"
 #define PIPE_BYTES  5000
-#define SOCKETS_MAX (2 * TLS_BEGUN_MAX + 2)
+#define SOCKETS_MAX (4 * TLS_BEGUN_MAX + 2)
 
 struct fake_socket {
     struct stream stream;
@@ -28,7 +28,7 @@ struct fake_socket {
 struct fixture {
     struct test_env t;
     struct loop *loop;
-    struct tls_owner owner;
+    struct tls_owner owner, for_nodes;
     struct tls_context *context;
     struct tls_handshakes *handshakes;
     struct fake_socket sockets[SOCKETS_MAX];
@@ -122,10 +122,16 @@ static void run(struct fixture *f)
 
 /* ---- the owner ---- */
 
+static struct fixture *fixture_of(struct tls_owner *o)
+{
+    return o->is_for_nodes ? CONTAINER_OF(o, struct fixture, for_nodes)
+                           : CONTAINER_OF(o, struct fixture, owner);
+}
+
 static struct tls_handshakes *handshakes_of(struct tls_owner *o, struct loop *loop)
 {
     (void)loop;
-    return CONTAINER_OF(o, struct fixture, owner)->handshakes;
+    return fixture_of(o)->handshakes;
 }
 
 static bool admit(struct tls_owner *o, struct stream *s, const char *user,
@@ -134,14 +140,14 @@ static bool admit(struct tls_owner *o, struct stream *s, const char *user,
     (void)s;
     (void)failure;
     assert_string_equal(user, "CN=node");
-    CONTAINER_OF(o, struct fixture, owner)->admitted++;
+    fixture_of(o)->admitted++;
     return true;
 }
 
 static void on_failure(struct tls_owner *o, const struct stream *s, const char *dialed_host,
                        const struct tls_failure *failure)
 {
-    struct fixture *f = CONTAINER_OF(o, struct fixture, owner);
+    struct fixture *f = fixture_of(o);
 
     (void)s;
     (void)dialed_host;
@@ -175,6 +181,8 @@ static int set_up(void **state)
     f->handshakes = tls_handshakes_new(f->loop, test_env_loop(&f->t), test_env_loop(&f->t));
     f->owner = (struct tls_owner){
         .handshakes_of = handshakes_of, .admit = admit, .on_failure = on_failure};
+    f->for_nodes = f->owner;
+    f->for_nodes.is_for_nodes = true;
     tls_settings_init(&s, value_of, NULL);
     assert_int_equal(tls_settings_read_files(&s, &why), ERR_NONE);
     assert_int_equal(tls_context_new(&s, &f->context, &why), ERR_NONE);
@@ -411,6 +419,37 @@ static void stalled_handshakes_give_way_and_time_out(void **state)
     hang_up(&c);
 }
 
+/* The flood arrives after the follower, so the newest-first order alone would serve it last. */
+static void a_handshake_on_a_listener_for_nodes_goes_before_a_flood(void **state)
+{
+    struct fixture *f = *state;
+    struct stream *flood[2 * TLS_BEGUN_MAX];
+    struct fake_socket *follower = socket_pair(f);
+    struct stream *client = secure(f, &follower[0], "node", NULL);
+
+    (void)test_env_run(&f->t); /* the client sends its hello */
+
+    struct stream *server =
+        tls_stream_new(&f->for_nodes, tls_context_ref(f->context), &follower[1].stream, NULL);
+
+    for (size_t i = 0; i < ARRAY_COUNT(flood); i++) {
+        struct fake_socket *s = socket_pair(f);
+
+        s->in[s->in_size++] = SSL3_RT_HANDSHAKE;
+        flood[i] = secure(f, s, NULL, NULL);
+        if (i == TLS_BEGUN_MAX / 2) { /* the helper is busy by now */
+            poll_sockets(f);
+            stream_attach(server, f->loop, on_event, NULL);
+        }
+    }
+    run(f);
+    assert_int_equal(f->admitted, 1);
+    for (size_t i = 0; i < ARRAY_COUNT(flood); i++)
+        stream_close(flood[i]);
+    stream_close(client);
+    stream_close(server);
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -422,6 +461,7 @@ int main(void)
         CASE(a_certificate_for_another_host_is_refused),
         CASE(a_stream_may_be_closed_during_a_step),
         CASE(stalled_handshakes_give_way_and_time_out),
+        CASE(a_handshake_on_a_listener_for_nodes_goes_before_a_flood),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
