@@ -41,6 +41,7 @@ SYSTEM_FILES = {
     "broker/http/http_jobs.c", "broker/console/console_hosts.c",
     "storage/os/disk_posix.c", "storage/os/disk_posix.h", "storage/os/disk_pages.c",
     "raft-meta/libraft/raft_aio.c", "raft-meta/libraft/raft_disk_uv.c", "raft-meta/libraft/raft_disk_uv.h",
+    "raft-meta/libraft/raft_descriptors.c",
 }
 SYSTEM_FILES_GLOB = re.compile(r"broker/(cli|os)/(cli|env_uv)_\w+\.[ch]$")
 SYSTEM_HEADERS = re.compile(

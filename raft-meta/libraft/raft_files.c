@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/descriptors.h"
 #include "raft-meta/libraft/raft_snapshot_file.h"
 
 #define BATCH_COUNT_MAX   262144 /* as libraft */
@@ -1036,7 +1037,12 @@ enum err checker_remove_end_mark(const struct checker *c, struct errmsg *why)
 
     enum err e = disk_unlink(c->o->env, path, why);
 
-    return e == ERR_NONE ? dir_sync(c->o->env, c->o->dir, why) : e;
+    if (e != ERR_NONE)
+        return e;
+    do {
+        e = dir_sync(c->o->env, c->o->dir, why);
+    } while (descriptors_awaited(c->o->env, e));
+    return e;
 }
 
 void raft_files_mark_end(struct env *env, const char *dir)
@@ -1057,8 +1063,11 @@ enum err raft_files_unmark_end(struct env *env, const char *dir, struct errmsg *
     struct raft_files_report report = {.any = false};
     struct checker c = {.o = &(struct raft_files_options){.env = env, .dir = dir},
                         .report = &report};
-    enum err e = dir_list(env, dir, on_dir_entry, &c, why);
+    enum err e;
 
+    do {
+        e = dir_list(env, dir, on_dir_entry, &c, why);
+    } while (descriptors_awaited(env, e));
     if (e == ERR_NONE)
         e = checker_remove_end_mark(&c, why);
     checker_deinit(&c);

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/descriptors.h"
+
 #define READ_BYTES ((size_t)256 << 10)
 
 static const char magic[8] = "FMQFILE";
@@ -55,8 +57,11 @@ enum err snapshot_file_write(struct env *env, const char *path, const struct sna
 {
     struct snapshot_file f = {.file = NULL};
     struct errmsg ignored;
-    enum err e = file_open(env, path, FILE_CREATE | FILE_TRUNCATE, &f.file, why);
+    enum err e;
 
+    do {
+        e = file_open(env, path, FILE_CREATE | FILE_TRUNCATE, &f.file, why);
+    } while (descriptors_awaited(env, e));
     if (e != ERR_NONE)
         return e;
     for (size_t k = 0; k < snapshot_plan_part_count(plan) && e == ERR_NONE; k++) {
@@ -110,8 +115,11 @@ enum err snapshot_file_decode(struct env *env, const char *path, struct image **
                               struct errmsg *why)
 {
     struct file *f;
-    enum err e = file_open(env, path, FILE_READ_ONLY, &f, why);
+    enum err e;
 
+    do {
+        e = file_open(env, path, FILE_READ_ONLY, &f, why);
+    } while (descriptors_awaited(env, e));
     *out = NULL;
     if (e != ERR_NONE)
         return e;
