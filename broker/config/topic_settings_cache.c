@@ -42,6 +42,11 @@ void topic_settings_cache_free(struct topic_settings_cache *c)
     free(c);
 }
 
+size_t topic_settings_cache_count(const struct topic_settings_cache *c)
+{
+    return c->entries.count;
+}
+
 static struct entry *find_or_add(struct topic_settings_cache *c, const struct uuid *topic_id,
                                  int32_t topic_count)
 {
@@ -54,7 +59,7 @@ static struct entry *find_or_add(struct topic_settings_cache *c, const struct uu
         if (uuid_eq(&e->topic_id, topic_id))
             return e;
     }
-    if (c->entries.count >= GONE_TOPICS_MAX + (size_t)topic_count)
+    if (c->entries.count >= GONE_TOPICS_MAX + (size_t)topic_count + (size_t)topic_count / 8)
         forget_all(c);
 
     struct entry *e = xcalloc(1, sizeof *e);

@@ -11,14 +11,15 @@
 
 #include "broker/config/config.h"
 
-/* Those that are gone are remembered until there are so many more than topics; then all are
- * forgotten. */
-#define GONE_TOPICS_MAX 4096
+/* Entries of deleted topics stay until the cache has this many more entries than there are topics,
+ * plus an eighth. Then it is emptied. Every worker has a cache, so the number is small. */
+#define GONE_TOPICS_MAX 32
 
 struct topic_settings_cache;
 
 struct topic_settings_cache *topic_settings_cache_new(const struct config *config, uint64_t seed);
 void topic_settings_cache_free(struct topic_settings_cache *c);
+size_t topic_settings_cache_count(const struct topic_settings_cache *c);
 /* Borrowed until the next call. */
 const struct topic_settings *topic_settings_cache_get(struct topic_settings_cache *c,
                                                       const struct image *i,
