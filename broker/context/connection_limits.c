@@ -187,18 +187,27 @@ bool connection_limits_spare(const struct config *c, const struct listener_confi
     return listener->inter_broker && has_several_listeners(c);
 }
 
+static int64_t descriptor_share(const struct config *c, int64_t descriptors)
+{
+    return descriptors > 0 ? descriptors_for_connections(descriptors, c->workers) : INT64_MAX;
+}
+
 int64_t connection_limits_max(const struct config *c, const struct image *i,
                               const struct listener_config *listener, int64_t descriptors)
 {
-    int64_t most =
-        descriptors > 0 ? descriptors_for_connections(descriptors, c->workers) : INT64_MAX;
+    int64_t most = descriptor_share(c, descriptors);
 
-    if (has_several_listeners(c)) {
-        if (listener->inter_broker)
-            return most;
-        most -= most / 16;
-    }
-    return MIN(most, config_number(c, i, "max.connections"));
+    if (connection_limits_spare(c, listener))
+        return most;
+    return MIN(most - most / 16, config_number(c, i, "max.connections"));
+}
+
+int64_t connection_limits_max_for_nodes(const struct config *c, const struct image *i,
+                                        const struct listener_config *listener, int64_t descriptors)
+{
+    if (has_several_listeners(c))
+        return connection_limits_max(c, i, listener, descriptors);
+    return MIN(descriptor_share(c, descriptors), config_number(c, i, "max.connections"));
 }
 
 bool connection_limits_open(struct connection_limits *l, const char *host, int64_t count_max,

@@ -26,6 +26,11 @@ bool connection_limits_spare(const struct config *c, const struct listener_confi
  * `descriptors`: of the process, 0: no limit. */
 int64_t connection_limits_max(const struct config *c, const struct image *i,
                               const struct listener_config *listener, int64_t descriptors);
+/* The same for a connection that may come from another node. If nodes and clients share the only
+ * listener, clients leave them a sixteenth of the descriptors for connections. */
+int64_t connection_limits_max_for_nodes(const struct config *c, const struct image *i,
+                                        const struct listener_config *listener,
+                                        int64_t descriptors);
 /* Brings max.connections.per.ip.overrides into force, a value that its check has let through and
  * that stays as it is until done(). Hosts are looked up on `loop`, whose thread this is; done()
  * runs, maybe inside the call, with one that has no address, or "". */

@@ -25,6 +25,7 @@ struct handover {
     struct worker *worker;
     struct stream *stream;
     const struct listener_config *listener;
+    bool on_probation;
 };
 
 static void on_handover(struct message *m)
@@ -37,6 +38,8 @@ static void on_handover(struct message *m)
         stream_close(h->stream);
     } else {
         conn_open(h->worker, h->stream, h->listener);
+        if (h->on_probation)
+            conn_put_on_probation(conn_of_stream(h->stream));
     }
     free(h);
 }
@@ -88,7 +91,14 @@ static void on_accept(void *ctx, struct stream *s)
 
     if (!connection_limits_spare(n->config, a->listener) && !is_within_rates(a->acceptor, s))
         return;
-    if (!connection_limits_open(&n->connections, stream_peer_host(s), max, max_per_ip)) {
+
+    bool is_over = !connection_limits_open(&n->connections, stream_peer_host(s), max, max_per_ip);
+    int64_t max_for_nodes =
+        is_over ? connection_limits_max_for_nodes(n->config, image, a->listener, a->descriptors)
+                : 0;
+
+    if (is_over &&
+        !connection_limits_open(&n->connections, stream_peer_host(s), max_for_nodes, max_per_ip)) {
         counter_add(&w->metrics.connections_rejected, 1);
         if (worker_first_offence(w, stream_peer_host(s), "max.connections"))
             log_warn(
@@ -108,7 +118,8 @@ static void on_accept(void *ctx, struct stream *s)
     struct handover *h = xcalloc(1, sizeof *h);
 
     s = stream_layer_wrap(n->listener_layers[a->listener - n->config->listeners], s, NULL);
-    *h = (struct handover){.worker = w, .stream = s, .listener = a->listener};
+    *h = (struct handover){
+        .worker = w, .stream = s, .listener = a->listener, .on_probation = is_over};
     h->message.run = on_handover;
     loop_post(w->loop, &h->message);
 }

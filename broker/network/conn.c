@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "broker/context/node_context.h"
 #include "broker/network/authenticator.h"
@@ -21,6 +22,8 @@
  * so that the rest is received in place. */
 #define LARGE_FRAME_BYTES WORKER_SCRATCH_BYTES
 #define SHORT_READ_BYTES  4096
+#define PROBATION_MS      2000
+#define OWN_CLIENT_ID     "fluxmq" /* the prefix for fetchers, SASL logins and the command line */
 
 const char *conn_peer(const struct conn *c)
 {
@@ -414,10 +417,40 @@ static void pump(struct conn *c)
     conn_pump(c, false);
 }
 
+void conn_put_on_probation(struct conn *c)
+{
+    c->on_probation = true;
+    loop_timer_set(&c->unmute, after_ms(loop_now_ns(c->worker->loop), PROBATION_MS));
+}
+
+static void fail_probation(struct conn *c)
+{
+    struct refusal why = {.kind = "max.connections"};
+
+    errmsg_set(&why.text, "too many connections; the rest of what the descriptor limit allows is "
+                          "reserved for other nodes");
+    counter_add(&c->worker->metrics.connections_rejected, 1);
+    conn_log_refusal(c, &why);
+    c->reading_over = true;
+}
+
+static bool passes_probation(struct conn *c, struct str client_id)
+{
+    c->on_probation = false;
+    loop_timer_stop(&c->unmute);
+    return client_id.len >= (int32_t)strlen(OWN_CLIENT_ID) &&
+           memcmp(client_id.ptr, OWN_CLIENT_ID, strlen(OWN_CLIENT_ID)) == 0;
+}
+
 static void on_unmute(struct loop_timer *t)
 {
     struct conn *c = CONTAINER_OF(t, struct conn, unmute);
 
+    if (c->on_probation) {
+        fail_probation(c);
+        conn_close(c);
+        return;
+    }
     c->muted_until_ns = 0;
     touch(c); /* the pause was ours */
     pump(c);
@@ -470,6 +503,10 @@ static void frame_whole(struct conn *c)
     account(c, (int64_t)r->frame_bytes);
     list_push_back(&c->requests, &r->node);
     c->request_count++;
+    if (c->on_probation && !passes_probation(c, r->client_id)) {
+        drop_request(c, r);
+        fail_probation(c);
+    }
 }
 
 static void refuse_length(struct conn *c, enum err e)

@@ -46,6 +46,10 @@ struct request;
 
 /* Takes over the stream. */
 void conn_open(struct worker *w, struct stream *s, const struct listener_config *listener);
+/* For a new connection that took a place reserved for other nodes. It is closed unless its first
+ * request comes soon and has a client id of fluxmq's own. This keeps ordinary clients out; it is
+ * not authentication. */
+void conn_put_on_probation(struct conn *c);
 /* At once; requests under way become orphans. */
 void conn_close(struct conn *c);
 /* The worker's once-a-second look: idle connections and stalled frames. */

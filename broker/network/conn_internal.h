@@ -40,6 +40,7 @@ struct conn {
     uint64_t start_cost_ns; /* what its requests took to start when it was last postponed */
     int blocking_checks;    /* at how many idle checks its frame has kept others waiting (C8) */
     bool read_is_postponed;
+    bool on_probation; /* see conn_put_on_probation(); `unmute` is its deadline */
     bool is_follower;  /* it has sent a Fetch with a broker's token */
     bool blocked;      /* the socket takes no more for now */
     bool reading_over; /* the peer ended its side, or sent what cannot be followed */

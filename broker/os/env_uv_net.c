@@ -10,11 +10,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/sendfile.h>
 #include <sys/socket.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "protocol/base/descriptors.h"
 #include "storage/os/disk_posix.h"
 
 #define IOVECS_MAX      64
@@ -383,6 +385,7 @@ struct uv_listener {
     struct loop *loop;
     struct loop_timer retry; /* out of descriptors: accept again a little later */
     int fd, port;
+    bool for_clients;
     void (*on_accept)(void *ctx, struct stream *s);
     void *ctx;
 };
@@ -390,6 +393,17 @@ struct uv_listener {
 static struct uv_listener *listener_of(const struct listener *l)
 {
     return CONTAINER_OF((struct listener *)(uintptr_t)l, struct uv_listener, listener);
+}
+
+/* The first descriptor number that this listener's connections may not have [H41]. */
+static int64_t descriptors_end(const struct uv_listener *l)
+{
+    struct rlimit limit;
+
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY)
+        return INT64_MAX;
+    return l->for_clients ? descriptors_reserve_start((int64_t)limit.rlim_cur)
+                          : descriptors_peers_end((int64_t)limit.rlim_cur);
 }
 
 static void on_connection(uv_poll_t *h, int status, int events)
@@ -415,7 +429,10 @@ static void on_connection(uv_poll_t *h, int status, int events)
             }
             return;
         }
-        l->on_accept(l->ctx, stream_new(fd, &from));
+        if (fd < descriptors_end(l))
+            l->on_accept(l->ctx, stream_new(fd, &from));
+        else
+            close(fd);
     }
 }
 
@@ -540,6 +557,7 @@ enum err env_uv_listen(struct loop *loop, const struct listen_options *o, struct
     l->loop = loop;
     l->fd = fd;
     l->port = bound_port(fd);
+    l->for_clients = o->for_clients;
     l->on_accept = o->on_accept;
     l->ctx = o->ctx;
     CHECK(uv_poll_init(&loop_of(loop)->uv, &l->poll, fd) == 0);

@@ -13,6 +13,7 @@
 #include "broker/config/config_keys.h"
 #include "broker/context/connection_limits.h"
 #include "broker/config/properties.h"
+#include "broker/config/topic_settings_cache.h"
 #include "raft-meta/image/image_edit.h"
 #include "tests/support/c/config_docs.h"
 #include "tests/support/c/test_env.h"
@@ -1103,6 +1104,7 @@ static void peers_come_in_when_clients_fill_the_limit(void **state)
     (void)state;
     assert_int_equal(connection_limits_max(c, NULL, &c->listeners[0], 1000), 10);
     assert_int_equal(connection_limits_max(c, NULL, &c->listeners[0], 48), 6);
+    assert_int_equal(connection_limits_max_for_nodes(c, NULL, &c->listeners[0], 1000), 10);
     config_free(c);
     c = load_ok("node.id=1\nlisteners=A://127.0.0.1:9092,B://127.0.0.1:9094\n"
                 "listener.security.protocol.map=A:PLAINTEXT,B:PLAINTEXT\n"
@@ -1111,6 +1113,30 @@ static void peers_come_in_when_clients_fill_the_limit(void **state)
     assert_int_equal(connection_limits_max(c, NULL, &c->listeners[1], 0), INT64_MAX);
     assert_int_equal(connection_limits_max(c, NULL, &c->listeners[0], 1000), 527);
     assert_int_equal(connection_limits_max(c, NULL, &c->listeners[1], 1000), 562);
+    assert_int_equal(connection_limits_max_for_nodes(c, NULL, &c->listeners[0], 1000), 527);
+    config_free(c);
+    c = load_ok("node.id=1\nlisteners=PLAINTEXT://127.0.0.1:9092\nworkers=2\n");
+    assert_int_equal(connection_limits_max(c, NULL, &c->listeners[0], 1000), 527);
+    assert_int_equal(connection_limits_max_for_nodes(c, NULL, &c->listeners[0], 1000), 562);
+    config_free(c);
+}
+
+/* Each worker has such a cache, so what it keeps of deleted topics is multiplied. */
+static void settings_of_deleted_topics_do_not_pile_up(void **state)
+{
+    struct config *c = load_ok("node.id=1\n");
+    struct image *without_topics = image_new();
+    struct topic_settings_cache *cache = topic_settings_cache_new(c, 1);
+
+    (void)state;
+    for (int i = 1; i <= 250; i++) {
+        struct topic_image deleted = {.id = {{(uint8_t)i}}, .name = STR_LIT("deleted")};
+
+        assert_non_null(topic_settings_cache_get(cache, without_topics, &deleted));
+        assert_in_range(topic_settings_cache_count(cache), 1, 32);
+    }
+    topic_settings_cache_free(cache);
+    image_unref(without_topics);
     config_free(c);
 }
 
@@ -1775,6 +1801,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(values_get_kafkas_verdict),
         cmocka_unit_test(offset_reset_takes_words_and_durations),
         cmocka_unit_test(peers_come_in_when_clients_fill_the_limit),
+        cmocka_unit_test(settings_of_deleted_topics_do_not_pile_up),
         cmocka_unit_test(listed_hosts_have_limits_of_their_own),
         cmocka_unit_test_setup_teardown(nobody_is_locked_out_by_a_missing_list, alter_setup,
                                         alter_teardown),
