@@ -11,6 +11,7 @@
  *     raft_feed.c       the committed log, to and from nodes that do not vote
  *     raft_members.c    who votes, at run time
  *     raft_restore.c    a start from a copy of the directories, on new addresses
+ *     raft_waiting.c    logs why the quorum has no leader
  *     raft_sessions.c   heartbeats; as the controller: sessions, leaders that go home
  */
 #ifndef FLUXMQ_RAFT_META_RAFT_NODE_INTERNAL_H
@@ -89,6 +90,7 @@ struct raft_node {
     struct loop_timer jump; /* [H15] */
     struct address_book *addresses;
     uint64_t complained_ns, hindered_ns;
+    uint64_t leaderless_since_ns, leaderless_line_ns; /* raft_waiting.c */
 
     struct raft_disk_uv *disk; /* NULL: the simulator's */
     struct raft_io *inner;
@@ -404,6 +406,10 @@ void restore_on_state(struct raft_node *n, const struct peer_identity *from,
                       const struct peer_state *s);
 /* Call it before proposals_pump(): its commands must precede every registration. */
 void restore_update(struct raft_node *n);
+
+/* ---- raft_waiting.c ---- */
+
+void waiting_sweep(struct raft_node *n, uint64_t now_ns);
 
 /* ---- raft_sessions.c ---- */
 

@@ -838,6 +838,7 @@ void quorum_sweep(struct raft_node *n, uint64_t now_ns)
     forming_consider(n);
     founding_sweep(n);
     quorum_update(n);
+    waiting_sweep(n, now_ns);
     if (n->transport == NULL || !node_leads(n) ||
         elapsed_ns(now_ns, n->view_told_ns) < VIEW_MS * 1000000ull)
         return;

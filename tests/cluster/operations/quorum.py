@@ -25,6 +25,7 @@ Replication factor 1: what is tested is the metadata.
 """
 
 import argparse
+import re
 import shutil
 import sys
 import threading
@@ -357,6 +358,11 @@ def everyone(c):
         b.process.kill()
     for b in c.nodes.values():
         b.kill()
+    c.launch([1])
+    cluster.patiently(lambda: "waiting for a majority" in c.nodes[1].log_since_start(), PATIENCE, 0.1)
+    check(re.search(r"2 of 3 are needed, and this node cannot reach node 2 at \S+, node 3 at ",
+                    c.nodes[1].log_since_start()), "all: a voter that is alone names the missing voters")
+    c.kill(1)
     say("all back after %.0f ms" % (1000 * c.start()))
     for i in c.nodes:
         c.make(i)
