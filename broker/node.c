@@ -9,6 +9,7 @@
 #include "broker/config/config_authorizer.h"
 #include "broker/groups/group_service.h"
 #include "broker/handlers/api_table.h"
+#include "broker/handlers/cluster/backup.h"
 #include "broker/network/acceptor.h"
 #include "broker/network/load_metrics.h"
 #include "broker/groups/coordinator.h"
@@ -207,6 +208,7 @@ static void on_tick(struct loop_timer *t)
     marker_writer_tick(p->markers);
     unknown_txns_tick(p->unknown_txns);
     offset_export_tick(p->offset_export);
+    backup_slot_tick(p->node->backup_slot, env_now_ns(p->node->env));
     loop_timer_set(t, env_now_ns(p->node->env) + REPLICA_TICK_NS);
 }
 
@@ -564,6 +566,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     image_slot_init(&n->images, n->env);
     n->commit_history =
         commit_history_new(n->env, (int)config_number(n->config, NULL, "group.offsets.history"));
+    n->backup_slot = backup_slot_new(n->env);
     n->metrics = metrics_new(n->env);
     audit_register_metrics(n->audit, n->metrics);
     n->quota_buckets = quota_buckets_new(n->env);
@@ -781,6 +784,7 @@ void node_free(struct node *n)
     partition_metrics_free(p->partition_metrics);
     free(p->load_metrics);
     commit_history_free(n->commit_history);
+    backup_slot_free(n->backup_slot);
     image_slot_deinit(&n->images);
     sasl_service_free(n);
     metrics_free(n->metrics);

@@ -49,7 +49,7 @@ struct partition {
     int32_t leader, leader_epoch, partition_epoch;
     int32_t leads_since_epoch; /* leader: the first of its present reign */
     int effective_min_isr;
-    bool recovering, durable;
+    bool recovering, durable, lacks_replicas;
     struct member *members; /* all replicas, this node among them, in the image's order */
     int member_count;
     int isr_count, incoming;
@@ -254,11 +254,16 @@ static void advance_high_watermark(struct partition *p, const struct log_view *l
                                    struct effects *out)
 {
     CHECK(p->role == PARTITION_LEADER);
-    if (partition_under_min_isr(p) && !MUTANT(26))
+
+    bool is_held = partition_under_min_isr(p) && !MUTANT(26);
+
+    if (is_held && !p->lacks_replicas)
         return; /* an ELR member must hold all that was ever below the HW (KIP-966) */
 
     int64_t lowest = lowest_end(p, log, now_ns);
 
+    if (is_held) /* the lost replicas may have acknowledged all that this leader began with (R3) */
+        lowest = MIN(lowest, p->epoch_start_offset);
     if (lowest > p->high_watermark)
         push_high_watermark(p, lowest, out);
 }
@@ -536,6 +541,7 @@ void partition_on_state(struct partition *p, const struct partition_state *s,
     p->effective_min_isr = MUTANT(2) ? 1 : s->effective_min_isr;
     p->recovering = s->recovering;
     p->durable = s->durable;
+    p->lacks_replicas = s->lacks_replicas;
     p->removal_offset = s->removal_offset;
     p->incoming = s->incoming;
     p->reassigning = s->reassigning;

@@ -57,6 +57,8 @@ struct partition_state {
     int32_t recovering_epoch; /* the last that began so, also when it has been settled; -1: none */
     int64_t removal_offset;   /* tombstones and markers are removed only below it (R14) */
     bool is_electable;        /* this node is in the ISR or the ELR */
+    /* A disaster recovery has left fewer replicas than the min ISR, and the ELR is empty. */
+    bool lacks_replicas;
 };
 
 /* The log's numbers at the moment of the event. */

@@ -3,13 +3,11 @@
 #include "broker/admin/admin_output.h"
 
 const struct admin_command *const admin_commands[] = {
-    &admin_topic_command,        &admin_produce_command,
-    &admin_consume_command,      &admin_group_command,
-    &admin_config_command,       &admin_user_command,
-    &admin_acl_command,          &admin_quota_command,
-    &admin_txn_command,          &admin_quorum_command,
-    &admin_node_command,         &admin_cluster_command,
-    &admin_debug_bundle_command, NULL,
+    &admin_topic_command,    &admin_produce_command,      &admin_consume_command,
+    &admin_group_command,    &admin_config_command,       &admin_user_command,
+    &admin_acl_command,      &admin_quota_command,        &admin_txn_command,
+    &admin_quorum_command,   &admin_node_command,         &admin_cluster_command,
+    &admin_metadata_command, &admin_debug_bundle_command, NULL,
 };
 
 const struct admin_command *admin_command_find(const char *name)

@@ -8,7 +8,7 @@
 extern const struct admin_command admin_topic_command, admin_produce_command, admin_consume_command,
     admin_group_command, admin_config_command, admin_user_command, admin_acl_command,
     admin_quota_command, admin_txn_command, admin_quorum_command, admin_node_command,
-    admin_cluster_command, admin_debug_bundle_command;
+    admin_cluster_command, admin_metadata_command, admin_debug_bundle_command;
 
 /* In the order of `fluxmq --help`, with NULL at the end. */
 extern const struct admin_command *const admin_commands[];

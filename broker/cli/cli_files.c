@@ -21,3 +21,14 @@ struct env *cli_open_env(int threads)
     }
     return env;
 }
+
+struct uuid cli_random_uuid(struct env *env)
+{
+    struct uuid id;
+
+    env_random(env, id.b, sizeof id.b);
+    id.b[0] &= 0x7f;
+    id.b[6] = (uint8_t)((id.b[6] & 0x0f) | 0x40);
+    id.b[8] = (uint8_t)((id.b[8] & 0x3f) | 0x80);
+    return id;
+}

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "broker/cli/cli_files.h"
 #include "broker/config/config_keys.h"
 #include "broker/os/env_uv.h"
 #include "broker/cluster/initial_users.h"
@@ -161,18 +162,6 @@ static int parse(int argc, char **argv, struct arguments *a)
 
 /* ---- who votes ---- */
 
-/* Version 4. Its text does not begin with '-', so that it can be an argument. */
-static struct uuid random_uuid(struct env *env)
-{
-    struct uuid id;
-
-    env_random(env, id.b, sizeof id.b);
-    id.b[0] &= 0x7f;
-    id.b[6] = (uint8_t)((id.b[6] & 0x0f) | 0x40);
-    id.b[8] = (uint8_t)((id.b[8] & 0x3f) | 0x80);
-    return id;
-}
-
 static int check_own_entry(const struct format *f)
 {
     const struct initial_voter *own = initial_voters_find(&f->voters, f->config->node_id);
@@ -224,7 +213,7 @@ static int choose_voters(struct format *f)
     f->voters.count = 1;
     f->voters.v[0] = (struct initial_voter){
         .address = {.node_id = c->node_id, .port = l != NULL ? l->advertised_port : 0},
-        .directory_id = random_uuid(f->env)};
+        .directory_id = cli_random_uuid(f->env)};
     (void)snprintf(f->voters.v[0].address.host, sizeof f->voters.v[0].address.host, "%s",
                    l != NULL ? l->advertised_host : "localhost");
     return c->is_alone ? EXIT_OK : check_own_entry(f);
@@ -460,7 +449,7 @@ static bool write_directory(const struct format *f, const struct directory *d, s
     struct meta_properties m = {.version = 1,
                                 .node_id = f->config->node_id,
                                 .directory_id =
-                                    own != NULL ? own->directory_id : random_uuid(f->env)};
+                                    own != NULL ? own->directory_id : cli_random_uuid(f->env)};
     char path[PATH_BYTES_MAX], id[UUID_TEXT_SIZE];
     struct text t = {.ptr = NULL};
     enum err e;
@@ -561,7 +550,7 @@ int cli_format(int argc, char **argv, const struct config_arguments *surrounding
         return EXIT_FINDING;
     }
     if (f.a.random_uuid) {
-        struct uuid id = random_uuid(f.env);
+        struct uuid id = cli_random_uuid(f.env);
         char text[UUID_TEXT_SIZE];
 
         uuid_format(&id, text);

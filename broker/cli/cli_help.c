@@ -152,6 +152,7 @@ static const char verify_help[] =
 
 static const char repair_help[] =
     "Usage: fluxmq repair [OPTION]... DIR...\n"
+    "       fluxmq repair --sole-voter [--yes] DIR\n"
     "\n"
     "Prints a plan that makes the damaged data directories of a stopped node usable: which\n"
     "files would be truncated, rebuilt or set aside, and which records would be lost. It\n"
@@ -160,8 +161,15 @@ static const char repair_help[] =
     "  --yes         carry out the plan\n"
     "  --deep        also look for damage in each record, as verify --deep does\n"
     "  --allow-gaps  accept missing offsets anywhere, not only in compacted logs\n"
+    "  --sole-voter  make this node the only voter, after a majority of the voters is lost\n"
     "\n"
-    "Exit codes: 0 there is no damage or it was repaired, 1 damage remains, 2 wrong usage.\n";
+    "With --sole-voter, DIR is the metadata directory of a voter that is left. The cluster keeps\n"
+    "the topics, configs, offsets, users, ACLs and quotas that this voter knows, and refuses the\n"
+    "other voters if they return. Use it only if they are lost for good. You can repeat the\n"
+    "command if it is interrupted. docs/disaster-recovery.md has the steps.\n"
+    "\n"
+    "Exit codes: 0 there is no damage or it was repaired, 1 damage remains or the plan was not\n"
+    "carried out, 2 wrong usage.\n";
 
 static const char status_help[] =
     "Usage: fluxmq status [--bootstrap HOST:PORT[,HOST:PORT]...] [--limit N] [--json]\n"

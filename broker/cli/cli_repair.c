@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "broker/cli/cli_files.h"
+#include "broker/cli/cli_recover.h"
 #include "broker/cli/cli_verify.h"
 #include "storage/tools/repair.h"
 
@@ -249,6 +250,28 @@ static bool report_duplicates(char **directories, size_t count)
     return found;
 }
 
+/* Removes every occurrence of the flag from the arguments. Returns whether there was one. */
+static bool take_flag(int *argc, char **argv, const char *flag)
+{
+    int before = *argc;
+
+    *argc = 1;
+    for (int i = 1; i < before; i++) {
+        if (strcmp(argv[i], flag) != 0)
+            argv[(*argc)++] = argv[i];
+    }
+    return *argc < before;
+}
+
+static int repair_sole_voter(int argc, char **argv)
+{
+    bool yes = take_flag(&argc, argv, "--yes");
+
+    if (argc != 2 || argv[1][0] == '-')
+        return cli_usage(argv[0], "--sole-voter takes --yes and one metadata directory", NULL);
+    return cli_recover_sole_voter(argv[1], yes);
+}
+
 int cli_repair(int argc, char **argv)
 {
     struct survey s = {.strict = false};
@@ -261,6 +284,8 @@ int cli_repair(int argc, char **argv)
         if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0)
             return cli_print_help(stdout, "repair");
     }
+    if (take_flag(&argc, argv, "--sole-voter"))
+        return repair_sole_voter(argc, argv);
     directories = xcalloc((size_t)argc, sizeof *directories);
 
     int code = survey_parse(argc, argv, &s, &jobs, &yes, directories, &count);

@@ -56,6 +56,7 @@ struct node {
     struct fetch_session_cache *fetch_sessions;
     struct image_slot images;
     struct commit_history *commit_history;
+    struct backup_slot *backup_slot;
     struct connection_limits connections;
     struct quota_buckets *quota_buckets;
     struct tls_listeners *tls; /* NULL: no listener uses TLS */

@@ -11,6 +11,7 @@
 #include "protocol/base/elapsed.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/fsm.h"
+#include "raft-meta/fsm/recovery.h"
 #include "storage/log/log_cleaning.h"
 
 #define RETRY_NS 5000000000u
@@ -78,6 +79,7 @@ static void fill_state(const struct image *i, const struct partition_image *p,
         .recovering = p->leader_recovery == LEADER_RECOVERING,
         .recovering_epoch = p->recovering_epoch > 0 ? p->recovering_epoch : -1,
         .removal_offset = p->removal_offset,
+        .lacks_replicas = partition_lacks_replicas(i, p),
     };
     for (int r = 0; r < s->replica_count; r++) {
         s->replicas[r] = p->replicas[r];

@@ -24,6 +24,7 @@ enum own_tag {
     OWN_TAG_MEMBERS = 28020,
     OWN_TAG_TRAFFIC = 28021, /* DescribeCluster: broker/handlers/cluster/traffic.h */
     OWN_TAG_METRICS = 28022, /* DescribeCluster: broker/handlers/cluster/scrape.h */
+    OWN_TAG_BACKUP = 28023,  /* DescribeCluster: broker/handlers/cluster/backup.h */
 };
 
 /* Bytes as a tag, in the order of their numbers. False without memory. */

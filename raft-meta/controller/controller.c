@@ -8,6 +8,7 @@
 #include "protocol/base/hmap.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/fsm/recovery.h"
 #include "raft-meta/controller/placement.h"
 
 #define PLACEMENT_SEED 0x706c6163656dull
@@ -303,9 +304,41 @@ static int32_t emptied_beyond(const struct image *i, const struct partition_imag
     return longest;
 }
 
+/* The first leader after a disaster recovery, or -1. No replica is known to have left last, so all
+ * that are awaited must report. When the wait is over, a missing replica is passed over only if a
+ * replica with records has reported, and one of two conditions holds. Either too few are missing
+ * to have acknowledged a record alone, or a voter's replica has records: the operator has chosen
+ * that node to continue from. */
+static int32_t leader_after_disaster(const struct image *i, const struct partition_image *p,
+                                     bool waited)
+{
+    bool has_records = false, voter_has_records = false;
+    int16_t missing = 0;
+
+    for (int16_t k = 0; k < p->last_known_elr_count; k++) {
+        const struct last_known_end *e = last_known_told(i, p, k);
+
+        if (e == NULL && is_awaited(i, p, k))
+            missing++;
+        if (e == NULL || e->end_offset == 0)
+            continue;
+        has_records = true;
+        if (image_voter_of_node(i, p->last_known_elr[k]) != NULL)
+            voter_has_records = true;
+    }
+
+    int32_t longest = last_known_longest(i, p);
+    bool may_pass_over = has_records && (missing < p->effective_min_isr || voter_has_records);
+
+    return longest >= 0 && (missing == 0 || (waited && may_pass_over)) ? longest : -1;
+}
+
 /* Who is to lead, -1: it is not time yet. */
 static int32_t recovered_leader(const struct image *i, const struct partition_image *p, bool waited)
 {
+    if (partition_awaits_recovery(p))
+        return leader_after_disaster(i, p, waited);
+
     int16_t deciding = latest(i, p);
     /* Then any of those who had left before may have the most. */
     bool disk_is_lost = deciding < p->last_known_elr_count - 1;

@@ -27,6 +27,7 @@
 #include "protocol/base/elapsed.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/libraft/raft_files.h"
+#include "raft-meta/quorum/raft_generation.h"
 #include "raft-meta/quorum/raft_node_internal.h"
 
 #define SPLIT_NOTE         "split"
@@ -48,6 +49,7 @@ struct founding {
     /* The cluster id that the node at the address of each configured voter has answered with. */
     char answered[QUORUM_VOTERS_MAX][CLUSTER_ID_TEXT_MAX];
     uint64_t reported_ns;
+    struct generation generation;
 };
 
 static bool same_address(const struct voter *a, const struct voter *b)
@@ -138,6 +140,7 @@ enum err founding_init(struct raft_node *n, bool fresh, struct errmsg *why)
         (void)add_voter(f, &recalled[i]);
     if (f->served_before && fresh)
         recall_identities(n);
+    generation_init(&f->generation, n);
 
     e = raft_note_read(n->o.env, n->raft_dir, SPLIT_NOTE, &text, why);
     if (e == ERR_NOT_FOUND)
@@ -452,6 +455,9 @@ bool founding_check_cluster(void *ctx, const struct peer_identity *from, bool di
 
     if (n->state == STATE_CLOSING || n->state == STATE_FAILED || (!s->served && !s->formed))
         return true;
+    if (!has_other_id(n, s) &&
+        !generation_admits(&n->founding->generation, n, from->node_id, dialed, s))
+        return false;
 
     bool is_other = has_other_id(n, s) || has_other_history(n, s);
 

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "raft-meta/libraft/raft_files.h"
+#include "raft-meta/quorum/raft_generation.h"
 
 #define FORMING_NAME "forming"
 #define SOUND_NAME   "sound"
@@ -198,15 +199,18 @@ enum err start_look_at_files(struct raft_node *n, bool *fresh, struct errmsg *wh
 {
     struct raft_files_report r;
     bool sound = is_sound(n);
-    enum err e = raft_files_check(&(struct raft_files_options){.env = n->o.env,
-                                                               .dir = n->raft_dir,
-                                                               .voter = n->address,
-                                                               .cut_torn = true,
-                                                               .rewrite = !sound,
-                                                               .on_finding = log_cut,
-                                                               .ctx = n},
-                                  &r, why);
+    enum err e = generation_check_start(n, why);
 
+    if (e != ERR_NONE)
+        return e;
+    e = raft_files_check(&(struct raft_files_options){.env = n->o.env,
+                                                      .dir = n->raft_dir,
+                                                      .voter = n->address,
+                                                      .cut_torn = true,
+                                                      .rewrite = !sound,
+                                                      .on_finding = log_cut,
+                                                      .ctx = n},
+                         &r, why);
     if (e != ERR_NONE)
         return e;
     n->votes_alone = r.votes_alone;
@@ -220,7 +224,8 @@ enum err start_look_at_files(struct raft_node *n, bool *fresh, struct errmsg *wh
         errmsg_set(why,
                    "%s: the files of this voter are missing, although meta.properties records that "
                    "they existed. Its votes and its metadata log are lost. Restore the files, or "
-                   "remove meta.properties from each data directory to start as an empty node",
+                   "remove meta.properties from each data directory to start as an empty node. If "
+                   "all voters have lost them, see docs/disaster-recovery.md",
                    n->raft_dir);
         return ERR_CONFIG;
     }

@@ -9,6 +9,7 @@
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/cluster/metadata_hold.h"
+#include "broker/handlers/cluster/backup.h"
 #include "broker/handlers/cluster/scrape.h"
 #include "broker/handlers/cluster/traffic.h"
 #include "broker/handlers/partitions/target.h"
@@ -776,8 +777,10 @@ void handle_describe_cluster(struct request *r)
             return;
         }
     }
-    if (add_members(r, i) && traffic_add(r))
-        scrape_and_send(r);
-    else
+    if (!add_members(r, i) || !traffic_add(r))
         request_overflow(r);
+    else if (backup_is_requested(r))
+        backup_and_send(r);
+    else
+        scrape_and_send(r);
 }

@@ -238,6 +238,24 @@ static void hw_stands_still_below_min_isr(void **state)
     assert_int_equal(high_watermark(f), 300);
 }
 
+/* After a disaster recovery no replica is left that could confirm the records. A leader shows those
+ * that it began with, and no later ones (R3). */
+static void hw_reaches_the_epoch_start_if_the_other_replicas_are_lost(void **state)
+{
+    struct fixture *f = *state;
+
+    f->now_ns += 2 * LAG_MAX;
+    f->state.isr_count = 1;
+    f->state.partition_epoch++;
+    tell_state(f);
+    grow_to(f, 300);
+    assert_int_equal(high_watermark(f), 0);
+
+    f->state.lacks_replicas = true;
+    tell_state(f);
+    assert_int_equal(high_watermark(f), 100);
+}
+
 /* With one replica every append is committed at once. */
 static void hw_of_a_single_replica_is_its_end(void **state)
 {
@@ -938,6 +956,7 @@ int main(void)
         t(hw_waits_for_the_first_fetch_of_each_member),
         t(hw_never_moves_back),
         t(hw_stands_still_below_min_isr),
+        t(hw_reaches_the_epoch_start_if_the_other_replicas_are_lost),
         t(hw_of_a_single_replica_is_its_end),
         t(hw_uses_durable_ends_when_they_count),
         t(durable_end_is_never_beyond_the_fetch_offset),

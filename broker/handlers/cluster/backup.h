@@ -1,0 +1,33 @@
+/* broker/handlers/cluster/backup.h -- serves `fluxmq metadata backup`.
+ *
+ * If a DescribeCluster request has the tag OWN_TAG_BACKUP, the response has one part of a snapshot
+ * of the node's image in the same tag (proto/meta_snapshot.proto). The principal needs
+ * ClusterAction on the cluster, because the image holds the users' keys and all dynamic configs.
+ *
+ * A transfer begins with a barrier, so it shows every change that was acknowledged before. It keeps
+ * that image and encodes each part on request, so a node never holds the whole snapshot. A node
+ * serves one transfer at a time. A transfer ends with its last part, or when it has been idle for
+ * BACKUP_IDLE_NS.
+ *
+ * Thread: any. Parts are encoded on the pool for large responses.
+ */
+#ifndef FLUXMQ_BROKER_HANDLERS_BACKUP_H
+#define FLUXMQ_BROKER_HANDLERS_BACKUP_H
+
+#include "broker/network/request.h"
+
+#define BACKUP_IDLE_NS    UINT64_C(15000000000)
+#define BACKUP_BARRIER_NS UINT64_C(5000000000)
+
+struct backup_slot;
+
+struct backup_slot *backup_slot_new(struct env *env);
+void backup_slot_free(struct backup_slot *s);
+/* Ends a transfer whose client has gone away. */
+void backup_slot_tick(struct backup_slot *s, uint64_t now_ns);
+
+bool backup_is_requested(const struct request *r);
+/* Sends the response, which is complete but for this tag. */
+void backup_and_send(struct request *r);
+
+#endif

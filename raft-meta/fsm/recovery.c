@@ -1,0 +1,266 @@
+/* raft-meta/fsm/recovery.c -- see recovery.h. */
+#include "raft-meta/fsm/recovery.h"
+
+#include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/fsm/fsm_txn.h"
+#include "raft-meta/image/txn_table.h"
+
+#define CLOCK_START_MS   INT64_C(1767225600000) /* 2026-01-01 */
+#define CLOCK_S_MAX      INT64_C(1000000000)
+#define COUNTER_PER_S    UINT64_C(1000000)
+#define EPOCH_MAX        (INT32_MAX - 100 * RECOVERY_EPOCH_JUMP) /* leaves room for elections */
+#define COUNTER_MAX      UINT64_C(9000000000000000) /* libraft's file names have 16 digits */
+#define FENCE_CAUSE_WAIT "the cluster was recovered, and this node has not registered since"
+
+struct recovering {
+    const struct recovery_options *o;
+    const struct image *base;
+    struct image *image;
+    uint64_t clock_s;
+    bool overflows;
+};
+
+/* ---- rule 1 ----
+ *
+ * A counter jumps by a fixed margin, and at least to a floor that grows with the wall clock. The
+ * margin covers a base that is behind, whatever the clock says. The floor covers a backup that is
+ * restored a second time, after the first restored cluster has used the values behind the margin.
+ */
+
+static uint64_t jump(struct recovering *r, uint64_t value, uint64_t per_second, uint64_t most)
+{
+    uint64_t margin = RECOVERY_EPOCH_JUMP * per_second;
+
+    if (value > most - margin) {
+        r->overflows = true;
+        return value;
+    }
+    return MAX(value + margin, r->clock_s * per_second);
+}
+
+static int32_t jump_epoch(struct recovering *r, int32_t epoch)
+{
+    return (int32_t)jump(r, (uint64_t)epoch, 1, EPOCH_MAX);
+}
+
+static uint64_t jump_counter(struct recovering *r, uint64_t counter)
+{
+    return jump(r, counter, COUNTER_PER_S, COUNTER_MAX);
+}
+
+/* ---- voters and brokers ---- */
+
+static uint64_t replace_voters(struct recovering *r)
+{
+    const struct voter_image *old = image_voter_of_node(r->base, r->o->node_id);
+    uint64_t last = MAX(raft_id_generation(image_next_raft_id(r->base)), r->o->generation);
+    struct voter_image own = {.raft_id = MAX(last + 1, r->clock_s) * RAFT_IDS_PER_GENERATION + 1,
+                              .node_id = r->o->node_id,
+                              .directory_id = r->o->directory_id,
+                              /* The voter corrects its address when it has registered. */
+                              .host = old != NULL ? old->host : STR_EMPTY,
+                              .port = old != NULL ? old->port : 0,
+                              .stage = VOTER_MEMBER};
+
+    r->overflows = r->overflows || last >= COUNTER_MAX / RAFT_IDS_PER_GENERATION;
+    for (const struct voter_image *v = image_voter_next(r->base, 0); v != NULL;
+         v = image_voter_next(r->base, v->raft_id))
+        image_remove_voter(r->image, v->raft_id);
+    image_put_voter(r->image, &own);
+    image_set_next_raft_id(r->image, own.raft_id + 1);
+    return own.raft_id;
+}
+
+static bool is_former_voter(const struct recovering *r, int32_t node)
+{
+    return node != r->o->node_id && image_voter_of_node(r->base, node) != NULL;
+}
+
+static bool is_marked_lost(const struct image *i, int32_t node)
+{
+    const struct broker_image *b = image_broker(i, node);
+
+    return b != NULL && b->fenced && str_eq_lit(b->fence_cause, FENCE_CAUSE_LOST_VOTER);
+}
+
+/* A repeated recovery no longer finds the lost voters among the voters, only by their mark. */
+static bool is_lost_voter(const struct recovering *r, int32_t node)
+{
+    return (r->o->other_voters_are_lost && is_former_voter(r, node)) ||
+           (node != r->o->node_id && is_marked_lost(r->base, node));
+}
+
+bool partition_lacks_replicas(const struct image *i, const struct partition_image *p)
+{
+    int32_t left = p->replica_count;
+
+    if (p->isr_count >= p->effective_min_isr || p->elr_count > 0)
+        return false;
+    for (int16_t k = 0; k < p->replica_count; k++)
+        left -= is_marked_lost(i, p->replicas[k]) ? 1 : 0;
+    return left < p->effective_min_isr;
+}
+
+static void fence_brokers(struct recovering *r)
+{
+    for (const struct broker_image *b = image_broker_next(r->base, -1); b != NULL;
+         b = image_broker_next(r->base, b->id)) {
+        struct broker_image fenced = *b;
+
+        image_drop_lanes(r->image, b->id);
+        /* It holds no replica, and its registration would block the next upgrade. */
+        if (b->controller_only && is_former_voter(r, b->id)) {
+            image_remove_broker(r->image, b->id);
+            continue;
+        }
+        fenced.fenced = true;
+        fenced.in_controlled_shutdown = false;
+        fenced.state_ms = image_time_ms(r->base);
+        fenced.fence_cause =
+            str_from(is_lost_voter(r, b->id) ? FENCE_CAUSE_LOST_VOTER : FENCE_CAUSE_WAIT);
+        image_put_broker(r->image, &fenced);
+    }
+}
+
+static void reset_coordinators(struct recovering *r)
+{
+    struct group_shard *shards = image_edit_groups(r->image)->shards;
+
+    for (int32_t i = 0; i < GROUP_SHARDS; i++)
+        shards[i] = (struct group_shard){.node = -1, .epoch = jump_epoch(r, shards[i].epoch)};
+}
+
+/* ---- rule 2 ---- */
+
+static void reset_partition(struct recovering *r, const struct topic_image *t, int32_t index)
+{
+    struct partition_image p = *topic_partition(t, index);
+    struct last_known_end ends[REPLICAS_MAX];
+
+    for (int16_t k = 0; k < p.replica_count; k++) {
+        bool is_awaited =
+            image_broker(r->base, p.replicas[k]) != NULL && !is_lost_voter(r, p.replicas[k]);
+
+        ends[k] = (struct last_known_end){.broker_epoch = is_awaited ? -1 : ENDS_NOT_AWAITED};
+    }
+    p.leader = -1;
+    p.isr_count = p.elr_count = p.offline_count = 0;
+    p.last_known_elr = p.replicas;
+    p.last_known_elr_count = p.replica_count;
+    p.last_known_ends = ends;
+    p.leader_epoch = p.recovering_epoch = jump_epoch(r, p.leader_epoch);
+    p.partition_epoch = jump_epoch(r, p.partition_epoch);
+    p.leader_recovery = LEADER_RECOVERED;
+    p.durable = false;
+    image_put_partition(r->image, &t->id, index, &p);
+}
+
+static void reset_partitions(struct recovering *r)
+{
+    for (const struct topic_image *t = image_topic_next(r->base, STR_NULL); t != NULL;
+         t = image_topic_next(r->base, t->name)) {
+        for (int32_t p = 0; p < t->partition_count; p++)
+            reset_partition(r, t, p);
+    }
+}
+
+/* ---- transactions ---- */
+
+/* If the lost voters have decided the transaction, a log that holds their marker keeps that result:
+ * a leader never writes a second marker for the same serial (R15). */
+static void abort_transaction(struct fsm_step *s, const struct txn_image *x)
+{
+    MetaTxnProducer producer = META_TXN_PRODUCER__INIT;
+    MetaTxnExpire expire = META_TXN_EXPIRE__INIT;
+    MetaGroupBatch__Item item = META_GROUP_BATCH__ITEM__INIT, *items[] = {&item};
+    MetaGroupBatch batch = META_GROUP_BATCH__INIT;
+
+    producer.transactional_id =
+        (ProtobufCBinaryData){(size_t)x->id.len, (uint8_t *)(uintptr_t)x->id.ptr};
+    producer.id = x->producer_id;
+    producer.epoch = x->producer_epoch;
+    expire.producer = &producer;
+    expire.serial = x->serial;
+    expire.by_operator = true;
+    item.body_case = META_GROUP_BATCH__ITEM__BODY_TXN_EXPIRE;
+    item.txn_expire = &expire;
+    batch.n_items = 1;
+    batch.items = items;
+    meta_outcome__free_unpacked(fsm_txn_batch(s, -1, &batch), NULL);
+}
+
+static void replace_producers(struct recovering *r, struct fsm_step *s)
+{
+    const struct txn_table *before = image_txns(r->base);
+
+    image_set_next_producer_id(r->image,
+                               (int64_t)jump_counter(r, (uint64_t)image_next_producer_id(r->base)));
+    for (const struct txn_image *old = txn_table_next(before, STR_NULL);
+         old != NULL && !r->overflows; old = txn_table_next(before, old->id)) {
+        if (old->state == TXN_ONGOING)
+            abort_transaction(s, old);
+
+        struct txn_image x = *txn_table_find(image_txns(r->image), old->id);
+
+        CHECK(x.state != TXN_ONGOING);
+        x.id = old->id;
+        x.producer_id = image_next_producer_id(r->image);
+        x.producer_epoch = 0;
+        x.previous_producer_id = x.previous_epoch = -1;
+        x.state = TXN_EMPTY;
+        x.start_ms = -1;
+        x.usual_group = 0;
+        txn_table_put(image_edit_txns(r->image), &x);
+        image_set_next_producer_id(r->image, x.producer_id + 1);
+    }
+}
+
+/* ---- the whole image ---- */
+
+static enum err check_base(const struct image *base, struct errmsg *why)
+{
+    int16_t level = image_feature(base, "fluxmq.version");
+
+    if (image_cluster_id(base).len == 0) {
+        errmsg_set(why, "the metadata holds no cluster, so there is nothing to recover");
+        return ERR_CONFIG;
+    }
+    if (level < LOST_LOG_LEVEL) {
+        errmsg_set(why, "the cluster is at fluxmq.version %d, and a recovery needs at least %d",
+                   level, LOST_LOG_LEVEL);
+        return ERR_CONFIG;
+    }
+    return ERR_NONE;
+}
+
+enum err recovery_make(const struct image *base, const struct recovery_options *o,
+                       struct recovery *out, struct errmsg *why)
+{
+    int64_t clock_s = (MAX(o->unix_ms, CLOCK_START_MS) - CLOCK_START_MS) / 1000;
+    struct recovering r = {.o = o, .base = base, .clock_s = (uint64_t)MIN(clock_s, CLOCK_S_MAX)};
+    enum err e = check_base(base, why);
+
+    *out = (struct recovery){.image = NULL};
+    if (e != ERR_NONE)
+        return e;
+
+    uint64_t index = jump_counter(&r, image_index(base));
+    struct fsm_step *s = fsm_begin(base, index);
+
+    r.image = fsm_step_image(s);
+    out->term = jump(&r, o->term, 1, EPOCH_MAX); /* DescribeQuorum shows it in 32 bits */
+    out->raft_id = replace_voters(&r);
+    fence_brokers(&r);
+    reset_coordinators(&r);
+    reset_partitions(&r);
+    replace_producers(&r, s);
+    image_set_features_epoch(r.image, (int64_t)index);
+    image_set_voters_epoch(r.image, index);
+    (void)fsm_finish(s);
+    if (r.overflows)
+        errmsg_set(why, "an epoch or an id in the metadata is too high to be raised any further");
+    else
+        out->image = image_ref(r.image);
+    fsm_step_free(s);
+    return r.overflows ? ERR_CONFIG : ERR_NONE;
+}

@@ -1,0 +1,67 @@
+/* raft-meta/fsm/recovery.h -- the image with which a cluster continues after it has lost its
+ * quorum. `fluxmq repair --sole-voter` and `fluxmq metadata restore` both use it.
+ *
+ * The base image may be older than what the lost voters had committed. Three rules follow (Q37).
+ *
+ *  1. Every counter jumps over the values that the lost voters may have handed out: the Raft index
+ *     (and so the broker epochs), the term, raft ids, producer ids, and the leader, partition and
+ *     coordinator epochs. A producer epoch has only 15 bits and cannot jump, so every transactional
+ *     id gets a new producer id instead.
+ *  2. No ISR or ELR is believed. Each partition waits until its replicas have reported their log
+ *     end offsets, and the controller then elects the longest log.
+ *  3. The raft ids carry the *generation*, which is 0 until the first recovery and grows with each.
+ *     Peers tell each other their voters' raft ids, so they can tell which of them is out of date
+ *     (raft-meta/quorum/raft_generation.h).
+ *
+ * The result is an ordinary image at the feature level of the base, so it needs no new format.
+ *
+ * Thread: any. It does no I/O and reads no clock.
+ */
+#ifndef FLUXMQ_RAFT_META_RECOVERY_H
+#define FLUXMQ_RAFT_META_RECOVERY_H
+
+#include "raft-meta/image/image.h"
+
+#define RAFT_IDS_PER_GENERATION 1000000u
+/* The least jump of a 32-bit epoch. A 64-bit counter jumps a million times as far. */
+#define RECOVERY_EPOCH_JUMP 1000000
+
+/* Marks the brokers whose replicas no partition waits for. */
+#define FENCE_CAUSE_LOST_VOTER "it was one of the lost voters when the cluster was recovered"
+
+static inline uint64_t raft_id_generation(uint64_t raft_id)
+{
+    return raft_id / RAFT_IDS_PER_GENERATION;
+}
+
+/* Whether the partition has had no leader since a recovery. In no other case does an epoch without
+ * a leader count as the start of an unclean leadership. */
+static inline bool partition_awaits_recovery(const struct partition_image *p)
+{
+    return p->leader < 0 && p->recovering_epoch > 0 && p->recovering_epoch == p->leader_epoch;
+}
+
+/* Whether the partition cannot reach its min ISR until lost voters are replaced, and has no ELR. */
+bool partition_lacks_replicas(const struct image *i, const struct partition_image *p);
+
+struct recovery_options {
+    int32_t node_id; /* of the only voter of the result */
+    struct uuid directory_id;
+    uint64_t term;       /* the highest that is known */
+    uint64_t generation; /* the highest that the node has heard of */
+    int64_t unix_ms;
+    /* True: the other voters are lost together with their replicas. False: only their metadata is
+     * known to be lost, so partitions wait for their replicas too. */
+    bool other_voters_are_lost;
+};
+
+struct recovery {
+    struct image *image; /* a reference, which the caller releases */
+    uint64_t term, raft_id;
+};
+
+/* ERR_CONFIG: the base has no cluster, its fluxmq.version is too low, or a counter cannot jump. */
+MUST_USE enum err recovery_make(const struct image *base, const struct recovery_options *o,
+                                struct recovery *out, struct errmsg *why);
+
+#endif
