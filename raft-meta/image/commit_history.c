@@ -135,15 +135,16 @@ static int64_t unshared_bytes(const struct commit_history *h, const struct image
     return bytes;
 }
 
-/* Two images of a large table exceed BYTES_MAX once enough of its groups have changed. */
+/* Two images of a large table would exceed BYTES_MAX. They may instead take a quarter of the
+ * table's size, so that a voter stays within 2.5 times the size of its snapshot. */
 static bool is_too_large(const struct commit_history *h, const struct image *current)
     REQUIRES(h->lock)
 {
-    int64_t bytes = 0;
+    int64_t largest = 0;
 
     for (int k = 0; k < h->count; k++)
-        bytes += image_groups(h->kept[k].image)->bytes;
-    return bytes > BYTES_MAX && unshared_bytes(h, current) > BYTES_MAX;
+        largest = MAX(largest, image_groups(h->kept[k].image)->bytes);
+    return largest > BYTES_MAX / 2 && unshared_bytes(h, current) > MIN(largest / 4, BYTES_MAX);
 }
 
 void commit_history_add(struct commit_history *h, struct image *i, int64_t age_ms)

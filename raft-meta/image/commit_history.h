@@ -26,8 +26,8 @@ void commit_history_free(struct commit_history *h);
 
 #define COMMIT_HISTORY_INTERVAL_MS 60000
 /* Keeps this image, too, when the last one was kept so long ago and offsets have changed since.
- * `age_ms` is the time since the image's last command. If the kept images take more than 128 MiB
- * beside this one, the oldest are dropped, so call it every second. */
+ * `age_ms` is the time since the image's last command. If the kept images of a large table take too
+ * much memory beside this one, the oldest are dropped, so call it every second. */
 void commit_history_add(struct commit_history *h, struct image *i, int64_t age_ms);
 /* A reference to the newest image that is not newer than the wall time `unix_ms`, with its own wall
  * time in `found_unix_ms`. Returns NULL, and leaves that as it is, if there is none. */
