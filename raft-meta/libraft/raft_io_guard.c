@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
+#include "raft-meta/libraft/append_window.h"
 #include "raft-meta/libraft/election_backoff.h"
 #include "raft-meta/transport/raft_wire.h"
 
@@ -374,6 +375,22 @@ static void note_told(struct guard *g, const struct raft_message *m)
         f->told = MAX(f->told, MIN(a->leader_commit, a->prev_log_index + a->n_entries));
 }
 
+/* G32. After an error, the library goes on from what was acknowledged. */
+static int send_entries(struct guard *g, struct raft_message *m)
+{
+    struct guard_follower *f = follower_of(g, m->server_id);
+    size_t window = g->options.window_bytes > 0 ? g->options.window_bytes : APPEND_WINDOW_BYTES;
+    bool has_more = f != NULL && append_window_narrow(&m->append_entries, window, &f->sent);
+
+    note_told(g, m);
+
+    int rv = g->options.send(g->options.ctx, m);
+
+    if (rv != 0 && f != NULL)
+        f->sent = 0;
+    return has_more ? RAFT_NOCONNECTION : rv;
+}
+
 static int guard_send(struct raft_io *io, struct raft_io_send *request,
                       const struct raft_message *m, raft_io_send_cb cb)
 {
@@ -389,8 +406,8 @@ static int guard_send(struct raft_io *io, struct raft_io_send *request,
         return complete_send(g, request, cb, RAFT_NOCONNECTION);
     if (g->silent && (m->type == RAFT_IO_APPEND_ENTRIES || m->type == RAFT_IO_INSTALL_SNAPSHOT))
         return complete_send(g, request, cb, RAFT_NOCONNECTION);
-    if (m->type == RAFT_IO_APPEND_ENTRIES)
-        note_told(g, m);
+    if (m->type == RAFT_IO_APPEND_ENTRIES && g->options.send != NULL)
+        return complete_send(g, request, cb, send_entries(g, &copy));
     if (m->type == RAFT_IO_INSTALL_SNAPSHOT && !MUTANT(1015))
         return send_snapshot(g, request, m, cb);
     if (m->type == RAFT_IO_APPEND_ENTRIES_RESULT && m->append_entries_result.rejected == 0)
@@ -417,6 +434,8 @@ static void note_follower(struct guard *g, const struct raft_message *m)
         return;
     if (a->rejected == 0)
         f->match = MAX(f->match, MIN(a->last_log_index, last));
+    else
+        f->sent = 0; /* G32 */
     if (f->match >= last)
         f->caught_up = g->inner->time(g->inner);
     else if (f->match >= f->last_at_heard && f->heard > 0)

@@ -62,6 +62,7 @@
  *      follower would mix the two leaders' entries, which index and term cannot tell apart.
  *  G31 The election timeout grows while elections fail (election_backoff.h). The library's is
  * fixed, so it elects no leader if the syncs of a vote take longer than that.
+ *  G32 A follower that lags is sent a window of entries, and each entry once (append_window.h).
  *
  * And what the library lacks:
  *
@@ -122,6 +123,7 @@ struct guard_options {
     /* This voter's address: load() gives the raft instance the id that the newest configuration
      * has for it. NULL, or not named there: raft_init()'s id stands. Lives as long as the guard. */
     const char *address;
+    size_t window_bytes; /* G32; 0: APPEND_WINDOW_BYTES */
     void *ctx;
 };
 
@@ -179,6 +181,7 @@ struct guard_follower {
     raft_index match;
     raft_time heard, caught_up;
     raft_index told;          /* the commit index that it was told [H14 a] */
+    raft_index sent;          /* G32 */
     raft_index last_at_heard; /* our last index when it was last heard */
 };
 /* NULL: unknown. */

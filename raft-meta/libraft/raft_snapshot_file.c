@@ -34,7 +34,7 @@ enum err snapshot_file_append(struct snapshot_file *f, const uint8_t *bytes, siz
                               struct errmsg *why)
 {
     while (size > 0) {
-        size_t step = MIN(size, f->synced_size + SNAPSHOT_FILE_SYNC_BYTES - f->size);
+        size_t step = MIN(size, f->written_back + SNAPSHOT_FILE_STEP_BYTES - f->size);
         enum err e = file_write(f->file, f->size, bytes, step, why);
 
         if (e != ERR_NONE)
@@ -42,12 +42,12 @@ enum err snapshot_file_append(struct snapshot_file *f, const uint8_t *bytes, siz
         f->size += step;
         bytes += step;
         size -= step;
-        if (f->size - f->synced_size < SNAPSHOT_FILE_SYNC_BYTES)
+        if (f->size - f->written_back < SNAPSHOT_FILE_STEP_BYTES)
             continue;
-        e = file_sync(f->file, why);
+        e = file_write_back(f->file, f->written_back, SNAPSHOT_FILE_STEP_BYTES, why);
         if (e != ERR_NONE)
             return e;
-        f->synced_size = f->size;
+        f->written_back = f->size;
     }
     return ERR_NONE;
 }

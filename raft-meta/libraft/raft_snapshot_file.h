@@ -19,8 +19,8 @@
 
 /* raft_uv removes files whose names begin with "tmp-" when it starts. */
 #define SNAPSHOT_FILE_TEMPORARY "tmp-snapshot-"
-/* The most that one sync writes. The Raft log may wait for it: 34 ms at 125 MB/s. */
-#define SNAPSHOT_FILE_SYNC_BYTES ((size_t)4 << 20)
+/* The most that is sent to the disk at once. The Raft log may wait for it: 17 ms at 125 MB/s. */
+#define SNAPSHOT_FILE_STEP_BYTES ((size_t)2 << 20)
 
 struct snapshot_reference {
     char magic[8];
@@ -35,11 +35,11 @@ const struct snapshot_reference *snapshot_reference_of(const struct raft_buffer 
 
 struct snapshot_file {
     struct file *file;
-    size_t size, synced_size;
+    size_t size, written_back;
 };
 
-/* Appends, and syncs after each SNAPSHOT_FILE_SYNC_BYTES. The caller opens the file, syncs its
- * end and closes it. */
+/* Appends, and waits for the write-back of each SNAPSHOT_FILE_STEP_BYTES. The caller opens the
+ * file, syncs its end and closes it. */
 MUST_USE enum err snapshot_file_append(struct snapshot_file *f, const uint8_t *bytes, size_t size,
                                        struct errmsg *why);
 /* Writes and syncs a new file, and removes it after an error. If `*cancelled` becomes true, it

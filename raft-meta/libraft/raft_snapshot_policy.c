@@ -22,6 +22,11 @@ static uint64_t memory_bytes(const struct log_growth *g)
     return g->bytes + g->entries * ENTRY_OVERHEAD;
 }
 
+static uint64_t waiting_bytes(uint64_t snapshot_bytes)
+{
+    return snapshot_bytes / 4 * 3;
+}
+
 static uint64_t trailing_bytes(uint64_t snapshot_bytes, uint64_t least)
 {
     return MAX(small_log_bytes(snapshot_bytes, least), snapshot_bytes / 16);
@@ -37,7 +42,7 @@ bool snapshot_policy_is_due(const struct log_growth *g)
 
 bool snapshot_policy_may_wait(const struct log_growth *g)
 {
-    return memory_bytes(g) < g->snapshot_bytes;
+    return memory_bytes(g) < waiting_bytes(g->snapshot_bytes);
 }
 
 /* libraft counts entries, so bytes are converted by the average since the last snapshot. */
@@ -52,6 +57,6 @@ unsigned snapshot_policy_trailing(const struct log_growth *g, bool has_other_vot
 
 uint64_t snapshot_policy_log_bytes_max(uint64_t snapshot_bytes)
 {
-    return MAX(small_log_bytes(snapshot_bytes, 0), snapshot_bytes) +
+    return MAX(small_log_bytes(snapshot_bytes, 0), waiting_bytes(snapshot_bytes)) +
            trailing_bytes(snapshot_bytes, 0) + ROUNDING_BYTES;
 }

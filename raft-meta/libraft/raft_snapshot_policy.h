@@ -7,7 +7,7 @@
  * Q35: A snapshot is due when the log has grown by half the size of the last snapshot, or later if
  * that snapshot is small. So snapshots add about two written bytes to each byte of the log,
  * whatever the size of the image. While a follower is catching up, the snapshot waits until the log
- * has grown by the whole size, because it would remove entries that the follower needs.
+ * has grown by three quarters of the size, because it would remove entries that the follower needs.
  *
  * This is a core: it does no I/O.
  */

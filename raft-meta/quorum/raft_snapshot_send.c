@@ -150,7 +150,7 @@ bool snapshot_send(struct raft_node *n, int32_t node_id, const struct wire_envel
     snapshot_send_cancel(n, node_id);
     /* The snapshot that is being taken will remove the entries that follow this one. A large
      * transfer would then be wasted, so libraft has to ask again. */
-    if (n->taking.is_active && file->size > SNAPSHOT_FILE_SYNC_BYTES)
+    if (n->taking.is_active && file->size > SNAPSHOT_FILE_STEP_BYTES)
         return false;
     ioqueue_init(&begin);
     wire_encode_snapshot(e, m, file->size, &begin);

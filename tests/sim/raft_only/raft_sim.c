@@ -1124,14 +1124,16 @@ static void boot(struct server *s)
     s->own_snapshot = NULL;
     s->disk_free_at = 0;
     s->leads = s->applying = s->restart = false;
-    s->guard = guard_new(&(struct guard_options){.inner = &s->io,
-                                                 .raft = &s->raft,
-                                                 .on_fatal = on_fatal,
-                                                 .on_leading = on_leading,
-                                                 .on_restart = on_restart,
-                                                 .send = send_message,
-                                                 .address = s->address,
-                                                 .ctx = s});
+    s->guard = guard_new(
+        &(struct guard_options){.inner = &s->io,
+                                .raft = &s->raft,
+                                .on_fatal = on_fatal,
+                                .on_leading = on_leading,
+                                .on_restart = on_restart,
+                                .send = send_message,
+                                .address = s->address,
+                                .window_bytes = s->number % 2 == 0 ? 512 : 0, /* a few entries */
+                                .ctx = s});
     /* The id comes from the configuration on the disk; but for the first time, and for who joined
      * or was removed: its log may not name it, and the product has noted it. */
     rv = raft_init(&s->raft, guard_io(s->guard), &s->fsm,

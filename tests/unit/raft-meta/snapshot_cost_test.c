@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "raft-meta/image/commit_history.h"
+#include "raft-meta/libraft/append_window.h"
 #include "raft-meta/libraft/raft_snapshot_file.h"
 #include "raft-meta/libraft/raft_snapshot_policy.h"
 #include "tests/support/c/test_env.h"
@@ -70,7 +71,7 @@ static struct image *with_commits(struct image *before, int first, int end)
     return i;
 }
 
-/* The real disk, with a look at each sync. */
+/* The real disk, with a look at each write-back and sync. */
 struct watched_disk {
     struct test_env t;
     struct file_ops ops;
@@ -89,6 +90,13 @@ static enum err watch_sync(struct file *f, struct errmsg *why)
     return ERR_NONE;
 }
 
+static enum err watch_write_back(struct file *f, uint64_t offset, uint64_t size, struct errmsg *why)
+{
+    assert_int_equal(offset, CONTAINER_OF(f->ops, struct watched_disk, ops)->synced);
+    assert_int_equal(offset + size, file_size(f));
+    return watch_sync(f, why);
+}
+
 static enum err watch_open(struct env *env, const char *path, unsigned flags, struct file **out,
                            struct errmsg *why)
 {
@@ -98,12 +106,13 @@ static enum err watch_open(struct env *env, const char *path, unsigned flags, st
     if (e == ERR_NONE) {
         w->ops = *(*out)->ops;
         w->ops.sync = watch_sync;
+        w->ops.write_back = watch_write_back;
         (*out)->ops = &w->ops;
     }
     return e;
 }
 
-static void a_snapshot_is_synced_in_small_steps(void **state)
+static void a_snapshot_is_written_back_in_small_steps(void **state)
 {
     struct image *i = with_commits(image_new(), 0, 20), *restored;
     struct snapshot_plan *plan = snapshot_plan_new(i);
@@ -125,7 +134,7 @@ static void a_snapshot_is_synced_in_small_steps(void **state)
     cancelled = false;
     assert_int_equal(snapshot_file_write(&w.t.env, path, plan, &cancelled, &why), ERR_NONE);
     assert_int_equal(w.synced, snapshot_plan_bytes(plan));
-    assert_in_range(w.largest_sync, 1, 4 * MIB);
+    assert_in_range(w.largest_sync, 1, 2 * MIB);
     assert_int_equal(snapshot_file_decode(&w.t.env, path, &restored, &why), ERR_NONE);
     assert_true(snapshot_digest(restored) == snapshot_digest(i));
     image_unref(restored);
@@ -158,24 +167,55 @@ static void history_of_a_large_table_is_kept_while_it_is_cheap(void **state)
     int64_t first_ms = t.unix_ms;
 
     test_env_advance_ms(&t, COMMIT_HISTORY_INTERVAL_MS);
-    i = with_commits(i, 0, 70);
+    i = with_commits(i, 0, 10);
     commit_history_add(h, i, 0);
-    assert_true(remembers(h, first_ms)); /* it takes 70 MB, and the second one takes nothing */
+    assert_true(remembers(h, first_ms));
 
     int64_t second_ms = t.unix_ms;
-    struct image *soon = image_edit(i);
 
-    /* The time does not advance, so that no third image is kept. */
-    for (const struct group_image *g = group_table_next(image_groups(i), STR_NULL); g != NULL;
-         g = group_table_next(image_groups(i), group_image_id(g)))
-        group_table_remove(image_edit_groups(soon), group_image_id(g));
-    commit_history_add(h, soon, 0);
-    assert_false(remembers(h, first_ms)); /* the two would take 140 MB */
+    for (int g = 10; g < 20; g++) { /* within the minute, so that no third image is kept */
+        struct image *next = image_edit(i);
+        char id[16];
+
+        (void)snprintf(id, sizeof id, "g%d", g);
+        group_table_remove(image_edit_groups(next), str_from(id));
+        image_unref(i);
+        i = next;
+    }
+    commit_history_add(h, i, 0);
+    assert_false(remembers(h, first_ms)); /* the two would take 20 MB beside the table's 70 */
     assert_true(remembers(h, second_ms));
     commit_history_free(h);
-    image_unref(soon);
     image_unref(i);
     test_env_deinit(&t);
+}
+
+/* G32. Each acknowledgement makes libraft offer the rest of the log again. */
+static void a_lagging_follower_is_sent_each_entry_once(void **state)
+{
+    struct raft_entry log[100];
+    raft_index sent = 0, received = 0;
+    bool has_more = true;
+
+    (void)state;
+    for (size_t k = 0; k < ARRAY_COUNT(log); k++)
+        log[k] = (struct raft_entry){.term = k + 1, .buf.len = k == 50 ? 5000 : 100};
+    for (unsigned offers = 0; has_more; offers++) {
+        unsigned acknowledged = offers / 2; /* every other offer is a heartbeat's */
+        struct raft_append_entries a = {.prev_log_index = acknowledged,
+                                        .prev_log_term = acknowledged,
+                                        .entries = log + acknowledged,
+                                        .n_entries = 100 - acknowledged};
+
+        has_more = append_window_narrow(&a, 1000, &sent);
+        assert_int_equal(a.prev_log_index, received);
+        assert_int_equal(a.prev_log_term, received);
+        assert_ptr_equal(a.entries, log + received);
+        received += a.n_entries;
+        assert_in_range(received - acknowledged, 1, 10);
+    }
+    assert_int_equal(received, 100);
+    assert_int_equal(sent, 0);
 }
 
 int main(void)
@@ -183,8 +223,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(snapshots_add_two_bytes_to_each_byte_of_the_log),
         cmocka_unit_test(small_entries_count_with_their_memory),
-        cmocka_unit_test(a_snapshot_is_synced_in_small_steps),
+        cmocka_unit_test(a_snapshot_is_written_back_in_small_steps),
         cmocka_unit_test(history_of_a_large_table_is_kept_while_it_is_cheap),
+        cmocka_unit_test(a_lagging_follower_is_sent_each_entry_once),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
