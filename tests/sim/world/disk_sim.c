@@ -502,7 +502,7 @@ static enum err sim_sync_from(struct file *file, uint64_t offset, struct errmsg 
     if (early)
         inode_commit_from(h->inode, offset);
     wait_for_disk(file->env, "fdatasync", d->sync_ns);
-    disk_speed_sync(&d->speed, h->inode);
+    env_sim_block(file->env, disk_speed_sync(&d->speed, h->inode));
     if (!early)
         inode_commit_from(h->inode, offset);
     sim_trace(d->sim, "sync %s from %llu", h->path, (unsigned long long)offset);
@@ -529,6 +529,7 @@ static enum err sim_write_back(struct file *file, uint64_t offset, uint64_t size
     }
     sim_count(d->sim, failed ? "disk: failed write-back" : "disk: write-back");
     wait_for_disk(file->env, "sync_file_range", d->sync_ns + size / BYTES_PER_US * 1000);
+    env_sim_block(file->env, disk_speed_write_back(&d->speed, h->inode, size));
     sim_trace(d->sim, "write back %s from %llu", h->path, (unsigned long long)offset);
     return failed ? io_error(why, "sync_file_range failed", h->path) : ERR_NONE;
 }
@@ -538,7 +539,7 @@ static enum err sim_sync_all(struct file *file, struct errmsg *why)
     struct disk *d = disk_of(file->env);
 
     wait_for_disk(file->env, "syncfs", 2 * d->sync_ns);
-    disk_speed_sync_all(&d->speed, &d->volume);
+    env_sim_block(file->env, disk_speed_sync_all(&d->speed, &d->volume));
     if (hit(d, DISK_FAULT_SYNC_EIO, handle_of(file)->path)) {
         d->failed_writes++;
         list_for_each (n, &d->volume.inodes) {
@@ -754,7 +755,7 @@ static enum err sim_dir_sync(struct env *env, const char *path, struct errmsg *w
     if (sim_below(d->sim, DICE_DISK, 2) == 0)
         dir_commit(dir);
     wait_for_disk(env, "fsync of a directory", d->sync_ns);
-    disk_speed_sync(&d->speed, dir);
+    env_sim_block(env, disk_speed_sync(&d->speed, dir));
     dir_commit(dir);
     inode_close(dir);
     sim_trace(d->sim, "sync names of %s", path);

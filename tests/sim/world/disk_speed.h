@@ -17,13 +17,14 @@ struct volume;
 struct disk_speed {
     uint64_t sync_ns;
     uint64_t bytes_per_s;   /* 0: no limit */
-    uint64_t written_bytes; /* ever */
+    uint64_t written_bytes; /* for a caller that measures the load */
     uint64_t busy_until_ns;
 };
 
 void disk_speed_written(struct disk_speed *s, struct inode *i, size_t bytes);
-/* These wait, on a fiber. */
-void disk_speed_sync(struct disk_speed *s, struct inode *i);
-void disk_speed_sync_all(struct disk_speed *s, struct volume *v);
+/* These queue unsynced bytes, and return how long the caller must wait. */
+uint64_t disk_speed_write_back(struct disk_speed *s, struct inode *i, uint64_t bytes);
+uint64_t disk_speed_sync(struct disk_speed *s, struct inode *i);
+uint64_t disk_speed_sync_all(struct disk_speed *s, struct volume *v);
 
 #endif

@@ -11,6 +11,9 @@
 #define COST_LEAST_NS     SIM_US(2)     /* of a turn or a job */
 #define COST_MOST_NS      SIM_US(50)
 #define TIMER_LATE_NS     SIM_MS(1)
+#define CLOCK_READ_NS     100
+#define PREEMPTED_NS      SIM_MS(2)
+#define PREEMPTED_ONE_IN  2048 /* reads of a clock */
 #define STARVED_NS        SIM_MS(60)
 #define TURNS_MAX         12000 /* in a second: who never sleeps has about 40,000 */
 #define READS_CUT_ONE_IN  8
@@ -143,6 +146,17 @@ bool env_sim_is_quiet(struct env *env)
     return of(env)->held == 0;
 }
 
+void env_sim_block(struct env *env, uint64_t ns)
+{
+    const struct thread *t = thread_of(env);
+
+    if (t == NULL || ns == 0)
+        return;
+    of(env)->held -= t->held;
+    fiber_sleep(of(env)->sim, ns);
+    of(env)->held += t->held;
+}
+
 void env_sim_starve(struct env *env, bool on)
 {
     of(env)->starved = on;
@@ -156,13 +170,29 @@ static void yield(struct env *env)
 
 /* ---- clock and randomness ---- */
 
+/* No two reads of a clock give the same time, even within a turn. Now and then the thread was
+ * preempted, so that the milliseconds differ too. */
+static void let_time_pass(struct env *env)
+{
+    struct sim *s = of(env)->sim;
+
+    if (!env_sim_is_inside(env))
+        return;
+
+    bool is_preempted = sim_below(s, DICE_CLOCK, PREEMPTED_ONE_IN) == 0;
+
+    sim_spend(s, 1 + sim_below(s, DICE_CLOCK, is_preempted ? PREEMPTED_NS : CLOCK_READ_NS));
+}
+
 static uint64_t sim_now_ns(struct env *env)
 {
+    let_time_pass(env);
     return sim_now(of(env)->sim) + SIM_S(1); /* never 0 */
 }
 
 static int64_t sim_unix_ms(struct env *env)
 {
+    let_time_pass(env);
     return UNIX_MS_BEGIN + (int64_t)(sim_now(of(env)->sim) / 1000000) + *of(env)->o.skew_ms;
 }
 

@@ -37,6 +37,10 @@ struct disk *env_sim_disk(struct env *env);
 struct loop *env_sim_current_loop(struct env *env);
 /* No fiber of the process holds a lock: others may look at what the locks guard. */
 bool env_sim_is_quiet(struct env *env);
+/* The calling thread waits for a slow disk. Its locks do not count for env_sim_is_quiet()
+ * meanwhile, or the node would never be quiet. No lock that a checker takes may be held across a
+ * sync. */
+void env_sim_block(struct env *env, uint64_t ns);
 /* The caller runs as a fiber of this process (not in an event, not an oracle's). */
 bool env_sim_is_inside(struct env *env);
 /* On a worker, which never waits for the disk. */

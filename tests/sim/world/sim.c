@@ -308,7 +308,7 @@ static void defer(struct process *p, const struct event *e)
 static bool take_event(struct sim *s, struct events *h, struct event *e)
 {
     *e = events_pop(h);
-    s->now = e->when;
+    s->now = MAX(s->now, e->when); /* see sim_spend() */
     if (e->process != NULL && !e->process->alive)
         return false;
     if (e->fiber != NULL && e->fiber->generation != e->generation)
@@ -350,6 +350,11 @@ void sim_stop(struct sim *s)
 uint64_t sim_now(const struct sim *s)
 {
     return s->now;
+}
+
+void sim_spend(struct sim *s, uint64_t ns)
+{
+    s->now += ns;
 }
 
 void sim_set_net(struct sim *s, struct net *n)

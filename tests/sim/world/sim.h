@@ -62,6 +62,7 @@ enum sim_dice {
     DICE_FAULTS,
     DICE_CLIENTS,
     DICE_NODE,
+    DICE_CLOCK,
     DICE_COUNT
 };
 
@@ -79,6 +80,9 @@ uint64_t sim_delay_ns(struct sim *s, enum sim_dice d, uint64_t typical);
 #define SIM_S(n)  ((uint64_t)(n)*1000000000u)
 
 uint64_t sim_now(const struct sim *s); /* virtual ns since the start of the run */
+/* Time passes while the caller runs, and no other fiber runs meanwhile. Events that fall due in
+ * that time run late, in their order. */
+void sim_spend(struct sim *s, uint64_t ns);
 
 /* Runs fn once at `when` (or now, when that has passed); NULL process: outlives them all. */
 void sim_at(struct sim *s, struct process *p, uint64_t when, void (*fn)(void *arg), void *arg);
