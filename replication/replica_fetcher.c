@@ -853,7 +853,7 @@ static bool has_missed_tombstones(const struct followed *p)
     const struct fetch_log_view *log = &p->log;
 
     return log->log_end_offset > 0 && !log->wants_producers && !MUTANT(72) &&
-           log->removal_offset > MAX(log->log_end_offset, log->began_under_offset);
+           log->removal_offset > MAX(log->log_end_offset + MUTANT(54), log->began_under_offset);
 }
 
 static void restart_at(struct replica_fetcher *f, struct followed *p, int64_t offset,

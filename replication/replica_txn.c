@@ -109,7 +109,7 @@ enum err replica_write_markers(struct replica *r, const struct marker_source *du
             .leader_epoch = r->txn.leader_epoch,
             .decision = r->txn.decision,
             .end_offset = r->txn.end_offset,
-            .safe_offset = MIN(partition_high_watermark(r->partition),
+            .safe_offset = MIN(MUTANT(52) ? INT64_MAX : partition_high_watermark(r->partition),
                                MUTANT(42) ? INT64_MAX : log_durable_end_offset(r->log)),
         };
     }

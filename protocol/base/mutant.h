@@ -50,6 +50,7 @@
     X(36, "n=3,w=2005", "a new coordinator forgets who has to give up what")                       \
     X(37, "n=3,w=2001,f=180010", "a commit that could not be stored is acknowledged")              \
     X(40, "n=3,w=2005,f=1800", "commands carry the leader's wall clock")                           \
+    X(56, "n=3,w=5,f=1,s=3000,e=c00", "elections take no account of slow syncs")                   \
     X(60, "n=3,e=200", "a restored copy dials the addresses in its stored metadata")               \
     X(61, "n=3,e=200", "a twin takes the place of a connected node")                               \
     X(62, "n=3,e=208", "a restored copy leaves the original's brokers unfenced")                   \
@@ -75,6 +76,9 @@
     X(49, "n=1,w=40004,f=1", "transactions time out by the time of commands")                      \
     X(50, "n=1,w=40014,f=1", "the last stable offset may be below the log start")                  \
     X(51, "n=1,w=40024,f=1", "the markers of a deleted topic stay due")                            \
+    X(52, "n=3,w=40004,f=1,s=3000,e=1000", "a marker is retired before it is replicated")          \
+    X(53, "n=3,w=20000,f=1,s=3000,e=2000", "a tombstone at the removal offset is removed")         \
+    X(54, "n=3,w=20000,f=1,s=3000,e=2000", "a log that lacks only one tombstone is kept")          \
     X(90, "n=3,w=40004,f=180010", "a partition is enrolled before its last marker is written")     \
     X(95, "n=1,w=40004,f=1", "a batch overtakes its producer's due marker")                        \
     X(111, "n=1,w=40004,f=4", "a producer snapshot relies on an unsynced index")                   \

@@ -200,7 +200,7 @@ static void apply_backoff(struct guard *g)
     unsigned *drawn = &r->follower_state.randomized_election_timeout;
 
     if (g->backoff.configured_ms == 0 || r->election_timeout == g->backoff.timeout_ms ||
-        MUTANT(1031))
+        MUTANT(1031) || MUTANT(56))
         return;
     /* The library does not draw a follower's timeout again until it has been a candidate. */
     if (r->state == RAFT_FOLLOWER)

@@ -116,7 +116,7 @@ static bool has_horizon(int16_t attributes)
 static bool has_expired(const struct batch_filter *f, const struct record_batch *b)
 {
     return has_horizon(b->attributes) && b->base_timestamp <= f->now_unix_ms &&
-           record_batch_last_offset(b) < MIN(f->removal_offset, f->cleaned_offset);
+           record_batch_last_offset(b) < MIN(f->removal_offset + MUTANT(53), f->cleaned_offset);
 }
 
 /* The batch keeps a tombstone or a marker. It gets a delete horizon if it has none (KIP-534), and
@@ -136,7 +136,7 @@ static void await_expiry(struct batch_filter *f, const struct record_batch *b, s
 
     int64_t horizon_ms = MAX(v->edit.base_timestamp, (int64_t)0);
 
-    if (last_offset < f->removal_offset) {
+    if (last_offset < f->removal_offset + MUTANT(53)) {
         f->expiry_ms = MIN(f->expiry_ms, horizon_ms);
     } else {
         f->held_offset = MIN(f->held_offset, last_offset);

@@ -77,8 +77,7 @@ static bool is_cluster(const struct faults *f)
     return f->run->node_count > 1;
 }
 
-/* As far as a node knows that can be asked; 0: nobody, or nobody can be. */
-static int quorum_leader(const struct faults *f)
+int faults_quorum_leader(const struct faults *f)
 {
     for (int node = 1; node <= f->run->node_count; node++) {
         const struct machine *m = machine_at(f, node);
@@ -115,7 +114,7 @@ static void disturb_by(struct faults *f, bool begins, bool by_clock)
     oracle_disturbed(f->run->oracle, f->run->disturbed_ns);
 }
 
-static void disturb(struct faults *f, bool begins)
+void faults_disturb(struct faults *f, bool begins)
 {
     disturb_by(f, begins, false);
 }
@@ -345,7 +344,7 @@ static void down_twice(struct faults *f, int node)
 
     down_and_up(f, node, FAULT_POWER_TWICE);
     f->patients[node].changing = true;
-    leader = quorum_leader(f);
+    leader = faults_quorum_leader(f);
 
     bool late = is_cluster(f) && leader > 0 && leader != node && chance(f, 0.5);
 
@@ -537,7 +536,7 @@ void faults_starve(struct faults *f, int node, bool on)
 {
     if (on)
         sim_count(sim_of(f), "workers starved");
-    disturb(f, on);
+    faults_disturb(f, on);
     machine_starve(machine_at(f, node), on);
 }
 
@@ -735,14 +734,14 @@ static int pick_node(struct faults *f)
     if (nodes == 1)
         return 1;
     first = 1 + (int)below(f, (uint64_t)nodes);
-    if (chance(f, 0.3) && quorum_leader(f) > 0)
-        first = quorum_leader(f);
+    if (chance(f, 0.3) && faults_quorum_leader(f) > 0)
+        first = faults_quorum_leader(f);
     for (int i = 0; i < nodes; i++) {
         int node = (first + i - 1) % nodes + 1;
 
         if (f->patients[node].changing)
             continue;
-        if (node == quorum_leader(f))
+        if (node == faults_quorum_leader(f))
             sim_count(sim_of(f), "fault of the quorum's leader");
         return node;
     }
@@ -902,10 +901,10 @@ static void look_after(struct faults *f, int node)
     if (f->patients[node].changing || machine_exit_code(machine_at(f, node)) < 0)
         return;
     f->patients[node].changing = true;
-    disturb(f, true);
+    faults_disturb(f, true);
     ended_by_itself(f, node);
     start_again(f, node);
-    disturb(f, false);
+    faults_disturb(f, false);
     f->patients[node].changing = false;
 }
 
@@ -968,6 +967,7 @@ static void run_world_faults(void *arg)
 void faults_begin(struct faults *f, uint64_t until)
 {
     f->until = until;
+    f->begun = 0; /* single outages do not count */
     f->fibers = is_cluster(f) ? 3 : 2;
     for (int i = 1; i < f->fibers; i++)
         (void)fiber_spawn(f->run->driver, "faults of the machine", run_machine_faults, f);
@@ -1037,7 +1037,7 @@ static void run_service_manager(void *arg)
 
 void faults_heal(struct faults *f)
 {
-    disturb(f, true);
+    faults_disturb(f, true);
     net_heal(sim_net(sim_of(f)));
     for (int node = 1; node <= f->run->node_count; node++)
         heal_node(f, node);
@@ -1050,20 +1050,25 @@ void faults_heal(struct faults *f)
         down_and_up(f, node, FAULT_STOP);
         await_healed(f);
     }
-    disturb(f, false);
+    faults_disturb(f, false);
     if (is_cluster(f) && (f->run->plan.workloads & (1u << WORKLOAD_VOTERS)) != 0)
         (void)fiber_spawn(f->run->driver, "service manager", run_service_manager, f);
 }
 
+void faults_take_down_by(struct faults *f, int node, enum fault_kind kind)
+{
+    faults_disturb(f, true);
+    take_down(f, node, kind);
+}
+
 void faults_take_down(struct faults *f, int node)
 {
-    disturb(f, true);
-    take_down(f, node, next_stop(f));
+    faults_take_down_by(f, node, next_stop(f));
 }
 
 void faults_replace(struct faults *f, int node)
 {
-    disturb(f, true);
+    faults_disturb(f, true);
     wipe(f, node);
     wait_about(f, chance(f, 0.5) ? SIM_MS(20) : SIM_S(5));
     faults_bring_back(f, node);
@@ -1073,7 +1078,7 @@ void faults_bring_back_alone(struct faults *f, int node)
 {
     start_again(f, node);
     f->patients[node].changing = false;
-    disturb(f, false);
+    faults_disturb(f, false);
 }
 
 void faults_bring_back(struct faults *f, int node)
@@ -1081,5 +1086,5 @@ void faults_bring_back(struct faults *f, int node)
     start_again(f, node);
     await_healed(f);
     f->patients[node].changing = false;
-    disturb(f, false);
+    faults_disturb(f, false);
 }

@@ -19,11 +19,17 @@ bool faults_are_over(const struct faults *f);
 /* For a client that knows the moment: the workers of a node are short of cores, until it says no
  * more. */
 void faults_starve(struct faults *f, int node, bool on);
+/* A fault that the caller makes itself begins or ends. */
+void faults_disturb(struct faults *f, bool begins);
+/* Returns 0 if no node that can be looked at knows one. */
+int faults_quorum_leader(const struct faults *f);
 /* Takes everything back; starts anew who is down or has an error of its disk. */
 void faults_heal(struct faults *f);
 
 /* After that: a node goes down and stays so, until it is brought back and ready. */
 void faults_take_down(struct faults *f, int node);
+void faults_take_down_by(struct faults *f, int node,
+                         enum fault_kind kind); /* KILL, STOP or POWER */
 void faults_bring_back(struct faults *f, int node);
 /* The same while another node is still down, so it does not wait until all are ready. */
 void faults_bring_back_alone(struct faults *f, int node);

@@ -7,7 +7,10 @@
 #include "tests/sim/workloads/keyed.h"
 #include "tests/sim/workloads/workload_txn.h"
 #include "tests/sim/copies.h"
+#include "tests/sim/drills.h"
 #include "tests/sim/faults.h"
+#include "tests/sim/retirement.h"
+#include "tests/sim/checkers/availability.h"
 #include "tests/sim/checkers/oracle_txn.h"
 #include "tests/sim/world/raft_disk_sim.h"
 #include "tests/sim/checkers/watch.h"
@@ -171,12 +174,27 @@ static void draw_latest(struct plan *p)
     }
 }
 
+static int extra_percent(enum extra e)
+{
+    switch (e) {
+    case EXTRA_BESIDE:
+    case EXTRA_WAVERING:
+    case EXTRA_RETIREMENT: /* this and the next also need their workloads */
+    case EXTRA_TOMBSTONE:
+        return 75;
+    case EXTRA_SLOW_DISKS: /* of the runs with drills */
+        return 40;
+    default:
+        return 25;
+    }
+}
+
 static void draw_extras(struct plan *p)
 {
     uint64_t x = p->seed * UINT64_C(0xc2b2ae3d27d4eb4f) + 4;
 
     for (int i = 0; i < EXTRA_COUNT; i++)
-        if (draw_chance(&x, i == EXTRA_BESIDE || i == EXTRA_WAVERING ? 75 : 25))
+        if (draw_chance(&x, extra_percent((enum extra)i)))
             p->extras |= 1u << i;
 }
 
@@ -211,6 +229,18 @@ void plan_draw(struct plan *p, uint64_t seed)
     draw_later(p);
     draw_latest(p);
     draw_extras(p);
+}
+
+int32_t plan_first_partitions(const struct plan *p, int topic)
+{
+    return 1 + topic % p->partitions;
+}
+
+/* Before its upgrade, a cluster has neither transactions nor compaction. */
+bool plan_has_outages(const struct plan *p, enum extra e)
+{
+    return p->nodes > 1 && (p->extras & 1u << e) != 0 &&
+           (p->workloads & 1u << WORKLOAD_UPGRADE) == 0;
 }
 
 /* ---- the nodes ---- */
@@ -295,6 +325,15 @@ static int count_nodes(const struct plan *p)
     return has_observers(p) ? MIN(p->nodes + 1, NODES_MAX) : p->nodes;
 }
 
+/* A simulated image has a few kilobytes, so it spans many pieces only if they are tiny. */
+static size_t draw_piece_bytes(const struct plan *p)
+{
+    static const int64_t sizes[] = {23, 64, 64, 200, 0};
+    uint64_t x = p->seed * UINT64_C(0xa0761d6478bd642f) + 8;
+
+    return (size_t)draw_of(&x, sizes, ARRAY_COUNT(sizes));
+}
+
 static struct machine *make_machine(struct run *r, int node, struct ballots *ballots)
 {
     struct overrides *o = xcalloc(1, sizeof *o); /* as long as the machine */
@@ -329,6 +368,7 @@ static struct machine *make_machine(struct run *r, int node, struct ballots *bal
                     /* With a segment for every batch there are thousands: a slow disk would be busy
                      * with them for minutes. */
                     .sync_ns_max = p->segment_index_bytes < 64 ? SIM_US(400) : SIM_MS(10),
+                    .piece_bytes = draw_piece_bytes(p),
                     .overrides = o->v,
                     .override_count = o->count,
                     .ballots = ballots,
@@ -349,6 +389,32 @@ struct machine *run_machine(const struct run *r, int node)
 {
     CHECK(node >= 1 && node <= r->node_count);
     return r->machines[node - 1];
+}
+
+struct image *run_image(const struct run *r, int node)
+{
+    const struct machine *m = run_machine(r, node);
+
+    if (machine_node(m) == NULL || !machine_is_ready(m) || !machine_is_quiet(m))
+        return NULL;
+    return image_slot_acquire(&machine_node(m)->images);
+}
+
+struct image *run_newest_image(const struct run *r)
+{
+    struct image *newest = NULL;
+
+    for (int node = 1; node <= r->node_count; node++) {
+        struct image *image = run_image(r, node), *older = image;
+
+        if (image != NULL && (newest == NULL || image_index(image) > image_index(newest))) {
+            older = newest;
+            newest = image;
+        }
+        if (older != NULL)
+            image_unref(older);
+    }
+    return newest;
 }
 
 /* ---- clients ---- */
@@ -400,7 +466,8 @@ static bool of_clusters(int w)
     return (w >= WORKLOAD_LATER && w < WORKLOAD_GROUP) || w == WORKLOAD_ELECTIONS;
 }
 
-static void start_clients(struct run *r)
+/* `kinds`: bits by workload. */
+static void start_clients(struct run *r, uint32_t kinds)
 {
     static void (*const works[])(struct client * c) = {
         [WORKLOAD_IDEMPOTENT] = workload_idempotent,
@@ -426,12 +493,13 @@ static void start_clients(struct run *r)
 
     for (int w = 0; w < WORKLOAD_COUNT; w++)
         for (int i = 0; i < r->plan.clients[w] && (r->node_count > 1 || !of_clusters(w)); i++)
-            start_client(r, (enum workload)w, works[w]);
-    if (r->keyed != NULL) {
+            if ((kinds & 1u << w) != 0)
+                start_client(r, (enum workload)w, works[w]);
+    if (r->keyed != NULL && (kinds & 1u << WORKLOAD_KEYED) != 0) {
         start_client(r, WORKLOAD_KEYED, keyed_reader);
         start_client(r, WORKLOAD_KEYED, keyed_operator);
     }
-    if (r->txns != NULL)
+    if (r->txns != NULL && (kinds & 1u << WORKLOAD_TRANSACTIONS) != 0)
         start_client(r, WORKLOAD_TRANSACTIONS, workload_committed_reader);
 }
 
@@ -458,12 +526,32 @@ static void make_topics(struct run *r, struct client *c)
         char name[ORACLE_TOPIC_NAME_SIZE];
 
         snprintf(name, sizeof name, "t%d", i);
-        (void)workload_create_topic(c, name, 1 + i % r->plan.partitions);
+        (void)workload_create_topic(c, name, plan_first_partitions(&r->plan, i));
     }
     if ((r->plan.workloads & (1u << WORKLOAD_KEYED)) != 0)
         keyed_begin(c);
     if (r->txns != NULL)
         txn_begin(c);
+}
+
+/* Starts the clients. Those that change the cluster wait until the single outages are over. */
+static void start_work(struct run *r, struct client *c)
+{
+    const uint32_t operators =
+        1u << WORKLOAD_CONFIGS | 1u << WORKLOAD_REASSIGNMENTS | 1u << WORKLOAD_VOTERS;
+    bool has_drills = plan_has_outages(&r->plan, EXTRA_DRILLS);
+    bool has_strikes = plan_has_outages(&r->plan, EXTRA_RETIREMENT) && r->txns != NULL;
+    uint32_t later = has_drills || has_strikes ? operators : 0;
+
+    if (plan_has_outages(&r->plan, EXTRA_TOMBSTONE) && r->keyed != NULL)
+        keyed_miss_tombstones(c);
+    client_close(c);
+    start_clients(r, ~later);
+    if (has_strikes)
+        retirement_strike_leaders(r);
+    if (has_drills)
+        drills_run(r);
+    start_clients(r, later);
 }
 
 static void wait_for_clients(struct run *r)
@@ -608,16 +696,17 @@ static void drive(void *arg)
 
     client_init(&c, r, r->driver, CLIENT_NEWEST);
     faults_start(r->faults);
-    if (r->node_count > 1)
+    if (r->node_count > 1) {
         r->watch = watch_begin(r);
+        r->availability = availability_begin(r);
+    }
     if (has_founder(&r->plan)) {
         await_cluster(r, watch_all_vote, CONVERGE_NS);
         /* Faults can keep the others away for any time, and then no default is long enough. */
         machine_set_founding_wait(run_machine(r, 1), INT32_MAX);
     }
     make_topics(r, &c);
-    client_close(&c);
-    start_clients(r);
+    start_work(r, &c);
     faults_begin(r->faults, sim_now(r->sim) + r->plan.faults_ns);
     if (run_has(r, EXTRA_COPIES))
         copies_begin(r, sim_now(r->sim) + r->plan.faults_ns);
@@ -643,6 +732,7 @@ static void drive(void *arg)
     if (r->watch != NULL)
         watch_compare_producers(r->watch);
     client_deinit(&c);
+    r->shutting_down = true;
     faults_stop(r->faults);
     oracle_finish(r->oracle);
     sim_stop(r->sim);
@@ -656,6 +746,7 @@ void run_seed(struct run *r, const struct plan *p, const struct sim_options *o)
         .next_client = CLIENT_MACHINE_FIRST,
         .disturbed_ns = 0,
     };
+    drills_adapt_plan(&r->plan);
     (void)net_new(r->sim);
     r->oracle = oracle_new(r->sim, count_nodes(p));
     make_machines(r);

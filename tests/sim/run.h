@@ -1,6 +1,7 @@
 /* tests/sim/run.h -- one seed's run: what it draws, its nodes, its clients, its phases.
  *
  *   start    the nodes boot, the first topics are made
+ *   outages  in some runs one node at a time fails, and the cluster must recover in time
  *   faults   >= 30 virtual seconds of clients, while faults.c does its worst
  *   heal     faults end, nodes are started once more, clients finish what they were at
  *   serve    each partition takes a batch, in some runs first with one node down
@@ -106,7 +107,11 @@ const char *fault_name(enum fault_kind f);
     X(SLOW_READERS, "consumers that leave answers unread")                                         \
     X(WAVERING, "min.insync.replicas that wavers")                                                 \
     X(FOUNDER, "a cluster that node 1 founds alone, and whose founder is replaced")                \
-    X(COPIES, "copies of nodes that start beside the cluster")
+    X(COPIES, "copies of nodes that start beside the cluster")                                     \
+    X(DRILLS, "one outage at a time, under steady commits")                                        \
+    X(SLOW_DISKS, "slow disks during the drills")                                                  \
+    X(RETIREMENT, "outages of a leader as it retires a marker")                                    \
+    X(TOMBSTONE, "outages of a replica around a tombstone's removal")
 
 enum extra {
 #define EXTRA_ENUM_(name, text) EXTRA_##name,
@@ -146,7 +151,12 @@ struct plan {
  * plans do stays as it was: a plan that is written down has only those of them that it names. So it
  * is with all extras. */
 void plan_draw(struct plan *p, uint64_t seed);
+/* How many partitions one of the plan's first topics is created with. */
+int32_t plan_first_partitions(const struct plan *p, int topic);
+/* Whether the run has the single outages of this extra. */
+bool plan_has_outages(const struct plan *p, enum extra e);
 
+struct availability;
 struct faults;
 struct group_oracle;
 struct keyed;
@@ -163,9 +173,12 @@ struct run {
     struct machine *machines[NODES_MAX]; /* [i]: node i + 1 */
     int node_count;
     struct faults *faults;
-    struct watch *watch;    /* NULL: one node */
-    struct process *driver; /* topics of the start, the faults, the last read */
-    bool stopping;          /* clients finish */
+    struct watch *watch;               /* NULL: one node */
+    struct availability *availability; /* NULL: one node */
+    struct process *driver;            /* topics of the start, the faults, the last read */
+    bool stopping;                     /* clients finish */
+    bool shutting_down;                /* the nodes are being stopped for good */
+    bool disks_are_slow;
     int clients_running;
     uint64_t clients_mask; /* bit i: number i after the first still runs */
     int next_client, next_transactional_id;
@@ -179,6 +192,9 @@ void run_seed(struct run *r, const struct plan *p, const struct sim_options *o);
 
 /* By its number, from 1 on. */
 struct machine *run_machine(const struct run *r, int node);
+/* These return a reference, or NULL if no such node is ready and free of locks. */
+struct image *run_image(const struct run *r, int node);
+struct image *run_newest_image(const struct run *r);
 
 /* H48 e: was the cluster left in peace since then? */
 bool run_was_quiet(const struct run *r, uint64_t since_ns);

@@ -21,14 +21,12 @@ static bool must_retire(const struct run *r, const struct image *image,
 /* NULL if the node shows nothing that is due. */
 static const char *what_is_due(const struct run *r, int node, char text[80])
 {
-    const struct machine *m = run_machine(r, node);
     struct due_cursor at = due_cursor_after(0);
     const char *due = NULL;
-    struct image *image;
+    struct image *image = run_image(r, node);
 
-    if (machine_node(m) == NULL || !machine_is_ready(m) || !machine_is_quiet(m))
+    if (image == NULL)
         return "its image cannot be read";
-    image = image_slot_acquire(&machine_node(m)->images);
     while (due == NULL && txn_table_due_next(image_txns(image), &at)) {
         const struct topic_image *t = image_topic_by_id(image, &at.partition.topic);
         struct str name = t != NULL ? t->name : STR_LIT("(deleted topic)");

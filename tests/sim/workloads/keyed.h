@@ -38,6 +38,8 @@ void keyed_clean_eagerly(struct client *c);
 /* After healing, in some runs: deletes keys while a replica is down, and brings it back later.
  * If the topic allows unclean elections, that replica may then be made the leader. */
 void keyed_leave_one_behind(struct client *c);
+/* Before the clients start: a replica is away at each step of a single tombstone's removal. */
+void keyed_miss_tombstones(struct client *c);
 
 /* ---- keyed_reader.c ---- */
 
@@ -46,6 +48,8 @@ void keyed_reader(struct client *c);
 bool keyed_is_cleaned(struct client *c);
 /* The highest removal offset of partition 0 that a node shows. */
 int64_t keyed_removal_offset(struct client *c);
+/* Checks all replicas of partition 0, when they are in sync and no client writes. */
+void keyed_check_replicas(struct client *c);
 /* The last checks, when all replicas are in sync and no client writes. */
 void keyed_finish(struct client *c);
 

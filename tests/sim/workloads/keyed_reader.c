@@ -347,6 +347,14 @@ static void check_replicas(struct client *c, int32_t partition, struct survey *s
     }
 }
 
+void keyed_check_replicas(struct client *c)
+{
+    struct survey *s = xmalloc(sizeof *s);
+
+    check_replicas(c, 0, s);
+    free(s);
+}
+
 static bool has_tombstones(const struct survey *s)
 {
     for (int i = 0; i < s->count; i++)

@@ -3,6 +3,7 @@
 
 #include "tests/sim/checkers/watch.h"
 #include "tests/sim/faults.h"
+#include "tests/sim/outage.h"
 #include "tests/sim/workloads/keyed.h"
 
 #define TIMEOUT_MS 2000
@@ -333,4 +334,96 @@ void keyed_leave_one_behind(struct client *c)
         elect_uncleanly(c, node, other);
     else
         delete_keys_without(c, node);
+}
+
+/* ---- a replica is away around the removal of one tombstone ---- */
+
+/* When the replica leaves. Until the tombstone, every replica has cleaned its whole log, so the
+ * tombstone lies exactly at the removal offset. */
+enum absence {
+    ABSENT_BEFORE_TOMBSTONE,
+    ABSENT_BEFORE_CLEANING, /* it has the tombstone and the value */
+    ABSENT_BEFORE_REMOVAL,  /* the removal offset has just passed the tombstone */
+    ABSENT_AND_UNASSIGNED,  /* before the tombstone; the removal offset does not wait for it */
+    ABSENCE_COUNT
+};
+
+static void write_record(struct client *c, uint8_t key, bool is_tombstone)
+{
+    struct keyed_partition *p = &c->run->keyed->partitions[0];
+    const struct keyed_record record = {.key = key, .is_tombstone = is_tombstone};
+    uint64_t deadline = sim_now(c->run->sim) + HEALED_NS;
+
+    while (p->needs_generation && !begin_generation(c, p))
+        retry_until(c, deadline, "InitProducerId");
+    CHECK(p->pending == NULL);
+    p->pending = keyed_model_send(&p->model, &record, 1, COMPRESSION_NONE, client_unix_ms(c));
+    write_batches(c, 1, 0);
+}
+
+static void await_removal_offset(struct client *c)
+{
+    uint64_t deadline = sim_now(c->run->sim) + HEALED_NS;
+
+    while (keyed_removal_offset(c) < acknowledged_end(c->run))
+        retry_until(c, deadline, "raising the removal offset of keyed-0");
+}
+
+static void miss_tombstone(struct client *c, int node, enum absence absence)
+{
+    struct run *r = c->run;
+    uint32_t replicas = replicas_of(r);
+    bool has_tombstone = absence == ABSENT_BEFORE_CLEANING || absence == ABSENT_BEFORE_REMOVAL;
+
+    r->keyed->partitions[0].needs_generation = true;
+    write_record(c, 0, false);
+    write_record(c, 1, false);
+    await_removal_offset(c);
+    if (has_tombstone)
+        write_record(c, 0, true);
+    if (absence == ABSENT_BEFORE_REMOVAL)
+        await_removal_offset(c);
+
+    int64_t its_end = acknowledged_end(r);
+    struct outage o = outage_begin(r, node, outage_draw_kind(r));
+
+    outage_await_fence(&o);
+    client_deinit(c); /* a connection to the node might never get a response */
+    client_init(c, r, r->driver, CLIENT_NEWEST);
+    c->shunned = node;
+    if (absence == ABSENT_AND_UNASSIGNED)
+        reassign(c, replicas & ~(1u << node));
+    if (!has_tombstone)
+        write_record(c, 0, true);
+    if (client_chance(c, 0.5))
+        write_record(c, 1, false);
+    fiber_sleep(r->sim, ABSENCE_NS);
+    if (absence == ABSENT_AND_UNASSIGNED)
+        reassign(c, replicas);
+    else
+        check_removal_waits(c, node, its_end);
+    c->shunned = 0;
+    outage_end(&o);
+    keyed_check_replicas(c);
+    sim_count(r->sim, "replica away around a tombstone's removal");
+}
+
+void keyed_miss_tombstones(struct client *c)
+{
+    struct run *r = c->run;
+
+    keyed_clean_eagerly(c);
+    for (int absence = 0; absence < ABSENCE_COUNT; absence++) {
+        outage_await_recovery(r, sim_now(r->sim));
+
+        int node = pick_absentee(c, replicas_of(r));
+        /* The oracle does not follow a partition that is left with a single replica. */
+        int replicas_least = absence == ABSENT_AND_UNASSIGNED ? 3 : 2;
+
+        if (node != 0 && __builtin_popcount(replicas_of(r)) >= replicas_least &&
+            watch_serves_without(r->watch, r->keyed->topic, 0, node))
+            miss_tombstone(c, node, (enum absence)absence);
+    }
+    set_config(c, &(struct topic_setting){"max.compaction.lag.ms", NULL});
+    r->keyed->partitions[0].needs_generation = true; /* the writer leaves these keys as they are */
 }

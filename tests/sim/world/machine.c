@@ -97,6 +97,7 @@ static void on_ready(void *ctx)
     struct incarnation *i = ctx;
 
     i->ready = true;
+    atomic_store(&i->node->raft->feed_piece_bytes, i->machine->o.piece_bytes);
     sim_count(i->machine->sim, "node: ready");
     sim_trace(i->machine->sim, "%s is ready after %llu us", i->machine->name,
               (unsigned long long)(sim_now(i->machine->sim) - i->started) / 1000);

@@ -25,6 +25,7 @@ struct machine_options {
     bool two_directories; /* log.dirs has two; the first holds the metadata, too */
     int64_t disk_bytes;
     uint64_t sync_ns_max;         /* of the disk */
+    size_t piece_bytes;           /* of the snapshots that it sends to observers; 0: the default */
     const char *const *overrides; /* "key=value" for the node's configuration, besides its own */
     int override_count;
     struct ballots *ballots; /* of the cluster (raft_disk_sim.h); may be NULL */

@@ -88,6 +88,7 @@ struct net {
     uint64_t latency_ns; /* typical, of this run */
     size_t window_bytes;
     bool cut[MACHINES_MAX][MACHINES_MAX], dialed[MACHINES_MAX][MACHINES_MAX];
+    int cut_port[MACHINES_MAX][MACHINES_MAX];
     uint64_t slow_ns[MACHINES_MAX][MACHINES_MAX];
     bool refuses[MACHINES_MAX], off[MACHINES_MAX];
     struct list connections, listeners, processes;
@@ -128,6 +129,14 @@ static uint64_t latency(struct net *n, int from, int to)
 static bool is_silent(const struct net *n, int from, int to)
 {
     return n->off[to] || n->off[from] || n->cut[from][to];
+}
+
+/* Nothing that this side of the connection sends now arrives. */
+static bool is_held(const struct connection *c, int side)
+{
+    int from = c->machines[side], to = c->machines[!side];
+
+    return is_silent(c->net, from, to) || c->net->cut_port[from][to] == c->ports[side];
 }
 
 static void on_process_death(void *arg, bool silent);
@@ -276,11 +285,10 @@ static void on_delivery(void *arg)
     struct connection *c = writer->connection;
     struct pipe *p = &c->pipes[writer->side];
     struct net_end *reader = &c->ends[!writer->side];
-    int from = c->machines[writer->side], to = c->machines[!writer->side];
     bool arrived = false;
 
     p->scheduled = false;
-    if (p->segment_count > 0 && is_silent(c->net, from, to)) {
+    if (p->segment_count > 0 && is_held(c, writer->side)) {
         stall(c, writer->side);
         connection_unref(c);
         return;
@@ -334,7 +342,7 @@ static void resume_stalled(struct net *n)
         for (int side = 0; side < 2; side++) {
             struct pipe *p = &c->pipes[side];
 
-            if (!p->stalled || is_silent(n, c->machines[side], c->machines[!side]))
+            if (!p->stalled || is_held(c, side))
                 continue;
             p->stalled = false;
             p->last_when = sim_now(n->sim) + sim_delay_ns(n->sim, DICE_NET, RESENT_AFTER_NS);
@@ -735,6 +743,12 @@ void net_cut(struct net *n, int from, int to, bool cut)
     n->cut[from][to] = cut;
     if (!cut)
         resume_stalled(n);
+}
+
+void net_cut_port(struct net *n, int from, int to, int port)
+{
+    n->cut_port[from][to] = port;
+    resume_stalled(n);
 }
 
 bool net_has_dialed(const struct net *n, int from, int to)

@@ -26,6 +26,8 @@ struct net *sim_net(struct sim *s);
 
 /* One direction; both for a full cut. A machine may be cut from itself never. */
 void net_cut(struct net *n, int from, int to, bool cut);
+/* The same for only what `from` sends from this port; 0 ends it. New connections are still made. */
+void net_cut_port(struct net *n, int from, int to, int port);
 bool net_is_cut(const struct net *n, int from, int to);
 void net_heal(struct net *n);
 /* Resets the connections between two machines (b == -1: and any other). */

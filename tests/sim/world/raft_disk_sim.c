@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "broker/context/features.h"
+#include "protocol/base/mutant.h"
 #include "raft-meta/fsm/command.h"
 #include "tests/sim/world/env_sim.h"
 #include "tests/sim/world/raft_store.h"
@@ -72,6 +73,7 @@ struct raft_disk {
     raft_io_close_cb closed;
     struct loop_timer timer;
     unsigned tick_ms;
+    uint64_t stored_ms; /* when the term or the vote was last stored */
     bool closing, errored;
     bool putting;    /* from the call to its end */
     bool cut_failed; /* as with raft_disk_uv entries still reach the disk, and are told as failed */
@@ -391,9 +393,13 @@ static int sim_send(struct raft_io *io, struct raft_io_send *req, const struct r
     return RAFT_NOCONNECTION;
 }
 
+/* As in raft_disk_uv.c, this is the loop's cached time, which is read again after a term or a vote
+ * has been stored. */
 static raft_time sim_time(struct raft_io *io)
 {
-    return now_ms(disk_of(io));
+    const struct raft_disk *d = disk_of(io);
+
+    return MAX(loop_now_ns(d->loop) / 1000000, MUTANT(56) ? 0 : d->stored_ms);
 }
 
 static int sim_random_between(struct raft_io *io, int min, int max)
@@ -458,6 +464,7 @@ static int sim_set_term(struct raft_io *io, raft_term term)
     struct raft_disk *d = disk_of(io);
     int rv = raft_store_set_term(d->store, term);
 
+    d->stored_ms = now_ms(d);
     if (rv == 0)
         promised(d, term, 0);
     return rv;
@@ -468,6 +475,7 @@ static int sim_set_vote(struct raft_io *io, raft_id id)
     struct raft_disk *d = disk_of(io);
     int rv = raft_store_set_vote(d->store, id);
 
+    d->stored_ms = now_ms(d);
     if (rv == 0)
         promised(d, raft_store_term(d->store), id);
     return rv;

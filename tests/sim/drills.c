@@ -1,0 +1,222 @@
+#include "tests/sim/drills.h"
+
+#include <stdlib.h>
+
+#include "tests/sim/checkers/availability.h"
+#include "tests/sim/faults.h"
+#include "tests/sim/outage.h"
+#include "tests/sim/workloads/client.h"
+#include "tests/sim/world/disk_sim.h"
+
+#define OUTAGES         3
+#define CALM_NS         SIM_S(3)
+#define SLOW_CALM_NS    SIM_S(20) /* the first calm on slow disks, which must see background syncs */
+#define MEASURE_NS      SIM_S(5)
+#define BANDWIDTH_LEAST (UINT64_C(256) << 10) /* so that no single batch takes long */
+/* Commits are frequent only while a node returns, because each costs real time. */
+#define COMMIT_GAP_NS        SIM_MS(200)
+#define RETURN_COMMIT_GAP_NS SIM_MS(10)
+
+struct drills {
+    struct run *run;
+    int committer; /* the number of the one committer that goes on */
+};
+
+static uint64_t below(const struct drills *d, uint64_t n)
+{
+    return sim_below(d->run->sim, DICE_FAULTS, n);
+}
+
+/* ---- steady commits ---- */
+
+struct committer {
+    const struct drills *drills;
+    int number;
+    uint64_t gap_ns;
+};
+
+/* The group has no members, and the oracle of groups does not know it. */
+static bool commit_offset(struct client *c, int64_t offset)
+{
+    struct offset_commit_request q;
+    struct offset_commit_request_offset_commit_request_topic t;
+    struct offset_commit_request_offset_commit_request_partition p;
+    void *response = NULL;
+
+    codec_init(&offset_commit_request_desc, &q);
+    codec_init(&offset_commit_request_offset_commit_request_topic_desc, &t);
+    codec_init(&offset_commit_request_offset_commit_request_partition_desc, &p);
+    p.committed_offset = offset;
+    t.name = client_topic_name(c, 0);
+    t.topic_id = *oracle_topic_id(c->run->oracle, 0);
+    t.partitions.v = &p;
+    t.partitions.n = 1;
+    q.group_id = STR_LIT("steady");
+    q.member_id = STR_LIT("");
+    q.generation_id_or_member_epoch = -1;
+    q.topics.v = &t;
+    q.topics.n = 1;
+    arena_reset(&c->arena);
+    if (!client_connect(c, SIM_MS(100)) ||
+        client_call(c, API_OFFSET_COMMIT, &q, SIM_S(5), &response) != ERR_NONE)
+        return false;
+
+    const struct offset_commit_response *a = response;
+
+    CHECK(a->topics.n == 1 && a->topics.v[0].partitions.n == 1);
+    return a->topics.v[0].partitions.v[0].error_code == ERR_NONE;
+}
+
+static void run_committer(void *arg)
+{
+    struct committer *k = arg;
+    struct run *r = k->drills->run;
+    struct client c;
+
+    client_init(&c, r, r->driver, CLIENT_NEWEST);
+    for (int64_t offset = 0; k->drills->committer == k->number; offset++) {
+        if (commit_offset(&c, offset))
+            sim_count(r->sim, "steady commit");
+        else
+            client_close(&c); /* the next connection may reach the coordinator */
+        fiber_sleep(r->sim, k->gap_ns);
+    }
+    client_deinit(&c);
+    free(k);
+}
+
+/* Replaces the committer, because the previous one may be waiting for a silent node. */
+static void commit_steadily(struct drills *d, uint64_t gap_ns)
+{
+    struct committer *k = xmalloc(sizeof *k);
+
+    *k = (struct committer){.drills = d, .number = ++d->committer, .gap_ns = gap_ns};
+    (void)fiber_spawn(d->run->driver, "steady commits", run_committer, k);
+}
+
+/* ---- the surroundings ---- */
+
+static void set_distance(struct run *r, uint64_t one_way_ns)
+{
+    for (int from = 1; from <= r->node_count; from++)
+        for (int to = 1; to <= r->node_count; to++)
+            if (from != to)
+                net_slow(sim_net(r->sim), from, to, one_way_ns);
+}
+
+static struct disk_speed *speed_of(const struct run *r, int node)
+{
+    return disk_speed(machine_disk(run_machine(r, node)));
+}
+
+/* The bounds on single requests (H48e) are for fast disks, so to them this is a disturbance. */
+static void set_disks(struct run *r, uint64_t sync_ns, uint64_t bytes_per_s)
+{
+    sim_trace(r->sim, "each sync takes %llu us more, and the disks write %llu bytes a second",
+              (unsigned long long)sync_ns / 1000, (unsigned long long)bytes_per_s);
+    r->disks_are_slow = sync_ns > 0;
+    faults_disturb(r->faults, r->disks_are_slow);
+    for (int node = 1; node <= r->node_count; node++) {
+        speed_of(r, node)->sync_ns = sync_ns;
+        speed_of(r, node)->bytes_per_s = bytes_per_s;
+    }
+}
+
+void drills_adapt_plan(struct plan *p)
+{
+    if (!plan_has_outages(p, EXTRA_DRILLS) || (p->extras & 1u << EXTRA_SLOW_DISKS) == 0)
+        return;
+    p->session_ms = MAX(p->session_ms, 3000); /* the default */
+    p->lag_ms = MAX(p->lag_ms, 10000);
+    p->segment_index_bytes = 1 << 20;
+    p->segment_ms = MAX(p->segment_ms, 60000);
+}
+
+/* ---- the drills ---- */
+
+static void stay_calm(struct drills *d, uint64_t ns)
+{
+    commit_steadily(d, COMMIT_GAP_NS);
+    availability_expect_calm(d->run->availability, true);
+    fiber_sleep(d->run->sim, ns);
+    availability_expect_calm(d->run->availability, false);
+}
+
+/* Returns the bytes per second that the busiest disk writes in a calm. */
+static uint64_t measure_writes(struct drills *d)
+{
+    struct run *r = d->run;
+    uint64_t most = 0;
+
+    for (int node = 1; node <= r->node_count; node++)
+        speed_of(r, node)->written_bytes = 0;
+    stay_calm(d, MEASURE_NS);
+    for (int node = 1; node <= r->node_count; node++)
+        most = MAX(most, speed_of(r, node)->written_bytes);
+    return most / (MEASURE_NS / SIM_S(1));
+}
+
+/* Either the syncs are very slow, or the clients use a third of the bandwidth. */
+static void slow_disks_down(struct drills *d)
+{
+    if (below(d, 2) == 0) {
+        set_disks(d->run, SIM_MS(below(d, 4) == 0 ? 100 : 300), 0);
+        sim_count(d->run->sim, "drills with slow syncs");
+    } else {
+        uint64_t used = measure_writes(d);
+
+        set_disks(d->run, SIM_MS(2), MAX(3 * used, BANDWIDTH_LEAST));
+        sim_count(d->run->sim, "drills with limited bandwidth");
+    }
+}
+
+/* The first outage hits the quorum's leader, and the second the last node, which is an observer if
+ * there are any. */
+static int pick_node(struct drills *d, int round)
+{
+    struct run *r = d->run;
+    int leader = faults_quorum_leader(r->faults);
+
+    if (round == 0 && leader > 0)
+        return leader;
+    return round == 1 ? r->node_count : 1 + (int)below(d, (uint64_t)r->node_count);
+}
+
+static void drill(struct drills *d, int round)
+{
+    struct run *r = d->run;
+    int node = pick_node(d, round);
+    struct outage o = outage_begin(r, node, outage_draw_kind(r));
+    bool restarts_at_once = o.kind == FAULT_KILL && below(d, 4) == 0;
+
+    if (!restarts_at_once) {
+        outage_await_fence(&o);
+        outage_await_writes(&o);
+        fiber_sleep(r->sim, SIM_MS(below(d, 2000)));
+    }
+    commit_steadily(d, RETURN_COMMIT_GAP_NS);
+    outage_end(&o);
+    sim_count(r->sim, "drill");
+}
+
+void drills_run(struct run *r)
+{
+    static const uint64_t distances_ms[] = {0, 1, 5, 15};
+    struct drills *d = xcalloc(1, sizeof *d); /* a committer may outlive this call */
+    bool is_slow = run_has(r, EXTRA_SLOW_DISKS);
+
+    d->run = r;
+    outage_await_recovery(r, sim_now(r->sim));
+    set_distance(r, SIM_MS(distances_ms[below(d, ARRAY_COUNT(distances_ms))]));
+    if (is_slow)
+        slow_disks_down(d);
+    stay_calm(d, is_slow ? SLOW_CALM_NS : CALM_NS);
+    for (int round = 0; round < OUTAGES; round++) {
+        drill(d, round);
+        stay_calm(d, CALM_NS);
+    }
+    d->committer++;
+    if (is_slow)
+        set_disks(r, 0, 0);
+    set_distance(r, 0);
+}

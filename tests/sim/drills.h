@@ -1,0 +1,17 @@
+/* tests/sim/drills.h -- one outage at a time, with a calm before and after each.
+ *
+ * Overlapping faults excuse almost any delay, so they cannot show that a cluster stays up. The
+ * drills run before those faults, with distant nodes and steady offset commits. With
+ * EXTRA_SLOW_DISKS, all disks are slow meanwhile. checkers/availability.h has the rules.
+ */
+#ifndef FLUXMQ_TESTS_SIM_DRILLS_H
+#define FLUXMQ_TESTS_SIM_DRILLS_H
+
+#include "tests/sim/run.h"
+
+/* Gives a plan with slow disks the timers and segment sizes that such disks can keep up with. */
+void drills_adapt_plan(struct plan *p);
+/* Runs on the driver, while clients work that do not move leaders or change the voters. */
+void drills_run(struct run *r);
+
+#endif

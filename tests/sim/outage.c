@@ -1,0 +1,140 @@
+#include "tests/sim/outage.h"
+
+#include "tests/sim/checkers/availability.h"
+#include "tests/sim/checkers/watch.h"
+#include "tests/sim/faults.h"
+#include "tests/sim/workloads/client.h"
+
+/* The bounds. tests/sim/README.md states them too. */
+#define FAILOVER_NS   SIM_S(3) /* a silent node has its session on top */
+#define RETURN_NS     SIM_S(10)
+#define SLOW_DISKS_NS SIM_S(25) /* on top of both, while the disks are slow */
+
+#define POLL_NS SIM_MS(10)
+
+static uint64_t allowance_ns(const struct run *r)
+{
+    return r->disks_are_slow ? SLOW_DISKS_NS : 0;
+}
+
+static void isolate(struct run *r, int node, bool on)
+{
+    for (int other = 1; other <= r->node_count; other++) {
+        net_cut(sim_net(r->sim), node, other, on);
+        net_cut(sim_net(r->sim), other, node, on);
+    }
+}
+
+enum fault_kind outage_draw_kind(struct run *r)
+{
+    static const enum fault_kind kinds[] = {FAULT_KILL,  FAULT_KILL,  FAULT_STOP,
+                                            FAULT_POWER, FAULT_PAUSE, FAULT_NODE_CUT};
+
+    return kinds[sim_below(r->sim, DICE_FAULTS, ARRAY_COUNT(kinds))];
+}
+
+static bool keeps_process(enum fault_kind kind)
+{
+    return kind == FAULT_PAUSE || kind == FAULT_NODE_CUT;
+}
+
+struct outage outage_begin(struct run *r, int node, enum fault_kind kind)
+{
+    struct machine *m = run_machine(r, node);
+
+    sim_trace(r->sim, "outage of node %d: %s", node, fault_name(kind));
+    if (keeps_process(kind))
+        faults_disturb(r->faults, true);
+    else
+        faults_take_down_by(r->faults, node, kind);
+    if (kind == FAULT_PAUSE)
+        process_pause(machine_process(m), true);
+    if (kind == FAULT_NODE_CUT)
+        isolate(r, node, true);
+
+    /* A stop may be interrupted by a power failure. */
+    bool is_silent = kind != FAULT_KILL && !machine_stopped_cleanly(m);
+
+    return (struct outage){
+        .run = r,
+        .node = node,
+        .kind = kind,
+        .began_ns = sim_now(r->sim),
+        .failover_ns = FAILOVER_NS + allowance_ns(r) + (is_silent ? SIM_MS(r->plan.session_ms) : 0),
+    };
+}
+
+void outage_await_fence(const struct outage *o)
+{
+    struct sim *s = o->run->sim;
+
+    while (!availability_is_fenced(o->run->availability, o->node)) {
+        if (sim_now(s) > o->began_ns + o->failover_ns)
+            sim_violation(s, "A2", "node %d is not fenced %llu ms after its outage began (%s)",
+                          o->node, (unsigned long long)(o->failover_ns / SIM_MS(1)),
+                          fault_name(o->kind));
+        fiber_sleep(s, POLL_NS);
+    }
+    sim_checked(s, "A2");
+}
+
+static void await_write(const struct outage *o, struct client *c, int topic, int32_t partition)
+{
+    struct run *r = o->run;
+    int code = client_write_one(c, topic, partition, o->began_ns + o->failover_ns);
+
+    sim_checked(r->sim, "A2");
+    if (code != ERR_NONE)
+        sim_violation(r->sim, "A2",
+                      "%s-%d accepts no write %llu ms after the outage of node %d began (%s): %s",
+                      oracle_topic_name(r->oracle, topic), partition,
+                      (unsigned long long)(o->failover_ns / SIM_MS(1)), o->node,
+                      fault_name(o->kind), err_name((enum err)code));
+}
+
+void outage_await_writes(const struct outage *o)
+{
+    struct run *r = o->run;
+    struct client c; /* a new one, which has no connection to the failed node */
+
+    client_init(&c, r, r->driver, CLIENT_NEWEST);
+    c.shunned = o->node;
+    for (int topic = 0; topic < r->plan.topics; topic++)
+        for (int32_t i = 0; i < plan_first_partitions(&r->plan, topic); i++)
+            if (watch_serves_without(r->watch, topic, i, o->node))
+                await_write(o, &c, topic, i);
+    client_deinit(&c);
+}
+
+void outage_await_recovery(struct run *r, uint64_t since_ns)
+{
+    uint64_t within_ns = RETURN_NS + allowance_ns(r);
+    const char *missing;
+
+    while ((missing = availability_missing(r->availability)) != NULL) {
+        if (sim_now(r->sim) > since_ns + within_ns)
+            sim_violation(r->sim, "A3", "%llu s after the last fault ended: %s",
+                          (unsigned long long)(within_ns / SIM_S(1)), missing);
+        fiber_sleep(r->sim, POLL_NS);
+    }
+    sim_checked(r->sim, "A3");
+}
+
+void outage_end(const struct outage *o)
+{
+    struct run *r = o->run;
+    uint64_t ended_ns = sim_now(r->sim);
+
+    sim_trace(r->sim, "the outage of node %d ends", o->node);
+    faults_disturb(r->faults, true); /* until the cluster has recovered */
+    if (o->kind == FAULT_PAUSE)
+        process_pause(machine_process(run_machine(r, o->node)), false);
+    if (o->kind == FAULT_NODE_CUT)
+        isolate(r, o->node, false);
+    if (keeps_process(o->kind))
+        faults_disturb(r->faults, false);
+    else
+        faults_bring_back_alone(r->faults, o->node);
+    outage_await_recovery(r, ended_ns);
+    faults_disturb(r->faults, false);
+}
