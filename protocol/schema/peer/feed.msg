@@ -1,11 +1,16 @@
 # How an observer follows the committed log from a voter (raft-meta/quorum/raft_feed.c).
+#
+# A request with a Stream opens a stream of responses, and the observer acknowledges each response
+# with another request. Releases that know only fluxmq.version 10 or less ignore the tagged fields.
+# With such a peer each request is a long poll, and gets one response.
 
-# A long poll: answered when there is something behind Index, when another node leads, or after a
-# while. One is outstanding at a time.
 data PeerFeedRequest 0 flexible 0+
     Index           int64  0+    # the observer has everything up to it
     SnapshotIndex   int64  0+    # of the snapshot that it is fetching; 0: none
     SnapshotOffset  int64  0+    # how much of that it has
+    Stream          int64  0+  tag 0    # a number that this process has not used before
+    Received        int64  0+  tag 1    # responses of that stream; 0 opens it
+    BacklogIndex    int64  0+  tag 2    # it has the entries after SnapshotIndex up to this one
 
 data PeerFeed 0 flexible 0+
     Term            int64  0+
@@ -19,3 +24,6 @@ data PeerFeed 0 flexible 0+
     SnapshotBytes   int64  0+    # of the whole
     SnapshotOffset  int64  0+
     SnapshotData    bytes  0+
+    Stream          int64  0+  tag 0
+    Sequence        int64  0+  tag 1    # counts from 1; 0: the voter does not know the stream
+    TransferIndex   int64  0+  tag 2    # of the snapshot in transfer, which Entries follow; 0: none

@@ -1,0 +1,383 @@
+/* raft-meta/quorum/feed_server.c -- see feed_server.h. */
+#include "raft-meta/quorum/feed_server.h"
+
+#include <stdlib.h>
+
+#include "protocol/base/elapsed.h"
+#include "protocol/base/mutant.h"
+#include "protocol/wire/api.h"
+#include "raft-meta/quorum/feed_offer.h"
+#include "raft-meta/quorum/feed_window.h"
+#include "raft-meta/quorum/raft_node_internal.h"
+
+#define MS 1000000ull
+/* An observer for which there is no news gets an empty response after this long. */
+#define KEEP_ALIVE_NS (200 * MS)
+/* An observer that acknowledges nothing for this long is forgotten. */
+#define ABSENT_NS (10000 * MS)
+/* If the pool delivers no piece for this long, the voter falls silent and the observer moves on. */
+#define POOL_WAIT_NS (60000 * MS)
+/* The windows of all transfers together. */
+#define WINDOWS_BYTES ((size_t)32 << 20)
+/* A stream's responses are small parts of its window, so that heartbeats can overtake them. */
+#define RESPONSES_PER_WINDOW 8
+#define RESPONSE_BYTES_MIN   ((size_t)32 << 10)
+#define POLL_BYTES_MIN       ((size_t)512 << 10)
+
+struct observer {
+    struct list_node node;
+    struct peer_identity who;
+    int64_t stream; /* 0: it runs an older release, and polls */
+    struct feed_window window;
+    uint64_t asked_ns;
+    struct peer_feed_request asked; /* its latest request, without unknown tags */
+    uint64_t sent_index;            /* it has been sent a snapshot or entries up to this */
+    struct feed_transfer *transfer; /* NULL: none */
+    int32_t told_leader;
+    uint64_t told_term;
+};
+
+struct feed_server {
+    struct raft_node *n;
+    struct list observers;
+    int observer_count;
+    struct feed_offers *offers;
+    struct counter transfers; /* in progress */
+};
+
+/* ---- observers and their transfers ---- */
+
+static void count_transfers(struct feed_server *s, int change)
+{
+    atomic_store(&s->transfers.value, (uint64_t)((int64_t)counter_get(&s->transfers) + change));
+}
+
+static void end_transfer(struct feed_server *s, struct observer *o)
+{
+    if (o->transfer == NULL)
+        return;
+    feed_transfer_free(o->transfer);
+    o->transfer = NULL;
+    count_transfers(s, -1);
+}
+
+/* Returns false if all offers are in use. */
+static bool begin_transfer(struct feed_server *s, struct observer *o)
+{
+    struct feed_position from = {.index = o->sent_index,
+                                 .snapshot_index = (uint64_t)o->asked.snapshot_index,
+                                 .snapshot_offset = (uint64_t)o->asked.snapshot_offset};
+
+    o->transfer = feed_transfer_new(s->offers, &from);
+    if (o->transfer == NULL)
+        return false;
+    count_transfers(s, 1);
+    o->sent_index = feed_transfer_index(o->transfer);
+    if (o->sent_index == from.snapshot_index)
+        o->sent_index = MAX(o->sent_index, (uint64_t)o->asked.backlog_index);
+    return true;
+}
+
+static void forget(struct feed_server *s, struct observer *o)
+{
+    end_transfer(s, o);
+    list_remove(&o->node);
+    s->observer_count--;
+    free(o);
+}
+
+struct feed_server *feed_server_new(struct raft_node *n)
+{
+    struct feed_server *s = xcalloc(1, sizeof *s);
+
+    s->n = n;
+    list_init(&s->observers);
+    s->offers = feed_offers_new(n);
+    return s;
+}
+
+void feed_server_free(struct feed_server *s)
+{
+    list_for_each_safe (node, &s->observers)
+        forget(s, list_entry(node, struct observer, node));
+    feed_offers_free(s->offers);
+    free(s);
+}
+
+bool feed_server_is_busy(const struct feed_server *s)
+{
+    return feed_offers_are_busy(s->offers);
+}
+
+/* ---- responses ---- */
+
+static uint64_t log_applied(struct raft_node *n)
+{
+    return n->guard != NULL ? raft_last_applied(&n->raft) : 0;
+}
+
+static bool may_send(const struct observer *o)
+{
+    return o->stream != 0 ? feed_window_is_open(&o->window) : feed_window_is_empty(&o->window);
+}
+
+static bool leader_has_changed(const struct raft_node *n, const struct observer *o)
+{
+    return o->told_leader != n->leader_id || o->told_term != n->leader_term;
+}
+
+/* An observer that has nothing is not sent the whole history, even if the log still has it. */
+static bool needs_snapshot(struct raft_node *n, const struct observer *o)
+{
+    return o->sent_index < log_applied(n) &&
+           (o->sent_index == 0 || guard_entry(n->guard, o->sent_index + 1) == NULL);
+}
+
+static size_t response_bytes_max(const struct observer *o)
+{
+    return o->stream != 0 ? MAX(o->window.limit_bytes / RESPONSES_PER_WINDOW, RESPONSE_BYTES_MIN)
+                          : MAX(o->window.limit_bytes, POLL_BYTES_MIN);
+}
+
+static void init_response(struct raft_node *n, int64_t stream, struct peer_feed *m)
+{
+    codec_init(&peer_feed_desc, m);
+    m->term = (int64_t)n->leader_term;
+    m->leader_id = n->leader_id;
+    m->heard_ms =
+        n->guard != NULL && n->leader_id >= 0 ? (int64_t)guard_leader_age_ms(n->guard) : INT32_MAX;
+    m->applied_index = (int64_t)log_applied(n);
+    m->stream = stream;
+}
+
+static void send_response(struct raft_node *n, struct observer *o, struct peer_feed *m,
+                          size_t bytes)
+{
+    feed_window_on_sent(&o->window, bytes, node_now_ns(n));
+    if (o->stream != 0) {
+        m->sequence = (int64_t)o->window.sent;
+        m->transfer_index = o->transfer != NULL ? (int64_t)feed_transfer_index(o->transfer) : 0;
+    }
+    o->told_leader = n->leader_id;
+    o->told_term = n->leader_term;
+    /* If it is lost, the observer misses a sequence number or hears nothing, and begins again. */
+    (void)transport_answer_bulk(n->transport, o->who.node_id, PEER_FEED, &peer_feed_desc, m);
+}
+
+/* Returns false if there is no entry to send. An entry that is too large is sent alone. */
+static bool send_entries(struct raft_node *n, struct observer *o)
+{
+    struct peer_feed_peer_feed_entry entries[FEED_RESPONSE_ENTRIES_MAX];
+    size_t bytes = 0;
+    struct peer_feed m;
+
+    if (o->sent_index == 0 || o->sent_index >= log_applied(n) ||
+        (o->stream == 0 && o->transfer != NULL))
+        return false;
+    init_response(n, o->stream, &m);
+    m.first_index = (int64_t)o->sent_index + 1;
+    m.entries.v = entries;
+    while (o->sent_index < log_applied(n) && m.entries.n < FEED_RESPONSE_ENTRIES_MAX) {
+        const struct raft_entry *e = guard_entry(n->guard, o->sent_index + 1);
+        bool holds_commands = e != NULL && e->type == RAFT_COMMAND;
+        size_t size = holds_commands ? e->buf.len : 0;
+
+        if (e == NULL || (m.entries.n > 0 && bytes + size > response_bytes_max(o)))
+            break;
+        codec_init(&peer_feed_peer_feed_entry_desc, &entries[m.entries.n]);
+        entries[m.entries.n++].data =
+            holds_commands ? (struct bytes){e->buf.base, to_int32_checked((int64_t)size)}
+                           : BYTES_NULL;
+        bytes += size;
+        o->sent_index++;
+    }
+    if (m.entries.n > 0)
+        send_response(n, o, &m, bytes);
+    return m.entries.n > 0;
+}
+
+/* Returns false if no piece is ready. */
+static bool send_piece(struct feed_server *s, struct observer *o)
+{
+    size_t test_bytes = s->n->feed_piece_bytes;
+    size_t most_bytes = test_bytes != 0 ? test_bytes : response_bytes_max(o);
+    struct feed_piece piece;
+    struct peer_feed m;
+
+    if (o->transfer == NULL || !feed_transfer_peek(o->transfer, most_bytes, &piece))
+        return false;
+
+    size_t size = (size_t)piece.data.len;
+
+    init_response(s->n, o->stream, &m);
+    m.snapshot_index = (int64_t)feed_transfer_index(o->transfer);
+    m.snapshot_bytes = (int64_t)piece.snapshot_bytes;
+    m.snapshot_offset = (int64_t)piece.offset;
+    m.snapshot_data = piece.data;
+    send_response(s->n, o, &m, size);
+    if (piece.offset + size == piece.snapshot_bytes)
+        end_transfer(s, o);
+    else
+        feed_transfer_advance(o->transfer, size, response_bytes_max(o));
+    if (MUTANT(55) && o->transfer != NULL) {
+        end_transfer(s, o);
+        o->sent_index = (uint64_t)o->asked.index;
+    }
+    return true;
+}
+
+/* A new stream gets a response at once, which tells the observer that this voter has streams. */
+static bool empty_response_is_due(const struct raft_node *n, const struct observer *o)
+{
+    return leader_has_changed(n, o) || (o->stream != 0 && o->window.sent == 0) ||
+           (feed_window_is_empty(&o->window) &&
+            elapsed_ns(node_now_ns(n), o->asked_ns) >= KEEP_ALIVE_NS);
+}
+
+/* If this voter cannot provide a snapshot, it sends nothing, and the observer tries the next. */
+static void serve(struct feed_server *s, struct observer *o)
+{
+    struct raft_node *n = s->n;
+    struct peer_feed m;
+
+    if (o->transfer == NULL && needs_snapshot(n, o) &&
+        (!feed_window_is_empty(&o->window) || !begin_transfer(s, o)))
+        return;
+    if (o->transfer != NULL && feed_transfer_waited_ns(o->transfer, node_now_ns(n)) > POOL_WAIT_NS)
+        return;
+    /* Entries go first, because the log may drop them, while an offer keeps its image. */
+    while (may_send(o) && (send_entries(n, o) || send_piece(s, o)))
+        continue;
+    if (may_send(o) && empty_response_is_due(n, o)) {
+        init_response(n, o->stream, &m);
+        send_response(n, o, &m, 0);
+    }
+}
+
+bool feed_server_has_news(const struct feed_server *s)
+{
+    list_for_each (node, &s->observers) {
+        const struct observer *o = list_entry(node, struct observer, node);
+
+        if (may_send(o) && (o->sent_index < log_applied(s->n) || leader_has_changed(s->n, o)))
+            return true;
+    }
+    return false;
+}
+
+/* Another process of that node must not be sent what this one has asked for. */
+static bool is_connected(const struct raft_node *n, const struct observer *o)
+{
+    const struct peer_identity *caller = transport_caller(n->transport, o->who.node_id);
+
+    return caller != NULL && uuid_eq(&caller->incarnation, &o->who.incarnation);
+}
+
+void feed_server_update(struct feed_server *s)
+{
+    uint64_t now_ns = node_now_ns(s->n);
+
+    list_for_each_safe (node, &s->observers) {
+        struct observer *o = list_entry(node, struct observer, node);
+
+        if (!is_connected(s->n, o) || elapsed_ns(now_ns, o->asked_ns) >= ABSENT_NS)
+            forget(s, o);
+        else
+            serve(s, o);
+    }
+    feed_offers_expire(s->offers, now_ns);
+}
+
+/* ---- requests ---- */
+
+static struct observer *find_observer(struct feed_server *s, int32_t node_id)
+{
+    list_for_each (node, &s->observers) {
+        struct observer *o = list_entry(node, struct observer, node);
+
+        if (o->who.node_id == node_id)
+            return o;
+    }
+    return NULL;
+}
+
+static struct observer *add_observer(struct feed_server *s, const struct peer_identity *from,
+                                     int64_t stream)
+{
+    struct observer *o = xcalloc(1, sizeof *o);
+
+    o->who = *from;
+    o->stream = stream;
+    o->told_leader = -1;
+    feed_window_init(&o->window);
+    list_push_back(&s->observers, &o->node);
+    s->observer_count++;
+    return o;
+}
+
+/* A polling observer names its position in every request, and may have begun again. */
+static bool poll_continues_transfer(const struct observer *o, const struct peer_feed_request *m)
+{
+    uint64_t index = feed_transfer_index(o->transfer), offset = feed_transfer_offset(o->transfer);
+
+    return index > (uint64_t)m->index &&
+           offset == ((uint64_t)m->snapshot_index == index ? (uint64_t)m->snapshot_offset : 0);
+}
+
+static void take_request(struct feed_server *s, struct observer *o,
+                         const struct peer_feed_request *m)
+{
+    size_t share_bytes = WINDOWS_BYTES / (size_t)MAX(counter_get(&s->transfers), (uint64_t)1);
+
+    o->asked = *m;
+    o->asked.unknown_tags = NULL;
+    o->asked_ns = node_now_ns(s->n);
+    feed_window_on_received(&o->window, o->stream != 0 ? (uint64_t)m->received : o->window.sent,
+                            share_bytes, o->asked_ns);
+    if (o->stream == 0 && o->transfer != NULL && !poll_continues_transfer(o, m))
+        end_transfer(s, o);
+    if (o->transfer == NULL)
+        o->sent_index = MAX(o->stream != 0 ? o->sent_index : 0, (uint64_t)m->index);
+}
+
+bool feed_server_on_request(struct feed_server *s, const struct peer_identity *from,
+                            const struct peer_feed_request *m)
+{
+    struct observer *o = find_observer(s, from->node_id);
+    struct peer_feed unknown;
+
+    if (m->index < 0 || m->snapshot_index < 0 || m->snapshot_offset < 0 || m->stream < 0 ||
+        m->received < 0 || m->backlog_index < 0)
+        return false;
+    if (m->index == FEED_PARKING_INDEX)
+        return true;
+    if (o != NULL && (o->stream != m->stream || (m->stream != 0 && m->received == 0) ||
+                      !uuid_eq(&o->who.incarnation, &from->incarnation))) {
+        forget(s, o);
+        o = NULL;
+    }
+    if (o == NULL && m->received > 0) {
+        init_response(s->n, m->stream, &unknown);
+        (void)transport_answer_bulk(s->n->transport, from->node_id, PEER_FEED, &peer_feed_desc,
+                                    &unknown);
+        return true;
+    }
+    if (o == NULL && s->observer_count == SESSIONS_MAX)
+        return true;
+    if (o == NULL)
+        o = add_observer(s, from, m->stream);
+    if ((uint64_t)m->received > o->window.sent)
+        return false;
+    take_request(s, o, m);
+    serve(s, o);
+    return true;
+}
+
+void feed_server_register_metrics(struct feed_server *s, struct metrics *m)
+{
+    metrics_add(m, METRIC_COUNTER, "fluxmq_raft_observer_snapshots_total", "",
+                "Snapshots that this voter has prepared for observers",
+                feed_offers_made(s->offers));
+    metrics_add(m, METRIC_GAUGE, "fluxmq_raft_observer_transfers", "",
+                "Observers to which this voter is sending a snapshot", &s->transfers);
+}
