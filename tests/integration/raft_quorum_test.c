@@ -1349,6 +1349,41 @@ static void observer_gets_a_snapshot(void **state)
     assert_true(o->raft->restored > restored);
 }
 
+/* Two observers fetch snapshots of thousands of pieces, while every commit compacts the log. */
+static void observers_join_under_commits(void **state)
+{
+    enum { COMMITS_MAX = 5000 };
+    struct cluster *c = *state;
+    char name[16];
+    int count = 0;
+
+    start_all(c);
+    register_node(&c->members[0]);
+    for (; count < 40; count++) {
+        (void)snprintf(name, sizeof name, "t%d", count);
+        create(&c->members[0], name);
+    }
+    for (int i = 0; i < NODES; i++) {
+        c->members[i].raft->snapshot_always = true;
+        c->members[i].raft->feed_piece_bytes = 1;
+    }
+    member_start(&c->members[3]);
+    member_start(&c->members[4]);
+    while (!flag_wait(c, &c->members[3].ready, 0) || !flag_wait(c, &c->members[4].ready, 0)) {
+        MetaNoOp nothing = META_NO_OP__INIT;
+        MetaCommand command = META_COMMAND__INIT;
+        struct call call;
+
+        assert_true(count++ < COMMITS_MAX);
+        command.body_case = META_COMMAND__BODY_NO_OP;
+        command.no_op = &nothing;
+        call_begin(&c->members[0], &call, &command, META_LANE_WORKER_FIRST, WAIT_S * 1000);
+        assert_int_equal(call_wait(&call), ERR_NONE);
+    }
+    UNTIL(digest_of(&c->members[3]) == digest_of(&c->members[0]) &&
+          digest_of(&c->members[4]) == digest_of(&c->members[0]));
+}
+
 /* Software of an earlier release joins: nothing of what may have other rules is applied. */
 static void observer_is_too_old_for_a_snapshot(void **state)
 {
@@ -1900,6 +1935,7 @@ int main(void)
         TEST(observer_leaves_a_stale_voter),
         TEST(observer_believes_no_nonsense),
         TEST(observer_gets_a_snapshot),
+        TEST(observers_join_under_commits),
         TEST(observer_is_too_old_for_a_snapshot),
         TEST(voters_come_and_go),
         TEST(leader_is_removed),
