@@ -88,4 +88,9 @@
 /* Every node knows offsets.export.topic by its id (storage/format/export_topic_id.h). */
 #define OFFSET_EXPORT_LEVEL 10
 
+/* ---- level 11 ---- */
+
+/* All kinds of metadata share one size budget (raft-meta/fsm/budget.h). */
+#define BUDGET_LEVEL 11
+
 #endif

@@ -58,6 +58,9 @@ MetaOutcome *fsm_create_acls(struct fsm_step *s, const MetaCreateAcls *c)
 
         if (e != ERR_NONE)
             item_set(o->items[i], e, "%s", why.text);
+        else if (!budget_allows(s->after, BUDGET_NEW_CLIENT_STATE, 0) &&
+                 !acl_table_has(image_acls(s->after), &a))
+            item_set(o->items[i], ERR_POLICY_VIOLATION, BUDGET_REFUSAL);
         else if (!acl_table_put(image_edit_acls(s->after), &a))
             item_set(o->items[i], ERR_POLICY_VIOLATION,
                      "A cluster holds at most %d ACLs with %d MiB of text. Delete some ACLs first.",

@@ -99,6 +99,10 @@ static bool feature_refused(const struct fsm_step *s, int32_t node,
     } else if (u->level < current && str_eq_lit(name, "fluxmq.version")) {
         /* Snapshots that older software reads would leave it out. */
         problem = "The metadata may hold what the older version does not know.";
+    } else if (str_eq_lit(name, "fluxmq.version") && current < BUDGET_LEVEL &&
+               u->level >= BUDGET_LEVEL && !budget_may_begin(s->after)) {
+        problem = "The metadata is too large for the size budget of that level. Delete unused "
+                  "topics, groups or transactional ids first.";
     }
     for (const struct broker_image *b = image_broker_next(s->after, -1);
          problem == NULL && b != NULL; b = image_broker_next(s->after, b->id)) {

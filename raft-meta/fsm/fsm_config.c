@@ -211,6 +211,15 @@ static void remove_unnamed(struct image *i, const MetaSetConfigs__Resource *r)
     }
 }
 
+static bool fits_budget(const struct image *before, const struct image *after,
+                        enum config_resource type)
+{
+    if (usage_total(image_usage(after)) <= usage_total(image_usage(before)))
+        return true;
+    return budget_allows(
+        after, usage_config_is_of_clients(type) ? BUDGET_NEW_CLIENT_STATE : BUDGET_TOPICS, 0);
+}
+
 static void set_resource(struct fsm_step *s, const MetaSetConfigs__Resource *r,
                          MetaItemOutcome *item)
 {
@@ -241,6 +250,10 @@ static void set_resource(struct fsm_step *s, const MetaSetConfigs__Resource *r,
     (void)image_config_entries(scratch, (enum config_resource)r->type, name, &entries, &count);
     if (count > CONFIG_ENTRIES_MAX) {
         item_set(item, ERR_INVALID_CONFIG, "The resource has too many configs.");
+        goto fail;
+    }
+    if (!fits_budget(s->after, scratch, (enum config_resource)r->type)) {
+        item_set(item, ERR_POLICY_VIOLATION, BUDGET_REFUSAL);
         goto fail;
     }
     if (entries != before) /* what has not changed is shared */

@@ -14,6 +14,8 @@
 #define GROUP_ID_MAX     32767
 #define METADATA_MAX     32767
 #define GROUPS_BYTES_MAX (512ll << 20) /* of group_table.bytes */
+/* More than one item of a command can add to the image's usage. */
+#define ITEM_USAGE_MAX (32 * (int64_t)COMMAND_BYTES_MAX)
 
 /* ---- coordinators ---- */
 
@@ -216,6 +218,16 @@ static enum err commit_offsets(struct fsm_step *s, int32_t node, const MetaCommi
     return ERR_NONE;
 }
 
+static int64_t groups_bytes_max(bool is_known)
+{
+    return is_known ? GROUPS_BYTES_MAX / 4 * 5 : GROUPS_BYTES_MAX;
+}
+
+static bool budget_allows_group(const struct image *i, bool is_known)
+{
+    return budget_allows(i, is_known ? BUDGET_EXISTING_CLIENT_STATE : BUDGET_NEW_CLIENT_STATE, 0);
+}
+
 enum err fsm_check_pending(const struct fsm_step *s, int32_t node, const MetaCommitOffsets *c)
 {
     const struct group_table *t = image_groups(s->after);
@@ -230,8 +242,10 @@ enum err fsm_check_pending(const struct fsm_step *s, int32_t node, const MetaCom
     }
     if (c->adopted || c->retention_ms >= 0)
         return ERR_INVALID_REQUEST;
-    return t->bytes <
-                   (group_table_find(t, id) != NULL ? GROUPS_BYTES_MAX / 4 * 5 : GROUPS_BYTES_MAX)
+
+    bool is_known = group_table_find(t, id) != NULL;
+
+    return t->bytes < groups_bytes_max(is_known) && budget_allows_group(s->after, is_known)
                ? ERR_NONE
                : ERR_GROUP_MAX_SIZE_REACHED;
 }
@@ -276,6 +290,17 @@ static bool is_known(const struct group_table *t, const MetaGroupBatch__Item *i)
     return group_table_find(t, proto_view(id)) != NULL;
 }
 
+/* Whether the table has grown from `before` to more than is allowed. */
+static bool has_outgrown(const struct image *i, const struct group_table *before, bool is_known)
+{
+    const struct group_table *t = image_groups(i);
+
+    if (t->bytes > before->bytes && t->bytes > groups_bytes_max(is_known))
+        return true;
+    return t->bytes + t->framing_bytes > before->bytes + before->framing_bytes &&
+           !budget_allows_group(i, is_known);
+}
+
 /* Whoever makes groups without end is refused before the nodes run out of memory, and the groups
  * that are there have room left. */
 enum err fsm_group_item(struct fsm_step *s, int32_t node, const MetaGroupBatch__Item *i)
@@ -283,14 +308,14 @@ enum err fsm_group_item(struct fsm_step *s, int32_t node, const MetaGroupBatch__
     struct group_table *t = image_edit_groups(s->after), before;
     enum err e;
 
-    if (t->bytes <= GROUPS_BYTES_MAX - COMMAND_BYTES_MAX ||
+    if ((t->bytes <= GROUPS_BYTES_MAX - COMMAND_BYTES_MAX &&
+         budget_allows(s->after, BUDGET_NEW_CLIENT_STATE, ITEM_USAGE_MAX)) ||
         (i->body_case != META_GROUP_BATCH__ITEM__BODY_CHANGE &&
          i->body_case != META_GROUP_BATCH__ITEM__BODY_COMMIT))
         return apply_item(s, node, i);
     before = group_table_share(t);
     e = apply_item(s, node, i);
-    if (t->bytes > before.bytes &&
-        t->bytes > (is_known(&before, i) ? GROUPS_BYTES_MAX / 4 * 5 : GROUPS_BYTES_MAX)) {
+    if (has_outgrown(s->after, &before, is_known(&before, i))) {
         group_table_drop(t);
         *t = before;
         if (i->body_case == META_GROUP_BATCH__ITEM__BODY_CHANGE && i->change->part != 0)

@@ -2,6 +2,7 @@
 #ifndef FLUXMQ_RAFT_META_FSM_INTERNAL_H
 #define FLUXMQ_RAFT_META_FSM_INTERNAL_H
 
+#include "raft-meta/fsm/budget.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm.h"
 #include "raft-meta/image/image_edit.h"

@@ -118,6 +118,12 @@ static bool check_target(const struct fsm_step *s, const struct partition_image 
                  "A partition has at most %d replicas, those that go included.", REPLICAS_MAX);
         return false;
     }
+    if (all > p->replica_count &&
+        !budget_allows(s->after, BUDGET_TOPICS,
+                       usage_of_partition(all) - usage_of_partition(p->replica_count))) {
+        item_set(item, ERR_POLICY_VIOLATION, BUDGET_REFUSAL);
+        return false;
+    }
     return true;
 }
 

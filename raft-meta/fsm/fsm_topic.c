@@ -278,6 +278,25 @@ static bool check_name(struct fsm_step *s, struct str name, MetaItemOutcome *ite
     return true;
 }
 
+static bool check_budget(const struct fsm_step *s, int64_t bytes, MetaItemOutcome *item)
+{
+    if (budget_allows(s->after, BUDGET_TOPICS, bytes))
+        return true;
+    item_set(item, ERR_POLICY_VIOLATION, BUDGET_REFUSAL);
+    return false;
+}
+
+static int64_t new_topic_usage(const MetaCreateTopics__Topic *t, size_t partitions, int32_t factor)
+{
+    struct str name = proto_view(t->name);
+    int64_t bytes = usage_of_topic(name) + usage_of_config(name, STR_EMPTY) +
+                    (int64_t)partitions * usage_of_partition(factor);
+
+    for (size_t i = 0; i < t->n_configs; i++)
+        bytes += usage_of_config(proto_view(t->configs[i]->key), proto_view(t->configs[i]->value));
+    return bytes;
+}
+
 static void create_topic(struct fsm_step *s, const MetaCreateTopics__Topic *t,
                          MetaItemOutcome *item)
 {
@@ -302,6 +321,9 @@ static void create_topic(struct fsm_step *s, const MetaCreateTopics__Topic *t,
         item_set(item, ERR_INVALID_REQUEST, "The topic has no id of its own.");
         return;
     }
+    factor = (int32_t)(t->n_manual > 0 ? t->manual[0]->n_replicas : t->assignments[0]->n_replicas);
+    if (!check_budget(s, new_topic_usage(t, partitions, factor), item))
+        return;
 
     image_put_topic(s->after, &id, name, s->index);
     step_topic_changed(s, &id);
@@ -310,7 +332,6 @@ static void create_topic(struct fsm_step *s, const MetaCreateTopics__Topic *t,
                          proto_view(t->configs[i]->value));
     if (t->n_configs > 0)
         step_config_changed(s, CONFIG_TOPIC, name);
-    factor = (int32_t)(t->n_manual > 0 ? t->manual[0]->n_replicas : t->assignments[0]->n_replicas);
     min_isr = effective_min_isr(s->after, name, factor);
     manual = manual_by_partition(t);
     for (size_t p = 0; p < partitions; p++)
@@ -496,7 +517,8 @@ static void create_partitions(struct fsm_step *s, const MetaCreatePartitions__To
     now = t->partition_count;
     CHECK(now > 0);
     factor = partition_replication_factor(topic_partition(t, 0));
-    if (!check_growth_replicas(s, t, in, factor, item))
+    if (!check_growth_replicas(s, t, in, factor, item) ||
+        !check_budget(s, (in->count - now) * usage_of_partition(factor), item))
         return;
     min_isr = effective_min_isr(s->after, name, factor);
     for (int32_t p = now; p < in->count; p++) {

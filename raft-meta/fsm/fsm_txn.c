@@ -199,7 +199,8 @@ static enum err apply_expire(struct change *c, const MetaTxnExpire *expire)
 
 static enum err create_id(struct change *c)
 {
-    if (c->table->bytes >= TXN_IDS_BYTES_MAX)
+    if (c->table->bytes >= TXN_IDS_BYTES_MAX ||
+        !budget_allows(c->step->after, BUDGET_NEW_CLIENT_STATE, 0))
         return ERR_POLICY_VIOLATION;
     c->txn.serial = 1;
     forget_previous_epoch(&c->txn);
@@ -293,7 +294,10 @@ static enum err check_limits(const struct change *c, int64_t new_partitions, int
     if (txn_partition_count(x) + new_partitions > TXN_PARTITIONS_MAX ||
         txn_group_count(x) + new_groups > TXN_GROUPS_MAX)
         return ERR_POLICY_VIOLATION;
-    return c->table->bytes < TXN_TABLE_BYTES_MAX ? ERR_NONE : ERR_CONCURRENT_TRANSACTIONS;
+    if (c->table->bytes >= TXN_TABLE_BYTES_MAX ||
+        !budget_allows(c->step->after, BUDGET_EXISTING_CLIENT_STATE, 0))
+        return ERR_CONCURRENT_TRANSACTIONS;
+    return ERR_NONE;
 }
 
 static enum err check_enrolment(const struct change *c, const MetaTxnEnrol *enrol)

@@ -8,9 +8,21 @@ static struct bytes bytes_of(ProtobufCBinaryData field)
     return (struct bytes){field.data, (int32_t)MIN(field.len, (size_t)INT32_MAX)};
 }
 
-static void alter(struct user_table *users, const MetaAlterUsers__Change *change,
-                  const uint8_t *decoy_key, MetaItemOutcome *item)
+/* A new password must be possible at any size, so a credential that exists is always replaced
+ * unless its salt grows. */
+static bool budget_allows_credential(const struct image *i, const struct scram_credential *c)
 {
+    const struct scram_credential *old = user_table_find(image_users(i), c->mechanism, c->user);
+
+    if (old == NULL)
+        return budget_allows(i, BUDGET_NEW_CLIENT_STATE, 0);
+    return c->salt.len <= old->salt.len || budget_allows(i, BUDGET_EXISTING_CLIENT_STATE, 0);
+}
+
+static void alter(struct image *i, const MetaAlterUsers__Change *change, const uint8_t *decoy_key,
+                  MetaItemOutcome *item)
+{
+    struct user_table *users = image_edit_users(i);
     struct scram_credential c = {.user = proto_view(change->user),
                                  .mechanism = change->mechanism,
                                  .iterations = change->iterations,
@@ -29,6 +41,8 @@ static void alter(struct user_table *users, const MetaAlterUsers__Change *change
         item_set(item, ERR_POLICY_VIOLATION,
                  "The cluster has %d SCRAM credentials, which is the limit. Delete some first.",
                  USER_CREDENTIALS_MAX);
+    } else if (!budget_allows_credential(i, &c)) {
+        item_set(item, ERR_POLICY_VIOLATION, BUDGET_REFUSAL);
     } else {
         user_table_put(users, &c, decoy_key);
     }
@@ -43,6 +57,6 @@ MetaOutcome *fsm_alter_users(struct fsm_step *s, const MetaAlterUsers *c)
 
     outcome_set_items(o, c->n_changes);
     for (size_t i = 0; i < c->n_changes; i++)
-        alter(image_edit_users(s->after), c->changes[i], c->decoy_key.data, o->items[i]);
+        alter(s->after, c->changes[i], c->decoy_key.data, o->items[i]);
     return o;
 }

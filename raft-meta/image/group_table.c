@@ -22,12 +22,14 @@
 #define RECORD_BYTES  100
 #define OFFSET_BYTES  40
 #define PENDING_BYTES 360
+/* A chunk of offsets may begin a record of the snapshot, with the topic id. */
+#define CHUNK_FRAMING_BYTES 40
 
 struct group_image {
     struct pmap_item item;
     struct pmap records, offsets, pending;
     struct pmap pending_by_producer; /* only keys: producer id, topic id, partition */
-    int64_t bytes;
+    int64_t bytes, framing_bytes;
     char id[];
 };
 
@@ -83,6 +85,7 @@ static struct pmap_item *group_clone(const struct pmap_item *item)
     g->pending = pmap_share(&from->pending);
     g->pending_by_producer = pmap_share(&from->pending_by_producer);
     g->bytes = from->bytes;
+    g->framing_bytes = from->framing_bytes;
     return &g->item;
 }
 
@@ -134,6 +137,12 @@ static void count(struct group_table *t, struct group_image *g, int64_t bytes)
     t->bytes += bytes;
 }
 
+static void count_framing(struct group_table *t, struct group_image *g, int64_t bytes)
+{
+    g->framing_bytes += bytes;
+    t->framing_bytes += bytes;
+}
+
 struct group_image *group_table_make(struct group_table *t, struct str id)
 {
     struct group_image *g = group_modify(t, id);
@@ -160,6 +169,7 @@ void group_table_remove(struct group_table *t, struct str id)
     if (g == NULL)
         return;
     t->bytes -= g->bytes;
+    t->framing_bytes -= g->framing_bytes;
     (void)pmap_remove(&t->groups, id_key(id));
 }
 
@@ -180,9 +190,19 @@ static struct bytes record_value(const struct pmap_item *item)
     return (struct bytes){r->memory + item->key.len, r->value_size};
 }
 
-static int64_t record_bytes(const struct pmap_item *item)
+/* A snapshot repeats the group's id after 64 records or 64 KiB of values, and each record counts
+ * its share of that. */
+static void count_record(struct group_table *t, struct group_image *g, const struct pmap_item *item,
+                         int64_t sign)
 {
-    return item != NULL ? RECORD_BYTES + item->key.len + record_value(item).len : 0;
+    if (item == NULL)
+        return;
+
+    int64_t value_bytes = record_value(item).len;
+    int64_t share = 1024 + MIN(value_bytes, (int64_t)65536);
+
+    count(t, g, sign * (RECORD_BYTES + item->key.len + value_bytes));
+    count_framing(t, g, sign * (g->item.key.len * share / 65536));
 }
 
 struct bytes group_image_record(const struct group_image *g, struct bytes key)
@@ -224,7 +244,8 @@ void group_table_put_record(struct group_table *t, struct str id, struct bytes k
     if (value.len > 0)
         memcpy(r->memory + r->item.key.len, value.ptr, (size_t)value.len);
     g = group_table_make(t, id);
-    count(t, g, record_bytes(&r->item) - record_bytes(pmap_find(&g->records, key)));
+    count_record(t, g, pmap_find(&g->records, key), -1);
+    count_record(t, g, &r->item, 1);
     pmap_put(&g->records, &r->item);
 }
 
@@ -235,7 +256,7 @@ void group_table_remove_record(struct group_table *t, struct str id, struct byte
 
     if (r == NULL)
         return;
-    count(t, g, -record_bytes(r));
+    count_record(t, g, r, -1);
     (void)pmap_remove(&g->records, key);
     drop_if_empty(t, id, g);
 }
@@ -248,7 +269,7 @@ void group_table_clear_records(struct group_table *t, struct str id)
         return;
     for (const struct pmap_item *r = pmap_next(&g->records, BYTES_NULL, false); r != NULL;
          r = pmap_next(&g->records, r->key, false))
-        count(t, g, -record_bytes(r));
+        count_record(t, g, r, -1);
     pmap_drop(&g->records);
     drop_if_empty(t, id, g);
 }
@@ -434,6 +455,7 @@ void group_table_put_offset(struct group_table *t, struct group_image *g,
     c = chunk_of(pmap_modify(&g->offsets, key));
     at = c != NULL ? slot_position(c, p->partition) : 0;
     if (c == NULL || at == c->count || c->slots[at].partition != p->partition) {
+        count_framing(t, g, c == NULL ? CHUNK_FRAMING_BYTES : 0);
         c = chunk_copy(c != NULL ? c : &empty, -1, at);
         pmap_put(&g->offsets, &c->item);
         count(t, g, OFFSET_BYTES);
@@ -455,6 +477,7 @@ static void remove_topic(struct group_table *t, struct group_image *g, const str
         if (c == NULL || memcmp(c->key, topic->b, sizeof topic->b) != 0)
             return;
         count(t, g, -chunk_bytes(c));
+        count_framing(t, g, -CHUNK_FRAMING_BYTES);
         memcpy(key, c->key, sizeof key);
         (void)pmap_remove(&g->offsets, (struct bytes){key, sizeof key});
     }
@@ -476,6 +499,7 @@ void group_table_remove_offset(struct group_table *t, struct str id,
         remove_topic(t, g, &p->topic);
     else if (c != NULL && at < c->count && c->slots[at].partition == p->partition) {
         count(t, g, -slot_bytes(&c->slots[at]));
+        count_framing(t, g, c->count == 1 ? -CHUNK_FRAMING_BYTES : 0);
         if (c->count == 1)
             (void)pmap_remove(&g->offsets, (struct bytes){key, sizeof key});
         else

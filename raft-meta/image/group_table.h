@@ -31,6 +31,8 @@ struct group_table {
     struct group_shard shards[GROUP_SHARDS];
     struct pmap groups; /* by id */
     int64_t bytes;      /* what all of them take, roughly; the same on every node */
+    /* What a snapshot may need beyond `bytes`, for the ids that it repeats (image_usage.h). */
+    int64_t framing_bytes;
 };
 
 struct group_image;

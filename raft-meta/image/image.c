@@ -11,11 +11,17 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raft-meta/image/image_usage.h"
 #include "raft-meta/image/pmap.h"
 #include "raft-meta/image/txn_table.h"
 #include "raft-meta/image/user_table.h"
 
 #define PARTITIONS_PER_CHUNK 64
+/* For image_usage(). FIXED_BYTES covers the manifest, the features, the voters and the shards. */
+#define FIXED_BYTES  (256 << 10)
+#define BROKER_BYTES 2048 /* with the longest cause of a fence */
+#define LANE_BYTES   64
+#define ACL_BYTES    48
 
 struct image {
     atomic_int refs;
@@ -41,6 +47,7 @@ struct image {
     struct pmap features; /* name; flattened for image_features() */
     struct feature_image *feature_list;
     int32_t feature_count;
+    struct image_usage usage; /* without the tables, which count for themselves */
 };
 
 /* ---- one allocation for a value and all that it points to ---- */
@@ -136,6 +143,20 @@ static size_t broker_memory(const struct broker_image *b)
     return size;
 }
 
+static int64_t broker_usage(const struct broker_image *b)
+{
+    if (b == NULL)
+        return 0;
+
+    int64_t bytes = BROKER_BYTES + MAX(b->rack.len, 0) + 24 * (int64_t)b->directory_count;
+
+    for (int32_t i = 0; i < b->endpoint_count; i++)
+        bytes += 32 + b->endpoints[i].listener.len + b->endpoints[i].host.len;
+    for (int32_t i = 0; i < b->feature_count; i++)
+        bytes += 32 + b->features[i].name.len;
+    return bytes;
+}
+
 void image_put_broker(struct image *i, const struct broker_image *b)
 {
     size_t size = broker_memory(b);
@@ -159,6 +180,7 @@ void image_put_broker(struct image *i, const struct broker_image *b)
     n->pub.features = carve_copy(&c, b->features, (size_t)b->feature_count, sizeof *b->features);
     for (int32_t k = 0; k < b->feature_count; k++)
         n->pub.features[k].name = carve_str(&c, b->features[k].name);
+    i->usage.node_bytes += broker_usage(b) - broker_usage(image_broker(i, b->id));
     pmap_put(&i->brokers, &n->item);
 }
 
@@ -167,6 +189,7 @@ void image_remove_broker(struct image *i, int32_t id)
     uint8_t key[4];
 
     store_be32(key, (uint32_t)id);
+    i->usage.node_bytes -= broker_usage(image_broker(i, id));
     (void)pmap_remove(&i->brokers, (struct bytes){key, sizeof key});
 }
 
@@ -495,15 +518,16 @@ void image_put_topic(struct image *i, const struct uuid *id, struct str name,
 
     CHECK(name.len > 0);
     CHECK(image_topic_by_id(i, id) == NULL);
+    i->usage.topic_bytes += usage_of_topic(name);
     pmap_put(&i->topics, &topic_new(&t)->item);
     pmap_put(&i->topic_names, name_item_new(name, STR_EMPTY, id));
     if (unify(name, buffer, &unified))
         pmap_put(&i->topic_unified, name_item_new(unified, name, id));
 }
 
-/* Only one without a leader can be lost. */
-static void count_offline(struct image *i, const struct partition_image *p, int sign)
+static void count_partition(struct image *i, const struct partition_image *p, int sign)
 {
+    i->usage.topic_bytes += sign * usage_of_partition(p->replica_count);
     i->leaderless_count += p->leader < 0 ? sign : 0;
     i->lost_count += partition_is_lost(p) ? sign : 0;
 }
@@ -518,8 +542,9 @@ void image_remove_topic(struct image *i, const struct uuid *id)
     i->edited = NULL;
     i->topics_index = 0;
     i->partition_count -= t->partition_count;
-    for (int32_t p = 0; i->leaderless_count > 0 && p < t->partition_count; p++)
-        count_offline(i, topic_partition(t, p), -1);
+    i->usage.topic_bytes -= usage_of_topic(t->name);
+    for (int32_t p = 0; p < t->partition_count; p++)
+        count_partition(i, topic_partition(t, p), -1);
     if (unify(t->name, buffer, &unified))
         (void)pmap_remove(&i->topic_unified, str_key(unified));
     (void)pmap_remove(&i->topic_names, str_key(t->name));
@@ -572,7 +597,7 @@ void image_add_partition(struct image *i, const struct uuid *id, const struct pa
     t->pub.partition_count++;
     i->topics_index = 0;
     i->partition_count++;
-    count_offline(i, p, 1);
+    count_partition(i, p, 1);
 }
 
 void image_put_partition(struct image *i, const struct uuid *id, int32_t partition,
@@ -586,8 +611,8 @@ void image_put_partition(struct image *i, const struct uuid *id, int32_t partiti
     /* Made before the old one goes: `p` may point into it. */
     struct partition_item *n = partition_item_new(p);
 
-    count_offline(i, topic_partition(&t->pub, partition), -1);
-    count_offline(i, p, 1);
+    count_partition(i, topic_partition(&t->pub, partition), -1);
+    count_partition(i, p, 1);
     *c = chunk_own(*c);
     partition_item_unref((*c)->partitions[partition % PARTITIONS_PER_CHUNK]);
     (*c)->partitions[partition % PARTITIONS_PER_CHUNK] = n;
@@ -697,6 +722,19 @@ static struct config_item *config_find(const struct image *i, enum config_resour
     return item != NULL ? CONTAINER_OF(item, struct config_item, item) : NULL;
 }
 
+static void count_config(struct image *i, enum config_resource type, struct str name, int sign)
+{
+    const struct config_item *n = config_find(i, type, name);
+    int64_t bytes = n != NULL ? usage_of_config(name, STR_EMPTY) : 0;
+
+    for (int32_t e = 0; n != NULL && e < n->entry_count; e++)
+        bytes += usage_of_config(n->entries[e].key, n->entries[e].value);
+    if (usage_config_is_of_clients(type))
+        i->usage.client_bytes += sign * bytes;
+    else
+        i->usage.topic_bytes += sign * bytes;
+}
+
 static void config_store(struct image *i, enum config_resource type, struct str name,
                          const struct config_entry *entries, int32_t count)
 {
@@ -719,7 +757,10 @@ static void config_store(struct image *i, enum config_resource type, struct str 
         n->entries[e].key = carve_str(&c, entries[e].key);
         n->entries[e].value = carve_str(&c, entries[e].value);
     }
+    name.ptr = (const char *)n->item.key.ptr + 1; /* it may have pointed into the old item */
+    count_config(i, type, name, -1);
     pmap_put(&i->configs, &n->item);
+    count_config(i, type, name, 1);
     i->configs_index = 0;
 }
 
@@ -795,6 +836,7 @@ void image_remove_config_resource(struct image *i, enum config_resource type, st
 {
     struct config_key k;
 
+    count_config(i, type, name, -1);
     (void)pmap_remove(&i->configs, config_key(&k, type, name));
     i->configs_index = 0;
 }
@@ -941,6 +983,11 @@ const struct lane_image *image_lane_next(const struct image *i, const struct lan
     return lane_of(pmap_next(&i->lanes, lane_key(key, after->node, after->lane), false));
 }
 
+static int64_t lane_usage(const struct lane_image *l)
+{
+    return l != NULL ? LANE_BYTES + MAX(l->outcome.len, 0) : 0;
+}
+
 void image_put_lane(struct image *i, const struct lane_image *l)
 {
     struct lane_item *n = xcalloc(1, sizeof *n + (size_t)MAX(l->outcome.len, 0));
@@ -951,6 +998,7 @@ void image_put_lane(struct image *i, const struct lane_image *l)
     if (l->outcome.len > 0)
         memcpy(n->outcome, l->outcome.ptr, (size_t)l->outcome.len);
     n->pub.outcome = (struct bytes){n->outcome, MAX(l->outcome.len, 0)};
+    i->usage.node_bytes += lane_usage(l) - lane_usage(image_lane(i, l->node, l->lane));
     pmap_put(&i->lanes, &n->item);
 }
 
@@ -963,6 +1011,7 @@ void image_drop_lanes(struct image *i, int32_t node)
 
         if (l == NULL || l->node != node)
             return;
+        i->usage.node_bytes -= lane_usage(l);
         (void)pmap_remove(&i->lanes, lane_key(key, l->node, l->lane));
     }
 }
@@ -1007,11 +1056,22 @@ struct image *image_edit(const struct image *base)
         .acls = acl_table_share(&base->acls),
         .txns = txn_table_share(&base->txns),
         .features = pmap_share(&base->features),
+        .usage = base->usage,
     };
     atomic_init(&i->refs, 1);
     memcpy(i->cluster_id, base->cluster_id, sizeof i->cluster_id);
     flatten_features(i);
     return i;
+}
+
+struct image_usage image_usage(const struct image *i)
+{
+    struct image_usage u = i->usage;
+
+    u.client_bytes += i->groups.bytes + i->groups.framing_bytes + i->txns.bytes + i->users.bytes +
+                      i->acls.text_bytes + (int64_t)ACL_BYTES * acl_table_count(&i->acls);
+    u.node_bytes += FIXED_BYTES;
+    return u;
 }
 
 struct image *image_ref(struct image *i)

@@ -97,6 +97,11 @@ static struct bytes put_bytes(uint8_t **at, struct bytes b)
     return copy;
 }
 
+static int64_t credential_bytes(const struct scram_credential *c)
+{
+    return c != NULL ? 96 + c->user.len + c->salt.len + c->stored_key.len + c->server_key.len : 0;
+}
+
 void user_table_put(struct user_table *t, const struct scram_credential *c,
                     const uint8_t decoy_key[USER_DECOY_KEY_BYTES])
 {
@@ -115,6 +120,7 @@ void user_table_put(struct user_table *t, const struct scram_credential *c,
     n->credential.server_key = put_bytes(&at, c->server_key);
     if (user_table_count(t) == 0)
         memcpy(t->decoy_key, decoy_key, sizeof t->decoy_key);
+    t->bytes += credential_bytes(c) - credential_bytes(user_table_find(t, c->mechanism, c->user));
     pmap_put(&t->credentials, &n->item);
 }
 
@@ -122,6 +128,7 @@ bool user_table_remove(struct user_table *t, int32_t mechanism, struct str user)
 {
     uint8_t key[KEY_BYTES_MAX];
 
+    t->bytes -= credential_bytes(user_table_find(t, mechanism, user));
     if (!may_exist(mechanism, user) || !pmap_remove(&t->credentials, key_of(mechanism, user, key)))
         return false;
     if (user_table_count(t) == 0)

@@ -41,6 +41,7 @@ bool scram_credential_is_valid(const struct scram_credential *c);
 
 struct user_table {
     struct pmap credentials; /* by mechanism and user */
+    int64_t bytes;           /* at least what they take in a snapshot */
     /* The salts of unknown users are made from this secret, so that every node gives the same
      * ones. It is set with the first credential, and is zero while the table is empty. */
     uint8_t decoy_key[USER_DECOY_KEY_BYTES];

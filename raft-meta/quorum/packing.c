@@ -92,7 +92,9 @@ static MetaOutcome *size_refusal(const struct packing *k, const MetaCommand *c)
         return outcome_new(ERR_POLICY_VIOLATION,
                            "A cluster has at most %d nodes. Unregister one that is gone",
                            SESSIONS_MAX);
-    if (k->o.snapshot_bytes < SNAPSHOT_BYTES_MAX / 4 * 3 || !makes_image_grow(c))
+    /* From BUDGET_LEVEL on, the state machine keeps the image within its budget. */
+    if (image_feature(k->o.image, "fluxmq.version") >= BUDGET_LEVEL ||
+        k->o.snapshot_bytes < SNAPSHOT_BYTES_MAX / 4 * 3 || !makes_image_grow(c))
         return NULL;
     return outcome_new(ERR_POLICY_VIOLATION,
                        "The cluster has as many topics and configs as it can hold: delete some");

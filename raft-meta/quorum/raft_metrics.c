@@ -2,6 +2,7 @@
 
 #include "protocol/base/elapsed.h"
 #include "protocol/base/metric_set.h"
+#include "raft-meta/image/image_usage.h"
 #include "raft-meta/quorum/raft_node_internal.h"
 
 enum {
@@ -135,10 +136,26 @@ static void collect(void *ctx, struct metric_lines *const *out)
                                        (double)counter_get(&m->commits)});
 }
 
+static void write_usage(void *ctx, struct metric_lines *out)
+{
+    struct raft_node *n = ctx;
+    struct image *i = image_slot_acquire(n->o.slot);
+    struct image_usage u = image_usage(i);
+
+    image_unref(i);
+    metric_line(out, (double)u.client_bytes, "kind=\"clients\"");
+    metric_line(out, (double)u.topic_bytes, "kind=\"topics\"");
+    metric_line(out, (double)u.node_bytes, "kind=\"nodes\"");
+}
+
 void raft_metrics_register(struct raft_node *n, struct metrics *m)
 {
     n->metrics.registered_ns = env_now_ns(n->o.env);
     metrics_add_set(m, descriptions, METRICS, collect, n);
+    metrics_add_family(m, METRIC_GAUGE, "fluxmq_metadata_bytes",
+                       "Size of the cluster's metadata as its budget counts it, by kind",
+                       write_usage, n);
+    feed_register_metrics(n, m);
     metrics_add(m, METRIC_COUNTER, "kafka_server_raftchannelmetrics_request_total", "",
                 "Raft requests that this node has sent to other voters", &n->metrics.requests);
     metrics_add(m, METRIC_COUNTER, "kafka_server_raftchannelmetrics_response_total", "",
