@@ -11,7 +11,7 @@
  * key. So equal images give equal bytes, on every node, and snapshot_digest() tells them apart
  * [H24].
  *
- * The image lies inside the libraft snapshot, which fits one file and one message: 10,000
+ * A snapshot is one file of libraft's (raft_snapshot_file.h): 10,000
  * partitions take about 1 MiB, a million committed offsets of 100,000 groups some 20.
  *
  * Thread: encoding from any thread, for an image is immutable.
