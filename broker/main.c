@@ -286,37 +286,13 @@ static void wait_for_signal(struct process *p, const sigset_t *signals,
     }
 }
 
-/* The number that a file holds; INT64_MAX: none. */
-static int64_t limit_in(const char *path)
-{
-    FILE *f = fopen(path, "re");
-    long long n;
-    bool found = f != NULL && fscanf(f, "%lld", &n) == 1 && n > 0;
-
-    if (f != NULL)
-        fclose(f);
-    return found ? n : INT64_MAX;
-}
-
 /* What this process may use: the machine's memory, or less in a container or a service. */
 static int64_t memory_bytes(void)
 {
     long pages = sysconf(_SC_PHYS_PAGES), size = sysconf(_SC_PAGESIZE);
     int64_t least = pages > 0 && size > 0 ? (int64_t)pages * size : INT64_MAX;
-    FILE *f = fopen("/proc/self/cgroup", "re");
-    char line[512], path[600];
 
-    while (f != NULL && fgets(line, sizeof line, f) != NULL) {
-        line[strcspn(line, "\n")] = '\0';
-        if (strncmp(line, "0::", 3) != 0)
-            continue;
-        (void)snprintf(path, sizeof path, "/sys/fs/cgroup%s/memory.max", line + 3);
-        least = MIN(least, limit_in(path));
-    }
-    if (f != NULL)
-        fclose(f);
-    least = MIN(least, limit_in("/sys/fs/cgroup/memory.max"));
-    return MIN(least, limit_in("/sys/fs/cgroup/memory/memory.limit_in_bytes"));
+    return MIN(least, cli_memory_limit());
 }
 
 /* queued.max.request.bytes=-1, or 0: a quarter of the memory. */

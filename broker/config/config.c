@@ -372,7 +372,7 @@ static void resolve_numbers(struct config *c)
     for (size_t i = 0; i < ARRAY_COUNT(large); i++)
         *large[i].out = config_static_number(c, large[i].key);
     if (c->workers == 0)
-        c->workers = MAX(1, cli_core_count() / 2);
+        c->workers = (int)MIN((int64_t)MAX(1, cli_core_count() / 2), cli_cpu_limit());
     c->default_replication_factor = (int16_t)config_static_number(c, "default.replication.factor");
 }
 

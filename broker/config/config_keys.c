@@ -914,7 +914,8 @@ const struct config_key config_broker_keys[] = {
     WORKS("unclean.recovery.wait.ms", LONG, "30000", "[0,]", NULL, OURS,
           "How long the controller waits for the last known ELR of a partition."),
     WORKS("workers", INT, "0", "[0,1024]", NULL, OURS,
-          "Threads that serve clients; 0 is half of the cores, at least one."),
+          "Threads that serve clients. 0 is the CPU limit of the container, rounded up, or half of "
+          "the cores if that is less, and at least one."),
 };
 
 const int config_broker_key_count = (int)ARRAY_COUNT(config_broker_keys);

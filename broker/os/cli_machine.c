@@ -7,6 +7,10 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "broker/os/cgroup.h"
+
+#define KERNEL_FILE_BYTES_MAX ((size_t)4 << 20) /* mountinfo is long on a host of many pods */
+
 enum err cli_read_file(const char *path, size_t bytes_max, char **out, size_t *size,
                        struct errmsg *why)
 {
@@ -62,4 +66,27 @@ int cli_core_count(void)
 
     CPU_ZERO(&set);
     return sched_getaffinity(0, sizeof set, &set) == 0 ? MAX(CPU_COUNT(&set), 1) : 1;
+}
+
+static char *read_kernel_file(void *ctx, const char *path)
+{
+    struct errmsg why;
+    char *text;
+    size_t size;
+
+    (void)ctx;
+    if (cli_read_file(path, KERNEL_FILE_BYTES_MAX, &text, &size, &why) != ERR_NONE)
+        return NULL;
+    text[MIN(size, KERNEL_FILE_BYTES_MAX)] = '\0';
+    return text;
+}
+
+int64_t cli_cpu_limit(void)
+{
+    return cgroup_cpu_limit(read_kernel_file, NULL);
+}
+
+int64_t cli_memory_limit(void)
+{
+    return cgroup_memory_limit(read_kernel_file, NULL);
 }

@@ -7,6 +7,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include "protocol/base/check.h"
 #include "protocol/base/err.h"
@@ -28,5 +29,8 @@ extern const struct config_files cli_config_files;
 
 /* Cores that this process may run on, at least 1. */
 int cli_core_count(void);
+/* The limits of this process's container or service (cgroup.h). INT64_MAX: there is none. */
+int64_t cli_cpu_limit(void);
+int64_t cli_memory_limit(void);
 
 #endif
