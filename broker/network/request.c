@@ -33,6 +33,7 @@ void request_detach(struct request *r)
         return;
     }
     r->conn = NULL;
+    atomic_store(&r->is_orphan, true);
     list_push_back(&r->worker->orphans, &r->node);
     if (r->frame != NULL) /* its bytes count no more: it may not keep them while a client likes */
         request_expire(r);

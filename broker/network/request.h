@@ -50,6 +50,7 @@ struct request {
     enum { REQUEST_QUEUED, REQUEST_STARTED, REQUEST_APPENDED, REQUEST_ANSWERED } state;
     bool silent;           /* answered with nothing (acks=0) */
     bool close_after;      /* close the connection once earlier answers are out */
+    atomic_bool is_orphan; /* `conn` is NULL; a pool job may read this */
     bool is_from_follower; /* a Fetch that has shown a broker's token */
     struct ioqueue out;    /* the encoded answer */
     enum err encode_err;

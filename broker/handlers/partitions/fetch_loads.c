@@ -27,7 +27,7 @@ void fetch_loads_run(struct fetch_loads *l, struct request *r,
 {
     uint64_t until_ns = request_now_ns(r) + REQUEST_SLICE_NS;
 
-    while (l->next < l->end) {
+    while (l->next < l->end && !atomic_load(&r->is_orphan)) {
         if (load(r, l->next++) && request_now_ns(r) >= until_ns)
             return;
     }

@@ -9,6 +9,7 @@
  *       thread from other connections.
  *  FL3  If a round takes too long, the remaining cold partitions are left for the next request. A
  *       round always loads at least one partition, so the reader makes progress.
+ *  FL4  Nothing is loaded for a connection that has closed, because no limit counts its requests.
  *
  * Thread: the request's worker, except for fetch_loads_run().
  */

@@ -138,7 +138,7 @@ static void search_some(struct request *r)
     struct list_offsets *s = r->handler_state;
     uint64_t until_ns = request_now_ns(r) + REQUEST_SLICE_NS;
 
-    do {
+    while (s->searched_count < s->search_count && !atomic_load(&r->is_orphan)) {
         struct search *x = &s->searches[s->searched_count++];
         struct log *log = replica_log(x->replica);
 
@@ -146,7 +146,9 @@ static void search_some(struct request *r)
         x->err = x->timestamp == TIMESTAMP_MAX
                      ? log_max_timestamp(log, x->limit, &x->found)
                      : log_offset_for_timestamp(log, x->timestamp, x->limit, &x->found);
-    } while (s->searched_count < s->search_count && request_now_ns(r) < until_ns);
+        if (request_now_ns(r) >= until_ns)
+            return;
+    }
 }
 
 static void send_offsets(struct request *r)

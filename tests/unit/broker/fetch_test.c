@@ -523,6 +523,21 @@ static void what_cannot_be_loaded_in_time_is_left_for_the_next_request(void **st
     assert_int_equal(bytes_of(f, 2), 1000);
 }
 
+/* FL4 */
+static void nothing_is_loaded_for_a_closed_connection(void **state)
+{
+    struct fixture *f = *state;
+
+    make_cold(f, 0, 0);
+    request(f, 12);
+    add(f, "a", 1, 0, 90);
+    f->r.conn = NULL;
+    f->r.is_orphan = true;
+    fetch(f);
+    expect_end(f, SENT);
+    assert_int_equal(f->logs[0].loads, 0);
+}
+
 /* FL1 */
 static void a_follower_loads_on_threads_of_its_own(void **state)
 {
@@ -1303,6 +1318,7 @@ int main(void)
         fixture_test(a_wake_up_under_way_at_the_deadline_does_no_harm),
         fixture_test(cold_ranges_are_loaded_first),
         fixture_test(slow_loads_give_up_their_thread),
+        fixture_test(nothing_is_loaded_for_a_closed_connection),
         fixture_test(what_cannot_be_loaded_in_time_is_left_for_the_next_request),
         fixture_test(a_follower_loads_on_threads_of_its_own),
         fixture_test(a_range_that_will_not_stay_is_answered_without),
