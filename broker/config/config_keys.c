@@ -441,7 +441,7 @@ const struct config_key config_broker_keys[] = {
           "Maximum number of new connections per second. Further ones wait to be accepted. It does "
           "not apply to a separate inter-broker listener."),
     WORKS("max.connections", INT, "2147483647", "[0,]", NULL, DYNAMIC,
-          "Maximum number of client connections, and never more than three quarters of ulimit -n. "
+          "Maximum number of client connections, and never more than their share of ulimit -n. "
           "Further connections are closed at once. It does not apply to a separate inter-broker "
           "listener."),
     WORKS("max.connections.per.ip", INT, "2147483647", "[0,]", NULL, DYNAMIC,
