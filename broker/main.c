@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/auxv.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -50,6 +51,7 @@ struct process {
     struct http_server *http;
     sem_t stopped;
     uint64_t started_ns;
+    char **argv; /* of the process, with the program's name */
 };
 
 struct arguments {
@@ -160,13 +162,29 @@ static void on_ready(void *ctx)
     (void)malloc_trim(0);
 }
 
+/* Replaces the process by a new run with the same pid and arguments, so that it needs no service
+ * manager. To the logs this is a crash of the process, which loses nothing. It returns only if that
+ * fails. Every descriptor of the node is opened with close-on-exec. */
+static void start_again(struct process *p)
+{
+    const char *program =
+        (const char *)(uintptr_t)getauxval(AT_EXECFN); /* NOLINT: it is a pointer */
+
+    if (program != NULL)
+        (void)execv(program, p->argv);
+    log_error(&p->logger, "main", "cannot restart: %s; start the node again", strerror(errno));
+}
+
 /* Also after the start: the quorum's own directory failed (P10). Nothing that is acknowledged
  * depends on an orderly end. */
 static void on_failed(void *ctx, enum err e, const char *why)
 {
     struct process *p = ctx;
 
-    log_error(&p->logger, "main", "%s", why);
+    if (e == ERR_AGAIN) /* the quorum has logged why */
+        start_again(p);
+    else
+        log_error(&p->logger, "main", "%s", why);
     _exit(e == ERR_CONFIG ? EXIT_USAGE : EXIT_FINDING);
 }
 
@@ -422,9 +440,9 @@ static struct config_arguments surroundings(char hostname[256])
                                      .files = &cli_config_files};
 }
 
-static int load_and_run(struct arguments *a)
+static int load_and_run(struct arguments *a, char **process_argv)
 {
-    struct process p = {0};
+    struct process p = {.argv = process_argv};
     struct errmsg why = {""};
     char hostname[256];
     struct config_arguments c = surroundings(hostname);
@@ -462,7 +480,7 @@ static int cli_server(int argc, char **argv)
             return cli_print_help(stdout, "server");
     code = parse(argc, argv, &a);
     if (code == EXIT_OK)
-        code = load_and_run(&a);
+        code = load_and_run(&a, argv - 1); /* main() has passed over the program's name */
     for (int i = 0; i < a.made_count; i++)
         free(a.made[i]);
     return code;

@@ -22,7 +22,7 @@ ARROWS = {
         "planner": [],
         "http": ["console", "tls", *BELOW_NETWORK],
         "console": ["cli", "tls", "security", "context", "config"],
-        "cli": ["cluster", "tls", "security", "config", "os"],
+        "cli": ["cluster", "tls", "security", "context", "config", "os"],
         "handlers": ["handlers/txn", "handlers/groups", "handlers/cluster", "handlers/partitions", *BELOW_NETWORK],
         "handlers/txn": ["handlers/groups", "handlers/cluster", "handlers/partitions", "txn", "groups", *BELOW_NETWORK],
         "handlers/groups": ["handlers/cluster", "handlers/partitions", "txn", "groups", *BELOW_NETWORK],
