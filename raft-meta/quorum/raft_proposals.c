@@ -51,6 +51,12 @@ static struct list *list_for(struct raft_node *n, const struct submission *s)
     return command_is_control(s->command) ? &n->control : &n->bulk;
 }
 
+/* A flood of clients' commands must not keep a broker from being fenced or an ISR from changing. */
+static bool has_room(const struct raft_node *n, const MetaCommand *c)
+{
+    return n->waiting_count < (command_is_control(c) ? 2 * WAITING_MAX : WAITING_MAX);
+}
+
 static bool is_own(const struct raft_node *n, const struct submission *s)
 {
     return s->origin == n->o.node_id;
@@ -671,7 +677,7 @@ static bool serve_forward(struct raft_node *n, int32_t node_id, const struct pee
         e = ERR_NOT_CONTROLLER;
     else if (strcmp(command_name((uint32_t)c->body_case), "unknown") == 0)
         e = ERR_UNSUPPORTED_VERSION; /* of a newer software: nobody here could apply it */
-    else if (n->waiting_count >= WAITING_MAX)
+    else if (!has_room(n, c))
         e = ERR_REQUEST_TIMED_OUT;
     if (e != ERR_NONE) {
         send_result(n, node_id, f->request_id, e, NULL);
@@ -761,7 +767,7 @@ static void on_proposed(struct message *m)
         proposal_answer(p, n->state == STATE_FAILED ? ERR_IO : ERR_CLOSED);
         return;
     }
-    if (n->waiting_count >= WAITING_MAX) {
+    if (!has_room(n, p->command)) {
         counter_add(&n->refused, 1);
         proposal_answer(p, ERR_REQUEST_TIMED_OUT);
         return;

@@ -374,6 +374,62 @@ static void restart_supersedes(void **state)
     stop(f);
 }
 
+#define FLOOD_COUNT 70000 /* more than may wait */
+
+struct flood {
+    struct message message;
+    struct fixture *f;
+    MetaCommand *create, *unfence;
+    struct call calls[FLOOD_COUNT + 1];
+};
+
+/* On the loop, so that all commands arrive before the first entry is made. */
+static void on_flood(struct message *m)
+{
+    struct flood *x = CONTAINER_OF(m, struct flood, message);
+
+    for (int k = 0; k < FLOOD_COUNT; k++)
+        call_begin(x->f, &x->calls[k], x->create, META_LANE_WORKER_FIRST);
+    call_begin(x->f, &x->calls[FLOOD_COUNT], x->unfence, META_LANE_NODE);
+    signal_count(x->f, &x->f->ready);
+}
+
+static void a_flood_of_admin_commands_leaves_room_for_the_nodes_own(void **state)
+{
+    struct fixture *f = *state;
+    struct flood *x = xcalloc(1, sizeof *x);
+    MetaUnfenceBroker u = META_UNFENCE_BROKER__INIT;
+    MetaCommand unfence = META_COMMAND__INIT;
+    struct create create;
+    int refused = 0;
+
+    assert_int_equal(start(f), ERR_NONE);
+    u.node = NODE_ID;
+    u.broker_epoch = register_and_unfence(f, 1);
+    unfence.body_case = META_COMMAND__BODY_UNFENCE_BROKER;
+    unfence.unfence_broker = &u;
+    x->message.run = on_flood;
+    x->f = f;
+    x->create = create_topic(&create, "t", 1);
+    x->unfence = &unfence;
+    for (int round = 0; round < 20 && refused == 0; round++) { /* a timer may empty the queue */
+        int posted = f->ready;
+
+        loop_post(f->loop, &x->message);
+        wait_count(f, &f->ready, posted + 1);
+        for (int k = 0; k <= FLOOD_COUNT; k++) {
+            enum err e = call_wait(&x->calls[k]);
+
+            refused += e == ERR_REQUEST_TIMED_OUT;
+            assert_true(k < FLOOD_COUNT || e == ERR_NONE);
+            proposal_release(&x->calls[k].proposal);
+        }
+    }
+    assert_true(refused > 0);
+    stop(f);
+    free(x);
+}
+
 /* Many proposals at once share entries, and each gets its own outcome. */
 static void concurrent_proposals_are_packed(void **state)
 {
@@ -1149,6 +1205,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(state_survives_restart, setup, teardown),
         cmocka_unit_test_setup_teardown(restart_supersedes, setup, teardown),
         cmocka_unit_test_setup_teardown(concurrent_proposals_are_packed, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_flood_of_admin_commands_leaves_room_for_the_nodes_own,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(validate_only_changes_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(snapshot_and_restart, setup, teardown),
         cmocka_unit_test_setup_teardown(torn_front_is_cut, setup, teardown),
