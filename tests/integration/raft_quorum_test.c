@@ -9,6 +9,7 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
@@ -46,7 +47,7 @@ struct member {
     struct logger logger;
     struct errmsg why;
     enum err err;
-    _Atomic int deltas;
+    _Atomic int deltas, refused_snapshots;
     _Atomic bool serving;
     struct message start, stop, ready_message, closed_message;
     bool at_once;
@@ -104,9 +105,12 @@ static bool flag_wait(struct cluster *c, const bool *what, int seconds)
 
 static void sink(void *ctx, const char *line, size_t size)
 {
-    const struct member *m = ctx;
+    struct member *m = ctx;
+    char text[512];
 
     print_message("  node %d: %.*s", m->id, (int)size, line);
+    (void)snprintf(text, sizeof text, "%.*s", (int)size, line);
+    m->refused_snapshots += strstr(text, "cannot store the metadata snapshot") != NULL;
 }
 
 static void on_delta(void *ctx, const struct image_delta *delta)
@@ -808,6 +812,75 @@ static void lagging_voter_gets_a_snapshot(void **state)
     assert_true(a->raft->restored > 0);
     assert_true(a->deltas > 0);
     create(a, "more");
+    all_equal(c);
+}
+
+static void damage_snapshot(void *ctx, const struct dir_entry *e)
+{
+    struct member *m = ctx;
+    char path[PATH_BYTES_MAX + 128];
+    struct errmsg why;
+    struct file *f;
+
+    if (strncmp(e->name, "snapshot-", 9) != 0 || strstr(e->name, ".meta") != NULL)
+        return;
+    (void)snprintf(path, sizeof path, "%s/%s", m->raft->raft_dir, e->name);
+    assert_int_equal(file_open(m->c->env, path, 0, &f, &why), ERR_NONE);
+    assert_int_equal(file_write(f, e->size_bytes - 7, "damaged", 7, &why), ERR_NONE);
+    file_unref(f);
+}
+
+static void count_snapshot(void *ctx, const struct dir_entry *e)
+{
+    *(int *)ctx += strncmp(e->name, "snapshot-", 9) == 0;
+}
+
+static bool has_snapshot(struct member *m)
+{
+    struct errmsg why;
+    int count = 0;
+
+    assert_int_equal(dir_list(m->c->env, m->raft->raft_dir, count_snapshot, &count, &why),
+                     ERR_NONE);
+    return count > 0;
+}
+
+/* Q36: a snapshot that has rotted on the leader's disk does not replace a follower's log. */
+static void damaged_snapshot_is_not_installed(void **state)
+{
+    struct cluster *c = *state;
+    struct member *a = &c->members[2];
+    struct errmsg why;
+    char name[16];
+    int count = 0;
+
+    start_all(c);
+    for (int k = 0; k < NODES; k++)
+        register_node(&c->members[k]);
+    member_stop(a, false);
+    for (int i = 0; i < 2; i++)
+        c->members[i].raft->snapshot_always = true;
+    /* The third snapshot removes the segments that the stopped voter needs. */
+    while (c->members[0].raft->snapshots.value < 3 || c->members[1].raft->snapshots.value < 3) {
+        (void)snprintf(name, sizeof name, "t%d", count++);
+        create(&c->members[0], name);
+    }
+    for (int i = 0; i < 2; i++) /* after the restart, no snapshot is under way or due */
+        member_stop(&c->members[i], true);
+    for (int i = 0; i < 2; i++)
+        member_start(&c->members[i]);
+    for (struct member *m = c->members; m < a; m++) {
+        assert_true(flag_wait(c, &m->ready, WAIT_S));
+        assert_int_equal(dir_list(c->env, m->raft->raft_dir, damage_snapshot, m, &why), ERR_NONE);
+    }
+    member_start(a);
+    UNTIL(a->refused_snapshots > 1); /* the leader has tried again */
+    assert_false(has_snapshot(a));
+
+    for (int i = 0; i < 2; i++)
+        c->members[i].raft->snapshot_always = true;
+    create(&c->members[0], "after");
+    UNTIL(has_snapshot(a));
     all_equal(c);
 }
 
@@ -1918,6 +1991,7 @@ int main(void)
         TEST(missing_files_are_refused),
         TEST(wrong_secret_is_not_heard),
         TEST(lagging_voter_gets_a_snapshot),
+        TEST(damaged_snapshot_is_not_installed),
         TEST(hostile_bytes_change_nothing),
         TEST(replay_is_refused),
         TEST(a_stopping_node_does_not_wait_for_a_quorum),

@@ -4,9 +4,10 @@
     python3 tests/cluster/production/large_metadata.py --fluxmq build/release/fluxmq
 
 Three voters on modelled disks of 125 MB/s store 200 MB of committed offsets. One voter stops, falls behind the
-leader's log, and catches up by InstallSnapshot while commits go on. Then all offsets are committed again.
+leader's log, and catches up by InstallSnapshot over a round trip of 30 ms, while commits go on. Then all
+offsets are committed again.
 
-The stored size is that of the snapshot. With --metadata-bytes 0 the offsets are small, and take about three times
+The stored size is that of the snapshot. With --metadata-bytes 0 the offsets are small, and take about four times
 as much in memory as in a snapshot. Give --memory-ratio for such a run.
 """
 
@@ -27,6 +28,7 @@ from tests.support.harness.broker import add_broker_options, broker_choice
 from tests.support.harness.checks import check, finish, say
 from tests.support.harness.cluster import Cluster, patiently
 from tests.support.harness.disk_model import give_disks
+from tests.support.harness.relay import Relay
 
 MB = 1_000_000
 PARTITIONS = 100
@@ -39,6 +41,7 @@ class Commits:
 
     def __init__(self, cluster, topics, metadata_bytes):
         self.cluster, self.local = cluster, threading.local()
+        self.asked = None  # the nodes that are asked for coordinators; None: all
         offsets = {(topic, p): 1 for topic in topics for p in range(PARTITIONS)}
         # Only the group id differs between the requests, and encoding the rest is slow.
         self.tail = group_wire.commit_body("", offsets, metadata="m" * metadata_bytes)[1:]
@@ -46,7 +49,7 @@ class Commits:
 
     def attempt(self, group):
         connections = self.local.__dict__.setdefault("connections", {})
-        node = self.cluster.ask(lambda conn: group_wire.find_coordinator(conn, group))
+        node = self.cluster.ask(lambda conn: group_wire.find_coordinator(conn, group), ids=self.asked)
         try:
             if node not in connections:
                 connections[node] = self.cluster.nodes[node].connect()
@@ -76,6 +79,14 @@ def check_memory(cluster, stored, ratio, when):
     check(max(peaks) <= ratio * stored, f"{when}, no voter has used more than {ratio} times the stored size",
           f"peaks of {[peak // MB for peak in peaks]} MB")
     say(f"peaks: {[peak // MB for peak in peaks]} MB")
+
+
+def put_behind_relays(cluster):
+    relays = {i: Relay(node.controller_port) for i, node in cluster.nodes.items()}
+    cluster.properties["controller.quorum.voters"] = ",".join(f"{i}@127.0.0.1:{r.port}" for i, r in relays.items())
+    for i, node in cluster.nodes.items():
+        node.properties["advertised.listeners"] = f"PLAINTEXT://{node.bootstrap},CONTROLLER://127.0.0.1:{relays[i].port}"
+    return relays.values()
 
 
 def catch_up_under_commits(cluster, commits, node):
@@ -109,6 +120,7 @@ def catch_up_under_commits(cluster, commits, node):
 
 def run(cluster, options):
     disks = give_disks(cluster, mb_per_s=125, sync_ms=1)
+    relays = put_behind_relays(cluster)
     cluster.start()
     topics = [f"t{k}" for k in range(1 if options.metadata_bytes >= 1000 else 10)]
     for topic in topics:
@@ -119,6 +131,7 @@ def run(cluster, options):
     leader = cluster.raft_leader()
     lagging = next(i for i in cluster.nodes if i != leader)
 
+    commits.asked = [leader]  # a node that is starting does not respond
     cluster.stop(lagging)
     disks[leader].reset_counters()
     logged = cluster.nodes[leader].metric("fluxmq_raft_entry_bytes_total")
@@ -129,10 +142,21 @@ def run(cluster, options):
     check(written <= 5 * logged, "the leader writes at most 5 bytes for each byte of commands")
     check_memory(cluster, stored, options.memory_ratio, "under commits")
 
+    for relay in relays:
+        relay.round_trip_s = 0.03  # of new connections, which are those of the restarted voter
+    logged = cluster.nodes[leader].metric("fluxmq_raft_entry_bytes_total")
     catch_up_under_commits(cluster, commits, lagging)
+    received = cluster.nodes[lagging].metric("fluxmq_peer_bytes_in_total")
+    logged = cluster.nodes[leader].metric("fluxmq_raft_entry_bytes_total") - logged
+    # It needs the snapshot and the log after it. Until it hears the leader, it may also fetch the image as an observer.
+    check(received <= 3 * stored + 2 * logged, "the voter is not sent the same bytes again and again", received)
+    say(f"it received {received // MB:.0f} MB, while {logged // MB:.0f} MB were committed")
     check_memory(cluster, stored, options.memory_ratio, "after a restart and an InstallSnapshot")
 
-    # This commit is acknowledged only if the log of the voter that caught up is complete.
+    # These commits are acknowledged only if the log of the voter that caught up is complete.
+    for relay in relays:
+        relay.round_trip_s = 0.0
+        relay.close_distant_connections()
     cluster.stop(next(i for i in cluster.nodes if i not in (leader, lagging)))
     commits.many(groups)
     check_memory(cluster, stored, options.memory_ratio, "after all offsets were committed again")
