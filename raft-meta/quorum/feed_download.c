@@ -21,8 +21,9 @@ void feed_download_init(struct feed_download *d)
 void feed_download_reset(struct feed_download *d, uint64_t index)
 {
     end_snapshot(d);
-    for (struct feed_entry *e; (e = feed_download_take_entry(d)) != NULL;)
-        free(e);
+    list_for_each_safe (node, &d->backlog)
+        free(list_entry(node, struct feed_entry, node));
+    feed_download_init(d);
     d->index = d->backlog_index = index;
 }
 
