@@ -234,6 +234,12 @@ static bool empty_response_is_due(const struct raft_node *n, const struct observ
             elapsed_ns(node_now_ns(n), o->asked_ns) >= KEEP_ALIVE_NS);
 }
 
+static bool pool_is_stuck(struct raft_node *n, const struct observer *o)
+{
+    return o->transfer != NULL &&
+           feed_transfer_waited_ns(o->transfer, node_now_ns(n)) > POOL_WAIT_NS;
+}
+
 /* If this voter cannot provide a snapshot, it sends nothing, and the observer tries the next. */
 static void serve(struct feed_server *s, struct observer *o)
 {
@@ -243,7 +249,7 @@ static void serve(struct feed_server *s, struct observer *o)
     if (o->transfer == NULL && needs_snapshot(n, o) &&
         (!feed_window_is_empty(&o->window) || !begin_transfer(s, o)))
         return;
-    if (o->transfer != NULL && feed_transfer_waited_ns(o->transfer, node_now_ns(n)) > POOL_WAIT_NS)
+    if (pool_is_stuck(n, o))
         return;
     /* Entries go first, because the log may drop them, while an offer keeps its image. */
     while (may_send(o) && (send_entries(n, o) || send_piece(s, o)))
@@ -254,12 +260,21 @@ static void serve(struct feed_server *s, struct observer *o)
     }
 }
 
+/* This must be false if serve() would send nothing, or the meta thread would spin. An observer that
+ * waits for a snapshot is served by its next request, the end of an encoding or the next sweep. */
+static bool has_news(struct raft_node *n, const struct observer *o)
+{
+    if (!may_send(o) || needs_snapshot(n, o) || pool_is_stuck(n, o))
+        return false;
+    if (leader_has_changed(n, o))
+        return true;
+    return o->sent_index < log_applied(n) && (o->stream != 0 || o->transfer == NULL);
+}
+
 bool feed_server_has_news(const struct feed_server *s)
 {
     list_for_each (node, &s->observers) {
-        const struct observer *o = list_entry(node, struct observer, node);
-
-        if (may_send(o) && (o->sent_index < log_applied(s->n) || leader_has_changed(s->n, o)))
+        if (has_news(s->n, list_entry(node, struct observer, node)))
             return true;
     }
     return false;
