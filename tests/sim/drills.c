@@ -170,8 +170,8 @@ static void slow_disks_down(struct drills *d)
     }
 }
 
-/* The first outage hits the quorum's leader, and the second the last node, which is an observer if
- * there are any. */
+/* The first outage hits the quorum's leader. The second kills the last node, which is an observer
+ * if there are any, and then needs a snapshot. */
 static int pick_node(struct drills *d, int round)
 {
     struct run *r = d->run;
@@ -186,7 +186,7 @@ static void drill(struct drills *d, int round)
 {
     struct run *r = d->run;
     int node = pick_node(d, round);
-    struct outage o = outage_begin(r, node, outage_draw_kind(r));
+    struct outage o = outage_begin(r, node, round == 1 ? FAULT_KILL : outage_draw_kind(r));
     bool restarts_at_once = o.kind == FAULT_KILL && below(d, 4) == 0;
 
     if (!restarts_at_once) {
@@ -201,7 +201,7 @@ static void drill(struct drills *d, int round)
 
 void drills_run(struct run *r)
 {
-    static const uint64_t distances_ms[] = {0, 1, 5, 15};
+    static const uint64_t distances_ms[] = {0, 1, 5, 15, 15};
     struct drills *d = xcalloc(1, sizeof *d); /* a committer may outlive this call */
     bool is_slow = run_has(r, EXTRA_SLOW_DISKS);
 

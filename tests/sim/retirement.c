@@ -18,13 +18,14 @@ struct aim {
     struct run *run;
     struct topic_partition partition;
     int leader;
-    uint64_t decision; /* first the newest one when the aim was taken, then that of the marker */
+    int64_t end_offset; /* of the log when the aim was taken; the marker lies at or above it */
+    uint64_t decision;  /* first the newest one when the aim was taken, then that of the marker */
 };
 
-/* Returns a reference, or NULL if the leader cannot be looked at. */
-static struct replica *leader_replica(const struct aim *a)
+/* Returns a reference, or NULL if the node's replica cannot be looked at. */
+static struct replica *replica_on(const struct aim *a, int node)
 {
-    const struct machine *m = run_machine(a->run, a->leader);
+    const struct machine *m = run_machine(a->run, node);
 
     if (!machine_is_ready(m) || !machine_is_quiet(m))
         return NULL;
@@ -32,16 +33,25 @@ static struct replica *leader_replica(const struct aim *a)
                                 a->partition.partition);
 }
 
-/* If so, the transaction can commit although the followers get nothing more. */
-static bool has_replicated_open_txn(const struct aim *a)
+static bool look(const struct aim *a, int node, struct replica_view *out)
 {
-    struct replica *r = leader_replica(a);
-    struct replica_view v;
+    struct replica *r = replica_on(a, node);
 
     if (r == NULL)
         return false;
-    replica_look(r, &v);
+    replica_look(r, out);
     replica_unref(r);
+    return true;
+}
+
+/* If so, the transaction can commit although the followers get nothing more. */
+static bool has_replicated_open_txn(struct aim *a)
+{
+    struct replica_view v;
+
+    if (!look(a, a->leader, &v))
+        return false;
+    a->end_offset = v.log_end_offset;
     return v.last_stable_offset < v.high_watermark && v.high_watermark == v.log_end_offset;
 }
 
@@ -92,6 +102,25 @@ static bool has_committed(struct aim *a)
     return m != NULL;
 }
 
+/* The records of a lost marker may be deleted before any consumer sees their wrong result. */
+static void check_replicated(const struct aim *a, const struct image *image)
+{
+    const struct topic_image *t = image_topic_by_id(image, &a->partition.topic);
+    const struct partition_image *p = t != NULL ? topic_partition(t, a->partition.partition) : NULL;
+
+    for (int i = 0; p != NULL && i < p->isr_count; i++) {
+        struct replica_view v;
+
+        if (!look(a, p->isr[i], &v))
+            continue;
+        sim_checked(a->run->sim, "R15");
+        if (v.log_end_offset <= a->end_offset)
+            sim_violation(a->run->sim, "R15",
+                          "%.*s-%d: a marker is retired, but node %d in the ISR does not have it",
+                          STR_ARG(t->name), a->partition.partition, p->isr[i]);
+    }
+}
+
 static bool is_retired(struct aim *a)
 {
     struct image *image = run_newest_image(a->run);
@@ -101,8 +130,12 @@ static bool is_retired(struct aim *a)
 
     const struct due_marker *first =
         due_markers_next(txn_table_due(image_txns(image), &a->partition), 0);
-    bool retired = first == NULL || first->decision > a->decision;
+    /* An image from before the decision does not have the marker either. */
+    bool retired = image_txns(image)->decisions >= a->decision &&
+                   (first == NULL || first->decision > a->decision);
 
+    if (retired)
+        check_replicated(a, image);
     image_unref(image);
     return retired;
 }
@@ -110,7 +143,7 @@ static bool is_retired(struct aim *a)
 /* The log's background sync may come at any time, so this makes it come now. */
 static bool start_sync(struct aim *a)
 {
-    struct replica *r = leader_replica(a);
+    struct replica *r = replica_on(a, a->leader);
 
     if (r == NULL)
         return false;

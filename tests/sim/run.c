@@ -196,6 +196,9 @@ static void draw_extras(struct plan *p)
     for (int i = 0; i < EXTRA_COUNT; i++)
         if (draw_chance(&x, extra_percent((enum extra)i)))
             p->extras |= 1u << i;
+    /* Few runs would otherwise see an observer return under steady commits. */
+    if ((p->extras & 1u << EXTRA_DRILLS) != 0 && draw_chance(&x, 50))
+        p->extras |= 1u << EXTRA_OBSERVERS;
 }
 
 void plan_draw(struct plan *p, uint64_t seed)

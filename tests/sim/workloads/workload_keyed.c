@@ -395,7 +395,7 @@ static void miss_tombstone(struct client *c, int node, enum absence absence)
         reassign(c, replicas & ~(1u << node));
     if (!has_tombstone)
         write_record(c, 0, true);
-    if (client_chance(c, 0.5))
+    if (client_chance(c, 0.25)) /* otherwise the tombstone is the last record */
         write_record(c, 1, false);
     fiber_sleep(r->sim, ABSENCE_NS);
     if (absence == ABSENT_AND_UNASSIGNED)
