@@ -329,7 +329,7 @@ static void vitals(void *ctx, struct node_vitals *out)
     uint64_t now_ns = env_now_ns(n->env);
     bool has_logs = !n->private->logs_are_closing; /* heartbeats go on until raft is closed */
 
-    *out = (struct node_vitals){.disk_age_ns = has_logs ? log_manager_oldest_io_ns(n->logs) : 0,
+    *out = (struct node_vitals){.disk_age_ns = has_logs ? log_manager_disk_stall_ns(n->logs) : 0,
                                 .serving = membership_is_serving(n->private->membership)};
     for (int i = 0; i < n->worker_count; i++) {
         uint64_t began_ns = loop_turn_began_ns(n->workers[i]->loop);
@@ -494,6 +494,7 @@ static enum err open_logs(struct node *n, struct errmsg *why)
         .retention_check_ms = c->retention_check_ms,
         .checkpoint_interval_ms = c->checkpoint_interval_ms,
         .sync_behind_ms = 30000,
+        .write_back_unit_bytes = n->private->options.write_back_unit_bytes,
         .incarnation = *membership_incarnation(n->private->membership),
         .open_logs_max = n->private->options.descriptors / 4,
         .high_watermark = high_watermark,

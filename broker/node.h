@@ -34,6 +34,8 @@ struct node_options {
     /* A group's decision that is larger goes to the quorum in parts of this size. 0: the default.
      * The simulator sets a small size, so that its small groups take that path. */
     size_t group_part_bytes;
+    /* 0: the default. The simulator sets a small unit, so that its small logs are written back. */
+    uint64_t write_back_unit_bytes;
     /* On the meta thread. */
     void (*on_ready)(void *ctx); /* registered, unfenced, accepting */
     void (*on_failed)(void *ctx, enum err err, const char *why); /* the process must end */

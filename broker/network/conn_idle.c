@@ -3,6 +3,7 @@
 
 #include "broker/context/node_context.h"
 #include "broker/network/dispatch.h"
+#include "storage/log/log.h"
 
 /* A frame that has begun must go on. */
 #define FRAME_STALL_NS (60ull * 1000000000u)
@@ -30,7 +31,7 @@ static bool may_become_dormant(const struct conn *c)
     struct list_node *last = c->worker->dormant.head.prev;
 
     return c->frame == NULL && c->length_have == 0 && c->leftover == NULL &&
-           list_empty(&c->requests) &&
+           list_empty(&c->requests) && !c->blocked &&
            (list_empty(&c->worker->dormant) || conn_of_node(last)->active_ns <= c->active_ns);
 }
 
@@ -61,12 +62,31 @@ static void check_finishing(struct conn *c)
     conn_close(c);
 }
 
+/* A truncation waits for records that the peer does not take [H10]. It would otherwise have to copy
+ * the segment, only to send records that are no longer part of the log. */
+static void close_if_recalled(struct conn *c)
+{
+    const struct ioslice *s;
+
+    for (size_t i = 0; c->blocked && (s = ioqueue_at(&c->out, i)) != NULL; i++) {
+        if (!log_bytes_are_recalled(s->buf))
+            continue;
+        log_info(c->worker->node->logger, "conn",
+                 "%s: closing the connection: its unsent response holds truncated records",
+                 conn_peer(c));
+        conn_close(c);
+        return;
+    }
+}
+
 void conn_check_idle(struct worker *w, uint64_t now_ns)
 {
     uint64_t idle_max_ns = (uint64_t)w->node->config->connections_max_idle_ms * 1000000u;
     struct list_node *first;
 
     check_finishing(w->finishing);
+    list_for_each_safe (n, &w->conns)
+        close_if_recalled(list_entry(n, struct conn, node));
     while ((first = list_first(&w->dormant)) != NULL &&
            idle_for_ns(conn_of_node(first), now_ns) >= idle_max_ns)
         conn_close(conn_of_node(first));

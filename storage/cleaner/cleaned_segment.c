@@ -8,8 +8,8 @@
 #include "protocol/base/mutant.h"
 #include "storage/format/swap_files.h"
 
-/* One long fsync would get the node fenced as stuck [H9], and would delay the syncs of appends. */
-#define SYNC_STEP_BYTES ((uint64_t)16 << 20)
+/* One long fsync would delay the Raft log and the syncs of appends (WB1). */
+#define SYNC_STEP_BYTES WRITE_BACK_PIECE_BYTES
 
 static const char *const index_kinds[] = {".index", ".timeindex", ".txnindex"};
 

@@ -9,6 +9,11 @@
 #define TICK_NS          UINT64_C(1000000000)
 #define REMOVALS_AT_ONCE 64 /* folders; then other jobs of the pool have their turn */
 
+/* After a crash, recovery reads and rewrites all that lies above the checkpointed recovery points.
+ * So a busy node writes its checkpoints early, after this much write-back but not more often. */
+#define EARLY_CHECKPOINT_UNITS 128
+#define EARLY_CHECKPOINT_MS    5000
+
 /* ---- the clock's work ---- */
 
 static void tick_dir(struct log_dir *d)
@@ -199,6 +204,25 @@ static void retain(struct log_manager *m, int64_t now_unix_ms)
     free(all);
 }
 
+static uint64_t units_written_back(const struct log_manager *m)
+{
+    uint64_t units = 0;
+
+    for (int i = 0; i < m->dir_count; i++) {
+        const struct dir_write_back *w = &m->dirs[i].write_back;
+
+        units += atomic_load(&w->written_bytes) / w->unit_bytes;
+    }
+    return units;
+}
+
+static bool checkpoint_is_due(struct log_manager *m, uint64_t now)
+{
+    return now >= m->checkpoint_due_ns || take_starts_dirty(m) ||
+           (units_written_back(m) >= m->checkpointed_units + EARLY_CHECKPOINT_UNITS &&
+            now >= after_ms(m->checkpointed_ns, EARLY_CHECKPOINT_MS));
+}
+
 static void maintain_job(struct job *j)
 {
     struct log_manager *m = CONTAINER_OF(j, struct log_manager, maintain_job);
@@ -213,7 +237,9 @@ static void maintain_job(struct job *j)
         m->retention_due_ns = after_ms(now, m->options.retention_check_ms);
         retain(m, env_unix_ms(m->env));
     }
-    if (!m->closing && (now >= m->checkpoint_due_ns || take_starts_dirty(m))) {
+    if (!m->closing && checkpoint_is_due(m, now)) {
+        m->checkpointed_ns = now;
+        m->checkpointed_units = units_written_back(m);
         m->checkpoint_due_ns = after_ms(now, m->options.checkpoint_interval_ms);
         for (int i = 0; i < m->dir_count; i++)
             log_dir_checkpoint(&m->dirs[i]);
@@ -223,6 +249,24 @@ static void maintain_job(struct job *j)
     m->maintaining = false;
     mutex_unlock(&m->lock);
     log_manager_unref(m);
+}
+
+/* The timer runs only while there is a backlog, so that an idle node wakes once a second. */
+static void set_pace_timer(struct log_manager *m)
+{
+    for (int i = 0; i < m->dir_count && !loop_timer_is_set(&m->pace_timer); i++) {
+        if (log_write_back_backlog(&m->dirs[i]) > 0)
+            loop_timer_set(&m->pace_timer, loop_now_ns(m->loop) + WRITE_BACK_PACE_NS);
+    }
+}
+
+static void on_pace_timer(struct loop_timer *t)
+{
+    struct log_manager *m = CONTAINER_OF(t, struct log_manager, pace_timer);
+
+    for (int i = 0; i < m->dir_count; i++)
+        log_write_back_pace(&m->dirs[i]);
+    set_pace_timer(m);
 }
 
 static void on_timer(struct loop_timer *t)
@@ -250,6 +294,9 @@ static void on_timer(struct loop_timer *t)
         log_manager_ref(m);
         env_pool_submit(m->env, JOB_LONG, &m->removal_job);
     }
+    for (int i = 0; i < m->dir_count; i++)
+        log_dir_probe_if_stalled(&m->dirs[i]);
+    set_pace_timer(m);
     loop_timer_set(t, loop_now_ns(m->loop) + TICK_NS);
 }
 
@@ -258,6 +305,7 @@ static void on_start(struct message *msg)
     struct log_manager *m = CONTAINER_OF(msg, struct log_manager, start_message);
 
     loop_timer_init(&m->timer, m->loop, on_timer);
+    loop_timer_init(&m->pace_timer, m->loop, on_pace_timer);
     loop_timer_set(&m->timer, loop_now_ns(m->loop) + TICK_NS);
 }
 
@@ -266,6 +314,7 @@ void log_manager_on_stop(struct message *msg)
     struct log_manager *m = CONTAINER_OF(msg, struct log_manager, stop_message);
 
     loop_timer_stop(&m->timer);
+    loop_timer_stop(&m->pace_timer);
 }
 
 void log_manager_start(struct log_manager *m)

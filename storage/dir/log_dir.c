@@ -126,19 +126,6 @@ void log_manager_configure_cleaner(struct log_manager *m, const struct cleaner_c
     cleaner_configure(m->cleaner, config);
 }
 
-uint64_t log_manager_oldest_io_ns(const struct log_manager *m)
-{
-    uint64_t now = env_now_ns(m->env), oldest = 0;
-
-    for (int i = 0; i < IO_SLOTS; i++) {
-        uint64_t began = atomic_load(&m->shared.io_began_ns[i]);
-
-        if (began != 0 && now > began)
-            oldest = MAX(oldest, now - began);
-    }
-    return oldest;
-}
-
 /* ---- directories at start ---- */
 
 static int64_t reserve_bytes(const struct log_manager *m)
@@ -183,6 +170,7 @@ void log_dir_init(struct log_dir *d, struct log_manager *m, int i, const char *p
     list_init(&d->sync_awaited);
     list_init(&d->sync_behind);
     list_init(&d->active);
+    log_write_back_init(d, m->options.write_back_unit_bytes);
     hmap_init(&d->names_left, m->by_id.seed);
 }
 
@@ -926,11 +914,6 @@ static double count_logs(void *ctx)
     return n;
 }
 
-static double oldest_io_seconds(void *ctx)
-{
-    return (double)log_manager_oldest_io_ns(ctx) / 1e9;
-}
-
 void log_manager_register_metrics(struct log_manager *m, struct metrics *metrics)
 {
     metrics_add_callback(metrics, METRIC_GAUGE, "kafka_log_logmanager_offlinelogdirectorycount", "",
@@ -940,7 +923,6 @@ void log_manager_register_metrics(struct log_manager *m, struct metrics *metrics
                          count_refusing_dirs, m);
     metrics_add_callback(metrics, METRIC_GAUGE, "fluxmq_log_count", "",
                          "Partition logs on this node", count_logs, m);
-    metrics_add_callback(metrics, METRIC_GAUGE, "fluxmq_log_oldest_io_seconds", "",
-                         "Age of the oldest unfinished disk operation", oldest_io_seconds, m);
+    log_manager_register_disk_metrics(m, metrics);
     cleaner_register_metrics(m->cleaner, metrics);
 }

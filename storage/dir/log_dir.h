@@ -45,6 +45,8 @@ struct log_manager_options {
     int64_t retention_check_ms;     /* log.retention.check.interval.ms */
     int64_t checkpoint_interval_ms; /* log.flush.offset.checkpoint.interval.ms */
     int64_t sync_behind_ms;         /* every written partition is fdatasynced within this: 30 s */
+    /* 0: the default. Tests set a small power of two; see storage/log/log_write_back.h. */
+    uint64_t write_back_unit_bytes;
     /* The logs' share of the file descriptors (storage/log/log_descriptors.h); 0: no limit. With
      * more logs than this in use, the idle ones are closed sooner. */
     int64_t open_logs_max;
@@ -138,8 +140,10 @@ void log_manager_dir_view(const struct log_manager *m, int i, struct log_dir_vie
 int log_directory_index(const struct log_dir *d);
 /* Calls fn with each log (a borrowed reference), sorted by topic and partition. */
 void log_manager_each(struct log_manager *m, void (*fn)(void *ctx, struct log *l), void *ctx);
-/* Age in nanoseconds of the oldest unfinished disk operation [H9]; 0 when none. */
+/* Age in nanoseconds of the oldest unfinished disk operation; 0 when none. */
 uint64_t log_manager_oldest_io_ns(const struct log_manager *m);
+/* For how long an operation has been waiting on a disk that makes no progress [H9]. */
+uint64_t log_manager_disk_stall_ns(const struct log_manager *m);
 void log_manager_register_metrics(struct log_manager *m, struct metrics *metrics);
 
 /* The whole start was clean (every directory had its marker). */

@@ -414,6 +414,7 @@ static void sync_once_more(struct log_dir *d)
 
     if (d->clean || d->doubt.text[0] != '\0' || atomic_load(&d->log_count) == 0)
         return;
+    log_dir_write_back_all(d);
     e = file_sync_all(d->lock_file, &why);
     if (e != ERR_NONE && e != ERR_NOT_FOUND)
         log_dir_set_offline(d, why.text);

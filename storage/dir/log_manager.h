@@ -32,6 +32,7 @@ struct unnamed {
 #define FILE_REPLICATION   "replication-offset-checkpoint"
 #define FILE_START_OFFSETS "log-start-offset-checkpoint"
 #define FILE_CLEANER       "cleaner-offset-checkpoint"
+#define FILE_PROBE         "fluxmq-probe.tmp"
 #define RAFT_FOLDER        "fluxmq-raft" /* in metadata.log.dir; raft-meta owns it */
 
 /* What we write into the marker; Kafka writes the epoch that it was registered with. */
@@ -58,11 +59,13 @@ struct log_manager {
     struct list unnamed;  /* struct unnamed */
     struct list removals; /* struct removal */
     uint64_t retention_due_ns, checkpoint_due_ns;
+    /* When the checkpoints were last written by the clock, and all write-back until then. */
+    uint64_t checkpointed_ns, checkpointed_units;
     bool ticking, maintaining, removing; /* the job is queued or runs */
     _Atomic bool closing;
 
     struct loop *loop; /* the clock; NULL until started */
-    struct loop_timer timer;
+    struct loop_timer timer, pace_timer;
     struct message start_message, stop_message;
     struct job tick_job, maintain_job, removal_job, registered_job, starts_job;
     bool starts_wanted, starts_running;
@@ -114,6 +117,12 @@ void log_dir_forget_earlier_lives(struct log_dir *d);
 /* ---- log_syncer.c ---- */
 
 void log_dir_request_sync(struct log_dir *d, struct log *l, enum sync_need need);
+
+/* ---- log_health.c ---- */
+
+/* If an operation has been waiting for a while, this tests whether the disk completes a sync. */
+void log_dir_probe_if_stalled(struct log_dir *d);
+void log_manager_register_disk_metrics(struct log_manager *m, struct metrics *metrics);
 
 /* ---- log_checkpoints.c ---- */
 

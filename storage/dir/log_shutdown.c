@@ -40,6 +40,8 @@ static void sync_together(struct log_dir *d, struct log **all, size_t count)
     for (size_t i = 0; i < count; i++)
         unsynced += all[i]->dir == d && log_stop_writing(all[i]);
     if (unsynced > SYNCS_EACH_MAX && !atomic_load(&d->shared->spans_file_systems)) {
+        log_dir_write_back_all(d);
+
         int slot = log_dir_io_begin(d);
         enum err e = file_sync_all(d->lock_file, &why);
 

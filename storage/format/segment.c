@@ -39,6 +39,8 @@ void segment_unref(struct segment *s)
     }
     if (s->file != NULL)
         file_unref(s->file);
+    if (s->loans != NULL)
+        loans_unref(s->loans);
     free(s->checked.v);
     free(s);
 }
@@ -222,6 +224,13 @@ void segment_view_drop(struct segment_view *v)
     file_unref(v->file);
     atomic_fetch_sub(&v->segment->views, 1);
     segment_unref(v->segment);
+}
+
+void segment_hand_out(struct segment *s, uint64_t end)
+{
+    s->handed_end = MAX(s->handed_end, end);
+    if (s->loans == NULL)
+        s->loans = loans_new(s->env);
 }
 
 static enum err locate_from(const struct segment_view *v, int64_t offset, uint64_t from,

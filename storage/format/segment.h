@@ -15,6 +15,7 @@
 #include "protocol/base/env.h"
 #include "protocol/records/record_batch.h"
 #include "storage/format/index.h"
+#include "storage/format/loans.h"
 #include "storage/format/txn_index.h"
 
 #define SEGMENT_NAME_SIZE  40
@@ -44,16 +45,18 @@ struct segment {
     int64_t modified_ms;                            /* wall time of the last append */
     int64_t created_ms; /* wall time when this process made or found it */
     uint32_t bytes_since_index;
-    bool dirty;           /* written since the last sync; the file stays open */
-    bool index_dirty;     /* entries were stored since the last sync of the index files */
-    bool sealed;          /* no longer active: indexes are complete */
-    bool index_checked;   /* the files hold what is said of them here; log_check_indexes() */
-    int64_t limit_wanted; /* where a read ended that must be loaded; 0: none */
-    uint8_t idle_ticks;   /* seconds since it was read or written */
-    uint64_t last_used;   /* see log_descriptors_note_use() */
-    bool is_gone;         /* deleted or replaced: whoever holds this one looks again */
-    uint64_t handed_end;  /* readers were given bytes of it as far as that (S2) */
-    atomic_int views;     /* that are out */
+    bool dirty;               /* written since the last sync; the file stays open */
+    bool index_dirty;         /* entries were stored since the last sync of the index files */
+    bool sealed;              /* no longer active: indexes are complete */
+    bool index_checked;       /* the files hold what is said of them here; log_check_indexes() */
+    int64_t limit_wanted;     /* where a read ended that must be loaded; 0: none */
+    uint8_t idle_ticks;       /* seconds since it was read or written */
+    uint64_t last_used;       /* see log_descriptors_note_use() */
+    bool is_gone;             /* deleted or replaced: whoever holds this one looks again */
+    uint64_t handed_end;      /* readers were given bytes of it as far as that (S2) */
+    struct loans *loans;      /* which of those are still in responses; NULL if handed_end is 0 */
+    uint64_t unwritten_bytes; /* at its end, which no write-back or sync has taken yet */
+    atomic_int views;         /* that are out */
     struct file *file;
     struct index offsets, times;
     struct txn_index *aborted; /* NULL: none */
@@ -104,6 +107,9 @@ struct segment_view {
 /* Under the log's lock; the file must be open. */
 void segment_view_take(struct segment *s, struct segment_view *out);
 void segment_view_drop(struct segment_view *v);
+/* Records that a reader gets bytes below `end`, and makes sure that `loans` exists. Under the log's
+ * lock. */
+void segment_hand_out(struct segment *s, uint64_t end);
 
 struct batch_position {
     uint64_t position;

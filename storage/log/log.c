@@ -161,10 +161,14 @@ void log_kick(struct log *l)
         l->work |= LOG_WORK_ROOM; /* they must hear of it */
 
     bool submit = l->work != 0 && !l->working;
+    bool write_back = l->write_back.wants_job;
 
     if (submit)
         l->working = true;
+    l->write_back.wants_job = false;
     mutex_unlock(&l->lock);
+    if (write_back)
+        log_write_back_start(l->dir);
     if (submit) {
         (void)log_ref(l);
         env_pool_submit(l->env, JOB_SHORT, &l->job);
@@ -296,7 +300,7 @@ static bool has_room(struct log *l, const struct record_batch *b, int64_t now_un
     struct segment *s = log_active(l);
 
     if (l->room_closed || l->roll_wanted || s == NULL || s->file == NULL ||
-        log_cleaned_is_wanted(l))
+        log_cleaned_is_wanted(l) || log_write_back_blocks(l))
         return false;
     if (must_roll(l, s, b, now_unix_ms)) {
         l->roll_wanted = true;
@@ -370,14 +374,16 @@ static enum err publish(struct log *l, const struct record_batch *b, struct errm
 }
 
 static enum err write_batch(struct log *l, const struct record_batch *b, const uint8_t *bytes,
-                            int64_t now_unix_ms) REQUIRES(l->lock)
+                            enum append_origin origin, int64_t now_unix_ms) REQUIRES(l->lock)
 {
     struct errmsg why = {""};
     enum err e =
         segment_append(log_active(l), b, bytes, l->config.index_interval_bytes, now_unix_ms, &why);
 
-    if (e == ERR_NONE)
+    if (e == ERR_NONE) {
+        log_write_back_appended(l, (uint64_t)b->size_bytes, origin == APPEND_REPLICA);
         e = publish(l, b, &why); /* without its witness it stays, and nobody hears of it (L2) */
+    }
     if (e == ERR_NONE)
         return ERR_NONE;
     if (e == ERR_NO_SPACE) {
@@ -429,7 +435,7 @@ static enum err append_locked(struct log *l, struct record_batch *batch, uint8_t
     out->last_offset = record_batch_last_offset(batch);
     if (record_batch_is_log_append_time(batch))
         out->log_append_time_ms = batch->max_timestamp;
-    return write_batch(l, batch, bytes, now_unix_ms);
+    return write_batch(l, batch, bytes, origin, now_unix_ms);
 }
 
 static enum err append(struct log *l, struct record_batch *batch, uint8_t *bytes,
@@ -439,7 +445,7 @@ static enum err append(struct log *l, struct record_batch *batch, uint8_t *bytes
     mutex_lock(&l->lock);
 
     enum err e = append_locked(l, batch, bytes, origin, leader_epoch, now_unix_ms, out);
-    bool work = l->work != 0;
+    bool work = l->work != 0 || l->write_back.wants_job;
     bool sync = e == ERR_NONE && !out->duplicate &&
                 l->end_offset - l->recovery_point >= l->config.flush_messages;
 
@@ -477,7 +483,8 @@ void log_wait_for_room(struct log *l, size_t size, struct log_room_waiter *w)
     mutex_lock(&l->lock);
     list_push_back(&l->waiters, &w->node);
     l->room_wanted = MAX(l->room_wanted, (uint64_t)size);
-    log_want(l, LOG_WORK_ROOM);
+    if (!log_write_back_blocks(l))
+        log_want(l, LOG_WORK_ROOM);
     mutex_unlock(&l->lock);
     log_kick(l);
 }
@@ -794,7 +801,7 @@ static bool is_checked(struct log *l, const struct read_plan *p, uint64_t end, i
     bool checked = checked_covers(&p->view.segment->checked, p->start, end);
 
     if (checked) /* they are handed out while the view is held */
-        p->view.segment->handed_end = MAX(p->view.segment->handed_end, end);
+        segment_hand_out(p->view.segment, end);
     if (checked && next >= 0 && !p->view.segment->is_gone) /* another has its name now */
         hint_read(l, next, p->view.base_offset, end);
     *end_offset = MIN(p->limit, p->view.next_offset);
@@ -869,7 +876,7 @@ static enum err read_planned(struct log *l, const struct log_read_options *o, st
     }
     out->cold = view->ptr == NULL && !file_resident(p->view.file, p->start, size);
     out->bytes = size;
-    ioqueue_push(&out->data, view, 0, size);
+    ioqueue_push(&out->data, loans_lend(p->view.segment->loans, view), 0, size);
     return ERR_NONE;
 }
 

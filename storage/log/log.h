@@ -94,7 +94,8 @@ struct log_room_waiter {
     struct list_node node;
     void (*ready)(struct log_room_waiter *w);
 };
-/* Asks for room for a batch of `size` bytes: growing the step, or rolling, happens on the pool. */
+/* Asks for room for a batch of `size` bytes: growing the step, or rolling, happens on the pool. If
+ * the log is throttled because the disk is behind, the waiter also waits for that (WB3). */
 void log_wait_for_room(struct log *l, size_t size, struct log_room_waiter *w);
 
 /* A leader epoch begins at the log's end (KIP-101); recorded before its first append. */
@@ -158,6 +159,9 @@ struct log_read_result {
  * ERR_AGAIN (a position must be read from a cold index: log_load() first). */
 MUST_USE enum err log_read(struct log *l, const struct log_read_options *o,
                            struct log_read_result *out);
+/* Whether a truncation waits for the release of `b`, which may be any iobuf. If the holder cannot
+ * send it soon, it should drop it, or else the truncation has to copy the segment. */
+bool log_bytes_are_recalled(const struct iobuf *b);
 /* Brings what log_read() needs into memory. [pool] */
 MUST_USE enum err log_load(struct log *l, int64_t offset, size_t bytes);
 /* Bytes between two offsets as the indexes estimate them; for min.bytes and lag. */
@@ -225,8 +229,7 @@ int log_maintain(struct log *l, int64_t offset_limit, int64_t now_unix_ms);
  * so that one write serves the thousands of logs that are cut after a failover. INT64_MAX: that is
  * over, or will not happen. */
 void log_expect_cut(struct log *l, int64_t offset);
-/* Cuts to `offset`. What is being read stays as it is: where readers were given bytes behind the
- * cut, a new file with the kept prefix takes the place of the old one [H10]. Producer state and
+/* Cuts to `offset`. Bytes that readers were given stay as they are [H10]. Producer state and
  * epochs roll back with it; a batch that holds the offset goes whole. Where the log ends before,
  * only epochs without records at its end go. [pool] */
 MUST_USE enum err log_truncate(struct log *l, int64_t offset);

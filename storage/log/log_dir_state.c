@@ -79,8 +79,7 @@ int log_dir_io_begin(struct log_dir *d)
     for (int i = 0; i < IO_SLOTS; i++) {
         uint64_t none = 0;
 
-        if (atomic_compare_exchange_strong(&d->shared->io_began_ns[i], &none,
-                                           MAX(now, (uint64_t)1)))
+        if (atomic_compare_exchange_strong(&d->io_began_ns[i], &none, MAX(now, (uint64_t)1)))
             return i;
     }
     return -1; /* more at once than slots: the oldest are in */
@@ -89,7 +88,12 @@ int log_dir_io_begin(struct log_dir *d)
 void log_dir_io_end(struct log_dir *d, int slot)
 {
     if (slot >= 0)
-        atomic_store(&d->shared->io_began_ns[slot], 0);
+        atomic_store(&d->io_began_ns[slot], 0);
+}
+
+void log_dir_note_progress(struct log_dir *d)
+{
+    atomic_store(&d->io_progress_ns, env_now_ns(d->env));
 }
 
 /* The disk has the first `changed` changes. */

@@ -2,7 +2,7 @@
  * storage/log/, storage/cleaner/ and storage/dir/. No other product code includes it.
  *
  * Locks, outermost first:
- *   log.sync_lock  one sync at a time; held across disk waits, pool threads only
+ *   log.sync_lock  one sync or write-back at a time; held across disk waits, pool threads only
  *   log.structure  one structural change at a time (grow, roll, store indexes, trim, delete,
  *                  truncate, recover); held across disk waits, so only pool threads take it
  *   log.opening, and then descriptor_share.lock
@@ -22,6 +22,7 @@
 #include "storage/log/log.h"
 #include "storage/log/log_descriptors.h"
 #include "storage/log/log_space.h"
+#include "storage/log/log_write_back.h"
 #include "storage/format/producer_state.h"
 #include "storage/format/published.h"
 #include "storage/format/segment.h"
@@ -126,6 +127,7 @@ struct log {
     uint64_t remembered_at; /* size of the active segment then */
     struct log_observer observer;
     struct log_cleaning cleaning;
+    struct log_write_back write_back;
 
     struct list waiters; /* struct log_room_waiter */
     uint64_t room_wanted;
@@ -203,7 +205,6 @@ struct log_dir_shared {
     _Atomic bool spans_file_systems;
     _Atomic bool needs_space; /* appends were refused since retention was last checked */
     struct descriptor_share descriptors;
-    _Atomic uint64_t io_began_ns[IO_SLOTS];
 };
 
 /* What a log needs from the log manager, which lies above it. log_dir_init() installs the table,
@@ -254,6 +255,11 @@ struct log_dir {
     struct space_budget *budget, own_budget;
     struct log_dir *next_in_budget; /* in the order of log.dirs; NULL for the last one */
 
+    /* For log_health.c: when each running disk operation began, and when a sync last ended. */
+    _Atomic uint64_t io_began_ns[IO_SLOTS], io_progress_ns;
+    _Atomic bool probing; /* probe_job is queued or runs */
+    struct job probe_job;
+
     /* What this start vouches for (log_life.c); of the thread that opens the directory, then under
      * checkpoint_lock. */
     struct disk_identity identity;
@@ -267,6 +273,7 @@ struct log_dir {
     struct mutex lock;
     struct list sync_awaited, sync_behind; /* by sync_need; each log holds a reference */
     int syncers;
+    struct dir_write_back write_back;
     struct list active;     /* logs with open files or unsynced records; each holds a reference */
     struct errmsg doubt;    /* why records may be missing since the life before; "": none are */
     bool doubt_is_of_moves; /* its only cause: partitions were moved to other log directories */
@@ -447,10 +454,12 @@ void log_dir_no_space(struct log_dir *d);
 void log_dir_crowded(struct log_dir *d);
 /* Something says that what was published may be missing; the first reason is kept. At the start. */
 void log_dir_doubt(struct log_dir *d, const char *fmt, ...) PRINTF(2, 3);
-/* For log_manager_oldest_io_ns(): brackets a disk operation; never the wait for a lock or a loop
+/* For log_manager_disk_stall_ns(): brackets a disk operation; never the wait for a lock or a loop
  * over many files or a whole segment, by which a busy node would look like one whose disk does not
  * answer. */
 int log_dir_io_begin(struct log_dir *d);
 void log_dir_io_end(struct log_dir *d, int slot);
+/* A sync of a file with new bytes has ended, so the disk still works. */
+void log_dir_note_progress(struct log_dir *d);
 
 #endif

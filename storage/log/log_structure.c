@@ -498,8 +498,10 @@ static void remember_producers(struct log *l, const struct segment *active) REQU
     if (active->size_bytes < l->remembered_at + REMEMBERED_STEP_BYTES ||
         producer_state_count(&l->producers) > REMEMBERED_PRODUCERS_MAX)
         return;
-    free(r[1].bytes);
-    r[1] = r[0];
+    if (r[0].bytes != NULL) { /* a truncation may have dropped it and kept the older one */
+        free(r[1].bytes);
+        r[1] = r[0];
+    }
     r[0].offset = l->end_offset;
     r[0].bytes = producer_state_encode(&l->producers, &r[0].size);
     l->remembered_at = active->size_bytes;

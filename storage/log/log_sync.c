@@ -6,9 +6,15 @@
 
 /* ---- syncing ---- */
 
+struct sync_file {
+    struct file *file;
+    uint64_t size;           /* when the sync began */
+    struct segment *segment; /* if it must be written back first, a reference; else NULL */
+};
+
 /* What one sync covers, picked up under the lock. */
 struct sync_set {
-    struct file **files;
+    struct sync_file *files;
     int count;
     int64_t start_offset, end_offset;
     uint32_t truncations;
@@ -21,7 +27,23 @@ struct sync_set {
 static void add_file(struct sync_set *set, struct file *f)
 {
     if (f != NULL)
-        set->files[set->count++] = file_ref(f);
+        set->files[set->count++] = (struct sync_file){.file = file_ref(f), .size = file_size(f)};
+}
+
+static void add_records(struct log *l, struct sync_set *set, struct segment *s) REQUIRES(l->lock)
+{
+    if (s->file == NULL)
+        return;
+
+    bool is_small = log_write_back_is_small(l, s);
+
+    if (is_small)
+        s->unwritten_bytes = 0;
+    set->files[set->count++] = (struct sync_file){
+        .file = file_ref(s->file),
+        .size = s->size_bytes,
+        .segment = is_small ? NULL : segment_ref(s),
+    };
 }
 
 /* The epochs of a log of one segment are found by a short walk; ten thousand small logs need no
@@ -41,7 +63,7 @@ static bool pick_up(struct log *l, struct sync_set *set)
         return false;
     }
     l->syncing = true;
-    set->files = xmalloc(((size_t)l->segment_count * 3 + 1) * sizeof(struct file *));
+    set->files = xmalloc(((size_t)l->segment_count * 3 + 1) * sizeof *set->files);
     set->start_offset = l->start_offset;
     set->end_offset = l->end_offset;
     set->truncations = l->truncations;
@@ -49,7 +71,7 @@ static bool pick_up(struct log *l, struct sync_set *set)
         struct segment *s = l->segments[i];
 
         if (s->dirty)
-            add_file(set, s->file);
+            add_records(l, set, s);
         s->dirty = false;
         /* Hints: those of a busy segment are synced when it is sealed, or comes to rest. */
         if (s->index_dirty && (s->sealed || l->stopping || l->idle_ticks >= IDLE_TICKS_MAX - 1)) {
@@ -70,6 +92,7 @@ static bool pick_up(struct log *l, struct sync_set *set)
     l->snapshot_gone = l->snapshot_gone && !l->directory_dirty;
     l->directory_dirty = false;
     l->dirty_since_ns = 0;
+    l->write_back.unsynced_bytes = 0;
     mutex_unlock(&l->lock);
     return true;
 }
@@ -144,10 +167,12 @@ static enum err sync_set(struct log *l, struct sync_set *set, struct errmsg *why
     enum err e = ERR_NONE;
 
     for (int i = 0; i < set->count && (e == ERR_NONE || MUTANT(20)); i++) {
-        int slot = log_dir_io_begin(l->dir);
+        const struct sync_file *f = &set->files[i];
 
-        e = file_sync(set->files[i], why);
-        log_dir_io_end(l->dir, slot);
+        if (f->segment != NULL)
+            e = log_write_back_segment(l, f->segment, f->file, f->size, why);
+        if (e == ERR_NONE)
+            e = log_write_back_sync(l, f->file, f->size, why);
     }
     e = MUTANT(20) ? ERR_NONE : e;
     if (e == ERR_NONE && (set->epochs.size > 0 || set->directory || set->metadata)) {
@@ -175,15 +200,20 @@ static void sync_once(struct log *l)
 
     enum err e = sync_set(l, &set, &why);
 
-    for (int i = 0; i < set.count; i++)
-        file_unref(set.files[i]);
+    for (int i = 0; i < set.count; i++) {
+        file_unref(set.files[i].file);
+        if (set.files[i].segment != NULL)
+            segment_unref(set.files[i].segment);
+    }
     free(set.files);
     text_deinit(&set.epochs);
     mutex_lock(&l->lock);
     l->syncing = false;
+    log_write_back_recount(l);
     mutex_unlock(&l->lock);
     if (e == ERR_NO_DESCRIPTORS) {
         log_dir_crowded(l->dir);
+        log_kick(l);
         return;
     }
     if (e != ERR_NONE) {
@@ -231,8 +261,11 @@ void log_sync_begin(struct log *l)
     bool metadata = l->metadata_dirty && !l->closed;
 
     for (int i = l->segment_count - 1; i >= 0 && n < (int)ARRAY_COUNT(files); i--) {
-        if (l->segments[i]->dirty && l->segments[i]->file != NULL)
-            files[n++] = file_ref(l->segments[i]->file);
+        const struct segment *s = l->segments[i];
+
+        /* More than a piece is left to the sync, which writes it back piece by piece (WB1). */
+        if (s->dirty && s->file != NULL && log_write_back_is_small(l, s))
+            files[n++] = file_ref(s->file);
     }
     mutex_unlock(&l->lock);
     if (metadata && n < (int)ARRAY_COUNT(files)) {

@@ -5,6 +5,12 @@
 #include "protocol/base/mutant.h"
 #include "storage/log/log_internal.h"
 
+/* A truncation waits for readers about as long as a slow disk would take to copy the segment. */
+#define PATIENCE_NS_PER_BYTE 8
+#define PATIENCE_NS_MAX      UINT64_C(1500000000)
+#define PAUSE_NS             UINT64_C(1000000)
+#define STUMP_BYTES          sizeof(int64_t) /* see cut_file() */
+
 /* ---- truncation ---- */
 
 static enum err take_out(struct log *l, int from, int64_t spared, struct errmsg *why)
@@ -34,6 +40,7 @@ static enum err copy_prefix(struct file *from, struct file *to, uint64_t size, s
 {
     uint8_t *buffer = xmalloc(BATCH_READER_LARGE);
     enum err e = ERR_NONE;
+    uint64_t written_back = 0;
     size_t n = 0;
 
     for (uint64_t at = 0; e == ERR_NONE && at < size; at += n) {
@@ -42,6 +49,10 @@ static enum err copy_prefix(struct file *from, struct file *to, uint64_t size, s
             e = ERR_CORRUPT;
         if (e == ERR_NONE)
             e = file_write(to, at, buffer, n, why);
+        if (e == ERR_NONE && at + n - written_back >= WRITE_BACK_PIECE_BYTES) { /* WB1 */
+            e = file_write_back(to, written_back, at + n - written_back, why);
+            written_back = at + n;
+        }
     }
     free(buffer);
     return e;
@@ -203,12 +214,16 @@ static void cut_deinit(struct cut *c)
         segment_view_drop(&c->view);
 }
 
-static void replace_last(struct log *l, struct segment *old, struct segment *fresh)
+static void replace_last(struct log *l, struct segment *old, struct segment *fresh,
+                         bool is_same_file)
 {
     mutex_lock(&l->lock);
     CHECK(log_active(l) == old);
     l->segments[l->segment_count - 1] = fresh;
     old->is_gone = true;
+    if (is_same_file)
+        fresh->unwritten_bytes =
+            old->unwritten_bytes - MIN(old->unwritten_bytes, old->size_bytes - fresh->size_bytes);
     mutex_unlock(&l->lock);
     segment_unref(old);
 }
@@ -262,23 +277,6 @@ static enum err cut_index_files(struct log *l, struct segment *s, const struct c
     return e == ERR_NONE ? index_cut(&s->times, l->env, path, c->end - 1, why) : e;
 }
 
-/* Whether the bytes that go may be written over: nobody was ever given one of them, not even the
- * network, and nobody looks at the segment. Then nobody begins to before it is replaced. */
-static bool claim(struct log *l, const struct cut *c)
-{
-    struct segment *s = c->segment;
-
-    mutex_lock(&l->lock);
-    bool unseen = (s->index_checked && s->handed_end <= c->position && s->views == 1) || MUTANT(32);
-
-    if (unseen) {
-        file_unref(s->file);
-        s->file = NULL;
-    }
-    mutex_unlock(&l->lock);
-    return unseen;
-}
-
 /* The segment stays, with its file, which may hold unsynced records (S9): a sync that began
  * meanwhile has passed over it. Some of its indexes may have been cut. */
 static void give_up_claim(struct log *l, const struct cut *c) REQUIRES(l->opening)
@@ -295,6 +293,58 @@ static void give_up_claim(struct log *l, const struct cut *c) REQUIRES(l->openin
     mutex_unlock(&l->lock);
 }
 
+bool log_bytes_are_recalled(const struct iobuf *b)
+{
+    return loans_is_recalled(b);
+}
+
+/* Returns whether a response in this process still refers to bytes that the truncation removes.
+ * Such a response is recalled. */
+static bool is_on_loan(struct log *l, const struct cut *c)
+{
+    mutex_lock(&l->lock);
+    struct loans *loans = c->segment->loans;
+
+    mutex_unlock(&l->lock);
+    return loans != NULL && loans_recall(loans, c->position) && !MUTANT(32);
+}
+
+/* Returns false if no pause is left. */
+static bool pause_once(struct log *l, uint64_t *pauses)
+{
+    if (*pauses == 0 || l->closed)
+        return false;
+    (*pauses)--;
+    disk_pause(l->env, PAUSE_NS);
+    return true;
+}
+
+/* Takes the file from the segment, so that no read begins, and waits for the reads that have begun.
+ * Returns true if nothing in this process refers to the bytes that go any more. */
+static bool claim(struct log *l, const struct cut *c, uint64_t *pauses) REQUIRES(l->opening)
+{
+    struct segment *s = c->segment;
+
+    mutex_lock(&l->lock);
+    bool has_sound_indexes = s->index_checked;
+
+    if (has_sound_indexes) {
+        file_unref(s->file);
+        s->file = NULL;
+    }
+    mutex_unlock(&l->lock);
+    if (!has_sound_indexes)
+        return false;
+    /* A read makes its loan before it drops its view. One view is the truncation's own. */
+    while ((s->views > 1 && !MUTANT(32)) || is_on_loan(l, c)) {
+        if (!pause_once(l, pauses)) {
+            give_up_claim(l, c);
+            return false;
+        }
+    }
+    return true;
+}
+
 /* What is cut must be gone for good before anything takes its place: after a power failure an old
  * batch could stand before newer ones, and no epoch would tell that this log has parted from its
  * leader's (S14). Until that is synced the file ends inside a batch, behind its base offset: so a
@@ -303,7 +353,7 @@ static void give_up_claim(struct log *l, const struct cut *c) REQUIRES(l->openin
 static enum err cut_file(struct log *l, const struct cut *c, struct errmsg *why)
 {
     struct file *f = c->view.file;
-    uint64_t stump_end = MIN(c->position + sizeof(int64_t), file_size(f));
+    uint64_t stump_end = MIN(c->position + STUMP_BYTES, file_size(f));
     enum err e = file_truncate(f, stump_end, why);
 
     if (e != ERR_NONE)
@@ -339,12 +389,42 @@ static enum err cut_in_place(struct log *l, const struct cut *c, struct errmsg *
         return e;
     }
     fresh->file = file_ref(c->view.file);
-    fresh->handed_end = c->segment->handed_end; /* of the same file */
+    fresh->handed_end = MIN(c->segment->handed_end, c->position); /* of the same file */
+    fresh->loans = c->segment->loans != NULL ? loans_ref(c->segment->loans) : NULL;
     fresh->modified_ms = env_unix_ms(l->env);
     fresh->dirty = fresh->index_dirty = true;
     keep_checked(l, fresh, c->segment);
-    replace_last(l, c->segment, fresh);
+    replace_last(l, c->segment, fresh, true);
     return ERR_NONE;
+}
+
+/* Truncates the segment in its file, unless a reader could notice that (S2). *done says whether it
+ * was tried. Bytes that have left this process may still be in socket buffers. */
+static enum err try_in_place(struct log *l, const struct cut *c, bool *done, struct errmsg *why)
+{
+    char path[LOG_PATH_MAX], name[SEGMENT_NAME_SIZE];
+    uint64_t pauses = MIN(c->position * PATIENCE_NS_PER_BYTE, PATIENCE_NS_MAX) / PAUSE_NS;
+    enum err e = ERR_NONE;
+
+    *done = false;
+    while (is_on_loan(l, c) && pause_once(l, &pauses))
+        ;
+    mutex_lock(&l->opening);
+    if (!claim(l, c, &pauses)) {
+        mutex_unlock(&l->opening);
+        return ERR_NONE;
+    }
+    segment_file_name(c->segment->base_offset, ".log", name);
+    log_path(l, name, path);
+    if (c->segment->handed_end > c->position)
+        e = disk_detach(l->env, path, c->position, STUMP_BYTES + 1, why);
+    *done = e != ERR_NOT_FOUND;
+    if (e == ERR_NONE)
+        e = cut_in_place(l, c, why);
+    else
+        give_up_claim(l, c);
+    mutex_unlock(&l->opening);
+    return *done ? e : ERR_NONE;
 }
 
 /* A new file, so that what is being sent from the old one stays as it is [H10]. */
@@ -380,7 +460,7 @@ static enum err cut_by_copy(struct log *l, const struct cut *c, struct errmsg *w
     if (e == ERR_NONE)
         e = rebuild(l, c->segment, c->end, f, &fresh, why);
     if (e == ERR_NONE)
-        replace_last(l, c->segment, fresh);
+        replace_last(l, c->segment, fresh, false);
     file_unref(f);
     return e == ERR_NONE ? ERR_NONE : ERR_IO; /* final: the old segment has lost its files */
 }
@@ -392,6 +472,7 @@ static void set_end(struct log *l, int64_t offset) REQUIRES(l->lock)
     if (l->recovery_point > offset)
         atomic_store_explicit(&l->recovery_point, offset, memory_order_release);
     leader_epochs_truncate_end(&l->epochs, offset);
+    log_write_back_recount(l);
     l->truncations++;
     l->directory_dirty = true;
     free(l->hints);
@@ -470,15 +551,12 @@ static enum err truncate_files(struct log *l, int64_t offset, const struct cut *
     set_cut_end(l, c->segment != NULL ? c->segment->next_offset : offset);
     if (c->segment == NULL || e != ERR_NONE)
         return e;
-    mutex_lock(&l->opening);
 
-    bool alone = claim(l, c);
+    bool in_place;
 
-    if (alone)
-        e = cut_in_place(l, c, why);
-    mutex_unlock(&l->opening);
-    *renamed = *renamed || !alone;
-    if (!alone)
+    e = try_in_place(l, c, &in_place, why);
+    *renamed = *renamed || !in_place;
+    if (!in_place)
         e = cut_by_copy(l, c, why);
     if (e == ERR_NONE)
         set_cut_end(l, offset);

@@ -535,6 +535,7 @@ static enum err recover_tail(struct recovery *r, struct segment *s, struct file 
     if (!s->dirty)
         return ERR_NONE;
     s->file = file_ref(f); /* stays open until it is synced */
+    s->unwritten_bytes = s->size_bytes - MIN(w.unsynced, s->size_bytes);
     return write_again(r, f, w.unsynced, s->size_bytes);
 }
 

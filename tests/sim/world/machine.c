@@ -16,6 +16,7 @@
 #define QUORUM_PORT      9093
 #define DATA_DIR         "/data"
 #define OVERRIDES_MAX    64
+#define WRITE_BACK_UNIT  1024                /* a few batches */
 #define GROUP_PART_BYTES 150                 /* about one member's record */
 #define QUEUED_BYTES     ((int64_t)64 << 20) /* queued.max.request.bytes=-1 */
 #define OWN_OVERRIDES    8
@@ -145,6 +146,7 @@ static enum err boot(struct incarnation *i, struct errmsg *why)
                              .raft_disk_ctx = i,
                              .features = i->features,
                              .group_part_bytes = m->o.number % 2 == 1 ? GROUP_PART_BYTES : 0,
+                             .write_back_unit_bytes = m->o.number % 3 > 0 ? WRITE_BACK_UNIT : 0,
                              .on_ready = on_ready,
                              .on_failed = on_failed,
                              .on_stopped = on_stopped,

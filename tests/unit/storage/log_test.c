@@ -666,7 +666,8 @@ static void gaps_begin_new_segments(void **state)
         assert_int_equal(log_fixture_read(f, batches[i].offset, batches[i].offset + 1, 1000), 1);
 }
 
-/* H10: truncation makes a new file; what was being read stays as it was. */
+/* H10: if a response is still held, truncation makes a new file and the response stays as it was.
+ */
 static void truncation_keeps_what_is_being_read(void **state)
 {
     struct log_fixture *f = *state;
@@ -756,6 +757,7 @@ static void what_nobody_has_read_is_cut_in_place(void **state)
     struct stat st[2];
     char path[1024], name[SEGMENT_NAME_SIZE];
 
+    f->t.disk.detach = NULL; /* so a truncation of bytes that were read copies the segment */
     for (int seen = 0; seen < 2; seen++) {
         while (log_end_offset(f->log) < 120)
             assert_int_equal(log_fixture_append(f, .records = 2, .producer_id = 7,
@@ -824,6 +826,7 @@ static void a_second_cut_knows_what_was_handed_out(void **state)
     char path[1024];
     struct stat st[3];
 
+    f->t.disk.detach = NULL; /* so a truncation of bytes that were read copies the segment */
     for (int i = 0; i < 50; i++)
         assert_int_equal(log_fixture_append(f, .records = 1), ERR_NONE);
     assert_int_equal(log_fixture_read(f, 0, 30, 1 << 20), 30);
@@ -859,6 +862,7 @@ static void a_cut_on_a_full_disk_leaves_no_hole(void **state)
     for (int i = 0; i < 300; i++)
         assert_int_equal(log_fixture_append(f, .producer_id = 7, .sequence = i), ERR_NONE);
     assert_int_equal(log_fixture_read(f, 0, INT64_MAX, 1000), 300); /* so it cuts by a copy */
+    f->t.disk.detach = NULL;
 
     int end = (int)f->log->segments[0]->next_offset;
 
