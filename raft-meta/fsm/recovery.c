@@ -152,6 +152,7 @@ static void reset_partition(struct recovering *r, const struct topic_image *t, i
     p.partition_epoch = jump_epoch(r, p.partition_epoch);
     p.leader_recovery = LEADER_RECOVERED;
     p.durable = false;
+    p.removal_offset = 0; /* the lost voters may have reset it, by an unclean election (R14) */
     image_put_partition(r->image, &t->id, index, &p);
 }
 

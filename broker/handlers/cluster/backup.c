@@ -3,8 +3,10 @@
 
 #include <stdlib.h>
 
+#include "broker/context/backup_slot.h"
 #include "broker/context/node_context.h"
 #include "broker/network/authorize.h"
+#include "broker/network/request_audit.h"
 #include "broker/network/worker.h"
 #include "meta_snapshot.pb-c.h"
 #include "protocol/wire/own_tags.h"
@@ -12,18 +14,6 @@
 #include "raft-meta/image/image_edit.h"
 
 #define REQUEST_BYTES_MAX 64
-
-struct backup_slot {
-    struct mutex lock;
-    uint64_t transfer GUARDED_BY(lock); /* 0: the slot is free */
-    uint64_t idle_since_ns GUARDED_BY(lock);
-    bool is_held GUARDED_BY(lock);
-    /* The thread that has set `is_held` owns the rest. */
-    struct image *image;
-    struct snapshot_plan *plan;
-    uint64_t term;
-    bool is_stale;
-};
 
 /* One request. */
 struct backup_call {
@@ -33,66 +23,6 @@ struct backup_call {
     uint32_t part;
     bool allow_stale;
 };
-
-/* ---- the slot ---- */
-
-struct backup_slot *backup_slot_new(struct env *env)
-{
-    struct backup_slot *s = xcalloc(1, sizeof *s);
-
-    mutex_init(&s->lock, env);
-    return s;
-}
-
-/* Holds the slot if it has the transfer `expected`, which then becomes `next`. */
-static bool hold(struct backup_slot *s, uint64_t expected, uint64_t next)
-{
-    mutex_lock(&s->lock);
-
-    bool ok = !s->is_held && s->transfer == expected;
-
-    if (ok) {
-        s->is_held = true;
-        s->transfer = next;
-    }
-    mutex_unlock(&s->lock);
-    return ok;
-}
-
-static void release(struct backup_slot *s, bool ends_transfer, uint64_t now_ns)
-{
-    if (ends_transfer && s->plan != NULL) {
-        snapshot_plan_free(s->plan);
-        image_unref(s->image);
-        s->plan = NULL;
-    }
-    mutex_lock(&s->lock);
-    s->is_held = false;
-    s->idle_since_ns = now_ns;
-    if (ends_transfer)
-        s->transfer = 0;
-    mutex_unlock(&s->lock);
-}
-
-void backup_slot_free(struct backup_slot *s)
-{
-    release(s, true, 0);
-    mutex_deinit(&s->lock);
-    free(s);
-}
-
-void backup_slot_tick(struct backup_slot *s, uint64_t now_ns)
-{
-    mutex_lock(&s->lock);
-
-    uint64_t idle = now_ns >= s->idle_since_ns + BACKUP_IDLE_NS ? s->transfer : 0;
-
-    mutex_unlock(&s->lock);
-    if (idle != 0 && hold(s, idle, idle))
-        release(s, true, now_ns);
-}
-
-/* ---- requests ---- */
 
 static bool put_response(struct request *r, MetaBackupResponse *m)
 {
@@ -177,7 +107,7 @@ static void encode_part(struct request *r)
     bool goes_on = put_response(r, &m) && m.error == 0 && call->part + 1 < m.part_count;
 
     free(part.bytes);
-    release(s, !goes_on, env_now_ns(r->home->env));
+    backup_slot_release(s, !goes_on, env_now_ns(r->home->env));
 }
 
 static void on_barrier(struct barrier_wait *w)
@@ -189,12 +119,14 @@ static void on_barrier(struct barrier_wait *w)
     call->transfer = env_random_u64(r->home->env) | 1;
     if ((w->err != ERR_NONE && !call->allow_stale) || r->conn == NULL) {
         refuse(r, ERR_REQUEST_TIMED_OUT);
-    } else if (!hold(s, 0, call->transfer)) {
+    } else if (!backup_slot_hold(s, 0, call->transfer)) {
         refuse(r, ERR_THROTTLING_QUOTA_EXCEEDED);
     } else {
         s->is_stale = w->err != ERR_NONE;
         log_info(r->home->logger, "node", "sending a backup of the metadata to %s",
                  request_peer(r));
+        request_audit_change(r, ACL_CLUSTER_ACTION, ACL_CLUSTER, ACL_CLUSTER_NAME, 0,
+                             "back up the metadata");
         request_on_pool(r, JOB_REQUEST, encode_part, request_send);
     }
 }
@@ -244,7 +176,7 @@ void backup_and_send(struct request *r)
                                               .loop = r->worker->loop,
                                               .done = on_barrier};
         raft_node_barrier(r->home->raft, &call->barrier);
-    } else if (hold(r->home->backup_slot, call->transfer, call->transfer)) {
+    } else if (backup_slot_hold(r->home->backup_slot, call->transfer, call->transfer)) {
         request_on_pool(r, JOB_REQUEST, encode_part, request_send);
     } else {
         refuse(r, ERR_SNAPSHOT_NOT_FOUND);

@@ -16,15 +16,7 @@
 
 #include "broker/network/request.h"
 
-#define BACKUP_IDLE_NS    UINT64_C(15000000000)
 #define BACKUP_BARRIER_NS UINT64_C(5000000000)
-
-struct backup_slot;
-
-struct backup_slot *backup_slot_new(struct env *env);
-void backup_slot_free(struct backup_slot *s);
-/* Ends a transfer whose client has gone away. */
-void backup_slot_tick(struct backup_slot *s, uint64_t now_ns);
 
 bool backup_is_requested(const struct request *r);
 /* Sends the response, which is complete but for this tag. */

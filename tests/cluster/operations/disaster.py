@@ -370,6 +370,7 @@ def part_restore(binary, _):
         c.create("t", replicas=[[4, 5]], configs={"retention.ms": -1})
         c.create("moved", replicas=[[4]])
         write(c, "t", b"a", b"b")
+        c.create("again", replicas=[[4]])
         write(c, "moved", b"m")
         fill(c)
         admin(c.nodes[4], f"metadata backup {backup}")
@@ -377,6 +378,9 @@ def part_restore(binary, _):
         write(c, "t", b"c")
         c.create("newer", replicas=[[5]])
         write(c, "newer", b"n")
+        admin(c.nodes[4], "topic delete again --yes")
+        c.create("again", replicas=[[4]])
+        write(c, "again", b"second topic")
         c.ask(lambda conn: wire.alter_reassignments(conn, {("moved", 0): [5]}))
         wait_for_replicas(c, "moved", [5])
         lost = counters(c, "t")
@@ -387,7 +391,7 @@ def part_restore(binary, _):
         words = ["metadata", "backup", rescued, "--bootstrap", c.nodes[4].bootstrap]
         attempt = subprocess.Popen([binary, *words], stderr=subprocess.PIPE, text=True)
         text = admin(c.nodes[5], f"metadata backup {rescued}2 --allow-stale --json")
-        check('"topics": 3' in text and '"stale": true' in text, "a broker's image can be rescued", text)
+        check('"topics": 4' in text and '"stale": true' in text, "a broker's image can be rescued", text)
         text = attempt.communicate(timeout=PATIENCE)[1]
         check(attempt.returncode == 1 and "--allow-stale" in text and not rescued.exists(), "but only on request", text)
 
@@ -405,6 +409,8 @@ def part_restore(binary, _):
         check(all(now[name] > lost[name] for name in lost), "no counter is used again", (lost, now))
         (newer,), (moved,) = strays(c.nodes[5], "newer"), strays(c.nodes[5], "moved")
         check(newer.name in c.nodes[5].log_since_start(), "the broker keeps and reports what the backup does not know")
+        kept = [log.read_bytes() for stray in strays(c.nodes[4], "again") for log in stray.glob("*.log")]
+        check(any(b"second topic" in log for log in kept), "a newer topic of the same name is kept")
 
         c.create("newer", replicas=[[5]])
         c.ask(lambda conn: wire.alter_reassignments(conn, {("moved", 0): [5]}))
@@ -470,6 +476,7 @@ def part_files(binary, _):
     with Cluster(nodes=1, fluxmq=binary, properties=FAST) as c, tempfile.TemporaryDirectory() as name:
         folder, node = Path(name), c.nodes[1]
         site, backup = Day(binary, c, folder), folder / "backup"
+        c.properties["audit.log"] = folder / "audit"
         site.start_node(1, "a")
         wait_for_ready_route(node)
         (folder / "secret").write_text(site.passwords["operator"])
@@ -481,6 +488,7 @@ def part_files(binary, _):
         backup.write_text("an older backup")
         p = site.attempt("operator", f"metadata backup {backup}")
         check(p.returncode == 0 and backup.stat().st_mode & 0o777 == 0o600, "it writes a private file", p.stderr)
+        patiently(lambda: "back up the metadata" in (folder / "audit").read_text(), PATIENCE)
         p = site.attempt("operator", f"metadata backup {folder}")
         check(p.returncode == 1 and "not a regular file" in p.stderr, "it replaces only a file", p.stderr)
         acls = site.attempt("admin", "acl list").stdout

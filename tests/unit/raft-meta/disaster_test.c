@@ -104,11 +104,17 @@ static void every_counter_jumps_even_without_a_clock(void **state)
     image_set_next_producer_id(edit(m), 5000);
 
     struct partition_image before = *partition_of(m, "t", 0);
+    struct uuid id = image_topic(m->image, STR_LIT("t"))->id;
+
+    before.removal_offset = 50;
+    image_put_partition(edit(m), &id, 0, &before);
+
     int32_t shard_epoch = image_groups(m->image)->shards[0].epoch;
     uint64_t index = m->index, far = (uint64_t)RECOVERY_EPOCH_JUMP * 1000000;
     struct recovery r = recover(m, on_node_1(0));
     const struct partition_image *p = partition_of(m, "t", 0);
 
+    assert_int_equal(p->removal_offset, 0);
     assert_int_equal(r.term, 9 + RECOVERY_EPOCH_JUMP);
     assert_int_equal(raft_id_generation(r.raft_id), 1);
     assert_int_equal(image_index(m->image), index + far);
