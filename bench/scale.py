@@ -165,7 +165,7 @@ def open_idle_connection(b, number, requests):
 def measure_connections(report, binary, count):
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
-    if limit < count + 100:
+    if limit * 0.6 < count:  # a node gives clients about two thirds
         raise SystemExit("a descriptor limit of %d is too low for %d connections" % (limit, count))
     body = wire.Writer(True).string("scale").string("1").tags().bytes()
     requests = (wire.encode_request(wire.API_VERSIONS, 3, 1, body), metadata_frame("idle", 2))

@@ -27,9 +27,7 @@ struct node_options {
     /* What this software says that it knows; NULL: supported_features. Older software has lower
      * levels: the simulator runs some beside this one. */
     const struct supported_feature *features;
-    /* How many the process may have; connections get three quarters at most, beside
-     * max.connections, so that a flood of them takes none from partitions and quorum. 0: no limit
-     */
+    /* The limit of the process, which protocol/base/descriptors.h divides. 0: no limit. */
     int64_t descriptors;
     /* A group's decision that is larger goes to the quorum in parts of this size. 0: the default.
      * The simulator sets a small size, so that its small groups take that path. */
