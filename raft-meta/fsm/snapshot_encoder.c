@@ -69,7 +69,7 @@ static bool plan_record(void *ctx, const MetaSnapshotRecord *r, struct snapshot_
 
     size_t end = w->chunk.size + LENGTH_SIZE + length;
 
-    if (end > w->capacity) {
+    if (w->chunk.bytes == NULL || end > w->capacity) {
         w->capacity = MAX(MIN(2 * w->capacity, (size_t)CHUNK_BYTES_MAX), end + 4096);
         w->chunk.bytes = xrealloc(w->chunk.bytes, w->capacity);
     }

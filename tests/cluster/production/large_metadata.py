@@ -13,7 +13,6 @@ as much in memory as in a snapshot. Give --memory-ratio for such a run.
 
 import argparse
 import itertools
-import os
 import sys
 import threading
 import time
@@ -69,9 +68,10 @@ class Commits:
 
 def newest_snapshot(broker):
     """Returns its index and its size."""
-    files = [p for p in (Path(broker.log_dirs[0]) / "fluxmq-raft").glob("snapshot-*.meta")]
-    newest = max(files, key=lambda p: int(p.name.split("-")[2]))
-    return int(newest.name.split("-")[2]), os.path.getsize(newest.with_suffix(""))
+    names = set((Path(broker.log_dirs[0]) / "fluxmq-raft").glob("snapshot-*"))
+    complete = [p for p in names if p.with_name(p.name + ".meta") in names]
+    newest = max(complete, key=lambda p: int(p.name.split("-")[2]))
+    return int(newest.name.split("-")[2]), newest.stat().st_size
 
 
 def check_memory(cluster, stored, ratio, when):
@@ -85,7 +85,8 @@ def put_behind_relays(cluster):
     relays = {i: Relay(node.controller_port) for i, node in cluster.nodes.items()}
     cluster.properties["controller.quorum.voters"] = ",".join(f"{i}@127.0.0.1:{r.port}" for i, r in relays.items())
     for i, node in cluster.nodes.items():
-        node.properties["advertised.listeners"] = f"PLAINTEXT://{node.bootstrap},CONTROLLER://127.0.0.1:{relays[i].port}"
+        controller = f"CONTROLLER://127.0.0.1:{relays[i].port}"
+        node.properties["advertised.listeners"] = f"PLAINTEXT://{node.bootstrap},{controller}"
     return relays.values()
 
 
