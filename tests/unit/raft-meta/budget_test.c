@@ -376,7 +376,7 @@ static void add_scattered_offsets(struct group_table *t)
 
     for (uint8_t k = 1; k < 200; k++)
         group_table_put_offset(t, group_table_make(t, STR_LIT("scattered")),
-                               &(struct topic_partition){{{k}}, INT32_MAX}, &longest);
+                               &(struct topic_partition){{{k}}, 1 << 30}, &longest);
 }
 
 /* The snapshot repeats the group's id before each of these records. */
@@ -421,7 +421,7 @@ static void usage_covers_the_snapshot_and_depends_only_on_the_content(void **sta
 
     group_table_remove_offset(groups, STR_LIT("scattered"), &(struct topic_partition){{{1}}, -1});
     group_table_remove_offset(groups, STR_LIT("scattered"),
-                              &(struct topic_partition){{{2}}, INT32_MAX});
+                              &(struct topic_partition){{{2}}, 1 << 30});
     group_table_remove_record(groups, (struct str){text, sizeof text},
                               (struct bytes){(const uint8_t *)"\1", 1});
     add_records(groups, (struct str){text, sizeof text}, 1, 5000);
