@@ -15,6 +15,9 @@ static const uint64_t backlog_limit_units[WRITE_BACK_QUEUES] = {
 /* Recovery reads and rewrites what lies above the recovery point, so a busy log is synced sooner
  * than by the clock. */
 #define SYNC_AFTER_UNITS 128
+/* Before a sync of the file system, an incomplete unit is written back if it has this share of a
+ * unit. A wait for each of thousands of tiny logs would cost more than it saves. */
+#define TAIL_SHARE_OF_UNIT 16
 
 static uint64_t unit_of(const struct log *l)
 {
@@ -185,8 +188,17 @@ enum err log_write_back_sync(struct log *l, struct file *f, uint64_t size, struc
     return e;
 }
 
-/* Writes back the oldest piece of the log's backlog, and returns its size. */
-static uint64_t write_oldest_piece(struct log *l)
+static bool has_large_tail(const struct log *l) REQUIRES(l->lock)
+{
+    const struct segment *s = log_active(l);
+
+    return s != NULL && s->file != NULL && is_writable(l) &&
+           s->unwritten_bytes >= unit_of(l) / TAIL_SHARE_OF_UNIT;
+}
+
+/* Writes back the oldest piece of the log's backlog, and returns its size. If `with_tail` is set
+ * and there is no backlog, that piece is the incomplete unit at the log's end. */
+static uint64_t write_next_piece(struct log *l, bool with_tail)
 {
     struct errmsg why = {""};
     struct segment *s;
@@ -194,10 +206,13 @@ static uint64_t write_oldest_piece(struct log *l)
 
     mutex_lock(&l->sync_lock);
     mutex_lock(&l->lock);
-    (void)find_backlog(l, &s);
+    bool is_tail = find_backlog(l, &s) == 0 && with_tail && has_large_tail(l);
+
+    if (is_tail)
+        s = log_active(l);
 
     struct file *f = s != NULL ? file_ref(segment_ref(s)->file) : NULL;
-    uint64_t end = s != NULL ? backlog_end(l, s) : 0;
+    uint64_t end = s == NULL ? 0 : is_tail ? s->size_bytes : backlog_end(l, s);
 
     mutex_unlock(&l->lock);
     if (s != NULL) {
@@ -220,7 +235,7 @@ static void write_whole_backlog(struct log *l)
 
     mutex_unlock(&l->lock);
     while (left > 0) {
-        uint64_t size = write_oldest_piece(l);
+        uint64_t size = write_next_piece(l, false);
 
         left = size > 0 ? left - MIN(left, size) : 0;
     }
@@ -233,6 +248,7 @@ void log_dir_write_back_all(struct log_dir *d)
 
     for (size_t i = 0; i < log_count; i++) {
         write_whole_backlog(active[i]);
+        (void)write_next_piece(active[i], true);
         log_unref(active[i]);
     }
     free(active);
@@ -267,7 +283,7 @@ static void serve(struct log *l)
     mutex_unlock(&l->lock);
     if (syncing)
         return;
-    (void)write_oldest_piece(l);
+    (void)write_next_piece(l, false);
     mutex_lock(&l->lock);
     bool sync = l->write_back.unsynced_bytes >= SYNC_AFTER_UNITS * unit_of(l) && !l->stopping;
 

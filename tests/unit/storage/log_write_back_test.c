@@ -293,6 +293,32 @@ static void a_clean_stop_goes_piece_by_piece(void **state)
     assert_true(log_manager_started_clean(x->f.manager));
 }
 
+static enum err expect_nothing_unwritten(struct file *file, struct errmsg *why)
+{
+    struct fixture *x = fixture_of(file->env);
+
+    (void)why;
+    for (int i = 0; i < x->log_count; i++)
+        assert_int_equal(unwritten(x->logs[i]), 0);
+    drop_logs(x);
+    return ERR_NONE;
+}
+
+/* No log has a backlog, but together they have much more than a piece. */
+static void many_small_logs_are_written_back_before_one_sync_of_all(void **state)
+{
+    struct fixture *x = *state;
+    struct file *lock_file = dir_of(x)->lock_file;
+
+    for (int i = 0; i < 40; i++)
+        (void)fill(x, add_log(x), UNIT / 2, false);
+    x->f.broken = *lock_file->ops;
+    x->f.broken.sync_all = expect_nothing_unwritten;
+    lock_file->ops = &x->f.broken;
+    log_fixture_close(&x->f);
+    assert_int_equal(x->log_count, 0);
+}
+
 /* Recovery writes the unsynced records once more (S3). */
 static void what_recovery_rewrites_goes_piece_by_piece(void **state)
 {
@@ -480,6 +506,7 @@ int main(void)
         TEST(many_logs_and_rolled_segments_are_written_back),
         TEST(a_sync_of_a_backlog_goes_piece_by_piece),
         TEST(a_clean_stop_goes_piece_by_piece),
+        TEST(many_small_logs_are_written_back_before_one_sync_of_all),
         TEST(what_recovery_rewrites_goes_piece_by_piece),
         TEST(a_busy_log_is_synced_and_checkpointed_early),
         TEST(a_failed_write_back_is_final),
