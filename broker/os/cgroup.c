@@ -124,10 +124,10 @@ static int64_t limit_in_mount(const struct query *q, const struct mount *m, cons
     if (strncmp(group, m->root, root_length) != 0 || strncmp(group, "/..", 3) == 0)
         return INT64_MAX; /* the mount does not show this group */
     group += root_length;
-    if ((group[0] != '/' && group[0] != '\0') || top_length + strlen(group) >= sizeof directory)
+    if ((group[0] != '/' && group[0] != '\0') ||
+        snprintf(directory, sizeof directory, "%s%s", m->directory,
+                 strcmp(group, "/") == 0 ? "" : group) >= (int)sizeof directory)
         return INT64_MAX;
-    (void)snprintf(directory, sizeof directory, "%s%s", m->directory,
-                   strcmp(group, "/") == 0 ? "" : group);
     for (char *end = strchr(directory, '\0'); end != NULL;
          end = strrchr(directory + top_length, '/')) {
         int64_t limit;

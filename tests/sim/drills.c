@@ -10,7 +10,7 @@
 
 #define OUTAGES         3
 #define CALM_NS         SIM_S(3)
-#define SLOW_CALM_NS    SIM_S(20) /* the first calm on slow disks, which must see background syncs */
+#define SLOW_CALM_NS    SIM_S(20) /* the first calm on slow disks; it spans background syncs */
 #define MEASURE_NS      SIM_S(5)
 #define BANDWIDTH_LEAST (UINT64_C(256) << 10) /* so that no single batch takes long */
 /* Commits are frequent only while a node returns, because each costs real time. */
