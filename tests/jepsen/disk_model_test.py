@@ -94,7 +94,7 @@ class DiskModel(unittest.TestCase):
         self.assertEqual(self.disk.counters().syncs, 1)
 
     def test_only_clean_pages_become_cold(self):
-        self.do("os.write(a, bytes(MIB)); os.write(b, bytes(MIB)); os.fsync(a)")
+        self.do("os.write(a, bytes(2 * MIB)); os.write(b, bytes(MIB)); os.fsync(a)")
         self.disk.evict()
         self.assertEqual(self.do("os.pread(b, MIB, 0)").cold_reads, 0)
         self.do("os.preadv(a, [bytearray(1)], 0, os.RWF_NOWAIT)", "BlockingIOError")

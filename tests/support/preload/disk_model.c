@@ -599,7 +599,8 @@ void disk_read(const struct stat *file, uint64_t from, uint64_t to)
     sleep_for_setting(&disk.control->read_ns);
     enter();
 
-    uint64_t bytes = MIN(bring_into_cache(file_of(file), from, to), (uint64_t)file->st_size);
+    uint64_t cold_bytes = bring_into_cache(file_of(file), from, to);
+    uint64_t bytes = MIN(cold_bytes, (uint64_t)file->st_size);
 
     disk.read_queued_bytes += bytes;
     disk.control->read_bytes += bytes;
