@@ -14,13 +14,14 @@ import sys
 import time
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from jepsen import run
 from jepsen.faults import catalogue
 from jepsen.faults.fault import eventually
 from jepsen.interface import Workload
 from jepsen.profile import options as profile_options
-from jepsen.profile.background import BUSY_PARTITIONS
+from jepsen.profile.background import BUSY_PARTITIONS, BUSY_VALUE_BYTES
 from jepsen.profile.session import ProfileSession
 from jepsen.runner import session
 from jepsen.runner.plan import BUSY_TOPIC, Plan
@@ -30,6 +31,7 @@ from tests.support.harness import kafka_wire as wire
 
 KILLS = "kill:raft-leader,kill:leader,kill:random"
 CATCH_UP_SHARE = 0.35  # of the disk's bandwidth: a move may copy this much faster than its partition grows
+MOVED_S = 5  # a busy partition holds so many seconds of records when its move begins
 SETTLE_S = 2  # between two disturbances, so that each pause is charged to one of them
 
 
@@ -52,6 +54,13 @@ class ProductionSession(ProfileSession):
             except subprocess.TimeoutExpired:
                 return False
 
+    def delete_old_records(self, index: int, connection: Any) -> None:
+        """A move could not catch up from cold records: the leader's disk has about as much bandwidth left as the
+        partition grows."""
+        end = wire.list_offsets(connection, [(BUSY_TOPIC, [(index, wire.LATEST)])])[BUSY_TOPIC, index][2]
+        kept = round(MOVED_S * self.profile.load_mb_per_s * 1e6 / BUSY_PARTITIONS / BUSY_VALUE_BYTES)
+        wire.delete_records(connection, [(BUSY_TOPIC, [(index, max(0, end - kept))])])
+
     def move_busy_partition(self, index: int) -> bool:
         """Replaces its leader, which is the hardest move, with a broker that has no vote."""
         nodes, key = self.nodes, (BUSY_TOPIC, index)
@@ -64,6 +73,7 @@ class ProductionSession(ProfileSession):
         if not (self.command("config", "set", "--cluster", *rates)
                 and self.command("config", "set", "--topic", BUSY_TOPIC, *(f"{name}=*" for name in lists))):
             return False
+        nodes.ask(partial(self.delete_old_records, index), [before.leader])
         nodes.ask(lambda connection: wire.alter_reassignments(connection, {key: target}))
         return (eventually(lambda: list(nodes.partitions([BUSY_TOPIC])[key].replicas) == target, self.plan.patience_s)
                 and self.command("config", "delete", "--topic", BUSY_TOPIC, *lists))
