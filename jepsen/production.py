@@ -67,16 +67,15 @@ class ProductionSession(ProfileSession):
         before = nodes.partitions([BUSY_TOPIC])[key]
         observers = [i for i in nodes.ids if i not in nodes.voters]
         target = [observers[index % len(observers)], *(i for i in before.replicas if i != before.leader)]
-        sides = ("leader", "follower")
-        rates = [f"{side}.replication.throttled.rate={self.throttle}" for side in sides]
-        lists = [f"{side}.replication.throttled.replicas" for side in sides]
-        if not (self.command("config", "set", "--cluster", *rates)
-                and self.command("config", "set", "--topic", BUSY_TOPIC, *(f"{name}=*" for name in lists))):
+        # A throttle on the leader's side would be used up by the followers that are in sync.
+        rate, replicas = "follower.replication.throttled.rate", "follower.replication.throttled.replicas"
+        if not (self.command("config", "set", "--cluster", f"{rate}={self.throttle}")
+                and self.command("config", "set", "--topic", BUSY_TOPIC, f"{replicas}={index}:{target[0]}")):
             return False
         nodes.ask(partial(self.delete_old_records, index), [before.leader])
         nodes.ask(lambda connection: wire.alter_reassignments(connection, {key: target}))
         return (eventually(lambda: list(nodes.partitions([BUSY_TOPIC])[key].replicas) == target, self.plan.patience_s)
-                and self.command("config", "delete", "--topic", BUSY_TOPIC, *lists))
+                and self.command("config", "delete", "--topic", BUSY_TOPIC, replicas))
 
     def move(self, index: int) -> float | None:
         self.say(f"Moving {BUSY_TOPIC}-{index} away from its leader.")
