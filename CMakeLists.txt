@@ -226,6 +226,8 @@ if(FLUXMQ_TESTS)
             "TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/support/tsan.supp")
     endforeach()
 
+    target_link_options(raft_guard_test PRIVATE -Wl,--wrap=raft_barrier)
+
     file(GLOB FUZZ CONFIGURE_DEPENDS tests/fuzz/*_fuzz.c)
     foreach(source ${FUZZ})
         get_filename_component(name ${source} NAME_WE)

@@ -520,8 +520,9 @@ static void lost_snapshot_is_told(void **state)
     assert_int_equal(f->send_status, RAFT_NOCONNECTION);
 }
 
-/* The library's barrier, which a leader begins with (G2). */
-int raft_barrier(struct raft *r, struct raft_barrier *request, raft_barrier_cb cb)
+/* The linker puts this in the place of the library's barrier, which a leader begins with (G2). */
+int __wrap_raft_barrier(struct raft *r, struct raft_barrier *request, raft_barrier_cb cb);
+int __wrap_raft_barrier(struct raft *r, struct raft_barrier *request, raft_barrier_cb cb)
 {
     (void)r;
     (void)request;
