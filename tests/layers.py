@@ -44,7 +44,7 @@ ARROWS = {
         "controller": ["transport", "fsm", "image"],
         "libraft": ["transport", "fsm", "image"],
         "transport": ["fsm"],
-        "fsm": ["image"],
+        "fsm": ["groups", "image"],
         "groups": ["image"],
         "image": [],
     },

@@ -74,6 +74,24 @@ static bool read_identity(struct cli_recover *r, struct errmsg *why)
     return true;
 }
 
+/* A recovery from this log would replace the recovered cluster, and all that it has stored since.
+ */
+static bool check_not_superseded(const struct cli_recover *r, struct errmsg *why)
+{
+    char path[PATH_MAX];
+
+    path_in(r, "fluxmq-raft." SUPERSEDED_NOTE, path);
+    if (access(path, F_OK) != 0)
+        return true;
+    errmsg_set(
+        why,
+        "the cluster was already recovered without this voter, so its metadata log is "
+        "obsolete. Let the node rejoin (see docs/disaster-recovery.md). Only if the recovered "
+        "cluster is lost too, remove %s and repeat this command",
+        path);
+    return false;
+}
+
 static bool read_base(struct cli_recover *r, struct errmsg *why)
 {
     struct errmsg problem = {""};
@@ -83,6 +101,8 @@ static bool read_base(struct cli_recover *r, struct errmsg *why)
         r->base.report.term = r->backup->term;
         return true;
     }
+    if (!check_not_superseded(r, why))
+        return false;
 
     enum err e = raft_rebuild_replay(r->env, r->raft_dir, &r->base, &problem);
 
@@ -150,7 +170,8 @@ bool cli_recover_plan(struct cli_recover *r, struct errmsg *why)
                                  .term = r->base.report.term,
                                  .generation = raft_rebuild_noted_generation(r->env, r->raft_dir),
                                  .unix_ms = env_unix_ms(r->env),
-                                 .other_voters_are_lost = r->backup == NULL};
+                                 .other_voters_are_lost = r->backup == NULL,
+                                 .pauses_cleanup = r->backup != NULL};
 
     return recovery_make(r->base.image, &o, &r->result, why) == ERR_NONE;
 }
@@ -182,7 +203,7 @@ static void print_kept(const struct image *i, FILE *out)
     fprintf(out,
             "  It keeps the metadata up to index %" PRIu64 ", with all configs and quotas:\n"
             "    topics: %d, partitions: %" PRId64 ", groups with their offsets: %" PRId64
-            ", users: %d, ACLs: %d\n",
+            ", SCRAM credentials: %d, ACLs: %d\n",
             image_index(i), image_topic_count(i), image_partition_count(i), group_count,
             (int)user_table_count(image_users(i)), (int)acl_table_count(image_acls(i)));
 }
@@ -251,6 +272,20 @@ static void print_transactions(const struct image *i, FILE *out)
                 ongoing);
 }
 
+static void print_newer_log(const struct cli_recover *r, FILE *out)
+{
+    struct raft_files_options o = {.env = r->env, .dir = r->raft_dir};
+    struct raft_files_report present;
+    struct errmsg ignored;
+
+    if (r->backup != NULL && raft_files_check(&o, &present, &ignored) == ERR_NONE &&
+        MAX(present.last_index, present.snapshot_index) > image_index(r->base.image))
+        fprintf(out,
+                "  The newer metadata in this directory, up to index %" PRIu64 ". To keep it, run "
+                "`fluxmq repair --sole-voter` instead.\n",
+                MAX(present.last_index, present.snapshot_index));
+}
+
 void cli_recover_print_plan(const struct cli_recover *r, FILE *out)
 {
     const struct raft_files_report *report = &r->base.report;
@@ -260,6 +295,8 @@ void cli_recover_print_plan(const struct cli_recover *r, FILE *out)
     print_voters(r, out);
     print_kept(r->base.image, out);
     fputs("  Each partition elects the replica with the longest log.\n", out);
+    if (r->backup != NULL)
+        fputs("  Retention and compaction are paused until you remove log.cleanup.paused.\n", out);
     if (raft_rebuild_has_files(r->env, r->raft_dir))
         fprintf(out, "  The present metadata log is kept as %s.before-*.\n", r->raft_dir);
     fprintf(out,
@@ -273,9 +310,12 @@ void cli_recover_print_plan(const struct cli_recover *r, FILE *out)
     if (report->corrupt_count > 0)
         fprintf(out, "  Metadata behind the damage in %s at offset %" PRIu64 ": %s.\n",
                 report->first.file, report->first.offset, report->first.what);
+    print_newer_log(r, out);
     print_partitions_at_risk(r, out);
     print_transactions(r->base.image, out);
-    fputs("Go on only if a majority of the old voters is lost for good.\n", out);
+    fputs("Go on only if a majority of the old voters is lost for good, and no other node has been "
+          "recovered.\nThe later of two recoveries replaces the earlier one.\n",
+          out);
 }
 
 void cli_recover_print_next_steps(const struct cli_recover *r, FILE *out)
@@ -285,6 +325,10 @@ void cli_recover_print_next_steps(const struct cli_recover *r, FILE *out)
             "brokers.\nThen add voters and replace the lost replicas (see "
             "docs/disaster-recovery.md).\n",
             r->meta.node_id);
+    if (r->backup != NULL)
+        fputs("When each topic's retention and cleanup.policy are right, resume the cleanup:\n"
+              "  fluxmq config delete --cluster log.cleanup.paused\n",
+              out);
 }
 
 /* ---- carrying it out ---- */

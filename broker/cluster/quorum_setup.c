@@ -192,7 +192,7 @@ void quorum_warn_of_non_voters(const struct config *c, const struct image *image
         log_warn(logger, "node",
                  "controller.quorum.voters names nodes that do not vote in the stored quorum: %s. "
                  "The setting adds no voters to a cluster that has already formed. Run "
-                 "`kafka-metadata-quorum.sh add-controller` on each of these nodes, or remove them "
+                 "`fluxmq quorum add-voter` for each of these nodes, or remove them "
                  "from the setting (see docs/operations.md)",
                  ids);
 }

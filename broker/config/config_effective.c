@@ -216,6 +216,11 @@ static void read_compression(struct topic_reader *r, struct topic_settings *out)
     }
 }
 
+static bool is_true(const struct config *c, const struct image *i, const char *key)
+{
+    return str_eq_nocase(config_trim(config_value(c, i, key)), "true");
+}
+
 void config_topic_settings(const struct config *c, const struct image *i, struct str topic,
                            struct topic_settings *out)
 {
@@ -251,6 +256,8 @@ void config_topic_settings(const struct config *c, const struct image *i, struct
         .unclean_leader_election = read_bool(&r, "unclean.leader.election.enable"),
         .max_decompressed_bytes = read_number(&r, "max.decompressed.message.bytes"),
     };
+    if (is_true(c, i, "log.cleanup.paused"))
+        out->log.retention_ms = out->log.retention_bytes = -1;
     out->compacted = out->log.cleanup_compact;
     out->log_append_time = str_eq_lit(read_text(&r, "message.timestamp.type"), "LogAppendTime");
     read_compression(&r, out);
@@ -258,7 +265,7 @@ void config_topic_settings(const struct config *c, const struct image *i, struct
 
 void config_cleaner(const struct config *c, const struct image *i, struct cleaner_config *out)
 {
-    bool enabled = str_eq_nocase(config_trim(config_value(c, i, "log.cleaner.enable")), "true");
+    bool enabled = is_true(c, i, "log.cleaner.enable") && !is_true(c, i, "log.cleanup.paused");
 
     *out = (struct cleaner_config){
         .threads = enabled ? config_number(c, i, "log.cleaner.threads") : 0,

@@ -360,6 +360,10 @@ const struct config_key config_broker_keys[] = {
           "Default of min.compaction.lag.ms of topics."),
     WORKS("log.cleaner.threads", INT, "1", "[0,]", NULL, DYNAMIC,
           "How many logs are compacted at a time, up to 16."),
+    WORKS(
+        "log.cleanup.paused", BOOLEAN, "false", "", NULL, OURS | DYNAMIC,
+        "While it is true, neither retention nor compaction removes a record. `fluxmq metadata "
+        "restore` sets it for the cluster, because the topics' restored configs may be outdated."),
     WORKS("log.cleanup.policy", LIST, "delete", "list:compact|delete", "cleanup.policy", DYNAMIC,
           "Default of cleanup.policy of topics: delete, compact or both."),
     WORKS("log.dir", LIST, "./fluxmq-data", "", NULL, DEVIATES,

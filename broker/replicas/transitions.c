@@ -7,6 +7,7 @@
 #include "broker/network/worker.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/replicas/follower_token.h"
+#include "broker/config/config_keys.h"
 #include "broker/config/topic_settings_cache.h"
 #include "protocol/base/elapsed.h"
 #include "raft-meta/fsm/feature_levels.h"
@@ -411,6 +412,11 @@ static void carry_out(struct node *n, const struct transition *x)
         set_throttles(n, x->after);
         config_cleaner(n->config, x->after, &cleaner);
         log_manager_configure_cleaner(n->logs, &cleaner);
+        if (str_eq_nocase(config_value(n->config, x->after, "log.cleanup.paused"), "true"))
+            log_warn(n->logger, "node",
+                     "log.cleanup.paused is true, so retention and compaction free no disk space. "
+                     "Remove the setting when the topics' configs are right (see "
+                     "docs/disaster-recovery.md)");
     }
 
     if (x->brokers)

@@ -3,6 +3,7 @@
 
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/fsm_txn.h"
+#include "raft-meta/groups/group_reset.h"
 #include "raft-meta/image/txn_table.h"
 
 #define CLOCK_START_MS   INT64_C(1767225600000) /* 2026-01-01 */
@@ -130,6 +131,23 @@ static void reset_coordinators(struct recovering *r)
         shards[i] = (struct group_shard){.node = -1, .epoch = jump_epoch(r, shards[i].epoch)};
 }
 
+/* The members join again. Offsets expire counting from the time at which a group became empty. */
+static void reset_groups(struct recovering *r)
+{
+    const struct group_table *before = image_groups(r->base);
+    struct group_summary s;
+
+    for (const struct group_image *g = group_table_next(before, STR_NULL); g != NULL;
+         g = group_table_next(before, group_image_id(g))) {
+        if (!group_stored_summary(g, &s))
+            continue;
+        s.generation = jump_epoch(r, MAX(s.generation, 0));
+        if (group_stored_member_count(g) > 0)
+            s.state_ms = image_time_ms(r->base);
+        group_reset(image_edit_groups(r->image), g, s);
+    }
+}
+
 /* ---- rule 2 ---- */
 
 static void reset_partition(struct recovering *r, const struct topic_image *t, int32_t index)
@@ -253,8 +271,12 @@ enum err recovery_make(const struct image *base, const struct recovery_options *
     out->raft_id = replace_voters(&r);
     fence_brokers(&r);
     reset_coordinators(&r);
+    reset_groups(&r);
     reset_partitions(&r);
     replace_producers(&r, s);
+    if (o->pauses_cleanup)
+        image_put_config(r.image, CONFIG_BROKER, STR_EMPTY, STR_LIT("log.cleanup.paused"),
+                         STR_LIT("true"));
     image_set_features_epoch(r.image, (int64_t)index);
     image_set_voters_epoch(r.image, index);
     (void)fsm_finish(s);

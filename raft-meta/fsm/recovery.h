@@ -53,6 +53,8 @@ struct recovery_options {
     /* True: the other voters are lost together with their replicas. False: only their metadata is
      * known to be lost, so partitions wait for their replicas too. */
     bool other_voters_are_lost;
+    /* Sets log.cleanup.paused for the cluster, so that outdated topic configs delete no record. */
+    bool pauses_cleanup;
 };
 
 struct recovery {

@@ -6,6 +6,7 @@
     restore    all dedicated controllers are lost: `metadata backup` and `metadata restore`
     combined   three combined nodes lose their metadata, and one of them its replicas too
     files      backups over TLS and SASL, a backup of many parts, and files that cannot be restored
+    paused     the outdated topic configs of a backup remove no record until the operator allows it
     drill      a backup is restored beside the running cluster
 
     disaster.py --fluxmq build/release/fluxmq [--old BINARY] [PART...]
@@ -20,6 +21,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import time
 from pathlib import Path
 
 from tests.cluster.operations.day import Day
@@ -275,6 +277,8 @@ def part_returning(binary, before):
         c.stop(1)
         c.launch([2])
         check(wait_for_exit(c.nodes[2]) == 2, "an old voter does not start again, even without the survivor")
+        code, text = run(binary, "repair", "--sole-voter", "--yes", data(c.nodes[2]))
+        check(code == 1 and "already recovered" in text, "its obsolete log cannot replace the recovered cluster", text)
 
         for i in (2, 3):
             shutil.move(data(c.nodes[i]) / "fluxmq-raft", c.nodes[i].dir)
@@ -519,6 +523,46 @@ def part_files(binary, _):
         check(all(f == {p: (0, 7) for p in offsets} for f in found), "every offset is restored")
 
 
+def stored_values(c, topic):
+    """Fetches offset by offset, because one Fetch ends with its segment."""
+    found = {}
+    with c.nodes[c.leader(topic)].connect() as conn:
+        for offset in range(3):
+            (response,) = wire.fetch(conn, [(topic, [(0, offset)])])
+            for batch in wire.split_batches(response.records or b""):
+                found[batch.base_offset] = [record[3] for record in wire.decode_records(batch)]
+    return [value for offset in sorted(found) for value in found[offset]]
+
+
+def part_paused(binary, _):
+    properties = {**FAST, "log.retention.check.interval.ms": 100, "log.cleaner.backoff.ms": 100}
+    with Cluster(nodes=1, fluxmq=binary, properties=properties) as c:
+        node, backup = c.nodes[1], Path(c.nodes[1].dir, "backup")
+        outdated = {"expires": "cleanup.policy=delete retention.ms=1000", "compacts": "cleanup.policy=compact"}
+        c.start()
+        for topic, configs in outdated.items():
+            c.create(topic, replication_factor=1, configs={"segment.ms": 1000, "min.cleanable.dirty.ratio": 0})
+            admin(node, f"config set --topic {topic} {configs} --yes")
+        admin(node, f"metadata backup {backup}")
+        values = [b"a", b"b", b"c"]
+        for topic in outdated:
+            admin(node, f"config set --topic {topic} cleanup.policy=delete retention.ms=-1 --yes")
+            for hour, value in enumerate(values):
+                batch = wire.encode_batch([(b"key", value, ())], int(time.time() - 86400 + 3600 * hour) * 1000)
+                ask_leader(c, topic, lambda conn, t=topic, b=batch: wire.produce(conn, t, 0, b))
+        c.stop(1)
+        code, text = run(binary, "metadata", "restore", backup, data(node), "--yes")
+        check(code == 0 and "The newer metadata in this directory" in text, "the plan names a newer log", text)
+        c.start()
+        wait_for_log(node, "log.cleanup.paused is true")
+        time.sleep(3)  # long enough for a cleanup that is not paused
+        for topic in outdated:
+            check(stored_values(c, topic) == values, f"the backup's configs remove no record of '{topic}'")
+        admin(node, "config delete --cluster log.cleanup.paused --yes")
+        patiently(lambda: all(b"a" not in stored_values(c, topic) for topic in outdated), PATIENCE)
+        check(stored_values(c, "compacts")[-1] == b"c", "retention and compaction resume")
+
+
 def part_drill(binary, _):
     with Cluster(fluxmq=binary, properties=FAST) as c, Broker(fluxmq=binary) as drill:
         backup = Path(drill.dir, "backup")
@@ -544,6 +588,7 @@ PARTS = {
     "restore": part_restore,
     "combined": part_combined,
     "files": part_files,
+    "paused": part_paused,
     "drill": part_drill,
 }
 

@@ -4,6 +4,7 @@
 
 #include "raft-meta/fsm/backup_file.h"
 #include "raft-meta/fsm/recovery.h"
+#include "raft-meta/groups/group.h"
 #include "raft-meta/image/txn_table.h"
 #include "raft-meta/libraft/raft_rebuild.h"
 #include "tests/support/c/test_env.h"
@@ -184,6 +185,44 @@ static void open_transactions_abort_and_ids_get_new_producers(void **state)
     assert_false(marker->commit);
     assert_int_equal(marker->producer_id, 3);
     assert_int_equal(marker->serial, 5);
+}
+
+static void store_record(struct meta *m, const char *group, const char *key, const char *value)
+{
+    group_table_put_record(image_edit_groups(edit(m)), str_from(group),
+                           (struct bytes){(const uint8_t *)key, (int32_t)strlen(key)},
+                           (struct bytes){(const uint8_t *)value, (int32_t)strlen(value)});
+}
+
+/* A stored static member would fence the consumer that has taken its instance id since. */
+static void groups_lose_their_members_and_keep_their_type(void **state)
+{
+    struct meta *m = *state;
+    const char *ids[] = {"classic", "consumer"};
+    struct str type;
+    struct arena a;
+
+    /* Generation 5, stable, with the protocol type "connect"; and group epoch 5. */
+    store_record(m, "classic", "g",
+                 "\x08\x05\x10\x03\x1a\x07"
+                 "connect");
+    store_record(m, "classic", "mmember", "\x0a\x03pod");
+    store_record(m, "consumer", "G", "\x08\x05");
+    store_record(m, "consumer", "Mmember", "\x0a\x03pod");
+    (void)recover(m, on_node_1(0));
+    arena_init(&a, 4096);
+    for (size_t i = 0; i < ARRAY_COUNT(ids); i++) {
+        const struct group_image *g = group_table_find(image_groups(m->image), str_from(ids[i]));
+        struct group_summary s;
+
+        assert_int_equal(group_stored_member_count(g), 0);
+        assert_true(group_stored_summary(g, &s));
+        assert_int_equal(s.generation, 5 + RECOVERY_EPOCH_JUMP);
+        assert_int_equal(s.state_ms, image_time_ms(m->image));
+        assert_true(group_stored_protocol_type(g, &a, &type));
+        assert_true(str_eq_lit(type, i == 0 ? "connect" : "consumer"));
+    }
+    arena_deinit(&a);
 }
 
 static void a_lost_dedicated_controller_is_unregistered(void **state)
@@ -441,6 +480,7 @@ int main(void)
         TEST(every_counter_jumps_even_without_a_clock),
         TEST(a_second_restore_of_one_backup_jumps_over_the_first),
         TEST(open_transactions_abort_and_ids_get_new_producers),
+        TEST(groups_lose_their_members_and_keep_their_type),
         TEST(a_lost_dedicated_controller_is_unregistered),
         TEST(unusable_metadata_is_refused),
         TEST(the_survivor_does_not_wait_for_lost_voters),

@@ -1,0 +1,48 @@
+/* raft-meta/groups/group_reset.c -- see group_reset.h. */
+#include "raft-meta/groups/group_reset.h"
+
+#include <stdlib.h>
+
+#include "meta_group.pb-c.h"
+
+static void store_alone(struct group_table *t, struct str id, uint8_t key,
+                        const ProtobufCMessage *m)
+{
+    uint8_t *value = xmalloc(protobuf_c_message_get_packed_size(m) + 1);
+    size_t size = protobuf_c_message_pack(m, value);
+
+    group_table_clear_records(t, id);
+    group_table_put_record(t, id, (struct bytes){&key, 1},
+                           (struct bytes){value, to_int32_checked((int64_t)size)});
+    free(value);
+}
+
+static void reset_classic(struct group_table *t, const struct group_image *stored,
+                          struct group_summary to)
+{
+    uint8_t key = GROUP_RECORD_CLASSIC;
+    struct bytes value = group_image_record(stored, (struct bytes){&key, 1});
+    MetaClassicGroup *before = meta_classic_group__unpack(NULL, (size_t)value.len, value.ptr);
+    MetaClassicGroup empty = META_CLASSIC_GROUP__INIT;
+
+    CHECK(before != NULL);
+    empty.generation = to.generation;
+    empty.state = CLASSIC_EMPTY;
+    empty.state_ms = to.state_ms;
+    empty.protocol_type = before->protocol_type;
+    store_alone(t, group_image_id(stored), key, &empty.base);
+    meta_classic_group__free_unpacked(before, NULL);
+}
+
+void group_reset(struct group_table *t, const struct group_image *stored, struct group_summary to)
+{
+    MetaConsumerGroup empty = META_CONSUMER_GROUP__INIT;
+
+    if (!group_stored_is_consumer(stored)) {
+        reset_classic(t, stored, to);
+        return;
+    }
+    empty.epoch = empty.target_epoch = to.generation;
+    empty.state_ms = to.state_ms;
+    store_alone(t, group_image_id(stored), GROUP_RECORD_CONSUMER, &empty.base);
+}
