@@ -131,7 +131,9 @@ static void reset_coordinators(struct recovering *r)
         shards[i] = (struct group_shard){.node = -1, .epoch = jump_epoch(r, shards[i].epoch)};
 }
 
-/* The members join again. Offsets expire counting from the time at which a group became empty. */
+/* The members join again, and offsets expire counting from the time at which a group became empty.
+ * A group's epoch does not jump: librdkafka takes the first byte of the member epoch as the end of
+ * the member id, so it cannot join with an epoch of 2^24 or more. */
 static void reset_groups(struct recovering *r)
 {
     const struct group_table *before = image_groups(r->base);
@@ -139,11 +141,9 @@ static void reset_groups(struct recovering *r)
 
     for (const struct group_image *g = group_table_next(before, STR_NULL); g != NULL;
          g = group_table_next(before, group_image_id(g))) {
-        if (!group_stored_summary(g, &s))
+        if (group_stored_member_count(g) == 0 || !group_stored_summary(g, &s))
             continue;
-        s.generation = jump_epoch(r, MAX(s.generation, 0));
-        if (group_stored_member_count(g) > 0)
-            s.state_ms = image_time_ms(r->base);
+        s.state_ms = image_time_ms(r->base);
         group_reset(image_edit_groups(r->image), g, s);
     }
 }

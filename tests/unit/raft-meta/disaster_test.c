@@ -217,7 +217,7 @@ static void groups_lose_their_members_and_keep_their_type(void **state)
 
         assert_int_equal(group_stored_member_count(g), 0);
         assert_true(group_stored_summary(g, &s));
-        assert_int_equal(s.generation, 5 + RECOVERY_EPOCH_JUMP);
+        assert_int_equal(s.generation, 5);
         assert_int_equal(s.state_ms, image_time_ms(m->image));
         assert_true(group_stored_protocol_type(g, &a, &type));
         assert_true(str_eq_lit(type, i == 0 ? "connect" : "consumer"));
