@@ -186,20 +186,12 @@ static void hang_up(struct conn *c)
     drop_output(c);
 }
 
-/* Whether closing would lose nothing. After a hang-up, a request under way can finish as an orphan,
- * except for a Produce that has not appended its records yet. */
+/* Whether closing would lose nothing. After a hang-up, a request can finish as an orphan. */
 static bool is_finished(const struct conn *c)
 {
     if (!c->reading_over || c->out.bytes_total > 0)
         return false;
-    list_for_each (n, &c->requests) {
-        const struct request *r = list_entry(n, struct request, node);
-
-        if (!c->hung_up || r->state == REQUEST_QUEUED ||
-            (r->state == REQUEST_STARTED && request_is_produce(r)))
-            return false;
-    }
-    return true;
+    return c->hung_up ? !conn_has_unserved_request(c) : list_empty(&c->requests);
 }
 
 /* ---- sending ---- */
@@ -301,7 +293,7 @@ void conn_request_answered(struct conn *c, const struct request *r)
     c->is_follower = c->is_follower || r->is_from_follower;
     if (r->close_after)
         c->passed = NULL;
-    if (c->frame != NULL) /* it may have waited for this: its silence was ours */
+    if (c->frame != NULL || c->peer_ended) /* it may have waited for this: its silence was ours */
         touch(c);
     gather(c);
     schedule_flush(c);
@@ -349,14 +341,13 @@ static bool supersede(struct conn *c)
     return true;
 }
 
-/* C6: a Fetch that waits for records would delay the requests behind it. Returns whether it ended.
- */
+/* C6, C9: a waiting Fetch would delay later requests and the close. Returns whether it ended. */
 static bool end_long_poll(struct conn *c)
 {
     int before = c->request_count;
     struct request *first;
 
-    if (!c->hung_up || before == 0)
+    if (!(c->hung_up || c->peer_ended) || before == 0)
         return false;
     first = list_entry(list_first(&c->requests), struct request, node);
     if (first->api->key == API_FETCH && first->state == REQUEST_STARTED)
@@ -468,6 +459,8 @@ void conn_request_appended(struct conn *c, struct request *r)
 {
     account(c, -(int64_t)r->frame_bytes); /* the buffer has been given back */
     r->frame_bytes = 0;
+    if (c->peer_ended)
+        touch(c);
     pump(c);
 }
 
@@ -729,7 +722,25 @@ void conn_receive(struct conn *c)
             pump(c);
     }
     if (e == ERR_CLOSED)
-        c->reading_over = true; /* answers under way still go out; then it closes */
+        c->reading_over = c->peer_ended = true; /* C9 */
+    pump(c);
+}
+
+/* CQ. A hang-up ends the mute, so a reset counts as one only if the peer gains nothing by it. */
+static void look_for_end(struct conn *c, bool is_reset)
+{
+    uint8_t byte;
+    size_t n = 0;
+    enum err e = stream_read(c->stream, &byte, 1, &n);
+
+    touch(c);
+    if (e == ERR_NONE && n > 0) {
+        keep_leftover(c, &byte, 1);
+    } else if (e != ERR_AGAIN || is_reset) {
+        c->reading_over = c->peer_ended = true;
+        if (is_reset && conn_has_only_fetches_queued(c))
+            hang_up(c);
+    }
     pump(c);
 }
 
@@ -794,7 +805,7 @@ static void update_interest(struct conn *c)
 {
     unsigned want = c->blocked ? STREAM_WRITABLE : 0;
 
-    if (begin_reading(c))
+    if (begin_reading(c) || conn_watches_for_end(c))
         want |= STREAM_READABLE;
     else if (!c->reading_over && !list_linked(&c->starved_node) &&
              c->worker->inflight_bytes >= c->worker->inflight_bytes_max)
@@ -831,6 +842,10 @@ static void on_event(struct stream *s, unsigned events)
 {
     struct conn *c = s->ctx;
 
+    if ((events & (STREAM_READABLE | STREAM_HANGUP)) != 0 && conn_watches_for_end(c)) {
+        look_for_end(c, (events & STREAM_HANGUP) != 0);
+        return;
+    }
     if (events & STREAM_HANGUP) {
         touch(c); /* it may still have requests to serve (C6), so it is not dormant */
         hang_up(c);

@@ -21,11 +21,16 @@
  *      does not visit it before that time.
  *  C8  If the worker's share of memory is used up, one connection may finish its frame. If other
  *      frames have waited 10 s for that one, its connection is closed.
+ *  C9  Once the peer has ended its side (FIN), a Fetch does not wait for records. If every request
+ *      has started, every Produce has appended and no response is unsent, the connection is closed
+ *      after 4 s without progress. The requests that still wait become orphans.
  *  CB  With io.uring.enable, connections that are between two frames are read together at the end
  *      of the turn, and small outputs are sent together. Whatever such a batch leaves undone, and
  *      every error, takes the ordinary path in the same turn.
  *  CQ  While a quota mutes the connection, no request starts and nothing is read, not even the rest
- *      of a frame, because its memory could not be given back. Responses still leave.
+ *      of a frame, because its memory could not be given back. Responses still leave. The
+ *      exception is one byte between two frames, which shows whether the peer has closed. Requests
+ *      that have arrived still wait then, unless the peer has reset and all of them are Fetches.
  *
  * Thread: the worker's.
  */

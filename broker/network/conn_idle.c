@@ -68,7 +68,7 @@ static void close_if_recalled(struct conn *c)
 {
     const struct ioslice *s;
 
-    for (size_t i = 0; c->blocked && (s = ioqueue_at(&c->out, i)) != NULL; i++) {
+    for (size_t i = 0; (s = ioqueue_at(&c->out, i)) != NULL; i++) {
         if (!log_bytes_are_recalled(s->buf))
             continue;
         log_info(c->worker->node->logger, "conn",
@@ -85,8 +85,14 @@ void conn_check_idle(struct worker *w, uint64_t now_ns)
     struct list_node *first;
 
     check_finishing(w->finishing);
-    list_for_each_safe (n, &w->conns)
-        close_if_recalled(list_entry(n, struct conn, node));
+    list_for_each_safe (n, &w->conns) {
+        struct conn *c = list_entry(n, struct conn, node);
+
+        if (c->blocked)
+            close_if_recalled(c);
+        else if (c->peer_ended)
+            conn_check_ended(c, now_ns);
+    }
     while ((first = list_first(&w->dormant)) != NULL &&
            idle_for_ns(conn_of_node(first), now_ns) >= idle_max_ns)
         conn_close(conn_of_node(first));

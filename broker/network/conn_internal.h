@@ -44,6 +44,7 @@ struct conn {
     bool is_follower;  /* it has sent a Fetch with a broker's token */
     bool blocked;      /* the socket takes no more for now */
     bool reading_over; /* the peer ended its side, or sent what cannot be followed */
+    bool peer_ended;   /* a read has found the end of the stream (C9) */
     bool hung_up;      /* nothing can be sent any more; conn_pump() reads what has arrived (C6) */
     bool pumping;
 };
@@ -60,6 +61,17 @@ void conn_receive(struct conn *c);
 void conn_pump(struct conn *c, bool must);
 /* Sends what it can. Returns false if that has closed the connection. */
 bool conn_flush(struct conn *c);
+
+/* ---- conn_end.c ---- */
+
+/* Whether a request has not started, or a Produce has not appended its records (C6). */
+bool conn_has_unserved_request(const struct conn *c);
+/* Whether every request that has not started is a Fetch. */
+bool conn_has_only_fetches_queued(const struct conn *c);
+/* Whether a muted connection reads one byte to see if its peer has closed (CQ). */
+bool conn_watches_for_end(const struct conn *c);
+/* The once-a-second check of a connection whose peer has ended its side. It may close it (C9). */
+void conn_check_ended(struct conn *c, uint64_t now_ns);
 
 /* ---- conn_turns.c ---- */
 

@@ -1097,6 +1097,185 @@ static void a_reset_closes_when_nothing_is_left_to_serve(void **state)
     answer_produce(f, 0);
 }
 
+static void feed_long_poll(struct fixture *f, int32_t correlation_id)
+{
+    struct fetch_request fetch;
+
+    codec_init(&fetch_request_desc, &fetch);
+    feed_request(f, API_FETCH, 12, correlation_id, &fetch);
+}
+
+static void feed_waiting_request(struct fixture *f, int32_t correlation_id)
+{
+    struct delete_records_request q;
+
+    codec_init(&delete_records_request_desc, &q);
+    feed_request(f, API_DELETE_RECORDS, 2, correlation_id, &q);
+}
+
+static void answer_waiting_request(struct fixture *f)
+{
+    (void)request_response(f->waiting);
+    request_send(f->waiting);
+    run(f);
+}
+
+static void pass_seconds(struct fixture *f, int seconds)
+{
+    for (int i = 0; i < seconds; i++) {
+        test_env_advance_ms(&f->t, 1000);
+        conn_check_idle(f->worker, env_now_ns(&f->t.env));
+        (void)test_env_run(&f->t);
+        run(f);
+    }
+}
+
+static void mute_for_a_minute(struct fixture *f)
+{
+    conn_mute(f->script->stream.ctx, env_now_ns(&f->t.env) + ns_of_ms(60000));
+}
+
+/* C9 */
+static void long_polls_are_answered_at_the_end_of_the_stream(void **state)
+{
+    struct fixture *f = *state;
+
+    feed_long_poll(f, 7);
+    feed_long_poll(f, 8);
+    feed_produce(f, 0, 0);
+    run(f);
+    check_answers(f, NULL, 0);
+    f->script->eof = true;
+    check_produced_then_closed(f, 1);
+    check_answers(f, (const uint32_t[]){7, 8}, 2);
+}
+
+/* C9 */
+static void a_waiting_request_does_not_keep_an_ended_connection(void **state)
+{
+    struct fixture *f = *state;
+
+    feed_waiting_request(f, 1);
+    pass_seconds(f, 30);
+    f->script->eof = true;
+    run(f);
+    pass_seconds(f, 3);
+    assert_false(f->script->closed);
+    pass_seconds(f, 1);
+
+    bool closed = f->script->closed;
+
+    answer_waiting_request(f);
+    assert_true(closed);
+}
+
+/* C6, C9: the time counts only once every request has started and every Produce has appended. */
+static void an_ended_connection_stays_for_unserved_requests(void **state)
+{
+    struct fixture *f = *state;
+
+    feed_waiting_request(f, 1);
+    feed_produce(f, 2, -1);
+    f->script->eof = true;
+    pass_seconds(f, 30);
+    assert_false(f->script->closed);
+    answer_waiting_request(f);
+    pass_seconds(f, 30);
+    assert_false(f->script->closed);
+    request_appended(f->produce[0]);
+    pass_seconds(f, 3);
+    answer_produce(f, 0);
+    check_answers(f, (const uint32_t[]){1, 2}, 2);
+    assert_true(f->script->closed);
+}
+
+/* C9 */
+static void an_ended_connection_stays_for_a_slow_reader(void **state)
+{
+    struct fixture *f = *state;
+    uint8_t request[REQUEST_BYTES];
+
+    f->script->send_room = 0;
+    feed(f, request, unknown_versions(request, 1));
+    f->script->eof = true;
+    pass_seconds(f, 30);
+    f->script->send_room = SIZE_MAX;
+    run(f);
+    check_answers(f, (const uint32_t[]){1}, 1);
+}
+
+/* The first request, a Produce with acks=0, mutes the connection. */
+static void mute_after_produce(struct fixture *f)
+{
+    run(f);
+    mute_for_a_minute(f);
+    request_finish_silent(f->produce[0], false);
+    run(f);
+}
+
+/* CQ */
+static void a_muted_connection_closes_at_the_end_of_the_stream(void **state)
+{
+    struct fixture *f = *state;
+
+    feed_produce(f, 0, 0);
+    mute_after_produce(f);
+    f->script->eof = true;
+    run(f);
+    assert_true(f->script->closed);
+}
+
+/* CQ */
+static void a_muted_connection_with_only_fetches_closes_at_a_reset(void **state)
+{
+    struct fixture *f = *state;
+
+    feed_produce(f, 0, 0);
+    feed_long_poll(f, 1);
+    mute_after_produce(f);
+    assert_true(f->script->wanted & STREAM_READABLE); /* or a socket would report no reset */
+    hang_up(f);
+    run(f);
+    assert_true(f->script->closed);
+}
+
+static void check_second_produce_waits_for_the_quota(struct fixture *f)
+{
+    pass_seconds(f, 59);
+    assert_int_equal(f->produce_count, 1);
+    pass_seconds(f, 1);
+    assert_int_equal(f->produce_count, 2);
+    request_finish_silent(f->produce[1], false);
+    run(f);
+    assert_true(f->script->closed);
+}
+
+/* C6, CQ: the second Produce is still in the socket. */
+static void closing_does_not_avoid_a_quota(void **state)
+{
+    struct fixture *f = *state;
+
+    feed_produce(f, 0, 0);
+    mute_after_produce(f);
+    feed_produce(f, 1, 0);
+    f->script->eof = true;
+    check_second_produce_waits_for_the_quota(f);
+}
+
+/* C6, CQ: the second Produce has been read. */
+static void a_reset_does_not_avoid_a_quota(void **state)
+{
+    struct fixture *f = *state;
+
+    feed_produce(f, 0, 0);
+    feed_produce(f, 1, 0);
+    mute_after_produce(f);
+    f->script->eof = true;
+    if (f->script->wanted != 0)
+        hang_up(f);
+    check_second_produce_waits_for_the_quota(f);
+}
+
 static void keep_line(void *ctx, const char *line, size_t size)
 {
     memcpy(ctx, line, size);
@@ -1357,6 +1536,14 @@ int main(void)
         CASE(a_starved_connection_is_read_after_a_reset),
         CASE(a_long_poll_does_not_delay_requests_after_a_reset),
         CASE(a_reset_closes_when_nothing_is_left_to_serve),
+        CASE(long_polls_are_answered_at_the_end_of_the_stream),
+        CASE(a_waiting_request_does_not_keep_an_ended_connection),
+        CASE(an_ended_connection_stays_for_unserved_requests),
+        CASE(an_ended_connection_stays_for_a_slow_reader),
+        CASE(a_muted_connection_closes_at_the_end_of_the_stream),
+        CASE(a_muted_connection_with_only_fetches_closes_at_a_reset),
+        CASE(closing_does_not_avoid_a_quota),
+        CASE(a_reset_does_not_avoid_a_quota),
         CASE(the_log_names_a_refused_version),
         CASE(the_log_names_an_unknown_api),
         CASE(the_log_names_a_request_that_cannot_be_decoded),
