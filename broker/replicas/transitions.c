@@ -446,6 +446,38 @@ static void carry_out(struct node *n, const struct transition *x)
             configure_topic(n, x, t);
 }
 
+/* ---- a fenced node ---- */
+
+static void resign_topic(struct node *n, const struct image *i, const struct topic_change *c)
+{
+    int32_t me = n->config->node_id;
+
+    for (int32_t k = 0; k < MIN(c->before->partition_count, c->after->partition_count); k++) {
+        const struct partition_image *p = topic_partition(c->after, k);
+        bool is_lost = topic_partition(c->before, k)->leader == me && p->leader != me;
+        struct replica *r = is_lost ? replica_manager_find(n->replicas, &c->id, k) : NULL;
+        struct partition_state state;
+
+        if (r == NULL)
+            continue;
+        fill_state(i, p, &state);
+        state.leader = -1; /* it begins to follow only in its turn in the queue */
+        replica_set_state(r, &state);
+        replica_unref(r);
+    }
+}
+
+/* If the disk hangs, so may the queue and the pool. A fenced node therefore stops leading on the
+ * meta thread. The older states that are still queued cannot undo this (R1) [H9]. */
+static void resign_if_fenced(struct node *n, const struct image_delta *d)
+{
+    const struct broker_image *me = image_broker(d->after, n->config->node_id);
+
+    for (int32_t i = 0; me != NULL && me->fenced && i < d->topic_count; i++)
+        if (d->topics[i].before != NULL && d->topics[i].after != NULL)
+            resign_topic(n, d->after, &d->topics[i]);
+}
+
 /* ---- the queue ---- */
 
 static void transition_free(struct transition *x)
@@ -610,6 +642,7 @@ void transitions_push(struct transitions *t, const struct image_delta *d)
         x->brokers = d->brokers_changed || d->features_changed; /* the level decides the tokens */
         copy_topics(x, d);
         copy_configs(x, d);
+        resign_if_fenced(t->owner, d);
         enqueue(t, x);
     }
     mutex_unlock(&t->lock);

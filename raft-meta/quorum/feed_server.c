@@ -9,6 +9,7 @@
 #include "raft-meta/quorum/feed_offer.h"
 #include "raft-meta/quorum/feed_window.h"
 #include "raft-meta/quorum/raft_node_internal.h"
+#include "raft-meta/quorum/stalled_log.h"
 
 #define MS 1000000ull
 /* An observer for which there is no news gets an empty response after this long. */
@@ -141,11 +142,12 @@ static size_t response_bytes_max(const struct observer *o)
 
 static void init_response(struct raft_node *n, int64_t stream, struct peer_feed *m)
 {
+    bool is_current = n->guard != NULL && n->leader_id >= 0 && !stalled_log_is_behind(n);
+
     codec_init(&peer_feed_desc, m);
     m->term = (int64_t)n->leader_term;
     m->leader_id = n->leader_id;
-    m->heard_ms =
-        n->guard != NULL && n->leader_id >= 0 ? (int64_t)guard_leader_age_ms(n->guard) : INT32_MAX;
+    m->heard_ms = is_current ? (int64_t)guard_leader_age_ms(n->guard) : INT32_MAX;
     m->applied_index = (int64_t)log_applied(n);
     m->stream = stream;
 }

@@ -19,6 +19,7 @@
 #include "raft-meta/quorum/feed_download.h"
 #include "raft-meta/quorum/feed_server.h"
 #include "raft-meta/quorum/raft_node_internal.h"
+#include "raft-meta/quorum/stalled_log.h"
 
 #define MS       1000000ull
 #define STALE_NS (1000 * MS)
@@ -205,7 +206,9 @@ static void follow(struct raft_node *n)
     const char *reason = f->source >= 0 ? reason_to_leave(n, now_ns) : NULL;
 
     if (reason != NULL) {
-        log_info(n->o.logger, "raft", "node %d %s; switching to the next voter", f->source, reason);
+        if (!stalled_log_needs_feed(n)) /* among slow disks, the source often has nothing newer */
+            log_info(n->o.logger, "raft", "node %d %s; switching to the next voter", f->source,
+                     reason);
         leave_source(f);
         f->leader_id = -1;
     }

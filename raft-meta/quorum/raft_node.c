@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "raft-meta/quorum/raft_node_internal.h"
+#include "raft-meta/quorum/stalled_log.h"
 
 #define RAFT_DIR_NAME               "fluxmq-raft"
 #define LEADERLESS_NS               1000000000u
@@ -87,8 +88,9 @@ bool node_observes(const struct raft_node *n)
     if (n->state != STATE_JOINING && n->state != STATE_READY)
         return false;
     /* One who is not yet a voter, or is no more, is told nothing by libraft, and does not know. */
-    return n->guard == NULL || (!node_leads(n) && (!members_is_settled(n) ||
-                                                   node_now_ns(n) - n->led_ns > LEADERLESS_NS));
+    return n->guard == NULL ||
+           (!node_leads(n) && (!members_is_settled(n) || stalled_log_needs_feed(n) ||
+                               node_now_ns(n) - n->led_ns > LEADERLESS_NS));
 }
 
 uint64_t node_applied(const struct raft_node *n)

@@ -16,6 +16,7 @@
 #include "protocol/wire/api.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/quorum/raft_node_internal.h"
+#include "raft-meta/quorum/stalled_log.h"
 
 #define DECISIONS_PER_LOOK 32
 #define ABSENCE_NS         (20ull * SWEEP_NS)
@@ -285,7 +286,7 @@ static void fill_heartbeat(struct raft_node *n, struct session_heartbeat *h)
         .broker_epoch = b != NULL && uuid_eq(&b->incarnation, &n->o.incarnation) ? b->epoch : -1,
         .applied_index = image_index(n->image),
         .turn_age_ns = v.turn_age_ns,
-        .disk_age_ns = v.disk_age_ns,
+        .disk_age_ns = MAX(v.disk_age_ns, stalled_log_hung_ns(n)),
         .serving = v.serving,
     };
 }

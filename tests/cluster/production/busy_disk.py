@@ -3,7 +3,7 @@
     steady    One partition takes 60 % of the disk's bandwidth. No sync is large, and no node is fenced.
     many      300 partitions share the same rate.
     overload  A producer offers several times what the disk can take. It is throttled, and no node is fenced.
-    hung      A disk stops under load. Its node is fenced.
+    hung      A voter's disk stops under load. The node is fenced, names the new leader and refuses writes.
     truncate  A former leader drops records that it had sent to followers, one of which does not read its socket.
               It does not copy the segment. This needs TMPDIR on ext4 or xfs.
 
@@ -25,6 +25,7 @@ from tests.support.harness.disk_model import give_disks
 MB = 1000 * 1000
 MIB = 1 << 20
 DISK_MB_PER_S = 125
+NOT_LEADER_OR_FOLLOWER = 6
 # A sync writes a few pieces of 4 MiB, and the unused part of a mapped step of 16 MiB.
 SYNC_BYTES_MAX = 32 * MIB
 BACKLOG_BYTES_MAX = 2 * 1024 * MIB + 8 * MIB
@@ -97,21 +98,49 @@ def overload(options):
         check_disks(cluster, disks, "overload")
 
 
-def hung(options):
+def hang_a_voter(options, what, leads_quorum):
     with Cluster(fluxmq=options.fluxmq) as cluster:
+        observers = [4, 5, 6]
+        for i in observers:
+            cluster.add(i)
         disks = give_disks(cluster, mb_per_s=DISK_MB_PER_S, sync_ms=2)
-        cluster.start()
-        victim = cluster.raft_leader() % 3 + 1
-        cluster.create("t", replicas=[[victim]])
+        cluster.start([1, 2, 3])
+        while not leads_quorum and cluster.raft_leader() == 1:
+            cluster.stop(1)
+            cluster.start([1])
+        cluster.start(observers)  # They prefer node 1 as their source, and must leave it when its disk hangs.
+        victim = cluster.raft_leader() if leads_quorum else 1
+        successor, small = victim % 3 + 1, batch_of(100)
+        cluster.create("t", replicas=[[victim, successor, successor % 3 + 1]])
+        cluster.wait_in_sync()
         disks[victim].set(stalled=True)
         produce(cluster.nodes[victim], 1, batch_of(MB), 50, lambda written: written > 5 * MB)
 
         def stuck():
             """a fence of the node whose disk hangs"""
             return [line for line in fences(cluster) if "stuck" in line]
-        check(patiently(stuck, PATIENCE, pause=0.1), "hung: the node is fenced")
-        disks[victim].set(stalled=False)
+
+        def moved():
+            """the new leader in the Metadata of every node"""
+            return all(cluster.leader("t", 0, by=i) == successor for i in cluster.nodes)
+
+        def refused():
+            """NOT_LEADER_OR_FOLLOWER from the node whose disk hangs"""
+            with cluster.nodes[victim].connect() as conn:
+                return wire.produce(conn, "t", 0, small, acks=1, check=False).error == NOT_LEADER_OR_FOLLOWER
+        try:
+            check(patiently(stuck, PATIENCE, pause=0.1), what + ": the node is fenced")
+            check(patiently(moved, PATIENCE, pause=0.1), what + ": every node names the new leader")
+            check(patiently(refused, PATIENCE, pause=0.1), what + ": the node refuses acks=1 writes")
+        finally:
+            disks[victim].set(stalled=False)
         cluster.wait_members()
+        cluster.wait_in_sync()
+
+
+def hung(options):
+    hang_a_voter(options, "hung follower of the quorum", leads_quorum=False)
+    hang_a_voter(options, "hung leader of the quorum", leads_quorum=True)
 
 
 def truncate(options):

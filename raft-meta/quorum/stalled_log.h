@@ -1,0 +1,28 @@
+/* raft-meta/quorum/stalled_log.h -- what a voter does while its Raft log waits for the disk [H9].
+ *
+ * libraft applies an entry only after this voter has stored it. Without these rules, a voter whose
+ * disk hangs would never learn that it is fenced, and would go on leading its partitions.
+ *
+ * Thread: the meta loop's.
+ */
+#ifndef FLUXMQ_RAFT_META_STALLED_LOG_H
+#define FLUXMQ_RAFT_META_STALLED_LOG_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct raft_message;
+struct raft_node;
+
+/* Whether this voter should take committed entries from another voter, as an observer does. */
+bool stalled_log_needs_feed(const struct raft_node *n);
+/* Whether this voter's stalled log lacks committed entries, so that its observers should leave. */
+bool stalled_log_is_behind(const struct raft_node *n);
+/* For how long the log has been waiting if its disk counts as hung, and otherwise 0. The heartbeat
+ * reports this, because the feed keeps the node from being fenced for lag. */
+uint64_t stalled_log_hung_ns(const struct raft_node *n);
+/* Whether the message must be dropped, because libraft would store its term and so block the meta
+ * thread on the stalled disk. Raft tolerates lost messages. */
+bool stalled_log_refuses(const struct raft_node *n, const struct raft_message *m);
+
+#endif
