@@ -34,11 +34,12 @@ static inline uint64_t raft_id_generation(uint64_t raft_id)
     return raft_id / RAFT_IDS_PER_GENERATION;
 }
 
-/* Whether the partition has had no leader since a recovery. In no other case does an epoch without
- * a leader count as the start of an unclean leadership. */
+/* Whether the partition has had no leader since a recovery. In no other case does an epoch that has
+ * jumped and has no leader count as the start of an unclean leadership. */
 static inline bool partition_awaits_recovery(const struct partition_image *p)
 {
-    return p->leader < 0 && p->recovering_epoch > 0 && p->recovering_epoch == p->leader_epoch;
+    return p->leader < 0 && p->recovering_epoch >= RECOVERY_EPOCH_JUMP &&
+           p->recovering_epoch == p->leader_epoch;
 }
 
 /* Whether the partition cannot reach its min ISR until lost voters are replaced, and has no ELR. */

@@ -799,6 +799,8 @@ static enum err drop_segments(struct checker *c, int from, int count, const char
         if (c->o->cut_torn)
             e = disk_unlink(c->o->env, path, why);
     }
+    if (count == 0) /* a log that is only a snapshot has no array of segments */
+        return e;
     memmove(c->segments + from, c->segments + from + count,
             (size_t)(c->segment_count - from - count) * sizeof *c->segments);
     c->segment_count -= count;

@@ -17,12 +17,56 @@
 
 #define NODE_ID 7
 
-/* What libraft holds cannot be given back once its disk has failed: the process ends then. */
+/* What libraft holds cannot be freed once its disk has failed, because the process ends then. So a
+ * test that makes the disk fail gives libraft this heap, whose leaks are not reported. */
 const char *__lsan_default_suppressions(void);
 const char *__lsan_default_suppressions(void)
 {
-    return "leak:libraft.so";
+    return "leak:abandoned_";
 }
+
+static void *abandoned_malloc(void *data, size_t size)
+{
+    (void)data;
+    return malloc(size);
+}
+
+static void *abandoned_calloc(void *data, size_t count, size_t size)
+{
+    (void)data;
+    return calloc(count, size);
+}
+
+static void *abandoned_realloc(void *data, void *p, size_t size)
+{
+    (void)data;
+    return realloc(p, size);
+}
+
+static void *abandoned_aligned_alloc(void *data, size_t alignment, size_t size)
+{
+    (void)data;
+    return aligned_alloc(alignment, size);
+}
+
+static void abandoned_free(void *data, void *p)
+{
+    (void)data;
+    free(p);
+}
+
+static void abandoned_aligned_free(void *data, size_t alignment, void *p)
+{
+    (void)alignment;
+    abandoned_free(data, p);
+}
+
+static struct raft_heap abandoned_heap = {.malloc = abandoned_malloc,
+                                          .free = abandoned_free,
+                                          .calloc = abandoned_calloc,
+                                          .realloc = abandoned_realloc,
+                                          .aligned_alloc = abandoned_aligned_alloc,
+                                          .aligned_free = abandoned_aligned_free};
 
 struct fixture {
     struct env *env;
@@ -289,6 +333,7 @@ static int teardown(void **state)
 
     (void)!disk_remove_tree(f->env, f->dir, &why);
     env_uv_free(f->env);
+    raft_heap_set_default();
     free(f);
     return 0;
 }
@@ -960,6 +1005,7 @@ static void a_segment_that_cannot_be_closed_ends_the_voter(void **state)
     char path[300], hidden[300];
     int count = 0;
 
+    raft_heap_set(&abandoned_heap);
     assert_int_equal(start(f), ERR_NONE);
     create_topics(f, 3);
     (void)snprintf(path, sizeof path, "%s/open-1", f->raft_dir);

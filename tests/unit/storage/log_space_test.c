@@ -283,7 +283,15 @@ static void full_disk_removes_a_deleted_partition_at_once(void **state)
     assert_int_equal(append(f, refused, BATCH_BYTES), ERR_NONE);
 }
 
-/* A reader was given the bytes that go, so the truncation has to copy what stays. */
+static enum err cannot_detach(struct env *env, const char *path, uint64_t offset, size_t size,
+                              struct errmsg *why)
+{
+    (void)env, (void)path, (void)offset, (void)size, (void)why;
+    return ERR_NOT_FOUND;
+}
+
+/* A reader was given the bytes that go, and the file system cannot detach their pages. So the
+ * truncation has to copy what stays. */
 static void truncation_by_copy_stays_out_of_the_reserve(void **state)
 {
     struct fixture *f = *state;
@@ -291,6 +299,7 @@ static void truncation_by_copy_stays_out_of_the_reserve(void **state)
     for (int i = 0; i < 10; i++)
         assert_int_equal(append(f, 0, BATCH_BYTES), ERR_NONE);
     assert_int_equal(log_fixture_read(&f->base, 0, INT64_MAX, 10 * MIB), 10);
+    f->base.t.disk.detach = cannot_detach;
     f->foreign_bytes = free_bytes(f) - RESERVE;
     assert_int_equal(log_truncate(f->logs[0], 9), ERR_KAFKA_STORAGE_ERROR);
     assert_null(log_offline_reason(f->logs[0]));
