@@ -13,6 +13,9 @@
 #define SLOW_CALM_NS    SIM_S(20) /* the first calm on slow disks; it spans background syncs */
 #define MEASURE_NS      SIM_S(5)
 #define BANDWIDTH_LEAST (UINT64_C(256) << 10) /* so that no single batch takes long */
+/* A connection carries one window in a round trip. With 4 KiB in 30 ms, a follower would be slower
+ * than the producers. */
+#define WINDOW_LEAST ((size_t)64 << 10)
 /* Commits are frequent only while a node returns, because each costs real time. */
 #define COMMIT_GAP_NS        SIM_MS(200)
 #define RETURN_COMMIT_GAP_NS SIM_MS(10)
@@ -122,14 +125,28 @@ static void set_disks(struct run *r, uint64_t sync_ns, uint64_t bytes_per_s)
     }
 }
 
+bool drills_have_slow_disks(const struct plan *p)
+{
+    return plan_has_outages(p, EXTRA_DRILLS) && (p->extras & 1u << EXTRA_SLOW_DISKS) != 0;
+}
+
+void drills_prepare_network(struct run *r)
+{
+    if (plan_has_outages(&r->plan, EXTRA_DRILLS))
+        net_set_least_window(sim_net(r->sim), WINDOW_LEAST);
+}
+
 void drills_adapt_plan(struct plan *p)
 {
-    if (!plan_has_outages(p, EXTRA_DRILLS) || (p->extras & 1u << EXTRA_SLOW_DISKS) == 0)
+    if (!drills_have_slow_disks(p))
         return;
     p->session_ms = MAX(p->session_ms, 3000); /* the default */
     p->lag_ms = MAX(p->lag_ms, 10000);
     p->segment_index_bytes = 1 << 20;
     p->segment_ms = MAX(p->segment_ms, 60000);
+    /* The default. The six syncs of a round of checkpoints outlast a shorter interval, and each
+     * truncation would wait for several rounds. */
+    p->checkpoint_ms = 60000;
 }
 
 /* ---- the drills ---- */
@@ -219,4 +236,5 @@ void drills_run(struct run *r)
     if (is_slow)
         set_disks(r, 0, 0);
     set_distance(r, 0);
+    net_set_least_window(sim_net(r->sim), 0);
 }

@@ -11,6 +11,9 @@
 
 /* Gives a plan with slow disks the timers and segment sizes that such disks can keep up with. */
 void drills_adapt_plan(struct plan *p);
+bool drills_have_slow_disks(const struct plan *p);
+/* Call this before the first connection is made. */
+void drills_prepare_network(struct run *r);
 /* Runs on the driver, while clients work that do not move leaders or change the voters. */
 void drills_run(struct run *r);
 

@@ -371,6 +371,8 @@ static struct machine *make_machine(struct run *r, int node, struct ballots *bal
                     /* With a segment for every batch there are thousands: a slow disk would be busy
                      * with them for minutes. */
                     .sync_ns_max = p->segment_index_bytes < 64 ? SIM_US(400) : SIM_MS(10),
+                    /* A real piece would occupy a disk of the drills for many seconds. */
+                    .real_write_back = node % 3 == 0 && !drills_have_slow_disks(p),
                     .piece_bytes = draw_piece_bytes(p),
                     .overrides = o->v,
                     .override_count = o->count,
@@ -751,6 +753,7 @@ void run_seed(struct run *r, const struct plan *p, const struct sim_options *o)
     };
     drills_adapt_plan(&r->plan);
     (void)net_new(r->sim);
+    drills_prepare_network(r);
     r->oracle = oracle_new(r->sim, count_nodes(p));
     make_machines(r);
     if (has_observers(p))

@@ -22,7 +22,7 @@ static int32_t term_of(const struct run *r, int node, int32_t *leader)
     struct quorum_view v;
 
     *leader = -1;
-    if (!machine_is_ready(m) || !machine_is_quiet(m))
+    if (!machine_shows_metadata(m))
         return 0;
     raft_node_quorum(machine_node(m)->raft, &v);
     *leader = v.leader_id;
@@ -170,7 +170,7 @@ void availability_expect_calm(struct availability *a, bool on)
 /* Whether `viewer` can be looked at, and shows `node` in that state. */
 static bool shows(const struct run *r, int viewer, int node, bool fenced)
 {
-    struct image *image = run_image(r, viewer);
+    struct image *image = machine_image(run_machine(r, viewer));
 
     if (image == NULL)
         return false;
@@ -196,7 +196,7 @@ const char *availability_missing(struct availability *a)
     const struct run *r = a->run;
     int32_t first_leader, first_term = term_of(r, 1, &first_leader);
 
-    if (!watch_is_whole(r->watch))
+    if (!watch_images_are_whole(r->watch))
         return watch_complaint(r->watch);
     for (int viewer = 1; viewer <= r->node_count; viewer++) {
         int32_t leader, term = term_of(r, viewer, &leader);

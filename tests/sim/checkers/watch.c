@@ -615,13 +615,14 @@ static bool lacks_nobody(const struct watch *w, int topic, int32_t partition,
                       : lacking & ~oracle_damaged_nodes(w->run->oracle, topic, partition)) == 0;
 }
 
-static bool topic_is_whole(struct watch *w, int node, const struct topic_image *t)
+static bool topic_is_whole(struct watch *w, int node, const struct image *image,
+                           const struct topic_image *t)
 {
     for (int32_t i = 0; i < t->partition_count; i++) {
         const struct partition_image *p = topic_partition(t, i);
         int topic = topic_of(w, &t->id);
 
-        if (is_gone_with_disk(w->views[node].image, p)) {
+        if (is_gone_with_disk(image, p)) {
             oracle_gone_with_disk(w->run->oracle, topic, i, p->replicas[0]);
             continue;
         }
@@ -649,22 +650,45 @@ static void note_all_replicas(struct watch *w, const struct image *image)
     }
 }
 
+static bool image_is_whole(struct watch *w, int node, const struct image *image)
+{
+    if (image == NULL) {
+        (void)snprintf(w->complaint, sizeof w->complaint, "node %d %s", node,
+                       machine_is_ready(run_machine(w->run, node)) ? "holds a lock"
+                                                                   : "is not ready");
+        return false;
+    }
+    for (const struct topic_image *t = image_topic_next(image, STR_NULL); t != NULL;
+         t = image_topic_next(image, t->name))
+        if (!topic_is_whole(w, node, image, t))
+            return false;
+    return true;
+}
+
+bool watch_images_are_whole(struct watch *w)
+{
+    bool whole = true;
+
+    take_views(w); /* for the complaint */
+    for (int i = 1; i <= w->run->node_count && whole; i++) {
+        struct image *image = machine_image(run_machine(w->run, i));
+
+        whole = image_is_whole(w, i, image);
+        if (image != NULL)
+            image_unref(image);
+    }
+    drop_views(w);
+    return whole;
+}
+
 bool watch_is_whole(struct watch *w)
 {
     bool whole = true;
 
     w->complaint[0] = '\0';
     take_views(w);
-    for (int i = 1; i <= w->run->node_count && whole; i++) {
-        const struct image *image = w->views[i].image;
-
-        whole = image != NULL;
-        if (!whole)
-            (void)snprintf(w->complaint, sizeof w->complaint, "node %d is not ready", i);
-        for (const struct topic_image *t = whole ? image_topic_next(image, STR_NULL) : NULL;
-             t != NULL && whole; t = image_topic_next(image, t->name))
-            whole = topic_is_whole(w, i, t);
-    }
+    for (int i = 1; i <= w->run->node_count && whole; i++)
+        whole = image_is_whole(w, i, w->views[i].image);
     if (whole)
         note_all_replicas(w, newest_image(w));
     drop_views(w);

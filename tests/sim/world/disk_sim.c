@@ -16,6 +16,7 @@
 #define METADATA_NS      SIM_US(15) /* open, rename, ... */
 #define COLD_READ_NS     SIM_US(150)
 #define BYTES_PER_US     ((uint64_t)1000) /* beside the wait */
+#define PIECES_PER_SYNC  16               /* so many write-backs take as long as one sync */
 #define WRITE_BACK_LEAST SIM_MS(500)
 #define WRITE_BACK_MOST  SIM_S(10)
 #define FAULT_KINDS      (DISK_FAULT_DESCRIPTORS + 1)
@@ -103,7 +104,7 @@ static void wait_for_disk(struct env *env, const char *what, uint64_t typical_ns
     ns = sim_delay_ns(d->sim, DICE_DISK, typical_ns);
     if (d->faults[DISK_FAULT_SLOW].on)
         ns += d->faults[DISK_FAULT_SLOW].ns;
-    fiber_sleep(d->sim, ns);
+    env_sim_wait_for_disk(env, ns);
     wait_while_stalled(d);
 }
 
@@ -514,13 +515,18 @@ static enum err sim_sync(struct file *file, struct errmsg *why)
     return sim_sync_from(file, 0, why);
 }
 
-/* It makes nothing durable, but it consumes the file's error as a sync does. */
+/* It makes nothing durable, but it consumes the file's error as a sync does.
+ *
+ * A simulated piece has 2 KiB instead of 4 MiB. If each took as long as a sync, a healthy disk
+ * could be slower than the clients. A busy node is nearly always writing a piece back, so the
+ * checkers must be able to look at it meanwhile. */
 static enum err sim_write_back(struct file *file, uint64_t offset, uint64_t size,
                                struct errmsg *why)
 {
     struct handle *h = handle_of(file);
     struct disk *d = disk_of(file->env);
     bool failed = h->inode->failed || hit(d, DISK_FAULT_SYNC_EIO, h->path);
+    uint64_t typical_ns = d->sync_ns / PIECES_PER_SYNC + size / BYTES_PER_US * 1000;
 
     if (failed) {
         h->inode->failed = false;
@@ -528,8 +534,9 @@ static enum err sim_write_back(struct file *file, uint64_t offset, uint64_t size
         d->failed_writes++;
     }
     sim_count(d->sim, failed ? "disk: failed write-back" : "disk: write-back");
-    wait_for_disk(file->env, "sync_file_range", d->sync_ns + size / BYTES_PER_US * 1000);
-    env_sim_block(file->env, disk_speed_write_back(&d->speed, h->inode, size));
+    wait_for_disk(file->env, "sync_file_range", 1);
+    env_sim_block(file->env, sim_delay_ns(d->sim, DICE_DISK, typical_ns) +
+                                 disk_speed_write_back(&d->speed, h->inode, size));
     sim_trace(d->sim, "write back %s from %llu", h->path, (unsigned long long)offset);
     return failed ? io_error(why, "sync_file_range failed", h->path) : ERR_NONE;
 }

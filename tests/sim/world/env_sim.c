@@ -49,7 +49,8 @@ struct env_sim {
     struct env_sim_options o;
     struct sim *sim;
     struct pool pools[JOB_CLASSES];
-    int held; /* locks, of all threads */
+    int held;               /* locks, of all threads */
+    int held_in_disk_waits; /* those of them whose threads wait for the disk */
     bool starved;
 };
 
@@ -144,6 +145,20 @@ bool env_sim_is_worker(struct env *env)
 bool env_sim_is_quiet(struct env *env)
 {
     return of(env)->held == 0;
+}
+
+bool env_sim_has_short_locks_free(struct env *env)
+{
+    return of(env)->held == of(env)->held_in_disk_waits;
+}
+
+void env_sim_wait_for_disk(struct env *env, uint64_t ns)
+{
+    const struct thread *t = thread_of(env);
+
+    of(env)->held_in_disk_waits += t->held;
+    fiber_sleep(of(env)->sim, ns);
+    of(env)->held_in_disk_waits -= t->held;
 }
 
 void env_sim_block(struct env *env, uint64_t ns)

@@ -146,7 +146,7 @@ static enum err boot(struct incarnation *i, struct errmsg *why)
                              .raft_disk_ctx = i,
                              .features = i->features,
                              .group_part_bytes = m->o.number % 2 == 1 ? GROUP_PART_BYTES : 0,
-                             .write_back_unit_bytes = m->o.number % 3 > 0 ? WRITE_BACK_UNIT : 0,
+                             .write_back_unit_bytes = m->o.real_write_back ? 0 : WRITE_BACK_UNIT,
                              .on_ready = on_ready,
                              .on_failed = on_failed,
                              .on_stopped = on_stopped,
@@ -394,6 +394,17 @@ bool machine_is_ready(const struct machine *m)
 bool machine_is_quiet(const struct machine *m)
 {
     return m->now != NULL && env_sim_is_quiet(m->now->env);
+}
+
+bool machine_shows_metadata(const struct machine *m)
+{
+    return machine_node(m) != NULL && machine_is_ready(m) &&
+           env_sim_has_short_locks_free(m->now->env);
+}
+
+struct image *machine_image(const struct machine *m)
+{
+    return machine_shows_metadata(m) ? image_slot_acquire(&machine_node(m)->images) : NULL;
 }
 
 struct process *machine_process(const struct machine *m)

@@ -15,6 +15,7 @@
 
 struct ballots;
 struct disk;
+struct image;
 struct machine;
 
 struct machine_options {
@@ -25,6 +26,7 @@ struct machine_options {
     bool two_directories; /* log.dirs has two; the first holds the metadata, too */
     int64_t disk_bytes;
     uint64_t sync_ns_max;         /* of the disk */
+    bool real_write_back;         /* its logs are written back in units of 2 MiB instead of 1 KiB */
     size_t piece_bytes;           /* of the snapshots that it sends to observers; 0: the default */
     const char *const *overrides; /* "key=value" for the node's configuration, besides its own */
     int override_count;
@@ -49,6 +51,11 @@ bool machine_is_ready(const struct machine *m);
 /* Whether none of its threads holds a lock. Only then may an oracle call what takes one (it would
  * find it held by a thread that was switched). False while it is not running. */
 bool machine_is_quiet(const struct machine *m);
+/* Whether it is ready, and a checker may ask for its image and its view of the quorum. Unlike
+ * machine_is_quiet(), this is also true while the cleaner or a sync waits for the disk. */
+bool machine_shows_metadata(const struct machine *m);
+/* Returns a reference to its image, or NULL unless machine_shows_metadata(). */
+struct image *machine_image(const struct machine *m);
 struct process *machine_process(const struct machine *m);
 
 enum crash_kind {

@@ -86,7 +86,7 @@ struct net_process {
 struct net {
     struct sim *sim;
     uint64_t latency_ns; /* typical, of this run */
-    size_t window_bytes;
+    size_t window_bytes, least_window_bytes;
     bool cut[MACHINES_MAX][MACHINES_MAX], dialed[MACHINES_MAX][MACHINES_MAX];
     int cut_port[MACHINES_MAX][MACHINES_MAX];
     uint64_t slow_ns[MACHINES_MAX][MACHINES_MAX];
@@ -190,7 +190,7 @@ static struct connection *connection_new(struct net *n, const struct net_attempt
     c->patience_ns = SIM_S(4) + sim_below(n->sim, DICE_NET, SIM_S(12));
     for (int i = 0; i < 2; i++) {
         c->ends[i] = (struct net_end){.connection = c, .side = i};
-        c->pipes[i].window = n->window_bytes;
+        c->pipes[i].window = MAX(n->window_bytes, n->least_window_bytes);
     }
     list_push_back(&n->connections, &c->node);
     return c;
@@ -791,6 +791,11 @@ void net_slow(struct net *n, int from, int to, uint64_t extra_ns)
     sim_trace(n->sim, "m%d to m%d takes %llu us more", from, to,
               (unsigned long long)extra_ns / 1000);
     n->slow_ns[from][to] = extra_ns;
+}
+
+void net_set_least_window(struct net *n, size_t bytes)
+{
+    n->least_window_bytes = bytes;
 }
 
 void net_refuse(struct net *n, int machine, bool refuse)

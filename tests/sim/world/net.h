@@ -34,6 +34,8 @@ void net_heal(struct net *n);
 void net_reset(struct net *n, int a, int b);
 /* Added to each delivery from a to b until changed; 0: none. */
 void net_slow(struct net *n, int from, int to, uint64_t extra_ns);
+/* New connections get a window of at least this size; 0: the one that the seed has drawn. */
+void net_set_least_window(struct net *n, size_t bytes);
 /* New connections to this machine are refused (its process is there and answers nothing). */
 void net_refuse(struct net *n, int machine, bool refuse);
 

@@ -43,6 +43,7 @@ struct server {
 };
 
 struct work {
+    struct raft_disk *disk;
     struct job job;
     struct raft_io_async_work *request;
     int status;
@@ -74,7 +75,9 @@ struct raft_disk {
     struct loop_timer timer;
     unsigned tick_ms;
     uint64_t stored_ms; /* when the term or the vote was last stored */
+    int work_count;     /* async work whose callback has not run */
     bool closing, errored;
+    bool store_is_closed;
     bool putting;    /* from the call to its end */
     bool cut_failed; /* as with raft_disk_uv entries still reach the disk, and are told as failed */
 };
@@ -238,6 +241,13 @@ static void server_start(struct raft_disk *d, struct server *s, const char *name
 
 /* ---- on the loop ---- */
 
+/* As in libraft, the close ends only after the last async work has been reported. */
+static void maybe_end_close(struct raft_disk *d)
+{
+    if (d->store_is_closed && d->work_count == 0)
+        d->closed(&d->io);
+}
+
 static void run_done(struct message *m)
 {
     struct request *r = CONTAINER_OF(m, struct request, message);
@@ -257,7 +267,8 @@ static void run_done(struct message *m)
         r->get->cb(r->get, r->got, r->status);
         break;
     case REQUEST_CLOSE:
-        d->closed(&d->io);
+        d->store_is_closed = true;
+        maybe_end_close(d);
         break;
     }
     free(r);
@@ -366,9 +377,12 @@ static void do_work(struct job *j)
 static void on_work_done(struct job *j)
 {
     struct work *w = CONTAINER_OF(j, struct work, job);
+    struct raft_disk *d = w->disk;
 
     w->request->cb(w->request, w->status);
     free(w);
+    d->work_count--;
+    maybe_end_close(d);
 }
 
 static int sim_async_work(struct raft_io *io, struct raft_io_async_work *req,
@@ -377,6 +391,8 @@ static int sim_async_work(struct raft_io *io, struct raft_io_async_work *req,
     struct work *w = xcalloc(1, sizeof *w);
 
     req->cb = cb;
+    w->disk = disk_of(io);
+    w->disk->work_count++;
     w->request = req;
     w->job = (struct job){.work = do_work, .done = on_work_done, .report_to = disk_of(io)->loop};
     env_pool_submit(disk_of(io)->env, JOB_LONG, &w->job);
