@@ -25,7 +25,7 @@ static inline uint8_t *snapshot_bytes_around(const uint8_t *chunk, size_t chunk_
     length = meta_snapshot_manifest__get_packed_size(&m);
     *size = SNAPSHOT_HEADER_SIZE + length + chunk_size;
     bytes = xcalloc(1, *size);
-    memcpy(bytes, "FMQS", 4);
+    memcpy(bytes, (const uint8_t[]){'F', 'M', 'Q', 'S'}, 4);
     store_be16(bytes + 4, SNAPSHOT_FORMAT);
     store_be32(bytes + 8, (uint32_t)length);
     (void)meta_snapshot_manifest__pack(&m, bytes + SNAPSHOT_HEADER_SIZE);
