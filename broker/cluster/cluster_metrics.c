@@ -86,8 +86,10 @@ static double read_time_ms(void *ctx)
 
     if (time_ms == 0)
         return 0;
-    return (double)(env_unix_ms(n->env) -
-                    cluster_time_age_ms(&n->images.time, time_ms, env_now_ns(n->env)));
+
+    int64_t unix_ms = env_unix_ms(n->env);
+
+    return (double)(unix_ms - cluster_time_age_ms(&n->images.time, time_ms, env_now_ns(n->env)));
 }
 
 static struct quorum_view quorum(const struct cluster_metrics *m)

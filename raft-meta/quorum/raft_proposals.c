@@ -392,13 +392,16 @@ static void pack_and_fly(struct raft_node *n)
         take_back(n);
     if (list_empty(&n->control) && list_empty(&n->bulk))
         return;
+
+    int64_t unix_ms = env_unix_ms(n->o.env);
+
     packing_init(&k,
                  &(struct packing_options){
                      .node_id = n->o.node_id,
                      .image = n->image,
                      .controller = &n->controller,
                      .time_ms = cluster_time_stamp(&n->o.slot->time, image_time_ms(n->image),
-                                                   node_now_ns(n), env_unix_ms(n->o.env)),
+                                                   node_now_ns(n), unix_ms),
                      .room = raft_space_check(n->space, ENTRY_BULK_BYTES_MAX, n->snapshot_bytes),
                      .snapshot_bytes = n->snapshot_bytes,
                      .answer = answer_unstored,

@@ -94,7 +94,8 @@ static void roll(struct log *l)
 
     mutex_lock(&l->structure);
     mutex_lock(&l->lock);
-    bool needed = needs_roll(l, env_now_ns(l->env), env_unix_ms(l->env));
+    int64_t unix_ms = env_unix_ms(l->env);
+    bool needed = needs_roll(l, env_now_ns(l->env), unix_ms);
 
     l->room_closed = needed;
     mutex_unlock(&l->lock);

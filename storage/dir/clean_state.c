@@ -259,7 +259,10 @@ static void take_producers(struct byte_reader *p, struct log *l)
     if (size > 0 && b != NULL &&
         producer_state_decode(&l->producers, b, (size_t)size, &why) != ERR_NONE)
         p->failed = true;
-    producer_state_loaded(&l->producers, env_now_ns(l->env), env_unix_ms(l->env),
+
+    int64_t unix_ms = env_unix_ms(l->env);
+
+    producer_state_loaded(&l->producers, env_now_ns(l->env), unix_ms,
                           l->config.producer_id_expiration_ms);
 }
 

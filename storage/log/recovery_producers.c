@@ -207,8 +207,10 @@ static enum err load_producers(struct log *l, struct aborted_files *files, struc
     if (e == ERR_NONE)
         e = log_replay(&p, why);
     mutex_lock(&l->lock);
-    producer_state_loaded(&state, env_now_ns(l->env), env_unix_ms(l->env),
-                          l->config.producer_id_expiration_ms);
+
+    int64_t unix_ms = env_unix_ms(l->env);
+
+    producer_state_loaded(&state, env_now_ns(l->env), unix_ms, l->config.producer_id_expiration_ms);
     old = l->producers;
     l->producers = state;
     mutex_unlock(&l->lock);
