@@ -6,6 +6,7 @@
 #include "protocol/base/mutant.h"
 #include "replication/first_sequences.h"
 #include "storage/log/log_cleaning.h"
+#include "storage/log/log_consumer.h"
 
 /* ---- finding ---- */
 
@@ -780,7 +781,8 @@ enum err replica_read(struct replica *r, const struct replica_read *q,
     out->at_end = options.offset >= options.offset_limit;
     if (out->at_end || out->held_back)
         return ERR_NONE; /* nothing to read yet; beyond the high watermark one waits [H18] */
-    e = log_read(r->log, &options, &out->data);
+    e = q->consumer != NULL ? log_consumer_read(r->log, &options, q->consumer, &out->data)
+                            : log_read(r->log, &options, &out->data);
     if (e != ERR_NONE)
         ioqueue_init(&out->data.data);
     /* A round that began since begin_read() may have shaped these records already (F13). */

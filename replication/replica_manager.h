@@ -141,6 +141,8 @@ bool replica_acknowledged(struct replica *r, int16_t acks, int32_t leader_epoch,
 
 /* ---- fetch ---- */
 
+struct log_consumer;
+
 struct replica_read {
     struct log_read_options log; /* offset_limit is filled in */
     int32_t leader_epoch;        /* current leader epoch as the client knows it, -1: not checked */
@@ -150,6 +152,7 @@ struct replica_read {
                            else a follower (reads to the log end) */
     bool from_any;      /* a consumer that may read from followers (KIP-392) */
     struct follower_cleaning cleaning;
+    struct log_consumer *consumer; /* log_consumer.h; NULL reads the batches as they are stored */
 };
 struct replica_read_result {
     struct log_read_result data; /* empty queue when nothing is readable */

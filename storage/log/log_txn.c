@@ -3,14 +3,11 @@
 #include "protocol/base/mutant.h"
 #include "storage/log/log_internal.h"
 
-enum err log_append_marker(struct log *l, const struct log_marker *m, int32_t leader_epoch,
-                           int64_t now_unix_ms)
+struct iobuf *log_marker_batch(const struct log_marker *m, int64_t timestamp_ms)
 {
     /* The key has a version and the kind, and the value a version and the coordinator epoch. */
     uint8_t key[4] = {0, 0, 0, m->commit}, value[6] = {0};
     struct record_batch_builder builder;
-    struct log_append_result ignored;
-    struct record_batch batch;
     struct iobuf *bytes;
 
     store_be32(value + 2, (uint32_t)m->serial);
@@ -18,12 +15,22 @@ enum err log_append_marker(struct log *l, const struct log_marker *m, int32_t le
     builder.attributes = RECORD_BATCH_TRANSACTIONAL | RECORD_BATCH_CONTROL;
     builder.producer_id = m->producer_id;
     builder.producer_epoch = m->producer_epoch;
-    record_batch_builder_add(&builder, now_unix_ms, (struct bytes){key, sizeof key},
+    record_batch_builder_add(&builder, timestamp_ms, (struct bytes){key, sizeof key},
                              (struct bytes){value, sizeof value}, NULL, 0);
     CHECK(record_batch_builder_finish(&builder, &bytes) == ERR_NONE);
     record_batch_builder_deinit(&builder);
+    CHECK(bytes->len == LOG_MARKER_BYTES);
+    return bytes;
+}
+
+enum err log_append_marker(struct log *l, const struct log_marker *m, int32_t leader_epoch,
+                           int64_t now_unix_ms)
+{
+    struct iobuf *bytes = log_marker_batch(m, now_unix_ms);
+    struct log_append_result ignored;
+    struct record_batch batch;
+
     CHECK(record_batch_parse(bytes->ptr, bytes->len, &batch) == ERR_NONE);
-    CHECK(batch.size_bytes == LOG_MARKER_BYTES);
 
     enum err e = log_append(l, &batch, iobuf_bytes(bytes), leader_epoch, now_unix_ms, &ignored);
 

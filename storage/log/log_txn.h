@@ -17,6 +17,9 @@ struct log_marker {
     bool commit;
 };
 
+/* The marker as a batch with base offset 0. The caller may write to its bytes. */
+struct iobuf *log_marker_batch(const struct log_marker *m, int64_t timestamp_ms);
+
 /* Appends a marker as the leader. The errors are ERR_AGAIN and ERR_KAFKA_STORAGE_ERROR, as for
  * log_append(). */
 MUST_USE enum err log_append_marker(struct log *l, const struct log_marker *m, int32_t leader_epoch,

@@ -16,7 +16,8 @@
  * join it if they change while the request waits (R18). A request reads again only what has moved
  * (replica_moves()), and goes through a large context in several turns of the worker.
  *
- * Records go from the log into the answer as slices, uncopied.
+ * Records go from the log into the answer as slices, uncopied. A consumer gets none of the empty
+ * batches that compaction leaves (storage/log/log_consumer.h).
  *
  * A follower (replica id >= 0) is one that comes in by the inter-broker listener and says its
  * registered broker epoch and the token of that registration; whoever else says that he is one is
@@ -47,6 +48,7 @@
 #include "protocol/records/compress.h"
 #include "protocol/wire/fetch_tags.h"
 #include "replication/replica_traffic.h"
+#include "storage/log/log_consumer.h"
 
 /* Each record is committed once the followers have asked for what follows it. To tell them so at
  * once takes a second answer and a second request for each record, half of what replication costs;
@@ -55,6 +57,13 @@
 #define TELL_LATER_NS 10000000u
 
 #define LARGE_WAIT_MS 1000
+
+/* The Reader of kafka-go asks with this version, and hands markers to its application. */
+#define VERSION_OF_KAFKA_GO 10
+
+/* After a consumer's read of this size, the request looks at the clock. The batches of a compacted
+ * log are read one by one. */
+#define LARGE_READ_BYTES ((size_t)128 << 10)
 
 /* Of one answer, before the last snapshot in it. */
 #define PRODUCERS_BYTES_MAX ((size_t)8 * 1024 * 1024)
@@ -70,6 +79,7 @@ struct fetch_item {
     int32_t preferred;    /* KIP-392: who should be asked instead; -1: nobody */
     bool tells_producers; /* to a follower whose log begins anew */
     struct replica_read_result read;
+    struct log_consumer consumer;
 };
 
 struct fetch {
@@ -89,12 +99,13 @@ struct fetch {
     size_t bytes_max, bytes_min, bytes;
     size_t producers_bytes;
     bool read_committed;
-    bool from_any;   /* a consumer that may be served by followers (KIP-392) */
-    struct str rack; /* where it is, when it is to be sent to one nearby; null: not */
-    bool is_in_rack; /* this node is in that rack */
-    bool last;       /* the pass that makes the answer */
-    int32_t next;    /* to be read in this pass */
-    bool must_load;  /* something of what this pass has read */
+    bool marker_comes_early; /* see struct log_consumer */
+    bool from_any;           /* a consumer that may be served by followers (KIP-392) */
+    struct str rack;         /* where it is, when it is to be sent to one nearby; null: not */
+    bool is_in_rack;         /* this node is in that rack */
+    bool last;               /* the pass that makes the answer */
+    int32_t next;            /* to be read in this pass */
+    bool must_load;          /* something of what this pass has read */
     struct fetch_loads loads;
     bool superseded; /* before it could wait */
 };
@@ -133,6 +144,7 @@ static void drop_all(void *p)
 
     for (int32_t i = 0; i < s->count; i++) {
         drop_read(&s->items[i]);
+        log_consumer_deinit(&s->items[i].consumer);
         replica_unref(s->items[i].replica);
     }
     if (s->items_on_heap)
@@ -146,8 +158,9 @@ static void add_items(struct fetch *s, bool counted)
     for (; s->count < fetch_context_count(s->context); s->count++) {
         struct fetch_item *item = &s->items[s->count];
 
-        *item =
-            (struct fetch_item){.at = fetch_context_at(s->context, s->count), .counted = counted};
+        *item = (struct fetch_item){.at = fetch_context_at(s->context, s->count),
+                                    .counted = counted,
+                                    .consumer.marker_comes_early = s->marker_comes_early};
         drop_read(item);
     }
 }
@@ -230,6 +243,7 @@ static void read_one(struct fetch *s, struct fetch_item *item, size_t bytes_left
                                  .replica_id = s->replica_id,
                                  .from_any = s->from_any,
                                  .cleaning = at->cleaning,
+                                 .consumer = s->replica_id == -1 ? &item->consumer : NULL,
                              },
                              &item->read);
     if (item->err == ERR_AGAIN) {
@@ -391,8 +405,14 @@ static void read_on(struct request *r)
     struct fetch *s = fetch_of(r);
 
     while (s->next < s->count) {
+        size_t before = s->bytes;
+
         read_again(r, s, s->next++);
-        if (s->next % WORKER_TURN_ITEMS == 0 && worker_turn_is_long(r->worker)) {
+
+        bool was_large =
+            !s->follower && s->bytes - before >= LARGE_READ_BYTES && s->next < s->count;
+
+        if ((s->next % WORKER_TURN_ITEMS == 0 || was_large) && worker_turn_is_long(r->worker)) {
             request_post(r, read_on);
             return;
         }
@@ -672,10 +692,17 @@ static bool load(struct request *r, int32_t i)
 {
     struct fetch_item *item = &fetch_of(r)->items[i];
 
-    if (item->must_load && fetch_loads_range(replica_log(item->replica), item->at->fetch_offset,
-                                             &item->read.data) != ERR_NONE)
+    if (!item->must_load)
+        return false;
+
+    struct log *log = replica_log(item->replica);
+    enum err e = item->consumer.search != NULL
+                     ? log_consumer_load(log, &item->consumer)
+                     : fetch_loads_range(log, item->at->fetch_offset, &item->read.data);
+
+    if (e != ERR_NONE)
         item->load_err = ERR_KAFKA_STORAGE_ERROR;
-    return item->must_load;
+    return true;
 }
 
 static void load_some(struct request *r)
@@ -1030,6 +1057,7 @@ static void take_reader(struct request *r, struct fetch *s)
     s->follower = s->replica_id >= 0 && is_follower(r, s->replica_id);
     r->is_from_follower = s->follower;
     s->read_committed = in->isolation_level == 1 && !s->follower;
+    s->marker_comes_early = r->version == VERSION_OF_KAFKA_GO;
     s->from_any = s->replica_id == -1 && r->version >= 11;
     s->rack = s->from_any && in->rack_id.len > 0 && r->home->config->rack_aware_readers
                   ? in->rack_id

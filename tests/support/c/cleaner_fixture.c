@@ -127,35 +127,60 @@ enum err cleaner_fixture_read(struct cleaner_fixture *c, const struct log_read_o
     return e;
 }
 
+void cleaner_fixture_each_of(struct log_read_result *r,
+                             void (*fn)(void *ctx, const struct record_batch *b), void *ctx)
+{
+    uint8_t *bytes = xmalloc(r->bytes + 1), *to = bytes;
+    struct record_batch_iterator it = {bytes, r->bytes};
+    const struct ioslice *s;
+    struct record_batch b;
+
+    CHECK(r->bytes == r->data.bytes_total);
+    for (size_t i = 0, n; (s = ioqueue_at(&r->data, i)) != NULL; i++, to += s->len) {
+        if (s->buf->ptr != NULL)
+            memcpy(to, s->buf->ptr + s->offset, s->len);
+        else
+            CHECK(file_read(s->buf->file, s->buf->file_offset + s->offset, to, s->len, &n) ==
+                  ERR_NONE);
+    }
+    while (record_batch_next(&it, &b) == ERR_NONE) {
+        CHECK(record_batch_crc_ok(&b));
+        fn(ctx, &b);
+    }
+    CHECK(it.left == 0);
+    free(bytes);
+    ioqueue_deinit(&r->data);
+    free(r->aborted);
+}
+
+struct each {
+    struct log_read_options options;
+    void (*fn)(void *ctx, const struct record_batch *b);
+    void *ctx;
+};
+
+static void visit(void *ctx, const struct record_batch *b)
+{
+    struct each *each = ctx;
+
+    CHECK(record_batch_last_offset(b) >= each->options.offset);
+    each->fn(each->ctx, b);
+    each->options.offset = record_batch_last_offset(b) + 1;
+}
+
 void cleaner_fixture_each(struct cleaner_fixture *c, int64_t offset,
                           void (*fn)(void *ctx, const struct record_batch *b), void *ctx)
 {
-    struct log_read_options o = {
-        .offset = offset, .offset_limit = INT64_MAX, .bytes_max = 1 << 20, .at_least_one = true};
+    struct each each = {
+        {.offset = offset, .offset_limit = INT64_MAX, .bytes_max = 1 << 20, .at_least_one = true},
+        fn,
+        ctx};
 
-    while (o.offset < log_end_offset(c->f.log)) {
+    while (each.options.offset < log_end_offset(c->f.log)) {
         struct log_read_result r;
-        struct record_batch b;
-        size_t n = 0;
 
-        CHECK(cleaner_fixture_read(c, &o, &r) == ERR_NONE && r.bytes > 0);
-
-        const struct iobuf *data = ioqueue_at(&r.data, 0)->buf;
-        uint8_t *bytes = xmalloc(r.bytes);
-        struct record_batch_iterator it = {bytes, r.bytes};
-
-        if (data->ptr != NULL)
-            memcpy(bytes, data->ptr, r.bytes);
-        else
-            CHECK(file_read(data->file, data->file_offset, bytes, r.bytes, &n) == ERR_NONE);
-        while (record_batch_next(&it, &b) == ERR_NONE) {
-            CHECK(record_batch_crc_ok(&b) && record_batch_last_offset(&b) >= o.offset);
-            fn(ctx, &b);
-            o.offset = record_batch_last_offset(&b) + 1;
-        }
-        CHECK(it.left == 0);
-        free(bytes);
-        ioqueue_deinit(&r.data);
+        CHECK(cleaner_fixture_read(c, &each.options, &r) == ERR_NONE && r.bytes > 0);
+        cleaner_fixture_each_of(&r, visit, &each);
     }
 }
 
@@ -193,14 +218,27 @@ static void add_batch(void *ctx, const struct record_batch *b)
              (b->attributes & RECORD_BATCH_DELETE_HORIZON) != 0 ? " H" : "");
 }
 
+static const char *keep_text(struct cleaner_fixture *c, const struct text *t)
+{
+    free(c->text);
+    c->text = t->ptr;
+    return t->ptr != NULL ? t->ptr : "";
+}
+
 const char *cleaner_fixture_text(struct cleaner_fixture *c)
 {
     struct text t = {.ptr = NULL};
 
     cleaner_fixture_each(c, log_start_offset(c->f.log), add_batch, &t);
-    free(c->text);
-    c->text = t.ptr;
-    return t.ptr != NULL ? t.ptr : "";
+    return keep_text(c, &t);
+}
+
+const char *cleaner_fixture_text_of(struct cleaner_fixture *c, struct log_read_result *r)
+{
+    struct text t = {.ptr = NULL};
+
+    cleaner_fixture_each_of(r, add_batch, &t);
+    return keep_text(c, &t);
 }
 
 static void count_leftover(void *ctx, const struct dir_entry *e)

@@ -51,6 +51,11 @@ void cleaner_fixture_each(struct cleaner_fixture *c, int64_t offset,
                           void (*fn)(void *ctx, const struct record_batch *b), void *ctx);
 /* The log from its start; valid until the next call. */
 const char *cleaner_fixture_text(struct cleaner_fixture *c);
+/* The batches of a read, after checking their CRCs; valid until the next call. It frees `r`. */
+const char *cleaner_fixture_text_of(struct cleaner_fixture *c, struct log_read_result *r);
+/* The same checks, but it calls fn with each batch. */
+void cleaner_fixture_each_of(struct log_read_result *r,
+                             void (*fn)(void *ctx, const struct record_batch *b), void *ctx);
 /* The number of .cleaned and .swap files. */
 int cleaner_fixture_leftovers(struct cleaner_fixture *c);
 

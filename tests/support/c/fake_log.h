@@ -10,6 +10,7 @@
 #include "storage/log/log.h"
 #include "storage/log/log_txn.h"
 #include "storage/log/log_cleaning.h"
+#include "storage/log/log_consumer.h"
 
 struct log {
     struct log_identity id;
@@ -239,6 +240,27 @@ enum err log_load(struct log *l, int64_t offset, size_t bytes)
     if (l->clock_ns != NULL)
         *l->clock_ns += l->load_ns;
     return l->load_err;
+}
+
+/* This log has no empty batches, so no read begins a search. */
+enum err log_consumer_read(struct log *l, const struct log_read_options *o, struct log_consumer *c,
+                           struct log_read_result *out)
+{
+    (void)c;
+    return log_read(l, o, out);
+}
+
+enum err log_consumer_load(struct log *l, struct log_consumer *c)
+{
+    (void)l;
+    (void)c;
+    fail();
+    return ERR_KAFKA_STORAGE_ERROR;
+}
+
+void log_consumer_deinit(struct log_consumer *c)
+{
+    assert_null(c->search);
 }
 
 void log_wait_for_room(struct log *l, size_t size, struct log_room_waiter *w)
