@@ -66,6 +66,8 @@
     X(77, "n=1,w=20000,f=20d", "records that are not synced supersede others")                     \
     X(80, "n=3,w=20400,f=1", "the cleaner removes a producer's last batches")                      \
     X(81, "n=1,w=20000,f=20d", "position hints survive a swap")                                    \
+    X(150, "n=1,w=20000,f=1", "a consumer gets empty batches")                                     \
+    X(151, "n=1,w=20000,f=1", "a consumer misses the record after an empty batch")                 \
     X(83, "n=1,w=20000,f=40000", "the cleaner does not check its input")                           \
     X(11, "n=3,w=40004,f=1", "the last stable offset passes an unreplicated marker")               \
     X(14, "n=1,w=40004,f=411", "a late EndTxn or timeout ends the next transaction")               \

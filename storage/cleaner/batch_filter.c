@@ -10,6 +10,7 @@
 void batch_filter_init(struct batch_filter *f)
 {
     *f = (struct batch_filter){
+        .final_offset = -1,
         .leader_epoch = INT32_MIN,
         .expiry_ms = INT64_MAX,
         .held_offset = INT64_MAX,
@@ -164,7 +165,7 @@ static void judge_control(struct batch_filter *f, const struct record_batch *b, 
             v->edit.base_timestamp = b->max_timestamp;
         }
     } else if (has_expired(f, b)) {
-        v->count = 0;
+        v->count = b->base_offset == f->final_offset ? v->count : 0; /* K20 */
     } else {
         await_expiry(f, b, v);
     }
@@ -179,7 +180,7 @@ static bool record_stays(struct batch_filter *f, int64_t offset, const struct re
         CHECK(f->ordinal < f->map.record_count);
         return key_bit(f->map.live, f->ordinal++);
     }
-    return !key->is_null && !(key->is_tombstone && tombstones_go) &&
+    return !key->is_null && !(key->is_tombstone && tombstones_go && offset != f->final_offset) &&
            !key_map_has(&f->map, key->hash);
 }
 
@@ -233,7 +234,8 @@ static enum err judge_data(struct batch_filter *f, const struct record_batch *b,
                last_offset >= f->cleaned_offset) {
         e = judge_by_keys(f, b, v, &has_tombstone);
     }
-    if (has_tombstone)
+    /* If only K20 keeps a tombstone, no round is due for it before the log has grown. */
+    if (has_tombstone && !has_expired(f, b))
         await_expiry(f, b, v);
     return e;
 }

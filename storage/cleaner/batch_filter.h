@@ -15,6 +15,9 @@
  *      each output segment, and those that the producer state remembers.
  *  K5  The last marker of each remembered producer stays. It is the only kind of marker that has no
  *      delete horizon after a round, which is how later rounds recognize it.
+ *  K20 If a consumer may read nothing after the round's limit, the tombstone or marker with the
+ *      last offset below it stays, whatever its horizon. Kafka never cleans the end of a log, and
+ *      clients rely on a record there.
  *
  * Errors: those of struct record_stream. After an error the filter must not be used further.
  * Thread: one at a time.
@@ -34,6 +37,7 @@ struct batch_filter {
     int64_t cleaned_offset; /* the dirty part begins here */
     int64_t map_end;        /* the round's limit; the first pass lowers it if the map gets full */
     int64_t removal_offset;
+    int64_t final_offset; /* the offset that K20 keeps, or -1 */
     int64_t now_unix_ms, delete_retention_ms;
 
     /* The position of the second pass. A caller that goes back must restore both. */

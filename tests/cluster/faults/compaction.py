@@ -173,7 +173,8 @@ def absent(options):
         patiently(lambda: not users.differences(read_replica(cluster, 3, users)), PATIENCE)
         cluster.stop(3)
         for topic in (users, control):
-            write_to_leader(cluster, topic, [(key, None) for key in keys])
+            # A tombstone that ends the log would stay.
+            write_to_leader(cluster, topic, [(key, None) for key in keys] + [(b"stays", b"last")])
         # The control was written later, so its tombstones expire after those of the other topic.
         patiently(lambda: all([key for _, key, _ in read_replica(cluster, i, control)] == [b"stays"]
                               for i in (1, 2)), PATIENCE, 0.05)

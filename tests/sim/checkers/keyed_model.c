@@ -123,8 +123,13 @@ static void read_record(const struct keyed_model *m, struct keyed_reading *r, in
                       m->name, r->node, record->offset);
     r->generations[index].latest[g->records[sequence].key] = sequence + 1;
     r->record_count++;
-    if (g->records[sequence].is_tombstone)
+    r->last_record = record->offset + 1;
+    r->offsets[(uint64_t)record->offset % KEYED_OFFSETS_MAX / 64] |=
+        UINT64_C(1) << ((uint64_t)record->offset % 64);
+    if (g->records[sequence].is_tombstone) {
         r->last_tombstone = record->offset + 1;
+        r->tombstone_count++;
+    }
 }
 
 /* A broker that does not know a producer accepts any sequence number. So after a loss, a batch can
@@ -254,5 +259,24 @@ void keyed_model_compare(const struct keyed_model *m, const struct keyed_reading
                               "%s: offset %" PRId64 " is a last value on m%d, but not on m%d",
                               m->name, offset, a->node, b->node);
         }
+    }
+}
+
+static bool has_offset(const struct keyed_reading *r, int64_t offset)
+{
+    return (r->offsets[offset % KEYED_OFFSETS_MAX / 64] >> (offset % 64) & 1) != 0;
+}
+
+void keyed_model_check_consumer(const struct keyed_model *m, const struct keyed_reading *consumer,
+                                const struct keyed_reading *stored)
+{
+    if (stored->end_offset > KEYED_OFFSETS_MAX)
+        return;
+    sim_checked(m->sim, "KV7");
+    for (int64_t offset = stored->start_offset; offset < consumer->end_offset; offset++) {
+        if (has_offset(stored, offset) && !has_offset(consumer, offset))
+            sim_violation(m->sim, "KV7",
+                          "%s on m%d: a consumer did not get the record at offset %" PRId64,
+                          m->name, consumer->node, offset);
     }
 }

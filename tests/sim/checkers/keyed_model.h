@@ -12,7 +12,10 @@
  *  KV5  All replicas have the same last values. Above the touched offsets they have the same bytes,
  *       and no offset is missing.
  *  KV6  The removal offset never passes the end of the leader's log, or of an absent replica's.
- *       After healing, it passes every tombstone, and the tombstones are removed.
+ *       After healing, it passes every tombstone, and the tombstones are removed, except one that
+ *       ends the log (K20).
+ *  KV7  A consumer gets no empty batch, and a record at or after its offset in each response that
+ *       is not empty. It gets every record that the log still holds afterwards (CR1 to CR3).
  */
 #ifndef FLUXMQ_TESTS_SIM_KEYED_MODEL_H
 #define FLUXMQ_TESTS_SIM_KEYED_MODEL_H
@@ -22,6 +25,7 @@
 
 #define KEYED_KEYS_MAX        48
 #define KEYED_GENERATIONS_MAX 48
+#define KEYED_OFFSETS_MAX     65536
 
 struct keyed_record {
     uint8_t key;
@@ -66,8 +70,9 @@ struct generation_reading {
 struct keyed_reading {
     int node;
     int64_t start_offset, end_offset;
-    int64_t last_tombstone; /* its offset + 1, or 0 */
-    int64_t record_count;
+    int64_t last_record, last_tombstone; /* its offset + 1, or 0 */
+    int64_t record_count, tombstone_count;
+    uint64_t offsets[KEYED_OFFSETS_MAX / 64]; /* a bit for each record, by offset modulo the size */
     int64_t last_gap; /* behind the highest offset that is known to be missing, or 0 */
     struct generation_reading generations[KEYED_GENERATIONS_MAX];
 };
@@ -93,5 +98,8 @@ void keyed_model_judge(const struct keyed_model *m, const struct keyed_reading *
 /* Checks that `b` has each last value of `a`, for two passes that end at the same offset (KV5). */
 void keyed_model_compare(const struct keyed_model *m, const struct keyed_reading *a,
                          const struct keyed_reading *b);
+/* Checks that the consumer's pass has each record of a later pass over the stored batches (KV7). */
+void keyed_model_check_consumer(const struct keyed_model *m, const struct keyed_reading *consumer,
+                                const struct keyed_reading *stored);
 
 #endif

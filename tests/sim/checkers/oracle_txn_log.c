@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "protocol/records/record_batch.h"
+#include "storage/log/log_consumer.h"
 #include "tests/sim/checkers/oracle_txn_internal.h"
 
 #define ABORTED_PRODUCERS_MAX 64
@@ -159,6 +160,7 @@ static void read_batches(struct txn_oracle *o, const struct place_read *at,
         skipped_advance(&s, d, sight->last);
         /* The cleaner leaves empty batches, and makes committed ones plain. */
         if (b.record_count > 0 &&
+            (b.producer_id != LOG_FILLER_PRODUCER_ID || at->topic != o->compacted_topic) &&
             (record_batch_is_transactional(&b) || at->topic == o->compacted_topic))
             read_batch(o, at, &s, &b);
     }

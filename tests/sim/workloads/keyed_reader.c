@@ -11,6 +11,7 @@
 #include "protocol/base/hmap.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "storage/log/log_cleaning.h"
+#include "storage/log/log_consumer.h"
 #include "tests/sim/workloads/keyed.h"
 
 #define EMPTY_RESPONSES_MAX 10 /* a response may be empty because its pages were evicted */
@@ -157,6 +158,7 @@ static bool take_batches(struct client *c, struct pass *pass, const struct recor
     const struct keyed_model *m = &c->run->keyed->partitions[pass->partition].model;
     struct record_batch_iterator it = {records->ptr, (size_t)MAX(records->len, 0)};
     struct keyed_reading *r = &pass->reading;
+    int64_t from = r->end_offset;
     struct record_batch b;
 
     for (bool first = true; it.left > 0; first = false) {
@@ -171,7 +173,14 @@ static bool take_batches(struct client *c, struct pass *pass, const struct recor
         }
         if (b.base_offset >= pass->high_watermark)
             break;
-        keyed_model_read(m, r, &b);
+        if (pass->replica_id == -1 && b.record_count == 0)
+            sim_violation(c->run->sim, "KV7",
+                          "%s on m%d: a consumer got an empty batch at offset %" PRId64, m->name,
+                          r->node, b.base_offset);
+        if (pass->replica_id == -1 && b.producer_id == LOG_FILLER_PRODUCER_ID)
+            r->last_record = b.base_offset + 1;
+        else
+            keyed_model_read(m, r, &b);
         if (b.base_offset > r->end_offset)
             r->last_gap = b.base_offset;
         if (b.record_count <= b.last_offset_delta)
@@ -180,6 +189,11 @@ static bool take_batches(struct client *c, struct pass *pass, const struct recor
         if (b.base_offset >= pass->hashed_from)
             pass->hash = hash_bytes(pass->hash, b.ptr, (size_t)b.size_bytes);
     }
+    if (pass->replica_id == -1 && r->end_offset > from && r->last_record <= from &&
+        !is_damaged(c, pass->partition))
+        sim_violation(c->run->sim, "KV7",
+                      "%s on m%d: a consumer got no record from offset %" PRId64 " on", m->name,
+                      r->node, from);
     return true;
 }
 
@@ -253,6 +267,8 @@ static void judge(struct client *c, const struct pass *pass, bool is_last)
                       "%s on m%d: a read from offset %" PRId64
                       " does not advance; the high watermark is %" PRId64,
                       m->name, pass->reading.node, pass->reading.end_offset, pass->high_watermark);
+    if (pass->replica_id == -1) /* the model needs the empty batches */
+        return;
     if (pass->reading.record_count < pass->reading.end_offset - pass->reading.start_offset)
         sim_count(c->run->sim, "compacted log read");
     keyed_model_judge(
@@ -265,9 +281,26 @@ static void judge(struct client *c, const struct pass *pass, bool is_last)
         });
 }
 
+/* Reads the stored batches of the log that a consumer has just read. */
+static void check_consumer(struct client *c, const struct pass *consumer, struct pass *stored)
+{
+    *stored = (struct pass){.partition = consumer->partition,
+                            .replica_id = -2,
+                            .bytes_max = 1 << 20,
+                            .hashed_from = INT64_MAX,
+                            .reading.node = consumer->reading.node};
+    if (!read_replica(c, stored))
+        return;
+    judge(c, stored, false);
+    if (stored->after.process == consumer->before.process &&
+        stored->after.view.leader_epoch == consumer->before.view.leader_epoch)
+        keyed_model_check_consumer(&c->run->keyed->partitions[consumer->partition].model,
+                                   &consumer->reading, &stored->reading);
+}
+
 void keyed_reader(struct client *c)
 {
-    struct pass *pass = xmalloc(sizeof *pass);
+    struct pass *pass = xmalloc(2 * sizeof *pass);
 
     while (!c->run->stopping) {
         client_pause(c, SIM_MS(700));
@@ -276,8 +309,11 @@ void keyed_reader(struct client *c)
         pass->replica_id = client_chance(c, 0.5) ? -1 : -2;
         pass->bytes_max = client_chance(c, 0.3) ? 600 : 1 << 20;
         pass->reading.node = 1 + (int)client_below(c, (uint64_t)c->run->node_count);
-        if (read_replica(c, pass))
-            judge(c, pass, false);
+        if (!read_replica(c, pass))
+            continue;
+        judge(c, pass, false);
+        if (pass->replica_id == -1)
+            check_consumer(c, pass, pass + 1);
     }
     free(pass);
 }
@@ -357,9 +393,12 @@ void keyed_check_replicas(struct client *c)
 
 static bool has_tombstones(const struct survey *s)
 {
-    for (int i = 0; i < s->count; i++)
-        if (s->passes[i].reading.last_tombstone > 0)
+    for (int i = 0; i < s->count; i++) {
+        const struct keyed_reading *r = &s->passes[i].reading;
+
+        if (r->tombstone_count > (r->last_tombstone == r->end_offset ? 1 : 0))
             return true;
+    }
     return false;
 }
 

@@ -23,6 +23,14 @@ static void pass_retention(struct cleaner_fixture *c)
     c->f.t.unix_ms += CLEANER_FIXTURE_RETENTION_MS;
 }
 
+static void expire_producers(struct cleaner_fixture *c)
+{
+    for (int i = 0; i < 2; i++) {
+        (void)log_maintain(c->f.log, log_end_offset(c->f.log), c->f.t.unix_ms);
+        c->f.t.now_ns += ns_of_ms(c->f.config.producer_id_expiration_ms);
+    }
+}
+
 static void only_the_last_value_of_a_key_stays(void **state)
 {
     struct cleaner_fixture *c = *state;
@@ -147,9 +155,44 @@ static void a_tombstone_waits_for_its_horizon_and_the_removal_offset(void **stat
     assert_log(c, "(0-2) | 5:c=1 H | 6:z=- H");
     c->f.t.unix_ms += 1;
     clean(c);
-    assert_log(c, "(0-2) | 5:c=1 H | (6-6)");
+    assert_log(c, "(0-2) | 5:c=1 H | 6:z=- H"); /* K20 */
+    put(c, "d=1");
+    clean(c);
+    assert_log(c, "(0-2) | 5:c=1 H | 7:d=1");
     log_cleaning_view(c->f.log, &view);
     assert_int_equal(view.held_offset, -1);
+}
+
+/* K20. No round is due for the tombstone that stays, or the cleaner would run without end. */
+static void the_last_tombstone_of_a_log_waits_for_a_later_record(void **state)
+{
+    struct cleaner_fixture *c = *state;
+
+    log_set_removal_offset(c->f.log, 100);
+    put(c, "a=1 b=- c=-");
+    clean(c);
+    pass_retention(c);
+    clean(c);
+    assert_log(c, "0:a=1 2:c=- H");
+    assert_int_equal(log_cleaned_state(c->f.log).expiry_ms, INT64_MAX);
+    put(c, "d=1");
+    assert_int_equal(cleaner_fixture_finish(c, cleaner_fixture_begin(c)), ROUND_DONE);
+    assert_log(c, "0:a=1 H | 3:d=1");
+}
+
+/* K20 */
+static void the_last_marker_of_a_log_outlives_its_producer(void **state)
+{
+    struct cleaner_fixture *c = *state;
+
+    log_set_removal_offset(c->f.log, 100);
+    put(c, "a=1", .producer_id = 7, TRANSACTIONAL);
+    cleaner_fixture_end_transaction(c, 7, false);
+    expire_producers(c);
+    clean(c);
+    pass_retention(c);
+    clean(c);
+    assert_log(c, "(0-0) | 1:abort H");
 }
 
 /* A follower may copy an old value and a tombstone whose horizon has passed. If one round removed
@@ -417,10 +460,7 @@ static void the_batches_of_an_expired_producer_go(void **state)
     put(c, "z=1");
     put(c, "a=1", .producer_id = 7, TRANSACTIONAL);
     cleaner_fixture_end_transaction(c, 7, true);
-    for (int i = 0; i < 2; i++) {
-        (void)log_maintain(c->f.log, 3, c->f.t.unix_ms);
-        c->f.t.now_ns += ns_of_ms(c->f.config.producer_id_expiration_ms);
-    }
+    expire_producers(c);
     put(c, "a=2");
     log_set_removal_offset(c->f.log, 100);
     clean(c);
@@ -535,6 +575,8 @@ int main(void)
         TEST(every_codec_is_kept),
         TEST(timestamps_and_headers_survive),
         TEST(a_tombstone_waits_for_its_horizon_and_the_removal_offset),
+        TEST(the_last_tombstone_of_a_log_waits_for_a_later_record),
+        TEST(the_last_marker_of_a_log_outlives_its_producer),
         TEST(a_tombstone_outlives_the_round_that_removes_its_value),
         TEST(the_longest_retention_does_not_overflow),
         TEST(young_segments_are_protected),
