@@ -6,6 +6,7 @@
 #include "broker/context/peer_listener.h"
 #include "broker/network/authenticator.h"
 #include "broker/network/conn.h"
+#include "broker/network/dispatch.h"
 #include "broker/network/request.h"
 #include "broker/network/worker.h"
 #include "broker/security/principal.h"
@@ -13,6 +14,8 @@
 #include "protocol/base/elapsed.h"
 
 #define NS_PER_MS 1000000u
+/* Half of the 30 s for which most clients wait for a response. */
+#define HOLD_NS_MAX UINT64_C(15000000000)
 
 struct client_quotas {
     int references;
@@ -154,21 +157,136 @@ static bool begin_fetch(struct request *r, struct quota_cache *cache)
     return false;
 }
 
+/* ---- the first requests of a connection ---- */
+
+static void close_unserved(struct request *r)
+{
+    request_finish_silent(r, true);
+}
+
+/* Every client retries after a closed connection, and no later request of the connection overtakes
+ * this one. The pause keeps the retries rare. */
+static void turn_away(struct request *r, uint64_t until_ns)
+{
+    struct refusal why;
+
+    dispatch_explain(&why,
+                     "the client has reconnected while it is far above its quota; keep the "
+                     "connection open, or raise the quota",
+                     r->api, r->version, r->client_id);
+    conn_log_refusal(r->conn, &why);
+    conn_mute(r->conn, until_ns);
+    r->close_after = true;
+    request_park(r, until_ns, close_unserved);
+    if (request_is_produce(r))
+        request_appended(r); /* gives the records' memory back */
+}
+
+static void end_hold(struct request *r)
+{
+    if (r->conn == NULL) {
+        close_unserved(r);
+        return;
+    }
+    r->started_ns = request_now_ns(r);
+    dispatch_serve(r);
+}
+
+/* The wait leaves the client half of its timeout. Records wait only while the worker has memory to
+ * spare, or they would hold up other clients. */
+static uint64_t produce_hold_max_ns(const struct request *r)
+{
+    const struct produce_request *in = r->body;
+
+    if (r->frame_bytes >= WORKER_SCRATCH_BYTES &&
+        r->worker->inflight_bytes > r->worker->inflight_bytes_max / 2)
+        return 0;
+    return in->acks == 0 || in->timeout_ms <= 0 ? HOLD_NS_MAX
+                                                : MIN(ns_of_ms(in->timeout_ms) / 2, HOLD_NS_MAX);
+}
+
+/* A Produce is charged before it is served, because the next one can start meanwhile. Returns false
+ * if the request is turned away. */
+static bool begin_produce(struct request *r, struct quota_cache *cache, uint64_t *hold_ns)
+{
+    const struct client_quotas *q = r->quotas;
+    uint64_t now_ns = r->started_ns, hold_max_ns = produce_hold_max_ns(r);
+    double bytes = (double)r->frame_bytes;
+
+    if (cache->has_produced && !cache->cannot_be_muted) {
+        throttle(r, charge(q, QUOTA_PRODUCE, bytes, now_ns), now_ns);
+        return true;
+    }
+    cache->has_produced = true;
+    *hold_ns = quota_bucket_enter(q->buckets[QUOTA_PRODUCE], &q->rates[QUOTA_PRODUCE], bytes,
+                                  hold_max_ns, now_ns);
+    if (*hold_ns > hold_max_ns) {
+        turn_away(r, now_ns + MIN(*hold_ns, HOLD_NS_MAX));
+        return false;
+    }
+    throttle(r, charge(q, QUOTA_PRODUCE, 0, now_ns), now_ns);
+    return true;
+}
+
+/* These versions do not know THROTTLING_QUOTA_EXCEEDED (KIP-599). */
+static bool is_mutation_without_refusal(const struct request *r)
+{
+    return (r->api->key == API_CREATE_TOPICS && r->version < 6) ||
+           (r->api->key == API_DELETE_TOPICS && r->version < 5) ||
+           (r->api->key == API_CREATE_PARTITIONS && r->version < 3);
+}
+
+/* It looks at the debt again after each wait, because other connections may have waited too. */
+static void await_mutation_credit(struct request *r)
+{
+    uint64_t now_ns = request_now_ns(r), deadline_ns = r->started_ns + HOLD_NS_MAX;
+    uint64_t wait_ns = charge(r->quotas, QUOTA_MUTATION, 0, now_ns);
+
+    if (wait_ns == 0 || r->conn == NULL)
+        end_hold(r);
+    else if (now_ns + wait_ns > deadline_ns)
+        turn_away(r, deadline_ns);
+    else
+        request_park(r, now_ns + wait_ns, await_mutation_credit);
+}
+
+static uint64_t request_time_debt_ns(const struct client_quotas *q, uint64_t now_ns)
+{
+    /* As in Kafka, one slow request does not stop a client for longer than a sample. */
+    return MIN(charge(q, QUOTA_REQUEST, 0, now_ns), q->sample_ns);
+}
+
 bool client_quota_begin(struct request *r, struct quota_cache *cache)
 {
     struct client_quotas *q = look_up(r, cache);
+    uint64_t hold_ns = 0;
 
     if (q == NULL || !q->applies || is_exempt(r))
         return true;
     q->references++;
     r->quotas = q;
-    if (r->api->key == API_FETCH && q->buckets[QUOTA_FETCH] != NULL)
-        return begin_fetch(r, cache);
-    /* A Produce is charged before it is served, because the next one can start meanwhile. */
-    if (r->api->key == API_PRODUCE)
-        throttle(r, charge(q, QUOTA_PRODUCE, (double)r->frame_bytes, r->started_ns), r->started_ns);
-    return true;
+    if (r->api->key == API_FETCH && q->buckets[QUOTA_FETCH] != NULL && !begin_fetch(r, cache))
+        return false;
+    if (r->api->key == API_PRODUCE && q->buckets[QUOTA_PRODUCE] != NULL &&
+        !begin_produce(r, cache, &hold_ns))
+        return false;
+    /* ApiVersions is cheap, and its response mutes the connection. */
+    if (!cache->has_worked && r->api->key != API_API_VERSIONS)
+        hold_ns = MAX(hold_ns, request_time_debt_ns(q, r->started_ns));
+    cache->has_worked = true;
+    if (!cache->has_mutated && is_mutation_without_refusal(r)) {
+        cache->has_mutated = true;
+        if (charge(q, QUOTA_MUTATION, 0, r->started_ns) > 0) {
+            await_mutation_credit(r);
+            return false;
+        }
+    }
+    if (hold_ns > 0)
+        request_park(r, r->started_ns + hold_ns, end_hold);
+    return hold_ns == 0;
 }
+
+/* ---- request time and mutations ---- */
 
 static void run_timed(struct request *r, void (*step)(struct request *r))
 {
@@ -250,8 +368,7 @@ void client_quota_settle(struct request *r)
 
     if (r->api->key == API_FETCH && q->buckets[QUOTA_FETCH] != NULL)
         throttle(r, charge(q, QUOTA_FETCH, fetched_bytes(r->response), now_ns), now_ns);
-    /* As in Kafka, one slow request does not stop a client for longer than a sample. */
-    throttle(r, MIN(charge(q, QUOTA_REQUEST, 0, now_ns), q->sample_ns), now_ns);
+    throttle(r, request_time_debt_ns(q, now_ns), now_ns);
     if (r->throttled_until_ns > now_ns)
         r->throttle_ms = (int32_t)MIN((r->throttled_until_ns - now_ns + NS_PER_MS - 1) / NS_PER_MS,
                                       (uint64_t)INT32_MAX);

@@ -4,6 +4,9 @@
  * connection is muted for that long (KIP-219), so a client that ignores the time gains nothing.
  * Replication is never throttled here.
  *
+ * A new connection has not been muted yet. If its client is in debt, its first request of each kind
+ * therefore waits before it starts. If that wait would be too long, the connection is closed.
+ *
  * Thread: the connection's worker, except where a function says otherwise.
  */
 #ifndef FLUXMQ_BROKER_CLIENT_QUOTA_H
@@ -21,14 +24,15 @@ struct request;
 struct quota_cache {
     uint64_t configs_index;       /* of the image that was looked at */
     struct client_quotas *quotas; /* NULL: that image has no quota for any client */
-    bool has_fetched;
+    bool has_fetched, has_produced, has_mutated, has_worked;
+    bool cannot_be_muted; /* the peer has hung up, so each Produce counts as a first one */
 };
 
 /* `q` may be NULL. */
 void client_quotas_unref(struct client_quotas *q);
 
 /* Finds the quotas of a decoded request and sets r->quotas, which stays NULL if none applies.
- * Returns false if it has answered the request in place of the handler. */
+ * Returns false if it has taken the request over: it ends it, or calls dispatch_serve() later. */
 MUST_USE bool client_quota_begin(struct request *r, struct quota_cache *cache);
 /* Calls step(r), which may end the request, and charges its time to request_percentage. */
 void client_quota_run(struct request *r, void (*step)(struct request *r));

@@ -180,7 +180,7 @@ static void drop_output(struct conn *c)
 
 static void hang_up(struct conn *c)
 {
-    c->hung_up = true;
+    c->hung_up = c->quotas.cannot_be_muted = true;
     c->muted_until_ns = 0; /* what has arrived is served, so that its memory is given back */
     c->blocked = false;
     drop_output(c);

@@ -217,6 +217,12 @@ static bool decode(struct request *r, const char **reason)
     return e == ERR_NONE;
 }
 
+void dispatch_serve(struct request *r)
+{
+    if (authorize_request(r))
+        handler_of(r->worker, r->api)(r);
+}
+
 void dispatch_start(struct request *r)
 {
     const char *reason = NULL;
@@ -231,6 +237,6 @@ void dispatch_start(struct request *r)
         request_reject(r, reason);
         return;
     }
-    if (client_quota_begin(r, conn_quota_cache(r->conn)) && authorize_request(r))
-        client_quota_run(r, handler_of(r->worker, r->api));
+    if (client_quota_begin(r, conn_quota_cache(r->conn)))
+        client_quota_run(r, dispatch_serve);
 }

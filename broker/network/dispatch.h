@@ -56,6 +56,8 @@ struct request *dispatch_parse(struct conn *c, struct worker *w,
                                struct refusal *why);
 /* Decodes the body and calls the handler. */
 void dispatch_start(struct request *r);
+/* The last step of dispatch_start(): authorizes the request and calls its handler. */
+void dispatch_serve(struct request *r);
 
 /* Whether the API works here, and from which version on it is advertised (Produce: 0, although 0
  * to 2 are refused; KAFKA-18659). */

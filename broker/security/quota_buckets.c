@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "broker/config/config.h"
+#include "protocol/base/elapsed.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/utf8.h"
 
@@ -23,6 +24,8 @@ struct quota_bucket {
     bool is_new;
     double credit;
     uint64_t updated_ns;
+    uint64_t entered_ns;   /* when the latest first request of a connection starts (QB4) */
+    double entered_amount; /* what that request was charged */
     uint64_t throttled_count;
     struct str user, client;
     char text[];
@@ -221,6 +224,32 @@ uint64_t quota_bucket_admit(struct quota_bucket *b, const struct quota_rate *rat
         count_throttle(b);
     else
         b->credit -= amount;
+    mutex_unlock(&b->all->lock);
+    return wait_ns;
+}
+
+/* The pause is computed from today's rate, so that a raised quota counts at once. */
+static uint64_t next_entry_ns(const struct quota_bucket *b, const struct quota_rate *rate)
+{
+    return b->entered_ns +
+           (uint64_t)MIN(2 * b->entered_amount / rate->per_second * 1e9, THROTTLE_NS_MAX);
+}
+
+uint64_t quota_bucket_enter(struct quota_bucket *b, const struct quota_rate *rate, double amount,
+                            uint64_t wait_max_ns, uint64_t now_ns)
+{
+    mutex_lock(&b->all->lock);
+    refill(b, rate, now_ns);
+
+    uint64_t wait_ns = MIN(debt_ns(b, rate), elapsed_ns(next_entry_ns(b, rate), now_ns));
+
+    if (wait_ns <= wait_max_ns) {
+        b->credit -= amount;
+        b->entered_ns = now_ns + wait_ns;
+        b->entered_amount = amount;
+    }
+    if (b->credit < 0)
+        count_throttle(b);
     mutex_unlock(&b->all->lock);
     return wait_ns;
 }

@@ -7,6 +7,8 @@
  *  QB1  Clients that share a quota share one bucket, on all workers.
  *  QB2  A bucket outlives its connections, so a client cannot clear its debt by reconnecting.
  *  QB3  At most QUOTA_IDLE_BUCKETS_MAX buckets are not in use. The oldest of them is forgotten.
+ *  QB4  While a bucket is in debt, new connections together get at most half of its rate. So a
+ *       client gains nothing by reconnecting, and the debt of others cannot lock it out.
  *
  * Thread: any.
  */
@@ -51,5 +53,9 @@ uint64_t quota_bucket_charge(struct quota_bucket *b, const struct quota_rate *ra
  * returns the nanoseconds until it is out of debt. */
 uint64_t quota_bucket_admit(struct quota_bucket *b, const struct quota_rate *rate, double amount,
                             uint64_t now_ns);
+/* For the first request of a connection (QB4). Returns the nanoseconds until that request may
+ * start. Charges `amount` only if that is at most `wait_max_ns`. */
+uint64_t quota_bucket_enter(struct quota_bucket *b, const struct quota_rate *rate, double amount,
+                            uint64_t wait_max_ns, uint64_t now_ns);
 
 #endif

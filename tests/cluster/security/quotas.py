@@ -115,6 +115,11 @@ def fetch(conn):
     return throttle_ms, sum(len(p.records) for p in wire.read_fetch(r, 12)[2])
 
 
+def is_silent(conn):
+    """Whether no response comes. A connection that the node closes has none either."""
+    return not select.select([conn.sock], [], [], 0.2)[0] or not conn.sock.recv(1)
+
+
 def is_muted(conn):
     conn.send(wire.API_VERSIONS, 0, b"")
     return not select.select([conn.sock], [], [], 0.2)[0]
@@ -155,8 +160,30 @@ def producing(cluster):
         check(4_000_000 < throttle_ms < 5_100_000, "50 KB at 10 B/s cost 5,000 s", throttle_ms)
         check(is_muted(slow), "the connection is muted")
         check(produce(other) == 0, "another client is served and not throttled")
-    with client(cluster, "slow") as again:
-        check(produce(again) > 9_000_000, "the debt outlives the connection")
+    with client(cluster, "slow") as again, client(cluster, "other") as other:
+        again.send(wire.PRODUCE, 9, PRODUCE)
+        check(is_silent(again), "the debt outlives the connection")
+        stored = wire.produce(other, "t", 0, BATCH).base_offset
+        check(stored == 2, "reconnecting stores no records", stored)
+
+    set_quota(cluster, {"client-id": "job"}, producer_byte_rate=100_000)
+    began = time.monotonic()
+    for _ in range(4):
+        with client(cluster, "job") as conn:
+            produce(conn)
+    seconds = time.monotonic() - began
+    check(seconds >= 0.5, "a client with a connection for each request is slowed", seconds)
+
+    set_quota(cluster, {"client-id": "hasty"}, producer_byte_rate=33_000)
+    with client(cluster, "hasty") as first, client(cluster, "hasty") as second:
+        produce(first)
+        second.send(wire.PRODUCE, 9, wire.produce_body([("t", [(0, BATCH)])], acks=1, timeout_ms=2))
+        try:  # on a slow machine, the debt has been repaid
+            errors = {wire.read_produce(second.receive()[3], 9)[0].error}
+        except (OSError, wire.WireError):
+            with client(cluster, "hasty") as third:
+                errors = {wire.produce(third, "t", 0, BATCH).error}
+        check(errors == {0}, "a request that cannot wait is closed, and its retry succeeds", errors)
 
     set_quota(cluster, {"client-id": "paced"}, producer_byte_rate=200_000)
     with client(cluster, "paced") as conn:
@@ -190,9 +217,14 @@ def fetching(cluster):
 
 def request_time(cluster):
     set_quota(cluster, {"client-id": "busy"}, request_percentage=1e-6)
+    began = time.monotonic()
     with client(cluster, "busy") as conn:
         throttles = [fetch(conn)[0] for _ in range(2)]
     check(0 < throttles[1] <= 1000, "request time is throttled for at most one sample", throttles)
+    with client(cluster, "busy") as conn:
+        fetch(conn)
+    seconds = time.monotonic() - began
+    check(seconds >= 1.9, "a new connection waits for the request time too", seconds)
 
 
 def mutations(cluster):
@@ -204,9 +236,17 @@ def mutations(cluster):
     with client(cluster, "admin") as conn:
         deleted = wire.delete_topics(conn, ["t"])
     check(deleted == {"t": THROTTLING_QUOTA_EXCEEDED}, "a deletion is refused too", deleted)
-    with client(cluster, "admin") as conn:
+    set_quota(cluster, {"client-id": "older"}, controller_mutation_rate=0.01)
+    with client(cluster, "older") as conn:
         wire.create_topics(conn, [wire.Topic("m3", 1)], version=5)
         check(is_muted(conn), "an older client is served and muted")
+    with client(cluster, "older") as conn:
+        conn.sock.settimeout(0.3)
+        try:
+            created = wire.create_topics(conn, [wire.Topic("m4", 1)], version=5)
+        except (OSError, wire.WireError):
+            created = None
+    check(created is None, "an older client gains nothing by reconnecting", created)
 
 
 def restart(cluster):

@@ -1,4 +1,4 @@
-/* Which quota applies to a client, and the buckets' invariants QB1 to QB3. */
+/* Which quota applies to a client, and the buckets' invariants QB1 to QB4. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -134,6 +134,35 @@ static void a_client_that_waits_as_told_gets_its_quota(void **state)
     test_env_deinit(&t);
 }
 
+/* QB4. Each round tries a new connection. Returns what those got, in units of 1000. */
+static int enter_every_second(struct quota_bucket *b, int seconds, uint64_t *now_ns)
+{
+    int served = 0;
+
+    for (int i = 0; i < seconds; i++, *now_ns += SECOND)
+        served += quota_bucket_enter(b, &rate, 5000, 10 * SECOND, *now_ns) <= 10 * SECOND ? 5 : 0;
+    return served;
+}
+
+static void new_connections_keep_to_the_quota_and_are_not_locked_out(void **state)
+{
+    struct test_env t;
+    uint64_t now_ns = SECOND;
+
+    (void)state;
+    test_env_init(&t);
+
+    struct quota_buckets *all = quota_buckets_new(&t.env);
+    struct quota_bucket *b = quota_bucket_acquire(all, QUOTA_PRODUCE, STR_NULL, STR_LIT("job"));
+
+    assert_in_range(enter_every_second(b, 1000, &now_ns), 1000, 1020);
+    assert_true(quota_bucket_charge(b, &rate, 1e7, now_ns) > 10000 * SECOND); /* another producer */
+    assert_in_range(enter_every_second(b, 1000, &now_ns), 490, 510);
+    quota_bucket_release(b);
+    quota_buckets_free(all);
+    test_env_deinit(&t);
+}
+
 static void idle_buckets_and_series_are_bounded(void **state)
 {
     struct test_env t;
@@ -177,6 +206,7 @@ int main(void)
         cmocka_unit_test(a_long_client_id_does_not_escape_the_default),
         cmocka_unit_test(quotas_need_the_security_level),
         cmocka_unit_test(a_client_that_waits_as_told_gets_its_quota),
+        cmocka_unit_test(new_connections_keep_to_the_quota_and_are_not_locked_out),
         cmocka_unit_test(idle_buckets_and_series_are_bounded),
     };
 
