@@ -31,8 +31,9 @@ def last_values(records):
 
 
 def is_compacted(records):
-    """Whether each key has one record at most, and none is a tombstone."""
-    return len(records) == len(last_values(records))
+    """Whether each key has one record at most, and none is a tombstone. A tombstone that ends the log stays."""
+    ends_with_tombstone = bool(records) and records[-1][2] is None
+    return len(records) - ends_with_tombstone == len(last_values(records))
 
 
 def await_compacted(broker, topic):

@@ -124,6 +124,10 @@ def produce(conn, producer, place, sequence, value, version=11):
     """Writes one record to `place`, a (topic, partition). Returns the error."""
     batch = wire.encode_batch([(None, value, ())], producer_id=producer.id, epoch=producer.epoch, sequence=sequence,
                               attributes=TRANSACTIONAL)
+    return produce_batch(conn, producer, place, batch, version)
+
+
+def produce_batch(conn, producer, place, batch, version=11):
     w = Writer(True).string(producer.name).i16(-1).i32(30000)
     w.count(1).string(place[0]).count(1).i32(place[1]).blob(batch).tags().tags()
     return wire.read_produce(conn.call(wire.PRODUCE, version, w.tags().bytes()), version)[0].error
