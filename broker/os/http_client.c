@@ -13,13 +13,13 @@
 #include <strings.h>
 #include <time.h>
 
-#define HEADER_BYTES_MAX (64 * 1024)
-#define TICK_US          50000 /* how often the deadline and the cancellation are checked */
-#define HOST_BYTES_MAX   256
+#define TICK_US        50000 /* how often the deadline and the cancellation are checked */
+#define HOST_BYTES_MAX 256
+#define TOO_LATE       "the server did not respond in time"
 
 struct attempt {
     const struct http_call *call;
-    const struct evhttp_uri *uri;
+    struct evhttp_uri *uri;    /* changes with each redirect */
     char host[HOST_BYTES_MAX]; /* without the brackets of an IPv6 address */
     int port;
     bool has_tls;
@@ -27,7 +27,7 @@ struct attempt {
     struct event_base *base;
     const char *failure;
     bool is_certificate_refused; /* then `failure` is OpenSSL's reason */
-    struct http_result *result;
+    struct http_reader reader;
 };
 
 static int64_t now_ms(void)
@@ -52,71 +52,51 @@ static void on_tick(evutil_socket_t fd, short events, void *ctx)
     (void)events;
     if (!is_over(a))
         return;
-    a->failure = "the server did not respond in time";
+    a->failure = TOO_LATE;
     (void)event_base_loopbreak(a->base);
 }
 
-static void on_error(enum evhttp_request_error error, void *ctx)
+static void on_readable(struct bufferevent *transport, void *ctx)
 {
     struct attempt *a = ctx;
 
-    if (error == EVREQ_HTTP_DATA_TOO_LONG)
-        a->failure = "the response is longer than 1 MiB";
-    else if (error == EVREQ_HTTP_INVALID_HEADER)
-        a->failure = "the response is not HTTP";
+    if (!http_reader_feed(&a->reader, bufferevent_get_input(transport)))
+        (void)event_base_loopbreak(a->base);
 }
 
-static void on_response(struct evhttp_request *r, void *ctx)
+static void on_event(struct bufferevent *transport, short events, void *ctx)
 {
     struct attempt *a = ctx;
 
-    (void)event_base_loopbreak(a->base);
-    if (r == NULL || evhttp_request_get_response_code(r) == 0)
+    if ((events & (BEV_EVENT_EOF | BEV_EVENT_ERROR)) == 0)
         return;
-
-    struct evbuffer *body = evhttp_request_get_input_buffer(r);
-
-    a->result->status = evhttp_request_get_response_code(r);
-    a->result->size = evbuffer_get_length(body);
-    a->result->body = xcalloc(1, a->result->size + 1);
-    (void)evbuffer_remove(body, a->result->body, a->result->size);
+    if (http_reader_feed(&a->reader, bufferevent_get_input(transport)) &&
+        (events & BEV_EVENT_EOF) != 0 && a->reader.status != 0)
+        http_reader_end(&a->reader);
+    (void)event_base_loopbreak(a->base);
 }
 
-static bool send_request(struct attempt *a, struct evhttp_connection *connection)
+/* The URL's parser has refused blanks and line breaks. */
+static void write_request(const struct attempt *a, struct evbuffer *out)
 {
-    struct evhttp_request *r = evhttp_request_new(on_response, a);
     const char *path = evhttp_uri_get_path(a->uri), *query = evhttp_uri_get_query(a->uri);
     const char *form = a->call->form;
-    char host[HOST_BYTES_MAX + sizeof "[]:65535"], *target = NULL;
 
-    CHECK(r != NULL);
-    CHECK(asprintf(&target, "%s%s%s", path != NULL && path[0] != '\0' ? path : "/",
-                   query != NULL ? "?" : "", query != NULL ? query : "") >= 0);
+    (void)evbuffer_add_printf(out, "%s %s%s%s HTTP/1.1\r\nHost: %s", form != NULL ? "POST" : "GET",
+                              path != NULL && path[0] != '\0' ? path : "/",
+                              query != NULL ? "?" : "", query != NULL ? query : "",
+                              evhttp_uri_get_host(a->uri));
     if (evhttp_uri_get_port(a->uri) >= 0)
-        (void)snprintf(host, sizeof host, "%s:%d", evhttp_uri_get_host(a->uri), a->port);
-    else
-        (void)snprintf(host, sizeof host, "%s", evhttp_uri_get_host(a->uri));
-    evhttp_request_set_error_cb(r, on_error);
-
-    struct evkeyvalq *headers = evhttp_request_get_output_headers(r);
-
-    (void)evhttp_add_header(headers, "Host", host);
-    (void)evhttp_add_header(headers, "Accept", "application/json");
-    (void)evhttp_add_header(headers, "Cache-Control", "no-cache");
-    (void)evhttp_add_header(headers, "Connection", "close");
-    (void)evhttp_add_header(headers, "User-Agent", "fluxmq");
+        (void)evbuffer_add_printf(out, ":%d", a->port);
+    (void)evbuffer_add_printf(out, "\r\nAccept: application/json\r\nCache-Control: no-cache\r\n"
+                                   "Connection: close\r\nUser-Agent: fluxmq\r\n");
     if (a->call->authorization != NULL)
-        (void)evhttp_add_header(headers, "Authorization", a->call->authorization);
-    if (form != NULL) {
-        (void)evhttp_add_header(headers, "Content-Type", "application/x-www-form-urlencoded");
-        (void)evbuffer_add(evhttp_request_get_output_buffer(r), form, strlen(form));
-    }
-
-    int failed =
-        evhttp_make_request(connection, r, form != NULL ? EVHTTP_REQ_POST : EVHTTP_REQ_GET, target);
-
-    free(target);
-    return failed == 0;
+        (void)evbuffer_add_printf(out, "Authorization: %s\r\n", a->call->authorization);
+    if (form != NULL)
+        (void)evbuffer_add_printf(
+            out, "Content-Type: application/x-www-form-urlencoded\r\nContent-Length: %zu\r\n",
+            strlen(form));
+    (void)evbuffer_add_printf(out, "\r\n%s", form != NULL ? form : "");
 }
 
 static struct bufferevent *open_transport(const struct attempt *a)
@@ -145,47 +125,54 @@ static void note_refused_certificate(struct attempt *a, const SSL *ssl)
 static void try_address(struct attempt *a, const struct addrinfo *to)
 {
     const struct timeval interval = {.tv_usec = TICK_US};
-    char address[NI_MAXHOST];
-
-    if (getnameinfo(to->ai_addr, to->ai_addrlen, address, sizeof address, NULL, 0,
-                    NI_NUMERICHOST) != 0)
-        return;
-
     struct bufferevent *transport = open_transport(a);
     struct event *tick = event_new(a->base, -1, EV_PERSIST, on_tick, a);
 
     CHECK(transport != NULL && tick != NULL && event_add(tick, &interval) == 0);
-
-    struct evhttp_connection *connection = evhttp_connection_base_bufferevent_new(
-        a->base, NULL, transport, address, (uint16_t)a->port);
-
-    CHECK(connection != NULL);
-    evhttp_connection_set_max_headers_size(connection, HEADER_BYTES_MAX);
-    evhttp_connection_set_max_body_size(connection, HTTP_CLIENT_BODY_BYTES_MAX);
-    if (send_request(a, connection))
-        (void)event_base_dispatch(a->base);
+    if (bufferevent_socket_connect(transport, to->ai_addr, (int)to->ai_addrlen) == 0) {
+        bufferevent_setcb(transport, on_readable, NULL, on_event, a);
+        write_request(a, bufferevent_get_output(transport));
+        if (bufferevent_enable(transport, EV_READ | EV_WRITE) == 0)
+            (void)event_base_dispatch(a->base);
+    }
+    if (a->reader.stage == HTTP_READER_FAILED)
+        a->failure = a->reader.failure;
     if (a->has_tls)
         note_refused_certificate(a, bufferevent_openssl_get_ssl(transport));
     event_free(tick);
-    evhttp_connection_free(connection);
+    bufferevent_free(transport);
     (void)event_base_loop(a->base, EVLOOP_NONBLOCK); /* the transport is freed by a callback */
     ERR_clear_error();
 }
 
-static void try_all_addresses(struct attempt *a)
+/* Returns whether a->reader has a response. */
+static bool try_all_addresses(struct attempt *a)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found = NULL;
-    int error = getaddrinfo(a->host, NULL, &hints, &found);
+    char service[16];
+    bool is_answered = false;
+
+    (void)snprintf(service, sizeof service, "%d", a->port);
+
+    int error = getaddrinfo(a->host, service, &hints, &found);
 
     if (error != 0) {
         a->failure = gai_strerror(error);
-        return;
+        return false;
     }
-    a->deadline_ms = now_ms() + a->call->timeout_ms;
-    for (const struct addrinfo *to = found; to != NULL && a->result->body == NULL && !is_over(a);
-         to = to->ai_next)
+    if (a->deadline_ms == 0)
+        a->deadline_ms = now_ms() + a->call->timeout_ms;
+    a->failure =
+        is_over(a) ? TOO_LATE : "the connection was refused, or closed before the response";
+    for (const struct addrinfo *to = found; to != NULL && !is_answered && !is_over(a);
+         to = to->ai_next) {
+        http_reader_deinit(&a->reader);
+        http_reader_init(&a->reader);
         try_address(a, to);
+        is_answered = a->reader.stage == HTTP_READER_DONE;
+    }
     freeaddrinfo(found);
+    return is_answered;
 }
 
 static bool read_uri(struct attempt *a)
@@ -207,26 +194,100 @@ static bool read_uri(struct attempt *a)
     return true;
 }
 
+/* ---- redirects ---- */
+
+/* Only 307 and 308 ask for the same POST again. */
+static bool is_redirected(const struct attempt *a)
+{
+    int status = a->reader.status;
+
+    return a->call->follows_redirects && a->reader.location != NULL &&
+           (status == 307 || status == 308 ||
+            (a->call->form == NULL && status >= 301 && status <= 303));
+}
+
+static void resolve_path(struct evhttp_uri *to, const struct evhttp_uri *base)
+{
+    const char *path = evhttp_uri_get_path(to), *base_path = evhttp_uri_get_path(base);
+    const char *slash = strrchr(base_path, '/');
+    char *joined = NULL;
+
+    if (path[0] == '/')
+        return;
+    CHECK(asprintf(&joined, "%.*s/%s", slash != NULL ? (int)(slash - base_path) : 0, base_path,
+                   path) >= 0);
+    (void)evhttp_uri_set_path(to, path[0] == '\0' ? base_path : joined);
+    free(joined);
+}
+
+/* Returns NULL if the reference is malformed. */
+static struct evhttp_uri *resolve(const char *reference, const struct evhttp_uri *base)
+{
+    struct evhttp_uri *to = evhttp_uri_parse(reference);
+
+    if (to == NULL || evhttp_uri_get_scheme(to) != NULL)
+        return to;
+    (void)evhttp_uri_set_scheme(to, evhttp_uri_get_scheme(base));
+    if (evhttp_uri_get_host(to) == NULL) {
+        (void)evhttp_uri_set_host(to, evhttp_uri_get_host(base));
+        (void)evhttp_uri_set_port(to, evhttp_uri_get_port(base));
+        resolve_path(to, base);
+    }
+    return to;
+}
+
+/* As in Java, a redirect must keep the scheme. */
+static bool follow_redirect(struct attempt *a)
+{
+    const struct attempt from = *a;
+    bool has_secret = a->call->form != NULL || a->call->authorization != NULL;
+
+    a->uri = resolve(a->reader.location, from.uri);
+    a->failure = NULL;
+    if (!read_uri(a))
+        a->failure = "it redirects to a malformed URL";
+    else if (strcasecmp(evhttp_uri_get_scheme(a->uri), evhttp_uri_get_scheme(from.uri)) != 0)
+        a->failure = "it redirects to a URL with another scheme; configure the final URL";
+    else if (has_secret && (strcasecmp(a->host, from.host) != 0 || a->port != from.port))
+        a->failure = "it redirects the client's secret to another server; configure the final URL";
+    evhttp_uri_free(from.uri);
+    return a->failure == NULL;
+}
+
+static bool get_response(struct attempt *a)
+{
+    for (int redirects = 0; try_all_addresses(a); redirects++) {
+        a->is_certificate_refused = false; /* that was at another address */
+        if (!is_redirected(a))
+            return true;
+        a->failure = "it redirects too many times";
+        if (redirects == HTTP_CLIENT_REDIRECTS_MAX || !follow_redirect(a))
+            break;
+    }
+    return false;
+}
+
 enum err http_client_call(const struct http_call *call, struct http_result *out, struct errmsg *why)
 {
-    struct evhttp_uri *uri = evhttp_uri_parse(call->url);
-    struct attempt a = {.call = call,
-                        .uri = uri,
-                        .base = event_base_new(),
-                        .failure = "the connection was refused, or closed before the response",
-                        .result = out};
+    struct attempt a = {.call = call, .uri = evhttp_uri_parse(call->url), .base = event_base_new()};
 
     *out = (struct http_result){.body = NULL};
-    if (a.base == NULL)
+    http_reader_init(&a.reader);
+    if (a.base == NULL) {
         a.failure = "too many files are open";
-    else if (!read_uri(&a))
+    } else if (!read_uri(&a)) {
         a.failure = "the URL is malformed";
-    else
-        try_all_addresses(&a);
+    } else if (get_response(&a)) {
+        out->status = a.reader.status;
+        out->size = evbuffer_get_length(a.reader.body);
+        out->body = xcalloc(1, out->size + 1);
+        (void)evbuffer_remove(a.reader.body, out->body, out->size);
+    }
+    http_reader_deinit(&a.reader);
     if (a.base != NULL)
         event_base_free(a.base);
-    if (uri != NULL)
-        evhttp_uri_free(uri);
+    if (a.uri != NULL)
+        evhttp_uri_free(a.uri);
     if (out->body != NULL)
         return ERR_NONE;
     errmsg_set(why, "%s%s", a.is_certificate_refused ? "its certificate is refused: " : "",

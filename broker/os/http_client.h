@@ -1,4 +1,7 @@
-/* broker/os/http_client.h -- one HTTP request, by libevent. Redirects are not followed.
+/* broker/os/http_client.h -- one HTTP request, over a socket or a TLS connection of libevent.
+ *
+ * Invariant: a redirect never leads from https to http, and never takes a form or the Authorization
+ * header to another server.
  *
  * Thread: any that may block, so never a worker.
  */
@@ -7,10 +10,10 @@
 
 #include <stdatomic.h>
 
-#include "protocol/base/bytes.h"
-#include "protocol/base/err.h"
+#include "broker/os/http_reader.h"
 
-#define HTTP_CLIENT_BODY_BYTES_MAX ((size_t)1 << 20)
+#define HTTP_CLIENT_BODY_BYTES_MAX HTTP_READER_BODY_BYTES_MAX
+#define HTTP_CLIENT_REDIRECTS_MAX  20
 
 struct ssl_st;
 
@@ -18,8 +21,9 @@ struct http_call {
     const char *url;
     const char *authorization;    /* the header's value; NULL: none */
     const char *form;             /* the body of a POST; NULL: GET */
-    int64_t timeout_ms;           /* of the whole call, without the lookup of the host */
+    int64_t timeout_ms;           /* of the whole call, without the first lookup of a host */
     const atomic_bool *cancelled; /* may be NULL */
+    bool follows_redirects;
     /* For https: a new TLS connection that verifies `host`. The call frees it. */
     struct ssl_st *(*open_tls)(void *ctx, const char *host);
     void *ctx;
