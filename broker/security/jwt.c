@@ -1,17 +1,18 @@
 #include "broker/security/jwt.h"
 
 #include <cjose/cjose.h>
-#include <jansson.h>
 #include <openssl/err.h>
+#include <openssl/evp.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 
 #include "broker/config/config_keys.h"
+#include "broker/security/oauth_json.h"
 #include "broker/security/sasl_server.h"
 #include "broker/security/sasl_text.h"
 
-/* Decoding needs less than two bytes for each one of the token. */
-#define SCRATCH_BYTES_MAX ((size_t)4 * JWT_BYTES_MAX)
+/* Decoding needs less than six bytes for each one of the token. */
+#define SCRATCH_BYTES_MAX ((size_t)12 * JWT_BYTES_MAX)
 /* A token without a key id is tried with at most so many keys. */
 #define TRIES_MAX       8
 #define SECONDS_MAX     4e12 /* as milliseconds, this still fits easily */
@@ -19,12 +20,14 @@
 #define MALFORMED_TOKEN "the token is not a signed JWT"
 
 struct key {
-    json_t *description;
-    cjose_jwk_t *jwk;
+    const json_t *description;
+    cjose_jwk_t *jwk;  /* RSA and ECDSA */
+    EVP_PKEY *edwards; /* EdDSA */
 };
 
 struct jwt_keys {
     atomic_int references;
+    json_t *descriptions; /* also of the keys that were left out */
     int count;
     struct key keys[JWT_KEYS_MAX];
 };
@@ -33,10 +36,23 @@ static const struct algorithm {
     const char *name, *key_type, *curve;
     int32_t signature_bytes; /* 0: as long as the key */
 } algorithms[] = {
-    {"RS256", "RSA", NULL, 0},    {"RS384", "RSA", NULL, 0},    {"RS512", "RSA", NULL, 0},
-    {"PS256", "RSA", NULL, 0},    {"PS384", "RSA", NULL, 0},    {"PS512", "RSA", NULL, 0},
-    {"ES256", "EC", "P-256", 64}, {"ES384", "EC", "P-384", 96}, {"ES512", "EC", "P-521", 132},
+    {"RS256", "RSA", NULL, 0},      {"RS384", "RSA", NULL, 0},    {"RS512", "RSA", NULL, 0},
+    {"PS256", "RSA", NULL, 0},      {"PS384", "RSA", NULL, 0},    {"PS512", "RSA", NULL, 0},
+    {"ES256", "EC", "P-256", 64},   {"ES384", "EC", "P-384", 96}, {"ES512", "EC", "P-521", 132},
+    {"EdDSA", "OKP", "Ed25519", 0}, {"EdDSA", "OKP", "Ed448", 0},
 };
+
+/* How the registered names of algorithms begin (RFC 7518). */
+static const char *const algorithm_prefixes[] = {"RS256", "RS384", "RS512",    "PS",     "ES",
+                                                 "EdDSA", "ECDH-", "RSA-OAEP", "RSA1_5", "HS"};
+
+/* As in Kafka, a member that is null counts as missing. */
+static const json_t *member_of(const json_t *object, const char *name)
+{
+    const json_t *value = json_object_get(object, name);
+
+    return json_is_null(value) ? NULL : value;
+}
 
 /* Returns NULL if the member is missing or is not a string. */
 static const char *text_of(const json_t *object, const char *name)
@@ -53,16 +69,44 @@ static bool has_text(const json_t *object, const char *name, const char *expecte
 
 static bool lacks_or_has_text(const json_t *object, const char *name, const char *expected)
 {
-    return json_object_get(object, name) == NULL || has_text(object, name, expected);
+    return member_of(object, name) == NULL || has_text(object, name, expected);
 }
 
 /* ---- keys ---- */
 
-static bool key_fits(const json_t *key, const struct algorithm *a)
+static bool may_verify(const json_t *key)
 {
-    return has_text(key, "kty", a->key_type) && lacks_or_has_text(key, "alg", a->name) &&
-           lacks_or_has_text(key, "use", "sig") &&
-           (a->curve == NULL || has_text(key, "crv", a->curve));
+    const json_t *operations = member_of(key, "key_ops");
+    bool is_allowed = operations == NULL;
+
+    for (size_t i = 0; i < json_array_size(operations); i++)
+        is_allowed |=
+            str_eq_lit(str_from(json_string_value(json_array_get(operations, i))), "verify");
+    return is_allowed && lacks_or_has_text(key, "use", "sig");
+}
+
+/* A key serves only the algorithm that it names (RFC 8725, 3.1). Some providers write a label such
+ * as "RSA" there. That names no algorithm, and Kafka accepts it. */
+static bool is_for_other_algorithm(const json_t *key, const struct algorithm *a)
+{
+    struct str label = str_from(text_of(key, "alg"));
+
+    if (str_eq_lit(label, a->name))
+        return false;
+    for (size_t i = 0; i < ARRAY_COUNT(algorithm_prefixes); i++)
+        if (sasl_take_prefix(&label, algorithm_prefixes[i]))
+            return true;
+    return false;
+}
+
+/* `name` is that of an algorithm. If it is NULL, any algorithm will do. */
+static bool key_fits(const json_t *key, const char *name)
+{
+    for (const struct algorithm *a = algorithms; a < algorithms + ARRAY_COUNT(algorithms); a++)
+        if ((name == NULL || strcmp(name, a->name) == 0) && has_text(key, "kty", a->key_type) &&
+            (a->curve == NULL || has_text(key, "crv", a->curve)) && !is_for_other_algorithm(key, a))
+            return may_verify(key);
+    return false;
 }
 
 /* Decodes a number of the key into the arena. */
@@ -104,50 +148,56 @@ static cjose_jwk_t *import_ec(const json_t *key, struct arena *a)
     return cjose_jwk_create_EC_spec(&spec, NULL);
 }
 
-/* Returns NULL if the key cannot verify any token. Only its public numbers are read. */
-static cjose_jwk_t *import_key(const json_t *key)
+static EVP_PKEY *import_edwards(const json_t *key, struct arena *a)
 {
-    bool is_usable = false;
+    int type = has_text(key, "crv", "Ed25519") ? EVP_PKEY_ED25519 : EVP_PKEY_ED448;
+    uint8_t *point = NULL;
+    size_t size = 0;
+
+    return number_of(key, "x", a, &point, &size)
+               ? EVP_PKEY_new_raw_public_key(type, NULL, point, size)
+               : NULL;
+}
+
+/* Returns false if the key cannot verify any token. Only its public numbers are read. */
+static bool import_key(const json_t *description, struct key *out)
+{
     struct arena a;
 
-    for (size_t i = 0; i < ARRAY_COUNT(algorithms); i++)
-        is_usable |= key_fits(key, &algorithms[i]);
-    if (!is_usable)
-        return NULL;
+    if (!key_fits(description, NULL))
+        return false;
+    *out = (struct key){.description = description};
     arena_init(&a, SCRATCH_BYTES_MAX);
-
-    cjose_jwk_t *jwk = has_text(key, "kty", "RSA") ? import_rsa(key, &a) : import_ec(key, &a);
-
+    if (has_text(description, "kty", "RSA"))
+        out->jwk = import_rsa(description, &a);
+    else if (has_text(description, "kty", "EC"))
+        out->jwk = import_ec(description, &a);
+    else
+        out->edwards = import_edwards(description, &a);
     arena_deinit(&a);
     ERR_clear_error();
-    return jwk;
+    return out->jwk != NULL || out->edwards != NULL;
 }
 
 enum err jwt_keys_parse(struct str json, struct jwt_keys **out, struct errmsg *why)
 {
-    json_t *set = json_loadb(json.len > 0 ? json.ptr : "", (size_t)MAX(json.len, 0), 0, NULL);
-    json_t *list = json_object_get(set, "keys");
+    json_t *set = oauth_json_parse(json, 0);
+    json_t *list = json_incref(json_object_get(set, "keys"));
+
+    json_decref(set);
+    if (!json_is_array(list) && !json_is_null(list)) { /* Go writes an empty list as null */
+        json_decref(list);
+        errmsg_set(why, "it is not a JSON object with the array \"keys\"");
+        return ERR_MALFORMED;
+    }
+
     struct jwt_keys *k = xcalloc(1, sizeof *k);
 
     atomic_init(&k->references, 1);
-    for (size_t i = 0; i < json_array_size(list) && k->count < JWT_KEYS_MAX; i++) {
-        cjose_jwk_t *jwk = import_key(json_array_get(list, i));
-
-        if (jwk != NULL)
-            k->keys[k->count++] = (struct key){json_incref(json_array_get(list, i)), jwk};
-    }
-    if (!json_is_array(list))
-        errmsg_set(why, "it is not a JSON object with the array \"keys\"");
-    else if (k->count == 0)
-        errmsg_set(why,
-                   "it has no signing key; expected RSA with at least %d bits, or EC on P-256, "
-                   "P-384 or P-521",
-                   JWT_RSA_BITS_MIN);
-    json_decref(set);
-    if (k->count == 0) {
-        jwt_keys_unref(k);
-        return ERR_MALFORMED;
-    }
+    k->descriptions = list;
+    for (size_t i = 0; i < json_array_size(list) && k->count < JWT_KEYS_MAX; i++)
+        if (import_key(json_array_get(list, i), &k->keys[k->count]))
+            k->count++;
     *out = k;
     return ERR_NONE;
 }
@@ -168,9 +218,11 @@ void jwt_keys_unref(struct jwt_keys *k)
     if (k == NULL || atomic_fetch_sub(&k->references, 1) != 1)
         return;
     for (int i = 0; i < k->count; i++) {
-        json_decref(k->keys[i].description);
-        (void)cjose_jwk_release(k->keys[i].jwk);
+        if (k->keys[i].jwk != NULL)
+            (void)cjose_jwk_release(k->keys[i].jwk);
+        EVP_PKEY_free(k->keys[i].edwards);
     }
+    json_decref(k->descriptions);
     free(k);
 }
 
@@ -178,69 +230,135 @@ void jwt_keys_unref(struct jwt_keys *k)
 
 struct token {
     struct arena arena;
+    struct str signed_part;
     struct bytes header, payload, signature;
 };
 
 /* The caller deinitializes t->arena, also after a failure. */
 static bool split(struct str text, struct token *t)
 {
+    struct str rest = text;
+    struct str header = sasl_take_field(&rest, '.'), payload = sasl_take_field(&rest, '.');
+
     arena_init(&t->arena, SCRATCH_BYTES_MAX);
-    return text.len <= JWT_BYTES_MAX &&
-           base64url_decode(&t->arena, sasl_take_field(&text, '.'), &t->header) &&
-           base64url_decode(&t->arena, sasl_take_field(&text, '.'), &t->payload) &&
-           base64url_decode(&t->arena, sasl_take_field(&text, '.'), &t->signature) &&
-           str_is_null(text);
+    t->signed_part = (struct str){text.ptr, header.len + 1 + payload.len};
+    return text.len <= JWT_BYTES_MAX && sasl_is_visible(text) &&
+           base64url_decode(&t->arena, header, &t->header) &&
+           base64url_decode(&t->arena, payload, &t->payload) &&
+           base64url_decode(&t->arena, rest, &t->signature);
 }
 
-/* Duplicates are refused, because two readers might not take the same one. */
+/* Duplicates are refused, as in Kafka, because two readers might not take the same one. */
 static json_t *parse_json(struct bytes b)
 {
-    return json_loadb((const char *)b.ptr, (size_t)b.len, JSON_REJECT_DUPLICATES, NULL);
+    return oauth_json_parse(sasl_text_of(b), JSON_REJECT_DUPLICATES);
 }
 
-static bool is_signed_by(struct str text, const cjose_jwk_t *jwk)
+/* cjose reads only RFC 7515's form of the signature. */
+static struct str canonical_text(struct token *t)
 {
-    cjose_jws_t *jws = cjose_jws_import(text.ptr, (size_t)text.len, NULL);
-    bool is_valid = jws != NULL && cjose_jws_verify(jws, jwk, NULL);
+    struct str signature = base64url_encode(&t->arena, t->signature);
 
-    if (jws != NULL)
-        cjose_jws_release(jws);
-    ERR_clear_error();
+    return arena_printf(&t->arena, "%.*s.%.*s", STR_ARG(t->signed_part), STR_ARG(signature));
+}
+
+static bool has_edwards_signature(const struct token *t, EVP_PKEY *key)
+{
+    EVP_MD_CTX *context = EVP_MD_CTX_new();
+    bool is_valid =
+        context != NULL && EVP_DigestVerifyInit(context, NULL, NULL, NULL, key) == 1 &&
+        EVP_DigestVerify(context, t->signature.ptr, (size_t)t->signature.len,
+                         sasl_bytes_of(t->signed_part).ptr, (size_t)t->signed_part.len) == 1;
+
+    EVP_MD_CTX_free(context);
     return is_valid;
 }
 
-static const char *check_signature(const struct jwt_keys *k, struct str text, const struct token *t,
-                                   const json_t *header, bool *may_be_of_new_key)
+/* Returns NULL if the key has signed the token. */
+static const char *check_with_key(const struct token *t, struct str text, const struct key *key)
 {
-    const char *id = text_of(header, "kid");
+    const char *cause = "the token's signature is wrong";
+
+    if (key->edwards != NULL)
+        return has_edwards_signature(t, key->edwards) ? NULL : cause;
+
+    cjose_jws_t *jws = text.len > 0 ? cjose_jws_import(text.ptr, (size_t)text.len, NULL) : NULL;
+
+    if (jws == NULL)
+        return MALFORMED_TOKEN;
+    if (cjose_jws_verify(jws, key->jwk, NULL))
+        cause = NULL;
+    cjose_jws_release(jws);
+    return cause;
+}
+
+static const char *check_header(const struct token *t, const json_t *header)
+{
     const struct algorithm *a = algorithms, *end = algorithms + ARRAY_COUNT(algorithms);
-    bool has_id = false;
-    int tries = 0;
+    const json_t *critical = member_of(header, "crit");
 
     if (text_of(header, "alg") == NULL || t->payload.len == 0)
         return MALFORMED_TOKEN;
     while (a < end && !has_text(header, "alg", a->name))
         a++;
     if (a == end)
-        return "the token is unsigned, or its algorithm is not one of RS*, PS* and ES*";
-    if (json_object_get(header, "crit") != NULL)
+        return "the token is unsigned, or its algorithm is not one of RS*, PS*, ES* and EdDSA";
+    if (critical != NULL && (!json_is_array(critical) || json_array_size(critical) > 0))
         return "the token's header has critical extensions, which are not supported";
     if (t->signature.len == 0 || (a->signature_bytes > 0 && t->signature.len != a->signature_bytes))
         return "the token's signature has a wrong length";
+    return NULL;
+}
+
+/* Without a key id, the thumbprint of a certificate narrows the choice. */
+static bool may_name(const json_t *header, const json_t *key)
+{
+    const char *id = text_of(header, "kid"), *thumbprint = text_of(header, "x5t");
+
+    return id != NULL ? has_text(key, "kid", id)
+                      : thumbprint == NULL || lacks_or_has_text(key, "x5t", thumbprint);
+}
+
+static const char *explain_missing_key(const struct jwt_keys *k, const json_t *header)
+{
+    for (size_t i = 0; i < json_array_size(k->descriptions); i++) {
+        const json_t *key = json_array_get(k->descriptions, i);
+
+        if (may_name(header, key))
+            return may_verify(key) ? "the token's key is too short, malformed or not supported"
+                                   : "the `use` or the `key_ops` of the token's key does not "
+                                     "allow it to verify signatures";
+    }
+    return "the key set has no key with the token's key id";
+}
+
+static const char *check_signature(const struct jwt_keys *k, struct token *t, const json_t *header,
+                                   bool *may_be_of_new_key)
+{
+    const char *cause = check_header(t, header);
+    bool is_named = false;
+    int tries = 0;
+
+    if (cause != NULL)
+        return cause;
+
+    struct str text = canonical_text(t);
+
+    cause = "the token's algorithm does not fit its key";
     for (const struct key *key = k->keys; key < k->keys + k->count && tries < TRIES_MAX; key++) {
-        if (id != NULL && !has_text(key->description, "kid", id))
+        if (!may_name(header, key->description))
             continue;
-        has_id = true;
-        if (!key_fits(key->description, a))
+        is_named = true;
+        if (!key_fits(key->description, text_of(header, "alg")))
             continue;
-        if (is_signed_by(text, key->jwk))
+        cause = check_with_key(t, text, key);
+        ERR_clear_error();
+        if (cause == NULL)
             return NULL;
         tries++;
     }
-    *may_be_of_new_key = id == NULL || !has_id;
-    return !has_id      ? "the key set has no key with the token's key id"
-           : tries == 0 ? "the token's algorithm does not fit its key"
-                        : "the token's signature is wrong";
+    *may_be_of_new_key = text_of(header, "kid") == NULL || !is_named;
+    return is_named ? cause : explain_missing_key(k, header);
 }
 
 /* ---- claims ---- */
@@ -273,14 +391,14 @@ static const char *check_claims(const json_t *claims, const struct oauth_claims 
     int64_t skew_ms = expected->clock_skew_s * 1000, issued_ms, begins_ms = 0;
 
     if (subject.len <= 0 || subject.len > SASL_USER_BYTES_MAX ||
-        !arena_str(a, subject, &v->subject))
-        return "the token's subject is missing, empty or too long; see "
+        !oauth_json_is_intact(subject.ptr) || !arena_str(a, subject, &v->subject))
+        return "the token's subject is missing, empty, too long or not text; see "
                "sasl.oauthbearer.sub.claim.name";
     if (!time_of(claims, "exp", &v->expires_unix_ms) || !time_of(claims, "iat", &issued_ms))
         return "the token has no numeric exp or iat claim";
     if (now_ms - skew_ms >= v->expires_unix_ms)
         return "the token has expired";
-    if (json_object_get(claims, "nbf") != NULL &&
+    if (member_of(claims, "nbf") != NULL &&
         (!time_of(claims, "nbf", &begins_ms) || now_ms + skew_ms < begins_ms))
         return "the token is not valid yet";
     if (expected->issuer != NULL && !has_text(claims, "iss", expected->issuer))
@@ -300,7 +418,7 @@ struct jwt_verdict jwt_verify(const struct jwt_keys *keys, const struct oauth_cl
     if (split(token, &t)) {
         json_t *header = parse_json(t.header);
 
-        v.cause = check_signature(keys, token, &t, header, &v.may_be_of_new_key);
+        v.cause = check_signature(keys, &t, header, &v.may_be_of_new_key);
         json_decref(header);
     }
     if (v.cause == NULL) {

@@ -1,9 +1,9 @@
 /* broker/security/jwt.h -- checks a signed JSON Web Token (RFC 7519) against a key set (RFC 7517).
  *
- * cjose verifies the signatures, and Jansson reads the JSON.
+ * cjose verifies RSA and ECDSA signatures. It has no EdDSA, so OpenSSL is called for that.
  *
- * Invariant: the token never chooses how it is checked. Its algorithm must be RSA or ECDSA and fit
- * the type of a key in the set. Keys and URLs in its header are not used.
+ * Invariant: the token never chooses how it is checked. Its algorithm must be RSA, ECDSA or EdDSA,
+ * and fit the type of a key in the set. Keys and URLs in its header are not used.
  *
  * Thread: any. A key set never changes. Verifying may take a millisecond, so it runs on the pool.
  */
@@ -18,7 +18,8 @@
 
 struct jwt_keys;
 
-/* Leaves out keys that cannot verify a token. Error: ERR_MALFORMED, also if no key is left. */
+/* Leaves out keys that cannot verify a token. If no key is left, the result is a set that accepts
+ * no token. Error: ERR_MALFORMED, if the text is not a key set. */
 MUST_USE enum err jwt_keys_parse(struct str json, struct jwt_keys **out, struct errmsg *why);
 int jwt_keys_count(const struct jwt_keys *k);
 struct jwt_keys *jwt_keys_ref(struct jwt_keys *k);

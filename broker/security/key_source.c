@@ -2,6 +2,22 @@
 
 #include <stdlib.h>
 
+/* `former` is NULL after the first fetch. */
+static void log_change(const struct key_source *s, const struct jwt_keys *former,
+                       const struct jwt_keys *keys)
+{
+    bool was_empty = former != NULL && jwt_keys_count(former) == 0;
+
+    if (jwt_keys_count(keys) == 0 && !was_empty)
+        log_warn(s->logger, "sasl",
+                 "the key set at sasl.oauthbearer.jwks.endpoint.url has no signing key, so every "
+                 "OAuth token is refused; expected RSA with at least %d bits, EC on P-256, P-384 "
+                 "or P-521, or Ed25519 or Ed448, whose `use` and `key_ops` allow verifying",
+                 JWT_RSA_BITS_MIN);
+    else if (jwt_keys_count(keys) > 0 && was_empty)
+        log_info(s->logger, "sasl", "the key set for OAuth tokens has a signing key again");
+}
+
 static bool fetch(void *ctx, const atomic_bool *cancelled, int64_t *next_ms, struct errmsg *why)
 {
     struct key_source *s = ctx;
@@ -15,8 +31,11 @@ static bool fetch(void *ctx, const atomic_bool *cancelled, int64_t *next_ms, str
 
     s->keys = keys;
     mutex_unlock(&s->lock);
+    log_change(s, former, keys);
     jwt_keys_unref(former);
     *next_ms = s->settings->jwks_refresh_ms;
+    if (oauth_is_file(&s->settings->jwks))
+        *next_ms = MIN(*next_ms, (int64_t)KEY_SOURCE_FILE_POLL_MS);
     return true;
 }
 
@@ -41,6 +60,7 @@ enum err key_source_new(struct env *env, struct logger *logger, oauth_transport 
     enum err e = ERR_CONFIG;
 
     s->settings = settings;
+    s->logger = logger;
     s->transport = transport;
     mutex_init(&s->lock, env);
     if (oauth_is_file(&settings->jwks) && !fetch(s, NULL, &unused_ms, &reason))

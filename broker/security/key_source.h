@@ -1,7 +1,11 @@
 /* broker/security/key_source.h -- the newest key set that verifies a listener's OAuth tokens.
  *
  * The set is fetched again every sasl.oauthbearer.jwks.endpoint.refresh.ms, and when a token names
- * a key that is not in it. If a fetch fails, the keys of the last good one stay in use.
+ * a key that is not in it. A file is read again every KEY_SOURCE_FILE_POLL_MS. If a fetch fails,
+ * the keys of the last good one stay in use.
+ *
+ * Invariant: every key set that is fetched replaces the one before, also if it has no usable key.
+ * Otherwise a provider could not withdraw its last key.
  *
  * Thread: any.
  */
@@ -12,10 +16,12 @@
 #include "broker/security/refresher.h"
 
 /* Tokens with unknown keys cause at most one fetch in this time. */
-#define KEY_SOURCE_PAUSE_MS 1000
+#define KEY_SOURCE_PAUSE_MS     1000
+#define KEY_SOURCE_FILE_POLL_MS 1000
 
 struct key_source {
     const struct sasl_server_settings *settings;
+    struct logger *logger;
     oauth_transport *transport;
     struct refresher *refresher;
     struct mutex lock;

@@ -1,15 +1,17 @@
 #include "broker/security/oauth_provider.h"
 
-#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
 
 #include "broker/config/config_keys.h"
 #include "broker/os/cli_machine.h"
+#include "broker/security/oauth_json.h"
 #include "broker/security/sasl_text.h"
 
-#define HTTP_OK 200
+#define HTTP_OK         200
+#define HTTP_CREATED    201   /* Kafka takes it from a token endpoint */
+#define OPAQUE_TOKEN_MS 60000 /* if the token does not say when it expires */
 
 bool oauth_is_file(const struct oauth_endpoint *e)
 {
@@ -18,7 +20,7 @@ bool oauth_is_file(const struct oauth_endpoint *e)
 
 static enum err fail(const struct oauth_endpoint *e, struct errmsg reason, struct errmsg *why)
 {
-    errmsg_set(why, "%.*s: %.300s", (int)MIN(strcspn(e->url, "?"), (size_t)200), e->url,
+    errmsg_set(why, "%.*s: %.300s", (int)MIN(strcspn(e->url, "?#"), (size_t)200), e->url,
                reason.text);
     return ERR_IO;
 }
@@ -41,10 +43,15 @@ static enum err read_file(const struct oauth_endpoint *e, struct http_result *ou
     return fail(e, (struct errmsg){"the file is longer than 1 MiB"}, why);
 }
 
+static struct str body_of(const struct http_result *r)
+{
+    return (struct str){r->body, (int32_t)r->size};
+}
+
 /* The code of an error response (RFC 6749, 5.2), such as invalid_client. */
 static void describe_refusal(const struct http_result *r, struct errmsg *why)
 {
-    json_t *json = json_loadb(r->body, r->size, 0, NULL);
+    json_t *json = oauth_json_parse(body_of(r), 0);
     const char *code = json_string_value(json_object_get(json, "error"));
 
     if (code != NULL && code[strspn(code, "abcdefghijklmnopqrstuvwxyz_")] == '\0')
@@ -61,9 +68,10 @@ static enum err call_url(oauth_transport *transport, const struct oauth_endpoint
 
     call.url = e->url;
     call.timeout_ms = e->timeout_ms;
+    call.follows_redirects = true;
     if (transport(e->options, call, out, &reason) != ERR_NONE)
         return fail(e, reason, why);
-    if (out->status == HTTP_OK)
+    if (out->status == HTTP_OK || (out->status == HTTP_CREATED && call.form != NULL))
         return ERR_NONE;
     describe_refusal(out, &reason);
     free(out->body);
@@ -83,7 +91,7 @@ enum err oauth_fetch_keys(oauth_transport *transport, const struct oauth_endpoin
 
     if (err != ERR_NONE)
         return err;
-    err = jwt_keys_parse((struct str){r.body, (int32_t)r.size}, out, &reason);
+    err = jwt_keys_parse(body_of(&r), out, &reason);
     free(r.body);
     return err == ERR_NONE ? err : fail(e, reason, why);
 }
@@ -122,12 +130,20 @@ static enum err request_token(oauth_transport *transport, const struct sasl_logi
 /* A copy, or NULL if the text cannot be sent as a token. */
 static char *copy_token(struct str text)
 {
-    if (text.len <= 0 || text.len > JWT_BYTES_MAX)
+    if (!sasl_is_visible(text) || text.len > JWT_BYTES_MAX)
         return NULL;
-    for (int32_t i = 0; i < text.len; i++)
-        if (text.ptr[i] <= ' ' || text.ptr[i] > '~')
-            return NULL;
     return memcpy(xcalloc(1, (size_t)text.len + 1), text.ptr, (size_t)text.len);
+}
+
+/* As in Kafka, an ID token is taken if there is no access token. */
+static struct str token_in(const json_t *response)
+{
+    struct str token =
+        config_trim(str_from(json_string_value(json_object_get(response, "access_token"))));
+
+    return token.len > 0
+               ? token
+               : config_trim(str_from(json_string_value(json_object_get(response, "id_token"))));
 }
 
 enum err oauth_fetch_token(oauth_transport *transport, const struct sasl_login_settings *login,
@@ -141,12 +157,23 @@ enum err oauth_fetch_token(oauth_transport *transport, const struct sasl_login_s
     if (e != ERR_NONE)
         return e;
 
-    json_t *json = is_file ? NULL : json_loadb(r.body, r.size, 0, NULL);
+    json_t *json = is_file ? NULL : oauth_json_parse(body_of(&r), 0);
 
-    *out = copy_token(is_file ? config_trim((struct str){r.body, (int32_t)r.size})
-                              : str_from(json_string_value(json_object_get(json, "access_token"))));
+    *out = copy_token(is_file ? config_trim(body_of(&r)) : token_in(json));
     json_decref(json);
     free(r.body);
     return *out != NULL ? ERR_NONE
                         : fail(&login->token, (struct errmsg){"found no access token"}, why);
+}
+
+int64_t oauth_token_renewal_ms(const struct sasl_login_settings *login, const char *token,
+                               int64_t now_unix_ms)
+{
+    int64_t expires_ms = 0, wait_ms = OPAQUE_TOKEN_MS;
+
+    if (jwt_peek_expiry(str_from(token), &expires_ms))
+        wait_ms = (int64_t)((double)(expires_ms - now_unix_ms) * login->refresh_factor);
+    if (oauth_is_file(&login->token))
+        wait_ms = MIN(wait_ms, (int64_t)OAUTH_TOKEN_FILE_POLL_MS);
+    return MAX(wait_ms, (int64_t)0);
 }

@@ -11,6 +11,8 @@
 #include "broker/os/http_client.h"
 #include "broker/security/jwt.h"
 
+#define OAUTH_TOKEN_FILE_POLL_MS 5000 /* another program replaces the file */
+
 /* Makes an HTTP call, with the JAAS options for TLS. It is tls_http_call(), which lies in a higher
  * folder. */
 typedef enum err oauth_transport(const struct jaas_option *options, struct http_call call,
@@ -26,5 +28,8 @@ MUST_USE enum err oauth_fetch_keys(oauth_transport *transport, const struct oaut
 MUST_USE enum err oauth_fetch_token(oauth_transport *transport,
                                     const struct sasl_login_settings *login,
                                     const atomic_bool *cancelled, char **out, struct errmsg *why);
+/* The time after which a token that has just been fetched should be replaced. */
+int64_t oauth_token_renewal_ms(const struct sasl_login_settings *login, const char *token,
+                               int64_t now_unix_ms);
 
 #endif

@@ -5,11 +5,9 @@
 #include "broker/security/refresher.h"
 
 /* While a credential changes, brokers give different salts for it. */
-#define DERIVATIONS        4
-#define TOKEN_PAUSE_MS     1000  /* at least this long between two fetches */
-#define TOKEN_FILE_POLL_MS 5000  /* another program replaces the file */
-#define OPAQUE_TOKEN_MS    60000 /* if the token does not say when it expires */
-#define LOG_PAUSE_MS       60000
+#define DERIVATIONS    4
+#define TOKEN_PAUSE_MS 1000 /* at least this long between two fetches */
+#define LOG_PAUSE_MS   60000
 
 struct sasl_login {
     struct env *env;
@@ -107,18 +105,12 @@ static bool fetch_token(void *ctx, const atomic_bool *cancelled, int64_t *next_m
                         struct errmsg *why)
 {
     struct sasl_login *l = ctx;
-    int64_t expires_ms = 0;
     char *token = NULL;
 
     if (oauth_fetch_token(l->transport, l->settings, cancelled, &token, why) != ERR_NONE)
         return false;
-    *next_ms = OPAQUE_TOKEN_MS;
-    if (jwt_peek_expiry(str_from(token), &expires_ms))
-        *next_ms =
-            (int64_t)((double)(expires_ms - env_unix_ms(l->env)) * l->settings->refresh_factor);
-    if (oauth_is_file(&l->settings->token))
-        *next_ms = MIN(*next_ms, (int64_t)TOKEN_FILE_POLL_MS);
-    *next_ms = MAX(*next_ms, (int64_t)TOKEN_PAUSE_MS);
+    *next_ms = MAX(oauth_token_renewal_ms(l->settings, token, env_unix_ms(l->env)),
+                   (int64_t)TOKEN_PAUSE_MS);
     replace_token(l, token);
     return true;
 }

@@ -77,6 +77,14 @@ struct str sasl_escape_name(struct arena *a, struct str name)
     return (struct str){text, (int32_t)(at - text)};
 }
 
+bool sasl_is_visible(struct str text)
+{
+    for (int32_t i = 0; i < text.len; i++)
+        if (text.ptr[i] <= ' ' || text.ptr[i] > '~')
+            return false;
+    return text.len > 0;
+}
+
 /* ---- base64 ---- */
 
 struct str base64_encode(struct arena *a, struct bytes b)
@@ -88,9 +96,23 @@ struct str base64_encode(struct arena *a, struct bytes b)
     return (struct str){(const char *)text, EVP_EncodeBlock(text, b.ptr, b.len)};
 }
 
-/* `text` has no padding, and `last_two` are the digits 62 and 63 of its alphabet. */
-static bool decode(struct arena *a, struct str text, const char last_two[2], struct bytes *out)
+struct str base64url_encode(struct arena *a, struct bytes b)
 {
+    struct str text = base64_encode(a, b);
+    char *digits = (char *)text.ptr;
+
+    while (text.len > 0 && digits[text.len - 1] == '=')
+        digits[--text.len] = '\0';
+    for (int32_t i = 0; i < text.len; i++)
+        if (digits[i] == '+' || digits[i] == '/')
+            digits[i] = digits[i] == '+' ? '-' : '_';
+    return text;
+}
+
+bool base64_decode(struct arena *a, struct str text, struct bytes *out)
+{
+    for (int padding = 0; padding < 2 && text.len > 0 && text.ptr[text.len - 1] == '='; padding++)
+        text.len--;
     if (text.len < 0 || text.len % 4 == 1)
         return false;
 
@@ -102,27 +124,26 @@ static bool decode(struct arena *a, struct str text, const char last_two[2], str
         return false;
     memset(digits, '=', (size_t)padded);
     for (int32_t i = 0; i < text.len; i++) {
-        if (text.ptr[i] == last_two[0])
-            digits[i] = '+';
-        else if (text.ptr[i] == last_two[1])
-            digits[i] = '/';
-        else if (isascii(text.ptr[i]) && isalnum((unsigned char)text.ptr[i]))
-            digits[i] = (uint8_t)text.ptr[i];
-        else
+        digits[i] = (uint8_t)text.ptr[i];
+        if (digits[i] != '+' && digits[i] != '/' && !(isascii(digits[i]) && isalnum(digits[i])))
             return false;
     }
     *out = (struct bytes){bytes, padded / 4 * 3 - (padded - text.len)};
     return EVP_DecodeBlock(bytes, digits, padded) >= 0;
 }
 
-bool base64_decode(struct arena *a, struct str text, struct bytes *out)
-{
-    for (int padding = 0; padding < 2 && text.len > 0 && text.ptr[text.len - 1] == '='; padding++)
-        text.len--;
-    return decode(a, text, "+/", out);
-}
-
 bool base64url_decode(struct arena *a, struct str text, struct bytes *out)
 {
-    return decode(a, text, "-_", out);
+    char *digits = text.len >= 0 ? arena_alloc(a, (size_t)text.len + 1) : NULL;
+    int32_t count = 0;
+
+    if (digits == NULL)
+        return false;
+    for (int32_t i = 0; i < text.len; i++) {
+        if (text.ptr[i] == '-' || text.ptr[i] == '_')
+            digits[count++] = text.ptr[i] == '-' ? '+' : '/';
+        else if (!isspace((unsigned char)text.ptr[i]))
+            digits[count++] = text.ptr[i];
+    }
+    return base64_decode(a, (struct str){digits, count}, out);
 }
