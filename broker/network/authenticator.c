@@ -21,10 +21,16 @@ static void count(const struct authenticator *a, enum sasl_event event)
 
 /* ---- failures (A5) ---- */
 
+/* A name that is not a user's is left out, because it may be a password in the wrong field. */
+static struct str claimed_user(const struct authenticator *a)
+{
+    return a->exchange != NULL && a->exchange->user_exists ? a->exchange->user : STR_EMPTY;
+}
+
 static void audit_failure(const struct authenticator *a, const struct request *r, const char *cause)
 {
     char claimed[sizeof PRINCIPAL_USER_PREFIX + AUDIT_TEXT_BYTES_MAX] = "";
-    struct str user = a->exchange != NULL ? a->exchange->user : STR_EMPTY;
+    struct str user = claimed_user(a);
 
     if (user.len > 0)
         (void)snprintf(claimed, sizeof claimed, PRINCIPAL_USER_PREFIX "%.*s", STR_ARG(user));
@@ -39,7 +45,6 @@ static void audit_failure(const struct authenticator *a, const struct request *r
                      .detail = cause});
 }
 
-/* A name that is not a user's is left out, because it may be a password in the wrong field. */
 static void log_failure(const struct authenticator *a, const struct request *r, const char *cause)
 {
     const char *mechanism = a->exchange != NULL ? sasl_mechanism_name(a->mechanism) : "SASL";
@@ -48,9 +53,9 @@ static void log_failure(const struct authenticator *a, const struct request *r, 
     errmsg_set(&key, "%s %s", mechanism, cause);
     if (!worker_first_offence(a->worker, conn_peer_host(a->conn), key.text))
         return;
-    if (a->exchange != NULL && a->exchange->user_exists)
+    if (claimed_user(a).len > 0)
         errmsg_set(&user, " of user \"%.*s\"",
-                   STR_ARG(utf8_prefix(a->exchange->user, LOGGED_TEXT_BYTES_MAX)));
+                   STR_ARG(utf8_prefix(claimed_user(a), LOGGED_TEXT_BYTES_MAX)));
     if (r != NULL && r->client_id.len > 0)
         errmsg_set(&client, " at %s from client \"%.*s\"", r->api->name,
                    STR_ARG(utf8_prefix(r->client_id, LOGGED_TEXT_BYTES_MAX)));
@@ -167,6 +172,12 @@ static void on_deadline(struct loop_timer *t)
     conn_close(a->conn);
 }
 
+static void start_deadline(struct authenticator *a)
+{
+    loop_timer_set(&a->deadline,
+                   after_ms(env_now_ns(a->worker->node->env), a->listener->sasl->timeout_ms));
+}
+
 /* ---- requests ---- */
 
 static void close_expired(struct authenticator *a, struct request *r)
@@ -209,6 +220,17 @@ bool authenticator_admit(struct authenticator *a, struct request *r)
     return false;
 }
 
+void authenticator_begin_exchange(struct authenticator *a, enum sasl_mechanism mechanism,
+                                  bool has_bare_tokens)
+{
+    a->state = AUTHENTICATOR_EXCHANGE;
+    a->mechanism = mechanism;
+    a->exchange = sasl_server_new(mechanism);
+    a->has_bare_tokens = has_bare_tokens;
+    if (a->has_authenticated) /* A2; the first deadline runs since the connection was opened */
+        start_deadline(a);
+}
+
 void authenticator_succeed(struct authenticator *a, struct str user, int64_t session_ms,
                            bool can_reauthenticate)
 {
@@ -240,7 +262,7 @@ struct authenticator *authenticator_new(struct conn *c, struct worker *w,
     a->worker = w;
     a->listener = listener;
     loop_timer_init(&a->deadline, w->loop, on_deadline);
-    loop_timer_set(&a->deadline, after_ms(env_now_ns(w->node->env), listener->sasl->timeout_ms));
+    start_deadline(a);
     return a;
 }
 

@@ -4,14 +4,15 @@
  *
  * Rules
  *  A1  Until its first authentication has succeeded, a connection may send only ApiVersions and
- * SASL frames. They are read one at a time, and their number and size are bounded. A2  A connection
- * that has not authenticated in sasl.authentication.timeout.ms is closed. A3  The large frames of a
- * worker's unauthenticated connections share a budget. If it is used up, the connection that has
- * held its part the longest is closed. So these connections cannot take the memory that the
- * requests of authenticated clients need. A4  After its session has expired, a connection may only
- * authenticate again (KIP-368). A5  A failure is counted, audited and logged once. The connection
- * is closed after connection.failed.authentication.delay.ms, and nothing that follows the failure
- * is served.
+ *      SASL frames. They are read one at a time, and their number and size are bounded.
+ *  A2  A connection that has not authenticated in sasl.authentication.timeout.ms is closed. So is
+ *      one that has not finished a re-authentication in that time.
+ *  A3  The large frames of a worker's unauthenticated connections share a budget. If it is used
+ *      up, the connection that has held its part the longest is closed. So these connections
+ *      cannot take the memory that the requests of authenticated clients need.
+ *  A4  After its session has expired, a connection may only authenticate again (KIP-368).
+ *  A5  A failure is counted, audited and logged once. The connection is closed after
+ *      connection.failed.authentication.delay.ms, and nothing that follows the failure is served.
  *
  * Thread: the connection's worker.
  */
@@ -84,6 +85,9 @@ MUST_USE bool authenticator_admit(struct authenticator *a, struct request *r);
 void authenticator_report(struct authenticator *a, const struct request *r, const char *cause);
 /* Reports the failure. After the delay it sends r->response, if there is one, and closes. */
 void authenticator_fail(struct authenticator *a, struct request *r, const char *cause);
+/* After an accepted SaslHandshake. */
+void authenticator_begin_exchange(struct authenticator *a, enum sasl_mechanism mechanism,
+                                  bool has_bare_tokens);
 /* Gives the connection its principal. `session_ms` is 0 if the session never expires. */
 void authenticator_succeed(struct authenticator *a, struct str user, int64_t session_ms,
                            bool can_reauthenticate);

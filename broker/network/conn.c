@@ -475,9 +475,17 @@ static const char *not_kafka(const uint8_t *p)
     return NULL;
 }
 
+/* Some clients send their SASL message without a request around it. Its text then lies where the
+ * API's version would, and no part of it may be logged as a client id. */
+static bool is_stray_sasl_message(const struct conn *c, const struct iobuf *frame)
+{
+    return authenticator_is_pending(c->authenticator) && load_be16(frame->ptr + 2) > UINT8_MAX;
+}
+
 static void frame_whole(struct conn *c)
 {
     struct iobuf *frame = c->frame;
+    bool may_hold_password = is_stray_sasl_message(c, frame);
 
     c->large_frames = frame->len >= LARGE_FRAME_BYTES;
     c->frame = NULL;
@@ -490,6 +498,10 @@ static void frame_whole(struct conn *c)
     struct request *r = dispatch_parse(c, c->worker, c->listener, frame, &why);
 
     if (r == NULL) {
+        if (may_hold_password) {
+            why = (struct refusal){.kind = "a frame is not a Kafka request"};
+            errmsg_set(&why.text, "%s; check that the client sends SaslHandshake first", why.kind);
+        }
         conn_refuse(c, &why);
         return;
     }

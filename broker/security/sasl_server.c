@@ -8,7 +8,7 @@
 #include "broker/security/sasl_text.h"
 
 /* Enough for the longest SCRAM messages and the copies that the transcript needs. */
-#define ARENA_BYTES_MAX ((size_t)16 * SCRAM_MESSAGE_BYTES_MAX)
+#define ARENA_BYTES_MAX ((size_t)20 * SCRAM_MESSAGE_BYTES_MAX)
 #define FAILED          "Authentication failed: "
 
 _Static_assert((int)SASL_SCRAM_SHA_256 == (int)SCRAM_SHA_256 &&
@@ -77,13 +77,13 @@ static struct sasl_step step_plain(struct sasl_server *s, const struct jaas_opti
         return reject("the user name is empty", FAILED "username not specified");
     if (user.len > SASL_USER_BYTES_MAX || !arena_str(&s->arena, user, &s->user))
         return reject("the user name is too long", FAILED "Invalid username or password");
-    if (password.len == 0)
-        return reject("the password is empty", FAILED "password not specified");
 
     const char *expected = password_of(users, user);
     bool is_right = passwords_are_equal(password, str_from(expected != NULL ? expected : ""));
 
     s->user_exists = expected != NULL;
+    if (password.len == 0)
+        return reject("the password is empty", FAILED "password not specified");
     if (!s->user_exists || !is_right)
         return reject(s->user_exists ? "the password is wrong"
                                      : "the listener's JAAS entry does not have this user",
@@ -103,11 +103,13 @@ static struct sasl_step step_scram(struct sasl_server *s, const struct user_tabl
     struct sasl_step step = {.outcome = is_first ? SASL_CONTINUE : SASL_ACCEPT};
     const char *cause =
         is_first ? scram_server_first(&s->scram, &s->arena, users, entropy, message, &step.text)
-                 : scram_server_final(&s->scram, &s->arena, message, &step.text);
+                 : scram_server_final(&s->scram, &s->arena, users, message, &step.text);
 
     if (s->scram.user.len > 0)
         s->user = s->scram.user;
     s->user_exists = s->scram.user_exists;
+    if (s->scram.is_outdated)
+        return (struct sasl_step){.outcome = SASL_RETRY, .cause = cause};
     return cause != NULL ? reject(cause, NULL) : step;
 }
 

@@ -19,7 +19,7 @@ struct sasl_server {
     /* The name that the client claims, which is empty before it has named one. For OAUTHBEARER it
      * is the optional authorization id. */
     struct str user;
-    bool user_exists;
+    bool user_exists; /* if not, `user` may be a password in the wrong field and is never shown */
     struct scram scram;
     struct arena arena;
 };
@@ -29,12 +29,15 @@ enum sasl_outcome {
     SASL_ACCEPT,   /* send `text`; the client is `user` */
     SASL_VERIFY,   /* `text` is a token, in the message, that decides who the client is */
     SASL_REJECT,
+    /* Close the connection without an error, so that the client tries again. Its password may still
+     * be right, because tools store the same one again with a new salt. */
+    SASL_RETRY,
 };
 
 struct sasl_step {
     enum sasl_outcome outcome;
     struct str text;
-    const char *cause;   /* SASL_REJECT: a constant for the log */
+    const char *cause;   /* SASL_REJECT and SASL_RETRY: a constant for the log */
     const char *message; /* SASL_REJECT: Kafka's text for the client; NULL: its general one */
 };
 

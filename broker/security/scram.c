@@ -155,12 +155,7 @@ static bool take_attribute(struct str *rest, const char *prefix, struct str *val
 
 static bool take_nonce(struct str *rest, struct str *nonce)
 {
-    if (!take_attribute(rest, "r=", nonce))
-        return false;
-    for (int32_t i = 0; i < nonce->len; i++)
-        if (nonce->ptr[i] <= ' ' || nonce->ptr[i] > '~')
-            return false;
-    return nonce->len > 0;
+    return take_attribute(rest, "r=", nonce) && sasl_is_visible(*nonce);
 }
 
 static bool extend_transcript(struct scram *s, struct arena *a, struct str message)
@@ -195,9 +190,10 @@ static bool decode_key(const struct scram *s, struct arena *a, struct str text, 
 static const char *read_client_first(struct scram *s, struct arena *a, struct str message,
                                      struct str *client_nonce)
 {
-    struct str authorization_id, name;
+    struct str whole = message, authorization_id, name;
 
     if (!is_message(message) || !sasl_take_gs2_header(&message, a, &authorization_id) ||
+        !arena_str(a, (struct str){whole.ptr, whole.len - message.len}, &s->header) ||
         !extend_transcript(s, a, message) || !take_attribute(&message, "n=", &name) ||
         !take_nonce(&message, client_nonce))
         return MALFORMED;
@@ -252,8 +248,31 @@ static bool ends_with(struct str text, struct str end)
     return text.len >= end.len && str_eq((struct str){text.ptr + text.len - end.len, end.len}, end);
 }
 
-const char *scram_server_final(struct scram *s, struct arena *a, struct str message,
-                               struct str *reply)
+/* The proof does not cover the first message's header, so c= repeats it (RFC 5802, 6). franz-go
+ * leaves its authorization id out. That hides nothing, because the id must equal the user name,
+ * which the proof covers. */
+static bool repeats_header(const struct scram *s, struct arena *a, struct str binding)
+{
+    struct bytes header;
+
+    return base64_decode(a, binding, &header) &&
+           (str_eq(sasl_text_of(header), s->header) ||
+            (str_eq_lit(sasl_text_of(header), "n,,") && s->header.ptr[0] == 'n'));
+}
+
+static const char *check_credential_is_current(struct scram *s, const struct user_table *users)
+{
+    const struct scram_credential *c = user_table_find(users, s->mechanism, s->user);
+
+    if (c == NULL)
+        return "the user's credential was deleted during the exchange";
+    s->is_outdated =
+        CRYPTO_memcmp(c->stored_key.ptr, s->keys.stored, (size_t)c->stored_key.len) != 0;
+    return s->is_outdated ? "the user's credential was replaced during the exchange" : NULL;
+}
+
+const char *scram_server_final(struct scram *s, struct arena *a, const struct user_table *users,
+                               struct str message, struct str *reply)
 {
     const char *comma = is_message(message) ? memrchr(message.ptr, ',', (size_t)message.len) : NULL;
     uint8_t client_key[SCRAM_KEY_BYTES_MAX], key[SCRAM_KEY_BYTES_MAX];
@@ -270,6 +289,8 @@ const char *scram_server_final(struct scram *s, struct arena *a, struct str mess
         !sasl_take_prefix(&last, "p=") || !decode_key(s, a, last, &proof) ||
         !extend_transcript(s, a, signed_part))
         return MALFORMED;
+    if (!repeats_header(s, a, binding))
+        return "the c= attribute of SCRAM's last message does not repeat the first one's header";
     if (!ends_with(nonce, s->nonce))
         return "the SCRAM nonce is not the one of this exchange, as in a replayed message";
     toggle_proof(s, proof.ptr, client_key);
@@ -282,6 +303,11 @@ const char *scram_server_final(struct scram *s, struct arena *a, struct str mess
         return "the user has no credential for this mechanism";
     if (!is_proved)
         return "the password is wrong";
+
+    const char *cause = check_credential_is_current(s, users);
+
+    if (cause != NULL)
+        return cause;
     sign(s->mechanism, key_of(s->mechanism, s->keys.server), s->transcript, key);
 
     struct str signature = encode_key(s, a, key);

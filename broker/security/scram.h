@@ -4,6 +4,8 @@
  * user that does not exist. Such a user gets a salt that is the same each time and on each node,
  * with the form and the iteration count of a real credential.
  *
+ * Invariant: a proof is accepted only for the credential that the user has when the proof arrives.
+ *
  * This is a core: randomness is passed in. Functions that read a message return NULL if it is
  * accepted, and otherwise a constant text for the log. Texts are put into the given arena.
  */
@@ -35,7 +37,10 @@ struct bytes scram_salt(const uint8_t entropy[SCRAM_RANDOM_BYTES], char out[SCRA
 struct scram {
     int32_t mechanism; /* the caller sets it, and zeroes the rest */
     struct str user;
-    bool user_exists; /* only the server knows */
+    /* Only the server has these: */
+    bool user_exists;
+    bool is_outdated;  /* the proof was right, but the credential has been replaced since */
+    struct str header; /* the GS2 header of the client's first message */
     struct scram_keys keys;
     struct str nonce;
     struct str transcript; /* as much of RFC 5802's AuthMessage as is known */
@@ -46,8 +51,8 @@ struct scram {
 const char *scram_server_first(struct scram *s, struct arena *a, const struct user_table *users,
                                const uint8_t entropy[SCRAM_RANDOM_BYTES], struct str message,
                                struct str *reply);
-const char *scram_server_final(struct scram *s, struct arena *a, struct str message,
-                               struct str *reply);
+const char *scram_server_final(struct scram *s, struct arena *a, const struct user_table *users,
+                               struct str message, struct str *reply);
 
 /* The two that make a message return the null string if the arena's budget is used up. */
 struct str scram_client_first(struct scram *s, struct arena *a, struct str user,

@@ -30,7 +30,7 @@ static void serve(enum sasl_mechanism mechanism, const struct user_table *users,
         CHECK(step.text.len > 0 && step.text.ptr > message.ptr &&
               step.text.ptr + step.text.len < message.ptr + message.len);
     else
-        CHECK(step.cause != NULL);
+        CHECK(step.outcome == SASL_REJECT && step.cause != NULL);
     sasl_server_free(s);
 }
 

@@ -52,10 +52,7 @@ void handle_sasl_handshake(struct request *r)
         out->error_code = err_to_wire(ERR_UNSUPPORTED_SASL_MECHANISM);
         authenticator_fail(a, r, "the client changed its mechanism");
     } else {
-        a->state = AUTHENTICATOR_EXCHANGE;
-        a->mechanism = m;
-        a->exchange = sasl_server_new(m);
-        a->has_bare_tokens = r->version == 0;
+        authenticator_begin_exchange(a, m, r->version == 0);
         out->error_code = ERR_NONE;
         request_send(r);
     }
@@ -273,6 +270,8 @@ static void take_message(struct authenticator *a, struct request *r, struct str 
 
     if (step.outcome == SASL_REJECT)
         refuse(a, r, step.cause, str_from(step.message));
+    else if (step.outcome == SASL_RETRY)
+        authenticator_fail(a, r, step.cause);
     else if (step.outcome == SASL_VERIFY)
         check_token(r, step.text);
     else if (step.outcome == SASL_ACCEPT)

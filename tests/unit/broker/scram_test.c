@@ -103,14 +103,16 @@ static void only_the_password_is_accepted(void **state)
     for (int32_t m = SCRAM_SHA_256; m <= SCRAM_SHA_512; m++) {
         add_user(f, m, "a,b=c", "salt", 4096);
         begin(f, m, "a,b=c");
-        assert_null(scram_server_final(&f->server, &f->a, prove(f, "pencil"), &reply));
+        assert_null(scram_server_final(&f->server, &f->a, &f->users, prove(f, "pencil"), &reply));
         assert_null(scram_client_read_signature(&f->client, &f->a, reply));
         assert_true(str_eq_lit(f->server.user, "a,b=c"));
         begin(f, m, "a,b=c");
-        assert_string_equal(scram_server_final(&f->server, &f->a, prove(f, "pen"), &reply),
-                            "the password is wrong");
+        assert_string_equal(
+            scram_server_final(&f->server, &f->a, &f->users, prove(f, "pen"), &reply),
+            "the password is wrong");
         begin(f, m, "eve");
-        assert_non_null(scram_server_final(&f->server, &f->a, prove(f, "pencil"), &reply));
+        assert_non_null(
+            scram_server_final(&f->server, &f->a, &f->users, prove(f, "pencil"), &reply));
     }
 }
 
@@ -123,10 +125,58 @@ static void the_final_nonce_must_end_with_the_servers(void **state)
     add_user(f, SCRAM_SHA_256, "alice", "salt", 4096);
     begin(f, SCRAM_SHA_256, "alice");
     f->client.nonce = arena_printf(&f->a, "old-librdkafka%.*s", STR_ARG(f->client.nonce));
-    assert_null(scram_server_final(&f->server, &f->a, prove(f, "pencil"), &reply));
+    assert_null(scram_server_final(&f->server, &f->a, &f->users, prove(f, "pencil"), &reply));
     begin(f, SCRAM_SHA_256, "alice");
     f->client.nonce.len--;
-    assert_non_null(scram_server_final(&f->server, &f->a, prove(f, "pencil"), &reply));
+    assert_non_null(scram_server_final(&f->server, &f->a, &f->users, prove(f, "pencil"), &reply));
+}
+
+static void the_proof_must_be_for_the_current_credential(void **state)
+{
+    struct fixture *f = *state;
+    struct str reply;
+
+    add_user(f, SCRAM_SHA_256, "alice", "salt", 4096);
+    begin(f, SCRAM_SHA_256, "alice");
+    add_user(f, SCRAM_SHA_256, "alice", "pepper", 4096);
+    assert_non_null(scram_server_final(&f->server, &f->a, &f->users, prove(f, "pencil"), &reply));
+    assert_true(f->server.is_outdated);
+    begin(f, SCRAM_SHA_256, "alice");
+    assert_true(user_table_remove(&f->users, SCRAM_SHA_256, STR_LIT("alice")));
+    assert_non_null(scram_server_final(&f->server, &f->a, &f->users, prove(f, "pencil"), &reply));
+    assert_false(f->server.is_outdated);
+}
+
+/* The proof is wrong here, so a binding that is accepted leads to the check of the password. */
+static void the_binding_must_repeat_the_header(void **state)
+{
+    static const char *const cases[][3] = {
+        {"n,,", "n,,", "password"},
+        {"y,,", "y,,", "password"},
+        {"n,a=a,", "n,a=a,", "password"},
+        {"n,a=a,", "n,,", "password"}, /* franz-go */
+        {"y,,", "n,,", "c="},
+        {"n,,", "y,,", "c="},
+        {"n,,", "n,a=a,", "c="},
+        {"n,,", "n,,more", "c="},
+        {"n,,", "p=tls-unique,,1", "c="},
+        {"n,,", "", "c="},
+    };
+    struct fixture *f = *state;
+
+    add_user(f, SCRAM_SHA_256, "a", "salt", 4096);
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct str binding = base64_encode(&f->a, sasl_bytes_of(str_from(cases[i][1]))), reply;
+
+        assert_null(send_first(f, SCRAM_SHA_256, arena_printf(&f->a, "%sn=a,r=x", cases[i][0])));
+
+        struct str last =
+            arena_printf(&f->a, "c=%s,r=%s,p=%043d=", binding.ptr, f->server.nonce.ptr, 0);
+        const char *cause = scram_server_final(&f->server, &f->a, &f->users, last, &reply);
+
+        if (cause == NULL || strstr(cause, cases[i][2]) == NULL)
+            fail_msg("%s and then %s: %s", cases[i][0], cases[i][1], cause);
+    }
 }
 
 static void an_unknown_user_looks_like_a_real_one(void **state)
@@ -194,6 +244,8 @@ int main(void)
         TEST(the_client_sends_what_rfc_7677_shows),
         TEST(only_the_password_is_accepted),
         TEST(the_final_nonce_must_end_with_the_servers),
+        TEST(the_proof_must_be_for_the_current_credential),
+        TEST(the_binding_must_repeat_the_header),
         TEST(an_unknown_user_looks_like_a_real_one),
         TEST(malformed_first_messages_are_refused),
         TEST(the_client_refuses_a_weak_or_foreign_challenge),
