@@ -334,8 +334,8 @@ static void *receive_response(struct cli_client *c, const struct api_desc *api, 
 
 static bool log_in(struct cli_client *c, struct errmsg *why)
 {
-    struct sasl_client *sasl =
-        sasl_client_new_blocking(&c->security->login, c->security->token, c->security->key_cache);
+    struct sasl_client *sasl = sasl_client_new_blocking(
+        &c->security->login, cli_security_token(c->security), c->security->key_cache);
     int64_t deadline_ms = now_ms() + answer_ms_of(c->security);
     struct errmsg cause = {""};
     struct ioqueue q;
@@ -354,8 +354,10 @@ static bool log_in(struct cli_client *c, struct errmsg *why)
         ok = frame != NULL &&
              sasl_client_receive(sasl, (struct bytes){frame, (int32_t)size}, &cause) == ERR_NONE;
     }
-    if (!ok)
-        errmsg_set(why, "the SASL login failed: %.400s", cause.text);
+    if (!ok) {
+        cli_security_login_failed(c->security, &cause);
+        errmsg_set(why, "the SASL login failed: %.480s", cause.text);
+    }
     c->next_login_ms =
         sasl_client_session_ms(sasl) > 0 ? now_ms() + sasl_client_session_ms(sasl) / 2 : 0;
     arena_deinit(&a);
@@ -390,11 +392,13 @@ void *cli_client_ask(struct cli_client *c, int16_t api_key, const void *request,
         return NULL;
     }
 
+    if (c->next_login_ms != 0 && now_ms() >= c->next_login_ms && !log_in(c, why))
+        return NULL;
+
     int16_t version = to_int16_checked(MIN(api->version_max_stable, c->version_max[api_key]));
     int64_t deadline_ms = now_ms() + c->answer_ms;
 
-    if ((c->next_login_ms != 0 && now_ms() >= c->next_login_ms && !log_in(c, why)) ||
-        !send_request(c, api, version, request, deadline_ms, why))
+    if (!send_request(c, api, version, request, deadline_ms, why))
         return NULL;
 
     void *response = receive_response(c, api, version, deadline_ms, a, why);
@@ -501,6 +505,8 @@ void cli_clients_open_within(const struct cli_security *security, struct cli_ope
     int left = 0;
 
     CHECK(count <= CLI_ADDRESSES_MAX);
+    (void)cli_security_token(
+        security); /* so that a slow provider does not use up the nodes' time */
     for (int i = 0; i < count; i++) {
         v[i].client = begin_opening(security, &v[i]);
         waiting[i] =

@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "broker/config/config_keys.h"
@@ -13,6 +14,7 @@
 
 /* Far more than a properties file and a JAAS file can need. */
 #define ARENA_BYTES_MAX ((size_t)64 << 20)
+#define TOKEN_RETRY_MS  1000 /* after a fetch has failed */
 
 struct str cli_security_value(const struct cli_security *s, const char *key)
 {
@@ -68,6 +70,52 @@ static const char *sasl_place(const struct sasl_source *source, const char *mech
     return out;
 }
 
+static int64_t unix_ms(void)
+{
+    struct timespec t;
+
+    (void)clock_gettime(CLOCK_REALTIME, &t);
+    return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
+}
+
+static bool fetch_token(const struct cli_security *s)
+{
+    struct cli_token *t = s->token;
+    char *text = NULL;
+    enum err e = oauth_fetch_token(tls_http_call, &s->login, NULL, &text, &t->failure);
+    int64_t now_ms = unix_ms();
+
+    t->renew_unix_ms = now_ms + TOKEN_RETRY_MS;
+    if (e != ERR_NONE)
+        return false;
+    free(t->text);
+    *t = (struct cli_token){
+        .text = text, .renew_unix_ms = now_ms + oauth_token_renewal_ms(&s->login, text, now_ms)};
+    return true;
+}
+
+const char *cli_security_token(const struct cli_security *s)
+{
+    if (s->token == NULL)
+        return NULL;
+    if (unix_ms() >= s->token->renew_unix_ms)
+        (void)fetch_token(s);
+    return s->token->text;
+}
+
+void cli_security_login_failed(const struct cli_security *s, struct errmsg *why)
+{
+    struct errmsg cause = *why;
+
+    if (s->token == NULL || s->token->renew_unix_ms == INT64_MAX)
+        return;
+    if (s->token->failure.text[0] == '\0')
+        s->token->renew_unix_ms = 0;
+    else
+        errmsg_set(why, "%.150s; a new token cannot be fetched: %.300s", cause.text,
+                   s->token->failure.text);
+}
+
 static enum err load_sasl(struct cli_security *s, struct errmsg *why)
 {
     const struct sasl_source source = {.value = sasl_value,
@@ -84,7 +132,12 @@ static enum err load_sasl(struct cli_security *s, struct errmsg *why)
     if (s->login.mechanism != SASL_OAUTHBEARER)
         return ERR_NONE;
     (void)signal(SIGPIPE, SIG_IGN); /* libevent writes to the socket without MSG_NOSIGNAL */
-    return oauth_fetch_token(tls_http_call, &s->login, NULL, &s->token, why);
+    s->token = arena_alloc(&s->arena, sizeof *s->token);
+    CHECK(s->token != NULL);
+    if (fetch_token(s))
+        return ERR_NONE;
+    *why = s->token->failure;
+    return ERR_IO;
 }
 
 static enum err resolve(struct cli_security *s, struct errmsg *why)
@@ -128,7 +181,8 @@ enum err cli_security_load(struct cli_security *s, const char *path, struct errm
 void cli_security_deinit(struct cli_security *s)
 {
     tls_context_unref(s->tls);
-    free(s->token);
+    if (s->token != NULL)
+        free(s->token->text);
     arena_deinit(&s->arena);
     properties_deinit(&s->properties);
     *s = (struct cli_security){0};

@@ -22,6 +22,12 @@ struct cli_inside {
     int advertised_port, bound_port;
 };
 
+struct cli_token {
+    char *text;
+    int64_t renew_unix_ms; /* INT64_MAX: it was given, and cannot be fetched again */
+    struct errmsg failure; /* of the last fetch; empty if that succeeded */
+};
+
 /* Zeroed, it means plaintext. */
 struct cli_security {
     struct properties properties;
@@ -29,7 +35,7 @@ struct cli_security {
     struct tls_context *tls; /* NULL: the protocol has no TLS */
     /* If the protocol has SASL: */
     struct sasl_login_settings login;
-    char *token;                       /* for OAUTHBEARER */
+    struct cli_token *token; /* for OAUTHBEARER; in the arena, or borrowed inside a node */
     struct sasl_derivation *key_cache; /* in the arena; NULL inside a node */
     struct arena arena;
     const struct cli_inside *inside; /* borrowed; NULL for a command */
@@ -38,6 +44,12 @@ struct cli_security {
 /* Replaces what `s` holds. Returns ERR_CONFIG with "path: reason". */
 MUST_USE enum err cli_security_load(struct cli_security *s, const char *path, struct errmsg *why);
 void cli_security_deinit(struct cli_security *s);
+/* The token for the next login, or NULL for another mechanism. If it is near its end, a new one is
+ * fetched first. If that fails, the old one is returned, because it may still be valid. */
+const char *cli_security_token(const struct cli_security *s);
+/* A login has failed. The next one gets a new token. If the last fetch has failed, its cause is
+ * added to `why`. */
+void cli_security_login_failed(const struct cli_security *s, struct errmsg *why);
 /* The trimmed value of a key, or the null string if the file does not have it. */
 struct str cli_security_value(const struct cli_security *s, const char *key);
 

@@ -15,7 +15,8 @@
 #define CALLS_PER_SESSION_MAX 16
 #define LOGINS_MAX            8
 #define IDLE_LINKS_MAX        32
-/* A connection outlives its user's password. So it is replaced, and the login is checked again. */
+/* A connection outlives its user's password. So it is replaced, and the login is checked again.
+ * After a change of a SCRAM credential, that happens at once. */
 #define LINK_AGE_MS 60000
 /* What a request takes from its session's budget, which gains 1,000 a second. */
 #define CALL_COST   10
@@ -122,7 +123,8 @@ bool console_expire(struct console *c)
     bool any = console_sessions_expire(&c->sessions, now);
 
     for (int i = 0; i < IDLE_LINKS_MAX; i++) {
-        if (c->idle[i] != NULL && now - c->idle[i]->created_ms >= LINK_AGE_MS)
+        if (c->idle[i] != NULL && (now - c->idle[i]->created_ms >= LINK_AGE_MS ||
+                                   !console_link_is_current(c->idle[i], c->options.node)))
             drop_link(c, i);
         any = any || c->idle[i] != NULL;
     }
@@ -177,7 +179,8 @@ static bool read_login(const struct console *c, json_t *arguments, struct consol
         if (!c->listener->sasl->enabled[m] ||
             (name != NULL && strcmp(name, sasl_mechanism_name(m)) != 0))
             continue;
-        if (m != SASL_OAUTHBEARER && user[0] == '\0')
+        /* OAUTHBEARER's separator in a token would end it, and the broker would ignore the rest. */
+        if (m == SASL_OAUTHBEARER ? strchr(secret, '\1') != NULL : user[0] == '\0')
             return false;
         *out = console_login_of(m, m == SASL_OAUTHBEARER ? "" : user, secret);
         return true;
@@ -338,6 +341,20 @@ static struct console_call *begin_api(struct console *c, const struct console_re
     return NULL;
 }
 
+/* These fields are read as C strings, which would end at a zero character. */
+static bool has_zero_character(json_t *arguments)
+{
+    const char *name = NULL;
+    json_t *value = NULL;
+
+    json_object_foreach(arguments, name, value)
+    {
+        if (json_is_string(value) && strlen(json_string_value(value)) != json_string_length(value))
+            return true;
+    }
+    return false;
+}
+
 /* Returns NULL unless the body is a JSON object. A form on another site cannot send this type. */
 static json_t *arguments_of(const struct console_request *r)
 {
@@ -392,6 +409,8 @@ struct console_call *console_begin(struct console *c, const struct console_reque
     else if ((arguments = arguments_of(r)) == NULL)
         *out = console_error(CONSOLE_BAD_REQUEST,
                              "The body must be a JSON object, with the type application/json.");
+    else if (has_zero_character(arguments))
+        *out = console_error(CONSOLE_BAD_REQUEST, "A field must not contain a zero character.");
     else
         call = begin_api(c, r, arguments, out);
     json_decref(arguments);

@@ -53,6 +53,7 @@ void console_link_prepare(struct console_link *l, const struct console_options *
         .bound_host = bound_host_of(listener),
         .bound_port = port,
     };
+    l->token = (struct cli_token){.text = l->login.secret, .renew_unix_ms = INT64_MAX};
     tls_context_unref(l->security.tls);
     l->security = (struct cli_security){
         .protocol = (enum security_protocol)listener->security_protocol,
@@ -60,7 +61,7 @@ void console_link_prepare(struct console_link *l, const struct console_options *
         .login = {.mechanism = l->login.mechanism,
                   .user = l->login.user,
                   .password = l->login.secret},
-        .token = l->login.secret,
+        .token = &l->token,
         .inside = &l->inside,
     };
     tls_context_unref(tls);
@@ -91,11 +92,39 @@ static bool find_address(const struct console_link *l, struct node *n, struct cl
     return e != NULL;
 }
 
+/* It is zero if the login has no SCRAM credential. */
+static void read_stored_key(const struct console_login *login, struct node *n,
+                            uint8_t out[SCRAM_KEY_BYTES_MAX])
+{
+    struct image *image =
+        sasl_mechanism_is_scram(login->mechanism) ? image_slot_acquire(&n->images) : NULL;
+
+    memset(out, 0, SCRAM_KEY_BYTES_MAX);
+    if (image == NULL)
+        return;
+
+    const struct scram_credential *c =
+        user_table_find(image_users(image), (int32_t)login->mechanism, str_from(login->user));
+
+    if (c != NULL)
+        memcpy(out, c->stored_key.ptr, (size_t)c->stored_key.len);
+    image_unref(image);
+}
+
+bool console_link_is_current(const struct console_link *l, struct node *n)
+{
+    uint8_t key[SCRAM_KEY_BYTES_MAX];
+
+    read_stored_key(&l->login, n, key);
+    return memcmp(key, l->stored_key, sizeof key) == 0;
+}
+
 bool console_link_open(struct console_link *l, const struct console_options *o, struct errmsg *why)
 {
     struct cli_address address;
 
     console_link_prepare(l, o);
+    read_stored_key(&l->login, o->node, l->stored_key);
     if (find_address(l, o->node, &address, why))
         l->client = cli_client_open(&l->security, address.host, address.port, why);
     return l->client != NULL;

@@ -9,6 +9,7 @@
 #include "broker/cli/cli_client.h"
 #include "broker/console/console.h"
 #include "broker/console/console_sessions.h"
+#include "raft-meta/image/user_table.h"
 
 #define CONSOLE_ANSWER_MS 5000
 
@@ -17,6 +18,8 @@ struct console_link {
     int32_t node_id;
     int64_t created_ms;
     struct console_login login;
+    uint8_t stored_key[SCRAM_KEY_BYTES_MAX]; /* of a SCRAM user, when the link was opened */
+    struct cli_token token;
     struct cli_inside inside;
     struct cli_security security;
     struct cli_client *client; /* NULL until it is opened */
@@ -33,6 +36,8 @@ void console_link_prepare(struct console_link *l, const struct console_options *
 /* Connects and logs in. The address comes from the cluster's metadata, never from a browser. */
 MUST_USE bool console_link_open(struct console_link *l, const struct console_options *o,
                                 struct errmsg *why);
+/* Returns false if its user's SCRAM credential has been deleted or replaced since it was opened. */
+bool console_link_is_current(const struct console_link *l, struct node *n);
 /* Whether a client's error says that a broker refused the login. */
 bool console_link_was_refused(const struct errmsg *why);
 

@@ -119,9 +119,15 @@ def scram_over_tls(b):
         sasl_wire.alter_users(conn, [sasl_wire.credential("carol", "SCRAM-SHA-512", "first")])
         web = Client(b).log_in("carol", "first")
         check(len(web.kafka("DescribeCluster")["brokers"]) == 1, "a SCRAM user logs in over TLS")
-        sasl_wire.alter_users(conn, [sasl_wire.credential("carol", "SCRAM-SHA-512", "second")])
+        check([Client(b).settle("login", **fields)[0] for fields in (
+            {"user": "carol", "password": "first\0more"}, {"user": "carol\0more", "password": "first"})] == [400, 400],
+            "a zero character does not end a password or a name")
+        other = Client(b).log_in("carol", "first")
+        sasl_wire.alter_users(conn, [sasl_wire.credential("carol", "SCRAM-SHA-512", "second", 4097)])
+        patiently(lambda: sasl_wire.describe_users(conn)["carol"][2] == [(2, 4097)], PATIENCE)
     check(web.settle("status")[0] == 401 and web.post("kafka", api="Metadata")[0] == 401,
           "after a change of the password, the next connection ends the session")
+    check(other.settle("kafka", api="Metadata")[0] == 401, "a connection that was kept is not used either")
 
 
 def with_oauth(fluxmq):
@@ -137,6 +143,8 @@ def with_oauth(fluxmq):
         web.token = patiently(lambda: log_in(3600)[1].get("token"), PATIENCE)  # once the node has the keys
         check(web.settle("traffic")[0] == 200, "an OAuth token logs in as its subject")
         check(log_in(-3600)[0] == 401, "an expired token does not")
+        check(web.settle("login", mechanism="OAUTHBEARER", password=provider.token("dave") + "\1a=b")[0] == 400,
+              "nor does a token with more text after it")
 
 
 def logins(c):
