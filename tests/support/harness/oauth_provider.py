@@ -72,25 +72,36 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def do_GET(self):
         provider = self.server.provider
-        self.reply(*((200, provider.key_set()) if provider.is_up else (503, {})))
+        if response := provider.responses.get(self.path):
+            self.wfile.write(response)
+        else:
+            self.reply(*((200, provider.key_set()) if provider.is_up else (503, {})))
 
     def do_POST(self):
         provider = self.server.provider
         form = self.rfile.read(int(self.headers["Content-Length"]))
         client, _, secret = base64.b64decode(self.headers["Authorization"].split()[1]).decode().partition(":")
-        if b"grant_type=client_credentials" in form and provider.clients.get(client) == secret:
-            self.reply(200, {"access_token": provider.token(client, provider.token_seconds), "token_type": "Bearer",
-                             "expires_in": provider.token_seconds})
+        if response := provider.responses.get(self.path):
+            self.wfile.write(response)
+        elif b"grant_type=client_credentials" in form and provider.clients.get(client) == secret:
+            seconds = provider.token_seconds
+            token = provider.token(client, seconds)
+            provider.issued.append(seconds)
+            self.reply(200, {"access_token": token, "token_type": "Bearer", "expires_in": seconds})
         else:
             self.reply(401, {"error": "invalid_client"})
 
 
 class Provider:
-    """`keys` is the key set, whose first key signs. With `identity` (see certificates.py) it serves https."""
+    """`keys` is the key set, whose first key signs. With `identity` (see certificates.py) it serves https.
+
+    `responses` maps a path to the bytes of a whole HTTP response. `issued` has the lifetime of each fetched token.
+    """
 
     def __init__(self, directory, algorithm="ES256", identity=None):
         self.keys = [Key(directory, "first", algorithm)]
         self.clients, self.token_seconds, self.is_up = {}, 3600, True
+        self.responses, self.issued = {}, []
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         self.server.provider = self
         self.server.handle_error = lambda *_: None  # a client that refuses the certificate
