@@ -226,14 +226,15 @@ static void work_drop(struct job *j)
     free(d);
 }
 
-/* An image that shares nothing with the current one may be millions of allocations. */
+/* An image that shares nothing with the current one may be millions of allocations, so it is not
+ * freed on the pool that appends wait for. */
 static void drop_on_pool(struct raft_node *n, struct image *i)
 {
     struct dropped_image *d = xcalloc(1, sizeof *d);
 
     d->job.work = work_drop;
     d->image = i;
-    env_pool_submit(n->o.env, JOB_SHORT, &d->job);
+    env_pool_submit(n->o.env, JOB_CATCH_UP, &d->job);
 }
 
 enum err node_install(struct raft_node *n, struct image *i)
