@@ -87,9 +87,16 @@ def check_notes(planned, noted, ordered=True):
     return None
 
 
-def compare(noted, read, timestamp_type="create"):
-    """C3 to C6: what was read is exactly what was noted, or a sentence on the first difference."""
-    expected = {place(r): r for r in noted}
+def empty_as_null(r):
+    return {**r, "key": r["key"] or None, "value": r["value"] or None,
+            "headers": [[name, value or None] for name, value in r["headers"]]}
+
+
+def compare(noted, read, timestamp_type="create", lacks=()):
+    """C3 to C6: what was read is exactly what was noted, or a sentence on the first difference.
+    `lacks` names what the reader's API cannot tell, which is then not compared."""
+    expected = {place(r): empty_as_null(r) if "empty bytes" in lacks else r for r in noted}
+    has_timestamps = timestamp_type == "create" or "read append time" not in lacks
     last = {}
     for r in read:
         at = place(r)
@@ -103,9 +110,9 @@ def compare(noted, read, timestamp_type="create"):
         for field in ("key", "value", "headers"):
             if r[field] != note[field]:
                 return f"C5: {name}: {field} noted {note[field]!r:.80}, read {r[field]!r:.80}"
-        if r["timestamp"] != note["timestamp"]:
+        if has_timestamps and r["timestamp"] != note["timestamp"]:
             return f"C6: {name}: timestamp noted {note['timestamp']}, read {r['timestamp']}"
-        if r["timestamp_type"] != timestamp_type:
+        if "timestamp type" not in lacks and r["timestamp_type"] != timestamp_type:
             return f"C6: {name}: timestamp type {timestamp_type}, read {r['timestamp_type']}"
     if expected:
         lost = min(expected)

@@ -47,6 +47,21 @@ CANNOT = {
     "franz-go": {
         "answered append time": "does not tell it: what it reads is checked instead",
     },
+    "kafka-go": {
+        "delete records": "has no such call",
+        "empty bytes": "its Reader returns an empty key or value as null",
+        "timestamp type": "does not tell it",
+        "read append time": "its Reader returns the producer's timestamp instead",
+        "append time": "its Writer does not tell it either",
+        "retries": "has no idempotent producer",
+        "pipelining": "its Writer has one request per partition in flight",
+        "transactions": "has no transactional producer",
+        "OAUTHBEARER": "does not have this mechanism",
+    },
+    "sarama": {
+        "timestamp type": "does not tell it",
+        "idempotent pipelining": "when idempotent it has one request in flight",
+    },
     "kafka-python": {
         "null key with null value": "its send() refuses them together",
         "null header value": "its send() takes only bytes",
@@ -76,6 +91,8 @@ GROUPS = {
     "java-4.1.1": ("range", "consumer"),
     "java-4.4.0": ("cooperative-sticky", "consumer"),
     "franz-go": ("cooperative-sticky", "consumer"),
+    "kafka-go": ("roundrobin",),
+    "sarama": ("roundrobin",),
     "confluent-kafka": ("cooperative-sticky", "consumer"),
     "aiokafka": ("roundrobin",),
     "kafkajs": ("roundrobin",),
@@ -85,7 +102,9 @@ CLIENTS = {
     "librdkafka": toolchains.librdkafka,
     "java-4.1.1": toolchains.java("4.1.1"),
     "java-4.4.0": toolchains.java("4.4.0"),
-    "franz-go": toolchains.franz_go,
+    "franz-go": toolchains.go("franz-go"),
+    "kafka-go": toolchains.go("kafka-go"),
+    "sarama": toolchains.go("sarama"),
     "confluent-kafka": toolchains.python("confluent_client.py"),
     "kafka-python": toolchains.python("kafka_python_client.py"),
     "aiokafka": toolchains.python("aiokafka_client.py"),
@@ -187,7 +206,7 @@ class Client:
         """Reads and compares with all notes, or with those given."""
         notes = written.notes if notes is None else notes
         read = self.read(written.topic, **where)
-        refuse(records.compare(notes, read, written.timestamp_type))
+        refuse(records.compare(notes, read, written.timestamp_type, self.cannot))
         self.compared += len(read)
 
     def keep(self, topic, notes, timestamp_type="create"):
@@ -235,6 +254,14 @@ def administration(c):
     notes = c.produce(topic, c.plan(topic, 120))
     ends = [sum(n["partition"] == p for n in notes) for p in range(5)]
     c.eventually(ends, "offsets", "offsets", topic=topic, partitions=5, at="latest")
+    if "delete records" not in c.cannot:
+        delete_records(c, topic, notes, ends)
+
+    c.call("delete", topic=topic)
+    c.eventually("UNKNOWN_TOPIC_OR_PART", "describe", "partitions", topic=topic)
+
+
+def delete_records(c, topic, notes, ends):
     starts = [end // 2 for end in ends]
     c.call("delete_records", topic=topic, before=starts)
     c.eventually(starts, "offsets", "offsets", topic=topic, partitions=5, at="earliest")
@@ -242,9 +269,6 @@ def administration(c):
         c.read_back(Written(topic, records.from_offset(notes, starts)))
     c.call_refused("OFFSET_OUT_OF_RANGE", "delete_records", topic=topic,
                    before=[end + 1 for end in ends])
-
-    c.call("delete", topic=topic)
-    c.eventually("UNKNOWN_TOPIC_OR_PART", "describe", "partitions", topic=topic)
 
 
 def compression(c, codec):
@@ -507,7 +531,8 @@ def tampered(c):
     topic = c.create("tamper")
     written = c.keep(topic, c.produce(topic, c.plan(topic, 400)))
     for kind in Tamper.KINDS:
-        c.scenario(f"tampered {kind}", reads_tampered, written, kind)
+        if kind not in c.cannot:
+            c.scenario(f"tampered {kind}", reads_tampered, written, kind)
 
 
 def commits_ahead(c):
@@ -542,12 +567,12 @@ class Run:
         self.prefix = f"matrix-{self.start_ms}"
 
 
-def prepare(names):
+def prepare(names, clients=CLIENTS):
     """Installs and builds; returns the command of each client, and why others are missing."""
     cache, ready, missing = toolchains.Cache(), {}, {}
     for name in names:
         try:
-            ready[name] = CLIENTS[name](cache)
+            ready[name] = clients[name](cache)
         except toolchains.Missing as error:
             missing[name] = str(error)
     return ready, missing
@@ -567,7 +592,8 @@ def run_all(options, run, ready):
 
     def in_transactions(c):
         c.driver.allow(CLIENT_SECONDS_MAX)
-        transactions.run(c)
+        if "transactions" not in c.cannot:
+            transactions.run(c)
 
     with concurrent.futures.ThreadPoolExecutor(options.jobs) as pool:
         list(pool.map(whole, clients))

@@ -26,7 +26,7 @@ USER, PASSWORD = "alice", "a-password"
 LISTENERS = {"SSL": "SSL", "MTLS": "SSL", "SASL": "SASL_SSL"}
 WAYS = ["SSL", "MTLS", *sasl.MODULES]
 # These do not re-authenticate (KIP-368), so their sessions must not expire. librdkafka does from 2.2.0 on.
-NEEDS_LONG_SESSIONS = {"librdkafka", "aiokafka"}
+NEEDS_LONG_SESSIONS = {"librdkafka", "aiokafka", "kafka-go"}
 SESSION_MS = 5000
 RENEWALS = 'kafka_server_socket_server_metrics_successful_reauthentication_total{listener="SHORT"}'
 
@@ -104,7 +104,8 @@ def codec(c, name):
 def scenarios(c, way):
     c.driver.stop()  # its admin client is of the way before
     for body in (run.administration, run.large, run.append_time):
-        c.scenario(f"{way}: {body.__name__}", body)
+        if body.__name__.replace("_", " ") not in c.cannot:
+            c.scenario(f"{way}: {body.__name__}", body)
     for name in run.CODECS:
         c.scenario(f"{way}: {name}", codec, name)
     if c.name in run.GROUPS:
@@ -125,7 +126,7 @@ def all_ways(setup, work, name, argv, whole):
         if c.version == "unknown":
             run.greet(c)
         c.scenario(way, round_trip, setup, way)
-        if whole:
+        if whole and way not in c.cannot:
             scenarios(c, way)
     c.driver.stop()
     c.cannot = {}  # run.py reports these

@@ -97,20 +97,28 @@ def java(version):
     return prepare
 
 
-def franz_go(cache):
+def go_program(cache):
     need("go")
     found = re.search(r"go(\d+)\.(\d+)", run(["go", "version"], cwd="/"))
-    # go.mod pins the newest franz-go, which wants Go 1.26; older.mod the last one for Go 1.21.
+    # go.mod pins the newest libraries, which want Go 1.26; older.mod those for Go 1.21.
     mod = "go.mod" if (int(found[1]), int(found[2])) >= (1, 26) else "older.mod"
-    files = ["go/main.go", "go/member.go", "go/consumer_protocol.go", "go/no_consumer_protocol.go",
-             "go/transactions.go", "go/security.go", f"go/{mod}", f"go/{mod.replace('.mod', '.sum')}"]
+    files = [*sorted(glob.glob("go/*.go", root_dir=HERE)), f"go/{mod}", f"go/{mod.replace('.mod', '.sum')}"]
 
     def build(directory):
-        run(["go", "build", f"-modfile={mod}", "-o", f"{directory}/client", "."],
+        run(["go", "build", f"-modfile={mod}", "-ldflags=-w", "-o", f"{directory}/client", "."],
             cwd=os.path.join(HERE, "go"),
             env={**os.environ, "GOFLAGS": "-mod=readonly -buildvcs=false", "GOTOOLCHAIN": "local"})
 
-    return [cache.directory("franz-go", files, build, found[0]) + "/client"]
+    return cache.directory("go", files, build, found[0]) + "/client"
+
+
+def go(library):
+    return lambda cache: [go_program(cache), library]
+
+
+def kcat(_):
+    need("kcat")
+    return [sys.executable, os.path.join(HERE, "python/kcat_client.py")]
 
 
 def python_packages(cache):

@@ -20,6 +20,8 @@ import struct
 import time
 from collections import namedtuple
 
+from tests.support.harness import compression as codecs
+
 PRODUCE, FETCH, LIST_OFFSETS, METADATA = 0, 1, 2, 3
 API_VERSIONS, CREATE_TOPICS, DELETE_TOPICS, DELETE_RECORDS, INIT_PRODUCER_ID = 18, 19, 20, 21, 22
 DESCRIBE_CONFIGS, DESCRIBE_LOG_DIRS, ELECT_LEADERS, INCREMENTAL_ALTER_CONFIGS = 32, 35, 43, 44
@@ -554,10 +556,10 @@ def init_producer_id(conn, version=4, transactional_id=None, patience_s=10):
 ProduceAnswer = namedtuple("ProduceAnswer", "topic index error base_offset log_start_offset message")
 
 
-def produce_body(topics, acks=-1, timeout_ms=30000, version=9):
+def produce_body(topics, acks=-1, timeout_ms=30000, version=9, transactional_id=None):
     """topics: [(name, or 16 byte topic id from version 13 on, [(partition, batch)])]"""
     w = Writer(is_flexible(PRODUCE, version))
-    w.string(None).i16(acks).i32(timeout_ms).count(len(topics))
+    w.string(transactional_id).i16(acks).i32(timeout_ms).count(len(topics))
     for topic, partitions in topics:
         if version >= 13:
             w.raw(topic)
@@ -769,6 +771,17 @@ def remove_raft_voter(conn, node, directory, version=0):
         raise KafkaError(error, "RemoveRaftVoter: %s" % message)
 
 
+def set_topic_configs(conn, topic, configs):
+    w = Writer(True).count(1).i8(2).string(topic).count(len(configs))
+    for name, value in configs.items():
+        w.string(name).i8(0).string(str(value)).tags()
+    r = conn.call(INCREMENTAL_ALTER_CONFIGS, 1, w.tags().boolean(False).tags().bytes())
+    r.i32(), r.count()
+    error, message = r.i16(), r.string()
+    if error:
+        raise KafkaError(error, "IncrementalAlterConfigs %s: %s" % (topic, message))
+
+
 def describe_log_dirs(conn, version=4):
     """-> [(error, path, {(topic, partition): (size, offset lag)})]"""
     r = conn.call(DESCRIBE_LOG_DIRS, version, Writer(True).count(None).tags().bytes())
@@ -867,7 +880,10 @@ def encode_record(offset_delta, timestamp_delta, key, value, headers=()):
     return varint(len(body)) + bytes(body)
 
 
-COMPRESSORS = {NONE: lambda b: b, GZIP: lambda b: gzip.compress(b, 1, mtime=0)}
+COMPRESSORS = {NONE: lambda b: b, GZIP: lambda b: gzip.compress(b, 1, mtime=0),
+               SNAPPY: codecs.snappy_compress, LZ4: codecs.lz4_compress, ZSTD: codecs.zstd_compress}
+DECOMPRESSORS = {NONE: lambda b: b, GZIP: gzip.decompress, SNAPPY: codecs.snappy_decompress,
+                 LZ4: codecs.lz4_decompress, ZSTD: codecs.zstd_decompress}
 
 
 def encode_batch(records, timestamp_ms=None, producer_id=-1, epoch=-1, sequence=-1,
@@ -920,13 +936,10 @@ def split_batches(records):
 
 
 def decode_records(batch):
-    """-> [(offset, timestamp, key, value, headers)] of an uncompressed or gzip batch."""
-    payload = batch.data[BATCH_HEADER:]
-    if batch.compression == GZIP:
-        payload = gzip.decompress(payload)
-    elif batch.compression != NONE:
+    """-> [(offset, timestamp, key, value, headers)]"""
+    if batch.compression not in DECOMPRESSORS:
         raise WireError("compression %d is not for this reader" % batch.compression)
-    r, out = Reader(payload), []
+    r, out = Reader(DECOMPRESSORS[batch.compression](batch.data[BATCH_HEADER:])), []
 
     def signed():
         v = r.uvarint()

@@ -397,6 +397,74 @@ static json_t *do_read(rd_kafka_t *admin, const json_t *c)
     return answer;
 }
 
+/* Notes the positions that differ from those in `noted`. */
+static void note_positions(rd_kafka_t *rk, rd_kafka_topic_partition_list_t *noted, FILE *out)
+{
+    rd_kafka_topic_partition_list_t *now = rd_kafka_topic_partition_list_copy(noted);
+
+    rd_kafka_position(rk, now);
+    for (int i = 0; i < now->cnt; i++) {
+        const rd_kafka_topic_partition_t *tp = &now->elems[i];
+
+        if (tp->offset != noted->elems[i].offset)
+            write_line(out, json_pack("{s:s, s:i, s:I}", "topic", tp->topic, "partition",
+                                      (int)tp->partition, "position", (json_int_t)tp->offset));
+        noted->elems[i].offset = tp->offset;
+    }
+    rd_kafka_topic_partition_list_destroy(now);
+}
+
+static json_t *do_follow(rd_kafka_t *admin, const json_t *c)
+{
+    rd_kafka_conf_t *conf = rd_kafka_conf_new();
+    rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
+    FILE *out = fopen(text_of(c, "out"), "w");
+    json_t *start, *error = NULL;
+    size_t i;
+
+    (void)admin;
+    set(conf, "group.id", text_of(c, "group"));
+    set(conf, "enable.auto.commit", "false");
+    set(conf, "auto.offset.reset", "error");
+    set(conf, "fetch.wait.max.ms", "100");
+    set(conf, "isolation.level",
+        json_is_true(json_object_get(c, "committed")) ? "read_committed" : "read_uncommitted");
+    set_int(conf, "max.partition.fetch.bytes", json_object_get(c, "fetch_bytes"));
+    rd_kafka_t *rk = new_handle(RD_KAFKA_CONSUMER, conf, text_of(c, "bootstrap"));
+
+    rd_kafka_poll_set_consumer(rk);
+    json_array_foreach(json_object_get(c, "starts"), i, start)
+    {
+        int partition = (int)int_of(start, "partition");
+
+        rd_kafka_topic_partition_list_add(list, text_of(start, "topic"), partition)->offset =
+            int_of(start, "offset");
+    }
+    rd_kafka_assign(rk, list);
+    while (!error && access(text_of(c, "until"), F_OK) != 0) {
+        rd_kafka_message_t *m = rd_kafka_consumer_poll(rk, 50);
+
+        if (!m) {
+            note_positions(rk, list, out);
+        } else if (m->err) {
+            error = failed_text(rd_kafka_message_errstr(m));
+        } else {
+            json_t *line = line_of(m);
+
+            json_object_set_new(line, "topic", json_string(rd_kafka_topic_name(m->rkt)));
+            write_line(out, line);
+        }
+        if (m)
+            rd_kafka_message_destroy(m);
+        fflush(out);
+    }
+    rd_kafka_topic_partition_list_destroy(list);
+    rd_kafka_consumer_close(rk);
+    rd_kafka_destroy(rk);
+    fclose(out);
+    return error ? error : json_object();
+}
+
 /* --- consumer groups ------------------------------------------------------------------- */
 
 struct member {
@@ -964,6 +1032,7 @@ static const struct {
     {"delete", do_delete},
     {"produce", do_produce},
     {"read", do_read},
+    {"follow", do_follow},
     {"join", do_join},
     {"committed", do_committed},
     {"txn_open", do_txn_open},

@@ -1,5 +1,7 @@
-// franz-go under the commands of tests/cluster/README.md: one JSON command a line on stdin, one
-// JSON answer a line on stdout.
+// The Go clients under the commands of tests/cluster/README.md: one JSON command a line on stdin,
+// one JSON answer a line on stdout. They share one program so that it is linked only once.
+//
+//	client franz-go|kafka-go|sarama BOOTSTRAP
 package main
 
 import (
@@ -13,9 +15,9 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/IBM/sarama"
+	"github.com/segmentio/kafka-go"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 const timeout = 15 * time.Second
@@ -52,12 +54,16 @@ type command struct {
 	Commit      bool              `json:"commit"`
 	Count       int               `json:"count"`
 	Sink        string            `json:"sink"`
+	Starts      []start           `json:"starts"`
+	Committed   bool              `json:"committed"`
+	FetchBytes  int32             `json:"fetch_bytes"`
 }
 
 type answer map[string]any
 
 // A line of a plan, a note or a read. Bytes are hexadecimal; a pointer, since null is not empty.
 type line struct {
+	Topic             string      `json:"topic,omitempty"`
 	Partition         int32       `json:"partition"`
 	Offset            int64       `json:"offset"`
 	Timestamp         int64       `json:"timestamp"`
@@ -68,8 +74,15 @@ type line struct {
 	Headers           [][]*string `json:"headers"`
 }
 
+// Carries out one command with one library.
+type library func(context.Context, *command) (answer, error)
+
+var libraries = map[string]func(bootstrap string) (library, error){
+	"franz-go": newFranz, "kafka-go": newKafkaGo, "sarama": newSarama,
+}
+
 func main() {
-	client, err := newClient(kgo.SeedBrokers(os.Args[1]), kgo.RetryTimeout(timeout))
+	run, err := libraries[os.Args[1]](os.Args[2])
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(2)
@@ -81,7 +94,9 @@ func main() {
 		err := json.Unmarshal(in.Bytes(), &c)
 		var a answer
 		if err == nil {
-			a, err = run(kadm.NewClient(client), &c)
+			ctx, cancel := context.WithTimeout(context.Background(), readMax+timeout)
+			a, err = run(ctx, &c)
+			cancel()
 		}
 		if a == nil {
 			a = answer{} // what has nothing to tell answers an empty object
@@ -94,93 +109,26 @@ func main() {
 	}
 }
 
-// Kafka's name of an error that the broker sent, else the text.
+// Kafka's name of an error that the broker sent, else the text. Only franz-go knows the names.
 func nameOf(err error) string {
-	var kafka *kerr.Error
-	if errors.As(err, &kafka) {
-		return kafka.Message
+	var franzError *kerr.Error
+	var kafkaGoError kafka.Error
+	var saramaError sarama.KError
+	if errors.As(err, &kafkaGoError) {
+		err = kerr.ErrorForCode(int16(kafkaGoError))
+	} else if errors.As(err, &saramaError) {
+		err = kerr.ErrorForCode(int16(saramaError))
+	}
+	if errors.As(err, &franzError) {
+		return franzError.Message
 	}
 	return err.Error()
 }
 
-func run(admin *kadm.Client, c *command) (answer, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), readMax+timeout)
-	defer cancel()
-	switch c.Do {
-	case "version":
-		return answer{"version": version(), "cannot": cannot}, nil
-	case "create":
-		config := map[string]*string{}
-		for name, value := range c.Config {
-			config[name] = kadm.StringPtr(value)
-		}
-		_, err := admin.CreateTopic(ctx, c.Partitions, 1, config, c.Topic)
-		return nil, err
-	case "describe":
-		return describe(ctx, admin, c)
-	case "config":
-		return config(ctx, admin, c)
-	case "alter":
-		var changes []kadm.AlterConfig
-		for name, value := range c.Config {
-			changes = append(changes, kadm.AlterConfig{Name: name, Value: kadm.StringPtr(value)})
-		}
-		answers, err := admin.AlterTopicConfigs(ctx, changes, c.Topic)
-		if err == nil {
-			err = answers[0].Err
-		}
-		return nil, err
-	case "grow":
-		answers, err := admin.UpdatePartitions(ctx, int(c.Partitions), c.Topic)
-		if err == nil {
-			err = answers.Error()
-		}
-		return nil, err
-	case "offsets":
-		found, err := offsets(ctx, admin, c)
-		return answer{"offsets": found}, err
-	case "txn_open":
-		return nil, txnOpen(ctx, c)
-	case "txn_send":
-		return nil, txnSend(ctx, c)
-	case "txn_end":
-		return nil, producers[c.Name].EndTransaction(ctx, kgo.TransactionEndTry(c.Commit))
-	case "txn_close":
-		producers[c.Name].Close()
-		return nil, nil
-	case "txn_read":
-		return txnRead(ctx, c)
-	case "txn_transform":
-		return nil, txnTransform(ctx, c)
-	case "delete_records":
-		before := kadm.Offsets{}
-		for p, offset := range c.Before {
-			before.AddOffset(c.Topic, int32(p), offset, -1)
-		}
-		answers, err := admin.DeleteRecords(ctx, before)
-		if err == nil {
-			err = answers.Error()
-		}
-		return nil, err
-	case "delete":
-		_, err := admin.DeleteTopic(ctx, c.Topic)
-		return nil, err
-	case "produce":
-		return nil, produce(ctx, c)
-	case "read":
-		return nil, read(ctx, c)
-	case "join":
-		return nil, join(c)
-	case "committed":
-		return committed(ctx, admin, c)
-	}
-	return nil, errors.New("unknown command")
-}
-
-func version() string {
+func version(path string) string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, module := range info.Deps {
-			if module.Path == "github.com/twmb/franz-go" {
+			if module.Path == path {
 				return module.Version
 			}
 		}
@@ -188,203 +136,18 @@ func version() string {
 	return "unknown"
 }
 
-func describe(ctx context.Context, admin *kadm.Client, c *command) (answer, error) {
-	topics, err := admin.ListTopics(ctx, c.Topic)
-	if err != nil {
-		return nil, err
-	}
-	led := 0
-	for _, p := range topics[c.Topic].Partitions {
-		if p.Leader >= 0 {
-			led++
-		}
-	}
-	return answer{"partitions": led}, topics[c.Topic].Err
-}
-
-func config(ctx context.Context, admin *kadm.Client, c *command) (answer, error) {
-	found, err := admin.DescribeTopicConfigs(ctx, c.Topic)
-	if err != nil {
-		return nil, err
-	}
-	resource, err := found.On(c.Topic, nil)
-	if err == nil {
-		err = resource.Err
-	}
-	values := map[string]string{}
-	for _, entry := range resource.Configs {
-		for _, name := range c.Names {
-			if entry.Key == name {
-				values[name] = entry.MaybeValue()
-			}
-		}
-	}
-	return answer{"config": values}, err
-}
-
-func offsets(ctx context.Context, admin *kadm.Client, c *command) ([]int64, error) {
-	switch at := c.At.(type) {
-	case float64:
-		// kadm turns "nothing is as new" into the end of the partition.
-		found, err := listed(admin.ListOffsetsAfterMilli(ctx, int64(at), c.Topic))(c)
-		ends, endsErr := listed(admin.ListEndOffsets(ctx, c.Topic))(c)
-		for p := range found {
-			if found[p] == ends[p] {
-				found[p] = -1
-			}
-		}
-		return found, errors.Join(err, endsErr)
-	case string:
-		if at == "earliest" {
-			return listed(admin.ListStartOffsets(ctx, c.Topic))(c)
-		}
-	}
-	return listed(admin.ListEndOffsets(ctx, c.Topic))(c)
-}
-
-// The offsets of all partitions in order.
-func listed(found kadm.ListedOffsets, err error) func(*command) ([]int64, error) {
-	return func(c *command) ([]int64, error) {
-		if err == nil {
-			err = found.Error()
-		}
-		list := make([]int64, c.Partitions)
-		for p := range list {
-			offset, _ := found.Lookup(c.Topic, int32(p))
-			list[p] = offset.Offset
-		}
-		return list, err
-	}
-}
-
-func produce(ctx context.Context, c *command) error {
-	codecs := map[string]kgo.CompressionCodec{
-		"": kgo.NoCompression(), "none": kgo.NoCompression(), "gzip": kgo.GzipCompression(),
-		"snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
-	}
-	options := []kgo.Opt{
-		kgo.SeedBrokers(c.Bootstrap), kgo.ProducerBatchCompression(codecs[c.Compression]),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(5 * time.Millisecond),
-	}
-	// An idempotent producer has up to 5 requests in flight and takes no other number.
-	if c.Idempotent != nil && !*c.Idempotent {
-		options = append(options, kgo.DisableIdempotentWrite(),
-			kgo.MaxProduceRequestsInflightPerBroker(max(c.InFlight, 1)))
-	}
-	if c.BatchBytes > 0 {
-		options = append(options, kgo.ProducerBatchMaxBytes(c.BatchBytes))
-	}
-	client, err := newClient(options...)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-
-	notes, err := load(c.Plan)
-	if err != nil {
-		return err
-	}
-	results := make([]error, len(notes))
-	for i := range notes {
-		note, result := &notes[i], &results[i] // before Go 1.22 the loop has only one i
-		record, err := recordOf(c.Topic, note)
-		if err != nil {
-			return err
-		}
-		client.Produce(ctx, record, func(r *kgo.Record, err error) {
-			*result = err
-			note.Offset = r.Offset
-			note.AnsweredTimestamp = r.Timestamp.UnixMilli()
-		})
-	}
-	if err := client.Flush(ctx); err != nil {
-		return err
-	}
-	for _, err := range results {
-		if err != nil {
-			return err
-		}
-	}
-	return save(c.Out, notes)
-}
-
-func recordOf(topic string, note *line) (*kgo.Record, error) {
-	key, keyErr := unhex(note.Key)
-	value, valueErr := unhex(note.Value)
-	record := &kgo.Record{Topic: topic, Partition: note.Partition, Key: key, Value: value,
-		Timestamp: time.UnixMilli(note.Timestamp)}
-	for _, header := range note.Headers {
+// Calls add with each header of a planned record, and returns its key and value.
+func (l *line) decode(add func(name string, value []byte)) (key, value []byte, err error) {
+	for _, header := range l.Headers {
 		value, err := unhex(header[1])
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		record.Headers = append(record.Headers, kgo.RecordHeader{Key: *header[0], Value: value})
+		add(*header[0], value)
 	}
-	return record, errors.Join(keyErr, valueErr)
-}
-
-func read(ctx context.Context, c *command) error {
-	client, err := newClient(kgo.SeedBrokers(c.Bootstrap))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	admin := kadm.NewClient(client)
-	ends, err := listed(admin.ListEndOffsets(ctx, c.Topic))(c)
-	if err != nil {
-		return err
-	}
-	starts := c.Offsets
-	if c.Time != nil {
-		starts, err = listed(admin.ListOffsetsAfterMilli(ctx, *c.Time, c.Topic))(c)
-	} else if starts == nil {
-		starts, err = listed(admin.ListStartOffsets(ctx, c.Topic))(c)
-	}
-	if err != nil {
-		return err
-	}
-	lines, err := readTo(ctx, client, c.Topic, starts, ends)
-	return errors.Join(err, save(c.Out, lines))
-}
-
-// Reads until each partition that starts below its end has reached it.
-func readTo(ctx context.Context, client *kgo.Client, topic string, starts, ends []int64) ([]line, error) {
-	ctx, cancel := context.WithTimeout(ctx, readMax)
-	defer cancel()
-	missing := map[int32]kgo.Offset{}
-	for p := range starts {
-		if starts[p] < ends[p] {
-			missing[int32(p)] = kgo.NewOffset().At(starts[p])
-		}
-	}
-	client.AddConsumePartitions(map[string]map[int32]kgo.Offset{topic: missing})
-	var lines []line
-	for len(missing) > 0 {
-		fetches := client.PollFetches(ctx)
-		if err := fetches.Err(); err != nil {
-			return lines, err
-		}
-		fetches.EachRecord(func(r *kgo.Record) {
-			lines = append(lines, lineOf(r))
-			if r.Offset+1 == ends[r.Partition] {
-				delete(missing, r.Partition)
-			}
-		})
-	}
-	return lines, nil
-}
-
-func lineOf(r *kgo.Record) line {
-	kind := "create"
-	if r.Attrs.TimestampType() == 1 {
-		kind = "append"
-	}
-	headers := [][]*string{}
-	for i := range r.Headers {
-		headers = append(headers, []*string{&r.Headers[i].Key, tohex(r.Headers[i].Value)})
-	}
-	return line{Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli(),
-		TimestampType: kind, Key: tohex(r.Key), Value: tohex(r.Value), Headers: headers}
+	key, keyErr := unhex(l.Key)
+	value, valueErr := unhex(l.Value)
+	return key, value, errors.Join(keyErr, valueErr)
 }
 
 func tohex(b []byte) *string {

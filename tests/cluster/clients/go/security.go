@@ -33,22 +33,29 @@ func (s security) tlsConfig() (*tls.Config, error) {
 	return config, err
 }
 
-func newClient(options ...kgo.Opt) (*kgo.Client, error) {
+// Without MATRIX_SECURITY, the settings are empty and the TLS configuration is nil.
+func loadSecurity() (s security, config *tls.Config, err error) {
 	path := os.Getenv("MATRIX_SECURITY")
 	if path == "" {
-		return kgo.NewClient(options...)
+		return s, nil, nil
 	}
-	var s security
 	text, err := os.ReadFile(path)
 	if err == nil {
 		err = json.Unmarshal(text, &s)
 	}
+	if err == nil {
+		config, err = s.tlsConfig()
+	}
+	return s, config, err
+}
+
+func newClient(options ...kgo.Opt) (*kgo.Client, error) {
+	s, config, err := loadSecurity()
 	if err != nil {
 		return nil, err
 	}
-	config, err := s.tlsConfig()
-	if err != nil {
-		return nil, err
+	if config == nil {
+		return kgo.NewClient(options...)
 	}
 	options = append(options, kgo.DialTLSConfig(config))
 	mechanism, found := map[string]sasl.Mechanism{

@@ -108,6 +108,7 @@ public final class Client {
             case "delete" -> admin.deleteTopics(List.of(topic)).all().get();
             case "produce" -> produce(topic, c);
             case "read" -> read(topic, c);
+            case "follow" -> follow(c);
             case "join" -> {
                 try (Member member = new Member(c)) {
                     member.run();
@@ -278,6 +279,40 @@ public final class Client {
                 throw new TimeoutException("not at the end after " + READ_MAX);
             }
             consumer.poll(Duration.ofMillis(200)).forEach(r -> lines.add(lineOf(r)));
+        }
+    }
+
+    /** Notes records as they come, and new positions when none comes, until a file exists. */
+    private static void follow(JsonNode c) throws Exception {
+        Map<TopicPartition, Long> starts = new HashMap<>();
+        Map<TopicPartition, Long> positions = new HashMap<>();
+        for (JsonNode s : c.get("starts")) {
+            starts.put(new TopicPartition(s.get("topic").asText(), s.get("partition").asInt()),
+                    s.get("offset").asLong());
+        }
+        Map<String, Object> config = Map.of("bootstrap.servers", c.get("bootstrap").asText(),
+                "enable.auto.commit", false, "auto.offset.reset", "none", "fetch.max.wait.ms", 100,
+                "max.partition.fetch.bytes", c.get("fetch_bytes").asInt(), "isolation.level",
+                c.get("committed").asBoolean() ? "read_committed" : "read_uncommitted");
+        try (var out = Files.newBufferedWriter(Path.of(c.get("out").asText()));
+                var consumer = new KafkaConsumer<>(Security.with(config),
+                        new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
+            consumer.assign(starts.keySet());
+            starts.forEach(consumer::seek);
+            while (!Files.exists(Path.of(c.get("until").asText()))) {
+                var found = consumer.poll(Duration.ofMillis(50));
+                for (var r : found) {
+                    out.write(lineOf(r).put("topic", r.topic()) + "\n");
+                }
+                for (var tp : found.isEmpty() ? starts.keySet() : List.<TopicPartition>of()) {
+                    Long position = consumer.position(tp);
+                    if (!position.equals(positions.put(tp, position))) {
+                        out.write(JSON.createObjectNode().put("topic", tp.topic())
+                                .put("partition", tp.partition()).put("position", position) + "\n");
+                    }
+                }
+                out.flush();
+            }
         }
     }
 

@@ -1,5 +1,5 @@
 // kafkajs under the commands of tests/cluster/README.md: one JSON command a line on stdin, one JSON
-// answer a line on stdout. It does not read: kafkajs reads only as a member of a group.
+// answer a line on stdout. It has no `read`: kafkajs reads only as a member of a group.
 'use strict'
 
 const fs = require('fs')
@@ -15,12 +15,13 @@ const TIMEOUT_MS = 15000
 CompressionCodecs[CompressionTypes.Snappy] = require('kafkajs-snappy')
 CompressionCodecs[CompressionTypes.LZ4] = () => ({
   compress: encoder => lz4.compressFrame(encoder.buffer),
+  decompress: buffer => lz4.decompressFrameSync(buffer),
 })
+let zstdLoaded
+const zstd = () => (zstdLoaded = zstdLoaded || new Promise(resolve => ZstdCodec.run(resolve)))
 CompressionCodecs[CompressionTypes.ZSTD] = () => ({
-  compress: encoder =>
-    new Promise(resolve =>
-      ZstdCodec.run(zstd => resolve(Buffer.from(new zstd.Simple().compress(encoder.buffer))))
-    ),
+  compress: async encoder => Buffer.from(new (await zstd()).Simple().compress(encoder.buffer)),
+  decompress: async buffer => Buffer.from(new (await zstd()).Streaming().decompress(buffer)),
 })
 
 const COMPRESSION = {
@@ -167,6 +168,44 @@ const join = async c => {
   if (crashed) throw crashed
 }
 
+// The only member of its group, which notes the records as they come until a file exists.
+const follow = async c => {
+  const consumer = connect(c.bootstrap).consumer({
+    groupId: c.group,
+    readUncommitted: !c.committed,
+    maxBytesPerPartition: c.fetch_bytes,
+    maxWaitTimeInMs: 100,
+  })
+  const out = fs.openSync(c.out, 'w')
+  let crashed
+
+  consumer.on(consumer.events.CRASH, ({ payload: { error } }) => (crashed = error))
+  await consumer.connect()
+  await consumer.subscribe({ topics: [...new Set(c.starts.map(s => s.topic))] })
+  const running = consumer.run({
+    autoCommit: false,
+    eachMessage: async ({ topic, partition, message: m }) => {
+      const line = {
+        topic,
+        partition,
+        offset: Number(m.offset),
+        timestamp: Number(m.timestamp),
+        timestamp_type: m.batchContext.timestampType === 1 ? 'append' : 'create',
+        key: hex(m.key),
+        value: hex(m.value),
+        headers: Object.entries(m.headers).map(([name, value]) => [name, hex(value)]),
+      }
+      fs.writeSync(out, JSON.stringify(line) + '\n')
+    },
+  })
+  for (const start of c.starts) consumer.seek({ ...start, offset: String(start.offset) })
+  await running
+  while (!crashed && !fs.existsSync(c.until)) await new Promise(r => setTimeout(r, 20))
+  await consumer.disconnect()
+  fs.closeSync(out)
+  if (crashed) throw crashed
+}
+
 const byPartition = (partitions, field, found) => {
   const offsets = new Array(partitions).fill(-1)
   for (const entry of found) offsets[entry.partition] = Number(entry[field])
@@ -223,6 +262,7 @@ const commands = {
     }),
   delete: (admin, { topic }) => admin.deleteTopics({ topics: [topic] }),
   produce: (admin, c) => produce(c),
+  follow: (admin, c) => follow(c),
   join: (admin, c) => join(c),
   ...require('./transactions')(connect),
   committed: async (admin, { group, topic, partitions }) => {

@@ -83,6 +83,32 @@ class Progress:
             self.missing.discard(line["partition"])
 
 
+class Following:
+    """What a consumer has read under the command `follow`, noted as it happens."""
+
+    POLL_MS = 50
+    FETCH_WAIT_MS = 100
+
+    def __init__(self, out, until):
+        self.out, self.until, self.positions = open(out, "w", encoding="utf-8"), until, {}
+
+    def goes_on(self):
+        self.out.flush()
+        return not os.path.exists(self.until)
+
+    def record(self, topic, line):
+        self.out.write(json.dumps({"topic": topic, **line}) + "\n")
+
+    def position(self, topic, partition, position):
+        if self.positions.get((topic, partition)) != position:
+            self.positions[topic, partition] = position
+            self.record(topic, {"partition": partition, "position": position})
+
+
+def isolation(committed):
+    return "read_committed" if committed else "read_uncommitted"
+
+
 class Membership:
     """What a member of a group did, noted as it happens, and what it has yet to commit."""
 

@@ -120,6 +120,28 @@ class Client:
             commands.save(out, progress.lines)
             consumer.close()
 
+    def follow(self, bootstrap, group, starts, committed, fetch_bytes, out, until):
+        notes = commands.Following(out, until)
+        assigned = [ck.TopicPartition(s["topic"], s["partition"], s["offset"]) for s in starts]
+        consumer = ck.Consumer({
+            **connection(bootstrap), "group.id": group, "enable.auto.commit": False, "auto.offset.reset": "error",
+            "isolation.level": commands.isolation(committed), "max.partition.fetch.bytes": fetch_bytes,
+            "fetch.wait.max.ms": notes.FETCH_WAIT_MS})
+        with contextlib.closing(consumer):
+            consumer.assign(assigned)
+            while notes.goes_on():
+                m = consumer.poll(notes.POLL_MS / 1000)
+                if m is None:
+                    for tp in consumer.position(assigned):
+                        notes.position(tp.topic, tp.partition, tp.offset)
+                elif m.error():
+                    raise RuntimeError(f"{m.topic()}-{m.partition()}: {m.error()}")
+                else:
+                    kind, timestamp = m.timestamp()
+                    notes.record(m.topic(), commands.record_line(
+                        m.partition(), m.offset(), timestamp, kind == ck.TIMESTAMP_LOG_APPEND_TIME, m.key(),
+                        m.value(), m.headers()))
+
     def join(self, bootstrap, group, topics, protocol, session_ms, out, until, instance=None,
              ahead=0):
         config = {**connection(bootstrap), "group.id": group, "enable.auto.commit": False,

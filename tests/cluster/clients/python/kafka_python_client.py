@@ -115,6 +115,27 @@ class Client:
             commands.save(out, progress.lines)
             consumer.close(autocommit=False)
 
+    def follow(self, bootstrap, group, starts, committed, fetch_bytes, out, until):
+        notes = commands.Following(out, until)
+        assigned = {kafka.TopicPartition(s["topic"], s["partition"]): s["offset"] for s in starts}
+        consumer = kafka.KafkaConsumer(
+            **connection(bootstrap), enable_auto_commit=False, auto_offset_reset="none",
+            isolation_level=commands.isolation(committed), max_partition_fetch_bytes=fetch_bytes,
+            fetch_max_wait_ms=notes.FETCH_WAIT_MS)
+        try:
+            consumer.assign(list(assigned))
+            for tp, offset in assigned.items():
+                consumer.seek(tp, offset)
+            while notes.goes_on():
+                found = consumer.poll(notes.POLL_MS)
+                for m in (m for ms in found.values() for m in ms):
+                    notes.record(m.topic, commands.record_line(
+                        m.partition, m.offset, m.timestamp, m.timestamp_type == 1, m.key, m.value, m.headers))
+                for tp in () if found else assigned:
+                    notes.position(*tp, consumer.position(tp))
+        finally:
+            consumer.close(autocommit=False)
+
     def join(self, bootstrap, group, topics, protocol, session_ms, out, until, instance=None,
              ahead=0):
         member = commands.Membership(out, until, ahead)

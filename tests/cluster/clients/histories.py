@@ -1,0 +1,324 @@
+"""Every client reads every log: seeded random histories of compacted topics, read to the end by all clients.
+
+    python3 -m tests.cluster.clients.histories --fluxmq BIN [--seed S] [--seeds N] [--clients a,b]
+    python3 -m tests.cluster.clients.histories --fluxmq BIN --old BIN     the older binary writes and cleans the logs
+    python3 -m tests.cluster.clients.histories --kafka LIBDIR             Apache Kafka, as the control
+
+history_writer.py writes the histories while the broker cleans and restarts. Then the broker restarts without its
+cleaner, so that the logs stand still. served_log.py compares them with what was written, and each client must deliver
+exactly what they hold. tests/cluster/README.md has the rules H1 to H7.
+"""
+
+import argparse
+import collections
+import concurrent.futures
+import json
+import os
+import random
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+from tests.cluster.clients import history_writer, records, run, toolchains
+from tests.cluster.clients.driver import ClientError, Driver
+from tests.cluster.clients.history_writer import in_each
+from tests.cluster.clients.served_log import LARGE_FETCH, ServedLog
+from tests.support.harness import broker as brokers
+from tests.support.harness import checks
+from tests.support.harness import kafka_wire as wire
+from tests.support.harness.cluster import patiently
+from tests.support.harness.keyed import EAGER_BROKER
+
+CLIENTS = {**run.CLIENTS, "kcat": toolchains.kcat}
+BROKER = {**EAGER_BROKER, "log.retention.check.interval.ms": 100, "log.initial.task.delay.ms": 100,
+          "group.initial.rebalance.delay.ms": 0, "offsets.topic.num.partitions": 1,
+          "transaction.state.log.num.partitions": 1}
+FROZEN = {"log.cleaner.enable": "false", "log.retention.check.interval.ms": 3_600_000,
+          "log.initial.task.delay.ms": 3_600_000}
+QUIET_SECONDS = 0.6  # longer than the lag and the retention of tombstones together
+SETTLE_SECONDS_MAX = 10
+
+# What a client cannot do in addition to run.CANNOT, and why.
+NO_POSITION = {"position": "tells only the offsets of the records that it delivers"}
+CANNOT = {
+    "franz-go": NO_POSITION,
+    "sarama": NO_POSITION,
+    "kafkajs": NO_POSITION,
+    "kafka-go": {**NO_POSITION, "hide transactions": "its Reader delivers markers and aborted records"},
+}
+
+# With 1 byte, a response has one batch. With a few hundred, it often ends inside a batch.
+Read = collections.namedtuple("Read", "committed from_middle fetch_bytes")
+READS = (Read(True, False, LARGE_FETCH), Read(False, False, 1), Read(True, True, 300), Read(False, True, 700))
+# The consumer waits at the end of this read while the epilogue is written.
+WAITING_READ = Read(False, False, LARGE_FETCH)
+READ_AFTER_EPILOGUE = Read(True, False, 1)
+
+
+def line_of(name, offset, record):
+    timestamp, key, value, headers = record
+    return {"partition": name, "offset": offset, "timestamp": timestamp, "key": None if key is None else key.hex(),
+            "value": None if value is None else value.hex(), "headers": [[k.decode(), v.hex()] for k, v in headers]}
+
+
+class Reader:
+    """One client program, and the read that it is busy with."""
+
+    def __init__(self, name, argv, bootstrap, work, patience):
+        self.name, self.work, self.patience = name, work, patience
+        self.cannot = run.CANNOT.get(name, {}) | CANNOT.get(name, {})
+        self.driver = Driver(argv, bootstrap, work / f"{name}.log")
+        self.failures, self.compared, self.reads, self.read = [], 0, 0, None
+
+    def begin(self, read, logs, seed):
+        rng = random.Random(f"{seed} {self.name} {read}")
+        self.reads += 1
+        self.read, self.out = read, self.work / f"{self.name}-{self.reads}.jsonl"
+        self.starts = {log.name: rng.randint(log.start, log.limit(read.committed)) if read.from_middle else log.start
+                       for log in logs}
+        self.lines, self.positions, self.taken = collections.defaultdict(list), {}, 0
+        self.out.write_bytes(b"")
+        self.driver.allow(Driver.CALL_SECONDS_MAX)
+        self.driver.call("version")  # The program's start does not count as a lack of progress.
+        self.driver.send("follow", bootstrap=self.driver.bootstrap, group=self.out.stem, committed=read.committed,
+                         fetch_bytes=read.fetch_bytes, out=str(self.out), until=f"{self.out}.end",
+                         starts=[{"topic": log.history.topic, "partition": log.history.partition,
+                                  "offset": self.starts[log.name]} for log in logs])
+
+    def take_notes(self):
+        """Returns whether the client has noted anything since the last call."""
+        with open(self.out, "rb") as f:
+            f.seek(self.taken)
+            text, newline, _ = f.read().rpartition(b"\n")
+        self.taken += len(text) + len(newline)
+        for line in map(json.loads, text.splitlines()):
+            name = line["partition"] = f"{line['topic']}-{line['partition']}"
+            if "position" in line:
+                self.positions[name] = line["position"]
+            else:
+                self.lines[name].append(line)
+        return bool(text)
+
+    def expected(self, log):
+        hides = self.read.committed and "hide transactions" not in self.cannot
+        return [at for at in log.records if self.starts[log.name] <= at < log.limit(self.read.committed)
+                and (log.history.written[at].is_committed or not hides)]
+
+    def delivered(self, log):
+        lines = self.lines[log.name]
+        if "hide transactions" in self.cannot:
+            return [line for line in lines if line["offset"] not in log.markers]
+        return lines
+
+    def is_at_end(self, log):
+        limit = log.limit(self.read.committed)
+        return "position" in self.cannot or self.starts[log.name] == limit or self.positions.get(log.name) == limit
+
+    def repeats(self, log):
+        offsets = [line["offset"] for line in self.lines[log.name]]
+        return next(((a, b) for a, b in zip(offsets, offsets[1:], strict=False) if b <= a), None)
+
+    def await_end(self, logs):
+        """Returns when the client has read all logs, has failed, or has made no progress for too long."""
+        waiting = [(log, len(self.expected(log))) for log in logs]
+        deadline = time.monotonic() + self.patience
+        while waiting and time.monotonic() < deadline and not self.driver.has_answered():
+            time.sleep(0.02)
+            if self.take_notes():
+                deadline = time.monotonic() + self.patience
+                if any(map(self.repeats, logs)):
+                    return
+                waiting = [(log, count) for log, count in waiting
+                           if len(self.delivered(log)) < count or not self.is_at_end(log)]
+
+    def end(self, logs):
+        """Ends the read, and judges it by H5 to H7."""
+        Path(f"{self.out}.end").touch()
+        self.driver.allow(self.patience)
+        try:
+            self.driver.receive("follow")
+        except ClientError as error:
+            with open(self.driver.log_path, errors="replace") as f:
+                panic = next((line.strip() for line in f if line.startswith("panic")), "")
+            self.failures.append(f"H5: {self.read}: {error} {panic}")
+            return
+        self.take_notes()
+        # A repeated record ends the read early, so the other partitions then say nothing.
+        for log in list(filter(self.repeats, logs)) or logs:
+            if fault := self.fault_in(log):
+                self.failures.append(f"{fault[0]}. {self.read} from {self.starts[log.name]}. {log.around(fault[1])}")
+
+    def fault_in(self, log):
+        """Returns a sentence and the offset that it is about, or None."""
+        if repeat := self.repeats(log):
+            return f"H6: offset {repeat[1]} was delivered after {repeat[0]}", repeat[0]
+        expected, delivered = self.expected(log), self.delivered(log)
+        difference = records.compare([line_of(log.name, at, log.records[at]) for at in expected], delivered,
+                                     "append" if log.history.topic == "stamped" else "create", self.cannot)
+        if difference:
+            return f"H5: {difference}", min({line["offset"] for line in delivered} ^ set(expected), default=log.start)
+        self.compared += len(delivered)
+        if not self.is_at_end(log):
+            limit = log.limit(self.read.committed)
+            return f"H7: the position stays at {self.positions.get(log.name)}, and the end is {limit}", limit
+        return None
+
+    def whole(self, read, logs, seed):
+        self.begin(read, logs, seed)
+        self.await_end(logs)
+        self.end(logs)
+
+
+def report(failures, what, shown):
+    checks.check(not failures, what, f"{len(failures)} failures")
+    for failure in failures[:shown]:
+        checks.say(failure)
+
+
+def removed(logs):
+    """Counts what the cleaner and retention have done, so that a run cannot pass on logs that were never cleaned."""
+    counts = dict.fromkeys(("values", "aborted records", "last tombstones", "markers", "offsets by retention"), 0)
+    for log in logs:
+        counts["offsets by retention"] += log.start - log.history.deleted_before
+        for offset in set(range(log.start, log.end)) - log.records.keys() - log.markers:
+            record = log.history.written.get(offset)
+            counts["markers" if not record else "aborted records" if not record.is_committed else
+                   "last tombstones" if log.last_written.get(record.key) == offset else "values"] += 1
+    return counts
+
+
+def settle(broker):
+    """Gives the cleaner time until the files stop changing. This decides what the logs look like, not the verdict."""
+    def sizes():
+        try:
+            return [(path, os.path.getsize(path)) for path in broker.segments()]
+        except FileNotFoundError:
+            return None
+
+    began = changed = time.monotonic()
+    before = sizes()
+    while time.monotonic() < min(changed + QUIET_SECONDS, began + SETTLE_SECONDS_MAX):
+        time.sleep(0.1)
+        if (now := sizes()) != before:
+            before, changed = now, time.monotonic()
+
+
+def write(broker, seed):
+    """Each restart begins a leader epoch, and most find some transactions open."""
+    rng = random.Random(seed)
+    histories = history_writer.create(broker, seed)
+    for chapter in range(history_writer.CHAPTERS):
+        history_writer.write_chapter(broker, histories, chapter)
+        settle(broker)
+        if chapter in (0, 2):
+            rng.choice((broker.stop, broker.stop if broker.jars else broker.kill))()
+            broker.start()
+    if seed % 2 == 0:  # The broker forgets the producers, whose last batches and markers can then be removed.
+        broker.stop()
+        broker.properties |= {"producer.id.expiration.ms": 1, "producer.id.expiration.check.interval.ms": 100}
+        broker.start()
+        settle(broker)
+
+    def is_cleaned():
+        """the removal of values, aborted records, tombstones, markers and old segments"""
+        return all(removed(in_each(broker, histories, ServedLog)).values())
+    patiently(is_cleaned, history_writer.PATIENCE, 0.3)
+    return histories
+
+
+def check_logs(broker, histories, when, options, is_frozen=True):
+    def examine(history):
+        log = ServedLog(history)
+        return log, [*log.differences(), *log.bad_responses(is_frozen)]
+
+    logs, faults = zip(*in_each(broker, histories, examine), strict=True)
+    # Apache Kafka sends the shapes of H4 too, though seldom.
+    faults = [fault for found in faults for fault in found if not (broker.jars and fault.startswith("H4"))]
+    report(faults, f"raw Fetch requests {when}", options.show)
+    return logs
+
+
+def read_with_clients(broker, histories, logs, readers, seed, options):
+    def before_epilogue(reader):
+        for read in READS:
+            reader.whole(read, logs, seed)
+        reader.begin(WAITING_READ, logs, seed)
+        reader.await_end(logs)
+
+    def after_epilogue(reader):
+        reader.await_end(logs)
+        reader.end(logs)
+        reader.whole(READ_AFTER_EPILOGUE, logs, seed)
+        reader.driver.stop()
+
+    with concurrent.futures.ThreadPoolExecutor(len(readers) or 1) as pool:
+        list(pool.map(before_epilogue, readers))
+        in_each(broker, histories, history_writer.History.epilogue)
+        logs = check_logs(broker, histories, "after the epilogue", options)
+        list(pool.map(after_epilogue, readers))
+    for reader in readers:
+        report(reader.failures, f"{reader.name}: {reader.compared:,} records in {reader.reads} reads", options.show)
+
+
+def run_seed(seed, ready, work, options):
+    began = time.monotonic()
+    with brokers.Broker(fluxmq=options.old or options.fluxmq, kafka=options.kafka, properties=dict(BROKER)) as broker:
+        histories = write(broker.start(), seed)
+        if not options.old:
+            check_logs(broker, histories, "while the cleaner runs", options, is_frozen=False)
+        with broker.connect() as conn:
+            wire.set_topic_configs(conn, "trimmed", {"retention.ms": -1})
+        broker.stop()
+        broker.binary = options.fluxmq and os.path.abspath(options.fluxmq)
+        broker.properties |= FROZEN
+        logs = check_logs(broker.start(), histories, "after a restart", options)
+        checks.say(f"seed {seed}: {sum(h.end for h in histories):,} offsets in {len(logs)} partitions after "
+                   f"{time.monotonic() - began:.0f} s; removed: " +
+                   ", ".join(f"{count} {what}" for what, count in removed(logs).items()))
+        readers = [Reader(name, argv, broker.bootstrap, work, options.patience) for name, argv in ready.items()]
+        try:
+            read_with_clients(broker, histories, logs, readers, seed, options)
+        finally:
+            for reader in readers:
+                if reader.read:
+                    Path(f"{reader.out}.end").touch()
+                reader.driver.stop()
+        checks.check(broker.ended() is None, f"seed {seed}: the broker still runs after "
+                     f"{time.monotonic() - began:.0f} s", broker.log_tail())
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
+    where = parser.add_mutually_exclusive_group(required=True)
+    where.add_argument("--fluxmq", metavar="BIN", help="the binary")
+    where.add_argument("--kafka", metavar="LIBDIR", help="start Apache Kafka from these jars instead")
+    parser.add_argument("--old", metavar="BIN", help="a release that writes and cleans the logs, which --fluxmq serves")
+    parser.add_argument("--seed", type=int, default=1, help="the first seed (1)")
+    parser.add_argument("--seeds", type=int, default=1, help="how many seeds to run (1)")
+    parser.add_argument("--clients", default=",".join(CLIENTS), help="names with commas, or '' for only raw requests")
+    parser.add_argument("--patience", type=float, default=40, help="seconds that a client may make no progress (40)")
+    parser.add_argument("--show", type=int, default=3, help="failures to print for each client (3)")
+    parser.add_argument("--work", metavar="DIR", help="keep the clients' notes and logs here")
+    options = parser.parse_args()
+    names = [name for name in options.clients.split(",") if name]
+    if set(names) - set(CLIENTS):
+        parser.error(f"the clients are {', '.join(CLIENTS)}")
+    if options.old and options.kafka:
+        parser.error("--old needs --fluxmq")
+    ready, missing = run.prepare(names, CLIENTS)
+    for name, why in missing.items():
+        checks.say(f"{name} is skipped: {why}")
+        if os.environ.get("CI") == "true":
+            checks.check(False, name, "with CI=true, no client may be skipped")
+    if options.work:
+        os.makedirs(options.work, exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix="histories-") as temporary:
+        for seed in range(options.seed, options.seed + options.seeds):
+            work = tempfile.mkdtemp(prefix=f"seed-{seed}-", dir=options.work or temporary)
+            run_seed(seed, ready, Path(work).absolute(), options)
+    return checks.finish()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
