@@ -412,10 +412,13 @@ enum err config_refuse_misspelt_protection(const struct config *c, struct errmsg
 
 /* ---- values ---- */
 
-/* Whether the text has something like `password=...` in it. */
+/* Whether the text has something like `password=...` in it, or a URL with a login or a query. */
 static bool assigns_secret(const char *text)
 {
-    return strchr(text, '=') != NULL && mentions_secret(text);
+    const char *url = strstr(text, "://");
+
+    return (strchr(text, '=') != NULL && mentions_secret(text)) ||
+           (url != NULL && strpbrk(url, "@?") != NULL);
 }
 
 void config_print_unknown(const struct config *c, FILE *out)

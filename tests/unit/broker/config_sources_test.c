@@ -465,12 +465,25 @@ static void a_misplaced_secret_is_not_shown(void **state)
     refuses(f, "log.dirs=/data\\\ncluster.secret=" SECRET, NULL, "check for a backslash");
 }
 
+static void a_url_with_a_login_or_a_query_is_hidden(void **state)
+{
+    struct fixture *f = *state;
+
+    accepts(f,
+            "sasl.oauthbearer.token.endpoint.url=https://me:" SECRET "@provider.test/token\n"
+            "sasl.oauthbearer.jwks.endpoint.url=https://provider.test/keys?code=" SECRET,
+            NULL);
+    assert_shown(f, "\nsasl.oauthbearer.token.endpoint.url=[hidden]");
+    assert_shown(f, "\nsasl.oauthbearer.jwks.endpoint.url=[hidden]");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(a_container_is_configured_by_variables),
         TEST(underscores_become_dots_underscores_and_dashes),
+        TEST(a_url_with_a_login_or_a_query_is_hidden),
         TEST(listeners_follow_the_advertised_ones),
         TEST(variables_that_are_no_configuration_change_nothing),
         TEST(variables_that_ask_for_protection_are_refused),
