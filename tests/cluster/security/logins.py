@@ -79,8 +79,8 @@ def changed_users(broker):
 
 
 def misplaced_passwords(broker):
-    for mechanism, message in [("PLAIN", f"\0{ALICE}\0alice"), ("PLAIN", f"\0{ALICE}\0"), (SCRAM, f"n,a=x,n={ALICE},r=x"),
-                               ("OAUTHBEARER", f"n,a={ALICE},\1auth=Bearer x\1\1")]:
+    for mechanism, message in [("PLAIN", f"\0{ALICE}\0alice"), ("PLAIN", f"\0{ALICE}\0"),
+                               (SCRAM, f"n,a=x,n={ALICE},r=x"), ("OAUTHBEARER", f"n,a={ALICE},\1auth=Bearer x\1\1")]:
         with connect(broker) as conn:
             sasl.handshake(conn, mechanism)
             sasl.authenticate(conn, message.encode())
@@ -140,7 +140,7 @@ def withdrawn_keys(broker, key, publish):
         eventually("a published key is accepted", lambda: token_attempt(broker, token) == "in")
         publish({"keys": keys})
         eventually(f"{what} withdraws the last key", lambda: token_attempt(broker, token) == 58)
-    check("has no signing key" in broker.log_since_start(), "the node says so")
+    check("every OAuth token is refused" in broker.log_since_start(), "the node says so")
 
 
 # ---------------------------------------------------------------- a command's tokens
@@ -166,8 +166,8 @@ def token_responses(broker, provider, work):
         other.clients = provider.clients
         provider.responses = {"/token": redirect(307, other.token_url)}
         done = run()
-        check("to another server" in done.stderr and not other.issued, "its secret follows no redirect to another server",
-              done)
+        check("to another server" in done.stderr and not other.issued,
+              "its secret follows no redirect to another server", done)
     provider.responses = {}
 
 

@@ -105,7 +105,8 @@ static struct jwt_verdict verify(struct fixture *f, struct str token)
 static void assert_cause(struct jwt_verdict v, const char *cause, const char *input)
 {
     if (cause == NULL ? v.cause != NULL : v.cause == NULL || strstr(v.cause, cause) == NULL)
-        fail_msg("%s: found \"%s\", expected \"%s\"", input, v.cause, cause);
+        fail_msg("%s: found \"%s\", expected \"%s\"", input, v.cause != NULL ? v.cause : "valid",
+                 cause != NULL ? cause : "valid");
 }
 
 static void only_strong_public_keys_are_in_the_set(void **state)

@@ -175,7 +175,8 @@ static void the_binding_must_repeat_the_header(void **state)
         const char *cause = scram_server_final(&f->server, &f->a, &f->users, last, &reply);
 
         if (cause == NULL || strstr(cause, cases[i][2]) == NULL)
-            fail_msg("%s and then %s: %s", cases[i][0], cases[i][1], cause);
+            fail_msg("%s and then %s: %s", cases[i][0], cases[i][1],
+                     cause != NULL ? cause : "accepted");
     }
 }
 
