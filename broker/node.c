@@ -246,6 +246,18 @@ static const char *cluster_id_to_form_with(const struct node *n)
     return stored[0] == '\0' && n->config->cluster_id != NULL ? n->config->cluster_id : stored;
 }
 
+static void on_certificates_loaded(void *ctx, enum err e, const char *why)
+{
+    struct node *n = ctx;
+    struct image *i = image_slot_acquire(&n->images);
+
+    if (e != ERR_NONE)
+        start_failed(n, e, why);
+    else
+        follow_overrides(n, i); /* then this part of the start is over */
+    image_unref(i);
+}
+
 static void on_raft_ready(struct message *m)
 {
     struct node_private *p = CONTAINER_OF(m, struct node_private, raft_ready);
@@ -255,7 +267,6 @@ static void on_raft_ready(struct message *m)
     char text[64];
     struct errmsg why;
 
-    tls_listeners_reload(n->tls); /* the image may name other certificates than the file */
     (void)snprintf(text, sizeof text, "%.*s", STR_ARG(cluster_id));
     if (n->config->cluster_id != NULL && strcmp(n->config->cluster_id, text) != 0)
         log_warn(n->logger, "node",
@@ -264,8 +275,10 @@ static void on_raft_ready(struct message *m)
                  n->config->cluster_id, text);
     if (log_manager_set_cluster_id(n->logs, text, &why) != ERR_NONE)
         start_failed(n, ERR_IO, why.text);
+    else if (n->tls != NULL)
+        tls_listeners_settle(n->tls, on_certificates_loaded, n);
     else
-        follow_overrides(n, i); /* then this part of the start is over */
+        on_certificates_loaded(n, ERR_NONE, NULL);
     image_unref(i);
 }
 

@@ -557,18 +557,26 @@ static enum err describe_listener_keys(struct describer *d, struct config_descri
     const struct config_listener_setting *first = d->c->store->listener_settings, *s;
     const struct config_entry *own = NULL;
     int32_t own_count = 0, before = *count;
-    struct str v, scope;
+    struct str scope;
 
     (void)image_config_entries(d->i, CONFIG_BROKER, str_from(d->self), &own, &own_count);
-    for (s = first; s != NULL; s = s->next)
-        if (!image_config_get(d->i, CONFIG_BROKER, str_from(d->self), str_from(s->name), &v) &&
-            !describe_listener_key(d, str_from(s->name), STR_NULL, str_from(s->value.text),
-                                   &out[(*count)++]))
+    for (s = first; s != NULL; s = s->next) {
+        struct str dynamic = STR_NULL;
+        bool has_own_line = false;
+
+        /* The dynamic key may spell the listener's name differently. The first is in force. */
+        for (int32_t n = own_count - 1; n >= 0; n--) {
+            has_own_line |= str_eq_lit(own[n].key, s->name);
+            dynamic = str_eq_nocase(own[n].key, s->name) ? own[n].value : dynamic;
+        }
+        if (!has_own_line && !describe_listener_key(d, str_from(s->name), dynamic,
+                                                    str_from(s->value.text), &out[(*count)++]))
             return ERR_TOO_LARGE;
+    }
     for (int32_t n = 0; n < own_count; n++) {
         if (config_listener_key_find(own[n].key, &scope) == NULL)
             continue;
-        for (s = first; s != NULL && !str_eq_lit(own[n].key, s->name);)
+        for (s = first; s != NULL && !str_eq_nocase(own[n].key, s->name);)
             s = s->next;
         if (!describe_listener_key(d, own[n].key, own[n].value,
                                    s != NULL ? str_from(s->value.text) : STR_NULL,

@@ -854,7 +854,7 @@ const struct config_key config_broker_keys[] = {
           "File with the node's private key and certificates. It is loaded again when it changes."),
     WORKS("ssl.keystore.password", PASSWORD, NULL, "", NULL, 0, "Password of the key store."),
     WORKS("ssl.keystore.type", STRING, "JKS", "", NULL, 0,
-          "JKS, PKCS12 or PEM. Each of these is recognized by its content."),
+          "JKS, JCEKS, PKCS12 or PEM. Each of these is recognized by its content."),
     WORKS("ssl.principal.mapping.rules", STRING, "DEFAULT", "", NULL, 0,
           "Rules that turn the distinguished name of a client's certificate into a user name."),
     ACCEPTED("ssl.protocol", STRING, "TLSv1.3", "", NULL, 0, "Preferred version of TLS."),
@@ -870,7 +870,7 @@ const struct config_key config_broker_keys[] = {
           "store, the machine's authorities are trusted."),
     WORKS("ssl.truststore.password", PASSWORD, NULL, "", NULL, 0, "Password of the trust store."),
     WORKS("ssl.truststore.type", STRING, "JKS", "", NULL, 0,
-          "JKS, PKCS12 or PEM. Each of these is recognized by its content."),
+          "JKS, JCEKS, PKCS12 or PEM. Each of these is recognized by its content."),
     WORKS("super.users", STRING, NULL, "", NULL, UNLISTED,
           "The principals that may do everything, separated by semicolons, such as "
           "User:admin;User:operator. The flag --super-users sets it."),

@@ -1,11 +1,13 @@
 #include "broker/os/cli_machine.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "broker/os/cgroup.h"
 
@@ -33,6 +35,20 @@ enum err cli_read_file(const char *path, size_t bytes_max, char **out, size_t *s
         return ERR_IO;
     }
     *out = bytes;
+    return ERR_NONE;
+}
+
+enum err cli_create_private_file(const char *path, struct errmsg *why)
+{
+    (void)unlink(path);
+
+    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+
+    if (fd < 0) {
+        errmsg_set(why, "%s: %s", path, strerror(errno));
+        return ERR_IO;
+    }
+    (void)close(fd);
     return ERR_NONE;
 }
 

@@ -17,6 +17,9 @@
 MUST_USE enum err cli_read_file(const char *path, size_t bytes_max, char **out, size_t *size,
                                 struct errmsg *why);
 
+/* Makes an empty file that only this user can read, in place of any that is there. ERR_IO. */
+MUST_USE enum err cli_create_private_file(const char *path, struct errmsg *why);
+
 /* How config providers reach files. Both return ERR_IO with "path: reason", and malloc *out. */
 struct config_files {
     enum err (*real_path)(const char *path, char **out, struct errmsg *why);

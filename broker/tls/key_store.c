@@ -1,7 +1,9 @@
 #include "broker/tls/key_store.h"
 
 #include <openssl/err.h>
-#include <openssl/x509v3.h>
+#include <openssl/pkcs12.h>
+
+#include "broker/tls/certificate.h"
 
 #define JKS_MAGIC        0xfeedfeedU
 #define JCEKS_MAGIC      0xcecececeU
@@ -10,14 +12,15 @@
 
 void key_store_init(struct key_store *s)
 {
-    *s = (struct key_store){.certificates = sk_X509_new_null()};
-    CHECK(s->certificates != NULL);
+    *s = (struct key_store){.certificates = sk_X509_new_null(), .others = sk_X509_new_null()};
+    CHECK(s->certificates != NULL && s->others != NULL);
 }
 
 void key_store_deinit(struct key_store *s)
 {
     EVP_PKEY_free(s->key);
     sk_X509_pop_free(s->certificates, X509_free);
+    sk_X509_pop_free(s->others, X509_free);
 }
 
 enum err key_store_add(struct key_store *s, struct bytes content,
@@ -26,13 +29,9 @@ enum err key_store_add(struct key_store *s, struct bytes content,
     uint32_t magic = content.len >= 4 ? load_be32(content.ptr) : 0;
     enum err e = ERR_CONFIG;
 
-    if (magic == JKS_MAGIC)
+    if (magic == JKS_MAGIC || magic == JCEKS_MAGIC)
         e = key_store_add_jks(s, content, access, why);
-    else if (magic == JCEKS_MAGIC)
-        errmsg_set(why, "JCEKS is not supported; convert the store with: keytool -importkeystore "
-                        "-srckeystore OLD -srcstoretype JCEKS -destkeystore NEW.p12 "
-                        "-deststoretype PKCS12");
-    else if (content.len > 0 && memmem(content.ptr, (size_t)content.len, "-----BEGIN ", 11) != NULL)
+    else if (content.len > 0 && memmem(content.ptr, (size_t)content.len, "-BEGIN", 6) != NULL)
         e = key_store_add_pem(s, content, access, why);
     else if (magic >> 24 == DER_SEQUENCE)
         e = key_store_add_pkcs12(s, content, access, why);
@@ -42,40 +41,97 @@ enum err key_store_add(struct key_store *s, struct bytes content,
     return e;
 }
 
-/* After a renewal, a store may hold several certificates that fit. The newest one counts. */
-static X509 *later(X509 *a, X509 *b)
+/* ---- encrypted keys ---- */
+
+OSSL_PROVIDER *key_store_load_legacy(void)
 {
-    return a == NULL || ASN1_TIME_compare(X509_get0_notAfter(b), X509_get0_notAfter(a)) > 0 ? b : a;
+    return OSSL_PROVIDER_try_load(NULL, "legacy", 1);
 }
 
-static bool is_in(STACK_OF(X509) * chain, const X509 *certificate)
+static bool lacks_algorithm(void)
 {
-    for (int i = 0; i < sk_X509_num(chain); i++)
-        if (X509_cmp(sk_X509_value(chain, i), certificate) == 0)
-            return true;
-    return false;
+    bool lacks = false;
+
+    for (unsigned long e = ERR_get_error(); e != 0; e = ERR_get_error())
+        lacks |=
+            ERR_GET_LIB(e) == ERR_LIB_EVP && (ERR_GET_REASON(e) == EVP_R_UNKNOWN_PBE_ALGORITHM ||
+                                              ERR_GET_REASON(e) == EVP_R_UNSUPPORTED_CIPHER ||
+                                              ERR_GET_REASON(e) == ERR_R_UNSUPPORTED);
+    return lacks;
+}
+
+EVP_PKEY *key_store_decrypt(const X509_SIG *encrypted, const char *password, struct errmsg *why)
+{
+    int length = password != NULL ? (int)strlen(password) : 0;
+    PKCS8_PRIV_KEY_INFO *info = PKCS8_decrypt(encrypted, password, length);
+    OSSL_PROVIDER *legacy = info == NULL ? key_store_load_legacy() : NULL;
+
+    if (legacy != NULL) {
+        ERR_clear_error();
+        info = PKCS8_decrypt(encrypted, password, length);
+        (void)OSSL_PROVIDER_unload(legacy);
+    }
+
+    EVP_PKEY *key = info != NULL ? EVP_PKCS82PKEY(info) : NULL;
+
+    if (info != NULL && key == NULL)
+        errmsg_set(why, "the private key is damaged, or OpenSSL does not know its algorithm");
+    else if (key == NULL && lacks_algorithm())
+        errmsg_set(why, "this machine's OpenSSL lacks the scheme that encrypts the private key; "
+                        "install its legacy provider, or encrypt the key with AES");
+    else if (key == NULL)
+        errmsg_set(why, "cannot decrypt the private key; check ssl.key.password");
+    PKCS8_PRIV_KEY_INFO_free(info);
+    return key;
+}
+
+/* ---- the chain ---- */
+
+/* A certificate that is valid now comes first. A cross-signed one comes before the root with the
+ * same key, because it also leads to the older root. After a renewal, the newest one counts. */
+static bool is_better(X509 *a, X509 *b)
+{
+    if (b == NULL)
+        return true;
+    if (certificate_is_valid_now(a) != certificate_is_valid_now(b))
+        return certificate_is_valid_now(a);
+    if (certificate_is_root(a) != certificate_is_root(b))
+        return certificate_is_root(b);
+    return X509_issuer_name_cmp(a, b) == 0 && certificate_expires_s(a) > certificate_expires_s(b);
+}
+
+static X509 *find_next(const struct key_store *s, const STACK_OF(X509) * among,
+                       const STACK_OF(X509) * chain)
+{
+    X509 *last = sk_X509_value(chain, sk_X509_num(chain) - 1), *best = NULL;
+
+    for (int i = 0; i < sk_X509_num(among); i++) {
+        X509 *c = sk_X509_value(among, i);
+        bool fits = last == NULL
+                        ? X509_check_private_key(c, s->key) == 1
+                        : !certificate_is_in(c, chain) && certificate_is_issued_by(last, c);
+
+        if (fits && is_better(c, best))
+            best = c;
+    }
+    return best;
 }
 
 STACK_OF(X509) * key_store_chain(const struct key_store *s)
 {
     STACK_OF(X509) *chain = sk_X509_new_null();
-    X509 *next = NULL;
 
     CHECK(chain != NULL);
-    for (int i = 0; s->key != NULL && i < sk_X509_num(s->certificates); i++)
-        if (X509_check_private_key(sk_X509_value(s->certificates, i), s->key) == 1)
-            next = later(next, sk_X509_value(s->certificates, i));
-    while (next != NULL && sk_X509_num(chain) < CHAIN_LENGTH_MAX) {
-        X509 *last = next;
+    while (s->key != NULL && sk_X509_num(chain) < CHAIN_LENGTH_MAX) {
+        X509 *next = find_next(s, s->certificates, chain);
 
-        CHECK(sk_X509_push(chain, last) > 0);
-        next = NULL;
-        for (int i = 0; i < sk_X509_num(s->certificates); i++) {
-            X509 *candidate = sk_X509_value(s->certificates, i);
-
-            if (X509_check_issued(candidate, last) == X509_V_OK && !is_in(chain, candidate))
-                next = later(next, candidate);
-        }
+        if (next == NULL)
+            next = find_next(s, s->others, chain);
+        if (next == NULL)
+            break;
+        CHECK(sk_X509_push(chain, next) > 0);
+        if (certificate_is_root(next))
+            break;
     }
     ERR_clear_error();
     return chain;

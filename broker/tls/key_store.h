@@ -1,4 +1,5 @@
-/* broker/tls/key_store.h -- the keys and certificates in a PEM text, a PKCS12 store or a JKS store.
+/* broker/tls/key_store.h -- the keys and certificates in a PEM text, or in a PKCS12, JKS
+ * or JCEKS store.
  *
  * The content decides the format, so a wrong ssl.keystore.type does no harm.
  *
@@ -7,6 +8,7 @@
 #ifndef FLUXMQ_BROKER_TLS_KEY_STORE_H
 #define FLUXMQ_BROKER_TLS_KEY_STORE_H
 
+#include <openssl/provider.h>
 #include <openssl/x509.h>
 
 #include "protocol/base/bytes.h"
@@ -14,7 +16,11 @@
 
 struct key_store {
     EVP_PKEY *key; /* the first private key, or NULL */
+    /* In a key store, those that were stored with the key. In a trust store, the trusted ones. */
     STACK_OF(X509) * certificates;
+    /* In a key store, the other entries. In a trust store, the issuers of its keys, which Java does
+     * not trust. */
+    STACK_OF(X509) * others;
 };
 
 struct key_store_access {
@@ -29,7 +35,8 @@ void key_store_deinit(struct key_store *s);
 MUST_USE enum err key_store_add(struct key_store *s, struct bytes content,
                                 const struct key_store_access *access, struct errmsg *why);
 /* The key's certificate, followed by its issuers. The certificates are borrowed, and the caller
- * frees the stack. It is empty if no certificate belongs to the key. */
+ * frees the stack. It is empty if no certificate belongs to the key. Other entries of the store are
+ * used only where the key's own certificates have no issuer. */
 STACK_OF(X509) * key_store_chain(const struct key_store *s);
 
 /* The readers of the three formats, for key_store_add() and the fuzz target. */
@@ -39,5 +46,13 @@ MUST_USE enum err key_store_add_jks(struct key_store *s, struct bytes content,
                                     const struct key_store_access *access, struct errmsg *why);
 MUST_USE enum err key_store_add_pkcs12(struct key_store *s, struct bytes content,
                                        const struct key_store_access *access, struct errmsg *why);
+
+/* For those readers. */
+
+/* Returns NULL, with `why`, if the key cannot be decrypted. `password` may be NULL. */
+EVP_PKEY *key_store_decrypt(const X509_SIG *encrypted, const char *password, struct errmsg *why);
+/* OpenSSL has DES, RC2 and RC4 only in this provider, and Java reads keys and stores that use them.
+ * Returns NULL if the machine lacks it. The caller unloads it. */
+OSSL_PROVIDER *key_store_load_legacy(void);
 
 #endif

@@ -7,6 +7,7 @@
 #include <strings.h>
 
 #include "broker/config/config_keys.h"
+#include "broker/tls/certificate.h"
 #include "broker/tls/distinguished_name.h"
 #include "broker/tls/key_store.h"
 #include "broker/tls/principal_rules.h"
@@ -114,16 +115,6 @@ static bool set_algorithms(SSL_CTX *ssl, const struct tls_settings *s, struct er
 
 /* ---- stores ---- */
 
-static int64_t expires_s(const X509 *certificate)
-{
-    ASN1_TIME *epoch = ASN1_TIME_set(NULL, 0);
-    int days = 0, seconds = 0;
-
-    (void)ASN1_TIME_diff(&days, &seconds, epoch, X509_get0_notAfter(certificate));
-    ASN1_TIME_free(epoch);
-    return MAX((int64_t)days * 86400 + seconds, (int64_t)1);
-}
-
 /* Adds the content of a file key, or the text of an inline key, if that key is set. */
 static bool add_source(struct key_store *store, const struct tls_settings *s, enum tls_key key,
                        const struct key_store_access *access, struct errmsg *why)
@@ -148,9 +139,9 @@ static bool check_type(const struct tls_settings *s, enum tls_key key, struct er
     const char *type = s->values[key];
 
     if (type == NULL || strcasecmp(type, "JKS") == 0 || strcasecmp(type, "PKCS12") == 0 ||
-        strcasecmp(type, "PEM") == 0)
+        strcasecmp(type, "PEM") == 0 || strcasecmp(type, "JCEKS") == 0)
         return true;
-    errmsg_set(why, "%s: found %.40s, expected JKS, PKCS12 or PEM", tls_key_name(key), type);
+    errmsg_set(why, "%s: found %.40s, expected JKS, JCEKS, PKCS12 or PEM", tls_key_name(key), type);
     return false;
 }
 
@@ -179,14 +170,6 @@ static bool use_chain(struct tls_context *c, const struct key_store *store, stru
                    "signatures SHA-256 or better",
                    library_reason());
     c->chain = X509_chain_up_ref(borrowed);
-    for (int i = 0; i < sk_X509_num(borrowed); i++) {
-        X509 *certificate = sk_X509_value(borrowed, i);
-        int64_t end_s = expires_s(certificate);
-
-        /* Peers use their own copy of a root, which may have been renewed. */
-        if (i == 0 || X509_self_signed(certificate, 0) != 1)
-            c->chain_expires_s = i == 0 ? end_s : MIN(c->chain_expires_s, end_s);
-    }
     sk_X509_free(issuers);
     sk_X509_free(borrowed);
     return ok;
@@ -216,6 +199,14 @@ static bool set_identity(struct tls_context *c, const struct tls_settings *s, st
     return ok;
 }
 
+static bool copy_identity(struct tls_context *c, const struct tls_context *from, struct errmsg *why)
+{
+    const struct key_store store = {.key = SSL_CTX_get0_privatekey(from->ssl),
+                                    .certificates = from->chain};
+
+    return tls_context_certificate(from) == NULL || use_chain(c, &store, why);
+}
+
 static bool set_trust(struct tls_context *c, const struct tls_settings *s, struct errmsg *why)
 {
     const struct key_store_access access = {.store_password = s->values[TLS_TRUSTSTORE_PASSWORD],
@@ -225,8 +216,7 @@ static bool set_trust(struct tls_context *c, const struct tls_settings *s, struc
 
     c->has_trust_store = s->values[TLS_TRUSTSTORE_LOCATION] != NULL ||
                          s->values[TLS_TRUSTSTORE_CERTIFICATES] != NULL;
-    /* As in Java, every certificate of the trust store is an anchor, not only the roots. */
-    CHECK(X509_STORE_set_flags(trusted, X509_V_FLAG_PARTIAL_CHAIN) == 1);
+    certificate_store_prepare(trusted);
     if (!c->has_trust_store)
         return SSL_CTX_set_default_verify_dir(c->ssl) == 1;
     key_store_init(&store);
@@ -245,8 +235,9 @@ static bool set_trust(struct tls_context *c, const struct tls_settings *s, struc
         (void)X509_STORE_add_cert(trusted, certificate);
         if (count <= NAMED_AUTHORITIES_MAX)
             (void)SSL_CTX_add_client_CA(c->ssl, certificate);
-        c->trust_expires_s = MAX(c->trust_expires_s, expires_s(certificate));
     }
+    c->trusted = X509_chain_up_ref(store.certificates);
+    c->untrusted = X509_chain_up_ref(store.others);
     key_store_deinit(&store);
     return ok && count > 0;
 }
@@ -296,6 +287,12 @@ static bool set_checks(struct tls_context *c, const struct tls_settings *s, stru
 
 enum err tls_context_new(const struct tls_settings *s, struct tls_context **out, struct errmsg *why)
 {
+    return tls_context_new_with_key_of(s, NULL, out, why);
+}
+
+enum err tls_context_new_with_key_of(const struct tls_settings *s, const struct tls_context *other,
+                                     struct tls_context **out, struct errmsg *why)
+{
     struct tls_context *c = xcalloc(1, sizeof *c);
 
     c->references = 1;
@@ -310,7 +307,8 @@ enum err tls_context_new(const struct tls_settings *s, struct tls_context **out,
     SSL_CTX_set_session_cache_mode(c->ssl, SSL_SESS_CACHE_OFF);
     CHECK(SSL_CTX_set_num_tickets(c->ssl, 0) == 1 && SSL_CTX_set_dh_auto(c->ssl, 1) == 1);
 
-    bool ok = set_algorithms(c->ssl, s, why) && set_checks(c, s, why) && set_identity(c, s, why) &&
+    bool ok = set_algorithms(c->ssl, s, why) && set_checks(c, s, why) &&
+              (other != NULL ? copy_identity(c, other, why) : set_identity(c, s, why)) &&
               set_trust(c, s, why);
 
     ERR_clear_error();
@@ -322,28 +320,34 @@ enum err tls_context_new(const struct tls_settings *s, struct tls_context **out,
     return ERR_NONE;
 }
 
+void tls_context_trust_nothing(struct tls_context *c)
+{
+    X509_STORE *empty = X509_STORE_new();
+
+    CHECK(empty != NULL);
+    SSL_CTX_set_cert_store(c->ssl, empty);
+}
+
 struct tls_context *tls_context_new_client_of(const struct tls_context *listener)
 {
     struct tls_context *c = xcalloc(1, sizeof *c);
-    STACK_OF(X509) *anchors = X509_STORE_get1_all_certs(SSL_CTX_get_cert_store(listener->ssl));
 
     c->references = 1;
     c->verifies_host = listener->verifies_host;
     c->ssl = SSL_CTX_new(TLS_client_method());
-    CHECK(c->ssl != NULL && anchors != NULL);
+    CHECK(c->ssl != NULL);
     SSL_CTX_set_security_level(c->ssl, SECURITY_LEVEL);
     SSL_CTX_set_options(c->ssl, SSL_OP_NO_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF);
 
     X509_STORE *trusted = SSL_CTX_get_cert_store(c->ssl);
 
-    CHECK(X509_STORE_set_flags(trusted, X509_V_FLAG_PARTIAL_CHAIN) == 1);
+    certificate_store_prepare(trusted);
     if (!listener->has_trust_store)
         (void)SSL_CTX_set_default_verify_dir(c->ssl);
-    for (int i = 0; i < sk_X509_num(anchors); i++)
-        (void)X509_STORE_add_cert(trusted, sk_X509_value(anchors, i));
+    for (int i = 0; i < sk_X509_num(listener->trusted); i++)
+        (void)X509_STORE_add_cert(trusted, sk_X509_value(listener->trusted, i));
     for (int i = 0; i < sk_X509_num(listener->chain); i++)
         (void)X509_STORE_add_cert(trusted, sk_X509_value(listener->chain, i));
-    sk_X509_pop_free(anchors, X509_free);
     ERR_clear_error();
     return c;
 }
@@ -360,6 +364,8 @@ void tls_context_unref(struct tls_context *c)
         return;
     principal_rules_free(c->rules);
     sk_X509_pop_free(c->chain, X509_free);
+    sk_X509_pop_free(c->trusted, X509_free);
+    sk_X509_pop_free(c->untrusted, X509_free);
     SSL_CTX_free(c->ssl);
     free(c);
 }
@@ -383,8 +389,14 @@ static void expect_host(SSL *ssl, const char *host, bool verify)
     ERR_clear_error();
 }
 
-SSL *tls_context_open(const struct tls_context *c, const char *dialed_host,
-                      struct tls_failure *failure)
+static int on_certificate_request(SSL *ssl, void *ctx)
+{
+    (void)ssl;
+    atomic_store(&((struct tls_context *)ctx)->was_asked, true);
+    return 1;
+}
+
+SSL *tls_context_open(struct tls_context *c, const char *dialed_host, struct tls_failure *failure)
 {
     SSL *ssl = SSL_new(c->ssl);
 
@@ -395,6 +407,7 @@ SSL *tls_context_open(const struct tls_context *c, const char *dialed_host,
     }
     SSL_set_connect_state(ssl);
     SSL_set_verify(ssl, SSL_VERIFY_PEER, on_verify);
+    SSL_set_cert_cb(ssl, on_certificate_request, c);
     expect_host(ssl, dialed_host, c->verifies_host);
     return ssl;
 }

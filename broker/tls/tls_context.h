@@ -18,17 +18,24 @@
 struct tls_context {
     atomic_int references;
     SSL_CTX *ssl;
-    STACK_OF(X509) * chain; /* its own certificate first; empty if it has none */
+    STACK_OF(X509) * chain;     /* its own certificate first; empty if it has none */
+    STACK_OF(X509) * trusted;   /* the certificates of the trust store */
+    STACK_OF(X509) * untrusted; /* the issuers of keys in the trust store, which are not trusted */
     struct principal_rules *rules;
     bool verifies_host, has_trust_store;
-    /* In seconds since 1970: the first expiry in the own chain, and the last in the trust store.
-     * 0: there is no such certificate. */
-    int64_t chain_expires_s, trust_expires_s;
+    /* A server has asked for the certificate. This is the only field that changes. */
+    atomic_bool was_asked;
 };
 
 /* The files of `s` must have been read. Returns ERR_CONFIG with the key that is at fault. */
 MUST_USE enum err tls_context_new(const struct tls_settings *s, struct tls_context **out,
                                   struct errmsg *why);
+/* The same, but with the key and the chain of `other` in place of a key store. */
+MUST_USE enum err tls_context_new_with_key_of(const struct tls_settings *s,
+                                              const struct tls_context *other,
+                                              struct tls_context **out, struct errmsg *why);
+/* Makes a new context refuse every certificate. No other thread may have it yet. */
+void tls_context_trust_nothing(struct tls_context *c);
 /* A context for a client of the listeners that are configured like `listener`. It trusts the trust
  * store and the chain of `listener`. It has no certificate, so it cannot pass for the node. */
 struct tls_context *tls_context_new_client_of(const struct tls_context *listener);
@@ -47,8 +54,7 @@ struct tls_failure {
 
 /* A new connection without a BIO. `dialed_host` is NULL on the accepting side. `failure` is where a
  * refused certificate is noted, and must live as long as the connection. It may be NULL. */
-SSL *tls_context_open(const struct tls_context *c, const char *dialed_host,
-                      struct tls_failure *failure);
+SSL *tls_context_open(struct tls_context *c, const char *dialed_host, struct tls_failure *failure);
 /* Completes `failure` after a call on `ssl` has failed. It must run on the thread of that call. */
 void tls_explain_failure(SSL *ssl, struct tls_failure *failure);
 /* The user that the peer's certificate maps to, or NULL if the peer sent none. The caller frees it.

@@ -1,4 +1,4 @@
-/* tests/fuzz/key_store_fuzz.c -- any bytes as a JKS store and as a PEM text.
+/* tests/fuzz/key_store_fuzz.c -- any bytes as a JKS or JCEKS store and as a PEM text.
  *
  * PKCS12 and the decryption of PEM keys are left out. OpenSSL parses those, and
  * their iteration counts would make the run as slow as the input likes.

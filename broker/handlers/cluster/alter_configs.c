@@ -10,6 +10,7 @@
 #include <strings.h>
 
 #include "broker/config/config.h"
+#include "broker/config/config_spellings.h"
 #include "broker/context/node_context.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
@@ -24,6 +25,7 @@
 struct change {
     int8_t type;
     struct str name;
+    struct str stored_name; /* this broker is stored as "1", also if the client says "01" */
     struct config_op *ops;
     int32_t op_count;
     enum err err; /* the verdict so far */
@@ -85,8 +87,9 @@ static void judge(struct request *r, struct alteration *a, struct change *c)
 
     if (c->err != ERR_NONE)
         return;
-    c->err = config_check_alter(r->home->config, request_image(r), (enum config_resource)c->type,
-                                c->name, c->ops, c->op_count, a->replace_all, &a->memory, &why);
+    c->err =
+        config_check_alter(r->home->config, request_image(r), (enum config_resource)c->type,
+                           c->stored_name, c->ops, c->op_count, a->replace_all, &a->memory, &why);
     if (c->err == ERR_NONE && c == a->own) {
         c->err = a->tls_err;
         why = a->tls_why;
@@ -185,7 +188,7 @@ static bool add_resource(struct alteration *a, struct change *c)
         return false;
     meta_set_configs__resource__init(m);
     m->type = c->type;
-    m->name = copy_text(a, c->name);
+    m->name = copy_text(a, c->stored_name);
     m->replace_all = a->replace_all;
     m->entries = arena_array(&a->memory, (size_t)c->op_count + 1, sizeof *m->entries);
     if (m->name == NULL || m->entries == NULL)
@@ -248,6 +251,11 @@ static void on_altered(struct request *r)
     propose_next(r);
 }
 
+static void on_certificates_reloaded(struct message *m)
+{
+    admin_send_when_followed(CONTAINER_OF(m, struct request, message));
+}
+
 static void make_command(struct request *r)
 {
     struct alteration *a = r->handler_state;
@@ -276,10 +284,15 @@ static void make_command(struct request *r)
         return;
     }
     a->answer(r, a);
-    if (a->proposed > 0)
+    if (a->proposed > 0 && a->own != NULL && r->home->tls != NULL) {
+        /* A confirmed store is in use, and the next start will use it too. */
+        r->message.run = on_certificates_reloaded;
+        tls_listeners_after_reload(r->home->tls, r->worker->loop, &r->message);
+    } else if (a->proposed > 0) {
         admin_send_when_followed(r);
-    else
+    } else {
         request_send(r);
+    }
 }
 
 static void propose_next(struct request *r)
@@ -313,6 +326,21 @@ static void check_certificates(struct request *r)
                                             a->replace_all, &a->tls_why);
 }
 
+static void take_as_own(struct request *r, struct alteration *a, struct change *c)
+{
+    struct errmsg why = {""};
+
+    c->stored_name = arena_printf(&r->arena, "%d", (int)r->home->config->node_id);
+    if (str_is_null(c->stored_name))
+        c->err = ERR_TOO_LARGE;
+    else
+        c->err = config_spellings_merge(r->home->config, a->replace_all ? NULL : request_image(r),
+                                        &c->ops, &c->op_count, &r->arena, &why);
+    c->message = admin_message(r, why.text);
+    if (c->err == ERR_NONE)
+        a->own = c;
+}
+
 /* A client that is not authorized must not make the node read files. */
 static void find_own(struct request *r, struct alteration *a)
 {
@@ -328,7 +356,7 @@ static void find_own(struct request *r, struct alteration *a)
             c->err = ERR_INVALID_REQUEST;
             c->message = STR_LIT("Each resource must appear at most once.");
         } else if (c->err == ERR_NONE) {
-            a->own = c;
+            take_as_own(r, a, c);
         }
     }
 }
@@ -366,7 +394,7 @@ static struct alteration *alteration_new(struct request *r, int32_t count)
 static bool change_init(struct request *r, struct change *c, int8_t type, struct str name,
                         int32_t op_count)
 {
-    *c = (struct change){.type = type, .name = name, .message = STR_NULL};
+    *c = (struct change){.type = type, .name = name, .stored_name = name, .message = STR_NULL};
     c->op_count = MAX(op_count, 0);
     c->ops = arena_array(&r->arena, (size_t)c->op_count + 1, sizeof *c->ops);
     return c->ops != NULL;

@@ -52,13 +52,13 @@ class Authority(Identity):
         self.directory = directory
         openssl("req", "-x509", "-key", self.key, "-subj", subject, "-days", days, "-out", self.certificate)
 
-    def issue(self, subject, hosts=(), days=365, kind=P256):
+    def issue(self, subject, hosts=(), days=365, kind=P256, usage="serverAuth,clientAuth"):
         """With negative `days`, the certificate has expired."""
         new = Identity(self.directory, kind)
         new.authority = self
         names = ",".join(("IP:" if host[0].isdigit() else "DNS:") + host for host in hosts)
         request = openssl("req", "-new", "-key", new.key, "-utf8", "-multivalue-rdn", "-subj", subject,
-                          "-addext", "extendedKeyUsage=serverAuth,clientAuth",
+                          "-addext", "extendedKeyUsage=" + usage,
                           *(["-addext", "subjectAltName=" + names] if names else []))
         openssl("x509", "-req", "-CA", self.certificate, "-CAkey", self.key, "-set_serial", new.serial, "-days", days,
                 "-copy_extensions", "copy", "-out", new.certificate, text=request)

@@ -12,6 +12,7 @@
 #include "broker/handlers/cluster/admin.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/replicas/transitions.h"
+#include "broker/config/config_spellings.h"
 #include "broker/tls/tls_listeners.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/command.h"
@@ -28,6 +29,20 @@ enum err tls_listeners_check_change(struct tls_listeners *all, const struct conf
                                     int32_t count, bool replace_all, struct errmsg *why)
 {
     (void)all, (void)ops, (void)count, (void)replace_all, (void)why;
+    return ERR_NONE;
+}
+
+void tls_listeners_after_reload(struct tls_listeners *all, struct loop *loop, struct message *done)
+{
+    (void)all, (void)loop;
+    done->run(done);
+}
+
+enum err config_spellings_merge(const struct config *c, const struct image *i,
+                                struct config_op **ops, int32_t *count, struct arena *a,
+                                struct errmsg *why)
+{
+    (void)c, (void)i, (void)ops, (void)count, (void)a, (void)why;
     return ERR_NONE;
 }
 

@@ -13,7 +13,7 @@
 #include "broker/config/config_tls.h"
 #include "broker/tls/distinguished_name.h"
 #include "broker/tls/principal_rules.h"
-#include "broker/tls/tls_context.h"
+#include "broker/tls/tls_expiry.h"
 
 #define STORES    "tests/fuzz/corpus/key_store/"
 #define KEYS(...) ((const char *const[]){__VA_ARGS__, NULL})
@@ -140,7 +140,7 @@ static void assert_has_key(const char *const *pairs)
     assert_string_equal(why.text, "");
     assert_int_equal(sk_X509_num(c->chain), 1);
     assert_int_equal(SSL_CTX_check_private_key(c->ssl), 1);
-    assert_true(c->chain_expires_s > INT32_MAX);
+    assert_true(tls_expiry_of_chain_s(c) > INT32_MAX);
     tls_context_unref(c);
 }
 
@@ -163,6 +163,8 @@ static void every_format_of_key_store_is_read(void **state)
     assert_has_key(KEYS("ssl.keystore.location=" STORES "rc2.p12", "ssl.keystore.password=secret"));
     assert_has_key(KEYS("ssl.keystore.location=" STORES "pkcs8.pem", "ssl.key.password=secret"));
     assert_has_key(KEYS("ssl.key.location=" STORES "traditional.pem", "ssl.key.password=secret"));
+    assert_has_key(KEYS("ssl.keystore.location=" STORES "key.jceks", "ssl.keystore.password=secret",
+                        "ssl.keystore.type=JCEKS"));
 }
 
 static void every_format_of_trust_store_is_read(void **state)
@@ -172,6 +174,7 @@ static void every_format_of_trust_store_is_read(void **state)
         KEYS("ssl.truststore.location=" STORES "trust.jks"),
         KEYS("ssl.truststore.location=" STORES "trust.p12", "ssl.truststore.password=secret"),
         KEYS("ssl.truststore.location=" STORES "key.jks"),
+        KEYS("ssl.truststore.location=" STORES "key.jceks"),
         KEYS("ssl.truststore.location=" STORES "pkcs8.pem"),
     };
 
@@ -181,7 +184,7 @@ static void every_format_of_trust_store_is_read(void **state)
         struct tls_context *c = load(cases[i], &why);
 
         assert_string_equal(why.text, "");
-        assert_true(c->trust_expires_s > INT32_MAX);
+        assert_true(tls_expiry_of_trust_s(c) > INT32_MAX);
         assert_null(tls_context_certificate(c));
         tls_context_unref(c);
     }
@@ -219,12 +222,14 @@ static void mistakes_are_named(void **state)
                    "check ssl.key.password");
     assert_refused(KEYS("ssl.keystore.location=" STORES "key.p12", "ssl.keystore.password=hunter2"),
                    "password of the PKCS12 store");
+    assert_refused(KEYS("ssl.keystore.location=" STORES "key.jceks", "ssl.key.password=hunter2"),
+                   "check ssl.key.password");
     assert_refused(KEYS("ssl.keystore.location=" STORES "pkcs8.pem"), "set ssl.key.password");
     assert_refused(KEYS("ssl.keystore.location=" STORES "pkcs8.pem", "ssl.key.password=hunter2"),
                    "check ssl.key.password");
     assert_refused(KEYS("ssl.keystore.location=" STORES "trust.jks"), "has no private key");
     assert_refused(KEYS("ssl.truststore.location=" STORES "trust.p12"), "set its password");
-    assert_refused(KEYS("ssl.keystore.type=PKCS11"), "expected JKS, PKCS12 or PEM");
+    assert_refused(KEYS("ssl.keystore.type=PKCS11"), "expected JKS, JCEKS, PKCS12 or PEM");
     assert_refused(KEYS("ssl.enabled.protocols=TLSv1,TLSv1.1"), "older versions");
     assert_refused(KEYS("ssl.enabled.protocols=TLSv1.4"), "found TLSv1.4");
     assert_refused(KEYS("ssl.cipher.suites=TLS_RSA_WITH_NULL_SHA"), "found TLS_RSA_WITH_NULL_SHA");
