@@ -503,6 +503,7 @@ static enum err open_logs(struct node *n, struct errmsg *why)
         .node_id = c->node_id,
         .reserve_bytes = c->log_dir_reserve_bytes,
         .quorum_reserve_bytes = &n->private->quorum_reserve_bytes,
+        .quorum_ballast_bytes = RAFT_BALLAST_BYTES,
         .recovery_threads_per_dir = c->recovery_threads_per_dir,
         .retention_check_ms = c->retention_check_ms,
         .checkpoint_interval_ms = c->checkpoint_interval_ms,

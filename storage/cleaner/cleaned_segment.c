@@ -70,7 +70,7 @@ static enum err sync_file(struct cleaned_segment *c, struct file *f, struct errm
     return e;
 }
 
-/* Appends to the file, outside the disk's reserve. */
+/* Appends to the file, within the space that the cleaner may use (B4). */
 static enum err write_end(struct cleaned_segment *c, struct file *f, const uint8_t *p, size_t size,
                           struct errmsg *why)
 {
@@ -80,7 +80,7 @@ static enum err write_end(struct cleaned_segment *c, struct file *f, const uint8
     if (size == 0)
         return ERR_NONE;
 
-    enum err e = log_space_claim(c->log, at, at + size, at + size, &claim, why);
+    enum err e = log_space_claim_for_cleaner(c->log, at, at + size, &claim, why);
 
     if (e != ERR_NONE)
         return e;

@@ -11,12 +11,11 @@
 #define SLICE_BYTES       ((double)(4 << 20))
 #define SLICES_PER_SECOND 10 /* under a rate limit, so that the load on the disk is even */
 #define BACKOFF_MS_MIN    10
-#define PAUSE_MS          1000 /* while descriptors are short */
+#define PAUSE_MS          1000 /* while descriptors or space are short */
 #define RETRY_MS_MIN      1000
 #define RETRY_MS_MAX      600000
-/* A round that only removes tombstones reads the whole log. It waits this many times as long as the
- * round before it took, so that such rounds use little of the disk. */
-#define REMOVAL_PAUSE_FACTOR 10
+/* Room counts as at least this much, so that a few freed blocks start no new attempt. */
+#define LACKED_ROOM_BYTES_MIN ((uint64_t)1 << 20)
 
 static void wake(struct cleaner *c) REQUIRES(c->lock)
 {
@@ -65,7 +64,35 @@ static bool is_compacted(struct log *l)
     return compacted;
 }
 
-static void scan(struct cleaner *c, bool is_on)
+/* Space is short if the disk is three quarters full, and if cleaning might double what is left. A
+ * disk that other topics have filled therefore does not change when logs are cleaned. */
+static bool space_is_short(const struct log_dir *d, struct log **all, size_t count)
+{
+    uint64_t usable_bytes, dirty_bytes = 0;
+
+    if (count == 0 || atomic_load(&d->offline) != NULL || !log_space_is_low(d, &usable_bytes))
+        return false;
+    for (size_t i = 0; i < count && dirty_bytes <= usable_bytes; i++) {
+        struct log *l = all[i];
+
+        mutex_lock(&l->lock);
+        if (l->dir->budget == d->budget && cleanable_is_compacted(l))
+            dirty_bytes += cleanable_dirty_segment_bytes(l);
+        mutex_unlock(&l->lock);
+    }
+    return dirty_bytes > usable_bytes;
+}
+
+static struct due_options due_options_of(struct cleaner *c, struct log *l, int64_t backoff_ms)
+{
+    return (struct due_options){
+        .high_watermark = c->owner.high_watermark(c->owner.ctx, l),
+        .backoff_ms = backoff_ms,
+        .space_is_short = atomic_load(&c->is_short[l->dir->index]),
+    };
+}
+
+static void scan(struct cleaner *c, bool is_on, int64_t backoff_ms)
 {
     size_t count, due_count = 0;
     struct log **all = c->owner.all_logs(c->owner.ctx, &count);
@@ -73,11 +100,15 @@ static void scan(struct cleaner *c, bool is_on)
     struct cleaner_survey survey = {
         .uncleanable = xcalloc((size_t)c->owner.dir_count, sizeof *survey.uncleanable)};
 
+    for (int i = 0; i < c->owner.dir_count; i++)
+        atomic_store(&c->is_short[i], is_on && space_is_short(&c->owner.dirs[i], all, count));
     for (size_t i = 0; i < count; i++) {
-        bool is_wanted = is_on && !c->is_stopped && is_compacted(all[i]);
+        struct due_options options = {.high_watermark = -1};
         struct due d;
 
-        due_check(all[i], is_wanted ? c->owner.high_watermark(c->owner.ctx, all[i]) : -1, &d);
+        if (is_on && !c->is_stopped && is_compacted(all[i]))
+            options = due_options_of(c, all[i], backoff_ms);
+        due_check(all[i], &options, &d);
         add_to_survey(&survey, all[i], &d);
         if (d.is_due)
             due[due_count++] = (struct due_log){all[i], d.priority, i};
@@ -105,10 +136,11 @@ static void scan_job(struct job *j)
     mutex_lock(&c->scan_lock);
     mutex_lock(&c->lock);
     bool is_on = cleaner_is_on(c);
+    int64_t backoff_ms = c->config.backoff_ms;
 
     mutex_unlock(&c->lock);
     if (!c->is_stopped)
-        scan(c, is_on);
+        scan(c, is_on, backoff_ms);
     mutex_lock(&c->lock);
     c->is_scanning = false;
     c->scanned_ns = env_now_ns(c->env);
@@ -147,21 +179,22 @@ static void note_outcome(struct cleaner_slot *s, struct log *l, enum round_state
     const struct round_progress *p = round_progress(s->round);
     struct log_cleaning *c = &l->cleaning;
     uint64_t now = env_now_ns(l->env);
+    uint64_t room_bytes = p->lacked_space ? log_space_cleaner_room_bytes(l) : 0;
 
     mutex_lock(&l->lock);
     bool is_new = c->uncleanable_reason == NULL || c->uncleanable_offset != p->failed_offset;
 
     c->due_since_ns = 0;
+    c->lacked_room_bytes = p->lacked_space ? MAX(room_bytes, LACKED_ROOM_BYTES_MIN) : 0;
     c->retry_ns = after_ms(now, backoff_ms);
     if (state != ROUND_ABANDONED) {
         free(c->uncleanable_reason);
         c->uncleanable_reason = NULL;
     }
     if (state == ROUND_DONE) {
-        c->rounds++;
+        due_note_round(l, s->delay_ms, now);
         c->failures = 0;
         c->retry_ns = 0;
-        c->removal_round_ns = now + elapsed_ns(now, s->began_ns) * REMOVAL_PAUSE_FACTOR;
     } else if (state == ROUND_FAILED) {
         int64_t first_ms = MIN(MAX(backoff_ms, (int64_t)RETRY_MS_MIN), (int64_t)RETRY_MS_MAX);
 
@@ -193,14 +226,16 @@ static void end_round(struct cleaner_slot *s) REQUIRES(s->lock)
 }
 
 /* A scan that ran during the log's last round has queued it by what was true before that round. */
-static bool begin_round(struct cleaner_slot *s, struct log *l, struct round_options options)
-    REQUIRES(s->lock)
+static bool begin_round(struct cleaner_slot *s, struct log *l, struct round_options options,
+                        int64_t backoff_ms) REQUIRES(s->lock)
 {
-    const struct cleaner_owner *owner = &s->cleaner->owner;
+    struct due_options check = due_options_of(s->cleaner, l, backoff_ms);
     struct due d;
 
-    options.high_watermark = owner->high_watermark(owner->ctx, l);
-    due_check(l, options.high_watermark, &d);
+    check.begins_round = true;
+    due_check(l, &check, &d);
+    options.high_watermark = check.high_watermark;
+    s->delay_ms = d.delay_ms;
     if (d.is_due)
         s->round = round_new(l, &options);
     s->began_ns = env_now_ns(l->env);
@@ -242,7 +277,7 @@ static bool run_slice(struct cleaner_slot *s) REQUIRES(s->lock)
     struct cleaner_config config = c->config;
 
     mutex_unlock(&c->lock);
-    if (l == NULL || (s->round == NULL && !begin_round(s, l, options)))
+    if (l == NULL || (s->round == NULL && !begin_round(s, l, options, config.backoff_ms)))
         return false;
 
     double rate = config.io_bytes_per_second;
@@ -418,6 +453,7 @@ struct cleaner *cleaner_new(struct env *env, struct logger *logger, const struct
     c->config.backoff_ms = INT64_MAX;
     c->scanned_ns = env_now_ns(env);
     c->survey.uncleanable = xcalloc((size_t)o->dir_count + 1, sizeof *c->survey.uncleanable);
+    c->is_short = xcalloc((size_t)o->dir_count + 1, sizeof *c->is_short);
     c->scan_job.work = scan_job;
     c->wake_message.run = on_wake;
     c->stop_message.run = on_stop;
@@ -438,6 +474,7 @@ void cleaner_free(struct cleaner *c)
     mutex_deinit(&c->lock);
     mutex_deinit(&c->scan_lock);
     free(c->survey.uncleanable);
+    free((void *)c->is_short);
     free(c->queue);
     free(c);
 }
@@ -464,7 +501,9 @@ void cleaner_configure(struct cleaner *c, const struct cleaner_config *config)
 {
     double rate = config->io_bytes_per_second;
     struct cleaner_config valid = {
-        .threads = MIN(MAX(config->threads, (int64_t)0), (int64_t)CLEANER_THREADS_MAX),
+        .threads = config->is_paused
+                       ? 0
+                       : MIN(MAX(config->threads, (int64_t)0), (int64_t)CLEANER_THREADS_MAX),
         .backoff_ms = MAX(config->backoff_ms, (int64_t)BACKOFF_MS_MIN),
         .dedupe_buffer_bytes = MAX(config->dedupe_buffer_bytes, (int64_t)0),
         .io_buffer_bytes = MAX(config->io_buffer_bytes, (int64_t)0),
@@ -489,6 +528,14 @@ void cleaner_allow(struct cleaner *c, bool allowed)
         c->scan_wanted = true;
         wake(c);
     }
+    mutex_unlock(&c->lock);
+}
+
+void cleaner_scan_soon(struct cleaner *c)
+{
+    mutex_lock(&c->lock);
+    c->scan_wanted = true;
+    wake(c);
     mutex_unlock(&c->lock);
 }
 

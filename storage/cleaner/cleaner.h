@@ -24,6 +24,7 @@
 /* The log.cleaner.* keys. Values that make no sense are brought into range. */
 struct cleaner_config {
     int64_t threads; /* 0 if log.cleaner.enable is false */
+    bool is_paused;  /* log.cleanup.paused */
     int64_t backoff_ms;
     int64_t dedupe_buffer_bytes, io_buffer_bytes;
     double load_factor;
@@ -52,6 +53,8 @@ void cleaner_free(struct cleaner *c);
 /* A new rate limit applies at once, and the other values from the next round on. */
 void cleaner_configure(struct cleaner *c, const struct cleaner_config *config);
 void cleaner_allow(struct cleaner *c, bool allowed);
+/* Looks at all logs without waiting for log.cleaner.backoff.ms, because a disk is filling up. */
+void cleaner_scan_soon(struct cleaner *c);
 
 void cleaner_start(struct cleaner *c, struct loop *loop);
 /* Waits for the running slices, abandons their rounds, and posts its last message to the loop. The

@@ -17,6 +17,7 @@ struct cleaner_slot {
     struct mutex lock;   /* held while a slice runs */
     struct round *round; /* under that lock */
     uint64_t began_ns;
+    int64_t delay_ms; /* of struct due, when the round began */
 
     /* Under cleaner.lock. */
     struct log *log; /* a reference; NULL: the slot is free */
@@ -51,6 +52,8 @@ struct cleaner {
     struct cleaner_slot slots[CLEANER_THREADS_MAX];
     struct job scan_job;
     struct mutex scan_lock; /* held while a scan runs */
+    _Atomic bool
+        *is_short; /* for each log directory: due_options.space_is_short at the last scan */
     _Atomic bool is_stopped;
     _Atomic bool has_tiny_buffer, has_odd_load_factor; /* each has been logged */
 

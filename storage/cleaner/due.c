@@ -5,58 +5,174 @@
 #include "protocol/base/elapsed.h"
 
 #define NS_PER_MINUTE 60e9
+#define NS_PER_MS     1000000
+/* K14. A round also syncs about ten times, which counts as this many bytes. */
+#define ROUND_OVERHEAD_BYTES   ((uint64_t)1 << 20)
+#define LARGE_ROUND_PART       10
+#define CLEAN_BYTES_PER_SECOND ((uint64_t)4 << 20)
+#define OVERDUE_ROUNDS_MAX     32
+
+/* ---- what a round would read ---- */
 
 bool cleanable_is_compacted(const struct log *l)
 {
     return l->config.cleanup_compact && !l->closed && !l->stopping && log_offline_reason(l) == NULL;
 }
 
+/* A timestamp that is missing, or later than the segment's last append, says nothing of an age. */
+static bool is_plausible(const struct segment *s, int64_t timestamp_ms)
+{
+    return timestamp_ms >= 0 && timestamp_ms <= s->modified_ms;
+}
+
+/* When the segment came into this log. After a restart, its last append is the best estimate. */
+static int64_t arrival_ms(const struct segment *s)
+{
+    return MIN(s->created_ms, s->modified_ms);
+}
+
 /* By how much the segment's first batch is older than max.compaction.lag.ms, or 0. */
 static int64_t delay_of(const struct log *l, const struct segment *s, int64_t now_unix_ms)
 {
     int64_t lag_ms = l->config.max_compaction_lag_ms;
-    int64_t age_ms =
-        now_unix_ms - (s->first_timestamp_ms >= 0 ? s->first_timestamp_ms : s->created_ms);
+    int64_t age_ms = now_unix_ms - (is_plausible(s, s->first_timestamp_ms) ? s->first_timestamp_ms
+                                                                           : arrival_ms(s));
 
     return lag_ms > 0 && s->size_bytes > 0 && age_ms > lag_ms ? age_ms - lag_ms : 0;
 }
 
+static int64_t dirty_offsets_of(const struct log *l, const struct segment *s) REQUIRES(l->lock)
+{
+    return MAX(s->next_offset - MAX(s->base_offset, l->cleaning.stored.cleaned_offset), (int64_t)0);
+}
+
 static bool is_too_young(const struct log *l, const struct segment *s, int64_t now_unix_ms)
 {
-    int64_t youngest_ms = s->max_timestamp_ms >= 0 ? s->max_timestamp_ms : s->modified_ms;
+    int64_t youngest_ms =
+        is_plausible(s, s->max_timestamp_ms) ? s->max_timestamp_ms : s->modified_ms;
 
     return l->config.min_compaction_lag_ms > 0 &&
            now_unix_ms - youngest_ms < l->config.min_compaction_lag_ms;
 }
 
+static void add_segment(const struct log *l, const struct segment *s, int64_t now_unix_ms,
+                        struct cleanable *out) REQUIRES(l->lock)
+{
+    int64_t dirty_offsets = dirty_offsets_of(l, s);
+    uint64_t dirty_bytes = 0;
+
+    if (dirty_offsets > 0) {
+        double part = (double)dirty_offsets / (double)(s->next_offset - s->base_offset);
+        int64_t delay_ms = delay_of(l, s, now_unix_ms);
+
+        dirty_bytes = MAX((uint64_t)((double)s->size_bytes * part), (uint64_t)1);
+        out->delay_ms = MAX(out->delay_ms, delay_ms);
+        if (delay_ms > 0 && now_unix_ms - arrival_ms(s) > l->config.max_compaction_lag_ms)
+            out->has_waited = true;
+        if (s->base_offset < l->cleaning.stored.cleaned_offset)
+            out->is_unfinished = true;
+    }
+    out->dirty_offsets += (uint64_t)dirty_offsets;
+    out->dirty_bytes += dirty_bytes;
+    out->clean_bytes += s->size_bytes - MIN(dirty_bytes, s->size_bytes);
+    out->segment_count++;
+}
+
 void cleanable_find(const struct log *l, int64_t offset_max, int64_t now_unix_ms,
                     struct cleanable *out)
 {
-    int64_t cleaned = l->cleaning.stored.cleaned_offset;
-
     *out = (struct cleanable){.limit = l->segment_count > 0 ? l->segments[0]->base_offset : 0};
     for (int i = 0; i + 1 < l->segment_count && l->segments[i + 1]->base_offset <= offset_max;
          i++) {
         const struct segment *s = l->segments[i];
-        int64_t dirty_offsets = MAX(s->next_offset - MAX(s->base_offset, cleaned), (int64_t)0);
-        uint64_t dirty_bytes = 0;
 
-        if (dirty_offsets > 0) {
-            if (is_too_young(l, s, now_unix_ms))
-                break;
-
-            double part = (double)dirty_offsets / (double)(s->next_offset - s->base_offset);
-
-            dirty_bytes = MAX((uint64_t)((double)s->size_bytes * part), (uint64_t)1);
-            out->delay_ms = MAX(out->delay_ms, delay_of(l, s, now_unix_ms));
-            out->is_unfinished = out->is_unfinished || s->base_offset < cleaned;
-        }
-        out->dirty_offsets += (uint64_t)dirty_offsets;
-        out->dirty_bytes += dirty_bytes;
-        out->clean_bytes += s->size_bytes - MIN(dirty_bytes, s->size_bytes);
-        out->segment_count = i + 1;
+        out->ends_at_young_segment = dirty_offsets_of(l, s) > 0 && is_too_young(l, s, now_unix_ms);
+        if (out->ends_at_young_segment)
+            break;
+        add_segment(l, s, now_unix_ms, out);
         out->limit = l->segments[i + 1]->base_offset;
     }
+}
+
+uint64_t cleanable_dirty_segment_bytes(const struct log *l)
+{
+    uint64_t bytes = 0;
+
+    for (int i = 0; i < l->segment_count; i++)
+        bytes += dirty_offsets_of(l, l->segments[i]) > 0 ? l->segments[i]->size_bytes : 0;
+    return bytes;
+}
+
+/* ---- the pauses between rounds ---- */
+
+/* What one call of due_check() knows. */
+struct check {
+    struct due_options options;
+    int64_t stable_offset, now_unix_ms;
+    uint64_t now_ns;
+    bool disk_is_full;
+};
+
+static int64_t ms_since(uint64_t now_ns, uint64_t then_ns)
+{
+    return (int64_t)(elapsed_ns(now_ns, then_ns) / NS_PER_MS);
+}
+
+static bool is_large(const struct cleanable *part)
+{
+    return part->is_unfinished ||
+           part->dirty_bytes * LARGE_ROUND_PART >= part->clean_bytes + ROUND_OVERHEAD_BYTES;
+}
+
+static int64_t pause_ms(const struct check *k, const struct cleanable *part)
+{
+    return MAX(k->options.backoff_ms, (int64_t)(part->clean_bytes * 1000 / CLEAN_BYTES_PER_SECOND));
+}
+
+/* K14 */
+static bool may_start(const struct log *l, const struct check *k, const struct cleanable *part)
+    REQUIRES(l->lock)
+{
+    const struct log_cleaning *c = &l->cleaning;
+
+    return c->rounds == 0 || is_large(part) ||
+           ms_since(k->now_ns, c->round_ended_ns) >= pause_ms(k, part);
+}
+
+/* K15. In a replay, every record is overdue as soon as it is appended. */
+static bool lag_asks(const struct log *l, const struct check *k, const struct cleanable *part)
+    REQUIRES(l->lock)
+{
+    const struct log_cleaning *c = &l->cleaning;
+
+    if (part->delay_ms == 0)
+        return false;
+    return part->has_waited || is_large(part) || c->overdue_rounds == 0 ||
+           ms_since(k->now_ns, c->overdue_round_ns) >> (c->overdue_rounds - 1) >= pause_ms(k, part);
+}
+
+void due_note_round(struct log *l, int64_t delay_ms, uint64_t now_ns)
+{
+    struct log_cleaning *c = &l->cleaning;
+
+    c->rounds++;
+    c->round_ended_ns = now_ns;
+    if (delay_ms == 0)
+        return;
+    if (ms_since(now_ns, c->overdue_round_ns) / 2 > l->config.max_compaction_lag_ms)
+        c->overdue_rounds = 0;
+    c->overdue_rounds = MIN(c->overdue_rounds + 1, OVERDUE_ROUNDS_MAX);
+    c->overdue_round_ns = now_ns;
+}
+
+/* ---- the other reasons for a round ---- */
+
+/* While some space is left, a log with little to free is not worth the space that its copy takes.
+ */
+static bool space_asks(const struct check *k, const struct cleanable *part)
+{
+    return k->disk_is_full ||
+           (k->options.space_is_short && part->dirty_bytes * LARGE_ROUND_PART >= part->clean_bytes);
 }
 
 /* Whether the log has been below its cleaning target for delete.retention.ms. The removal offset
@@ -75,27 +191,83 @@ static bool has_trailed(struct log *l, uint64_t now_ns) REQUIRES(l->lock)
            elapsed_ns(now_ns, c->trailing_since_ns) >= ns_of_ms(l->config.delete_retention_ms);
 }
 
-static bool needs_roll(struct log *l, uint64_t now_ns, int64_t now_unix_ms) REQUIRES(l->lock)
+static bool can_remove_tombstones(const struct log_cleaning *c, int64_t now_unix_ms)
+{
+    return now_unix_ms >= c->stored.expiry_ms ||
+           (c->removal_offset > c->stored.held_offset && now_unix_ms >= c->stored.held_expiry_ms);
+}
+
+static double dirty_ratio_of(const struct cleanable *part)
+{
+    return part->dirty_bytes == 0
+               ? 0
+               : (double)part->dirty_bytes / (double)(part->dirty_bytes + part->clean_bytes);
+}
+
+static bool round_is_due(struct log *l, const struct check *k, const struct cleanable *part)
+    REQUIRES(l->lock)
+{
+    const struct log_cleaning *c = &l->cleaning;
+    bool trails = has_trailed(l, k->now_ns);
+
+    if (part->limit < c->stored.cleaned_offset || k->now_ns < c->retry_ns)
+        return false;
+    /* A round that has failed is tried again even if nothing else asks for it any more. */
+    if (c->uncleanable_reason != NULL)
+        return true;
+    if (!may_start(l, k, part))
+        return false;
+    if (part->limit > c->stored.cleaned_offset &&
+        (dirty_ratio_of(part) > l->config.min_cleanable_dirty_ratio || lag_asks(l, k, part) ||
+         part->is_unfinished || trails || space_asks(k, part)))
+        return true;
+    return can_remove_tombstones(c, k->now_unix_ms);
+}
+
+/* ---- rolling ---- */
+
+/* K16 */
+static bool may_roll(struct log *l, const struct check *k, const struct cleanable *part)
+    REQUIRES(l->lock)
+{
+    const struct log_cleaning *c = &l->cleaning;
+
+    if (part->segment_count + 1 < l->segment_count || k->now_ns < c->retry_ns)
+        return false;
+    /* A round that waits for a thread, or that runs, gains nothing from a roll now. */
+    if (!k->options.begins_round && round_is_due(l, k, part))
+        return false;
+    return k->disk_is_full || k->options.space_is_short || c->rolled_ns == 0 ||
+           ms_since(k->now_ns, c->rolled_ns) >= k->options.backoff_ms;
+}
+
+static bool needs_roll(struct log *l, const struct check *k) REQUIRES(l->lock)
 {
     const struct log_cleaning *c = &l->cleaning;
     const struct segment *s = log_active(l);
+    struct cleanable part;
 
     if (!cleanable_is_compacted(l) || s == NULL || s->size_bytes == 0)
         return false;
-    return delay_of(l, s, now_unix_ms) > 0 ||
-           (has_trailed(l, now_ns) && s->base_offset < c->trailed_offset &&
+    cleanable_find(l, k->stable_offset, k->now_unix_ms, &part);
+    if (!may_roll(l, k, &part))
+        return false;
+    add_segment(l, s, k->now_unix_ms, &part);
+    if (!may_start(l, k, &part))
+        return false;
+    return (delay_of(l, s, k->now_unix_ms) > 0 && lag_asks(l, k, &part)) || space_asks(k, &part) ||
+           (has_trailed(l, k->now_ns) && s->base_offset < c->trailed_offset &&
             s->next_offset >= c->trailed_offset);
 }
 
 /* Appends decide on a roll only when they come, so a quiet log is rolled from here. */
-static void roll(struct log *l)
+static void roll(struct log *l, const struct check *k)
 {
     struct errmsg why = {""};
 
     mutex_lock(&l->structure);
     mutex_lock(&l->lock);
-    int64_t unix_ms = env_unix_ms(l->env);
-    bool needed = needs_roll(l, env_now_ns(l->env), unix_ms);
+    bool needed = needs_roll(l, k);
 
     l->room_closed = needed;
     mutex_unlock(&l->lock);
@@ -107,79 +279,81 @@ static void roll(struct log *l)
         log_failed(l, e, &why);
         mutex_lock(&l->lock);
         l->room_closed = false;
+        l->cleaning.rolled_ns = k->now_ns;
         mutex_unlock(&l->lock);
     }
     mutex_unlock(&l->structure);
     log_kick(l);
 }
 
-static bool can_remove_tombstones(const struct log_cleaning *c, int64_t now_unix_ms)
+/* ---- the check ---- */
+
+static enum cleaning_obstacle obstacle_of(const struct log *l, const struct cleanable *part)
+    REQUIRES(l->lock)
 {
-    return now_unix_ms >= c->stored.expiry_ms ||
-           (c->removal_offset > c->stored.held_offset && now_unix_ms >= c->stored.held_expiry_ms);
+    if (part->segment_count + 1 >= l->segment_count)
+        return CLEANING_OBSTACLE_NONE;
+    return part->ends_at_young_segment ? CLEANING_OBSTACLE_MIN_LAG : CLEANING_OBSTACLE_UNSTABLE;
 }
 
-static bool round_is_due(struct log *l, const struct cleanable *part, double dirty_ratio,
-                         uint64_t now_ns, int64_t now_unix_ms) REQUIRES(l->lock)
-{
-    const struct log_cleaning *c = &l->cleaning;
-    bool trails = has_trailed(l, now_ns);
-
-    if (part->limit < c->stored.cleaned_offset)
-        return false;
-    if (part->limit > c->stored.cleaned_offset &&
-        (dirty_ratio > l->config.min_cleanable_dirty_ratio || part->delay_ms > 0 ||
-         part->is_unfinished || trails))
-        return true;
-    return now_ns >= c->removal_round_ns && can_remove_tombstones(c, now_unix_ms);
-}
-
-static void assess(struct log *l, int64_t stable_offset, uint64_t now_ns, int64_t now_unix_ms,
-                   struct due *out) REQUIRES(l->lock)
+static void assess(struct log *l, const struct check *k, struct due *out) REQUIRES(l->lock)
 {
     struct log_cleaning *c = &l->cleaning;
     struct cleanable part;
 
-    cleanable_find(l, stable_offset, now_unix_ms, &part);
+    cleanable_find(l, k->stable_offset, k->now_unix_ms, &part);
+    c->obstacle = obstacle_of(l, &part);
     out->dirty_bytes = part.dirty_bytes;
     out->delay_ms = part.delay_ms;
-    if (part.dirty_bytes > 0)
-        out->dirty_ratio = (double)part.dirty_bytes / (double)(part.dirty_bytes + part.clean_bytes);
+    out->dirty_ratio = dirty_ratio_of(&part);
     out->is_uncleanable = c->uncleanable_reason != NULL;
-    /* A round that has failed is tried again even if nothing else asks for it any more. */
-    out->is_due = (round_is_due(l, &part, out->dirty_ratio, now_ns, now_unix_ms) ||
-                   (out->is_uncleanable && part.limit >= c->stored.cleaned_offset)) &&
-                  now_ns >= c->retry_ns;
+    out->is_due = round_is_due(l, k, &part);
     if (!out->is_due || c->due_since_ns == 0)
-        c->due_since_ns = out->is_due ? now_ns : 0;
+        c->due_since_ns = out->is_due ? k->now_ns : 0;
     if (out->is_due)
         out->priority =
-            out->dirty_ratio + (double)elapsed_ns(now_ns, c->due_since_ns) / NS_PER_MINUTE;
+            out->dirty_ratio + (double)elapsed_ns(k->now_ns, c->due_since_ns) / NS_PER_MINUTE;
 }
 
-void due_check(struct log *l, int64_t high_watermark, struct due *out)
+/* A round that lacked space does not wait for its backoff once there is twice as much. */
+static void retry_if_room_has_grown(struct log *l, uint64_t lacked_room_bytes)
 {
-    uint64_t now_ns = env_now_ns(l->env);
-    int64_t now_unix_ms = env_unix_ms(l->env);
+    if (lacked_room_bytes == 0 || log_space_cleaner_room_bytes(l) / 2 < lacked_room_bytes)
+        return;
+    mutex_lock(&l->lock);
+    l->cleaning.retry_ns = 0;
+    mutex_unlock(&l->lock);
+}
+
+void due_check(struct log *l, const struct due_options *o, struct due *out)
+{
+    struct check k = {.options = *o, .disk_is_full = atomic_load(&l->dir->below_reserve)};
 
     mutex_lock(&l->lock);
     *out = (struct due){.is_compacted = cleanable_is_compacted(l)};
 
-    bool must_roll = high_watermark >= 0 && needs_roll(l, now_ns, now_unix_ms);
+    uint64_t lacked_room_bytes = l->cleaning.lacked_room_bytes;
 
+    if (!out->is_compacted || o->high_watermark < 0)
+        l->cleaning.obstacle = CLEANING_OBSTACLE_NONE;
     if (!out->is_compacted) {
         free(l->cleaning.uncleanable_reason);
         l->cleaning.uncleanable_reason = NULL;
     }
     mutex_unlock(&l->lock);
-    if (!out->is_compacted || high_watermark < 0)
+    if (!out->is_compacted || o->high_watermark < 0)
         return;
-    if (must_roll)
-        roll(l);
-
-    int64_t stable_offset = log_last_stable_offset(l, high_watermark);
-
+    retry_if_room_has_grown(l, lacked_room_bytes);
+    k.stable_offset = log_last_stable_offset(l, o->high_watermark);
+    k.now_ns = env_now_ns(l->env);
+    k.now_unix_ms = env_unix_ms(l->env);
     mutex_lock(&l->lock);
-    assess(l, stable_offset, env_now_ns(l->env), now_unix_ms, out);
+    bool must_roll = needs_roll(l, &k);
+
+    mutex_unlock(&l->lock);
+    if (must_roll)
+        roll(l, &k);
+    mutex_lock(&l->lock);
+    assess(l, &k, out);
     mutex_unlock(&l->lock);
 }

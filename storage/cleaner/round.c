@@ -14,6 +14,9 @@
 #define MERGED_BYTES_MAX ((uint64_t)3 << 29)
 /* What a step counts as at least, so that a slice over many tiny segments stays short. */
 #define STEP_BYTES_LEAST ((uint64_t)64 << 10)
+/* The inputs of a swap are freed in the background. If the next output does not fit meanwhile, the
+ * round pauses and tries again, this many times. */
+#define SPACE_WAITS_MAX 3
 
 struct input {
     struct segment *segment; /* a reference; NULL once the second pass is beyond it */
@@ -42,6 +45,7 @@ struct round {
     int64_t group_next_offset;
     int32_t group_leader_epoch; /* of the batch before the group */
     struct cleaned_segment output;
+    int space_waits_left;
 };
 
 struct round *round_new(struct log *l, const struct round_options *o)
@@ -139,6 +143,8 @@ static void take_inputs(struct round *r, struct log *l, struct cleanable *part) 
     f->removal_offset = l->cleaning.removal_offset;
     f->delete_retention_ms = MAX(l->config.delete_retention_ms, (int64_t)0);
     r->merged_bytes_max = MIN((uint64_t)l->config.segment_bytes, MERGED_BYTES_MAX);
+    r->merged_bytes_max =
+        MIN(r->merged_bytes_max, log_space_compacted_segment_bytes(l->dir->budget)); /* B5 */
     r->merged_entries_max = (uint64_t)l->config.segment_index_bytes / 12;
 }
 
@@ -344,7 +350,7 @@ static bool would_delay_retention(const struct log *l, const struct segment *fir
 static void form_group(struct round *r)
 {
     const struct segment *first = r->inputs[r->at].segment;
-    uint64_t bytes_max = MIN(r->merged_bytes_max, log_space_usable_bytes(r->log) / 2);
+    uint64_t bytes_max = MIN(r->merged_bytes_max, log_space_cleaner_room_bytes(r->log) / 2);
     uint64_t bytes = 0, entries = 0;
 
     r->group_next_offset = first->base_offset;
@@ -433,17 +439,30 @@ static enum err swap(struct round *r)
         e = cleaned_segment_swap(&r->output, r->inputs[r->group_end - 1].segment->base_offset,
                                  &r->progress.why);
     mutex_unlock(&l->structure);
+    if (e == ERR_NONE)
+        r->space_waits_left = SPACE_WAITS_MAX;
     return e;
+}
+
+/* The clock would remove the inputs within a second. Meanwhile the next outputs could fill a disk
+ * that is low on space. */
+static void free_inputs_soon(const struct log_dir *d)
+{
+    uint64_t usable_bytes;
+
+    if (log_space_is_low(d, &usable_bytes))
+        d->calls->remove_now(d->manager);
 }
 
 static enum err end_group(struct round *r)
 {
+    bool has_output = r->output.segment != NULL;
     const struct segment *result =
-        r->output.segment != NULL ? r->output.segment : r->inputs[r->group_first].segment;
+        has_output ? r->output.segment : r->inputs[r->group_first].segment;
     uint64_t output_bytes = result->size_bytes;
     enum err e = ERR_NONE;
 
-    if (r->output.segment != NULL) {
+    if (has_output) {
         e = cleaned_segment_finish(&r->output, &r->progress.why);
         if (e == ERR_NONE)
             e = swap(r);
@@ -455,6 +474,8 @@ static enum err end_group(struct round *r)
         r->progress.input_bytes += r->inputs[i].segment->size_bytes;
     release_inputs(r, r->group_first, r->group_end);
     r->group_first = r->group_end;
+    if (has_output)
+        free_inputs_soon(r->log->dir);
     return ERR_NONE;
 }
 
@@ -527,6 +548,18 @@ static enum err clean_step(struct round *r, uint64_t bytes)
 
 /* ---- slices ---- */
 
+static enum round_state state_without_space(struct round *r)
+{
+    if (r->group_first < r->group_end) {
+        restart_group(r);
+        r->group_end = r->group_first; /* it is formed again, for the room that there is then */
+        if (r->space_waits_left-- > 0)
+            return ROUND_WAITING;
+    }
+    r->progress.lacked_space = true;
+    return ROUND_FAILED;
+}
+
 static enum round_state state_after(struct round *r, enum err e)
 {
     switch (e) {
@@ -539,6 +572,7 @@ static enum round_state state_after(struct round *r, enum err e)
     case ERR_CLOSED:
         return ROUND_ABANDONED;
     case ERR_NO_SPACE:
+        return state_without_space(r);
     case ERR_TOO_LARGE:
     case ERR_INVALID_RECORD:
         return ROUND_FAILED;

@@ -28,7 +28,7 @@ struct round_options {
 
 enum round_state {
     ROUND_RUNNING,
-    ROUND_WAITING,   /* descriptors are short: go on after a pause */
+    ROUND_WAITING,   /* descriptors or space are short: go on after a pause */
     ROUND_DONE,      /* the new cleaned offset is stored */
     ROUND_ABANDONED, /* the log was truncated, closed, reconfigured or taken offline */
     ROUND_FAILED,    /* the partition is uncleanable for now; the log stays online */
@@ -42,6 +42,7 @@ struct round_progress {
     int64_t cleaned_offset; /* after ROUND_DONE */
     int64_t failed_offset;  /* after ROUND_FAILED, with the reason */
     struct errmsg why;
+    bool lacked_space; /* that is why it failed */
 };
 
 struct round;

@@ -25,6 +25,8 @@ static void tick_dir(struct log_dir *d)
     if (atomic_load(&d->offline) != NULL)
         return;
     is_short = log_space_tick(d);
+    if (log_space_is_dwindling(d))
+        cleaner_scan_soon(d->manager->cleaner);
 
     struct log **active = log_dir_active_logs(d, &count);
     int64_t most = d->manager->options.open_logs_max / d->manager->dir_count;
@@ -154,6 +156,19 @@ static void removal_job(struct job *j)
     env_pool_submit(m->env, JOB_LONG, &m->removal_job);
 }
 
+void log_manager_remove_now(struct log_manager *m)
+{
+    mutex_lock(&m->lock);
+    bool starts = !m->removing && !m->closing && !list_empty(&m->removals);
+
+    m->removing = m->removing || starts;
+    mutex_unlock(&m->lock);
+    if (starts) {
+        log_manager_ref(m);
+        env_pool_submit(m->env, JOB_LONG, &m->removal_job);
+    }
+}
+
 static bool take_starts_dirty(struct log_manager *m)
 {
     bool dirty = false;
@@ -231,8 +246,10 @@ static void maintain_job(struct job *j)
     /* While appends are refused, a shorter retention takes effect at once. */
     bool needs_space = atomic_exchange(&m->shared.needs_space, false);
 
-    if (needs_space)
+    if (needs_space) {
         hasten_removals(m);
+        cleaner_scan_soon(m->cleaner);
+    }
     if (!m->closing && (needs_space || now >= m->retention_due_ns)) {
         m->retention_due_ns = after_ms(now, m->options.retention_check_ms);
         retain(m, env_unix_ms(m->env));
@@ -272,13 +289,11 @@ static void on_pace_timer(struct loop_timer *t)
 static void on_timer(struct loop_timer *t)
 {
     struct log_manager *m = CONTAINER_OF(t, struct log_manager, timer);
-    bool tick, maintain, removing;
+    bool tick, maintain;
 
     mutex_lock(&m->lock);
     tick = !m->ticking && !m->closing;
     maintain = !m->maintaining && !m->closing;
-    removing = !m->removing && !m->closing && !list_empty(&m->removals);
-    m->removing = m->removing || removing;
     m->ticking = m->ticking || tick;
     m->maintaining = m->maintaining || maintain;
     mutex_unlock(&m->lock);
@@ -290,10 +305,7 @@ static void on_timer(struct loop_timer *t)
         log_manager_ref(m);
         env_pool_submit(m->env, JOB_LONG, &m->maintain_job);
     }
-    if (removing) {
-        log_manager_ref(m);
-        env_pool_submit(m->env, JOB_LONG, &m->removal_job);
-    }
+    log_manager_remove_now(m);
     for (int i = 0; i < m->dir_count; i++)
         log_dir_probe_if_stalled(&m->dirs[i]);
     set_pace_timer(m);

@@ -141,15 +141,22 @@ static uint64_t quorum_reserve_bytes(const struct log_manager *m)
     return atomic_load(m->options.quorum_reserve_bytes);
 }
 
+static uint64_t quorum_ballast_bytes(const struct log_manager *m)
+{
+    return m->options.quorum_ballast_bytes;
+}
+
 static const struct log_dir_calls calls = {
     .ref_manager = log_manager_ref,
     .unref_manager = log_manager_unref,
     .remove_later = log_manager_remove_later,
+    .remove_now = log_manager_remove_now,
     .request_sync = log_dir_request_sync,
     .lower_checkpoints = log_dir_lower_checkpoints,
     .end_life = log_dir_end_life,
     .reserve_bytes = reserve_bytes,
     .quorum_reserve_bytes = quorum_reserve_bytes,
+    .quorum_ballast_bytes = quorum_ballast_bytes,
 };
 
 void log_dir_init(struct log_dir *d, struct log_manager *m, int i, const char *path)

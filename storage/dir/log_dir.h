@@ -53,6 +53,8 @@ struct log_manager_options {
     /* What the quorum needs free on the file system of metadata.log.dir. It may change at any time,
      * and the reserve there grows to cover it. NULL: nothing. */
     const _Atomic uint64_t *quorum_reserve_bytes;
+    /* The size of the quorum's reserve file. The cleaner may borrow as much of that space (B4). */
+    uint64_t quorum_ballast_bytes;
     struct uuid incarnation;          /* of this process */
     struct log_config default_config; /* until log_configure(); it never compacts a log */
     /* The high watermark, for retention and for the checkpoint; pool thread. */

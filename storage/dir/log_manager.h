@@ -165,6 +165,8 @@ void log_dir_set_folder_aside(struct log_dir *d, const char *folder, const char 
                               int64_t delay_ms);
 /* The tree is removed by the clock, after `delay_ms`. */
 void log_manager_remove_later(struct log_manager *m, const char *path, int64_t delay_ms);
+/* Starts to remove the trees that are due, without waiting for the clock. No lock is held. */
+void log_manager_remove_now(struct log_manager *m);
 /* Out of the directory's lists of active and of waiting logs. */
 void log_leave_lists(struct log *l);
 /* "TOPIC-N" -> topic and partition; false for any other name. */

@@ -288,6 +288,8 @@ static bool must_roll(const struct log *l, const struct segment *s, const struct
         return false;
     return !segment_can_hold(s, record_batch_last_offset(b)) ||
            (int64_t)s->size_bytes + b->size_bytes > c->segment_bytes ||
+           (c->cleanup_compact && s->size_bytes + (uint64_t)b->size_bytes >
+                                      log_space_compacted_segment_bytes(l->dir->budget)) ||
            age_ms(s, b, now_unix_ms) > c->segment_ms - l->roll_jitter_ms ||
            index_count(&s->offsets) >= (uint64_t)c->segment_index_bytes / 8 ||
            index_count(&s->times) + 1 >= (uint64_t)c->segment_index_bytes / 12;

@@ -63,6 +63,7 @@ void log_cleaning_view(struct log *l, struct log_cleaning_view *out)
         .held_offset = c->stored.held_offset == INT64_MAX ? -1 : c->stored.held_offset,
         .rounds = c->rounds,
         .uncleanable_offset = c->uncleanable_reason != NULL ? c->uncleanable_offset : -1,
+        .obstacle = atomic_load(&l->dir->below_reserve) ? c->obstacle : CLEANING_OBSTACLE_NONE,
     };
     if (c->uncleanable_reason != NULL)
         errmsg_set(&out->uncleanable_reason, "%s", c->uncleanable_reason);

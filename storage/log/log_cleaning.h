@@ -35,6 +35,13 @@ void log_set_removal_offset(struct log *l, int64_t removal_offset);
  * stays below it for delete.retention.ms, it is rolled and cleaned whatever its dirty ratio. */
 void log_set_cleaning_target(struct log *l, int64_t cleaned_offset);
 
+/* Why the cleaner cannot reach the active segment. */
+enum cleaning_obstacle {
+    CLEANING_OBSTACLE_NONE,
+    CLEANING_OBSTACLE_MIN_LAG,  /* min.compaction.lag.ms */
+    CLEANING_OBSTACLE_UNSTABLE, /* an open transaction, or records above the high watermark */
+};
+
 struct log_cleaning_view {
     int64_t cleaned_offset, touched_offset, removal_offset;
     /* The lowest offset of a tombstone or marker that waits for the removal offset, or -1. */
@@ -43,6 +50,7 @@ struct log_cleaning_view {
     /* If the last round failed, the offset at which it did and the reason; otherwise -1 and "". */
     int64_t uncleanable_offset;
     struct errmsg uncleanable_reason;
+    enum cleaning_obstacle obstacle; /* set only while the log directory is full */
 };
 void log_cleaning_view(struct log *l, struct log_cleaning_view *out);
 

@@ -20,6 +20,7 @@
 #include "storage/format/leader_epoch.h"
 #include "storage/format/partition_files.h"
 #include "storage/log/log.h"
+#include "storage/log/log_cleaning.h"
 #include "storage/log/log_descriptors.h"
 #include "storage/log/log_space.h"
 #include "storage/log/log_write_back.h"
@@ -84,10 +85,15 @@ struct log_cleaning {
     int64_t rounds;
     int64_t trailed_offset; /* the target that the log has been below since trailing_since_ns */
     uint64_t trailing_since_ns;
-    uint64_t due_since_ns;     /* 0: no round is due */
-    uint64_t retry_ns;         /* no round starts before this time */
-    uint64_t removal_round_ns; /* no round that only removes tombstones starts before this time */
-    int failures;              /* rounds that have failed in a row */
+    uint64_t due_since_ns;      /* 0: no round is due */
+    uint64_t retry_ns;          /* no round starts before this time */
+    uint64_t round_ended_ns;    /* of the last round that was completed (K14) */
+    uint64_t overdue_round_ns;  /* the same, of the last one with overdue records (K15) */
+    int overdue_rounds;         /* how many of those have followed each other */
+    uint64_t rolled_ns;         /* when the cleaner last rolled the log (K16); 0: never */
+    uint64_t lacked_room_bytes; /* the room that was too little for the last round, or 0 */
+    enum cleaning_obstacle obstacle;
+    int failures; /* rounds that have failed in a row */
     int64_t uncleanable_offset;
     char *uncleanable_reason; /* NULL unless the last round failed */
 };
@@ -213,6 +219,7 @@ struct log_dir_calls {
     void (*ref_manager)(struct log_manager *m);
     void (*unref_manager)(struct log_manager *m);
     void (*remove_later)(struct log_manager *m, const char *path, int64_t delay_ms);
+    void (*remove_now)(struct log_manager *m);
     void (*request_sync)(struct log_dir *d, struct log *l, enum sync_need need);
     enum err (*lower_checkpoints)(struct log *l, struct errmsg *why);
     void (*end_life)(struct log_dir *d);
@@ -220,6 +227,8 @@ struct log_dir_calls {
     int64_t (*reserve_bytes)(const struct log_manager *m);
     /* What the metadata quorum needs free right now, or 0. */
     uint64_t (*quorum_reserve_bytes)(const struct log_manager *m);
+    /* How much of that the quorum can take from its own reserve file. */
+    uint64_t (*quorum_ballast_bytes)(const struct log_manager *m);
 };
 
 struct log_dir {
@@ -247,6 +256,7 @@ struct log_dir {
     _Atomic bool below_reserve;
     _Atomic bool crowded;         /* since the last tick a file could not be opened */
     _Atomic unsigned space_epoch; /* from 1; moves once a second while there is room */
+    uint64_t usable_mark_bytes;   /* of log_space_is_dwindling(), which only the tick calls */
     _Atomic int log_count;
     /* Folders made, deleted or set aside, and how many of these changes the disk has;
      * log_dir_sync_names(). */

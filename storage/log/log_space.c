@@ -12,8 +12,10 @@
 #define SMALL_FILES_BYTES (4 * BLOCK_BYTES)
 /* A full directory takes appends again when this much is free above the reserve. It is more than a
  * batch of the default maximum size, so that the state does not change every second. */
-#define RESUME_BYTES     (UINT64_C(2) << 20)
-#define WARN_INTERVAL_MS 60000
+#define RESUME_BYTES               (UINT64_C(2) << 20)
+#define WARN_INTERVAL_MS           60000
+#define LOW_SPACE_PART             4
+#define COMPACTED_SEGMENT_PART_MIN 64 /* B5 */
 
 /* ---- file systems ---- */
 
@@ -52,13 +54,15 @@ void log_space_open(struct log_dir *dirs, int dir_count, const struct log_dir *m
 
 /* ---- the reserve ---- */
 
-/* What the node itself may have to write while the disk is full. */
-static uint64_t own_need_bytes(const struct log_dir *d)
+/* What the node itself may have to write while the disk is full. The quorum's reserve file covers
+ * `ballast_bytes` of that. While that file is missing, the quorum's need includes its size. */
+static uint64_t own_need_bytes(const struct log_dir *d, uint64_t *ballast_bytes)
 {
     uint64_t bytes = 0;
 
     if (d->budget->holds_metadata)
         bytes = d->calls->quorum_reserve_bytes(d->manager);
+    *ballast_bytes = MIN(bytes, d->calls->quorum_ballast_bytes(d->manager));
     for (const struct log_dir *each = d->budget->first_dir; each != NULL;
          each = each->next_in_budget)
         bytes += SMALL_FILES_BYTES * (uint64_t)atomic_load(&each->log_count);
@@ -66,8 +70,10 @@ static uint64_t own_need_bytes(const struct log_dir *d)
 }
 
 struct space_reading {
-    uint64_t free_bytes, reserve_bytes;
-    uint64_t usable_bytes; /* free above the reserve */
+    uint64_t total_bytes, free_bytes, reserve_bytes;
+    uint64_t usable_bytes;       /* free above the reserve */
+    uint64_t loan_bytes;         /* the part of the reserve that the cleaner may borrow (B4) */
+    uint64_t cleaner_room_bytes; /* free above the rest of the reserve */
 };
 
 /* Returns false if the file system does not report its space. Nothing is refused then: a write
@@ -78,7 +84,7 @@ static bool read_space(const struct log_dir *d, struct space_reading *out)
     struct disk_space space;
     struct errmsg ignored;
 
-    *out = (struct space_reading){.usable_bytes = INT64_MAX};
+    *out = (struct space_reading){.usable_bytes = INT64_MAX, .cleaner_room_bytes = INT64_MAX};
     if (disk_space(d->env, d->path, &space, &ignored) != ERR_NONE || space.total_bytes == 0)
         return false;
 
@@ -88,18 +94,35 @@ static bool read_space(const struct log_dir *d, struct space_reading *out)
 
     /* The need is read after the free space: the quorum raises it before it releases its reserve
      * file, so records never get that file's bytes. */
-    out->reserve_bytes = MAX(reserve, MIN(own_need_bytes(d), space.total_bytes / 2));
+    uint64_t ballast_bytes, need = own_need_bytes(d, &ballast_bytes);
+
+    out->reserve_bytes = MAX(reserve, MIN(need, space.total_bytes / 2));
+
+    uint64_t kept = MIN(need - ballast_bytes, out->reserve_bytes);
+
+    out->loan_bytes = out->reserve_bytes - kept;
+    out->cleaner_room_bytes = space.free_bytes - MIN(space.free_bytes, kept);
+    out->total_bytes = space.total_bytes;
     out->free_bytes = space.free_bytes;
     out->usable_bytes = space.free_bytes - MIN(space.free_bytes, out->reserve_bytes);
     return true;
 }
 
-uint64_t log_space_usable_bytes(const struct log *l)
+uint64_t log_space_cleaner_room_bytes(const struct log *l)
 {
     struct space_reading space;
 
     (void)read_space(l->dir, &space);
-    return space.usable_bytes;
+    return space.cleaner_room_bytes;
+}
+
+bool log_space_is_low(const struct log_dir *d, uint64_t *usable_bytes)
+{
+    struct space_reading space;
+
+    (void)read_space(d, &space);
+    *usable_bytes = space.usable_bytes;
+    return space.usable_bytes < space.total_bytes / LOW_SPACE_PART;
 }
 
 /* ---- claims ---- */
@@ -187,6 +210,23 @@ enum err log_space_claim(struct log *l, uint64_t allocated_end, uint64_t needed_
     return ERR_NONE;
 }
 
+enum err log_space_claim_for_cleaner(struct log *l, uint64_t allocated_end, uint64_t needed_end,
+                                     struct space_claim *out, struct errmsg *why)
+{
+    uint64_t needed = block_ceiling(needed_end) - block_ceiling(allocated_end);
+    /* As in register_claim(), the claim is registered before the free space is read. */
+    uint64_t others = atomic_fetch_add(&l->dir->budget->claimed_bytes, needed);
+
+    *out = (struct space_claim){.end = needed_end, .claimed_bytes = needed};
+    if (needed == 0 || others + needed <= log_space_cleaner_room_bytes(l))
+        return ERR_NONE;
+    log_space_end_claim(l, out);
+    errmsg_set(why,
+               "the cleaned copy of a segment does not fit on the disk, even with what the cleaner "
+               "may borrow of log.dir.reserve.bytes; enlarge the volume, or free space on it");
+    return ERR_NO_SPACE;
+}
+
 void log_space_end_claim(struct log *l, const struct space_claim *c)
 {
     atomic_fetch_sub(&l->dir->budget->claimed_bytes, c->claimed_bytes);
@@ -260,12 +300,26 @@ void log_space_refuse(struct log *l, uint64_t bytes)
     }
 }
 
+bool log_space_is_dwindling(struct log_dir *d)
+{
+    uint64_t usable_bytes;
+    bool dwindles =
+        log_space_is_low(d, &usable_bytes) && usable_bytes < d->usable_mark_bytes / 4 * 3;
+
+    if (dwindles || usable_bytes > d->usable_mark_bytes)
+        d->usable_mark_bytes = usable_bytes;
+    return dwindles;
+}
+
 bool log_space_tick(struct log_dir *d)
 {
     struct space_reading space;
     bool known = read_space(d, &space);
     uint64_t preallocated = atomic_load(&d->budget->preallocated_bytes);
 
+    /* B5. An eighth is left for the indexes, and for the small files that use the reserve. */
+    atomic_store(&d->budget->compacted_segment_bytes,
+                 MAX(space.loan_bytes / 8 * 7, space.total_bytes / COMPACTED_SEGMENT_PART_MIN));
     /* If releasing the preallocation is enough to restore the reserve, nothing is refused (B3). */
     if (known && space.free_bytes + preallocated <= space.reserve_bytes)
         set_full(d, &space);

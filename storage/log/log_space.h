@@ -6,10 +6,16 @@
  *
  * Invariants
  *  B1  A claim is granted only if the reserve stays free after it and after all claims in progress.
+ *      B4 is the one exception.
  *  B2  Preallocation is granted only while the sum over all logs of the file system stays within
  *      log_space_preallocation_max().
  *  B3  Before an append is refused for lack of space, all logs of the file system release their
  *      preallocation and the claim is tried again.
+ *  B4  The cleaner may borrow from the reserve for the copy of a segment, which then replaces that
+ *      segment. It leaves what the node needs for its own files. The quorum's reserve file counts
+ *      towards that, because the quorum deletes it when it lacks space.
+ *  B5  A segment of a compacted log grows no larger than what the cleaner may borrow, so that it
+ * can be cleaned on a full disk. That limit is never less than 1/64 of the file system.
  *
  * Thread: pool threads. The budget has no lock, so that a slow statvfs delays only its caller.
  */
@@ -30,7 +36,15 @@ struct space_budget {
     _Atomic int reclaims;                /* in progress; no preallocation is granted meanwhile */
     _Atomic bool refused;                /* an append was refused since the last tick */
     _Atomic uint64_t warn_after_ns;      /* limits the warnings about batches that do not fit */
+    _Atomic uint64_t compacted_segment_bytes; /* the limit of B5; 0: it is not known */
 };
+
+static inline uint64_t log_space_compacted_segment_bytes(const struct space_budget *b)
+{
+    uint64_t bytes = atomic_load_explicit(&b->compacted_segment_bytes, memory_order_relaxed);
+
+    return bytes > 0 ? bytes : UINT64_MAX;
+}
 
 struct space_claim {
     uint64_t end;           /* the file may be allocated up to here */
@@ -53,9 +67,15 @@ void log_space_open(struct log_dir *dirs, int dir_count, const struct log_dir *m
  * preallocation. */
 MUST_USE enum err log_space_claim(struct log *l, uint64_t allocated_end, uint64_t needed_end,
                                   uint64_t wanted_end, struct space_claim *out, struct errmsg *why);
+/* The same for a file that the cleaner writes (B4). */
+MUST_USE enum err log_space_claim_for_cleaner(struct log *l, uint64_t allocated_end,
+                                              uint64_t needed_end, struct space_claim *out,
+                                              struct errmsg *why);
 void log_space_end_claim(struct log *l, const struct space_claim *c);
-/* The free bytes above the reserve of the log's file system. */
-uint64_t log_space_usable_bytes(const struct log *l);
+/* The free bytes that the cleaner may use on the log's file system. */
+uint64_t log_space_cleaner_room_bytes(const struct log *l);
+/* Whether less than a quarter of the file system is left for records, and how many bytes. */
+bool log_space_is_low(const struct log_dir *d, uint64_t *usable_bytes);
 /* The log now has at most `bytes` of preallocation. Under `structure`. */
 void log_space_lower_preallocation(struct log *l, uint64_t bytes);
 
@@ -66,6 +86,9 @@ void log_space_reclaim(struct log *l, void (*release)(struct log *l), void (*ret
  */
 void log_space_refuse(struct log *l, uint64_t bytes);
 
+/* Once a second: whether space is low, and has shrunk by a quarter since this last returned true.
+ */
+bool log_space_is_dwindling(struct log_dir *d);
 /* Once a second: decides whether the directory is full. Returns true if its logs must release
  * their preallocation. */
 bool log_space_tick(struct log_dir *d);

@@ -26,6 +26,12 @@ void cleaning_findings(struct replica *r, struct text *out)
     if (cleaning.uncleanable_offset >= 0)
         text_add(out, "cannot be cleaned at offset %" PRId64 ": %s", cleaning.uncleanable_offset,
                  cleaning.uncleanable_reason.text);
+    else if (cleaning.obstacle == CLEANING_OBSTACLE_MIN_LAG)
+        text_add(out, "the disk is full, and min.compaction.lag.ms keeps records from being "
+                      "cleaned; lower it, or free space on the disk");
+    else if (cleaning.obstacle == CLEANING_OBSTACLE_UNSTABLE)
+        text_add(out, "the disk is full, and an open transaction or a replica that lags keeps "
+                      "records from being cleaned; free space on the disk or enlarge it");
     if (replica_review_removal(r, &removal) && removal.holder_count > 0)
         add_holders(&removal, out);
 }

@@ -5,6 +5,7 @@
     apart     one node whose metadata.log.dir is on another disk
     foreign   one node whose volume another program fills while the node is down
     cluster   three nodes, each on a volume of its own, with replication factor 3
+    compacted as cluster, and compaction frees the space (only with --only)
 
 On the full disk, commits, joins and restarts must work. Each of DeleteRecords, a shorter retention
 and the deletion of a topic must let writing resume. The script runs in its own mount namespace.
@@ -24,7 +25,7 @@ from concurrent.futures import ThreadPoolExecutor
 from tests.support.harness import broker as brokers
 from tests.support.harness import group_wire as groups
 from tests.support.harness import kafka_wire as wire
-from tests.support.harness import loop_fs
+from tests.support.harness import keyed, loop_fs
 from tests.support.harness.cluster import Cluster, patiently
 
 MIB = 1 << 20
@@ -56,10 +57,10 @@ def volume(kind):
             subprocess.run(["umount", "-l", path], check=True)
 
 
-def set_retention(conn, topic, milliseconds):
+def set_config(conn, topic, key, value):
     """Returns the error code."""
     w = wire.Writer(True).count(1).i8(TOPIC_RESOURCE).string(topic)
-    w.count(1).string("retention.ms").i8(0).string(str(milliseconds)).tags().tags()
+    w.count(1).string(key).i8(0).string(value).tags().tags()
     r = conn.call(wire.INCREMENTAL_ALTER_CONFIGS, 1, w.boolean(False).tags().bytes())
     r.i32()
     r.count()
@@ -85,26 +86,26 @@ class Scenario:
             out.setdefault(p.leader, []).append(index)
         return out
 
-    def write_round(self, topic):
+    def write_round(self, topic, batch=BATCH):
         """Sends one batch to each partition, with acks=1. Returns the error codes."""
         errors = []
         for node, partitions in self.by_leader(topic).items():
             if node < 0:
                 errors.append(5)  # LEADER_NOT_AVAILABLE
                 continue
-            body = wire.produce_body([(topic, [(p, BATCH) for p in partitions])], acks=1)
+            body = wire.produce_body([(topic, [(p, batch) for p in partitions])], acks=1)
             with self.cluster.nodes[node].connect() as conn:
                 errors += [a.error for a in wire.read_produce(conn.call(wire.PRODUCE, 9, body), 9)]
         return errors
 
-    def fill(self, topic):
+    def fill(self, topic, batch=BATCH):
         # 5 % without the metadata; with it, the quorum needs 24 MiB.
         least, most = (6, 9) if self.name == "apart" else (20, 28)
         free = []
 
         def is_full():
             """every leader refuses appends, and the followers have copied what it took"""
-            refused = set(self.write_round(topic)) == {STORAGE_ERROR}
+            refused = set(self.write_round(topic, batch)) == {STORAGE_ERROR}
             free[:] = [shutil.disk_usage(v).free / MIB for v in self.volumes]
             return refused and max(free) <= most
 
@@ -193,12 +194,56 @@ class Scenario:
         self.shorten_retention("first")
 
     def shorten_retention(self, topic):
-        error = self.cluster.ask(lambda conn: set_retention(conn, topic, 1))
+        error = self.cluster.ask(lambda conn: set_config(conn, topic, "retention.ms", "1"))
         self.check(error == 0, f"a shorter retention: error {error}")
         self.resumes("a shorter retention")
 
+    def update(self, topic, key, value):
+        """Writes the record to each partition, with acks=all, and tries again while that is refused."""
+        batch, left = wire.encode_batch([(key, value, ())]), set(range(PARTITIONS))
+
+        def is_written():
+            """the record in each partition"""
+            for node, partitions in self.by_leader(topic).items():
+                if node > 0 and left & set(partitions):
+                    body = wire.produce_body([(topic, [(p, batch) for p in partitions if p in left])], acks=-1)
+                    with self.cluster.nodes[node].connect() as conn:
+                        answers = wire.read_produce(conn.call(wire.PRODUCE, 9, body), 9)
+                    left.difference_update(a.index for a in answers if not a.error)
+            return not left
+        patiently(is_written, PATIENCE_S, pause=0.1)
+
+    def compact(self):
+        self.cluster.create("table", PARTITIONS, 3, {"min.insync.replicas": "2"})
+        self.create("probe")
+        self.fill("table", wire.encode_batch([(b"0", b"x" * 200000, ())]))
+        for node in self.cluster.nodes:
+            self.cluster.kill(node)
+        self.cluster.start()
+        error = self.cluster.ask(lambda conn: set_config(conn, "table", "cleanup.policy", "compact,delete"))
+        self.check(error == 0, f"a new policy after a restart on the full disk: error {error}")
+        self.resumes("the change to compact,delete")
+
+        # The live records take 60 of about 80 MiB, so the dirty ratio stays below its default.
+        values = {}
+        for i in range(60):
+            key = b"%d" % (i % 26)
+            values[key] = b"%08d" % i * 25000
+            self.update("table", key, values[key])
+        self.cluster.wait_in_sync(["table"])
+        for node, broker in self.cluster.nodes.items():
+            def has_all(broker=broker):
+                """the last value of each key"""
+                with broker.connect() as conn:
+                    return all(keyed.last_values(keyed.read_log(conn, "table", p)) == values for p in range(PARTITIONS))
+            self.check(patiently(has_all, PATIENCE_S), f"node {node} has the last values of 144 MB of updates")
+        self.groups_work("after compaction", 3)
+
     def run(self):
         self.cluster.start()
+        if self.name == "compacted":
+            self.compact()
+            return
         for topic in ("probe", "first", "second", "third"):
             self.create(topic)
         if self.name == "foreign":
@@ -223,7 +268,7 @@ class Scenario:
 
 def run(name, fluxmq):
     with contextlib.ExitStack() as stack:
-        count = 3 if name == "cluster" else 1
+        count = 3 if name in ("cluster", "compacted") else 1
         volumes = [stack.enter_context(volume(name)) for _ in range(count)]
         dirs = ("a", "b") if name == "tmpfs" else ("a",)
         cluster = stack.enter_context(Cluster(
@@ -246,7 +291,7 @@ def main():
     names = ["tmpfs", "ext4", "apart", "foreign", "cluster"]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
     parser.add_argument("--fluxmq", required=True, help="the binary")
-    parser.add_argument("--only", choices=names, help="one of the scenarios")
+    parser.add_argument("--only", choices=[*names, "compacted"], help="one of the scenarios")
     options = parser.parse_args()
     if IN_NAMESPACE not in os.environ:
         unshare = ["unshare", "-m" if os.geteuid() == 0 else "-rm"]

@@ -280,7 +280,8 @@ static bool allocate(struct handle *h, uint64_t end)
     if (!inode_allocate(h->inode, end))
         return false;
     if (h->inode->is_segment && h->inode->allocated > before)
-        small_disk_check_reserve(&disk_of(h->base.env)->small, h->path);
+        small_disk_check_reserve(&disk_of(h->base.env)->small, h->path,
+                                 h->inode->allocated - before);
     return true;
 }
 

@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "storage/dir/log_manager.h"
-#include "tests/support/c/log_fixture.h"
+#include "tests/support/c/cleaner_fixture.h"
 
 #define MIB         (UINT64_C(1) << 20)
 #define LOG_COUNT   8
@@ -22,6 +22,7 @@ struct fixture {
     char second_dir[512];
     struct log *logs[LOG_COUNT]; /* in both directories; base.log is one of them */
     uint64_t total_bytes, foreign_bytes;
+    uint64_t least_free_bytes; /* that the node has seen */
 };
 
 struct walk {
@@ -71,6 +72,7 @@ static enum err small_disk(struct env *env, const char *path, struct disk_space 
     (void)path;
     (void)why;
     *out = (struct disk_space){.total_bytes = f->total_bytes, .free_bytes = free_bytes(f)};
+    f->least_free_bytes = MIN(f->least_free_bytes, out->free_bytes);
     return ERR_NONE;
 }
 
@@ -113,7 +115,7 @@ static int setup(void **state)
     b->config.segment_bytes = 1 << 30;
     b->reserve_bytes = RESERVE;
     b->t.disk.space = small_disk;
-    f->total_bytes = 32 * MIB;
+    f->total_bytes = f->least_free_bytes = 32 * MIB;
     open_logs(f);
     *state = f;
     return 0;
@@ -327,6 +329,146 @@ static void recovery_releases_preallocation(void **state)
     assert_in_range(allocated_bytes(f), record_bytes, record_bytes + 8192);
 }
 
+/* ---- compacted logs (B4, B5) ---- */
+
+static void set_policy(struct fixture *f, bool compact)
+{
+    f->base.config.cleanup_compact = compact;
+    f->base.config.min_cleanable_dirty_ratio = 0.5;
+    for (int i = 0; i < LOG_COUNT; i++)
+        log_configure(f->logs[i], &f->base.config);
+    pass_seconds(f, 1);
+}
+
+static void enable_cleaner(struct fixture *f, int64_t backoff_ms)
+{
+    struct cleaner_config config = {.threads = 1,
+                                    .backoff_ms = backoff_ms,
+                                    .dedupe_buffer_bytes = MIB,
+                                    .load_factor = 0.9,
+                                    .io_bytes_per_second = -1};
+
+    log_manager_configure_cleaner(f->base.manager, &config);
+    log_manager_allow_cleaning(f->base.manager, true);
+    pass_seconds(f, 1);
+}
+
+static enum err update(struct fixture *f, int log, int key)
+{
+    static char record[BATCH_BYTES];
+    int key_size = snprintf(record, sizeof record, "%d=", key);
+    struct batch_spec spec = {.timestamp_ms = f->base.t.unix_ms};
+
+    memset(record + key_size, 'v', sizeof record - 1 - (size_t)key_size);
+    f->base.log = f->logs[log];
+    return log_fixture_append_buf(&f->base, cleaner_fixture_batch(record, &spec), 0, NULL);
+}
+
+/* Updates `keys` keys in each of the first `logs` logs, until the disk is full. */
+static void fill_with_updates(struct fixture *f, int logs, int keys)
+{
+    for (int i = 0; update(f, i % logs, i / logs % keys) == ERR_NONE; i++)
+        assert_in_range(i, 0, f->total_bytes / BATCH_BYTES);
+    assert_true(is_full(f, 0) || is_full(f, 1));
+}
+
+static void assert_writes_resume(struct fixture *f)
+{
+    pass_seconds(f, 12);
+    for (int i = 0; i < LOG_COUNT; i++)
+        assert_false(is_full(f, i));
+    assert_int_equal(update(f, 0, 0), ERR_NONE);
+}
+
+/* The live records take 18 of 24 MiB, so the dirty ratio never reaches 0.5 again. The cleaner's own
+ * timer is too slow to help. */
+static void full_disk_is_compacted_although_most_records_are_live(void **state)
+{
+    struct fixture *f = *state;
+
+    set_policy(f, true);
+    enable_cleaner(f, 600000);
+    for (int i = 0; i < 3; i++) {
+        fill_with_updates(f, 1, 190);
+        assert_writes_resume(f);
+    }
+}
+
+static void full_disk_is_compacted_after_a_change_of_the_policy(void **state)
+{
+    struct fixture *f = *state;
+
+    enable_cleaner(f, 600000);
+    fill_with_updates(f, LOG_COUNT, 20);
+    set_policy(f, true);
+    assert_writes_resume(f);
+}
+
+static void logs_are_compacted_before_the_disk_is_full(void **state)
+{
+    struct fixture *f = *state;
+
+    set_policy(f, true);
+    enable_cleaner(f, 600000);
+    for (int i = 0; i < 600; i++) {
+        assert_int_equal(update(f, i % LOG_COUNT, i / LOG_COUNT % 10), ERR_NONE);
+        pass_seconds(f, i % 10 == 0);
+    }
+}
+
+static void disk_that_others_have_nearly_filled_starts_no_round(void **state)
+{
+    struct fixture *f = *state;
+
+    f->foreign_bytes = 20 * MIB;
+    set_policy(f, true);
+    enable_cleaner(f, 1000);
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(update(f, 0, 0), ERR_NONE);
+    pass_seconds(f, 3);
+    assert_int_equal(log_cleaned_offset(f->logs[0]), 0);
+}
+
+/* The copy needs 6 MB. The cleaner may borrow 4 MiB, which the quorum's reserve file covers. */
+static void cleaner_leaves_the_quorum_its_space_and_says_what_to_do(void **state)
+{
+    struct fixture *f = *state;
+    static const _Atomic uint64_t quorum_bytes = 12 * MIB;
+    struct log_cleaning_view view;
+
+    f->base.manager->options.quorum_reserve_bytes = &quorum_bytes;
+    f->base.manager->options.quorum_ballast_bytes = 4 * MIB;
+    enable_cleaner(f, 600000);
+    fill_with_updates(f, 1, 60);
+    set_policy(f, true);
+    pass_seconds(f, 5);
+    assert_in_range(f->least_free_bytes, 8 * MIB, 9 * MIB);
+    log_cleaning_view(f->logs[0], &view);
+    assert_non_null(strstr(view.uncleanable_reason.text, "enlarge the volume"));
+
+    /* With more room, the round does not wait for its backoff. */
+    f->base.manager->options.quorum_ballast_bytes = 10 * MIB;
+    assert_writes_resume(f);
+}
+
+static void full_disk_names_what_keeps_the_cleaner_away(void **state)
+{
+    struct fixture *f = *state;
+    struct log_cleaning_view view;
+
+    f->base.config.min_compaction_lag_ms = 600000;
+    set_policy(f, true);
+    enable_cleaner(f, 600000);
+    fill_with_updates(f, 1, 10);
+    pass_seconds(f, 3);
+    log_cleaning_view(f->logs[0], &view);
+    assert_int_equal(view.obstacle, CLEANING_OBSTACLE_MIN_LAG);
+    f->base.high_watermark = 0;
+    pass_seconds(f, 3);
+    log_cleaning_view(f->logs[0], &view);
+    assert_int_equal(view.obstacle, CLEANING_OBSTACLE_UNSTABLE);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -343,6 +485,12 @@ int main(void)
         TEST(full_disk_removes_a_deleted_partition_at_once),
         TEST(truncation_by_copy_stays_out_of_the_reserve),
         TEST(recovery_releases_preallocation),
+        TEST(full_disk_is_compacted_although_most_records_are_live),
+        TEST(full_disk_is_compacted_after_a_change_of_the_policy),
+        TEST(logs_are_compacted_before_the_disk_is_full),
+        TEST(disk_that_others_have_nearly_filled_starts_no_round),
+        TEST(cleaner_leaves_the_quorum_its_space_and_says_what_to_do),
+        TEST(full_disk_names_what_keeps_the_cleaner_away),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
