@@ -570,8 +570,11 @@ static void ask_node(struct gathering *g, struct cli_client *witness, struct sta
     if (r == NULL)
         n->silence = arena_printf(&g->a, "%s", g->why.text);
     check_address(g, n, members.node_id);
-    if (r != NULL && !n->wrong_address)
+    if (r != NULL && !n->wrong_address) {
         take_certificates(g, n->id, &members);
+        if (own_tag_find(r->unknown_tags, OWN_TAG_CLEANUP_PAUSED) != NULL)
+            g->s.cleanup_is_paused = true;
+    }
     for (int32_t i = 0; r != NULL && !n->wrong_address && i < r->results.n; i++)
         take_directory(g, n->id, &r->results.v[i]);
     if (r != NULL && !n->wrong_address)

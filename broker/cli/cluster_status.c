@@ -521,9 +521,12 @@ static void print_troubles(const struct cluster_status *s, int limit, struct tex
 
 static void print_cleaning(const struct cluster_status *s, int limit, struct text *t)
 {
-    if (s->cleaning_count == 0 && !s->below_cleaning_level)
+    if (s->cleaning_count == 0 && !s->below_cleaning_level && !s->cleanup_is_paused)
         return;
     text_add(t, "compaction:\n");
+    if (s->cleanup_is_paused)
+        text_add(t, "  log.cleanup.paused is true, so retention and compaction free no disk space; "
+                    "remove the setting when the topics' configs are right\n");
     if (s->below_cleaning_level)
         text_add(
             t,
@@ -853,6 +856,7 @@ void status_print_json(const struct cluster_status *s, int limit, struct text *o
     print_json_transactions(s, limit, out);
     print_json_troubles("compaction", s->cleaning, MIN(s->cleaning_count, limit), out);
     text_add(out, ",\"compaction_needs_upgrade\":%s", s->below_cleaning_level ? "true" : "false");
+    text_add(out, ",\"cleanup_paused\":%s", s->cleanup_is_paused ? "true" : "false");
     print_json_certificates(s, out);
     text_add(out, "}\n");
 }

@@ -106,6 +106,9 @@ struct cluster_status {
     /* A compacted topic exists, and fluxmq.version is too low for cleaning. The cluster still
      * counts as well, because a rolling upgrade waits for that before it raises the level. */
     bool below_cleaning_level;
+    /* log.cleanup.paused is true on a node. That is a step of a restore, so it counts as well too.
+     */
+    bool cleanup_is_paused;
     /* The oldest first. They end by their timeouts, so the cluster still counts as well. */
     struct status_transaction *transactions;
     int32_t transaction_count;

@@ -265,10 +265,11 @@ void config_topic_settings(const struct config *c, const struct image *i, struct
 
 void config_cleaner(const struct config *c, const struct image *i, struct cleaner_config *out)
 {
-    bool enabled = is_true(c, i, "log.cleaner.enable") && !is_true(c, i, "log.cleanup.paused");
+    bool enabled = is_true(c, i, "log.cleaner.enable");
 
     *out = (struct cleaner_config){
         .threads = enabled ? config_number(c, i, "log.cleaner.threads") : 0,
+        .is_paused = is_true(c, i, "log.cleanup.paused"),
         .backoff_ms = config_number(c, i, "log.cleaner.backoff.ms"),
         .dedupe_buffer_bytes = config_number(c, i, "log.cleaner.dedupe.buffer.size"),
         .io_buffer_bytes = config_number(c, i, "log.cleaner.io.buffer.size"),

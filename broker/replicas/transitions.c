@@ -412,7 +412,7 @@ static void carry_out(struct node *n, const struct transition *x)
         set_throttles(n, x->after);
         config_cleaner(n->config, x->after, &cleaner);
         log_manager_configure_cleaner(n->logs, &cleaner);
-        if (str_eq_nocase(config_value(n->config, x->after, "log.cleanup.paused"), "true"))
+        if (cleaner.is_paused)
             log_warn(n->logger, "node",
                      "log.cleanup.paused is true, so retention and compaction free no disk space. "
                      "Remove the setting when the topics' configs are right (see "

@@ -21,6 +21,8 @@ enum own_tag {
     OWN_TAG_LOG_DIR_STATE = 28011,
     OWN_TAG_SUM = 28012,
     OWN_TAG_AS_OF = 28013,
+    OWN_TAG_CLEANUP_PAUSED =
+        28014, /* DescribeLogDirs, without a value: log.cleanup.paused is true */
     OWN_TAG_MEMBERS = 28020,
     OWN_TAG_TRAFFIC = 28021, /* DescribeCluster: broker/handlers/cluster/traffic.h */
     OWN_TAG_METRICS = 28022, /* DescribeCluster: broker/handlers/cluster/scrape.h */

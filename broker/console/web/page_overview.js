@@ -32,6 +32,7 @@ function reasons(s) {
     ...s.partitions.map((f) => [place(f), `: ${f.why}`]),
     ...s.compaction.map((f) => [`node ${f.node}, `, place(f), `: ${f.why}`]),
     s.compaction_needs_upgrade && "compacted topics are not cleaned until fluxmq.version is raised",
+    s.cleanup_paused && "log.cleanup.paused is true, so retention and compaction free no disk space",
     ...s.certificates.map(certificateReason),
     ...s.open_transactions.filter((t) => t.age_ms >= LONG_TRANSACTION_MS).map((t) =>
       ["transaction ", link(t.transactional_id, "transactions"), ` has been open for ${duration(t.age_ms)}`]),

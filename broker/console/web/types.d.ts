@@ -21,6 +21,7 @@ interface Status {
   nodes: (Finding & { id: number; serves: boolean })[];
   controllers: Finding[]; other_clusters: Finding[]; disks: Finding[]; partitions: Finding[]; compaction: Finding[];
   compaction_needs_upgrade: boolean;
+  cleanup_paused: boolean;
   open_transactions: { transactional_id: string; age_ms: number }[];
   certificates: { node: number; listener: string; expires_in_s: number; reload_failed: boolean }[];
 }

@@ -220,7 +220,9 @@ static bool tell_dir_state(struct request *r, const struct image *i, struct dir_
     if (d->view.offline_reason != NULL)
         s.reason = request_text(r, "%s", d->view.offline_reason);
     else if (d->view.below_reserve)
-        s.reason = STR_LIT("the disk is nearly full (log.dir.reserve.bytes): writes are refused");
+        s.reason = STR_LIT("the disk is nearly full (log.dir.reserve.bytes): writes are refused. "
+                           "If retention and compaction free too little, enlarge the volume, "
+                           "shorten a retention or delete a topic");
     s.findings.v = d->findings;
     s.findings.n = d->finding_count;
     s.more = d->more_findings;
@@ -230,6 +232,16 @@ static bool tell_dir_state(struct request *r, const struct image *i, struct dir_
     s.below_cleaning_level = below_level;
     return own_tag_put(&r->arena, &out->unknown_tags, OWN_TAG_LOG_DIR_STATE,
                        &peer_log_dir_state_desc, &s);
+}
+
+static bool tell_if_paused(struct request *r, const struct image *i)
+{
+    struct describe_log_dirs_response *out = r->response;
+    struct cleaner_config cleaner;
+
+    config_cleaner(r->home->config, i, &cleaner);
+    return !cleaner.is_paused || r->version < r->api->flexible_from ||
+           own_tag_add(&r->arena, &out->unknown_tags, OWN_TAG_CLEANUP_PAUSED, "", 0);
 }
 
 static int64_t shown_bytes(uint64_t bytes)
@@ -243,8 +255,9 @@ static bool fill_log_dirs(struct request *r, const struct image *i)
     struct describe_log_dirs_response *out = r->response;
     struct log_survey s = {.request = r};
 
-    if (!survey(&s) || !CODEC_ARRAY(&r->arena, out->results, s.dir_count,
-                                    describe_log_dirs_response_describe_log_dirs_result))
+    if (!survey(&s) || !tell_if_paused(r, i) ||
+        !CODEC_ARRAY(&r->arena, out->results, s.dir_count,
+                     describe_log_dirs_response_describe_log_dirs_result))
         return false;
     for (int32_t n = 0; n < s.dir_count; n++) {
         struct describe_log_dirs_response_describe_log_dirs_result *dir = &out->results.v[n];

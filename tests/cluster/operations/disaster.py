@@ -555,6 +555,8 @@ def part_paused(binary, _):
         check(code == 0 and "The newer metadata in this directory" in text, "the plan names a newer log", text)
         c.start()
         wait_for_log(node, "log.cleanup.paused is true")
+        patiently(lambda: "log.cleanup.paused is true" in run(binary, "status", "--bootstrap", node.bootstrap)[1],
+                  PATIENCE)
         time.sleep(3)  # long enough for a cleanup that is not paused
         for topic in outdated:
             check(stored_values(c, topic) == values, f"the backup's configs remove no record of '{topic}'")

@@ -402,6 +402,7 @@ static void json_says_the_same(void **state)
         "\"why\":\"2 of 3 replicas in sync; node 3 is fenced (for 12 s): "
         "a \\\"quote\\\"\\u000a\"}],\"controllers\":[],\"other_clusters\":[],"
         "\"open_transactions\":[],\"compaction\":[],\"compaction_needs_upgrade\":false,"
+        "\"cleanup_paused\":false,"
         "\"certificates\":[]}\n");
     text_deinit(&out);
 }
@@ -447,6 +448,9 @@ static void compaction_has_a_section_of_its_own(void **state)
     f->s.below_cleaning_level = true;
     assert_prints(f, true, "compaction:\n  compacted topics are not cleaned until fluxmq.version");
     f->s.below_cleaning_level = false;
+    f->s.cleanup_is_paused = true;
+    assert_prints(f, true, "compaction:\n  log.cleanup.paused is true");
+    f->s.cleanup_is_paused = false;
     f->s.cleaning = &(struct status_trouble){
         .node = 2, .topic = STR_LIT("users"), .partition = 1, .text = STR_LIT("cannot be cleaned")};
     f->s.cleaning_count = 1;
