@@ -16,6 +16,9 @@
 /* How long a token of an unknown key waits for a newer key set, and how often it looks. */
 #define KEY_WAIT_MS 5000
 #define KEY_POLL_MS 50
+/* 100 years. Clients add the lifetime to a clock in nanoseconds. If that overflows, the Java client
+ * cannot log in, and librdkafka re-authenticates without a pause. */
+#define SESSION_MS_MAX (INT64_C(100) * 365 * 24 * 3600 * 1000)
 
 /* ---- SaslHandshake ---- */
 
@@ -121,6 +124,7 @@ static void accept_user(struct authenticator *a, struct request *r, struct str t
     }
     if (credential_ms > 0 && (session_ms == 0 || credential_ms < session_ms))
         session_ms = credential_ms;
+    session_ms = MIN(session_ms, SESSION_MS_MAX);
     if (!arena_str(&r->arena, text, &text)) {
         request_overflow(r);
         return;

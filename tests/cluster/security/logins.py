@@ -192,13 +192,22 @@ def token_renewal(broker, provider, work):
 
 # ---------------------------------------------------------------- nodes
 
+def endless_session(broker, mechanism, user, secret):
+    with connect(broker) as conn:
+        session_ms = sasl.login(conn, mechanism, user, secret)
+    check(session_ms == 100 * 365 * 86400 * 1000,
+          f"{mechanism}: an endless session lasts 100 years, which clients can count in nanoseconds", session_ms)
+
+
 def with_a_provider(options, work, provider):
     properties = {**all_mechanisms(provider), "sasl.oauthbearer.jwks.endpoint.refresh.ms": 100,
                   "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms": 100,
                   "sasl.oauthbearer.clock.skew.seconds": 600,
-                  "listener.name.secure.oauthbearer.connections.max.reauth.ms": 500}
+                  "listener.name.secure.oauthbearer.connections.max.reauth.ms": 500,
+                  "listener.name.secure.plain.connections.max.reauth.ms": 2**63 - 1}
     with add_listener(brokers.Broker(fluxmq=options.fluxmq), properties) as broker:
         broker.start()
+        endless_session(broker, "PLAIN", "alice", ALICE)
         changed_users(broker)
         misplaced_passwords(broker)
         response_forms(broker, provider)
@@ -218,6 +227,7 @@ def with_a_file(options, work, provider):
         token = provider.token("carol")
         path.write_text(json.dumps(provider.key_set()))
         eventually("a key that is added to the file is accepted", lambda: token_attempt(broker, token) == "in")
+        endless_session(broker, "OAUTHBEARER", "", provider.token("carol", 7000 * 365 * 86400))
         path.write_text('{"keys": []}')
         unfinished_reauthentication(broker)
         eventually("a key that is removed from it is refused, without waiting for the refresh period",
