@@ -140,6 +140,9 @@ bool config_parse_host_limit(struct str text, char host[256], int32_t *limit)
     int32_t size = (int32_t)(colon - text.ptr);
     struct str name = config_trim((struct str){text.ptr, size});
 
+    if (name.len > 2 && name.ptr[0] == '[' && name.ptr[name.len - 1] == ']' &&
+        memchr(name.ptr, ':', (size_t)name.len) != NULL)
+        name = (struct str){name.ptr + 1, name.len - 2};
     if (name.len <= 0 || name.len > 253 || /* the longest that DNS has */
         !parse_int32(config_trim((struct str){colon + 1, text.len - size - 1}), limit) ||
         *limit < 0)

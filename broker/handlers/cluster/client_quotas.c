@@ -27,6 +27,16 @@ static int index_of(const char *const *names, int count, struct str text)
     return -1;
 }
 
+/* As in Kafka, an IPv6 address may stand in brackets. Returns the null string for any other text
+ * than an address. */
+static struct str address_of(struct str name, char out[IP_ADDRESS_SIZE])
+{
+    if (name.len > 2 && name.ptr[0] == '[' && name.ptr[name.len - 1] == ']' &&
+        memchr(name.ptr, ':', (size_t)name.len) != NULL)
+        name = (struct str){name.ptr + 1, name.len - 2};
+    return ip_address_canonical(name, out);
+}
+
 /* ---- DescribeClientQuotas ---- */
 
 struct filter {
@@ -58,9 +68,8 @@ static enum err add_component(struct filter *f,
     if (part < 0 || why->text[0] != '\0')
         return ERR_INVALID_REQUEST;
 
-    struct str address = part == QUOTA_IP && c->match.len > 0
-                             ? ip_address_canonical(c->match, f->address)
-                             : STR_NULL;
+    struct str address =
+        part == QUOTA_IP && c->match.len > 0 ? address_of(c->match, f->address) : STR_NULL;
 
     f->entity.has[part] = true;
     f->entity.name[part] = str_is_null(address) ? c->match : address;
@@ -227,7 +236,7 @@ static struct str encode_entity(const struct alter_client_quotas_request_entry_d
     struct quota_entity canonical = *e;
 
     if (e->has[QUOTA_IP] && !str_is_null(e->name[QUOTA_IP])) {
-        canonical.name[QUOTA_IP] = ip_address_canonical(e->name[QUOTA_IP], address);
+        canonical.name[QUOTA_IP] = address_of(e->name[QUOTA_IP], address);
         if (str_is_null(canonical.name[QUOTA_IP])) {
             errmsg_set(why,
                        "%.*s is not a valid IP address. fluxmq does not resolve host names here.",

@@ -280,6 +280,10 @@ def connections(cluster):
         for conn in opened:
             conn.close()
         quotas.alter(admin, [(entity, {"connection_creation_rate": None})])
+        quotas.alter(admin, [({"ip": "[2001:db8::1]"}, {"connection_creation_rate": 7})])
+        found = [quotas.describe(admin, [("ip", quotas.EXACT, name)]) for name in ("[2001:db8::1]", "2001:db8::1")]
+        check(found == 2 * [(0, [({"ip": "2001:db8::1"}, {"connection_creation_rate": 7})])],
+              "an IPv6 address may stand in brackets", found)
     with node.connect() as conn:
         check(is_served(conn), "they are accepted once the quota is removed")
 

@@ -1183,8 +1183,9 @@ static void listed_hosts_have_limits_of_their_own(void **state)
     assert_string_equal(unknown, "");
     assert_int_equal(let_in(&l, "192.0.2.1"), 4);
     assert_int_equal(let_in(&l, "2001:db8::1"), 4);
-    connection_limits_override(&l, loop, STR_LIT("192.0.2.8:4"), on_overrides, unknown);
+    connection_limits_override(&l, loop, STR_LIT("192.0.2.8:4,[::1]:5"), on_overrides, unknown);
     assert_string_equal(unknown, "");
+    assert_int_equal(let_in(&l, "::1"), 5);
     assert_int_equal(let_in(&l, "192.0.2.8"), 4);
     assert_int_equal(let_in(&l, "192.0.2.9"), 1);
     connection_limits_deinit(&l);
