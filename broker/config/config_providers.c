@@ -268,8 +268,18 @@ static struct str between(const char *begin, const char *end)
     return (struct str){begin, (int32_t)(end - begin)};
 }
 
-/* Finds the first ${provider:[path:]key} in `text`, or the first ${NAME} as a shell has it. */
-static bool find_placeholder(const char *text, struct placeholder *out)
+/* In ssl.principal.mapping.rules, ${NAME} refers to the group (?<NAME>...) of a pattern. */
+static bool has_group(const char *value, struct str name)
+{
+    char group[128];
+
+    (void)snprintf(group, sizeof group, "(?<%.*s>", STR_ARG(name));
+    return strstr(value, group) != NULL;
+}
+
+/* Finds the first ${provider:[path:]key} in `text`, or the first ${NAME} as a shell has it. `text`
+ * is the rest of `value`. */
+static bool find_placeholder(const char *value, const char *text, struct placeholder *out)
 {
     static const char name[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
     const char *begin, *end;
@@ -287,7 +297,8 @@ static bool find_placeholder(const char *text, struct placeholder *out)
             out->key = between((second != NULL ? second : first) + 1, end);
             return true;
         }
-        if (end > inside && inside + strspn(inside, name) == end)
+        if (end > inside && inside + strspn(inside, name) == end &&
+            !has_group(value, between(inside, end)))
             return true;
         text = end + 1;
     }
@@ -317,12 +328,13 @@ static enum err no_provider(const char *place, const struct placeholder *p, stru
 }
 
 static enum err expand(struct expansion *x, const struct config_key *k, const char *place,
-                       const char *text, struct errmsg *why)
+                       const char *value, struct errmsg *why)
 {
+    const char *text = value;
     struct placeholder p;
 
     x->size = 0;
-    for (int count = 0; find_placeholder(text, &p); count++) {
+    for (int count = 0; find_placeholder(value, text, &p); count++) {
         if (!is_listed(x->config, p.provider))
             return no_provider(place, &p, why);
         if (count == CONFIG_PLACEHOLDERS_MAX) {
@@ -359,7 +371,7 @@ static enum err resolve_value(struct expansion *x, const struct config_key *k, c
 
     /* config.providers keeps its text: every name in it was checked to have a class. */
     if (v->origin == ORIGIN_DEFAULT || strcmp(k->name, "config.providers") == 0 ||
-        !find_placeholder(v->text, &p))
+        !find_placeholder(v->text, v->text, &p))
         return ERR_NONE;
 
     enum err err = expand(x, k, config_value_where(x->config, v, name, place), v->text, why);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <wctype.h>
 
+#include "broker/tls/java_pattern.h"
 #include "protocol/base/utf8.h"
 #include "raft-meta/groups/regex.h"
 
@@ -110,10 +111,30 @@ static bool take_field(struct str *s, struct str *out)
     return false;
 }
 
+static bool compile_pattern(struct str pattern, struct rule *rule, struct errmsg *why)
+{
+    size_t size = 0;
+    char reason[200], *text = java_pattern_for_re2(pattern, &size);
+
+    if (text == NULL) {
+        errmsg_set(why, "a character class cannot contain && or a negated class; list the "
+                        "characters that it should match");
+        return false;
+    }
+    rule->pattern = regex_new_with_groups(text, size, reason, sizeof reason);
+    free(text);
+    if (rule->pattern == NULL || regex_group_count(rule->pattern) >= GROUPS_MAX) {
+        errmsg_set(why, "the pattern is not valid in RE2's syntax, which has no lookaround: %s",
+                   rule->pattern == NULL ? reason : "too many groups");
+        return false;
+    }
+    return true;
+}
+
 static bool take_rule(struct str *s, struct rule *rule, struct errmsg *why)
 {
     struct str pattern;
-    char reason[200], c;
+    char c;
 
     if (take_word(s, "DEFAULT"))
         return true;
@@ -122,12 +143,8 @@ static bool take_rule(struct str *s, struct rule *rule, struct errmsg *why)
         return false;
     }
     rule->letter_case = (char)(take_word(s, "L") ? 'L' : take_word(s, "U") ? 'U' : 0);
-    rule->pattern = regex_new_with_groups(pattern.ptr, (size_t)pattern.len, reason, sizeof reason);
-    if (rule->pattern == NULL || regex_group_count(rule->pattern) >= GROUPS_MAX) {
-        errmsg_set(why, "the pattern is not valid in RE2's syntax, which has no lookaround: %s",
-                   rule->pattern == NULL ? reason : "too many groups");
+    if (!compile_pattern(pattern, rule, why))
         return false;
-    }
     for (struct str rest = rule->replacement; rest.len > 0;) {
         if (take_part(&rest, rule->pattern, &c) == INVALID) {
             errmsg_set(why, "a $ in the replacement names no group of the pattern");

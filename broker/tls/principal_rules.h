@@ -1,8 +1,8 @@
 /* broker/tls/principal_rules.h -- ssl.principal.mapping.rules: from a distinguished name to a user.
  *
  * The rules are separated by commas. Each is DEFAULT, or RULE:pattern/replacement/ with an optional
- * L or U. The first rule whose pattern matches the whole name decides. Patterns are RE2's, which
- * lack Java's lookaround and backreferences.
+ * L or U. The first rule whose pattern matches the whole name decides. Patterns are Java's, as far
+ * as RE2 can match them (java_pattern.h), so they lack lookaround and backreferences.
  *
  * Thread: the rules never change, so any thread may apply them.
  */

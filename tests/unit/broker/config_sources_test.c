@@ -246,6 +246,17 @@ static void providers_replace_placeholders(void **state)
     assert_string_equal(f->config->cluster_secret, "a${b$c}{d${");
 }
 
+static void a_named_group_is_no_placeholder(void **state)
+{
+    struct fixture *f = *state;
+
+    accepts(f, PROVIDERS "ssl.principal.mapping.rules=RULE:CN=(?<cn>.*)/${cn}@${env:SITE}/",
+            LIST("SITE=east"));
+    assert_true(str_eq_lit(config_value(f->config, NULL, "ssl.principal.mapping.rules"),
+                           "RULE:CN=(?<cn>.*)/${cn}@east/"));
+    refuses(f, "ssl.principal.mapping.rules=RULE:CN=(?<cn>.*)/${SITE}/", NULL, "names no provider");
+}
+
 static void an_unresolved_placeholder_is_an_error(void **state)
 {
     static const char *const cases[][2] = {
@@ -488,6 +499,7 @@ int main(void)
         TEST(variables_that_are_no_configuration_change_nothing),
         TEST(variables_that_ask_for_protection_are_refused),
         TEST(providers_replace_placeholders),
+        TEST(a_named_group_is_no_placeholder),
         TEST(an_unresolved_placeholder_is_an_error),
         TEST(providers_keep_to_what_they_are_allowed),
         TEST(describe_configs_hides_secrets),
