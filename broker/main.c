@@ -460,6 +460,8 @@ static int load_and_run(struct arguments *a, char **process_argv)
         code = EXIT_USAGE;
     } else if (a->print_config) {
         config_print(p.config, stdout);
+        (void)fflush(stdout);
+        config_print_warnings(p.config, stderr);
     } else {
         code = run(&p, &c);
     }

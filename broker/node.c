@@ -14,6 +14,9 @@
 #include "broker/groups/coordinator.h"
 #include "broker/txn/txn_service.h"
 #include "broker/config/config_tls.h"
+#include "broker/config/config_authorizer.h"
+#include "broker/config/config_bitnami.h"
+#include "broker/config/config_dynamic.h"
 #include "broker/context/backup_slot.h"
 #include "broker/context/features.h"
 #include "broker/replicas/fetchers.h"
@@ -32,6 +35,7 @@
 #include "broker/security/audit.h"
 #include "broker/security/quota_buckets.h"
 #include "broker/tls/tls_listeners.h"
+#include "raft-meta/image/acl_table.h"
 #include "raft-meta/image/commit_history.h"
 
 #define REPLICA_TICK_NS    1000000000u
@@ -58,7 +62,8 @@ struct node_private {
     /* start, on the meta thread */
     struct message raft_ready, logs_ready, listening, stop;
     bool raft_is_ready, logs_are_ready, stopping;
-    bool has_initial_users; /* and this is the first start */
+    bool has_initial_users; /* and this is the first start, or its variables name them */
+    bool reports_configs;   /* the stored ones have been reported, so changes are */
     bool logs_are_closing;  /* nobody may ask them any more */
     /* max.connections.per.ip.overrides as last looked up */
     char *overrides;
@@ -118,8 +123,16 @@ static void report_metadata(struct node *n)
     quorum_warn_of_non_voters(n->config, i, n->logger);
     if (n->private->has_initial_users && user_table_count(image_users(i)) == 0)
         log_warn(n->logger, "node",
-                 "this node was formatted with --add-scram, but the cluster has no SCRAM users, "
-                 "because a node without them has formed it; give the option to every voter");
+                 "this node was formatted with --add-scram or has KAFKA_CLIENT_USERS, but the "
+                 "cluster has no SCRAM users, because a node without them has formed it; give the "
+                 "users to every voter");
+    if (!config_has_authorizer(n->config) && acl_table_count(image_acls(i)) > 0)
+        log_warn(n->logger, "node",
+                 "the cluster's %d ACLs have no effect on this node, because it has no authorizer, "
+                 "so every client may do everything; add --enable-acl or set authorizer.class.name",
+                 (int)acl_table_count(image_acls(i)));
+    config_report_dynamic(n->config, NULL, i, n->logger);
+    n->private->reports_configs = true;
     image_unref(i);
 }
 
@@ -299,6 +312,8 @@ static void on_delta(void *ctx, const struct image_delta *delta)
         follow_overrides(n, delta->after);
     if (delta->config_count > 0)
         tls_listeners_reload(n->tls);
+    if (delta->config_count > 0 && n->private->reports_configs)
+        config_report_dynamic(n->config, delta->before, delta->after, n->logger);
     if (delta->brokers_changed)
         warn_of_shared_addresses(n, membership_incarnation(n->private->membership), delta);
     if (delta->topic_count > 0)
@@ -425,8 +440,12 @@ static enum err start_raft(struct node *n, struct raft_node_options *o, struct e
     struct initial_users *users = initial_users_new();
     enum err e =
         initial_users_load(users, n->env, n->logger, o->dir, !n->config->adopt_log_dirs, why);
+    const struct config_scram_user *configured = config_scram_users(n->config);
 
-    n->private->has_initial_users = users->count > 0 && !o->had_raft_files;
+    for (; e == ERR_NONE && configured != NULL; configured = configured->next)
+        e = initial_users_add_configured(users, n->env, configured, why);
+    n->private->has_initial_users =
+        (users->count > 0 && !o->had_raft_files) || config_scram_users(n->config) != NULL;
     o->form_users = initial_users_command(users, n->env);
     if (e == ERR_NONE || o->had_raft_files)
         e = raft_node_new(o, n->meta_loop, &n->private->raft_ready, &n->raft, why);

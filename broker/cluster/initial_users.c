@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "broker/cluster/initial_voters.h"
+#include "broker/config/config_bitnami.h"
 #include "broker/config/config_keys.h"
 #include "broker/config/sasl_settings.h"
 #include "broker/security/sasl_text.h"
@@ -152,6 +153,25 @@ enum err initial_users_add(struct initial_users *u, struct env *env, struct str 
     if (problem == NULL)
         return add(u, c, why) ? ERR_NONE : ERR_CONFIG;
     errmsg_set(why, "%s", problem);
+    return ERR_CONFIG;
+}
+
+enum err initial_users_add_configured(struct initial_users *u, struct env *env,
+                                      const struct config_scram_user *user, struct errmsg *why)
+{
+    struct fields f = {str_from(user->name), str_from(user->password), STR_NULL, STR_NULL,
+                       STR_NULL};
+    struct scram_credential c = {.mechanism = (int32_t)user->mechanism};
+    struct scram_keys keys;
+    struct errmsg reason;
+
+    for (int i = 0; i < u->count; i++)
+        if (u->v[i].mechanism == c.mechanism && str_eq(u->v[i].user, f.name))
+            return ERR_NONE;
+    CHECK(derive(u, env, &f, &c, &keys) == NULL); /* the password is not empty */
+    if (add(u, c, &reason))
+        return ERR_NONE;
+    errmsg_set(why, "KAFKA_CLIENT_USERS or KAFKA_INTER_BROKER_USER: %.300s", reason.text);
     return ERR_CONFIG;
 }
 

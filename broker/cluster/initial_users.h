@@ -32,6 +32,11 @@ void initial_users_free(struct initial_users *u);
  * are salt, iterations and saltedpassword. Error: ERR_CONFIG. */
 MUST_USE enum err initial_users_add(struct initial_users *u, struct env *env, struct str argument,
                                     struct errmsg *why);
+/* Adds a user of the configuration, unless `u` has it already. Error: ERR_CONFIG. */
+struct config_scram_user;
+MUST_USE enum err initial_users_add_configured(struct initial_users *u, struct env *env,
+                                               const struct config_scram_user *user,
+                                               struct errmsg *why);
 /* The content of INITIAL_USERS_FILE. There must be a user. */
 struct iobuf *initial_users_encode(struct initial_users *u, int64_t unix_ms);
 /* Adds the users of a file, and skips its other records. Error: ERR_CORRUPT. */

@@ -4,6 +4,7 @@
  * a flag can put right what a file says. Then the values that code reads by name are filled in.
  */
 #include "broker/config/config_authorizer.h"
+#include "broker/config/config_bitnami.h"
 #include "broker/config/config_console.h"
 #include "broker/config/config_sources.h"
 
@@ -475,14 +476,17 @@ static enum err resolve(struct config *c, const struct config_arguments *a, stru
         (err = config_resolve_listeners(c, why)) != ERR_NONE ||
         (err = config_check_console(c, why)) != ERR_NONE)
         return err;
-    config_warn_of_unused_listener_values(c);
-    if (config_refuse_misspelt_protection(c, why) != ERR_NONE ||
+    if (config_bitnami_secure(c, a, why) != ERR_NONE ||
+        config_check_mounted_file(c, a, why) != ERR_NONE ||
+        config_refuse_misspelt_protection(c, why) != ERR_NONE ||
         config_resolve_tls(c, why) != ERR_NONE)
         return ERR_CONFIG;
     if (config_resolve_sasl_controller(c, a, why) != ERR_NONE ||
         config_resolve_voters(c, why) != ERR_NONE)
         return ERR_CONFIG;
-    return config_resolve_sasl_listeners(c, a, why);
+    if (config_resolve_sasl_listeners(c, a, why) != ERR_NONE)
+        return ERR_CONFIG;
+    return config_check_unused(c, a, why);
 }
 
 /* ---- the whole ---- */
@@ -508,9 +512,13 @@ static struct config *config_new(const struct config_arguments *a)
 
 enum err config_load(const struct config_arguments *a, struct config **out, struct errmsg *why)
 {
+    struct config_arguments with_files = *a;
     struct config *c = config_new(a);
     enum err err = a->file != NULL ? load_file(c, a->file, why) : ERR_NONE;
 
+    if (err == ERR_NONE)
+        err = config_bitnami_read_files(c, &with_files, why);
+    a = &with_files;
     if (err == ERR_NONE)
         err = config_load_kafka_variables(c, a, why);
     if (err == ERR_NONE)
@@ -550,6 +558,13 @@ void config_report(const struct config *c, struct logger *l)
         logger_write(l, w->level, "config", "%s", w->text);
 }
 
+void config_print_warnings(const struct config *c, FILE *out)
+{
+    for (const struct config_warning *w = c->store->warnings; w != NULL; w = w->next)
+        if (w->level == LOG_WARN)
+            fprintf(out, "fluxmq server: warning: %s\n", w->text);
+}
+
 static void print_value(const struct config *c, const struct config_key *k, const char *name,
                         const struct config_static_value *v, FILE *out)
 {
@@ -562,9 +577,10 @@ static void print_value(const struct config *c, const struct config_key *k, cons
                  k->deviates ? ", not Kafka's" : "");
     else
         config_source_name(c, v, source);
-    fprintf(out, "%s=%s  # %s%s%s\n", name, config_printable(k, v), source,
+    fprintf(out, "%s=%s  # %s%s%s%s%s\n", name, config_printable(k, v), source,
             v->written != NULL ? ", from a config provider" : "",
-            k->effect == CONFIG_ACCEPTED ? ", no effect" : "");
+            k->effect == CONFIG_ACCEPTED || v->no_effect != NULL ? ", no effect" : "",
+            v->no_effect != NULL ? ", because " : "", v->no_effect != NULL ? v->no_effect : "");
 }
 
 void config_print(const struct config *c, FILE *out)

@@ -61,6 +61,10 @@ static enum err check_super_users(const struct config *c, struct errmsg *why)
             config_warn(c->store, LOG_WARN,
                         "super.users: an entry does not start with \"User:\", so it matches no "
                         "client");
+        else if (principal.len > 5 && principal.ptr[5] == ' ')
+            config_warn(c->store, LOG_WARN,
+                        "super.users: an entry has a blank after \"User:\", which counts as a part "
+                        "of the name; remove it");
     }
     return ERR_NONE;
 }
@@ -85,10 +89,6 @@ enum err config_check_authorizer(const struct config *c, struct errmsg *why)
             return refuse(c, "acl.config.file", why,
                           "nothing, because no authorizer would enforce the file; add "
                           "--enable-acl or set authorizer.class.name");
-        if (has_super_users)
-            config_warn(c->store, LOG_WARN,
-                        "super.users has no effect and every client may do everything, because "
-                        "there is no authorizer; add --enable-acl or set authorizer.class.name");
         return ERR_NONE;
     }
     if (!str_eq_lit(config_value(c, NULL, "authorizer.class.name"), CONFIG_STANDARD_AUTHORIZER))

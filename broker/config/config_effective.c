@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "broker/config/config_dynamic.h"
 #include "broker/config/config_listener_keys.h"
 #include "broker/config/config_tls.h"
 
@@ -326,6 +327,14 @@ static void add_synonym(struct describer *d, const struct config_key *k, struct 
     };
 }
 
+/* Whether the broker key may have a dynamic value, even one without effect. */
+static bool may_be_dynamic(const struct config_key *k)
+{
+    const struct config_key *row;
+
+    return k->dynamic || config_stored_only(str_from(k->name), &row) != STORED_ONLY_NO;
+}
+
 /* The broker keys that give a setting, level by level: this broker's dynamic values of all of
  * them, the cluster-wide ones, the static ones, the defaults. As Kafka does, what stands before
  * the first mention of `name` itself is dropped, even when it is what decides (a static
@@ -347,10 +356,11 @@ static void add_broker_synonyms(struct describer *d, const char *name)
             const struct config_key *k = &config_broker_keys[index];
             const struct config_static_value *fixed = &d->c->store->values[index];
 
-            if (level == 0 && k->dynamic && !k->cluster_only &&
-                dynamic_value(d->i, CONFIG_BROKER, str_from(d->self), k, &v))
+            if (level == 0 && !k->cluster_only &&
+                dynamic_value(d->i, CONFIG_BROKER, str_from(d->self), k, &v) && may_be_dynamic(k))
                 add_synonym(d, k, v, CONFIG_SOURCE_DYNAMIC_BROKER);
-            if (level == 1 && k->dynamic && dynamic_value(d->i, CONFIG_BROKER, STR_EMPTY, k, &v))
+            if (level == 1 && dynamic_value(d->i, CONFIG_BROKER, STR_EMPTY, k, &v) &&
+                may_be_dynamic(k))
                 add_synonym(d, k, v, CONFIG_SOURCE_DYNAMIC_DEFAULT_BROKER);
             if (level == 2 && fixed->origin != ORIGIN_DEFAULT)
                 add_synonym(d, k, str_from(fixed->text), CONFIG_SOURCE_STATIC_BROKER);
@@ -475,6 +485,41 @@ static enum err describe_metrics(struct describer *d, struct str name, struct co
     return ERR_NONE;
 }
 
+/* The dynamic values of config_dynamic.h whose names neither are in the table nor belong to a
+ * listener's security: limits of one listener, and settings of config providers. */
+static enum err describe_other_stored(struct describer *d, struct str resource,
+                                      struct config_described *out, int32_t *count)
+{
+    const struct config_entry *e = NULL;
+    int32_t entry_count = 0;
+
+    (void)image_config_entries(d->i, CONFIG_BROKER, resource, &e, &entry_count);
+    for (int32_t n = 0; n < entry_count; n++) {
+        const struct config_key *row = NULL;
+
+        if (config_stored_only(e[n].key, &row) != STORED_ONLY_ANYWHERE ||
+            config_key_find(e[n].key) != NULL)
+            continue;
+
+        struct config_key k = row != NULL ? *row : (struct config_key){.sensitive = true};
+        int32_t at = 0;
+
+        k.name = arena_printf(d->arena, "%.*s", STR_ARG(e[n].key)).ptr;
+        if (k.name == NULL)
+            return ERR_TOO_LARGE;
+        while (at < *count && !str_eq(out[at].name, e[n].key))
+            at++; /* it replaces the line of a weaker value */
+        *count += at == *count;
+        d->count = 0;
+        add_synonym(d, &k, e[n].value,
+                    resource.len > 0 ? CONFIG_SOURCE_DYNAMIC_BROKER
+                                     : CONFIG_SOURCE_DYNAMIC_DEFAULT_BROKER);
+        if (!finish_entry(d, &k, e[n].value, &out[at]))
+            return ERR_TOO_LARGE;
+    }
+    return ERR_NONE;
+}
+
 /* The cluster-wide dynamic values alone, with no other level under them. */
 static enum err describe_cluster(struct describer *d, struct config_described *out, int32_t *count)
 {
@@ -482,14 +527,15 @@ static enum err describe_cluster(struct describer *d, struct config_described *o
         const struct config_key *k = &config_broker_keys[n];
         struct str v;
 
-        if (!k->dynamic || !dynamic_value(d->i, CONFIG_BROKER, STR_EMPTY, k, &v))
+        if (!dynamic_value(d->i, CONFIG_BROKER, STR_EMPTY, k, &v) || !may_be_dynamic(k))
             continue;
         d->count = 0;
         add_synonym(d, k, v, CONFIG_SOURCE_DYNAMIC_DEFAULT_BROKER);
         if (!finish_entry(d, k, v, &out[(*count)++]))
             return ERR_TOO_LARGE;
+        out[*count - 1].read_only = false;
     }
-    return ERR_NONE;
+    return describe_other_stored(d, STR_EMPTY, out, count);
 }
 
 /* default.replication.factor left to us: the number that a topic created now would get. */
@@ -592,11 +638,13 @@ static enum err describe_listener_keys(struct describer *d, struct config_descri
 static size_t broker_lines_max(const struct describer *d)
 {
     const struct config_entry *own = NULL;
-    int32_t own_count = 0;
+    int32_t own_count = 0, cluster_count = 0;
 
     (void)image_config_entries(d->i, CONFIG_BROKER, str_from(d->self), &own, &own_count);
-    return (size_t)config_broker_key_count + (size_t)d->c->store->unknown_count +
-           (size_t)d->c->store->listener_setting_count + (size_t)own_count;
+    (void)image_config_entries(d->i, CONFIG_BROKER, STR_EMPTY, &own, &cluster_count);
+    return (size_t)config_broker_key_count + (size_t)cluster_count +
+           (size_t)d->c->store->unknown_count + (size_t)d->c->store->listener_setting_count +
+           (size_t)own_count;
 }
 
 static enum err describe_broker(struct describer *d, struct config_described *out, int32_t *count)
@@ -617,12 +665,21 @@ static enum err describe_broker(struct describer *d, struct config_described *ou
             continue;
         if (strcmp(k->name, "default.replication.factor") == 0)
             v = replication_factor(d, v);
+        if (!k->dynamic && d->count > 0 && d->synonyms[0].source < CONFIG_SOURCE_STATIC_BROKER &&
+            may_be_dynamic(k))
+            v = d->synonyms[0].value;
         if (!finish_entry(d, k, v, &out[(*count)++]))
             return ERR_TOO_LARGE;
+        out[*count - 1].read_only =
+            !may_be_dynamic(k) && (k->ours || !config_tls_key_is_dynamic(k));
     }
     for (; u < s->unknown_count; u++)
         if (!describe_unknown(d, &s->unknown[u], &out[(*count)++]))
             return ERR_TOO_LARGE;
+    if (describe_other_stored(d, STR_EMPTY, out, count) != ERR_NONE ||
+        describe_other_stored(d, str_from(d->self), out, count) != ERR_NONE)
+        return ERR_TOO_LARGE;
+    qsort(out, (size_t)*count, sizeof *out, by_name);
     return describe_listener_keys(d, out, count);
 }
 

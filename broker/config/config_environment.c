@@ -1,5 +1,5 @@
-/* broker/config/config_environment.c -- the KAFKA_* variables, read as the apache/kafka image reads
- * them.
+/* broker/config/config_environment.c -- the KAFKA_* variables, read as the images of Apache,
+ * Confluent and Bitnami read them.
  *
  * The image turns every KAFKA_* variable into a key, except for a short list. A process also gets
  * variables with this prefix from shells and from Kubernetes. Those configure nothing, and must
@@ -10,6 +10,7 @@
 #include <ctype.h>
 #include <stdlib.h>
 
+#include "broker/config/config_bitnami.h"
 #include "broker/os/cli_machine.h"
 
 #define PREFIX         "KAFKA_"
@@ -50,15 +51,32 @@ static bool is_service_link(const char *name, const char *value)
 }
 
 /* Lower case; "___" becomes '-', "__" becomes '_', and '_' becomes '.'. */
-static void key_of(const char *name, char out[NAME_BYTES_MAX])
+void config_key_of_variable(const char *name, char *out)
 {
-    for (const char *p = name + PREFIX_LEN; *p != '\0'; out++) {
+    bool is_bitnami = starts_with(name, BITNAMI_PREFIX);
+    char *key = out;
+
+    for (const char *p = name + (is_bitnami ? strlen(BITNAMI_PREFIX) : PREFIX_LEN); *p != '\0';
+         out++) {
         size_t underscores = MIN(strspn(p, "_"), (size_t)3);
 
         *out = underscores > 0 ? "._-"[underscores - 1] : (char)tolower((unsigned char)*p);
         p += MAX(underscores, (size_t)1);
     }
     *out = '\0';
+    if (is_bitnami)
+        config_bitnami_mend_key(key);
+}
+
+const char *config_variable(const struct config_arguments *a, const char *name)
+{
+    const char *value = NULL;
+    size_t size = strlen(name);
+
+    for (const char *const *v = a->variables; v != NULL && *v != NULL; v++)
+        if (strncmp(*v, name, size) == 0 && (*v)[size] == '=' && (*v)[size + 1] != '\0')
+            value = *v + size + 1;
+    return value;
 }
 
 /* Some keys of fluxmq's own have names that applications use for their Kafka clients. The image
@@ -126,7 +144,9 @@ static enum err load_variable(struct config *c, const struct config_files *files
         return ERR_NONE;
     if (key_of_secret(name) != NULL)
         return load_secret(c, files, name, value, why);
-    key_of(name, key);
+    if (config_bitnami_owns(name))
+        return config_bitnami_load(c, name, value, why);
+    config_key_of_variable(name, key);
     if (is_for_another_program(key, value)) {
         config_warn(c->store, LOG_INFO,
                     "%s: ignored, because it is not a setting of a Kafka broker", name);
@@ -178,7 +198,7 @@ static void derive_listeners(struct config *c)
 
 /* Other software also sets CLUSTER_ID. It counts if it has the form of Kafka's ids, or if the node
  * is configured as the image is. */
-static void take_cluster_id(struct config *c, const char *value)
+static void take_cluster_id(struct config *c, const char *name, const char *value)
 {
     static const char allowed[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
@@ -188,21 +208,24 @@ static void take_cluster_id(struct config *c, const char *value)
     for (int i = 0; i < config_broker_key_count; i++)
         meant |= c->store->values[i].origin == ORIGIN_ENVIRONMENT;
     if (!meant)
-        config_warn(c->store, LOG_INFO,
-                    "CLUSTER_ID: ignored, because it is not a Kafka cluster id");
+        config_warn(c->store, LOG_INFO, "%s: ignored, because it is not a Kafka cluster id", name);
     else if (size > CONFIG_CLUSTER_ID_BYTES_MAX || strspn(value, allowed) != size)
         config_warn(c->store, LOG_WARN,
-                    "CLUSTER_ID: ignored; expected at most %d letters, digits, '.', '_' or '-'",
+                    "%s: ignored; expected at most %d letters, digits, '.', '_' or '-'", name,
                     CONFIG_CLUSTER_ID_BYTES_MAX);
     else
         c->cluster_id = config_keep(c->store, str_from(value));
 }
 
-enum err config_load_kafka_variables(struct config *c, const struct config_arguments *a,
-                                     struct errmsg *why)
+/* If two variables set one key, the one of the higher rank counts, as in Bitnami's image. */
+static int rank_of(const char *name)
 {
-    const char *cluster_id = NULL;
+    return config_bitnami_owns(name) ? 0 : starts_with(name, BITNAMI_PREFIX) ? 1 : 2;
+}
 
+static enum err load_rank(struct config *c, const struct config_arguments *a, int rank,
+                          struct errmsg *why)
+{
     for (const char *const *variables = a->variables; variables != NULL && *variables != NULL;
          variables++) {
         const char *equals = strchr(*variables, '=');
@@ -215,14 +238,28 @@ enum err config_load_kafka_variables(struct config *c, const struct config_argum
          * key, the empty value is how Kafka's users say "off". */
         if (equals[1] == '\0' && !ends_with(name, "_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM"))
             continue;
-        if (strcmp(name, "CLUSTER_ID") == 0)
-            cluster_id = equals + 1;
-        else if (starts_with(name, PREFIX) &&
-                 load_variable(c, a->files, name, equals + 1, why) != ERR_NONE)
+        if (starts_with(name, PREFIX) && rank_of(name) == rank &&
+            load_variable(c, a->files, name, equals + 1, why) != ERR_NONE)
             return ERR_CONFIG;
     }
+    return ERR_NONE;
+}
+
+enum err config_load_kafka_variables(struct config *c, const struct config_arguments *a,
+                                     struct errmsg *why)
+{
+    static const char *const id_names[] = {"CLUSTER_ID", "KAFKA_CLUSTER_ID",
+                                           "KAFKA_KRAFT_CLUSTER_ID"};
+
+    for (int rank = 0; rank <= 2; rank++)
+        if (load_rank(c, a, rank, why) != ERR_NONE)
+            return ERR_CONFIG;
     derive_listeners(c);
-    if (cluster_id != NULL)
-        take_cluster_id(c, cluster_id);
+    for (size_t i = 0; c->cluster_id == NULL && i < ARRAY_COUNT(id_names); i++) {
+        const char *id = config_variable(a, id_names[i]);
+
+        if (id != NULL)
+            take_cluster_id(c, id_names[i], id);
+    }
     return ERR_NONE;
 }

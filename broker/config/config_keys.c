@@ -830,7 +830,7 @@ const struct config_key config_broker_keys[] = {
     WORKS("ssl.cipher.suites", LIST, "", "", NULL, 0,
           "The cipher suites, by the names that Java uses. If empty, those with forward secrecy "
           "and AES-GCM or ChaCha20 are enabled."),
-    WORKS("ssl.client.auth", STRING, "none", "in:required|requested|none", NULL, 0,
+    WORKS("ssl.client.auth", STRING, "none", "ini:required|requested|none", NULL, 0,
           "Whether clients must show a certificate. A SASL_SSL listener and the metrics listener "
           "use this key only with their own prefix."),
     WORKS("ssl.enabled.protocols", LIST, "TLSv1.2,TLSv1.3", "", NULL, 0,

@@ -108,9 +108,10 @@ enum config_origin { /* weakest first */
 struct config_static_value {
     const char *text; /* trimmed; NULL: null */
     enum config_origin origin;
-    int line;             /* ORIGIN_FILE */
-    const char *variable; /* ORIGIN_ENVIRONMENT */
-    const char *written;  /* the text with its placeholders; NULL: it had none */
+    int line;              /* ORIGIN_FILE */
+    const char *variable;  /* ORIGIN_ENVIRONMENT */
+    const char *written;   /* the text with its placeholders; NULL: it had none */
+    const char *no_effect; /* why this security setting has none; NULL: it has one */
 };
 
 /* listener.name.NAME.KEY (config_listener_keys.h) */
@@ -136,6 +137,7 @@ struct config_store {
     int unknown_line_count;
     struct config_listener_setting *listener_settings;
     int listener_setting_count;
+    struct config_scram_user *scram_users; /* config_bitnami.h */
     char controller_name[64];
     int controller_protocol;
     bool after_secret; /* the last setting was a secret, so the next line may be the rest of it */
@@ -165,8 +167,10 @@ const char *config_where(const struct config *c, const char *name, char out[512]
 bool config_parse_host_port(struct str text, char *host, size_t host_size, int *port);
 /* host:count, as max.connections.per.ip.overrides lists them; IPv6 addresses without brackets. */
 bool config_parse_host_limit(struct str text, char host[256], int32_t *limit);
-/* Whether the scope of a listener's key (config_listener_key_find()) names a listener. */
-bool config_scope_is_known(const struct config *c, struct str scope);
+/* NAME:PROTOCOL of listener.security.protocol.map. Returns the protocol, or -1. */
+int config_parse_mapping(struct str item, struct str *name);
+/* The warnings of config_report(), for --print-config. */
+void config_print_warnings(const struct config *c, FILE *out);
 /* Fill c->listeners and c->voters; ERR_CONFIG. */
 MUST_USE enum err config_resolve_listeners(struct config *c, struct errmsg *why);
 MUST_USE enum err config_resolve_voters(struct config *c, struct errmsg *why);

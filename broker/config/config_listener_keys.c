@@ -4,6 +4,7 @@
 #include <strings.h>
 
 #include "broker/config/config_sources.h"
+#include "broker/config/config_tls.h"
 
 #define PREFIX          "listener.name."
 #define PREFIX_LEN      ((int32_t)sizeof PREFIX - 1)
@@ -23,6 +24,20 @@ int security_protocol_find(struct str name)
         if (str_eq_nocase(name, protocol_names[i]))
             return (int)i;
     return -1;
+}
+
+int config_parse_mapping(struct str item, struct str *name)
+{
+    const char *colon = item.len > 0 ? memchr(item.ptr, ':', (size_t)item.len) : NULL;
+
+    *name = STR_EMPTY;
+    if (colon == NULL)
+        return -1;
+
+    int32_t size = (int32_t)(colon - item.ptr);
+
+    *name = config_trim((struct str){item.ptr, size});
+    return security_protocol_find(config_trim((struct str){colon + 1, item.len - size - 1}));
 }
 
 const char *config_controller_name(const struct config *c)
@@ -88,42 +103,11 @@ enum err config_set_listener_value(struct config *c, const struct config_key *k,
         *at = added;
         s->listener_setting_count++;
     }
+    config_warn_if_replaced(c, (*at)->name, &(*at)->value, setting);
     (*at)->value = setting->from;
     (*at)->value.text = config_keep(s, config_trim(str_from(setting->value)));
     s->after_secret = k->sensitive;
     return ERR_NONE;
-}
-
-/* Whether the scope is the listener's name, alone or followed by a mechanism. */
-static bool is_scope_of(struct str scope, const char *listener)
-{
-    int32_t size = (int32_t)strlen(listener);
-
-    return size > 0 && scope.len >= size && strncasecmp(scope.ptr, listener, (size_t)size) == 0 &&
-           (scope.len == size || scope.ptr[size] == '.');
-}
-
-bool config_scope_is_known(const struct config *c, struct str scope)
-{
-    for (int i = 0; i < c->listener_count; i++)
-        if (is_scope_of(scope, c->listeners[i].name))
-            return true;
-    return is_scope_of(scope, config_controller_name(c)) || is_scope_of(scope, "metrics");
-}
-
-void config_warn_of_unused_listener_values(const struct config *c)
-{
-    for (const struct config_listener_setting *s = c->store->listener_settings; s != NULL;
-         s = s->next) {
-        struct str scope = STR_EMPTY;
-        char place[512];
-
-        (void)config_listener_key_find(str_from(s->name), &scope);
-        if (!config_scope_is_known(c, scope))
-            config_warn(c->store, LOG_WARN,
-                        "%s: has no effect, because this node has no listener of that name",
-                        config_value_where(c, &s->value, s->name, place));
-    }
 }
 
 /* ---- looking up ---- */
@@ -154,7 +138,7 @@ struct str config_listener_own_value(const struct config *c, const struct image 
 
     (void)full_name(listener, mechanism, key, name);
     (void)snprintf(self, sizeof self, "%d", (int)c->node_id);
-    if (i != NULL)
+    if (i != NULL && config_tls_key_is_dynamic(config_key_find(str_from(key)))) /* DY1 */
         (void)image_config_entries(i, CONFIG_BROKER, str_from(self), &entries, &count);
     for (int32_t n = 0; n < count; n++)
         if (str_eq_nocase(entries[n].key, name))

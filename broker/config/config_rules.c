@@ -1,5 +1,6 @@
 /* broker/config/config_rules.c -- rules that span several keys of a resource. */
 #include "broker/config/config_keys.h"
+#include "broker/config/config_dynamic.h"
 #include "broker/config/config_listener_keys.h"
 #include "broker/config/config_tls.h"
 
@@ -119,36 +120,44 @@ static struct str value_after(const struct config *c, const struct image *i, boo
     return config_static_text(c, key);
 }
 
-/* Kafka stores names that it does not know, for plug-ins; we have none, and answer no success for
- * what will have no effect. */
+static enum err refuse_cluster_wide(const struct config_entry *e, struct errmsg *why)
+{
+    errmsg_set(why,
+               "Cannot update these configs at default cluster level, broker id must be "
+               "specified: [%.*s]",
+               STR_ARG(e->key));
+    return ERR_INVALID_REQUEST;
+}
+
 /* The stores of one listener on one broker can be changed. */
 static enum err check_tls_entry(const struct config_entry *e, const struct config_key *k,
                                 bool has_prefix, bool cluster_wide, struct errmsg *why)
 {
-    if (!config_tls_key_is_dynamic(k))
-        errmsg_set(why, "Cannot update these configs dynamically: [%.*s]", STR_ARG(e->key));
-    else if (!has_prefix)
+    if (!has_prefix) {
         errmsg_set(why,
                    "These security configs can be dynamically updated only per-listener using the "
                    "listener prefix: [%s]",
                    k->name);
-    else if (cluster_wide)
-        errmsg_set(why,
-                   "Cannot update these configs at default cluster level, broker id must be "
-                   "specified: [%.*s]",
-                   STR_ARG(e->key));
-    else
-        return ERR_NONE;
-    return ERR_INVALID_REQUEST;
+        return ERR_INVALID_REQUEST;
+    }
+    return cluster_wide ? refuse_cluster_wide(e, why) : ERR_NONE;
 }
 
+/* Kafka stores names that it does not know, for plug-ins. We have none, so such a name is a typing
+ * error, and is refused. */
 enum err config_check_broker_entry(const struct config_entry *e, bool cluster_wide,
                                    struct errmsg *why)
 {
     struct str scope;
     const struct config_key *k = config_key_find(e->key);
-    const struct config_key *of_listener = config_listener_key_find(e->key, &scope);
+    const struct config_key *of_listener = config_listener_key_find(e->key, &scope), *row = NULL;
+    enum config_stored_only stored_only = config_stored_only(e->key, &row);
 
+    if (stored_only == STORED_ONLY_PER_BROKER && cluster_wide)
+        return refuse_cluster_wide(e, why);
+    if (stored_only != STORED_ONLY_NO)
+        return row == NULL || config_check(row, e->value, why) == ERR_NONE ? ERR_NONE
+                                                                           : ERR_INVALID_REQUEST;
     if (of_listener != NULL || (k != NULL && config_tls_key_is_dynamic(k)))
         return check_tls_entry(e, k != NULL ? k : of_listener, k == NULL, cluster_wide, why);
     if (k == NULL) {
@@ -203,12 +212,26 @@ static enum err check_cleaner_threads(const struct config *c, const struct image
     return ERR_INVALID_REQUEST;
 }
 
+/* A value that is stored already must not block other changes after the file has changed. */
+static bool is_stored(const struct config *c, const struct image *image,
+                      const struct config_entry *e)
+{
+    char self[16];
+    struct str value;
+
+    snprintf(self, sizeof self, "%d", (int)c->node_id);
+    return image_config_get(image, CONFIG_BROKER, str_from(self), e->key, &value) &&
+           value.ptr == e->value.ptr;
+}
+
 enum err config_check_broker(const struct config *c, const struct image *image, bool cluster_wide,
                              const struct config_entry *entries, int32_t count, struct errmsg *why)
 {
     for (int32_t i = 0; i < count; i++) {
         enum err err = config_check_broker_entry(&entries[i], cluster_wide, why);
 
+        if (err == ERR_NONE && !is_stored(c, image, &entries[i]))
+            err = config_check_stored_only(c, &entries[i], why);
         if (err != ERR_NONE)
             return err;
     }

@@ -115,45 +115,16 @@ enum err config_resolve_sasl_controller(struct config *c, const struct config_ar
     return ERR_NONE;
 }
 
-static void warn_of_ignored_lines(const struct config *c, const char *listener)
-{
-    char place[512];
-
-    if (config_listener_value(c, NULL, listener, NULL, JAAS_KEY).len > 0)
-        config_warn(c->store, LOG_WARN,
-                    "%s: ignored, as in Kafka; a broker reads "
-                    "listener.name.LISTENER.MECHANISM." JAAS_KEY,
-                    config_listener_where(c, listener, NULL, JAAS_KEY, place));
-}
-
-static bool asks_for_sasl(const struct config *c, struct str scope)
-{
-    struct str name = {scope.ptr, (int32_t)MIN(strcspn(scope.ptr, "."), (size_t)scope.len)};
-
-    for (int i = 0; i < c->listener_count; i++)
-        if (str_eq_nocase(name, c->listeners[i].name))
-            return security_protocol_has_sasl(c->listeners[i].security_protocol);
-    return true; /* a key for a listener of other nodes has a warning of its own */
-}
-
 /* The keys of single listeners, also of those that have no SASL. */
 static enum err check_listener_keys(const struct config *c, struct errmsg *why)
 {
     for (const struct config_listener_setting *s = c->store->listener_settings; s != NULL;
          s = s->next) {
-        struct str scope = STR_EMPTY;
         char place[512];
 
         (void)config_value_where(c, &s->value, s->name, place);
         if (sasl_check_class(s->key->name, s->value.text, place, why) != ERR_NONE)
             return ERR_CONFIG;
-        if (strncmp(s->key->name, "sasl.", strlen("sasl.")) == 0 &&
-            config_listener_key_find(str_from(s->name), &scope) != NULL && !asks_for_sasl(c, scope))
-            config_warn(
-                c->store, LOG_WARN,
-                "%s: has no effect, so clients of that listener need no password; map it to "
-                "SASL_SSL or SASL_PLAINTEXT in listener.security.protocol.map",
-                place);
     }
     return ERR_NONE;
 }
@@ -161,9 +132,7 @@ static enum err check_listener_keys(const struct config *c, struct errmsg *why)
 enum err config_resolve_sasl_listeners(struct config *c, const struct config_arguments *a,
                                        struct errmsg *why)
 {
-    bool is_used = security_protocol_has_sasl(config_controller_protocol(c));
     struct sasl_source general = source_of(c, a, "");
-    char place[512];
 
     if (sasl_check_classes(&general, NULL, why) != ERR_NONE ||
         check_listener_keys(c, why) != ERR_NONE)
@@ -174,17 +143,10 @@ enum err config_resolve_sasl_listeners(struct config *c, const struct config_arg
 
         if (l->controller || !security_protocol_has_sasl(l->security_protocol))
             continue;
-        is_used = true;
-        warn_of_ignored_lines(c, l->name);
         if (resolve_listener(c, l, &s, why) != ERR_NONE ||
             (l->inter_broker && may_have_peers &&
              resolve_inter_broker(c, &s, l->sasl, why) != ERR_NONE))
             return ERR_CONFIG;
     }
-    if (!is_used && config_is_set(c, "sasl.enabled.mechanisms"))
-        config_warn(c->store, LOG_WARN,
-                    "%s: has no effect, because no listener has the protocol SASL_PLAINTEXT or "
-                    "SASL_SSL",
-                    config_where(c, "sasl.enabled.mechanisms", place));
     return ERR_NONE;
 }

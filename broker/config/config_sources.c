@@ -3,6 +3,20 @@
 
 #include "broker/config/config_listener_keys.h"
 
+void config_warn_if_replaced(struct config *c, const char *name,
+                             const struct config_static_value *old, const struct config_setting *s)
+{
+    if (s->from.origin == ORIGIN_FILE && old->origin == ORIGIN_FILE)
+        config_warn(c->store, LOG_WARN, "%s:%d: %s: also set in line %d; the last value is used",
+                    c->store->file, s->from.line, name, old->line);
+    else if (s->from.origin == ORIGIN_ENVIRONMENT && old->origin == ORIGIN_ENVIRONMENT &&
+             strncmp(s->from.variable, "KAFKA_", 6) == 0 &&
+             strcmp(s->from.variable, old->variable) != 0 &&
+             !str_eq_lit(config_trim(str_from(s->value)), old->text))
+        config_warn(c->store, LOG_WARN, "%s: has no effect, because %s sets %s too", old->variable,
+                    s->from.variable, name);
+}
+
 enum err config_set(struct config *c, const struct config_setting *setting, struct errmsg *why)
 {
     struct config_store *s = c->store;
@@ -15,9 +29,7 @@ enum err config_set(struct config *c, const struct config_setting *setting, stru
         return config_set_listener_value(c, of_listener, setting, why);
     if (i < 0)
         return config_note_unknown(c, setting, why);
-    if (from.origin == ORIGIN_FILE && s->values[i].origin == ORIGIN_FILE)
-        config_warn(s, LOG_WARN, "%s:%d: %s: also set in line %d; the last value is used", s->file,
-                    from.line, config_broker_keys[i].name, s->values[i].line);
+    config_warn_if_replaced(c, config_broker_keys[i].name, &s->values[i], setting);
     from.text = config_keep(s, config_trim(str_from(setting->value)));
     s->values[i] = from;
     s->after_secret = config_broker_keys[i].sensitive;

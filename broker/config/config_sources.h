@@ -11,9 +11,11 @@
 #define FLUXMQ_BROKER_CONFIG_SOURCES_H
 
 #include "broker/config/config_keys.h"
+#include "broker/config/sasl_settings.h"
 
 #define CONFIG_UNKNOWN_MAX           1000
 #define CONFIG_LISTENER_SETTINGS_MAX 1000
+#define CONFIG_FILE_VARIABLES_MAX    64
 #define CONFIG_PLACEHOLDERS_MAX      64          /* in one value */
 #define CONFIG_PROVIDED_BYTES_MAX    (64 * 1024) /* of a value with its placeholders replaced */
 
@@ -29,6 +31,9 @@ struct config_setting {
 /* Stores a setting; a later one replaces an earlier one. The value is checked only after all
  * sources are read. ERR_CONFIG: see config_note_unknown(). */
 MUST_USE enum err config_set(struct config *c, const struct config_setting *s, struct errmsg *why);
+/* Warns if one source sets a key twice, so that the first value is lost. */
+void config_warn_if_replaced(struct config *c, const char *name,
+                             const struct config_static_value *old, const struct config_setting *s);
 
 /* ---- config_store.c ---- */
 
@@ -44,13 +49,37 @@ const char *config_source_name(const struct config *c, const struct config_stati
 /* config_set() for a key of one listener; `k` is what config_listener_key_find() returned. */
 MUST_USE enum err config_set_listener_value(struct config *c, const struct config_key *k,
                                             const struct config_setting *s, struct errmsg *why);
-void config_warn_of_unused_listener_values(const struct config *c);
 
 /* ---- config_environment.c ---- */
 
 /* Reads the KAFKA_* variables and CLUSTER_ID from a->variables. */
 MUST_USE enum err config_load_kafka_variables(struct config *c, const struct config_arguments *a,
                                               struct errmsg *why);
+/* The value of a variable, or NULL if it is empty or not set. */
+const char *config_variable(const struct config_arguments *a, const char *name);
+/* The key that a KAFKA_* or KAFKA_CFG_* variable spells. `out` is as large as `name`. */
+void config_key_of_variable(const char *name, char *out);
+
+/* ---- config_mounted.c ---- */
+
+bool config_file_exists(const struct config_arguments *a, const char *path);
+/* ERR_CONFIG if no file was given, and one that a Kafka image would read asks for a protection that
+ * the node lacks. */
+MUST_USE enum err config_check_mounted_file(struct config *c, const struct config_arguments *a,
+                                            struct errmsg *why);
+
+/* ---- config_unused.c; all after the listeners are resolved ---- */
+
+bool config_uses_tls(const struct config *c);
+bool config_uses_sasl(const struct config *c);
+bool config_listener_has_mechanism(const struct config *c, const struct listener_config *l,
+                                   enum sasl_mechanism m);
+/* Why a security key has no effect on this node, to follow "because". NULL if it has an effect, or
+ * is no security key. `name` is a key of the table, with or without a listener's prefix. */
+const char *config_why_unused(const struct config *c, struct str name);
+/* Warns of every security setting that has no effect, and marks it for --print-config. */
+MUST_USE enum err config_check_unused(struct config *c, const struct config_arguments *a,
+                                      struct errmsg *why);
 
 /* ---- config_providers.c ---- */
 

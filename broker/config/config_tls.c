@@ -107,8 +107,6 @@ static void warn_of_client_auth(const struct config *c, const struct listener_co
 static enum err check_without_tls(const struct config *c, struct errmsg *why)
 {
     static const char *const flags[] = {"ssl.certificate.location", "ssl.key.location"};
-    static const char *const keys[] = {"ssl.keystore.location", "ssl.keystore.key",
-                                       "ssl.client.auth"};
     char place[512];
 
     for (size_t i = 0; i < ARRAY_COUNT(flags); i++) {
@@ -117,15 +115,6 @@ static enum err check_without_tls(const struct config *c, struct errmsg *why)
                        config_where(c, flags[i], place));
             return ERR_CONFIG;
         }
-    }
-    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
-        struct str value = config_static_text(c, keys[i]);
-
-        if (value.len > 0 && !str_eq_lit(value, "none"))
-            config_warn(c->store, LOG_WARN,
-                        "%s: has no effect, because no listener uses TLS; see "
-                        "listener.security.protocol.map",
-                        config_where(c, keys[i], place));
     }
     return ERR_NONE;
 }

@@ -475,17 +475,19 @@ static bool has_quoted_item(const char *text)
     return false;
 }
 
-/* "/mnt/disk #2" is taken for a name. */
-static bool has_comment(const char *text)
+/* "/mnt/disk #2" is taken for a name. Semicolons separate the entries of super.users. */
+static bool has_comment(const struct config_key *k, const char *text)
 {
+    bool has_semicolons = strcmp(k->name, "super.users") == 0;
+
     for (const char *p = strpbrk(text, " \t"); p != NULL; p = strpbrk(p + 1, " \t"))
-        if ((p[1] == '#' && !isdigit((unsigned char)p[2])) || p[1] == ';' ||
+        if ((p[1] == '#' && !isdigit((unsigned char)p[2])) || (p[1] == ';' && !has_semicolons) ||
             (p[1] == '/' && p[2] == '/'))
             return true;
     return false;
 }
 
-static const char *typing_mistake(const struct config_static_value *v)
+static const char *typing_mistake(const struct config_key *k, const struct config_static_value *v)
 {
     const char *text = as_written(v);
 
@@ -493,7 +495,7 @@ static const char *typing_mistake(const struct config_static_value *v)
         return "the value is in quotes, which count as a part of it; remove the quotes";
     if (has_invisible(text))
         return "the value has an invisible character, such as a non-breaking space; type it again";
-    if (v->origin == ORIGIN_FILE && has_comment(text))
+    if (v->origin == ORIGIN_FILE && has_comment(k, text))
         return "a comment after the value counts as a part of it; move the comment to a line of "
                "its own";
     if (text[0] == '=')
@@ -505,7 +507,7 @@ enum err config_check_typing(const struct config *c, const struct config_key *k,
                              const struct config_static_value *v, struct errmsg *why)
 {
     const char *swallowed = k->sensitive ? NULL : swallowed_key(as_written(v));
-    const char *mistake = typing_mistake(v);
+    const char *mistake = typing_mistake(k, v);
     struct config_fault fault;
     char place[512];
 

@@ -49,6 +49,12 @@ static struct str system_property(const struct sasl_source *s, struct str name)
     return value;
 }
 
+bool jaas_file_is_named(const char *const *variables)
+{
+    return system_property(&(struct sasl_source){.variables = variables}, STR_LIT(FILE_PROPERTY))
+               .len > 0;
+}
+
 /* In a file, Java replaces ${NAME} by a system property. A placeholder that stayed would become a
  * password that anyone can guess, so this fails if the property is not set. */
 static bool expand(const struct sasl_source *s, const char **value)

@@ -21,5 +21,7 @@ MUST_USE enum err jaas_lookup(const struct sasl_source *s, enum sasl_mechanism m
                               struct jaas_entry *out, struct errmsg *why);
 /* The login module that Kafka has for a mechanism. */
 const char *jaas_module_class(enum sasl_mechanism mechanism);
+/* Whether the JVM's options among the variables name a JAAS file. */
+bool jaas_file_is_named(const char *const *variables);
 
 #endif

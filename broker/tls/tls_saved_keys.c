@@ -5,6 +5,7 @@
 
 #include "broker/config/config_keys.h"
 #include "broker/config/config_listener_keys.h"
+#include "broker/config/config_tls.h"
 #include "broker/os/cli_machine.h"
 #include "storage/format/checkpoint.h"
 
@@ -64,7 +65,7 @@ static char *text_of(const struct image *i, int32_t node_id)
     for (int32_t n = 0; n < count; n++) {
         const struct config_key *k = config_listener_key_find(entries[n].key, &scope);
 
-        if (k == NULL || strncmp(k->name, "ssl.", 4) != 0)
+        if (k == NULL || !config_tls_key_is_dynamic(k))
             continue;
         add_escaped(&t, entries[n].key);
         text_add(&t, "=");

@@ -180,14 +180,16 @@ enum err tls_listeners_check_change(struct tls_listeners *all, const struct conf
     struct str scope;
 
     for (int32_t i = 0; i < count; i++) {
+        const struct config_key *k = config_listener_key_find(ops[i].key, &scope);
         int found = 0;
 
+        if (k == NULL || !config_tls_key_is_dynamic(k))
+            continue; /* config_dynamic.h has the rules of the other keys */
         while (found < listeners && key_for(&all->listeners[found], ops[i].key) == NULL)
             found++;
         if (found < listeners) {
             changed[found] = true;
-        } else if (ops[i].op != CONFIG_OP_DELETE &&
-                   config_listener_key_find(ops[i].key, &scope) != NULL) {
+        } else if (ops[i].op != CONFIG_OP_DELETE) {
             errmsg_set(why, "This broker has no listener %.*s that uses TLS.", STR_ARG(scope));
             return ERR_INVALID_REQUEST;
         }

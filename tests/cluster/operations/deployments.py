@@ -16,6 +16,7 @@ import sys
 from tests.support.harness import checks
 from tests.support.harness import kafka_wire as wire
 from tests.support.harness import netns
+from tests.support.harness import sasl_wire as sasl
 from tests.support.harness.broker import CLUSTER_ID, Broker, NotReady
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster
@@ -51,6 +52,21 @@ class ContainerBroker(Broker):
             for key, value in (line.rstrip("\n").split("=", 1) for line in f):
                 self.environment["KAFKA_" + key.upper().replace(".", "_")] = value
         return [self.binary, "server"]
+
+
+class BitnamiBroker(Broker):
+    """Configured by KAFKA_CFG_* variables alone."""
+
+    def _command(self):
+        with open(self.config) as f:
+            for key, value in (line.rstrip("\n").split("=", 1) for line in f):
+                self.environment["KAFKA_CFG_" + key.upper().replace(".", "_")] = value
+        return [self.binary, "server", "--metrics-port", str(self.metrics_port)]
+
+    def connect(self, client_id="checked-client", timeout=30.0):
+        conn = super().connect(client_id, timeout)
+        sasl.login(conn, "SCRAM-SHA-256", "ann", SECRET)
+        return conn
 
 
 class ContainerCluster(Cluster):
@@ -96,6 +112,24 @@ def from_variables(binary):
               "a node with data keeps its cluster id and warns", node.log_since_start())
 
 
+def from_bitnami_variables(binary):
+    properties = {"listener.security.protocol.map": "CONTROLLER:SASL_PLAINTEXT,PLAINTEXT:SASL_PLAINTEXT",
+                  "sasl.mechanism.inter.broker.protocol": "SCRAM-SHA-512",
+                  "sasl.mechanism.controller.protocol": "PLAIN", "raft.founding.wait.ms": 0}
+    with BitnamiBroker(fluxmq=binary, properties=properties) as node:
+        node.environment = {"KAFKA_CLIENT_USERS": "ann", "KAFKA_CLIENT_PASSWORDS": SECRET,
+                            "KAFKA_INTER_BROKER_PASSWORD": SECRET + "-2", "KAFKA_CONTROLLER_PASSWORD": SECRET + "-3"}
+        node.start()
+        for login in (("PLAIN", "ann", SECRET), ("SCRAM-SHA-512", "user", SECRET + "-2")):
+            with Broker.connect(node) as conn:
+                sasl.login(conn, *login)
+                check(bool(wire.metadata(conn, []).brokers), f"Bitnami's variables give {login[1]} a {login[0]} login")
+        with Broker.connect(node) as conn:
+            conn.send(wire.METADATA, 1, bytes(4))
+            check(sasl.is_closed(conn), "a client without a login is refused")
+        check(SECRET not in node.log_since_start(), "the node logs no password")
+
+
 def arguments_are_not_repeated(binary):
     for args in (["--override", "cluster.secret", SECRET], ["--cluster-secret=" + SECRET],
                  ["--override", "cluster.secret=a", SECRET], ["cluster.secret=" + SECRET],
@@ -132,7 +166,7 @@ def main():
     binary = os.path.abspath(p.parse_args().fluxmq)
     netns.enter()
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    tests = [from_variables, arguments_are_not_repeated]
+    tests = [from_variables, from_bitnami_variables, arguments_are_not_repeated]
     if platform.machine() == "x86_64":
         tests.append(without_kernel_aio)
     else:

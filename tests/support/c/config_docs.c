@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "broker/config/config_dynamic.h"
 #include "broker/config/config_keys.h"
 
 static const char intro[] =
@@ -15,10 +16,10 @@ static const char intro[] =
     "  the key and the expected value.\n"
     "- An unknown key, or a key without effect, is logged once and ignored. A\n"
     "  [misspelt security key](configuration-sources.md#misspelt-security-keys) stops the start.\n"
-    "- A *dynamic* key can be changed with `kafka-configs.sh` while the node runs. Unlike Kafka,\n"
-    "  fluxmq needs a restart to change listeners or thread counts, and refuses a dynamic value "
-    "for\n"
-    "  an unknown key.\n"
+    "- A *dynamic* key can be changed with `kafka-configs.sh` while the node runs. Some keys are\n"
+    "  [*stored only*](configuration-sources.md#dynamic-values-without-effect): a dynamic value "
+    "is\n"
+    "  accepted as in Kafka, but has no effect. A dynamic value for an unknown key is refused.\n"
     "- `min.insync.replicas` can be changed for the cluster or a topic, but not for one broker.\n"
     "\n"
     "`./dev docs` generates this page from `broker/config/config_keys.c` and\n"
@@ -45,6 +46,7 @@ static void write_cell(FILE *out, const char *text)
 static void write_row(FILE *out, const struct config_key *k)
 {
     const char *note = strstr(k->doc, " (Accepted; no effect here.)");
+    const struct config_key *row = NULL;
 
     fprintf(out, "| `%s` | %s | ", k->name, type_name(k->type));
     if (k->default_value == NULL)
@@ -53,7 +55,11 @@ static void write_row(FILE *out, const struct config_key *k)
         fputs("empty", out);
     else
         fprintf(out, "`%s`", k->default_value);
-    fputs(k->dynamic ? " | yes | " : " | | ", out);
+    if (config_key_find(str_from(k->name)) == k && k->effect != CONFIG_REFUSED &&
+        config_stored_only(str_from(k->name), &row) != STORED_ONLY_NO)
+        fputs(" | stored only | ", out);
+    else
+        fputs(k->dynamic ? " | yes | " : " | | ", out);
     if (note == NULL) {
         write_cell(out, k->doc);
     } else {

@@ -10,6 +10,8 @@
 #include <unistd.h>
 #include <cmocka.h>
 
+#include "broker/config/config_bitnami.h"
+#include "broker/config/config_listener_keys.h"
 #include "broker/os/cli_machine.h"
 #include "raft-meta/image/image_edit.h"
 #include "tests/support/c/test_env.h"
@@ -65,8 +67,11 @@ static int teardown(void **state)
 {
     struct fixture *f = *state;
 
-    for (const char *const *p = LIST("safe/all", "safe/secret", "safe/link", "safe/odd",
-                                     "safe-not/all", "safe", "safe-not", "s.properties", f->dir);
+    for (const char *const *p = LIST(
+             "safe/all", "safe/secret", "safe/link", "safe/odd", "safe-not/all",
+             "certs/kafka.keystore.jks", "certs/kafka.truststore.jks", "certs/kafka.keystore.key",
+             "certs/kafka.keystore.pem", "certs/kafka.truststore.pem", "certs", "kafka_jaas.conf",
+             "server.properties", "safe", "safe-not", "s.properties", f->dir);
          *p != NULL; p++)
         (void)remove(*p);
     config_free(f->config);
@@ -172,9 +177,9 @@ static void underscores_become_dots_underscores_and_dashes(void **state)
 {
     struct fixture *f = *state;
 
-    accepts(f, "", LIST("KAFKA_A_B__C___D____E=" SECRET, "KAFKA_CFG_NODE_ID=4", "KAFKA_=x"));
+    accepts(f, "", LIST("KAFKA_A_B__C___D____E=" SECRET, "KAFKA_CFG_NODE_IB=4", "KAFKA_=x"));
     assert_shown(f, "\na.b_c-d-.e=[hidden]  # KAFKA_A_B__C___D____E, unknown key");
-    assert_shown(f, "KAFKA_CFG_NODE_ID, unknown key, ignored; the nearest known key is node.id");
+    assert_shown(f, "KAFKA_CFG_NODE_IB, unknown key, ignored; the nearest known key is node.id");
 }
 
 static void listeners_follow_the_advertised_ones(void **state)
@@ -216,6 +221,202 @@ static void variables_that_ask_for_protection_are_refused(void **state)
     refuses(f, "listeners=SASL_PLAINTEXT://:1\nsasl.enabled.mechanisms=SCRAM-SHA-256\n",
             LIST("KAFKA_LISTENER_NAME_SASL__PLAINTEXT_SCRAM___SHA___256_SASL_JAAS_CONFIG=" SECRET),
             "sasl_plaintext.scram-sha-256.sasl.jaas.config: expected the word `required`");
+}
+
+/* ---- Bitnami's variables ---- */
+
+#define BITNAMI(protocol)                                                                          \
+    "KAFKA_MOUNTED_CONF_DIR=.", "KAFKA_CFG_NODE_ID=4", "KAFKA_CFG_INTER_BROKER_LISTENER_NAME=IN",  \
+        "KAFKA_CFG_LISTENERS=APPS://:1,IN://:2,CONTROLLER://:3",                                   \
+        "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=" protocol
+#define ALL_SASL                                                                                   \
+    BITNAMI("APPS:SASL_PLAINTEXT,IN:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT"),                    \
+        "KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL=SCRAM-SHA-512",                            \
+        "KAFKA_CFG_SASL_MECHANISM_CONTROLLER_PROTOCOL=PLAIN"
+#define APPS_HAVE(protocol) BITNAMI("APPS:" protocol ",IN:PLAINTEXT,CONTROLLER:PLAINTEXT")
+#define ODD_PASSWORD        "\"\\" SECRET
+#define PASSWORDS           SECRET "; " ODD_PASSWORD
+#define TWO_CLIENTS         "KAFKA_CLIENT_USERS=a,b@", "KAFKA_CLIENT_PASSWORDS=" PASSWORDS
+
+static void assert_value(const struct fixture *f, const char *listener, const char *key,
+                         const char *expected)
+{
+    assert_string_equal(config_listener_value(f->config, NULL, listener, NULL, key).ptr, expected);
+}
+
+static void bitnami_variables_set_keys(void **state)
+{
+    struct fixture *f = *state;
+
+    accepts(f, "num.partitions=2",
+            LIST("KAFKA_NODE_ID=5", "KAFKA_CFG_NODE_ID=4", "KAFKA_CFG_NUM_PARTITIONS=3",
+                 "KAFKA_KRAFT_CLUSTER_ID=abcdefghijklmnopqrstuv",
+                 "KAFKA_CFG_CLUSTER_SECRET_FILE=safe/secret", "KAFKA_CFG_LISTENERS=SASL_SSL://:1",
+                 "KAFKA_CFG_SSL_KEYSTORE_LOCATION=/k", "KAFKA_TLS_TRUSTSTORE_FILE=/t",
+                 "KAFKA_CFG_LISTENER_NAME_SASL_SSL_SASL_ENABLED_MECHANISMS=SCRAM-SHA-256"));
+    assert_int_equal(f->config->node_id, 5);
+    assert_shown(f, "KAFKA_CFG_NODE_ID: has no effect, because KAFKA_NODE_ID sets node.id too");
+    assert_int_equal(f->config->num_partitions, 3);
+    assert_string_equal(f->config->cluster_id, "abcdefghijklmnopqrstuv");
+    assert_string_equal(f->config->cluster_secret, SECRET);
+    assert_value(f, "SASL_SSL", "sasl.enabled.mechanisms", "SCRAM-SHA-256");
+    assert_value(f, "SASL_SSL", "ssl.truststore.location", "/t");
+    refuses(f, "", LIST("KAFKA_CLIENT_PASSWORDS_FILE=" SECRET), "a readable text file");
+    refuses(f, "", LIST("KAFKA_CFG_NODE_ID=1", "ALLOW_PLAINTEXT_LISTENER=no"), "forbids");
+}
+
+static void bitnami_variables_give_logins(void **state)
+{
+    struct fixture *f = *state;
+    int scram_users = 0;
+
+    accepts(f, "",
+            LIST(ALL_SASL, TWO_CLIENTS, "KAFKA_INTER_BROKER_PASSWORD_FILE=safe/secret",
+                 "KAFKA_CONTROLLER_PASSWORD=c" SECRET, "KAFKA_CLIENT_LISTENER_NAME=APPS"));
+    assert_null(strstr(f->shown, "WARN"));
+    assert_string_equal(jaas_option(f->config->listeners[0].sasl->plain_users, "a"), SECRET);
+    assert_string_equal(jaas_option(f->config->listeners[0].sasl->plain_users, "b@"), ODD_PASSWORD);
+    assert_string_equal(f->config->inter_broker_login->user, "user");
+    assert_string_equal(f->config->inter_broker_login->password, SECRET);
+    assert_string_equal(f->config->cluster_secret, "c" SECRET);
+    for (const struct config_scram_user *u = config_scram_users(f->config); u != NULL; u = u->next)
+        scram_users++;
+    assert_int_equal(scram_users, 2 * 2 + 1);
+
+    write_file("kafka_jaas.conf", "KafkaServer { org.apache.kafka.common.security.plain."
+                                  "PlainLoginModule required user_file=x; };");
+    accepts(f, "", LIST(APPS_HAVE("SASL_PLAINTEXT")));
+    assert_string_equal(jaas_option(f->config->listeners[0].sasl->plain_users, "file"), "x");
+}
+
+static void bitnami_passwords_have_no_default(void **state)
+{
+    struct fixture *f = *state;
+
+    refuses(f, "", LIST(ALL_SASL), "set KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS");
+    refuses(f, "", LIST(ALL_SASL, "KAFKA_CLIENT_USERS=ann"), "as many users as passwords");
+    refuses(f, "", LIST(ALL_SASL, TWO_CLIENTS), "KAFKA_INTER_BROKER_PASSWORD");
+    refuses(f, "", LIST(ALL_SASL, TWO_CLIENTS, "KAFKA_INTER_BROKER_PASSWORD=" SECRET),
+            "set KAFKA_CONTROLLER_PASSWORD");
+    refuses(f, "", LIST(ALL_SASL, "KAFKA_CONTROLLER_PASSWORD=${env:X}"), "is not replaced");
+    accepts(f, "", LIST(APPS_HAVE("PLAINTEXT"), TWO_CLIENTS, "KAFKA_TLS_CLIENT_AUTH=required"));
+    assert_shown(f, "KAFKA_CLIENT_PASSWORDS: has no effect, because no listener uses SASL");
+    assert_shown(f, "KAFKA_TLS_CLIENT_AUTH: ssl.client.auth: has no effect");
+}
+
+static void bitnami_variables_give_stores(void **state)
+{
+    struct fixture *f = *state;
+
+    refuses(f, "", LIST(APPS_HAVE("SSL")), "certs/kafka.keystore.jks is neither in");
+    assert_int_equal(mkdir("certs", 0700), 0);
+    write_file("certs/kafka.keystore.jks", "");
+    refuses(f, "", LIST(APPS_HAVE("SSL")), "certs/kafka.truststore.jks is neither in");
+    write_file("certs/kafka.truststore.jks", "");
+    accepts(f, "", LIST(APPS_HAVE("SSL"), "KAFKA_CERTIFICATE_PASSWORD=" SECRET));
+    assert_null(strstr(f->shown, "WARN"));
+    assert_value(f, "APPS", "ssl.client.auth", "required");
+    assert_value(f, "APPS", "ssl.keystore.location", "./certs/kafka.keystore.jks");
+    assert_value(f, "APPS", "ssl.truststore.password", SECRET);
+
+    write_file("certs/kafka.keystore.key", "");
+    write_file("certs/kafka.keystore.pem", "");
+    write_file("certs/kafka.truststore.pem", "");
+    accepts(f, "",
+            LIST(APPS_HAVE("SSL"), "KAFKA_TLS_TYPE=PEM", "KAFKA_TLS_CLIENT_AUTH=none",
+                 "KAFKA_TLS_APPS_CLIENT_AUTH=requested"));
+    assert_value(f, "APPS", "ssl.client.auth", "requested");
+    assert_value(f, "IN", "ssl.client.auth", "none");
+    assert_value(f, "APPS", "ssl.key.location", "./certs/kafka.keystore.key");
+
+    /* A node that has its listeners and stores from its file keeps Kafka's default. */
+    accepts(f, "listeners=SSL://:1\nssl.keystore.location=/k", LIST("KAFKA_CFG_NODE_ID=4"));
+    assert_value(f, "SSL", "ssl.client.auth", "none");
+}
+
+static void a_mounted_file_that_asks_for_protection_is_not_ignored(void **state)
+{
+    struct fixture *f = *state;
+    struct config_arguments a = {.variables = LIST("KAFKA_MOUNTED_CONF_DIR=."),
+                                 .files = &cli_config_files};
+    struct errmsg why = {""};
+
+    write_file("server.properties", "sasl.enabled.mechanisms=PLAIN");
+    assert_int_equal(config_load(&a, &f->config, &why), ERR_CONFIG);
+    assert_non_null(strstr(why.text, "./server.properties asks for TLS, SASL or an authorizer"));
+    write_file("server.properties", "num.partitions=3");
+    assert_int_equal(config_load(&a, &f->config, &why), ERR_NONE);
+}
+
+/* ---- security settings without effect ---- */
+
+#define MIXED_NODE                                                                                 \
+    "listeners=PLAINTEXT://:1,SSL://:2,SSL_APPS://:3,SASL://:4\nssl.keystore.location=/k\n"        \
+    "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,SSL_APPS:SSL,SASL:SASL_SSL\n"      \
+    "sasl.enabled.mechanisms=SCRAM-SHA-512\n"
+
+static void a_security_setting_without_effect_says_so(void **state)
+{
+    static const char *const cases[][3] = {
+        {"", "ssl.truststore.location=/t", "no listener uses TLS"},
+        {"", "connections.max.reauth.ms=9", "no listener uses SASL"},
+        {"", "allow.everyone.if.no.acl.found=false", "there is no authorizer"},
+        {"", "super.users=User:a", "there is no authorizer"},
+        {MIXED_NODE, "listener.name.other.ssl.client.auth=required", "its prefix names no"},
+        {MIXED_NODE, "listener.name.ssl.app.ssl.client.auth=required", "its prefix names no"},
+        {MIXED_NODE, "listener.name.sasl.scram.connections.max.reauth.ms=9", "its prefix names no"},
+        {MIXED_NODE, "listener.name.ssl.apps.ssl.truststore.location=/t", "its prefix has another"},
+        {MIXED_NODE, "listener.name.sasl.scram_sha_512.sasl.jaas.config=x",
+         "its prefix has another"},
+        {MIXED_NODE, "listener.name.plaintext.ssl.client.auth=required",
+         "that listener does not use TLS"},
+        {MIXED_NODE, "listener.name.metrics.ssl.client.auth=required",
+         "that listener does not use TLS"},
+        {MIXED_NODE, "listener.name.ssl.connections.max.reauth.ms=9",
+         "that listener does not use SASL"},
+        {MIXED_NODE, "listener.name.sasl.plain.sasl.jaas.config=x", "that mechanism is not in"},
+        {MIXED_NODE, "listener.name.sasl.scram-sha-512.ssl.client.auth=requested",
+         "the key cannot"},
+        {MIXED_NODE, "listener.name.sasl.sasl.jaas.config=x", "a broker reads"},
+        {MIXED_NODE, "sasl.oauthbearer.expected.issuer=x", "OAUTHBEARER is not in"},
+        {MIXED_NODE, "sasl.mechanism.inter.broker.protocol=PLAIN", "the inter-broker listener"},
+        {MIXED_NODE, "ssl.principal.mapping.rules=RULE:a/b/", "clients are not asked"},
+        {MIXED_NODE, "ssl.provider=FIPS", "fluxmq does not implement it"},
+    };
+    struct fixture *f = *state;
+    char text[600];
+
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        (void)snprintf(text, sizeof text, "%s%s", cases[i][0], cases[i][1]);
+        accepts(f, text, NULL);
+        (void)snprintf(text, sizeof text, "%.*s: has no effect, because %s",
+                       (int)strcspn(cases[i][1], "="), cases[i][1], cases[i][2]);
+        assert_shown(f, text);
+        (void)snprintf(text, sizeof text, ", no effect, because %s", cases[i][2]);
+        assert_shown(f, text);
+    }
+    accepts(f,
+            "listener.security.protocol.map=PLAINTEXT:SSL,PLAINTEXT:PLAINTEXT,APPS:SASL_SSL,"
+            "CONTROLLER:PLAINTEXT",
+            LIST("KAFKA_OPTS=-Djava.security.auth.login.config=/j"));
+    assert_shown(f, "the entry PLAINTEXT:SSL has no effect, because a later entry replaces it");
+    assert_shown(f, "the entry APPS:SASL_SSL has no effect, because this node has no listener");
+    assert_shown(f, "the JAAS file of -Djava.security.auth.login.config has no effect");
+    accepts(f, MIXED_NODE, LIST("KAFKA_OPTS=-Djavax.net.ssl.trustStorePassword=" SECRET));
+    assert_shown(f, "KAFKA_OPTS: -Djavax.net.ssl.* has no effect");
+    refuses(f, MIXED_NODE, LIST("KAFKA_LISTENER_NAME_SSL_APPS_SSL_CLIENT_AUTH=required"),
+            "the listener SSL_APPS would accept clients without a certificate");
+    accepts(f, MIXED_NODE "listener.name.sasl.scram-sha-512.connections.max.reauth.ms=9",
+            LIST("KAFKA_LISTENER_NAME_SSL__APPS_SSL_CLIENT_AUTH=REQUIRED"));
+    assert_null(strstr(f->shown, "WARN"));
+}
+
+static void blanks_may_surround_the_semicolons_of_super_users(void **state)
+{
+    struct fixture *f = *state;
+
+    accepts(f, "super.users=User:a ; User:CN=b, O=c\t;", NULL);
+    refuses(f, "super.users=User:a # the admin", NULL, "a comment after the value");
 }
 
 /* ---- config providers ---- */
@@ -435,7 +636,7 @@ static void a_secured_node_refuses_a_misspelt_protection(void **state)
         assert_shown(f, cases[i][1]);
         accepts(f, text + strlen(TLS_NODE), NULL); /* a node without TLS and SASL */
     }
-    refuses(f, TLS_NODE, LIST("KAFKA_CFG_SSL_CLIENT_AUTH=required"), "resembles ssl.client.auth");
+    refuses(f, TLS_NODE, LIST("KAFKA_CFG_SSL_CLIENTAUTH=required"), "resembles ssl.client.auth");
     accepts(f, TLS_NODE "ssl.clientauth=required\nssl.client.auth=required", NULL);
     accepts(f, TLS_NODE "ssl.clientauth=\nssl=true\nssl.client.auth.plugin=x", NULL);
     accepts(f, TLS_NODE "confluent.metrics.reporter.ssl.truststore.location=/ca.pem", NULL);
@@ -498,6 +699,13 @@ int main(void)
         TEST(listeners_follow_the_advertised_ones),
         TEST(variables_that_are_no_configuration_change_nothing),
         TEST(variables_that_ask_for_protection_are_refused),
+        TEST(bitnami_variables_set_keys),
+        TEST(bitnami_variables_give_logins),
+        TEST(bitnami_passwords_have_no_default),
+        TEST(bitnami_variables_give_stores),
+        TEST(a_mounted_file_that_asks_for_protection_is_not_ignored),
+        TEST(a_security_setting_without_effect_says_so),
+        TEST(blanks_may_surround_the_semicolons_of_super_users),
         TEST(providers_replace_placeholders),
         TEST(a_named_group_is_no_placeholder),
         TEST(an_unresolved_placeholder_is_an_error),

@@ -10,7 +10,9 @@
 #include <unistd.h>
 #include <cmocka.h>
 
+#include "broker/config/config_dynamic.h"
 #include "broker/config/config_keys.h"
+#include "broker/config/config_listener_keys.h"
 #include "broker/context/connection_limits.h"
 #include "broker/config/properties.h"
 #include "broker/config/topic_settings_cache.h"
@@ -1253,8 +1255,25 @@ static void changes_get_kafkas_verdict(void **state)
         {CONFIG_BROKER, "1", "max.connections.per.ip.overrides", "a:1,proxy:x", ERR_INVALID_REQUEST,
          "Invalid value proxy:x for configuration max.connections.per.ip.overrides: Value must be "
          "a list of host:count, no count below 0"},
-        {CONFIG_BROKER, "1", "num.replica.fetchers", "2", ERR_INVALID_REQUEST,
-         "Cannot update these configs dynamically: [num.replica.fetchers]"},
+        {CONFIG_BROKER, "", "num.replica.fetchers", "2", ERR_NONE, ""},
+        {CONFIG_BROKER, "1", "sasl.kerberos.min.time.before.relogin", "58000", ERR_NONE, ""},
+        {CONFIG_BROKER, "1", "sasl.kerberos.min.time.before.relogin", "x", ERR_INVALID_REQUEST,
+         "Invalid value x for configuration sasl.kerberos.min.time.before.relogin: Not a number of "
+         "type LONG"},
+        {CONFIG_BROKER, "", "ssl.protocol", "TLSv1.2", ERR_INVALID_REQUEST,
+         "Cannot update these configs at default cluster level, broker id must be specified: "
+         "[ssl.protocol]"},
+        {CONFIG_BROKER, "", "listener.name.a.max.connections", "9", ERR_NONE, ""},
+        {CONFIG_BROKER, "1", "listener.name.a.plain.sasl.jaas.config", "x", ERR_NONE, ""},
+        {CONFIG_BROKER, "1", "listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,A:SSL",
+         ERR_NONE, ""},
+        {CONFIG_BROKER, "1", "listener.security.protocol.map", "PLAINTEXT:SSL", ERR_INVALID_REQUEST,
+         "Cannot update these configs dynamically: [listener.security.protocol.map]. The listeners "
+         "would keep their present settings. Change the broker's configuration file, and restart "
+         "it."},
+        {CONFIG_BROKER, "1", "principal.builder.class", "a.B", ERR_INVALID_REQUEST,
+         "principal.builder.class is not supported. A Java class that makes a principal of a "
+         "connection; fluxmq cannot load Java classes."},
         {CONFIG_BROKER, "", "log.segment.bytes", "1", ERR_INVALID_REQUEST,
          "Invalid value 1 for configuration log.segment.bytes: Value must be at least 1048576"},
         {CONFIG_BROKER, "1", "min.insync.replicas", "1", ERR_INVALID_CONFIG,
@@ -1376,7 +1395,8 @@ static void a_stored_value_that_is_no_longer_taken_blocks_nothing(void **state)
         enum config_resource type;
         const char *name, *key, *value, *other;
     } cases[] = {
-        {CONFIG_BROKER, "", "num.replica.fetchers", "4", "log.retention.bytes"}, /* not dynamic */
+        {CONFIG_BROKER, "", "num.partitions", "4", "log.retention.bytes"}, /* not dynamic */
+        {CONFIG_BROKER, "1", "listeners", "PLAINTEXT://:1", "log.retention.bytes"},
         {CONFIG_BROKER, "1", "max.connections.per.ip.overrides", "proxy", "log.retention.bytes"},
         {CONFIG_BROKER, "", "log.roll.ms", "0", "log.retention.bytes"},
         {CONFIG_TOPIC, "plain", "cleanup.policy", "shred", "retention.bytes"},
@@ -1693,6 +1713,74 @@ static void a_new_topic_is_described_whatever_is_said_twice(void **state)
                  "7 1 [retention.ms=7@1 log.retention.ms=777777@3 log.retention.hours=168@5]");
 }
 
+/* DY1 */
+static void a_stored_only_value_is_described_and_logged_but_not_used(void **state)
+{
+    struct description *d = *state;
+    struct capture *out = xcalloc(1, sizeof *out);
+    struct test_env env;
+    struct logger l;
+
+    put(d->image, CONFIG_BROKER, "1", "sasl.kerberos.min.time.before.relogin", "58000");
+    put(d->image, CONFIG_BROKER, "1", "sasl.jaas.config", "hunter2");
+    put(d->image, CONFIG_BROKER, "1", "config.providers.a.param.token", "hunter2");
+    put(d->image, CONFIG_BROKER, "1", "listener.name.a.ssl.enabled.protocols", "TLSv1.2");
+    put(d->image, CONFIG_BROKER, "1", "listener.name.a.max.connections", "7");
+    put(d->image, CONFIG_BROKER, "", "listener.name.a.max.connections", "8");
+    put(d->image, CONFIG_BROKER, "", "num.replica.fetchers", "2");
+    assert_int_equal(describe(d, CONFIG_BROKER, "1"), ERR_NONE);
+    assert_entry(d, "sasl.kerberos.min.time.before.relogin",
+                 "58000 2 [sasl.kerberos.min.time.before.relogin=58000@2 "
+                 "sasl.kerberos.min.time.before.relogin=60000@5]");
+    assert_false(entry(d, "sasl.kerberos.min.time.before.relogin")->read_only);
+    assert_entry(d, "sasl.jaas.config", " 2 [sasl.jaas.config=@2]");
+    assert_entry(d, "config.providers.a.param.token", " 2 [config.providers.a.param.token=@2]");
+    assert_entry(d, "listener.name.a.max.connections", "7 2 [listener.name.a.max.connections=7@2]");
+    assert_int_equal(describe(d, CONFIG_BROKER, ""), ERR_NONE);
+    assert_entry(d, "num.replica.fetchers", "2 3 [num.replica.fetchers=2@3]");
+    assert_int_equal(config_number(d->config, d->image, "num.replica.fetchers"), 1);
+    assert_true(
+        str_eq_lit(config_listener_value(d->config, d->image, "A", NULL, "ssl.enabled.protocols"),
+                   "TLSv1.2,TLSv1.3"));
+
+    test_env_init(&env);
+    logger_init(&l, &env.env, LOG_WARN, false, capture_line, out);
+    config_report_dynamic(d->config, NULL, d->image, &l);
+    config_report_dynamic(d->config, d->image, d->image, &l);
+    test_env_deinit(&env);
+    assert_int_equal(count_of(out->text, "is stored, but has no effect"), 7);
+    assert_null(strstr(out->text, "hunter2"));
+    free(out);
+}
+
+/* DY2 */
+static void a_dynamic_value_that_a_listener_would_ignore_is_refused(void **state)
+{
+    static const struct {
+        const char *key, *value;
+        enum err expected;
+    } cases[] = {
+        {"ssl.client.auth", "required", ERR_INVALID_REQUEST},
+        {"ssl.client.auth", "none", ERR_NONE},
+        {"listener.name.ssl.ssl.client.auth", "required", ERR_INVALID_REQUEST},
+        {"listener.name.ssl.ssl.enabled.protocols", "TLSv1.3", ERR_INVALID_REQUEST},
+        {"listener.name.ssl.ssl.enabled.protocols", "TLSv1.2, TLSv1.3", ERR_NONE},
+        {"listener.name.other.ssl.client.auth", "required", ERR_NONE},
+        {"listeners", "SSL://:1,PLAINTEXT://:2", ERR_INVALID_REQUEST},
+        {"listeners", "SSL://:1", ERR_NONE},
+        {"sasl.enabled.mechanisms", "PLAIN", ERR_NONE},
+    };
+    struct alter_fixture *f = *state;
+    struct errmsg why;
+
+    config_free(f->config);
+    f->config = load_ok("listeners=SSL://:1\nssl.keystore.location=/k\n");
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++)
+        if (alter_one(f, CONFIG_BROKER, "1", CONFIG_OP_SET, cases[i].key, cases[i].value, &why) !=
+            cases[i].expected)
+            fail_msg("%s=%s: %s", cases[i].key, cases[i].value, why.text);
+}
+
 static void brokers_are_described_as_kafka_does(void **state)
 {
     struct description *d = *state;
@@ -1822,6 +1910,10 @@ int main(int argc, char **argv)
                                         describe_setup, describe_teardown),
         cmocka_unit_test_setup_teardown(topics_are_described_as_kafka_does, describe_setup,
                                         describe_teardown),
+        cmocka_unit_test_setup_teardown(a_stored_only_value_is_described_and_logged_but_not_used,
+                                        describe_setup, describe_teardown),
+        cmocka_unit_test_setup_teardown(a_dynamic_value_that_a_listener_would_ignore_is_refused,
+                                        alter_setup, alter_teardown),
         cmocka_unit_test_setup_teardown(brokers_are_described_as_kafka_does, describe_setup,
                                         describe_teardown),
         cmocka_unit_test_setup_teardown(groups_and_metrics_are_described_as_kafka_does,
