@@ -155,8 +155,8 @@ static enum err read_batch(const struct segment_view *v, const struct batch_posi
 }
 
 /* A batch with a right CRC is not damaged, whatever is in it. Where its records cannot be walked
- * (Kafka stores uncompressed ones with the offset deltas that the client sent), or compaction has
- * left none, its first offset is the answer. */
+ * (Kafka stores uncompressed ones with the offset deltas that the client sent), its first offset is
+ * the answer. */
 static enum err find_in_batch(const struct segment_view *v, const struct batch_position *at,
                               int64_t timestamp_ms, int64_t start_offset, bool greatest,
                               struct timestamp_offset *out)
@@ -364,7 +364,8 @@ enum err log_offset_for_timestamp(struct log *l, int64_t timestamp_ms, int64_t o
     return refuse(l, e, &why);
 }
 
-/* The batch with the greatest timestamp in [start, limit) of a segment, by a walk over headers. */
+/* The batch with the greatest timestamp in [start, limit) of a segment, by a walk over headers. An
+ * empty batch does not count, because its timestamp is that of a removed record. */
 static enum err walk_for_max(struct search *s, int64_t start, int64_t limit,
                              struct batch_position *best, bool *found)
 {
@@ -374,7 +375,7 @@ static enum err walk_for_max(struct search *s, int64_t start, int64_t limit,
     *found = false;
     search_from(s, 0);
     while ((e = search_next(s, &at)) == ERR_NONE && at.batch.base_offset < limit) {
-        if (record_batch_last_offset(&at.batch) < start ||
+        if (record_batch_last_offset(&at.batch) < start || at.batch.record_count == 0 ||
             (*found && at.batch.max_timestamp <= best->batch.max_timestamp))
             continue;
         *best = at;
@@ -397,21 +398,30 @@ static enum err locate_checked(struct search *s, int64_t offset, struct batch_po
     return e;
 }
 
+/* The segments are searched from the last to the first, and the first of equal timestamps wins. */
+static bool replaces(int64_t timestamp_ms, const struct timestamp_offset *best)
+{
+    return timestamp_ms >= 0 && timestamp_ms >= best->timestamp_ms;
+}
+
 static enum err max_once(struct search *s, int64_t offset, int64_t limit,
                          struct timestamp_offset *best)
 {
     int64_t start = log_start_offset(s->log);
-    struct batch_position at;
-    bool found = true;
+    struct batch_position at = {.position = 0};
+    bool found = false;
     enum err e = log_view_segment(s->log, s->segment, &s->view, s->why);
 
     if (e != ERR_NONE)
         return e;
     e = log_check_indexes(s->log, s->segment, &s->view, s->why);
-    if (e == ERR_NONE)
-        e = offset >= start && offset < limit ? locate_checked(s, offset, &at)
-                                              : walk_for_max(s, start, limit, &at, &found);
-    if (e == ERR_NONE && found && at.batch.max_timestamp > best->timestamp_ms)
+    if (e == ERR_NONE && offset >= start && offset < limit) {
+        e = locate_checked(s, offset, &at);
+        found = at.batch.record_count > 0;
+    }
+    if (e == ERR_NONE && !found)
+        e = walk_for_max(s, start, limit, &at, &found);
+    if (e == ERR_NONE && found && replaces(at.batch.max_timestamp, best))
         e = find_in_batch(&s->view, &at, 0, start, true, best);
     segment_view_drop(&s->view);
     return e;
@@ -427,29 +437,44 @@ static enum err max_of_segment(struct log *l, struct segment *segment, int64_t l
     int64_t greatest = segment->max_timestamp_ms, offset = segment->max_timestamp_offset;
 
     mutex_unlock(&l->lock);
-    if (greatest <= best->timestamp_ms)
+    if (!replaces(greatest, best))
         return ERR_NONE;
     for (int i = 0; e == ERR_AGAIN && i < ATTEMPTS_MAX; i++)
         e = max_once(&s, offset, limit, best);
     return explain(&s, e);
 }
 
+/* The last segment with batches that begins below `offset`, or NULL. */
+static struct segment *segment_before(struct log *l, int64_t offset)
+{
+    struct segment *found = NULL;
+
+    mutex_lock(&l->lock);
+    for (int i = MIN(log_find_segment(l, offset), l->segment_count - 1); i >= 0 && found == NULL;
+         i--) {
+        if (l->segments[i]->base_offset < offset && l->segments[i]->size_bytes > 0)
+            found = segment_ref(l->segments[i]);
+    }
+    mutex_unlock(&l->lock);
+    return found;
+}
+
+/* The last segment usually has the answer, and the older ones then need not be read. */
 enum err log_max_timestamp(struct log *l, int64_t offset_limit, struct timestamp_offset *out)
 {
     struct errmsg why = {""};
     enum err e = ERR_NONE;
-    int64_t from = -1, end = -1;
+    int64_t before = offset_limit;
 
     *out = (struct timestamp_offset){-1, -1, -1};
     if (log_offline_reason(l) != NULL)
         return ERR_KAFKA_STORAGE_ERROR;
-    for (struct segment *s;
-         e == ERR_NONE && (s = next_segment(l, from, offset_limit, &end)) != NULL;) {
+    for (struct segment *s; e == ERR_NONE && (s = segment_before(l, before)) != NULL;) {
         e = max_of_segment(l, s, offset_limit, out, &why);
         if (is_gone(l, s, e))
             e = ERR_NONE;
         else
-            from = end;
+            before = s->base_offset;
         segment_unref(s);
     }
     return refuse(l, e, &why);

@@ -565,6 +565,35 @@ static void a_lookup_by_time_finds_a_record_that_stays(void **state)
     assert_int_equal(found.timestamp_ms, 2001);
 }
 
+static void assert_greatest_timestamp(struct cleaner_fixture *c, int64_t timestamp_ms,
+                                      int64_t offset)
+{
+    struct timestamp_offset found;
+
+    assert_int_equal(log_max_timestamp(c->f.log, INT64_MAX, &found), ERR_NONE);
+    assert_int_equal(found.offset, offset);
+    assert_int_equal(found.timestamp_ms, timestamp_ms);
+}
+
+/* An empty batch still has the timestamp of a removed record. Of equal timestamps the first wins.
+ */
+static void the_greatest_timestamp_is_that_of_a_record_that_stays(void **state)
+{
+    struct cleaner_fixture *c = *state;
+
+    put(c, "a=1", .timestamp_ms = 9000);
+    put(c, "b=1", .timestamp_ms = 5000);
+    put(c, "a=2", .timestamp_ms = 1000);
+    put(c, "c=1", .timestamp_ms = 5000);
+    clean(c);
+    assert_log(c, "(0-0) | 1:b=1 | 2:a=2 | 3:c=1");
+    assert_greatest_timestamp(c, 5000, 1);
+    put(c, "d=1", .timestamp_ms = 5000);
+    assert_greatest_timestamp(c, 5000, 1);
+    put(c, "e=1", .timestamp_ms = 6000);
+    assert_greatest_timestamp(c, 6000, 5);
+}
+
 int main(void)
 {
 #define TEST(fn)                                                                                   \
@@ -598,6 +627,7 @@ int main(void)
         TEST(merging_does_not_keep_old_records_from_retention),
         TEST(merged_offsets_fit_31_bits),
         TEST(a_lookup_by_time_finds_a_record_that_stays),
+        TEST(the_greatest_timestamp_is_that_of_a_record_that_stays),
     };
 
     cmocka_set_test_filter(getenv("FLUXMQ_TEST"));

@@ -1273,7 +1273,7 @@ static void batches_without_records_to_walk_are_found(void **state)
     assert_int_equal(log_offset_for_timestamp(f->log, 2500, INT64_MAX, &at), ERR_NONE);
     assert_int_equal(at.offset, -1);
     assert_int_equal(log_max_timestamp(f->log, INT64_MAX, &at), ERR_NONE);
-    assert_int_equal(at.offset, 5);
+    assert_int_equal(at.offset, 2);
     assert_null(log_offline_reason(f->log));
 }
 
