@@ -6,6 +6,8 @@
 
 /* So many keys are hashed, and their slots prefetched, before the first of them is looked up. */
 #define LOOKAHEAD 32
+/* K21. This is about a hundred years. */
+#define HORIZON_DISTANCE_MAX_MS ((int64_t)100 * 365 * 24 * 60 * 60 * 1000)
 
 void batch_filter_init(struct batch_filter *f)
 {
@@ -120,6 +122,12 @@ static bool has_expired(const struct batch_filter *f, const struct record_batch 
            record_batch_last_offset(b) < MIN(f->removal_offset + MUTANT(53), f->cleaned_offset);
 }
 
+static void remove_horizon(const struct record_batch *b, struct verdict *v)
+{
+    v->edit.attributes &= ~RECORD_BATCH_DELETE_HORIZON;
+    v->edit.base_timestamp = b->max_timestamp;
+}
+
 /* The batch keeps a tombstone or a marker. It gets a delete horizon if it has none (KIP-534), and
  * the results say when a later round can remove it. */
 static void await_expiry(struct batch_filter *f, const struct record_batch *b, struct verdict *v)
@@ -129,10 +137,11 @@ static void await_expiry(struct batch_filter *f, const struct record_batch *b, s
     /* The time starts only when the older values of all its keys are gone. */
     if (last_offset >= f->map_end)
         return;
-    if (!has_horizon(b->attributes)) {
+    if (!has_horizon(v->edit.attributes)) {
+        if (f->delete_retention_ms > HORIZON_DISTANCE_MAX_MS) /* K21 */
+            return;
         v->edit.attributes |= RECORD_BATCH_DELETE_HORIZON;
-        if (__builtin_add_overflow(f->now_unix_ms, f->delete_retention_ms, &v->edit.base_timestamp))
-            v->edit.base_timestamp = INT64_MAX;
+        v->edit.base_timestamp = f->now_unix_ms + f->delete_retention_ms;
     }
 
     int64_t horizon_ms = MAX(v->edit.base_timestamp, (int64_t)0);
@@ -160,10 +169,8 @@ static void judge_control(struct batch_filter *f, const struct record_batch *b, 
     if (!is_marker(b)) /* a control record of an unknown type stays as it is */
         return;
     if (is_last_marker(f, b)) {
-        if (has_horizon(b->attributes)) { /* Kafka or a leader has cleaned it before */
-            v->edit.attributes &= ~RECORD_BATCH_DELETE_HORIZON;
-            v->edit.base_timestamp = b->max_timestamp;
-        }
+        if (has_horizon(b->attributes)) /* Kafka or a leader has cleaned it before */
+            remove_horizon(b, v);
     } else if (has_expired(f, b)) {
         v->count = b->base_offset == f->final_offset ? v->count : 0; /* K20 */
     } else {
@@ -269,6 +276,8 @@ enum err batch_filter_clean(struct batch_filter *f, const struct record_batch *b
     *out = *b;
     if (b->base_offset >= f->map_end)
         return ERR_NONE;
+    if (has_horizon(b->attributes) && b->base_timestamp > f->now_unix_ms + HORIZON_DISTANCE_MAX_MS)
+        remove_horizon(b, &v); /* K21 */
     if (record_batch_is_control(b))
         judge_control(f, b, &v);
     else

@@ -14,10 +14,13 @@
  *  K4  These batches stay, if need be without records: the first of each leader epoch, the last of
  *      each output segment, and those that the producer state remembers.
  *  K5  The last marker of each remembered producer stays. It is the only kind of marker that has no
- *      delete horizon after a round, which is how later rounds recognize it.
+ *      delete horizon after a round, which is how later rounds recognize it. After K21 has applied,
+ *      they may take earlier markers for it too, and keep them longer.
  *  K20 If a consumer may read nothing after the round's limit, the tombstone or marker with the
  *      last offset below it stays, whatever its horizon. Kafka never cleans the end of a log, and
  *      clients rely on a record there.
+ *  K21 After a round, no delete horizon lies more than a hundred years ahead. The timestamps of the
+ *      records are relative to it, and Sarama overflows on a difference of 292 years.
  *
  * Errors: those of struct record_stream. After an error the filter must not be used further.
  * Thread: one at a time.

@@ -208,17 +208,73 @@ static void a_tombstone_outlives_the_round_that_removes_its_value(void **state)
     assert_log(c, "(0-0) | 1:a=- H");
 }
 
-static void the_longest_retention_does_not_overflow(void **state)
+static void set_retention(struct cleaner_fixture *c, int64_t delete_retention_ms)
+{
+    c->f.config.delete_retention_ms = delete_retention_ms;
+    log_configure(c->f.log, &c->f.config);
+}
+
+/* K21. The tombstone and the markers can still go once the setting has been lowered. */
+static void an_endless_retention_sets_no_horizon(void **state)
 {
     struct cleaner_fixture *c = *state;
 
-    c->f.config.delete_retention_ms = INT64_MAX;
-    log_configure(c->f.log, &c->f.config);
+    set_retention(c, INT64_MAX);
     log_set_removal_offset(c->f.log, 100);
     put(c, "a=-");
+    put(c, "b=1", .producer_id = 7, TRANSACTIONAL);
+    cleaner_fixture_end_transaction(c, 7, true);
     clean(c);
+    expire_producers(c);
+    put(c, "c=1");
     clean(c);
-    assert_log(c, "0:a=- H");
+    assert_log(c, "0:a=- | 1:b=1 | 2:commit | 3:c=1");
+    set_retention(c, CLEANER_FIXTURE_RETENTION_MS);
+    put(c, "c=2");
+    clean(c);
+    assert_log(c, "0:a=- H | 1:b=1 | 2:commit H | 4:c=2");
+    pass_retention(c);
+    clean(c);
+    assert_log(c, "(0-0) | 1:b=1 | 4:c=2");
+}
+
+static void check_timestamp_is_kept(void *ctx, const struct record_batch *b)
+{
+    struct record r;
+
+    assert_int_equal(record_batch_find_timestamp(b, 0, 0, NULL, SIZE_MAX, &r), ERR_NONE);
+    assert_int_equal(r.timestamp, *(int64_t *)ctx);
+    assert_int_equal(b->base_timestamp, *(int64_t *)ctx);
+}
+
+/* K21. Releases up to level 10 stored such a horizon. */
+static void a_distant_horizon_is_taken_back(void **state)
+{
+    struct cleaner_fixture *c = *state;
+    int64_t timestamp_ms = 7000;
+    struct record_batch_builder b;
+    struct iobuf *batch;
+
+    set_retention(c, INT64_MAX);
+    record_batch_builder_init(&b, 0);
+    record_batch_builder_add(&b, INT64_MAX, (struct bytes){(const uint8_t *)"a", 1}, BYTES_NULL,
+                             NULL, 0);
+    record_batch_builder_add(&b, timestamp_ms, (struct bytes){(const uint8_t *)"a", 1}, BYTES_NULL,
+                             NULL, 0);
+    assert_int_equal(record_batch_builder_finish(&b, &batch), ERR_NONE);
+    record_batch_builder_deinit(&b);
+
+    uint8_t *p = iobuf_bytes(batch);
+    struct record_batch header;
+
+    store_be16(p + RECORD_BATCH_CRC_START, RECORD_BATCH_DELETE_HORIZON);
+    assert_int_equal(record_batch_parse(p, batch->len, &header), ERR_NONE);
+    record_batch_set_timestamp(&header, p, false, timestamp_ms); /* and the CRC */
+    assert_int_equal(log_fixture_append_buf(&c->f, batch, 0, NULL), ERR_NONE);
+    assert_log(c, "0:a=- 1:a=- H");
+    clean(c);
+    assert_log(c, "1:a=-");
+    cleaner_fixture_each(c, 0, check_timestamp_is_kept, &timestamp_ms);
 }
 
 static void young_segments_are_protected(void **state)
@@ -607,7 +663,8 @@ int main(void)
         TEST(the_last_tombstone_of_a_log_waits_for_a_later_record),
         TEST(the_last_marker_of_a_log_outlives_its_producer),
         TEST(a_tombstone_outlives_the_round_that_removes_its_value),
-        TEST(the_longest_retention_does_not_overflow),
+        TEST(an_endless_retention_sets_no_horizon),
+        TEST(a_distant_horizon_is_taken_back),
         TEST(young_segments_are_protected),
         TEST(records_above_the_high_watermark_supersede_nothing),
         TEST(committed_batches_stop_being_transactional),
