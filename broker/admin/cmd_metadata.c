@@ -94,6 +94,13 @@ static bool on_refusal(struct admin *a, struct download *d, const MetaBackupResp
         admin_fail(a, EXIT_FINDING,
                    "cannot " DEED ": the principal needs ClusterAction on the cluster");
         return false;
+    case ERR_SECURITY_DISABLED:
+        admin_fail(a, EXIT_FINDING,
+                   "cannot " DEED ": it holds SCRAM keys or passwords, and node %d has no "
+                   "authorizer. Connect as one of its super.users, or with the nodes' own SASL "
+                   "login on the inter-broker listener",
+                   m->node);
+        return false;
     case ERR_REQUEST_TIMED_OUT:
         admin_fail(a, EXIT_FINDING,
                    "cannot " DEED ": node %d gets no response from the quorum. To save the "

@@ -223,8 +223,10 @@ const char *config_why_unused(const struct config *c, struct str name)
     if (k == NULL)
         k = config_listener_key_find(name, &scope);
     CHECK(k != NULL);
-    if ((is_key(k, "super.users") || is_key(k, "allow.everyone.if.no.acl.found")) &&
-        !config_has_authorizer(c))
+    if (is_key(k, "super.users") && !config_has_authorizer(c))
+        return "there is no authorizer, so every client may do everything except back up secrets; "
+               "add --enable-acl or set authorizer.class.name";
+    if (is_key(k, "allow.everyone.if.no.acl.found") && !config_has_authorizer(c))
         return "there is no authorizer, so every client may do everything; add --enable-acl or "
                "set authorizer.class.name";
     if (!starts_with(k->name, "ssl.") && !is_sasl_key(k))

@@ -3,6 +3,10 @@
 
 #include <stdlib.h>
 
+#include "broker/config/config_authorizer.h"
+#include "broker/config/config_dynamic.h"
+#include "broker/config/config_listener_keys.h"
+#include "broker/config/sasl_settings.h"
 #include "broker/context/backup_slot.h"
 #include "broker/context/node_context.h"
 #include "broker/network/authorize.h"
@@ -12,6 +16,7 @@
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/snapshot.h"
 #include "raft-meta/image/image_edit.h"
+#include "raft-meta/image/user_table.h"
 
 #define REQUEST_BYTES_MAX 64
 
@@ -69,6 +74,43 @@ static struct image *without_incarnations(struct env *env, const struct image *i
     return copy;
 }
 
+/* Whether the image has SCRAM keys, or a broker config that DescribeConfigs hides. */
+static bool has_secrets(const struct image *i)
+{
+    for (struct str name = STR_NULL; image_config_next(i, CONFIG_BROKER, name, &name);) {
+        const struct config_entry *entries = NULL;
+        int32_t count = 0;
+        struct str scope;
+
+        (void)image_config_entries(i, CONFIG_BROKER, name, &entries, &count);
+        for (int32_t n = 0; n < count; n++) {
+            const struct config_key *k = config_key_find(entries[n].key);
+
+            if (k == NULL && config_stored_only(entries[n].key, &k) == STORED_ONLY_NO)
+                k = config_listener_key_find(entries[n].key, &scope);
+            if (k == NULL || k->sensitive)
+                return true;
+        }
+    }
+    return user_table_count(image_users(i)) > 0;
+}
+
+/* Kafka hands these secrets to no client. Without an authorizer, every client has ClusterAction, so
+ * the node's own configuration must name the principal. */
+static bool may_read_secrets(const struct request *r)
+{
+    const struct config *c = r->home->config;
+    const struct sasl_login_settings *own = c->inter_broker_login;
+    struct str list = config_value(c, NULL, "super.users"), principal;
+
+    while (config_next_super_user(&list, &principal))
+        if (str_eq(principal, r->principal->name))
+            return true;
+    return config_has_authorizer(c) ||
+           (r->listener->inter_broker && own != NULL && own->mechanism != SASL_OAUTHBEARER &&
+            str_eq_lit(r->principal->user, own->user));
+}
+
 static void plan_transfer(struct node *n, struct backup_slot *s)
 {
     struct image *newest = image_slot_acquire(&n->images);
@@ -96,7 +138,9 @@ static void encode_part(struct request *r)
     m.bytes = snapshot_plan_bytes(s->plan);
     m.term = s->term;
     m.is_stale = s->is_stale;
-    if (m.bytes > SNAPSHOT_BYTES_MAX)
+    if (!may_read_secrets(r) && has_secrets(s->image))
+        m.error = err_to_wire(ERR_SECURITY_DISABLED);
+    else if (m.bytes > SNAPSHOT_BYTES_MAX)
         m.error = err_to_wire(ERR_MESSAGE_TOO_LARGE);
     else if (call->part >= m.part_count)
         m.error = err_to_wire(ERR_SNAPSHOT_NOT_FOUND);
@@ -119,6 +163,8 @@ static void on_barrier(struct barrier_wait *w)
     call->transfer = env_random_u64(r->home->env) | 1;
     if ((w->err != ERR_NONE && !call->allow_stale) || r->conn == NULL) {
         refuse(r, ERR_REQUEST_TIMED_OUT);
+    } else if (!may_read_secrets(r) && has_secrets(request_image(r))) {
+        refuse(r, ERR_SECURITY_DISABLED); /* encode_part() checks the image that is really sent */
     } else if (!backup_slot_hold(s, 0, call->transfer)) {
         refuse(r, ERR_THROTTLING_QUOTA_EXCEEDED);
     } else {

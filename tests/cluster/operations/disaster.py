@@ -368,7 +368,8 @@ def wait_for_replicas(c, topic, replicas):
 
 
 def part_restore(binary, _):
-    with SeparateRoles(3, 2, fluxmq=binary, properties=FAST) as c, tempfile.TemporaryDirectory() as folder:
+    properties = {**FAST, "super.users": "User:ANONYMOUS"}  # the backup holds a user's keys
+    with SeparateRoles(3, 2, fluxmq=binary, properties=properties) as c, tempfile.TemporaryDirectory() as folder:
         backup, rescued = Path(folder, "backup"), Path(folder, "rescued")
         start_separate(c)
         c.create("t", replicas=[[4, 5]], configs={"retention.ms": -1})
@@ -515,6 +516,14 @@ def part_files(binary, _):
                 groups.commit(conn, f"g{g}", offsets, metadata="m" * 4000)
         size = json.loads(admin(node, f"metadata backup {backup} --json"))["size_bytes"]
         check(size == backup.stat().st_size > 3 << 20, "a backup may have several parts", size)
+        words = ["metadata", "backup", Path(name, "secrets"), "--bootstrap", node.bootstrap]
+        Path(name, "secret").write_text("a-password")
+        for add, remove in (("config set --node 1 sasl.jaas.config=x", "config delete --node 1 sasl.jaas.config"),
+                            (f"user create alice --password-file {name}/secret", "user delete alice --yes")):
+            admin(node, add)
+            code, text = run(binary, *words)
+            check(code == 1 and "super.users" in text, f"no authorizer, no secret: {add.split()[0]}", text)
+            admin(node, remove)
         c.kill(1)
         code, text = run(binary, "metadata", "restore", backup, data(node), "--yes")
         check(code == 0 and list(data(node).glob("fluxmq-raft.before-*")), "the present log is kept", text)
