@@ -1,5 +1,6 @@
 #include "replication/first_sequences.h"
 
+#include <stdatomic.h>
 #include <stdlib.h>
 
 #include "protocol/base/elapsed.h"
@@ -9,17 +10,19 @@
 /* The batches that follow a refused one are in flight already, so this is ample. */
 #define REMEMBERED_NS 60000000000u
 
-/* It is known by a seeded hash alone. A collision could only refuse a batch for a minute. */
+/* It is known by a seeded hash alone. A collision could only cost a batch one retry. */
 struct refusal {
     struct hmap_node node;
     struct list_node by_age;
     uint64_t refused_ns;
     int32_t sequence;
+    int32_t held_sequence; /* the highest that was not admitted since the refusal, or -1 */
 };
 
 struct first_sequences {
     struct env *env;
     uint64_t seed;
+    atomic_bool has_refusals;
     struct mutex lock;
     struct hmap refusals GUARDED_BY(lock);
     struct list by_age GUARDED_BY(lock);
@@ -42,6 +45,7 @@ static void forget(struct first_sequences *f, struct refusal *r) REQUIRES(f->loc
     hmap_remove(&f->refusals, &r->node);
     list_remove(&r->by_age);
     free(r);
+    atomic_store(&f->has_refusals, f->refusals.count > 0);
 }
 
 void first_sequences_free(struct first_sequences *f) NO_LOCK_CHECK
@@ -62,8 +66,8 @@ static uint64_t key_of(const struct first_sequences *f, struct str topic, int32_
                       sizeof numbers);
 }
 
-/* It also forgets what is too old, and makes room for one more. */
-static struct refusal *find(struct first_sequences *f, uint64_t key) REQUIRES(f->lock)
+/* It also makes room for one more. */
+static void forget_old(struct first_sequences *f) REQUIRES(f->lock)
 {
     uint64_t now_ns = env_now_ns(f->env);
 
@@ -75,6 +79,25 @@ static struct refusal *find(struct first_sequences *f, uint64_t key) REQUIRES(f-
             break;
         forget(f, oldest);
     }
+}
+
+bool first_sequences_is_empty(const struct first_sequences *f)
+{
+    return !atomic_load(&f->has_refusals);
+}
+
+void first_sequences_expire(struct first_sequences *f)
+{
+    if (first_sequences_is_empty(f))
+        return;
+    mutex_lock(&f->lock);
+    forget_old(f);
+    mutex_unlock(&f->lock);
+}
+
+static struct refusal *find(struct first_sequences *f, uint64_t key) REQUIRES(f->lock)
+{
+    forget_old(f);
 
     struct hmap_node *found = hmap_first_with_hash(&f->refusals, key);
 
@@ -94,11 +117,13 @@ void first_sequences_refused(struct first_sequences *f, struct str topic, int32_
         r = xcalloc(1, sizeof *r);
         r->sequence = INT32_MAX;
         hmap_insert(&f->refusals, &r->node, key);
+        atomic_store(&f->has_refusals, true);
     }
     if (b->base_sequence <= r->sequence) {
         if (r->refused_ns != 0)
             list_remove(&r->by_age);
         r->sequence = b->base_sequence;
+        r->held_sequence = -1;
         r->refused_ns = MAX(env_now_ns(f->env), (uint64_t)1);
         list_push_back(&f->by_age, &r->by_age);
     }
@@ -113,9 +138,11 @@ bool first_sequences_admit(struct first_sequences *f, struct str topic, int32_t 
     mutex_lock(&f->lock);
 
     struct refusal *r = find(f, key);
-    bool admitted = r == NULL || b->base_sequence <= r->sequence;
+    bool admitted = r == NULL || b->base_sequence <= MAX(r->sequence, r->held_sequence);
 
-    if (r != NULL && admitted)
+    if (!admitted)
+        r->held_sequence = b->base_sequence;
+    else if (r != NULL)
         forget(f, r);
     mutex_unlock(&f->lock);
     return admitted;

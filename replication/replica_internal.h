@@ -127,6 +127,10 @@ void replica_on_append(struct replica *r, struct effects *effects) REQUIRES(r->l
  * also if it fails. */
 enum err replica_admit_transactional(struct replica *r, const struct replica_append *a)
     REQUIRES(r->lock);
+/* Of replica_txn.c: refuses a batch that must not be the first that the log knows of its producer.
+ */
+enum err replica_admit_sequence(struct replica *r, const struct replica_append *a)
+    REQUIRES(r->lock);
 /* The part of a tick that concerns transactions. No lock is held. */
 void replica_tick_txns(struct replica *r);
 /* For log_observer.keeps_producer. */

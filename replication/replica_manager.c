@@ -626,6 +626,8 @@ static enum err append(struct replica *r, const struct replica_append *a,
     if (a->txn != NULL)
         e = replica_admit_transactional(r, a);
     if (e == ERR_NONE)
+        e = replica_admit_sequence(r, a);
+    if (e == ERR_NONE)
         e = log_append(r->log, a->batch, a->bytes, partition_leader_epoch(r->partition),
                        a->now_unix_ms, &out->log);
     if (e == ERR_NONE || a->txn != NULL) /* markers may precede a batch that is refused */

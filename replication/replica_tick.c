@@ -5,6 +5,7 @@
  * until an event makes it due again (R20). Each round also visits a fixed number of quiet replicas,
  * to find what their logs have changed without a report.
  */
+#include "replication/first_sequences.h"
 #include "replication/replica_internal.h"
 
 #include "storage/log/log_txn.h"
@@ -171,7 +172,9 @@ bool replica_manager_tick(struct replica_manager *m, uint64_t lag_max_ns)
         tick_one(m, slice[i], lag_max_ns);
         replica_unref(slice[i]);
     }
-    if (count < SLICE_MAX)
+    if (count < SLICE_MAX) {
         end_round(m);
+        first_sequences_expire(m->first_sequences);
+    }
     return count < SLICE_MAX;
 }

@@ -109,6 +109,7 @@ enum err replica_write_markers(struct replica *r, const struct marker_source *du
             .leader_epoch = r->txn.leader_epoch,
             .decision = r->txn.decision,
             .end_offset = r->txn.end_offset,
+            .high_watermark = partition_high_watermark(r->partition),
             .safe_offset = MIN(MUTANT(52) ? INT64_MAX : partition_high_watermark(r->partition),
                                MUTANT(42) ? INT64_MAX : log_durable_end_offset(r->log)),
         };
@@ -139,14 +140,25 @@ enum err replica_abort_unknown(struct replica *r, const struct marker_source *du
 
 /* ---- batches ---- */
 
-static bool may_be_first(struct replica *r, const struct replica_append *a)
+enum err replica_admit_sequence(struct replica *r, const struct replica_append *a)
 {
+    struct first_sequences *refusals = r->manager->first_sequences;
     const struct log_identity *id = log_identity(r->log);
+    const struct str topic_id = {(const char *)id->topic_id.b, sizeof id->topic_id.b};
+    bool begins_at_zero = a->txn != NULL && a->txn->bumps_epoch;
 
-    if (a->txn->bumps_epoch)
-        return a->batch->base_sequence == 0;
-    return first_sequences_admit(r->manager->first_sequences, str_from(id->topic), id->partition,
-                                 a->batch);
+    if (!record_batch_has_producer_id(a->batch) || MUTANT(44) ||
+        (begins_at_zero ? a->batch->base_sequence == 0 : first_sequences_is_empty(refusals)) ||
+        !log_cannot_check_sequence(r->log, a->batch, a->now_unix_ms))
+        return ERR_NONE;
+    if (begins_at_zero)
+        return ERR_OUT_OF_ORDER_SEQUENCE_NUMBER;
+    /* Every producer retries this error, and librdkafka can take OUT_OF_ORDER_SEQUENCE_NUMBER as
+     * fatal. */
+    return first_sequences_admit(refusals, str_from(id->topic), id->partition, a->batch) &&
+                   first_sequences_admit(refusals, topic_id, id->partition, a->batch)
+               ? ERR_NONE
+               : ERR_NOT_ENOUGH_REPLICAS;
 }
 
 enum err replica_admit_transactional(struct replica *r, const struct replica_append *a)
@@ -162,8 +174,6 @@ enum err replica_admit_transactional(struct replica *r, const struct replica_app
     /* and must not follow the marker of its own. */
     if (!txn_serial_is_after(a->txn->serial, p.coordinator_epoch) && !MUTANT(39))
         return ERR_TRANSACTION_COORDINATOR_FENCED;
-    if (p.producer_epoch < 0 && !may_be_first(r, a) && !MUTANT(44))
-        return ERR_OUT_OF_ORDER_SEQUENCE_NUMBER;
     /* A transaction of an earlier epoch has ended, so this one's marker is lost. */
     if (p.current_txn_start_offset >= 0 && p.producer_epoch < a->batch->producer_epoch &&
         !MUTANT(95))

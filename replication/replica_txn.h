@@ -37,6 +37,7 @@ struct marker_progress {
     int32_t leader_epoch;
     uint64_t decision;  /* the log has every due marker up to this decision, */
     int64_t end_offset; /* and they lie below this offset */
+    int64_t high_watermark;
     /* Everything below it is both replicated and synced here. */
     int64_t safe_offset;
 };
@@ -53,8 +54,8 @@ MUST_USE enum err replica_write_markers(struct replica *r, const struct marker_s
 MUST_USE enum err replica_abort_unknown(struct replica *r, const struct marker_source *due,
                                         const struct producer_view *open, int64_t now_unix_ms);
 
-/* A transactional batch of the older protocol got a retriable error. The partition may be unknown.
- */
+/* A batch with a producer id got a retriable error. `topic` is the name or the bytes of the id, as
+ * the request had it. The partition may be unknown. */
 void replica_manager_note_refusal(struct replica_manager *m, struct str topic, int32_t partition,
                                   const struct record_batch *b);
 

@@ -280,6 +280,7 @@ bool clean_reader_next(struct clean_reader *r, struct log *l)
     l->start_offset = take_int64(&p);
     l->end_offset = take_int64(&p);
     l->recovery_point = l->end_offset;
+    l->rebuilt_offset = l->end_offset;
     (void)take_int64(&p);
     l->stray_snapshot = take_int64(&p);
     l->epochs_saved = take_int32(&p) != 0;

@@ -124,6 +124,7 @@ static struct producer *add(struct producer_state *s, int64_t producer_id)
     p->producer_epoch = -1;
     p->coordinator_epoch = -1;
     p->last_timestamp_ms = -1;
+    p->last_data_offset = -1;
     p->txn_first_offset = -1;
     hmap_insert(&s->producers, &p->node,
                 hmap_hash(&s->producers, &producer_id, sizeof producer_id));
@@ -298,6 +299,44 @@ enum err producer_state_check(const struct producer_state *s, const struct recor
     return e;
 }
 
+/* Clients choose timestamps, and clocks differ, so only a clearly recent batch shows that its
+ * producer has expired on no replica. */
+static bool wrote_recently(const struct producer *p, const struct missed_batches *missed)
+{
+    if (p->batch_count == 0)
+        return false;
+
+    int64_t timestamp_ms = p->batches[p->batch_count - 1].timestamp_ms;
+
+    return timestamp_ms <= missed->now_unix_ms &&
+           timestamp_ms > missed->now_unix_ms - missed->expiration_ms / 2;
+}
+
+bool producer_state_cannot_check(const struct producer_state *s, const struct record_batch *b,
+                                 const struct missed_batches *missed)
+{
+    const struct producer *p = find(s, b->producer_id);
+
+    if (p == NULL || p->producer_epoch < 0)
+        return true;
+    /* An open transaction neither expires nor is compacted. */
+    if (b->producer_epoch < p->producer_epoch || p->txn_first_offset >= 0)
+        return false;
+
+    bool same_epoch = b->producer_epoch == p->producer_epoch;
+
+    if (same_epoch && p->last_data_offset < 0)
+        return true;
+
+    int32_t last =
+        same_epoch && p->batch_count > 0 ? p->batches[p->batch_count - 1].last_sequence : -1;
+    uint32_t skipped = ((uint32_t)b->base_sequence - (uint32_t)last - 1) & INT32_MAX;
+
+    /* Each skipped sequence took an offset. A late copy of an earlier batch skips almost 2^31. */
+    return skipped > 0 && skipped <= INT32_MAX / 2 &&
+           p->last_data_offset < missed->below_offset - skipped && !wrote_recently(p, missed);
+}
+
 /* ---- updating ---- */
 
 static void set_epoch(struct producer *p, int16_t epoch)
@@ -314,6 +353,7 @@ static void push_batch(struct producer *p, struct producer_batch b)
         p->batch_count--;
     }
     p->batches[p->batch_count++] = b;
+    p->last_data_offset = b.last_offset;
 }
 
 static void remember_ended(struct producer_state *s, const struct unreplicated_marker *m)

@@ -55,6 +55,7 @@ struct producer {
     struct producer *open_before, *open_after; /* while it has an open transaction */
     int64_t producer_id;
     int64_t last_timestamp_ms; /* of its last batch or marker */
+    int64_t last_data_offset;  /* of its last batch of any epoch; -1: none is known */
     uint64_t silent_since_ns;  /* 0: nobody has looked since it wrote */
     int64_t txn_first_offset;  /* of the open transaction, -1 */
     int32_t coordinator_epoch; /* the serial of its last marker, -1 */
@@ -108,6 +109,18 @@ struct producer_verdict {
  * read). A replica refuses nothing. */
 MUST_USE enum err producer_state_check(const struct producer_state *s, const struct record_batch *b,
                                        enum append_origin origin, struct producer_verdict *out);
+
+/* What a state that was rebuilt from a compacted log may have missed. */
+struct missed_batches {
+    int64_t below_offset; /* batches below it may have been removed before the state saw them */
+    int64_t now_unix_ms, expiration_ms;
+};
+/* Whether the batch may continue batches that the state does not know, so that its sequence cannot
+ * be checked (S17). This is so if the producer is unknown, if only markers of it are known, or if
+ * it may have expired on a replica whose cleaner then removed its last batches. */
+bool producer_state_cannot_check(const struct producer_state *s, const struct record_batch *b,
+                                 const struct missed_batches *missed);
+
 /* The batch, with its final offsets, is in the log. True when it ended a transaction. */
 bool producer_state_update(struct producer_state *s, const struct record_batch *b,
                            struct completed_transaction *ended);

@@ -7,6 +7,7 @@
 
 #include "protocol/base/mutant.h"
 #include "storage/log/log_internal.h"
+#include "storage/log/log_txn.h"
 
 /* ---- life ---- */
 
@@ -347,6 +348,32 @@ enum err log_witness(struct log *l, int64_t end_offset, struct errmsg *why)
     return l->cell == 0 ? ERR_NONE : published_store(l->dir->published, l->cell, end_offset, why);
 }
 
+static bool cannot_check_sequence(struct log *l, const struct record_batch *b, int64_t now_unix_ms)
+    REQUIRES(l->lock)
+{
+    int64_t cleaned = l->gaps ? INT64_MAX : l->cleaning.stored.touched_offset;
+
+    /* The state of the deleted records may come from a leader that had missed batches itself. */
+    if (l->config.cleanup_compact)
+        cleaned = MAX(cleaned, log_start_offset(l));
+
+    const struct missed_batches missed = {.below_offset = MIN(l->rebuilt_offset, cleaned),
+                                          .now_unix_ms = now_unix_ms,
+                                          .expiration_ms = l->config.producer_id_expiration_ms};
+
+    return producer_state_cannot_check(&l->producers, b, &missed);
+}
+
+bool log_cannot_check_sequence(struct log *l, const struct record_batch *b, int64_t now_unix_ms)
+{
+    mutex_lock(&l->lock);
+
+    bool cannot = cannot_check_sequence(l, b, now_unix_ms);
+
+    mutex_unlock(&l->lock);
+    return cannot;
+}
+
 /* The bytes are in place: everything that follows from them, and then the new end (S4). */
 static enum err publish(struct log *l, const struct record_batch *b, struct errmsg *why)
     REQUIRES(l->lock)
@@ -356,6 +383,8 @@ static enum err publish(struct log *l, const struct record_batch *b, struct errm
 
     if (b->partition_leader_epoch > leader_epochs_latest(&l->epochs))
         leader_epochs_assign(&l->epochs, b->partition_leader_epoch, b->base_offset);
+    if (b->base_offset > atomic_load_explicit(&l->end_offset, memory_order_relaxed))
+        l->rebuilt_offset = b->base_offset;
     if (producer_state_update(&l->producers, b, &ended) && ended.aborted) {
         if (s->aborted == NULL)
             s->aborted = xcalloc(1, sizeof *s->aborted);
@@ -415,6 +444,8 @@ static enum err append_locked(struct log *l, struct record_batch *batch, uint8_t
 
     enum err e = producer_state_check(&l->producers, batch, origin, &verdict);
 
+    if (e == ERR_OUT_OF_ORDER_SEQUENCE_NUMBER && cannot_check_sequence(l, batch, now_unix_ms))
+        e = ERR_NONE; /* S17 */
     if (e != ERR_NONE)
         return e;
     *out = (struct log_append_result){.log_append_time_ms = -1, .duplicate = verdict.duplicate};

@@ -179,6 +179,7 @@ struct log {
     int64_t cut_soon;       /* log_expect_cut() */
     bool start_awaited;     /* log_keep_start() */
     bool wants_producers;   /* log_wants_producers() */
+    int64_t rebuilt_offset; /* below it, `producers` was loaded, or was copied across a gap */
     int64_t stray_snapshot; /* offset of a producer snapshot that belongs to no segment, -1 */
     int64_t checkpointed_high_watermark;
     int64_t synced_at_start; /* the recovery point that this start found */

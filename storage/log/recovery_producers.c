@@ -213,6 +213,7 @@ static enum err load_producers(struct log *l, struct aborted_files *files, struc
     producer_state_loaded(&state, env_now_ns(l->env), unix_ms, l->config.producer_id_expiration_ms);
     old = l->producers;
     l->producers = state;
+    l->rebuilt_offset = end;
     mutex_unlock(&l->lock);
     producer_state_deinit(&old);
     return e == ERR_NONE ? forget_snapshots(l, why) : e;

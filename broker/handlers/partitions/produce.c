@@ -396,13 +396,18 @@ static bool is_for_pool(const struct append *a)
 static void walk(struct request *r);
 
 /* By its header alone, which is then in *b. */
-static bool is_transactional(const struct append *a, struct record_batch *b)
+static bool has_producer_id(const struct append *a, struct record_batch *b)
 {
     const struct records *records = &a->in->records;
 
     return records->len > 0 &&
            record_batch_parse(records->ptr, (size_t)records->len, b) == ERR_NONE &&
-           record_batch_is_transactional(b);
+           record_batch_has_producer_id(b);
+}
+
+static bool is_transactional(const struct append *a, struct record_batch *b)
+{
+    return has_producer_id(a, b) && record_batch_is_transactional(b);
 }
 
 static void validate_on_pool(struct request *r)
@@ -573,13 +578,26 @@ static bool verify(struct request *r, struct produce *s, struct append *a, struc
     return e != ERR_AGAIN;
 }
 
+static bool is_retriable(enum err e)
+{
+    return e == ERR_NOT_ENOUGH_REPLICAS || e == ERR_NOT_LEADER_OR_FOLLOWER ||
+           e == ERR_UNKNOWN_TOPIC_OR_PARTITION || e == ERR_UNKNOWN_TOPIC_ID ||
+           e == ERR_KAFKA_STORAGE_ERROR || e == ERR_CORRUPT_MESSAGE;
+}
+
+/* The producer's next batch may be on its way, and must not pass the refused one. */
 static void note_refusals(struct request *r, const struct produce *s)
 {
     struct record_batch b;
 
     for (const struct append *a = s->appends; a < s->appends + s->count; a++) {
-        if (a->err != ERR_NONE && is_transactional(a, &b))
-            produce_txn_refused(r, a->topic->name, a->in->index, &b, a->err);
+        if (!is_retriable(a->err) || !has_producer_id(a, &b))
+            continue;
+
+        const struct str id = {(const char *)a->topic->topic_id.b, sizeof a->topic->topic_id.b};
+
+        replica_manager_note_refusal(r->home->replicas, by_topic_id(r) ? id : a->topic->name,
+                                     a->in->index, &b);
     }
 }
 
@@ -623,8 +641,7 @@ static void walk(struct request *r)
         wait_for_room(s);
         return;
     }
-    if (s->txn != NULL)
-        note_refusals(r, s);
+    note_refusals(r, s);
     all_appended(r);
 }
 

@@ -28,6 +28,9 @@ static const struct txn_image *find_txn(const struct request *r, const struct tx
 static enum err check(const struct txn_image *x, int64_t producer_id, int16_t producer_epoch,
                       const struct topic_partition *p)
 {
+    /* After the highest epoch, the bump has changed the producer id. */
+    if (x != NULL && x->previous_producer_id == producer_id && x->previous_epoch == producer_epoch)
+        return ERR_PRODUCER_FENCED;
     if (x == NULL || x->producer_id != producer_id)
         return ERR_INVALID_PRODUCER_ID_MAPPING;
     if (x->producer_epoch != producer_epoch)
@@ -73,7 +76,8 @@ enum err produce_txn_verify(struct request *r, struct replica *replica,
         return ERR_NONE;
     }
     /* Epochs only grow, so no newer image can admit a lower one. */
-    if (e == ERR_PRODUCER_FENCED && b->producer_epoch < x->producer_epoch)
+    if (e == ERR_PRODUCER_FENCED &&
+        (b->producer_epoch < x->producer_epoch || b->producer_id != x->producer_id))
         return client_error(r, e, message);
     if (!s->caught_up)
         return ERR_AGAIN;
@@ -162,15 +166,4 @@ void produce_txn_catch_up(struct request *r, void (*resume)(struct request *r))
         await_image(r);
     else if (!txn_enrol_partitions(r, &producer, s->missing, s->missing_count, on_caught_up))
         request_overflow(r);
-}
-
-void produce_txn_refused(struct request *r, struct str topic, int32_t partition,
-                         const struct record_batch *b, enum err e)
-{
-    bool retriable = e == ERR_NOT_ENOUGH_REPLICAS || e == ERR_NOT_LEADER_OR_FOLLOWER ||
-                     e == ERR_UNKNOWN_TOPIC_OR_PARTITION || e == ERR_KAFKA_STORAGE_ERROR ||
-                     e == ERR_CORRUPT_MESSAGE;
-
-    if (retriable && !enrols(r))
-        replica_manager_note_refusal(r->home->replicas, topic, partition, b);
 }

@@ -44,8 +44,4 @@ void produce_txn_add(struct request *r, struct replica *replica, const struct re
 /* Runs `resume` later. From then on produce_txn_verify() does not return ERR_AGAIN. */
 void produce_txn_catch_up(struct request *r, void (*resume)(struct request *r));
 
-/* Call it for each transactional batch that is refused, with the client's error. */
-void produce_txn_refused(struct request *r, struct str topic, int32_t partition,
-                         const struct record_batch *b, enum err e);
-
 #endif

@@ -182,6 +182,13 @@ enum err log_append_marker(struct log *l, const struct log_marker *m, int32_t le
     return ERR_NONE;
 }
 
+/* This log remembers no producer. */
+bool log_cannot_check_sequence(struct log *l, const struct record_batch *b, int64_t now_unix_ms)
+{
+    (void)l, (void)b, (void)now_unix_ms;
+    return true;
+}
+
 struct producer_view log_producer(struct log *l, int64_t producer_id)
 {
     return producer_id == l->producer.producer_id

@@ -402,6 +402,18 @@ static void a_batch_is_verified_again_after_a_wait_for_room(void **state)
     expect_error(f, 0, ERR_INVALID_PRODUCER_EPOCH);
 }
 
+/* Three records of producer 9. */
+static struct records batch_at(struct fixture *f, int16_t attributes, int32_t sequence)
+{
+    struct records r = batch_as(f, 0, RECORD_BATCH_TRANSACTIONAL, 1);
+    uint8_t *bytes = (uint8_t *)(uintptr_t)r.ptr;
+
+    store_be16(bytes + 21, (uint16_t)attributes);
+    store_be32(bytes + 53, (uint32_t)sequence); /* the CRC at 17 covers all from 21 on */
+    store_be32(bytes + 17, crc32c(0, bytes + 21, (size_t)r.len - 21));
+    return r;
+}
+
 /* M44 */
 static void a_retriable_refusal_holds_the_next_batch_back(void **state)
 {
@@ -412,15 +424,40 @@ static void a_retriable_refusal_holds_the_next_batch_back(void **state)
     end_barrier(f, ERR_REQUEST_TIMED_OUT);
     set_transaction(f, 0, 2);
     request(f, 11, 1)->transactional_id = STR_LIT("tx");
-
-    struct records second = batch_as(f, 0, RECORD_BATCH_TRANSACTIONAL, 1);
-    uint8_t *bytes = (uint8_t *)(uintptr_t)second.ptr;
-
-    store_be32(bytes + 53, 3); /* the base sequence; the CRC at 17 covers all from 21 on */
-    store_be32(bytes + 17, crc32c(0, bytes + 21, (size_t)second.len - 21));
-    add(f, "a", 1, 0, second);
+    add(f, "a", 1, 0, batch_at(f, RECORD_BATCH_TRANSACTIONAL, 3));
     produce(f);
-    expect_error(f, 0, ERR_OUT_OF_ORDER_SEQUENCE_NUMBER);
+    expect_error(f, 0, ERR_NOT_ENOUGH_REPLICAS);
+}
+
+static void produce_idempotent(struct fixture *f, int16_t version, int32_t partition,
+                               int32_t sequence, enum err expected)
+{
+    (void)request(f, version, 1);
+    add(f, "a", 1, partition, batch_at(f, 0, sequence));
+    produce(f);
+    expect_end(f, SENT);
+    assert_int_equal(answer(f, 0)->error_code, expected);
+}
+
+static void second_batch_waits_for_first(struct fixture *f, int16_t version)
+{
+    f->logs[0].offline = "Input/output error";
+    produce_idempotent(f, version, 0, 0, ERR_KAFKA_STORAGE_ERROR);
+    f->logs[0].offline = NULL;
+    produce_idempotent(f, version, 0, 3, ERR_NOT_ENOUGH_REPLICAS);
+    produce_idempotent(f, version, 0, 0, ERR_NONE);
+    produce_idempotent(f, version, 0, 3, ERR_NONE);
+}
+
+/* KAFKA-15591 */
+static void an_idempotent_batch_does_not_pass_a_refused_first_one(void **state)
+{
+    second_batch_waits_for_first(*state, 11);
+}
+
+static void a_refusal_is_also_remembered_by_topic_id(void **state)
+{
+    second_batch_waits_for_first(*state, 13);
 }
 
 static void unknown_and_offline_partitions_are_refused(void **state)
@@ -679,6 +716,8 @@ int main(void)
         fixture_test(the_newer_protocol_enrols_all_partitions_at_once),
         fixture_test(a_batch_is_verified_again_after_a_wait_for_room),
         fixture_test(a_retriable_refusal_holds_the_next_batch_back),
+        fixture_test(an_idempotent_batch_does_not_pass_a_refused_first_one),
+        fixture_test(a_refusal_is_also_remembered_by_topic_id),
         fixture_test(unknown_and_offline_partitions_are_refused),
         fixture_test(the_answer_names_the_leader),
         fixture_test(acks_0_is_never_answered),

@@ -354,6 +354,69 @@ static void no_epoch_keeps_a_marker_out(void **state)
     assert_int_equal(log_producer(f->log, 9).producer_epoch, 2);
 }
 
+/* ---- S17 ---- */
+
+/* The log is a follower's copy of a compacted one: of producer 9 it has only the first batch, and
+ * the offsets 1 to 9 are gone. */
+static void copy_cleaned_log(struct log_fixture *f, int64_t timestamp_ms)
+{
+    assert_int_equal(log_fixture_append(f, .producer_id = 9, .timestamp_ms = timestamp_ms),
+                     ERR_NONE);
+    assert_int_equal(log_fixture_follow(f, 10), ERR_NONE);
+}
+
+static enum err append_as_nine(struct log_fixture *f, int16_t epoch, int32_t sequence)
+{
+    return log_fixture_append(f, .producer_id = 9, .producer_epoch = epoch, .sequence = sequence);
+}
+
+static void a_producer_skips_only_what_compaction_may_have_removed(void **state)
+{
+    struct log_fixture *f = *state;
+
+    copy_cleaned_log(f, 1000);
+    assert_int_equal(append_as_nine(f, 0, 0), ERR_NONE);
+    assert_int_equal(log_end_offset(f->log), 11); /* that was a retry */
+    assert_int_equal(append_as_nine(f, 0, 11), ERR_OUT_OF_ORDER_SEQUENCE_NUMBER);
+    assert_int_equal(append_as_nine(f, 0, 10), ERR_NONE);
+    assert_int_equal(append_as_nine(f, 0, 12), ERR_OUT_OF_ORDER_SEQUENCE_NUMBER);
+    assert_int_equal(append_as_nine(f, 0, 5), ERR_OUT_OF_ORDER_SEQUENCE_NUMBER);
+}
+
+static void compaction_may_have_removed_the_start_of_an_epoch(void **state)
+{
+    struct log_fixture *f = *state;
+
+    copy_cleaned_log(f, 1000);
+    log_fixture_crash(f);
+    log_fixture_open(f);
+    assert_int_equal(append_as_nine(f, 1, 11), ERR_OUT_OF_ORDER_SEQUENCE_NUMBER);
+    assert_int_equal(append_as_nine(f, 1, 9), ERR_NONE);
+    assert_int_equal(append_as_nine(f, 0, 1), ERR_INVALID_PRODUCER_EPOCH);
+}
+
+static void a_producer_that_wrote_recently_skips_nothing(void **state)
+{
+    struct log_fixture *f = *state;
+
+    copy_cleaned_log(f, f->t.unix_ms);
+    assert_int_equal(append_as_nine(f, 0, 2), ERR_OUT_OF_ORDER_SEQUENCE_NUMBER);
+}
+
+static void a_log_that_has_seen_every_batch_lets_nothing_be_skipped(void **state)
+{
+    struct log_fixture *f = *state;
+
+    assert_int_equal(append_as_nine(f, 0, 0), ERR_NONE);
+    assert_int_equal(log_fixture_append(f, .records = 10), ERR_NONE);
+    log_fixture_crash(f);
+    log_fixture_open(f);
+    assert_int_equal(append_as_nine(f, 0, 2), ERR_OUT_OF_ORDER_SEQUENCE_NUMBER);
+    assert_int_equal(log_fixture_append_buf(f, log_fixture_marker(9, 1, false, 1), 0, NULL),
+                     ERR_NONE);
+    assert_int_equal(append_as_nine(f, 1, 1), ERR_OUT_OF_ORDER_SEQUENCE_NUMBER);
+}
+
 int main(void)
 {
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
@@ -372,6 +435,10 @@ int main(void)
         TEST(a_flood_of_producers_does_not_push_a_serial_out),
         TEST(a_follower_that_starts_late_learns_the_replicated_serials),
         TEST(no_epoch_keeps_a_marker_out),
+        TEST(a_producer_skips_only_what_compaction_may_have_removed),
+        TEST(compaction_may_have_removed_the_start_of_an_epoch),
+        TEST(a_producer_that_wrote_recently_skips_nothing),
+        TEST(a_log_that_has_seen_every_batch_lets_nothing_be_skipped),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
