@@ -6,6 +6,7 @@
 #include "broker/replicas/due_markers.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/feature_levels.h"
 
 /* So many partitions are served in one turn of the meta thread, which Raft's heartbeats share. */
 #define TURN_PARTITIONS 128
@@ -13,6 +14,11 @@
 /* A partition that waits for room, a sync or its followers is polled at a growing interval. */
 #define POLL_NS_MIN 1000000u
 #define POLL_NS_MAX 128000000u
+/* After so many polls without a replicated marker, only the tick looks at the partition. */
+#define REPLICATION_POLLS_MAX 16
+/* The least time between two commands that only report replicated markers and that no client
+ * waits for. Without it, each transaction would cost another Raft commit. */
+#define LAZY_REPORT_PAUSE_MS 50
 
 /* A partition that this broker leads and that has due markers. */
 struct led_partition {
@@ -28,8 +34,12 @@ struct led_partition {
     int64_t goal_offset;
     bool sync_requested; /* for that goal */
     bool lacks_room;
+    /* The same kind of goal, for the high watermark alone. */
+    uint64_t replicating_decision;
+    int64_t replicating_offset;
+    int replication_polls;
     /* The decisions that the quorum is to hear of. The tick repeats what it has not taken. */
-    uint64_t retire, written;
+    uint64_t retire, written, replicated;
 };
 
 struct marker_writer {
@@ -39,10 +49,11 @@ struct marker_writer {
     struct list all;            /* in the order of their coming, which the simulator can repeat */
     struct list ready, waiting; /* served in the next turn; served at the next poll */
     struct list reports;        /* for the next command */
-    struct loop_timer turn, poll;
-    uint64_t poll_ns;
+    struct loop_timer turn, poll, lazy_report;
+    uint64_t poll_ns, next_lazy_report_ns;
     uint64_t decisions, urgent_decision; /* of the table that was seen last */
     bool must_rescan, proposing;
+    bool must_report; /* one of `reports` cannot wait for next_lazy_report_ns */
 };
 
 /* ---- the partitions ---- */
@@ -120,10 +131,16 @@ static void find_due(struct marker_writer *w, const struct image *i, uint64_t de
 
 /* ---- one partition ---- */
 
-static void report(struct marker_writer *w, struct led_partition *p)
+static void report_lazily(struct marker_writer *w, struct led_partition *p)
 {
     if (!list_linked(&p->in_reports))
         list_push_back(&w->reports, &p->in_reports);
+}
+
+static void report(struct marker_writer *w, struct led_partition *p)
+{
+    report_lazily(w, p);
+    w->must_report = true;
 }
 
 /* R17: under the older protocol, the producer's next transaction waits until the quorum has heard
@@ -162,6 +179,30 @@ static void note_safe(struct marker_writer *w, struct led_partition *p,
         set_goal(p, progress);
 }
 
+/* If the partition goes offline before its next sync, the quorum must know which transactions are
+ * complete in it. Otherwise InitProducerId would wait for them. */
+static void note_replicated(struct marker_writer *w, struct led_partition *p,
+                            const struct marker_progress *progress)
+{
+    uint64_t before = p->replicated;
+
+    if (progress->end_offset <= progress->high_watermark)
+        p->replicated = progress->decision;
+    else if (p->replicating_offset <= progress->high_watermark)
+        p->replicated = MAX(p->replicated, p->replicating_decision);
+    if (p->replicated > before)
+        report_lazily(w, p);
+    if (p->replicating_decision <= p->replicated) {
+        p->replicating_decision = progress->decision;
+        p->replicating_offset = progress->end_offset;
+        p->replication_polls = 0;
+    }
+    if (p->replicated < progress->decision && p->replication_polls < REPLICATION_POLLS_MAX) {
+        p->replication_polls++;
+        enqueue(&w->waiting, p);
+    }
+}
+
 /* Whether the markers must not wait for a background sync. */
 static bool is_urgent(const struct led_partition *p, const struct txn_table *t,
                       const struct due_markers *due)
@@ -191,6 +232,7 @@ static enum err write_markers(struct marker_writer *w, struct led_partition *p,
     if (progress->leader_epoch != p->leader_epoch) {
         p->leader_epoch = progress->leader_epoch;
         p->appended = p->goal_decision = p->retire = p->written = 0;
+        p->replicating_decision = p->replicated = 0;
         unlink_if_linked(&p->in_reports);
     }
     if (progress->leader_epoch < 0) { /* a reassignment may bring another replica */
@@ -222,8 +264,11 @@ static void serve(struct marker_writer *w, const struct image *i, struct led_par
         return;
     note_appended(w, p, due, progress.decision);
     note_safe(w, p, &progress);
+    if (image_feature(i, "fluxmq.version") >= REPLICATED_MARKERS_LEVEL)
+        note_replicated(w, p, &progress);
     if (!is_urgent(p, image_txns(i), due))
         return;
+    w->must_report = w->must_report || list_linked(&p->in_reports);
     if (!p->sync_requested) {
         if (log_durable_end_offset(replica_log(p->replica)) < p->goal_offset)
             set_goal(p, &progress); /* the sync covers the later markers too */
@@ -261,13 +306,28 @@ static MetaRetireMarkers__Item *item_of(struct own_proposal *o, const struct led
     item->leader_epoch = p->leader_epoch;
     item->decision = p->retire;
     item->written = p->written;
+    item->replicated = p->replicated;
     return item;
+}
+
+static void on_lazy_report(struct loop_timer *t)
+{
+    propose(CONTAINER_OF(t, struct marker_writer, lazy_report));
 }
 
 static void propose(struct marker_writer *w)
 {
     if (!w->running || w->proposing || list_empty(&w->reports))
         return;
+
+    uint64_t now_ns = env_now_ns(w->node->env);
+
+    if (!w->must_report && now_ns < w->next_lazy_report_ns) {
+        loop_timer_set(&w->lazy_report, w->next_lazy_report_ns);
+        return;
+    }
+    if (!w->must_report)
+        w->next_lazy_report_ns = after_ms(now_ns, LAZY_REPORT_PAUSE_MS);
 
     struct own_proposal *o = own_new(w->node, w, NODE_LANE_MARKERS, on_outcome);
     MetaRetireMarkers *c = own_array(o, 1, sizeof *c);
@@ -280,6 +340,7 @@ static void propose(struct marker_writer *w)
         c->items[c->n_items++] = item_of(o, list_entry(n, struct led_partition, in_reports));
         list_remove(n);
     }
+    w->must_report = !list_empty(&w->reports);
     o->proposal.command->body_case = META_COMMAND__BODY_RETIRE_MARKERS;
     o->proposal.command->retire_markers = c;
     w->proposing = true;
@@ -381,7 +442,8 @@ void marker_writer_tick(struct marker_writer *w)
 
         p->sync_requested = false; /* the sync may have been put off */
         if (!w->proposing &&
-            (first <= p->retire || (first <= p->written && due_markers_written(due) < p->written)))
+            (first <= p->retire || (first <= p->written && due_markers_written(due) < p->written) ||
+             (first <= p->replicated && due_markers_replicated(due) < p->replicated)))
             report(w, p);
     }
     queue_all(w);
@@ -417,6 +479,7 @@ void marker_writer_start(struct marker_writer *w)
 
     loop_timer_init(&w->turn, w->node->meta_loop, on_turn);
     loop_timer_init(&w->poll, w->node->meta_loop, on_poll);
+    loop_timer_init(&w->lazy_report, w->node->meta_loop, on_lazy_report);
     w->running = true;
     w->decisions = MUTANT(15) ? image_txns(i)->decisions : 0;
     marker_writer_on_txns(w, i);
@@ -430,6 +493,7 @@ void marker_writer_end(struct marker_writer *w)
     w->running = false;
     loop_timer_stop(&w->turn);
     loop_timer_stop(&w->poll);
+    loop_timer_stop(&w->lazy_report);
     list_for_each_safe (n, &w->all)
         forget(w, list_entry(n, struct led_partition, in_all));
 }

@@ -6,6 +6,9 @@
  * sync, so a transaction causes no fsync of a log. The work depends only on the partitions that
  * have due markers.
  *
+ * Until then, the quorum is told which markers are replicated, because InitProducerId waits for
+ * that.
+ *
  * Thread: the meta thread, except for new and free.
  */
 #ifndef FLUXMQ_BROKER_MARKER_WRITER_H

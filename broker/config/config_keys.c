@@ -907,7 +907,7 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("transaction.two.phase.commit.enable", BOOLEAN, "false", "", NULL, 0,
              "Whether producers may take part in two-phase commits (KIP-939), which fluxmq does "
              "not support."),
-    WORKS("transactional.id.expiration.ms", INT, "604800000", "[1,]", NULL, 0,
+    WORKS("transactional.id.expiration.ms", INT, "604800000", "[1,]", NULL, DYNAMIC,
           "How long an unused transactional id is remembered."),
     WORKS("unclean.leader.election.enable", BOOLEAN, "false", "", "unclean.leader.election.enable",
           DYNAMIC, "Default of unclean.leader.election.enable of topics."),

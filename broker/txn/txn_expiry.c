@@ -7,13 +7,20 @@
 #include "broker/groups/coordinator.h"
 #include "broker/network/worker.h"
 #include "broker/txn/txn_call.h"
+#include "broker/txn/txn_eviction.h"
 #include "protocol/base/mutant.h"
 #include "protocol/base/utf8.h"
+#include "raft-meta/fsm/fsm_txn.h"
 
 #define TIMEOUT_CHECK_MS_MAX 1000
 #define STEP_PAUSE_MS        10 /* between two parts of a walk */
 #define LOGGED_PER_WALK      20
 #define LOGGED_ID_MAX        200
+#define IDLE_CHECK_MS_MIN    1000 /* unless the check interval itself is shorter */
+#define STEP_BYTES_MAX                                                                             \
+    (1 << 20) /* of the ids that one part proposes; commits queue behind them                      \
+               */
+#define EVICTION_LOG_PAUSE_MS 60000
 
 struct txn_expiry {
     struct worker *worker;
@@ -23,6 +30,10 @@ struct txn_expiry {
     int64_t last_producer_id; /* of the walk over ongoing transactions; -1: at its start */
     char *last_id;            /* of the walk over all ids; NULL: at its start */
     int32_t last_id_size;
+    int64_t expiration_ms; /* with which the last walk over all ids began */
+    bool evicts;           /* that walk has an eviction */
+    struct txn_eviction eviction;
+    uint64_t next_eviction_log_ns;
 };
 
 struct expiring {
@@ -36,7 +47,7 @@ struct expiring {
 
 static int64_t setting(const struct txn_expiry *e, const char *key)
 {
-    return config_number(e->worker->node->config, NULL, key);
+    return config_number(e->worker->node->config, worker_image(e->worker), key);
 }
 
 static void run_again(struct txn_expiry *e, struct loop_timer *t, int64_t ms)
@@ -68,7 +79,8 @@ static void on_expired(struct group_ticket *t, enum err error)
     free(x);
 }
 
-static void propose(struct txn_expiry *e, const struct image *i, const struct txn_image *txn)
+static void propose(struct txn_expiry *e, const struct image *i, const struct txn_image *txn,
+                    bool evicts)
 {
     int32_t epoch;
 
@@ -86,6 +98,7 @@ static void propose(struct txn_expiry *e, const struct image *i, const struct tx
     x->body.producer = &x->producer;
     x->body.serial = txn->serial;
     x->body.forget = txn->state != TXN_ONGOING;
+    x->body.evicts = evicts;
     meta_group_batch__item__init(&x->ticket.item);
     x->ticket.item.body_case = META_GROUP_BATCH__ITEM__BODY_TXN_EXPIRE;
     x->ticket.item.txn_expire = &x->body;
@@ -103,7 +116,17 @@ static int64_t timeout_check_ms(const struct txn_expiry *e)
 
 static int64_t idle_check_ms(const struct txn_expiry *e)
 {
-    return setting(e, "transaction.remove.expired.transaction.cleanup.interval.ms");
+    int64_t ms = setting(e, "transaction.remove.expired.transaction.cleanup.interval.ms");
+
+    return MIN(ms, MAX(e->expiration_ms, (int64_t)IDLE_CHECK_MS_MIN));
+}
+
+/* A shorter expiration and a lack of room do not wait for the check interval. */
+static void hasten_idle_check(struct txn_expiry *e, const struct image *i)
+{
+    if (e->last_id == NULL &&
+        (setting(e, "transactional.id.expiration.ms") < e->expiration_ms || txn_ids_are_crowded(i)))
+        run_again(e, &e->idle_timer, 0);
 }
 
 static void walk_ongoing(struct loop_timer *t)
@@ -119,28 +142,63 @@ static void walk_ongoing(struct loop_timer *t)
 
         if (x == NULL) {
             e->last_producer_id = -1;
+            hasten_idle_check(e, i);
             run_again(e, t, timeout_check_ms(e));
             return;
         }
         e->last_producer_id = x->producer_id;
         if (age_ms(e, i, x->start_ms) > x->timeout_ms)
-            propose(e, i, x);
+            propose(e, i, x, false);
     }
     run_again(e, t, STEP_PAUSE_MS);
+}
+
+static void begin_walk_of_ids(struct txn_expiry *e, const struct image *i)
+{
+    const struct node *n = e->worker->node;
+    uint64_t now_ns = env_now_ns(n->env);
+    struct str example = STR_NULL;
+
+    e->expiration_ms = setting(e, "transactional.id.expiration.ms");
+    e->evicts =
+        txn_ids_are_crowded(i) && txn_eviction_choose(image_txns(i), &e->eviction, &example);
+    if (!e->evicts || now_ns < e->next_eviction_log_ns)
+        return;
+    e->next_eviction_log_ns = after_ms(now_ns, EVICTION_LOG_PAUSE_MS);
+    log_warn(n->logger, "txn",
+             "the cluster's %d transactional ids are near their limit, so ids like %.*s are "
+             "evicted once they have been idle for %lld s; make that application reuse its ids, or "
+             "shorten transactional.id.expiration.ms",
+             pmap_count(&image_txns(i)->ids), STR_ARG(utf8_prefix(example, LOGGED_ID_MAX)),
+             (long long)(age_ms(e, i, e->eviction.update_ms) / 1000));
+}
+
+/* As in Kafka, an id stays until its transactions are complete, so that InitProducerId waits. */
+static bool forget_if_due(struct txn_expiry *e, const struct image *i, const struct txn_image *x)
+{
+    bool has_expired = age_ms(e, i, x->update_ms) >= e->expiration_ms;
+
+    if (!(has_expired || (e->evicts && txn_eviction_takes(&e->eviction, x))) ||
+        !txn_table_is_idle(image_txns(i), x))
+        return false;
+    propose(e, i, x, !has_expired);
+    return true;
 }
 
 static void walk_ids(struct loop_timer *t)
 {
     struct txn_expiry *e = CONTAINER_OF(t, struct txn_expiry, idle_timer);
     const struct image *i = worker_image(e->worker);
-    int64_t expiration_ms = setting(e, "transactional.id.expiration.ms");
+    int64_t bytes = 0;
     struct str at = e->last_id != NULL ? (struct str){e->last_id, e->last_id_size} : STR_NULL;
 
     if (e->proposed > 0) {
         run_again(e, t, STEP_PAUSE_MS);
         return;
     }
-    for (int steps = 0; steps < WORKER_TURN_ITEMS; steps++) {
+    if (e->last_id == NULL)
+        begin_walk_of_ids(e, i);
+    for (int steps = 0; steps < WORKER_TURN_ITEMS && bytes < STEP_BYTES_MAX; steps++) {
         const struct txn_image *x = txn_table_next(image_txns(i), at);
 
         if (x == NULL) {
@@ -150,8 +208,7 @@ static void walk_ids(struct loop_timer *t)
             return;
         }
         at = x->id;
-        if (x->state != TXN_ONGOING && age_ms(e, i, x->update_ms) >= expiration_ms)
-            propose(e, i, x);
+        bytes += forget_if_due(e, i, x) ? x->id.len : 0;
     }
     e->last_id = xrealloc(e->last_id, (size_t)at.len);
     memcpy(e->last_id, at.ptr, (size_t)at.len);
@@ -165,6 +222,7 @@ struct txn_expiry *txn_expiry_new(struct worker *w)
 
     e->worker = w;
     e->last_producer_id = -1;
+    e->expiration_ms = setting(e, "transactional.id.expiration.ms");
     loop_timer_init(&e->ongoing_timer, w->loop, walk_ongoing);
     loop_timer_init(&e->idle_timer, w->loop, walk_ids);
     run_again(e, &e->ongoing_timer, timeout_check_ms(e));

@@ -4,6 +4,9 @@
  * the ids that the node coordinates. Ages are measured in cluster time (cluster_time.h), so neither
  * a wall clock nor a change of the coordinator shortens or restarts a timeout.
  *
+ * If the ids are about to use up their room, the walk also evicts some that have not expired
+ * (txn_eviction.h).
+ *
  * Thread: that worker's.
  */
 #ifndef FLUXMQ_BROKER_TXN_EXPIRY_H

@@ -75,8 +75,34 @@ static bool sets_quotas(const MetaCommand *c)
     return false;
 }
 
+static bool evicts_id(const MetaCommand *c)
+{
+    for (size_t i = 0; c->body_case == META_COMMAND__BODY_TXN_BATCH && i < c->txn_batch->n_items;
+         i++) {
+        const MetaGroupBatch__Item *item = c->txn_batch->items[i];
+
+        if (item->body_case == META_GROUP_BATCH__ITEM__BODY_TXN_EXPIRE && item->txn_expire->evicts)
+            return true;
+    }
+    return false;
+}
+
+static bool reports_replicated_markers(const MetaCommand *c)
+{
+    for (size_t i = 0;
+         c->body_case == META_COMMAND__BODY_RETIRE_MARKERS && i < c->retire_markers->n_items; i++) {
+        if (c->retire_markers->items[i]->replicated != 0)
+            return true;
+    }
+    return false;
+}
+
 int16_t command_level(const MetaCommand *c)
 {
+    if (evicts_id(c))
+        return TXN_FAIRNESS_LEVEL;
+    if (reports_replicated_markers(c))
+        return REPLICATED_MARKERS_LEVEL;
     if (sets_quotas(c))
         return SECURITY_LEVEL;
     if (has_group_parts(c))

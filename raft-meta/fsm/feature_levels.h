@@ -92,5 +92,14 @@
 
 /* All kinds of metadata share one size budget (raft-meta/fsm/budget.h). */
 #define BUDGET_LEVEL 11
+/* Leaders report the markers that are replicated, and InitProducerId waits for no more than that.
+ */
+#define REPLICATED_MARKERS_LEVEL 11
+/* Idle transactional ids are evicted to make room for new ones, and large transactions leave room
+ * for small ones (raft-meta/fsm/fsm_txn.h). */
+#define TXN_FAIRNESS_LEVEL 11
+/* A producer whose transaction timed out in its last epoch is fenced like any other. Below this
+ * level, it gets INVALID_PRODUCER_ID_MAPPING. */
+#define LAST_EPOCH_FENCED_LEVEL 11
 
 #endif

@@ -18,6 +18,11 @@ struct change {
     bool has_result; /* the client is to get txn.producer_id and txn.producer_epoch */
 };
 
+static bool has_fairness(const struct image *i)
+{
+    return image_feature(i, "fluxmq.version") >= TXN_FAIRNESS_LEVEL;
+}
+
 static enum err load(struct change *c, const MetaTxnProducer *producer)
 {
     if (producer == NULL || producer->transactional_id.len == 0 ||
@@ -58,19 +63,23 @@ static const struct txn_image *stored(const struct change *c)
 
 /* ---- producer ids and epochs ---- */
 
-static enum err check_producer(const struct change *c)
-{
-    if (!c->is_known || c->producer->id != c->txn.producer_id)
-        return ERR_INVALID_PRODUCER_ID_MAPPING;
-    return c->producer->epoch == c->txn.producer_epoch ? ERR_NONE : ERR_PRODUCER_FENCED;
-}
-
 /* Whether the request comes from a producer that has not heard of the last epoch bump. */
 static bool has_previous_epoch(const struct change *c)
 {
     return c->is_known && c->txn.previous_producer_id >= 0 &&
            c->producer->id == c->txn.previous_producer_id &&
            c->producer->epoch == c->txn.previous_epoch;
+}
+
+static enum err check_producer(const struct change *c)
+{
+    /* After the highest epoch, the bump has changed the producer id (X3). */
+    if (has_previous_epoch(c) &&
+        image_feature(c->step->after, "fluxmq.version") >= LAST_EPOCH_FENCED_LEVEL)
+        return ERR_PRODUCER_FENCED;
+    if (!c->is_known || c->producer->id != c->txn.producer_id)
+        return ERR_INVALID_PRODUCER_ID_MAPPING;
+    return c->producer->epoch == c->txn.producer_epoch ? ERR_NONE : ERR_PRODUCER_FENCED;
 }
 
 static void forget_previous_epoch(struct txn_image *x)
@@ -186,6 +195,8 @@ static enum err apply_expire(struct change *c, const MetaTxnExpire *expire)
     if ((check_producer(c) != ERR_NONE || expire->serial != c->txn.serial) && !MUTANT(14)) /* X2 */
         return ERR_CONCURRENT_TRANSACTIONS;
     if (expire->forget) {
+        if (expire->evicts && has_fairness(c->step->after))
+            txn_table_note_evicted(c->table, txn_evicted_bucket(c->txn.id), c->txn.producer_id);
         txn_table_remove(c->table, c->txn.id);
         return ERR_NONE;
     }
@@ -197,11 +208,30 @@ static enum err apply_expire(struct change *c, const MetaTxnExpire *expire)
 
 /* ---- InitProducerId ---- */
 
+bool txn_has_room_for_id(const struct image *i)
+{
+    const struct txn_table *t = image_txns(i);
+
+    return (has_fairness(i) ? t->id_bytes : t->bytes) < TXN_IDS_BYTES_MAX &&
+           budget_allows(i, BUDGET_NEW_CLIENT_STATE, 0);
+}
+
+bool txn_ids_are_crowded(const struct image *i)
+{
+    int64_t bytes = image_txns(i)->id_bytes;
+
+    return bytes > TXN_IDS_BYTES_KEPT && has_fairness(i) &&
+           (bytes + TXN_EVICTION_MARGIN_BYTES >= TXN_IDS_BYTES_MAX ||
+            !budget_allows(i, BUDGET_NEW_CLIENT_STATE, TXN_EVICTION_MARGIN_BYTES));
+}
+
 static enum err create_id(struct change *c)
 {
-    if (c->table->bytes >= TXN_IDS_BYTES_MAX ||
-        !budget_allows(c->step->after, BUDGET_NEW_CLIENT_STATE, 0))
-        return ERR_POLICY_VIOLATION;
+    if (txn_table_may_have_evicted(c->table, c->txn.id, c->producer->id)) /* X6 */
+        return ERR_PRODUCER_FENCED;
+    if (!txn_has_room_for_id(c->step->after))
+        return txn_ids_are_crowded(c->step->after) ? ERR_CONCURRENT_TRANSACTIONS
+                                                   : ERR_POLICY_VIOLATION;
     c->txn.serial = 1;
     forget_previous_epoch(&c->txn);
     allocate_producer_id(c);
@@ -223,7 +253,7 @@ static enum err take_over_id(struct change *c)
     }
     if (is_new_instance)
         forget_previous_epoch(&c->txn);
-    if (txn_table_has_unretired(c->table, producer_id))
+    if (txn_table_has_unreplicated(c->table, producer_id))
         c->table->urgent_decision = c->table->decisions;
     return ERR_NONE;
 }
@@ -294,7 +324,11 @@ static enum err check_limits(const struct change *c, int64_t new_partitions, int
     if (txn_partition_count(x) + new_partitions > TXN_PARTITIONS_MAX ||
         txn_group_count(x) + new_groups > TXN_GROUPS_MAX)
         return ERR_POLICY_VIOLATION;
-    if (c->table->bytes >= TXN_TABLE_BYTES_MAX ||
+
+    bool is_large =
+        txn_enrolled_bytes(x, new_partitions) > TXN_LARGE_BYTES && has_fairness(c->step->after);
+
+    if (c->table->bytes >= (is_large ? TXN_TABLE_BYTES_FOR_LARGE : TXN_TABLE_BYTES_MAX) ||
         !budget_allows(c->step->after, BUDGET_EXISTING_CLIENT_STATE, 0))
         return ERR_CONCURRENT_TRANSACTIONS;
     return ERR_NONE;
@@ -433,6 +467,8 @@ MetaOutcome *fsm_retire_markers(struct fsm_step *s, int32_t node, const MetaReti
             continue;
         txn_table_retire(image_edit_txns(s->after), &at, item->decision);
         txn_table_note_written(image_edit_txns(s->after), &at, item->written);
+        if (image_feature(s->after, "fluxmq.version") >= REPLICATED_MARKERS_LEVEL)
+            txn_table_note_replicated(image_edit_txns(s->after), &at, item->replicated);
     }
     return outcome_new(ERR_NONE, NULL);
 }

@@ -25,6 +25,19 @@ static void write_partition(uint8_t *out, const struct topic_partition *p)
     store_be32(out + sizeof p->topic.b, (uint32_t)p->partition);
 }
 
+static void list_evicted(MetaSnapshotTxnTotals *m, const struct txn_table *t)
+{
+    size_t count = 2 * (size_t)pmap_count(&t->evicted);
+
+    m->evicted = xcalloc(count + 1, sizeof *m->evicted);
+    for (int32_t bucket = 0; m->n_evicted < count; bucket++) {
+        if (txn_table_evicted(t, bucket) < 0)
+            continue;
+        m->evicted[m->n_evicted++] = bucket;
+        m->evicted[m->n_evicted++] = txn_table_evicted(t, bucket);
+    }
+}
+
 static void put_totals(const struct sink *to, const struct txn_table *t)
 {
     MetaSnapshotRecord r = META_SNAPSHOT_RECORD__INIT;
@@ -38,9 +51,11 @@ static void put_totals(const struct sink *to, const struct txn_table *t)
     m.n_results = TXN_RESULT_COUNT;
     m.results = results;
     m.versions_disabled = t->versions_disabled;
+    list_evicted(&m, t);
     r.body_case = META_SNAPSHOT_RECORD__BODY_TXN_TOTALS;
     r.txn_totals = &m;
     to->put(to->ctx, &r);
+    free(m.evicted);
 }
 
 static void list_enrolments(MetaSnapshotTxn *m, const struct txn_image *x)
@@ -108,6 +123,7 @@ static void put_markers(const struct sink *to, const struct topic_partition *p,
         m.partition = (ProtobufCBinaryData){.len = sizeof partition, .data = partition};
         m.markers = list;
         m.written = due_markers_written(due);
+        m.replicated = due_markers_replicated(due);
         r.body_case = META_SNAPSHOT_RECORD__BODY_MARKERS;
         r.markers = &m;
         to->put(to->ctx, &r);
@@ -147,8 +163,13 @@ static const char *take_totals(struct txn_table *t, const MetaSnapshotTxnTotals 
 {
     if (m->n_results != TXN_RESULT_COUNT || m->decisions < t->decisions ||
         m->decisions > INT64_MAX || m->urgent_decision > m->decisions || m->versions_disabled < 0 ||
-        m->versions_disabled > TRANSACTION_VERSION_MAX)
+        m->versions_disabled > TRANSACTION_VERSION_MAX || m->n_evicted % 2 != 0)
         return "the totals of transactions are invalid";
+    for (size_t k = 0; k < m->n_evicted; k += 2) {
+        if (m->evicted[k] < 0 || m->evicted[k] >= TXN_EVICTED_BUCKETS)
+            return "a bucket of evicted transactional ids is invalid";
+        txn_table_note_evicted(t, (int32_t)m->evicted[k], m->evicted[k + 1]);
+    }
     t->decisions = m->decisions;
     t->urgent_decision = m->urgent_decision;
     t->offset_commits = m->offset_commits;
@@ -235,6 +256,7 @@ static const char *take_markers(struct image *i, const MetaSnapshotMarkers *m)
                                                   .same_epoch = marker->same_epoch != 0});
     }
     txn_table_note_written(t, &p, m->written);
+    txn_table_note_replicated(t, &p, m->replicated);
     return NULL;
 }
 

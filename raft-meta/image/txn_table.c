@@ -1,7 +1,7 @@
 /* raft-meta/image/txn_table.c -- see txn_table.h.
  *
- * `ongoing`, `recent`, `unretired` and the counts are derived from `ids` and `due`, so snapshots do
- * not hold them.
+ * `ongoing`, `recent`, `unretired`, `unreplicated` and the counts are derived from `ids` and `due`,
+ * so snapshots do not hold them.
  */
 #include "raft-meta/image/txn_table.h"
 
@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "protocol/base/hmap.h"
+#include "raft-meta/image/txn_family.h"
 
 #define GROUP_HASH_SEED    0x757375616cULL
 #define NUMBER_KEY_SIZE    8
@@ -19,6 +20,7 @@
 #define ID_BYTES        200
 #define ENROLMENT_BYTES 144
 #define MARKER_BYTES    144
+#define BUCKET_BYTES    96
 
 static void free_item(struct pmap_item *item)
 {
@@ -155,11 +157,16 @@ static const struct txn_item *item_of(const struct txn_image *x)
     return CONTAINER_OF(x, const struct txn_item, pub);
 }
 
+int64_t txn_id_bytes(const struct txn_image *x)
+{
+    return ID_BYTES + x->id.len;
+}
+
 static int64_t txn_bytes(const struct txn_item *x)
 {
     if (x == NULL)
         return 0;
-    return ID_BYTES + x->pub.id.len + x->enrolled_bytes +
+    return txn_id_bytes(&x->pub) + x->enrolled_bytes +
            (x->pub.state == TXN_ONGOING ? ENROLMENT_BYTES + x->pub.id.len : 0);
 }
 
@@ -171,6 +178,16 @@ const struct txn_image *txn_table_find(const struct txn_table *t, struct str id)
 const struct txn_image *txn_table_next(const struct txn_table *t, struct str after)
 {
     return image_of(pmap_next(&t->ids, text_key(after), false));
+}
+
+const struct txn_image *txn_table_at(const struct txn_table *t, int32_t rank)
+{
+    return image_of(pmap_at(&t->ids, rank));
+}
+
+bool txn_table_is_idle(const struct txn_table *t, const struct txn_image *x)
+{
+    return x->state != TXN_ONGOING && !txn_table_has_unreplicated(t, x->producer_id);
 }
 
 const struct txn_image *txn_table_find_ongoing(const struct txn_table *t, int64_t producer_id)
@@ -202,6 +219,7 @@ void txn_table_put(struct txn_table *t, const struct txn_image *x)
     if (!was_ongoing && x->state == TXN_ONGOING)
         put_text(&t->ongoing, number_key(key, (uint64_t)x->producer_id), x->id);
     t->bytes += txn_bytes(n) - txn_bytes(old);
+    t->id_bytes += old == NULL ? txn_id_bytes(x) : 0;
     pmap_put(&t->ids, &n->item);
 }
 
@@ -211,10 +229,16 @@ void txn_table_remove(struct txn_table *t, struct str id)
 
     CHECK(x != NULL && x->pub.state != TXN_ONGOING);
     t->bytes -= txn_bytes(x);
+    t->id_bytes -= txn_id_bytes(&x->pub);
     (void)pmap_remove(&t->ids, text_key(id));
 }
 
 /* ---- enrolments ---- */
+
+int64_t txn_enrolled_bytes(const struct txn_image *x, int64_t more_partitions)
+{
+    return item_of(x)->enrolled_bytes + more_partitions * ENROLMENT_BYTES;
+}
 
 bool txn_has_partition(const struct txn_image *x, const struct topic_partition *p)
 {
@@ -306,7 +330,7 @@ void txn_table_enrol_group(struct txn_table *t, struct txn_image *x, struct str 
     count_enrolled(t, x, ENROLMENT_BYTES + group.len);
 }
 
-/* ---- the number of due markers of each producer ---- */
+/* ---- maps from a number to a count that is not 0 ---- */
 
 struct count_item {
     struct pmap_item item;
@@ -334,16 +358,22 @@ static struct pmap_item *count_clone(const struct pmap_item *item)
     return count_new(item->key, CONTAINER_OF(item, const struct count_item, item)->count);
 }
 
-static void count_marker(struct txn_table *t, int64_t producer_id, int64_t change)
+static int64_t count_of(const struct pmap *m, int64_t number)
+{
+    uint8_t key[NUMBER_KEY_SIZE];
+    const struct pmap_item *item = pmap_find(m, number_key(key, (uint64_t)number));
+
+    return item != NULL ? CONTAINER_OF(item, const struct count_item, item)->count : 0;
+}
+
+static void count_add(struct pmap *m, int64_t number, int64_t change)
 {
     uint8_t buffer[NUMBER_KEY_SIZE];
-    struct bytes key = number_key(buffer, (uint64_t)producer_id);
-    struct pmap_item *item = pmap_modify(&t->unretired, key);
+    struct bytes key = number_key(buffer, (uint64_t)number);
+    struct pmap_item *item = pmap_modify(m, key);
 
-    t->marker_count += change;
-    t->bytes += change * MARKER_BYTES;
     if (item == NULL) {
-        pmap_put(&t->unretired, count_new(key, change));
+        pmap_put(m, count_new(key, change));
         return;
     }
 
@@ -351,14 +381,54 @@ static void count_marker(struct txn_table *t, int64_t producer_id, int64_t chang
 
     c->count += change;
     if (c->count == 0)
-        (void)pmap_remove(&t->unretired, key);
+        (void)pmap_remove(m, key);
+}
+
+/* ---- evicted ids ---- */
+
+int32_t txn_evicted_bucket(struct str id)
+{
+    return (int32_t)(txn_family(id) % TXN_EVICTED_BUCKETS);
+}
+
+int64_t txn_table_evicted(const struct txn_table *t, int32_t bucket)
+{
+    return count_of(&t->evicted, bucket) - 1;
+}
+
+bool txn_table_may_have_evicted(const struct txn_table *t, struct str id, int64_t producer_id)
+{
+    return producer_id >= 0 && producer_id <= txn_table_evicted(t, txn_evicted_bucket(id));
+}
+
+void txn_table_note_evicted(struct txn_table *t, int32_t bucket, int64_t producer_id)
+{
+    int64_t before = txn_table_evicted(t, bucket);
+
+    producer_id = MIN(producer_id, INT64_MAX - 1);
+    if (producer_id <= before)
+        return;
+    t->bytes += before < 0 ? BUCKET_BYTES : 0;
+    count_add(&t->evicted, bucket, producer_id - before);
+}
+
+/* ---- the number of due markers of each producer ---- */
+
+static void count_marker(struct txn_table *t, int64_t producer_id, int64_t change)
+{
+    t->marker_count += change;
+    t->bytes += change * MARKER_BYTES;
+    count_add(&t->unretired, producer_id, change);
 }
 
 bool txn_table_has_unretired(const struct txn_table *t, int64_t producer_id)
 {
-    uint8_t key[NUMBER_KEY_SIZE];
+    return count_of(&t->unretired, producer_id) != 0;
+}
 
-    return pmap_find(&t->unretired, number_key(key, (uint64_t)producer_id)) != NULL;
+bool txn_table_has_unreplicated(const struct txn_table *t, int64_t producer_id)
+{
+    return count_of(&t->unreplicated, producer_id) != 0;
 }
 
 /* ---- due markers ---- */
@@ -374,7 +444,7 @@ static const struct pmap_item_type marker_type = {.free = free_item};
 struct due_markers {
     struct pmap_item item;
     uint8_t key[PARTITION_KEY_SIZE];
-    uint64_t newest, written;
+    uint64_t newest, written, replicated;
     struct pmap markers; /* by decision */
 };
 
@@ -407,6 +477,7 @@ static struct pmap_item *due_clone(const struct pmap_item *item)
 
     d->newest = from->newest;
     d->written = from->written;
+    d->replicated = from->replicated;
     d->markers = pmap_share(&from->markers);
     return &d->item;
 }
@@ -442,6 +513,11 @@ uint64_t due_markers_written(const struct due_markers *d)
     return d != NULL ? d->written : 0;
 }
 
+uint64_t due_markers_replicated(const struct due_markers *d)
+{
+    return d != NULL ? d->replicated : 0;
+}
+
 bool due_markers_may_be_unseen(const struct due_markers *d, int64_t producer_id)
 {
     for (const struct due_marker *m = due_markers_next(d, due_markers_written(d)); m != NULL;
@@ -461,6 +537,21 @@ void txn_table_note_written(struct txn_table *t, const struct topic_partition *p
         return;
     decision = MIN(decision, d->newest);
     due_of(pmap_modify(&t->due, partition_key(key, p)))->written = decision;
+}
+
+void txn_table_note_replicated(struct txn_table *t, const struct topic_partition *p,
+                               uint64_t decision)
+{
+    uint8_t key[PARTITION_KEY_SIZE];
+    const struct due_markers *d = txn_table_due(t, p);
+
+    if (d == NULL || MIN(decision, d->newest) <= d->replicated)
+        return;
+    decision = MIN(decision, d->newest);
+    for (const struct due_marker *m = due_markers_next(d, d->replicated);
+         m != NULL && m->decision <= decision; m = due_markers_next(d, m->decision))
+        count_add(&t->unreplicated, m->producer_id, -1);
+    due_of(pmap_modify(&t->due, partition_key(key, p)))->replicated = decision;
 }
 
 bool txn_table_due_next(const struct txn_table *t, struct due_cursor *at)
@@ -497,6 +588,7 @@ void txn_table_add_marker(struct txn_table *t, const struct topic_partition *p,
     n->pub = *m;
     pmap_put(&d->markers, &n->item);
     count_marker(t, m->producer_id, 1);
+    count_add(&t->unreplicated, m->producer_id, 1);
 }
 
 void txn_table_retire(struct txn_table *t, const struct topic_partition *p, uint64_t decision)
@@ -511,6 +603,8 @@ void txn_table_retire(struct txn_table *t, const struct topic_partition *p, uint
 
     for (; m != NULL && m->decision <= decision; m = due_markers_next(d, 0)) {
         count_marker(t, m->producer_id, -1);
+        if (m->decision > d->replicated)
+            count_add(&t->unreplicated, m->producer_id, -1);
         (void)pmap_remove(&d->markers, number_key(key, m->decision));
     }
     if (m != NULL)
@@ -570,6 +664,8 @@ struct txn_table txn_table_share(const struct txn_table *t)
     n.due = pmap_share(&t->due);
     n.recent = pmap_share(&t->recent);
     n.unretired = pmap_share(&t->unretired);
+    n.unreplicated = pmap_share(&t->unreplicated);
+    n.evicted = pmap_share(&t->evicted);
     return n;
 }
 
@@ -580,4 +676,6 @@ void txn_table_drop(struct txn_table *t)
     pmap_drop(&t->due);
     pmap_drop(&t->recent);
     pmap_drop(&t->unretired);
+    pmap_drop(&t->unreplicated);
+    pmap_drop(&t->evicted);
 }

@@ -18,6 +18,9 @@
 /* With this many due markers, a partition cannot be enrolled (CONCURRENT_TRANSACTIONS). */
 #define DUE_MARKERS_MAX 16384
 
+/* Evictions are remembered in so many buckets, which the families of ids share. */
+#define TXN_EVICTED_BUCKETS 4096
+
 /* Kafka's feature by which clients choose the protocol. Both protocols work at all its levels. */
 #define TRANSACTION_VERSION     "transaction.version"
 #define TRANSACTION_VERSION_MAX 2
@@ -37,6 +40,8 @@ struct txn_table {
     struct pmap due;       /* topic id, partition -> due markers */
     struct pmap recent;    /* newest decision, topic id, partition: one entry for each of `due` */
     struct pmap unretired; /* producer id -> the number of its due markers */
+    struct pmap unreplicated; /* the same, of those above due_markers_replicated() */
+    struct pmap evicted;      /* bucket -> the highest producer id that was evicted from it */
     /* Decisions are numbered from 1 in Raft order. This is the number of the last one. */
     uint64_t decisions;
     /* An InitProducerId waits for markers up to this decision. Leaders retire them at once. */
@@ -45,7 +50,8 @@ struct txn_table {
     uint64_t offset_commits;   /* the last pending_offset.order */
     int16_t versions_disabled; /* by how much an operator has lowered transaction.version */
     int64_t marker_count;
-    int64_t bytes; /* an estimate that is the same on every node */
+    int64_t bytes;    /* an estimate that is the same on every node */
+    int64_t id_bytes; /* the part of it that the ids take even while they are idle */
 };
 
 static inline int16_t txn_table_version(const struct txn_table *t)
@@ -90,12 +96,28 @@ static inline int32_t txn_serial_next(int32_t serial)
 const struct txn_image *txn_table_find(const struct txn_table *t, struct str id);
 /* The entry with the least id greater than `after`. Start with the null string. NULL ends. */
 const struct txn_image *txn_table_next(const struct txn_table *t, struct str after);
+/* The entry with `rank` lesser ids before it. `rank` must be below the count of `ids`. */
+const struct txn_image *txn_table_at(const struct txn_table *t, int32_t rank);
 /* The producer's ongoing transaction, or NULL. */
 const struct txn_image *txn_table_find_ongoing(const struct txn_table *t, int64_t producer_id);
 /* The ongoing transaction with the least producer id greater than `after`. Start with -1. */
 const struct txn_image *txn_table_next_ongoing(const struct txn_table *t, int64_t after);
 
+/* Whether the id's transactions have ended, and are complete in all their partitions. */
+bool txn_table_is_idle(const struct txn_table *t, const struct txn_image *x);
+/* What the id counts in txn_table.id_bytes. */
+int64_t txn_id_bytes(const struct txn_image *x);
+
+/* Whether this producer may have had the id when the id was evicted. It is also true for the older
+ * producers of other ids in the same bucket. */
+bool txn_table_may_have_evicted(const struct txn_table *t, struct str id, int64_t producer_id);
+int32_t txn_evicted_bucket(struct str id);
+/* The highest producer id that was evicted from the bucket, or -1. */
+int64_t txn_table_evicted(const struct txn_table *t, int32_t bucket);
+
 /* Only an ongoing transaction has enrolled partitions and groups. */
+/* What they would count in txn_table.bytes with so many more partitions. */
+int64_t txn_enrolled_bytes(const struct txn_image *x, int64_t more_partitions);
 bool txn_has_partition(const struct txn_image *x, const struct topic_partition *p);
 int32_t txn_partition_count(const struct txn_image *x);
 /* Moves `at` to the next partition. Start with {.partition = -1}. False ends. */
@@ -129,6 +151,9 @@ const struct due_marker *due_markers_next(const struct due_markers *d, uint64_t 
 /* A leader of the partition has appended the markers up to this decision, so it and every later
  * leader have applied those decisions. 0: none has said so. `d` may be NULL. */
 uint64_t due_markers_written(const struct due_markers *d);
+/* The markers up to this decision have been below the high watermark, so their transactions are
+ * complete in the partition. They stay due until they are synced too. `d` may be NULL. */
+uint64_t due_markers_replicated(const struct due_markers *d);
 /* Whether the leader may not yet know that an earlier transaction of this producer has ended, and
  * would take a batch of the same epoch for a part of it. `d` may be NULL. */
 bool due_markers_may_be_unseen(const struct due_markers *d, int64_t producer_id);
@@ -148,6 +173,8 @@ bool txn_table_due_next(const struct txn_table *t, struct due_cursor *at);
 
 /* Whether any partition has a due marker of this producer. */
 bool txn_table_has_unretired(const struct txn_table *t, int64_t producer_id);
+/* Whether any has one above its due_markers_replicated(). */
+bool txn_table_has_unreplicated(const struct txn_table *t, int64_t producer_id);
 
 /* Whether nothing has changed between two tables. Both must be alive. */
 bool txn_table_same(const struct txn_table *a, const struct txn_table *b);
@@ -161,6 +188,8 @@ void txn_table_drop(struct txn_table *t);
  * transaction must keep its producer id, and no other ongoing transaction may have it. */
 void txn_table_put(struct txn_table *t, const struct txn_image *x);
 void txn_table_remove(struct txn_table *t, struct str id); /* not while it is ongoing */
+/* Raises txn_table_evicted(). */
+void txn_table_note_evicted(struct txn_table *t, int32_t bucket, int64_t producer_id);
 /* An ongoing transaction, for enrolments. It is valid until the table is changed by its id again.
  */
 struct txn_image *txn_table_modify(struct txn_table *t, struct str id);
@@ -175,6 +204,9 @@ void txn_table_retire(struct txn_table *t, const struct topic_partition *p, uint
 /* Raises due_markers_written(), at most to the partition's newest decision. */
 void txn_table_note_written(struct txn_table *t, const struct topic_partition *p,
                             uint64_t decision);
+/* The same for due_markers_replicated(). */
+void txn_table_note_replicated(struct txn_table *t, const struct topic_partition *p,
+                               uint64_t decision);
 /* Drops the due markers and the enrolments of a deleted topic. */
 void txn_table_remove_topic(struct txn_table *t, const struct uuid *topic);
 

@@ -72,6 +72,7 @@ struct init {
     struct txn_wait wait;
     int64_t former_producer_id; /* it differs from the new one if the epochs were used up */
     bool found_ongoing;         /* a new instance sent it while a transaction was open */
+    bool has_awaited_room;
 };
 
 static void send_init(struct request *r, enum err e, const struct group_ticket *result)
@@ -89,12 +90,12 @@ static void send_init(struct request *r, enum err e, const struct group_ticket *
 }
 
 /* As in Kafka, the id's earlier transactions are complete in all partitions when it returns. */
-static bool markers_are_retired(struct txn_wait *w, const struct txn_table *t)
+static bool markers_are_replicated(struct txn_wait *w, const struct txn_table *t)
 {
     const struct init *init = CONTAINER_OF(w, struct init, wait);
 
-    return !txn_table_has_unretired(t, init->former_producer_id) &&
-           !txn_table_has_unretired(t, init->call.ticket.producer_id);
+    return !txn_table_has_unreplicated(t, init->former_producer_id) &&
+           !txn_table_has_unreplicated(t, init->call.ticket.producer_id);
 }
 
 static struct str logged_id(const struct init *init)
@@ -106,7 +107,7 @@ static struct str logged_id(const struct init *init)
 
 static bool has_marker_of(const struct due_markers *due, const struct init *init)
 {
-    for (const struct due_marker *m = due_markers_next(due, 0); m != NULL;
+    for (const struct due_marker *m = due_markers_next(due, due_markers_replicated(due)); m != NULL;
          m = due_markers_next(due, m->decision)) {
         if (m->producer_id == init->former_producer_id ||
             m->producer_id == init->call.ticket.producer_id)
@@ -139,7 +140,7 @@ static void warn_of_due_marker(const struct init *init)
     }
 }
 
-static void on_markers_retired(struct txn_wait *w, enum err e)
+static void on_markers_replicated(struct txn_wait *w, enum err e)
 {
     struct init *init = CONTAINER_OF(w, struct init, wait);
 
@@ -148,17 +149,41 @@ static void on_markers_retired(struct txn_wait *w, enum err e)
     send_init(init->call.request, e, &init->call.ticket);
 }
 
+static void on_initialized(struct group_ticket *t, enum err e);
+
+static bool has_room(struct txn_wait *w, const struct txn_table *t)
+{
+    (void)t;
+    return txn_has_room_for_id(request_image(CONTAINER_OF(w, struct init, wait)->call.request));
+}
+
+static void on_room(struct txn_wait *w, enum err e)
+{
+    struct init *init = CONTAINER_OF(w, struct init, wait);
+
+    if (e == ERR_NONE)
+        txn_call_submit(&init->call, on_initialized);
+    else
+        send_init(init->call.request, e, NULL);
+}
+
 static void on_initialized(struct group_ticket *t, enum err e)
 {
     struct init *init = CONTAINER_OF(t, struct init, call.ticket);
     struct request *r = init->call.request;
 
+    if (e == ERR_CONCURRENT_TRANSACTIONS && !init->has_awaited_room) { /* ids are being evicted */
+        init->has_awaited_room = true;
+        init->wait = (struct txn_wait){.is_met = has_room, .done = on_room};
+        txn_wait_start(&r->worker->txns->waits, &init->wait, INIT_WAIT_MS);
+        return;
+    }
     if (e == ERR_POLICY_VIOLATION && r->conn != NULL &&
         worker_first_offence(r->worker, request_peer_host(r), "too many transactional ids"))
         log_warn(r->home->logger, "txn",
                  "%s: refused a new transactional.id with POLICY_VIOLATION, because the cluster's "
-                 "transactions have reached their limit of 256 MiB; reuse ids, or shorten "
-                 "transactional.id.expiration.ms (logged once per peer)",
+                 "metadata has no room for it; reuse ids, shorten transactional.id.expiration.ms "
+                 "or delete unused groups (logged once per peer)",
                  request_peer(r));
     if (e != ERR_NONE) {
         send_init(r, e, t);
@@ -169,7 +194,7 @@ static void on_initialized(struct group_ticket *t, enum err e)
                  "%.*s: InitProducerId from %s has fenced producer %lld, which had an open "
                  "transaction",
                  STR_ARG(logged_id(init)), request_peer(r), (long long)init->former_producer_id);
-    init->wait = (struct txn_wait){.is_met = markers_are_retired, .done = on_markers_retired};
+    init->wait = (struct txn_wait){.is_met = markers_are_replicated, .done = on_markers_replicated};
     txn_wait_start(&r->worker->txns->waits, &init->wait, INIT_WAIT_MS);
 }
 
@@ -543,12 +568,28 @@ struct ending {
     MetaTxnEnd body;
 };
 
+/* Whether a commit was refused because the coordinator had aborted the transaction, which bumped
+ * the epoch. Clients recover from PRODUCER_FENCED, but not from INVALID_TXN_STATE (KAFKA-20785).
+ * The code is changed here so that the state machine decides the same at every feature level. */
+static bool has_lost_to_abort(const struct request *r, enum err e)
+{
+    const struct end_txn_request *in = r->body;
+
+    if (e != ERR_INVALID_TXN_STATE || !in->committed)
+        return false;
+
+    const struct txn_image *x = txn_table_find(image_txns(request_image(r)), in->transactional_id);
+
+    return x == NULL || x->producer_id != in->producer_id ||
+           x->producer_epoch != in->producer_epoch;
+}
+
 static void on_ended(struct group_ticket *t, enum err e)
 {
     struct request *r = CONTAINER_OF(t, struct txn_call, ticket)->request;
     struct end_txn_response *out = request_response(r);
 
-    out->error_code = wire_error(r, e);
+    out->error_code = wire_error(r, has_lost_to_abort(r, e) ? ERR_PRODUCER_FENCED : e);
     if (e == ERR_NONE && r->version >= 5) {
         out->producer_id = t->producer_id;
         out->producer_epoch = t->producer_epoch;

@@ -18,7 +18,7 @@ from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster, patiently
 
 UNKNOWN_TOPIC_OR_PARTITION, METADATA_TOO_LARGE = 3, 12
-ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID, INVALID_REQUEST, POLICY_VIOLATION = 22, 25, 42, 44
+ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID, INVALID_REQUEST = 22, 25, 42
 INVALID_EPOCH, INVALID_STATE, INVALID_MAPPING, INVALID_TIMEOUT, CONCURRENT = 47, 48, 49, 50, 51
 NOT_ATTEMPTED, GROUP_ID_NOT_FOUND, UNSTABLE, FENCED, INVALID_UPDATE_VERSION = 55, 69, 88, 90, 95
 UNKNOWN_TOPIC_ID, ID_NOT_FOUND, STALE_MEMBER_EPOCH, ABORTABLE, INVALID_REGEX = 100, 105, 113, 120, 128
@@ -129,7 +129,12 @@ def older_protocol(conn):
     expect("the old instance cannot commit", FENCED, txn.end, conn, p, True)
 
 
-def newer_protocol(conn):
+def late_commit_errors(is_kafka):
+    """Apache Kafka answers INVALID_TXN_STATE before 4.3.2 (KAFKA-20785)."""
+    return {FENCED, INVALID_STATE} if is_kafka else {FENCED}
+
+
+def newer_protocol(conn, is_kafka):
     p = start(conn, "v2")
     expect("v2: there is nothing to commit", INVALID_STATE, txn.end, conn, p, True, 5)
     _, after = expect("v2: an empty transaction can be aborted", 0, txn.end, conn, p, False, 5)
@@ -140,7 +145,9 @@ def newer_protocol(conn):
         _, after = expect(f"v2: EndTxn, commit={commit}", 0, txn.end, conn, p, commit, 5)
         check(after == p._replace(epoch=p.epoch + 1), "v2: it bumps the epoch", after)
         check(ask(txn.end, conn, p, commit, 5) == (0, after), "v2: its retry gets the same answer")
-        expect("v2: the other result is refused", INVALID_STATE, txn.end, conn, p, not commit, 5)
+        error = ask(txn.end, conn, p, not commit, 5)[0]
+        check(error in ({INVALID_STATE} if commit else late_commit_errors(is_kafka)), "v2: the other result is refused",
+              error)
     eventually("v2: readers get what was committed", ([b"0", b"2"], True), lambda: txn.read_committed(conn, T1))
     ask(txn.produce, conn, after, T1, 0, b"3", 12)
     expect("v2: a delayed EndTxn cannot end the next transaction", FENCED, txn.end, conn, p, True, 5)
@@ -199,12 +206,20 @@ def members(conn):
     ask(txn.end, conn, p, False, 5)
 
 
-def timeouts(conn):
+def timeouts(conn, is_kafka):
     p = start(conn, "slow", timeout_ms=1)
     ask(txn.add_partitions, conn, p, [T2])
     eventually("a transaction times out", "CompleteAbort", lambda: txn.describe(conn, "slow").state)
     expect("v1: its producer is fenced", FENCED, txn.end, conn, p, True)
-    expect("v2: it cannot be committed", INVALID_STATE, txn.end, conn, p, True, 5)
+    expect("v1: it cannot add a partition", FENCED, txn.add_partitions, conn, p, [T1])
+    expect("v1: it cannot add a group", FENCED, txn.add_offsets, conn, p, "g")
+    for produce_version, commit_version in ((11, 4), (12, 5)):
+        expect(f"Produce {produce_version} is too late", INVALID_EPOCH, txn.produce, conn, p, T2, 0, b"x",
+               produce_version)
+        expect(f"TxnOffsetCommit {commit_version} is too late", INVALID_EPOCH, txn.commit_offsets, conn, p, "g",
+               {T0: 1}, version=commit_version)
+    error = ask(txn.end, conn, p, True, 5)[0]
+    check(error in late_commit_errors(is_kafka), "v2: its commit is fenced", error)
     _, after = expect("v2: an abort gets the new epoch", 0, txn.end, conn, p, False, 5)
     check(after == p._replace(epoch=1), "which is the next one", after)
 
@@ -290,42 +305,51 @@ def failover(fluxmq):
         check(at_coordinator(txn.describe, p.name).state == "CompleteCommit", "and is complete")
 
 
-def idle_ids(broker, count):
+def idle_ids(broker, count, length):
     """Creates the ids over many connections, so that they share commands."""
     conns = [broker.connect(timeout=300) for _ in range(200)]
-    start(conns[0], "first")
+    first_producer = start(conns[0], "first")
     before_kb, errors = broker.rss_kb(), {}
-    for first in range(0, count, len(conns) * 50):
-        for i in range(first, min(first + len(conns) * 50, count)):
-            conns[i % len(conns)].send(wire.INIT_PRODUCER_ID, 5, txn.init_body(f"application-{i:024}"))
+    step = len(conns) * max(1800 // length, 1)
+    for first in range(0, count, step):
+        for i in range(first, min(first + step, count)):
+            conns[i % len(conns)].send(wire.INIT_PRODUCER_ID, 5, txn.init_body(f"application-{i:0{length - 12}}"))
         for conn in conns:
             while conn.pending:
                 error = txn.read_init(conn.receive()[3], "")[0]
                 errors[error] = errors.get(error, 0) + 1
     grown_mb = (broker.rss_kb() - before_kb) / 1000
-    checks.say(f"{count} ids of 36 bytes: answers {errors}, resident memory grew by {grown_mb:.0f} MB")
-    check(set(errors) <= {0, POLICY_VIOLATION}, "each id is accepted, or refused for the limit")
-    check(grown_mb < 50 * max(errors[0] / 100000, 1), "100,000 ids cost under 50 MB")
-    expect("an id that exists still works", 0, txn.init, conns[0], "first")
-    check(len(txn.list_transactions(conns[0])[2]) == errors[0] + 1, "all are listed")
+    checks.say(f"{count} ids of {length} bytes: answers {errors}, resident memory grew by {grown_mb:.0f} MB")
+    check(set(errors) <= {0, CONCURRENT}, "each id is accepted, or is to be tried again")
+    if length == 36:
+        check(grown_mb < 50 * max(errors[0] / 100000, 1), "100,000 ids cost under 50 MB")
+    expect("the producer that has been idle longest still works", 0, txn.add_offsets, conns[0], first_producer, "g")
+    expect("another application starts", 0, txn.init, conns[0], "payments")
+    if length == 36:
+        listed = len(txn.list_transactions(conns[0])[2])
+        check(min(errors[0] + 2, 800000) <= listed <= errors[0] + 2, "all that were not evicted are listed", listed)
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
     brokers.add_broker_options(parser)
     parser.add_argument("--ids", type=int, help="create this many transactional ids, and measure their memory")
+    parser.add_argument("--id-length", type=int, default=36, help="of each of those ids, in bytes")
     options = parser.parse_args()
     with brokers.Broker(**brokers.broker_choice(options), properties=PROPERTIES) as broker:
         broker.start(timeout=240)
         if options.ids:
-            idle_ids(broker, options.ids)
+            idle_ids(broker, options.ids, options.id_length)
             return checks.finish()
         with broker.connect(timeout=PATIENCE) as conn:
             wire.create_topics(conn, [wire.Topic("t", 3)])
             patiently(lambda: not any(p.error for p in wire.fetch(conn, [("t", [(0, 0), (1, 0), (2, 0)])])), PATIENCE)
-            for part in (initializing, wrong_producers, older_protocol, newer_protocol, offsets, members, timeouts,
-                         deleted_topic, administering, feature):
+            for part in (initializing, wrong_producers, older_protocol, offsets, members, deleted_topic,
+                         administering):
                 part(conn)
+            for part in (newer_protocol, timeouts):
+                part(conn, is_kafka=not broker.binary)
+            feature(conn)
         if broker.binary:
             stale_end(broker)
     if broker.binary:

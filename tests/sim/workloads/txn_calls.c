@@ -405,6 +405,9 @@ enum txn_result txn_end(struct txn_producer *p, bool commit)
         txn_oracle_ended(oracle_of(p), p->txn, commit, reply_of(code));
         is_in_doubt = is_in_doubt || is_retriable(code);
     } while (retries(p, API_END_TXN, code));
+    /* No client recovers from this error, so a timeout must not cause it (KAFKA-20785). */
+    if (commit && p->v2 && code == ERR_INVALID_TXN_STATE)
+        unexpected(p, API_END_TXN, code);
     result = result_of(p, API_END_TXN, code);
     /* No client aborts a transaction that it may have committed. */
     return result == TXN_ABORTABLE && commit && is_in_doubt ? TXN_FATAL : result;

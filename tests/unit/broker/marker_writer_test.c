@@ -223,6 +223,7 @@ static void expect_report(struct fixture *f, uint64_t retire, uint64_t written, 
 
         txn_table_retire(t, &f->id, retire);
         txn_table_note_written(t, &f->id, written);
+        txn_table_note_replicated(t, &f->id, p->command->retire_markers->items[0]->replicated);
         publish(f);
     }
     f->proposal = NULL;
@@ -391,6 +392,39 @@ static void a_marker_of_the_older_protocol_is_reported_at_once(void **state)
     assert_null(f->proposal);
 }
 
+static void expect_replicated(struct fixture *f, uint64_t decision, bool taken)
+{
+    CHECK(f->proposal != NULL);
+    assert_int_equal(f->proposal->command->retire_markers->items[0]->replicated, decision);
+    expect_report(f, 0, 0, taken);
+}
+
+static void a_replicated_marker_is_reported_before_it_is_synced(void **state)
+{
+    struct fixture *f = *state;
+
+    (void)edit(f);
+    image_put_feature(f->image, STR_LIT("fluxmq.version"), REPLICATED_MARKERS_LEVEL);
+    decide(f, 1, true);
+    pass_time(f);
+    assert_null(f->proposal);
+    replicate(f);
+    decide(f, 2, true); /* it is not replicated, and does not hold the first one back */
+    expect_replicated(f, 1, false);
+    tick(f);
+    expect_replicated(f, 1, true);
+    assert_true(txn_table_has_unreplicated(image_txns(f->image), PRODUCER));
+    replicate(f);
+    pass_time(f);
+    pass_time(f);
+    assert_null(f->proposal); /* such reports keep their distance */
+    for (int i = 0; i < 15; i++)
+        pass_time(f);
+    expect_replicated(f, 2, true);
+    assert_false(txn_table_has_unreplicated(image_txns(f->image), PRODUCER));
+    assert_int_equal(log_durable_end_offset(f->l.log), 0);
+}
+
 /* M15 */
 static void a_new_leader_writes_the_markers_that_it_lacks(void **state)
 {
@@ -467,9 +501,32 @@ static void a_second_batch_does_not_pass_a_refused_first_one(void **state)
 
     assert_int_equal(produce_as(f, 1, 0, 1, true), ERR_OUT_OF_ORDER_SEQUENCE_NUMBER);
     replica_manager_note_refusal(f->node.replicas, STR_LIT("orders"), 0, &first);
-    assert_int_equal(produce_as(f, 1, 0, 8, false), ERR_OUT_OF_ORDER_SEQUENCE_NUMBER);
+    assert_int_equal(produce_as(f, 1, 0, 8, false), ERR_NOT_ENOUGH_REPLICAS);
+    replica_manager_note_refusal(f->node.replicas, STR_LIT("orders"), 0, &first);
+    assert_int_equal(produce_as(f, 1, 0, 8, false), ERR_NOT_ENOUGH_REPLICAS);
     produce(f, 1, 7); /* a producer that has expired here continues its sequence */
     produce(f, 1, 8);
+}
+
+static void a_refused_batch_that_never_returns_costs_one_retry(void **state)
+{
+    struct fixture *f = *state;
+    const struct record_batch first = {.producer_id = PRODUCER, .base_sequence = 7};
+
+    replica_manager_note_refusal(f->node.replicas, STR_LIT("orders"), 0, &first);
+    assert_int_equal(produce_as(f, 1, 0, 8, false), ERR_NOT_ENOUGH_REPLICAS);
+    produce(f, 1, 8);
+}
+
+/* S17. The producer had expired here, and then aborted a transaction before it wrote to it. */
+static void a_marker_alone_does_not_reset_the_sequence(void **state)
+{
+    struct fixture *f = *state;
+
+    decide(f, 1, false);
+    assert_int_equal(produce_as(f, 2, 0, 7, true), ERR_OUT_OF_ORDER_SEQUENCE_NUMBER);
+    produce(f, 2, 7);
+    assert_int_equal(produce_as(f, 2, 0, 9, false), ERR_OUT_OF_ORDER_SEQUENCE_NUMBER);
 }
 
 /* ---- transactions that the quorum does not know ---- */
@@ -570,12 +627,15 @@ int main(void)
         TEST(many_due_markers_get_an_early_sync),
         TEST(a_waiting_init_producer_id_gets_an_early_sync),
         TEST(a_marker_of_the_older_protocol_is_reported_at_once),
+        TEST(a_replicated_marker_is_reported_before_it_is_synced),
         TEST(a_new_leader_writes_the_markers_that_it_lacks),
         TEST(a_new_leader_does_not_repeat_a_marker),
         TEST(markers_wait_for_room),
         TEST(a_batch_does_not_pass_the_due_marker_of_its_producer),
         TEST(a_batch_does_not_follow_the_marker_of_its_transaction),
         TEST(a_second_batch_does_not_pass_a_refused_first_one),
+        TEST(a_refused_batch_that_never_returns_costs_one_retry),
+        TEST(a_marker_alone_does_not_reset_the_sequence),
         TEST(an_unknown_transaction_is_aborted_after_a_barrier),
         TEST(an_image_that_lags_aborts_nothing),
         TEST(a_due_commit_comes_before_the_abort),

@@ -100,7 +100,8 @@ void raft_node_propose(struct raft_node *n, struct proposal *p)
     f->commands++;
     for (size_t i = 0; i < batch->n_items; i++) {
         only_frees = only_frees && txn_item_frees(batch->items[i]);
-        f->items[i] = (int32_t)batch->items[i]->body_case;
+        if (i < ARRAY_COUNT(f->items))
+            f->items[i] = (int32_t)batch->items[i]->body_case;
     }
     p->err = f->disk_is_full && !only_frees ? ERR_NO_SPACE : ERR_NONE;
     if (p->err == ERR_NONE) {
@@ -155,14 +156,28 @@ static void pass_ms(struct fixture *f, int64_t ms)
     (void)test_env_run(&f->t);
 }
 
-static void begin_init(struct fixture *f)
+static struct image *edit(struct fixture *f)
+{
+    struct image *i = image_edit(f->m->image);
+
+    image_unref(f->m->image);
+    f->m->image = i;
+    return i;
+}
+
+static void begin_init_of(struct fixture *f, const char *id)
 {
     struct init_producer_id_request *in = request(f, API_INIT_PRODUCER_ID, 5, &f->conn);
 
-    in->transactional_id = STR_LIT("id");
+    in->transactional_id = str_from(id);
     in->transaction_timeout_ms = TIMEOUT_MS;
     handle_init_transactions(&f->r);
     (void)test_env_run(&f->t);
+}
+
+static void begin_init(struct fixture *f)
+{
+    begin_init_of(f, "id");
 }
 
 static int16_t init_error(const struct fixture *f)
@@ -228,13 +243,11 @@ static int16_t commit(struct fixture *f, struct conn *conn)
 /* The leader of partition 0 has appended its markers, and may also have synced them. */
 static void report_markers(struct fixture *f, bool retired)
 {
-    struct image *i = image_edit(f->m->image);
+    struct image *i = edit(f);
     struct topic_partition p = {image_topic(i, STR_LIT("t"))->id, 0};
 
     txn_table_note_written(image_edit_txns(i), &p, UINT64_MAX);
     txn_table_retire(image_edit_txns(i), &p, retired ? UINT64_MAX : 0);
-    image_unref(f->m->image);
-    f->m->image = i;
     txn_service_on_image(&f->node);
     (void)test_env_run(&f->t);
 }
@@ -362,6 +375,18 @@ static void init_waits_for_the_markers_of_its_id(void **state)
     assert_int_equal(init_error(f), ERR_NONE);
 }
 
+static void init_does_not_wait_for_the_sync_of_a_replicated_marker(void **state)
+{
+    struct fixture *f = *state;
+    struct topic_partition p = {image_topic(f->m->image, STR_LIT("t"))->id, 0};
+
+    add_partition(f, &f->conn, 0);
+    assert_int_equal(commit(f, &f->conn), ERR_NONE);
+    txn_table_note_replicated(image_edit_txns(edit(f)), &p, UINT64_MAX);
+    begin_init(f);
+    assert_int_equal(init_error(f), ERR_NONE);
+}
+
 static void init_logs_that_it_has_fenced_an_open_transaction(void **state)
 {
     struct fixture *f = *state;
@@ -420,6 +445,92 @@ static void an_idle_id_expires(void **state)
     assert_non_null(txn(f));
     pass_ms(f, 3600000);
     assert_null(txn(f));
+}
+
+/* KAFKA-20785 */
+static void a_commit_after_the_timeout_is_fenced(void **state)
+{
+    struct fixture *f = *state;
+    struct end_txn_request late = {.transactional_id = STR_LIT("id"),
+                                   .producer_id = txn(f)->producer_id,
+                                   .producer_epoch = txn(f)->producer_epoch,
+                                   .committed = true};
+
+    add_partition(f, &f->conn, 0);
+    pass_ms(f, TIMEOUT_MS + 1000);
+    for (int16_t version = 0; version <= 5; version++) {
+        *(struct end_txn_request *)request(f, API_END_TXN, version, &f->conn) = late;
+        handle_end_txn(&f->r);
+        assert_int_equal(commit_error(f),
+                         version < 2 ? ERR_INVALID_PRODUCER_EPOCH : ERR_PRODUCER_FENCED);
+    }
+    late.producer_epoch++; /* in the new epoch there is nothing to commit */
+    *(struct end_txn_request *)request(f, API_END_TXN, 5, &f->conn) = late;
+    handle_end_txn(&f->r);
+    assert_int_equal(commit_error(f), ERR_INVALID_TXN_STATE);
+}
+
+static void pass_seconds(struct fixture *f, int seconds)
+{
+    for (int i = 0; i < seconds * 100; i++)
+        pass_ms(f, 10);
+}
+
+static void set_expiration(struct fixture *f, const char *ms)
+{
+    image_put_config(edit(f), CONFIG_BROKER, STR_EMPTY, STR_LIT("transactional.id.expiration.ms"),
+                     str_from(ms));
+}
+
+static void a_shorter_expiration_takes_effect_at_once(void **state)
+{
+    struct fixture *f = *state;
+
+    set_expiration(f, "5000");
+    pass_seconds(f, 4);
+    assert_non_null(txn(f));
+    pass_seconds(f, 7);
+    assert_null(txn(f));
+}
+
+static void an_id_does_not_expire_before_its_transaction_is_complete(void **state)
+{
+    struct fixture *f = *state;
+
+    add_partition(f, &f->conn, 0);
+    assert_int_equal(commit(f, &f->conn), ERR_NONE);
+    set_expiration(f, "1");
+    pass_seconds(f, 3);
+    assert_non_null(txn(f));
+    report_markers(f, true);
+    pass_seconds(f, 2);
+    assert_null(txn(f));
+}
+
+static bool is_known(const struct fixture *f, const char *id)
+{
+    return txn_table_find(image_txns(f->m->image), str_from(id)) != NULL;
+}
+
+/* "id" has been idle longest. The ids count as if they had used up their room. */
+static void a_flood_of_ids_makes_room_at_its_own_cost(void **state)
+{
+    struct fixture *f = *state;
+    char id[32];
+
+    image_put_feature(edit(f), STR_LIT("fluxmq.version"), TXN_FAIRNESS_LEVEL);
+    for (int i = 0; i < 100; i++) {
+        (void)snprintf(id, sizeof id, "sink-%d", i);
+        pass_ms(f, 1);
+        begin_init_of(f, id);
+    }
+    image_edit_txns(edit(f))->id_bytes = TXN_IDS_BYTES_MAX;
+    begin_init_of(f, "payments");
+    assert_int_equal(f->end, PENDING);
+    pass_seconds(f, 1);
+    assert_int_equal(init_error(f), ERR_NONE);
+    assert_true(is_known(f, "id") && !is_known(f, "sink-0") && is_known(f, "sink-20"));
+    assert_non_null(strstr(f->line, "ids like sink-12 are evicted"));
 }
 
 /* ---- the worker's batch ---- */
@@ -505,12 +616,17 @@ int main(void)
         TEST(an_abandoned_connection_cannot_end_the_next_transaction),
         TEST(a_partition_is_added_when_its_leader_knows_the_last_decision),
         TEST(init_waits_for_the_markers_of_its_id),
+        TEST(init_does_not_wait_for_the_sync_of_a_replicated_marker),
         TEST(init_logs_that_it_has_fenced_an_open_transaction),
         TEST(init_logs_the_partition_that_it_waits_for),
         TEST(a_coordinator_that_lags_behind_the_upgrade_refuses_no_producer),
         TEST(a_node_that_stops_ends_its_waits),
         TEST(a_transaction_times_out_in_a_quiet_cluster),
         TEST(an_idle_id_expires),
+        TEST(a_commit_after_the_timeout_is_fenced),
+        TEST(a_shorter_expiration_takes_effect_at_once),
+        TEST(an_id_does_not_expire_before_its_transaction_is_complete),
+        TEST(a_flood_of_ids_makes_room_at_its_own_cost),
         TEST(a_rebalance_does_not_overtake_a_pending_offset),
         TEST(a_full_disk_refuses_no_decision),
     };

@@ -33,10 +33,12 @@ static int teardown(void **state)
     struct meta *m = *state;
     uint64_t digest = snapshot_digest(m->image);
     int64_t markers = image_txns(m->image)->marker_count;
+    int32_t unreplicated = pmap_count(&image_txns(m->image)->unreplicated);
 
     meta_reload(m);
     assert_int_equal(snapshot_digest(m->image), digest);
     assert_int_equal(image_txns(m->image)->marker_count, markers);
+    assert_int_equal(pmap_count(&image_txns(m->image)->unreplicated), unreplicated);
     meta_free(m);
     return 0;
 }
@@ -71,6 +73,11 @@ static struct image *edit(struct meta *m)
     image_unref(m->image);
     m->image = i;
     return i;
+}
+
+static void set_level(struct meta *m, int16_t level)
+{
+    image_put_feature(edit(m), STR_LIT("fluxmq.version"), level);
 }
 
 /* ---- commands ---- */
@@ -202,7 +209,8 @@ static enum err end(struct meta *m, MetaTxnProducer p, bool commit, enum protoco
     return end_at(m, p, serial_of(m, &p), commit, protocol);
 }
 
-static enum err expire(struct meta *m, MetaTxnProducer p, int32_t serial, bool forget)
+static enum err expire_as(struct meta *m, MetaTxnProducer p, int32_t serial, bool forget,
+                          bool evicts)
 {
     MetaGroupBatch__Item item = META_GROUP_BATCH__ITEM__INIT;
     MetaTxnExpire body = META_TXN_EXPIRE__INIT;
@@ -210,9 +218,15 @@ static enum err expire(struct meta *m, MetaTxnProducer p, int32_t serial, bool f
     body.producer = &p;
     body.serial = serial;
     body.forget = forget;
+    body.evicts = evicts;
     item.body_case = META_GROUP_BATCH__ITEM__BODY_TXN_EXPIRE;
     item.txn_expire = &body;
     return submit(m, &item);
+}
+
+static enum err expire(struct meta *m, MetaTxnProducer p, int32_t serial, bool forget)
+{
+    return expire_as(m, p, serial, forget, false);
 }
 
 /* For partition 0 of "t". Without a producer it is a plain commit. */
@@ -258,8 +272,8 @@ static int64_t committed(const struct meta *m, const char *group)
     return g != NULL && group_image_offset(g, &p, &o) ? o.offset : -1;
 }
 
-static void retire(struct meta *m, int32_t partition, int32_t epoch_ahead, uint64_t decision,
-                   uint64_t written)
+static void report(struct meta *m, int32_t partition, int32_t epoch_ahead, uint64_t decision,
+                   uint64_t written, uint64_t replicated)
 {
     MetaCommand c = META_COMMAND__INIT;
     MetaRetireMarkers body = META_RETIRE_MARKERS__INIT;
@@ -271,11 +285,18 @@ static void retire(struct meta *m, int32_t partition, int32_t epoch_ahead, uint6
     item.leader_epoch = partition_of(m, "t", partition)->leader_epoch + epoch_ahead;
     item.decision = decision;
     item.written = written;
+    item.replicated = replicated;
     body.items = &items;
     body.n_items = 1;
     c.body_case = META_COMMAND__BODY_RETIRE_MARKERS;
     c.retire_markers = &body;
     assert_int_equal(apply(m, &c), ERR_NONE);
+}
+
+static void retire(struct meta *m, int32_t partition, int32_t epoch_ahead, uint64_t decision,
+                   uint64_t written)
+{
+    report(m, partition, epoch_ahead, decision, written, 0);
 }
 
 /* ---- decisions and markers ---- */
@@ -346,6 +367,30 @@ static void only_the_leader_retires_markers(void **state)
     assert_int_equal(table(m)->bytes, idle_bytes);
 }
 
+static void a_transaction_is_complete_when_all_its_markers_are_replicated(void **state)
+{
+    struct meta *m = *state;
+    MetaTxnProducer p = init(m, ID);
+
+    for (int32_t serial = 1; serial <= 70; serial++) {
+        assert_int_equal(enrol_at(m, p, serial, 0, 2, NULL), ERR_NONE);
+        assert_int_equal(end(m, p, true, V1), ERR_NONE);
+    }
+    report(m, 0, 0, 0, 0, 70);
+    assert_int_equal(due_markers_replicated(due(m, 0)), 0);
+    set_level(m, REPLICATED_MARKERS_LEVEL);
+    report(m, 0, 0, 0, 0, 99);
+    report(m, 1, 0, 2, 0, 69);
+    report(m, 1, -1, 0, 0, 70);
+    meta_reload(m);
+    assert_false(txn_table_is_idle(table(m), txn(m, ID)));
+    report(m, 1, 0, 0, 0, 70);
+    assert_true(txn_table_is_idle(table(m), txn(m, ID)));
+    assert_int_equal(table(m)->marker_count, 138);
+    retire(m, 0, 0, 70, 0);
+    assert_false(txn_table_has_unreplicated(table(m), p.id));
+}
+
 /* X2, M14 */
 static void a_late_command_does_not_reach_the_next_transaction(void **state)
 {
@@ -391,6 +436,31 @@ static void an_idle_id_is_forgotten_unless_it_was_used_meanwhile(void **state)
     assert_int_equal(table(m)->bytes, 0);
     assert_int_equal(enrol(m, p, 0), ERR_INVALID_PRODUCER_ID_MAPPING);
     assert_true(init(m, ID).id > p.id);
+}
+
+/* X6 */
+static void an_eviction_does_not_revive_a_fenced_producer(void **state)
+{
+    struct meta *m = *state;
+
+    set_level(m, TXN_FAIRNESS_LEVEL);
+
+    MetaTxnProducer expired = init(m, "billing"), zombie = init(m, "sink-1");
+    MetaTxnProducer p = init(m, "sink-1");
+
+    assert_int_equal(expire(m, expired, 1, true), ERR_NONE);
+    assert_int_equal(expire_as(m, p, 1, true, true), ERR_NONE);
+
+    int64_t bytes = table(m)->bytes;
+
+    meta_reload(m);
+    assert_int_equal(table(m)->bytes, bytes);
+    assert_int_equal(table(m)->id_bytes, 0);
+    assert_int_equal(init_as(m, zombie), ERR_PRODUCER_FENCED);
+    assert_int_equal(end(m, zombie, true, V2), ERR_INVALID_PRODUCER_ID_MAPPING);
+    assert_true(init(m, "sink-1").id > p.id);
+    assert_int_equal(init_as(m, zombie), ERR_PRODUCER_FENCED);
+    assert_int_equal(init_as(m, expired), ERR_NONE); /* as in Kafka */
 }
 
 /* ---- producers ---- */
@@ -448,6 +518,26 @@ static void the_last_epoch_leads_to_a_new_producer_id(void **state)
         assert_int_equal(init_as(m, p), ERR_NONE);
         assert_int_equal(m->outcome->items[0]->producer_id, p.id + 1);
     }
+}
+
+/* KAFKA-20090 */
+static void a_timeout_in_the_last_epoch_fences_like_any_other(void **state)
+{
+    struct meta *m = *state;
+
+    (void)init(m, ID);
+
+    MetaTxnProducer p = use_up_epochs(m);
+
+    assert_int_equal(enrol(m, p, 0), ERR_NONE);
+    assert_int_equal(expire(m, p, INT32_MAX, false), ERR_NONE);
+    assert_int_equal(enrol(m, p, 0), ERR_INVALID_PRODUCER_ID_MAPPING);
+    set_level(m, LAST_EPOCH_FENCED_LEVEL);
+    assert_int_equal(enrol(m, p, 0), ERR_PRODUCER_FENCED);
+    assert_int_equal(commit(m, &p, "g", 1, V2), ERR_PRODUCER_FENCED);
+    assert_int_equal(end(m, p, true, V1), ERR_PRODUCER_FENCED);
+    assert_int_equal(end(m, p, false, V2), ERR_NONE);
+    assert_int_equal(m->outcome->items[0]->producer_id, p.id + 1);
 }
 
 static void wrong_producers_change_nothing(void **state)
@@ -590,6 +680,37 @@ static void full_tables_refuse_growth_but_no_decision(void **state)
     assert_int_equal(committed(m, "g"), 5);
 }
 
+static void a_new_id_waits_for_an_eviction(void **state)
+{
+    struct meta *m = *state;
+
+    image_edit_txns(edit(m))->bytes = TXN_IDS_BYTES_MAX;
+    image_edit_txns(edit(m))->id_bytes = TXN_IDS_BYTES_MAX;
+    assert_false(txn_ids_are_crowded(m->image));
+    set_level(m, TXN_FAIRNESS_LEVEL);
+    assert_int_equal(init_as(m, current(m, ID)), ERR_CONCURRENT_TRANSACTIONS);
+    image_edit_txns(edit(m))->id_bytes = 2 * TXN_IDS_BYTES_KEPT;
+    assert_false(txn_ids_are_crowded(m->image));
+    image_edit_groups(edit(m))->bytes = (int64_t)500 << 20; /* the ids keep new groups out too */
+    assert_int_equal(init_as(m, current(m, ID)), ERR_CONCURRENT_TRANSACTIONS);
+    image_edit_txns(edit(m))->id_bytes = TXN_IDS_BYTES_KEPT;
+    assert_int_equal(init_as(m, current(m, ID)), ERR_POLICY_VIOLATION);
+}
+
+static void large_transactions_leave_room_for_small_ones(void **state)
+{
+    struct meta *m = *state;
+    MetaTxnProducer large = init(m, "large");
+
+    assert_int_equal(meta_do(m, create_partitions("t", 2001)), ERR_NONE);
+    image_edit_txns(edit(m))->bytes = TXN_TABLE_BYTES_FOR_LARGE;
+    assert_int_equal(enrol_at(m, large, 1, 0, 2000, NULL), ERR_NONE);
+    set_level(m, TXN_FAIRNESS_LEVEL);
+    assert_int_equal(enrol(m, large, 2000), ERR_CONCURRENT_TRANSACTIONS);
+    assert_int_equal(enrol(m, init(m, "small"), 0), ERR_NONE);
+    assert_int_equal(end(m, large, true, V1), ERR_NONE);
+}
+
 static void a_partition_with_too_many_due_markers_refuses_alone(void **state)
 {
     struct meta *m = *state;
@@ -655,11 +776,14 @@ int main(void)
         TEST(a_decision_queues_a_marker_for_each_partition),
         TEST(a_leader_finds_only_the_partitions_with_new_markers),
         TEST(only_the_leader_retires_markers),
+        TEST(a_transaction_is_complete_when_all_its_markers_are_replicated),
         TEST(a_late_command_does_not_reach_the_next_transaction),
         TEST(a_timeout_aborts_and_fences),
         TEST(an_idle_id_is_forgotten_unless_it_was_used_meanwhile),
+        TEST(an_eviction_does_not_revive_a_fenced_producer),
         TEST(a_fenced_producer_cannot_abort_its_successor),
         TEST(the_last_epoch_leads_to_a_new_producer_id),
+        TEST(a_timeout_in_the_last_epoch_fences_like_any_other),
         TEST(wrong_producers_change_nothing),
         TEST(nothing_is_stored_below_the_level),
         TEST(offsets_share_the_result),
@@ -668,6 +792,8 @@ int main(void)
         TEST(a_group_with_only_pending_offsets_does_not_expire),
         TEST(a_deleted_topic_leaves_nothing_due),
         TEST(full_tables_refuse_growth_but_no_decision),
+        TEST(a_new_id_waits_for_an_eviction),
+        TEST(large_transactions_leave_room_for_small_ones),
         TEST(a_partition_with_too_many_due_markers_refuses_alone),
         TEST(a_transaction_may_span_10000_partitions_and_1000_groups),
         TEST(the_history_of_offsets_keeps_no_transactions),
