@@ -22,15 +22,14 @@
     "ssl.client.auth,ssl.enabled.protocols,ssl.endpoint.identification.algorithm,"                 \
     "ssl.engine.factory.class,ssl.keymanager.algorithm,ssl.protocol,ssl.provider,"                 \
     "ssl.secure.random.implementation,ssl.trustmanager.algorithm"
-#define LISTENER_LIMITS "max.connection.creation.rate,max.connections,num.network.threads"
 
 static bool has_prefix(struct str name, const char *prefix)
 {
     return name.len > (int32_t)strlen(prefix) && memcmp(name.ptr, prefix, strlen(prefix)) == 0;
 }
 
-/* The row of KEY in listener.name.NAME.KEY, if KEY is one of LISTENER_LIMITS. */
-static const struct config_key *listener_limit(struct str name)
+/* The row of num.network.threads, if `name` is that key with a listener's prefix. */
+static const struct config_key *listener_threads(struct str name)
 {
     if (!has_prefix(name, LISTENER_PREFIX))
         return NULL;
@@ -40,7 +39,7 @@ static const struct config_key *listener_limit(struct str name)
     const struct config_key *k =
         dot != NULL ? config_key_find((struct str){dot + 1, (int32_t)(end - dot - 1)}) : NULL;
 
-    return k != NULL && config_list_has(STR_LIT(LISTENER_LIMITS), k->name) ? k : NULL;
+    return k != NULL && strcmp(k->name, "num.network.threads") == 0 ? k : NULL;
 }
 
 enum config_stored_only config_stored_only(struct str name, const struct config_key **row)
@@ -52,8 +51,10 @@ enum config_stored_only config_stored_only(struct str name, const struct config_
                : config_list_has(STR_LIT(PER_BROKER), (*row)->name) ? STORED_ONLY_PER_BROKER
                                                                     : STORED_ONLY_NO;
     if ((*row = config_listener_key_find(name, &scope)) != NULL)
-        return config_tls_key_is_dynamic(*row) ? STORED_ONLY_NO : STORED_ONLY_PER_BROKER;
-    *row = listener_limit(name);
+        return config_tls_key_is_dynamic(*row) || config_is_listener_limit(*row)
+                   ? STORED_ONLY_NO
+                   : STORED_ONLY_PER_BROKER;
+    *row = listener_threads(name);
     return *row != NULL || has_prefix(name, PROVIDER_PREFIX) ? STORED_ONLY_ANYWHERE
                                                              : STORED_ONLY_NO;
 }

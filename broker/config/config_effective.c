@@ -486,7 +486,7 @@ static enum err describe_metrics(struct describer *d, struct str name, struct co
 }
 
 /* The dynamic values of config_dynamic.h whose names neither are in the table nor belong to a
- * listener's security: limits of one listener, and settings of config providers. */
+ * listener's security or limits: its num.network.threads, and settings of config providers. */
 static enum err describe_other_stored(struct describer *d, struct str resource,
                                       struct config_described *out, int32_t *count)
 {
@@ -575,17 +575,22 @@ static bool describe_unknown(struct describer *d, const struct config_entry *e,
 static bool describe_listener_key(struct describer *d, struct str name, struct str dynamic,
                                   struct str fixed, struct config_described *out)
 {
-    struct str scope;
+    struct str scope, of_cluster;
     const struct config_key *base = config_listener_key_find(name, &scope);
     struct config_key k = *base;
 
     k.name = arena_printf(d->arena, "%.*s", STR_ARG(name)).ptr;
-    k.read_only = !config_tls_key_is_dynamic(base);
+    k.read_only = !config_tls_key_is_dynamic(base) && !config_is_listener_limit(base);
     if (k.name == NULL)
         return false;
     d->count = 0;
     if (!str_is_null(dynamic))
         add_synonym(d, &k, dynamic, CONFIG_SOURCE_DYNAMIC_BROKER);
+    if (config_is_listener_limit(base) &&
+        image_config_get(d->i, CONFIG_BROKER, STR_EMPTY, name, &of_cluster)) {
+        add_synonym(d, &k, of_cluster, CONFIG_SOURCE_DYNAMIC_DEFAULT_BROKER);
+        dynamic = str_is_null(dynamic) ? of_cluster : dynamic;
+    }
     if (!str_is_null(fixed))
         add_synonym(d, &k, fixed, CONFIG_SOURCE_STATIC_BROKER);
     add_broker_synonyms(d, base->name);
@@ -596,6 +601,30 @@ static int by_name(const void *a, const void *b)
 {
     return str_cmp(((const struct config_described *)a)->name,
                    ((const struct config_described *)b)->name);
+}
+
+/* The limits of listeners that only the cluster sets. The lines from `first` on have the others. */
+static bool describe_cluster_limits(struct describer *d, struct config_described *out,
+                                    int32_t first, int32_t *count)
+{
+    const struct config_entry *e = NULL;
+    int32_t entry_count = 0;
+    struct str scope;
+
+    (void)image_config_entries(d->i, CONFIG_BROKER, STR_EMPTY, &e, &entry_count);
+    for (int32_t n = 0; n < entry_count; n++) {
+        const struct config_key *k = config_listener_key_find(e[n].key, &scope);
+        int32_t at = first;
+
+        if (k == NULL || !config_is_listener_limit(k))
+            continue;
+        while (at < *count && !str_eq(out[at].name, e[n].key))
+            at++;
+        if (at == *count &&
+            !describe_listener_key(d, e[n].key, STR_NULL, STR_NULL, &out[(*count)++]))
+            return false;
+    }
+    return true;
 }
 
 static enum err describe_listener_keys(struct describer *d, struct config_described *out,
@@ -630,6 +659,8 @@ static enum err describe_listener_keys(struct describer *d, struct config_descri
                                    &out[(*count)++]))
             return ERR_TOO_LARGE;
     }
+    if (!describe_cluster_limits(d, out, before, count))
+        return ERR_TOO_LARGE;
     if (*count > before)
         qsort(out, (size_t)*count, sizeof *out, by_name);
     return ERR_NONE;

@@ -59,6 +59,12 @@ static bool is_security_key(const struct config_key *k)
            strcmp(k->name, "principal.builder.class") == 0;
 }
 
+bool config_is_listener_limit(const struct config_key *k)
+{
+    return strcmp(k->name, "max.connections") == 0 ||
+           strcmp(k->name, "max.connection.creation.rate") == 0;
+}
+
 const struct config_key *config_listener_key_find(struct str name, struct str *scope)
 {
     if (name.len <= PREFIX_LEN || memcmp(name.ptr, PREFIX, PREFIX_LEN) != 0)
@@ -70,7 +76,7 @@ const struct config_key *config_listener_key_find(struct str name, struct str *s
         const struct config_key *k =
             config_key_find((struct str){name.ptr + dot + 1, name.len - dot - 1});
 
-        if (k != NULL && is_security_key(k)) {
+        if (k != NULL && (is_security_key(k) || config_is_listener_limit(k))) {
             *scope = (struct str){name.ptr + PREFIX_LEN, dot - PREFIX_LEN};
             return k;
         }
@@ -129,20 +135,34 @@ static const struct config_listener_setting *find_setting(const struct config *c
     return s;
 }
 
-struct str config_listener_own_value(const struct config *c, const struct image *i,
-                                     const char *listener, const char *mechanism, const char *key)
+/* `resource` is a node's id, or empty for the cluster. */
+static struct str dynamic_value(const struct image *i, const char *resource, const char *name)
 {
     const struct config_entry *entries = NULL;
-    char name[256], self[16];
     int32_t count = 0;
 
-    (void)full_name(listener, mechanism, key, name);
-    (void)snprintf(self, sizeof self, "%d", (int)c->node_id);
-    if (i != NULL && config_tls_key_is_dynamic(config_key_find(str_from(key)))) /* DY1 */
-        (void)image_config_entries(i, CONFIG_BROKER, str_from(self), &entries, &count);
+    (void)image_config_entries(i, CONFIG_BROKER, str_from(resource), &entries, &count);
     for (int32_t n = 0; n < count; n++)
         if (str_eq_nocase(entries[n].key, name))
             return config_trim(entries[n].value);
+    return STR_NULL;
+}
+
+struct str config_listener_own_value(const struct config *c, const struct image *i,
+                                     const char *listener, const char *mechanism, const char *key)
+{
+    const struct config_key *k = config_key_find(str_from(key));
+    struct str v = STR_NULL;
+    char name[256], self[16];
+
+    (void)full_name(listener, mechanism, key, name);
+    (void)snprintf(self, sizeof self, "%d", (int)c->node_id);
+    if (i != NULL && (config_tls_key_is_dynamic(k) || config_is_listener_limit(k))) /* DY1 */
+        v = dynamic_value(i, self, name);
+    if (i != NULL && str_is_null(v) && config_is_listener_limit(k))
+        v = dynamic_value(i, "", name);
+    if (!str_is_null(v))
+        return v;
 
     const struct config_listener_setting *s = find_setting(c, name);
 
@@ -157,6 +177,16 @@ struct str config_listener_value(const struct config *c, const struct image *i,
     if (str_is_null(v) && mechanism != NULL)
         v = config_listener_own_value(c, i, listener, NULL, key);
     return str_is_null(v) ? config_value(c, i, key) : v;
+}
+
+int64_t config_listener_limit(const struct config *c, const struct image *i, const char *listener,
+                              const char *key)
+{
+    struct str v = config_listener_own_value(c, i, listener, NULL, key);
+    int64_t limit = 0;
+
+    return v.len > 0 && config_parse_integer(CONFIG_TYPE_INT, v, &limit) && limit >= 0 ? limit
+                                                                                       : INT32_MAX;
 }
 
 const char *config_listener_where(const struct config *c, const char *listener,

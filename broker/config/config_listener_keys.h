@@ -1,9 +1,10 @@
 /* broker/config/config_listener_keys.h -- a listener's security protocol, and its own values of the
- * security keys.
+ * security keys and the connection limits.
  *
  * `listener.name.NAME.KEY` and `listener.name.NAME.MECHANISM.KEY` set KEY for one listener. KEY is
- * an ssl.* or sasl.* key, connections.max.reauth.ms or principal.builder.class. The row of KEY in
- * the key table decides the type, whether the value is a secret, and whether it is refused.
+ * an ssl.* or sasl.* key, connections.max.reauth.ms, principal.builder.class, or a limit of
+ * connections. The row of KEY in the key table decides the type, whether the value is a secret, and
+ * whether it is refused.
  *
  * Thread: any. Results are borrowed from the configuration or the image.
  */
@@ -45,6 +46,13 @@ struct str config_listener_value(const struct config *c, const struct image *i,
 /* "server.properties:12: listener.name.x.KEY" of the static value that is in force. */
 const char *config_listener_where(const struct config *c, const char *listener,
                                   const char *mechanism, const char *key, char out[512]);
+
+/* Whether the key is max.connections or max.connection.creation.rate. */
+bool config_is_listener_limit(const struct config_key *k);
+/* A listener's own value of such a key: this broker's dynamic one, else the cluster's, else the
+ * static one, else INT32_MAX. It applies in addition to the key without a prefix. */
+int64_t config_listener_limit(const struct config *c, const struct image *i, const char *listener,
+                              const char *key);
 
 /* If `name` is a key of one listener, returns the row of its KEY and sets *scope to "NAME" or
  * "NAME.MECHANISM". Otherwise returns NULL. */

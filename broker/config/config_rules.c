@@ -143,6 +143,19 @@ static enum err check_tls_entry(const struct config_entry *e, const struct confi
     return cluster_wide ? refuse_cluster_wide(e, why) : ERR_NONE;
 }
 
+/* Only one broker's spellings are merged (config_spellings.h), so the cluster may have just one. */
+static enum err check_listener_limit(const struct config_entry *e, const struct config_key *k,
+                                     bool cluster_wide, struct errmsg *why)
+{
+    for (int32_t i = 0; cluster_wide && i < e->key.len; i++) {
+        if (e->key.ptr[i] >= 'A' && e->key.ptr[i] <= 'Z') {
+            errmsg_set(why, "Write the listener's name in lower case: [%.*s]", STR_ARG(e->key));
+            return ERR_INVALID_REQUEST;
+        }
+    }
+    return config_check(k, e->value, why) == ERR_NONE ? ERR_NONE : ERR_INVALID_REQUEST;
+}
+
 /* Kafka stores names that it does not know, for plug-ins. We have none, so such a name is a typing
  * error, and is refused. */
 enum err config_check_broker_entry(const struct config_entry *e, bool cluster_wide,
@@ -158,6 +171,8 @@ enum err config_check_broker_entry(const struct config_entry *e, bool cluster_wi
     if (stored_only != STORED_ONLY_NO)
         return row == NULL || config_check(row, e->value, why) == ERR_NONE ? ERR_NONE
                                                                            : ERR_INVALID_REQUEST;
+    if (of_listener != NULL && config_is_listener_limit(of_listener))
+        return check_listener_limit(e, of_listener, cluster_wide, why);
     if (of_listener != NULL || (k != NULL && config_tls_key_is_dynamic(k)))
         return check_tls_entry(e, k != NULL ? k : of_listener, k == NULL, cluster_wide, why);
     if (k == NULL) {

@@ -253,7 +253,8 @@ static const char *note_for(struct config_store *store, const char *key, bool sh
     if (config_is_provider_key(key))
         return NULL;
     if (strncmp(key, "listener.name.", 14) == 0)
-        return "settings of single listeners have no effect yet, except for TLS and SASL keys";
+        return "settings of single listeners have no effect yet, except for TLS and SASL keys "
+               "and connection limits";
     if (nearest == NULL)
         return "unknown key, ignored";
     (void)snprintf(text, sizeof text, "unknown key, ignored; the nearest known key is %s", nearest);

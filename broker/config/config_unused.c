@@ -215,6 +215,14 @@ static const char *why_unused_without_prefix(const struct config *c, const struc
     return reason;
 }
 
+static const char *why_limit_is_unused(const struct config *c, struct str scope)
+{
+    for (int i = 0; i < c->listener_count; i++)
+        if (!c->listeners[i].controller && spells(scope, c->listeners[i].name, false))
+            return NULL;
+    return "its prefix names no listener of this node that serves clients or brokers";
+}
+
 const char *config_why_unused(const struct config *c, struct str name)
 {
     struct str scope = STR_NULL;
@@ -229,6 +237,8 @@ const char *config_why_unused(const struct config *c, struct str name)
     if (is_key(k, "allow.everyone.if.no.acl.found") && !config_has_authorizer(c))
         return "there is no authorizer, so every client may do everything; add --enable-acl or "
                "set authorizer.class.name";
+    if (!str_is_null(scope) && config_is_listener_limit(k))
+        return why_limit_is_unused(c, scope);
     if (!starts_with(k->name, "ssl.") && !is_sasl_key(k))
         return NULL;
     if (k->effect == CONFIG_ACCEPTED)

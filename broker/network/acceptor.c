@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "broker/config/config_listener_keys.h"
 #include "broker/context/node_context.h"
 #include "broker/network/conn.h"
 #include "broker/network/connection_rate.h"
@@ -16,7 +17,6 @@ struct acceptor {
     struct message open_listeners, accept_listeners, close_listeners;
     struct message *opened;
     struct connection_rate rate;
-    struct loop_timer resume; /* set while max.connection.creation.rate has paused the listeners */
     struct errmsg listen_error;
 };
 
@@ -35,6 +35,7 @@ static void on_handover(struct message *m)
     if (h->worker->closing) {
         connection_limits_close(&h->worker->node->connections, stream_peer_host(h->stream));
         atomic_fetch_sub(&h->worker->conn_count, 1);
+        worker_count_connection(h->worker, h->listener, -1);
         stream_close(h->stream);
     } else {
         conn_open(h->worker, h->stream, h->listener);
@@ -49,39 +50,77 @@ struct listener_context {
     struct node *node;
     const struct listener_config *listener;
     int64_t descriptors;
+    int index;                /* of the listener in the configuration */
+    struct loop_timer resume; /* set while a max.connection.creation.rate has paused the listener */
+    uint64_t paused_until_ns;
 };
 
-static void pause_clients(struct acceptor *p, bool paused)
+static void pause_for(struct listener_context *a, uint64_t pause_ns)
 {
-    for (int i = 0; i < CONFIG_LISTENERS_MAX; i++)
-        if (p->listeners[i] != NULL &&
-            !connection_limits_spare(p->node->config, p->contexts[i]->listener))
-            listener_pause(p->listeners[i], paused);
+    if (pause_ns == 0)
+        return;
+
+    uint64_t until_ns = env_now_ns(a->node->env) + pause_ns;
+
+    a->paused_until_ns = MAX(a->paused_until_ns, until_ns);
+    listener_pause(a->acceptor->listeners[a->index], true);
+    loop_timer_set(&a->resume, a->paused_until_ns);
 }
 
 static void on_resume(struct loop_timer *t)
 {
-    pause_clients(CONTAINER_OF(t, struct acceptor, resume), false);
+    struct listener_context *a = CONTAINER_OF(t, struct listener_context, resume);
+
+    listener_pause(a->acceptor->listeners[a->index], false);
 }
 
 /* If it returns false, it has taken over the stream. */
-static bool is_within_rates(struct acceptor *p, struct stream *s)
+static bool is_within_rates(struct listener_context *a, struct stream *s)
 {
-    if (!connection_rate_admit(&p->rate, s))
-        return false;
+    struct acceptor *p = a->acceptor;
+    const struct config *c = p->node->config;
 
-    uint64_t pause_ns = connection_rate_charge_node(&p->rate);
+    if (!connection_limits_spare(c, a->listener)) {
+        if (!connection_rate_admit(&p->rate, s))
+            return false;
 
-    if (pause_ns > 0) {
-        pause_clients(p, true);
-        loop_timer_set(&p->resume, env_now_ns(p->node->env) + pause_ns);
+        uint64_t pause_ns = connection_rate_charge_node(&p->rate);
+
+        for (int i = 0; i < CONFIG_LISTENERS_MAX; i++)
+            if (p->listeners[i] != NULL && !connection_limits_spare(c, &c->listeners[i]))
+                pause_for(p->contexts[i], pause_ns);
     }
+    pause_for(a, connection_rate_charge_listener(&p->rate, a->listener->name));
     return true;
+}
+
+/* KIP-402. Only this thread raises the counts, so the limit is never exceeded. If it returns false,
+ * it has closed the stream. */
+static bool listener_has_room(const struct listener_context *a, struct stream *s)
+{
+    struct node *n = a->node;
+    struct worker *w = n->workers[0];
+    int64_t count = 0, max = config_listener_limit(n->config, worker_image(w), a->listener->name,
+                                                   "max.connections");
+
+    for (int i = 0; i < n->worker_count; i++)
+        count += atomic_load(&n->workers[i]->metrics.connections[a->index]);
+    if (count < max)
+        return true;
+    counter_add(&w->metrics.connections_rejected, 1);
+    if (worker_first_offence(w, stream_peer_host(s), "max.connections of a listener"))
+        log_warn(n->logger, "conn",
+                 "%s: closing the connection: listener %s has %lld connections, and "
+                 "listener.name.%s.max.connections allows %lld (logged once per peer)",
+                 stream_peer(s), a->listener->name, (long long)count, a->listener->name,
+                 (long long)max);
+    stream_close(s);
+    return false;
 }
 
 static void on_accept(void *ctx, struct stream *s)
 {
-    const struct listener_context *a = ctx;
+    struct listener_context *a = ctx;
     struct node *n = a->node;
     struct worker *w = n->workers[0];
 
@@ -89,7 +128,7 @@ static void on_accept(void *ctx, struct stream *s)
     int64_t max = connection_limits_max(n->config, image, a->listener, a->descriptors);
     int64_t max_per_ip = config_number(n->config, image, "max.connections.per.ip");
 
-    if (!connection_limits_spare(n->config, a->listener) && !is_within_rates(a->acceptor, s))
+    if (!listener_has_room(a, s) || !is_within_rates(a, s))
         return;
 
     bool is_over = !connection_limits_open(&n->connections, stream_peer_host(s), max, max_per_ip);
@@ -114,6 +153,7 @@ static void on_accept(void *ctx, struct stream *s)
         if (atomic_load(&n->workers[i]->conn_count) < atomic_load(&w->conn_count))
             w = n->workers[i];
     atomic_fetch_add(&w->conn_count, 1);
+    worker_count_connection(w, a->listener, 1);
 
     struct handover *h = xcalloc(1, sizeof *h);
 
@@ -130,7 +170,6 @@ static void on_open_listeners(struct message *m)
     struct node *n = p->node;
 
     connection_rate_init(&p->rate, n->workers[0]);
-    loop_timer_init(&p->resume, n->workers[0]->loop, on_resume);
     for (int i = 0; i < n->config->listener_count; i++) {
         const struct listener_config *c = &n->config->listeners[i];
         struct listener_context *a;
@@ -139,7 +178,8 @@ static void on_open_listeners(struct message *m)
             continue; /* raft_node's, on the meta thread */
         a = xcalloc(1, sizeof *a);
         *a = (struct listener_context){
-            .acceptor = p, .node = n, .listener = c, .descriptors = p->descriptors};
+            .acceptor = p, .node = n, .listener = c, .descriptors = p->descriptors, .index = i};
+        loop_timer_init(&a->resume, n->workers[0]->loop, on_resume);
 
         struct listen_options o = {.host = c->host,
                                    .port = c->port,
@@ -173,10 +213,11 @@ static void on_close_listeners(struct message *m)
     struct acceptor *p = CONTAINER_OF(m, struct acceptor, close_listeners);
 
     connection_rate_deinit(&p->rate);
-    loop_timer_stop(&p->resume);
     for (int i = 0; i < CONFIG_LISTENERS_MAX; i++) {
-        if (p->listeners[i] != NULL)
-            listener_close(p->listeners[i]);
+        if (p->listeners[i] == NULL)
+            continue;
+        loop_timer_stop(&p->contexts[i]->resume);
+        listener_close(p->listeners[i]);
         p->listeners[i] = NULL;
     }
 }

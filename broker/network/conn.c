@@ -896,7 +896,6 @@ void conn_open(struct worker *w, struct stream *s, const struct listener_config 
     c->live_index = image_index(worker_image(w));
     list_push_back(&w->conns, &c->node);
     counter_add(&w->metrics.connections_accepted, 1);
-    worker_count_connection(w, listener, 1);
     stream_attach(s, w->loop, on_event, c);
     update_interest(c);
 }

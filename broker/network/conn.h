@@ -49,7 +49,7 @@ struct quota_cache;
 struct refusal;
 struct request;
 
-/* Takes over the stream. */
+/* Takes over the stream. The caller has counted the connection, and its end uncounts it. */
 void conn_open(struct worker *w, struct stream *s, const struct listener_config *listener);
 /* For a new connection that took a place reserved for other nodes. It is closed unless its first
  * request comes soon and has a client id of fluxmq's own. This keeps ordinary clients out; it is

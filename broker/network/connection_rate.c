@@ -1,10 +1,14 @@
 #include "broker/network/connection_rate.h"
 
+#include <stdio.h>
+
+#include "broker/config/config_listener_keys.h"
 #include "broker/context/node_context.h"
 #include "broker/network/worker.h"
 #include "broker/security/quota_buckets.h"
 
 #define DELAY_NS UINT64_C(1000000000)
+#define RATE_KEY "max.connection.creation.rate"
 
 static void close_until(struct connection_rate *c, uint64_t now_ns)
 {
@@ -39,12 +43,12 @@ void connection_rate_deinit(struct connection_rate *c)
     loop_timer_stop(&c->timer);
 }
 
-/* `address` is null for the bucket of the whole node. */
-static uint64_t take(struct node *n, struct str address, double limit, bool may_refuse)
+/* `name` is an address or "listener NAME", or null for the bucket of the whole node. */
+static uint64_t take(struct node *n, struct str name, double limit, bool may_refuse)
 {
     const struct quota_rate rate = quota_rate_of(n->config, QUOTA_CONNECTION, limit);
     struct quota_bucket *b =
-        quota_bucket_acquire(n->quota_buckets, QUOTA_CONNECTION, STR_NULL, address);
+        quota_bucket_acquire(n->quota_buckets, QUOTA_CONNECTION, STR_NULL, name);
     uint64_t now_ns = env_now_ns(n->env);
     uint64_t wait_ns = may_refuse ? quota_bucket_admit(b, &rate, 1, now_ns)
                                   : quota_bucket_charge(b, &rate, 1, now_ns);
@@ -53,16 +57,29 @@ static uint64_t take(struct node *n, struct str address, double limit, bool may_
     return wait_ns;
 }
 
-uint64_t connection_rate_charge_node(struct connection_rate *c)
+static uint64_t pause_of(struct node *n, struct str name, int64_t limit)
 {
-    struct node *n = c->worker->node;
-    int64_t limit =
-        config_number(n->config, worker_image(c->worker), "max.connection.creation.rate");
-
     if (limit == INT32_MAX)
         return 0;
     /* As in Kafka, a limit of 0 still lets one connection in each second, so it can be raised. */
-    return limit == 0 ? DELAY_NS : MIN(take(n, STR_NULL, (double)limit, false), DELAY_NS);
+    return limit == 0 ? DELAY_NS : MIN(take(n, name, (double)limit, false), DELAY_NS);
+}
+
+uint64_t connection_rate_charge_node(struct connection_rate *c)
+{
+    struct node *n = c->worker->node;
+
+    return pause_of(n, STR_NULL, config_number(n->config, worker_image(c->worker), RATE_KEY));
+}
+
+uint64_t connection_rate_charge_listener(struct connection_rate *c, const char *listener)
+{
+    struct node *n = c->worker->node;
+    char name[128];
+
+    (void)snprintf(name, sizeof name, "listener %s", listener);
+    return pause_of(n, str_from(name),
+                    config_listener_limit(n->config, worker_image(c->worker), listener, RATE_KEY));
 }
 
 bool connection_rate_admit(struct connection_rate *c, struct stream *s)

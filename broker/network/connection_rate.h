@@ -32,6 +32,8 @@ void connection_rate_init(struct connection_rate *c, struct worker *w);
 void connection_rate_deinit(struct connection_rate *c);
 /* Charges a connection to the node's limit. Returns for how long no other should be accepted. */
 uint64_t connection_rate_charge_node(struct connection_rate *c);
+/* The same for the limit of one listener, which only that listener has to wait for. */
+uint64_t connection_rate_charge_listener(struct connection_rate *c, const char *listener);
 /* Charges a connection to its address. If it returns false, it has taken over the stream. */
 MUST_USE bool connection_rate_admit(struct connection_rate *c, struct stream *s);
 

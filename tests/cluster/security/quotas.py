@@ -9,17 +9,19 @@ With --kafka, kafka-configs and the two APIs must answer as they do on Apache Ka
 """
 
 import argparse
+import contextlib
 import select
 import struct
 import sys
 import time
 
+from tests.support.harness import acl_wire, checks, stock_tools
 from tests.support.harness import broker as brokers
-from tests.support.harness import checks, stock_tools
 from tests.support.harness import kafka_wire as wire
 from tests.support.harness import quota_wire as quotas
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster, patiently
+from tests.support.harness.schema_wire import call
 
 INVALID_REQUEST, THROTTLING_QUOTA_EXCEEDED = 42, 89
 BATCH = wire.encode_batch([(None, b"x" * 50000, ())])
@@ -301,6 +303,41 @@ def node_connection_rate(fluxmq):
     check(served == 41 and seconds >= 0.95, "the node's rate delays connections", (served, seconds))
 
 
+def listener_limits(fluxmq):
+    key = "listener.name.users.max.connections"
+    properties = {key: 2, "listener.name.users.max.connection.creation.rate": 50, "quota.window.num": 2}
+    with acl_wire.SecuredBroker(["alice"], properties, fluxmq=fluxmq) as broker, contextlib.ExitStack() as opened:
+        broker.start()
+        admin = opened.enter_context(broker.connect())
+
+        def served(count, port=broker.users_port):
+            return sum(is_served(opened.enter_context(wire.Connection(broker.host, port))) for _ in range(count))
+
+        def change(resource, name, value):
+            config = {"Name": name, "ConfigOperation": int(value is None), "Value": value}
+            (result,) = call(admin, "IncrementalAlterConfigs", 1, {"Resources": [
+                {"ResourceType": 4, "ResourceName": resource, "Configs": [config]}]})["Responses"]
+            if result["ErrorCode"]:
+                raise wire.KafkaError(result["ErrorCode"], result["ErrorMessage"])
+
+        check(served(4) == 2, "a listener has its own max.connections")
+        check(served(4, broker.port) == 4, "another listener does not share it")
+        change("", key, "3")
+        check(served(3) == 1, "the cluster's dynamic value replaces the static one")
+        change("1", "listener.name.USERS.max.connections", "4")
+        check(served(3) == 1, "the broker's dynamic value replaces the cluster's")
+        change("1", key, "6")
+        check(served(3) == 2, "it is changed in any letter case")
+        opened.close()
+        acl_wire.eventually("a closed connection frees its place", lambda: served(1))
+        admin = opened.enter_context(broker.connect())
+        change("1", key, "1000")
+        began = time.monotonic()
+        count = served(76)
+        seconds = time.monotonic() - began
+        check(count == 76 and seconds >= 0.45, "a listener's own rate delays its connections", (count, seconds))
+
+
 def tool_outputs(cluster, runner):
     name, flag = stock_tools.TOOLS["configs"][:2]
     outputs = []
@@ -337,6 +374,7 @@ def main():
         for part in (storing, producing, fetching, request_time, mutations, restart, connections):
             part(cluster)
     node_connection_rate(options.fluxmq)
+    listener_limits(options.fluxmq)
     if options.kafka:
         compare(options.fluxmq, options.kafka)
     return checks.finish()

@@ -438,7 +438,7 @@ static void odd_lines_are_reported_once(void **state)
 {
     struct config *c = load_ok("num.partitions=2\nnum.partitions=3\nmy.plugin.key=x\n"
                                "my.plugin.key=y\nnum.io.threads=4\n"
-                               "listener.name.plaintext.max.connections=4\n");
+                               "listener.name.plaintext.num.network.threads=4\n");
     char *report = report_of(c);
 
     (void)state;
@@ -1123,6 +1123,24 @@ static void peers_come_in_when_clients_fill_the_limit(void **state)
     config_free(c);
 }
 
+static void a_listener_has_limits_of_its_own(void **state)
+{
+    struct config *c =
+        load_ok("node.id=1\nlisteners=PLAINTEXT://127.0.0.1:9092\nmax.connections=9\n"
+                "listener.name.plaintext.max.connections=4\n"
+                "listener.name.other.max.connections=5\n");
+    char *report = report_of(c);
+
+    (void)state;
+    assert_int_equal(config_listener_limit(c, NULL, "PLAINTEXT", "max.connections"), 4);
+    assert_int_equal(config_listener_limit(c, NULL, "PLAINTEXT", "max.connection.creation.rate"),
+                     INT32_MAX);
+    assert_int_equal(count_of(report, "listener.name.plaintext"), 0);
+    assert_int_equal(count_of(report, "other.max.connections: has no effect"), 1);
+    free(report);
+    config_free(c);
+}
+
 /* Each worker has such a cache, so what it keeps of deleted topics is multiplied. */
 static void settings_of_deleted_topics_do_not_pile_up(void **state)
 {
@@ -1264,6 +1282,12 @@ static void changes_get_kafkas_verdict(void **state)
          "Cannot update these configs at default cluster level, broker id must be specified: "
          "[ssl.protocol]"},
         {CONFIG_BROKER, "", "listener.name.a.max.connections", "9", ERR_NONE, ""},
+        {CONFIG_BROKER, "", "listener.name.A.max.connections", "9", ERR_INVALID_REQUEST,
+         "Write the listener's name in lower case: [listener.name.A.max.connections]"},
+        {CONFIG_BROKER, "1", "listener.name.a.max.connection.creation.rate", "-1",
+         ERR_INVALID_REQUEST,
+         "Invalid value -1 for configuration max.connection.creation.rate: Value must be at least "
+         "0"},
         {CONFIG_BROKER, "1", "listener.name.a.plain.sasl.jaas.config", "x", ERR_NONE, ""},
         {CONFIG_BROKER, "1", "listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,A:SSL",
          ERR_NONE, ""},
@@ -1727,6 +1751,9 @@ static void a_stored_only_value_is_described_and_logged_but_not_used(void **stat
     put(d->image, CONFIG_BROKER, "1", "listener.name.a.ssl.enabled.protocols", "TLSv1.2");
     put(d->image, CONFIG_BROKER, "1", "listener.name.a.max.connections", "7");
     put(d->image, CONFIG_BROKER, "", "listener.name.a.max.connections", "8");
+    put(d->image, CONFIG_BROKER, "", "listener.name.b.max.connections", "9");
+    put(d->image, CONFIG_BROKER, "1", "listener.name.a.num.network.threads", "7");
+    put(d->image, CONFIG_BROKER, "", "listener.name.a.num.network.threads", "8");
     put(d->image, CONFIG_BROKER, "", "num.replica.fetchers", "2");
     assert_int_equal(describe(d, CONFIG_BROKER, "1"), ERR_NONE);
     assert_entry(d, "sasl.kerberos.min.time.before.relogin",
@@ -1735,7 +1762,13 @@ static void a_stored_only_value_is_described_and_logged_but_not_used(void **stat
     assert_false(entry(d, "sasl.kerberos.min.time.before.relogin")->read_only);
     assert_entry(d, "sasl.jaas.config", " 2 [sasl.jaas.config=@2]");
     assert_entry(d, "config.providers.a.param.token", " 2 [config.providers.a.param.token=@2]");
-    assert_entry(d, "listener.name.a.max.connections", "7 2 [listener.name.a.max.connections=7@2]");
+    assert_entry(d, "listener.name.a.max.connections",
+                 "7 2 [listener.name.a.max.connections=7@2 listener.name.a.max.connections=8@3 "
+                 "max.connections=2147483647@5]");
+    assert_entry(d, "listener.name.a.num.network.threads",
+                 "7 2 [listener.name.a.num.network.threads=7@2]");
+    assert_entry(d, "listener.name.b.max.connections",
+                 "9 3 [listener.name.b.max.connections=9@3 max.connections=2147483647@5]");
     assert_int_equal(describe(d, CONFIG_BROKER, ""), ERR_NONE);
     assert_entry(d, "num.replica.fetchers", "2 3 [num.replica.fetchers=2@3]");
     assert_int_equal(config_number(d->config, d->image, "num.replica.fetchers"), 1);
@@ -1890,6 +1923,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(values_get_kafkas_verdict),
         cmocka_unit_test(offset_reset_takes_words_and_durations),
         cmocka_unit_test(peers_come_in_when_clients_fill_the_limit),
+        cmocka_unit_test(a_listener_has_limits_of_its_own),
         cmocka_unit_test(settings_of_deleted_topics_do_not_pile_up),
         cmocka_unit_test(listed_hosts_have_limits_of_their_own),
         cmocka_unit_test_setup_teardown(nobody_is_locked_out_by_a_missing_list, alter_setup,
