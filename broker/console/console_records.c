@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "protocol/records/record_batch.h"
+#include "storage/log/log_consumer.h"
 
 struct page {
     struct fetch_response_partition_data *fetched;
@@ -118,7 +119,8 @@ json_t *console_records_json(struct fetch_response_partition_data *p, int64_t of
 
     while (!is_full(&page) && record_batch_next(&batches, &b) == ERR_NONE &&
            record_batch_last_offset(&b) < INT64_MAX) {
-        enum err e = add_batch(&page, &b);
+        bool is_filler = record_batch_is_control(&b) && b.producer_id == LOG_FILLER_PRODUCER_ID;
+        enum err e = is_filler ? ERR_NOT_FOUND : add_batch(&page, &b);
         struct fetch_response_aborted_transaction *ended =
             record_batch_is_control(&b) ? abort_of(&page, &b) : NULL;
 

@@ -1,4 +1,4 @@
-/* The web console's sessions, its limits on logins, and ACLs for certain hosts. */
+/* The web console's sessions, its limits on logins, ACLs for certain hosts, and its records. */
 #include "broker/console/console_sessions.h"
 
 #include <setjmp.h>
@@ -7,6 +7,9 @@
 #include <cmocka.h>
 
 #include "broker/console/console_hosts.h"
+#include "broker/console/console_records.h"
+#include "storage/log/log_consumer.h"
+#include "storage/log/log_txn.h"
 
 struct token {
     char text[2 * CONSOLE_TOKEN_BYTES + 1];
@@ -119,6 +122,28 @@ static void the_node_does_not_lend_its_address(void **state)
     assert_false(evades("User:*", ACL_DENY, "2001:db8:7::1", "admin"));
 }
 
+static size_t records_shown_for_marker(int64_t producer_id)
+{
+    struct iobuf *b =
+        log_marker_batch(&(struct log_marker){.producer_id = producer_id, .commit = true}, 1000);
+    struct fetch_response_partition_data fetched = {.records = {b->ptr, (int32_t)b->len, NULL}};
+    json_t *page = console_records_json(&fetched, 0, 10);
+    size_t count = json_array_size(json_object_get(page, "records"));
+
+    assert_int_equal(json_integer_value(json_object_get(page, "nextOffset")), 1);
+    json_decref(page);
+    iobuf_unref(b);
+    return count;
+}
+
+/* A filler stands for records that compaction has removed, and for no transaction. */
+static void a_filler_is_passed_but_not_shown(void **state)
+{
+    (void)state;
+    assert_int_equal(records_shown_for_marker(7), 1);
+    assert_int_equal(records_shown_for_marker(LOG_FILLER_PRODUCER_ID), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -127,6 +152,7 @@ int main(void)
         cmocka_unit_test(a_full_table_replaces_the_idlest_session),
         cmocka_unit_test(failed_logins_are_limited_for_each_address),
         cmocka_unit_test(the_node_does_not_lend_its_address),
+        cmocka_unit_test(a_filler_is_passed_but_not_shown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
