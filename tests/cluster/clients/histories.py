@@ -36,24 +36,28 @@ BROKER = {**EAGER_BROKER, "log.retention.check.interval.ms": 100, "log.initial.t
           "transaction.state.log.num.partitions": 1}
 FROZEN = {"log.cleaner.enable": "false", "log.retention.check.interval.ms": 3_600_000,
           "log.initial.task.delay.ms": 3_600_000}
+CLIENTS_AT_A_TIME = 4
 QUIET_SECONDS = 0.6  # longer than the lag and the retention of tombstones together
 SETTLE_SECONDS_MAX = 10
 
-# What a client cannot do in addition to run.CANNOT, and why.
+# What a client cannot do in addition to run.CANNOT, and why. Each of these shows on Apache Kafka too.
 NO_POSITION = {"position": "tells only the offsets of the records that it delivers"}
 CANNOT = {
     "franz-go": NO_POSITION,
     "sarama": NO_POSITION,
-    "kafkajs": NO_POSITION,
+    "kafkajs": {**NO_POSITION, "overlapping aborts": "takes only one entry of the aborted transactions for each record"},
     "kafka-go": {**NO_POSITION, "hide transactions": "its Reader delivers markers and aborted records"},
 }
+# These fail on empty batches. Apache Kafka sends those, so there they read only the logs that have none.
+FAIL_ON_EMPTY_BATCHES = {"kafka-go", "kafkajs"}
 
-# With 1 byte, a response has one batch. With a few hundred, it often ends inside a batch.
-Read = collections.namedtuple("Read", "committed from_middle fetch_bytes")
-READS = (Read(True, False, LARGE_FETCH), Read(False, False, 1), Read(True, True, 300), Read(False, True, 700))
+# With 1 byte, a response has one batch. That is slow, so such a read takes only one half of the topics.
+# With a few hundred bytes, a response often ends inside a batch.
+Read = collections.namedtuple("Read", "committed from_middle fetch_bytes half", defaults=(None,))
+READS = (Read(False, False, LARGE_FETCH), Read(False, False, 1, half=0), Read(True, False, 1, half=1),
+         Read(True, True, 300), Read(False, True, 700))
 # The consumer waits at the end of this read while the epilogue is written.
-WAITING_READ = Read(False, False, LARGE_FETCH)
-READ_AFTER_EPILOGUE = Read(True, False, 1)
+WAITING_READ = Read(True, False, LARGE_FETCH)
 
 
 def line_of(name, offset, record):
@@ -70,21 +74,25 @@ class Reader:
         self.cannot = run.CANNOT.get(name, {}) | CANNOT.get(name, {})
         self.driver = Driver(argv, bootstrap, work / f"{name}.log")
         self.failures, self.compared, self.reads, self.read = [], 0, 0, None
+        self.avoided = set()  # the names of logs that it does not read
 
     def begin(self, read, logs, seed):
-        rng = random.Random(f"{seed} {self.name} {read}")
+        rng = random.Random(f"{seed} {self.name}")
+        topics = rng.sample(list(history_writer.KINDS), len(history_writer.KINDS))
+        topics = topics if read.half is None else topics[read.half::2]
         self.reads += 1
         self.read, self.out = read, self.work / f"{self.name}-{self.reads}.jsonl"
+        rng.seed(f"{seed} {self.name} {read}")
         self.starts = {log.name: rng.randint(log.start, log.limit(read.committed)) if read.from_middle else log.start
-                       for log in logs}
-        self.lines, self.positions, self.taken = collections.defaultdict(list), {}, 0
+                       for log in logs if log.history.topic in topics and log.name not in self.avoided}
+        self.lines, self.positions, self.repeats, self.taken = collections.defaultdict(list), {}, {}, 0
         self.out.write_bytes(b"")
         self.driver.allow(Driver.CALL_SECONDS_MAX)
         self.driver.call("version")  # The program's start does not count as a lack of progress.
         self.driver.send("follow", bootstrap=self.driver.bootstrap, group=self.out.stem, committed=read.committed,
                          fetch_bytes=read.fetch_bytes, out=str(self.out), until=f"{self.out}.end",
                          starts=[{"topic": log.history.topic, "partition": log.history.partition,
-                                  "offset": self.starts[log.name]} for log in logs])
+                                  "offset": self.starts[log.name]} for log in logs if log.name in self.starts])
 
     def take_notes(self):
         """Returns whether the client has noted anything since the last call."""
@@ -96,46 +104,48 @@ class Reader:
             name = line["partition"] = f"{line['topic']}-{line['partition']}"
             if "position" in line:
                 self.positions[name] = line["position"]
-            else:
-                self.lines[name].append(line)
+                continue
+            if self.lines[name] and line["offset"] <= self.lines[name][-1]["offset"]:
+                self.repeats.setdefault(name, (line["offset"], self.lines[name][-1]["offset"]))
+            self.lines[name].append(line)
         return bool(text)
 
-    def expected(self, log):
-        hides = self.read.committed and "hide transactions" not in self.cannot
-        return [at for at in log.records if self.starts[log.name] <= at < log.limit(self.read.committed)
-                and (log.history.written[at].is_committed or not hides)]
-
-    def delivered(self, log):
-        lines = self.lines[log.name]
+    def excused(self, log):
+        """Returns the offsets that this client may deliver or not, for a reason in CANNOT."""
         if "hide transactions" in self.cannot:
-            return [line for line in lines if line["offset"] not in log.markers]
-        return lines
+            return log.markers
+        if "overlapping aborts" in self.cannot and self.read.committed:
+            if (first := log.overlapping_aborts()) is not None:
+                return {at for at in log.records if at >= first and log.history.written[at].transaction}
+        return set()
+
+    def expected(self, log):
+        hides, excused = self.read.committed and "hide transactions" not in self.cannot, self.excused(log)
+        return [at for at in log.records if self.starts[log.name] <= at < log.limit(self.read.committed)
+                and (log.history.written[at].is_committed or not hides) and at not in excused]
 
     def is_at_end(self, log):
         limit = log.limit(self.read.committed)
         return "position" in self.cannot or self.starts[log.name] == limit or self.positions.get(log.name) == limit
 
-    def repeats(self, log):
-        offsets = [line["offset"] for line in self.lines[log.name]]
-        return next(((a, b) for a, b in zip(offsets, offsets[1:], strict=False) if b <= a), None)
-
     def await_end(self, logs):
         """Returns when the client has read all logs, has failed, or has made no progress for too long."""
-        waiting = [(log, len(self.expected(log))) for log in logs]
+        def is_done(log, last):
+            lines = self.lines[log.name]
+            return (lines[-1]["offset"] if lines else -1) >= last and self.is_at_end(log)
+
+        waiting = [(log, max(self.expected(log), default=-1)) for log in logs if log.name in self.starts]
         deadline = time.monotonic() + self.patience
-        while waiting and time.monotonic() < deadline and not self.driver.has_answered():
-            time.sleep(0.02)
+        while waiting and not self.repeats and time.monotonic() < deadline and not self.driver.has_answered():
+            time.sleep(0.03)
             if self.take_notes():
                 deadline = time.monotonic() + self.patience
-                if any(map(self.repeats, logs)):
-                    return
-                waiting = [(log, count) for log, count in waiting
-                           if len(self.delivered(log)) < count or not self.is_at_end(log)]
+            waiting = [(log, last) for log, last in waiting if not is_done(log, last)]
 
     def end(self, logs):
         """Ends the read, and judges it by H5 to H7."""
         Path(f"{self.out}.end").touch()
-        self.driver.allow(self.patience)
+        self.driver.allow(Driver.CALL_SECONDS_MAX)
         try:
             self.driver.receive("follow")
         except ClientError as error:
@@ -145,15 +155,16 @@ class Reader:
             return
         self.take_notes()
         # A repeated record ends the read early, so the other partitions then say nothing.
-        for log in list(filter(self.repeats, logs)) or logs:
-            if fault := self.fault_in(log):
+        for log in logs:
+            if log.name in (self.repeats or self.starts) and (fault := self.fault_in(log)):
                 self.failures.append(f"{fault[0]}. {self.read} from {self.starts[log.name]}. {log.around(fault[1])}")
 
     def fault_in(self, log):
         """Returns a sentence and the offset that it is about, or None."""
-        if repeat := self.repeats(log):
-            return f"H6: offset {repeat[1]} was delivered after {repeat[0]}", repeat[0]
-        expected, delivered = self.expected(log), self.delivered(log)
+        if repeat := self.repeats.get(log.name):
+            return f"H6: offset {repeat[0]} was delivered after {repeat[1]}", repeat[1]
+        expected, excused = self.expected(log), self.excused(log)
+        delivered = [line for line in self.lines[log.name] if line["offset"] not in excused]
         difference = records.compare([line_of(log.name, at, log.records[at]) for at in expected], delivered,
                                      "append" if log.history.topic == "stamped" else "create", self.cannot)
         if difference:
@@ -163,11 +174,6 @@ class Reader:
             limit = log.limit(self.read.committed)
             return f"H7: the position stays at {self.positions.get(log.name)}, and the end is {limit}", limit
         return None
-
-    def whole(self, read, logs, seed):
-        self.begin(read, logs, seed)
-        self.await_end(logs)
-        self.end(logs)
 
 
 def report(failures, what, shown):
@@ -241,19 +247,25 @@ def check_logs(broker, histories, when, options, is_frozen=True):
 
 def read_with_clients(broker, histories, logs, readers, seed, options):
     def before_epilogue(reader):
+        if broker.jars and reader.name in FAIL_ON_EMPTY_BATCHES:
+            reader.avoided = {log.name for log in logs if not all(batch.count for batch in log.batches)}
         for read in READS:
-            reader.whole(read, logs, seed)
+            reader.begin(read, logs, seed)
+            reader.await_end(logs)
+            reader.end(logs)
+
+    def await_epilogue(reader):
         reader.begin(WAITING_READ, logs, seed)
         reader.await_end(logs)
 
     def after_epilogue(reader):
         reader.await_end(logs)
         reader.end(logs)
-        reader.whole(READ_AFTER_EPILOGUE, logs, seed)
         reader.driver.stop()
 
-    with concurrent.futures.ThreadPoolExecutor(len(readers) or 1) as pool:
+    with concurrent.futures.ThreadPoolExecutor(CLIENTS_AT_A_TIME) as pool:
         list(pool.map(before_epilogue, readers))
+        list(pool.map(await_epilogue, readers))
         in_each(broker, histories, history_writer.History.epilogue)
         logs = check_logs(broker, histories, "after the epilogue", options)
         list(pool.map(after_epilogue, readers))
@@ -276,6 +288,9 @@ def run_seed(seed, ready, work, options):
         checks.say(f"seed {seed}: {sum(h.end for h in histories):,} offsets in {len(logs)} partitions after "
                    f"{time.monotonic() - began:.0f} s; removed: " +
                    ", ".join(f"{count} {what}" for what, count in removed(logs).items()))
+        if tails := [log for log in logs if log.start < log.end and log.end - 1 not in {*log.records, *log.markers}]:
+            checks.say(f"{len(tails)} logs have lost their last record, and "
+                       f"{sum(not log.records and not log.markers for log in tails)} of them have no record at all")
         readers = [Reader(name, argv, broker.bootstrap, work, options.patience) for name, argv in ready.items()]
         try:
             read_with_clients(broker, histories, logs, readers, seed, options)

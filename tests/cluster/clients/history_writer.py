@@ -48,6 +48,7 @@ KINDS = {
 class Transaction:
     first_offset: int
     outcome: str = "open"  # or "commit" or "abort"
+    marker_offset: int = -1
 
 
 @dataclasses.dataclass
@@ -93,7 +94,7 @@ class History:
         self.topic, self.partition, self.ending = topic, partition, ending
         self.name, self.conn = f"{topic}-{partition}", None
         self.rng = rng = random.Random(f"{seed} {self.name}")
-        self.written, self.end, self.deleted_before = {}, 0, 0
+        self.written, self.aborted, self.end, self.deleted_before = {}, [], 0, 0
         self.keys = [b"key-%d" % i for i in range(rng.choice((2, 5, 12)))]
         self.codecs = rng.choice((range(5), range(5), [rng.randrange(5)]))
         self.batch_sizes = rng.choice(((1,), (1, 1, 2, 5), (1, 3, 8, 20)))
@@ -101,6 +102,8 @@ class History:
         self.transactional = [Producer(f"{self.name}-{i}", bumps_epoch=rng.random() < 0.5) for i in range(2)]
         self.producers = rng.choice(([self.plain], self.idempotent, self.transactional,
                                      *[[self.plain, *self.idempotent, *self.transactional]] * 3))
+        if (topic, ending) == ("eager", "all keys deleted"):  # Without markers, nothing at all needs to stay.
+            self.producers = [self.plain]
         # A replay has old timestamps, whose jumps roll segments. No producer expires within these hours.
         self.replays = topic == "trimmed" or topic != "stamped" and rng.random() < 0.6
         self.clock_ms = int(time.time() * 1000) - 12 * HOUR_MS
@@ -110,6 +113,11 @@ class History:
     @property
     def last_stable_offset(self):
         return min((p.transaction.first_offset for p in self.transactional if p.transaction), default=self.end)
+
+    def list_offset(self, which, committed=False):
+        place = self.topic, self.partition
+        return accepted(f"ListOffsets of {self.name}", lambda: wire.list_offsets(
+            self.conn, [(self.topic, [(self.partition, which)])], read_committed=committed)[place][::2])
 
     # ---- steps ----
 
@@ -169,14 +177,17 @@ class History:
         self.await_marker(producer, outcome)
 
     def await_marker(self, producer, outcome):
-        producer.transaction.outcome, producer.transaction = outcome, None
+        producer.transaction.outcome, producer.transaction.marker_offset = outcome, self.end
+        self.aborted += [producer.transaction] * (outcome == "abort")
+        producer.transaction = None
         self.end += 1
 
         def is_complete():
             """the end of a transaction"""
             # A transaction that is not complete at a restart would get its marker twice.
             found = txn_wire.describe(self.conn, producer.name)
-            return not found.error and not found.state.startswith("Prepare")
+            return (not found.error and not found.state.startswith("Prepare")
+                    and self.list_offset(wire.LATEST) >= self.end)
         patiently(is_complete, PATIENCE, 0.002)
 
     def delete_records(self):
@@ -186,6 +197,11 @@ class History:
         accepted(f"DeleteRecords of {self.name}",
                  lambda: wire.delete_records(self.conn, [(self.topic, [(self.partition, offset)])])[place])
         self.deleted_before = offset
+
+    def begin_segment(self):
+        """The next batch is more than segment.ms newer than all before it."""
+        self.replays = False
+        time.sleep(0.15)
 
     def pairs(self, count, keyless=False):
         """A key that is written once keeps its batch alive, while the records around it are removed."""
@@ -244,10 +260,13 @@ class History:
                 self.send(producer, self.pairs(2))
             self.finish(writer, "abort")
             self.restart(self.transactional[1])
+        elif self.ending == "open":  # The tombstone is the last record that a read_committed consumer can get.
+            self.send(simple, [tombstone])
+            self.begin_segment()
+            self.send(writer, self.pairs(3))
         else:
             self.send(writer, self.pairs(3))
-            if self.ending != "open":
-                self.finish(writer, self.ending)
+            self.finish(writer, self.ending)
         if self.topic == "trimmed" and rng.random() < 0.6:
             self.delete_records()
 

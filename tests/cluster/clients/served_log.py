@@ -1,14 +1,15 @@
 """A partition as raw Fetch requests show it, checked against its history. tests/cluster/README.md has the rules H1.."""
 
 import functools
+import itertools
 import random
 
-from tests.cluster.clients.history_writer import accepted
 from tests.support.harness import kafka_wire as wire
 from tests.support.harness.txn_wire import CONTROL, TRANSACTIONAL
 
 APPEND_TIME, DELETE_HORIZON = 0x08, 0x40
 LARGE_FETCH = 1 << 20
+FILLER_PRODUCER_ID = 2**63 - 1  # of the marker that stands for a log's last record (docs/internals/compaction.md)
 
 
 @functools.lru_cache(maxsize=20_000)
@@ -33,21 +34,16 @@ class ServedLog:
 
     def __init__(self, history):
         self.history, self.name = history, history.name
-        self.batches, self.start = [], self.list_offset(wire.EARLIEST)
-        self.end, self.last_stable = self.list_offset(wire.LATEST), self.list_offset(wire.LATEST, committed=True)
+        self.batches, self.start = [], history.list_offset(wire.EARLIEST)
+        self.end, self.last_stable = history.list_offset(wire.LATEST), history.list_offset(wire.LATEST, committed=True)
         offset = self.start
         while offset < self.end and (batches := self.fetch(offset, LARGE_FETCH)) and batches[-1].last_offset >= offset:
             self.batches += batches
             offset = batches[-1].last_offset + 1
 
-    def list_offset(self, which, committed=False):
+    def fetch(self, offset, size, committed=False, version=12):
         h = self.history
-        return accepted(f"ListOffsets of {h.name}", lambda: wire.list_offsets(
-            h.conn, [(h.topic, [(h.partition, which)])], read_committed=committed)[h.topic, h.partition][::2])
-
-    def fetch(self, offset, size, committed=False):
-        h = self.history
-        (part,) = wire.fetch(h.conn, [(h.topic, [(h.partition, offset)])], partition_bytes=size,
+        (part,) = wire.fetch(h.conn, [(h.topic, [(h.partition, offset)])], version, partition_bytes=size,
                              isolation=int(committed))
         if part.error:
             raise wire.KafkaError(part.error, f"Fetch of {h.name} at {offset}")
@@ -59,7 +55,14 @@ class ServedLog:
 
     @functools.cached_property
     def markers(self):
-        return {b.base_offset for b in self.batches if b.attributes & CONTROL and b.count}
+        return {b.base_offset for b in self.batches
+                if b.attributes & CONTROL and b.count and b.producer_id != FILLER_PRODUCER_ID}
+
+    def overlapping_aborts(self):
+        """Returns the first offset of two aborted transactions that overlap and still have their markers, or None."""
+        aborted = [t for t in self.history.aborted if t.marker_offset in self.markers]
+        return min((min(a.first_offset, b.first_offset) for a, b in itertools.combinations(aborted, 2)
+                    if b.first_offset < a.marker_offset), default=None)
 
     def limit(self, committed):
         return self.last_stable if committed else self.end
@@ -111,7 +114,7 @@ class ServedLog:
                      for _ in range(20)]
         for offset, size, committed in requests:
             if offset < self.limit(committed):
-                batches = self.fetch(offset, size, committed)
+                batches = self.fetch(offset, size, committed, rng.choice((10, 12)))
                 if fault := self.fault_of(batches, offset, self.limit(committed), is_frozen):
                     yield (f"{fault}: a Fetch of {size} bytes at {self.name}@{offset} returns " +
                            f"{' '.join(map(describe, batches)):.600}")
@@ -119,14 +122,18 @@ class ServedLog:
     def fault_of(self, batches, offset, limit, is_frozen):
         if not batches or batches[-1].last_offset < offset:
             return "H3: no progress"
-        if any(a.last_offset >= b.base_offset for a, b in zip(batches, batches[1:], strict=False)):
+        if any(a.last_offset >= b.base_offset for a, b in itertools.pairwise(batches)):
             return "H3: batches overlap"
+        if batches[-1].last_offset >= limit:
+            return "H3: a batch beyond the end"
+        if any(b.producer_id == FILLER_PRODUCER_ID and b.last_offset != limit - 1 for b in batches) and is_frozen:
+            return "H3: a filler before the end"
         if is_frozen and data_records(batches, offset) != {
                 at: r for at, r in self.records.items() if offset <= at <= batches[-1].last_offset}:
             return "H3: other records than in a read from the start"
         if any(b.attributes & CONTROL and not b.count for b in batches):
             return "H4: a control batch without its record"
-        if any(a.count == b.count == 0 for a, b in zip(batches, batches[1:], strict=False)):
+        if any(a.count == b.count == 0 for a, b in itertools.pairwise(batches)):
             return "H4: two empty batches in a row"
         if not any(b.count for b in batches) and batches[-1].last_offset + 1 < limit:
             return "H4: only empty batches before the end"
