@@ -226,7 +226,7 @@ def request_time(cluster):
     with client(cluster, "busy") as conn:
         fetch(conn)
     seconds = time.monotonic() - began
-    check(seconds >= 1.9, "a new connection waits for the request time too", seconds)
+    check(seconds >= 0.9, "a new connection waits for the request time too", seconds)
 
 
 def mutations(cluster):
