@@ -31,6 +31,7 @@
  *      of a frame, because its memory could not be given back. Responses still leave. The
  *      exception is one byte between two frames, which shows whether the peer has closed. Requests
  *      that have arrived still wait then, unless the peer has reset and all of them are Fetches.
+ *      In spite of C6, a quota may close a new or reset connection unserved (client_quota.h).
  *
  * Thread: the worker's.
  */
