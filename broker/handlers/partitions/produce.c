@@ -591,7 +591,12 @@ static void note_refusals(struct request *r, const struct produce *s)
     struct record_batch b;
 
     for (const struct append *a = s->appends; a < s->appends + s->count; a++) {
-        if (!is_retriable(a->err) || !has_producer_id(a, &b))
+        bool is_too_large = a->err == ERR_MESSAGE_TOO_LARGE;
+
+        if (!(is_retriable(a->err) || is_too_large) || !has_producer_id(a, &b))
+            continue;
+        /* The Java client splits such a batch and sends its sequences again (KAFKA-14359). */
+        if (is_too_large && b.record_count < 2)
             continue;
 
         const struct str id = {(const char *)a->topic->topic_id.b, sizeof a->topic->topic_id.b};

@@ -455,6 +455,19 @@ static void an_idempotent_batch_does_not_pass_a_refused_first_one(void **state)
     second_batch_waits_for_first(*state, 11);
 }
 
+/* KAFKA-14359 */
+static void a_batch_does_not_pass_a_first_one_that_is_to_be_split(void **state)
+{
+    struct fixture *f = *state;
+
+    f->settings.max_message_bytes = 70;
+    produce_idempotent(f, 11, 0, 0, ERR_MESSAGE_TOO_LARGE);
+    f->settings.max_message_bytes = 1000000;
+    f->image.index++;
+    produce_idempotent(f, 11, 0, 3, ERR_NOT_ENOUGH_REPLICAS);
+    produce_idempotent(f, 11, 0, 0, ERR_NONE);
+}
+
 static void a_refusal_is_also_remembered_by_topic_id(void **state)
 {
     second_batch_waits_for_first(*state, 13);
@@ -718,6 +731,7 @@ int main(void)
         fixture_test(a_retriable_refusal_holds_the_next_batch_back),
         fixture_test(an_idempotent_batch_does_not_pass_a_refused_first_one),
         fixture_test(a_refusal_is_also_remembered_by_topic_id),
+        fixture_test(a_batch_does_not_pass_a_first_one_that_is_to_be_split),
         fixture_test(unknown_and_offline_partitions_are_refused),
         fixture_test(the_answer_names_the_leader),
         fixture_test(acks_0_is_never_answered),
