@@ -7,10 +7,11 @@
 #define NS_PER_MINUTE 60e9
 #define NS_PER_MS     1000000
 /* K14. A round also syncs about ten times, which counts as this many bytes. */
-#define ROUND_OVERHEAD_BYTES   ((uint64_t)1 << 20)
-#define LARGE_ROUND_PART       10
-#define CLEAN_BYTES_PER_SECOND ((uint64_t)4 << 20)
-#define OVERDUE_ROUNDS_MAX     32
+#define ROUND_OVERHEAD_BYTES     ((uint64_t)1 << 20)
+#define LARGE_ROUND_PART         10
+#define LARGE_ROUND_PART_IF_FULL 100
+#define CLEAN_BYTES_PER_SECOND   ((uint64_t)4 << 20)
+#define OVERDUE_ROUNDS_MAX       32
 
 /* ---- what a round would read ---- */
 
@@ -118,10 +119,12 @@ static int64_t ms_since(uint64_t now_ns, uint64_t then_ns)
     return (int64_t)(elapsed_ns(now_ns, then_ns) / NS_PER_MS);
 }
 
-static bool is_large(const struct cleanable *part)
+static bool is_large(const struct check *k, const struct cleanable *part)
 {
+    uint64_t factor = k->disk_is_full ? LARGE_ROUND_PART_IF_FULL : LARGE_ROUND_PART;
+
     return part->is_unfinished ||
-           part->dirty_bytes * LARGE_ROUND_PART >= part->clean_bytes + ROUND_OVERHEAD_BYTES;
+           part->dirty_bytes * factor >= part->clean_bytes + ROUND_OVERHEAD_BYTES;
 }
 
 static int64_t pause_ms(const struct check *k, const struct cleanable *part)
@@ -135,7 +138,7 @@ static bool may_start(const struct log *l, const struct check *k, const struct c
 {
     const struct log_cleaning *c = &l->cleaning;
 
-    return c->rounds == 0 || is_large(part) ||
+    return c->rounds == 0 || is_large(k, part) ||
            ms_since(k->now_ns, c->round_ended_ns) >= pause_ms(k, part);
 }
 
@@ -147,7 +150,7 @@ static bool lag_asks(const struct log *l, const struct check *k, const struct cl
 
     if (part->delay_ms == 0)
         return false;
-    return part->has_waited || is_large(part) || c->overdue_rounds == 0 ||
+    return part->has_waited || is_large(k, part) || c->overdue_rounds == 0 ||
            ms_since(k->now_ns, c->overdue_round_ns) >> (c->overdue_rounds - 1) >= pause_ms(k, part);
 }
 

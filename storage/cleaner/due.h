@@ -1,8 +1,8 @@
 /* storage/cleaner/due.h -- how far a log may be compacted, and whether a round is due.
  *
  * A round reads the whole log, however little of it is dirty. A round is *large* if its dirty part
- * is at least a tenth of what else it costs, or if it goes on after a full key map. Every other
- * round is *small*.
+ * is at least a tenth of what else it costs, or if it goes on after a full key map. On a full
+ * disk, a hundredth is enough. Every other round is *small*.
  *
  * Invariants
  *  K14  After a round, no small round of that log starts for log.cleaner.backoff.ms, or for one

@@ -394,6 +394,20 @@ static void full_disk_is_compacted_although_most_records_are_live(void **state)
     }
 }
 
+/* Less than a tenth of the log is dirty, so the round would otherwise wait for the backoff. */
+static void full_disk_is_compacted_for_a_small_gain(void **state)
+{
+    struct fixture *f = *state;
+
+    f->total_bytes = 64 * MIB;
+    set_policy(f, true);
+    enable_cleaner(f, 600000);
+    for (int i = 0; i < 2; i++) {
+        fill_with_updates(f, 1, 550);
+        assert_writes_resume(f);
+    }
+}
+
 static void full_disk_is_compacted_after_a_change_of_the_policy(void **state)
 {
     struct fixture *f = *state;
@@ -486,6 +500,7 @@ int main(void)
         TEST(truncation_by_copy_stays_out_of_the_reserve),
         TEST(recovery_releases_preallocation),
         TEST(full_disk_is_compacted_although_most_records_are_live),
+        TEST(full_disk_is_compacted_for_a_small_gain),
         TEST(full_disk_is_compacted_after_a_change_of_the_policy),
         TEST(logs_are_compacted_before_the_disk_is_full),
         TEST(disk_that_others_have_nearly_filled_starts_no_round),
