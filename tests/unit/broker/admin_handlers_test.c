@@ -16,6 +16,7 @@
 #include "broker/tls/tls_listeners.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/command.h"
+#include "storage/cleaner/cleaner.h"
 #include "tests/support/c/handler_fixture.h"
 
 void transitions_after(struct transitions *t, struct loop *loop, struct message *m)
@@ -65,6 +66,13 @@ struct str config_value(const struct config *c, const struct image *i, const cha
     (void)i;
     assert_string_equal(name, "offsets.export.topic");
     return STR_EMPTY;
+}
+
+void config_cleaner(const struct config *c, const struct image *i, struct cleaner_config *out)
+{
+    (void)c;
+    (void)i;
+    *out = (struct cleaner_config){.is_paused = false};
 }
 
 struct str config_canonical(enum config_resource type, struct str key, struct str value)
