@@ -408,7 +408,9 @@ class Feed:
         self.sending.result()
         for topic, planned in self.planned.items():
             refuse(records.check_notes(planned, self.notes[topic]))
-        return {(topic, *place(n)): n["key"] for topic, notes in self.notes.items() for n in notes}
+        as_read = records.empty_as_null if "empty bytes" in self.c.cannot else dict
+        return {(topic, *place(n)): as_read(n)["key"]
+                for topic, notes in self.notes.items() for n in notes}
 
 
 def group(c, protocol, steps=groups.STEPS, ahead=0, rested=None):
@@ -605,9 +607,11 @@ def run_all(options, run, ready):
         with concurrent.futures.ThreadPoolExecutor(len(clients) or 1) as pool:
             list(pool.map(in_transactions, clients))
     if not (options.tamper or options.transactions):
-        # A third of the time a group waits for somebody who was killed.
-        with concurrent.futures.ThreadPoolExecutor(options.jobs + 1) as pool:
-            list(pool.map(lambda c: in_groups(c, options.migrations), clients))
+        # About half of the time, a group waits for the session of a killed member to end.
+        # The clients with two groups begin, so that none of them is left to run alone.
+        longest_first = sorted(clients, key=lambda c: -len(GROUPS.get(c.name, ())))
+        with concurrent.futures.ThreadPoolExecutor(2 * options.jobs + 1) as pool:
+            list(pool.map(lambda c: in_groups(c, options.migrations), longest_first))
     for c in clients:
         c.driver.stop()
     return clients

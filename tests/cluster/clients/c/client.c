@@ -222,6 +222,17 @@ static rd_kafka_resp_err_t send_one(rd_kafka_t *rk, const char *topic, struct pr
     return err;
 }
 
+/* Without this, a new producer may look for its topic only a second later. */
+static void find_topic(rd_kafka_t *rk, const char *name)
+{
+    rd_kafka_topic_t *topic = rd_kafka_topic_new(rk, name, NULL);
+    const struct rd_kafka_metadata *metadata;
+
+    if (!rd_kafka_metadata(rk, 0, topic, &metadata, TIMEOUT_MS))
+        rd_kafka_metadata_destroy(metadata);
+    rd_kafka_topic_destroy(topic);
+}
+
 static json_t *do_produce(rd_kafka_t *admin, const json_t *c)
 {
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
@@ -246,6 +257,7 @@ static json_t *do_produce(rd_kafka_t *admin, const json_t *c)
     rd_kafka_resp_err_t refused = RD_KAFKA_RESP_ERR_NO_ERROR;
     json_t *note;
 
+    find_topic(rk, text_of(c, "topic"));
     while (!refused && (note = json_loadf(plan, JSON_DISABLE_EOF_CHECK, NULL))) {
         struct produced *sent = malloc(sizeof(*sent));
         *sent = (struct produced){.note = note, .err = &err};
@@ -373,6 +385,7 @@ static json_t *do_read(rd_kafka_t *admin, const json_t *c)
 
     (void)admin;
     set(conf, "auto.offset.reset", "error");
+    set(conf, "fetch.wait.max.ms", "50");
     rd_kafka_t *rk = new_handle(RD_KAFKA_CONSUMER, conf, text_of(c, "bootstrap"));
     rd_kafka_resp_err_t err = watermarks(rk, topic, partitions, start, end);
 

@@ -168,6 +168,8 @@ func produce(ctx context.Context, c *command) error {
 	options := []kgo.Opt{
 		kgo.SeedBrokers(c.Bootstrap), kgo.ProducerBatchCompression(codecs[c.Compression]),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(5 * time.Millisecond),
+		// After a broken connection, it would otherwise wait 5 s for new metadata.
+		kgo.MetadataMinAge(50 * time.Millisecond),
 	}
 	// An idempotent producer has up to 5 requests in flight and takes no other number.
 	if c.Idempotent != nil && !*c.Idempotent {

@@ -238,7 +238,7 @@ public final class Client {
         try (var consumer = new KafkaConsumer<>(Security.with(Map.of(
                 "bootstrap.servers", c.get("bootstrap").asText(), "enable.auto.commit", false,
                 "auto.offset.reset", "none", "default.api.timeout.ms", TIMEOUT_MS,
-                "max.poll.records", 5000)), new ByteArrayDeserializer(),
+                "max.poll.records", 5000, "fetch.max.wait.ms", 50)), new ByteArrayDeserializer(),
                 new ByteArrayDeserializer())) {
             List<TopicPartition> assignment = assignment(topic, c);
             consumer.assign(assignment);

@@ -73,6 +73,7 @@ class Client:
                    "max.in.flight.requests.per.connection": in_flight, "linger.ms": 5,
                    "delivery.timeout.ms": TIMEOUT * 1000}
         producer = ck.Producer({k: v for k, v in options.items() if v is not None})
+        producer.list_topics(topic, TIMEOUT)  # else it may find the topic only a second later
         notes, failures = [], []
 
         def on_delivery(line, error, message):
@@ -96,7 +97,8 @@ class Client:
 
     def read(self, bootstrap, topic, partitions, out, offsets=None, time=None):
         consumer = ck.Consumer({**connection(bootstrap), "group.id": "assigned-only",
-                                "enable.auto.commit": False, "auto.offset.reset": "error"})
+                                "enable.auto.commit": False, "auto.offset.reset": "error",
+                                "fetch.wait.max.ms": 50})
         watermarks = [consumer.get_watermark_offsets(ck.TopicPartition(topic, p), TIMEOUT)
                       for p in range(partitions)]
         ends = [high for _, high in watermarks]
@@ -109,7 +111,7 @@ class Client:
         consumer.assign([ck.TopicPartition(topic, p, o) for p, o in enumerate(starts)])
         try:
             while progress.more():
-                for m in consumer.consume(500, 0.2):
+                for m in consumer.consume(500, 0.02):
                     if m.error():
                         raise ck.KafkaException(m.error())
                     kind, timestamp = m.timestamp()

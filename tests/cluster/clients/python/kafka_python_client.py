@@ -93,7 +93,7 @@ class Client:
     def read(self, bootstrap, topic, partitions, out, offsets=None, time=None):
         consumer = kafka.KafkaConsumer(**connection(bootstrap), group_id=None,
                                        auto_offset_reset="none", enable_auto_commit=False,
-                                       reconnect_backoff_max_ms=200)
+                                       reconnect_backoff_max_ms=200, fetch_max_wait_ms=50)
         assigned = assignment(topic, partitions)
         consumer.assign(assigned)
         ends = list_by(assigned, consumer.end_offsets(assigned))
