@@ -102,7 +102,10 @@ class History:
         self.transactional = [Producer(f"{self.name}-{i}", bumps_epoch=rng.random() < 0.5) for i in range(2)]
         self.producers = rng.choice(([self.plain], self.idempotent, self.transactional,
                                      *[[self.plain, *self.idempotent, *self.transactional]] * 3))
-        if (topic, ending) == ("eager", "all keys deleted"):  # Without markers, nothing at all needs to stay.
+        # Markers have the broker's time, and would keep retention from a segment. They also outlast all records.
+        self.shows_retention = self.name == "trimmed-0"
+        self.deletes_records = topic == "trimmed" and not self.shows_retention
+        if self.shows_retention or (topic, ending) == ("eager", "all keys deleted"):
             self.producers = [self.plain]
         # A replay has old timestamps, whose jumps roll segments. No producer expires within these hours.
         self.replays = topic == "trimmed" or topic != "stamped" and rng.random() < 0.6
@@ -222,6 +225,8 @@ class History:
             return
         if number == 2:
             self.clock_ms += 6 * HOUR_MS  # The earlier chapters are now beyond the retention of "trimmed".
+            if self.shows_retention:  # The cleaner must not merge the old segments with newer ones first.
+                patiently(lambda: self.list_offset(wire.EARLIEST) > 0, PATIENCE)
         for producer in self.transactional:  # After a restart, a marker is then the first batch of its leader epoch.
             if rng.random() < 0.6:
                 self.finish(producer, rng.choice(("commit", "abort")))
@@ -229,7 +234,7 @@ class History:
             producer, luck = rng.choice(self.producers), rng.random()
             if luck < 0.1:
                 self.restart(producer)
-            elif luck < 0.16 and self.topic == "trimmed":
+            elif luck < 0.16 and self.deletes_records:
                 self.delete_records()
             else:
                 self.send(producer, self.pairs(rng.choice(self.batch_sizes), self.topic == "late" and number < 2))
@@ -267,7 +272,7 @@ class History:
         else:
             self.send(writer, self.pairs(3))
             self.finish(writer, self.ending)
-        if self.topic == "trimmed" and rng.random() < 0.6:
+        if self.deletes_records and rng.random() < 0.6:
             self.delete_records()
 
     def epilogue(self):
