@@ -1034,26 +1034,16 @@ static const struct {
     const char *name;
     json_t *(*run)(rd_kafka_t *admin, const json_t *command);
 } commands[] = {
-    {"version", do_version},
-    {"create", do_create},
-    {"describe", do_describe},
-    {"config", do_config},
-    {"alter", do_alter},
-    {"grow", do_grow},
-    {"offsets", do_offsets},
-    {"delete_records", do_delete_records},
-    {"delete", do_delete},
-    {"produce", do_produce},
-    {"read", do_read},
-    {"follow", do_follow},
-    {"join", do_join},
-    {"committed", do_committed},
-    {"txn_open", do_txn_open},
-    {"txn_send", do_txn_send},
-    {"txn_end", do_txn_end},
-    {"txn_close", do_txn_close},
-    {"txn_read", do_txn_read},
-    {"txn_transform", do_txn_transform},
+    {"version", do_version},   {"create", do_create},
+    {"describe", do_describe}, {"config", do_config},
+    {"alter", do_alter},       {"grow", do_grow},
+    {"offsets", do_offsets},   {"delete_records", do_delete_records},
+    {"delete", do_delete},     {"produce", do_produce},
+    {"read", do_read},         {"follow", do_follow},
+    {"join", do_join},         {"committed", do_committed},
+    {"txn_open", do_txn_open}, {"txn_send", do_txn_send},
+    {"txn_end", do_txn_end},   {"txn_close", do_txn_close},
+    {"txn_read", do_txn_read}, {"txn_transform", do_txn_transform},
 };
 
 int main(int argc, char **argv)
