@@ -18,9 +18,9 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "broker/admin/admin_commands.h"
-#include "broker/cli/cli.h"
-#include "broker/cli/cli_predecessor.h"
+#include "broker/commands/commands.h"
+#include "broker/cli/older.h"
+#include "broker/commands/predecessor.h"
 #include "broker/config/config_authorizer.h"
 #include "broker/os/cli_machine.h"
 #include "broker/config/config.h"

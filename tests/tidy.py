@@ -37,7 +37,7 @@ PROTO_ROOMS = {"raft-meta", "broker"}
 SYSTEM_FILES = {
     "broker/os/env_uv.c", "broker/os/env_uv.h", "broker/main.c", "broker/http/http.c",
     "broker/http/http_connections.c", "broker/os/http_client.c", "broker/os/audit_file.c",
-    "broker/security/ip_address.c", "broker/os/process_metrics.c", "broker/admin/admin_system.c", "broker/admin/admin_text.c",
+    "broker/security/ip_address.c", "broker/os/process_metrics.c", "broker/cli/terminal.c", "broker/text/units.c",
     "broker/http/http_jobs.c", "broker/console/console_hosts.c",
     "storage/os/disk_posix.c", "storage/os/disk_posix.h", "storage/os/disk_pages.c",
     "raft-meta/libraft/raft_aio.c", "raft-meta/libraft/raft_disk_uv.c", "raft-meta/libraft/raft_disk_uv.h",

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "broker/cli/cli_status.h"
-#include "broker/cli/status_rights.h"
+#include "broker/status/gather.h"
+#include "broker/status/rights.h"
 #include "broker/console/console_hosts.h"
 #include "broker/console/console_records.h"
 #include "broker/console/console_relay.h"

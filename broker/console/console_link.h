@@ -6,7 +6,7 @@
 #ifndef FLUXMQ_BROKER_CONSOLE_LINK_H
 #define FLUXMQ_BROKER_CONSOLE_LINK_H
 
-#include "broker/cli/cli_client.h"
+#include "broker/client/connection.h"
 #include "broker/console/console.h"
 #include "broker/console/console_sessions.h"
 #include "raft-meta/image/user_table.h"

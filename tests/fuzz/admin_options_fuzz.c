@@ -4,8 +4,8 @@
  */
 #include <stdlib.h>
 
-#include "broker/admin/admin_commands.h"
-#include "broker/admin/configs.h"
+#include "broker/commands/commands.h"
+#include "broker/client/configs.h"
 
 #define WORDS_MAX 64
 

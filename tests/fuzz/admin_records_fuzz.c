@@ -5,9 +5,9 @@
  */
 #include <stdlib.h>
 
-#include "broker/admin/fetched.h"
-#include "broker/admin/lines.h"
-#include "broker/admin/record_text.h"
+#include "broker/client/fetched.h"
+#include "broker/commands/lines.h"
+#include "broker/commands/record_text.h"
 
 #define LINE_BYTES_MAX 4096
 

@@ -7,11 +7,11 @@
 
 #include <cmocka.h>
 
-#include "broker/admin/admin_client.h"
-#include "broker/admin/admin_commands.h"
-#include "broker/admin/fetched.h"
-#include "broker/admin/lines.h"
-#include "broker/admin/producer.h"
+#include "broker/client/router.h"
+#include "broker/commands/commands.h"
+#include "broker/client/fetched.h"
+#include "broker/commands/lines.h"
+#include "broker/client/producer.h"
 
 /* ---- options ---- */
 

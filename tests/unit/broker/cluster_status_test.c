@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "broker/cli/cluster_status.h"
+#include "broker/status/findings.h"
 
 #define IDS(...)                                                                                   \
     ((struct int32_array){(int32_t[]){__VA_ARGS__},                                                \

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "broker/planner/plan.h"
+#include "broker/moves/plan.h"
 
 #define NODES_MAX      64
 #define PARTITIONS_MAX 10000

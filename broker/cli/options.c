@@ -1,0 +1,265 @@
+#include "broker/cli/options.h"
+
+#include <strings.h>
+
+#include "broker/text/units.h"
+
+const struct admin_flag admin_common_flags[] = {
+    {"--bootstrap", "HOST:PORT",
+     "client listeners of any nodes, separated by commas (default: localhost:9092)",
+     .aliases = "-b --bootstrap-server --brokers", .repeats = true},
+    {"--command-config", "FILE", .help = "a Kafka client's properties, for a secured listener",
+     .aliases = "--producer.config --consumer.config"},
+    {"--timeout", "DURATION",
+     .help = "how long to retry a request, such as 5s or 2m (default: 30s)"},
+    {"--json", NULL, .help = "print the result as JSON"},
+    {0},
+};
+
+const struct admin_flag admin_confirm_flags[] = {
+    {"--yes", NULL, "carry out the plan without asking", .aliases = "-y --execute"},
+    {"--dry-run", NULL, .help = "print the plan and change nothing"},
+    {0},
+};
+
+struct parser {
+    const struct admin_command *command;
+    struct admin_options *out;
+    struct arena *arena;
+    struct errmsg *why;
+    const struct admin_flag *tables[3];
+};
+
+static bool has_word(const char *words, struct str wanted)
+{
+    struct str rest = str_from(words), word;
+
+    while (admin_split(&rest, ' ', &word))
+        if (str_eq(word, wanted))
+            return true;
+    return false;
+}
+
+static const struct admin_flag *find_flag(const struct parser *p, struct str name)
+{
+    for (size_t t = 0; t < ARRAY_COUNT(p->tables); t++)
+        for (const struct admin_flag *f = p->tables[t]; f != NULL && f->name != NULL; f++)
+            if (str_eq_lit(name, f->name) || has_word(f->aliases, name))
+                return f;
+    return NULL;
+}
+
+static void choose_action(struct parser *p, const struct admin_action *action)
+{
+    p->out->action = action;
+    p->tables[0] = action->flags;
+    p->tables[1] = action->confirms ? admin_confirm_flags : NULL;
+}
+
+/* `word` is NULL if the command line names no action. */
+static bool refuse_action(const struct parser *p, const char *word)
+{
+    struct admin_nearest nearest = {0};
+    char all[256] = "";
+    size_t used = 0;
+
+    nearest.typed = word == NULL ? STR_EMPTY : str_from(word + strspn(word, "-"));
+    for (const struct admin_action *x = p->command->actions; x->run != NULL; x++) {
+        const char *separator = used == 0 ? "" : x[1].run != NULL ? ", " : " or ";
+
+        admin_nearest_offer(&nearest, str_from(x->name));
+        used += (size_t)snprintf(all + used, sizeof all - used, "%s%s", separator, x->name);
+        CHECK(used < sizeof all);
+    }
+    if (word == NULL)
+        errmsg_set(p->why, "the subcommand is missing; expected %s", all);
+    else if (nearest.found)
+        errmsg_set(p->why, "there is no subcommand %.100s%s", word, admin_nearest_hint(&nearest));
+    else
+        errmsg_set(p->why, "there is no subcommand %.100s; expected %s", word, all);
+    return false;
+}
+
+static bool take_action(struct parser *p, const char *word)
+{
+    for (const struct admin_action *x = p->command->actions; x->run != NULL; x++) {
+        if (strcmp(x->name, word) == 0 || has_word(x->aliases, str_from(word))) {
+            choose_action(p, x);
+            return true;
+        }
+    }
+    return refuse_action(p, word);
+}
+
+/* The message never has the flag's value, which may be a password. */
+static bool refuse_flag(const struct parser *p, struct str name)
+{
+    struct admin_nearest nearest = {.typed = name};
+    const struct admin_action *action = p->out->action;
+
+    for (size_t t = 0; t < ARRAY_COUNT(p->tables); t++) {
+        for (const struct admin_flag *f = p->tables[t]; f != NULL && f->name != NULL; f++) {
+            admin_nearest_offer(&nearest, str_from(f->name));
+            admin_nearest_offer_words(&nearest, f->aliases);
+        }
+    }
+    if (action->operand_flag != NULL)
+        admin_nearest_offer(&nearest, str_from(action->operand_flag));
+    name.len = MIN(name.len, 100);
+    if (nearest.found)
+        errmsg_set(p->why, "there is no option %.*s%s", STR_ARG(name),
+                   admin_nearest_hint(&nearest));
+    else
+        errmsg_set(p->why, "there is no option %.*s; --help lists the options", STR_ARG(name));
+    return false;
+}
+
+/* Returns the value as it is to be stored, or NULL if the flag does not allow it. */
+static const char *checked_value(const struct parser *p, const struct admin_flag *f,
+                                 const char *value)
+{
+    struct admin_nearest nearest = {.typed = str_from(value)};
+    struct str rest = str_from(f->choices), word;
+    int64_t number;
+
+    if (f->max > 0 &&
+        (!parse_int64(str_from(value), &number) || number < f->min || number > f->max)) {
+        errmsg_set(p->why, "%s: found \"%.100s\", expected a whole number from %lld to %lld",
+                   f->name, value, (long long)f->min, (long long)f->max);
+        return NULL;
+    }
+    if (f->choices == NULL)
+        return value;
+    while (admin_split(&rest, ' ', &word))
+        if (word.len == nearest.typed.len && strncasecmp(word.ptr, value, (size_t)word.len) == 0)
+            return arena_printf(p->arena, "%.*s", STR_ARG(word)).ptr;
+    admin_nearest_offer_words(&nearest, f->choices);
+    errmsg_set(p->why, "%s: found \"%.100s\", expected one of: %s%s", f->name, value, f->choices,
+               admin_nearest_hint(&nearest));
+    return NULL;
+}
+
+static bool store_flag(const struct parser *p, const struct admin_flag *f, const char *value)
+{
+    const char *earlier = f->repeats ? NULL : admin_options_value(p->out, f->name);
+
+    value = checked_value(p, f, value);
+    if (value == NULL)
+        return false;
+    if (earlier != NULL && strcmp(earlier, value) != 0) {
+        errmsg_set(p->why, "%s is given twice with different values", f->name);
+        return false;
+    }
+    p->out->given[p->out->given_count++] = (struct admin_option){f, value};
+    return true;
+}
+
+/* Takes "--name", "--name=value", "--name value", "-n value" or "-nvalue" at argv[*i]. */
+static bool take_flag(struct parser *p, int argc, char **argv, int *i)
+{
+    const struct admin_action *action = p->out->action;
+    const char *word = argv[*i], *end = word[1] == '-' ? strchrnul(word, '=') : word + 2;
+    struct str name = {word, (int32_t)(end - word)};
+    const struct admin_flag *f = find_flag(p, name);
+    const char *value = *end == '=' ? end + 1 : *end != '\0' ? end : NULL;
+    bool is_operand = f == NULL && action != NULL && has_word(action->operand_flag, name);
+
+    if (f == NULL && action == NULL)
+        return refuse_action(p, arena_printf(p->arena, "%.*s", STR_ARG(name)).ptr);
+    /* "-bootstrap" is a long flag with a dash missing, and not "-b ootstrap". */
+    if (word[1] != '-' && *end != '\0') {
+        struct str whole = {word, (int32_t)strcspn(word, "=")};
+
+        if (find_flag(p, arena_printf(p->arena, "-%.*s", STR_ARG(whole))) != NULL)
+            return refuse_flag(p, whole);
+    }
+    if (f == NULL && !is_operand)
+        return refuse_flag(p, name);
+    if (f != NULL && f->value == NULL) {
+        if (value != NULL)
+            errmsg_set(p->why, "%.*s takes no value", STR_ARG(name));
+        return value == NULL && store_flag(p, f, "");
+    }
+    if (value == NULL) {
+        if (*i + 1 == argc || (argv[*i + 1][0] == '-' && argv[*i + 1][1] == '-' &&
+                               find_flag(p, str_from(argv[*i + 1])) != NULL)) {
+            errmsg_set(p->why, "%.*s needs a value", STR_ARG(name));
+            return false;
+        }
+        value = argv[++*i];
+    }
+    if (f != NULL)
+        return store_flag(p, f, value);
+    p->out->operands[p->out->operand_count++] = value;
+    return true;
+}
+
+static bool check_whole(const struct parser *p)
+{
+    const struct admin_options *o = p->out;
+
+    if (o->action == NULL)
+        return refuse_action(p, NULL);
+    if (o->operand_count < o->action->operands_min)
+        errmsg_set(p->why, "an argument is missing; expected %s", o->action->operands);
+    else if (o->action->operands_max >= 0 && o->operand_count > o->action->operands_max)
+        errmsg_set(p->why, "\"%.100s\" is one argument too many; expected %s",
+                   o->operands[o->action->operands_max],
+                   o->action->operands != NULL ? o->action->operands : "only options");
+    else if (admin_options_value(o, "--yes") != NULL && admin_options_value(o, "--dry-run") != NULL)
+        errmsg_set(p->why, "--yes and --dry-run exclude each other");
+    else
+        return true;
+    return false;
+}
+
+bool admin_options_parse(const struct admin_command *command, int argc, char **argv,
+                         struct arena *arena, struct admin_options *out, struct errmsg *why)
+{
+    struct parser p = {command, out, arena, why, {NULL, NULL, admin_common_flags}};
+    bool flags_ended = false;
+
+    *out = (struct admin_options){
+        .operands = arena_array(arena, (size_t)argc + 1, sizeof *out->operands),
+        .given = arena_array(arena, (size_t)argc + 1, sizeof *out->given)};
+    CHECK(out->operands != NULL && out->given != NULL);
+    if (command->actions[0].name == NULL)
+        choose_action(&p, &command->actions[0]);
+    for (int i = 0; i < argc; i++) {
+        const char *word = argv[i];
+
+        if (flags_ended || word[0] != '-' || word[1] == '\0') {
+            if (out->action != NULL)
+                out->operands[out->operand_count++] = word;
+            else if (strcmp(word, "help") == 0)
+                out->wants_help = true;
+            else if (!take_action(&p, word))
+                return false;
+        } else if (strcmp(word, "--") == 0) {
+            flags_ended = true;
+        } else if (strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0) {
+            out->wants_help = true;
+        } else if (!take_flag(&p, argc, argv, &i)) {
+            return out->wants_help;
+        }
+    }
+    return out->wants_help || check_whole(&p);
+}
+
+const char *admin_options_next(const struct admin_options *o, const char *name, int *at)
+{
+    while (*at < o->given_count) {
+        const struct admin_option *option = &o->given[(*at)++];
+
+        if (strcmp(option->flag->name, name) == 0)
+            return option->value;
+    }
+    return NULL;
+}
+
+const char *admin_options_value(const struct admin_options *o, const char *name)
+{
+    int at = 0;
+
+    return admin_options_next(o, name, &at);
+}

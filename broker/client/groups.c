@@ -1,0 +1,192 @@
+#include "broker/client/groups.h"
+
+#include <stdlib.h>
+
+#include "broker/text/units.h"
+#include "broker/client/member.h"
+
+static int by_group_id(const void *left, const void *right)
+{
+    const struct list_groups_response_listed_group *const *x = left, *const *y = right;
+
+    return str_cmp((*x)->group_id, (*y)->group_id);
+}
+
+bool groups_list(struct admin *a, struct group_listing *out)
+{
+    const struct metadata_response *m = admin_metadata(a, NULL, 0);
+    const struct list_groups_request q = {0};
+    size_t total = 0;
+    bool is_whole = true;
+
+    *out = (struct group_listing){0};
+    if (m == NULL)
+        return false;
+
+    const struct list_groups_response **lists = admin_alloc(a, (size_t)m->brokers.n, sizeof *lists);
+
+    for (int32_t b = 0; b < m->brokers.n; b++) {
+        lists[b] = admin_call(a, TO_NODE(m->brokers.v[b].node_id), API_LIST_GROUPS, &q,
+                              "list the groups of node %d", m->brokers.v[b].node_id);
+        is_whole &= lists[b] != NULL;
+        total += lists[b] != NULL ? (size_t)lists[b]->groups.n : 0;
+    }
+    out->v = admin_alloc(a, total, sizeof *out->v);
+    total = 0;
+    for (int32_t b = 0; b < m->brokers.n; b++)
+        for (int32_t i = 0; lists[b] != NULL && i < lists[b]->groups.n; i++)
+            out->v[total++] = &lists[b]->groups.v[i];
+    qsort(out->v, total, sizeof *out->v, by_group_id);
+    for (size_t i = 0; i < total; i++) /* two brokers list a group while it moves */
+        if (out->n == 0 || by_group_id(&out->v[out->n - 1], &out->v[i]) != 0)
+            out->v[out->n++] = out->v[i];
+    return is_whole;
+}
+
+/* Returns false if the response has an error other than that the group is not of this type. */
+static bool is_usable(struct admin *a, const struct group_view *g, int16_t api_key,
+                      const void *response)
+{
+    struct str message;
+
+    if (response == NULL)
+        return false;
+
+    int16_t error_code = admin_first_error(api_key, response, &message);
+
+    if (error_code == 0 || error_code == ERR_GROUP_ID_NOT_FOUND ||
+        error_code == ERR_UNSUPPORTED_VERSION)
+        return true;
+    admin_refused(a, error_code, message, "describe group %.*s", STR_ARG(g->id));
+    return false;
+}
+
+static bool describe_classic(struct admin *a, struct group_view *g)
+{
+    const struct describe_groups_request q = {.groups = {&g->id, 1}};
+    const struct describe_groups_response *r =
+        admin_ask(a, TO_GROUP(g->id), API_DESCRIBE_GROUPS, &q);
+
+    if (!is_usable(a, g, API_DESCRIBE_GROUPS, r))
+        return false;
+
+    const struct describe_groups_response_described_group *found = r->groups.v;
+
+    if (r->groups.n != 1 || found->error_code != 0 || str_eq_lit(found->group_state, "Dead"))
+        return true;
+    g->exists = true;
+    g->type = STR_LIT("classic");
+    g->state = found->group_state;
+    g->assignor = found->protocol_data;
+    g->member_count = found->members.n;
+    g->members = admin_alloc(a, (size_t)g->member_count, sizeof *g->members);
+    for (int32_t i = 0; i < g->member_count; i++) {
+        const struct describe_groups_response_described_group_member *m = &found->members.v[i];
+
+        g->members[i] = (struct group_member){m->member_id, m->group_instance_id, m->client_id,
+                                              .host = m->client_host};
+        if (str_eq_lit(found->protocol_type, "consumer"))
+            member_read_assignment(a, m->member_assignment, &g->members[i].assigned);
+    }
+    return true;
+}
+
+/* KIP-848. */
+static bool describe_consumer(struct admin *a, struct group_view *g)
+{
+    const struct consumer_group_describe_request q = {.group_ids = {&g->id, 1}};
+    const struct consumer_group_describe_response *r =
+        admin_ask(a, TO_GROUP(g->id), API_CONSUMER_GROUP_DESCRIBE, &q);
+
+    if (!is_usable(a, g, API_CONSUMER_GROUP_DESCRIBE, r))
+        return false;
+
+    const struct consumer_group_describe_response_described_group *found = r->groups.v;
+
+    if (r->groups.n != 1 || found->error_code != 0)
+        return true;
+    g->exists = true;
+    g->type = STR_LIT("consumer");
+    g->state = found->group_state;
+    g->assignor = found->assignor_name;
+    g->member_count = found->members.n;
+    g->members = admin_alloc(a, (size_t)g->member_count, sizeof *g->members);
+    for (int32_t i = 0; i < g->member_count; i++) {
+        const struct consumer_group_describe_response_member *m = &found->members.v[i];
+
+        g->members[i] = (struct group_member){m->member_id, m->instance_id, m->client_id,
+                                              .host = m->client_host};
+        for (int32_t t = 0; t < m->assignment.topic_partitions.n; t++) {
+            const struct consumer_group_describe_response_topic_partitions *topic =
+                &m->assignment.topic_partitions.v[t];
+
+            for (int32_t p = 0; p < topic->partitions.n; p++)
+                (void)partitions_add(a, &g->members[i].assigned, topic->topic_name,
+                                     topic->partitions.v[p]);
+        }
+        partitions_sort(&g->members[i].assigned);
+    }
+    return true;
+}
+
+bool groups_describe(struct admin *a, struct str id, struct group_view *out)
+{
+    *out = (struct group_view){.id = id};
+    if (!describe_classic(a, out) ||
+        (!out->exists && admin_supports(a, API_CONSUMER_GROUP_DESCRIBE) &&
+         !describe_consumer(a, out)))
+        return false;
+    return !out->exists || partitions_fetch_committed(a, id, &out->committed);
+}
+
+const char *groups_hint(struct admin *a, struct str id)
+{
+    struct admin_nearest nearest = {.typed = id};
+    struct group_listing all;
+    bool is_whole = groups_list(a, &all);
+
+    (void)is_whole; /* a part of the list may have the nearest group too */
+    for (int32_t i = 0; i < all.n; i++) {
+        if (str_eq(all.v[i]->group_id, id))
+            return admin_printf(a, " as a consumer group; its type is %.*s",
+                                STR_ARG(all.v[i]->group_type))
+                .ptr;
+        admin_nearest_offer(&nearest, all.v[i]->group_id);
+    }
+    return nearest.found ? admin_printf(a, "%s", admin_nearest_hint(&nearest)).ptr
+                         : "; `fluxmq group list` shows the groups";
+}
+
+bool groups_describe_existing(struct admin *a, struct str id, struct group_view *out)
+{
+    if (!groups_describe(a, id, out))
+        return false;
+    if (!out->exists)
+        admin_fail(a, EXIT_FINDING, "group %.*s does not exist%s", MIN(id.len, 200), id.ptr,
+                   groups_hint(a, id));
+    return out->exists;
+}
+
+bool groups_check_empty(struct admin *a, const struct group_view *g)
+{
+    if (g->member_count > 0)
+        admin_fail(a, EXIT_FINDING,
+                   "group %.*s has %d member%s, such as client %.*s at %.*s; stop them first",
+                   STR_ARG(g->id), g->member_count, admin_plural(g->member_count),
+                   STR_ARG(g->members[0].client_id), STR_ARG(g->members[0].host));
+    return g->member_count == 0;
+}
+
+bool groups_read_topics(struct admin *a, struct partition_list *out)
+{
+    const char *text;
+
+    for (int at = 0; (text = admin_options_next(&a->options, "--topic", &at)) != NULL;) {
+        struct str numbers = str_from(text), topic;
+
+        if (admin_split(&numbers, ':', &topic) && !partitions_add_topic(a, out, topic, numbers))
+            return false;
+    }
+    partitions_sort(out);
+    return true;
+}

@@ -1,0 +1,500 @@
+#include "broker/client/router.h"
+
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include "broker/cli/terminal.h"
+#include "broker/text/units.h"
+
+/* A wrong address must show quickly. A long --timeout allows a quarter of itself, so that a node
+ * that hangs leaves time to try the others. */
+#define OPEN_MS      4000
+#define PAUSE_MS_MIN 20
+#define PAUSE_MS_MAX 500
+/* A request carries `a->timeout_ms` for the node, which needs a moment more to respond. */
+#define RESPONSE_GRACE_MS 2000
+#define NODES_MAX         4096
+#define DEFAULT_PORT      9092
+
+struct node {
+    int32_t id; /* -1: a bootstrap address that no broker is known to advertise */
+    struct cli_address address;
+    struct cli_client *connection; /* NULL: not connected */
+};
+
+struct admin_client {
+    struct node nodes[NODES_MAX];
+    int count;
+    int current; /* the node that TO_ANY_NODE tries first */
+    bool was_resent, topic_was_unknown;
+    /* The last coordinator that was found. */
+    struct admin_route coordinated; /* owns its name */
+    struct node *coordinator;
+};
+
+enum outcome { OUTCOME_DONE, OUTCOME_RETRY, OUTCOME_FAILED };
+
+struct admin_retry admin_retry_begin(const struct admin *a)
+{
+    return (struct admin_retry){.deadline_ms = admin_now_ms() + a->timeout_ms};
+}
+
+bool admin_retry(struct admin_retry *r)
+{
+    int64_t left_ms = r->deadline_ms - admin_now_ms();
+
+    if (left_ms <= 0)
+        return false;
+    r->pause_ms = MIN(MAX(r->pause_ms * 2, (int64_t)PAUSE_MS_MIN), (int64_t)PAUSE_MS_MAX);
+    admin_sleep_ms(MIN(r->pause_ms, left_ms));
+    return true;
+}
+
+/* ---- nodes and connections ---- */
+
+static void close_node(struct node *n)
+{
+    cli_client_close(n->connection);
+    n->connection = NULL;
+}
+
+static struct node *find_node(struct admin_client *c, int32_t id)
+{
+    for (int i = 0; i < c->count && id >= 0; i++)
+        if (c->nodes[i].id == id)
+            return &c->nodes[i];
+    return NULL;
+}
+
+static bool same_address(const struct cli_address *x, const struct cli_address *y)
+{
+    return x->port == y->port && strcmp(x->host, y->host) == 0;
+}
+
+/* Returns NULL if there are too many nodes. */
+static struct node *learn_node(struct admin_client *c, int32_t id, struct str host, int32_t port)
+{
+    struct cli_address address = {.port = port};
+    struct node *n = find_node(c, id);
+
+    (void)snprintf(address.host, sizeof address.host, "%.*s", STR_ARG(host));
+    for (int i = 0; i < c->count && n == NULL; i++)
+        if (c->nodes[i].id < 0 && same_address(&c->nodes[i].address, &address))
+            n = &c->nodes[i];
+    if (n == NULL && c->count == NODES_MAX)
+        return NULL;
+    if (n == NULL)
+        n = &c->nodes[c->count++];
+    if (!same_address(&n->address, &address))
+        close_node(n);
+    n->id = id;
+    n->address = address;
+    return n;
+}
+
+static void limit_versions(struct cli_client *connection)
+{
+    cli_client_limit(connection, API_PRODUCE, 11);
+    cli_client_limit(connection, API_FETCH, 12);
+    cli_client_limit(connection, API_OFFSET_COMMIT, 9);
+    cli_client_limit(connection, API_OFFSET_FETCH, 7);
+    cli_client_limit(connection, API_FIND_COORDINATOR, 3);
+    cli_client_limit(connection, API_DELETE_TOPICS, 5);
+}
+
+static int open_ms(const struct admin *a)
+{
+    int timeout_ms = (int)a->timeout_ms;
+
+    return admin_has(a, "--timeout") ? MIN(timeout_ms, MAX(timeout_ms / 4, OPEN_MS)) : OPEN_MS;
+}
+
+static bool open_node(struct admin *a, struct node *n)
+{
+    struct cli_opening o = {.address = n->address};
+
+    if (n->connection != NULL)
+        return true;
+    cli_clients_open_within(&a->security, &o, 1, 0, open_ms(a));
+    n->connection = o.client;
+    if (o.client != NULL)
+        limit_versions(o.client);
+    else if (n->id < 0)
+        admin_fail(a, EXIT_UNREACHABLE, "cannot reach %s:%d: %s", o.address.host, o.address.port,
+                   o.why.text);
+    else
+        admin_fail(a, EXIT_UNREACHABLE, "cannot reach node %d at its advertised address %s:%d: %s",
+                   n->id, o.address.host, o.address.port, o.why.text);
+    return o.client != NULL;
+}
+
+/* The hint comes from the spelling alone. No other address is tried. */
+static void explain_bootstrap(struct admin *a, const struct cli_opening *o)
+{
+    struct admin_nearest host = {.typed = str_from(o->address.host)};
+    struct admin_nearest port = {.typed = admin_printf(a, "%d", o->address.port)};
+    const char *hint = "";
+
+    admin_nearest_offer(&host, STR_LIT("localhost"));
+    admin_nearest_offer(&port, STR_LIT("9092"));
+    if (host.found && host.distance > 0)
+        hint = admin_printf(a, "; did you mean localhost:%d?", o->address.port).ptr;
+    else if (o->address.port == 9644)
+        hint = "; 9644 is the default HTTP port, and clients use 9092 by default";
+    else if (strstr(o->why.text, "does not serve") != NULL ||
+             strstr(o->why.text, "was closed") != NULL)
+        hint = "; also check that this is a client listener, and not a controller or HTTP port";
+    else if (strstr(o->why.text, "refused") == NULL)
+        hint = "";
+    else if (port.found && port.distance > 0)
+        hint = admin_printf(a, "; did you mean %s:%d?", o->address.host, DEFAULT_PORT).ptr;
+    else
+        hint = "; check that a node runs there, or name its client listener with --bootstrap";
+    admin_fail(a, EXIT_UNREACHABLE, "cannot connect to %s:%d%s: %s%s", o->address.host,
+               o->address.port, a->bootstrap.n > 1 ? " or the other addresses" : "", o->why.text,
+               hint);
+}
+
+/* It tries one address after the other, so that a healthy cluster costs one login. */
+static bool bootstrap(struct admin *a)
+{
+    struct cli_opening first = {0};
+
+    for (int i = 0; i < a->bootstrap.n; i++) {
+        struct cli_opening o = {.address = a->bootstrap.v[i]};
+
+        cli_clients_open_within(&a->security, &o, 1, 0, open_ms(a));
+        if (i == 0)
+            first = o;
+        if (o.client == NULL)
+            continue;
+        limit_versions(o.client);
+        a->client = xcalloc(1, sizeof *a->client);
+        for (int k = 0; k < a->bootstrap.n; k++)
+            a->client->nodes[k] = (struct node){-1, a->bootstrap.v[k], k == i ? o.client : NULL};
+        a->client->count = a->bootstrap.n;
+        a->client->current = i;
+        return true;
+    }
+    explain_bootstrap(a, &first);
+    return false;
+}
+
+void admin_disconnect(struct admin *a)
+{
+    if (a->client == NULL)
+        return;
+    for (int i = 0; i < a->client->count; i++)
+        close_node(&a->client->nodes[i]);
+    free((void *)(uintptr_t)a->client->coordinated.name.ptr);
+    free(a->client);
+    a->client = NULL;
+}
+
+/* ---- routing ---- */
+
+static enum outcome route_to_any(struct admin *a, struct node **out)
+{
+    struct admin_client *c = a->client;
+
+    for (int tried = 0; tried < c->count; tried++, c->current = (c->current + 1) % c->count) {
+        *out = &c->nodes[c->current];
+        if (open_node(a, *out))
+            return OUTCOME_DONE;
+    }
+    return OUTCOME_RETRY;
+}
+
+static enum outcome route_to_node(struct admin *a, int32_t id, struct node **out)
+{
+    *out = find_node(a->client, id);
+    if (*out == NULL && admin_metadata(a, NULL, 0) == NULL)
+        return OUTCOME_FAILED;
+    *out = find_node(a->client, id);
+    if (*out == NULL)
+        admin_fail(a, EXIT_FINDING, "the cluster has no live broker %d", id);
+    return *out != NULL && open_node(a, *out) ? OUTCOME_DONE : OUTCOME_FAILED;
+}
+
+static enum outcome route_to_coordinator(struct admin *a, struct admin_route to, struct node **out)
+{
+    struct admin_client *c = a->client;
+
+    if (c->coordinator == NULL || c->coordinated.kind != to.kind ||
+        !str_eq(c->coordinated.name, to.name)) {
+        struct find_coordinator_request q = {.key = to.name,
+                                             .key_type = (int8_t)(to.kind == ROUTE_TRANSACTION)};
+        const struct find_coordinator_response *r =
+            admin_call(a, TO_ANY_NODE, API_FIND_COORDINATOR, &q, "use %s %.*s",
+                       to.kind == ROUTE_GROUP ? "group" : "transactional id", STR_ARG(to.name));
+
+        if (r == NULL)
+            return OUTCOME_FAILED;
+
+        char *name = xmalloc((size_t)to.name.len + 1);
+
+        free((void *)(uintptr_t)c->coordinated.name.ptr);
+        c->coordinated = (struct admin_route){.kind = to.kind, .name = str_put(&name, to.name)};
+        c->coordinator = learn_node(c, r->node_id, r->host, r->port);
+    }
+    *out = c->coordinator;
+    return *out != NULL && open_node(a, *out) ? OUTCOME_DONE : OUTCOME_RETRY;
+}
+
+static enum outcome route_to_leader(struct admin *a, struct admin_route to, struct node **out)
+{
+    const struct metadata_response_metadata_response_topic *t = admin_topic(a, to.name);
+
+    if (t == NULL)
+        return OUTCOME_FAILED;
+    if (to.number < 0 || to.number >= t->partitions.n) {
+        admin_fail(a, EXIT_FINDING, "topic %.*s has no partition %d; its partitions are 0 to %d",
+                   STR_ARG(to.name), to.number, t->partitions.n - 1);
+        return OUTCOME_FAILED;
+    }
+    *out = find_node(a->client, t->partitions.v[to.number].leader_id);
+    if (*out == NULL)
+        admin_refused(a, ERR_LEADER_NOT_AVAILABLE, STR_NULL, "use partition %.*s-%d",
+                      STR_ARG(to.name), to.number);
+    return *out != NULL && open_node(a, *out) ? OUTCOME_DONE : OUTCOME_RETRY;
+}
+
+static enum outcome route(struct admin *a, struct admin_route to, struct node **out)
+{
+    switch (to.kind) {
+    case ROUTE_ANY:
+        return route_to_any(a, out);
+    case ROUTE_NODE:
+        return route_to_node(a, to.number, out);
+    case ROUTE_LEADER:
+        return route_to_leader(a, to, out);
+    default:
+        return route_to_coordinator(a, to, out);
+    }
+}
+
+/* ---- requests ---- */
+
+static bool is_worth_retrying(struct admin_route to, int16_t error_code)
+{
+    return error_code == ERR_NOT_CONTROLLER || error_code == ERR_COORDINATOR_LOAD_IN_PROGRESS ||
+           (to.kind != ROUTE_NODE &&
+            (error_code == ERR_NOT_COORDINATOR || error_code == ERR_COORDINATOR_NOT_AVAILABLE ||
+             error_code == ERR_REQUEST_TIMED_OUT)) ||
+           (to.kind == ROUTE_LEADER && admin_is_leader_error(error_code));
+}
+
+static enum outcome send_once(struct admin *a, struct node *n, int16_t api_key, const void *request,
+                              void **response)
+{
+    struct errmsg why;
+
+    if (!cli_client_has(n->connection, api_key)) {
+        admin_fail(a, EXIT_FINDING,
+                   "%s:%d does not serve %s; check that it is a broker's client listener",
+                   n->address.host, n->address.port, api_find(api_key)->name);
+        return OUTCOME_FAILED;
+    }
+    cli_client_set_timeout(
+        n->connection,
+        (int)(a->response_ms > 0 ? a->response_ms : a->timeout_ms + RESPONSE_GRACE_MS));
+    *response = cli_client_ask(n->connection, api_key, request, a->arena, &why);
+    if (*response != NULL)
+        return OUTCOME_DONE;
+    close_node(n);
+    if (strstr(why.text, "cannot be encoded") != NULL) {
+        admin_fail(a, EXIT_FINDING, "%s; a name is too long, or the node is too old", why.text);
+        return OUTCOME_FAILED;
+    }
+    admin_fail(a, EXIT_UNREACHABLE, "%s:%d did not respond to %s: %s", n->address.host,
+               n->address.port, api_find(api_key)->name, why.text);
+    return OUTCOME_RETRY;
+}
+
+void *admin_ask(struct admin *a, struct admin_route to, int16_t api_key, const void *request)
+{
+    struct admin_retry retry = admin_retry_begin(a);
+    void *response = NULL;
+    int broken = 0;
+
+    if (a->client == NULL && !bootstrap(a))
+        return NULL;
+    do {
+        struct admin_client *c = a->client;
+        struct node *n = NULL;
+        struct str message;
+        enum outcome outcome = route(a, to, &n);
+
+        response = NULL;
+        if (outcome == OUTCOME_DONE) {
+            outcome = send_once(a, n, api_key, request, &response);
+            broken += outcome == OUTCOME_RETRY;
+        }
+        c->was_resent = broken > 0;
+        /* An idle connection may have been closed, so a named node gets a second try. A listener
+         * that asks for SASL closes every connection of a client without a login. */
+        if (outcome == OUTCOME_FAILED ||
+            (response == NULL && broken >= 2 &&
+             (to.kind == ROUTE_NODE || strstr(a->why.text, "asks for SASL") != NULL)))
+            return NULL;
+        if (response != NULL) {
+            int16_t error_code = admin_first_error(api_key, response, &message);
+
+            if (!is_worth_retrying(to, error_code))
+                break;
+            broken += error_code == ERR_REQUEST_TIMED_OUT;
+        }
+        c->coordinator = NULL;
+        if (to.kind == ROUTE_ANY)
+            c->current = (c->current + 1) % c->count;
+    } while (admin_retry(&retry));
+    return response;
+}
+
+void *admin_call(struct admin *a, struct admin_route to, int16_t api_key, const void *request,
+                 const char *deed_fmt, ...)
+{
+    void *response = admin_ask(a, to, api_key, request);
+    struct str message;
+    char deed[300];
+    va_list arguments;
+
+    if (response == NULL)
+        return NULL;
+
+    int16_t error_code = admin_first_error(api_key, response, &message);
+
+    if (error_code == 0)
+        return response;
+    va_start(arguments, deed_fmt);
+    (void)vsnprintf(deed, sizeof deed, deed_fmt, arguments);
+    va_end(arguments);
+    admin_refused(a, error_code, message, "%s", deed);
+    return NULL;
+}
+
+bool admin_was_resent(const struct admin *a)
+{
+    return a->client != NULL && a->client->was_resent;
+}
+
+bool admin_supports(const struct admin *a, int16_t api_key)
+{
+    for (int i = 0; a->client != NULL && i < a->client->count; i++)
+        if (a->client->nodes[i].connection != NULL)
+            return cli_client_has(a->client->nodes[i].connection, api_key);
+    return false;
+}
+
+/* ---- metadata ---- */
+
+static int by_node_id(const void *left, const void *right)
+{
+    const struct metadata_response_metadata_response_broker *x = left, *y = right;
+
+    return (x->node_id > y->node_id) - (x->node_id < y->node_id);
+}
+
+static int by_name(const void *left, const void *right)
+{
+    const struct metadata_response_metadata_response_topic *x = left, *y = right;
+
+    return str_cmp(x->name, y->name);
+}
+
+static int by_index(const void *left, const void *right)
+{
+    const struct metadata_response_metadata_response_partition *x = left, *y = right;
+
+    return (x->partition_index > y->partition_index) - (x->partition_index < y->partition_index);
+}
+
+#define SORT(array, compare)                                                                       \
+    ((array).n > 1 ? qsort((array).v, (size_t)(array).n, sizeof *(array).v, compare) : (void)0)
+
+struct metadata_response *admin_metadata(struct admin *a, const struct str *topics, int32_t count)
+{
+    struct metadata_request q = {.allow_auto_topic_creation = false};
+
+    (void)ADMIN_ARRAY(a, q.topics, count, metadata_request_metadata_request_topic);
+    for (int32_t i = 0; i < count; i++)
+        q.topics.v[i].name = topics[i];
+    q.topics.n = count;
+
+    struct metadata_response *r = admin_ask(a, TO_ANY_NODE, API_METADATA, &q);
+
+    if (r == NULL)
+        return NULL;
+    SORT(r->brokers, by_node_id);
+    SORT(r->topics, by_name);
+    for (int32_t i = 0; i < r->topics.n; i++)
+        SORT(r->topics.v[i].partitions, by_index);
+    for (int32_t i = 0; i < r->brokers.n; i++)
+        (void)learn_node(a->client, r->brokers.v[i].node_id, r->brokers.v[i].host,
+                         r->brokers.v[i].port);
+    return r;
+}
+
+/* A topic that was created a moment ago may not have reached the node that was asked. Any other
+ * broker that knows the topic is believed. */
+static struct metadata_response *ask_other_brokers(struct admin *a, struct str name,
+                                                   struct metadata_response *first)
+{
+    struct admin_client *c = a->client;
+    int asked = c->current;
+
+    for (int32_t i = 0, others = 0; i < first->brokers.n && others < 2; i++) {
+        struct node *n = find_node(c, first->brokers.v[i].node_id);
+
+        if (n == NULL || n == &c->nodes[asked])
+            continue;
+        others++;
+        if (!open_node(a, n))
+            continue;
+        c->current = (int)(n - c->nodes);
+
+        struct metadata_response *r = admin_metadata(a, &name, 1);
+
+        if (r != NULL && r->topics.n == 1 && r->topics.v[0].error_code == 0)
+            return r;
+    }
+    c->current = asked;
+    return first;
+}
+
+struct metadata_response_metadata_response_topic *admin_topic(struct admin *a, struct str name)
+{
+    struct admin_nearest nearest = {.typed = name};
+    struct metadata_response *r = admin_metadata(a, &name, 1);
+
+    if (a->client != NULL)
+        a->client->topic_was_unknown = false;
+    if (r == NULL || a->client == NULL)
+        return NULL;
+    if (r->topics.n == 1 && r->topics.v[0].error_code == ERR_UNKNOWN_TOPIC_OR_PARTITION)
+        r = ask_other_brokers(a, name, r);
+
+    int error_code = r->topics.n == 1 ? r->topics.v[0].error_code : ERR_UNKNOWN_SERVER_ERROR;
+
+    if (error_code == 0 && r->topics.v[0].partitions.n > 0)
+        return &r->topics.v[0];
+    if (error_code != ERR_UNKNOWN_TOPIC_OR_PARTITION && error_code != ERR_INVALID_TOPIC_EXCEPTION) {
+        admin_refused(a, (int16_t)(error_code != 0 ? error_code : ERR_LEADER_NOT_AVAILABLE),
+                      STR_NULL, "describe topic %.*s", STR_ARG(name));
+        return NULL;
+    }
+    a->client->topic_was_unknown = true;
+    r = admin_metadata(a, NULL, -1);
+    for (int32_t i = 0; r != NULL && i < r->topics.n; i++)
+        admin_nearest_offer(&nearest, r->topics.v[i].name);
+    admin_fail(a, EXIT_FINDING, "topic %.*s does not exist%s", MIN(name.len, 250), name.ptr,
+               nearest.found ? admin_nearest_hint(&nearest)
+                             : "; `fluxmq topic list` shows the topics, and `fluxmq topic create` "
+                               "adds one");
+    return NULL;
+}
+
+bool admin_topic_was_unknown(const struct admin *a)
+{
+    return a->client != NULL && a->client->topic_was_unknown;
+}

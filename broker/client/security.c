@@ -1,0 +1,189 @@
+#include "broker/client/security.h"
+
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "broker/config/config_keys.h"
+#include "broker/os/cli_machine.h"
+#include "broker/security/sasl_client.h"
+#include "broker/tls/tls_context.h"
+#include "broker/tls/tls_http.h"
+
+/* Far more than a properties file and a JAAS file can need. */
+#define ARENA_BYTES_MAX ((size_t)64 << 20)
+#define TOKEN_RETRY_MS  1000 /* after a fetch has failed */
+
+struct str cli_security_value(const struct cli_security *s, const char *key)
+{
+    for (size_t i = s->properties.count; i > 0; i--)
+        if (strcmp(s->properties.items[i - 1].key, key) == 0)
+            return config_trim(str_from(s->properties.items[i - 1].value));
+    return STR_NULL;
+}
+
+/* A client's defaults are those of a broker. ssl.ca.location is librdkafka's trust store. */
+static struct str tls_value(void *ctx, const char *key)
+{
+    struct str value = cli_security_value(ctx, key);
+
+    if (str_is_null(value) && strcmp(key, "ssl.truststore.location") == 0)
+        value = cli_security_value(ctx, "ssl.ca.location");
+    return str_is_null(value) ? str_from(config_key_find(str_from(key))->default_value) : value;
+}
+
+static enum err load_tls(struct cli_security *s, struct errmsg *why)
+{
+    struct tls_settings settings;
+
+    tls_settings_init(&settings, tls_value, s);
+
+    enum err e = tls_settings_read_files(&settings, why);
+
+    if (e == ERR_NONE)
+        e = tls_context_new(&settings, &s->tls, why);
+    tls_settings_deinit(&settings);
+    (void)signal(SIGPIPE, SIG_IGN); /* OpenSSL writes to the socket without MSG_NOSIGNAL */
+    return e;
+}
+
+/* A client has no keys of single mechanisms. sasl.mechanisms is librdkafka's name. */
+static const char *sasl_value(const struct sasl_source *source, const char *mechanism,
+                              const char *key)
+{
+    struct str value = cli_security_value(source->ctx, key);
+
+    (void)mechanism;
+    if (str_is_null(value) && strcmp(key, "sasl.mechanism") == 0)
+        value = cli_security_value(source->ctx, "sasl.mechanisms");
+    return str_is_null(value) ? NULL : arena_printf(source->arena, "%.*s", STR_ARG(value)).ptr;
+}
+
+static const char *sasl_place(const struct sasl_source *source, const char *mechanism,
+                              const char *key, char out[512])
+{
+    (void)source;
+    (void)mechanism;
+    (void)snprintf(out, 512, "%s", key);
+    return out;
+}
+
+static int64_t unix_ms(void)
+{
+    struct timespec t;
+
+    (void)clock_gettime(CLOCK_REALTIME, &t);
+    return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
+}
+
+static bool fetch_token(const struct cli_security *s)
+{
+    struct cli_token *t = s->token;
+    char *text = NULL;
+    enum err e = oauth_fetch_token(tls_http_call, &s->login, NULL, &text, &t->failure);
+    int64_t now_ms = unix_ms();
+
+    t->renew_unix_ms = now_ms + TOKEN_RETRY_MS;
+    if (e != ERR_NONE)
+        return false;
+    free(t->text);
+    *t = (struct cli_token){
+        .text = text, .renew_unix_ms = now_ms + oauth_token_renewal_ms(&s->login, text, now_ms)};
+    return true;
+}
+
+const char *cli_security_token(const struct cli_security *s)
+{
+    if (s->token == NULL)
+        return NULL;
+    if (unix_ms() >= s->token->renew_unix_ms)
+        (void)fetch_token(s);
+    return s->token->text;
+}
+
+void cli_security_login_failed(const struct cli_security *s, struct errmsg *why)
+{
+    struct errmsg cause = *why;
+
+    if (s->token == NULL || s->token->renew_unix_ms == INT64_MAX)
+        return;
+    if (s->token->failure.text[0] == '\0')
+        s->token->renew_unix_ms = 0;
+    else
+        errmsg_set(why, "%.150s; a new token cannot be fetched: %.300s", cause.text,
+                   s->token->failure.text);
+}
+
+static enum err load_sasl(struct cli_security *s, struct errmsg *why)
+{
+    const struct sasl_source source = {.value = sasl_value,
+                                       .where = sasl_place,
+                                       .ctx = s,
+                                       .variables = (const char *const *)environ,
+                                       .files = &cli_config_files,
+                                       .arena = &s->arena};
+
+    arena_init(&s->arena, ARENA_BYTES_MAX);
+    if (sasl_read_login(&source, "sasl.mechanism", &s->login, why) != ERR_NONE)
+        return ERR_CONFIG;
+    s->key_cache = arena_alloc(&s->arena, sizeof *s->key_cache);
+    if (s->login.mechanism != SASL_OAUTHBEARER)
+        return ERR_NONE;
+    (void)signal(SIGPIPE, SIG_IGN); /* libevent writes to the socket without MSG_NOSIGNAL */
+    s->token = arena_alloc(&s->arena, sizeof *s->token);
+    CHECK(s->token != NULL);
+    if (fetch_token(s))
+        return ERR_NONE;
+    *why = s->token->failure;
+    return ERR_IO;
+}
+
+static enum err resolve(struct cli_security *s, struct errmsg *why)
+{
+    struct str name = cli_security_value(s, "security.protocol");
+    int protocol = str_is_null(name) ? SECURITY_PLAINTEXT : security_protocol_find(name);
+
+    if (protocol < 0) {
+        errmsg_set(why, "security.protocol: expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL");
+        return ERR_CONFIG;
+    }
+    if (security_protocol_has_sasl(protocol) && load_sasl(s, why) != ERR_NONE)
+        return ERR_CONFIG;
+    s->protocol = (enum security_protocol)protocol;
+    return security_protocol_has_tls(protocol) ? load_tls(s, why) : ERR_NONE;
+}
+
+enum err cli_security_load(struct cli_security *s, const char *path, struct errmsg *why)
+{
+    struct properties properties;
+    struct errmsg reason;
+    char *bytes = NULL;
+    size_t size = 0;
+
+    cli_security_deinit(s);
+    if (cli_read_file(path, (size_t)PROPERTIES_FILE_BYTES_MAX, &bytes, &size, why) != ERR_NONE)
+        return ERR_CONFIG;
+
+    enum err e = properties_parse(bytes, size, &properties, &reason);
+
+    free(bytes);
+    if (e == ERR_NONE) {
+        s->properties = properties;
+        e = resolve(s, &reason);
+    }
+    if (e != ERR_NONE)
+        errmsg_set(why, "%.100s: %.400s", path, reason.text);
+    return e == ERR_NONE ? ERR_NONE : ERR_CONFIG;
+}
+
+void cli_security_deinit(struct cli_security *s)
+{
+    tls_context_unref(s->tls);
+    if (s->token != NULL)
+        free(s->token->text);
+    arena_deinit(&s->arena);
+    properties_deinit(&s->properties);
+    *s = (struct cli_security){0};
+}

@@ -1,0 +1,415 @@
+/* broker/commands/acl.c -- `fluxmq acl`: lists, creates, deletes and applies ACLs. */
+#include <stdlib.h>
+
+#include "broker/client/acls.h"
+#include "broker/commands/commands.h"
+#include "broker/cli/output.h"
+#include "broker/commands/lines.h"
+#include "broker/os/cli_machine.h"
+#include "broker/security/acl_file.h"
+
+/* The flags name a product of sets, and this bounds it. */
+#define COMBINATIONS_MAX 100000
+
+/* ---- ACLs and filters from the flags ---- */
+
+/* The flags describe each combination of a resource, a principal, a host and an operation. In a
+ * filter, a part that no flag names matches everything. */
+struct selection {
+    bool is_filter;
+    unsigned operations; /* ACL_BIT() of each --operation */
+    struct acl_list acls;
+};
+
+static bool read_operations(struct admin *a, struct selection *s)
+{
+    const char *text;
+
+    for (int at = 0; (text = admin_options_next(&a->options, "--operation", &at)) != NULL;) {
+        struct str rest = str_from(text), word;
+        enum acl_operation operation;
+
+        while (admin_split(&rest, ',', &word)) {
+            if (!acls_parse_operation(a, word, &operation))
+                return false;
+            s->operations |= ACL_BIT(operation);
+        }
+    }
+    return true;
+}
+
+/* What --producer and --consumer mean is as in kafka-acls.sh. */
+static unsigned operations_on(const struct admin *a, const struct selection *s,
+                              enum acl_resource resource)
+{
+    bool produces = admin_has(a, "--producer"), consumes = admin_has(a, "--consumer");
+    unsigned set = s->operations;
+
+    if (produces && (resource == ACL_TOPIC || resource == ACL_TRANSACTIONAL_ID))
+        set |= ACL_BIT(ACL_WRITE) | ACL_BIT(ACL_DESCRIBE);
+    if (produces && resource == ACL_TOPIC)
+        set |= ACL_BIT(ACL_CREATE);
+    if (consumes && resource == ACL_TOPIC)
+        set |= ACL_BIT(ACL_READ) | ACL_BIT(ACL_DESCRIBE);
+    if (consumes && resource == ACL_GROUP)
+        set |= ACL_BIT(ACL_READ);
+    return set == 0 && s->is_filter && !produces && !consumes ? ACL_BIT(ACL_OPERATION_ANY) : set;
+}
+
+static void add_operations(struct admin *a, struct selection *s, struct acl acl)
+{
+    unsigned set = operations_on(a, s, acl.resource);
+
+    for (acl.operation = ACL_OPERATION_ANY; acl.operation <= ACL_TWO_PHASE_COMMIT; acl.operation++)
+        if ((set & ACL_BIT(acl.operation)) != 0 && s->acls.n <= COMBINATIONS_MAX)
+            acls_add(a, &s->acls, &acl);
+}
+
+static void add_hosts(struct admin *a, struct selection *s, struct acl acl)
+{
+    const char *flag = acl.permission == ACL_DENY ? "--deny-host" : "--allow-host", *host;
+
+    acl.host = s->is_filter ? STR_NULL : ACL_WILDCARD;
+    if (!admin_has(a, flag))
+        add_operations(a, s, acl);
+    for (int at = 0; (host = admin_options_next(&a->options, flag, &at)) != NULL;) {
+        acl.host = str_from(host);
+        add_operations(a, s, acl);
+    }
+}
+
+static bool names_principal(const struct admin *a)
+{
+    return admin_has(a, "--allow-principal") || admin_has(a, "--deny-principal") ||
+           admin_has(a, "--principal");
+}
+
+static void add_principals(struct admin *a, struct selection *s, struct acl acl)
+{
+    static const char *const flags[] = {"--allow-principal", "--deny-principal", "--principal"};
+    const char *name;
+
+    for (size_t i = 0; i < ARRAY_COUNT(flags); i++) {
+        acl.permission = i == 1                   ? ACL_DENY
+                         : i == 2 && s->is_filter ? ACL_PERMISSION_ANY
+                                                  : ACL_ALLOW;
+        for (int at = 0; (name = admin_options_next(&a->options, flags[i], &at)) != NULL;) {
+            acl.principal =
+                strchr(name, ':') != NULL ? str_from(name) : admin_printf(a, "User:%s", name);
+            add_hosts(a, s, acl);
+        }
+    }
+    if (s->is_filter && !names_principal(a)) {
+        acl.principal = STR_NULL;
+        acl.permission = ACL_PERMISSION_ANY;
+        add_hosts(a, s, acl);
+    }
+}
+
+static enum acl_pattern pattern_of(const struct admin *a, enum acl_pattern otherwise)
+{
+    const char *word = admin_flag(a, "--resource-pattern-type");
+
+    if (word == NULL)
+        return otherwise;
+    return word[0] == 'l'   ? ACL_LITERAL
+           : word[0] == 'p' ? ACL_PREFIXED
+           : word[0] == 'm' ? ACL_PATTERN_MATCH
+                            : ACL_PATTERN_ANY;
+}
+
+static bool names_resource(const struct admin *a)
+{
+    return admin_has(a, "--topic") || admin_has(a, "--group") || admin_has(a, "--cluster") ||
+           admin_has(a, "--transactional-id");
+}
+
+static bool read_selection(struct admin *a, enum acl_pattern usual_pattern, struct selection *s)
+{
+    static const char *const flags[] = {[ACL_TOPIC] = "--topic",
+                                        [ACL_GROUP] = "--group",
+                                        [ACL_CLUSTER] = "--cluster",
+                                        [ACL_TRANSACTIONAL_ID] = "--transactional-id"};
+    const char *name;
+
+    if (!read_operations(a, s))
+        return false;
+    for (enum acl_resource r = ACL_TOPIC; r <= ACL_TRANSACTIONAL_ID; r++)
+        for (int at = 0; (name = admin_options_next(&a->options, flags[r], &at)) != NULL;)
+            add_principals(a, s,
+                           r == ACL_CLUSTER ? (struct acl){r, ACL_LITERAL, .name = ACL_CLUSTER_NAME}
+                                            : (struct acl){r, pattern_of(a, usual_pattern),
+                                                           .name = str_from(name)});
+    if (s->is_filter && !names_resource(a))
+        add_principals(
+            a, s, (struct acl){ACL_RESOURCE_ANY, pattern_of(a, ACL_PATTERN_ANY), .name = STR_NULL});
+    if (s->acls.n > COMBINATIONS_MAX)
+        admin_fail(a, EXIT_USAGE, "the options name more than %d ACLs", COMBINATIONS_MAX);
+    else if (admin_has(a, "--deny-host") && !admin_has(a, "--deny-principal"))
+        admin_fail(a, EXIT_USAGE, "--deny-host needs --deny-principal");
+    else if (admin_has(a, "--allow-host") && admin_has(a, "--deny-principal") &&
+             !admin_has(a, "--allow-principal") && !admin_has(a, "--principal"))
+        admin_fail(a, EXIT_USAGE, "--deny-principal takes its hosts from --deny-host");
+    else if ((admin_has(a, "--producer") || admin_has(a, "--consumer")) && !admin_has(a, "--topic"))
+        admin_fail(a, EXIT_USAGE, "--producer and --consumer need --topic");
+    return a->failure == EXIT_OK;
+}
+
+static bool find_selected(struct admin *a, enum acl_pattern usual_pattern, struct acl_list *out)
+{
+    struct selection s = {.is_filter = true};
+
+    if (!read_selection(a, usual_pattern, &s))
+        return false;
+    for (int32_t i = 0; i < s.acls.n; i++)
+        if (!acls_describe(a, &s.acls.v[i], out))
+            return false;
+    return true;
+}
+
+/* ---- the actions ---- */
+
+static int run_list(struct admin *a)
+{
+    struct acl_list found = {0};
+
+    if (!find_selected(a, ACL_PATTERN_MATCH, &found))
+        return a->failure;
+    a->result = json_pack("{si so}", "version", 1, "acls", acls_json(&found));
+    admin_print_table(a, json_object_get(a->result, "acls"), ACLS_COLUMNS);
+    return EXIT_OK;
+}
+
+static void print_difference(struct admin *a)
+{
+    static const char *const lists[][2] = {{"create", "+"}, {"delete", "-"}};
+    json_t *rows = json_array();
+
+    for (size_t l = 0; l < ARRAY_COUNT(lists); l++) {
+        const json_t *acls = json_object_get(a->result, lists[l][0]);
+
+        for (size_t i = 0; i < json_array_size(acls); i++)
+            json_object_update(admin_add_row(rows, "{ss}", "change", lists[l][1]),
+                               json_array_get(acls, i));
+    }
+    admin_print_table(a, rows, "=change " ACLS_COLUMNS);
+    json_decref(rows);
+}
+
+/* A grant can be taken back, so only a denial or a deletion must be confirmed. */
+static int carry_out(struct admin *a, const struct acl_list *created,
+                     const struct acl_list *deleted, bool always_confirms)
+{
+    bool takes_rights = deleted->n > 0;
+
+    for (int32_t i = 0; i < created->n; i++)
+        takes_rights |= created->v[i].permission == ACL_DENY;
+    a->result = json_pack("{so so sb}", "create", acls_json(created), "delete", acls_json(deleted),
+                          "applied", false);
+    if (created->n + deleted->n == 0) {
+        admin_say(a, "The cluster has these ACLs already, so nothing was changed.");
+        return EXIT_OK;
+    }
+    print_difference(a);
+    if (!admin_confirm_if(a, takes_rights || always_confirms, "make these changes") ||
+        !acls_change(a, created, deleted))
+        return a->failure;
+    json_object_set_new(a->result, "applied", json_true());
+    admin_say(a, "Created %d ACL%s and deleted %d.", created->n, admin_plural(created->n),
+              deleted->n);
+    return EXIT_OK;
+}
+
+static bool check_new(struct admin *a, const struct acl_list *l)
+{
+    struct errmsg why;
+
+    if (!names_principal(a) || !names_resource(a))
+        admin_fail(a, EXIT_USAGE, "%s",
+                   !names_principal(a)
+                       ? "name a principal, with --allow-principal or --deny-principal"
+                       : "name a resource, with --topic, --group, --cluster or --transactional-id");
+    else if (l->n == 0)
+        admin_fail(a, EXIT_USAGE, "name the rights, with --operation, --producer or --consumer");
+    else if (pattern_of(a, ACL_LITERAL) < ACL_LITERAL)
+        admin_fail(a, EXIT_USAGE, "--resource-pattern-type: a new ACL is literal or prefixed");
+    for (int32_t i = 0; i < l->n && a->failure == EXIT_OK; i++) {
+        const struct acl *x = &l->v[i];
+
+        if (x->name.len > 1 && x->name.ptr[x->name.len - 1] == '*')
+            admin_fail(a, EXIT_USAGE,
+                       "the * in %.*s is no wildcard; for a prefix, leave it out and add "
+                       "--resource-pattern-type prefixed",
+                       STR_ARG(x->name));
+        else if (!acl_can_match(x, &why) || acl_check_new(x, &why) != ERR_NONE)
+            admin_fail(a, EXIT_USAGE, "%s", why.text);
+    }
+    return a->failure == EXIT_OK;
+}
+
+static int run_create(struct admin *a)
+{
+    struct selection s = {0};
+    struct acl_list present = {0};
+
+    if (!read_selection(a, ACL_LITERAL, &s) || !check_new(a, &s.acls))
+        return a->failure;
+    acls_sort(&s.acls);
+    for (int32_t i = 0; i < s.acls.n; i++)
+        if (!acls_describe(a, &s.acls.v[i], &present))
+            return a->failure;
+
+    struct acl_list created = acls_without(a, &s.acls, &present);
+
+    for (int32_t i = 0; i < created.n; i++) {
+        const struct acl *x = &created.v[i];
+
+        /* ACLs may exist before their topic does, so a missing topic is only worth a warning. */
+        if (x->resource == ACL_TOPIC && x->pattern == ACL_LITERAL &&
+            !str_eq(x->name, ACL_WILDCARD) && (i == 0 || !str_eq(x->name, x[-1].name)) &&
+            admin_topic(a, x->name) == NULL && admin_topic_was_unknown(a))
+            admin_warn(a, "note: %s", a->why.text);
+    }
+    return carry_out(a, &created, &(struct acl_list){0}, false);
+}
+
+static int run_delete(struct admin *a)
+{
+    struct acl_list found = {0};
+
+    if (!names_principal(a) && !names_resource(a))
+        return admin_fail(a, EXIT_USAGE, "name a principal or a resource whose ACLs to delete");
+    if (!find_selected(a, ACL_LITERAL, &found))
+        return a->failure;
+    if (found.n == 0)
+        return admin_fail(a, EXIT_FINDING, "no ACL matches; `fluxmq acl list` shows all");
+    return carry_out(a, &(struct acl_list){0}, &found, true);
+}
+
+static bool read_file(struct admin *a, const char *path, struct acl_table *out)
+{
+    struct lines text = {0};
+    struct errmsg why;
+    char *bytes = NULL;
+    size_t size = 0;
+    enum err e = cli_read_file(strcmp(path, "-") == 0 ? "/dev/stdin" : path, ACL_FILE_BYTES_MAX,
+                               &bytes, &size, &why);
+
+    if (e == ERR_NONE) {
+        lines_feed(&text, bytes, size); /* it converts UTF-16, which PowerShell writes */
+        lines_end(&text);
+
+        struct str json = size > ACL_FILE_BYTES_MAX || text.is_damaged
+                              ? (struct str){bytes, (int32_t)size}
+                              : lines_rest(&text);
+
+        e = acl_file_parse(path, json.ptr, (size_t)json.len, out, &why);
+    }
+    if (e != ERR_NONE)
+        admin_fail(a, EXIT_USAGE, "%s", why.text);
+    lines_deinit(&text);
+    free(bytes);
+    return e == ERR_NONE;
+}
+
+struct collector {
+    struct admin *a;
+    struct acl_list acls;
+};
+
+static bool collect(void *ctx, const struct acl *acl)
+{
+    struct collector *c = ctx;
+
+    acls_add(c->a, &c->acls, acl);
+    return true;
+}
+
+static int run_apply(struct admin *a)
+{
+    const struct acl everything = ACL_FILTER_ALL;
+    struct acl_table file = {0};
+    struct collector wanted = {.a = a};
+    struct acl_list present = {0}, deleted = {0};
+    int code;
+
+    if (read_file(a, a->options.operands[0], &file) && acls_describe(a, &everything, &present)) {
+        (void)acl_table_find(&file, &everything, collect, &wanted);
+        acls_sort(&wanted.acls);
+
+        struct acl_list created = acls_without(a, &wanted.acls, &present);
+
+        if (!admin_has(a, "--keep-others"))
+            deleted = acls_without(a, &present, &wanted.acls);
+        code = carry_out(a, &created, &deleted, true);
+    } else {
+        code = a->failure;
+    }
+    acl_table_drop(&file);
+    return code;
+}
+
+/* ---- the tables ---- */
+
+static const struct admin_flag flags[] = {
+    {"--allow-principal", "NAME", "a principal that is allowed; alice means User:alice",
+     .repeats = true},
+    {"--deny-principal", "NAME", "a principal that is denied", .repeats = true},
+    {"--principal", "NAME", "a principal that is allowed, or for list and delete also denied",
+     .repeats = true},
+    {"--operation", "LIST", "operations such as Read, Write, Describe or All", .repeats = true},
+    {"--producer", NULL,
+     .help = "Write, Describe and Create on the topics, and Write and Describe "
+             "on the transactional ids"},
+    {"--consumer", NULL, .help = "Read and Describe on the topics, and Read on the groups"},
+    {"--topic", "TOPIC", "a topic, or * for all", .repeats = true},
+    {"--group", "GROUP", "a group, or * for all", .repeats = true},
+    {"--transactional-id", "ID", "a transactional id, or * for all", .repeats = true},
+    {"--cluster", NULL, .help = "the cluster"},
+    {"--resource-pattern-type", "TYPE", "how the names match", "--pattern",
+     .choices = "literal prefixed any match"},
+    {"--allow-host", "ADDRESS", "allow only from this address or block", "--host", .repeats = true},
+    {"--deny-host", "ADDRESS", "deny only from this address or block", .repeats = true},
+    {0},
+};
+
+static const struct admin_flag apply_flags[] = {
+    {"--keep-others", NULL, .help = "only create ACLs, and keep those that the file lacks"},
+    {0},
+};
+
+static const struct admin_action actions[] = {
+    {"list", "ls describe", NULL, 0, 0, NULL, "list ACLs",
+     "Lists all ACLs, or those that the options select. A resource also selects the wildcards and "
+     "prefixes that match it. With --json, the output is a file for `fluxmq acl apply`.",
+     "fluxmq acl list --topic orders\nfluxmq acl list --json > acls.json\n", flags,
+     .run = run_list},
+    {"create", "add grant", NULL, 0, 0, NULL, "allow or deny operations",
+     "Creates an ACL for each combination of the principals, operations, resources and hosts. A "
+     "denial needs --yes or a confirmation on a terminal.",
+     "fluxmq acl create --allow-principal billing --consumer --topic orders --group billing\n"
+     "fluxmq acl create --allow-principal shop --operation Write --topic shop. --pattern "
+     "prefixed\n",
+     flags, true, run_create},
+    {"delete", "remove revoke rm", NULL, 0, 0, NULL, "delete ACLs",
+     "Prints the ACLs that the options select, and deletes them with --yes or after a confirmation "
+     "on a terminal. A name selects literal ACLs unless a pattern type is given.",
+     "fluxmq acl delete --principal billing --topic orders --yes\n", flags, true, run_delete},
+    {"apply", NULL, "FILE", 1, 1, "--file", "make the cluster's ACLs equal to a file",
+     "Compares the cluster's ACLs with a file, and prints what it would create (+) and delete (-). "
+     "It makes these changes with --yes or after a confirmation on a terminal. The file is JSON as "
+     "`fluxmq acl list --json` prints it, and - is standard input.",
+     "fluxmq acl apply acls.json --dry-run\nfluxmq acl apply acls.json --yes\n", apply_flags, true,
+     run_apply},
+    {"who-can", NULL, "OPERATION RESOURCE", 2, 3, NULL, "show who may do something, and why",
+     "Shows which principals may perform an operation on a resource, and which ACL or setting "
+     "allows it. It takes account of wildcards, prefixes, implied operations, denials and super "
+     "users. A resource is topic:NAME, group:NAME, transactional-id:NAME or cluster. A name alone "
+     "is a topic.",
+     "fluxmq acl who-can read topic:orders\nfluxmq acl who-can alter cluster\n",
+     .run = acls_run_who_can},
+    {0},
+};
+
+const struct admin_command admin_acl_command = {
+    "acl", "grant and revoke rights, and show who may do what", actions};

@@ -1,0 +1,188 @@
+/* broker/commands/acl_who_can.c -- `fluxmq acl who-can`: applies the rules of
+ * broker/security/authorizer.h to all principals at once. */
+#include "broker/client/acls.h"
+
+#include "broker/cli/output.h"
+#include "broker/text/units.h"
+#include "broker/client/configs.h"
+#include "broker/config/config_keys.h"
+
+struct question {
+    enum acl_operation operation;
+    struct acl filter;
+    struct acl_list acls; /* all that match the resource */
+    /* From a broker's configuration. They are null if that cannot be read. */
+    struct str super_users, allows_if_no_acl;
+};
+
+/* The resource is "TYPE:NAME", "TYPE NAME", "cluster", or the name of a topic. */
+static bool read_question(struct admin *a, struct question *q)
+{
+    struct str type = admin_operand(a, 1), name = admin_operand(a, 2);
+
+    q->filter = ACL_FILTER_ALL;
+    q->filter.pattern = ACL_PATTERN_MATCH;
+    if (str_is_null(name) && str_eq_nocase(type, "cluster")) {
+        name = ACL_CLUSTER_NAME;
+    } else if (str_is_null(name)) {
+        name = type;
+        if (strchr(name.ptr, ':') == NULL || !admin_split(&name, ':', &type))
+            type = STR_LIT("topic");
+    }
+    if (!acls_parse_operation(a, admin_operand(a, 0), &q->operation) ||
+        !acls_parse_resource(a, type, &q->filter.resource))
+        return false;
+    q->filter.name = q->filter.resource == ACL_CLUSTER ? ACL_CLUSTER_NAME : name;
+    if (q->filter.name.len == 0)
+        admin_fail(a, EXIT_USAGE, "the resource has no name; expected one such as topic:orders");
+    return q->filter.name.len > 0;
+}
+
+static void read_broker_rules(struct admin *a, struct question *q)
+{
+    const struct metadata_response *m = admin_metadata(a, NULL, 0);
+    json_t *rows = NULL;
+
+    if (m != NULL && m->brokers.n > 0)
+        rows = configs_describe(
+            a, (struct configs_target){CONFIGS_BROKER,
+                                       admin_printf(a, "%d", m->brokers.v[0].node_id)});
+
+    const json_t *users = configs_row(rows, STR_LIT("super.users"));
+    const json_t *open = configs_row(rows, STR_LIT("allow.everyone.if.no.acl.found"));
+
+    q->super_users = q->allows_if_no_acl = STR_NULL;
+    if (rows != NULL && !json_is_true(json_object_get(users, "sensitive")))
+        q->super_users = admin_printf(a, "%.*s", STR_ARG(admin_row_text(users, "value")));
+    if (rows != NULL && !json_is_true(json_object_get(open, "sensitive")))
+        q->allows_if_no_acl = admin_printf(a, "%.*s", STR_ARG(admin_row_text(open, "value")));
+    json_decref(rows);
+}
+
+static bool is_super_user(const struct question *q, struct str principal)
+{
+    struct str rest = q->super_users, user;
+
+    while (admin_split(&rest, ';', &user))
+        if (str_eq(config_trim(user), principal))
+            return true;
+    return false;
+}
+
+static bool host_contains(struct str outer, struct str inner)
+{
+    struct acl_network block = acl_network_parse(outer), part = acl_network_parse(inner);
+
+    return str_eq(outer, ACL_WILDCARD) || str_eq(outer, inner) ||
+           (block.bits <= part.bits && acl_network_contains(&block, &part));
+}
+
+static bool principal_contains(struct str outer, struct str inner)
+{
+    return str_eq(outer, ACL_WILDCARD_PRINCIPAL) || str_eq(outer, inner);
+}
+
+static bool is_denial(const struct question *q, const struct acl *acl)
+{
+    return acl->permission == ACL_DENY && acls_covers(acl, q->operation) &&
+           !is_super_user(q, acl->principal);
+}
+
+static struct str reason_of(struct admin *a, const struct acl *acl)
+{
+    return admin_printf(a, "%s %s on %s %.*s", acl_permission_name(acl->permission),
+                        acl_operation_name(acl->operation),
+                        acl->pattern == ACL_PREFIXED ? "the prefix"
+                                                     : acl_resource_name(acl->resource),
+                        STR_ARG(acl->name));
+}
+
+static json_t *add_entry(json_t *rows, struct str principal, struct str host, struct str reason)
+{
+    return admin_add_row(rows, "{so so so s[]}", "principal", admin_json_text(principal), "host",
+                         admin_json_text(host), "reason", admin_json_text(reason), "except");
+}
+
+/* A grant is left out if one denial covers it, and otherwise names the denials that narrow it. */
+static void add_grant(struct admin *a, const struct question *q, const struct acl *grant,
+                      json_t *rows)
+{
+    json_t *except = json_object_get(
+        add_entry(rows, grant->principal, grant->host, reason_of(a, grant)), "except");
+
+    for (int32_t i = 0; i < q->acls.n; i++) {
+        const struct acl *d = &q->acls.v[i];
+
+        if (!is_denial(q, d))
+            continue;
+
+        bool whole_principal = principal_contains(d->principal, grant->principal);
+        bool whole_host = host_contains(d->host, grant->host);
+
+        if (whole_principal && whole_host) {
+            json_array_remove(rows, json_array_size(rows) - 1);
+            return;
+        }
+        if ((whole_principal || principal_contains(grant->principal, d->principal)) &&
+            (whole_host || host_contains(grant->host, d->host)))
+            json_array_append_new(
+                except, admin_json_text(admin_printf(a, "%.*s%s%.*s", STR_ARG(d->principal),
+                                                     whole_host ? "" : " from ",
+                                                     STR_ARG(whole_host ? STR_EMPTY : d->host))));
+    }
+}
+
+static void answer(struct admin *a, const struct question *q, json_t *allowed, json_t *denied)
+{
+    struct str rest = q->super_users, user;
+
+    while (admin_split(&rest, ';', &user))
+        if (config_trim(user).len > 0)
+            (void)add_entry(allowed, config_trim(user), ACL_WILDCARD, STR_LIT("super.users"));
+    if (q->acls.n == 0 && q->allows_if_no_acl.len > 0 && str_eq_nocase(q->allows_if_no_acl, "true"))
+        (void)add_entry(allowed, ACL_WILDCARD_PRINCIPAL, ACL_WILDCARD,
+                        STR_LIT("allow.everyone.if.no.acl.found"));
+    for (int32_t i = 0; i < q->acls.n; i++) {
+        const struct acl *x = &q->acls.v[i];
+
+        if (is_denial(q, x))
+            json_object_del(add_entry(denied, x->principal, x->host, reason_of(a, x)), "except");
+        else if (x->permission == ACL_ALLOW && acls_covers(x, q->operation) &&
+                 !is_super_user(q, x->principal))
+            add_grant(a, q, x, allowed);
+    }
+    admin_sort_rows(allowed, "principal host reason");
+    admin_sort_rows(denied, "principal host reason");
+}
+
+int acls_run_who_can(struct admin *a)
+{
+    struct question q = {0};
+
+    if (!read_question(a, &q) || !acls_describe(a, &q.filter, &q.acls))
+        return a->failure;
+    read_broker_rules(a, &q);
+
+    json_t *allowed = json_array(), *denied = json_array();
+    bool is_complete =
+        !str_is_null(q.super_users) && (q.acls.n > 0 || !str_is_null(q.allows_if_no_acl));
+
+    answer(a, &q, allowed, denied);
+    a->result = json_pack("{ss ss so so so sb}", "operation", acl_operation_name(q.operation),
+                          "resource_type", acl_resource_name(q.filter.resource), "resource_name",
+                          admin_json_text(q.filter.name), "allowed", allowed, "denied", denied,
+                          "complete", is_complete);
+    admin_print_table(a, allowed, "ALLOWED=principal host reason except");
+    if (json_array_size(denied) > 0) {
+        admin_say(a, "%s", "");
+        admin_print_table(a, denied, "DENIED=principal host reason");
+    }
+    if (!is_complete)
+        admin_warn(a, "super.users or allow.everyone.if.no.acl.found cannot be read from the "
+                      "broker, so more principals may be allowed");
+    /* ACLs may exist before their topic does, so a missing topic is only worth a warning. */
+    if (q.filter.resource == ACL_TOPIC && !str_eq(q.filter.name, ACL_WILDCARD) &&
+        admin_topic(a, q.filter.name) == NULL && admin_topic_was_unknown(a))
+        (void)admin_report(a);
+    return EXIT_OK;
+}

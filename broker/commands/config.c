@@ -1,0 +1,203 @@
+/* broker/commands/config.c -- `fluxmq config`: the configuration of the cluster, a broker, a topic
+ * or a group. */
+#include "broker/commands/commands.h"
+#include "broker/cli/output.h"
+#include "broker/client/configs.h"
+
+static bool check_broker(struct admin *a, struct str name)
+{
+    const struct metadata_response *m = admin_metadata(a, NULL, 0);
+    struct str live = STR_EMPTY;
+    int32_t id = -1;
+    bool is_number = parse_int32(name, &id);
+
+    if (m == NULL)
+        return false;
+    for (int32_t i = 0; i < m->brokers.n; i++) {
+        if (is_number && m->brokers.v[i].node_id == id)
+            return true;
+        live = admin_printf(a, "%.300s%s%d", live.ptr, i > 0 ? ", " : "", m->brokers.v[i].node_id);
+    }
+    admin_fail(a, EXIT_FINDING, "the cluster has no live broker %.*s; the live brokers are %s",
+               STR_ARG(name), live.ptr);
+    return false;
+}
+
+static bool read_target(struct admin *a, struct configs_target *out)
+{
+    const char *type = admin_flag(a, "--entity-type"), *name = admin_flag(a, "--entity-name");
+
+    if (!admin_at_most_one(a, "--topic --broker --group --cluster --entity-name") ||
+        !admin_at_most_one(a, "--topic --broker --group --entity-type"))
+        return false;
+    if (type == NULL ? name != NULL : name == NULL && type[0] != 'b') {
+        admin_fail(a, EXIT_USAGE, "--entity-type and --entity-name must be given together");
+        return false;
+    }
+    if (admin_has(a, "--topic") || (type != NULL && type[0] == 't'))
+        *out = (struct configs_target){CONFIGS_TOPIC, str_from(admin_flag(a, "--topic"))};
+    else if (admin_has(a, "--group") || (type != NULL && type[0] == 'g'))
+        *out = (struct configs_target){CONFIGS_GROUP, str_from(admin_flag(a, "--group"))};
+    else
+        *out = (struct configs_target){CONFIGS_BROKER, str_from(admin_flag(a, "--broker"))};
+    if (name != NULL)
+        out->name = str_from(name);
+    if (out->kind == CONFIGS_TOPIC)
+        return admin_topic(a, out->name) != NULL;
+    if (str_is_null(out->name))
+        out->name = STR_EMPTY;
+    else if (out->kind == CONFIGS_BROKER)
+        return check_broker(a, out->name);
+    return true;
+}
+
+/* The cluster has only the keys that were set for it, so other keys are read from a broker. */
+static json_t *describe_every_key(struct admin *a, struct configs_target target)
+{
+    if (target.kind == CONFIGS_BROKER && target.name.len == 0) {
+        const struct metadata_response *m = admin_metadata(a, NULL, 0);
+
+        if (m == NULL)
+            return NULL;
+        if (m->brokers.n > 0)
+            target.name = admin_printf(a, "%d", m->brokers.v[0].node_id);
+    }
+    return configs_describe(a, target);
+}
+
+static bool select_keys(struct admin *a, struct configs_target target, const json_t *rows,
+                        json_t *out)
+{
+    for (int i = 0; i < a->options.operand_count; i++) {
+        struct str key = admin_operand(a, i);
+        json_t *row = configs_row(rows, key);
+
+        if (row == NULL) {
+            if (!configs_is_misspelt(a, target.kind, rows, key))
+                admin_fail(a, EXIT_FINDING, "%s lists no key %.*s; --all shows its keys",
+                           configs_target_text(a, target), STR_ARG(key));
+            return false;
+        }
+        json_array_append(out, row);
+    }
+    for (size_t i = 0; a->options.operand_count == 0 && i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+
+        if (admin_has(a, "--all") || !str_eq_lit(admin_row_text(row, "source"), "default"))
+            json_array_append(out, row);
+    }
+    return true;
+}
+
+static int run_describe(struct admin *a)
+{
+    struct configs_target target;
+
+    if (!read_target(a, &target))
+        return a->failure;
+
+    json_t *rows = admin_has(a, "--all") || a->options.operand_count > 0
+                       ? describe_every_key(a, target)
+                       : configs_describe(a, target);
+    json_t *selected = json_array();
+    bool ok = rows != NULL && select_keys(a, target, rows, selected);
+
+    json_decref(rows);
+    if (!ok) {
+        json_decref(selected);
+        return a->failure;
+    }
+    a->result = selected;
+    if (json_array_size(selected) > 0)
+        admin_print_table(a, selected, "key value source");
+    else
+        admin_say(a, "No key is set for %s. --all also shows the defaults.",
+                  configs_target_text(a, target));
+    return EXIT_OK;
+}
+
+static int change(struct admin *a, bool deletes)
+{
+    struct configs_change c = {0};
+
+    for (int i = 0; i < a->options.operand_count; i++) {
+        if (deletes)
+            configs_add_deletions(a, &c, a->options.operands[i]);
+        else if (!configs_add_settings(a, &c, a->options.operands[i]))
+            return a->failure;
+    }
+    if (!read_target(a, &c.target))
+        return a->failure;
+
+    const char *target = configs_target_text(a, c.target);
+    json_t *plan = json_array();
+
+    if (!configs_plan(a, &c, plan)) {
+        json_decref(plan);
+        return a->failure;
+    }
+    a->result = json_pack("{so so sb}", "target", admin_json_text(str_from(target)), "changes",
+                          plan, "applied", false);
+    admin_print_table(a, plan, "key before after");
+    if (c.may_delete_records)
+        admin_say(a, "This change can delete records.");
+    if (!admin_confirm_if(a, c.may_delete_records, "make this change") || !configs_apply(a, &c))
+        return a->failure;
+    json_object_set_new(a->result, "applied", json_true());
+    admin_say(a, "Changed the configuration of %s.", target);
+    return EXIT_OK;
+}
+
+static int run_set(struct admin *a)
+{
+    return change(a, false);
+}
+
+static int run_delete(struct admin *a)
+{
+    return change(a, true);
+}
+
+/* Only `describe` has the first flag. */
+static const struct admin_flag flags[] = {
+    {"--all", NULL, "also show the keys that have their default value", .aliases = "-a"},
+    {"--topic", "TOPIC", "the configuration of this topic", .aliases = "-t"},
+    {"--broker", "ID", "that of one broker", .aliases = "--node"},
+    {"--group", "GROUP", "that of a consumer group", .aliases = "-g"},
+    {"--cluster", NULL, "that of all brokers (the default)",
+     .aliases = "--broker-defaults --entity-default"},
+    {"--entity-type", "TYPE", "as for kafka-configs.sh", .choices = "topics brokers groups"},
+    {"--entity-name", "NAME", .help = "as for kafka-configs.sh"},
+    {0},
+};
+
+static const struct admin_action actions[] = {
+    {"describe", "get list show", "[KEY]...", 0, -1,
+     .summary = "show keys, values and their sources",
+     .description =
+         "Shows the named keys, or else the keys that do not have their default value. For the "
+         "cluster, --all and named keys show the values of the broker with the lowest id. The "
+         "value of a password is never shown.",
+     .examples = "fluxmq config describe --topic orders --all\n"
+                 "fluxmq config describe --broker 1 log.retention.ms\n",
+     .flags = flags, .run = run_describe},
+    {"set", "alter", "KEY=VALUE...", 1, -1, "--add-config",
+     .summary = "set keys while the cluster runs",
+     .description = "Sets keys, and prints their values before and after. A change that can delete "
+                    "records, such as a shorter retention, needs --yes or a confirmation on a "
+                    "terminal.",
+     .examples = "fluxmq config set --topic orders max.message.bytes=5000000\n"
+                 "fluxmq config set --cluster min.insync.replicas=2\n",
+     .flags = flags + 1, .confirms = true, .run = run_set},
+    {"delete", "unset", "KEY...", 1, -1, "--delete-config",
+     .summary = "return keys to their defaults",
+     .description = "Removes the values that were set for keys, so that their defaults apply "
+                    "again. A change that can delete records needs --yes or a confirmation on a "
+                    "terminal.",
+     .examples = "fluxmq config delete --topic orders max.message.bytes\n", .flags = flags + 1,
+     .confirms = true, .run = run_delete},
+    {0},
+};
+
+const struct admin_command admin_config_command = {
+    "config", "show and change the configuration of the cluster, brokers and topics", actions};

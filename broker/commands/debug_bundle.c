@@ -1,0 +1,337 @@
+/* broker/commands/debug_bundle.c -- `fluxmq debug-bundle`: what a cluster says about itself, in
+ * one archive.
+ *
+ * A part that cannot be had is named in manifest.json, and the other parts are still collected.
+ * Nothing is read from the local machine, so the client's own credentials cannot get in.
+ */
+#include <stdlib.h>
+
+#include "broker/client/router.h"
+#include "broker/cli/output.h"
+#include "broker/cli/terminal.h"
+#include "broker/text/units.h"
+#include "broker/moves/survey.h"
+#include "broker/commands/archive.h"
+#include "broker/status/gather.h"
+#include "broker/config/config.h"
+#include "protocol/wire/own_tags.h"
+
+#define STATUS_FINDINGS_MAX 1000
+/* Without --timeout, a node that hangs delays the bundle by about twice this. */
+#define TIMEOUT_MS 10000
+
+struct bundle {
+    struct admin *a;
+    struct survey survey;
+    struct cli_archive *archive;
+    json_t *files, *missing; /* borrowed from the result */
+    json_t *topics;
+};
+
+static void add_file(struct bundle *b, const char *name, const void *data, size_t size)
+{
+    cli_archive_add(b->archive, admin_printf(b->a, "fluxmq-debug/%s", name).ptr, data, size);
+    json_array_append_new(b->files, json_string(name));
+}
+
+static void add_json(struct bundle *b, const char *name, const json_t *value)
+{
+    char *text = json_dumps(value, JSON_INDENT(1) | JSON_ENSURE_ASCII);
+
+    CHECK(text != NULL);
+    add_file(b, name, text, strlen(text));
+    free(text);
+}
+
+/* The cause is the last failure. */
+static void note_missing(struct bundle *b, const char *name)
+{
+    admin_warn(b->a, "%s is missing: %s", name, b->a->why.text);
+    admin_add_row(b->missing, "{s:s,s:o}", "part", name, "reason",
+                  admin_json_text(str_from(b->a->why.text)));
+}
+
+/* ---- configs ---- */
+
+static bool contains(struct str text, const char *word)
+{
+    return text.len > 0 && memmem(text.ptr, (size_t)text.len, word, strlen(word)) != NULL;
+}
+
+/* A node sends no value for a password. A URL may still carry a login or a token. */
+static json_t *config_value_json(
+    const struct describe_configs_response_describe_configs_resource_result *c)
+{
+    bool is_secret_url =
+        contains(c->value, "://") && (contains(c->value, "@") || contains(c->value, "?"));
+
+    if (c->is_sensitive || contains(c->value, "password=") || is_secret_url)
+        return c->config_source == CONFIG_SOURCE_DEFAULT ? json_null() : json_string("[hidden]");
+    return admin_json_text(c->value);
+}
+
+static void put_config(json_t *object,
+                       const struct describe_configs_response_describe_configs_resource_result *c)
+{
+    if (c->name.len > 0)
+        json_object_setn_new(object, c->name.ptr, (size_t)c->name.len, config_value_json(c));
+}
+
+static void take_topic_config(
+    void *ctx, int32_t topic,
+    const struct describe_configs_response_describe_configs_resource_result *c)
+{
+    struct bundle *b = ctx;
+
+    if (c->config_source == CONFIG_SOURCE_TOPIC)
+        put_config(json_object_get(json_array_get(b->topics, (size_t)topic), "configs"), c);
+}
+
+/* ---- the cluster ---- */
+
+static void add_status(struct bundle *b)
+{
+    struct text status = {0};
+
+    if (cli_status_json(&b->a->security, &b->a->bootstrap, STATUS_FINDINGS_MAX, &status,
+                        &b->a->why))
+        add_file(b, "status.json", status.ptr, status.size);
+    else
+        note_missing(b, "status.json");
+    text_deinit(&status);
+}
+
+static void add_topics(struct bundle *b)
+{
+    struct survey s;
+
+    if (!survey_cluster(b->a, &s)) {
+        note_missing(b, "topics.json");
+        return;
+    }
+    b->topics = json_array();
+    for (int32_t t = 0; t < s.layout.topic_count; t++) {
+        json_t *partitions = json_array();
+
+        admin_add_row(b->topics, "{s:o,s:{},s:o}", "topic",
+                      admin_json_text(s.layout.topics[t].name), "configs", "partitions",
+                      partitions);
+        for (int32_t i = s.first_partition[t]; i < s.first_partition[t + 1]; i++) {
+            const struct layout_partition *p = &s.layout.partitions[i];
+
+            admin_add_row(partitions, "{s:i,s:o,s:o,s:o,s:o,s:o}", "partition", p->index, "leader",
+                          admin_json_count(p->leader), "replicas", admin_json_ids(p->replicas),
+                          "isr", admin_json_ids(p->isr), "adding", admin_json_ids(p->adding),
+                          "removing", admin_json_ids(p->removing));
+        }
+    }
+    if (!survey_topic_configs(b->a, &s, NULL, take_topic_config, b))
+        note_missing(b, "the configs in topics.json");
+    add_json(b, "topics.json", b->topics);
+    json_decref(b->topics);
+}
+
+/* ---- one node ---- */
+
+static bool add_configs(struct bundle *b, int32_t node, const char *name)
+{
+    const struct describe_configs_response_describe_configs_result *r =
+        survey_broker_configs(b->a, node, NULL);
+
+    if (r == NULL)
+        return false;
+
+    json_t *all =
+        json_pack("{s:{},s:{},s:{},s:{}}", "dynamic", "dynamic_cluster_wide", "static", "default");
+
+    for (int32_t i = 0; i < r->configs.n; i++) {
+        int8_t source = r->configs.v[i].config_source;
+        const char *group = source == CONFIG_SOURCE_DYNAMIC_BROKER ? "dynamic"
+                            : source == CONFIG_SOURCE_DYNAMIC_DEFAULT_BROKER
+                                ? "dynamic_cluster_wide"
+                            : source == CONFIG_SOURCE_STATIC_BROKER ? "static"
+                                                                    : "default";
+
+        put_config(json_object_get(all, group), &r->configs.v[i]);
+    }
+    add_json(b, name, all);
+    json_decref(all);
+    return true;
+}
+
+static bool add_log_dirs(struct bundle *b, int32_t node, const char *name)
+{
+    const struct describe_log_dirs_response *r = survey_log_dirs(b->a, node);
+
+    if (r == NULL)
+        return false;
+
+    json_t *dirs = json_array();
+
+    for (int32_t d = 0; d < r->results.n; d++) {
+        const struct describe_log_dirs_response_describe_log_dirs_result *dir = &r->results.v[d];
+        json_t *replicas = json_array();
+
+        admin_add_row(dirs, "{s:o,s:s?,s:o,s:o,s:o}", "directory", admin_json_text(dir->log_dir),
+                      "error", dir->error_code != 0 ? err_name(dir->error_code) : NULL,
+                      "total_bytes", admin_json_count(dir->total_bytes), "usable_bytes",
+                      admin_json_count(dir->usable_bytes), "replicas", replicas);
+        for (int32_t t = 0; t < dir->topics.n; t++)
+            for (int32_t i = 0; i < dir->topics.v[t].partitions.n; i++)
+                admin_add_row(replicas, "{s:o,s:i,s:I}", "topic",
+                              admin_json_text(dir->topics.v[t].name), "partition",
+                              dir->topics.v[t].partitions.v[i].partition_index, "size_bytes",
+                              (json_int_t)dir->topics.v[t].partitions.v[i].partition_size);
+    }
+    add_json(b, name, dirs);
+    json_decref(dirs);
+    return true;
+}
+
+static bool add_metrics(struct bundle *b, int32_t node, const char *name)
+{
+    struct describe_cluster_request q;
+
+    codec_init(&describe_cluster_request_desc, &q);
+    admin_need_memory(own_tag_add(b->a->arena, &q.unknown_tags, OWN_TAG_METRICS, "", 0));
+
+    struct admin_retry retry = admin_retry_begin(b->a);
+    const struct describe_cluster_response *r;
+    const struct bytes *text;
+
+    do {
+        r = admin_call(b->a, TO_NODE(node), API_DESCRIBE_CLUSTER, &q, "read the metrics of node %d",
+                       node);
+        text = r != NULL ? own_tag_find(r->unknown_tags, OWN_TAG_METRICS) : NULL;
+    } while (text != NULL && text->len == 0 && admin_retry(&retry));
+    if (text != NULL && text->len == 0) {
+        admin_fail(b->a, EXIT_FINDING, "node %d is busy collecting metrics for other clients",
+                   node);
+        return false;
+    }
+    if (text != NULL)
+        add_file(b, name, text->ptr, (size_t)text->len);
+    else if (r != NULL)
+        admin_fail(b->a, EXIT_FINDING,
+                   "node %d runs an older release, or the principal lacks Describe or "
+                   "DescribeConfigs on the cluster",
+                   node);
+    return text != NULL;
+}
+
+static void add_node(struct bundle *b, const struct layout_node *n)
+{
+    static const struct {
+        const char *file;
+        bool (*add)(struct bundle *b, int32_t node, const char *name);
+    } parts[] = {{"config.json", add_configs},
+                 {"log-dirs.json", add_log_dirs},
+                 {"metrics.txt", add_metrics}};
+    struct admin *a = b->a;
+
+    if (!n->up || !n->broker) {
+        admin_fail(a, EXIT_FINDING,
+                   n->up ? "node %d has no client listener; fetch /metrics on its machine"
+                         : "node %d is down",
+                   n->id);
+        note_missing(b, admin_printf(a, "nodes/%d", n->id).ptr);
+        return;
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(parts); i++) {
+        const char *name = admin_printf(a, "nodes/%d/%s", n->id, parts[i].file).ptr;
+
+        if (parts[i].add(b, n->id, name))
+            continue;
+        /* A node that cannot be reached is not asked for its other parts. */
+        note_missing(b, a->failure == EXIT_UNREACHABLE && i == 0
+                            ? admin_printf(a, "nodes/%d", n->id).ptr
+                            : name);
+        if (a->failure == EXIT_UNREACHABLE && i == 0)
+            return;
+    }
+}
+
+/* ---- the command ---- */
+
+static const char *choose_path(struct admin *a, const char *time)
+{
+    char stamp[ADMIN_TEXT_SIZE] = "";
+    size_t used = 0;
+
+    if (admin_has(a, "--output"))
+        return admin_flag(a, "--output");
+    for (; *time != '.' && *time != '\0'; time++)
+        if (*time != '-' && *time != ':')
+            stamp[used++] = *time;
+    return admin_printf(a, "fluxmq-debug-%sZ.tar.gz", stamp).ptr;
+}
+
+/* The nodes' responses may be large, so each node gets an arena that is freed after it. */
+static void add_nodes(struct bundle *b)
+{
+    struct arena *lasting = b->a->arena, one;
+
+    arena_init(&one, ADMIN_ARENA_BYTES_MAX);
+    b->a->arena = &one;
+    for (int32_t n = 0; n < b->survey.layout.node_count; n++) {
+        add_node(b, &b->survey.layout.nodes[n]);
+        arena_reset(&one);
+    }
+    b->a->arena = lasting;
+    arena_deinit(&one);
+}
+
+static int run(struct admin *a)
+{
+    struct bundle b = {.a = a};
+    int64_t now_ms = admin_unix_ms();
+    char time[ADMIN_TEXT_SIZE];
+    const char *path = choose_path(a, admin_format_time(now_ms, time));
+
+    if (!admin_has(a, "--timeout"))
+        a->timeout_ms = TIMEOUT_MS;
+    /* If only the quorum could not be described, the brokers are known and worth asking. */
+    if (!survey_nodes(a, &b.survey) && b.survey.layout.node_count == 0)
+        return a->failure;
+    b.archive = cli_archive_create(path, now_ms, &a->why);
+    if (b.archive == NULL)
+        return admin_fail(a, EXIT_FINDING, "%s; name another file with --output", a->why.text);
+    b.files = json_array();
+    b.missing = json_array();
+    a->result = json_pack("{s:s,s:s,s:o,s:o,s:o}", "time", time, "client_version", FLUXMQ_VERSION,
+                          "cluster_id", admin_json_text(b.survey.cluster_id), "files", b.files,
+                          "missing", b.missing);
+    add_status(&b);
+    add_topics(&b);
+    add_nodes(&b);
+    add_json(&b, "manifest.json", a->result);
+    if (!cli_archive_finish(b.archive, &a->why))
+        return admin_fail(a, EXIT_FINDING, "%s", a->why.text);
+    json_object_set_new(a->result, "path", admin_json_text(str_from(path)));
+    admin_say(a, "Wrote %s with %zu file%s.%s", path, json_array_size(b.files),
+              admin_plural((int64_t)json_array_size(b.files)),
+              json_array_size(b.missing) > 0 ? " manifest.json says which parts are missing." : "");
+    return EXIT_OK;
+}
+
+static const struct admin_flag flags[] = {
+    {"--output", "FILE", "the archive, which must not exist (default: fluxmq-debug-TIME.tar.gz)",
+     .aliases = "-o"},
+    {0},
+};
+
+static const struct admin_action actions[] = {
+    {.description =
+         "Writes a .tar.gz archive with the cluster's status, its topics, and each broker's "
+         "configuration, log directories and metrics. It has no records, passwords or keys, but "
+         "it names hosts, topics, groups and principals.\n\n"
+         "If a node is down, the archive is written without it, and the exit code is still 0.",
+     .examples = "fluxmq debug-bundle\n"
+                 "fluxmq debug-bundle --output incident.tar.gz --bootstrap one:9092,two:9092\n",
+     .flags = flags,
+     .run = run},
+    {0},
+};
+
+const struct admin_command admin_debug_bundle_command = {
+    "debug-bundle", "collect status, configuration and metrics in one archive", actions};

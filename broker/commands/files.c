@@ -1,0 +1,34 @@
+#include "broker/commands/files.h"
+
+#include "broker/cli/older.h"
+#include "broker/os/env_uv.h"
+
+int cli_usage(const char *command, const char *what, const char *found)
+{
+    fprintf(stderr, "fluxmq %s: %s%s (see `fluxmq %s --help`)\n", command, what,
+            found != NULL ? found : "", command);
+    return EXIT_USAGE;
+}
+
+struct env *cli_open_env(int threads)
+{
+    struct errmsg why = {""};
+    struct env *env = NULL;
+
+    if (env_uv_new(threads, &env, &why) != ERR_NONE) {
+        fprintf(stderr, "fluxmq: %s\n", why.text);
+        return NULL;
+    }
+    return env;
+}
+
+struct uuid cli_random_uuid(struct env *env)
+{
+    struct uuid id;
+
+    env_random(env, id.b, sizeof id.b);
+    id.b[0] &= 0x7f;
+    id.b[6] = (uint8_t)((id.b[6] & 0x0f) | 0x40);
+    id.b[8] = (uint8_t)((id.b[8] & 0x3f) | 0x80);
+    return id;
+}

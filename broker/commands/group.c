@@ -1,0 +1,341 @@
+/* broker/commands/group.c -- `fluxmq group`: consumer groups, their lag and their offsets. */
+#include <ctype.h>
+
+#include "broker/commands/commands.h"
+#include "broker/cli/output.h"
+#include "broker/client/groups.h"
+#include "broker/commands/group_history.h"
+
+static int run_list(struct admin *a)
+{
+    const char *state = admin_flag(a, "--state");
+    struct group_listing all;
+    bool is_whole = groups_list(a, &all);
+
+    if (all.v == NULL)
+        return a->failure;
+    a->result = json_array();
+    for (int32_t i = 0; i < all.n; i++) {
+        const struct list_groups_response_listed_group *g = all.v[i];
+        char type[32];
+
+        (void)snprintf(type, sizeof type, "%.*s", STR_ARG(g->group_type));
+        type[0] = (char)tolower((unsigned char)type[0]);
+        if (state == NULL || str_eq_lit(g->group_state, state))
+            admin_add_row(a->result, "{so so so so}", "group", admin_json_text(g->group_id),
+                          "state", admin_json_text(g->group_state), "type",
+                          admin_json_text(str_from(type)), "protocol_type",
+                          admin_json_text(g->protocol_type));
+    }
+    admin_print_table(a, a->result, "group state type protocol_type");
+    return is_whole ? EXIT_OK
+                    : admin_fail(a, a->failure, "groups may be missing: %.450s", a->why.text);
+}
+
+/* ---- describe ---- */
+
+static json_t *members_of(const struct group_view *g)
+{
+    json_t *rows = json_array();
+
+    for (int32_t i = 0; i < g->member_count; i++) {
+        const struct group_member *m = &g->members[i];
+
+        admin_add_row(rows, "{so so so so si}", "member_id", admin_json_text(m->id), "instance_id",
+                      admin_json_text(m->instance_id), "client_id", admin_json_text(m->client_id),
+                      "host", admin_json_text(m->host), "partition_count", m->assigned.n);
+    }
+    admin_sort_rows(rows, "member_id");
+    return rows;
+}
+
+/* The partitions that have an offset or a member. `*owners` gets the member of each, or NULL. */
+static struct partition_list partitions_of(struct admin *a, const struct group_view *g,
+                                           const struct group_member ***owners)
+{
+    struct partition_list l = {0};
+
+    for (int32_t i = 0; i < g->committed.n; i++)
+        (void)partitions_add(a, &l, g->committed.v[i].topic, g->committed.v[i].index);
+    for (const struct group_member *m = g->members; m < g->members + g->member_count; m++)
+        for (int32_t i = 0; i < m->assigned.n; i++)
+            (void)partitions_add(a, &l, m->assigned.v[i].topic, m->assigned.v[i].index);
+    partitions_sort(&l);
+    *owners = admin_alloc(a, (size_t)l.n, sizeof **owners);
+    for (const struct group_member *m = g->members; m < g->members + g->member_count; m++)
+        for (int32_t i = 0; i < m->assigned.n; i++)
+            (*owners)[partitions_find(&l, m->assigned.v[i].topic, m->assigned.v[i].index)] = m;
+    return l;
+}
+
+static bool add_description(struct admin *a, const struct group_view *g)
+{
+    const struct group_member **owners;
+    struct partition_list l = partitions_of(a, g, &owners);
+    const int64_t *ends = partitions_list_offsets(a, &l, TIMESTAMP_LATEST, 0);
+    int64_t total = 0; /* -1: a part of it is unknown */
+
+    if (ends == NULL)
+        return false;
+
+    json_t *offsets = json_array();
+
+    for (int32_t i = 0; i < l.n; i++) {
+        int32_t at = partitions_find(&g->committed, l.v[i].topic, l.v[i].index);
+        int64_t offset = at >= 0 ? g->committed.v[at].offset : OFFSET_NONE;
+        int64_t lag = offset >= 0 && ends[i] >= 0 ? MAX(ends[i] - offset, (int64_t)0) : -1;
+
+        if (offset >= 0 && (total < 0 || lag < 0 || __builtin_add_overflow(total, lag, &total)))
+            total = -1;
+        admin_add_row(offsets, "{so si so so so so so so}", "topic", admin_json_text(l.v[i].topic),
+                      "partition", l.v[i].index, "offset", admin_json_count(offset), "end_offset",
+                      admin_json_count(ends[i]), "lag", admin_json_count(lag), "member_id",
+                      admin_json_text(owners[i] != NULL ? owners[i]->id : STR_NULL), "client_id",
+                      admin_json_text(owners[i] != NULL ? owners[i]->client_id : STR_NULL), "host",
+                      admin_json_text(owners[i] != NULL ? owners[i]->host : STR_NULL));
+    }
+    if (a->result == NULL)
+        a->result = json_array();
+    admin_add_row(a->result, "{so so so so si so so so}", "group", admin_json_text(g->id), "state",
+                  admin_json_text(g->state), "type", admin_json_text(g->type), "assignor",
+                  admin_json_text(g->assignor), "member_count", g->member_count, "lag",
+                  admin_json_count(total), "members", members_of(g), "offsets", offsets);
+    return true;
+}
+
+static void print_description(struct admin *a, const json_t *group)
+{
+    const json_t *members = json_object_get(group, "members");
+
+    admin_print_fields(a, group, "group state type assignor MEMBERS=member_count lag");
+    admin_say(a, "%s", "");
+    admin_print_table(a, json_object_get(group, "offsets"),
+                      "topic partition offset end_offset lag client_id host");
+    if (json_array_size(members) == 0)
+        return;
+    admin_say(a, "%s", "");
+    admin_print_table(a, members,
+                      "member_id instance_id client_id host PARTITIONS=partition_count");
+}
+
+static int run_describe(struct admin *a)
+{
+    struct group_listing all = {0};
+    struct group_view g;
+
+    if (a->options.operand_count == 0) {
+        if (!groups_list(a, &all))
+            return a->failure;
+        a->result = json_array();
+    }
+    for (int32_t i = 0; i < all.n; i++)
+        if (!groups_describe(a, all.v[i]->group_id, &g) || (g.exists && !add_description(a, &g)))
+            return a->failure;
+    for (int i = 0; i < a->options.operand_count; i++)
+        if (!groups_describe_existing(a, admin_operand(a, i), &g) || !add_description(a, &g))
+            return a->failure;
+    for (size_t i = 0; i < json_array_size(a->result); i++) {
+        if (i > 0)
+            admin_say(a, "%s", "");
+        print_description(a, json_array_get(a->result, i));
+    }
+    if (json_array_size(a->result) == 0)
+        admin_say(a, "There are no consumer groups.");
+    return EXIT_OK;
+}
+
+/* ---- delete ---- */
+
+static bool delete_group(struct admin *a, struct str id)
+{
+    const struct delete_groups_request q = {.groups_names = {&id, 1}};
+    const void *r = admin_ask(a, TO_GROUP(id), API_DELETE_GROUPS, &q);
+    struct str message;
+
+    if (r == NULL)
+        return false;
+
+    int16_t error_code = admin_first_error(API_DELETE_GROUPS, r, &message);
+
+    if (error_code != 0 && !(error_code == ERR_GROUP_ID_NOT_FOUND && admin_was_resent(a))) {
+        admin_refused(a, error_code, message, "delete group %.*s", STR_ARG(id));
+        return false;
+    }
+    admin_say(a, "Deleted group %.*s.", STR_ARG(id));
+    return true;
+}
+
+static bool delete_offsets(struct admin *a, struct str id, const struct partition_list *l)
+{
+    struct offset_delete_request_offset_delete_request_partition *next =
+        admin_alloc(a, (size_t)l->n, sizeof *next);
+    struct offset_delete_request_offset_delete_request_topic *t = NULL;
+    struct offset_delete_request q = {.group_id = id,
+                                      .topics.v = admin_alloc(a, (size_t)l->n, sizeof *t)};
+
+    for (int32_t i = 0; i < l->n; i++) {
+        if (t == NULL || !str_eq(t->name, l->v[i].topic)) {
+            t = &q.topics.v[q.topics.n++];
+            t->name = l->v[i].topic;
+            t->partitions.v = next;
+        }
+        (next++)->partition_index = l->v[i].index;
+        t->partitions.n++;
+    }
+    if (admin_call(a, TO_GROUP(id), API_OFFSET_DELETE, &q, "delete offsets of group %.*s",
+                   STR_ARG(id)) == NULL)
+        return false;
+    admin_say(a, "Deleted these offsets of group %.*s.", STR_ARG(id));
+    return true;
+}
+
+/* Appends the offsets that would be deleted. Without --topic, `only` is empty and means all. */
+static void plan_deletion(const struct group_view *g, const struct partition_list *only,
+                          json_t *rows)
+{
+    for (int32_t i = 0; i < g->committed.n; i++) {
+        const struct listed_partition *p = &g->committed.v[i];
+
+        if (only->n == 0 || partitions_find(only, p->topic, p->index) >= 0)
+            admin_add_row(rows, "{so so si sI}", "group", admin_json_text(g->id), "topic",
+                          admin_json_text(p->topic), "partition", p->index, "offset",
+                          (json_int_t)p->offset);
+    }
+    if (g->committed.n == 0 && only->n == 0)
+        admin_add_row(rows, "{so sn sn sn}", "group", admin_json_text(g->id), "topic", "partition",
+                      "offset");
+}
+
+static int run_delete(struct admin *a)
+{
+    int count = a->options.operand_count;
+    struct group_view *groups = admin_alloc(a, (size_t)count, sizeof *groups);
+    struct partition_list only = {0};
+
+    if (!groups_read_topics(a, &only))
+        return a->failure;
+    for (int i = 0; i < count; i++)
+        if (!groups_describe_existing(a, admin_operand(a, i), &groups[i]) ||
+            (only.n == 0 && !groups_check_empty(a, &groups[i])))
+            return a->failure;
+
+    json_t *rows = json_array();
+
+    for (int i = 0; i < count; i++)
+        plan_deletion(&groups[i], &only, rows);
+    a->result = json_pack("{so sb}", "offsets", rows, "applied", false);
+    admin_print_table(a, rows, "group topic partition offset");
+    if (!admin_confirm(a, only.n > 0   ? "delete these offsets"
+                          : count == 1 ? "delete this group and its offsets"
+                                       : "delete these groups and their offsets"))
+        return a->failure;
+    for (int i = 0; i < count; i++)
+        if (only.n > 0 ? !delete_offsets(a, groups[i].id, &only) : !delete_group(a, groups[i].id))
+            return a->failure;
+    json_object_set_new(a->result, "applied", json_true());
+    return EXIT_OK;
+}
+
+/* ---- history and rewind ---- */
+
+static int run_history(struct admin *a)
+{
+    const struct cli_group_request request = {.addresses = &a->bootstrap,
+                                              .security = &a->security,
+                                              .group = admin_operand(a, 0),
+                                              .to = admin_flag(a, "--to"),
+                                              .yes = admin_has(a, "--yes"),
+                                              .json = a->json ? &a->result : NULL};
+
+    return cli_group_run(&request);
+}
+
+static int run_rewind(struct admin *a)
+{
+    if (!admin_has(a, "--to"))
+        return admin_fail(a, EXIT_USAGE,
+                          "--to: expected a state's number from `fluxmq group history`, a time, or "
+                          "an age such as 10m");
+    return run_history(a);
+}
+
+/* ---- the tables ---- */
+
+static const struct admin_flag list_flags[] = {
+    {"--state", "STATE", "only groups in this state",
+     .choices = "Stable Empty PreparingRebalance CompletingRebalance Assigning Reconciling Dead"},
+    {0},
+};
+
+static const struct admin_flag describe_flags[] = {
+    {"--all-groups", NULL, .help = "describe all groups, as without an argument"},
+    {0},
+};
+
+static const struct admin_flag reset_flags[] = {
+    {"--topic", "TOPIC[:LIST]", "reset this topic, or its partitions as in orders:0,2", "-t",
+     .repeats = true},
+    {"--all-topics", NULL, .help = "reset each partition that has an offset (the default)"},
+    {"--to-earliest", NULL, .help = "to the oldest record"},
+    {"--to-latest", NULL, .help = "to the end, which skips all records"},
+    {"--to-offset", "N", "to this offset", .max = INT64_MAX},
+    {"--to-datetime", "TIME",
+     "to the first record at or after a time such as 2026-01-31T12:00:00Z, or an age such as 10m",
+     .aliases = "--to-time"},
+    {"--shift-by", "N", "by N records; a negative number goes back", .min = -INT64_MAX,
+     .max = INT64_MAX},
+    {"--to", "WHERE", .help = "earliest, latest, a time or an age"},
+    {0},
+};
+
+static const struct admin_flag delete_flags[] = {
+    {"--topic", "TOPIC[:LIST]", "keep the group, and delete only its offsets of this topic", "-t",
+     .repeats = true},
+    {0},
+};
+
+static const struct admin_flag rewind_flags[] = {
+    {"--to", "WHEN",
+     .help = "a state's number from the history, a time such as 2026-01-31T12:00:00Z, or an age "
+             "such as 90s, 10m, 2h or 3d"},
+    {"--yes", NULL, "commit the offsets instead of only showing them", .aliases = "-y"},
+    {0},
+};
+
+static const struct admin_action actions[] = {
+    {"list", "ls", NULL, 0, 0, NULL, "list the groups",
+     "Lists the groups that the principal may describe, with their states.",
+     "fluxmq group list\nfluxmq group list --state Empty --json\n", list_flags, .run = run_list},
+    {"describe", "show", "[GROUP]...", 0, -1, "--group", "show members, offsets and lag",
+     "Describes the named consumer groups, or all. The lag of a partition is its end offset minus "
+     "the committed offset. A partition without a committed offset has no lag.",
+     "fluxmq group describe billing\n", describe_flags, .run = run_describe},
+    {"reset", "reset-offsets seek", "GROUP", 1, 1, "--group",
+     "move the offsets to the start, the end, a time or an offset",
+     "Prints the present and the new offsets, and commits them with --yes or after a confirmation "
+     "on a terminal. The group must have no members. An offset outside a partition becomes its "
+     "start or its end. With --topic, the group need not exist yet.",
+     "fluxmq group reset billing --to-earliest --yes\n"
+     "fluxmq group reset billing --topic orders:0,1 --to-datetime 2h --dry-run\n",
+     reset_flags, true, groups_run_reset},
+    {"delete", "rm", "GROUP...", 1, -1, "--group", "delete groups, or some of their offsets",
+     "Prints the groups' offsets, and deletes the groups with --yes or after a confirmation on a "
+     "terminal. The groups must have no members.",
+     "fluxmq group delete billing --yes\n", delete_flags, true, run_delete},
+    {"history", NULL, "GROUP", 1, 1, "--group", "show earlier committed offsets",
+     "Shows a consumer group's earlier committed offsets. Each fluxmq node remembers some states "
+     "from the last minutes, hours and days (group.offsets.history), and forgets them when it "
+     "restarts. The history shows each offset that changed after a state, beside its value in the "
+     "next newer state.",
+     "fluxmq group history billing\n", .run = run_history},
+    {"rewind", NULL, "GROUP", 1, 1, "--group", "return to offsets of the history",
+     "Shows the offsets of an earlier state, and commits them with --yes. A time or an age selects "
+     "the newest state that began at or before that moment. The group must have no members. If a "
+     "partition had no offset in that state, its offset is deleted, and consumers start where "
+     "auto.offset.reset says.",
+     "fluxmq group rewind billing --to 10m --yes\n", rewind_flags, .run = run_rewind},
+    {0},
+};
+
+const struct admin_command admin_group_command = {
+    "group", "show consumer groups and their lag, and reset or rewind their offsets", actions};

@@ -1,0 +1,17 @@
+/* broker/commands/predecessor.h -- waits for the previous process of this node to finish exiting.
+ *
+ * kill -9 returns before the kernel has closed the files of the process. A supervisor that starts
+ * the node again at once would otherwise find the log directories locked or the ports in use.
+ */
+#ifndef FLUXMQ_BROKER_COMMANDS_PREDECESSOR_H
+#define FLUXMQ_BROKER_COMMANDS_PREDECESSOR_H
+
+#include "broker/config/config.h"
+#include "protocol/base/logger.h"
+
+/* Blocks until the directories' locks and the ports are free, or until the bounds in
+ * docs/data-directories.md are reached. It takes nothing and reports no error: the start that
+ * follows refuses what is still held. */
+void wait_for_predecessor(const struct config *c, struct logger *logger);
+
+#endif

@@ -1,0 +1,288 @@
+/* broker/commands/quorum.c -- `fluxmq quorum`: the voters and observers of the metadata quorum
+ * (KIP-853). */
+#include "broker/client/router.h"
+#include "broker/commands/commands.h"
+#include "broker/cli/output.h"
+#include "broker/cli/terminal.h"
+
+#define VISIBLE_MS 5000
+
+struct quorum_view {
+    struct str cluster_id;
+    const struct metadata_response *metadata;
+    const struct describe_quorum_response *response;
+    const struct describe_quorum_response_partition_data *log;
+};
+
+static bool ask_quorum(struct admin *a, struct quorum_view *out)
+{
+    struct describe_quorum_request_partition_data partition = {.partition_index = 0};
+    struct describe_quorum_request_topic_data topic = {.topic_name = STR_LIT("__cluster_metadata"),
+                                                       .partitions = {&partition, 1}};
+    const struct describe_quorum_request q = {.topics = {&topic, 1}};
+    const struct metadata_response *m = admin_metadata(a, NULL, 0);
+    struct admin_retry retry = admin_retry_begin(a);
+    const struct describe_quorum_response *r = NULL;
+    struct str message = STR_NULL;
+    int16_t error_code = 0;
+
+    do {
+        r = m != NULL ? admin_ask(a, TO_CONTROLLER, API_DESCRIBE_QUORUM, &q) : NULL;
+        if (r == NULL)
+            return false;
+        error_code = admin_first_error(API_DESCRIBE_QUORUM, r, &message);
+    } while (admin_is_leader_error(error_code) && admin_retry(&retry));
+    if (admin_is_leader_error(error_code)) {
+        admin_fail(a, EXIT_FINDING, "the quorum has no leader; `fluxmq status` shows why");
+        return false;
+    }
+    if (error_code != 0 || r->topics.n != 1 || r->topics.v[0].partitions.n != 1) {
+        admin_refused(a, error_code, message, "describe the quorum");
+        return false;
+    }
+    *out = (struct quorum_view){m->cluster_id, m, r, r->topics.v[0].partitions.v};
+    return true;
+}
+
+static const struct describe_quorum_response_listener *listener_of(const struct quorum_view *q,
+                                                                   int32_t id)
+{
+    for (int32_t i = 0; i < q->response->nodes.n; i++)
+        if (q->response->nodes.v[i].node_id == id && q->response->nodes.v[i].listeners.n > 0)
+            return q->response->nodes.v[i].listeners.v;
+    return NULL;
+}
+
+static void add_replica(struct admin *a, const struct quorum_view *q, const char *role,
+                        const struct describe_quorum_response_replica_state *r, json_t *rows)
+{
+    const struct describe_quorum_response_listener *l = listener_of(q, r->replica_id);
+    char directory[UUID_TEXT_SIZE];
+
+    uuid_format(&r->replica_directory_id, directory);
+    admin_add_row(
+        rows, "{si ss so so so so ss}", "node", r->replica_id, "role", role, "end_offset",
+        admin_json_count(r->log_end_offset), "lag",
+        admin_json_count(r->log_end_offset < 0 || q->log->high_watermark < 0
+                             ? -1
+                             : MAX(q->log->high_watermark - r->log_end_offset, (int64_t)0)),
+        "last_fetch_time_ms", admin_json_count(r->last_fetch_timestamp), "address",
+        admin_json_text(l != NULL ? admin_printf(a, "%.*s:%d", STR_ARG(l->host), l->port)
+                                  : STR_NULL),
+        "directory_id", directory);
+}
+
+static void print_quorum(struct admin *a, const struct quorum_view *q)
+{
+    const struct describe_quorum_response_partition_data *log = q->log;
+    json_t *rows = json_array();
+
+    for (int32_t i = 0; i < log->current_voters.n; i++)
+        add_replica(a, q,
+                    log->current_voters.v[i].replica_id == log->leader_id ? "leader" : "follower",
+                    &log->current_voters.v[i], rows);
+    for (int32_t i = 0; i < log->observers.n; i++)
+        add_replica(a, q, "observer", &log->observers.v[i], rows);
+    admin_sort_rows(rows, "node role");
+    a->result = json_pack("{so so si sI si so}", "cluster_id", admin_json_text(q->cluster_id),
+                          "leader", admin_json_count(log->leader_id), "leader_epoch",
+                          log->leader_epoch, "high_watermark", (json_int_t)log->high_watermark,
+                          "voters", log->current_voters.n, "nodes", rows);
+    admin_print_fields(a, a->result, "cluster_id leader leader_epoch high_watermark voters");
+    admin_say(a, "%s", "");
+    admin_print_table(
+        a, rows, "node role end_offset lag LAST_FETCH=last_fetch_time_ms address directory_id");
+}
+
+static int run_describe(struct admin *a)
+{
+    struct quorum_view q;
+
+    if (!ask_quorum(a, &q))
+        return a->failure;
+    print_quorum(a, &q);
+    return EXIT_OK;
+}
+
+/* Finds the node of the first argument. A replaced disk leaves two entries with one node id, and
+ * --directory-id then chooses. */
+static const struct describe_quorum_response_replica_state *find_replica(struct admin *a,
+                                                                         bool is_voter,
+                                                                         struct quorum_view *q)
+{
+    const struct describe_quorum_response_replica_state *found = NULL;
+    const char *directory_text = admin_flag(a, "--directory-id");
+    struct str ids = STR_EMPTY;
+    struct uuid directory;
+    int32_t id, matches = 0;
+
+    if (!parse_int32(admin_operand(a, 0), &id) ||
+        (directory_text != NULL && !uuid_parse(str_from(directory_text), &directory))) {
+        admin_fail(a, EXIT_USAGE,
+                   "expected a node id and a directory id as `fluxmq quorum describe` shows them");
+        return NULL;
+    }
+    if (!ask_quorum(a, q))
+        return NULL;
+    for (int32_t i = 0; i < (is_voter ? q->log->current_voters.n : q->log->observers.n); i++) {
+        const struct describe_quorum_response_replica_state *r =
+            is_voter ? &q->log->current_voters.v[i] : &q->log->observers.v[i];
+
+        ids = admin_printf(a, "%.200s%s%d", ids.ptr, i > 0 ? ", " : "", r->replica_id);
+        if (r->replica_id == id &&
+            (directory_text == NULL || uuid_eq(&directory, &r->replica_directory_id))) {
+            found = r;
+            matches++;
+        }
+    }
+    if (matches > 1)
+        admin_fail(a, EXIT_USAGE,
+                   "node %d is listed with %d directories; choose with --directory-id", id,
+                   matches);
+    else if (matches == 0)
+        admin_fail(a, EXIT_FINDING, "node %d%s is not among the %s, which are: %s", id,
+                   directory_text != NULL ? " with that directory" : "",
+                   is_voter ? "voters" : "observers", ids.len > 0 ? ids.ptr : "none");
+    return matches == 1 ? found : NULL;
+}
+
+static bool confirm_voters(struct admin *a, const struct quorum_view *q, int32_t id, int change)
+{
+    int voters = q->log->current_voters.n + change, spare = MAX(voters - 1, 0) / 2;
+
+    print_quorum(a, q);
+    json_object_set_new(a->result, "applied", json_false());
+    admin_say(a, "%s", "");
+    admin_say(a, "%s node %d, the quorum has %d voter%s and survives the loss of %d.",
+              change > 0 ? "With" : "Without", id, voters, admin_plural(voters), spare);
+    return admin_confirm(a, change > 0 ? "add this voter" : "remove this voter");
+}
+
+/* A node that does not lead the quorum learns of a change a moment after it is acknowledged. This
+ * waits for that, so that the next command finds what it expects. */
+static void await_voter(struct admin *a, int32_t id, bool should_vote)
+{
+    struct admin_retry retry = {.deadline_ms = admin_now_ms() + VISIBLE_MS};
+    struct quorum_view q;
+
+    a->timeout_ms = MIN(a->timeout_ms, (int64_t)VISIBLE_MS);
+    while (ask_quorum(a, &q)) {
+        bool votes = false;
+
+        for (int32_t i = 0; i < q.log->current_voters.n; i++)
+            votes |= q.log->current_voters.v[i].replica_id == id;
+        if (votes == should_vote || !admin_retry(&retry))
+            return;
+    }
+}
+
+/* The quorum would wait for a node at such an address until the request times out. */
+static bool is_client_listener(struct admin *a, const struct quorum_view *q, const char *host,
+                               int32_t port)
+{
+    for (int32_t i = 0; i < q->metadata->brokers.n; i++) {
+        if (q->metadata->brokers.v[i].port != port ||
+            !str_eq(q->metadata->brokers.v[i].host, str_from(host)))
+            continue;
+        admin_fail(
+            a, EXIT_USAGE,
+            "%s:%d is a client listener of node %d; give the new voter's controller listener", host,
+            port, q->metadata->brokers.v[i].node_id);
+        return true;
+    }
+    return false;
+}
+
+static int run_add(struct admin *a)
+{
+    struct cli_addresses *address = admin_alloc(a, 1, sizeof *address);
+    struct str text = admin_operand(a, 1);
+    struct quorum_view q;
+
+    if (strchr(text.ptr, ':') == NULL || !cli_addresses_add(address, text))
+        return admin_fail(
+            a, EXIT_USAGE,
+            "found \"%.100s\", expected the HOST:PORT of the node's controller listener", text.ptr);
+
+    const struct describe_quorum_response_replica_state *r = find_replica(a, false, &q);
+
+    if (r == NULL || is_client_listener(a, &q, address->v[0].host, address->v[0].port) ||
+        !confirm_voters(a, &q, r->replica_id, 1))
+        return a->failure;
+
+    const struct describe_quorum_response_listener *leaders = listener_of(&q, q.log->leader_id);
+    struct add_raft_voter_request_listener listener = {
+        .name = leaders != NULL ? leaders->name : STR_LIT("CONTROLLER"),
+        .host = str_from(address->v[0].host),
+        .port = (uint16_t)address->v[0].port};
+    const struct add_raft_voter_request request = {.cluster_id = q.cluster_id,
+                                                   .timeout_ms = (int32_t)a->timeout_ms,
+                                                   .voter_id = r->replica_id,
+                                                   .voter_directory_id = r->replica_directory_id,
+                                                   .listeners = {&listener, 1},
+                                                   .ack_when_committed = true};
+
+    if (admin_call(a, TO_CONTROLLER, API_ADD_RAFT_VOTER, &request, "add node %d as a voter",
+                   r->replica_id) == NULL)
+        return a->error_code != ERR_REQUEST_TIMED_OUT
+                   ? a->failure
+                   : admin_fail(a, EXIT_FINDING,
+                                "%s; also check that %.100s is its controller listener, and that "
+                                "the voters reach it",
+                                a->why.text, text.ptr);
+    await_voter(a, r->replica_id, true);
+    json_object_set_new(a->result, "applied", json_true());
+    admin_say(a, "Node %d is a voter now.", r->replica_id);
+    return EXIT_OK;
+}
+
+static int run_remove(struct admin *a)
+{
+    struct quorum_view q;
+    const struct describe_quorum_response_replica_state *r = find_replica(a, true, &q);
+
+    if (r == NULL || !confirm_voters(a, &q, r->replica_id, -1))
+        return a->failure;
+
+    const struct remove_raft_voter_request request = {.cluster_id = q.cluster_id,
+                                                      .voter_id = r->replica_id,
+                                                      .voter_directory_id =
+                                                          r->replica_directory_id};
+    const struct remove_raft_voter_response *removed =
+        admin_ask(a, TO_CONTROLLER, API_REMOVE_RAFT_VOTER, &request);
+
+    if (removed == NULL)
+        return a->failure;
+    if (removed->error_code != 0 &&
+        !(removed->error_code == ERR_VOTER_NOT_FOUND && admin_was_resent(a)))
+        return admin_refused(a, removed->error_code, removed->error_message, "remove voter %d",
+                             r->replica_id);
+    await_voter(a, r->replica_id, false);
+    json_object_set_new(a->result, "applied", json_true());
+    admin_say(a, "Node %d is no longer a voter.", r->replica_id);
+    return EXIT_OK;
+}
+
+static const struct admin_flag flags[] = {
+    {"--directory-id", "ID", "choose among entries with the same node id",
+     .aliases = "-d --controller-directory-id"},
+    {0},
+};
+
+static const struct admin_action actions[] = {
+    {"describe", "status list", NULL, 0, 0, NULL, "show the leader, the voters and the observers",
+     "Shows the leader of the metadata quorum, and how far each voter and observer lags behind the "
+     "committed metadata log.",
+     "fluxmq quorum describe\n", .run = run_describe},
+    {"add-voter", "add add-controller", "ID HOST:PORT", 2, 2, NULL, "make an observer a voter",
+     "Makes a running controller that observes the quorum one of its voters. HOST:PORT is "
+     "that node's controller listener. It needs --yes or a confirmation on a terminal.",
+     "fluxmq quorum add-voter 4 four:9093 --yes\n", flags, true, run_add},
+    {"remove-voter", "remove remove-controller", "ID", 1, 1, "--controller-id", "remove a voter",
+     "Removes a voter from the quorum, with --yes or after a confirmation on a terminal.",
+     "fluxmq quorum remove-voter 4 --yes\n", flags, true, run_remove},
+    {0},
+};
+
+const struct admin_command admin_quorum_command = {
+    "quorum", "show the metadata quorum, and add or remove voters", actions};

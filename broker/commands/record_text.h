@@ -1,0 +1,38 @@
+/* broker/commands/record_text.h -- records as the text that `consume` prints and `produce` reads.
+ *
+ * In JSON, a key or a value that is not UTF-8 is base64, and "key_encoding" or "value_encoding"
+ * says so. A header has the same four members. What is written as JSON is read back unchanged.
+ *
+ * Thread: any; no state.
+ */
+#ifndef FLUXMQ_BROKER_COMMANDS_RECORD_TEXT_H
+#define FLUXMQ_BROKER_COMMANDS_RECORD_TEXT_H
+
+#include <stdio.h>
+
+#include "protocol/base/arena.h"
+#include "protocol/records/record_batch.h"
+
+#define RECORD_TEXT_HEADERS_MAX 10000
+
+struct outgoing_record {
+    struct bytes key, value;
+    struct record_header *headers;
+    int32_t header_count;
+    int64_t timestamp; /* RECORD_NO_TIMESTAMP: now */
+};
+
+/* Reads one JSON object. The record's bytes are put into the arena. */
+MUST_USE bool record_text_read_json(struct str line, struct arena *arena,
+                                    struct outgoing_record *out, struct errmsg *why);
+/* Writes one JSON object and a newline. */
+void record_text_write_json(FILE *out, struct str topic, int32_t partition, const struct record *r);
+
+/* A format has %t (topic), %p (partition), %o (offset), %T (time), %d (time in milliseconds), %k
+ * (key), %v or %s (value), %h (headers) and %%, and the escapes \n, \r, \t and \\. */
+MUST_USE bool record_text_check_format(const char *format, struct errmsg *why);
+/* The format must have passed the check. With `escapes`, fields are in their printable form. */
+void record_text_write(FILE *out, const char *format, bool escapes, struct str topic,
+                       int32_t partition, const struct record *r);
+
+#endif

@@ -1,0 +1,303 @@
+/* broker/commands/repair.c -- `fluxmq repair`. */
+#include "broker/cli/older.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "broker/commands/files.h"
+#include "broker/commands/recover.h"
+#include "broker/commands/verify.h"
+#include "storage/tools/repair.h"
+
+#define RAFT_REPAIR_ROUNDS_MAX 8
+
+static bool contradicts_checkpoints(const struct verify_report *r)
+{
+    for (size_t i = 0; i < r->count; i++) {
+        if (r->v[i].weight == FINDING_DAMAGE &&
+            (r->v[i].kind == FINDING_CHECKPOINT || r->v[i].kind == FINDING_LOG_END))
+            return true;
+    }
+    return false;
+}
+
+/* Looks at everything and plans; the findings are printed on the way. */
+static void make_plan(struct survey *s, struct repair_plan *plan)
+{
+    struct partition_summary *all = xcalloc(s->item_count + 1, sizeof *all);
+    bool contradicted = false;
+
+    for (size_t i = 0; i < s->item_count; i++) {
+        struct work_item *item = s->items[i];
+
+        survey_verify_one(&item->job);
+        survey_print_findings(&item->report);
+        repair_plan_partition(plan, s->env, item->path, &item->facts, &item->report);
+        contradicted = contradicted || contradicts_checkpoints(&item->report);
+        all[i] = item->summary;
+    }
+    verify_together(s->dirs, s->dir_count, all, s->item_count, &s->report);
+    free(all);
+    survey_print_findings(&s->report);
+    for (size_t i = 0; i < s->dir_count; i++)
+        repair_plan_dir(plan, &s->dirs[i], &s->report, contradicted);
+}
+
+static void print_plan(const struct repair_plan *plan, bool yes, bool raft_was_sound)
+{
+    const char *no_steps =
+        raft_was_sound ? "nothing to repair" : "the partition logs need no repair";
+
+    printf("%s\n", plan->count == 0                  ? no_steps
+                   : plan->count == plan->impossible ? "this damage cannot be repaired:"
+                   : yes                             ? "repairing:"
+                         : "plan (nothing is changed until you add --yes):");
+    for (size_t i = 0; i < plan->count; i++)
+        printf("  %s: %s\n", plan->v[i].path, plan->v[i].text);
+    fflush(stdout);
+}
+
+/* Verifies once more what was repaired. */
+static int check_again(const char *directory, const struct verify_options *o)
+{
+    struct survey s = {.options = *o, .env = cli_open_env(1)};
+    double began = survey_seconds_now();
+    int code = EXIT_USAGE;
+
+    if (s.env != NULL && survey_add_directory(&s, directory)) {
+        (void)survey_check_raft(&s);
+        survey_run(&s);
+        if (s.report.weights[FINDING_DAMAGE] > 0)
+            survey_print_findings(&s.report);
+        code = survey_print_summary(&s, survey_seconds_now() - began);
+    }
+    survey_deinit(&s);
+    return code;
+}
+
+/* A partition of a log directory cannot be repaired without the directory's checkpoints. */
+static bool belongs_to_a_directory(struct survey *s, const char *argument)
+{
+    struct verify_report ignored = {.v = NULL};
+    struct log_dir_facts facts;
+    char *path = survey_resolve(argument), *slash = path != NULL ? strrchr(path, '/') : NULL;
+    bool belongs = false;
+
+    if (slash != NULL && slash > path && verify_is_partition(s->env, path)) {
+        *slash = '\0';
+        log_dir_facts_read(&facts, s->env, path, &ignored);
+        verify_report_deinit(&ignored);
+        belongs = facts.is_log_dir;
+        log_dir_facts_deinit(&facts);
+        if (belongs)
+            fprintf(stderr,
+                    "fluxmq repair: %s is part of the log directory %s: name the log directory "
+                    "instead, because its checkpoints must be repaired too\n",
+                    argument, path);
+    }
+    free(path);
+    return belongs;
+}
+
+struct raft_plan {
+    bool yes, begun;
+};
+
+static void print_raft_plan(void *ctx, const char *line)
+{
+    struct raft_plan *p = ctx;
+
+    if (!p->begun)
+        printf("%s\n", p->yes ? "repairing:" : "plan (nothing is changed until you add --yes):");
+    p->begun = true;
+    printf("  %s\n", line);
+}
+
+/* What a voter cannot load keeps its node from starting. Each round may uncover the next (a bad
+ * snapshot goes before the log behind it). */
+static int repair_raft_of(struct survey *s, const struct log_dir_facts *d, bool yes,
+                          bool *was_damaged)
+{
+    struct raft_look l = {.directory = ""};
+    char directory[UUID_TEXT_SIZE], voter[UUID_TEXT_SIZE + 16];
+    struct raft_plan plan = {.yes = yes};
+    struct raft_files_options o = {.env = s->env, .dir = l.directory, .voter = voter, .ctx = &plan};
+    struct errmsg why = {""};
+
+    uuid_format(&d->meta.directory_id, directory);
+    (void)snprintf(voter, sizeof voter, "%d@%s", d->meta.node_id, directory);
+    for (int round = 0;; round++) {
+        if (!survey_look_at_raft(s, d->path, &l))
+            return EXIT_FINDING;
+        if (l.report.corrupt_count == 0)
+            return EXIT_OK;
+        *was_damaged = true;
+        if (round == RAFT_REPAIR_ROUNDS_MAX) {
+            fprintf(stderr, "fluxmq repair: %s: damage remains\n", l.directory);
+            return EXIT_FINDING;
+        }
+        if (raft_files_repair(&o, yes, print_raft_plan, &why) != ERR_NONE) {
+            fprintf(stderr, "fluxmq repair: stopped: %s\n", why.text);
+            return EXIT_FINDING;
+        }
+        if (!yes)
+            return EXIT_FINDING;
+    }
+}
+
+static int repair_raft(struct survey *s, bool yes, bool *was_damaged)
+{
+    int code = EXIT_OK;
+
+    for (size_t i = 0; i < s->dir_count; i++) {
+        int one = repair_raft_of(s, &s->dirs[i], yes, was_damaged);
+
+        code = MAX(code, one);
+    }
+    return code;
+}
+
+static int repair_locked(struct survey *s, const char *argument, bool yes, bool has_duplicates)
+{
+    struct repair_plan plan = {.v = NULL};
+    struct errmsg why = {""};
+    bool raft_was_damaged = false;
+    int code_of_raft = repair_raft(s, yes, &raft_was_damaged), code = code_of_raft;
+
+    if (raft_was_damaged)
+        printf("the metadata log %s\n", code == EXIT_OK ? "was repaired" : "is still damaged");
+    else if (code != EXIT_OK)
+        printf("the metadata log could not be checked\n");
+    make_plan(s, &plan);
+    if (plan.count > 0 || !has_duplicates)
+        print_plan(&plan, yes, !raft_was_damaged && code_of_raft == EXIT_OK);
+    if (plan.count > 0)
+        code = EXIT_FINDING;
+    if (yes && plan.count > plan.impossible) {
+        if (repair_apply(&plan, s->env, s->dirs, s->dir_count, &why) != ERR_NONE)
+            fprintf(stderr, "fluxmq repair: stopped: %s\n", why.text);
+        else
+            code = MAX(code_of_raft, check_again(argument, &s->options));
+    }
+    repair_plan_deinit(&plan);
+    return code;
+}
+
+static int repair_one(const struct verify_options *o, const char *argument, bool yes,
+                      bool has_duplicates)
+{
+    struct survey s = {.options = *o, .env = cli_open_env(1)};
+    struct file *lock = NULL;
+    int code = EXIT_USAGE;
+
+    if (s.env != NULL && !belongs_to_a_directory(&s, argument) &&
+        survey_add_directory(&s, argument)) {
+        if (s.dir_count > 0 && survey_is_locked(s.env, s.dirs[0].path, &lock)) {
+            fprintf(
+                stderr,
+                "fluxmq repair: a server has %s open, so nothing was done; stop the server first\n",
+                s.dirs[0].path);
+            code = EXIT_FINDING;
+        } else {
+            code = repair_locked(&s, argument, yes, has_duplicates);
+        }
+    }
+    if (lock != NULL)
+        file_unref(lock);
+    survey_deinit(&s);
+    return code;
+}
+
+/* Two log directories of one node. A directory and its backup have the same directory id. */
+static bool are_siblings(const struct log_dir_facts *a, const struct log_dir_facts *b)
+{
+    return a->has_meta && b->has_meta && strcmp(a->meta.cluster_id, b->meta.cluster_id) == 0 &&
+           !uuid_eq(&a->meta.directory_id, &b->meta.directory_id);
+}
+
+/* Prints each partition that is in both directories. Returns whether there is one. */
+static bool print_duplicates(const struct log_dir_facts *a, const struct log_dir_facts *b)
+{
+    struct verify_report r = {.v = NULL};
+    bool found;
+
+    verify_duplicates(a, b, &r);
+    survey_print_findings(&r);
+    found = r.count > 0;
+    verify_report_deinit(&r);
+    return found;
+}
+
+/* Each directory is repaired by itself, so this is the only look at all of them together. */
+static bool report_duplicates(char **directories, size_t count)
+{
+    struct env *env = count > 1 ? cli_open_env(1) : NULL;
+    struct survey s = {.env = env};
+    bool found = false;
+
+    if (env == NULL)
+        return false;
+    s.dirs = xcalloc(count, sizeof *s.dirs);
+    for (size_t i = 0; i < count; i++) {
+        log_dir_facts_read(&s.dirs[s.dir_count++], env, directories[i], &s.report);
+        for (size_t k = 0; k < i; k++)
+            found |=
+                are_siblings(&s.dirs[k], &s.dirs[i]) && print_duplicates(&s.dirs[k], &s.dirs[i]);
+    }
+    if (found)
+        printf("fluxmq repair does not choose between two copies of a partition\n");
+    survey_deinit(&s);
+    return found;
+}
+
+/* Removes every occurrence of the flag from the arguments. Returns whether there was one. */
+static bool take_flag(int *argc, char **argv, const char *flag)
+{
+    int before = *argc;
+
+    *argc = 1;
+    for (int i = 1; i < before; i++) {
+        if (strcmp(argv[i], flag) != 0)
+            argv[(*argc)++] = argv[i];
+    }
+    return *argc < before;
+}
+
+static int repair_sole_voter(int argc, char **argv)
+{
+    bool yes = take_flag(&argc, argv, "--yes");
+
+    if (argc != 2 || argv[1][0] == '-')
+        return cli_usage(argv[0], "--sole-voter takes --yes and one metadata directory", NULL);
+    return cli_recover_sole_voter(argv[1], yes);
+}
+
+int cli_repair(int argc, char **argv)
+{
+    struct survey s = {.strict = false};
+    char **directories;
+    size_t count = 0;
+    int32_t jobs = 1;
+    bool yes = false;
+
+    for (int i = 1; i < argc; i++) {
+        if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0)
+            return cli_print_help(stdout, "repair");
+    }
+    if (take_flag(&argc, argv, "--sole-voter"))
+        return repair_sole_voter(argc, argv);
+    directories = xcalloc((size_t)argc, sizeof *directories);
+
+    int code = survey_parse(argc, argv, &s, &jobs, &yes, directories, &count);
+    bool has_duplicates = code != EXIT_USAGE && report_duplicates(directories, count);
+
+    if (has_duplicates)
+        code = EXIT_FINDING;
+    for (size_t i = 0; code != EXIT_USAGE && i < count; i++) {
+        int one = repair_one(&s.options, directories[i], yes, has_duplicates);
+
+        code = MAX(code, one);
+    }
+    free(directories);
+    return code;
+}

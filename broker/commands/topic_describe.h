@@ -1,0 +1,15 @@
+/* broker/commands/topic_describe.h -- the reading half of `fluxmq topic`. */
+#ifndef FLUXMQ_BROKER_COMMANDS_TOPIC_DESCRIBE_H
+#define FLUXMQ_BROKER_COMMANDS_TOPIC_DESCRIBE_H
+
+#include "broker/client/router.h"
+
+int topic_run_list(struct admin *a);
+int topic_run_describe(struct admin *a);
+
+/* Returns a new array with an object for each topic of the metadata, or NULL. An object has the
+ * topic's partitions with their offsets and sizes. What the principal may not read, or what a dead
+ * leader would know, is null. */
+json_t *topic_details(struct admin *a, const struct metadata_response *m);
+
+#endif

@@ -1,0 +1,305 @@
+/* broker/commands/user.c -- `fluxmq user`: SCRAM credentials (KIP-554). A password never leaves
+ * this process; the cluster gets a salted form of it. */
+#include <openssl/evp.h>
+#include <openssl/rand.h>
+#include <stdlib.h>
+
+#include "broker/client/router.h"
+#include "broker/commands/commands.h"
+#include "broker/cli/output.h"
+#include "broker/cli/terminal.h"
+#include "broker/commands/lines.h"
+#include "broker/os/cli_machine.h"
+#include "broker/security/scram.h"
+
+#define PASSWORD_BYTES_MAX 4096
+/* A set of mechanisms has one bit for each. */
+#define BIT(mechanism) (1u << (mechanism))
+#define BOTH           (BIT(SCRAM_SHA_256) | BIT(SCRAM_SHA_512))
+
+static const char *mechanism_name(int mechanism)
+{
+    return mechanism == SCRAM_SHA_256   ? "SCRAM-SHA-256"
+           : mechanism == SCRAM_SHA_512 ? "SCRAM-SHA-512"
+                                        : "unknown";
+}
+
+static const struct describe_user_scram_credentials_response *describe_all(struct admin *a)
+{
+    const struct describe_user_scram_credentials_request q = {.users.n = -1};
+
+    return admin_call(a, TO_ANY_NODE, API_DESCRIBE_USER_SCRAM_CREDENTIALS, &q, "list the users");
+}
+
+static unsigned mechanisms_of(const struct describe_user_scram_credentials_response *all,
+                              struct str user)
+{
+    unsigned set = 0;
+
+    for (int32_t i = 0; i < all->results.n; i++)
+        for (int32_t k = 0; k < all->results.v[i].credential_infos.n; k++)
+            if (str_eq(all->results.v[i].user, user) &&
+                scram_mechanism_is_known(all->results.v[i].credential_infos.v[k].mechanism))
+                set |= BIT(all->results.v[i].credential_infos.v[k].mechanism);
+    return set;
+}
+
+/* The mechanism of --mechanism, or `otherwise`. */
+static unsigned chosen(const struct admin *a, unsigned otherwise)
+{
+    const char *name = admin_flag(a, "--mechanism");
+
+    if (name == NULL)
+        return otherwise;
+    return strcmp(name, mechanism_name(SCRAM_SHA_256)) == 0 ? BIT(SCRAM_SHA_256)
+                                                            : BIT(SCRAM_SHA_512);
+}
+
+static int refuse_unknown(struct admin *a,
+                          const struct describe_user_scram_credentials_response *all,
+                          struct str user)
+{
+    struct admin_nearest nearest = {.typed = user};
+
+    for (int32_t i = 0; i < all->results.n; i++)
+        admin_nearest_offer(&nearest, all->results.v[i].user);
+    return admin_fail(a, EXIT_FINDING, "user %.*s does not exist%s", MIN(user.len, 200), user.ptr,
+                      nearest.found ? admin_nearest_hint(&nearest)
+                                    : "; `fluxmq user list` shows the users");
+}
+
+static int run_list(struct admin *a)
+{
+    const struct describe_user_scram_credentials_response *all = describe_all(a);
+    struct str only = admin_operand(a, 0);
+
+    if (all == NULL)
+        return a->failure;
+    if (!str_is_null(only) && mechanisms_of(all, only) == 0)
+        return refuse_unknown(a, all, only);
+    a->result = json_array();
+    for (int32_t i = 0; i < all->results.n; i++) {
+        struct str user = all->results.v[i].user;
+
+        for (int32_t k = 0; k < all->results.v[i].credential_infos.n; k++) {
+            const struct describe_user_scram_credentials_response_credential_info *c =
+                &all->results.v[i].credential_infos.v[k];
+
+            if (str_is_null(only) || str_eq(only, user))
+                admin_add_row(a->result, "{so ss si}", "user", admin_json_text(user), "mechanism",
+                              mechanism_name(c->mechanism), "iterations", c->iterations);
+        }
+    }
+    admin_sort_rows(a->result, "user mechanism");
+    admin_print_table(a, a->result, "user mechanism iterations");
+    return EXIT_OK;
+}
+
+/* ---- passwords ---- */
+
+/* The first line of the file. Returns the null string after a failure. */
+static struct str password_of_file(struct admin *a, const char *path)
+{
+    struct lines lines = {.line_bytes_max = PASSWORD_BYTES_MAX};
+    struct str line, password = STR_NULL;
+    struct errmsg why;
+    char *bytes;
+    size_t size;
+
+    if (cli_read_file(strcmp(path, "-") == 0 ? "/dev/stdin" : path, 4 * PASSWORD_BYTES_MAX, &bytes,
+                      &size, &why) != ERR_NONE) {
+        admin_fail(a, EXIT_USAGE, "--password-file: %s", why.text);
+        return STR_NULL;
+    }
+    lines_feed(&lines, bytes, size);
+    lines_end(&lines);
+    if (lines_next(&lines, &line) == LINES_LINE)
+        admin_need_memory(arena_str(a->arena, line, &password));
+    else
+        admin_fail(a, EXIT_USAGE,
+                   "expected a password of at most %d bytes in the first line of %s; --password or "
+                   "--password-file gives it",
+                   PASSWORD_BYTES_MAX, strcmp(path, "-") == 0 ? "standard input" : path);
+    lines_deinit(&lines);
+    free(bytes);
+    return password;
+}
+
+static struct str password_of_terminal(struct admin *a)
+{
+    char *first = admin_alloc(a, PASSWORD_BYTES_MAX + 2, 1);
+    char *second = admin_alloc(a, PASSWORD_BYTES_MAX + 2, 1);
+
+    if (admin_read_secret("Password: ", first, PASSWORD_BYTES_MAX + 2) &&
+        admin_read_secret("The same again: ", second, PASSWORD_BYTES_MAX + 2) &&
+        strcmp(first, second) == 0)
+        return str_from(first);
+    admin_fail(a, EXIT_USAGE, "the two passwords differ");
+    return STR_NULL;
+}
+
+static struct str read_password(struct admin *a)
+{
+    const char *path = admin_flag(a, "--password-file");
+    struct str password = str_from(admin_flag(a, "--password"));
+
+    if (str_is_null(password))
+        password = path == NULL && admin_is_terminal(stdin)
+                       ? password_of_terminal(a)
+                       : password_of_file(a, path != NULL ? path : "-");
+    if (password.len == 0)
+        admin_fail(a, EXIT_USAGE, "the password is empty");
+    return password;
+}
+
+/* One request may not name a user twice, so each mechanism has its own. */
+static bool store(struct admin *a, struct str user, int mechanism, struct str password)
+{
+    uint8_t entropy[SCRAM_RANDOM_BYTES], salted[SCRAM_KEY_BYTES_MAX];
+    char salt[SCRAM_SALT_TEXT_SIZE];
+
+    CHECK(RAND_bytes(entropy, sizeof entropy) == 1);
+
+    struct alter_user_scram_credentials_request_scram_credential_upsertion credential = {
+        .name = user,
+        .mechanism = (int8_t)mechanism,
+        .iterations = (int32_t)admin_number(a, "--iterations", SCRAM_ITERATIONS_MIN),
+        .salt = scram_salt(entropy, salt),
+        .salted_password = {salted, scram_key_bytes(mechanism)}};
+    const struct alter_user_scram_credentials_request q = {.upsertions = {&credential, 1}};
+
+    CHECK(PKCS5_PBKDF2_HMAC(password.ptr, password.len, credential.salt.ptr, credential.salt.len,
+                            credential.iterations,
+                            mechanism == SCRAM_SHA_256 ? EVP_sha256() : EVP_sha512(),
+                            credential.salted_password.len, salted) == 1);
+    return admin_call(a, TO_CONTROLLER, API_ALTER_USER_SCRAM_CREDENTIALS, &q,
+                      "store the %s password of user %.*s", mechanism_name(mechanism),
+                      STR_ARG(user)) != NULL;
+}
+
+static json_t *result_of(struct str user, unsigned set)
+{
+    json_t *names = json_array();
+
+    for (int m = SCRAM_SHA_256; m <= SCRAM_SHA_512; m++)
+        if ((set & BIT(m)) != 0)
+            json_array_append_new(names, json_string(mechanism_name(m)));
+    return json_pack("{so so sb}", "user", admin_json_text(user), "mechanisms", names, "applied",
+                     false);
+}
+
+static int set_password(struct admin *a, bool is_new)
+{
+    struct str user = admin_operand(a, 0);
+    const struct describe_user_scram_credentials_response *all =
+        admin_at_most_one(a, "--password --password-file") ? describe_all(a) : NULL;
+
+    if (all == NULL)
+        return a->failure;
+
+    unsigned had = mechanisms_of(all, user), set = chosen(a, is_new ? BOTH : had);
+
+    if (!is_new && had == 0)
+        return refuse_unknown(a, all, user);
+    if (is_new && (had & set) != 0)
+        return admin_fail(a, EXIT_FINDING,
+                          "user %.*s exists already; `fluxmq user alter` changes the password",
+                          STR_ARG(user));
+
+    struct str password = read_password(a);
+
+    if (password.len <= 0)
+        return a->failure;
+    for (int m = SCRAM_SHA_256; m <= SCRAM_SHA_512; m++)
+        if ((set & BIT(m)) != 0 && !store(a, user, m, password))
+            return a->failure;
+    a->result = result_of(user, set);
+    json_object_set_new(a->result, "applied", json_true());
+    admin_say(
+        a, "%s user %.*s for %s.", is_new ? "Created" : "Changed the password of", STR_ARG(user),
+        set == BOTH ? "SCRAM-SHA-256 and SCRAM-SHA-512"
+                    : mechanism_name(set == BIT(SCRAM_SHA_256) ? SCRAM_SHA_256 : SCRAM_SHA_512));
+    return EXIT_OK;
+}
+
+static int run_create(struct admin *a)
+{
+    return set_password(a, true);
+}
+
+static int run_alter(struct admin *a)
+{
+    return set_password(a, false);
+}
+
+static int run_delete(struct admin *a)
+{
+    const struct describe_user_scram_credentials_response *all = describe_all(a);
+    struct str user = admin_operand(a, 0);
+
+    if (all == NULL)
+        return a->failure;
+
+    unsigned had = mechanisms_of(all, user), set = chosen(a, had) & had;
+
+    if (had == 0)
+        return refuse_unknown(a, all, user);
+    if (set == 0)
+        return admin_fail(a, EXIT_FINDING, "user %.*s has no password for %s", STR_ARG(user),
+                          admin_flag(a, "--mechanism"));
+    a->result = result_of(user, set);
+    admin_print_fields(a, a->result, "user mechanisms");
+    if (!admin_confirm(a, "delete these credentials"))
+        return a->failure;
+    for (int m = SCRAM_SHA_256; m <= SCRAM_SHA_512; m++) {
+        struct alter_user_scram_credentials_request_scram_credential_deletion deletion = {
+            .name = user, .mechanism = (int8_t)m};
+        const struct alter_user_scram_credentials_request q = {.deletions = {&deletion, 1}};
+
+        if ((set & BIT(m)) != 0 && admin_call(a, TO_CONTROLLER, API_ALTER_USER_SCRAM_CREDENTIALS,
+                                              &q, "delete user %.*s", STR_ARG(user)) == NULL)
+            return a->failure;
+    }
+    json_object_set_new(a->result, "applied", json_true());
+    admin_say(a, "Deleted the credentials of user %.*s. Its ACLs and quotas remain.",
+              STR_ARG(user));
+    return EXIT_OK;
+}
+
+/* `delete` has only the last flag. */
+static const struct admin_flag flags[] = {
+    {"--password", "PASSWORD", "the password, which other users of this machine can then see",
+     .aliases = "-p"},
+    {"--password-file", "FILE",
+     .help = "read the password from the first line; - is standard input"},
+    {"--iterations", "N", "the iterations of the hash (default: 4096)", .min = SCRAM_ITERATIONS_MIN,
+     .max = SCRAM_ITERATIONS_MAX},
+    {"--mechanism", "NAME", "only this mechanism", .choices = "SCRAM-SHA-256 SCRAM-SHA-512"},
+    {0},
+};
+
+static const struct admin_action actions[] = {
+    {"list", "ls describe", "[USER]", 0, 1, "--user", "list the users and their mechanisms",
+     "Lists the users that have a SCRAM password. Users of other mechanisms are not stored in the "
+     "cluster.",
+     "fluxmq user list\n", .run = run_list},
+    {"create", "add", "USER", 1, 1, "--user", "create a user",
+     "Creates a user for both SCRAM mechanisms. Without a password option, it asks for the "
+     "password on a terminal, and otherwise reads it from standard input. Use `fluxmq acl create` "
+     "to grant the user rights.",
+     "fluxmq user create billing --password-file billing.secret\n"
+     "fluxmq user create billing --mechanism SCRAM-SHA-512\n",
+     flags, .run = run_create},
+    {"alter", "update", "USER", 1, 1, "--user", "change a user's password",
+     "Changes the password for each mechanism that the user has. It reads the password as `create` "
+     "does.",
+     "fluxmq user alter billing --password-file new.secret\n", flags, .run = run_alter},
+    {"delete", "rm", "USER", 1, 1, "--user", "delete a user",
+     "Deletes a user's credentials with --yes or after a confirmation on a terminal. The user's "
+     "ACLs and quotas remain.",
+     "fluxmq user delete billing --yes\n", flags + 3, true, run_delete},
+    {0},
+};
+
+const struct admin_command admin_user_command = {"user", "manage SCRAM users and their passwords",
+                                                 actions};

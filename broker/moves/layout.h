@@ -1,0 +1,74 @@
+/* broker/moves/layout.h -- a cluster's nodes and replicas, as the planner sees them.
+ *
+ * Ownership: borrows everything. The nodes are sorted by id, and every replica's node is among
+ * them.
+ */
+#ifndef FLUXMQ_BROKER_MOVES_LAYOUT_H
+#define FLUXMQ_BROKER_MOVES_LAYOUT_H
+
+#include "protocol/wire/api.h"
+
+struct layout_node {
+    int32_t id;
+    struct str rack;      /* null: the node counts as a rack of its own */
+    bool broker;          /* false: a dedicated controller, or a node that is not registered */
+    bool registered;      /* false: only replica lists or the quorum still name it */
+    bool up;              /* registered, not fenced and not shutting down */
+    bool voter;           /* of the metadata quorum */
+    struct uuid voter_id; /* the directory id under which it votes */
+    int64_t free_bytes;   /* -1: unknown */
+    /* The throttles that apply while replicas move, in bytes per second; 0: none. */
+    int64_t send_rate, fetch_rate;
+};
+
+struct layout_topic {
+    struct str name;
+    int32_t min_isr;
+};
+
+struct layout_partition {
+    int32_t topic; /* an index into `topics` */
+    int32_t index;
+    int32_t leader;              /* -1: none */
+    struct int32_array replicas; /* during a reassignment, its target; never empty */
+    struct int32_array isr, adding, removing;
+    int64_t bytes; /* of the largest replica */
+};
+
+struct layout {
+    struct layout_node *nodes;
+    struct layout_topic *topics;
+    struct layout_partition *partitions;
+    int32_t node_count, topic_count, partition_count;
+};
+
+static inline bool layout_holds(struct int32_array ids, int32_t id)
+{
+    for (int32_t i = 0; i < ids.n; i++)
+        if (ids.v[i] == id)
+            return true;
+    return false;
+}
+
+static inline bool layout_is_moving(const struct layout_partition *p)
+{
+    return p->adding.n > 0 || p->removing.n > 0;
+}
+
+/* The index of the node in `nodes`, or -1. */
+static inline int32_t layout_find(const struct layout *l, int32_t id)
+{
+    for (int32_t low = 0, high = l->node_count; low < high;) {
+        int32_t middle = low + (high - low) / 2;
+
+        if (l->nodes[middle].id == id)
+            return middle;
+        if (l->nodes[middle].id < id)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return -1;
+}
+
+#endif

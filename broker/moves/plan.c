@@ -1,0 +1,356 @@
+#include "broker/moves/plan.h"
+
+#include <stdlib.h>
+
+#include "broker/moves/balance.h"
+
+#define VOTERS_ADVISED 3
+
+struct planning {
+    struct plan *plan;
+    const struct layout *layout;
+    struct balance b;
+    bool *awaited; /* by partition: the plan waits for its running reassignment */
+    bool *elects;  /* by partition */
+};
+
+static void begin(struct planning *g, struct plan *out, const struct layout *l)
+{
+    size_t partitions = (size_t)l->partition_count + 1;
+
+    *out = (struct plan){.layout = l,
+                         .steps = xcalloc(partitions, sizeof *out->steps),
+                         .nodes = xcalloc((size_t)l->node_count + 1, sizeof *out->nodes)};
+    *g = (struct planning){.plan = out,
+                           .layout = l,
+                           .awaited = xcalloc(partitions, sizeof *g->awaited),
+                           .elects = xcalloc(partitions, sizeof *g->elects)};
+    balance_init(&g->b, l);
+    for (int32_t n = 0; n < l->node_count; n++) {
+        out->nodes[n].replicas_before = g->b.replicas.of_node[n];
+        out->nodes[n].leaders_before = g->b.leaders.of_node[n];
+    }
+}
+
+static void find(struct planning *g, enum plan_problem problem, int32_t node,
+                 const struct layout_partition *p)
+{
+    struct plan_finding *f = &g->plan->findings[problem];
+
+    if (f->count++ == 0) {
+        f->node = node;
+        f->partition = p;
+    }
+}
+
+static const struct layout_node *node_of(const struct planning *g, int32_t slot)
+{
+    return &g->layout->nodes[g->b.slots[slot].node];
+}
+
+/* ---- from the working copy to steps ---- */
+
+bool plan_step_copies_to(const struct plan_step *s, int32_t node)
+{
+    const struct layout_partition *p = s->partition;
+
+    if (s->action != PLAN_MOVE && s->action != PLAN_WAIT)
+        return false;
+    return layout_holds(p->adding, node) ||
+           (!layout_holds(p->replicas, node) && !layout_holds(p->removing, node));
+}
+
+static int32_t count_racks(const struct planning *g, struct int32_array replicas)
+{
+    int32_t count = 0;
+
+    for (int32_t i = 0; i < replicas.n; i++) {
+        int32_t rack = g->b.rack[layout_find(g->layout, replicas.v[i])], earlier = 0;
+
+        while (g->b.rack[layout_find(g->layout, replicas.v[earlier])] != rack)
+            earlier++;
+        count += earlier == i;
+    }
+    return count;
+}
+
+/* A reassignment ends only when all its target replicas are in sync. */
+static void account_move(struct planning *g, const struct plan_step *s)
+{
+    const struct layout_partition *p = s->partition;
+    struct plan *plan = g->plan;
+    int32_t leader = layout_find(g->layout, p->leader);
+
+    plan->moves++;
+    if (leader < 0)
+        find(g, PLAN_NO_LEADER, -1, p);
+    if (count_racks(g, s->replicas) < count_racks(g, p->replicas))
+        find(g, PLAN_FEWER_RACKS, -1, p);
+    for (int32_t i = 0; i < s->replicas.n; i++) {
+        int32_t id = s->replicas.v[i], node = layout_find(g->layout, id);
+
+        if (!g->layout->nodes[node].up)
+            find(g, PLAN_REPLICA_DOWN, id, p);
+        if (!plan_step_copies_to(s, id))
+            continue;
+        plan->copies++;
+        plan->bytes += p->bytes;
+        plan->nodes[node].bytes_in += p->bytes;
+        if (leader >= 0)
+            plan->nodes[leader].bytes_out += p->bytes;
+    }
+}
+
+static void add_step(struct planning *g, int32_t partition)
+{
+    const struct layout_partition *p = &g->layout->partitions[partition];
+    int32_t first = g->b.first[partition];
+    bool reordered = false, moved = false;
+
+    for (int32_t i = 0; i < p->replicas.n; i++) {
+        reordered = reordered || node_of(g, first + i)->id != p->replicas.v[i];
+        moved = moved || !layout_holds(p->replicas, node_of(g, first + i)->id);
+    }
+
+    struct plan_step s = {.partition = p, .elects = g->elects[partition]};
+
+    if (moved)
+        s.action = PLAN_MOVE;
+    else if (g->awaited[partition])
+        s.action = PLAN_WAIT;
+    else if (reordered)
+        s.action = PLAN_REORDER;
+    else if (s.elects && p->leader != p->replicas.v[0])
+        s.action = PLAN_ELECT;
+    else
+        return;
+    s.replicas.n = p->replicas.n;
+    s.replicas.v = xcalloc((size_t)p->replicas.n, sizeof *s.replicas.v);
+    for (int32_t i = 0; i < p->replicas.n; i++)
+        s.replicas.v[i] = node_of(g, first + i)->id;
+    g->plan->steps[g->plan->step_count++] = s;
+    if (s.action == PLAN_MOVE || s.action == PLAN_WAIT)
+        account_move(g, &s);
+}
+
+static int64_t seconds_for(int64_t bytes, int64_t rate)
+{
+    return rate > 0 ? bytes / rate + (bytes % rate > 0) : -1;
+}
+
+static void finish(struct planning *g)
+{
+    struct plan *plan = g->plan;
+
+    for (int32_t p = 0; p < g->layout->partition_count; p++)
+        add_step(g, p);
+    plan->seconds = -1;
+    for (int32_t n = 0; n < g->layout->node_count; n++) {
+        const struct layout_node *node = &g->layout->nodes[n];
+        struct plan_node *sum = &plan->nodes[n];
+
+        sum->replicas_after = g->b.replicas.of_node[n];
+        sum->leaders_after = g->b.leaders.of_node[n];
+        plan->seconds = MAX(plan->seconds, MAX(seconds_for(sum->bytes_in, node->fetch_rate),
+                                               seconds_for(sum->bytes_out, node->send_rate)));
+        if (node->free_bytes >= 0 && sum->bytes_in > node->free_bytes)
+            find(g, PLAN_NO_SPACE, node->id, NULL);
+    }
+    balance_deinit(&g->b);
+    free(g->elects);
+    free(g->awaited);
+}
+
+void plan_deinit(struct plan *p)
+{
+    for (int32_t i = 0; i < p->step_count; i++)
+        free(p->steps[i].replicas.v);
+    free(p->nodes);
+    free(p->steps);
+    *p = (struct plan){0};
+}
+
+bool plan_is_refused(const struct plan *p)
+{
+    for (enum plan_problem problem = 0; plan_problem_refuses(problem); problem++)
+        if (p->findings[problem].count > 0)
+            return true;
+    return false;
+}
+
+/* ---- decommission ---- */
+
+static void check_voters_leave(struct planning *g, struct int32_array leaving)
+{
+    int32_t going = 0, staying = 0, running = 0;
+
+    for (int32_t n = 0; n < g->layout->node_count; n++) {
+        const struct layout_node *node = &g->layout->nodes[n];
+        bool stays = node->voter && !layout_holds(leaving, node->id);
+
+        going += node->voter && !stays;
+        staying += stays;
+        running += stays && node->up;
+    }
+    if (going == 0)
+        return;
+    if (staying == 0)
+        find(g, PLAN_LAST_VOTER, -1, NULL);
+    else if (2 * running <= staying)
+        find(g, PLAN_NO_MAJORITY, -1, NULL);
+    else if (staying < VOTERS_ADVISED)
+        find(g, PLAN_FRAGILE_QUORUM, -1, NULL);
+}
+
+static void evacuate(struct planning *g, int32_t partition, struct int32_array leaving)
+{
+    const struct layout_partition *p = &g->layout->partitions[partition];
+
+    for (int32_t i = 0; i < leaving.n; i++)
+        g->awaited[partition] = g->awaited[partition] || layout_holds(p->removing, leaving.v[i]);
+    for (int32_t s = g->b.first[partition]; s < g->b.first[partition + 1]; s++) {
+        if (!layout_holds(leaving, node_of(g, s)->id))
+            continue;
+
+        int32_t node = balance_best_node(&g->b, s);
+
+        if (node < 0) {
+            find(g, PLAN_TOO_FEW_NODES, node_of(g, s)->id, p);
+            return;
+        }
+        balance_assign(&g->b, s, node);
+        g->b.slots[s].open = true;
+        if (s == g->b.first[partition])
+            g->b.open_leader[partition] = true;
+    }
+    g->elects[partition] = g->b.open_leader[partition] || g->awaited[partition];
+}
+
+void plan_decommission(struct plan *out, const struct layout *l, struct int32_array nodes)
+{
+    struct planning g;
+
+    begin(&g, out, l);
+    check_voters_leave(&g, nodes);
+    for (int32_t n = 0; n < l->node_count; n++)
+        g.b.receives[n] = g.b.receives[n] && !layout_holds(nodes, l->nodes[n].id);
+    for (int32_t p = 0; p < l->partition_count; p++)
+        evacuate(&g, p, nodes);
+    balance_racks(&g.b);
+    balance_replicas(&g.b);
+    balance_leaders(&g.b);
+    finish(&g);
+}
+
+/* ---- rebalance ---- */
+
+void plan_rebalance(struct plan *out, const struct layout *l, bool leaders_only)
+{
+    struct planning g;
+
+    begin(&g, out, l);
+    /* A balance without that node would be undone when it returns. */
+    for (int32_t n = 0; n < l->node_count; n++)
+        if (!l->nodes[n].up && out->nodes[n].replicas_before > 0)
+            find(&g, PLAN_NODE_DOWN, l->nodes[n].id, NULL);
+    for (int32_t p = 0; p < l->partition_count && !plan_is_refused(out); p++) {
+        const struct layout_partition *at = &l->partitions[p];
+        bool open = at->leader >= 0 && !layout_is_moving(at);
+
+        g.awaited[p] = layout_is_moving(at) && !leaders_only;
+        g.elects[p] = open || g.awaited[p];
+        g.b.open_leader[p] = open;
+        for (int32_t s = g.b.first[p]; s < g.b.first[p + 1]; s++)
+            g.b.slots[s].open = open && !leaders_only;
+    }
+    balance_racks(&g.b);
+    balance_replicas(&g.b);
+    balance_leaders(&g.b);
+    finish(&g);
+}
+
+/* ---- maintenance ---- */
+
+static void check_voter_stops(struct planning *g, int32_t id)
+{
+    int32_t voters = 0, running = 0;
+
+    for (int32_t n = 0; n < g->layout->node_count; n++) {
+        const struct layout_node *node = &g->layout->nodes[n];
+
+        voters += node->voter;
+        running += node->voter && node->up && node->id != id;
+    }
+    if (g->layout->nodes[layout_find(g->layout, id)].voter && 2 * running <= voters)
+        find(g, PLAN_NO_MAJORITY, id, NULL);
+}
+
+static void check_replica_stops(struct planning *g, const struct layout_partition *p, int32_t id)
+{
+    if (!layout_holds(p->isr, id))
+        return;
+    if (p->isr.n == 1)
+        find(g, PLAN_ONLY_REPLICA, id, p);
+    else if (p->isr.n - 1 < MIN(g->layout->topics[p->topic].min_isr, p->replicas.n))
+        find(g, PLAN_UNDER_MIN_ISR, id, p);
+}
+
+/* Puts the node last and an in-sync replica first. The controller's own preferred elections then
+ * keep the leadership off the node, also after a restart. */
+static void demote(struct planning *g, int32_t partition, int32_t id)
+{
+    const struct layout_partition *p = &g->layout->partitions[partition];
+    int32_t first = g->b.first[partition], last = g->b.first[partition + 1] - 1, heir = -1;
+
+    for (int32_t s = last; s >= first; s--) {
+        const struct layout_node *node = node_of(g, s);
+
+        g->b.slots[s].may_lead = node->id != id && node->up && layout_holds(p->isr, node->id);
+        if (g->b.slots[s].may_lead)
+            heir = s;
+    }
+    if (heir < 0)
+        return;
+    g->elects[partition] = true;
+    if (heir == first)
+        return;
+    g->b.open_leader[partition] = true;
+    balance_reorder(&g->b, heir, first);
+    for (int32_t s = first; s < last; s++)
+        if (node_of(g, s)->id == id)
+            balance_reorder(&g->b, s, last);
+}
+
+void plan_maintenance(struct plan *out, const struct layout *l, int32_t node)
+{
+    struct planning g;
+
+    begin(&g, out, l);
+    check_voter_stops(&g, node);
+    for (int32_t p = 0; p < l->partition_count; p++) {
+        const struct layout_partition *at = &l->partitions[p];
+
+        check_replica_stops(&g, at, node);
+        if (at->leader == node || at->replicas.v[0] == node)
+            demote(&g, p, node);
+    }
+    balance_leaders(&g.b);
+    finish(&g);
+}
+
+void plan_end_maintenance(struct plan *out, const struct layout *l, int32_t node)
+{
+    struct planning g;
+
+    begin(&g, out, l);
+    if (!l->nodes[layout_find(l, node)].up)
+        find(&g, PLAN_NODE_DOWN, node, NULL);
+    for (int32_t n = 0; n < l->node_count; n++)
+        g.b.receives[n] = g.b.receives[n] && l->nodes[n].id == node;
+    for (int32_t p = 0; p < l->partition_count; p++)
+        g.b.open_leader[p] = !layout_is_moving(&l->partitions[p]);
+    balance_leaders(&g.b);
+    for (int32_t p = 0; p < l->partition_count; p++)
+        g.elects[p] = g.b.open_leader[p] && node_of(&g, g.b.first[p])->id == node;
+    finish(&g);
+}

@@ -1,0 +1,89 @@
+/* broker/moves/plan.h -- what `node decommission`, `node maintenance` and `cluster rebalance`
+ * will do, and what stands in their way.
+ *
+ * A plan never changes a replication factor. The cluster drops a replica only after its successor
+ * is in sync, so no move shrinks an ISR. A running reassignment counts as done, which makes a plan
+ * that follows an interrupted one continue it.
+ *
+ * Pure. Ownership: a plan borrows its layout.
+ */
+#ifndef FLUXMQ_BROKER_MOVES_PLAN_H
+#define FLUXMQ_BROKER_MOVES_PLAN_H
+
+#include "broker/moves/layout.h"
+
+enum plan_action {
+    PLAN_MOVE,    /* a reassignment that copies data */
+    PLAN_WAIT,    /* such a reassignment is running already */
+    PLAN_REORDER, /* the same replicas in another order */
+    PLAN_ELECT,   /* the replicas stay, and the preferred one becomes the leader */
+};
+
+struct plan_step {
+    enum plan_action action;
+    const struct layout_partition *partition;
+    struct int32_array replicas;
+    bool elects; /* afterwards the first replica must lead */
+};
+
+enum plan_problem {
+    /* These refuse the plan. */
+    PLAN_TOO_FEW_NODES, /* fewer nodes would be left than the partition has replicas */
+    PLAN_NO_LEADER,     /* the partition cannot be copied */
+    PLAN_REPLICA_DOWN,  /* the partition's replica on `node` would never get in sync */
+    PLAN_NODE_DOWN,     /* `node` must run for this command */
+    PLAN_NO_SPACE,      /* `node` lacks the disk space for its new replicas */
+    PLAN_LAST_VOTER,    /* no voter would be left */
+    PLAN_NO_MAJORITY,   /* the voters that go on running would be no majority */
+    PLAN_ONLY_REPLICA,  /* the partition is offline while the node is stopped */
+    PLAN_UNDER_MIN_ISR, /* the partition refuses acks=all while the node is stopped */
+    /* These are warnings. */
+    PLAN_FEWER_RACKS,    /* the partition ends up in fewer racks */
+    PLAN_FRAGILE_QUORUM, /* fewer than three voters are left */
+    PLAN_PROBLEMS,
+};
+
+/* How often a problem occurs, and its first case. */
+struct plan_finding {
+    int32_t count;
+    int32_t node;
+    const struct layout_partition *partition;
+};
+
+struct plan_node {
+    int32_t replicas_before, replicas_after, leaders_before, leaders_after;
+    int64_t bytes_in, bytes_out;
+};
+
+struct plan {
+    const struct layout *layout;
+    struct plan_step *steps;
+    int32_t step_count;
+    struct plan_node *nodes; /* as in the layout; the leaders are the preferred ones */
+    struct plan_finding findings[PLAN_PROBLEMS];
+    int32_t moves;   /* steps that copy data, including those that are running */
+    int32_t copies;  /* the replicas that they add */
+    int64_t bytes;   /* that they copy */
+    int64_t seconds; /* that the busiest node needs at its throttle; -1: nothing is throttled */
+};
+
+/* Moves every replica off these nodes, and no other replica. */
+void plan_decommission(struct plan *out, const struct layout *l, struct int32_array nodes);
+/* Spreads partitions over racks, and evens out the replicas and the preferred leaders. */
+void plan_rebalance(struct plan *out, const struct layout *l, bool leaders_only);
+/* Takes the leaders off the node, and checks that the cluster can do without it. */
+void plan_maintenance(struct plan *out, const struct layout *l, int32_t node);
+/* Gives the node its share of the preferred leaders again. */
+void plan_end_maintenance(struct plan *out, const struct layout *l, int32_t node);
+void plan_deinit(struct plan *p);
+
+static inline bool plan_problem_refuses(enum plan_problem problem)
+{
+    return problem < PLAN_FEWER_RACKS;
+}
+bool plan_is_refused(const struct plan *p);
+
+/* Whether the step's partition has to be copied to this node. */
+bool plan_step_copies_to(const struct plan_step *s, int32_t node);
+
+#endif

@@ -1,0 +1,238 @@
+#include "broker/moves/report.h"
+
+#include "broker/cli/output.h"
+#include "broker/text/units.h"
+
+#define RATE_DEFAULT  ((int64_t)50 << 20)
+#define MOVES_DEFAULT 10
+#define STEPS_SHOWN   20
+
+bool plan_report_read_flags(struct admin *a, struct move_limits *out)
+{
+    *out =
+        (struct move_limits){RATE_DEFAULT, (int32_t)admin_number(a, "--max-moves", MOVES_DEFAULT)};
+    return admin_flag_bytes(a, "--throttle", &out->rate);
+}
+
+/* ---- problems ---- */
+
+static const char *name_partitions(struct admin *a, const struct plan *plan,
+                                   const struct plan_finding *f)
+{
+    if (f->partition == NULL)
+        return "";
+
+    struct str first = admin_printf(
+        a, "%.*s-%d", STR_ARG(plan->layout->topics[f->partition->topic].name), f->partition->index);
+
+    return f->count > 1 ? admin_printf(a, "%s (and %d more)", first.ptr, f->count - 1).ptr
+                        : first.ptr;
+}
+
+static struct str explain(struct admin *a, const struct plan *plan, enum plan_problem problem)
+{
+    const struct plan_finding *f = &plan->findings[problem];
+    const char *partitions = name_partitions(a, plan, f);
+    char needed[ADMIN_TEXT_SIZE], free_space[ADMIN_TEXT_SIZE];
+    int32_t node = layout_find(plan->layout, f->node);
+
+    switch (problem) {
+    case PLAN_TOO_FEW_NODES:
+        return admin_printf(a,
+                            "partition %s has a replication factor of %d, and fewer running "
+                            "brokers would be left; add or start a broker first",
+                            partitions, f->partition->replicas.n);
+    case PLAN_NO_LEADER:
+        return admin_printf(a,
+                            "partition %s has no leader to copy from; start its replicas or "
+                            "delete the topic",
+                            partitions);
+    case PLAN_REPLICA_DOWN:
+        return admin_printf(a,
+                            "partition %s cannot move while its replica on node %d is down; start "
+                            "that node, or name it too in `fluxmq node decommission`",
+                            partitions, f->node);
+    case PLAN_NODE_DOWN:
+        return admin_printf(a, "node %d is down; start it or decommission it first", f->node);
+    case PLAN_NO_SPACE:
+        return admin_printf(a, "node %d would get %s, but has only %s free; add space or a broker",
+                            f->node, admin_format_bytes(plan->nodes[node].bytes_in, needed),
+                            admin_format_bytes(plan->layout->nodes[node].free_bytes, free_space));
+    case PLAN_LAST_VOTER:
+        return STR_LIT("the quorum would have no voter left; make another node a voter first with "
+                       "`fluxmq quorum add-voter`");
+    case PLAN_NO_MAJORITY:
+        return STR_LIT("the voters that keep running would not be a majority of the quorum; start "
+                       "or add a voter first");
+    case PLAN_ONLY_REPLICA:
+        return admin_printf(a,
+                            "partition %s has its only in-sync replica on node %d, and goes "
+                            "offline when that node stops",
+                            partitions, f->node);
+    case PLAN_UNDER_MIN_ISR:
+        return admin_printf(a,
+                            "partition %s falls below min.insync.replicas when node %d stops, and "
+                            "then refuses writes with acks=all",
+                            partitions, f->node);
+    case PLAN_FEWER_RACKS:
+        return admin_printf(a, "partition %s will be in fewer racks than now", partitions);
+    default:
+        return STR_LIT("fewer than three voters will be left, so the quorum will stop if one of "
+                       "them fails; add one with `fluxmq quorum add-voter`");
+    }
+}
+
+/* The last problem that refuses the plan becomes the failure, and the others are printed. */
+static bool report_problems(struct admin *a, const struct plan *plan)
+{
+    json_t *problems = json_array(), *warnings = json_array();
+    struct str refusal = STR_NULL;
+
+    json_object_set_new(a->result, "problems", problems);
+    json_object_set_new(a->result, "warnings", warnings);
+    for (enum plan_problem problem = 0; problem < PLAN_PROBLEMS; problem++) {
+        if (plan->findings[problem].count == 0)
+            continue;
+
+        struct str text = explain(a, plan, problem);
+        bool refuses = plan_problem_refuses(problem) && !admin_has(a, "--force");
+
+        json_array_append_new(refuses ? problems : warnings, admin_json_text(text));
+        if (refuses && !str_is_null(refusal))
+            admin_warn(a, "%s", refusal.ptr);
+        if (refuses)
+            refusal = text;
+        else if (!plan_is_refused(plan) || admin_has(a, "--force"))
+            admin_warn(a, "warning: %s", text.ptr);
+    }
+    if (!str_is_null(refusal))
+        admin_fail(a, EXIT_FINDING, "%s", refusal.ptr);
+    return str_is_null(refusal);
+}
+
+/* ---- tables ---- */
+
+static json_t *step_rows(const struct plan *plan)
+{
+    static const char *const actions[] = {[PLAN_MOVE] = "move",
+                                          [PLAN_WAIT] = "moving",
+                                          [PLAN_REORDER] = "reorder",
+                                          [PLAN_ELECT] = "elect"};
+    json_t *rows = json_array();
+
+    for (const struct plan_step *s = plan->steps; s < plan->steps + plan->step_count; s++) {
+        const struct layout_partition *p = s->partition;
+        json_t *from = json_array();
+        int64_t bytes = 0;
+
+        for (int32_t i = 0; i < p->replicas.n; i++) {
+            if (!layout_holds(p->adding, p->replicas.v[i]))
+                json_array_append_new(from, json_integer(p->replicas.v[i]));
+            bytes += plan_step_copies_to(s, s->replicas.v[i]) ? p->bytes : 0;
+        }
+        for (int32_t i = 0; i < p->removing.n; i++)
+            json_array_append_new(from, json_integer(p->removing.v[i]));
+        admin_add_row(rows, "{s:o,s:i,s:s,s:o,s:o,s:I}", "topic",
+                      admin_json_text(plan->layout->topics[p->topic].name), "partition", p->index,
+                      "action", actions[s->action], "from", from, "to", admin_json_ids(s->replicas),
+                      "copy_bytes", (json_int_t)bytes);
+    }
+    return rows;
+}
+
+static json_t *node_rows(const struct plan *plan)
+{
+    json_t *rows = json_array();
+
+    for (int32_t i = 0; i < plan->layout->node_count; i++) {
+        const struct layout_node *n = &plan->layout->nodes[i];
+        const struct plan_node *sum = &plan->nodes[i];
+
+        if (n->broker || sum->replicas_before > 0)
+            admin_add_row(rows, "{s:i,s:o,s:b,s:i,s:i,s:i,s:i,s:I,s:I}", "node", n->id, "rack",
+                          admin_json_text(n->rack), "up", n->up, "replicas", sum->replicas_before,
+                          "replicas_after", sum->replicas_after, "leaders", sum->leaders_before,
+                          "leaders_after", sum->leaders_after, "fetch_bytes",
+                          (json_int_t)sum->bytes_in, "send_bytes", (json_int_t)sum->bytes_out);
+    }
+    return rows;
+}
+
+static void print_steps(const struct admin *a, const json_t *steps, bool copies)
+{
+    size_t all = json_array_size(steps);
+    size_t count = admin_has(a, "--verbose") ? all : MIN(all, (size_t)STEPS_SHOWN);
+    json_t *shown = json_array();
+
+    for (size_t i = 0; i < count; i++)
+        json_array_append(shown, json_array_get(steps, i));
+    admin_print_table(a, shown,
+                      copies ? "topic partition action from to COPY=copy_bytes"
+                             : "topic partition action from to");
+    if (count < all)
+        admin_say(a, "... and %zu more, which --verbose lists", all - count);
+    json_decref(shown);
+}
+
+static void print_cost(const struct admin *a, const struct plan *plan,
+                       const struct move_throttles *throttles)
+{
+    char bytes[ADMIN_TEXT_SIZE], rate[ADMIN_TEXT_SIZE], other[ADMIN_TEXT_SIZE];
+
+    (void)admin_format_bytes(plan->bytes, bytes);
+    if (throttles->rate == 0) {
+        admin_say(a, "%d move%s will copy %s, without a throttle.", plan->moves,
+                  admin_plural(plan->moves), bytes);
+        return;
+    }
+    admin_say(
+        a, "%d move%s will copy %s. At the throttle of %s/s for each node, that takes about %s.",
+        plan->moves, admin_plural(plan->moves), bytes, admin_format_bytes(throttles->rate, rate),
+        admin_format_duration(MIN(MAX(plan->seconds, (int64_t)1), INT64_MAX / 1000) * 1000, other));
+    for (int32_t i = 0; i < plan->layout->node_count; i++) {
+        const struct layout_node *n = &plan->layout->nodes[i];
+
+        if (move_throttles_node_keeps(throttles, i))
+            admin_say(a, "Node %d keeps the throttle that it has: it sends %s/s and fetches %s/s.",
+                      n->id, admin_format_bytes(n->send_rate, rate),
+                      admin_format_bytes(n->fetch_rate, other));
+    }
+}
+
+static void print_plan(const struct admin *a, const struct plan *plan,
+                       const struct move_throttles *throttles)
+{
+    int32_t others = plan->step_count - plan->moves;
+
+    print_steps(a, json_object_get(a->result, "partitions"), plan->moves > 0);
+    admin_say(a, "%s", "");
+    admin_print_table(a, json_object_get(a->result, "nodes"),
+                      plan->moves > 0 ? "node rack up replicas AFTER=replicas_after leaders "
+                                        "AFTER=leaders_after FETCHES=fetch_bytes SENDS=send_bytes"
+                                      : "node rack up replicas leaders AFTER=leaders_after");
+    admin_say(a, "%s", "");
+    if (plan->moves > 0 && throttles != NULL)
+        print_cost(a, plan, throttles);
+    if (others > 0)
+        admin_say(a, "%d partition%s will only get another leader, which copies nothing.", others,
+                  admin_plural(others));
+}
+
+bool plan_report(struct admin *a, const struct plan *plan, const struct move_throttles *throttles)
+{
+    int64_t rate = throttles != NULL && throttles->rate > 0 ? throttles->rate : -1;
+
+    json_decref(a->result);
+    a->result =
+        json_pack("{s:b,s:i,s:I,s:o,s:o,s:o,s:o}", "done", false, "moves", plan->moves,
+                  "copy_bytes", (json_int_t)plan->bytes, "throttle_bytes_per_second",
+                  admin_json_count(rate), "estimated_seconds", admin_json_count(plan->seconds),
+                  "nodes", node_rows(plan), "partitions", step_rows(plan));
+    if (plan_is_refused(plan) && !admin_has(a, "--force"))
+        return report_problems(a, plan);
+    if (plan->step_count > 0)
+        print_plan(a, plan, throttles);
+    if (throttles != NULL && throttles->has_leftovers)
+        admin_say(a, "An earlier run has left throttles, which will be removed at the end.");
+    return report_problems(a, plan);
+}

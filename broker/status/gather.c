@@ -1,0 +1,791 @@
+/* broker/status/gather.c -- `fluxmq status`: asks the nodes, as any client would, and says what is
+ * wrong and why.
+ *
+ * One node, the first that answers and knows who leads the quorum, tells of cluster, quorum and
+ * partitions; then each node that should serve tells of its own disks. All of it comes by Kafka's
+ * APIs; what they have no field for stands in tagged fields (protocol/wire/own_tags.h).
+ *
+ * Every other address is asked which cluster it belongs to.
+ */
+#include "broker/status/gather.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "broker/cli/older.h"
+#include "broker/status/findings.h"
+#include "broker/status/rights.h"
+#include "broker/status/transactions.h"
+#include "protocol/base/utf8.h"
+#include "protocol/wire/own_tags.h"
+#include "raft-meta/fsm/command.h"
+
+#define ANSWERS_BYTES_MAX ((size_t)2 << 30)
+#define CONFIG_TOPIC_TYPE 2
+#define CONFIGS_PER_ASK   1000
+#define IDENTITY_MS       2000 /* a node that hangs delays the report by this much */
+#define SECOND_LOOK_US    500000
+
+struct gathering {
+    struct cli_addresses addresses;
+    const struct cli_security *security;
+    FILE *notes;     /* for the addresses that fail; NULL: they are not reported */
+    int given_count; /* the first addresses are those of the command line */
+    /* One for each address. A client that has failed, or has become the witness, is NULL here. */
+    struct cli_opening opened[CLI_ADDRESSES_MAX];
+    int opened_count;
+    struct arena a;    /* every answer stays until the end */
+    struct errmsg why; /* of what was tried last */
+    struct cluster_status s;
+    int64_t partition_capacity;
+    int32_t trouble_capacity;
+    struct list_partition_reassignments_response *moving; /* NULL: not asked for */
+};
+
+static void note_failure(struct gathering *g, const struct cli_address *at,
+                         const struct errmsg *why)
+{
+    if (g->notes != NULL)
+        fprintf(g->notes, "fluxmq status: %s:%d: %s\n", at->host, at->port, why->text);
+    g->why = *why;
+}
+
+/* ---- the quorum ---- */
+
+static struct status_voter *take_voters(struct gathering *g,
+                                        const struct describe_quorum_response_replica_state *v,
+                                        int32_t n)
+{
+    struct status_voter *out = arena_array(&g->a, (size_t)MAX(n, 0) + 1, sizeof *out);
+
+    CHECK(out != NULL);
+    for (int32_t i = 0; i < n; i++)
+        out[i] = (struct status_voter){.id = v[i].replica_id,
+                                       .log_end_offset = v[i].log_end_offset,
+                                       .caught_up_ms = v[i].last_caught_up_timestamp};
+    return out;
+}
+
+static const struct describe_quorum_response *describe_quorum(struct gathering *g,
+                                                              struct cli_client *c)
+{
+    struct describe_quorum_request_topic_data topic;
+    struct describe_quorum_request_partition_data partition;
+    struct describe_quorum_request q;
+
+    codec_init(&describe_quorum_request_desc, &q);
+    codec_init(&describe_quorum_request_topic_data_desc, &topic);
+    codec_init(&describe_quorum_request_partition_data_desc, &partition);
+    topic.topic_name = STR_LIT("__cluster_metadata");
+    topic.partitions.v = &partition;
+    topic.partitions.n = 1;
+    q.topics.v = &topic;
+    q.topics.n = 1;
+    return cli_client_ask(c, API_DESCRIBE_QUORUM, &q, &g->a, &g->why);
+}
+
+static const struct describe_quorum_response_partition_data *quorum_of(
+    const struct describe_quorum_response *r)
+{
+    if (r->topics.n != 1 || r->topics.v[0].partitions.n != 1)
+        return NULL;
+    return &r->topics.v[0].partitions.v[0];
+}
+
+/* False: it has not answered. A node that knows no leader answers too. */
+static bool ask_quorum(struct gathering *g, struct cli_client *c)
+{
+    const struct describe_quorum_response *r = describe_quorum(g, c);
+    const struct describe_quorum_response_partition_data *p = r != NULL ? quorum_of(r) : NULL;
+
+    g->s.quorum_leader = -1;
+    if (p == NULL)
+        return r != NULL;
+    g->s.quorum_leader = p->error_code == 0 ? p->leader_id : -1;
+    g->s.quorum_epoch = p->leader_epoch;
+    g->s.voters = take_voters(g, p->current_voters.v, p->current_voters.n);
+    g->s.voter_count = MAX(p->current_voters.n, 0);
+    g->s.observers = take_voters(g, p->observers.v, p->observers.n);
+    g->s.observer_count = MAX(p->observers.n, 0);
+    return true;
+}
+
+/* ---- nodes ---- */
+
+static void take_node(struct gathering *g,
+                      const struct describe_cluster_response_describe_cluster_broker *b,
+                      struct status_node *out)
+{
+    struct peer_node_state state;
+
+    (void)own_tag_get(&g->a, b->unknown_tags, OWN_TAG_NODE_STATE, &peer_node_state_desc, &state);
+    *out = (struct status_node){.id = b->broker_id,
+                                .host = b->host,
+                                .port = b->port,
+                                .fenced = b->is_fenced,
+                                .shutting_down = state.shutting_down,
+                                .for_ms = state.for_ms,
+                                .cause = state.cause,
+                                .silence = STR_NULL};
+}
+
+static const struct describe_cluster_response *describe_cluster(struct gathering *g,
+                                                                struct cli_client *c,
+                                                                struct peer_members *members)
+{
+    struct describe_cluster_request q;
+    const struct describe_cluster_response *r;
+
+    codec_init(&describe_cluster_request_desc, &q);
+    q.include_fenced_brokers = true;
+    CHECK(own_tag_add(&g->a, &q.unknown_tags, OWN_TAG_MEMBERS, "", 0));
+    r = cli_client_ask(c, API_DESCRIBE_CLUSTER, &q, &g->a, &g->why);
+    if (r != NULL)
+        (void)own_tag_get(&g->a, r->unknown_tags, OWN_TAG_MEMBERS, &peer_members_desc, members);
+    return r;
+}
+
+static void take_controllers(struct gathering *g, const struct peer_members *all)
+{
+    g->s.controller_count = 0;
+    g->s.controllers =
+        arena_array(&g->a, (size_t)MAX(all->members.n, 0) + 1, sizeof *g->s.controllers);
+    CHECK(g->s.controllers != NULL);
+    for (int32_t i = 0; i < all->members.n; i++) {
+        const struct peer_members_peer_member *m = &all->members.v[i];
+
+        if (!m->controller_only)
+            continue;
+        g->s.controllers[g->s.controller_count++] =
+            (struct status_node){.id = m->node_id,
+                                 .host = STR_NULL,
+                                 .fenced = m->fenced,
+                                 .shutting_down = m->shutting_down,
+                                 .for_ms = m->for_ms,
+                                 .cause = m->cause,
+                                 .silence = STR_NULL};
+    }
+}
+
+static bool ask_cluster(struct gathering *g, struct cli_client *c)
+{
+    struct peer_members members;
+    const struct describe_cluster_response *r = describe_cluster(g, c, &members);
+
+    if (r == NULL)
+        return false;
+    take_controllers(g, &members);
+    g->s.cluster_id = r->cluster_id;
+    g->s.node_count = MAX(r->brokers.n, 0);
+    g->s.nodes = arena_array(&g->a, (size_t)g->s.node_count + 1, sizeof *g->s.nodes);
+    CHECK(g->s.nodes != NULL);
+    for (int32_t i = 0; i < g->s.node_count; i++)
+        take_node(g, &r->brokers.v[i], &g->s.nodes[i]);
+    return true;
+}
+
+/* False: it is of no use, which is told. */
+static bool is_witness(struct gathering *g, struct cli_client *c, const struct cli_address *at)
+{
+    if (ask_quorum(g, c) && ask_cluster(g, c))
+        return true;
+    note_failure(g, at, &g->why);
+    cli_client_close(c);
+    return false;
+}
+
+/* Opens the addresses that were added since the last call, and reports those that fail. */
+static void open_new_addresses(struct gathering *g)
+{
+    int from = g->opened_count;
+
+    g->opened_count = g->addresses.n;
+    for (int i = from; i < g->opened_count; i++)
+        g->opened[i].address = g->addresses.v[i];
+    cli_clients_open(g->security, &g->opened[from], g->opened_count - from, IDENTITY_MS);
+    for (const struct cli_opening *o = &g->opened[from]; o < &g->opened[g->opened_count]; o++)
+        if (o->client == NULL)
+            note_failure(g, &o->address, &o->why);
+}
+
+/* The first that knows who leads the quorum, else the first that answers at all: a node that was
+ * cut off may show what was long ago. So those that it names are tried too. */
+static struct cli_client *find_witness(struct gathering *g)
+{
+    struct cli_client *second = NULL;
+    int second_at = 0;
+
+    for (int i = 0; i < g->addresses.n; i++) {
+        const struct cli_address *at = &g->addresses.v[i];
+        struct cli_client *c;
+
+        if (i == g->opened_count)
+            open_new_addresses(g);
+        c = g->opened[i].client;
+        g->opened[i].client = NULL;
+        if (c == NULL || !is_witness(g, c, at))
+            continue;
+        if (g->s.quorum_leader >= 0 || second == NULL) {
+            g->s.host = str_from(at->host);
+            g->s.port = at->port;
+        }
+        if (g->s.quorum_leader >= 0) {
+            if (second != NULL)
+                g->opened[second_at].client = second;
+            return c;
+        }
+        if (second != NULL) {
+            g->opened[i].client = c;
+            continue;
+        }
+        second = c;
+        second_at = i;
+        for (int32_t n = 0; n < g->s.node_count; n++)
+            (void)cli_addresses_add(
+                &g->addresses,
+                arena_printf(&g->a, "%.*s:%d", STR_ARG(g->s.nodes[n].host), g->s.nodes[n].port));
+    }
+    return second;
+}
+
+/* ---- other clusters ---- */
+
+static bool ask_identity(struct gathering *g, struct cli_client *c, struct status_identity *out)
+{
+    const struct describe_quorum_response *quorum = describe_quorum(g, c);
+    const struct describe_cluster_response *cluster =
+        quorum != NULL ? describe_cluster(g, c, &out->members) : NULL;
+
+    if (cluster == NULL)
+        return false;
+
+    const struct describe_quorum_response_partition_data *p = quorum_of(quorum);
+
+    out->cluster_id = cluster->cluster_id;
+    out->knows_leader = p != NULL && p->error_code == 0 && p->leader_id >= 0;
+    return true;
+}
+
+static bool is_known_foreign(const struct gathering *g, struct str host, int32_t port)
+{
+    for (int32_t i = 0; i < g->s.foreign_count; i++)
+        if (g->s.foreign[i].port == port && str_eq(g->s.foreign[i].host, host))
+            return true;
+    return false;
+}
+
+/* Notes the address if the node `other` there is not of the cluster of `witness`. A registration
+ * takes a moment to reach every node, so two nodes with one cluster id get a second look. False:
+ * one of them did not respond. */
+static bool compare_clusters(struct gathering *g, struct cli_client *witness,
+                             struct cli_client *other, struct str host, int32_t port)
+{
+    struct status_identity ours, theirs;
+
+    if (is_known_foreign(g, host, port))
+        return true;
+    for (int look = 0;; look++) {
+        if (!ask_identity(g, other, &theirs) || !ask_identity(g, witness, &ours))
+            return false;
+        if (!status_clusters_differ(&ours, &theirs))
+            return true;
+        if (look > 0 || !str_eq(ours.cluster_id, theirs.cluster_id))
+            break;
+        (void)usleep(SECOND_LOOK_US);
+    }
+    g->s.foreign = xrealloc(g->s.foreign, ((size_t)g->s.foreign_count + 1) * sizeof *g->s.foreign);
+    g->s.foreign[g->s.foreign_count++] = (struct status_foreign){host, port, theirs.cluster_id};
+    return true;
+}
+
+static void compare_given_addresses(struct gathering *g, struct cli_client *witness)
+{
+    for (int i = 0; i < g->given_count; i++) {
+        const struct cli_address *at = &g->addresses.v[i];
+        struct cli_client *c = g->opened[i].client;
+
+        if (c == NULL)
+            continue;
+        cli_client_set_timeout(c, IDENTITY_MS);
+        if (!compare_clusters(g, witness, c, str_from(at->host), at->port))
+            note_failure(g, at, &g->why);
+    }
+}
+
+/* ---- partitions ---- */
+
+static int by_topic(const void *a, const void *b)
+{
+    const struct list_partition_reassignments_response_ongoing_topic_reassignment *x = a, *y = b;
+
+    return str_cmp(x->name, y->name);
+}
+
+/* A node that cannot reassign offers no such API, and has none under way. */
+static bool ask_reassignments(struct gathering *g, struct cli_client *c)
+{
+    struct list_partition_reassignments_request q;
+
+    if (!cli_client_has(c, API_LIST_PARTITION_REASSIGNMENTS))
+        return true;
+    codec_init(&list_partition_reassignments_request_desc, &q);
+    g->moving = cli_client_ask(c, API_LIST_PARTITION_REASSIGNMENTS, &q, &g->a, &g->why);
+    if (g->moving != NULL && g->moving->topics.n > 0)
+        qsort(g->moving->topics.v, (size_t)g->moving->topics.n, sizeof *g->moving->topics.v,
+              by_topic);
+    return g->moving != NULL;
+}
+
+static void add_reassignment(const struct gathering *g, struct status_partition *p)
+{
+    struct list_partition_reassignments_response_ongoing_topic_reassignment key = {.name =
+                                                                                       p->topic},
+                                                                            *t = NULL;
+
+    if (g->moving != NULL && g->moving->topics.n > 0)
+        t = bsearch(&key, g->moving->topics.v, (size_t)g->moving->topics.n, sizeof key, by_topic);
+    for (int32_t i = 0; t != NULL && i < t->partitions.n; i++) {
+        if (t->partitions.v[i].partition_index != p->index)
+            continue;
+        p->adding = t->partitions.v[i].adding_replicas;
+        p->removing = t->partitions.v[i].removing_replicas;
+    }
+}
+
+static void take_partition(
+    struct gathering *g, struct str topic,
+    const struct describe_topic_partitions_response_describe_topic_partitions_response_partition
+        *in)
+{
+    struct status_partition p = {.topic = topic,
+                                 .index = in->partition_index,
+                                 .leader = in->leader_id,
+                                 .replicas = in->replica_nodes,
+                                 .isr = in->isr_nodes,
+                                 .elr = in->eligible_leader_replicas,
+                                 .last_known_elr = in->last_known_elr,
+                                 .offline = in->offline_replicas};
+
+    g->s.partitions_total++;
+    add_reassignment(g, &p);
+    if (p.leader >= 0 && p.isr.n >= p.replicas.n && p.adding.n + p.removing.n == 0)
+        return;
+    if (g->s.partition_count == g->partition_capacity) {
+        g->partition_capacity = MAX(2 * g->partition_capacity, (int64_t)64);
+        g->s.partitions =
+            xrealloc(g->s.partitions, (size_t)g->partition_capacity * sizeof *g->s.partitions);
+    }
+    g->s.partitions[g->s.partition_count++] = p;
+}
+
+static bool ask_partitions(struct gathering *g, struct cli_client *c)
+{
+    struct describe_topic_partitions_request_cursor cursor;
+    struct describe_topic_partitions_request q;
+    struct str last = STR_NULL;
+
+    codec_init(&describe_topic_partitions_request_desc, &q);
+    codec_init(&describe_topic_partitions_request_cursor_desc, &cursor);
+    for (;;) {
+        const struct describe_topic_partitions_response *r =
+            cli_client_ask(c, API_DESCRIBE_TOPIC_PARTITIONS, &q, &g->a, &g->why);
+
+        if (r == NULL)
+            return false;
+        for (int32_t t = 0; t < r->topics.n; t++) {
+            g->s.topics_total += !str_eq(r->topics.v[t].name, last);
+            last = r->topics.v[t].name;
+            for (int32_t p = 0; p < r->topics.v[t].partitions.n; p++)
+                take_partition(g, last, &r->topics.v[t].partitions.v[p]);
+        }
+        if (r->next_cursor == NULL)
+            return true;
+        cursor.topic_name = r->next_cursor->topic_name;
+        cursor.partition_index = r->next_cursor->partition_index;
+        q.cursor = &cursor;
+    }
+}
+
+/* min.insync.replicas of the topics of partitions [from, to), which stand together. */
+static bool ask_min_isr(struct gathering *g, struct cli_client *c, int64_t from, int64_t *to)
+{
+    struct describe_configs_request_describe_configs_resource topics[CONFIGS_PER_ASK];
+    struct str key = STR_LIT("min.insync.replicas");
+    struct describe_configs_request q;
+    const struct describe_configs_response *r;
+    int64_t end = from;
+    int32_t n = 0, at = 0;
+
+    for (; end < g->s.partition_count; end++) {
+        if (n > 0 && str_eq(topics[n - 1].resource_name, g->s.partitions[end].topic))
+            continue;
+        if (n == CONFIGS_PER_ASK)
+            break;
+        codec_init(&describe_configs_request_describe_configs_resource_desc, &topics[n]);
+        topics[n].resource_type = CONFIG_TOPIC_TYPE;
+        topics[n].resource_name = g->s.partitions[end].topic;
+        topics[n].configuration_keys.v = &key;
+        topics[n++].configuration_keys.n = 1;
+    }
+    codec_init(&describe_configs_request_desc, &q);
+    q.resources.v = topics;
+    q.resources.n = n;
+    r = cli_client_ask(c, API_DESCRIBE_CONFIGS, &q, &g->a, &g->why);
+    for (int64_t i = from; r != NULL && i < end; i++) {
+        struct status_partition *p = &g->s.partitions[i];
+
+        while (at < r->results.n && !str_eq(r->results.v[at].resource_name, p->topic))
+            at++;
+        if (at < r->results.n && r->results.v[at].configs.n == 1 &&
+            !parse_int32(r->results.v[at].configs.v[0].value, &p->min_isr))
+            p->min_isr = 0;
+    }
+    *to = end;
+    return r != NULL;
+}
+
+static bool ask_all_min_isr(struct gathering *g, struct cli_client *c)
+{
+    for (int64_t i = 0; i < g->s.partition_count;)
+        if (!ask_min_isr(g, c, i, &i))
+            return false;
+    return true;
+}
+
+/* ---- disks ---- */
+
+static void add_trouble(struct gathering *g, const struct status_trouble *t)
+{
+    if (g->s.trouble_count == g->trouble_capacity) {
+        g->trouble_capacity = MAX(2 * g->trouble_capacity, 16);
+        g->s.troubles =
+            xrealloc(g->s.troubles, (size_t)g->trouble_capacity * sizeof *g->s.troubles);
+    }
+    g->s.troubles[g->s.trouble_count++] = *t;
+}
+
+static void take_cleaning(struct gathering *g, const struct status_trouble *directory,
+                          const struct peer_log_dir_state *s)
+{
+    g->s.below_cleaning_level = g->s.below_cleaning_level || s->below_cleaning_level;
+    g->s.more_cleaning += s->more_cleaning;
+    if (s->cleaning.n <= 0)
+        return;
+    g->s.cleaning = xrealloc(g->s.cleaning,
+                             (size_t)(g->s.cleaning_count + s->cleaning.n) * sizeof *g->s.cleaning);
+    for (int32_t i = 0; i < s->cleaning.n; i++)
+        g->s.cleaning[g->s.cleaning_count++] = (struct status_trouble){
+            .node = directory->node,
+            .directory = directory->directory,
+            .topic = s->cleaning.v[i].topic,
+            .partition = s->cleaning.v[i].partition,
+            .text = s->cleaning.v[i].text,
+        };
+}
+
+static void take_directory(struct gathering *g, int32_t node,
+                           const struct describe_log_dirs_response_describe_log_dirs_result *d)
+{
+    struct status_trouble t = {.node = node, .directory = d->log_dir, .topic = STR_NULL};
+    struct peer_log_dir_state s;
+
+    (void)own_tag_get(&g->a, d->unknown_tags, OWN_TAG_LOG_DIR_STATE, &peer_log_dir_state_desc, &s);
+    if (d->error_code != 0 || !str_is_null(s.reason)) {
+        t.text = str_is_null(s.reason) ? str_from(err_name(d->error_code)) : s.reason;
+        t.is_full = d->error_code == 0;
+        add_trouble(g, &t);
+        t.is_full = false;
+    }
+    for (int32_t i = 0; i < s.findings.n; i++) {
+        t.topic = s.findings.v[i].topic;
+        t.partition = s.findings.v[i].partition;
+        t.text = s.findings.v[i].text;
+        add_trouble(g, &t);
+    }
+    g->s.more_troubles += s.more;
+    take_cleaning(g, &t, &s);
+}
+
+static void take_certificates(struct gathering *g, int32_t node, const struct peer_members *m)
+{
+    for (int32_t i = 0; i < m->certificates.n; i++) {
+        const struct peer_members_peer_certificate *c = &m->certificates.v[i];
+
+        g->s.certificates = xrealloc(g->s.certificates, ((size_t)g->s.certificate_count + 1) *
+                                                            sizeof *g->s.certificates);
+        g->s.certificates[g->s.certificate_count++] = (struct status_certificate){
+            node, c->listener, c->expires_in_s, c->expires_soon, c->reload_failed};
+    }
+}
+
+/* Another unfenced node with the same advertised address, or NULL. */
+static const struct status_node *find_sharer(const struct gathering *g, const struct status_node *n)
+{
+    for (const struct status_node *x = g->s.nodes; x < g->s.nodes + g->s.node_count; x++)
+        if (x != n && !x->fenced && x->port == n->port && str_eq(x->host, n->host))
+            return x;
+    return NULL;
+}
+
+/* `responder` is the node at the address of `n`. It is -1 if none responded, or if its release does
+ * not say which node it is; then all nodes that share the address are reported. */
+static void check_address(struct gathering *g, struct status_node *n, int32_t responder)
+{
+    const struct status_node *sharer = find_sharer(g, n);
+
+    if (responder == n->id || (responder < 0 && sharer == NULL))
+        return;
+    n->wrong_address = true;
+    if (responder < 0)
+        n->silence = arena_printf(&g->a,
+                                  "node %d advertises the same address; correct "
+                                  "advertised.listeners on one of them",
+                                  sharer->id);
+    else
+        n->silence = arena_printf(
+            &g->a, "node %d %sresponds there; correct advertised.listeners on node %d", responder,
+            sharer != NULL && sharer->id == responder ? "advertises the same address and " : "",
+            n->id);
+}
+
+/* Asked for no partition a node tells of its directories alone. One that does not answer though it
+ * should serve is told of. */
+static void ask_node(struct gathering *g, struct cli_client *witness, struct status_node *n,
+                     struct cli_opening *o)
+{
+    struct cli_client *c = o->client;
+    const struct describe_log_dirs_response *r = NULL;
+    struct describe_log_dirs_request q;
+    struct peer_members members = {.node_id = -1};
+
+    g->why = o->why;
+    codec_init(&describe_log_dirs_request_desc, &q);
+    if (c != NULL && compare_clusters(g, witness, c, n->host, n->port)) {
+        if (is_known_foreign(g, n->host, n->port))
+            errmsg_set(&g->why, "a node of another cluster responds there");
+        else if (describe_cluster(g, c, &members) != NULL)
+            r = cli_client_ask(c, API_DESCRIBE_LOG_DIRS, &q, &g->a, &g->why);
+    }
+    if (r == NULL)
+        n->silence = arena_printf(&g->a, "%s", g->why.text);
+    check_address(g, n, members.node_id);
+    if (r != NULL && !n->wrong_address) {
+        take_certificates(g, n->id, &members);
+        if (own_tag_find(r->unknown_tags, OWN_TAG_CLEANUP_PAUSED) != NULL)
+            g->s.cleanup_is_paused = true;
+    }
+    for (int32_t i = 0; r != NULL && !n->wrong_address && i < r->results.n; i++)
+        take_directory(g, n->id, &r->results.v[i]);
+    if (r != NULL && !n->wrong_address)
+        cli_transactions_ask(c, &g->a, &g->s);
+    /* The node's cluster has been compared, so compare_given_addresses() can skip it. */
+    cli_client_close(c);
+    o->client = NULL;
+}
+
+/* Returns the connection to the node's address that --bootstrap has opened, or NULL. */
+static struct cli_opening *find_opened(struct gathering *g, const struct status_node *n)
+{
+    for (struct cli_opening *o = g->opened; o < g->opened + g->opened_count; o++)
+        if (o->client != NULL && o->address.port == n->port &&
+            str_eq(str_from(o->address.host), n->host) && find_sharer(g, n) == NULL)
+            return o;
+    return NULL;
+}
+
+/* The nodes are opened together, so that several silent ones cost one timeout. */
+static void ask_nodes(struct gathering *g, struct cli_client *witness)
+{
+    struct cli_opening *v = xcalloc(CLI_ADDRESSES_MAX, sizeof *v);
+    struct status_node *nodes[CLI_ADDRESSES_MAX];
+    struct cli_opening *openings[CLI_ADDRESSES_MAX];
+
+    for (int32_t next = 0; next < g->s.node_count;) {
+        int count = 0, new_count = 0;
+
+        for (; next < g->s.node_count && count < CLI_ADDRESSES_MAX; next++) {
+            struct status_node *n = &g->s.nodes[next];
+
+            if (n->fenced || n->shutting_down)
+                continue;
+
+            struct cli_opening *o = find_opened(g, n);
+
+            if (o == NULL) {
+                o = &v[new_count++];
+                (void)snprintf(o->address.host, sizeof o->address.host, "%.*s", STR_ARG(n->host));
+                o->address.port = n->port;
+            }
+            openings[count] = o;
+            nodes[count++] = n;
+        }
+        cli_clients_open(g->security, v, new_count, CLIENT_ANSWER_MS);
+        for (int i = 0; i < count; i++)
+            ask_node(g, witness, nodes[i], openings[i]);
+    }
+    free(v);
+}
+
+/* ---- the command ---- */
+
+static bool gather(struct gathering *g, struct cli_client *c)
+{
+    if (!status_check_rights(c, &g->a, g->notes, &g->why) || !ask_quorum(g, c) ||
+        !ask_cluster(g, c) || !ask_reassignments(g, c) || !ask_partitions(g, c) ||
+        !ask_all_min_isr(g, c))
+        return false;
+    ask_nodes(g, c);
+    compare_given_addresses(g, c);
+    return true;
+}
+
+static struct gathering *gathering_new(const struct cli_security *security, FILE *notes)
+{
+    struct gathering *g = xcalloc(1, sizeof *g);
+
+    g->security = security;
+    g->notes = notes;
+    arena_init(&g->a, ANSWERS_BYTES_MAX);
+    return g;
+}
+
+static void gathering_free(struct gathering *g)
+{
+    for (int i = 0; i < g->opened_count; i++)
+        cli_client_close(g->opened[i].client);
+    free(g->s.partitions);
+    free(g->s.troubles);
+    free(g->s.cleaning);
+    free(g->s.transactions);
+    free(g->s.foreign);
+    free(g->s.certificates);
+    arena_deinit(&g->a);
+    free(g);
+}
+
+bool cli_status_json(const struct cli_security *security, const struct cli_addresses *addresses,
+                     int limit, struct text *out, struct errmsg *why)
+{
+    struct gathering *g = gathering_new(security, NULL);
+
+    g->addresses = *addresses;
+    g->given_count = addresses->n;
+
+    struct cli_client *c = find_witness(g);
+    bool ok = c != NULL && gather(g, c);
+
+    if (ok)
+        status_print_json(&g->s, limit, out);
+    else
+        *why = g->why;
+    cli_client_close(c);
+    gathering_free(g);
+    return ok;
+}
+
+/* The report quotes paths, host names and messages from the nodes, which may hold any bytes. */
+static void print_lines(struct str rest)
+{
+    char buffer[UTF8_ESCAPE_SIZE];
+
+    while (rest.len > 0) {
+        bool ends_line = rest.ptr[0] == '\n';
+        struct str next = utf8_escape_next(&rest, UTF8_PLAIN, buffer);
+
+        printf("%.*s", STR_ARG(ends_line ? STR_LIT("\n") : next));
+    }
+}
+
+static int report(const struct gathering *g, int limit, bool json)
+{
+    struct text out = {.ptr = NULL};
+    struct status_totals n;
+
+    status_count(&g->s, &n);
+    (json ? status_print_json : status_print)(&g->s, limit, &out);
+    if (json)
+        (void)fwrite(out.ptr, 1, out.size, stdout);
+    else
+        print_lines((struct str){out.ptr, to_int32_checked((int64_t)out.size)});
+    text_deinit(&out);
+    return n.well ? EXIT_OK : EXIT_FINDING;
+}
+
+static int run(struct gathering *g, int limit, bool json)
+{
+    struct cli_client *c = find_witness(g);
+    int code = EXIT_UNREACHABLE;
+
+    if (c != NULL && gather(g, c))
+        code = report(g, limit, json);
+    else if (c != NULL)
+        fprintf(stderr, "fluxmq status: %s\n", g->why.text);
+    cli_client_close(c);
+    return code;
+}
+
+static int usage(const char *what, const char *found)
+{
+    fprintf(stderr, "fluxmq status: %s%s (see `fluxmq status --help`)\n", what, found);
+    return EXIT_USAGE;
+}
+
+static int parse(int argc, char **argv, struct gathering *g, struct cli_security *security,
+                 int32_t *limit, bool *json)
+{
+    for (int i = 1, used = 1; i < argc; i += used) {
+        const char *value;
+
+        used = 1;
+        if (strcmp(argv[i], "--json") == 0) {
+            *json = true;
+        } else if ((value = cli_option(argc, argv, i, "--limit", &used)) != NULL) {
+            if (!parse_int32(str_from(value), limit) || *limit < 0)
+                return usage("--limit: expected a number of lines, found ", value);
+        } else if ((value = cli_option(argc, argv, i, "--command-config", &used)) != NULL) {
+            if (cli_security_load(security, value, &g->why) != ERR_NONE)
+                return usage("--command-config: ", g->why.text);
+        } else if ((value = cli_option(argc, argv, i, "--bootstrap", &used)) != NULL ||
+                   (value = cli_option(argc, argv, i, "-b", &used)) != NULL ||
+                   (value = cli_option(argc, argv, i, "--bootstrap-server", &used)) != NULL) {
+            if (!cli_addresses_parse(&g->addresses, value))
+                return usage("--bootstrap: expected HOST:PORT[,HOST:PORT...] with at most 256 "
+                             "addresses, found ",
+                             value);
+        } else {
+            return usage("unknown option, or its value is missing: ", argv[i]);
+        }
+    }
+
+    struct str listed = cli_security_value(security, "bootstrap.servers"), wrong;
+
+    if (g->addresses.n == 0 && listed.len > 0 &&
+        !cli_addresses_add_list(&g->addresses, listed, &wrong))
+        return usage("bootstrap.servers: expected HOST:PORT, found ",
+                     arena_printf(&g->a, "%.*s", STR_ARG(wrong)).ptr);
+    if (g->addresses.n == 0)
+        (void)cli_addresses_add(&g->addresses, STR_LIT("localhost"));
+    g->given_count = g->addresses.n;
+    return EXIT_OK;
+}
+
+int cli_status(int argc, char **argv)
+{
+    struct cli_security security = {0};
+    struct gathering *g;
+    int32_t limit = 10;
+    bool json = false;
+    int code;
+
+    for (int i = 1; i < argc; i++)
+        if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0)
+            return cli_print_help(stdout, "status");
+    g = gathering_new(&security, stderr);
+    code = parse(argc, argv, g, &security, &limit, &json);
+    if (code == EXIT_OK)
+        code = run(g, limit, json);
+    gathering_free(g);
+    cli_security_deinit(&security);
+    return code;
+}

@@ -1,0 +1,287 @@
+#include "broker/text/units.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <strings.h>
+#include <time.h>
+
+/* Longer texts are never near. A topic's name has at most 249 bytes. */
+#define NEAREST_LENGTH_MAX 255
+#define NEAREST_EDITS_MAX  3
+#define PREFIX_LENGTH_MIN  3
+
+bool admin_split(struct str *rest, char separator, struct str *part)
+{
+    if (str_is_null(*rest))
+        return false;
+
+    const char *at = rest->len > 0 ? memchr(rest->ptr, separator, (size_t)rest->len) : NULL;
+
+    *part = (struct str){rest->ptr, at != NULL ? (int32_t)(at - rest->ptr) : rest->len};
+    *rest = at != NULL ? (struct str){at + 1, rest->len - part->len - 1} : STR_NULL;
+    return true;
+}
+
+/* ---- the nearest choice ---- */
+
+static bool same_letter(char a, char b)
+{
+    return tolower((unsigned char)a) == tolower((unsigned char)b);
+}
+
+/* Insertions, deletions, replacements and swaps of neighbours each count as one edit. */
+static int edit_distance(struct str a, struct str b)
+{
+    int rows[3][NEAREST_LENGTH_MAX + 1] = {{0}};
+
+    for (int j = 0; j <= b.len; j++)
+        rows[0][j] = j;
+    for (int i = 1; i <= a.len; i++) {
+        int *row = rows[i % 3];
+        const int *above = rows[(i + 2) % 3], *second_above = rows[(i + 1) % 3];
+
+        row[0] = i;
+        for (int j = 1; j <= b.len; j++) {
+            row[j] = MIN(MIN(above[j], row[j - 1]) + 1,
+                         above[j - 1] + !same_letter(a.ptr[i - 1], b.ptr[j - 1]));
+            if (i > 1 && j > 1 && same_letter(a.ptr[i - 1], b.ptr[j - 2]) &&
+                same_letter(a.ptr[i - 2], b.ptr[j - 1]))
+                row[j] = MIN(row[j], second_above[j - 2] + 1);
+        }
+    }
+    return rows[a.len % 3][b.len];
+}
+
+static struct str without_dashes(struct str s)
+{
+    while (s.len > 0 && s.ptr[0] == '-')
+        s = (struct str){s.ptr + 1, s.len - 1};
+    return s;
+}
+
+void admin_nearest_offer(struct admin_nearest *n, struct str choice)
+{
+    struct str a = without_dashes(n->typed), b = without_dashes(choice);
+    int shorter = MIN(a.len, b.len), longer = MAX(a.len, b.len);
+
+    if (shorter <= 0 || longer > NEAREST_LENGTH_MAX)
+        return;
+
+    int allowed = MIN((longer + 1) / 3, NEAREST_EDITS_MAX);
+    int distance = longer - shorter <= allowed ? edit_distance(a, b) : allowed + 1;
+
+    if (distance > allowed) {
+        if (shorter < PREFIX_LENGTH_MIN || strncasecmp(a.ptr, b.ptr, (size_t)shorter) != 0)
+            return;
+        distance = NEAREST_EDITS_MAX + longer - shorter;
+    }
+    if (!n->found || distance < n->distance) {
+        n->found = true;
+        n->best = choice;
+        n->distance = distance;
+    }
+}
+
+void admin_nearest_offer_words(struct admin_nearest *n, const char *words)
+{
+    struct str rest = str_from(words), word;
+
+    while (admin_split(&rest, ' ', &word))
+        admin_nearest_offer(n, word);
+}
+
+const char *admin_nearest_hint(struct admin_nearest *n)
+{
+    if (!n->found)
+        return "";
+    (void)snprintf(n->hint, sizeof n->hint, "; did you mean %.*s?", STR_ARG(n->best));
+    return n->hint;
+}
+
+/* ---- parsing ---- */
+
+struct unit {
+    const char *name;
+    int64_t factor;
+};
+
+static struct str take_while(struct str *rest, int (*belongs)(int))
+{
+    struct str taken = {rest->ptr, 0};
+
+    while (taken.len < rest->len && belongs((unsigned char)rest->ptr[taken.len]))
+        taken.len++;
+    if (taken.len > 0)
+        *rest = (struct str){rest->ptr + taken.len, rest->len - taken.len};
+    return taken;
+}
+
+/* Takes digits and the name of a unit. `units` ends with a zeroed one. */
+static bool take_quantity(struct str *rest, const struct unit *units, int64_t *out)
+{
+    struct str digits = take_while(rest, isdigit), name = take_while(rest, isalpha);
+    int64_t number;
+
+    if (digits.len == 0 || !parse_int64(digits, &number))
+        return false;
+    for (; units->name != NULL; units++)
+        if (strlen(units->name) == (size_t)name.len &&
+            strncasecmp(units->name, name.ptr, (size_t)name.len) == 0)
+            return !__builtin_mul_overflow(number, units->factor, out);
+    return false;
+}
+
+bool admin_parse_duration(struct str text, int64_t *ms)
+{
+    static const struct unit units[] = {{"ms", 1},      {"s", 1000},     {"m", 60000},
+                                        {"h", 3600000}, {"d", 86400000}, {0}};
+    int64_t part;
+
+    *ms = 0;
+    do {
+        if (!take_quantity(&text, units, &part) || __builtin_add_overflow(*ms, part, ms))
+            return false;
+    } while (text.len > 0);
+    return true;
+}
+
+bool admin_parse_bytes(struct str text, int64_t *bytes)
+{
+    static const struct unit units[] = {{"", 1},          {"B", 1},           {"kB", 1000},
+                                        {"MB", 1000000},  {"GB", 1000000000}, {"TB", 1000000000000},
+                                        {"K", 1 << 10},   {"M", 1 << 20},     {"G", 1 << 30},
+                                        {"T", 1LL << 40}, {"KiB", 1 << 10},   {"MiB", 1 << 20},
+                                        {"GiB", 1 << 30}, {"TiB", 1LL << 40}, {0}};
+
+    return take_quantity(&text, units, bytes) && text.len == 0;
+}
+
+static bool take_char(struct str *rest, char c)
+{
+    if (rest->len <= 0 || rest->ptr[0] != c)
+        return false;
+    *rest = (struct str){rest->ptr + 1, rest->len - 1};
+    return true;
+}
+
+static bool take_digits(struct str *rest, int count, int max, int *out)
+{
+    *out = 0;
+    for (int i = 0; i < count; i++) {
+        if (rest->len <= 0 || !isdigit((unsigned char)rest->ptr[0]))
+            return false;
+        *out = *out * 10 + rest->ptr[0] - '0';
+        *rest = (struct str){rest->ptr + 1, rest->len - 1};
+    }
+    return *out <= max;
+}
+
+/* Takes "12:00[:00[.000]][Z|+01:00]", as milliseconds after midnight UTC. */
+static bool take_time_of_day(struct str *rest, int64_t *ms)
+{
+    int hour, minute, second = 0;
+
+    if (!take_digits(rest, 2, 23, &hour) || !take_char(rest, ':') ||
+        !take_digits(rest, 2, 59, &minute) ||
+        (take_char(rest, ':') && !take_digits(rest, 2, 59, &second)))
+        return false;
+    *ms = ((hour * 60 + minute) * 60 + second) * 1000;
+    if (take_char(rest, '.')) {
+        struct str fraction = take_while(rest, isdigit);
+
+        for (int i = 0, worth = 100; i < fraction.len && worth > 0; i++, worth /= 10)
+            *ms += (fraction.ptr[i] - '0') * worth;
+    }
+
+    int sign = take_char(rest, '+') ? -1 : take_char(rest, '-') ? 1 : 0;
+
+    if (sign == 0) {
+        (void)take_char(rest, 'Z');
+        return true;
+    }
+    minute = 0;
+    if (!take_digits(rest, 2, 23, &hour) ||
+        ((take_char(rest, ':') || rest->len > 0) && !take_digits(rest, 2, 59, &minute)))
+        return false;
+    *ms += sign * (hour * 60 + minute) * 60000;
+    return true;
+}
+
+bool admin_parse_time(struct str text, int64_t now_ms, int64_t *ms)
+{
+    int year, month, day;
+    int64_t since_midnight_ms = 0;
+
+    if (parse_int64(text, ms))
+        return *ms >= 0;
+    if (admin_parse_duration(text, ms)) {
+        *ms = MAX(now_ms - *ms, (int64_t)0);
+        return true;
+    }
+    if (!take_digits(&text, 4, 9999, &year) || !take_char(&text, '-') ||
+        !take_digits(&text, 2, 12, &month) || !take_char(&text, '-') ||
+        !take_digits(&text, 2, 31, &day))
+        return false;
+    if ((take_char(&text, 'T') || take_char(&text, ' ')) &&
+        !take_time_of_day(&text, &since_midnight_ms))
+        return false;
+
+    struct tm t = {.tm_year = year - 1900, .tm_mon = month - 1, .tm_mday = day};
+
+    *ms = (int64_t)timegm(&t) * 1000 + since_midnight_ms;
+    /* timegm() turns 30 February into a day of March. */
+    return text.len == 0 && t.tm_mon == month - 1 && t.tm_mday == day && *ms >= 0;
+}
+
+/* ---- formatting ---- */
+
+const char *admin_plural(int64_t count)
+{
+    return count == 1 ? "" : "s";
+}
+
+const char *admin_format_bytes(int64_t bytes, char out[ADMIN_TEXT_SIZE])
+{
+    double value = (double)bytes / 1024;
+    int unit = 0;
+
+    for (; value >= 1024; unit++)
+        value /= 1024;
+    if (bytes < 1024)
+        (void)snprintf(out, ADMIN_TEXT_SIZE, "%lld B", (long long)bytes);
+    else
+        (void)snprintf(out, ADMIN_TEXT_SIZE, "%.1f %ciB", value, "KMGTPE"[unit]);
+    return out;
+}
+
+const char *admin_format_duration(int64_t ms, char out[ADMIN_TEXT_SIZE])
+{
+    long long s = ms / 1000;
+
+    if (ms < 1000)
+        (void)snprintf(out, ADMIN_TEXT_SIZE, "%lldms", (long long)ms);
+    else if (s < 60)
+        (void)snprintf(out, ADMIN_TEXT_SIZE, "%llds", s);
+    else if (s < 3600)
+        (void)snprintf(out, ADMIN_TEXT_SIZE, "%lldm %llds", s / 60, s % 60);
+    else if (s < 86400)
+        (void)snprintf(out, ADMIN_TEXT_SIZE, "%lldh %lldm", s / 3600, s / 60 % 60);
+    else
+        (void)snprintf(out, ADMIN_TEXT_SIZE, "%lldd %lldh", s / 86400, s / 3600 % 24);
+    return out;
+}
+
+const char *admin_format_time(int64_t ms, char out[ADMIN_TEXT_SIZE])
+{
+    time_t seconds = ms / 1000;
+    struct tm t;
+    size_t used = 0;
+
+    if (ms >= 0 && gmtime_r(&seconds, &t) != NULL)
+        used = strftime(out, ADMIN_TEXT_SIZE, "%Y-%m-%dT%H:%M:%S", &t);
+    if (used == 0)
+        (void)snprintf(out, ADMIN_TEXT_SIZE, "-");
+    else
+        (void)snprintf(out + used, ADMIN_TEXT_SIZE - used, ".%03dZ", (int)(ms % 1000));
+    return out;
+}
