@@ -18,20 +18,21 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "broker/commands/commands.h"
 #include "broker/cli/older.h"
+#include "broker/commands/commands.h"
 #include "broker/commands/predecessor.h"
-#include "broker/config/config_authorizer.h"
-#include "broker/os/cli_machine.h"
 #include "broker/config/config.h"
+#include "broker/config/config_authorizer.h"
 #include "broker/config/config_keys.h"
 #include "broker/config/config_tls.h"
+#include "broker/http/http.h"
+#include "broker/node.h"
+#include "broker/os/cli_machine.h"
 #include "broker/os/env_uv.h"
 #include "broker/os/env_uv_ring.h"
 #include "broker/os/process_metrics.h"
-#include "broker/http/http.h"
-#include "broker/node.h"
 #include "broker/security_setup.h"
+#include "broker/text/words.h"
 #include "commit.h"
 
 #define OVERRIDES_MAX     256
@@ -511,14 +512,14 @@ int main(int argc, char **argv)
 
     bool wants_help = argc < 2 || strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0 ||
                       strcmp(argv[1], "help") == 0;
-    const struct admin_command *admin = argc > 1 ? admin_command_find(argv[1 + wants_help]) : NULL;
+    const struct cli_command *admin = argc > 1 ? commands_find(argv[1 + wants_help]) : NULL;
 
     if (admin != NULL && wants_help)
-        return admin_command_help(admin, argc - 3, argv + 3);
+        return commands_help(admin, argc - 3, argv + 3);
     if (admin != NULL)
-        return admin_run(admin, argc - 1, argv + 1);
+        return cli_run(admin, argc - 1, argv + 1);
     if (wants_help && argc <= 2) {
-        cli_print_program_help(argc < 2 ? stderr : stdout, admin_commands_print);
+        cli_print_program_help(argc < 2 ? stderr : stdout, commands_print);
         return argc < 2 ? EXIT_USAGE : EXIT_OK;
     }
     if (wants_help && cli_print_help(stdout, argv[2]) == EXIT_OK)
@@ -529,13 +530,13 @@ int main(int argc, char **argv)
     }
 
     const char *name = argv[1 + wants_help];
-    struct admin_nearest nearest = {.typed = {name, (int32_t)strcspn(name, "=")}};
+    struct nearest nearest = {.typed = {name, (int32_t)strcspn(name, "=")}};
 
     for (size_t i = 0; i < ARRAY_COUNT(commands); i++) {
         if (strcmp(argv[1], commands[i].name) == 0)
             return commands[i].run(argc - 1, argv + 1);
-        admin_nearest_offer(&nearest, str_from(commands[i].name));
+        nearest_offer(&nearest, str_from(commands[i].name));
     }
-    admin_command_refuse(&nearest);
+    commands_refuse(&nearest);
     return wants_help ? EXIT_OK : EXIT_USAGE;
 }

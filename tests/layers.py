@@ -16,13 +16,15 @@ BELOW_NETWORK = ["network", "security", "context", "config"]
 # rows below it. "." holds the files that lie directly in the top-level folder.
 ARROWS = {
     "broker": {
-        ".": ["admin", "cli", "http", "tls", "handlers", "cluster", "txn", "groups", "replicas",
-              *BELOW_NETWORK, "os"],
-        "admin": ["planner", "cli", "security", "config", "os"],
-        "planner": [],
+        ".": ["commands", "cli", "http", "tls", "handlers", "cluster", "txn", "groups", "replicas",
+              *BELOW_NETWORK, "client", "status", "text", "os"],
+        "commands": ["moves", "status", "cli", "client", "cluster", "tls", "security", "context", "config", "text", "os"],
+        "moves": ["cli", "client", "config", "text", "os"],
         "http": ["console", "tls", *BELOW_NETWORK],
-        "console": ["cli", "tls", "security", "context", "config"],
-        "cli": ["cluster", "tls", "security", "context", "config", "os"],
+        "console": ["status", "client", "tls", "security", "context", "config"],
+        "status": ["cli", "client", "security", "context", "config", "text", "os"],
+        "cli": ["client", "text", "os"],
+        "client": ["tls", "security", "config", "text", "os"],
         "handlers": ["handlers/txn", "handlers/groups", "handlers/cluster", "handlers/partitions", *BELOW_NETWORK],
         "handlers/txn": ["handlers/groups", "handlers/cluster", "handlers/partitions", "txn", "groups", *BELOW_NETWORK],
         "handlers/groups": ["handlers/cluster", "handlers/partitions", "txn", "groups", *BELOW_NETWORK],
@@ -37,6 +39,7 @@ ARROWS = {
         "security": ["context", "config", "os"],
         "context": ["config"],
         "config": ["os"],
+        "text": [],
         "os": [],
     },
     "raft-meta": {

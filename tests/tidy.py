@@ -38,12 +38,18 @@ SYSTEM_FILES = {
     "broker/os/env_uv.c", "broker/os/env_uv.h", "broker/main.c", "broker/http/http.c",
     "broker/http/http_connections.c", "broker/os/http_client.c", "broker/os/audit_file.c",
     "broker/security/ip_address.c", "broker/os/process_metrics.c", "broker/cli/terminal.c", "broker/text/units.c",
+    "broker/os/clock.c", "broker/os/interrupt.c", "broker/client/connection.c", "broker/client/security.c",
+    "broker/status/gather.c", "broker/status/transactions.c",
+    "broker/commands/archive.c", "broker/commands/backup.c", "broker/commands/dump.c",
+    "broker/commands/files.c", "broker/commands/format.c", "broker/commands/group_history.c",
+    "broker/commands/health.c", "broker/commands/predecessor.c", "broker/commands/recover.c",
+    "broker/commands/repair.c", "broker/commands/verify.c",
     "broker/http/http_jobs.c", "broker/console/console_hosts.c",
     "storage/os/disk_posix.c", "storage/os/disk_posix.h", "storage/os/disk_pages.c",
     "raft-meta/libraft/raft_aio.c", "raft-meta/libraft/raft_disk_uv.c", "raft-meta/libraft/raft_disk_uv.h",
     "raft-meta/libraft/raft_descriptors.c",
 }
-SYSTEM_FILES_GLOB = re.compile(r"broker/(cli|os)/(cli|env_uv)_\w+\.[ch]$")
+SYSTEM_FILES_GLOB = re.compile(r"broker/os/(cli|env_uv)_\w+\.[ch]$")
 SYSTEM_HEADERS = re.compile(
     r"#include <(unistd|fcntl|pthread|uv|time|netdb|signal|semaphore|dirent|poll|threads|"
     r"sys/(socket|mman|stat|uio|types|time|random|file|vfs|statvfs|resource|sendfile)|"

@@ -1,8 +1,8 @@
-/* broker/cli/command.h -- one run of an admin command: its options, its memory and its failure.
+/* broker/cli/command.h -- one run of a command: its options and its result.
  *
- * A function that fails records one sentence and an exit code here, and returns NULL or false. The
- * command then returns `a->failure`, and admin_run() prints the sentence. A command that can do
- * without the result just goes on, because nothing is printed if it returns EXIT_OK.
+ * A command that fails returns `admin->failure`, and cli_run() prints the sentence that was
+ * recorded with it. A command that can do without a result just goes on, because nothing is printed
+ * if it returns EXIT_OK.
  *
  * Thread: one.
  */
@@ -12,70 +12,46 @@
 #include <jansson.h>
 
 #include "broker/cli/options.h"
-#include "broker/cli/older.h"
-#include "broker/client/connection.h"
+#include "broker/client/admin.h"
 
-#define ADMIN_ARENA_BYTES_MAX ((size_t)2 << 30)
-
-struct admin {
-    const struct admin_command *command;
-    struct admin_options options;
+struct cli {
+    const struct cli_command *command;
+    struct cli_options options;
     bool json;
-    int64_t timeout_ms;  /* for one request with its retries; a command may change it */
-    int64_t response_ms; /* for one response; 0 means a little more than timeout_ms */
-    /* Responses and ADMIN_ARRAY() go here. A loop that runs for long points this at an arena of
-     * its own, and resets that. */
-    struct arena *arena;
-
-    struct cli_addresses bootstrap;
-    struct cli_security security;
-    struct admin_client *client; /* of admin_client.c */
-
-    int failure;        /* the exit code of the last failure */
-    int16_t error_code; /* of the last failure, if a node refused a request; otherwise 0 */
-    struct errmsg why;
     json_t *result; /* owned; with --json, it is printed when the command returns */
+    struct admin
+        *admin; /* it connects at its first request, and holds the memory and the failure */
 };
 
 /* Runs a command. argv[0] is its name. */
-int admin_run(const struct admin_command *command, int argc, char **argv);
+int cli_run(const struct cli_command *command, int argc, char **argv);
 
-/* Records a failure, and returns `exit_code`. Names need no escaping, which printing does. */
-int admin_fail(struct admin *a, int exit_code, const char *fmt, ...) PRINTF(3, 4);
 /* Prints the recorded failure now, for a command that goes on with its next argument. Returns the
  * exit code. */
-int admin_report(struct admin *a);
+int cli_report(struct cli *cli);
 
 /* The value of a flag, or NULL. The parser has checked numbers and choices. */
-const char *admin_flag(const struct admin *a, const char *name);
-bool admin_has(const struct admin *a, const char *name);
-int64_t admin_number(const struct admin *a, const char *name, int64_t otherwise);
+const char *cli_flag(const struct cli *cli, const char *name);
+bool cli_has(const struct cli *cli, const char *name);
+int64_t cli_number(const struct cli *cli, const char *name, int64_t otherwise);
 /* These leave `*out` alone if the flag was not given, and fail with EXIT_USAGE if its value is
- * wrong. admin_text.h has the syntax. */
-MUST_USE bool admin_flag_duration(struct admin *a, const char *name, int64_t *out);
-MUST_USE bool admin_flag_bytes(struct admin *a, const char *name, int64_t *out);
-MUST_USE bool admin_flag_time(struct admin *a, const char *name, int64_t *out);
+ * wrong. broker/text/units.h has the syntax. */
+MUST_USE bool cli_flag_duration(struct cli *cli, const char *name, int64_t *out);
+MUST_USE bool cli_flag_bytes(struct cli *cli, const char *name, int64_t *out);
+MUST_USE bool cli_flag_time(struct cli *cli, const char *name, int64_t *out);
 /* Fails with EXIT_USAGE if more than one of these flags, separated by spaces, was given. */
-MUST_USE bool admin_at_most_one(struct admin *a, const char *names);
+MUST_USE bool cli_at_most_one(struct cli *cli, const char *names);
 /* Kafka's console tools take --property KEY=VALUE. The first function fails with EXIT_USAGE if a
  * key is not among `known`, which are separated by spaces. The second returns a value, or NULL. */
-MUST_USE bool admin_check_properties(struct admin *a, const char *known);
-const char *admin_property(const struct admin *a, const char *key);
-struct str admin_operand(const struct admin *a, int index);
+MUST_USE bool cli_check_properties(struct cli *cli, const char *known);
+const char *cli_property(const struct cli *cli, const char *key);
+struct str cli_operand(const struct cli *cli, int index);
 
 /* Call this after printing the plan. Returns true with --yes, or if the user agrees on a terminal.
- * Otherwise the command returns `a->failure`, which is EXIT_OK for --dry-run and else EXIT_FINDING.
- * `deed` completes "Add --yes to ...", as in "delete these topics". */
-MUST_USE bool admin_confirm(struct admin *a, const char *deed);
+ * Otherwise the command returns `admin->failure`, which is EXIT_OK for --dry-run and else
+ * EXIT_FINDING. `deed` completes "Add --yes to ...", as in "delete these topics". */
+MUST_USE bool cli_confirm(struct cli *cli, const char *deed);
 /* The same for a change that needs confirmation only if it is destructive. */
-MUST_USE bool admin_confirm_if(struct admin *a, bool is_destructive, const char *deed);
-
-/* Zeroed memory in `a->arena`. If the arena is used up, these end the process with a message. */
-void *admin_alloc(struct admin *a, size_t count, size_t size);
-struct str admin_printf(struct admin *a, const char *fmt, ...) PRINTF(2, 3);
-/* Gives a message's array `count` elements with the schema's defaults, and returns the first. */
-#define ADMIN_ARRAY(a, field, count, struct_name)                                                  \
-    (admin_need_memory(CODEC_ARRAY((a)->arena, field, count, struct_name)), (field).v)
-void admin_need_memory(bool is_there);
+MUST_USE bool cli_confirm_if(struct cli *cli, bool is_destructive, const char *deed);
 
 #endif

@@ -1,8 +1,7 @@
 /* broker/cli/help.c -- --help, from a command's tables. The scripts in broker/packaging
  * read the usage lines and the indented lines of options. */
 #include "broker/cli/options.h"
-
-#include "broker/text/units.h"
+#include "broker/text/words.h"
 
 #define WIDTH       92
 #define HELP_COLUMN 30
@@ -13,7 +12,7 @@ static void print_wrapped(FILE *out, struct str text, int indent)
     int column = indent;
     struct str word;
 
-    while (admin_split(&text, ' ', &word)) {
+    while (words_split(&text, ' ', &word)) {
         if (column > indent && column + 1 + word.len > WIDTH)
             column = fprintf(out, "\n%*s", indent, "") - 1;
         column += fprintf(out, "%s%.*s", column > indent ? " " : "", STR_ARG(word));
@@ -33,7 +32,7 @@ static void print_row(FILE *out, const char *left, const char *right)
     print_wrapped(out, str_from(right), HELP_COLUMN);
 }
 
-static void print_flags(FILE *out, const struct admin_flag *f)
+static void print_flags(FILE *out, const struct cli_flag *f)
 {
     for (; f != NULL && f->name != NULL; f++) {
         const char *others = f->aliases != NULL ? f->aliases : "";
@@ -53,8 +52,8 @@ static void print_flags(FILE *out, const struct admin_flag *f)
     }
 }
 
-static void print_usage(FILE *out, const char *start, const struct admin_command *command,
-                        const struct admin_action *x)
+static void print_usage(FILE *out, const char *start, const struct cli_command *command,
+                        const struct cli_action *x)
 {
     fprintf(out, "%s fluxmq %s%s%s%s%s [OPTION]...\n", start, command->name,
             x->name != NULL ? " " : "", x->name != NULL ? x->name : "",
@@ -65,20 +64,19 @@ static void print_examples(FILE *out, const char *examples, bool only_first)
 {
     struct str rest = str_from(examples), line;
 
-    while (admin_split(&rest, '\n', &line) && line.len > 0) {
+    while (words_split(&rest, '\n', &line) && line.len > 0) {
         fprintf(out, "  %.*s\n", STR_ARG(line));
         if (only_first && line.ptr[line.len - 1] != '\\')
             break;
     }
 }
 
-static void print_action(FILE *out, const struct admin_command *command,
-                         const struct admin_action *x)
+static void print_action(FILE *out, const struct cli_command *command, const struct cli_action *x)
 {
     struct str rest = str_from(x->description), paragraph;
 
     print_usage(out, "Usage:", command, x);
-    while (admin_split(&rest, '\n', &paragraph)) {
+    while (words_split(&rest, '\n', &paragraph)) {
         if (paragraph.len > 0) {
             fputc('\n', out);
             print_wrapped(out, paragraph, 0);
@@ -88,15 +86,15 @@ static void print_action(FILE *out, const struct admin_command *command,
     if (x->operand_flag != NULL)
         print_row(out, x->operand_flag, "names the argument, as in Kafka's tools");
     print_flags(out, x->flags);
-    print_flags(out, x->confirms ? admin_confirm_flags : NULL);
-    print_flags(out, admin_common_flags);
+    print_flags(out, x->confirms ? cli_confirm_flags : NULL);
+    print_flags(out, cli_common_flags);
     fputs("\nExamples:\n\n", out);
     print_examples(out, x->examples, false);
 }
 
-static void print_overview(FILE *out, const struct admin_command *command)
+static void print_overview(FILE *out, const struct cli_command *command)
 {
-    const struct admin_action *x;
+    const struct cli_action *x;
 
     for (x = command->actions; x->run != NULL; x++)
         print_usage(out, x == command->actions ? "Usage:" : "      ", command, x);
@@ -105,14 +103,13 @@ static void print_overview(FILE *out, const struct admin_command *command)
         print_row(out, x->name, x->summary);
     fprintf(out, "\n`fluxmq %s SUBCOMMAND --help` lists the options of one. All have these:\n\n",
             command->name);
-    print_flags(out, admin_common_flags);
+    print_flags(out, cli_common_flags);
     fputs("\nExamples:\n\n", out);
     for (x = command->actions; x->run != NULL; x++)
         print_examples(out, x->examples, true);
 }
 
-void admin_help_print(FILE *out, const struct admin_command *command,
-                      const struct admin_action *action)
+void cli_help_print(FILE *out, const struct cli_command *command, const struct cli_action *action)
 {
     if (action != NULL)
         print_action(out, command, action);

@@ -7,7 +7,7 @@
 
 #include <stdio.h>
 
-enum { EXIT_OK = 0, EXIT_FINDING = 1, EXIT_USAGE = 2, EXIT_UNREACHABLE = 3 };
+#include "broker/client/admin.h"
 
 void cli_print_program_help(FILE *out, void (*print_more_commands)(FILE *out));
 /* Returns EXIT_USAGE if there is no such command. */
@@ -25,6 +25,6 @@ int cli_format(int argc, char **argv, const struct config_arguments *surrounding
 
 /* "--name=value", or "--name value": the value of argv[i], and how many words that took; NULL: it
  * is another option. */
-const char *cli_option(int argc, char **argv, int i, const char *name, int *used);
+const char *older_option(int argc, char **argv, int i, const char *name, int *used);
 
 #endif

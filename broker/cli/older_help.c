@@ -230,7 +230,7 @@ int cli_print_help(FILE *out, const char *command)
     return EXIT_USAGE;
 }
 
-const char *cli_option(int argc, char **argv, int i, const char *name, int *used)
+const char *older_option(int argc, char **argv, int i, const char *name, int *used)
 {
     size_t n = strlen(name);
 

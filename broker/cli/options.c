@@ -2,9 +2,9 @@
 
 #include <strings.h>
 
-#include "broker/text/units.h"
+#include "broker/text/words.h"
 
-const struct admin_flag admin_common_flags[] = {
+const struct cli_flag cli_common_flags[] = {
     {"--bootstrap", "HOST:PORT",
      "client listeners of any nodes, separated by commas (default: localhost:9092)",
      .aliases = "-b --bootstrap-server --brokers", .repeats = true},
@@ -16,65 +16,65 @@ const struct admin_flag admin_common_flags[] = {
     {0},
 };
 
-const struct admin_flag admin_confirm_flags[] = {
+const struct cli_flag cli_confirm_flags[] = {
     {"--yes", NULL, "carry out the plan without asking", .aliases = "-y --execute"},
     {"--dry-run", NULL, .help = "print the plan and change nothing"},
     {0},
 };
 
 struct parser {
-    const struct admin_command *command;
-    struct admin_options *out;
+    const struct cli_command *command;
+    struct cli_options *out;
     struct arena *arena;
     struct errmsg *why;
-    const struct admin_flag *tables[3];
+    const struct cli_flag *tables[3];
 };
 
 static bool has_word(const char *words, struct str wanted)
 {
     struct str rest = str_from(words), word;
 
-    while (admin_split(&rest, ' ', &word))
+    while (words_split(&rest, ' ', &word))
         if (str_eq(word, wanted))
             return true;
     return false;
 }
 
-static const struct admin_flag *find_flag(const struct parser *p, struct str name)
+static const struct cli_flag *find_flag(const struct parser *p, struct str name)
 {
     for (size_t t = 0; t < ARRAY_COUNT(p->tables); t++)
-        for (const struct admin_flag *f = p->tables[t]; f != NULL && f->name != NULL; f++)
+        for (const struct cli_flag *f = p->tables[t]; f != NULL && f->name != NULL; f++)
             if (str_eq_lit(name, f->name) || has_word(f->aliases, name))
                 return f;
     return NULL;
 }
 
-static void choose_action(struct parser *p, const struct admin_action *action)
+static void choose_action(struct parser *p, const struct cli_action *action)
 {
     p->out->action = action;
     p->tables[0] = action->flags;
-    p->tables[1] = action->confirms ? admin_confirm_flags : NULL;
+    p->tables[1] = action->confirms ? cli_confirm_flags : NULL;
 }
 
 /* `word` is NULL if the command line names no action. */
 static bool refuse_action(const struct parser *p, const char *word)
 {
-    struct admin_nearest nearest = {0};
+    struct nearest nearest = {0};
     char all[256] = "";
     size_t used = 0;
 
     nearest.typed = word == NULL ? STR_EMPTY : str_from(word + strspn(word, "-"));
-    for (const struct admin_action *x = p->command->actions; x->run != NULL; x++) {
+    for (const struct cli_action *x = p->command->actions; x->run != NULL; x++) {
         const char *separator = used == 0 ? "" : x[1].run != NULL ? ", " : " or ";
 
-        admin_nearest_offer(&nearest, str_from(x->name));
+        nearest_offer(&nearest, str_from(x->name));
         used += (size_t)snprintf(all + used, sizeof all - used, "%s%s", separator, x->name);
         CHECK(used < sizeof all);
     }
     if (word == NULL)
         errmsg_set(p->why, "the subcommand is missing; expected %s", all);
     else if (nearest.found)
-        errmsg_set(p->why, "there is no subcommand %.100s%s", word, admin_nearest_hint(&nearest));
+        errmsg_set(p->why, "there is no subcommand %.100s%s", word, nearest_hint(&nearest));
     else
         errmsg_set(p->why, "there is no subcommand %.100s; expected %s", word, all);
     return false;
@@ -82,7 +82,7 @@ static bool refuse_action(const struct parser *p, const char *word)
 
 static bool take_action(struct parser *p, const char *word)
 {
-    for (const struct admin_action *x = p->command->actions; x->run != NULL; x++) {
+    for (const struct cli_action *x = p->command->actions; x->run != NULL; x++) {
         if (strcmp(x->name, word) == 0 || has_word(x->aliases, str_from(word))) {
             choose_action(p, x);
             return true;
@@ -94,31 +94,30 @@ static bool take_action(struct parser *p, const char *word)
 /* The message never has the flag's value, which may be a password. */
 static bool refuse_flag(const struct parser *p, struct str name)
 {
-    struct admin_nearest nearest = {.typed = name};
-    const struct admin_action *action = p->out->action;
+    struct nearest nearest = {.typed = name};
+    const struct cli_action *action = p->out->action;
 
     for (size_t t = 0; t < ARRAY_COUNT(p->tables); t++) {
-        for (const struct admin_flag *f = p->tables[t]; f != NULL && f->name != NULL; f++) {
-            admin_nearest_offer(&nearest, str_from(f->name));
-            admin_nearest_offer_words(&nearest, f->aliases);
+        for (const struct cli_flag *f = p->tables[t]; f != NULL && f->name != NULL; f++) {
+            nearest_offer(&nearest, str_from(f->name));
+            nearest_offer_words(&nearest, f->aliases);
         }
     }
     if (action->operand_flag != NULL)
-        admin_nearest_offer(&nearest, str_from(action->operand_flag));
+        nearest_offer(&nearest, str_from(action->operand_flag));
     name.len = MIN(name.len, 100);
     if (nearest.found)
-        errmsg_set(p->why, "there is no option %.*s%s", STR_ARG(name),
-                   admin_nearest_hint(&nearest));
+        errmsg_set(p->why, "there is no option %.*s%s", STR_ARG(name), nearest_hint(&nearest));
     else
         errmsg_set(p->why, "there is no option %.*s; --help lists the options", STR_ARG(name));
     return false;
 }
 
 /* Returns the value as it is to be stored, or NULL if the flag does not allow it. */
-static const char *checked_value(const struct parser *p, const struct admin_flag *f,
+static const char *checked_value(const struct parser *p, const struct cli_flag *f,
                                  const char *value)
 {
-    struct admin_nearest nearest = {.typed = str_from(value)};
+    struct nearest nearest = {.typed = str_from(value)};
     struct str rest = str_from(f->choices), word;
     int64_t number;
 
@@ -130,18 +129,18 @@ static const char *checked_value(const struct parser *p, const struct admin_flag
     }
     if (f->choices == NULL)
         return value;
-    while (admin_split(&rest, ' ', &word))
+    while (words_split(&rest, ' ', &word))
         if (word.len == nearest.typed.len && strncasecmp(word.ptr, value, (size_t)word.len) == 0)
             return arena_printf(p->arena, "%.*s", STR_ARG(word)).ptr;
-    admin_nearest_offer_words(&nearest, f->choices);
+    nearest_offer_words(&nearest, f->choices);
     errmsg_set(p->why, "%s: found \"%.100s\", expected one of: %s%s", f->name, value, f->choices,
-               admin_nearest_hint(&nearest));
+               nearest_hint(&nearest));
     return NULL;
 }
 
-static bool store_flag(const struct parser *p, const struct admin_flag *f, const char *value)
+static bool store_flag(const struct parser *p, const struct cli_flag *f, const char *value)
 {
-    const char *earlier = f->repeats ? NULL : admin_options_value(p->out, f->name);
+    const char *earlier = f->repeats ? NULL : cli_options_value(p->out, f->name);
 
     value = checked_value(p, f, value);
     if (value == NULL)
@@ -150,17 +149,17 @@ static bool store_flag(const struct parser *p, const struct admin_flag *f, const
         errmsg_set(p->why, "%s is given twice with different values", f->name);
         return false;
     }
-    p->out->given[p->out->given_count++] = (struct admin_option){f, value};
+    p->out->given[p->out->given_count++] = (struct cli_option){f, value};
     return true;
 }
 
 /* Takes "--name", "--name=value", "--name value", "-n value" or "-nvalue" at argv[*i]. */
 static bool take_flag(struct parser *p, int argc, char **argv, int *i)
 {
-    const struct admin_action *action = p->out->action;
+    const struct cli_action *action = p->out->action;
     const char *word = argv[*i], *end = word[1] == '-' ? strchrnul(word, '=') : word + 2;
     struct str name = {word, (int32_t)(end - word)};
-    const struct admin_flag *f = find_flag(p, name);
+    const struct cli_flag *f = find_flag(p, name);
     const char *value = *end == '=' ? end + 1 : *end != '\0' ? end : NULL;
     bool is_operand = f == NULL && action != NULL && has_word(action->operand_flag, name);
 
@@ -196,7 +195,7 @@ static bool take_flag(struct parser *p, int argc, char **argv, int *i)
 
 static bool check_whole(const struct parser *p)
 {
-    const struct admin_options *o = p->out;
+    const struct cli_options *o = p->out;
 
     if (o->action == NULL)
         return refuse_action(p, NULL);
@@ -206,22 +205,22 @@ static bool check_whole(const struct parser *p)
         errmsg_set(p->why, "\"%.100s\" is one argument too many; expected %s",
                    o->operands[o->action->operands_max],
                    o->action->operands != NULL ? o->action->operands : "only options");
-    else if (admin_options_value(o, "--yes") != NULL && admin_options_value(o, "--dry-run") != NULL)
+    else if (cli_options_value(o, "--yes") != NULL && cli_options_value(o, "--dry-run") != NULL)
         errmsg_set(p->why, "--yes and --dry-run exclude each other");
     else
         return true;
     return false;
 }
 
-bool admin_options_parse(const struct admin_command *command, int argc, char **argv,
-                         struct arena *arena, struct admin_options *out, struct errmsg *why)
+bool cli_options_parse(const struct cli_command *command, int argc, char **argv,
+                       struct arena *arena, struct cli_options *out, struct errmsg *why)
 {
-    struct parser p = {command, out, arena, why, {NULL, NULL, admin_common_flags}};
+    struct parser p = {command, out, arena, why, {NULL, NULL, cli_common_flags}};
     bool flags_ended = false;
 
-    *out = (struct admin_options){
-        .operands = arena_array(arena, (size_t)argc + 1, sizeof *out->operands),
-        .given = arena_array(arena, (size_t)argc + 1, sizeof *out->given)};
+    *out = (struct cli_options){.operands =
+                                    arena_array(arena, (size_t)argc + 1, sizeof *out->operands),
+                                .given = arena_array(arena, (size_t)argc + 1, sizeof *out->given)};
     CHECK(out->operands != NULL && out->given != NULL);
     if (command->actions[0].name == NULL)
         choose_action(&p, &command->actions[0]);
@@ -246,10 +245,10 @@ bool admin_options_parse(const struct admin_command *command, int argc, char **a
     return out->wants_help || check_whole(&p);
 }
 
-const char *admin_options_next(const struct admin_options *o, const char *name, int *at)
+const char *cli_options_next(const struct cli_options *o, const char *name, int *at)
 {
     while (*at < o->given_count) {
-        const struct admin_option *option = &o->given[(*at)++];
+        const struct cli_option *option = &o->given[(*at)++];
 
         if (strcmp(option->flag->name, name) == 0)
             return option->value;
@@ -257,9 +256,9 @@ const char *admin_options_next(const struct admin_options *o, const char *name, 
     return NULL;
 }
 
-const char *admin_options_value(const struct admin_options *o, const char *name)
+const char *cli_options_value(const struct cli_options *o, const char *name)
 {
     int at = 0;
 
-    return admin_options_next(o, name, &at);
+    return cli_options_next(o, name, &at);
 }

@@ -1,5 +1,5 @@
 /* broker/cli/options.h -- the tables that describe a command, and the parser that reads a
- * command line by them. admin_help.c prints --help from the same tables, and the man pages and the
+ * command line by them. help.c prints --help from the same tables, and the man pages and the
  * shell completion are made from --help.
  *
  * Thread:    any; no state and no I/O.
@@ -13,10 +13,10 @@
 #include "protocol/base/arena.h"
 #include "protocol/base/err.h"
 
-struct admin;
+struct cli;
 
 /* A list of flags ends with a zeroed one. */
-struct admin_flag {
+struct cli_flag {
     const char *name;    /* "--partitions" */
     const char *value;   /* its value in the help, "N"; NULL: the flag takes no value */
     const char *help;    /* one phrase, which the help wraps */
@@ -27,7 +27,7 @@ struct admin_flag {
 };
 
 /* A list of actions ends with a zeroed one. */
-struct admin_action {
+struct cli_action {
     const char *name;     /* "create"; NULL for the only action of a command such as `produce` */
     const char *aliases;  /* separated by spaces */
     const char *operands; /* for the usage line: "TOPIC..." */
@@ -36,46 +36,44 @@ struct admin_action {
     const char *summary;            /* a phrase for the list of actions */
     const char *description;        /* paragraphs, which the help wraps */
     const char *examples;           /* command lines, each with a newline at its end */
-    const struct admin_flag *flags; /* besides the common ones; may be NULL */
-    bool confirms;                  /* it has --yes and --dry-run, and calls admin_confirm() */
-    int (*run)(struct admin *a);    /* returns the exit code */
+    const struct cli_flag *flags;   /* besides the common ones; may be NULL */
+    bool confirms;                  /* it has --yes and --dry-run, and calls cli_confirm() */
+    int (*run)(struct cli *cli);    /* returns the exit code */
 };
 
-struct admin_command {
+struct cli_command {
     const char *name, *summary;
-    const struct admin_action *actions;
+    const struct cli_action *actions;
 };
 
 /* --bootstrap, --command-config, --timeout and --json; and --yes and --dry-run. */
-extern const struct admin_flag admin_common_flags[], admin_confirm_flags[];
+extern const struct cli_flag cli_common_flags[], cli_confirm_flags[];
 
-struct admin_option {
-    const struct admin_flag *flag;
+struct cli_option {
+    const struct cli_flag *flag;
     const char *value; /* "" if the flag takes none; a choice is spelled as in the table */
 };
 
-struct admin_options {
-    const struct admin_action *action; /* NULL: none was named */
+struct cli_options {
+    const struct cli_action *action; /* NULL: none was named */
     bool wants_help;
     const char **operands;
     int operand_count;
-    struct admin_option *given; /* in the order of the command line */
+    struct cli_option *given; /* in the order of the command line */
     int given_count;
 };
 
 /* Parses the words after the command's name. Flags may stand anywhere, and `--` ends them.
  * If it returns false, `why` names the mistake and the nearest valid choice. */
-MUST_USE bool admin_options_parse(const struct admin_command *command, int argc, char **argv,
-                                  struct arena *arena, struct admin_options *out,
-                                  struct errmsg *why);
+MUST_USE bool cli_options_parse(const struct cli_command *command, int argc, char **argv,
+                                struct arena *arena, struct cli_options *out, struct errmsg *why);
 
 /* The value of a flag, "" for a flag without one, or NULL if the flag was not given. */
-const char *admin_options_value(const struct admin_options *o, const char *name);
+const char *cli_options_value(const struct cli_options *o, const char *name);
 /* The next value of a flag that repeats, or NULL after the last. `*at` starts at 0. */
-const char *admin_options_next(const struct admin_options *o, const char *name, int *at);
+const char *cli_options_next(const struct cli_options *o, const char *name, int *at);
 
 /* Prints the help of an action, or that of the whole command if `action` is NULL. */
-void admin_help_print(FILE *out, const struct admin_command *command,
-                      const struct admin_action *action);
+void cli_help_print(FILE *out, const struct cli_command *command, const struct cli_action *action);
 
 #endif

@@ -4,7 +4,9 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
+#include "broker/text/rows.h"
 #include "broker/text/units.h"
+#include "broker/text/words.h"
 #include "protocol/base/utf8.h"
 
 #define COLUMNS_MAX 16
@@ -16,7 +18,7 @@ static bool is_plain_ascii(char c)
     return c >= ' ' && c <= '~' && c != '\\';
 }
 
-void admin_write_text(FILE *out, struct str text)
+void cli_write_text(FILE *out, struct str text)
 {
     char buffer[UTF8_ESCAPE_SIZE];
 
@@ -37,39 +39,38 @@ PRINTF(2, 0) static void write_line(FILE *out, const char *fmt, va_list argument
     char *line;
 
     CHECK(vasprintf(&line, fmt, arguments) >= 0);
-    admin_write_text(out, str_from(line));
+    cli_write_text(out, str_from(line));
     fputc('\n', out);
     free(line);
 }
 
-void admin_say(const struct admin *a, const char *fmt, ...)
+void cli_say(const struct cli *cli, const char *fmt, ...)
 {
     va_list arguments;
 
-    if (a->json)
+    if (cli->json)
         return;
     va_start(arguments, fmt);
     write_line(stdout, fmt, arguments);
     va_end(arguments);
 }
 
-void admin_warn(const struct admin *a, const char *fmt, ...)
+void cli_print_warning(void *ctx, const char *text)
 {
-    const char *action = a->options.action != NULL ? a->options.action->name : NULL;
-    va_list arguments;
+    const struct cli *cli = ctx;
+    const char *action = cli->options.action != NULL ? cli->options.action->name : NULL;
 
     fflush(stdout);
-    fprintf(stderr, "fluxmq %s%s%s: ", a->command->name, action != NULL ? " " : "",
+    fprintf(stderr, "fluxmq %s%s%s: ", cli->command->name, action != NULL ? " " : "",
             action != NULL ? action : "");
-    va_start(arguments, fmt);
-    write_line(stderr, fmt, arguments);
-    va_end(arguments);
+    cli_write_text(stderr, str_from(text));
+    fputc('\n', stderr);
 }
 
 /* ---- JSON ---- */
 
 /* jansson escapes only the control characters below the space. */
-void admin_write_json(FILE *out, const json_t *value, bool indents)
+void cli_write_json(FILE *out, const json_t *value, bool indents)
 {
     char *text = json_dumps(value, (indents ? JSON_INDENT(2) : JSON_COMPACT) | JSON_ENCODE_ANY |
                                        JSON_REAL_PRECISION(15));
@@ -95,103 +96,6 @@ void admin_write_json(FILE *out, const json_t *value, bool indents)
     free(text);
 }
 
-json_t *admin_json_text(struct str text)
-{
-    if (text.len <= 0)
-        return str_is_null(text) ? json_null() : json_string("");
-
-    json_t *value = json_stringn(text.ptr, (size_t)text.len);
-
-    if (value != NULL)
-        return value;
-
-    char *valid = xmalloc((size_t)text.len * 4 + 1), *to = valid;
-
-    while (text.len > 0) {
-        uint32_t code_point;
-        int32_t size = utf8_decode(text, &code_point);
-
-        if (size > 0)
-            to = mempcpy(to, text.ptr, (size_t)size);
-        else
-            to += snprintf(to, 5, "\\x%02x", (unsigned char)text.ptr[0]);
-        text = (struct str){text.ptr + MAX(size, 1), text.len - MAX(size, 1)};
-    }
-    value = json_stringn(valid, (size_t)(to - valid));
-    free(valid);
-    return value;
-}
-
-json_t *admin_json_count(int64_t number)
-{
-    return number < 0 ? json_null() : json_integer(number);
-}
-
-json_t *admin_json_ids(struct int32_array ids)
-{
-    json_t *array = json_array();
-
-    for (int32_t i = 0; i < ids.n; i++)
-        json_array_append_new(array, json_integer(ids.v[i]));
-    return array;
-}
-
-json_t *admin_add_row(json_t *rows, const char *fmt, ...)
-{
-    va_list arguments;
-
-    va_start(arguments, fmt);
-
-    json_t *row = json_vpack_ex(NULL, 0, fmt, arguments);
-
-    va_end(arguments);
-    CHECK(row != NULL && json_array_append_new(rows, row) == 0);
-    return row;
-}
-
-static struct str text_of(const json_t *value)
-{
-    return json_is_string(value)
-               ? (struct str){json_string_value(value), (int32_t)json_string_length(value)}
-               : STR_NULL;
-}
-
-struct str admin_row_text(const json_t *row, const char *key)
-{
-    return text_of(json_object_get(row, key));
-}
-
-static int compare_rows(const void *left, const void *right, void *keys)
-{
-    struct str rest = *(struct str *)keys, key;
-    int order = 0;
-
-    while (order == 0 && admin_split(&rest, ' ', &key)) {
-        const json_t *x = json_object_getn(*(json_t *const *)left, key.ptr, (size_t)key.len);
-        const json_t *y = json_object_getn(*(json_t *const *)right, key.ptr, (size_t)key.len);
-
-        order = str_cmp(text_of(x), text_of(y));
-        if (order == 0)
-            order = (json_integer_value(x) > json_integer_value(y)) -
-                    (json_integer_value(x) < json_integer_value(y));
-    }
-    return order;
-}
-
-void admin_sort_rows(json_t *rows, const char *keys)
-{
-    size_t count = json_array_size(rows);
-    json_t **sorted = xcalloc(count + 1, sizeof *sorted);
-    struct str by = str_from(keys);
-
-    for (size_t i = 0; i < count; i++)
-        sorted[i] = json_incref(json_array_get(rows, i));
-    qsort_r(sorted, count, sizeof *sorted, compare_rows, &by);
-    for (size_t i = 0; i < count; i++)
-        json_array_set_new(rows, i, sorted[i]);
-    free(sorted);
-}
-
 /* ---- tables ---- */
 
 struct column {
@@ -204,9 +108,9 @@ static int parse_columns(const char *text, struct column out[COLUMNS_MAX])
     struct str rest = str_from(text), word;
     int count = 0;
 
-    for (; admin_split(&rest, ' ', &word); count++) {
+    for (; words_split(&rest, ' ', &word); count++) {
         CHECK(count < COLUMNS_MAX);
-        (void)admin_split(&word, '=', &out[count].heading);
+        (void)words_split(&word, '=', &out[count].heading);
         out[count].key = str_is_null(word) ? out[count].heading : word;
         out[count].width = out[count].heading.len;
     }
@@ -227,7 +131,7 @@ static int put_text(FILE *out, struct str text)
     int width = 0;
 
     if (out != NULL)
-        admin_write_text(out, text);
+        cli_write_text(out, text);
     while (text.len > 0) {
         struct str piece = utf8_escape_next(&text, UTF8_PLAIN, buffer);
 
@@ -238,20 +142,20 @@ static int put_text(FILE *out, struct str text)
 
 static int put_scalar(FILE *out, struct str key, const json_t *value)
 {
-    char text[ADMIN_TEXT_SIZE] = "-";
+    char text[UNITS_TEXT_SIZE] = "-";
 
     if (json_string_length(value) > 0)
-        return put_text(out, text_of(value));
+        return put_text(out, row_value_text(value));
     if (json_is_boolean(value))
         return put_text(out, str_from(json_is_true(value) ? "yes" : "no"));
     if (json_is_real(value))
         (void)snprintf(text, sizeof text, "%.15g", json_real_value(value));
     else if (json_is_integer(value) && ends_with(key, "_bytes"))
-        (void)admin_format_bytes(json_integer_value(value), text);
+        (void)units_format_bytes(json_integer_value(value), text);
     else if (json_is_integer(value) && ends_with(key, "time_ms"))
-        (void)admin_format_time(json_integer_value(value), text);
+        (void)units_format_time(json_integer_value(value), text);
     else if (json_is_integer(value) && ends_with(key, "_ms"))
-        (void)admin_format_duration(json_integer_value(value), text);
+        (void)units_format_duration(json_integer_value(value), text);
     else if (json_is_integer(value))
         (void)snprintf(text, sizeof text, "%lld", json_integer_value(value));
     return put_text(out, str_from(text));
@@ -283,12 +187,12 @@ static void pad(int used, int width)
     printf("%*s", MAX(width - used, 0) + 2, "");
 }
 
-void admin_print_table(const struct admin *a, const json_t *rows, const char *columns)
+void cli_print_table(const struct cli *cli, const json_t *rows, const char *columns)
 {
     struct column c[COLUMNS_MAX];
     int count = parse_columns(columns, c);
 
-    if (a->json)
+    if (cli->json)
         return;
     for (size_t r = 0; r < json_array_size(rows); r++)
         for (int i = 0; i < count; i++)
@@ -306,14 +210,14 @@ void admin_print_table(const struct admin *a, const json_t *rows, const char *co
     }
 }
 
-void admin_print_fields(const struct admin *a, const json_t *object, const char *columns)
+void cli_print_fields(const struct cli *cli, const json_t *object, const char *columns)
 {
     struct column c[COLUMNS_MAX];
     int count = parse_columns(columns, c), width = 0;
 
     for (int i = 0; i < count; i++)
         width = MAX(width, c[i].width);
-    for (int i = 0; i < count && !a->json; i++) {
+    for (int i = 0; i < count && !cli->json; i++) {
         pad(put_heading(c[i].heading), width);
         (void)put_cell(stdout, object, c[i].key);
         putchar('\n');

@@ -4,75 +4,19 @@
 #include <poll.h>
 #include <signal.h>
 #include <termios.h>
-#include <time.h>
 #include <unistd.h>
 
-static int64_t read_clock_ms(clockid_t clock)
-{
-    struct timespec t;
-
-    (void)clock_gettime(clock, &t);
-    return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
-}
-
-int64_t admin_now_ms(void)
-{
-    return read_clock_ms(CLOCK_MONOTONIC);
-}
-
-int64_t admin_unix_ms(void)
-{
-    return read_clock_ms(CLOCK_REALTIME);
-}
-
-void admin_sleep_ms(int64_t ms)
-{
-    if (ms > 0)
-        (void)poll(NULL, 0, (int)MIN(ms, (int64_t)INT32_MAX));
-}
-
-/* The handler restores the default action. That is also the record that a signal came, so no
- * variable is needed. SIGUSR2's action records that interrupts are caught at all. */
-static void on_interrupt(int number)
-{
-    (void)signal(number, SIG_DFL);
-}
-
-static bool has_default_action(int number)
-{
-    struct sigaction now;
-
-    return sigaction(number, NULL, &now) == 0 && now.sa_handler == SIG_DFL;
-}
-
-void admin_catch_interrupts(void)
-{
-    const struct sigaction action = {.sa_handler = on_interrupt, .sa_flags = SA_RESTART};
-
-    (void)sigaction(SIGINT, &action, NULL);
-    (void)sigaction(SIGTERM, &action, NULL);
-    (void)sigaction(SIGUSR2, &action, NULL);
-}
-
-bool admin_is_interrupted(void)
-{
-    struct sigaction marker;
-
-    return sigaction(SIGUSR2, NULL, &marker) == 0 && marker.sa_handler == on_interrupt &&
-           (has_default_action(SIGINT) || has_default_action(SIGTERM));
-}
-
-void admin_ignore_closed_pipes(void)
+void terminal_ignore_closed_pipes(void)
 {
     (void)signal(SIGPIPE, SIG_IGN);
 }
 
-bool admin_is_terminal(FILE *stream)
+bool terminal_is(FILE *stream)
 {
     return isatty(fileno(stream)) == 1;
 }
 
-int64_t admin_read_input(void *buffer, size_t size, int wait_ms)
+int64_t terminal_read_input(void *buffer, size_t size, int wait_ms)
 {
     struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
 
@@ -82,7 +26,7 @@ int64_t admin_read_input(void *buffer, size_t size, int wait_ms)
     return -1;
 }
 
-bool admin_read_secret(const char *prompt, char *out, int size)
+bool terminal_read_secret(const char *prompt, char *out, int size)
 {
     struct termios before, silent;
 

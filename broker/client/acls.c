@@ -2,8 +2,8 @@
 
 #include <stdlib.h>
 
-#include "broker/cli/output.h"
-#include "broker/text/units.h"
+#include "broker/text/rows.h"
+#include "broker/text/words.h"
 
 /* In one request. Kafka's controller refuses more than 10,000. */
 #define ACLS_PER_REQUEST 1000
@@ -167,11 +167,11 @@ json_t *acls_json(const struct acl_list *l)
     for (int32_t i = 0; i < l->n; i++) {
         const struct acl *x = &l->v[i];
 
-        admin_add_row(rows, "{so ss so ss ss ss so}", "principal", admin_json_text(x->principal),
-                      "resource_type", acl_resource_name(x->resource), "resource_name",
-                      admin_json_text(x->name), "pattern_type", acl_pattern_name(x->pattern),
-                      "operation", acl_operation_name(x->operation), "permission",
-                      acl_permission_name(x->permission), "host", admin_json_text(x->host));
+        rows_add(rows, "{so ss so ss ss ss so}", "principal", json_of_text(x->principal),
+                 "resource_type", acl_resource_name(x->resource), "resource_name",
+                 json_of_text(x->name), "pattern_type", acl_pattern_name(x->pattern), "operation",
+                 acl_operation_name(x->operation), "permission", acl_permission_name(x->permission),
+                 "host", json_of_text(x->host));
     }
     return rows;
 }
@@ -181,20 +181,20 @@ static int find_word(struct admin *a, const char *what, struct str word, const c
                      int count)
 {
     char letters[64];
-    struct admin_nearest nearest = {.typed = {letters, 0}};
+    struct nearest nearest = {.typed = {letters, 0}};
     struct str all = STR_EMPTY;
 
     for (int32_t i = 0; i < word.len && nearest.typed.len < (int32_t)sizeof letters; i++)
         if (word.ptr[i] != '-' && word.ptr[i] != '_')
             letters[nearest.typed.len++] = word.ptr[i];
     for (int i = 0; i < count; i++) {
-        admin_nearest_offer(&nearest, str_from(names[i]));
+        nearest_offer(&nearest, str_from(names[i]));
         if (nearest.found && nearest.distance == 0)
             return i;
         all = admin_printf(a, "%s %s", all.ptr, names[i]);
     }
     admin_fail(a, EXIT_USAGE, "there is no %s %.*s%s%s", what, MIN(word.len, 100), word.ptr,
-               nearest.found ? admin_nearest_hint(&nearest) : "; expected one of:",
+               nearest.found ? nearest_hint(&nearest) : "; expected one of:",
                nearest.found ? "" : all.ptr);
     return -1;
 }

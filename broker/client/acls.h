@@ -6,6 +6,8 @@
 #ifndef FLUXMQ_BROKER_CLIENT_ACLS_H
 #define FLUXMQ_BROKER_CLIENT_ACLS_H
 
+#include <jansson.h>
+
 #include "broker/client/router.h"
 #include "raft-meta/image/acl.h"
 
@@ -41,7 +43,4 @@ MUST_USE bool acls_parse_resource(struct admin *a, struct str word, enum acl_res
 
 /* Whether an ACL grants or denies an operation, as the authorizer reads it. */
 bool acls_covers(const struct acl *acl, enum acl_operation operation);
-/* `fluxmq acl who-can`, in acl_who_can.c. */
-int acls_run_who_can(struct admin *a);
-
 #endif

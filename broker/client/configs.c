@@ -2,9 +2,9 @@
 
 #include <strings.h>
 
-#include "broker/cli/output.h"
-#include "broker/text/units.h"
 #include "broker/config/config_keys.h"
+#include "broker/text/rows.h"
+#include "broker/text/words.h"
 
 enum { OPERATION_SET = 0, OPERATION_DELETE = 1 };
 
@@ -46,11 +46,11 @@ json_t *configs_rows(const struct describe_configs_response_describe_configs_res
         size_t number = (uint8_t)c->config_source;
         const char *source = sources[number < ARRAY_COUNT(sources) ? number : 0];
 
-        admin_add_row(rows, "{so so ss sb sb}", "key", admin_json_text(c->name), "value",
-                      admin_json_text(c->value), "source", source, "overridden",
-                      strcmp(source, own) == 0, "sensitive", c->is_sensitive);
+        rows_add(rows, "{so so ss sb sb}", "key", json_of_text(c->name), "value",
+                 json_of_text(c->value), "source", source, "overridden", strcmp(source, own) == 0,
+                 "sensitive", c->is_sensitive);
     }
-    admin_sort_rows(rows, "key");
+    rows_sort(rows, "key");
     return rows;
 }
 
@@ -73,7 +73,7 @@ json_t *configs_describe(struct admin *a, struct configs_target target)
 json_t *configs_row(const json_t *rows, struct str key)
 {
     for (size_t i = 0; i < json_array_size(rows); i++)
-        if (str_eq(admin_row_text(json_array_get(rows, i), "key"), key))
+        if (str_eq(row_text(json_array_get(rows, i), "key"), key))
             return json_array_get(rows, i);
     return NULL;
 }
@@ -123,18 +123,18 @@ bool configs_is_misspelt(struct admin *a, enum configs_kind kind, const json_t *
     int count = kind == CONFIGS_TOPIC   ? config_topic_key_count
                 : kind == CONFIGS_GROUP ? config_group_key_count
                                         : config_broker_key_count;
-    struct admin_nearest nearest = {.typed = key};
+    struct nearest nearest = {.typed = key};
 
     if (kind == CONFIGS_BROKER && is_key_of_topics(a, key))
         return true;
     for (size_t i = 0; i < json_array_size(rows); i++)
-        admin_nearest_offer(&nearest, admin_row_text(json_array_get(rows, i), "key"));
+        nearest_offer(&nearest, row_text(json_array_get(rows, i), "key"));
     for (int i = 0; i < count; i++)
-        admin_nearest_offer(&nearest, str_from(keys[i].name));
+        nearest_offer(&nearest, str_from(keys[i].name));
     if (!nearest.found || str_eq(nearest.best, key))
         return false;
     admin_fail(a, EXIT_FINDING, "there is no configuration key %.*s%s", STR_ARG(key),
-               admin_nearest_hint(&nearest));
+               nearest_hint(&nearest));
     return true;
 }
 
@@ -199,7 +199,7 @@ void configs_add_deletions(struct admin *a, struct configs_change *c, const char
 {
     struct str rest = str_from(text), key;
 
-    while (admin_split(&rest, ',', &key))
+    while (words_split(&rest, ',', &key))
         add_key(a, c, key, STR_NULL);
 }
 
@@ -226,7 +226,7 @@ static bool is_word(struct str value, const char *word)
  * unlimited. A null `after` deletes the key, and the value that then applies is not known. */
 static bool may_delete_records(struct str key, const json_t *row, struct str after)
 {
-    struct str before = admin_row_text(row, "value");
+    struct str before = row_text(row, "value");
     int64_t old_limit, new_limit;
 
     key = topic_key_of(key);
@@ -254,7 +254,7 @@ static json_t *shown_value(struct str key, const json_t *row, struct str value)
 
     for (size_t i = 0; i < ARRAY_COUNT(secrets); i++)
         is_secret |= memmem(key.ptr, (size_t)key.len, secrets[i], strlen(secrets[i])) != NULL;
-    return is_secret && !str_is_null(value) ? json_string("[hidden]") : admin_json_text(value);
+    return is_secret && !str_is_null(value) ? json_string("[hidden]") : json_of_text(value);
 }
 
 bool configs_plan(struct admin *a, struct configs_change *c, json_t *plan)
@@ -268,9 +268,9 @@ bool configs_plan(struct admin *a, struct configs_change *c, json_t *plan)
 
         ok = !configs_is_misspelt(a, c->target.kind, rows, key);
         c->may_delete_records |= may_delete_records(key, row, c->v[i].value);
-        admin_add_row(plan, "{so so so}", "key", admin_json_text(key), "before",
-                      admin_json_text(admin_row_text(row, "value")), "after",
-                      shown_value(key, row, c->v[i].value));
+        rows_add(plan, "{so so so}", "key", json_of_text(key), "before",
+                 json_of_text(row_text(row, "value")), "after",
+                 shown_value(key, row, c->v[i].value));
     }
     json_decref(rows);
     return ok && alter(a, c, true);

@@ -6,6 +6,8 @@
 #ifndef FLUXMQ_BROKER_CLIENT_CONFIGS_H
 #define FLUXMQ_BROKER_CLIENT_CONFIGS_H
 
+#include <jansson.h>
+
 #include "broker/client/router.h"
 
 /* Kafka's numbers. */

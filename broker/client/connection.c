@@ -12,18 +12,18 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "broker/tls/tls_context.h"
 #include "broker/security/sasl_client.h"
+#include "broker/tls/tls_context.h"
 #include "protocol/wire/frame.h"
 
 #define API_KEYS_MAX 128
 #define DEFAULT_PORT 9092
 
-struct cli_client {
+struct connection {
     int fd;
     SSL *ssl; /* NULL: plaintext */
     struct tls_failure failure;
-    const struct cli_security *security;
+    const struct client_security *security;
     int64_t next_login_ms; /* 0: it has no SASL session that expires */
     int answer_ms;
     int32_t correlation_id;
@@ -40,19 +40,19 @@ static int64_t now_ms(void)
 
 /* ---- addresses ---- */
 
-bool cli_addresses_add(struct cli_addresses *l, struct str text)
+bool node_addresses_add(struct node_addresses *l, struct str text)
 {
     const char *colon = text.len > 0 ? memrchr(text.ptr, ':', (size_t)text.len) : NULL;
     const char *end = colon != NULL ? colon : text.ptr + text.len, *host = text.ptr;
     int32_t port = DEFAULT_PORT;
-    struct cli_address *to = &l->v[l->n];
+    struct node_address *to = &l->v[l->n];
 
     if (end - host > 2 && *host == '[' && end[-1] == ']') { /* [::1]:9092 */
         host++;
         end--;
     }
     if (text.len <= 0 || end == host || end - host >= (ptrdiff_t)sizeof to->host ||
-        l->n == CLI_ADDRESSES_MAX)
+        l->n == NODE_ADDRESSES_MAX)
         return false;
     if (colon != NULL &&
         (!parse_int32((struct str){colon + 1, (int32_t)(text.ptr + text.len - colon - 1)}, &port) ||
@@ -67,17 +67,17 @@ bool cli_addresses_add(struct cli_addresses *l, struct str text)
     return true;
 }
 
-bool cli_addresses_parse(struct cli_addresses *l, const char *list)
+bool node_addresses_parse(struct node_addresses *l, const char *list)
 {
     for (const char *end; *list != '\0'; list = *end == ',' ? end + 1 : end) {
         end = strchrnul(list, ',');
-        if (!cli_addresses_add(l, (struct str){list, (int32_t)(end - list)}))
+        if (!node_addresses_add(l, (struct str){list, (int32_t)(end - list)}))
             return false;
     }
     return true;
 }
 
-bool cli_addresses_add_list(struct cli_addresses *l, struct str list, struct str *wrong)
+bool node_addresses_add_list(struct node_addresses *l, struct str list, struct str *wrong)
 {
     for (int32_t start = 0, end = 0; start <= list.len; start = end + 1) {
         int32_t port;
@@ -94,7 +94,7 @@ bool cli_addresses_add_list(struct cli_addresses *l, struct str list, struct str
         if (scheme_end != NULL) /* Kafka's clients also ignore a listener's name */
             start = (int32_t)(scheme_end + 3 - list.ptr);
         *wrong = (struct str){list.ptr + start, end - start};
-        if (parse_int32(*wrong, &port) || !cli_addresses_add(l, *wrong))
+        if (parse_int32(*wrong, &port) || !node_addresses_add(l, *wrong))
             return false;
     }
     return true;
@@ -102,12 +102,12 @@ bool cli_addresses_add_list(struct cli_addresses *l, struct str list, struct str
 
 /* ---- the socket ---- */
 
-static int answer_ms_of(const struct cli_security *s)
+static int answer_ms_of(const struct client_security *s)
 {
     return s->inside != NULL ? s->inside->answer_ms : CLIENT_ANSWER_MS;
 }
 
-static struct pollfd cancellation_of(const struct cli_security *s)
+static struct pollfd cancellation_of(const struct client_security *s)
 {
     return (struct pollfd){.fd = s->inside != NULL ? s->inside->cancel_fd : -1, .events = POLLIN};
 }
@@ -123,7 +123,7 @@ static int poll_until(struct pollfd *v, nfds_t count, int64_t deadline_ms)
     return ready;
 }
 
-static bool wait_for(const struct cli_security *s, int fd, short events, int64_t deadline_ms,
+static bool wait_for(const struct client_security *s, int fd, short events, int64_t deadline_ms,
                      struct errmsg *why)
 {
     struct pollfd p[] = {{.fd = fd, .events = events}, cancellation_of(s)};
@@ -134,7 +134,7 @@ static bool wait_for(const struct cli_security *s, int fd, short events, int64_t
     return false;
 }
 
-static int dial(const struct cli_security *s, const struct addrinfo *to, struct errmsg *why)
+static int dial(const struct client_security *s, const struct addrinfo *to, struct errmsg *why)
 {
     int fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     socklen_t size = sizeof(int);
@@ -161,7 +161,8 @@ static int dial(const struct cli_security *s, const struct addrinfo *to, struct 
 }
 
 /* To the first of its addresses that answers. */
-static int connect_to(const struct cli_security *s, const char *host, int port, struct errmsg *why)
+static int connect_to(const struct client_security *s, const char *host, int port,
+                      struct errmsg *why)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found = NULL;
     char service[16];
@@ -187,7 +188,7 @@ static int connect_to(const struct cli_security *s, const char *host, int port, 
 }
 
 /* After a call on `ssl` that did not succeed: the events to wait for, or 0 with `why`. */
-static short tls_events(struct cli_client *c, int result, struct errmsg *why)
+static short tls_events(struct connection *c, int result, struct errmsg *why)
 {
     int error = SSL_get_error(c->ssl, result);
 
@@ -199,7 +200,7 @@ static short tls_events(struct cli_client *c, int result, struct errmsg *why)
 }
 
 /* Sends `from`, or receives into `to` if that is not NULL. */
-static bool transfer_by_tls(struct cli_client *c, const uint8_t *from, uint8_t *to, size_t size,
+static bool transfer_by_tls(struct connection *c, const uint8_t *from, uint8_t *to, size_t size,
                             int64_t deadline_ms, struct errmsg *why)
 {
     for (size_t done = 0, n = 0; done < size; done += n) {
@@ -216,7 +217,7 @@ static bool transfer_by_tls(struct cli_client *c, const uint8_t *from, uint8_t *
     return true;
 }
 
-static bool send_all(struct cli_client *c, const uint8_t *p, size_t size, int64_t deadline_ms,
+static bool send_all(struct connection *c, const uint8_t *p, size_t size, int64_t deadline_ms,
                      struct errmsg *why)
 {
     int fd = c->fd;
@@ -238,7 +239,7 @@ static bool send_all(struct cli_client *c, const uint8_t *p, size_t size, int64_
     return true;
 }
 
-static bool receive_all(struct cli_client *c, uint8_t *p, size_t size, int64_t deadline_ms,
+static bool receive_all(struct connection *c, uint8_t *p, size_t size, int64_t deadline_ms,
                         struct errmsg *why)
 {
     int fd = c->fd;
@@ -262,7 +263,7 @@ static bool receive_all(struct cli_client *c, uint8_t *p, size_t size, int64_t d
 
 /* ---- requests ---- */
 
-static bool send_queue(struct cli_client *c, struct ioqueue *q, int64_t deadline_ms,
+static bool send_queue(struct connection *c, struct ioqueue *q, int64_t deadline_ms,
                        struct errmsg *why)
 {
     for (size_t i = 0; i < q->count; i++) {
@@ -275,7 +276,7 @@ static bool send_queue(struct cli_client *c, struct ioqueue *q, int64_t deadline
     return true;
 }
 
-static bool send_request(struct cli_client *c, const struct api_desc *api, int16_t version,
+static bool send_request(struct connection *c, const struct api_desc *api, int16_t version,
                          const void *request, int64_t deadline_ms, struct errmsg *why)
 {
     struct ioqueue q;
@@ -292,7 +293,7 @@ static bool send_request(struct cli_client *c, const struct api_desc *api, int16
 }
 
 /* The frame without its length, in the arena. */
-static uint8_t *receive_frame(struct cli_client *c, struct arena *a, size_t *size,
+static uint8_t *receive_frame(struct connection *c, struct arena *a, size_t *size,
                               int64_t deadline_ms, struct errmsg *why)
 {
     uint8_t head[FRAME_LENGTH_SIZE], *frame;
@@ -310,7 +311,7 @@ static uint8_t *receive_frame(struct cli_client *c, struct arena *a, size_t *siz
     return receive_all(c, frame, *size, deadline_ms, why) ? frame : NULL;
 }
 
-static void *receive_response(struct cli_client *c, const struct api_desc *api, int16_t version,
+static void *receive_response(struct connection *c, const struct api_desc *api, int16_t version,
                               int64_t deadline_ms, struct arena *a, struct errmsg *why)
 {
     size_t size = 0, head = 0, body = 0;
@@ -332,10 +333,10 @@ static void *receive_response(struct cli_client *c, const struct api_desc *api, 
     return NULL;
 }
 
-static bool log_in(struct cli_client *c, struct errmsg *why)
+static bool log_in(struct connection *c, struct errmsg *why)
 {
     struct sasl_client *sasl = sasl_client_new_blocking(
-        &c->security->login, cli_security_token(c->security), c->security->key_cache);
+        &c->security->login, client_security_token(c->security), c->security->key_cache);
     int64_t deadline_ms = now_ms() + answer_ms_of(c->security);
     struct errmsg cause = {""};
     struct ioqueue q;
@@ -355,7 +356,7 @@ static bool log_in(struct cli_client *c, struct errmsg *why)
              sasl_client_receive(sasl, (struct bytes){frame, (int32_t)size}, &cause) == ERR_NONE;
     }
     if (!ok) {
-        cli_security_login_failed(c->security, &cause);
+        client_security_login_failed(c->security, &cause);
         errmsg_set(why, "the SASL login failed: %.480s", cause.text);
     }
     c->next_login_ms =
@@ -372,7 +373,7 @@ static bool was_closed(const struct errmsg *why)
 }
 
 /* A SASL listener answers ApiVersions, and closes the connection at the request after it. */
-static void hint_at_sasl(const struct cli_client *c, struct errmsg *why)
+static void hint_at_sasl(const struct connection *c, struct errmsg *why)
 {
     struct errmsg cause = *why;
 
@@ -382,12 +383,12 @@ static void hint_at_sasl(const struct cli_client *c, struct errmsg *why)
                    cause.text);
 }
 
-void *cli_client_ask(struct cli_client *c, int16_t api_key, const void *request, struct arena *a,
+void *connection_ask(struct connection *c, int16_t api_key, const void *request, struct arena *a,
                      struct errmsg *why)
 {
     const struct api_desc *api = api_find(api_key);
 
-    if (!cli_client_has(c, api_key)) {
+    if (!connection_has(c, api_key)) {
         errmsg_set(why, "the node supports no version of %s that this program knows", api->name);
         return NULL;
     }
@@ -413,7 +414,7 @@ void *cli_client_ask(struct cli_client *c, int16_t api_key, const void *request,
 /* Sends ApiVersions in version 0, which every server supports. If a TLS handshake must come first,
  * it goes as far as it can without waiting for the node, and is called again when that has
  * responded. */
-static bool ask_for_versions(struct cli_client *c, struct errmsg *why)
+static bool ask_for_versions(struct connection *c, struct errmsg *why)
 {
     const struct api_desc *api = api_find(API_API_VERSIONS);
     int64_t deadline_ms = now_ms() + answer_ms_of(c->security);
@@ -431,10 +432,11 @@ static bool ask_for_versions(struct cli_client *c, struct errmsg *why)
     return send_request(c, api, 0, &q, deadline_ms, why) || c->ssl != NULL;
 }
 
-static struct cli_client *begin_opening(const struct cli_security *security, struct cli_opening *o)
+static struct connection *begin_opening(const struct client_security *security,
+                                        struct connection_opening *o)
 {
     int fd = connect_to(security, o->address.host, o->address.port, &o->why);
-    struct cli_client *c;
+    struct connection *c;
 
     if (fd < 0)
         return NULL;
@@ -448,11 +450,11 @@ static struct cli_client *begin_opening(const struct cli_security *security, str
     }
     if (ask_for_versions(c, &o->why))
         return c;
-    cli_client_close(c);
+    connection_close(c);
     return NULL;
 }
 
-static bool learn_versions(struct cli_client *c, int64_t deadline_ms, struct errmsg *why)
+static bool learn_versions(struct connection *c, int64_t deadline_ms, struct errmsg *why)
 {
     const struct api_versions_response *r;
     struct arena a;
@@ -472,14 +474,14 @@ static bool learn_versions(struct cli_client *c, int64_t deadline_ms, struct err
     return r != NULL;
 }
 
-static void give_up(struct cli_opening *o)
+static void give_up(struct connection_opening *o)
 {
-    cli_client_close(o->client);
+    connection_close(o->client);
     o->client = NULL;
 }
 
 /* A listener closes the connection of a client that has the wrong security protocol. */
-static void give_up_with_hint(struct cli_opening *o)
+static void give_up_with_hint(struct connection_opening *o)
 {
     struct errmsg cause = o->why;
 
@@ -492,20 +494,20 @@ static void give_up_with_hint(struct cli_opening *o)
     give_up(o);
 }
 
-void cli_clients_open(const struct cli_security *security, struct cli_opening *v, int count,
-                      int grace_ms)
+void connections_open(const struct client_security *security, struct connection_opening *v,
+                      int count, int grace_ms)
 {
-    cli_clients_open_within(security, v, count, grace_ms, answer_ms_of(security));
+    connections_open_within(security, v, count, grace_ms, answer_ms_of(security));
 }
 
-void cli_clients_open_within(const struct cli_security *security, struct cli_opening *v, int count,
-                             int grace_ms, int answer_ms)
+void connections_open_within(const struct client_security *security, struct connection_opening *v,
+                             int count, int grace_ms, int answer_ms)
 {
-    struct pollfd waiting[CLI_ADDRESSES_MAX + 1]; /* poll() skips an entry whose fd is negative */
+    struct pollfd waiting[NODE_ADDRESSES_MAX + 1]; /* poll() skips an entry whose fd is negative */
     int left = 0;
 
-    CHECK(count <= CLI_ADDRESSES_MAX);
-    (void)cli_security_token(
+    CHECK(count <= NODE_ADDRESSES_MAX);
+    (void)client_security_token(
         security); /* so that a slow provider does not use up the nodes' time */
     for (int i = 0; i < count; i++) {
         v[i].client = begin_opening(security, &v[i]);
@@ -523,7 +525,7 @@ void cli_clients_open_within(const struct cli_security *security, struct cli_ope
             if (waiting[i].revents == 0)
                 continue;
 
-            struct cli_client *c = v[i].client;
+            struct connection *c = v[i].client;
             bool has_asked = c->correlation_id > 0;
 
             if (!has_asked && ask_for_versions(c, &v[i].why))
@@ -547,24 +549,24 @@ void cli_clients_open_within(const struct cli_security *security, struct cli_ope
     }
 }
 
-struct cli_client *cli_client_open(const struct cli_security *security, const char *host, int port,
-                                   struct errmsg *why)
+struct connection *connection_open(const struct client_security *security, const char *host,
+                                   int port, struct errmsg *why)
 {
-    struct cli_opening o = {.address.port = port};
+    struct connection_opening o = {.address.port = port};
 
     (void)snprintf(o.address.host, sizeof o.address.host, "%s", host);
-    cli_clients_open(security, &o, 1, 0);
+    connections_open(security, &o, 1, 0);
     if (o.client == NULL)
         *why = o.why;
     return o.client;
 }
 
-void cli_client_set_timeout(struct cli_client *c, int answer_ms)
+void connection_set_timeout(struct connection *c, int answer_ms)
 {
     c->answer_ms = answer_ms;
 }
 
-void cli_client_close(struct cli_client *c)
+void connection_close(struct connection *c)
 {
     if (c == NULL)
         return;
@@ -573,7 +575,7 @@ void cli_client_close(struct cli_client *c)
     free(c);
 }
 
-bool cli_client_has(const struct cli_client *c, int16_t api_key)
+bool connection_has(const struct connection *c, int16_t api_key)
 {
     const struct api_desc *api = api_find(api_key);
 
@@ -581,7 +583,7 @@ bool cli_client_has(const struct cli_client *c, int16_t api_key)
            c->version_min[api_key] <= api->version_max_stable;
 }
 
-void cli_client_limit(struct cli_client *c, int16_t api_key, int16_t version)
+void connection_limit(struct connection *c, int16_t api_key, int16_t version)
 {
     if (c->version_max[api_key] > version)
         c->version_max[api_key] = version;

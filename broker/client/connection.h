@@ -1,5 +1,5 @@
-/* broker/client/connection.h -- a command's connection to a node: Kafka's protocol, one request at a
- * time.
+/* broker/client/connection.h -- a command's connection to a node: Kafka's protocol, one request at
+ * a time.
  *
  * Thread: one. Calls wait, but never longer than CLIENT_CONNECT_MS and CLIENT_ANSWER_MS.
  */
@@ -7,58 +7,58 @@
 #define FLUXMQ_BROKER_CLIENT_CONNECTION_H
 
 #include "broker/client/security.h"
-#include "protocol/wire/api.h"
 #include "protocol/base/arena.h"
+#include "protocol/wire/api.h"
 
 #define CLIENT_CONNECT_MS      2000
 #define CLIENT_ANSWER_MS       10000
 #define CLIENT_ANSWER_SIZE_MAX ((size_t)256 << 20)
 
-struct cli_address {
+struct node_address {
     char host[256];
     int port;
 };
 
-#define CLI_ADDRESSES_MAX 256
-struct cli_addresses {
-    struct cli_address v[CLI_ADDRESSES_MAX]; /* each once */
+#define NODE_ADDRESSES_MAX 256
+struct node_addresses {
+    struct node_address v[NODE_ADDRESSES_MAX]; /* each once */
     int n;
 };
 /* "HOST", "HOST:PORT" or "[::1]:PORT"; false: it is none of these. */
-bool cli_addresses_add(struct cli_addresses *l, struct str text);
+bool node_addresses_add(struct node_addresses *l, struct str text);
 /* Some of them, with commas. */
-bool cli_addresses_parse(struct cli_addresses *l, const char *list);
+bool node_addresses_parse(struct node_addresses *l, const char *list);
 /* Reads a list as Kafka's clients read bootstrap.servers. After a failure, `wrong` is the entry. */
-MUST_USE bool cli_addresses_add_list(struct cli_addresses *l, struct str list, struct str *wrong);
+MUST_USE bool node_addresses_add_list(struct node_addresses *l, struct str list, struct str *wrong);
 
-struct cli_client;
+struct connection;
 
 /* Connects and asks which APIs there are. NULL: `why` says what stood in the way. */
-struct cli_client *cli_client_open(const struct cli_security *security, const char *host, int port,
-                                   struct errmsg *why);
+struct connection *connection_open(const struct client_security *security, const char *host,
+                                   int port, struct errmsg *why);
 
-struct cli_opening {
-    struct cli_address address;
-    struct cli_client *client; /* the result; NULL: `why` gives the cause */
+struct connection_opening {
+    struct node_address address;
+    struct connection *client; /* the result; NULL: `why` gives the cause */
     struct errmsg why;
 };
-/* Opens at most CLI_ADDRESSES_MAX clients. It connects to one address after the other, and then
+/* Opens at most NODE_ADDRESSES_MAX clients. It connects to one address after the other, and then
  * waits for all responses together: CLIENT_ANSWER_MS in total, and at most `grace_ms` after the
  * first node has responded. */
-void cli_clients_open(const struct cli_security *security, struct cli_opening *v, int count,
-                      int grace_ms);
+void connections_open(const struct client_security *security, struct connection_opening *v,
+                      int count, int grace_ms);
 /* The same with another limit than CLIENT_ANSWER_MS. */
-void cli_clients_open_within(const struct cli_security *security, struct cli_opening *v, int count,
-                             int grace_ms, int answer_ms);
+void connections_open_within(const struct client_security *security, struct connection_opening *v,
+                             int count, int grace_ms, int answer_ms);
 /* Replaces CLIENT_ANSWER_MS for the later requests of this client. */
-void cli_client_set_timeout(struct cli_client *c, int answer_ms);
-void cli_client_close(struct cli_client *c); /* NULL is allowed */
-bool cli_client_has(const struct cli_client *c, int16_t api_key);
+void connection_set_timeout(struct connection *c, int answer_ms);
+void connection_close(struct connection *c); /* NULL is allowed */
+bool connection_has(const struct connection *c, int16_t api_key);
 /* Newer versions than this one are of no use to the caller. */
-void cli_client_limit(struct cli_client *c, int16_t api_key, int16_t version);
+void connection_limit(struct connection *c, int16_t api_key, int16_t version);
 /* Sends a request in the newest version that both know, and returns the answer, which lives in the
  * arena; NULL: the connection is of no use any more, and `why` says what happened. */
-void *cli_client_ask(struct cli_client *c, int16_t api_key, const void *request, struct arena *a,
+void *connection_ask(struct connection *c, int16_t api_key, const void *request, struct arena *a,
                      struct errmsg *why);
 
 #endif

@@ -1,9 +1,9 @@
 #include "broker/client/consumer.h"
 
-#include "broker/cli/output.h"
-#include "broker/cli/terminal.h"
 #include "broker/client/fetched.h"
 #include "broker/client/member.h"
+#include "broker/os/clock.h"
+#include "broker/os/interrupt.h"
 
 #define FETCH_BYTES_MAX     (16 << 20)
 #define PARTITION_BYTES_MAX (1 << 20)
@@ -129,7 +129,7 @@ static bool assign(struct consumer *c)
     c->subscribed = all.n;
     c->assignment_count++;
     c->is_uncommitted = true;
-    c->heartbeat_ms = c->metadata_ms = c->last_record_ms = admin_now_ms();
+    c->heartbeat_ms = c->metadata_ms = c->last_record_ms = clock_now_ms();
     return true;
 }
 
@@ -268,7 +268,7 @@ static bool fetch_round(struct consumer *c)
             leaders[count++] = p->leader;
     }
     if (count == 0)
-        admin_sleep_ms(RETRY_PAUSE_MS);
+        clock_sleep_ms(RETRY_PAUSE_MS);
     for (int32_t i = 0; i < count && c->records < c->o->records_max && !c->output_failed; i++) {
         bool ok = fetch_from(c, leaders[i], was_idle ? ROUND_WAIT_MS / count + 1 : 0);
 
@@ -287,7 +287,7 @@ static bool fetch_round(struct consumer *c)
  * if it has made no progress for the timeout. */
 static bool bear_trouble(struct consumer *c)
 {
-    int64_t now_ms = admin_now_ms();
+    int64_t now_ms = clock_now_ms();
 
     if (!c->is_troubled || c->troubled_since_ms == 0 || (c->has_moved && c->o->has_end))
         c->troubled_since_ms = c->is_troubled ? now_ms : 0;
@@ -302,7 +302,7 @@ static bool bear_trouble(struct consumer *c)
         c->has_warned = true;
     }
     if (!c->has_moved)
-        admin_sleep_ms(RETRY_PAUSE_MS);
+        clock_sleep_ms(RETRY_PAUSE_MS);
     return true;
 }
 
@@ -326,7 +326,7 @@ static enum member_state refresh_metadata(struct consumer *c)
         m = admin_metadata(c->a, c->o->topics.v, c->o->topics.n);
     if (m == NULL)
         return MEMBER_FAILED;
-    c->metadata_ms = admin_now_ms();
+    c->metadata_ms = clock_now_ms();
     for (int32_t t = 0; t < m->topics.n; t++) {
         if (m->topics.v[t].error_code != 0 && admin_topic(c->a, m->topics.v[t].name) == NULL)
             return MEMBER_FAILED;
@@ -341,11 +341,11 @@ static bool maintain(struct consumer *c)
 {
     enum member_state state = MEMBER_STABLE;
 
-    if (c->is_troubled || admin_now_ms() - c->metadata_ms > METADATA_AGE_MS)
+    if (c->is_troubled || clock_now_ms() - c->metadata_ms > METADATA_AGE_MS)
         state = refresh_metadata(c);
     if (state != MEMBER_FAILED && in_group(c) &&
-        (state == MEMBER_MUST_JOIN || admin_now_ms() - c->heartbeat_ms > HEARTBEAT_MS)) {
-        c->heartbeat_ms = admin_now_ms();
+        (state == MEMBER_MUST_JOIN || clock_now_ms() - c->heartbeat_ms > HEARTBEAT_MS)) {
+        c->heartbeat_ms = clock_now_ms();
         state = MAX(state, commit(c));
         if (state == MEMBER_STABLE)
             state = member_heartbeat(c->a, &c->member);
@@ -360,11 +360,11 @@ static bool is_done(struct consumer *c)
     for (int32_t i = 0; i < c->list.n && !has_work; i++)
         has_work = is_unfinished(c, i);
     if (c->has_moved)
-        c->last_record_ms = admin_now_ms();
+        c->last_record_ms = clock_now_ms();
     return !has_work || c->records >= c->o->records_max || c->output_failed ||
-           admin_is_interrupted() ||
+           interrupt_is_pending() ||
            (c->o->idle_ms > 0 && c->rounds > 0 &&
-            admin_now_ms() - c->last_record_ms >= c->o->idle_ms);
+            clock_now_ms() - c->last_record_ms >= c->o->idle_ms);
 }
 
 /* Without this commit, every further run would print the records before the failure again. */

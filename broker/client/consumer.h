@@ -30,7 +30,7 @@ struct consumer_options {
     void *ctx;
 };
 
-/* Runs until an end or a limit is reached, or until admin_is_interrupted(). */
+/* Runs until an end or a limit is reached, or until interrupt_is_pending(). */
 MUST_USE bool consumer_run(struct admin *a, const struct consumer_options *o);
 
 #endif

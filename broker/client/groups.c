@@ -2,8 +2,8 @@
 
 #include <stdlib.h>
 
-#include "broker/text/units.h"
 #include "broker/client/member.h"
+#include "broker/text/words.h"
 
 static int by_group_id(const void *left, const void *right)
 {
@@ -141,7 +141,7 @@ bool groups_describe(struct admin *a, struct str id, struct group_view *out)
 
 const char *groups_hint(struct admin *a, struct str id)
 {
-    struct admin_nearest nearest = {.typed = id};
+    struct nearest nearest = {.typed = id};
     struct group_listing all;
     bool is_whole = groups_list(a, &all);
 
@@ -151,9 +151,9 @@ const char *groups_hint(struct admin *a, struct str id)
             return admin_printf(a, " as a consumer group; its type is %.*s",
                                 STR_ARG(all.v[i]->group_type))
                 .ptr;
-        admin_nearest_offer(&nearest, all.v[i]->group_id);
+        nearest_offer(&nearest, all.v[i]->group_id);
     }
-    return nearest.found ? admin_printf(a, "%s", admin_nearest_hint(&nearest)).ptr
+    return nearest.found ? admin_printf(a, "%s", nearest_hint(&nearest)).ptr
                          : "; `fluxmq group list` shows the groups";
 }
 
@@ -172,21 +172,7 @@ bool groups_check_empty(struct admin *a, const struct group_view *g)
     if (g->member_count > 0)
         admin_fail(a, EXIT_FINDING,
                    "group %.*s has %d member%s, such as client %.*s at %.*s; stop them first",
-                   STR_ARG(g->id), g->member_count, admin_plural(g->member_count),
+                   STR_ARG(g->id), g->member_count, words_plural(g->member_count),
                    STR_ARG(g->members[0].client_id), STR_ARG(g->members[0].host));
     return g->member_count == 0;
-}
-
-bool groups_read_topics(struct admin *a, struct partition_list *out)
-{
-    const char *text;
-
-    for (int at = 0; (text = admin_options_next(&a->options, "--topic", &at)) != NULL;) {
-        struct str numbers = str_from(text), topic;
-
-        if (admin_split(&numbers, ':', &topic) && !partitions_add_topic(a, out, topic, numbers))
-            return false;
-    }
-    partitions_sort(out);
-    return true;
 }

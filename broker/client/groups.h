@@ -36,10 +36,5 @@ const char *groups_hint(struct admin *a, struct str id);
 MUST_USE bool groups_describe_existing(struct admin *a, struct str id, struct group_view *out);
 /* Fails if the group has members. */
 MUST_USE bool groups_check_empty(struct admin *a, const struct group_view *g);
-/* Adds what each --topic TOPIC[:0,1] names to the list, and sorts it. */
-MUST_USE bool groups_read_topics(struct admin *a, struct partition_list *out);
-
-/* `fluxmq group reset`, in group_reset.c. */
-int groups_run_reset(struct admin *a);
 
 #endif

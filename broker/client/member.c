@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "broker/cli/terminal.h"
+#include "broker/os/clock.h"
 
 #define SESSION_MS   30000
 #define REBALANCE_MS 60000
@@ -210,7 +210,7 @@ static enum member_state join_once(struct admin *a, struct member *m, struct byt
 
 bool member_join(struct admin *a, struct member *m, struct partition_list *assigned)
 {
-    struct admin_retry retry = {.deadline_ms = admin_now_ms() + JOIN_RESPONSE_MS};
+    struct admin_retry retry = {.deadline_ms = clock_now_ms() + JOIN_RESPONSE_MS};
     struct bytes assignment = BYTES_NULL;
     enum member_state state;
 

@@ -2,8 +2,8 @@
 
 #include <stdlib.h>
 
-#include "broker/cli/terminal.h"
-#include "broker/text/units.h"
+#include "broker/os/clock.h"
+#include "broker/text/words.h"
 
 /* How long a description waits for a leader that has just been elected. */
 #define OPTIONAL_OFFSETS_MS 1000
@@ -34,7 +34,7 @@ bool partitions_add_topic(struct admin *a, struct partition_list *l, struct str 
         return false;
     for (index = 0; str_is_null(numbers) && index < t->partitions.n; index++)
         (void)partitions_add(a, l, topic, index);
-    while (admin_split(&numbers, ',', &number)) {
+    while (words_split(&numbers, ',', &number)) {
         bool is_number = parse_int32(number, &index);
 
         if (!is_number || index < 0 || index >= t->partitions.n) {
@@ -178,7 +178,7 @@ int64_t *partitions_list_offsets(struct admin *a, struct partition_list *l, int6
     bool is_required = (mode & OFFSETS_REQUIRED) != 0;
 
     if (!is_required)
-        retry.deadline_ms = admin_now_ms() + OPTIONAL_OFFSETS_MS;
+        retry.deadline_ms = clock_now_ms() + OPTIONAL_OFFSETS_MS;
     for (int32_t i = 0; i < l->n; i++) {
         k.offsets[i] = OFFSET_NONE;
         k.errors[i] = ERR_LEADER_NOT_AVAILABLE;

@@ -2,8 +2,8 @@
 
 #include <stdlib.h>
 
-#include "broker/cli/output.h"
-#include "broker/cli/terminal.h"
+#include "broker/os/clock.h"
+#include "broker/os/interrupt.h"
 #include "broker/text/units.h"
 
 #define BATCH_BYTES_MAX  ((size_t)900 << 10) /* below the default of max.message.bytes */
@@ -80,7 +80,7 @@ static bool refresh_leaders(struct producer *p)
     }
     for (int32_t i = 0; i < t->partitions.n; i++)
         p->partitions[i].leader = t->partitions.v[i].leader_id;
-    p->metadata_ms = admin_now_ms();
+    p->metadata_ms = clock_now_ms();
     return true;
 }
 
@@ -142,7 +142,7 @@ struct producer *producer_new(struct admin *a, struct str topic, int32_t partiti
         producer_free(p);
         return NULL;
     }
-    p->sticky = (int32_t)(admin_unix_ms() % MAX(p->partition_count, 1));
+    p->sticky = (int32_t)(clock_unix_ms() % MAX(p->partition_count, 1));
     move_sticky(p);
     return p;
 }
@@ -214,7 +214,7 @@ static enum step on_response(struct producer *p, struct partition_queue *q, bool
         r->record_errors.n > 0 ? r->record_errors.v[0].batch_index_error_message : r->error_message;
     bool is_too_large =
         r->error_code == ERR_MESSAGE_TOO_LARGE || r->error_code == ERR_RECORD_LIST_TOO_LARGE;
-    char size[ADMIN_TEXT_SIZE];
+    char size[UNITS_TEXT_SIZE];
 
     if (r->error_code == 0 || r->error_code == ERR_DUPLICATE_SEQUENCE_NUMBER) {
         on_stored(p, q);
@@ -236,7 +236,7 @@ static enum step on_response(struct producer *p, struct partition_queue *q, bool
         admin_fail(p->a, EXIT_FINDING,
                    "line %lld makes a batch of %s, which is more than max.message.bytes of topic "
                    "%.*s allows",
-                   (long long)q->head->line, admin_format_bytes((int64_t)q->batch->len, size),
+                   (long long)q->head->line, units_format_bytes((int64_t)q->batch->len, size),
                    STR_ARG(p->topic));
     return STEP_FAILED;
 }
@@ -300,7 +300,7 @@ static enum step send_to(struct producer *p, int32_t leader)
     }
     if (worst == STEP_FAILED)
         a->why = fatal;
-    admin_sleep_ms(r->throttle_time_ms);
+    clock_sleep_ms(r->throttle_time_ms);
     return worst;
 }
 
@@ -343,9 +343,9 @@ static bool send_queued(struct producer *p)
             retry = admin_retry_begin(p->a);
         if (step == STEP_PROGRESS)
             continue;
-        if (step == STEP_FAILED || admin_is_interrupted() || !admin_retry(&retry))
+        if (step == STEP_FAILED || interrupt_is_pending() || !admin_retry(&retry))
             return false;
-        if (!has_warned && admin_now_ms() > retry.deadline_ms - p->a->timeout_ms + WARN_AFTER_MS) {
+        if (!has_warned && clock_now_ms() > retry.deadline_ms - p->a->timeout_ms + WARN_AFTER_MS) {
             admin_warn(p->a, "retrying: %s", p->a->why.text);
             has_warned = true;
         }
@@ -362,7 +362,7 @@ bool producer_flush(struct producer *p)
     p->a->arena = &p->responses;
 
     bool ok =
-        send_queued(p) && (admin_now_ms() - p->metadata_ms < METADATA_AGE_MS || refresh_leaders(p));
+        send_queued(p) && (clock_now_ms() - p->metadata_ms < METADATA_AGE_MS || refresh_leaders(p));
 
     p->a->arena = outer;
     if (ok) {
@@ -409,7 +409,7 @@ static struct queued *copy_record(struct producer *p, const struct outgoing_reco
         x->record.headers[i].value = put_bytes(&at, r->headers[i].value);
     }
     if (r->timestamp == RECORD_NO_TIMESTAMP)
-        x->record.timestamp = admin_unix_ms();
+        x->record.timestamp = clock_unix_ms();
     return x;
 }
 

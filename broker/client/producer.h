@@ -13,7 +13,14 @@
 #define FLUXMQ_BROKER_CLIENT_PRODUCER_H
 
 #include "broker/client/router.h"
-#include "broker/commands/record_text.h"
+#include "protocol/records/record_batch.h"
+
+struct outgoing_record {
+    struct bytes key, value;
+    struct record_header *headers;
+    int32_t header_count;
+    int64_t timestamp; /* RECORD_NO_TIMESTAMP: now */
+};
 
 struct producer;
 

@@ -3,8 +3,8 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
-#include "broker/cli/terminal.h"
-#include "broker/text/units.h"
+#include "broker/os/clock.h"
+#include "broker/text/words.h"
 
 /* A wrong address must show quickly. A long --timeout allows a quarter of itself, so that a node
  * that hangs leaves time to try the others. */
@@ -18,11 +18,11 @@
 
 struct node {
     int32_t id; /* -1: a bootstrap address that no broker is known to advertise */
-    struct cli_address address;
-    struct cli_client *connection; /* NULL: not connected */
+    struct node_address address;
+    struct connection *connection; /* NULL: not connected */
 };
 
-struct admin_client {
+struct router {
     struct node nodes[NODES_MAX];
     int count;
     int current; /* the node that TO_ANY_NODE tries first */
@@ -36,17 +36,17 @@ enum outcome { OUTCOME_DONE, OUTCOME_RETRY, OUTCOME_FAILED };
 
 struct admin_retry admin_retry_begin(const struct admin *a)
 {
-    return (struct admin_retry){.deadline_ms = admin_now_ms() + a->timeout_ms};
+    return (struct admin_retry){.deadline_ms = clock_now_ms() + a->timeout_ms};
 }
 
 bool admin_retry(struct admin_retry *r)
 {
-    int64_t left_ms = r->deadline_ms - admin_now_ms();
+    int64_t left_ms = r->deadline_ms - clock_now_ms();
 
     if (left_ms <= 0)
         return false;
     r->pause_ms = MIN(MAX(r->pause_ms * 2, (int64_t)PAUSE_MS_MIN), (int64_t)PAUSE_MS_MAX);
-    admin_sleep_ms(MIN(r->pause_ms, left_ms));
+    clock_sleep_ms(MIN(r->pause_ms, left_ms));
     return true;
 }
 
@@ -54,11 +54,11 @@ bool admin_retry(struct admin_retry *r)
 
 static void close_node(struct node *n)
 {
-    cli_client_close(n->connection);
+    connection_close(n->connection);
     n->connection = NULL;
 }
 
-static struct node *find_node(struct admin_client *c, int32_t id)
+static struct node *find_node(struct router *c, int32_t id)
 {
     for (int i = 0; i < c->count && id >= 0; i++)
         if (c->nodes[i].id == id)
@@ -66,15 +66,15 @@ static struct node *find_node(struct admin_client *c, int32_t id)
     return NULL;
 }
 
-static bool same_address(const struct cli_address *x, const struct cli_address *y)
+static bool same_address(const struct node_address *x, const struct node_address *y)
 {
     return x->port == y->port && strcmp(x->host, y->host) == 0;
 }
 
 /* Returns NULL if there are too many nodes. */
-static struct node *learn_node(struct admin_client *c, int32_t id, struct str host, int32_t port)
+static struct node *learn_node(struct router *c, int32_t id, struct str host, int32_t port)
 {
-    struct cli_address address = {.port = port};
+    struct node_address address = {.port = port};
     struct node *n = find_node(c, id);
 
     (void)snprintf(address.host, sizeof address.host, "%.*s", STR_ARG(host));
@@ -92,30 +92,30 @@ static struct node *learn_node(struct admin_client *c, int32_t id, struct str ho
     return n;
 }
 
-static void limit_versions(struct cli_client *connection)
+static void limit_versions(struct connection *connection)
 {
-    cli_client_limit(connection, API_PRODUCE, 11);
-    cli_client_limit(connection, API_FETCH, 12);
-    cli_client_limit(connection, API_OFFSET_COMMIT, 9);
-    cli_client_limit(connection, API_OFFSET_FETCH, 7);
-    cli_client_limit(connection, API_FIND_COORDINATOR, 3);
-    cli_client_limit(connection, API_DELETE_TOPICS, 5);
+    connection_limit(connection, API_PRODUCE, 11);
+    connection_limit(connection, API_FETCH, 12);
+    connection_limit(connection, API_OFFSET_COMMIT, 9);
+    connection_limit(connection, API_OFFSET_FETCH, 7);
+    connection_limit(connection, API_FIND_COORDINATOR, 3);
+    connection_limit(connection, API_DELETE_TOPICS, 5);
 }
 
 static int open_ms(const struct admin *a)
 {
     int timeout_ms = (int)a->timeout_ms;
 
-    return admin_has(a, "--timeout") ? MIN(timeout_ms, MAX(timeout_ms / 4, OPEN_MS)) : OPEN_MS;
+    return a->is_timeout_chosen ? MIN(timeout_ms, MAX(timeout_ms / 4, OPEN_MS)) : OPEN_MS;
 }
 
 static bool open_node(struct admin *a, struct node *n)
 {
-    struct cli_opening o = {.address = n->address};
+    struct connection_opening o = {.address = n->address};
 
     if (n->connection != NULL)
         return true;
-    cli_clients_open_within(&a->security, &o, 1, 0, open_ms(a));
+    connections_open_within(&a->security, &o, 1, 0, open_ms(a));
     n->connection = o.client;
     if (o.client != NULL)
         limit_versions(o.client);
@@ -129,14 +129,14 @@ static bool open_node(struct admin *a, struct node *n)
 }
 
 /* The hint comes from the spelling alone. No other address is tried. */
-static void explain_bootstrap(struct admin *a, const struct cli_opening *o)
+static void explain_bootstrap(struct admin *a, const struct connection_opening *o)
 {
-    struct admin_nearest host = {.typed = str_from(o->address.host)};
-    struct admin_nearest port = {.typed = admin_printf(a, "%d", o->address.port)};
+    struct nearest host = {.typed = str_from(o->address.host)};
+    struct nearest port = {.typed = admin_printf(a, "%d", o->address.port)};
     const char *hint = "";
 
-    admin_nearest_offer(&host, STR_LIT("localhost"));
-    admin_nearest_offer(&port, STR_LIT("9092"));
+    nearest_offer(&host, STR_LIT("localhost"));
+    nearest_offer(&port, STR_LIT("9092"));
     if (host.found && host.distance > 0)
         hint = admin_printf(a, "; did you mean localhost:%d?", o->address.port).ptr;
     else if (o->address.port == 9644)
@@ -158,22 +158,22 @@ static void explain_bootstrap(struct admin *a, const struct cli_opening *o)
 /* It tries one address after the other, so that a healthy cluster costs one login. */
 static bool bootstrap(struct admin *a)
 {
-    struct cli_opening first = {0};
+    struct connection_opening first = {0};
 
     for (int i = 0; i < a->bootstrap.n; i++) {
-        struct cli_opening o = {.address = a->bootstrap.v[i]};
+        struct connection_opening o = {.address = a->bootstrap.v[i]};
 
-        cli_clients_open_within(&a->security, &o, 1, 0, open_ms(a));
+        connections_open_within(&a->security, &o, 1, 0, open_ms(a));
         if (i == 0)
             first = o;
         if (o.client == NULL)
             continue;
         limit_versions(o.client);
-        a->client = xcalloc(1, sizeof *a->client);
+        a->router = xcalloc(1, sizeof *a->router);
         for (int k = 0; k < a->bootstrap.n; k++)
-            a->client->nodes[k] = (struct node){-1, a->bootstrap.v[k], k == i ? o.client : NULL};
-        a->client->count = a->bootstrap.n;
-        a->client->current = i;
+            a->router->nodes[k] = (struct node){-1, a->bootstrap.v[k], k == i ? o.client : NULL};
+        a->router->count = a->bootstrap.n;
+        a->router->current = i;
         return true;
     }
     explain_bootstrap(a, &first);
@@ -182,20 +182,20 @@ static bool bootstrap(struct admin *a)
 
 void admin_disconnect(struct admin *a)
 {
-    if (a->client == NULL)
+    if (a->router == NULL)
         return;
-    for (int i = 0; i < a->client->count; i++)
-        close_node(&a->client->nodes[i]);
-    free((void *)(uintptr_t)a->client->coordinated.name.ptr);
-    free(a->client);
-    a->client = NULL;
+    for (int i = 0; i < a->router->count; i++)
+        close_node(&a->router->nodes[i]);
+    free((void *)(uintptr_t)a->router->coordinated.name.ptr);
+    free(a->router);
+    a->router = NULL;
 }
 
 /* ---- routing ---- */
 
 static enum outcome route_to_any(struct admin *a, struct node **out)
 {
-    struct admin_client *c = a->client;
+    struct router *c = a->router;
 
     for (int tried = 0; tried < c->count; tried++, c->current = (c->current + 1) % c->count) {
         *out = &c->nodes[c->current];
@@ -207,10 +207,10 @@ static enum outcome route_to_any(struct admin *a, struct node **out)
 
 static enum outcome route_to_node(struct admin *a, int32_t id, struct node **out)
 {
-    *out = find_node(a->client, id);
+    *out = find_node(a->router, id);
     if (*out == NULL && admin_metadata(a, NULL, 0) == NULL)
         return OUTCOME_FAILED;
-    *out = find_node(a->client, id);
+    *out = find_node(a->router, id);
     if (*out == NULL)
         admin_fail(a, EXIT_FINDING, "the cluster has no live broker %d", id);
     return *out != NULL && open_node(a, *out) ? OUTCOME_DONE : OUTCOME_FAILED;
@@ -218,7 +218,7 @@ static enum outcome route_to_node(struct admin *a, int32_t id, struct node **out
 
 static enum outcome route_to_coordinator(struct admin *a, struct admin_route to, struct node **out)
 {
-    struct admin_client *c = a->client;
+    struct router *c = a->router;
 
     if (c->coordinator == NULL || c->coordinated.kind != to.kind ||
         !str_eq(c->coordinated.name, to.name)) {
@@ -252,7 +252,7 @@ static enum outcome route_to_leader(struct admin *a, struct admin_route to, stru
                    STR_ARG(to.name), to.number, t->partitions.n - 1);
         return OUTCOME_FAILED;
     }
-    *out = find_node(a->client, t->partitions.v[to.number].leader_id);
+    *out = find_node(a->router, t->partitions.v[to.number].leader_id);
     if (*out == NULL)
         admin_refused(a, ERR_LEADER_NOT_AVAILABLE, STR_NULL, "use partition %.*s-%d",
                       STR_ARG(to.name), to.number);
@@ -289,16 +289,16 @@ static enum outcome send_once(struct admin *a, struct node *n, int16_t api_key, 
 {
     struct errmsg why;
 
-    if (!cli_client_has(n->connection, api_key)) {
+    if (!connection_has(n->connection, api_key)) {
         admin_fail(a, EXIT_FINDING,
                    "%s:%d does not serve %s; check that it is a broker's client listener",
                    n->address.host, n->address.port, api_find(api_key)->name);
         return OUTCOME_FAILED;
     }
-    cli_client_set_timeout(
+    connection_set_timeout(
         n->connection,
         (int)(a->response_ms > 0 ? a->response_ms : a->timeout_ms + RESPONSE_GRACE_MS));
-    *response = cli_client_ask(n->connection, api_key, request, a->arena, &why);
+    *response = connection_ask(n->connection, api_key, request, a->arena, &why);
     if (*response != NULL)
         return OUTCOME_DONE;
     close_node(n);
@@ -317,10 +317,10 @@ void *admin_ask(struct admin *a, struct admin_route to, int16_t api_key, const v
     void *response = NULL;
     int broken = 0;
 
-    if (a->client == NULL && !bootstrap(a))
+    if (a->router == NULL && !bootstrap(a))
         return NULL;
     do {
-        struct admin_client *c = a->client;
+        struct router *c = a->router;
         struct node *n = NULL;
         struct str message;
         enum outcome outcome = route(a, to, &n);
@@ -375,14 +375,14 @@ void *admin_call(struct admin *a, struct admin_route to, int16_t api_key, const 
 
 bool admin_was_resent(const struct admin *a)
 {
-    return a->client != NULL && a->client->was_resent;
+    return a->router != NULL && a->router->was_resent;
 }
 
 bool admin_supports(const struct admin *a, int16_t api_key)
 {
-    for (int i = 0; a->client != NULL && i < a->client->count; i++)
-        if (a->client->nodes[i].connection != NULL)
-            return cli_client_has(a->client->nodes[i].connection, api_key);
+    for (int i = 0; a->router != NULL && i < a->router->count; i++)
+        if (a->router->nodes[i].connection != NULL)
+            return connection_has(a->router->nodes[i].connection, api_key);
     return false;
 }
 
@@ -430,7 +430,7 @@ struct metadata_response *admin_metadata(struct admin *a, const struct str *topi
     for (int32_t i = 0; i < r->topics.n; i++)
         SORT(r->topics.v[i].partitions, by_index);
     for (int32_t i = 0; i < r->brokers.n; i++)
-        (void)learn_node(a->client, r->brokers.v[i].node_id, r->brokers.v[i].host,
+        (void)learn_node(a->router, r->brokers.v[i].node_id, r->brokers.v[i].host,
                          r->brokers.v[i].port);
     return r;
 }
@@ -440,7 +440,7 @@ struct metadata_response *admin_metadata(struct admin *a, const struct str *topi
 static struct metadata_response *ask_other_brokers(struct admin *a, struct str name,
                                                    struct metadata_response *first)
 {
-    struct admin_client *c = a->client;
+    struct router *c = a->router;
     int asked = c->current;
 
     for (int32_t i = 0, others = 0; i < first->brokers.n && others < 2; i++) {
@@ -464,12 +464,12 @@ static struct metadata_response *ask_other_brokers(struct admin *a, struct str n
 
 struct metadata_response_metadata_response_topic *admin_topic(struct admin *a, struct str name)
 {
-    struct admin_nearest nearest = {.typed = name};
+    struct nearest nearest = {.typed = name};
     struct metadata_response *r = admin_metadata(a, &name, 1);
 
-    if (a->client != NULL)
-        a->client->topic_was_unknown = false;
-    if (r == NULL || a->client == NULL)
+    if (a->router != NULL)
+        a->router->topic_was_unknown = false;
+    if (r == NULL || a->router == NULL)
         return NULL;
     if (r->topics.n == 1 && r->topics.v[0].error_code == ERR_UNKNOWN_TOPIC_OR_PARTITION)
         r = ask_other_brokers(a, name, r);
@@ -483,12 +483,12 @@ struct metadata_response_metadata_response_topic *admin_topic(struct admin *a, s
                       STR_NULL, "describe topic %.*s", STR_ARG(name));
         return NULL;
     }
-    a->client->topic_was_unknown = true;
+    a->router->topic_was_unknown = true;
     r = admin_metadata(a, NULL, -1);
     for (int32_t i = 0; r != NULL && i < r->topics.n; i++)
-        admin_nearest_offer(&nearest, r->topics.v[i].name);
+        nearest_offer(&nearest, r->topics.v[i].name);
     admin_fail(a, EXIT_FINDING, "topic %.*s does not exist%s", MIN(name.len, 250), name.ptr,
-               nearest.found ? admin_nearest_hint(&nearest)
+               nearest.found ? nearest_hint(&nearest)
                              : "; `fluxmq topic list` shows the topics, and `fluxmq topic create` "
                                "adds one");
     return NULL;
@@ -496,5 +496,5 @@ struct metadata_response_metadata_response_topic *admin_topic(struct admin *a, s
 
 bool admin_topic_was_unknown(const struct admin *a)
 {
-    return a->client != NULL && a->client->topic_was_unknown;
+    return a->router != NULL && a->router->topic_was_unknown;
 }

@@ -11,7 +11,7 @@
 #ifndef FLUXMQ_BROKER_CLIENT_ROUTER_H
 #define FLUXMQ_BROKER_CLIENT_ROUTER_H
 
-#include "broker/cli/command.h"
+#include "broker/client/admin.h"
 
 struct admin_route {
     enum { ROUTE_ANY, ROUTE_NODE, ROUTE_GROUP, ROUTE_TRANSACTION, ROUTE_LEADER } kind;
@@ -58,7 +58,7 @@ int16_t admin_first_error(int16_t api_key, const void *response, struct str *mes
 int admin_refused(struct admin *a, int16_t error_code, struct str message, const char *deed_fmt,
                   ...) PRINTF(4, 5);
 
-/* For a caller's own retries: set `deadline_ms` from admin_now_ms(). admin_retry() sleeps, longer
+/* For a caller's own retries: set `deadline_ms` from clock_now_ms(). admin_retry() sleeps, longer
  * each time, and returns true. After the deadline it returns false. */
 struct admin_retry {
     int64_t deadline_ms, pause_ms;

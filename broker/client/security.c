@@ -16,7 +16,7 @@
 #define ARENA_BYTES_MAX ((size_t)64 << 20)
 #define TOKEN_RETRY_MS  1000 /* after a fetch has failed */
 
-struct str cli_security_value(const struct cli_security *s, const char *key)
+struct str client_security_value(const struct client_security *s, const char *key)
 {
     for (size_t i = s->properties.count; i > 0; i--)
         if (strcmp(s->properties.items[i - 1].key, key) == 0)
@@ -27,14 +27,14 @@ struct str cli_security_value(const struct cli_security *s, const char *key)
 /* A client's defaults are those of a broker. ssl.ca.location is librdkafka's trust store. */
 static struct str tls_value(void *ctx, const char *key)
 {
-    struct str value = cli_security_value(ctx, key);
+    struct str value = client_security_value(ctx, key);
 
     if (str_is_null(value) && strcmp(key, "ssl.truststore.location") == 0)
-        value = cli_security_value(ctx, "ssl.ca.location");
+        value = client_security_value(ctx, "ssl.ca.location");
     return str_is_null(value) ? str_from(config_key_find(str_from(key))->default_value) : value;
 }
 
-static enum err load_tls(struct cli_security *s, struct errmsg *why)
+static enum err load_tls(struct client_security *s, struct errmsg *why)
 {
     struct tls_settings settings;
 
@@ -53,11 +53,11 @@ static enum err load_tls(struct cli_security *s, struct errmsg *why)
 static const char *sasl_value(const struct sasl_source *source, const char *mechanism,
                               const char *key)
 {
-    struct str value = cli_security_value(source->ctx, key);
+    struct str value = client_security_value(source->ctx, key);
 
     (void)mechanism;
     if (str_is_null(value) && strcmp(key, "sasl.mechanism") == 0)
-        value = cli_security_value(source->ctx, "sasl.mechanisms");
+        value = client_security_value(source->ctx, "sasl.mechanisms");
     return str_is_null(value) ? NULL : arena_printf(source->arena, "%.*s", STR_ARG(value)).ptr;
 }
 
@@ -78,9 +78,9 @@ static int64_t unix_ms(void)
     return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
 }
 
-static bool fetch_token(const struct cli_security *s)
+static bool fetch_token(const struct client_security *s)
 {
-    struct cli_token *t = s->token;
+    struct client_token *t = s->token;
     char *text = NULL;
     enum err e = oauth_fetch_token(tls_http_call, &s->login, NULL, &text, &t->failure);
     int64_t now_ms = unix_ms();
@@ -89,12 +89,12 @@ static bool fetch_token(const struct cli_security *s)
     if (e != ERR_NONE)
         return false;
     free(t->text);
-    *t = (struct cli_token){
+    *t = (struct client_token){
         .text = text, .renew_unix_ms = now_ms + oauth_token_renewal_ms(&s->login, text, now_ms)};
     return true;
 }
 
-const char *cli_security_token(const struct cli_security *s)
+const char *client_security_token(const struct client_security *s)
 {
     if (s->token == NULL)
         return NULL;
@@ -103,7 +103,7 @@ const char *cli_security_token(const struct cli_security *s)
     return s->token->text;
 }
 
-void cli_security_login_failed(const struct cli_security *s, struct errmsg *why)
+void client_security_login_failed(const struct client_security *s, struct errmsg *why)
 {
     struct errmsg cause = *why;
 
@@ -116,7 +116,7 @@ void cli_security_login_failed(const struct cli_security *s, struct errmsg *why)
                    s->token->failure.text);
 }
 
-static enum err load_sasl(struct cli_security *s, struct errmsg *why)
+static enum err load_sasl(struct client_security *s, struct errmsg *why)
 {
     const struct sasl_source source = {.value = sasl_value,
                                        .where = sasl_place,
@@ -140,9 +140,9 @@ static enum err load_sasl(struct cli_security *s, struct errmsg *why)
     return ERR_IO;
 }
 
-static enum err resolve(struct cli_security *s, struct errmsg *why)
+static enum err resolve(struct client_security *s, struct errmsg *why)
 {
-    struct str name = cli_security_value(s, "security.protocol");
+    struct str name = client_security_value(s, "security.protocol");
     int protocol = str_is_null(name) ? SECURITY_PLAINTEXT : security_protocol_find(name);
 
     if (protocol < 0) {
@@ -155,14 +155,14 @@ static enum err resolve(struct cli_security *s, struct errmsg *why)
     return security_protocol_has_tls(protocol) ? load_tls(s, why) : ERR_NONE;
 }
 
-enum err cli_security_load(struct cli_security *s, const char *path, struct errmsg *why)
+enum err client_security_load(struct client_security *s, const char *path, struct errmsg *why)
 {
     struct properties properties;
     struct errmsg reason;
     char *bytes = NULL;
     size_t size = 0;
 
-    cli_security_deinit(s);
+    client_security_deinit(s);
     if (cli_read_file(path, (size_t)PROPERTIES_FILE_BYTES_MAX, &bytes, &size, why) != ERR_NONE)
         return ERR_CONFIG;
 
@@ -178,12 +178,12 @@ enum err cli_security_load(struct cli_security *s, const char *path, struct errm
     return e == ERR_NONE ? ERR_NONE : ERR_CONFIG;
 }
 
-void cli_security_deinit(struct cli_security *s)
+void client_security_deinit(struct client_security *s)
 {
     tls_context_unref(s->tls);
     if (s->token != NULL)
         free(s->token->text);
     arena_deinit(&s->arena);
     properties_deinit(&s->properties);
-    *s = (struct cli_security){0};
+    *s = (struct client_security){0};
 }

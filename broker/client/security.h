@@ -13,7 +13,7 @@
 #include "broker/config/sasl_settings.h"
 
 /* How a client differs if it runs inside a node, as those of the web console do. */
-struct cli_inside {
+struct client_inside {
     int cancel_fd; /* once it is readable, every wait fails */
     int answer_ms; /* replaces CLIENT_ANSWER_MS */
     /* A node in a container may be unable to reach its own advertised address. So a connection to
@@ -22,35 +22,36 @@ struct cli_inside {
     int advertised_port, bound_port;
 };
 
-struct cli_token {
+struct client_token {
     char *text;
     int64_t renew_unix_ms; /* INT64_MAX: it was given, and cannot be fetched again */
     struct errmsg failure; /* of the last fetch; empty if that succeeded */
 };
 
 /* Zeroed, it means plaintext. */
-struct cli_security {
+struct client_security {
     struct properties properties;
     enum security_protocol protocol;
     struct tls_context *tls; /* NULL: the protocol has no TLS */
     /* If the protocol has SASL: */
     struct sasl_login_settings login;
-    struct cli_token *token; /* for OAUTHBEARER; in the arena, or borrowed inside a node */
+    struct client_token *token; /* for OAUTHBEARER; in the arena, or borrowed inside a node */
     struct sasl_derivation *key_cache; /* in the arena; NULL inside a node */
     struct arena arena;
-    const struct cli_inside *inside; /* borrowed; NULL for a command */
+    const struct client_inside *inside; /* borrowed; NULL for a command */
 };
 
 /* Replaces what `s` holds. Returns ERR_CONFIG with "path: reason". */
-MUST_USE enum err cli_security_load(struct cli_security *s, const char *path, struct errmsg *why);
-void cli_security_deinit(struct cli_security *s);
+MUST_USE enum err client_security_load(struct client_security *s, const char *path,
+                                       struct errmsg *why);
+void client_security_deinit(struct client_security *s);
 /* The token for the next login, or NULL for another mechanism. If it is near its end, a new one is
  * fetched first. If that fails, the old one is returned, because it may still be valid. */
-const char *cli_security_token(const struct cli_security *s);
+const char *client_security_token(const struct client_security *s);
 /* A login has failed. The next one gets a new token. If the last fetch has failed, its cause is
  * added to `why`. */
-void cli_security_login_failed(const struct cli_security *s, struct errmsg *why);
+void client_security_login_failed(const struct client_security *s, struct errmsg *why);
 /* The trimmed value of a key, or the null string if the file does not have it. */
-struct str cli_security_value(const struct cli_security *s, const char *key);
+struct str client_security_value(const struct client_security *s, const char *key);
 
 #endif

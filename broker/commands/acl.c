@@ -1,12 +1,15 @@
 /* broker/commands/acl.c -- `fluxmq acl`: lists, creates, deletes and applies ACLs. */
 #include <stdlib.h>
 
-#include "broker/client/acls.h"
-#include "broker/commands/commands.h"
 #include "broker/cli/output.h"
+#include "broker/client/acls.h"
+#include "broker/commands/acl_who_can.h"
+#include "broker/commands/commands.h"
 #include "broker/commands/lines.h"
 #include "broker/os/cli_machine.h"
 #include "broker/security/acl_file.h"
+#include "broker/text/rows.h"
+#include "broker/text/words.h"
 
 /* The flags name a product of sets, and this bounds it. */
 #define COMBINATIONS_MAX 100000
@@ -21,16 +24,16 @@ struct selection {
     struct acl_list acls;
 };
 
-static bool read_operations(struct admin *a, struct selection *s)
+static bool read_operations(struct cli *cli, struct selection *s)
 {
     const char *text;
 
-    for (int at = 0; (text = admin_options_next(&a->options, "--operation", &at)) != NULL;) {
+    for (int at = 0; (text = cli_options_next(&cli->options, "--operation", &at)) != NULL;) {
         struct str rest = str_from(text), word;
         enum acl_operation operation;
 
-        while (admin_split(&rest, ',', &word)) {
-            if (!acls_parse_operation(a, word, &operation))
+        while (words_split(&rest, ',', &word)) {
+            if (!acls_parse_operation(cli->admin, word, &operation))
                 return false;
             s->operations |= ACL_BIT(operation);
         }
@@ -39,10 +42,10 @@ static bool read_operations(struct admin *a, struct selection *s)
 }
 
 /* What --producer and --consumer mean is as in kafka-acls.sh. */
-static unsigned operations_on(const struct admin *a, const struct selection *s,
+static unsigned operations_on(const struct cli *cli, const struct selection *s,
                               enum acl_resource resource)
 {
-    bool produces = admin_has(a, "--producer"), consumes = admin_has(a, "--consumer");
+    bool produces = cli_has(cli, "--producer"), consumes = cli_has(cli, "--consumer");
     unsigned set = s->operations;
 
     if (produces && (resource == ACL_TOPIC || resource == ACL_TRANSACTIONAL_ID))
@@ -56,35 +59,35 @@ static unsigned operations_on(const struct admin *a, const struct selection *s,
     return set == 0 && s->is_filter && !produces && !consumes ? ACL_BIT(ACL_OPERATION_ANY) : set;
 }
 
-static void add_operations(struct admin *a, struct selection *s, struct acl acl)
+static void add_operations(struct cli *cli, struct selection *s, struct acl acl)
 {
-    unsigned set = operations_on(a, s, acl.resource);
+    unsigned set = operations_on(cli, s, acl.resource);
 
     for (acl.operation = ACL_OPERATION_ANY; acl.operation <= ACL_TWO_PHASE_COMMIT; acl.operation++)
         if ((set & ACL_BIT(acl.operation)) != 0 && s->acls.n <= COMBINATIONS_MAX)
-            acls_add(a, &s->acls, &acl);
+            acls_add(cli->admin, &s->acls, &acl);
 }
 
-static void add_hosts(struct admin *a, struct selection *s, struct acl acl)
+static void add_hosts(struct cli *cli, struct selection *s, struct acl acl)
 {
     const char *flag = acl.permission == ACL_DENY ? "--deny-host" : "--allow-host", *host;
 
     acl.host = s->is_filter ? STR_NULL : ACL_WILDCARD;
-    if (!admin_has(a, flag))
-        add_operations(a, s, acl);
-    for (int at = 0; (host = admin_options_next(&a->options, flag, &at)) != NULL;) {
+    if (!cli_has(cli, flag))
+        add_operations(cli, s, acl);
+    for (int at = 0; (host = cli_options_next(&cli->options, flag, &at)) != NULL;) {
         acl.host = str_from(host);
-        add_operations(a, s, acl);
+        add_operations(cli, s, acl);
     }
 }
 
-static bool names_principal(const struct admin *a)
+static bool names_principal(const struct cli *cli)
 {
-    return admin_has(a, "--allow-principal") || admin_has(a, "--deny-principal") ||
-           admin_has(a, "--principal");
+    return cli_has(cli, "--allow-principal") || cli_has(cli, "--deny-principal") ||
+           cli_has(cli, "--principal");
 }
 
-static void add_principals(struct admin *a, struct selection *s, struct acl acl)
+static void add_principals(struct cli *cli, struct selection *s, struct acl acl)
 {
     static const char *const flags[] = {"--allow-principal", "--deny-principal", "--principal"};
     const char *name;
@@ -93,22 +96,22 @@ static void add_principals(struct admin *a, struct selection *s, struct acl acl)
         acl.permission = i == 1                   ? ACL_DENY
                          : i == 2 && s->is_filter ? ACL_PERMISSION_ANY
                                                   : ACL_ALLOW;
-        for (int at = 0; (name = admin_options_next(&a->options, flags[i], &at)) != NULL;) {
-            acl.principal =
-                strchr(name, ':') != NULL ? str_from(name) : admin_printf(a, "User:%s", name);
-            add_hosts(a, s, acl);
+        for (int at = 0; (name = cli_options_next(&cli->options, flags[i], &at)) != NULL;) {
+            acl.principal = strchr(name, ':') != NULL ? str_from(name)
+                                                      : admin_printf(cli->admin, "User:%s", name);
+            add_hosts(cli, s, acl);
         }
     }
-    if (s->is_filter && !names_principal(a)) {
+    if (s->is_filter && !names_principal(cli)) {
         acl.principal = STR_NULL;
         acl.permission = ACL_PERMISSION_ANY;
-        add_hosts(a, s, acl);
+        add_hosts(cli, s, acl);
     }
 }
 
-static enum acl_pattern pattern_of(const struct admin *a, enum acl_pattern otherwise)
+static enum acl_pattern pattern_of(const struct cli *cli, enum acl_pattern otherwise)
 {
-    const char *word = admin_flag(a, "--resource-pattern-type");
+    const char *word = cli_flag(cli, "--resource-pattern-type");
 
     if (word == NULL)
         return otherwise;
@@ -118,13 +121,13 @@ static enum acl_pattern pattern_of(const struct admin *a, enum acl_pattern other
                             : ACL_PATTERN_ANY;
 }
 
-static bool names_resource(const struct admin *a)
+static bool names_resource(const struct cli *cli)
 {
-    return admin_has(a, "--topic") || admin_has(a, "--group") || admin_has(a, "--cluster") ||
-           admin_has(a, "--transactional-id");
+    return cli_has(cli, "--topic") || cli_has(cli, "--group") || cli_has(cli, "--cluster") ||
+           cli_has(cli, "--transactional-id");
 }
 
-static bool read_selection(struct admin *a, enum acl_pattern usual_pattern, struct selection *s)
+static bool read_selection(struct cli *cli, enum acl_pattern usual_pattern, struct selection *s)
 {
     static const char *const flags[] = {[ACL_TOPIC] = "--topic",
                                         [ACL_GROUP] = "--group",
@@ -132,134 +135,137 @@ static bool read_selection(struct admin *a, enum acl_pattern usual_pattern, stru
                                         [ACL_TRANSACTIONAL_ID] = "--transactional-id"};
     const char *name;
 
-    if (!read_operations(a, s))
+    if (!read_operations(cli, s))
         return false;
     for (enum acl_resource r = ACL_TOPIC; r <= ACL_TRANSACTIONAL_ID; r++)
-        for (int at = 0; (name = admin_options_next(&a->options, flags[r], &at)) != NULL;)
-            add_principals(a, s,
+        for (int at = 0; (name = cli_options_next(&cli->options, flags[r], &at)) != NULL;)
+            add_principals(cli, s,
                            r == ACL_CLUSTER ? (struct acl){r, ACL_LITERAL, .name = ACL_CLUSTER_NAME}
-                                            : (struct acl){r, pattern_of(a, usual_pattern),
+                                            : (struct acl){r, pattern_of(cli, usual_pattern),
                                                            .name = str_from(name)});
-    if (s->is_filter && !names_resource(a))
+    if (s->is_filter && !names_resource(cli))
         add_principals(
-            a, s, (struct acl){ACL_RESOURCE_ANY, pattern_of(a, ACL_PATTERN_ANY), .name = STR_NULL});
+            cli, s,
+            (struct acl){ACL_RESOURCE_ANY, pattern_of(cli, ACL_PATTERN_ANY), .name = STR_NULL});
     if (s->acls.n > COMBINATIONS_MAX)
-        admin_fail(a, EXIT_USAGE, "the options name more than %d ACLs", COMBINATIONS_MAX);
-    else if (admin_has(a, "--deny-host") && !admin_has(a, "--deny-principal"))
-        admin_fail(a, EXIT_USAGE, "--deny-host needs --deny-principal");
-    else if (admin_has(a, "--allow-host") && admin_has(a, "--deny-principal") &&
-             !admin_has(a, "--allow-principal") && !admin_has(a, "--principal"))
-        admin_fail(a, EXIT_USAGE, "--deny-principal takes its hosts from --deny-host");
-    else if ((admin_has(a, "--producer") || admin_has(a, "--consumer")) && !admin_has(a, "--topic"))
-        admin_fail(a, EXIT_USAGE, "--producer and --consumer need --topic");
-    return a->failure == EXIT_OK;
+        admin_fail(cli->admin, EXIT_USAGE, "the options name more than %d ACLs", COMBINATIONS_MAX);
+    else if (cli_has(cli, "--deny-host") && !cli_has(cli, "--deny-principal"))
+        admin_fail(cli->admin, EXIT_USAGE, "--deny-host needs --deny-principal");
+    else if (cli_has(cli, "--allow-host") && cli_has(cli, "--deny-principal") &&
+             !cli_has(cli, "--allow-principal") && !cli_has(cli, "--principal"))
+        admin_fail(cli->admin, EXIT_USAGE, "--deny-principal takes its hosts from --deny-host");
+    else if ((cli_has(cli, "--producer") || cli_has(cli, "--consumer")) && !cli_has(cli, "--topic"))
+        admin_fail(cli->admin, EXIT_USAGE, "--producer and --consumer need --topic");
+    return cli->admin->failure == EXIT_OK;
 }
 
-static bool find_selected(struct admin *a, enum acl_pattern usual_pattern, struct acl_list *out)
+static bool find_selected(struct cli *cli, enum acl_pattern usual_pattern, struct acl_list *out)
 {
     struct selection s = {.is_filter = true};
 
-    if (!read_selection(a, usual_pattern, &s))
+    if (!read_selection(cli, usual_pattern, &s))
         return false;
     for (int32_t i = 0; i < s.acls.n; i++)
-        if (!acls_describe(a, &s.acls.v[i], out))
+        if (!acls_describe(cli->admin, &s.acls.v[i], out))
             return false;
     return true;
 }
 
 /* ---- the actions ---- */
 
-static int run_list(struct admin *a)
+static int run_list(struct cli *cli)
 {
     struct acl_list found = {0};
 
-    if (!find_selected(a, ACL_PATTERN_MATCH, &found))
-        return a->failure;
-    a->result = json_pack("{si so}", "version", 1, "acls", acls_json(&found));
-    admin_print_table(a, json_object_get(a->result, "acls"), ACLS_COLUMNS);
+    if (!find_selected(cli, ACL_PATTERN_MATCH, &found))
+        return cli->admin->failure;
+    cli->result = json_pack("{si so}", "version", 1, "acls", acls_json(&found));
+    cli_print_table(cli, json_object_get(cli->result, "acls"), ACLS_COLUMNS);
     return EXIT_OK;
 }
 
-static void print_difference(struct admin *a)
+static void print_difference(struct cli *cli)
 {
     static const char *const lists[][2] = {{"create", "+"}, {"delete", "-"}};
     json_t *rows = json_array();
 
     for (size_t l = 0; l < ARRAY_COUNT(lists); l++) {
-        const json_t *acls = json_object_get(a->result, lists[l][0]);
+        const json_t *acls = json_object_get(cli->result, lists[l][0]);
 
         for (size_t i = 0; i < json_array_size(acls); i++)
-            json_object_update(admin_add_row(rows, "{ss}", "change", lists[l][1]),
+            json_object_update(rows_add(rows, "{ss}", "change", lists[l][1]),
                                json_array_get(acls, i));
     }
-    admin_print_table(a, rows, "=change " ACLS_COLUMNS);
+    cli_print_table(cli, rows, "=change " ACLS_COLUMNS);
     json_decref(rows);
 }
 
 /* A grant can be taken back, so only a denial or a deletion must be confirmed. */
-static int carry_out(struct admin *a, const struct acl_list *created,
+static int carry_out(struct cli *cli, const struct acl_list *created,
                      const struct acl_list *deleted, bool always_confirms)
 {
     bool takes_rights = deleted->n > 0;
 
     for (int32_t i = 0; i < created->n; i++)
         takes_rights |= created->v[i].permission == ACL_DENY;
-    a->result = json_pack("{so so sb}", "create", acls_json(created), "delete", acls_json(deleted),
-                          "applied", false);
+    cli->result = json_pack("{so so sb}", "create", acls_json(created), "delete",
+                            acls_json(deleted), "applied", false);
     if (created->n + deleted->n == 0) {
-        admin_say(a, "The cluster has these ACLs already, so nothing was changed.");
+        cli_say(cli, "The cluster has these ACLs already, so nothing was changed.");
         return EXIT_OK;
     }
-    print_difference(a);
-    if (!admin_confirm_if(a, takes_rights || always_confirms, "make these changes") ||
-        !acls_change(a, created, deleted))
-        return a->failure;
-    json_object_set_new(a->result, "applied", json_true());
-    admin_say(a, "Created %d ACL%s and deleted %d.", created->n, admin_plural(created->n),
-              deleted->n);
+    print_difference(cli);
+    if (!cli_confirm_if(cli, takes_rights || always_confirms, "make these changes") ||
+        !acls_change(cli->admin, created, deleted))
+        return cli->admin->failure;
+    json_object_set_new(cli->result, "applied", json_true());
+    cli_say(cli, "Created %d ACL%s and deleted %d.", created->n, words_plural(created->n),
+            deleted->n);
     return EXIT_OK;
 }
 
-static bool check_new(struct admin *a, const struct acl_list *l)
+static bool check_new(struct cli *cli, const struct acl_list *l)
 {
     struct errmsg why;
 
-    if (!names_principal(a) || !names_resource(a))
-        admin_fail(a, EXIT_USAGE, "%s",
-                   !names_principal(a)
+    if (!names_principal(cli) || !names_resource(cli))
+        admin_fail(cli->admin, EXIT_USAGE, "%s",
+                   !names_principal(cli)
                        ? "name a principal, with --allow-principal or --deny-principal"
                        : "name a resource, with --topic, --group, --cluster or --transactional-id");
     else if (l->n == 0)
-        admin_fail(a, EXIT_USAGE, "name the rights, with --operation, --producer or --consumer");
-    else if (pattern_of(a, ACL_LITERAL) < ACL_LITERAL)
-        admin_fail(a, EXIT_USAGE, "--resource-pattern-type: a new ACL is literal or prefixed");
-    for (int32_t i = 0; i < l->n && a->failure == EXIT_OK; i++) {
+        admin_fail(cli->admin, EXIT_USAGE,
+                   "name the rights, with --operation, --producer or --consumer");
+    else if (pattern_of(cli, ACL_LITERAL) < ACL_LITERAL)
+        admin_fail(cli->admin, EXIT_USAGE,
+                   "--resource-pattern-type: a new ACL is literal or prefixed");
+    for (int32_t i = 0; i < l->n && cli->admin->failure == EXIT_OK; i++) {
         const struct acl *x = &l->v[i];
 
         if (x->name.len > 1 && x->name.ptr[x->name.len - 1] == '*')
-            admin_fail(a, EXIT_USAGE,
+            admin_fail(cli->admin, EXIT_USAGE,
                        "the * in %.*s is no wildcard; for a prefix, leave it out and add "
                        "--resource-pattern-type prefixed",
                        STR_ARG(x->name));
         else if (!acl_can_match(x, &why) || acl_check_new(x, &why) != ERR_NONE)
-            admin_fail(a, EXIT_USAGE, "%s", why.text);
+            admin_fail(cli->admin, EXIT_USAGE, "%s", why.text);
     }
-    return a->failure == EXIT_OK;
+    return cli->admin->failure == EXIT_OK;
 }
 
-static int run_create(struct admin *a)
+static int run_create(struct cli *cli)
 {
     struct selection s = {0};
     struct acl_list present = {0};
 
-    if (!read_selection(a, ACL_LITERAL, &s) || !check_new(a, &s.acls))
-        return a->failure;
+    if (!read_selection(cli, ACL_LITERAL, &s) || !check_new(cli, &s.acls))
+        return cli->admin->failure;
     acls_sort(&s.acls);
     for (int32_t i = 0; i < s.acls.n; i++)
-        if (!acls_describe(a, &s.acls.v[i], &present))
-            return a->failure;
+        if (!acls_describe(cli->admin, &s.acls.v[i], &present))
+            return cli->admin->failure;
 
-    struct acl_list created = acls_without(a, &s.acls, &present);
+    struct acl_list created = acls_without(cli->admin, &s.acls, &present);
 
     for (int32_t i = 0; i < created.n; i++) {
         const struct acl *x = &created.v[i];
@@ -267,23 +273,24 @@ static int run_create(struct admin *a)
         /* ACLs may exist before their topic does, so a missing topic is only worth a warning. */
         if (x->resource == ACL_TOPIC && x->pattern == ACL_LITERAL &&
             !str_eq(x->name, ACL_WILDCARD) && (i == 0 || !str_eq(x->name, x[-1].name)) &&
-            admin_topic(a, x->name) == NULL && admin_topic_was_unknown(a))
-            admin_warn(a, "note: %s", a->why.text);
+            admin_topic(cli->admin, x->name) == NULL && admin_topic_was_unknown(cli->admin))
+            admin_warn(cli->admin, "note: %s", cli->admin->why.text);
     }
-    return carry_out(a, &created, &(struct acl_list){0}, false);
+    return carry_out(cli, &created, &(struct acl_list){0}, false);
 }
 
-static int run_delete(struct admin *a)
+static int run_delete(struct cli *cli)
 {
     struct acl_list found = {0};
 
-    if (!names_principal(a) && !names_resource(a))
-        return admin_fail(a, EXIT_USAGE, "name a principal or a resource whose ACLs to delete");
-    if (!find_selected(a, ACL_LITERAL, &found))
-        return a->failure;
+    if (!names_principal(cli) && !names_resource(cli))
+        return admin_fail(cli->admin, EXIT_USAGE,
+                          "name a principal or a resource whose ACLs to delete");
+    if (!find_selected(cli, ACL_LITERAL, &found))
+        return cli->admin->failure;
     if (found.n == 0)
-        return admin_fail(a, EXIT_FINDING, "no ACL matches; `fluxmq acl list` shows all");
-    return carry_out(a, &(struct acl_list){0}, &found, true);
+        return admin_fail(cli->admin, EXIT_FINDING, "no ACL matches; `fluxmq acl list` shows all");
+    return carry_out(cli, &(struct acl_list){0}, &found, true);
 }
 
 static bool read_file(struct admin *a, const char *path, struct acl_table *out)
@@ -313,7 +320,7 @@ static bool read_file(struct admin *a, const char *path, struct acl_table *out)
 }
 
 struct collector {
-    struct admin *a;
+    struct cli *cli;
     struct acl_list acls;
 };
 
@@ -321,29 +328,30 @@ static bool collect(void *ctx, const struct acl *acl)
 {
     struct collector *c = ctx;
 
-    acls_add(c->a, &c->acls, acl);
+    acls_add(c->cli->admin, &c->acls, acl);
     return true;
 }
 
-static int run_apply(struct admin *a)
+static int run_apply(struct cli *cli)
 {
     const struct acl everything = ACL_FILTER_ALL;
     struct acl_table file = {0};
-    struct collector wanted = {.a = a};
+    struct collector wanted = {.cli = cli};
     struct acl_list present = {0}, deleted = {0};
     int code;
 
-    if (read_file(a, a->options.operands[0], &file) && acls_describe(a, &everything, &present)) {
+    if (read_file(cli->admin, cli->options.operands[0], &file) &&
+        acls_describe(cli->admin, &everything, &present)) {
         (void)acl_table_find(&file, &everything, collect, &wanted);
         acls_sort(&wanted.acls);
 
-        struct acl_list created = acls_without(a, &wanted.acls, &present);
+        struct acl_list created = acls_without(cli->admin, &wanted.acls, &present);
 
-        if (!admin_has(a, "--keep-others"))
-            deleted = acls_without(a, &present, &wanted.acls);
-        code = carry_out(a, &created, &deleted, true);
+        if (!cli_has(cli, "--keep-others"))
+            deleted = acls_without(cli->admin, &present, &wanted.acls);
+        code = carry_out(cli, &created, &deleted, true);
     } else {
-        code = a->failure;
+        code = cli->admin->failure;
     }
     acl_table_drop(&file);
     return code;
@@ -351,7 +359,7 @@ static int run_apply(struct admin *a)
 
 /* ---- the tables ---- */
 
-static const struct admin_flag flags[] = {
+static const struct cli_flag flags[] = {
     {"--allow-principal", "NAME", "a principal that is allowed; alice means User:alice",
      .repeats = true},
     {"--deny-principal", "NAME", "a principal that is denied", .repeats = true},
@@ -373,12 +381,12 @@ static const struct admin_flag flags[] = {
     {0},
 };
 
-static const struct admin_flag apply_flags[] = {
+static const struct cli_flag apply_flags[] = {
     {"--keep-others", NULL, .help = "only create ACLs, and keep those that the file lacks"},
     {0},
 };
 
-static const struct admin_action actions[] = {
+static const struct cli_action actions[] = {
     {"list", "ls describe", NULL, 0, 0, NULL, "list ACLs",
      "Lists all ACLs, or those that the options select. A resource also selects the wildcards and "
      "prefixes that match it. With --json, the output is a file for `fluxmq acl apply`.",
@@ -411,5 +419,5 @@ static const struct admin_action actions[] = {
     {0},
 };
 
-const struct admin_command admin_acl_command = {
-    "acl", "grant and revoke rights, and show who may do what", actions};
+const struct cli_command acl_command = {"acl", "grant and revoke rights, and show who may do what",
+                                        actions};

@@ -1,11 +1,13 @@
 /* broker/commands/acl_who_can.c -- `fluxmq acl who-can`: applies the rules of
  * broker/security/authorizer.h to all principals at once. */
-#include "broker/client/acls.h"
+#include "broker/commands/acl_who_can.h"
 
 #include "broker/cli/output.h"
-#include "broker/text/units.h"
+#include "broker/client/acls.h"
 #include "broker/client/configs.h"
 #include "broker/config/config_keys.h"
+#include "broker/text/rows.h"
+#include "broker/text/words.h"
 
 struct question {
     enum acl_operation operation;
@@ -16,9 +18,9 @@ struct question {
 };
 
 /* The resource is "TYPE:NAME", "TYPE NAME", "cluster", or the name of a topic. */
-static bool read_question(struct admin *a, struct question *q)
+static bool read_question(struct cli *cli, struct question *q)
 {
-    struct str type = admin_operand(a, 1), name = admin_operand(a, 2);
+    struct str type = cli_operand(cli, 1), name = cli_operand(cli, 2);
 
     q->filter = ACL_FILTER_ALL;
     q->filter.pattern = ACL_PATTERN_MATCH;
@@ -26,15 +28,16 @@ static bool read_question(struct admin *a, struct question *q)
         name = ACL_CLUSTER_NAME;
     } else if (str_is_null(name)) {
         name = type;
-        if (strchr(name.ptr, ':') == NULL || !admin_split(&name, ':', &type))
+        if (strchr(name.ptr, ':') == NULL || !words_split(&name, ':', &type))
             type = STR_LIT("topic");
     }
-    if (!acls_parse_operation(a, admin_operand(a, 0), &q->operation) ||
-        !acls_parse_resource(a, type, &q->filter.resource))
+    if (!acls_parse_operation(cli->admin, cli_operand(cli, 0), &q->operation) ||
+        !acls_parse_resource(cli->admin, type, &q->filter.resource))
         return false;
     q->filter.name = q->filter.resource == ACL_CLUSTER ? ACL_CLUSTER_NAME : name;
     if (q->filter.name.len == 0)
-        admin_fail(a, EXIT_USAGE, "the resource has no name; expected one such as topic:orders");
+        admin_fail(cli->admin, EXIT_USAGE,
+                   "the resource has no name; expected one such as topic:orders");
     return q->filter.name.len > 0;
 }
 
@@ -53,9 +56,9 @@ static void read_broker_rules(struct admin *a, struct question *q)
 
     q->super_users = q->allows_if_no_acl = STR_NULL;
     if (rows != NULL && !json_is_true(json_object_get(users, "sensitive")))
-        q->super_users = admin_printf(a, "%.*s", STR_ARG(admin_row_text(users, "value")));
+        q->super_users = admin_printf(a, "%.*s", STR_ARG(row_text(users, "value")));
     if (rows != NULL && !json_is_true(json_object_get(open, "sensitive")))
-        q->allows_if_no_acl = admin_printf(a, "%.*s", STR_ARG(admin_row_text(open, "value")));
+        q->allows_if_no_acl = admin_printf(a, "%.*s", STR_ARG(row_text(open, "value")));
     json_decref(rows);
 }
 
@@ -63,7 +66,7 @@ static bool is_super_user(const struct question *q, struct str principal)
 {
     struct str rest = q->super_users, user;
 
-    while (admin_split(&rest, ';', &user))
+    while (words_split(&rest, ';', &user))
         if (str_eq(config_trim(user), principal))
             return true;
     return false;
@@ -99,8 +102,8 @@ static struct str reason_of(struct admin *a, const struct acl *acl)
 
 static json_t *add_entry(json_t *rows, struct str principal, struct str host, struct str reason)
 {
-    return admin_add_row(rows, "{so so so s[]}", "principal", admin_json_text(principal), "host",
-                         admin_json_text(host), "reason", admin_json_text(reason), "except");
+    return rows_add(rows, "{so so so s[]}", "principal", json_of_text(principal), "host",
+                    json_of_text(host), "reason", json_of_text(reason), "except");
 }
 
 /* A grant is left out if one denial covers it, and otherwise names the denials that narrow it. */
@@ -126,9 +129,9 @@ static void add_grant(struct admin *a, const struct question *q, const struct ac
         if ((whole_principal || principal_contains(grant->principal, d->principal)) &&
             (whole_host || host_contains(grant->host, d->host)))
             json_array_append_new(
-                except, admin_json_text(admin_printf(a, "%.*s%s%.*s", STR_ARG(d->principal),
-                                                     whole_host ? "" : " from ",
-                                                     STR_ARG(whole_host ? STR_EMPTY : d->host))));
+                except, json_of_text(admin_printf(a, "%.*s%s%.*s", STR_ARG(d->principal),
+                                                  whole_host ? "" : " from ",
+                                                  STR_ARG(whole_host ? STR_EMPTY : d->host))));
     }
 }
 
@@ -136,7 +139,7 @@ static void answer(struct admin *a, const struct question *q, json_t *allowed, j
 {
     struct str rest = q->super_users, user;
 
-    while (admin_split(&rest, ';', &user))
+    while (words_split(&rest, ';', &user))
         if (config_trim(user).len > 0)
             (void)add_entry(allowed, config_trim(user), ACL_WILDCARD, STR_LIT("super.users"));
     if (q->acls.n == 0 && q->allows_if_no_acl.len > 0 && str_eq_nocase(q->allows_if_no_acl, "true"))
@@ -151,38 +154,39 @@ static void answer(struct admin *a, const struct question *q, json_t *allowed, j
                  !is_super_user(q, x->principal))
             add_grant(a, q, x, allowed);
     }
-    admin_sort_rows(allowed, "principal host reason");
-    admin_sort_rows(denied, "principal host reason");
+    rows_sort(allowed, "principal host reason");
+    rows_sort(denied, "principal host reason");
 }
 
-int acls_run_who_can(struct admin *a)
+int acls_run_who_can(struct cli *cli)
 {
     struct question q = {0};
 
-    if (!read_question(a, &q) || !acls_describe(a, &q.filter, &q.acls))
-        return a->failure;
-    read_broker_rules(a, &q);
+    if (!read_question(cli, &q) || !acls_describe(cli->admin, &q.filter, &q.acls))
+        return cli->admin->failure;
+    read_broker_rules(cli->admin, &q);
 
     json_t *allowed = json_array(), *denied = json_array();
     bool is_complete =
         !str_is_null(q.super_users) && (q.acls.n > 0 || !str_is_null(q.allows_if_no_acl));
 
-    answer(a, &q, allowed, denied);
-    a->result = json_pack("{ss ss so so so sb}", "operation", acl_operation_name(q.operation),
-                          "resource_type", acl_resource_name(q.filter.resource), "resource_name",
-                          admin_json_text(q.filter.name), "allowed", allowed, "denied", denied,
-                          "complete", is_complete);
-    admin_print_table(a, allowed, "ALLOWED=principal host reason except");
+    answer(cli->admin, &q, allowed, denied);
+    cli->result = json_pack("{ss ss so so so sb}", "operation", acl_operation_name(q.operation),
+                            "resource_type", acl_resource_name(q.filter.resource), "resource_name",
+                            json_of_text(q.filter.name), "allowed", allowed, "denied", denied,
+                            "complete", is_complete);
+    cli_print_table(cli, allowed, "ALLOWED=principal host reason except");
     if (json_array_size(denied) > 0) {
-        admin_say(a, "%s", "");
-        admin_print_table(a, denied, "DENIED=principal host reason");
+        cli_say(cli, "%s", "");
+        cli_print_table(cli, denied, "DENIED=principal host reason");
     }
     if (!is_complete)
-        admin_warn(a, "super.users or allow.everyone.if.no.acl.found cannot be read from the "
-                      "broker, so more principals may be allowed");
+        admin_warn(cli->admin,
+                   "super.users or allow.everyone.if.no.acl.found cannot be read from the "
+                   "broker, so more principals may be allowed");
     /* ACLs may exist before their topic does, so a missing topic is only worth a warning. */
     if (q.filter.resource == ACL_TOPIC && !str_eq(q.filter.name, ACL_WILDCARD) &&
-        admin_topic(a, q.filter.name) == NULL && admin_topic_was_unknown(a))
-        (void)admin_report(a);
+        admin_topic(cli->admin, q.filter.name) == NULL && admin_topic_was_unknown(cli->admin))
+        (void)cli_report(cli);
     return EXIT_OK;
 }

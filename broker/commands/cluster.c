@@ -1,55 +1,56 @@
 /* broker/commands/cluster.c -- `fluxmq cluster rebalance`. */
 #include "broker/cli/output.h"
 #include "broker/cli/terminal.h"
-#include "broker/moves/runner.h"
 #include "broker/moves/report.h"
+#include "broker/moves/runner.h"
+#include "broker/os/interrupt.h"
 
-static bool carry_out(struct admin *a, const struct plan *plan,
+static bool carry_out(struct cli *cli, const struct plan *plan,
                       const struct move_throttles *throttles, int32_t moves_max)
 {
-    if (!plan_report(a, plan, throttles))
+    if (!plan_report(cli, plan, throttles))
         return false;
     if (plan->step_count == 0 && (throttles == NULL || !throttles->has_leftovers))
         return true;
-    if (!admin_confirm(a, "rebalance the cluster"))
+    if (!cli_confirm(cli, "rebalance the cluster"))
         return false;
-    admin_catch_interrupts();
-    admin_ignore_closed_pipes();
-    return (throttles == NULL || move_runner_copy(a, plan, throttles, moves_max)) &&
-           move_runner_elect(a, plan);
+    interrupt_catch();
+    terminal_ignore_closed_pipes();
+    return (throttles == NULL || move_runner_copy(cli, plan, throttles, moves_max)) &&
+           move_runner_elect(cli->admin, plan);
 }
 
-static int rebalance(struct admin *a)
+static int rebalance(struct cli *cli)
 {
-    bool leaders_only = admin_has(a, "--leaders-only");
+    bool leaders_only = cli_has(cli, "--leaders-only");
     struct move_throttles throttles;
     struct move_limits limits;
     struct survey survey;
     struct plan plan;
 
-    if (!plan_report_read_flags(a, &limits) || !survey_for_plan(a, &survey, -1) ||
-        (!leaders_only && !move_throttles_read(a, &survey, limits.rate, &throttles)))
-        return a->failure;
+    if (!plan_report_read_flags(cli, &limits) || !survey_for_plan(cli->admin, &survey, -1) ||
+        (!leaders_only && !move_throttles_read(cli, &survey, limits.rate, &throttles)))
+        return cli->admin->failure;
     plan_rebalance(&plan, &survey.layout, leaders_only);
 
-    bool ok = carry_out(a, &plan, leaders_only ? NULL : &throttles, limits.moves_max);
+    bool ok = carry_out(cli, &plan, leaders_only ? NULL : &throttles, limits.moves_max);
 
     if (ok) {
-        json_object_set_new(a->result, "done", json_true());
-        admin_say(a, "The %s balanced%s.", leaders_only ? "leaders are" : "cluster is",
-                  plan.step_count == 0 ? " already" : "");
+        json_object_set_new(cli->result, "done", json_true());
+        cli_say(cli, "The %s balanced%s.", leaders_only ? "leaders are" : "cluster is",
+                plan.step_count == 0 ? " already" : "");
     }
     plan_deinit(&plan);
-    return ok ? EXIT_OK : a->failure;
+    return ok ? EXIT_OK : cli->admin->failure;
 }
 
-static const struct admin_flag rebalance_flags[] = {
+static const struct cli_flag rebalance_flags[] = {
     {"--leaders-only", NULL, .help = "even out the leaders, and copy nothing"},
     MOVE_FLAGS,
     {0},
 };
 
-static const struct admin_action actions[] = {
+static const struct cli_action actions[] = {
     {.name = "rebalance",
      .summary = "even out replicas and leaders over the brokers",
      .description =
@@ -67,5 +68,4 @@ static const struct admin_action actions[] = {
     {0},
 };
 
-const struct admin_command admin_cluster_command = {"cluster", "rebalance replicas and leaders",
-                                                    actions};
+const struct cli_command cluster_command = {"cluster", "rebalance replicas and leaders", actions};

@@ -1,8 +1,9 @@
 /* broker/commands/config.c -- `fluxmq config`: the configuration of the cluster, a broker, a topic
  * or a group. */
-#include "broker/commands/commands.h"
 #include "broker/cli/output.h"
 #include "broker/client/configs.h"
+#include "broker/commands/commands.h"
+#include "broker/text/rows.h"
 
 static bool check_broker(struct admin *a, struct str name)
 {
@@ -23,31 +24,32 @@ static bool check_broker(struct admin *a, struct str name)
     return false;
 }
 
-static bool read_target(struct admin *a, struct configs_target *out)
+static bool read_target(struct cli *cli, struct configs_target *out)
 {
-    const char *type = admin_flag(a, "--entity-type"), *name = admin_flag(a, "--entity-name");
+    const char *type = cli_flag(cli, "--entity-type"), *name = cli_flag(cli, "--entity-name");
 
-    if (!admin_at_most_one(a, "--topic --broker --group --cluster --entity-name") ||
-        !admin_at_most_one(a, "--topic --broker --group --entity-type"))
+    if (!cli_at_most_one(cli, "--topic --broker --group --cluster --entity-name") ||
+        !cli_at_most_one(cli, "--topic --broker --group --entity-type"))
         return false;
     if (type == NULL ? name != NULL : name == NULL && type[0] != 'b') {
-        admin_fail(a, EXIT_USAGE, "--entity-type and --entity-name must be given together");
+        admin_fail(cli->admin, EXIT_USAGE,
+                   "--entity-type and --entity-name must be given together");
         return false;
     }
-    if (admin_has(a, "--topic") || (type != NULL && type[0] == 't'))
-        *out = (struct configs_target){CONFIGS_TOPIC, str_from(admin_flag(a, "--topic"))};
-    else if (admin_has(a, "--group") || (type != NULL && type[0] == 'g'))
-        *out = (struct configs_target){CONFIGS_GROUP, str_from(admin_flag(a, "--group"))};
+    if (cli_has(cli, "--topic") || (type != NULL && type[0] == 't'))
+        *out = (struct configs_target){CONFIGS_TOPIC, str_from(cli_flag(cli, "--topic"))};
+    else if (cli_has(cli, "--group") || (type != NULL && type[0] == 'g'))
+        *out = (struct configs_target){CONFIGS_GROUP, str_from(cli_flag(cli, "--group"))};
     else
-        *out = (struct configs_target){CONFIGS_BROKER, str_from(admin_flag(a, "--broker"))};
+        *out = (struct configs_target){CONFIGS_BROKER, str_from(cli_flag(cli, "--broker"))};
     if (name != NULL)
         out->name = str_from(name);
     if (out->kind == CONFIGS_TOPIC)
-        return admin_topic(a, out->name) != NULL;
+        return admin_topic(cli->admin, out->name) != NULL;
     if (str_is_null(out->name))
         out->name = STR_EMPTY;
     else if (out->kind == CONFIGS_BROKER)
-        return check_broker(a, out->name);
+        return check_broker(cli->admin, out->name);
     return true;
 }
 
@@ -65,101 +67,102 @@ static json_t *describe_every_key(struct admin *a, struct configs_target target)
     return configs_describe(a, target);
 }
 
-static bool select_keys(struct admin *a, struct configs_target target, const json_t *rows,
+static bool select_keys(struct cli *cli, struct configs_target target, const json_t *rows,
                         json_t *out)
 {
-    for (int i = 0; i < a->options.operand_count; i++) {
-        struct str key = admin_operand(a, i);
+    for (int i = 0; i < cli->options.operand_count; i++) {
+        struct str key = cli_operand(cli, i);
         json_t *row = configs_row(rows, key);
 
         if (row == NULL) {
-            if (!configs_is_misspelt(a, target.kind, rows, key))
-                admin_fail(a, EXIT_FINDING, "%s lists no key %.*s; --all shows its keys",
-                           configs_target_text(a, target), STR_ARG(key));
+            if (!configs_is_misspelt(cli->admin, target.kind, rows, key))
+                admin_fail(cli->admin, EXIT_FINDING, "%s lists no key %.*s; --all shows its keys",
+                           configs_target_text(cli->admin, target), STR_ARG(key));
             return false;
         }
         json_array_append(out, row);
     }
-    for (size_t i = 0; a->options.operand_count == 0 && i < json_array_size(rows); i++) {
+    for (size_t i = 0; cli->options.operand_count == 0 && i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);
 
-        if (admin_has(a, "--all") || !str_eq_lit(admin_row_text(row, "source"), "default"))
+        if (cli_has(cli, "--all") || !str_eq_lit(row_text(row, "source"), "default"))
             json_array_append(out, row);
     }
     return true;
 }
 
-static int run_describe(struct admin *a)
+static int run_describe(struct cli *cli)
 {
     struct configs_target target;
 
-    if (!read_target(a, &target))
-        return a->failure;
+    if (!read_target(cli, &target))
+        return cli->admin->failure;
 
-    json_t *rows = admin_has(a, "--all") || a->options.operand_count > 0
-                       ? describe_every_key(a, target)
-                       : configs_describe(a, target);
+    json_t *rows = cli_has(cli, "--all") || cli->options.operand_count > 0
+                       ? describe_every_key(cli->admin, target)
+                       : configs_describe(cli->admin, target);
     json_t *selected = json_array();
-    bool ok = rows != NULL && select_keys(a, target, rows, selected);
+    bool ok = rows != NULL && select_keys(cli, target, rows, selected);
 
     json_decref(rows);
     if (!ok) {
         json_decref(selected);
-        return a->failure;
+        return cli->admin->failure;
     }
-    a->result = selected;
+    cli->result = selected;
     if (json_array_size(selected) > 0)
-        admin_print_table(a, selected, "key value source");
+        cli_print_table(cli, selected, "key value source");
     else
-        admin_say(a, "No key is set for %s. --all also shows the defaults.",
-                  configs_target_text(a, target));
+        cli_say(cli, "No key is set for %s. --all also shows the defaults.",
+                configs_target_text(cli->admin, target));
     return EXIT_OK;
 }
 
-static int change(struct admin *a, bool deletes)
+static int change(struct cli *cli, bool deletes)
 {
     struct configs_change c = {0};
 
-    for (int i = 0; i < a->options.operand_count; i++) {
+    for (int i = 0; i < cli->options.operand_count; i++) {
         if (deletes)
-            configs_add_deletions(a, &c, a->options.operands[i]);
-        else if (!configs_add_settings(a, &c, a->options.operands[i]))
-            return a->failure;
+            configs_add_deletions(cli->admin, &c, cli->options.operands[i]);
+        else if (!configs_add_settings(cli->admin, &c, cli->options.operands[i]))
+            return cli->admin->failure;
     }
-    if (!read_target(a, &c.target))
-        return a->failure;
+    if (!read_target(cli, &c.target))
+        return cli->admin->failure;
 
-    const char *target = configs_target_text(a, c.target);
+    const char *target = configs_target_text(cli->admin, c.target);
     json_t *plan = json_array();
 
-    if (!configs_plan(a, &c, plan)) {
+    if (!configs_plan(cli->admin, &c, plan)) {
         json_decref(plan);
-        return a->failure;
+        return cli->admin->failure;
     }
-    a->result = json_pack("{so so sb}", "target", admin_json_text(str_from(target)), "changes",
-                          plan, "applied", false);
-    admin_print_table(a, plan, "key before after");
+    cli->result = json_pack("{so so sb}", "target", json_of_text(str_from(target)), "changes", plan,
+                            "applied", false);
+    cli_print_table(cli, plan, "key before after");
     if (c.may_delete_records)
-        admin_say(a, "This change can delete records.");
-    if (!admin_confirm_if(a, c.may_delete_records, "make this change") || !configs_apply(a, &c))
-        return a->failure;
-    json_object_set_new(a->result, "applied", json_true());
-    admin_say(a, "Changed the configuration of %s.", target);
+        cli_say(cli, "This change can delete records.");
+    if (!cli_confirm_if(cli, c.may_delete_records, "make this change") ||
+        !configs_apply(cli->admin, &c))
+        return cli->admin->failure;
+    json_object_set_new(cli->result, "applied", json_true());
+    cli_say(cli, "Changed the configuration of %s.", target);
     return EXIT_OK;
 }
 
-static int run_set(struct admin *a)
+static int run_set(struct cli *cli)
 {
-    return change(a, false);
+    return change(cli, false);
 }
 
-static int run_delete(struct admin *a)
+static int run_delete(struct cli *cli)
 {
-    return change(a, true);
+    return change(cli, true);
 }
 
 /* Only `describe` has the first flag. */
-static const struct admin_flag flags[] = {
+static const struct cli_flag flags[] = {
     {"--all", NULL, "also show the keys that have their default value", .aliases = "-a"},
     {"--topic", "TOPIC", "the configuration of this topic", .aliases = "-t"},
     {"--broker", "ID", "that of one broker", .aliases = "--node"},
@@ -171,7 +174,7 @@ static const struct admin_flag flags[] = {
     {0},
 };
 
-static const struct admin_action actions[] = {
+static const struct cli_action actions[] = {
     {"describe", "get list show", "[KEY]...", 0, -1,
      .summary = "show keys, values and their sources",
      .description =
@@ -199,5 +202,5 @@ static const struct admin_action actions[] = {
     {0},
 };
 
-const struct admin_command admin_config_command = {
+const struct cli_command config_command = {
     "config", "show and change the configuration of the cluster, brokers and topics", actions};

@@ -2,10 +2,12 @@
 #include <errno.h>
 #include <strings.h>
 
-#include "broker/commands/commands.h"
 #include "broker/cli/terminal.h"
 #include "broker/client/consumer.h"
+#include "broker/commands/commands.h"
 #include "broker/commands/record_text.h"
+#include "broker/os/interrupt.h"
+#include "broker/text/words.h"
 
 struct printer {
     const char *format; /* NULL: JSON */
@@ -34,26 +36,27 @@ static bool flush_output(void *ctx)
 
 /* ---- options ---- */
 
-static bool prints(struct admin *a, const char *field)
+static bool prints(struct cli *cli, const char *field)
 {
-    const char *property = admin_property(a, admin_printf(a, "print.%s", field).ptr);
+    const char *property = cli_property(cli, admin_printf(cli->admin, "print.%s", field).ptr);
 
     if (property != NULL)
         return strcasecmp(property, "true") == 0;
-    return admin_has(a, admin_printf(a, "--print-%s", field).ptr) || strcmp(field, "value") == 0 ||
-           (strcmp(field, "key") == 0 && admin_has(a, "--key-separator"));
+    return cli_has(cli, admin_printf(cli->admin, "--print-%s", field).ptr) ||
+           strcmp(field, "value") == 0 ||
+           (strcmp(field, "key") == 0 && cli_has(cli, "--key-separator"));
 }
 
 /* The separator as a part of a format. */
-static const char *separator_of(struct admin *a)
+static const char *separator_of(struct cli *cli)
 {
-    const char *text = admin_has(a, "--key-separator") ? admin_flag(a, "--key-separator")
-                                                       : admin_property(a, "key.separator");
+    const char *text = cli_has(cli, "--key-separator") ? cli_flag(cli, "--key-separator")
+                                                       : cli_property(cli, "key.separator");
 
     if (text == NULL || strcmp(text, "\\t") == 0)
         return "\t";
 
-    char *quoted = admin_alloc(a, strlen(text) + 1, 2);
+    char *quoted = admin_alloc(cli->admin, strlen(text) + 1, 2);
 
     for (char *to = quoted; *text != '\0'; text++) {
         if (*text == '%' || *text == '\\')
@@ -64,7 +67,7 @@ static const char *separator_of(struct admin *a)
 }
 
 /* The fields have the order of Kafka's console consumer. */
-static const char *format_of_fields(struct admin *a)
+static const char *format_of_fields(struct cli *cli)
 {
     static const char *const fields[][2] = {{"timestamp", "%T"}, {"partition", "%p"},
                                             {"offset", "%o"},    {"headers", "%h"},
@@ -72,28 +75,27 @@ static const char *format_of_fields(struct admin *a)
     const char *format = "";
 
     for (size_t i = 0; i < ARRAY_COUNT(fields); i++)
-        if (prints(a, fields[i][0]))
-            format = admin_printf(a, "%s%s%s", format, *format != '\0' ? separator_of(a) : "",
-                                  fields[i][1])
+        if (prints(cli, fields[i][0]))
+            format = admin_printf(cli->admin, "%s%s%s", format,
+                                  *format != '\0' ? separator_of(cli) : "", fields[i][1])
                          .ptr;
-    return admin_printf(a, "%s\n", format).ptr;
+    return admin_printf(cli->admin, "%s\n", format).ptr;
 }
 
-static bool read_printer(struct admin *a, struct printer *out)
+static bool read_printer(struct cli *cli, struct printer *out)
 {
     struct errmsg why;
 
-    if (!admin_at_most_one(a, "--json --format") || !admin_at_most_one(a, "--raw --escape") ||
-        !admin_check_properties(a, "print.timestamp print.partition print.offset print.headers "
+    if (!cli_at_most_one(cli, "--json --format") || !cli_at_most_one(cli, "--raw --escape") ||
+        !cli_check_properties(cli, "print.timestamp print.partition print.offset print.headers "
                                    "print.key print.value key.separator"))
         return false;
-    out->escapes =
-        admin_has(a, "--escape") || (admin_is_terminal(stdout) && !admin_has(a, "--raw"));
-    out->format = admin_has(a, "--format") ? admin_flag(a, "--format") : format_of_fields(a);
-    if (a->json || strcmp(out->format, "json") == 0) {
+    out->escapes = cli_has(cli, "--escape") || (terminal_is(stdout) && !cli_has(cli, "--raw"));
+    out->format = cli_has(cli, "--format") ? cli_flag(cli, "--format") : format_of_fields(cli);
+    if (cli->json || strcmp(out->format, "json") == 0) {
         out->format = NULL;
     } else if (!record_text_check_format(out->format, &why)) {
-        admin_fail(a, EXIT_USAGE, "--format: %s", why.text);
+        admin_fail(cli->admin, EXIT_USAGE, "--format: %s", why.text);
         return false;
     }
     return true;
@@ -101,7 +103,7 @@ static bool read_printer(struct admin *a, struct printer *out)
 
 static bool read_offset(struct admin *a, const char *text, struct consumer_options *o)
 {
-    struct admin_nearest nearest = {.typed = str_from(text)};
+    struct nearest nearest = {.typed = str_from(text)};
 
     if (strcmp(text, "earliest") == 0 || strcmp(text, "start") == 0 ||
         strcmp(text, "beginning") == 0) {
@@ -111,62 +113,63 @@ static bool read_offset(struct admin *a, const char *text, struct consumer_optio
     } else if (parse_int64(str_from(text + (*text == '-')), &o->start) && o->start >= 0) {
         o->start_kind = *text == '-' ? START_BEFORE_END : START_AT_OFFSET;
     } else {
-        admin_nearest_offer_words(&nearest, "earliest latest");
+        nearest_offer_words(&nearest, "earliest latest");
         admin_fail(a, EXIT_USAGE,
                    "--offset: found \"%.100s\", expected an offset, -N, earliest or latest%s", text,
-                   admin_nearest_hint(&nearest));
+                   nearest_hint(&nearest));
         return false;
     }
     return true;
 }
 
-static bool read_range(struct admin *a, struct consumer_options *o)
+static bool read_range(struct cli *cli, struct consumer_options *o)
 {
-    o->has_end = admin_has(a, "--until-end") || admin_has(a, "--until-time");
+    o->has_end = cli_has(cli, "--until-end") || cli_has(cli, "--until-time");
     o->end_time = TIMESTAMP_LATEST;
     o->start =
-        o->has_end || admin_has(a, "--from-beginning") ? TIMESTAMP_EARLIEST : TIMESTAMP_LATEST;
-    return admin_at_most_one(a, "--from-beginning --offset --from-time") &&
-           admin_at_most_one(a, "--group --partition") &&
-           admin_flag_time(a, "--from-time", &o->start) &&
-           admin_flag_time(a, "--until-time", &o->end_time) &&
-           (!admin_has(a, "--offset") || read_offset(a, admin_flag(a, "--offset"), o));
+        o->has_end || cli_has(cli, "--from-beginning") ? TIMESTAMP_EARLIEST : TIMESTAMP_LATEST;
+    return cli_at_most_one(cli, "--from-beginning --offset --from-time") &&
+           cli_at_most_one(cli, "--group --partition") &&
+           cli_flag_time(cli, "--from-time", &o->start) &&
+           cli_flag_time(cli, "--until-time", &o->end_time) &&
+           (!cli_has(cli, "--offset") || read_offset(cli->admin, cli_flag(cli, "--offset"), o));
 }
 
-static int run(struct admin *a)
+static int run(struct cli *cli)
 {
-    const char *isolation = admin_flag(a, "--isolation-level");
+    const char *isolation = cli_flag(cli, "--isolation-level");
     struct printer printer = {0};
     struct consumer_options o = {
-        .topics = {admin_alloc(a, (size_t)a->options.operand_count, sizeof(struct str)),
-                   a->options.operand_count},
-        .partitions = str_from(admin_flag(a, "--partition")),
-        .group = str_from(admin_flag(a, "--group")),
-        .records_max = admin_number(a, "--max-messages", INT64_MAX),
-        .idle_ms = admin_number(a, "--timeout-ms", 0),
+        .topics = {admin_alloc(cli->admin, (size_t)cli->options.operand_count, sizeof(struct str)),
+                   cli->options.operand_count},
+        .partitions = str_from(cli_flag(cli, "--partition")),
+        .group = str_from(cli_flag(cli, "--group")),
+        .records_max = cli_number(cli, "--max-messages", INT64_MAX),
+        .idle_ms = cli_number(cli, "--timeout-ms", 0),
         .reads_uncommitted = isolation != NULL && strcmp(isolation, "read_uncommitted") == 0,
         .on_record = print_record,
         .flush = flush_output,
         .ctx = &printer};
 
     for (int i = 0; i < o.topics.n; i++)
-        o.topics.v[i] = admin_operand(a, i);
-    if (!read_printer(a, &printer) || !read_range(a, &o))
-        return a->failure;
+        o.topics.v[i] = cli_operand(cli, i);
+    if (!read_printer(cli, &printer) || !read_range(cli, &o))
+        return cli->admin->failure;
     if (o.group.len == 0)
-        return admin_fail(a, EXIT_USAGE, "--group: the group id is empty");
+        return admin_fail(cli->admin, EXIT_USAGE, "--group: the group id is empty");
     if (o.group.len > 0) /* it must commit and leave; otherwise a signal may end it at once */
-        admin_catch_interrupts();
-    admin_ignore_closed_pipes();
-    if (!consumer_run(a, &o))
-        return a->failure;
+        interrupt_catch();
+    terminal_ignore_closed_pipes();
+    if (!consumer_run(cli->admin, &o))
+        return cli->admin->failure;
     clearerr(stdout);
     if (printer.error != 0 && printer.error != EPIPE)
-        return admin_fail(a, EXIT_FINDING, "cannot write the output: %s", strerror(printer.error));
+        return admin_fail(cli->admin, EXIT_FINDING, "cannot write the output: %s",
+                          strerror(printer.error));
     return EXIT_OK;
 }
 
-static const struct admin_flag flags[] = {
+static const struct cli_flag flags[] = {
     {"--from-beginning", NULL, .help = "start at the oldest record"},
     {"--offset", "OFFSET", "start at this offset, at -N for the last N, at earliest or at latest",
      .aliases = "-o --from-offset"},
@@ -200,7 +203,7 @@ static const struct admin_flag flags[] = {
     {0},
 };
 
-static const struct admin_action actions[] = {
+static const struct cli_action actions[] = {
     {NULL, NULL, "TOPIC...", 1, -1, "--topic", NULL,
      "Prints the value of each record on a line. It starts with new records and runs until Ctrl-C. "
      "With --until-end or --until-time, it starts at the oldest record. In a group, it starts at "
@@ -216,5 +219,4 @@ static const struct admin_action actions[] = {
     {0},
 };
 
-const struct admin_command admin_consume_command = {"consume", "print the records of topics",
-                                                    actions};
+const struct cli_command consume_command = {"consume", "print the records of topics", actions};

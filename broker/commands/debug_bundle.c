@@ -6,14 +6,16 @@
  */
 #include <stdlib.h>
 
-#include "broker/client/router.h"
 #include "broker/cli/output.h"
-#include "broker/cli/terminal.h"
-#include "broker/text/units.h"
-#include "broker/moves/survey.h"
+#include "broker/client/router.h"
 #include "broker/commands/archive.h"
-#include "broker/status/gather.h"
 #include "broker/config/config.h"
+#include "broker/moves/survey.h"
+#include "broker/os/clock.h"
+#include "broker/status/gather.h"
+#include "broker/text/rows.h"
+#include "broker/text/units.h"
+#include "broker/text/words.h"
 #include "protocol/wire/own_tags.h"
 
 #define STATUS_FINDINGS_MAX 1000
@@ -21,7 +23,7 @@
 #define TIMEOUT_MS 10000
 
 struct bundle {
-    struct admin *a;
+    struct cli *cli;
     struct survey survey;
     struct cli_archive *archive;
     json_t *files, *missing; /* borrowed from the result */
@@ -30,7 +32,8 @@ struct bundle {
 
 static void add_file(struct bundle *b, const char *name, const void *data, size_t size)
 {
-    cli_archive_add(b->archive, admin_printf(b->a, "fluxmq-debug/%s", name).ptr, data, size);
+    cli_archive_add(b->archive, admin_printf(b->cli->admin, "fluxmq-debug/%s", name).ptr, data,
+                    size);
     json_array_append_new(b->files, json_string(name));
 }
 
@@ -46,9 +49,9 @@ static void add_json(struct bundle *b, const char *name, const json_t *value)
 /* The cause is the last failure. */
 static void note_missing(struct bundle *b, const char *name)
 {
-    admin_warn(b->a, "%s is missing: %s", name, b->a->why.text);
-    admin_add_row(b->missing, "{s:s,s:o}", "part", name, "reason",
-                  admin_json_text(str_from(b->a->why.text)));
+    admin_warn(b->cli->admin, "%s is missing: %s", name, b->cli->admin->why.text);
+    rows_add(b->missing, "{s:s,s:o}", "part", name, "reason",
+             json_of_text(str_from(b->cli->admin->why.text)));
 }
 
 /* ---- configs ---- */
@@ -67,7 +70,7 @@ static json_t *config_value_json(
 
     if (c->is_sensitive || contains(c->value, "password=") || is_secret_url)
         return c->config_source == CONFIG_SOURCE_DEFAULT ? json_null() : json_string("[hidden]");
-    return admin_json_text(c->value);
+    return json_of_text(c->value);
 }
 
 static void put_config(json_t *object,
@@ -93,8 +96,8 @@ static void add_status(struct bundle *b)
 {
     struct text status = {0};
 
-    if (cli_status_json(&b->a->security, &b->a->bootstrap, STATUS_FINDINGS_MAX, &status,
-                        &b->a->why))
+    if (cli_status_json(&b->cli->admin->security, &b->cli->admin->bootstrap, STATUS_FINDINGS_MAX,
+                        &status, &b->cli->admin->why))
         add_file(b, "status.json", status.ptr, status.size);
     else
         note_missing(b, "status.json");
@@ -105,7 +108,7 @@ static void add_topics(struct bundle *b)
 {
     struct survey s;
 
-    if (!survey_cluster(b->a, &s)) {
+    if (!survey_cluster(b->cli->admin, &s)) {
         note_missing(b, "topics.json");
         return;
     }
@@ -113,19 +116,18 @@ static void add_topics(struct bundle *b)
     for (int32_t t = 0; t < s.layout.topic_count; t++) {
         json_t *partitions = json_array();
 
-        admin_add_row(b->topics, "{s:o,s:{},s:o}", "topic",
-                      admin_json_text(s.layout.topics[t].name), "configs", "partitions",
-                      partitions);
+        rows_add(b->topics, "{s:o,s:{},s:o}", "topic", json_of_text(s.layout.topics[t].name),
+                 "configs", "partitions", partitions);
         for (int32_t i = s.first_partition[t]; i < s.first_partition[t + 1]; i++) {
             const struct layout_partition *p = &s.layout.partitions[i];
 
-            admin_add_row(partitions, "{s:i,s:o,s:o,s:o,s:o,s:o}", "partition", p->index, "leader",
-                          admin_json_count(p->leader), "replicas", admin_json_ids(p->replicas),
-                          "isr", admin_json_ids(p->isr), "adding", admin_json_ids(p->adding),
-                          "removing", admin_json_ids(p->removing));
+            rows_add(partitions, "{s:i,s:o,s:o,s:o,s:o,s:o}", "partition", p->index, "leader",
+                     json_of_count(p->leader), "replicas", json_of_ids(p->replicas), "isr",
+                     json_of_ids(p->isr), "adding", json_of_ids(p->adding), "removing",
+                     json_of_ids(p->removing));
         }
     }
-    if (!survey_topic_configs(b->a, &s, NULL, take_topic_config, b))
+    if (!survey_topic_configs(b->cli->admin, &s, NULL, take_topic_config, b))
         note_missing(b, "the configs in topics.json");
     add_json(b, "topics.json", b->topics);
     json_decref(b->topics);
@@ -136,7 +138,7 @@ static void add_topics(struct bundle *b)
 static bool add_configs(struct bundle *b, int32_t node, const char *name)
 {
     const struct describe_configs_response_describe_configs_result *r =
-        survey_broker_configs(b->a, node, NULL);
+        survey_broker_configs(b->cli->admin, node, NULL);
 
     if (r == NULL)
         return false;
@@ -161,7 +163,7 @@ static bool add_configs(struct bundle *b, int32_t node, const char *name)
 
 static bool add_log_dirs(struct bundle *b, int32_t node, const char *name)
 {
-    const struct describe_log_dirs_response *r = survey_log_dirs(b->a, node);
+    const struct describe_log_dirs_response *r = survey_log_dirs(b->cli->admin, node);
 
     if (r == NULL)
         return false;
@@ -172,16 +174,15 @@ static bool add_log_dirs(struct bundle *b, int32_t node, const char *name)
         const struct describe_log_dirs_response_describe_log_dirs_result *dir = &r->results.v[d];
         json_t *replicas = json_array();
 
-        admin_add_row(dirs, "{s:o,s:s?,s:o,s:o,s:o}", "directory", admin_json_text(dir->log_dir),
-                      "error", dir->error_code != 0 ? err_name(dir->error_code) : NULL,
-                      "total_bytes", admin_json_count(dir->total_bytes), "usable_bytes",
-                      admin_json_count(dir->usable_bytes), "replicas", replicas);
+        rows_add(dirs, "{s:o,s:s?,s:o,s:o,s:o}", "directory", json_of_text(dir->log_dir), "error",
+                 dir->error_code != 0 ? err_name(dir->error_code) : NULL, "total_bytes",
+                 json_of_count(dir->total_bytes), "usable_bytes", json_of_count(dir->usable_bytes),
+                 "replicas", replicas);
         for (int32_t t = 0; t < dir->topics.n; t++)
             for (int32_t i = 0; i < dir->topics.v[t].partitions.n; i++)
-                admin_add_row(replicas, "{s:o,s:i,s:I}", "topic",
-                              admin_json_text(dir->topics.v[t].name), "partition",
-                              dir->topics.v[t].partitions.v[i].partition_index, "size_bytes",
-                              (json_int_t)dir->topics.v[t].partitions.v[i].partition_size);
+                rows_add(replicas, "{s:o,s:i,s:I}", "topic", json_of_text(dir->topics.v[t].name),
+                         "partition", dir->topics.v[t].partitions.v[i].partition_index,
+                         "size_bytes", (json_int_t)dir->topics.v[t].partitions.v[i].partition_size);
     }
     add_json(b, name, dirs);
     json_decref(dirs);
@@ -193,26 +194,26 @@ static bool add_metrics(struct bundle *b, int32_t node, const char *name)
     struct describe_cluster_request q;
 
     codec_init(&describe_cluster_request_desc, &q);
-    admin_need_memory(own_tag_add(b->a->arena, &q.unknown_tags, OWN_TAG_METRICS, "", 0));
+    admin_need_memory(own_tag_add(b->cli->admin->arena, &q.unknown_tags, OWN_TAG_METRICS, "", 0));
 
-    struct admin_retry retry = admin_retry_begin(b->a);
+    struct admin_retry retry = admin_retry_begin(b->cli->admin);
     const struct describe_cluster_response *r;
     const struct bytes *text;
 
     do {
-        r = admin_call(b->a, TO_NODE(node), API_DESCRIBE_CLUSTER, &q, "read the metrics of node %d",
-                       node);
+        r = admin_call(b->cli->admin, TO_NODE(node), API_DESCRIBE_CLUSTER, &q,
+                       "read the metrics of node %d", node);
         text = r != NULL ? own_tag_find(r->unknown_tags, OWN_TAG_METRICS) : NULL;
     } while (text != NULL && text->len == 0 && admin_retry(&retry));
     if (text != NULL && text->len == 0) {
-        admin_fail(b->a, EXIT_FINDING, "node %d is busy collecting metrics for other clients",
-                   node);
+        admin_fail(b->cli->admin, EXIT_FINDING,
+                   "node %d is busy collecting metrics for other clients", node);
         return false;
     }
     if (text != NULL)
         add_file(b, name, text->ptr, (size_t)text->len);
     else if (r != NULL)
-        admin_fail(b->a, EXIT_FINDING,
+        admin_fail(b->cli->admin, EXIT_FINDING,
                    "node %d runs an older release, or the principal lacks Describe or "
                    "DescribeConfigs on the cluster",
                    node);
@@ -227,100 +228,101 @@ static void add_node(struct bundle *b, const struct layout_node *n)
     } parts[] = {{"config.json", add_configs},
                  {"log-dirs.json", add_log_dirs},
                  {"metrics.txt", add_metrics}};
-    struct admin *a = b->a;
+    struct cli *cli = b->cli;
 
     if (!n->up || !n->broker) {
-        admin_fail(a, EXIT_FINDING,
+        admin_fail(cli->admin, EXIT_FINDING,
                    n->up ? "node %d has no client listener; fetch /metrics on its machine"
                          : "node %d is down",
                    n->id);
-        note_missing(b, admin_printf(a, "nodes/%d", n->id).ptr);
+        note_missing(b, admin_printf(cli->admin, "nodes/%d", n->id).ptr);
         return;
     }
     for (size_t i = 0; i < ARRAY_COUNT(parts); i++) {
-        const char *name = admin_printf(a, "nodes/%d/%s", n->id, parts[i].file).ptr;
+        const char *name = admin_printf(cli->admin, "nodes/%d/%s", n->id, parts[i].file).ptr;
 
         if (parts[i].add(b, n->id, name))
             continue;
         /* A node that cannot be reached is not asked for its other parts. */
-        note_missing(b, a->failure == EXIT_UNREACHABLE && i == 0
-                            ? admin_printf(a, "nodes/%d", n->id).ptr
+        note_missing(b, cli->admin->failure == EXIT_UNREACHABLE && i == 0
+                            ? admin_printf(cli->admin, "nodes/%d", n->id).ptr
                             : name);
-        if (a->failure == EXIT_UNREACHABLE && i == 0)
+        if (cli->admin->failure == EXIT_UNREACHABLE && i == 0)
             return;
     }
 }
 
 /* ---- the command ---- */
 
-static const char *choose_path(struct admin *a, const char *time)
+static const char *choose_path(struct cli *cli, const char *time)
 {
-    char stamp[ADMIN_TEXT_SIZE] = "";
+    char stamp[UNITS_TEXT_SIZE] = "";
     size_t used = 0;
 
-    if (admin_has(a, "--output"))
-        return admin_flag(a, "--output");
+    if (cli_has(cli, "--output"))
+        return cli_flag(cli, "--output");
     for (; *time != '.' && *time != '\0'; time++)
         if (*time != '-' && *time != ':')
             stamp[used++] = *time;
-    return admin_printf(a, "fluxmq-debug-%sZ.tar.gz", stamp).ptr;
+    return admin_printf(cli->admin, "fluxmq-debug-%sZ.tar.gz", stamp).ptr;
 }
 
 /* The nodes' responses may be large, so each node gets an arena that is freed after it. */
 static void add_nodes(struct bundle *b)
 {
-    struct arena *lasting = b->a->arena, one;
+    struct arena *lasting = b->cli->admin->arena, one;
 
     arena_init(&one, ADMIN_ARENA_BYTES_MAX);
-    b->a->arena = &one;
+    b->cli->admin->arena = &one;
     for (int32_t n = 0; n < b->survey.layout.node_count; n++) {
         add_node(b, &b->survey.layout.nodes[n]);
         arena_reset(&one);
     }
-    b->a->arena = lasting;
+    b->cli->admin->arena = lasting;
     arena_deinit(&one);
 }
 
-static int run(struct admin *a)
+static int run(struct cli *cli)
 {
-    struct bundle b = {.a = a};
-    int64_t now_ms = admin_unix_ms();
-    char time[ADMIN_TEXT_SIZE];
-    const char *path = choose_path(a, admin_format_time(now_ms, time));
+    struct bundle b = {.cli = cli};
+    int64_t now_ms = clock_unix_ms();
+    char time[UNITS_TEXT_SIZE];
+    const char *path = choose_path(cli, units_format_time(now_ms, time));
 
-    if (!admin_has(a, "--timeout"))
-        a->timeout_ms = TIMEOUT_MS;
+    if (!cli_has(cli, "--timeout"))
+        cli->admin->timeout_ms = TIMEOUT_MS;
     /* If only the quorum could not be described, the brokers are known and worth asking. */
-    if (!survey_nodes(a, &b.survey) && b.survey.layout.node_count == 0)
-        return a->failure;
-    b.archive = cli_archive_create(path, now_ms, &a->why);
+    if (!survey_nodes(cli->admin, &b.survey) && b.survey.layout.node_count == 0)
+        return cli->admin->failure;
+    b.archive = cli_archive_create(path, now_ms, &cli->admin->why);
     if (b.archive == NULL)
-        return admin_fail(a, EXIT_FINDING, "%s; name another file with --output", a->why.text);
+        return admin_fail(cli->admin, EXIT_FINDING, "%s; name another file with --output",
+                          cli->admin->why.text);
     b.files = json_array();
     b.missing = json_array();
-    a->result = json_pack("{s:s,s:s,s:o,s:o,s:o}", "time", time, "client_version", FLUXMQ_VERSION,
-                          "cluster_id", admin_json_text(b.survey.cluster_id), "files", b.files,
-                          "missing", b.missing);
+    cli->result = json_pack("{s:s,s:s,s:o,s:o,s:o}", "time", time, "client_version", FLUXMQ_VERSION,
+                            "cluster_id", json_of_text(b.survey.cluster_id), "files", b.files,
+                            "missing", b.missing);
     add_status(&b);
     add_topics(&b);
     add_nodes(&b);
-    add_json(&b, "manifest.json", a->result);
-    if (!cli_archive_finish(b.archive, &a->why))
-        return admin_fail(a, EXIT_FINDING, "%s", a->why.text);
-    json_object_set_new(a->result, "path", admin_json_text(str_from(path)));
-    admin_say(a, "Wrote %s with %zu file%s.%s", path, json_array_size(b.files),
-              admin_plural((int64_t)json_array_size(b.files)),
-              json_array_size(b.missing) > 0 ? " manifest.json says which parts are missing." : "");
+    add_json(&b, "manifest.json", cli->result);
+    if (!cli_archive_finish(b.archive, &cli->admin->why))
+        return admin_fail(cli->admin, EXIT_FINDING, "%s", cli->admin->why.text);
+    json_object_set_new(cli->result, "path", json_of_text(str_from(path)));
+    cli_say(cli, "Wrote %s with %zu file%s.%s", path, json_array_size(b.files),
+            words_plural((int64_t)json_array_size(b.files)),
+            json_array_size(b.missing) > 0 ? " manifest.json says which parts are missing." : "");
     return EXIT_OK;
 }
 
-static const struct admin_flag flags[] = {
+static const struct cli_flag flags[] = {
     {"--output", "FILE", "the archive, which must not exist (default: fluxmq-debug-TIME.tar.gz)",
      .aliases = "-o"},
     {0},
 };
 
-static const struct admin_action actions[] = {
+static const struct cli_action actions[] = {
     {.description =
          "Writes a .tar.gz archive with the cluster's status, its topics, and each broker's "
          "configuration, log directories and metrics. It has no records, passwords or keys, but "
@@ -333,5 +335,5 @@ static const struct admin_action actions[] = {
     {0},
 };
 
-const struct admin_command admin_debug_bundle_command = {
+const struct cli_command debug_bundle_command = {
     "debug-bundle", "collect status, configuration and metrics in one archive", actions};

@@ -63,11 +63,11 @@ static int parse_dump(int argc, char **argv, struct dump_arguments *a)
             a->files[a->file_count++] = argv[i];
         } else if (dump_flag(&a->options, argv[i])) {
             continue;
-        } else if ((value = cli_option(argc, argv, i, "--files", &used)) != NULL) {
+        } else if ((value = older_option(argc, argv, i, "--files", &used)) != NULL) {
             if (a->split != NULL)
                 return cli_usage("dump", "--files was given twice", NULL);
             add_files(a, value);
-        } else if ((value = cli_option(argc, argv, i, "--max-bytes", &used)) != NULL) {
+        } else if ((value = older_option(argc, argv, i, "--max-bytes", &used)) != NULL) {
             if (!parse_int32(str_from(value), &number) || number < 0)
                 return cli_usage("dump", "--max-bytes: expected a number of bytes, found ", value);
             a->options.bytes_max = number;

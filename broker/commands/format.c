@@ -10,13 +10,13 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "broker/cluster/initial_users.h"
+#include "broker/cluster/initial_voters.h"
 #include "broker/commands/files.h"
 #include "broker/config/config_keys.h"
 #include "broker/os/env_uv.h"
-#include "broker/cluster/initial_users.h"
-#include "broker/cluster/initial_voters.h"
-#include "storage/format/checkpoint.h"
 #include "storage/dir/log_manager.h"
+#include "storage/format/checkpoint.h"
 
 #define OVERRIDES_MAX  64
 #define PATH_BYTES_MAX 4096
@@ -92,10 +92,10 @@ static bool take_option(struct arguments *a, int argc, char **argv, int at, int 
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(options); i++) {
-        const char *value = cli_option(argc, argv, at, options[i].name, used);
+        const char *value = older_option(argc, argv, at, options[i].name, used);
 
         if (value == NULL)
-            value = cli_option(argc, argv, at, options[i].other_name, used);
+            value = older_option(argc, argv, at, options[i].other_name, used);
         if (value != NULL) {
             *options[i].value = value;
             return true;
@@ -106,10 +106,10 @@ static bool take_option(struct arguments *a, int argc, char **argv, int at, int 
 
 static bool take_user(struct arguments *a, int argc, char **argv, int at, int *used)
 {
-    const char *user = cli_option(argc, argv, at, "--add-scram", used);
+    const char *user = older_option(argc, argv, at, "--add-scram", used);
 
     if (user == NULL)
-        user = cli_option(argc, argv, at, "-S", used);
+        user = older_option(argc, argv, at, "-S", used);
     if (user != NULL && a->user_count < INITIAL_USERS_MAX)
         a->users[a->user_count] = user;
     a->user_count += user != NULL;
@@ -125,7 +125,7 @@ static int parse(int argc, char **argv, struct arguments *a)
         if (take_flag(a, argv[i]) || take_option(a, argc, argv, i, &used) ||
             take_user(a, argc, argv, i, &used))
             continue;
-        pair = cli_option(argc, argv, i, "--override", &used);
+        pair = older_option(argc, argv, i, "--override", &used);
         if (pair == NULL) {
             struct errmsg name; /* without its value, which may be a password */
 

@@ -1,20 +1,22 @@
 /* broker/commands/group.c -- `fluxmq group`: consumer groups, their lag and their offsets. */
 #include <ctype.h>
 
-#include "broker/commands/commands.h"
 #include "broker/cli/output.h"
 #include "broker/client/groups.h"
+#include "broker/commands/commands.h"
 #include "broker/commands/group_history.h"
+#include "broker/commands/group_reset.h"
+#include "broker/text/rows.h"
 
-static int run_list(struct admin *a)
+static int run_list(struct cli *cli)
 {
-    const char *state = admin_flag(a, "--state");
+    const char *state = cli_flag(cli, "--state");
     struct group_listing all;
-    bool is_whole = groups_list(a, &all);
+    bool is_whole = groups_list(cli->admin, &all);
 
     if (all.v == NULL)
-        return a->failure;
-    a->result = json_array();
+        return cli->admin->failure;
+    cli->result = json_array();
     for (int32_t i = 0; i < all.n; i++) {
         const struct list_groups_response_listed_group *g = all.v[i];
         char type[32];
@@ -22,14 +24,14 @@ static int run_list(struct admin *a)
         (void)snprintf(type, sizeof type, "%.*s", STR_ARG(g->group_type));
         type[0] = (char)tolower((unsigned char)type[0]);
         if (state == NULL || str_eq_lit(g->group_state, state))
-            admin_add_row(a->result, "{so so so so}", "group", admin_json_text(g->group_id),
-                          "state", admin_json_text(g->group_state), "type",
-                          admin_json_text(str_from(type)), "protocol_type",
-                          admin_json_text(g->protocol_type));
+            rows_add(cli->result, "{so so so so}", "group", json_of_text(g->group_id), "state",
+                     json_of_text(g->group_state), "type", json_of_text(str_from(type)),
+                     "protocol_type", json_of_text(g->protocol_type));
     }
-    admin_print_table(a, a->result, "group state type protocol_type");
+    cli_print_table(cli, cli->result, "group state type protocol_type");
     return is_whole ? EXIT_OK
-                    : admin_fail(a, a->failure, "groups may be missing: %.450s", a->why.text);
+                    : admin_fail(cli->admin, cli->admin->failure, "groups may be missing: %.450s",
+                                 cli->admin->why.text);
 }
 
 /* ---- describe ---- */
@@ -41,11 +43,11 @@ static json_t *members_of(const struct group_view *g)
     for (int32_t i = 0; i < g->member_count; i++) {
         const struct group_member *m = &g->members[i];
 
-        admin_add_row(rows, "{so so so so si}", "member_id", admin_json_text(m->id), "instance_id",
-                      admin_json_text(m->instance_id), "client_id", admin_json_text(m->client_id),
-                      "host", admin_json_text(m->host), "partition_count", m->assigned.n);
+        rows_add(rows, "{so so so so si}", "member_id", json_of_text(m->id), "instance_id",
+                 json_of_text(m->instance_id), "client_id", json_of_text(m->client_id), "host",
+                 json_of_text(m->host), "partition_count", m->assigned.n);
     }
-    admin_sort_rows(rows, "member_id");
+    rows_sort(rows, "member_id");
     return rows;
 }
 
@@ -68,11 +70,11 @@ static struct partition_list partitions_of(struct admin *a, const struct group_v
     return l;
 }
 
-static bool add_description(struct admin *a, const struct group_view *g)
+static bool add_description(struct cli *cli, const struct group_view *g)
 {
     const struct group_member **owners;
-    struct partition_list l = partitions_of(a, g, &owners);
-    const int64_t *ends = partitions_list_offsets(a, &l, TIMESTAMP_LATEST, 0);
+    struct partition_list l = partitions_of(cli->admin, g, &owners);
+    const int64_t *ends = partitions_list_offsets(cli->admin, &l, TIMESTAMP_LATEST, 0);
     int64_t total = 0; /* -1: a part of it is unknown */
 
     if (ends == NULL)
@@ -87,69 +89,71 @@ static bool add_description(struct admin *a, const struct group_view *g)
 
         if (offset >= 0 && (total < 0 || lag < 0 || __builtin_add_overflow(total, lag, &total)))
             total = -1;
-        admin_add_row(offsets, "{so si so so so so so so}", "topic", admin_json_text(l.v[i].topic),
-                      "partition", l.v[i].index, "offset", admin_json_count(offset), "end_offset",
-                      admin_json_count(ends[i]), "lag", admin_json_count(lag), "member_id",
-                      admin_json_text(owners[i] != NULL ? owners[i]->id : STR_NULL), "client_id",
-                      admin_json_text(owners[i] != NULL ? owners[i]->client_id : STR_NULL), "host",
-                      admin_json_text(owners[i] != NULL ? owners[i]->host : STR_NULL));
+        rows_add(offsets, "{so si so so so so so so}", "topic", json_of_text(l.v[i].topic),
+                 "partition", l.v[i].index, "offset", json_of_count(offset), "end_offset",
+                 json_of_count(ends[i]), "lag", json_of_count(lag), "member_id",
+                 json_of_text(owners[i] != NULL ? owners[i]->id : STR_NULL), "client_id",
+                 json_of_text(owners[i] != NULL ? owners[i]->client_id : STR_NULL), "host",
+                 json_of_text(owners[i] != NULL ? owners[i]->host : STR_NULL));
     }
-    if (a->result == NULL)
-        a->result = json_array();
-    admin_add_row(a->result, "{so so so so si so so so}", "group", admin_json_text(g->id), "state",
-                  admin_json_text(g->state), "type", admin_json_text(g->type), "assignor",
-                  admin_json_text(g->assignor), "member_count", g->member_count, "lag",
-                  admin_json_count(total), "members", members_of(g), "offsets", offsets);
+    if (cli->result == NULL)
+        cli->result = json_array();
+    rows_add(cli->result, "{so so so so si so so so}", "group", json_of_text(g->id), "state",
+             json_of_text(g->state), "type", json_of_text(g->type), "assignor",
+             json_of_text(g->assignor), "member_count", g->member_count, "lag",
+             json_of_count(total), "members", members_of(g), "offsets", offsets);
     return true;
 }
 
-static void print_description(struct admin *a, const json_t *group)
+static void print_description(struct cli *cli, const json_t *group)
 {
     const json_t *members = json_object_get(group, "members");
 
-    admin_print_fields(a, group, "group state type assignor MEMBERS=member_count lag");
-    admin_say(a, "%s", "");
-    admin_print_table(a, json_object_get(group, "offsets"),
-                      "topic partition offset end_offset lag client_id host");
+    cli_print_fields(cli, group, "group state type assignor MEMBERS=member_count lag");
+    cli_say(cli, "%s", "");
+    cli_print_table(cli, json_object_get(group, "offsets"),
+                    "topic partition offset end_offset lag client_id host");
     if (json_array_size(members) == 0)
         return;
-    admin_say(a, "%s", "");
-    admin_print_table(a, members,
-                      "member_id instance_id client_id host PARTITIONS=partition_count");
+    cli_say(cli, "%s", "");
+    cli_print_table(cli, members,
+                    "member_id instance_id client_id host PARTITIONS=partition_count");
 }
 
-static int run_describe(struct admin *a)
+static int run_describe(struct cli *cli)
 {
     struct group_listing all = {0};
     struct group_view g;
 
-    if (a->options.operand_count == 0) {
-        if (!groups_list(a, &all))
-            return a->failure;
-        a->result = json_array();
+    if (cli->options.operand_count == 0) {
+        if (!groups_list(cli->admin, &all))
+            return cli->admin->failure;
+        cli->result = json_array();
     }
     for (int32_t i = 0; i < all.n; i++)
-        if (!groups_describe(a, all.v[i]->group_id, &g) || (g.exists && !add_description(a, &g)))
-            return a->failure;
-    for (int i = 0; i < a->options.operand_count; i++)
-        if (!groups_describe_existing(a, admin_operand(a, i), &g) || !add_description(a, &g))
-            return a->failure;
-    for (size_t i = 0; i < json_array_size(a->result); i++) {
+        if (!groups_describe(cli->admin, all.v[i]->group_id, &g) ||
+            (g.exists && !add_description(cli, &g)))
+            return cli->admin->failure;
+    for (int i = 0; i < cli->options.operand_count; i++)
+        if (!groups_describe_existing(cli->admin, cli_operand(cli, i), &g) ||
+            !add_description(cli, &g))
+            return cli->admin->failure;
+    for (size_t i = 0; i < json_array_size(cli->result); i++) {
         if (i > 0)
-            admin_say(a, "%s", "");
-        print_description(a, json_array_get(a->result, i));
+            cli_say(cli, "%s", "");
+        print_description(cli, json_array_get(cli->result, i));
     }
-    if (json_array_size(a->result) == 0)
-        admin_say(a, "There are no consumer groups.");
+    if (json_array_size(cli->result) == 0)
+        cli_say(cli, "There are no consumer groups.");
     return EXIT_OK;
 }
 
 /* ---- delete ---- */
 
-static bool delete_group(struct admin *a, struct str id)
+static bool delete_group(struct cli *cli, struct str id)
 {
     const struct delete_groups_request q = {.groups_names = {&id, 1}};
-    const void *r = admin_ask(a, TO_GROUP(id), API_DELETE_GROUPS, &q);
+    const void *r = admin_ask(cli->admin, TO_GROUP(id), API_DELETE_GROUPS, &q);
     struct str message;
 
     if (r == NULL)
@@ -157,21 +161,22 @@ static bool delete_group(struct admin *a, struct str id)
 
     int16_t error_code = admin_first_error(API_DELETE_GROUPS, r, &message);
 
-    if (error_code != 0 && !(error_code == ERR_GROUP_ID_NOT_FOUND && admin_was_resent(a))) {
-        admin_refused(a, error_code, message, "delete group %.*s", STR_ARG(id));
+    if (error_code != 0 &&
+        !(error_code == ERR_GROUP_ID_NOT_FOUND && admin_was_resent(cli->admin))) {
+        admin_refused(cli->admin, error_code, message, "delete group %.*s", STR_ARG(id));
         return false;
     }
-    admin_say(a, "Deleted group %.*s.", STR_ARG(id));
+    cli_say(cli, "Deleted group %.*s.", STR_ARG(id));
     return true;
 }
 
-static bool delete_offsets(struct admin *a, struct str id, const struct partition_list *l)
+static bool delete_offsets(struct cli *cli, struct str id, const struct partition_list *l)
 {
     struct offset_delete_request_offset_delete_request_partition *next =
-        admin_alloc(a, (size_t)l->n, sizeof *next);
+        admin_alloc(cli->admin, (size_t)l->n, sizeof *next);
     struct offset_delete_request_offset_delete_request_topic *t = NULL;
     struct offset_delete_request q = {.group_id = id,
-                                      .topics.v = admin_alloc(a, (size_t)l->n, sizeof *t)};
+                                      .topics.v = admin_alloc(cli->admin, (size_t)l->n, sizeof *t)};
 
     for (int32_t i = 0; i < l->n; i++) {
         if (t == NULL || !str_eq(t->name, l->v[i].topic)) {
@@ -182,10 +187,10 @@ static bool delete_offsets(struct admin *a, struct str id, const struct partitio
         (next++)->partition_index = l->v[i].index;
         t->partitions.n++;
     }
-    if (admin_call(a, TO_GROUP(id), API_OFFSET_DELETE, &q, "delete offsets of group %.*s",
+    if (admin_call(cli->admin, TO_GROUP(id), API_OFFSET_DELETE, &q, "delete offsets of group %.*s",
                    STR_ARG(id)) == NULL)
         return false;
-    admin_say(a, "Deleted these offsets of group %.*s.", STR_ARG(id));
+    cli_say(cli, "Deleted these offsets of group %.*s.", STR_ARG(id));
     return true;
 }
 
@@ -197,82 +202,83 @@ static void plan_deletion(const struct group_view *g, const struct partition_lis
         const struct listed_partition *p = &g->committed.v[i];
 
         if (only->n == 0 || partitions_find(only, p->topic, p->index) >= 0)
-            admin_add_row(rows, "{so so si sI}", "group", admin_json_text(g->id), "topic",
-                          admin_json_text(p->topic), "partition", p->index, "offset",
-                          (json_int_t)p->offset);
+            rows_add(rows, "{so so si sI}", "group", json_of_text(g->id), "topic",
+                     json_of_text(p->topic), "partition", p->index, "offset",
+                     (json_int_t)p->offset);
     }
     if (g->committed.n == 0 && only->n == 0)
-        admin_add_row(rows, "{so sn sn sn}", "group", admin_json_text(g->id), "topic", "partition",
-                      "offset");
+        rows_add(rows, "{so sn sn sn}", "group", json_of_text(g->id), "topic", "partition",
+                 "offset");
 }
 
-static int run_delete(struct admin *a)
+static int run_delete(struct cli *cli)
 {
-    int count = a->options.operand_count;
-    struct group_view *groups = admin_alloc(a, (size_t)count, sizeof *groups);
+    int count = cli->options.operand_count;
+    struct group_view *groups = admin_alloc(cli->admin, (size_t)count, sizeof *groups);
     struct partition_list only = {0};
 
-    if (!groups_read_topics(a, &only))
-        return a->failure;
+    if (!groups_read_topics(cli, &only))
+        return cli->admin->failure;
     for (int i = 0; i < count; i++)
-        if (!groups_describe_existing(a, admin_operand(a, i), &groups[i]) ||
-            (only.n == 0 && !groups_check_empty(a, &groups[i])))
-            return a->failure;
+        if (!groups_describe_existing(cli->admin, cli_operand(cli, i), &groups[i]) ||
+            (only.n == 0 && !groups_check_empty(cli->admin, &groups[i])))
+            return cli->admin->failure;
 
     json_t *rows = json_array();
 
     for (int i = 0; i < count; i++)
         plan_deletion(&groups[i], &only, rows);
-    a->result = json_pack("{so sb}", "offsets", rows, "applied", false);
-    admin_print_table(a, rows, "group topic partition offset");
-    if (!admin_confirm(a, only.n > 0   ? "delete these offsets"
+    cli->result = json_pack("{so sb}", "offsets", rows, "applied", false);
+    cli_print_table(cli, rows, "group topic partition offset");
+    if (!cli_confirm(cli, only.n > 0   ? "delete these offsets"
                           : count == 1 ? "delete this group and its offsets"
                                        : "delete these groups and their offsets"))
-        return a->failure;
+        return cli->admin->failure;
     for (int i = 0; i < count; i++)
-        if (only.n > 0 ? !delete_offsets(a, groups[i].id, &only) : !delete_group(a, groups[i].id))
-            return a->failure;
-    json_object_set_new(a->result, "applied", json_true());
+        if (only.n > 0 ? !delete_offsets(cli, groups[i].id, &only)
+                       : !delete_group(cli, groups[i].id))
+            return cli->admin->failure;
+    json_object_set_new(cli->result, "applied", json_true());
     return EXIT_OK;
 }
 
 /* ---- history and rewind ---- */
 
-static int run_history(struct admin *a)
+static int run_history(struct cli *cli)
 {
-    const struct cli_group_request request = {.addresses = &a->bootstrap,
-                                              .security = &a->security,
-                                              .group = admin_operand(a, 0),
-                                              .to = admin_flag(a, "--to"),
-                                              .yes = admin_has(a, "--yes"),
-                                              .json = a->json ? &a->result : NULL};
+    const struct cli_group_request request = {.addresses = &cli->admin->bootstrap,
+                                              .security = &cli->admin->security,
+                                              .group = cli_operand(cli, 0),
+                                              .to = cli_flag(cli, "--to"),
+                                              .yes = cli_has(cli, "--yes"),
+                                              .json = cli->json ? &cli->result : NULL};
 
     return cli_group_run(&request);
 }
 
-static int run_rewind(struct admin *a)
+static int run_rewind(struct cli *cli)
 {
-    if (!admin_has(a, "--to"))
-        return admin_fail(a, EXIT_USAGE,
+    if (!cli_has(cli, "--to"))
+        return admin_fail(cli->admin, EXIT_USAGE,
                           "--to: expected a state's number from `fluxmq group history`, a time, or "
                           "an age such as 10m");
-    return run_history(a);
+    return run_history(cli);
 }
 
 /* ---- the tables ---- */
 
-static const struct admin_flag list_flags[] = {
+static const struct cli_flag list_flags[] = {
     {"--state", "STATE", "only groups in this state",
      .choices = "Stable Empty PreparingRebalance CompletingRebalance Assigning Reconciling Dead"},
     {0},
 };
 
-static const struct admin_flag describe_flags[] = {
+static const struct cli_flag describe_flags[] = {
     {"--all-groups", NULL, .help = "describe all groups, as without an argument"},
     {0},
 };
 
-static const struct admin_flag reset_flags[] = {
+static const struct cli_flag reset_flags[] = {
     {"--topic", "TOPIC[:LIST]", "reset this topic, or its partitions as in orders:0,2", "-t",
      .repeats = true},
     {"--all-topics", NULL, .help = "reset each partition that has an offset (the default)"},
@@ -288,13 +294,13 @@ static const struct admin_flag reset_flags[] = {
     {0},
 };
 
-static const struct admin_flag delete_flags[] = {
+static const struct cli_flag delete_flags[] = {
     {"--topic", "TOPIC[:LIST]", "keep the group, and delete only its offsets of this topic", "-t",
      .repeats = true},
     {0},
 };
 
-static const struct admin_flag rewind_flags[] = {
+static const struct cli_flag rewind_flags[] = {
     {"--to", "WHEN",
      .help = "a state's number from the history, a time such as 2026-01-31T12:00:00Z, or an age "
              "such as 90s, 10m, 2h or 3d"},
@@ -302,7 +308,7 @@ static const struct admin_flag rewind_flags[] = {
     {0},
 };
 
-static const struct admin_action actions[] = {
+static const struct cli_action actions[] = {
     {"list", "ls", NULL, 0, 0, NULL, "list the groups",
      "Lists the groups that the principal may describe, with their states.",
      "fluxmq group list\nfluxmq group list --state Empty --json\n", list_flags, .run = run_list},
@@ -337,5 +343,5 @@ static const struct admin_action actions[] = {
     {0},
 };
 
-const struct admin_command admin_group_command = {
+const struct cli_command group_command = {
     "group", "show consumer groups and their lag, and reset or rewind their offsets", actions};

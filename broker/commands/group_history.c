@@ -1,5 +1,5 @@
-/* broker/commands/group_history.c -- `fluxmq group`: where a consumer group's offsets stood before, and back
- * there.
+/* broker/commands/group_history.c -- `fluxmq group`: where a consumer group's offsets stood before,
+ * and back there.
  *
  * Each node remembers a few earlier states (raft-meta/image/commit_history.h), not all of them the
  * same: all are asked, and what they say is put in order.
@@ -36,8 +36,8 @@ struct state {
 };
 
 struct group_command {
-    const struct cli_addresses *addresses;
-    const struct cli_security *security;
+    const struct node_addresses *addresses;
+    const struct client_security *security;
     json_t **json;  /* NULL: print tables */
     struct arena a; /* every answer stays until the end */
     struct errmsg why;
@@ -91,7 +91,7 @@ static void take_offsets(struct group_command *g,
 }
 
 /* All offsets of the group; as of `ms`, or of now when that is negative. False: no answer. */
-static bool ask_offsets(struct group_command *g, struct cli_client *c, int64_t ms,
+static bool ask_offsets(struct group_command *g, struct connection *c, int64_t ms,
                         struct state *out)
 {
     struct offset_fetch_request_offset_fetch_request_group group;
@@ -110,8 +110,8 @@ static bool ask_offsets(struct group_command *g, struct cli_client *c, int64_t m
     as_of.time_ms = ms;
     if (ms >= 0)
         CHECK(own_tag_put(&g->a, &q.unknown_tags, OWN_TAG_AS_OF, &peer_as_of_desc, &as_of));
-    cli_client_limit(c, API_OFFSET_FETCH, NAMES_VERSION);
-    r = cli_client_ask(c, API_OFFSET_FETCH, &q, &g->a, &g->why);
+    connection_limit(c, API_OFFSET_FETCH, NAMES_VERSION);
+    r = connection_ask(c, API_OFFSET_FETCH, &q, &g->a, &g->why);
     if (r == NULL)
         return false;
     if (own_tag_get(&g->a, r->unknown_tags, OWN_TAG_AS_OF, &peer_as_of_desc, &as_of))
@@ -125,26 +125,26 @@ static bool ask_offsets(struct group_command *g, struct cli_client *c, int64_t m
     return true;
 }
 
-static struct cli_client *open_any(struct group_command *g)
+static struct connection *open_any(struct group_command *g)
 {
-    struct cli_client *c = NULL;
+    struct connection *c = NULL;
 
     for (int i = 0; i < g->addresses->n && c == NULL; i++)
-        c = cli_client_open(g->security, g->addresses->v[i].host, g->addresses->v[i].port, &g->why);
+        c = connection_open(g->security, g->addresses->v[i].host, g->addresses->v[i].port, &g->why);
     return c;
 }
 
-static struct cli_client *open_at(struct group_command *g, struct str host, int32_t port)
+static struct connection *open_at(struct group_command *g, struct str host, int32_t port)
 {
     char *name = proto_str(host);
-    struct cli_client *c = cli_client_open(g->security, name, port, &g->why);
+    struct connection *c = connection_open(g->security, name, port, &g->why);
 
     free(name);
     return c;
 }
 
 /* From the newest back, until it remembers none. */
-static void ask_past(struct group_command *g, struct cli_client *c)
+static void ask_past(struct group_command *g, struct connection *c)
 {
     struct state s = {.ms = INT64_MAX};
 
@@ -190,7 +190,7 @@ static void sort_out(struct group_command *g)
     g->count = n;
 }
 
-static struct cli_client *open_coordinator(struct group_command *g, struct cli_client *c)
+static struct connection *open_coordinator(struct group_command *g, struct connection *c)
 {
     struct find_coordinator_request q;
     const struct find_coordinator_response *r;
@@ -198,7 +198,7 @@ static struct cli_client *open_coordinator(struct group_command *g, struct cli_c
     codec_init(&find_coordinator_request_desc, &q);
     q.coordinator_keys.v = &g->group;
     q.coordinator_keys.n = 1;
-    r = cli_client_ask(c, API_FIND_COORDINATOR, &q, &g->a, &g->why);
+    r = connection_ask(c, API_FIND_COORDINATOR, &q, &g->a, &g->why);
     if (r == NULL || r->coordinators.n != 1)
         return NULL;
     if (r->coordinators.v[0].error_code == 0)
@@ -207,21 +207,21 @@ static struct cli_client *open_coordinator(struct group_command *g, struct cli_c
     return NULL;
 }
 
-static bool gather(struct group_command *g, struct cli_client *c, struct cli_client *coordinator)
+static bool gather(struct group_command *g, struct connection *c, struct connection *coordinator)
 {
     struct describe_cluster_request q;
     const struct describe_cluster_response *r;
 
     codec_init(&describe_cluster_request_desc, &q);
-    r = cli_client_ask(c, API_DESCRIBE_CLUSTER, &q, &g->a, &g->why);
+    r = connection_ask(c, API_DESCRIBE_CLUSTER, &q, &g->a, &g->why);
     if (r == NULL || !ask_offsets(g, coordinator, -1, &g->now))
         return false;
     for (int32_t i = 0; i < r->brokers.n; i++) {
-        struct cli_client *node = open_at(g, r->brokers.v[i].host, r->brokers.v[i].port);
+        struct connection *node = open_at(g, r->brokers.v[i].host, r->brokers.v[i].port);
 
         if (node != NULL) /* else others remember for it */
             ask_past(g, node);
-        cli_client_close(node);
+        connection_close(node);
     }
     sort_out(g);
     return true;
@@ -373,7 +373,7 @@ static const char *refusal(int16_t code)
                : err_name(code);
 }
 
-static bool commit(struct group_command *g, struct cli_client *coordinator, const struct state *s)
+static bool commit(struct group_command *g, struct connection *coordinator, const struct state *s)
 {
     struct offset_commit_request_offset_commit_request_topic *topics =
         arena_array(&g->a, (size_t)s->n, sizeof *topics);
@@ -401,8 +401,8 @@ static bool commit(struct group_command *g, struct cli_client *coordinator, cons
         }
         t->partitions.n++;
     }
-    cli_client_limit(coordinator, API_OFFSET_COMMIT, NAMES_VERSION);
-    r = cli_client_ask(coordinator, API_OFFSET_COMMIT, &q, &g->a, &g->why);
+    connection_limit(coordinator, API_OFFSET_COMMIT, NAMES_VERSION);
+    r = connection_ask(coordinator, API_OFFSET_COMMIT, &q, &g->a, &g->why);
     for (int32_t i = 0; r != NULL && i < r->topics.n; i++) {
         for (int32_t p = 0; p < r->topics.v[i].partitions.n; p++) {
             int16_t code = r->topics.v[i].partitions.v[p].error_code;
@@ -418,7 +418,7 @@ static bool commit(struct group_command *g, struct cli_client *coordinator, cons
 }
 
 /* What had no offset then is to have none again, or its records since would not be read again. */
-static bool forget(struct group_command *g, struct cli_client *coordinator, const struct state *s)
+static bool forget(struct group_command *g, struct connection *coordinator, const struct state *s)
 {
     struct offset_delete_request_offset_delete_request_topic *topics =
         arena_array(&g->a, (size_t)g->now.n + 1, sizeof *topics);
@@ -450,7 +450,7 @@ static bool forget(struct group_command *g, struct cli_client *coordinator, cons
     }
     if (n == 0)
         return true;
-    r = cli_client_ask(coordinator, API_OFFSET_DELETE, &q, &g->a, &g->why);
+    r = connection_ask(coordinator, API_OFFSET_DELETE, &q, &g->a, &g->why);
     if (r != NULL && r->error_code != 0) {
         errmsg_set(&g->why, "%s", refusal(r->error_code));
         return false;
@@ -469,7 +469,7 @@ static bool forget(struct group_command *g, struct cli_client *coordinator, cons
     return r != NULL;
 }
 
-static int rewind_to(struct group_command *g, struct cli_client *coordinator)
+static int rewind_to(struct group_command *g, struct connection *coordinator)
 {
     const struct state *s = choose(g);
     char text[32], now[24], then[24];
@@ -521,15 +521,15 @@ static int rewind_to(struct group_command *g, struct cli_client *coordinator)
 
 static int run(struct group_command *g)
 {
-    struct cli_client *c = open_any(g), *coordinator = c != NULL ? open_coordinator(g, c) : NULL;
+    struct connection *c = open_any(g), *coordinator = c != NULL ? open_coordinator(g, c) : NULL;
     int code;
 
     if (coordinator == NULL || !gather(g, c, coordinator))
         code = fail(g, "no node responded");
     else
         code = g->to == NULL ? show(g) : rewind_to(g, coordinator);
-    cli_client_close(coordinator);
-    cli_client_close(c);
+    connection_close(coordinator);
+    connection_close(c);
     return code;
 }
 

@@ -7,8 +7,8 @@
 #include "broker/client/connection.h"
 
 struct cli_group_request {
-    const struct cli_addresses *addresses;
-    const struct cli_security *security;
+    const struct node_addresses *addresses;
+    const struct client_security *security;
     struct str group;
     const char *to; /* the state to rewind to; NULL: show the history */
     bool yes;

@@ -1,9 +1,11 @@
-/* broker/commands/group_reset.c -- `fluxmq group reset`: commits new offsets for a group that has no
- * members. A new offset always lies between the start and the end of its partition. */
-#include "broker/client/groups.h"
+/* broker/commands/group_reset.c -- `fluxmq group reset`: commits new offsets for a group that has
+ * no members. A new offset always lies between the start and the end of its partition. */
+#include "broker/commands/group_reset.h"
 
 #include "broker/cli/output.h"
-#include "broker/text/units.h"
+#include "broker/client/groups.h"
+#include "broker/text/rows.h"
+#include "broker/text/words.h"
 
 #define DESTINATIONS "--to --to-earliest --to-latest --to-offset --to-datetime --shift-by"
 
@@ -12,12 +14,12 @@ struct destination {
     int64_t value; /* a time may be TIMESTAMP_EARLIEST or TIMESTAMP_LATEST */
 };
 
-static bool read_word_or_time(struct admin *a, struct destination *out)
+static bool read_word_or_time(struct cli *cli, struct destination *out)
 {
-    struct admin_nearest nearest = {.typed = str_from(admin_flag(a, "--to"))};
+    struct nearest nearest = {.typed = str_from(cli_flag(cli, "--to"))};
     int64_t number;
 
-    admin_nearest_offer_words(&nearest, "earliest start latest end");
+    nearest_offer_words(&nearest, "earliest start latest end");
     if (nearest.found && nearest.distance == 0) {
         out->value = str_eq_lit(nearest.best, "earliest") || str_eq_lit(nearest.best, "start")
                          ? TIMESTAMP_EARLIEST
@@ -25,50 +27,50 @@ static bool read_word_or_time(struct admin *a, struct destination *out)
         return true;
     }
     if (parse_int64(nearest.typed, &number))
-        admin_fail(a, EXIT_USAGE,
+        admin_fail(cli->admin, EXIT_USAGE,
                    "--to: a number could be an offset or a time; use --to-offset or --to-datetime");
-    else if (admin_flag_time(a, "--to", &out->value))
+    else if (cli_flag_time(cli, "--to", &out->value))
         return true;
     else
-        admin_fail(a, EXIT_USAGE,
+        admin_fail(cli->admin, EXIT_USAGE,
                    "--to: found \"%.100s\", expected earliest, latest, a time such as "
                    "2026-01-31T12:00:00Z, or an age such as 10m%s",
-                   nearest.typed.ptr, admin_nearest_hint(&nearest));
+                   nearest.typed.ptr, nearest_hint(&nearest));
     return false;
 }
 
-static bool read_destination(struct admin *a, struct destination *out)
+static bool read_destination(struct cli *cli, struct destination *out)
 {
     *out = (struct destination){TO_TIME, TIMESTAMP_LATEST};
-    if (!admin_at_most_one(a, DESTINATIONS) || !admin_at_most_one(a, "--topic --all-topics"))
+    if (!cli_at_most_one(cli, DESTINATIONS) || !cli_at_most_one(cli, "--topic --all-topics"))
         return false;
-    if (admin_has(a, "--to"))
-        return read_word_or_time(a, out);
-    if (admin_has(a, "--to-datetime"))
-        return admin_flag_time(a, "--to-datetime", &out->value);
-    if (admin_has(a, "--to-earliest"))
+    if (cli_has(cli, "--to"))
+        return read_word_or_time(cli, out);
+    if (cli_has(cli, "--to-datetime"))
+        return cli_flag_time(cli, "--to-datetime", &out->value);
+    if (cli_has(cli, "--to-earliest"))
         out->value = TIMESTAMP_EARLIEST;
-    else if (admin_has(a, "--to-offset"))
-        *out = (struct destination){TO_OFFSET, admin_number(a, "--to-offset", 0)};
-    else if (admin_has(a, "--shift-by"))
-        *out = (struct destination){TO_SHIFTED, admin_number(a, "--shift-by", 0)};
-    else if (!admin_has(a, "--to-latest"))
+    else if (cli_has(cli, "--to-offset"))
+        *out = (struct destination){TO_OFFSET, cli_number(cli, "--to-offset", 0)};
+    else if (cli_has(cli, "--shift-by"))
+        *out = (struct destination){TO_SHIFTED, cli_number(cli, "--shift-by", 0)};
+    else if (!cli_has(cli, "--to-latest"))
         out->kind = TO_NOWHERE;
     if (out->kind == TO_NOWHERE)
-        admin_fail(a, EXIT_USAGE, "say where to reset to, with one of: " DESTINATIONS);
+        admin_fail(cli->admin, EXIT_USAGE, "say where to reset to, with one of: " DESTINATIONS);
     return out->kind != TO_NOWHERE;
 }
 
-static bool select_partitions(struct admin *a, struct group_view *g, struct partition_list *out)
+static bool select_partitions(struct cli *cli, struct group_view *g, struct partition_list *out)
 {
-    if (admin_has(a, "--topic"))
-        return groups_describe(a, admin_operand(a, 0), g) && groups_read_topics(a, out);
-    if (!groups_describe_existing(a, admin_operand(a, 0), g))
+    if (cli_has(cli, "--topic"))
+        return groups_describe(cli->admin, cli_operand(cli, 0), g) && groups_read_topics(cli, out);
+    if (!groups_describe_existing(cli->admin, cli_operand(cli, 0), g))
         return false;
     for (int32_t i = 0; i < g->committed.n; i++)
-        (void)partitions_add(a, out, g->committed.v[i].topic, g->committed.v[i].index);
+        (void)partitions_add(cli->admin, out, g->committed.v[i].topic, g->committed.v[i].index);
     if (out->n == 0)
-        admin_fail(a, EXIT_FINDING, "group %.*s has no offsets; name a topic with --topic",
+        admin_fail(cli->admin, EXIT_FINDING, "group %.*s has no offsets; name a topic with --topic",
                    STR_ARG(g->id));
     return out->n > 0;
 }
@@ -102,39 +104,54 @@ static bool make_plan(struct admin *a, const struct group_view *g, struct destin
         else if (to.kind == TO_SHIFTED && __builtin_add_overflow(before, to.value, &wanted))
             wanted = INT64_MAX;
         p->offset = MAX(starts[i], MIN(wanted, ends[i]));
-        admin_add_row(plan, "{so si so sI sI}", "topic", admin_json_text(p->topic), "partition",
-                      p->index, "offset", admin_json_count(before), "new_offset",
-                      (json_int_t)p->offset, "new_lag", (json_int_t)(ends[i] - p->offset));
+        rows_add(plan, "{so si so sI sI}", "topic", json_of_text(p->topic), "partition", p->index,
+                 "offset", json_of_count(before), "new_offset", (json_int_t)p->offset, "new_lag",
+                 (json_int_t)(ends[i] - p->offset));
     }
     return true;
 }
 
-int groups_run_reset(struct admin *a)
+int groups_run_reset(struct cli *cli)
 {
     struct partition_list l = {0};
     struct destination to;
     struct group_view g;
 
-    if (!read_destination(a, &to) || !select_partitions(a, &g, &l) ||
-        (!admin_has(a, "--dry-run") && !groups_check_empty(a, &g)))
-        return a->failure;
+    if (!read_destination(cli, &to) || !select_partitions(cli, &g, &l) ||
+        (!cli_has(cli, "--dry-run") && !groups_check_empty(cli->admin, &g)))
+        return cli->admin->failure;
 
     json_t *plan = json_array();
 
-    if (!make_plan(a, &g, to, &l, plan)) {
+    if (!make_plan(cli->admin, &g, to, &l, plan)) {
         json_decref(plan);
-        return a->failure;
+        return cli->admin->failure;
     }
-    a->result =
-        json_pack("{so so sb}", "group", admin_json_text(g.id), "offsets", plan, "applied", false);
+    cli->result =
+        json_pack("{so so sb}", "group", json_of_text(g.id), "offsets", plan, "applied", false);
     if (!g.exists)
-        admin_warn(a, "note: the reset creates the new group %.*s%s", STR_ARG(g.id),
-                   groups_hint(a, g.id));
-    admin_print_table(a, plan, "topic partition offset new_offset new_lag");
-    if (!admin_confirm(a, "commit these offsets") ||
-        partitions_commit(a, g.id, -1, STR_EMPTY, &l) != ERR_NONE)
-        return a->failure;
-    json_object_set_new(a->result, "applied", json_true());
-    admin_say(a, "Committed the offsets of group %.*s.", STR_ARG(g.id));
+        admin_warn(cli->admin, "note: the reset creates the new group %.*s%s", STR_ARG(g.id),
+                   groups_hint(cli->admin, g.id));
+    cli_print_table(cli, plan, "topic partition offset new_offset new_lag");
+    if (!cli_confirm(cli, "commit these offsets") ||
+        partitions_commit(cli->admin, g.id, -1, STR_EMPTY, &l) != ERR_NONE)
+        return cli->admin->failure;
+    json_object_set_new(cli->result, "applied", json_true());
+    cli_say(cli, "Committed the offsets of group %.*s.", STR_ARG(g.id));
     return EXIT_OK;
+}
+
+bool groups_read_topics(struct cli *cli, struct partition_list *out)
+{
+    const char *text;
+
+    for (int at = 0; (text = cli_options_next(&cli->options, "--topic", &at)) != NULL;) {
+        struct str numbers = str_from(text), topic;
+
+        if (words_split(&numbers, ':', &topic) &&
+            !partitions_add_topic(cli->admin, out, topic, numbers))
+            return false;
+    }
+    partitions_sort(out);
+    return true;
 }

@@ -1,27 +1,28 @@
 /* broker/commands/metadata.c -- `fluxmq metadata backup` and `fluxmq metadata restore`. */
 #include <stdlib.h>
 
-#include "broker/client/router.h"
-#include "broker/commands/commands.h"
 #include "broker/cli/output.h"
-#include "broker/cli/terminal.h"
+#include "broker/client/router.h"
 #include "broker/commands/backup.h"
+#include "broker/commands/commands.h"
 #include "broker/commands/files.h"
 #include "broker/commands/recover.h"
+#include "broker/os/clock.h"
 #include "broker/os/env_uv.h"
+#include "broker/text/rows.h"
 #include "meta_snapshot.pb-c.h"
 #include "protocol/wire/own_tags.h"
 
 #define DEED "back up the metadata"
 
-static void describe(struct admin *a, const char *path, const struct backup *b)
+static void describe(struct cli *cli, const char *path, const struct backup *b)
 {
-    a->result = json_pack("{s:o, s:o, s:I, s:I, s:i, s:I}", "file", admin_json_text(str_from(path)),
-                          "cluster_id", admin_json_text(image_cluster_id(b->image)), "time_ms",
-                          (json_int_t)b->unix_ms, "index", (json_int_t)image_index(b->image),
-                          "topics", image_topic_count(b->image), "partitions",
-                          (json_int_t)image_partition_count(b->image));
-    admin_print_fields(a, a->result, "file cluster_id TAKEN=time_ms index topics partitions");
+    cli->result = json_pack("{s:o, s:o, s:I, s:I, s:i, s:I}", "file", json_of_text(str_from(path)),
+                            "cluster_id", json_of_text(image_cluster_id(b->image)), "time_ms",
+                            (json_int_t)b->unix_ms, "index", (json_int_t)image_index(b->image),
+                            "topics", image_topic_count(b->image), "partitions",
+                            (json_int_t)image_partition_count(b->image));
+    cli_print_fields(cli, cli->result, "file cluster_id TAKEN=time_ms index topics partitions");
 }
 
 /* ---- backup ---- */
@@ -141,35 +142,37 @@ static bool download(struct admin *a, struct download *d)
 }
 
 /* The backup is decoded first, so a file is never replaced by one that cannot be restored. */
-static int save(struct admin *a, const char *path, struct download *d)
+static int save(struct cli *cli, const char *path, struct download *d)
 {
     struct errmsg why = {""};
     struct backup b;
 
-    backup_encode_header(d->bytes, d->term, admin_unix_ms(), d->total - BACKUP_HEADER_SIZE);
+    backup_encode_header(d->bytes, d->term, clock_unix_ms(), d->total - BACKUP_HEADER_SIZE);
     if (backup_decode(d->bytes, d->size, &b, &why) != ERR_NONE)
-        return admin_fail(a, EXIT_FINDING, "cannot " DEED ": %s", why.text);
+        return admin_fail(cli->admin, EXIT_FINDING, "cannot " DEED ": %s", why.text);
 
     bool ok = cli_backup_write(path, d->bytes, d->size, &why);
 
     if (ok) {
-        describe(a, path, &b);
-        json_object_set_new(a->result, "size_bytes", json_integer((json_int_t)d->size));
-        json_object_set_new(a->result, "stale", json_boolean(d->is_stale));
+        describe(cli, path, &b);
+        json_object_set_new(cli->result, "size_bytes", json_integer((json_int_t)d->size));
+        json_object_set_new(cli->result, "stale", json_boolean(d->is_stale));
     }
     if (ok && d->is_stale)
-        admin_warn(a, "the quorum has not responded, so the backup may lack the newest changes");
+        admin_warn(cli->admin,
+                   "the quorum has not responded, so the backup may lack the newest changes");
     image_unref(b.image);
-    return ok ? EXIT_OK : admin_fail(a, EXIT_FINDING, "%s", why.text);
+    return ok ? EXIT_OK : admin_fail(cli->admin, EXIT_FINDING, "%s", why.text);
 }
 
-static int backup(struct admin *a)
+static int backup(struct cli *cli)
 {
     struct download d = {.request = META_BACKUP_REQUEST__INIT};
 
-    d.request.allow_stale = admin_has(a, "--allow-stale");
+    d.request.allow_stale = cli_has(cli, "--allow-stale");
 
-    int code = download(a, &d) ? save(a, admin_operand(a, 0).ptr, &d) : a->failure;
+    int code =
+        download(cli->admin, &d) ? save(cli, cli_operand(cli, 0).ptr, &d) : cli->admin->failure;
 
     free(d.bytes);
     return code;
@@ -177,41 +180,41 @@ static int backup(struct admin *a)
 
 /* ---- restore ---- */
 
-static int plan_and_apply(struct admin *a, struct cli_recover *r)
+static int plan_and_apply(struct cli *cli, struct cli_recover *r)
 {
     struct errmsg why = {""};
 
     if (!cli_recover_plan(r, &why))
-        return admin_fail(a, EXIT_FINDING, "%s", why.text);
-    describe(a, admin_operand(a, 0).ptr, r->backup);
-    json_object_set_new(a->result, "node_id", json_integer(r->meta.node_id));
-    json_object_set_new(a->result, "done", json_false());
-    if (!a->json)
+        return admin_fail(cli->admin, EXIT_FINDING, "%s", why.text);
+    describe(cli, cli_operand(cli, 0).ptr, r->backup);
+    json_object_set_new(cli->result, "node_id", json_integer(r->meta.node_id));
+    json_object_set_new(cli->result, "done", json_false());
+    if (!cli->json)
         cli_recover_print_plan(r, stdout);
     fflush(stdout);
-    if (!admin_confirm(a, "restore the metadata"))
-        return a->failure;
+    if (!cli_confirm(cli, "restore the metadata"))
+        return cli->admin->failure;
     if (!cli_recover_apply(r, &why))
-        return admin_fail(a, EXIT_FINDING, "%s", why.text);
-    json_object_set_new(a->result, "done", json_true());
-    if (!a->json)
+        return admin_fail(cli->admin, EXIT_FINDING, "%s", why.text);
+    json_object_set_new(cli->result, "done", json_true());
+    if (!cli->json)
         cli_recover_print_next_steps(r, stdout);
     return EXIT_OK;
 }
 
-static int restore(struct admin *a)
+static int restore(struct cli *cli)
 {
     struct errmsg why = {""};
     struct backup b;
 
-    if (!cli_backup_read(admin_operand(a, 0).ptr, &b, &why))
-        return admin_fail(a, EXIT_FINDING, "%s", why.text);
+    if (!cli_backup_read(cli_operand(cli, 0).ptr, &b, &why))
+        return admin_fail(cli->admin, EXIT_FINDING, "%s", why.text);
 
     struct cli_recover r = {.env = cli_open_env(1),
-                            .directory = admin_operand(a, 1).ptr,
+                            .directory = cli_operand(cli, 1).ptr,
                             .backup = &b,
-                            .node_id = (int32_t)admin_number(a, "--node-id", -1)};
-    int code = r.env != NULL ? plan_and_apply(a, &r) : EXIT_FINDING;
+                            .node_id = (int32_t)cli_number(cli, "--node-id", -1)};
+    int code = r.env != NULL ? plan_and_apply(cli, &r) : EXIT_FINDING;
 
     cli_recover_deinit(&r);
     if (r.env != NULL)
@@ -220,17 +223,17 @@ static int restore(struct admin *a)
     return code;
 }
 
-static const struct admin_flag backup_flags[] = {
+static const struct cli_flag backup_flags[] = {
     {"--allow-stale", NULL, .help = "if the quorum does not respond, save what the node knows"},
     {0},
 };
 
-static const struct admin_flag restore_flags[] = {
+static const struct cli_flag restore_flags[] = {
     {"--node-id", "N", .help = "the node.id of the node; needed if DIR is empty", .max = INT32_MAX},
     {0},
 };
 
-static const struct admin_action actions[] = {
+static const struct cli_action actions[] = {
     {.name = "backup",
      .operands = "FILE",
      .operands_min = 1,
@@ -265,5 +268,5 @@ static const struct admin_action actions[] = {
     {0},
 };
 
-const struct admin_command admin_metadata_command = {
+const struct cli_command metadata_command = {
     "metadata", "back up the cluster's metadata, and restore it", actions};

@@ -1,25 +1,27 @@
 /* broker/commands/node.c -- `fluxmq node`: list, decommission and maintenance. */
-#include "broker/client/router.h"
 #include "broker/cli/output.h"
 #include "broker/cli/terminal.h"
-#include "broker/text/units.h"
-#include "broker/moves/runner.h"
+#include "broker/client/router.h"
 #include "broker/moves/report.h"
+#include "broker/moves/runner.h"
+#include "broker/os/interrupt.h"
+#include "broker/text/rows.h"
+#include "broker/text/words.h"
 
 /* A topic that is created meanwhile may be placed on the node, so decommission plans again. */
 #define ROUNDS_MAX 10
 
-static bool parse_ids(struct admin *a, struct int32_array *out)
+static bool parse_ids(struct cli *cli, struct int32_array *out)
 {
-    *out =
-        (struct int32_array){admin_alloc(a, (size_t)a->options.operand_count, sizeof *out->v), 0};
-    for (int i = 0; i < a->options.operand_count; i++) {
+    *out = (struct int32_array){
+        admin_alloc(cli->admin, (size_t)cli->options.operand_count, sizeof *out->v), 0};
+    for (int i = 0; i < cli->options.operand_count; i++) {
         int32_t id;
 
-        if (!parse_int32(admin_operand(a, i), &id) || id < 0) {
-            admin_fail(a, EXIT_USAGE,
+        if (!parse_int32(cli_operand(cli, i), &id) || id < 0) {
+            admin_fail(cli->admin, EXIT_USAGE,
                        "found \"%.100s\", expected a node's id; `fluxmq node list` shows the ids",
-                       a->options.operands[i]);
+                       cli->options.operands[i]);
             return false;
         }
         if (!layout_holds(*out, id))
@@ -30,36 +32,36 @@ static bool parse_ids(struct admin *a, struct int32_array *out)
 
 static bool check_known(struct admin *a, const struct layout *l, int32_t id, const char *remark)
 {
-    struct admin_nearest nearest = {.typed = admin_printf(a, "%d", id)};
+    struct nearest nearest = {.typed = admin_printf(a, "%d", id)};
     struct str all = STR_EMPTY;
 
     if (layout_find(l, id) >= 0)
         return true;
     for (int32_t n = 0; n < l->node_count; n++) {
-        admin_nearest_offer(&nearest, admin_printf(a, "%d", l->nodes[n].id));
+        nearest_offer(&nearest, admin_printf(a, "%d", l->nodes[n].id));
         if (all.len < 200)
             all = admin_printf(a, "%s%s%d", all.ptr, n > 0 ? ", " : "", l->nodes[n].id);
     }
     /* Any two short numbers are one typing error apart, which is no reason to suggest one. */
     admin_fail(a, EXIT_FINDING, "the cluster has no node %d%s; its nodes are %s%s%s", id, remark,
                all.ptr, all.len < 200 ? "" : " and more",
-               nearest.typed.len > 2 ? admin_nearest_hint(&nearest) : "");
+               nearest.typed.len > 2 ? nearest_hint(&nearest) : "");
     return false;
 }
 
 /* ---- list ---- */
 
-static int list(struct admin *a)
+static int list(struct cli *cli)
 {
     struct survey survey;
 
-    if (!survey_cluster(a, &survey))
-        return a->failure;
+    if (!survey_cluster(cli->admin, &survey))
+        return cli->admin->failure;
 
     const struct layout *l = &survey.layout;
     struct {
         int32_t replicas, leaders;
-    } *counts = admin_alloc(a, (size_t)l->node_count, sizeof *counts);
+    } *counts = admin_alloc(cli->admin, (size_t)l->node_count, sizeof *counts);
 
     for (const struct layout_partition *p = l->partitions; p < l->partitions + l->partition_count;
          p++) {
@@ -73,17 +75,17 @@ static int list(struct admin *a)
 
     json_t *rows = json_array();
 
-    a->result = json_pack("{s:o}", "nodes", rows);
+    cli->result = json_pack("{s:o}", "nodes", rows);
     for (int32_t i = 0; i < l->node_count; i++) {
         const struct layout_node *n = &l->nodes[i];
 
-        admin_add_row(rows, "{s:i,s:o,s:b,s:b,s:b,s:i,s:i}", "node", n->id, "rack",
-                      admin_json_text(n->rack), "up", n->up, "broker", n->broker, "voter", n->voter,
-                      "replicas", counts[i].replicas, "leaders", counts[i].leaders);
+        rows_add(rows, "{s:i,s:o,s:b,s:b,s:b,s:i,s:i}", "node", n->id, "rack",
+                 json_of_text(n->rack), "up", n->up, "broker", n->broker, "voter", n->voter,
+                 "replicas", counts[i].replicas, "leaders", counts[i].leaders);
     }
-    admin_print_table(a, rows, "node rack up broker voter replicas leaders");
+    cli_print_table(cli, rows, "node rack up broker voter replicas leaders");
     if (!survey.has_quorum)
-        return admin_fail(a, EXIT_FINDING,
+        return admin_fail(cli->admin, EXIT_FINDING,
                           "the metadata quorum has no leader, so this list may be out of date; "
                           "`fluxmq status` says why");
     return EXIT_OK;
@@ -92,7 +94,7 @@ static int list(struct admin *a)
 /* ---- decommission ---- */
 
 struct decommission {
-    struct admin *a;
+    struct cli *cli;
     struct int32_array ids;
     struct move_limits limits;
     struct survey survey;
@@ -102,15 +104,16 @@ struct decommission {
 
 static bool make_plan(struct decommission *d)
 {
-    struct admin *a = d->a;
+    struct cli *cli = d->cli;
 
     plan_deinit(&d->plan);
-    if (!survey_for_plan(a, &d->survey, -1))
+    if (!survey_for_plan(cli->admin, &d->survey, -1))
         return false;
     for (int32_t i = 0; i < d->ids.n; i++)
-        if (!check_known(a, &d->survey.layout, d->ids.v[i], ", or it has been removed already"))
+        if (!check_known(cli->admin, &d->survey.layout, d->ids.v[i],
+                         ", or it has been removed already"))
             return false;
-    if (!move_throttles_read(a, &d->survey, d->limits.rate, &d->throttles))
+    if (!move_throttles_read(cli, &d->survey, d->limits.rate, &d->throttles))
         return false;
     plan_decommission(&d->plan, &d->survey.layout, d->ids);
     return true;
@@ -131,35 +134,37 @@ static bool find_remaining_broker(struct decommission *d, struct admin_route *ou
         if (n->broker && n->up && !layout_holds(d->ids, n->id))
             return true;
     }
-    admin_fail(d->a, EXIT_FINDING, "no running broker would be left; add or start one first");
+    admin_fail(d->cli->admin, EXIT_FINDING,
+               "no running broker would be left; add or start one first");
     return false;
 }
 
 static bool empty_nodes(struct decommission *d)
 {
-    struct admin *a = d->a;
+    struct cli *cli = d->cli;
 
     for (int round = 0; round < ROUNDS_MAX; round++) {
-        if (!move_runner_copy(a, &d->plan, &d->throttles, d->limits.moves_max))
+        if (!move_runner_copy(cli, &d->plan, &d->throttles, d->limits.moves_max))
             return false;
         /* The node is empty whether or not the preferred replicas lead. */
-        if (!move_runner_elect(a, &d->plan) && !admin_is_interrupted())
-            (void)admin_report(a);
-        if (admin_is_interrupted()) {
-            admin_fail(a, EXIT_FINDING, "interrupted; run the same command again to continue");
+        if (!move_runner_elect(cli->admin, &d->plan) && !interrupt_is_pending())
+            (void)cli_report(cli);
+        if (interrupt_is_pending()) {
+            admin_fail(cli->admin, EXIT_FINDING,
+                       "interrupted; run the same command again to continue");
             return false;
         }
         if (!make_plan(d))
             return false;
         if (plan_is_refused(&d->plan) || d->plan.moves > 0) {
-            admin_say(a, "The cluster has changed meanwhile, so there is a further plan.");
-            if (!plan_report(a, &d->plan, &d->throttles))
+            cli_say(cli, "The cluster has changed meanwhile, so there is a further plan.");
+            if (!plan_report(cli, &d->plan, &d->throttles))
                 return false;
         }
         if (d->plan.moves == 0)
             return true;
     }
-    admin_fail(a, EXIT_FINDING,
+    admin_fail(cli->admin, EXIT_FINDING,
                "new partitions keep being placed on the node; stop it, and run the command again");
     return false;
 }
@@ -168,39 +173,41 @@ static bool empty_nodes(struct decommission *d)
  * that respond. Both may pass. A repeated request finds the voter gone. */
 static bool remove_voter(struct decommission *d, struct admin_route to, const struct layout_node *n)
 {
-    struct admin *a = d->a;
-    struct admin_retry retry = admin_retry_begin(a);
+    struct cli *cli = d->cli;
+    struct admin_retry retry = admin_retry_begin(cli->admin);
     struct remove_raft_voter_request q = {
         .cluster_id = d->survey.cluster_id, .voter_id = n->id, .voter_directory_id = n->voter_id};
     const struct remove_raft_voter_response *r;
 
     do
-        r = admin_ask(a, to, API_REMOVE_RAFT_VOTER, &q);
+        r = admin_ask(cli->admin, to, API_REMOVE_RAFT_VOTER, &q);
     while (r != NULL && r->error_code == ERR_REQUEST_TIMED_OUT && admin_retry(&retry));
     if (r == NULL)
         return false;
     if (r->error_code != 0 && r->error_code != ERR_VOTER_NOT_FOUND) {
-        admin_refused(a, r->error_code, r->error_message, "remove node %d from the quorum", n->id);
+        admin_refused(cli->admin, r->error_code, r->error_message, "remove node %d from the quorum",
+                      n->id);
         return false;
     }
-    admin_say(a, "Node %d has left the quorum. Remove it from the other nodes' quorum setting.",
-              n->id);
+    cli_say(cli, "Node %d has left the quorum. Remove it from the other nodes' quorum setting.",
+            n->id);
     return true;
 }
 
-static bool unregister(struct admin *a, struct admin_route to, const struct layout_node *n)
+static bool unregister(struct cli *cli, struct admin_route to, const struct layout_node *n)
 {
     struct unregister_broker_request q = {.broker_id = n->id};
-    const struct unregister_broker_response *r = admin_ask(a, to, API_UNREGISTER_BROKER, &q);
+    const struct unregister_broker_response *r =
+        admin_ask(cli->admin, to, API_UNREGISTER_BROKER, &q);
 
     if (r == NULL)
         return false;
     if (r->error_code != 0 && r->error_code != ERR_BROKER_ID_NOT_REGISTERED) {
-        admin_refused(a, r->error_code, r->error_message, "unregister node %d", n->id);
+        admin_refused(cli->admin, r->error_code, r->error_message, "unregister node %d", n->id);
         return false;
     }
-    admin_say(a, "Node %d is decommissioned. %s, because it joins again if it is started.", n->id,
-              n->up ? "Stop it and disable its service" : "Keep it stopped");
+    cli_say(cli, "Node %d is decommissioned. %s, because it joins again if it is started.", n->id,
+            n->up ? "Stop it and disable its service" : "Keep it stopped");
     return true;
 }
 
@@ -215,7 +222,8 @@ static bool remove_nodes(struct decommission *d)
         for (int32_t i = 0; i < d->ids.n; i++) {
             const struct layout_node *n = leaving_node(d, i);
 
-            if (n->up == up && ((n->voter && !remove_voter(d, to, n)) || !unregister(d->a, to, n)))
+            if (n->up == up &&
+                ((n->voter && !remove_voter(d, to, n)) || !unregister(d->cli, to, n)))
                 return false;
         }
     }
@@ -224,86 +232,87 @@ static bool remove_nodes(struct decommission *d)
 
 static bool run_decommission(struct decommission *d)
 {
-    struct admin *a = d->a;
+    struct cli *cli = d->cli;
     struct admin_route to;
 
-    if (!parse_ids(a, &d->ids) || !plan_report_read_flags(a, &d->limits) || !make_plan(d) ||
-        !plan_report(a, &d->plan, &d->throttles) || !find_remaining_broker(d, &to))
+    if (!parse_ids(cli, &d->ids) || !plan_report_read_flags(cli, &d->limits) || !make_plan(d) ||
+        !plan_report(cli, &d->plan, &d->throttles) || !find_remaining_broker(d, &to))
         return false;
     for (int32_t i = 0; i < d->ids.n; i++)
-        admin_say(a, "Node %d %swill %sbe unregistered.", d->ids.v[i],
-                  d->plan.moves == 0 ? "has no replicas, and " : "",
-                  leaving_node(d, i)->voter ? "leave the metadata quorum and " : "");
-    if (!admin_confirm(a, d->ids.n > 1 ? "decommission these nodes" : "decommission this node"))
+        cli_say(cli, "Node %d %swill %sbe unregistered.", d->ids.v[i],
+                d->plan.moves == 0 ? "has no replicas, and " : "",
+                leaving_node(d, i)->voter ? "leave the metadata quorum and " : "");
+    if (!cli_confirm(cli, d->ids.n > 1 ? "decommission these nodes" : "decommission this node"))
         return false;
-    admin_catch_interrupts();
-    admin_ignore_closed_pipes();
+    interrupt_catch();
+    terminal_ignore_closed_pipes();
     return empty_nodes(d) && remove_nodes(d);
 }
 
-static int decommission(struct admin *a)
+static int decommission(struct cli *cli)
 {
-    struct decommission d = {.a = a};
+    struct decommission d = {.cli = cli};
     bool ok = run_decommission(&d);
 
     plan_deinit(&d.plan);
     if (ok)
-        json_object_set_new(a->result, "done", json_true());
-    return ok ? EXIT_OK : a->failure;
+        json_object_set_new(cli->result, "done", json_true());
+    return ok ? EXIT_OK : cli->admin->failure;
 }
 
 /* ---- maintenance ---- */
 
-static bool move_leaders(struct admin *a, const struct plan *plan, bool ends)
+static bool move_leaders(struct cli *cli, const struct plan *plan, bool ends)
 {
-    if (!plan_report(a, plan, NULL)) {
+    if (!plan_report(cli, plan, NULL)) {
         if (!ends)
-            admin_fail(a, a->failure, "%s; to accept that, add --force", a->why.text);
+            admin_fail(cli->admin, cli->admin->failure, "%s; to accept that, add --force",
+                       cli->admin->why.text);
         return false;
     }
     if (plan->step_count == 0)
         return true;
-    if (!admin_confirm(a, ends ? "give the node its leaders back" : "move the leaders"))
+    if (!cli_confirm(cli, ends ? "give the node its leaders back" : "move the leaders"))
         return false;
-    admin_catch_interrupts();
-    return move_runner_elect(a, plan);
+    interrupt_catch();
+    return move_runner_elect(cli->admin, plan);
 }
 
-static int maintenance(struct admin *a)
+static int maintenance(struct cli *cli)
 {
-    bool ends = admin_has(a, "--end");
+    bool ends = cli_has(cli, "--end");
     struct int32_array ids;
     struct survey survey;
     struct plan plan;
 
-    if (!parse_ids(a, &ids) || !admin_at_most_one(a, "--end --force") ||
-        !survey_for_plan(a, &survey, ends ? ids.v[0] : -1) ||
-        !check_known(a, &survey.layout, ids.v[0], ""))
-        return a->failure;
+    if (!parse_ids(cli, &ids) || !cli_at_most_one(cli, "--end --force") ||
+        !survey_for_plan(cli->admin, &survey, ends ? ids.v[0] : -1) ||
+        !check_known(cli->admin, &survey.layout, ids.v[0], ""))
+        return cli->admin->failure;
     (ends ? plan_end_maintenance : plan_maintenance)(&plan, &survey.layout, ids.v[0]);
 
     int32_t id = ids.v[0], leaders = plan.nodes[layout_find(&survey.layout, id)].leaders_after;
-    bool ok = move_leaders(a, &plan, ends);
+    bool ok = move_leaders(cli, &plan, ends);
 
     if (ok)
-        json_object_set_new(a->result, "done", json_true());
+        json_object_set_new(cli->result, "done", json_true());
     if (ok && ends)
-        admin_say(a, "Node %d is in service, and leads %d of the partitions.", id, leaders);
+        cli_say(cli, "Node %d is in service, and leads %d of the partitions.", id, leaders);
     else if (ok)
-        admin_say(a,
-                  "Node %d leads no partition%s, and can be stopped. Afterwards run `fluxmq node "
-                  "maintenance %d --end`.",
-                  id,
-                  plan.findings[PLAN_ONLY_REPLICA].count > 0 ? " that another replica could lead"
-                                                             : "",
-                  id);
+        cli_say(cli,
+                "Node %d leads no partition%s, and can be stopped. Afterwards run `fluxmq node "
+                "maintenance %d --end`.",
+                id,
+                plan.findings[PLAN_ONLY_REPLICA].count > 0 ? " that another replica could lead"
+                                                           : "",
+                id);
     plan_deinit(&plan);
-    return ok ? EXIT_OK : a->failure;
+    return ok ? EXIT_OK : cli->admin->failure;
 }
 
-static const struct admin_flag decommission_flags[] = {MOVE_FLAGS, {0}};
+static const struct cli_flag decommission_flags[] = {MOVE_FLAGS, {0}};
 
-static const struct admin_flag maintenance_flags[] = {
+static const struct cli_flag maintenance_flags[] = {
     {"--end", NULL, "end the maintenance, and give the node its share of the leaders",
      .aliases = "--off"},
     {"--force", NULL, .help = "go on although stopping the node will make something unavailable"},
@@ -312,7 +321,7 @@ static const struct admin_flag maintenance_flags[] = {
     {0},
 };
 
-static const struct admin_action actions[] = {
+static const struct cli_action actions[] = {
     {.name = "list",
      .aliases = "ls",
      .summary = "list the nodes with their racks, replicas and leaders",
@@ -353,5 +362,5 @@ static const struct admin_action actions[] = {
     {0},
 };
 
-const struct admin_command admin_node_command = {
+const struct cli_command node_command = {
     "node", "list or decommission nodes, or prepare one for maintenance", actions};

@@ -4,11 +4,16 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#include "broker/commands/commands.h"
 #include "broker/cli/output.h"
 #include "broker/cli/terminal.h"
-#include "broker/commands/lines.h"
 #include "broker/client/producer.h"
+#include "broker/commands/commands.h"
+#include "broker/commands/lines.h"
+#include "broker/commands/record_text.h"
+#include "broker/os/clock.h"
+#include "broker/os/interrupt.h"
+#include "broker/text/rows.h"
+#include "broker/text/words.h"
 
 /* A node closes the connection at a request above socket.request.max.bytes, 100 MiB by default. */
 #define LINE_BYTES_MAX ((size_t)96 << 20)
@@ -18,7 +23,7 @@
 #define IDLE_MS        1000
 
 struct input {
-    struct admin *a;
+    struct cli *cli;
     struct producer *producer;
     struct lines lines;
     int64_t line; /* the number of the last line that was taken */
@@ -33,16 +38,17 @@ static struct bytes as_bytes(struct str text)
     return (struct bytes){(const uint8_t *)text.ptr, text.len};
 }
 
-static bool read_headers(struct admin *a, struct outgoing_record *out)
+static bool read_headers(struct cli *cli, struct outgoing_record *out)
 {
     const char *text;
 
-    out->headers = admin_alloc(a, (size_t)a->options.given_count, sizeof *out->headers);
-    for (int at = 0; (text = admin_options_next(&a->options, "--header", &at)) != NULL;) {
+    out->headers = admin_alloc(cli->admin, (size_t)cli->options.given_count, sizeof *out->headers);
+    for (int at = 0; (text = cli_options_next(&cli->options, "--header", &at)) != NULL;) {
         size_t key_size = strcspn(text, "=:");
 
         if (key_size == 0 || text[key_size] == '\0') {
-            admin_fail(a, EXIT_USAGE, "--header: found \"%.100s\", expected KEY=VALUE", text);
+            admin_fail(cli->admin, EXIT_USAGE, "--header: found \"%.100s\", expected KEY=VALUE",
+                       text);
             return false;
         }
         out->headers[out->header_count++] = (struct record_header){
@@ -51,36 +57,37 @@ static bool read_headers(struct admin *a, struct outgoing_record *out)
     return true;
 }
 
-static bool read_options(struct admin *a, struct input *in)
+static bool read_options(struct cli *cli, struct input *in)
 {
-    const char *format = admin_flag(a, "--input"), *parse_key = admin_property(a, "parse.key");
+    const char *format = cli_flag(cli, "--input"), *parse_key = cli_property(cli, "parse.key");
 
-    if (!admin_check_properties(a, "parse.key key.separator null.marker") ||
-        !read_headers(a, &in->common))
+    if (!cli_check_properties(cli, "parse.key key.separator null.marker") ||
+        !read_headers(cli, &in->common))
         return false;
     in->is_json = format != NULL && strcmp(format, "json") == 0;
     in->lines = (struct lines){.is_raw = format != NULL && strcmp(format, "raw") == 0,
                                .line_bytes_max = LINE_BYTES_MAX};
-    in->common.key = as_bytes(str_from(admin_flag(a, "--key")));
+    in->common.key = as_bytes(str_from(cli_flag(cli, "--key")));
     in->common.timestamp = RECORD_NO_TIMESTAMP;
-    in->separator = str_from(admin_flag(a, "--key-separator"));
+    in->separator = str_from(cli_flag(cli, "--key-separator"));
     if (str_is_null(in->separator) && parse_key != NULL && strcasecmp(parse_key, "true") == 0) {
-        const char *separator = admin_property(a, "key.separator");
+        const char *separator = cli_property(cli, "key.separator");
 
         in->separator = str_from(separator != NULL ? separator : "\t");
     }
     if (str_eq_lit(in->separator, "\\t"))
         in->separator = STR_LIT("\t");
-    in->null_marker = str_from(admin_has(a, "--null-marker") ? admin_flag(a, "--null-marker")
-                                                             : admin_property(a, "null.marker"));
+    in->null_marker = str_from(cli_has(cli, "--null-marker") ? cli_flag(cli, "--null-marker")
+                                                             : cli_property(cli, "null.marker"));
     if (in->separator.len == 0)
-        admin_fail(a, EXIT_USAGE, "the key separator is empty");
+        admin_fail(cli->admin, EXIT_USAGE, "the key separator is empty");
     else if (in->separator.len > 0 && in->common.key.len >= 0)
-        admin_fail(a, EXIT_USAGE, "--key and --key-separator exclude each other");
+        admin_fail(cli->admin, EXIT_USAGE, "--key and --key-separator exclude each other");
     else if (in->is_json && (in->separator.len > 0 || in->common.key.len >= 0 ||
                              in->common.header_count > 0 || in->null_marker.len >= 0))
-        admin_fail(a, EXIT_USAGE, "with --input json, keys and headers come from the JSON only");
-    return a->failure == EXIT_OK;
+        admin_fail(cli->admin, EXIT_USAGE,
+                   "with --input json, keys and headers come from the JSON only");
+    return cli->admin->failure == EXIT_OK;
 }
 
 static struct bytes field_of(const struct input *in, struct str text)
@@ -115,7 +122,8 @@ static bool split_line(const struct input *in, struct str line, struct outgoing_
 static bool refuse_line(struct input *in, const char *cause)
 {
     if (producer_flush(in->producer))
-        admin_fail(in->a, EXIT_FINDING, "cannot use line %lld: %s", (long long)in->line + 1, cause);
+        admin_fail(in->cli->admin, EXIT_FINDING, "cannot use line %lld: %s",
+                   (long long)in->line + 1, cause);
     return false;
 }
 
@@ -143,22 +151,22 @@ static bool take_line(struct input *in, struct str line)
 /* Reads more input. What is queued is sent as soon as the input pauses or the queue is old. */
 static bool read_more(struct input *in, char *buffer, int64_t *flushed_ms)
 {
-    int64_t size = admin_read_input(buffer, READ_BYTES, LINGER_MS);
+    int64_t size = terminal_read_input(buffer, READ_BYTES, LINGER_MS);
     int error = errno;
 
-    if (size < 0 || admin_now_ms() - *flushed_ms > QUEUED_MS_MAX) {
+    if (size < 0 || clock_now_ms() - *flushed_ms > QUEUED_MS_MAX) {
         if (!producer_flush(in->producer))
             return false;
-        *flushed_ms = admin_now_ms();
+        *flushed_ms = clock_now_ms();
     }
-    if (size < 0 && error == EAGAIN && !admin_is_interrupted()) {
-        size = admin_read_input(buffer, READ_BYTES, IDLE_MS);
+    if (size < 0 && error == EAGAIN && !interrupt_is_pending()) {
+        size = terminal_read_input(buffer, READ_BYTES, IDLE_MS);
         error = errno;
     }
     if (size > 0)
         lines_feed(&in->lines, buffer, (size_t)size);
     /* Ctrl-C also ends the writer of a pipe, whose last line may then be incomplete. */
-    else if (size == 0 && !admin_is_interrupted())
+    else if (size == 0 && !interrupt_is_pending())
         lines_end(&in->lines);
     else if (size < 0 && error != EAGAIN && error != EINTR)
         return refuse_line(in, strerror(error));
@@ -167,8 +175,8 @@ static bool read_more(struct input *in, char *buffer, int64_t *flushed_ms)
 
 static bool take_input(struct input *in)
 {
-    char *buffer = admin_alloc(in->a, READ_BYTES, 1);
-    int64_t flushed_ms = admin_now_ms();
+    char *buffer = admin_alloc(in->cli->admin, READ_BYTES, 1);
+    int64_t flushed_ms = clock_now_ms();
     struct str line;
 
     for (;;) {
@@ -178,9 +186,9 @@ static bool take_input(struct input *in)
                 return false;
             break;
         case LINES_MORE:
-            if (admin_is_interrupted())
-                return admin_is_terminal(stdin) ? producer_flush(in->producer)
-                                                : refuse_line(in, "the command was interrupted");
+            if (interrupt_is_pending())
+                return terminal_is(stdin) ? producer_flush(in->producer)
+                                          : refuse_line(in, "the command was interrupted");
             if (!read_more(in, buffer, &flushed_ms))
                 return false;
             break;
@@ -222,39 +230,39 @@ static int codec_of(const char *name)
     return COMPRESSION_NONE;
 }
 
-static int run(struct admin *a)
+static int run(struct cli *cli)
 {
-    struct str topic = admin_operand(a, 0);
-    struct input in = {.a = a};
+    struct str topic = cli_operand(cli, 0);
+    struct input in = {.cli = cli};
 
-    if (!read_options(a, &in))
-        return a->failure;
-    in.producer = producer_new(a, topic, (int32_t)admin_number(a, "--partition", -1),
-                               codec_of(admin_flag(a, "--compression")));
+    if (!read_options(cli, &in))
+        return cli->admin->failure;
+    in.producer = producer_new(cli->admin, topic, (int32_t)cli_number(cli, "--partition", -1),
+                               codec_of(cli_flag(cli, "--compression")));
     if (in.producer == NULL)
-        return a->failure;
+        return cli->admin->failure;
     arena_init(&in.scratch, ADMIN_ARENA_BYTES_MAX);
-    admin_catch_interrupts();
-    if (admin_is_terminal(stdin))
-        admin_warn(a, "each line that you type becomes a record; end with Ctrl-D");
+    interrupt_catch();
+    if (terminal_is(stdin))
+        admin_warn(cli->admin, "each line that you type becomes a record; end with Ctrl-D");
 
     bool ok = take_input(&in);
     struct producer_progress progress = producer_progress(in.producer);
 
-    a->result = json_pack("{so sI sI so}", "topic", admin_json_text(topic), "records",
-                          (json_int_t)progress.stored, "records_in_doubt",
-                          (json_int_t)progress.in_doubt, "first_unwritten_line",
-                          admin_json_count(ok ? -1 : explain_progress(a, &in, progress)));
+    cli->result = json_pack("{so sI sI so}", "topic", json_of_text(topic), "records",
+                            (json_int_t)progress.stored, "records_in_doubt",
+                            (json_int_t)progress.in_doubt, "first_unwritten_line",
+                            json_of_count(ok ? -1 : explain_progress(cli->admin, &in, progress)));
     if (ok)
-        admin_say(a, "Produced %lld record%s to topic %.*s.", (long long)progress.stored,
-                  admin_plural(progress.stored), STR_ARG(topic));
+        cli_say(cli, "Produced %lld record%s to topic %.*s.", (long long)progress.stored,
+                words_plural(progress.stored), STR_ARG(topic));
     producer_free(in.producer);
     lines_deinit(&in.lines);
     arena_deinit(&in.scratch);
-    return ok ? EXIT_OK : a->failure;
+    return ok ? EXIT_OK : cli->admin->failure;
 }
 
-static const struct admin_flag flags[] = {
+static const struct cli_flag flags[] = {
     {"--key", "KEY", "the key of every record", .aliases = "-k"},
     {"--key-separator", "TEXT", "the key is what precedes this text in each line; \\t is a tab",
      .aliases = "-K"},
@@ -272,7 +280,7 @@ static const struct admin_flag flags[] = {
     {0},
 };
 
-static const struct admin_action actions[] = {
+static const struct cli_action actions[] = {
     {NULL, NULL, "TOPIC", 1, 1, "--topic", NULL,
      "Writes each line of standard input as one record to a topic, which must exist. Lines may end "
      "with LF, CRLF or CR, the last line needs no line end, and a byte order mark is dropped.\n"
@@ -286,5 +294,5 @@ static const struct admin_action actions[] = {
     {0},
 };
 
-const struct admin_command admin_produce_command = {
+const struct cli_command produce_command = {
     "produce", "write the lines of standard input to a topic", actions};

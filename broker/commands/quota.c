@@ -1,7 +1,10 @@
 /* broker/commands/quota.c -- `fluxmq quota`: client quotas (KIP-546). */
+#include "broker/cli/output.h"
 #include "broker/client/router.h"
 #include "broker/commands/commands.h"
-#include "broker/cli/output.h"
+#include "broker/text/rows.h"
+#include "broker/text/units.h"
+#include "broker/text/words.h"
 
 #define QUOTA_KEYS                                                                                 \
     "producer_byte_rate consumer_byte_rate request_percentage controller_mutation_rate "           \
@@ -25,28 +28,29 @@ struct entity {
     int32_t n;
 };
 
-static bool read_entity(struct admin *a, bool is_required, struct entity *out)
+static bool read_entity(struct cli *cli, bool is_required, struct entity *out)
 {
     out->n = 0;
     for (int i = 0; i < TYPE_COUNT; i++) {
-        if (!admin_at_most_one(a,
-                               admin_printf(a, "%s %s", types[i].flag, types[i].default_flag).ptr))
+        if (!cli_at_most_one(
+                cli, admin_printf(cli->admin, "%s %s", types[i].flag, types[i].default_flag).ptr))
             return false;
-        if (admin_has(a, types[i].flag) || admin_has(a, types[i].default_flag))
+        if (cli_has(cli, types[i].flag) || cli_has(cli, types[i].default_flag))
             out->v[out->n++] = (struct alter_client_quotas_request_entity_data){
                 .entity_type = str_from(types[i].type),
-                .entity_name = str_from(admin_flag(a, types[i].flag))};
+                .entity_name = str_from(cli_flag(cli, types[i].flag))};
     }
     if (out->n == 0 && is_required)
-        admin_fail(a, EXIT_USAGE, "say whose quota it is, with --user, --client-id or --ip");
+        admin_fail(cli->admin, EXIT_USAGE,
+                   "say whose quota it is, with --user, --client-id or --ip");
     return out->n > 0 || !is_required;
 }
 
 static void add_quota(json_t *rows, const struct describe_client_quotas_response_entry_data *entry,
                       const struct describe_client_quotas_response_value_data *quota)
 {
-    json_t *row = admin_add_row(rows, "{sn sn sn so}", "user", "client_id", "ip", "key",
-                                admin_json_text(quota->key));
+    json_t *row =
+        rows_add(rows, "{sn sn sn so}", "user", "client_id", "ip", "key", json_of_text(quota->key));
     bool is_whole = quota->value >= 0 && quota->value < 1e18 &&
                     (double)(json_int_t)quota->value == quota->value;
 
@@ -57,9 +61,8 @@ static void add_quota(json_t *rows, const struct describe_client_quotas_response
 
         for (int i = 0; i < TYPE_COUNT; i++)
             if (str_eq_lit(entry->entity.v[e].entity_type, types[i].type))
-                json_object_set_new(
-                    row, types[i].member,
-                    admin_json_text(str_is_null(name) ? STR_LIT("<default>") : name));
+                json_object_set_new(row, types[i].member,
+                                    json_of_text(str_is_null(name) ? STR_LIT("<default>") : name));
     }
 }
 
@@ -87,30 +90,30 @@ static json_t *describe(struct admin *a, const struct entity *entity, bool is_ex
     for (int32_t i = 0; i < r->entries.n; i++)
         for (int32_t k = 0; k < r->entries.v[i].values.n; k++)
             add_quota(rows, &r->entries.v[i], &r->entries.v[i].values.v[k]);
-    admin_sort_rows(rows, "ip user client_id key");
+    rows_sort(rows, "ip user client_id key");
     return rows;
 }
 
-static int run_list(struct admin *a)
+static int run_list(struct cli *cli)
 {
     struct entity entity;
 
-    a->result = read_entity(a, false, &entity) ? describe(a, &entity, false) : NULL;
-    if (a->result == NULL)
-        return a->failure;
-    admin_print_table(a, a->result, "user client_id ip key value");
+    cli->result = read_entity(cli, false, &entity) ? describe(cli->admin, &entity, false) : NULL;
+    if (cli->result == NULL)
+        return cli->admin->failure;
+    cli_print_table(cli, cli->result, "user client_id ip key value");
     return EXIT_OK;
 }
 
 static bool check_key(struct admin *a, struct str key)
 {
-    struct admin_nearest nearest = {.typed = key};
+    struct nearest nearest = {.typed = key};
 
-    admin_nearest_offer_words(&nearest, QUOTA_KEYS);
+    nearest_offer_words(&nearest, QUOTA_KEYS);
     if (nearest.found && str_eq(nearest.best, key))
         return true;
     admin_fail(a, EXIT_USAGE, "there is no quota %.*s%s", MIN(key.len, 100), key.ptr,
-               nearest.found ? admin_nearest_hint(&nearest) : "; expected one of: " QUOTA_KEYS);
+               nearest.found ? nearest_hint(&nearest) : "; expected one of: " QUOTA_KEYS);
     return false;
 }
 
@@ -119,10 +122,10 @@ static bool read_setting(struct admin *a, struct str text,
 {
     int64_t bytes;
 
-    if (!admin_split(&text, '=', &out->key) || !check_key(a, out->key))
+    if (!words_split(&text, '=', &out->key) || !check_key(a, out->key))
         return false;
     if (memmem(out->key.ptr, (size_t)out->key.len, "byte", 4) != NULL &&
-        admin_parse_bytes(text, &bytes))
+        units_parse_bytes(text, &bytes))
         out->value = (double)bytes;
     else if (text.len <= 0 || !parse_double(text, &out->value))
         out->value = 0;
@@ -144,81 +147,81 @@ static bool alter(struct admin *a, struct entity *entity,
     return admin_call(a, TO_CONTROLLER, API_ALTER_CLIENT_QUOTAS, &q, "change the quota") != NULL;
 }
 
-static int run_set(struct admin *a)
+static int run_set(struct cli *cli)
 {
     struct alter_client_quotas_request_op_data changes[SETTINGS_MAX] = {0};
     struct entity entity;
     int count = 0;
 
-    for (int i = 0; i < a->options.operand_count; i++) {
-        struct str rest = admin_operand(a, i), setting;
+    for (int i = 0; i < cli->options.operand_count; i++) {
+        struct str rest = cli_operand(cli, i), setting;
 
-        while (admin_split(&rest, ',', &setting)) {
+        while (words_split(&rest, ',', &setting)) {
             if (count == SETTINGS_MAX)
-                return admin_fail(a, EXIT_USAGE, "a quota is given more than once");
-            if (!read_setting(a, setting, &changes[count++]))
-                return a->failure;
+                return admin_fail(cli->admin, EXIT_USAGE, "a quota is given more than once");
+            if (!read_setting(cli->admin, setting, &changes[count++]))
+                return cli->admin->failure;
         }
     }
-    if (!read_entity(a, true, &entity) || !alter(a, &entity, changes, count))
-        return a->failure;
+    if (!read_entity(cli, true, &entity) || !alter(cli->admin, &entity, changes, count))
+        return cli->admin->failure;
 
     json_t *rows = json_array();
 
     for (int i = 0; i < count; i++) {
-        admin_add_row(rows, "{so sf}", "key", admin_json_text(changes[i].key), "value",
-                      changes[i].value);
-        admin_say(a, "Set %.*s to %.15g.", STR_ARG(changes[i].key), changes[i].value);
+        rows_add(rows, "{so sf}", "key", json_of_text(changes[i].key), "value", changes[i].value);
+        cli_say(cli, "Set %.*s to %.15g.", STR_ARG(changes[i].key), changes[i].value);
     }
-    a->result = json_pack("{so sb}", "quotas", rows, "applied", true);
+    cli->result = json_pack("{so sb}", "quotas", rows, "applied", true);
     return EXIT_OK;
 }
 
-static bool is_named(const struct admin *a, struct str key)
+static bool is_named(const struct cli *cli, struct str key)
 {
-    for (int i = 0; i < a->options.operand_count; i++)
-        if (str_eq(admin_operand(a, i), key))
+    for (int i = 0; i < cli->options.operand_count; i++)
+        if (str_eq(cli_operand(cli, i), key))
             return true;
-    return a->options.operand_count == 0;
+    return cli->options.operand_count == 0;
 }
 
-static int run_delete(struct admin *a)
+static int run_delete(struct cli *cli)
 {
     struct entity entity;
 
-    for (int i = 0; i < a->options.operand_count; i++)
-        if (!check_key(a, admin_operand(a, i)))
-            return a->failure;
+    for (int i = 0; i < cli->options.operand_count; i++)
+        if (!check_key(cli->admin, cli_operand(cli, i)))
+            return cli->admin->failure;
 
-    json_t *rows = read_entity(a, true, &entity) ? describe(a, &entity, true) : NULL;
+    json_t *rows = read_entity(cli, true, &entity) ? describe(cli->admin, &entity, true) : NULL;
 
     if (rows == NULL)
-        return a->failure;
+        return cli->admin->failure;
 
     struct alter_client_quotas_request_op_data *changes =
-        admin_alloc(a, json_array_size(rows), sizeof *changes);
+        admin_alloc(cli->admin, json_array_size(rows), sizeof *changes);
     int32_t count = 0;
 
     for (size_t i = json_array_size(rows); i-- > 0;) {
-        struct str key = admin_row_text(json_array_get(rows, i), "key");
+        struct str key = row_text(json_array_get(rows, i), "key");
 
-        if (is_named(a, key))
+        if (is_named(cli, key))
             changes[count++] = (struct alter_client_quotas_request_op_data){key, .remove = true};
         else
             json_array_remove(rows, i);
     }
-    a->result = json_pack("{so sb}", "quotas", rows, "applied", false);
+    cli->result = json_pack("{so sb}", "quotas", rows, "applied", false);
     if (count == 0)
-        return admin_fail(a, EXIT_FINDING, "no such quota is set; `fluxmq quota list` shows all");
-    admin_print_table(a, rows, "user client_id ip key value");
-    if (!admin_confirm(a, "delete these quotas") || !alter(a, &entity, changes, count))
-        return a->failure;
-    json_object_set_new(a->result, "applied", json_true());
-    admin_say(a, "Deleted %d quota%s.", count, admin_plural(count));
+        return admin_fail(cli->admin, EXIT_FINDING,
+                          "no such quota is set; `fluxmq quota list` shows all");
+    cli_print_table(cli, rows, "user client_id ip key value");
+    if (!cli_confirm(cli, "delete these quotas") || !alter(cli->admin, &entity, changes, count))
+        return cli->admin->failure;
+    json_object_set_new(cli->result, "applied", json_true());
+    cli_say(cli, "Deleted %d quota%s.", count, words_plural(count));
     return EXIT_OK;
 }
 
-static const struct admin_flag flags[] = {
+static const struct cli_flag flags[] = {
     {"--user", "USER", .help = "the quota of this user"},
     {"--client-id", "ID", "that of this client id; it may be combined with a user",
      .aliases = "--client"},
@@ -229,7 +232,7 @@ static const struct admin_flag flags[] = {
     {0},
 };
 
-static const struct admin_action actions[] = {
+static const struct cli_action actions[] = {
     {"list", "ls describe get", NULL, 0, 0, NULL, "list the quotas",
      "Lists all quotas, or those that the options select.",
      "fluxmq quota list\nfluxmq quota list --user billing\n", flags, .run = run_list},
@@ -249,5 +252,5 @@ static const struct admin_action actions[] = {
     {0},
 };
 
-const struct admin_command admin_quota_command = {
+const struct cli_command quota_command = {
     "quota", "limit the rates of users, client ids and addresses", actions};

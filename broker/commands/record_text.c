@@ -4,7 +4,9 @@
 #include <stdlib.h>
 
 #include "broker/cli/output.h"
+#include "broker/text/rows.h"
 #include "broker/text/units.h"
+#include "broker/text/words.h"
 
 static struct str as_text(struct bytes b)
 {
@@ -29,7 +31,7 @@ static bool read_bytes(const json_t *object, const char *name, struct arena *are
     const json_t *value = json_object_get(object, name);
     const json_t *encoding =
         json_object_get(object, name[0] == 'k' ? "key_encoding" : "value_encoding");
-    struct str text = admin_row_text(object, name);
+    struct str text = row_text(object, name);
     int32_t padding = 0;
 
     *out = BYTES_NULL;
@@ -70,12 +72,12 @@ static bool has_only(json_t *object, const char *members, struct errmsg *why)
         return false;
     }
     for (void *at = json_object_iter(object); at != NULL; at = json_object_iter_next(object, at)) {
-        struct admin_nearest nearest = {.typed = str_from(json_object_iter_key(at))};
+        struct nearest nearest = {.typed = str_from(json_object_iter_key(at))};
 
-        admin_nearest_offer_words(&nearest, members);
+        nearest_offer_words(&nearest, members);
         if (!nearest.found || !str_eq(nearest.best, nearest.typed)) {
             errmsg_set(why, "a record has no member \"%.100s\"%s", nearest.typed.ptr,
-                       admin_nearest_hint(&nearest));
+                       nearest_hint(&nearest));
             return false;
         }
     }
@@ -147,7 +149,7 @@ bool record_text_read_json(struct str line, struct arena *arena, struct outgoing
 static void set_bytes(json_t *object, const char *name, struct str bytes)
 {
     json_t *text =
-        bytes.len <= 0 ? admin_json_text(bytes) : json_stringn(bytes.ptr, (size_t)bytes.len);
+        bytes.len <= 0 ? json_of_text(bytes) : json_stringn(bytes.ptr, (size_t)bytes.len);
 
     if (text != NULL) {
         json_object_set_new(object, name, text);
@@ -166,8 +168,8 @@ static void set_bytes(json_t *object, const char *name, struct str bytes)
 void record_text_write_json(FILE *out, struct str topic, int32_t partition, const struct record *r)
 {
     json_t *object =
-        json_pack("{so si sI sI}", "topic", admin_json_text(topic), "partition", partition,
-                  "offset", (json_int_t)r->offset, "timestamp", (json_int_t)r->timestamp);
+        json_pack("{so si sI sI}", "topic", json_of_text(topic), "partition", partition, "offset",
+                  (json_int_t)r->offset, "timestamp", (json_int_t)r->timestamp);
     json_t *headers = json_array();
     struct bytes rest = r->headers, value;
     struct str key;
@@ -175,13 +177,13 @@ void record_text_write_json(FILE *out, struct str topic, int32_t partition, cons
     set_bytes(object, "key", as_text(r->key));
     set_bytes(object, "value", as_text(r->value));
     while (record_header_next(&rest, &key, &value)) {
-        json_t *header = admin_add_row(headers, "{}");
+        json_t *header = rows_add(headers, "{}");
 
         set_bytes(header, "key", key);
         set_bytes(header, "value", as_text(value));
     }
     json_object_set_new(object, "headers", headers);
-    admin_write_json(out, object, false);
+    cli_write_json(out, object, false);
     json_decref(object);
 }
 
@@ -205,7 +207,7 @@ static void write_field(FILE *out, bool escapes, struct str text)
     if (str_is_null(text))
         fputs("null", out);
     else if (escapes)
-        admin_write_text(out, text);
+        cli_write_text(out, text);
     else if (text.len > 0)
         fwrite(text.ptr, 1, (size_t)text.len, out);
 }
@@ -226,7 +228,7 @@ static void write_headers(FILE *out, bool escapes, struct bytes rest)
 void record_text_write(FILE *out, const char *format, bool escapes, struct str topic,
                        int32_t partition, const struct record *r)
 {
-    char text[ADMIN_TEXT_SIZE];
+    char text[UNITS_TEXT_SIZE];
 
     for (const char *at = format; *at != '\0'; at++) {
         if (*at == '\\') {
@@ -249,7 +251,7 @@ void record_text_write(FILE *out, const char *format, bool escapes, struct str t
             fprintf(out, "%lld", (long long)r->offset);
             break;
         case 'T':
-            fputs(admin_format_time(r->timestamp, text), out);
+            fputs(units_format_time(r->timestamp, text), out);
             break;
         case 'd':
             fprintf(out, "%lld", (long long)r->timestamp);

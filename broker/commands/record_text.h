@@ -10,17 +10,9 @@
 
 #include <stdio.h>
 
-#include "protocol/base/arena.h"
-#include "protocol/records/record_batch.h"
+#include "broker/client/producer.h"
 
 #define RECORD_TEXT_HEADERS_MAX 10000
-
-struct outgoing_record {
-    struct bytes key, value;
-    struct record_header *headers;
-    int32_t header_count;
-    int64_t timestamp; /* RECORD_NO_TIMESTAMP: now */
-};
 
 /* Reads one JSON object. The record's bytes are put into the arena. */
 MUST_USE bool record_text_read_json(struct str line, struct arena *arena,

@@ -1,9 +1,9 @@
 #include "broker/commands/topic_describe.h"
 
 #include "broker/cli/output.h"
-#include "broker/text/units.h"
 #include "broker/client/configs.h"
 #include "broker/client/partitions.h"
+#include "broker/text/rows.h"
 
 static json_t *add_summary(json_t *rows, const struct metadata_response_metadata_response_topic *t)
 {
@@ -18,10 +18,10 @@ static json_t *add_summary(json_t *rows, const struct metadata_response_metadata
         replicas = MIN(replicas, x->replica_nodes.n); /* a reassignment adds some for a while */
     }
     uuid_format(&t->topic_id, id);
-    return admin_add_row(rows, "{so ss sb si si si si}", "topic", admin_json_text(t->name), "id",
-                         id, "internal", t->is_internal, "partition_count", t->partitions.n,
-                         "replication_factor", replicas, "under_replicated", under_replicated,
-                         "offline", offline);
+    return rows_add(rows, "{so ss sb si si si si}", "topic", json_of_text(t->name), "id", id,
+                    "internal", t->is_internal, "partition_count", t->partitions.n,
+                    "replication_factor", replicas, "under_replicated", under_replicated, "offline",
+                    offline);
 }
 
 static void drop_internal(struct metadata_response *m)
@@ -34,24 +34,24 @@ static void drop_internal(struct metadata_response *m)
     m->topics.n = kept;
 }
 
-int topic_run_list(struct admin *a)
+int topic_run_list(struct cli *cli)
 {
-    struct metadata_response *m = admin_metadata(a, NULL, -1);
+    struct metadata_response *m = admin_metadata(cli->admin, NULL, -1);
 
     if (m == NULL)
-        return a->failure;
-    if (!admin_has(a, "--internal"))
+        return cli->admin->failure;
+    if (!cli_has(cli, "--internal"))
         drop_internal(m);
-    a->result = json_array();
+    cli->result = json_array();
     for (int32_t i = 0; i < m->topics.n; i++) {
-        (void)add_summary(a->result, &m->topics.v[i]);
-        if (admin_has(a, "--names"))
-            admin_say(a, "%.*s", STR_ARG(m->topics.v[i].name));
+        (void)add_summary(cli->result, &m->topics.v[i]);
+        if (cli_has(cli, "--names"))
+            cli_say(cli, "%.*s", STR_ARG(m->topics.v[i].name));
     }
-    if (!admin_has(a, "--names"))
-        admin_print_table(a, a->result,
-                          "topic PARTITIONS=partition_count REPLICAS=replication_factor "
-                          "under_replicated offline");
+    if (!cli_has(cli, "--names"))
+        cli_print_table(cli, cli->result,
+                        "topic PARTITIONS=partition_count REPLICAS=replication_factor "
+                        "under_replicated offline");
     return EXIT_OK;
 }
 
@@ -137,19 +137,18 @@ json_t *topic_details(struct admin *a, const struct metadata_response *m)
             const struct metadata_response_metadata_response_partition *x = &t->partitions.v[p];
             int32_t at = partitions_find(&l, t->name, x->partition_index);
 
-            admin_add_row(partitions, "{si so si so so so so so so}", "partition",
-                          x->partition_index, "leader", admin_json_count(x->leader_id),
-                          "leader_epoch", x->leader_epoch, "replicas",
-                          admin_json_ids(x->replica_nodes), "isr", admin_json_ids(x->isr_nodes),
-                          "offline_replicas", admin_json_ids(x->offline_replicas), "start_offset",
-                          admin_json_count(starts[at]), "end_offset", admin_json_count(ends[at]),
-                          "size_bytes", admin_json_count(sizes[at]));
+            rows_add(partitions, "{si so si so so so so so so}", "partition", x->partition_index,
+                     "leader", json_of_count(x->leader_id), "leader_epoch", x->leader_epoch,
+                     "replicas", json_of_ids(x->replica_nodes), "isr", json_of_ids(x->isr_nodes),
+                     "offline_replicas", json_of_ids(x->offline_replicas), "start_offset",
+                     json_of_count(starts[at]), "end_offset", json_of_count(ends[at]), "size_bytes",
+                     json_of_count(sizes[at]));
             records =
                 add_known(records, MIN(starts[at], ends[at]) < 0 ? -1 : ends[at] - starts[at]);
             size = add_known(size, sizes[at]);
         }
-        json_object_set_new(topic, "offsets", admin_json_count(records));
-        json_object_set_new(topic, "size_bytes", admin_json_count(size));
+        json_object_set_new(topic, "offsets", json_of_count(records));
+        json_object_set_new(topic, "size_bytes", json_of_count(size));
         json_object_set_new(topic, "partitions", partitions);
     }
     return topics;
@@ -183,14 +182,14 @@ static void add_configs(struct admin *a, const struct metadata_response *m, json
             const json_t *row = json_array_get(rows, k);
 
             if (json_is_true(json_object_get(row, "overridden")))
-                json_object_set(own, admin_row_text(row, "key").ptr, json_object_get(row, "value"));
+                json_object_set(own, row_text(row, "key").ptr, json_object_get(row, "value"));
         }
         json_object_setn_new(by_name, name.ptr, (size_t)name.len, own);
         json_decref(rows);
     }
     for (size_t i = 0; i < json_array_size(topics); i++) {
         json_t *topic = json_array_get(topics, i);
-        json_t *own = json_object_get(by_name, admin_row_text(topic, "topic").ptr);
+        json_t *own = json_object_get(by_name, row_text(topic, "topic").ptr);
 
         json_object_set(topic, "configs", own != NULL ? own : json_null());
     }
@@ -198,10 +197,10 @@ static void add_configs(struct admin *a, const struct metadata_response *m, json
 }
 
 /* Applies --under-replicated-partitions and --unavailable-partitions. */
-static void keep_troubled(const struct admin *a, json_t *topics)
+static void keep_troubled(const struct cli *cli, json_t *topics)
 {
-    bool under = admin_has(a, "--under-replicated-partitions");
-    bool unavailable = admin_has(a, "--unavailable-partitions");
+    bool under = cli_has(cli, "--under-replicated-partitions");
+    bool unavailable = cli_has(cli, "--unavailable-partitions");
 
     for (size_t t = json_array_size(topics); (under || unavailable) && t-- > 0;) {
         json_t *partitions = json_object_get(json_array_get(topics, t), "partitions");
@@ -220,51 +219,51 @@ static void keep_troubled(const struct admin *a, json_t *topics)
     }
 }
 
-static void print_topic(struct admin *a, json_t *topic)
+static void print_topic(struct cli *cli, json_t *topic)
 {
     json_t *configs = json_object_get(topic, "configs");
 
-    admin_print_fields(
-        a, topic,
+    cli_print_fields(
+        cli, topic,
         "topic id PARTITIONS=partition_count REPLICAS=replication_factor SIZE=size_bytes");
     for (void *at = json_object_iter(configs); at != NULL;
          at = json_object_iter_next(configs, at)) {
         const char *value = json_string_value(json_object_iter_value(at));
 
-        admin_say(a, "CONFIG      %s=%s", json_object_iter_key(at), value != NULL ? value : "");
+        cli_say(cli, "CONFIG      %s=%s", json_object_iter_key(at), value != NULL ? value : "");
     }
-    admin_say(a, "%s", "");
-    admin_print_table(a, json_object_get(topic, "partitions"),
-                      "partition leader replicas isr start_offset end_offset SIZE=size_bytes");
+    cli_say(cli, "%s", "");
+    cli_print_table(cli, json_object_get(topic, "partitions"),
+                    "partition leader replicas isr start_offset end_offset SIZE=size_bytes");
 }
 
-int topic_run_describe(struct admin *a)
+int topic_run_describe(struct cli *cli)
 {
-    int count = a->options.operand_count;
-    struct metadata_response *m = admin_metadata(a, NULL, count == 0 ? -1 : 0);
+    int count = cli->options.operand_count;
+    struct metadata_response *m = admin_metadata(cli->admin, NULL, count == 0 ? -1 : 0);
 
     if (m == NULL)
-        return a->failure;
+        return cli->admin->failure;
     drop_internal(m);
     if (count > 0)
-        (void)ADMIN_ARRAY(a, m->topics, count, metadata_response_metadata_response_topic);
+        (void)ADMIN_ARRAY(cli->admin, m->topics, count, metadata_response_metadata_response_topic);
     for (int i = 0; i < count; i++) {
         const struct metadata_response_metadata_response_topic *t =
-            admin_topic(a, admin_operand(a, i));
+            admin_topic(cli->admin, cli_operand(cli, i));
 
         if (t == NULL)
-            return a->failure;
+            return cli->admin->failure;
         m->topics.v[i] = *t;
     }
-    a->result = topic_details(a, m);
-    if (a->result == NULL)
-        return a->failure;
-    add_configs(a, m, a->result);
-    keep_troubled(a, a->result);
-    for (size_t i = 0; i < json_array_size(a->result); i++) {
+    cli->result = topic_details(cli->admin, m);
+    if (cli->result == NULL)
+        return cli->admin->failure;
+    add_configs(cli->admin, m, cli->result);
+    keep_troubled(cli, cli->result);
+    for (size_t i = 0; i < json_array_size(cli->result); i++) {
         if (i > 0)
-            admin_say(a, "%s", "");
-        print_topic(a, json_array_get(a->result, i));
+            cli_say(cli, "%s", "");
+        print_topic(cli, json_array_get(cli->result, i));
     }
     return EXIT_OK;
 }

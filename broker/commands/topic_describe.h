@@ -2,10 +2,11 @@
 #ifndef FLUXMQ_BROKER_COMMANDS_TOPIC_DESCRIBE_H
 #define FLUXMQ_BROKER_COMMANDS_TOPIC_DESCRIBE_H
 
+#include "broker/cli/command.h"
 #include "broker/client/router.h"
 
-int topic_run_list(struct admin *a);
-int topic_run_describe(struct admin *a);
+int topic_run_list(struct cli *cli);
+int topic_run_describe(struct cli *cli);
 
 /* Returns a new array with an object for each topic of the metadata, or NULL. An object has the
  * topic's partitions with their offsets and sizes. What the principal may not read, or what a dead

@@ -1,9 +1,11 @@
 /* broker/commands/txn.c -- `fluxmq txn`: transactions and the producers of a partition (KIP-664).
  */
-#include "broker/commands/commands.h"
 #include "broker/cli/output.h"
-#include "broker/cli/terminal.h"
 #include "broker/client/partitions.h"
+#include "broker/commands/commands.h"
+#include "broker/os/clock.h"
+#include "broker/text/rows.h"
+#include "broker/text/words.h"
 
 /* Appends the transactional ids of all brokers. If one does not respond, it returns false. */
 static bool list_all(struct admin *a, const struct list_transactions_request *q, json_t *rows)
@@ -21,65 +23,65 @@ static bool list_all(struct admin *a, const struct list_transactions_request *q,
             const struct list_transactions_response_transaction_state *t =
                 &r->transaction_states.v[i];
 
-            admin_add_row(rows, "{so so sI si}", "transactional_id",
-                          admin_json_text(t->transactional_id), "state",
-                          admin_json_text(t->transaction_state), "producer_id",
-                          (json_int_t)t->producer_id, "coordinator", node);
+            rows_add(rows, "{so so sI si}", "transactional_id", json_of_text(t->transactional_id),
+                     "state", json_of_text(t->transaction_state), "producer_id",
+                     (json_int_t)t->producer_id, "coordinator", node);
         }
     }
-    admin_sort_rows(rows, "transactional_id");
+    rows_sort(rows, "transactional_id");
     return is_whole;
 }
 
-static int run_list(struct admin *a)
+static int run_list(struct cli *cli)
 {
-    struct str state = str_from(admin_flag(a, "--state"));
+    struct str state = str_from(cli_flag(cli, "--state"));
     struct list_transactions_request q;
 
     codec_init(&list_transactions_request_desc, &q);
     q.state_filters = (struct str_array){&state, !str_is_null(state)};
-    if (!admin_flag_duration(a, "--longer-than", &q.duration_filter))
-        return a->failure;
+    if (!cli_flag_duration(cli, "--longer-than", &q.duration_filter))
+        return cli->admin->failure;
     if (q.duration_filter >= 0 && str_is_null(state)) {
         state = STR_LIT("Ongoing");
         q.state_filters.n = 1;
     }
-    a->result = json_array();
+    cli->result = json_array();
 
-    bool is_whole = list_all(a, &q, a->result);
+    bool is_whole = list_all(cli->admin, &q, cli->result);
 
-    if (!is_whole && json_array_size(a->result) == 0) {
-        json_decref(a->result);
-        a->result = NULL;
-        return a->failure;
+    if (!is_whole && json_array_size(cli->result) == 0) {
+        json_decref(cli->result);
+        cli->result = NULL;
+        return cli->admin->failure;
     }
-    admin_print_table(a, a->result, "transactional_id state producer_id coordinator");
+    cli_print_table(cli, cli->result, "transactional_id state producer_id coordinator");
     return is_whole ? EXIT_OK
-                    : admin_fail(a, a->failure, "transactions may be missing: %.450s", a->why.text);
+                    : admin_fail(cli->admin, cli->admin->failure,
+                                 "transactions may be missing: %.450s", cli->admin->why.text);
 }
 
 static void refuse_unknown(struct admin *a, struct str id)
 {
-    struct admin_nearest nearest = {.typed = id};
+    struct nearest nearest = {.typed = id};
     struct list_transactions_request q;
     json_t *rows = json_array();
 
     codec_init(&list_transactions_request_desc, &q);
     (void)list_all(a, &q, rows);
     for (size_t i = 0; i < json_array_size(rows); i++)
-        admin_nearest_offer(&nearest, admin_row_text(json_array_get(rows, i), "transactional_id"));
+        nearest_offer(&nearest, row_text(json_array_get(rows, i), "transactional_id"));
     admin_fail(a, EXIT_FINDING, "transactional id %.*s does not exist%s", MIN(id.len, 200), id.ptr,
-               nearest.found ? admin_nearest_hint(&nearest) : "; `fluxmq txn list` shows the ids");
+               nearest.found ? nearest_hint(&nearest) : "; `fluxmq txn list` shows the ids");
     json_decref(rows);
 }
 
 /* Sets and prints the result. Returns NULL after a failure. */
-static const struct describe_transactions_response_transaction_state *describe(struct admin *a)
+static const struct describe_transactions_response_transaction_state *describe(struct cli *cli)
 {
-    struct str id = admin_operand(a, 0), message;
+    struct str id = cli_operand(cli, 0), message;
     const struct describe_transactions_request q = {.transactional_ids = {&id, 1}};
     const struct describe_transactions_response *r =
-        admin_ask(a, TO_TRANSACTION(id), API_DESCRIBE_TRANSACTIONS, &q);
+        admin_ask(cli->admin, TO_TRANSACTION(id), API_DESCRIBE_TRANSACTIONS, &q);
 
     if (r == NULL)
         return NULL;
@@ -88,9 +90,10 @@ static const struct describe_transactions_response_transaction_state *describe(s
 
     if (error_code != 0 || r->transaction_states.n != 1) {
         if (error_code == ERR_TRANSACTIONAL_ID_NOT_FOUND)
-            refuse_unknown(a, id);
+            refuse_unknown(cli->admin, id);
         else
-            admin_refused(a, error_code, message, "describe transactional id %.*s", STR_ARG(id));
+            admin_refused(cli->admin, error_code, message, "describe transactional id %.*s",
+                          STR_ARG(id));
         return NULL;
     }
 
@@ -100,60 +103,61 @@ static const struct describe_transactions_response_transaction_state *describe(s
 
     for (int32_t i = 0; i < t->topics.n; i++)
         for (int32_t p = 0; p < t->topics.v[i].partitions.n; p++)
-            json_array_append_new(partitions, admin_json_text(admin_printf(
-                                                  a, "%.*s-%d", STR_ARG(t->topics.v[i].topic),
-                                                  t->topics.v[i].partitions.v[p])));
-    a->result = json_pack(
-        "{so so sI si si so so so}", "transactional_id", admin_json_text(id), "state",
-        admin_json_text(t->transaction_state), "producer_id", (json_int_t)t->producer_id,
+            json_array_append_new(
+                partitions,
+                json_of_text(admin_printf(cli->admin, "%.*s-%d", STR_ARG(t->topics.v[i].topic),
+                                          t->topics.v[i].partitions.v[p])));
+    cli->result = json_pack(
+        "{so so sI si si so so so}", "transactional_id", json_of_text(id), "state",
+        json_of_text(t->transaction_state), "producer_id", (json_int_t)t->producer_id,
         "producer_epoch", t->producer_epoch, "timeout_ms", t->transaction_timeout_ms,
-        "start_time_ms", admin_json_count(t->transaction_start_time_ms), "open_ms",
-        admin_json_count(is_open ? MAX(admin_unix_ms() - t->transaction_start_time_ms, (int64_t)0)
-                                 : -1),
+        "start_time_ms", json_of_count(t->transaction_start_time_ms), "open_ms",
+        json_of_count(is_open ? MAX(clock_unix_ms() - t->transaction_start_time_ms, (int64_t)0)
+                              : -1),
         "partitions", partitions);
-    admin_print_fields(a, a->result,
-                       "transactional_id state producer_id producer_epoch TIMEOUT=timeout_ms "
-                       "STARTED=start_time_ms OPEN_FOR=open_ms partitions");
+    cli_print_fields(cli, cli->result,
+                     "transactional_id state producer_id producer_epoch TIMEOUT=timeout_ms "
+                     "STARTED=start_time_ms OPEN_FOR=open_ms partitions");
     return t;
 }
 
-static int run_describe(struct admin *a)
+static int run_describe(struct cli *cli)
 {
-    return describe(a) != NULL ? EXIT_OK : a->failure;
+    return describe(cli) != NULL ? EXIT_OK : cli->admin->failure;
 }
 
 /* A new epoch for the transactional id makes the coordinator abort its open transaction. */
-static int run_abort(struct admin *a)
+static int run_abort(struct cli *cli)
 {
-    const struct describe_transactions_response_transaction_state *t = describe(a);
+    const struct describe_transactions_response_transaction_state *t = describe(cli);
     struct init_producer_id_request q;
 
     if (t == NULL)
-        return a->failure;
-    json_object_set_new(a->result, "applied", json_false());
+        return cli->admin->failure;
+    json_object_set_new(cli->result, "applied", json_false());
     if (!str_eq_lit(t->transaction_state, "Ongoing"))
-        return admin_fail(a, EXIT_FINDING, "transactional id %.*s has no open transaction",
+        return admin_fail(cli->admin, EXIT_FINDING, "transactional id %.*s has no open transaction",
                           STR_ARG(t->transactional_id));
-    if (!admin_confirm(a, "abort this transaction and fence its producer"))
-        return a->failure;
+    if (!cli_confirm(cli, "abort this transaction and fence its producer"))
+        return cli->admin->failure;
     codec_init(&init_producer_id_request_desc, &q);
-    q.transactional_id = admin_operand(a, 0);
+    q.transactional_id = cli_operand(cli, 0);
     q.transaction_timeout_ms = t->transaction_timeout_ms;
 
-    struct admin_retry retry = admin_retry_begin(a);
+    struct admin_retry retry = admin_retry_begin(cli->admin);
     const struct init_producer_id_response *r;
 
     do
-        r = admin_ask(a, TO_TRANSACTION(q.transactional_id), API_INIT_PRODUCER_ID, &q);
+        r = admin_ask(cli->admin, TO_TRANSACTION(q.transactional_id), API_INIT_PRODUCER_ID, &q);
     while (r != NULL && r->error_code == ERR_CONCURRENT_TRANSACTIONS && admin_retry(&retry));
     if (r == NULL)
-        return a->failure;
+        return cli->admin->failure;
     if (r->error_code != 0)
-        return admin_refused(a, r->error_code, STR_NULL, "finish the abort of %.*s",
+        return admin_refused(cli->admin, r->error_code, STR_NULL, "finish the abort of %.*s",
                              STR_ARG(q.transactional_id));
-    json_object_set_new(a->result, "applied", json_true());
-    admin_say(a, "The producer is fenced, and %.*s has no open transaction now.",
-              STR_ARG(q.transactional_id));
+    json_object_set_new(cli->result, "applied", json_true());
+    cli_say(cli, "The producer is fenced, and %.*s has no open transaction now.",
+            STR_ARG(q.transactional_id));
     return EXIT_OK;
 }
 
@@ -178,36 +182,36 @@ static bool add_producers(struct admin *a, struct listed_partition *p, json_t *r
     for (int32_t i = 0; i < found->active_producers.n; i++) {
         const struct describe_producers_response_producer_state *x = &found->active_producers.v[i];
 
-        admin_add_row(rows, "{si sI si si so so}", "partition", p->index, "producer_id",
-                      (json_int_t)x->producer_id, "producer_epoch", x->producer_epoch,
-                      "last_sequence", x->last_sequence, "last_time_ms",
-                      admin_json_count(x->last_timestamp), "transaction_start_offset",
-                      admin_json_count(x->current_txn_start_offset));
+        rows_add(rows, "{si sI si si so so}", "partition", p->index, "producer_id",
+                 (json_int_t)x->producer_id, "producer_epoch", x->producer_epoch, "last_sequence",
+                 x->last_sequence, "last_time_ms", json_of_count(x->last_timestamp),
+                 "transaction_start_offset", json_of_count(x->current_txn_start_offset));
     }
     return true;
 }
 
-static int run_producers(struct admin *a)
+static int run_producers(struct cli *cli)
 {
     struct partition_list l = {0};
 
-    if (!partitions_add_topic(a, &l, admin_operand(a, 0), str_from(admin_flag(a, "--partition"))))
-        return a->failure;
+    if (!partitions_add_topic(cli->admin, &l, cli_operand(cli, 0),
+                              str_from(cli_flag(cli, "--partition"))))
+        return cli->admin->failure;
     partitions_sort(&l);
-    if (partitions_find_leaders(a, &l) == NULL)
-        return a->failure;
-    a->result = json_array();
+    if (partitions_find_leaders(cli->admin, &l) == NULL)
+        return cli->admin->failure;
+    cli->result = json_array();
     for (int32_t i = 0; i < l.n; i++)
-        if (!add_producers(a, &l.v[i], a->result))
-            return a->failure;
-    admin_sort_rows(a->result, "partition producer_id");
-    admin_print_table(a, a->result,
-                      "partition producer_id producer_epoch last_sequence LAST_WRITE=last_time_ms "
-                      "transaction_start_offset");
+        if (!add_producers(cli->admin, &l.v[i], cli->result))
+            return cli->admin->failure;
+    rows_sort(cli->result, "partition producer_id");
+    cli_print_table(cli, cli->result,
+                    "partition producer_id producer_epoch last_sequence LAST_WRITE=last_time_ms "
+                    "transaction_start_offset");
     return EXIT_OK;
 }
 
-static const struct admin_flag list_flags[] = {
+static const struct cli_flag list_flags[] = {
     {"--state", "STATE", "only those in this state",
      .choices = "Empty Ongoing PrepareCommit PrepareAbort CompleteCommit CompleteAbort "
                 "PrepareEpochFence"},
@@ -215,12 +219,12 @@ static const struct admin_flag list_flags[] = {
     {0},
 };
 
-static const struct admin_flag producers_flags[] = {
+static const struct cli_flag producers_flags[] = {
     {"--partition", "LIST", "only these partitions, such as 0,2", .aliases = "-p"},
     {0},
 };
 
-static const struct admin_action actions[] = {
+static const struct cli_action actions[] = {
     {"list", "ls", NULL, 0, 0, NULL, "list the transactional ids",
      "Lists the transactional ids that the principal may describe, with the state of each one's "
      "last transaction.",
@@ -240,5 +244,4 @@ static const struct admin_action actions[] = {
     {0},
 };
 
-const struct admin_command admin_txn_command = {"txn", "list, describe and abort transactions",
-                                                actions};
+const struct cli_command txn_command = {"txn", "list, describe and abort transactions", actions};

@@ -4,13 +4,15 @@
 #include <openssl/rand.h>
 #include <stdlib.h>
 
-#include "broker/client/router.h"
-#include "broker/commands/commands.h"
 #include "broker/cli/output.h"
 #include "broker/cli/terminal.h"
+#include "broker/client/router.h"
+#include "broker/commands/commands.h"
 #include "broker/commands/lines.h"
 #include "broker/os/cli_machine.h"
 #include "broker/security/scram.h"
+#include "broker/text/rows.h"
+#include "broker/text/words.h"
 
 #define PASSWORD_BYTES_MAX 4096
 /* A set of mechanisms has one bit for each. */
@@ -45,9 +47,9 @@ static unsigned mechanisms_of(const struct describe_user_scram_credentials_respo
 }
 
 /* The mechanism of --mechanism, or `otherwise`. */
-static unsigned chosen(const struct admin *a, unsigned otherwise)
+static unsigned chosen(const struct cli *cli, unsigned otherwise)
 {
-    const char *name = admin_flag(a, "--mechanism");
+    const char *name = cli_flag(cli, "--mechanism");
 
     if (name == NULL)
         return otherwise;
@@ -59,25 +61,25 @@ static int refuse_unknown(struct admin *a,
                           const struct describe_user_scram_credentials_response *all,
                           struct str user)
 {
-    struct admin_nearest nearest = {.typed = user};
+    struct nearest nearest = {.typed = user};
 
     for (int32_t i = 0; i < all->results.n; i++)
-        admin_nearest_offer(&nearest, all->results.v[i].user);
+        nearest_offer(&nearest, all->results.v[i].user);
     return admin_fail(a, EXIT_FINDING, "user %.*s does not exist%s", MIN(user.len, 200), user.ptr,
-                      nearest.found ? admin_nearest_hint(&nearest)
+                      nearest.found ? nearest_hint(&nearest)
                                     : "; `fluxmq user list` shows the users");
 }
 
-static int run_list(struct admin *a)
+static int run_list(struct cli *cli)
 {
-    const struct describe_user_scram_credentials_response *all = describe_all(a);
-    struct str only = admin_operand(a, 0);
+    const struct describe_user_scram_credentials_response *all = describe_all(cli->admin);
+    struct str only = cli_operand(cli, 0);
 
     if (all == NULL)
-        return a->failure;
+        return cli->admin->failure;
     if (!str_is_null(only) && mechanisms_of(all, only) == 0)
-        return refuse_unknown(a, all, only);
-    a->result = json_array();
+        return refuse_unknown(cli->admin, all, only);
+    cli->result = json_array();
     for (int32_t i = 0; i < all->results.n; i++) {
         struct str user = all->results.v[i].user;
 
@@ -86,12 +88,12 @@ static int run_list(struct admin *a)
                 &all->results.v[i].credential_infos.v[k];
 
             if (str_is_null(only) || str_eq(only, user))
-                admin_add_row(a->result, "{so ss si}", "user", admin_json_text(user), "mechanism",
-                              mechanism_name(c->mechanism), "iterations", c->iterations);
+                rows_add(cli->result, "{so ss si}", "user", json_of_text(user), "mechanism",
+                         mechanism_name(c->mechanism), "iterations", c->iterations);
         }
     }
-    admin_sort_rows(a->result, "user mechanism");
-    admin_print_table(a, a->result, "user mechanism iterations");
+    rows_sort(cli->result, "user mechanism");
+    cli_print_table(cli, cli->result, "user mechanism iterations");
     return EXIT_OK;
 }
 
@@ -130,30 +132,30 @@ static struct str password_of_terminal(struct admin *a)
     char *first = admin_alloc(a, PASSWORD_BYTES_MAX + 2, 1);
     char *second = admin_alloc(a, PASSWORD_BYTES_MAX + 2, 1);
 
-    if (admin_read_secret("Password: ", first, PASSWORD_BYTES_MAX + 2) &&
-        admin_read_secret("The same again: ", second, PASSWORD_BYTES_MAX + 2) &&
+    if (terminal_read_secret("Password: ", first, PASSWORD_BYTES_MAX + 2) &&
+        terminal_read_secret("The same again: ", second, PASSWORD_BYTES_MAX + 2) &&
         strcmp(first, second) == 0)
         return str_from(first);
     admin_fail(a, EXIT_USAGE, "the two passwords differ");
     return STR_NULL;
 }
 
-static struct str read_password(struct admin *a)
+static struct str read_password(struct cli *cli)
 {
-    const char *path = admin_flag(a, "--password-file");
-    struct str password = str_from(admin_flag(a, "--password"));
+    const char *path = cli_flag(cli, "--password-file");
+    struct str password = str_from(cli_flag(cli, "--password"));
 
     if (str_is_null(password))
-        password = path == NULL && admin_is_terminal(stdin)
-                       ? password_of_terminal(a)
-                       : password_of_file(a, path != NULL ? path : "-");
+        password = path == NULL && terminal_is(stdin)
+                       ? password_of_terminal(cli->admin)
+                       : password_of_file(cli->admin, path != NULL ? path : "-");
     if (password.len == 0)
-        admin_fail(a, EXIT_USAGE, "the password is empty");
+        admin_fail(cli->admin, EXIT_USAGE, "the password is empty");
     return password;
 }
 
 /* One request may not name a user twice, so each mechanism has its own. */
-static bool store(struct admin *a, struct str user, int mechanism, struct str password)
+static bool store(struct cli *cli, struct str user, int mechanism, struct str password)
 {
     uint8_t entropy[SCRAM_RANDOM_BYTES], salted[SCRAM_KEY_BYTES_MAX];
     char salt[SCRAM_SALT_TEXT_SIZE];
@@ -163,7 +165,7 @@ static bool store(struct admin *a, struct str user, int mechanism, struct str pa
     struct alter_user_scram_credentials_request_scram_credential_upsertion credential = {
         .name = user,
         .mechanism = (int8_t)mechanism,
-        .iterations = (int32_t)admin_number(a, "--iterations", SCRAM_ITERATIONS_MIN),
+        .iterations = (int32_t)cli_number(cli, "--iterations", SCRAM_ITERATIONS_MIN),
         .salt = scram_salt(entropy, salt),
         .salted_password = {salted, scram_key_bytes(mechanism)}};
     const struct alter_user_scram_credentials_request q = {.upsertions = {&credential, 1}};
@@ -172,7 +174,7 @@ static bool store(struct admin *a, struct str user, int mechanism, struct str pa
                             credential.iterations,
                             mechanism == SCRAM_SHA_256 ? EVP_sha256() : EVP_sha512(),
                             credential.salted_password.len, salted) == 1);
-    return admin_call(a, TO_CONTROLLER, API_ALTER_USER_SCRAM_CREDENTIALS, &q,
+    return admin_call(cli->admin, TO_CONTROLLER, API_ALTER_USER_SCRAM_CREDENTIALS, &q,
                       "store the %s password of user %.*s", mechanism_name(mechanism),
                       STR_ARG(user)) != NULL;
 }
@@ -184,90 +186,91 @@ static json_t *result_of(struct str user, unsigned set)
     for (int m = SCRAM_SHA_256; m <= SCRAM_SHA_512; m++)
         if ((set & BIT(m)) != 0)
             json_array_append_new(names, json_string(mechanism_name(m)));
-    return json_pack("{so so sb}", "user", admin_json_text(user), "mechanisms", names, "applied",
+    return json_pack("{so so sb}", "user", json_of_text(user), "mechanisms", names, "applied",
                      false);
 }
 
-static int set_password(struct admin *a, bool is_new)
+static int set_password(struct cli *cli, bool is_new)
 {
-    struct str user = admin_operand(a, 0);
+    struct str user = cli_operand(cli, 0);
     const struct describe_user_scram_credentials_response *all =
-        admin_at_most_one(a, "--password --password-file") ? describe_all(a) : NULL;
+        cli_at_most_one(cli, "--password --password-file") ? describe_all(cli->admin) : NULL;
 
     if (all == NULL)
-        return a->failure;
+        return cli->admin->failure;
 
-    unsigned had = mechanisms_of(all, user), set = chosen(a, is_new ? BOTH : had);
+    unsigned had = mechanisms_of(all, user), set = chosen(cli, is_new ? BOTH : had);
 
     if (!is_new && had == 0)
-        return refuse_unknown(a, all, user);
+        return refuse_unknown(cli->admin, all, user);
     if (is_new && (had & set) != 0)
-        return admin_fail(a, EXIT_FINDING,
+        return admin_fail(cli->admin, EXIT_FINDING,
                           "user %.*s exists already; `fluxmq user alter` changes the password",
                           STR_ARG(user));
 
-    struct str password = read_password(a);
+    struct str password = read_password(cli);
 
     if (password.len <= 0)
-        return a->failure;
+        return cli->admin->failure;
     for (int m = SCRAM_SHA_256; m <= SCRAM_SHA_512; m++)
-        if ((set & BIT(m)) != 0 && !store(a, user, m, password))
-            return a->failure;
-    a->result = result_of(user, set);
-    json_object_set_new(a->result, "applied", json_true());
-    admin_say(
-        a, "%s user %.*s for %s.", is_new ? "Created" : "Changed the password of", STR_ARG(user),
+        if ((set & BIT(m)) != 0 && !store(cli, user, m, password))
+            return cli->admin->failure;
+    cli->result = result_of(user, set);
+    json_object_set_new(cli->result, "applied", json_true());
+    cli_say(
+        cli, "%s user %.*s for %s.", is_new ? "Created" : "Changed the password of", STR_ARG(user),
         set == BOTH ? "SCRAM-SHA-256 and SCRAM-SHA-512"
                     : mechanism_name(set == BIT(SCRAM_SHA_256) ? SCRAM_SHA_256 : SCRAM_SHA_512));
     return EXIT_OK;
 }
 
-static int run_create(struct admin *a)
+static int run_create(struct cli *cli)
 {
-    return set_password(a, true);
+    return set_password(cli, true);
 }
 
-static int run_alter(struct admin *a)
+static int run_alter(struct cli *cli)
 {
-    return set_password(a, false);
+    return set_password(cli, false);
 }
 
-static int run_delete(struct admin *a)
+static int run_delete(struct cli *cli)
 {
-    const struct describe_user_scram_credentials_response *all = describe_all(a);
-    struct str user = admin_operand(a, 0);
+    const struct describe_user_scram_credentials_response *all = describe_all(cli->admin);
+    struct str user = cli_operand(cli, 0);
 
     if (all == NULL)
-        return a->failure;
+        return cli->admin->failure;
 
-    unsigned had = mechanisms_of(all, user), set = chosen(a, had) & had;
+    unsigned had = mechanisms_of(all, user), set = chosen(cli, had) & had;
 
     if (had == 0)
-        return refuse_unknown(a, all, user);
+        return refuse_unknown(cli->admin, all, user);
     if (set == 0)
-        return admin_fail(a, EXIT_FINDING, "user %.*s has no password for %s", STR_ARG(user),
-                          admin_flag(a, "--mechanism"));
-    a->result = result_of(user, set);
-    admin_print_fields(a, a->result, "user mechanisms");
-    if (!admin_confirm(a, "delete these credentials"))
-        return a->failure;
+        return admin_fail(cli->admin, EXIT_FINDING, "user %.*s has no password for %s",
+                          STR_ARG(user), cli_flag(cli, "--mechanism"));
+    cli->result = result_of(user, set);
+    cli_print_fields(cli, cli->result, "user mechanisms");
+    if (!cli_confirm(cli, "delete these credentials"))
+        return cli->admin->failure;
     for (int m = SCRAM_SHA_256; m <= SCRAM_SHA_512; m++) {
         struct alter_user_scram_credentials_request_scram_credential_deletion deletion = {
             .name = user, .mechanism = (int8_t)m};
         const struct alter_user_scram_credentials_request q = {.deletions = {&deletion, 1}};
 
-        if ((set & BIT(m)) != 0 && admin_call(a, TO_CONTROLLER, API_ALTER_USER_SCRAM_CREDENTIALS,
-                                              &q, "delete user %.*s", STR_ARG(user)) == NULL)
-            return a->failure;
+        if ((set & BIT(m)) != 0 &&
+            admin_call(cli->admin, TO_CONTROLLER, API_ALTER_USER_SCRAM_CREDENTIALS, &q,
+                       "delete user %.*s", STR_ARG(user)) == NULL)
+            return cli->admin->failure;
     }
-    json_object_set_new(a->result, "applied", json_true());
-    admin_say(a, "Deleted the credentials of user %.*s. Its ACLs and quotas remain.",
-              STR_ARG(user));
+    json_object_set_new(cli->result, "applied", json_true());
+    cli_say(cli, "Deleted the credentials of user %.*s. Its ACLs and quotas remain.",
+            STR_ARG(user));
     return EXIT_OK;
 }
 
 /* `delete` has only the last flag. */
-static const struct admin_flag flags[] = {
+static const struct cli_flag flags[] = {
     {"--password", "PASSWORD", "the password, which other users of this machine can then see",
      .aliases = "-p"},
     {"--password-file", "FILE",
@@ -278,7 +281,7 @@ static const struct admin_flag flags[] = {
     {0},
 };
 
-static const struct admin_action actions[] = {
+static const struct cli_action actions[] = {
     {"list", "ls describe", "[USER]", 0, 1, "--user", "list the users and their mechanisms",
      "Lists the users that have a SCRAM password. Users of other mechanisms are not stored in the "
      "cluster.",
@@ -301,5 +304,4 @@ static const struct admin_action actions[] = {
     {0},
 };
 
-const struct admin_command admin_user_command = {"user", "manage SCRAM users and their passwords",
-                                                 actions};
+const struct cli_command user_command = {"user", "manage SCRAM users and their passwords", actions};

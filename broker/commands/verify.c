@@ -414,7 +414,7 @@ int survey_parse(int argc, char **argv, struct survey *s, int32_t *jobs, bool *y
             s->options.allow_gaps = true;
         else if (strcmp(argv[i], "--yes") == 0 && repair)
             *yes = true;
-        else if ((value = cli_option(argc, argv, i, "--jobs", &used)) == NULL)
+        else if ((value = older_option(argc, argv, i, "--jobs", &used)) == NULL)
             return cli_usage(argv[0], "unknown option, or its value is missing: ", argv[i]);
         else if (!parse_int32(str_from(value), jobs) || *jobs < 1 || *jobs > 256)
             return cli_usage(argv[0], "--jobs: expected a number from 1 to 256, found ", value);

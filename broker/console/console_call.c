@@ -4,11 +4,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "broker/status/gather.h"
-#include "broker/status/rights.h"
 #include "broker/console/console_hosts.h"
 #include "broker/console/console_records.h"
 #include "broker/console/console_relay.h"
+#include "broker/status/gather.h"
+#include "broker/status/rights.h"
 #include "protocol/base/utf8.h"
 #include "protocol/wire/own_tags.h"
 
@@ -67,13 +67,13 @@ static void *ask(struct console_call *call, int16_t api_key, int16_t version_max
     for (int tries = l->client != NULL ? 2 : 1; tries > 0; tries--) {
         if (l->client == NULL && !console_link_open(l, call->options, &why))
             break;
-        cli_client_limit(l->client, api_key, version_max);
+        connection_limit(l->client, api_key, version_max);
 
-        void *response = cli_client_ask(l->client, api_key, request, &call->arena, &why);
+        void *response = connection_ask(l->client, api_key, request, &call->arena, &why);
 
         if (response != NULL)
             return response;
-        cli_client_close(l->client);
+        connection_close(l->client);
         l->client = NULL;
         if (strstr(why.text, "response claims") != NULL)
             errmsg_set(&why, "its response is larger than the %zu MiB that the console takes",
@@ -100,7 +100,7 @@ void console_call_login(struct console_call *call)
 void console_call_status(struct console_call *call)
 {
     struct console_link *l = call->link;
-    struct cli_addresses *self = xcalloc(1, sizeof *self);
+    struct node_addresses *self = xcalloc(1, sizeof *self);
     struct errmsg why = {""};
     struct text out = {0};
 

@@ -23,7 +23,7 @@ void console_link_free(struct console_link *l)
 {
     if (l == NULL)
         return;
-    cli_client_close(l->client);
+    connection_close(l->client);
     tls_context_unref(l->security.tls);
     console_login_deinit(&l->login);
     free(l);
@@ -45,7 +45,7 @@ void console_link_prepare(struct console_link *l, const struct console_options *
 
     CHECK(l->login.user != NULL ||
           !security_protocol_has_sasl(listener->security_protocol)); /* C1 */
-    l->inside = (struct cli_inside){
+    l->inside = (struct client_inside){
         .cancel_fd = o->cancel_fd,
         .answer_ms = CONSOLE_ANSWER_MS,
         .advertised_host = listener->advertised_host,
@@ -53,9 +53,9 @@ void console_link_prepare(struct console_link *l, const struct console_options *
         .bound_host = bound_host_of(listener),
         .bound_port = port,
     };
-    l->token = (struct cli_token){.text = l->login.secret, .renew_unix_ms = INT64_MAX};
+    l->token = (struct client_token){.text = l->login.secret, .renew_unix_ms = INT64_MAX};
     tls_context_unref(l->security.tls);
-    l->security = (struct cli_security){
+    l->security = (struct client_security){
         .protocol = (enum security_protocol)listener->security_protocol,
         .tls = tls != NULL ? tls_context_new_client_of(tls) : NULL,
         .login = {.mechanism = l->login.mechanism,
@@ -67,7 +67,7 @@ void console_link_prepare(struct console_link *l, const struct console_options *
     tls_context_unref(tls);
 }
 
-static bool find_address(const struct console_link *l, struct node *n, struct cli_address *out,
+static bool find_address(const struct console_link *l, struct node *n, struct node_address *out,
                          struct errmsg *why)
 {
     if (l->node_id == n->config->node_id) {
@@ -121,12 +121,12 @@ bool console_link_is_current(const struct console_link *l, struct node *n)
 
 bool console_link_open(struct console_link *l, const struct console_options *o, struct errmsg *why)
 {
-    struct cli_address address;
+    struct node_address address;
 
     console_link_prepare(l, o);
     read_stored_key(&l->login, o->node, l->stored_key);
     if (find_address(l, o->node, &address, why))
-        l->client = cli_client_open(&l->security, address.host, address.port, why);
+        l->client = connection_open(&l->security, address.host, address.port, why);
     return l->client != NULL;
 }
 

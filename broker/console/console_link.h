@@ -19,10 +19,10 @@ struct console_link {
     int64_t created_ms;
     struct console_login login;
     uint8_t stored_key[SCRAM_KEY_BYTES_MAX]; /* of a SCRAM user, when the link was opened */
-    struct cli_token token;
-    struct cli_inside inside;
-    struct cli_security security;
-    struct cli_client *client; /* NULL until it is opened */
+    struct client_token token;
+    struct client_inside inside;
+    struct client_security security;
+    struct connection *client; /* NULL until it is opened */
 };
 
 /* It copies the login. */

@@ -1,17 +1,19 @@
 #include "broker/moves/report.h"
 
 #include "broker/cli/output.h"
+#include "broker/text/rows.h"
 #include "broker/text/units.h"
+#include "broker/text/words.h"
 
 #define RATE_DEFAULT  ((int64_t)50 << 20)
 #define MOVES_DEFAULT 10
 #define STEPS_SHOWN   20
 
-bool plan_report_read_flags(struct admin *a, struct move_limits *out)
+bool plan_report_read_flags(struct cli *cli, struct move_limits *out)
 {
     *out =
-        (struct move_limits){RATE_DEFAULT, (int32_t)admin_number(a, "--max-moves", MOVES_DEFAULT)};
-    return admin_flag_bytes(a, "--throttle", &out->rate);
+        (struct move_limits){RATE_DEFAULT, (int32_t)cli_number(cli, "--max-moves", MOVES_DEFAULT)};
+    return cli_flag_bytes(cli, "--throttle", &out->rate);
 }
 
 /* ---- problems ---- */
@@ -33,7 +35,7 @@ static struct str explain(struct admin *a, const struct plan *plan, enum plan_pr
 {
     const struct plan_finding *f = &plan->findings[problem];
     const char *partitions = name_partitions(a, plan, f);
-    char needed[ADMIN_TEXT_SIZE], free_space[ADMIN_TEXT_SIZE];
+    char needed[UNITS_TEXT_SIZE], free_space[UNITS_TEXT_SIZE];
     int32_t node = layout_find(plan->layout, f->node);
 
     switch (problem) {
@@ -56,8 +58,8 @@ static struct str explain(struct admin *a, const struct plan *plan, enum plan_pr
         return admin_printf(a, "node %d is down; start it or decommission it first", f->node);
     case PLAN_NO_SPACE:
         return admin_printf(a, "node %d would get %s, but has only %s free; add space or a broker",
-                            f->node, admin_format_bytes(plan->nodes[node].bytes_in, needed),
-                            admin_format_bytes(plan->layout->nodes[node].free_bytes, free_space));
+                            f->node, units_format_bytes(plan->nodes[node].bytes_in, needed),
+                            units_format_bytes(plan->layout->nodes[node].free_bytes, free_space));
     case PLAN_LAST_VOTER:
         return STR_LIT("the quorum would have no voter left; make another node a voter first with "
                        "`fluxmq quorum add-voter`");
@@ -83,30 +85,30 @@ static struct str explain(struct admin *a, const struct plan *plan, enum plan_pr
 }
 
 /* The last problem that refuses the plan becomes the failure, and the others are printed. */
-static bool report_problems(struct admin *a, const struct plan *plan)
+static bool report_problems(struct cli *cli, const struct plan *plan)
 {
     json_t *problems = json_array(), *warnings = json_array();
     struct str refusal = STR_NULL;
 
-    json_object_set_new(a->result, "problems", problems);
-    json_object_set_new(a->result, "warnings", warnings);
+    json_object_set_new(cli->result, "problems", problems);
+    json_object_set_new(cli->result, "warnings", warnings);
     for (enum plan_problem problem = 0; problem < PLAN_PROBLEMS; problem++) {
         if (plan->findings[problem].count == 0)
             continue;
 
-        struct str text = explain(a, plan, problem);
-        bool refuses = plan_problem_refuses(problem) && !admin_has(a, "--force");
+        struct str text = explain(cli->admin, plan, problem);
+        bool refuses = plan_problem_refuses(problem) && !cli_has(cli, "--force");
 
-        json_array_append_new(refuses ? problems : warnings, admin_json_text(text));
+        json_array_append_new(refuses ? problems : warnings, json_of_text(text));
         if (refuses && !str_is_null(refusal))
-            admin_warn(a, "%s", refusal.ptr);
+            admin_warn(cli->admin, "%s", refusal.ptr);
         if (refuses)
             refusal = text;
-        else if (!plan_is_refused(plan) || admin_has(a, "--force"))
-            admin_warn(a, "warning: %s", text.ptr);
+        else if (!plan_is_refused(plan) || cli_has(cli, "--force"))
+            admin_warn(cli->admin, "warning: %s", text.ptr);
     }
     if (!str_is_null(refusal))
-        admin_fail(a, EXIT_FINDING, "%s", refusal.ptr);
+        admin_fail(cli->admin, EXIT_FINDING, "%s", refusal.ptr);
     return str_is_null(refusal);
 }
 
@@ -132,10 +134,10 @@ static json_t *step_rows(const struct plan *plan)
         }
         for (int32_t i = 0; i < p->removing.n; i++)
             json_array_append_new(from, json_integer(p->removing.v[i]));
-        admin_add_row(rows, "{s:o,s:i,s:s,s:o,s:o,s:I}", "topic",
-                      admin_json_text(plan->layout->topics[p->topic].name), "partition", p->index,
-                      "action", actions[s->action], "from", from, "to", admin_json_ids(s->replicas),
-                      "copy_bytes", (json_int_t)bytes);
+        rows_add(rows, "{s:o,s:i,s:s,s:o,s:o,s:I}", "topic",
+                 json_of_text(plan->layout->topics[p->topic].name), "partition", p->index, "action",
+                 actions[s->action], "from", from, "to", json_of_ids(s->replicas), "copy_bytes",
+                 (json_int_t)bytes);
     }
     return rows;
 }
@@ -149,90 +151,89 @@ static json_t *node_rows(const struct plan *plan)
         const struct plan_node *sum = &plan->nodes[i];
 
         if (n->broker || sum->replicas_before > 0)
-            admin_add_row(rows, "{s:i,s:o,s:b,s:i,s:i,s:i,s:i,s:I,s:I}", "node", n->id, "rack",
-                          admin_json_text(n->rack), "up", n->up, "replicas", sum->replicas_before,
-                          "replicas_after", sum->replicas_after, "leaders", sum->leaders_before,
-                          "leaders_after", sum->leaders_after, "fetch_bytes",
-                          (json_int_t)sum->bytes_in, "send_bytes", (json_int_t)sum->bytes_out);
+            rows_add(rows, "{s:i,s:o,s:b,s:i,s:i,s:i,s:i,s:I,s:I}", "node", n->id, "rack",
+                     json_of_text(n->rack), "up", n->up, "replicas", sum->replicas_before,
+                     "replicas_after", sum->replicas_after, "leaders", sum->leaders_before,
+                     "leaders_after", sum->leaders_after, "fetch_bytes", (json_int_t)sum->bytes_in,
+                     "send_bytes", (json_int_t)sum->bytes_out);
     }
     return rows;
 }
 
-static void print_steps(const struct admin *a, const json_t *steps, bool copies)
+static void print_steps(const struct cli *cli, const json_t *steps, bool copies)
 {
     size_t all = json_array_size(steps);
-    size_t count = admin_has(a, "--verbose") ? all : MIN(all, (size_t)STEPS_SHOWN);
+    size_t count = cli_has(cli, "--verbose") ? all : MIN(all, (size_t)STEPS_SHOWN);
     json_t *shown = json_array();
 
     for (size_t i = 0; i < count; i++)
         json_array_append(shown, json_array_get(steps, i));
-    admin_print_table(a, shown,
-                      copies ? "topic partition action from to COPY=copy_bytes"
-                             : "topic partition action from to");
+    cli_print_table(cli, shown,
+                    copies ? "topic partition action from to COPY=copy_bytes"
+                           : "topic partition action from to");
     if (count < all)
-        admin_say(a, "... and %zu more, which --verbose lists", all - count);
+        cli_say(cli, "... and %zu more, which --verbose lists", all - count);
     json_decref(shown);
 }
 
-static void print_cost(const struct admin *a, const struct plan *plan,
+static void print_cost(const struct cli *cli, const struct plan *plan,
                        const struct move_throttles *throttles)
 {
-    char bytes[ADMIN_TEXT_SIZE], rate[ADMIN_TEXT_SIZE], other[ADMIN_TEXT_SIZE];
+    char bytes[UNITS_TEXT_SIZE], rate[UNITS_TEXT_SIZE], other[UNITS_TEXT_SIZE];
 
-    (void)admin_format_bytes(plan->bytes, bytes);
+    (void)units_format_bytes(plan->bytes, bytes);
     if (throttles->rate == 0) {
-        admin_say(a, "%d move%s will copy %s, without a throttle.", plan->moves,
-                  admin_plural(plan->moves), bytes);
+        cli_say(cli, "%d move%s will copy %s, without a throttle.", plan->moves,
+                words_plural(plan->moves), bytes);
         return;
     }
-    admin_say(
-        a, "%d move%s will copy %s. At the throttle of %s/s for each node, that takes about %s.",
-        plan->moves, admin_plural(plan->moves), bytes, admin_format_bytes(throttles->rate, rate),
-        admin_format_duration(MIN(MAX(plan->seconds, (int64_t)1), INT64_MAX / 1000) * 1000, other));
+    cli_say(
+        cli, "%d move%s will copy %s. At the throttle of %s/s for each node, that takes about %s.",
+        plan->moves, words_plural(plan->moves), bytes, units_format_bytes(throttles->rate, rate),
+        units_format_duration(MIN(MAX(plan->seconds, (int64_t)1), INT64_MAX / 1000) * 1000, other));
     for (int32_t i = 0; i < plan->layout->node_count; i++) {
         const struct layout_node *n = &plan->layout->nodes[i];
 
         if (move_throttles_node_keeps(throttles, i))
-            admin_say(a, "Node %d keeps the throttle that it has: it sends %s/s and fetches %s/s.",
-                      n->id, admin_format_bytes(n->send_rate, rate),
-                      admin_format_bytes(n->fetch_rate, other));
+            cli_say(cli, "Node %d keeps the throttle that it has: it sends %s/s and fetches %s/s.",
+                    n->id, units_format_bytes(n->send_rate, rate),
+                    units_format_bytes(n->fetch_rate, other));
     }
 }
 
-static void print_plan(const struct admin *a, const struct plan *plan,
+static void print_plan(const struct cli *cli, const struct plan *plan,
                        const struct move_throttles *throttles)
 {
     int32_t others = plan->step_count - plan->moves;
 
-    print_steps(a, json_object_get(a->result, "partitions"), plan->moves > 0);
-    admin_say(a, "%s", "");
-    admin_print_table(a, json_object_get(a->result, "nodes"),
-                      plan->moves > 0 ? "node rack up replicas AFTER=replicas_after leaders "
-                                        "AFTER=leaders_after FETCHES=fetch_bytes SENDS=send_bytes"
-                                      : "node rack up replicas leaders AFTER=leaders_after");
-    admin_say(a, "%s", "");
+    print_steps(cli, json_object_get(cli->result, "partitions"), plan->moves > 0);
+    cli_say(cli, "%s", "");
+    cli_print_table(cli, json_object_get(cli->result, "nodes"),
+                    plan->moves > 0 ? "node rack up replicas AFTER=replicas_after leaders "
+                                      "AFTER=leaders_after FETCHES=fetch_bytes SENDS=send_bytes"
+                                    : "node rack up replicas leaders AFTER=leaders_after");
+    cli_say(cli, "%s", "");
     if (plan->moves > 0 && throttles != NULL)
-        print_cost(a, plan, throttles);
+        print_cost(cli, plan, throttles);
     if (others > 0)
-        admin_say(a, "%d partition%s will only get another leader, which copies nothing.", others,
-                  admin_plural(others));
+        cli_say(cli, "%d partition%s will only get another leader, which copies nothing.", others,
+                words_plural(others));
 }
 
-bool plan_report(struct admin *a, const struct plan *plan, const struct move_throttles *throttles)
+bool plan_report(struct cli *cli, const struct plan *plan, const struct move_throttles *throttles)
 {
     int64_t rate = throttles != NULL && throttles->rate > 0 ? throttles->rate : -1;
 
-    json_decref(a->result);
-    a->result =
-        json_pack("{s:b,s:i,s:I,s:o,s:o,s:o,s:o}", "done", false, "moves", plan->moves,
-                  "copy_bytes", (json_int_t)plan->bytes, "throttle_bytes_per_second",
-                  admin_json_count(rate), "estimated_seconds", admin_json_count(plan->seconds),
-                  "nodes", node_rows(plan), "partitions", step_rows(plan));
-    if (plan_is_refused(plan) && !admin_has(a, "--force"))
-        return report_problems(a, plan);
+    json_decref(cli->result);
+    cli->result = json_pack("{s:b,s:i,s:I,s:o,s:o,s:o,s:o}", "done", false, "moves", plan->moves,
+                            "copy_bytes", (json_int_t)plan->bytes, "throttle_bytes_per_second",
+                            json_of_count(rate), "estimated_seconds", json_of_count(plan->seconds),
+                            "nodes", node_rows(plan), "partitions", step_rows(plan));
+    if (plan_is_refused(plan) && !cli_has(cli, "--force"))
+        return report_problems(cli, plan);
     if (plan->step_count > 0)
-        print_plan(a, plan, throttles);
+        print_plan(cli, plan, throttles);
     if (throttles != NULL && throttles->has_leftovers)
-        admin_say(a, "An earlier run has left throttles, which will be removed at the end.");
-    return report_problems(a, plan);
+        cli_say(cli, "An earlier run has left throttles, which will be removed at the end.");
+    return report_problems(cli, plan);
 }

@@ -6,6 +6,7 @@
 #ifndef FLUXMQ_BROKER_MOVES_REPORT_H
 #define FLUXMQ_BROKER_MOVES_REPORT_H
 
+#include "broker/cli/command.h"
 #include "broker/moves/throttles.h"
 
 #define MOVE_FLAGS                                                                                 \
@@ -24,12 +25,12 @@ struct move_limits {
     int32_t moves_max;
 };
 
-MUST_USE bool plan_report_read_flags(struct admin *a, struct move_limits *out);
+MUST_USE bool plan_report_read_flags(struct cli *cli, struct move_limits *out);
 
 /* Makes the plan `a->result`, and prints it with its warnings. `throttles` is NULL for a command
  * that copies nothing. If the plan is refused, this fails with the reason, unless --force was
  * given. */
-MUST_USE bool plan_report(struct admin *a, const struct plan *plan,
+MUST_USE bool plan_report(struct cli *cli, const struct plan *plan,
                           const struct move_throttles *throttles);
 
 #endif

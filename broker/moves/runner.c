@@ -2,9 +2,10 @@
 
 #include <stdlib.h>
 
-#include "broker/client/router.h"
 #include "broker/cli/output.h"
-#include "broker/cli/terminal.h"
+#include "broker/client/router.h"
+#include "broker/os/clock.h"
+#include "broker/os/interrupt.h"
 #include "broker/text/units.h"
 
 #define PARTITIONS_PER_ASK 1000
@@ -48,9 +49,9 @@ static struct steps next_batch(struct steps all, int32_t from)
 
 static bool fail_if_interrupted(struct admin *a)
 {
-    if (admin_is_interrupted())
+    if (interrupt_is_pending())
         admin_fail(a, EXIT_FINDING, "interrupted; run the same command again to continue");
-    return admin_is_interrupted();
+    return interrupt_is_pending();
 }
 
 /* ---- reassignments ---- */
@@ -119,7 +120,7 @@ static bool reassign(struct admin *a, const struct plan *plan, struct steps s, b
 /* ---- copying ---- */
 
 struct runner {
-    struct admin *a;
+    struct cli *cli;
     const struct plan *plan;
     const struct move_throttles *throttles;
     int32_t moves_max;
@@ -149,11 +150,11 @@ static bool start_more(struct runner *r)
     for (; r->next < r->plan->step_count && r->running.n + fresh.n < r->moves_max; r->next++)
         if (r->plan->steps[r->next].action == PLAN_MOVE)
             fresh.v[fresh.n++] = &r->plan->steps[r->next];
-    if (!move_throttles_list(r->a, r->throttles, fresh.v, fresh.n, true))
+    if (!move_throttles_list(r->cli->admin, r->throttles, fresh.v, fresh.n, true))
         return false;
     r->running.n += fresh.n;
 
-    bool ok = reassign(r->a, r->plan, fresh, false);
+    bool ok = reassign(r->cli->admin, r->plan, fresh, false);
 
     qsort(r->running.v, (size_t)r->running.n, sizeof *r->running.v, by_position);
     return ok;
@@ -217,18 +218,19 @@ static int32_t count_copies(const struct plan_step *s)
 /* Takes the moves that have ended out of `running`, and off the throttled lists. */
 static bool collect_ended(struct runner *r)
 {
-    struct admin *a = r->a;
-    struct str *names = admin_alloc(a, (size_t)r->running.n, sizeof *names);
-    struct steps all = r->running, ended = {admin_alloc(a, (size_t)all.n, sizeof *all.v), 0};
+    struct cli *cli = r->cli;
+    struct str *names = admin_alloc(cli->admin, (size_t)r->running.n, sizeof *names);
+    struct steps all = r->running,
+                 ended = {admin_alloc(cli->admin, (size_t)all.n, sizeof *all.v), 0};
     int32_t topics = 0;
 
     for (int32_t at = 0; at < all.n; at += run_of_topic(all, at))
         names[topics++] = topic_of(r->plan, all.v[at]);
 
-    const struct metadata_response *m = admin_metadata(a, names, topics);
+    const struct metadata_response *m = admin_metadata(cli->admin, names, topics);
 
     if (m != NULL && m->topics.n != topics)
-        admin_fail(a, EXIT_FINDING, "Metadata left out a topic whose replicas are moving");
+        admin_fail(cli->admin, EXIT_FINDING, "Metadata left out a topic whose replicas are moving");
     if (m == NULL || m->topics.n != topics)
         return false;
     r->stall.text[0] = '\0';
@@ -246,14 +248,14 @@ static bool collect_ended(struct runner *r)
         if (s->action == PLAN_MOVE)
             ended.v[ended.n++] = s;
     }
-    return move_throttles_list(a, r->throttles, ended.v, ended.n, false);
+    return move_throttles_list(cli->admin, r->throttles, ended.v, ended.n, false);
 }
 
 /* A node that lags can make a move look stalled for a moment, so this waits before it speaks. */
 static bool check_stall(struct runner *r)
 {
-    int64_t now_ms = admin_now_ms(), limit_ms = STALL_TIMEOUTS * r->a->timeout_ms;
-    char limit[ADMIN_TEXT_SIZE];
+    int64_t now_ms = clock_now_ms(), limit_ms = STALL_TIMEOUTS * r->cli->admin->timeout_ms;
+    char limit[UNITS_TEXT_SIZE];
 
     if (r->stall.text[0] == '\0') {
         r->stalled_ms = 0;
@@ -263,13 +265,13 @@ static bool check_stall(struct runner *r)
     if (r->stalled_ms == 0)
         r->stalled_ms = now_ms;
     if (now_ms - r->stalled_ms > limit_ms) {
-        admin_fail(r->a, EXIT_FINDING, "%s; check `fluxmq status`, and run the command again",
-                   r->stall.text);
+        admin_fail(r->cli->admin, EXIT_FINDING,
+                   "%s; check `fluxmq status`, and run the command again", r->stall.text);
         return false;
     }
     if (now_ms - r->stalled_ms > PROGRESS_MS && !r->warned_of_stall) {
-        admin_warn(r->a, "%s; giving up after %s", r->stall.text,
-                   admin_format_duration(limit_ms, limit));
+        admin_warn(r->cli->admin, "%s; giving up after %s", r->stall.text,
+                   units_format_duration(limit_ms, limit));
         r->warned_of_stall = true;
     }
     return true;
@@ -279,7 +281,8 @@ static bool check_stall(struct runner *r)
 static int64_t arrived_bytes(struct runner *r, int32_t node)
 {
     const struct survey *survey = r->throttles->survey;
-    bool *arrives = admin_alloc(r->a, (size_t)survey->layout.partition_count, sizeof *arrives);
+    bool *arrives =
+        admin_alloc(r->cli->admin, (size_t)survey->layout.partition_count, sizeof *arrives);
     bool any = false;
     int64_t bytes = 0;
 
@@ -290,7 +293,8 @@ static int64_t arrived_bytes(struct runner *r, int32_t node)
             any = arrives[s->partition - survey->layout.partitions] = true;
     }
 
-    const struct describe_log_dirs_response *dirs = any ? survey_log_dirs(r->a, node) : NULL;
+    const struct describe_log_dirs_response *dirs =
+        any ? survey_log_dirs(r->cli->admin, node) : NULL;
 
     for (int32_t d = 0; dirs != NULL && d < dirs->results.n; d++) {
         for (int32_t t = 0; t < dirs->results.v[d].topics.n; t++) {
@@ -314,30 +318,34 @@ static int64_t arrived_bytes(struct runner *r, int32_t node)
 static void show_progress(struct runner *r)
 {
     const struct plan *plan = r->plan;
-    int64_t bytes = r->done_bytes, elapsed_ms = admin_now_ms() - r->began_ms;
-    char copied[ADMIN_TEXT_SIZE], total[ADMIN_TEXT_SIZE], elapsed[ADMIN_TEXT_SIZE];
-    int64_t timeout_ms = r->a->timeout_ms;
+    int64_t bytes = r->done_bytes, elapsed_ms = clock_now_ms() - r->began_ms;
+    char copied[UNITS_TEXT_SIZE], total[UNITS_TEXT_SIZE], elapsed[UNITS_TEXT_SIZE];
+    int64_t timeout_ms = r->cli->admin->timeout_ms;
 
-    r->a->timeout_ms =
+    r->cli->admin->timeout_ms =
         MIN(timeout_ms, (int64_t)PROGRESS_MS); /* a node that hangs must not hold up the moves */
     for (int32_t n = 0; n < plan->layout->node_count && r->stalled_ms == 0; n++)
         bytes += arrived_bytes(r, plan->layout->nodes[n].id);
-    r->a->timeout_ms = timeout_ms;
+    r->cli->admin->timeout_ms = timeout_ms;
     r->shown_bytes = MAX(r->shown_bytes, bytes); /* some node may not have responded */
 
     struct str line = admin_printf(
-        r->a, "%d of %d moves done, %d running, %s of %s copied, after %s", r->done, plan->moves,
-        r->running.n, admin_format_bytes(r->shown_bytes, copied),
-        admin_format_bytes(plan->bytes, total),
-        admin_format_duration(elapsed_ms - (elapsed_ms > 1000 ? elapsed_ms % 1000 : 0), elapsed));
+        r->cli->admin, "%d of %d moves done, %d running, %s of %s copied, after %s", r->done,
+        plan->moves, r->running.n, units_format_bytes(r->shown_bytes, copied),
+        units_format_bytes(plan->bytes, total),
+        units_format_duration(elapsed_ms - (elapsed_ms > 1000 ? elapsed_ms % 1000 : 0), elapsed));
 
-    (r->a->json ? admin_warn : admin_say)(r->a, "%s", line.ptr);
+    if (r->cli->json)
+        admin_warn(r->cli->admin, "%s", line.ptr);
+    else
+        cli_say(r->cli, "%s", line.ptr);
     fflush(stdout);
-    r->shown_ms = admin_now_ms();
+    r->shown_ms = clock_now_ms();
     if (plan->seconds >= 0 && elapsed_ms / 1000 > 2 * plan->seconds + 60 && r->running.n > 0 &&
         !r->warned_of_delay) {
-        admin_warn(r->a, "the moves take longer than planned; if producers write faster than the "
-                         "throttle, press Ctrl-C and run the command with a higher --throttle");
+        admin_warn(r->cli->admin,
+                   "the moves take longer than planned; if producers write faster than the "
+                   "throttle, press Ctrl-C and run the command with a higher --throttle");
         r->warned_of_delay = true;
     }
 }
@@ -345,26 +353,26 @@ static void show_progress(struct runner *r)
 /* It may run for hours, so each round's responses go into an arena that is then reset. */
 static bool run_moves(struct runner *r)
 {
-    struct admin *a = r->a;
-    struct arena *lasting = a->arena, round;
+    struct cli *cli = r->cli;
+    struct arena *lasting = cli->admin->arena, round;
     int64_t pause_ms = POLL_MS_MIN;
     bool ok = true;
 
     arena_init(&round, ADMIN_ARENA_BYTES_MAX);
-    a->arena = &round;
+    cli->admin->arena = &round;
     while (ok && r->done < r->plan->moves) {
         int32_t done = r->done;
 
-        ok = !fail_if_interrupted(a) && start_more(r);
+        ok = !fail_if_interrupted(cli->admin) && start_more(r);
         if (ok)
-            admin_sleep_ms(pause_ms);
+            clock_sleep_ms(pause_ms);
         ok = ok && collect_ended(r) && check_stall(r);
         pause_ms = r->done > done ? POLL_MS_MIN : MIN(2 * pause_ms, (int64_t)POLL_MS_MAX);
-        if (ok && (r->done == r->plan->moves || admin_now_ms() - r->shown_ms >= PROGRESS_MS))
+        if (ok && (r->done == r->plan->moves || clock_now_ms() - r->shown_ms >= PROGRESS_MS))
             show_progress(r);
         arena_reset(&round);
     }
-    a->arena = lasting;
+    cli->admin->arena = lasting;
     arena_deinit(&round);
     return ok;
 }
@@ -372,48 +380,49 @@ static bool run_moves(struct runner *r)
 /* A reassignment that the operator has started goes on. The first failure stays the result. */
 static void give_up(struct runner *r)
 {
-    struct admin *a = r->a;
-    struct steps ours = steps_new(a, r->plan);
-    struct errmsg why = a->why;
-    int failure = a->failure;
+    struct cli *cli = r->cli;
+    struct steps ours = steps_new(cli->admin, r->plan);
+    struct errmsg why = cli->admin->why;
+    int failure = cli->admin->failure;
 
     for (int32_t i = 0; i < r->running.n; i++)
         if (r->running.v[i]->action == PLAN_MOVE ||
             move_throttles_cover(r->throttles, r->running.v[i]->partition))
             ours.v[ours.n++] = r->running.v[i];
-    if (!reassign(a, r->plan, ours, true))
-        admin_warn(a, "the running moves were not cancelled: %s", a->why.text);
+    if (!reassign(cli->admin, r->plan, ours, true))
+        admin_warn(cli->admin, "the running moves were not cancelled: %s", cli->admin->why.text);
     else if (ours.n > 0)
-        admin_warn(a, "%d of %d moves are done, and the %d running ones were cancelled", r->done,
-                   r->plan->moves, ours.n);
-    if (!move_throttles_remove(a))
-        admin_warn(a, "throttles may still be set, and the next run removes them: %s", a->why.text);
-    admin_fail(a, failure, "%s", why.text);
+        admin_warn(cli->admin, "%d of %d moves are done, and the %d running ones were cancelled",
+                   r->done, r->plan->moves, ours.n);
+    if (!move_throttles_remove(cli))
+        admin_warn(cli->admin, "throttles may still be set, and the next run removes them: %s",
+                   cli->admin->why.text);
+    admin_fail(cli->admin, failure, "%s", why.text);
 }
 
-bool move_runner_copy(struct admin *a, const struct plan *plan,
+bool move_runner_copy(struct cli *cli, const struct plan *plan,
                       const struct move_throttles *throttles, int32_t moves_max)
 {
-    struct runner r = {.a = a,
+    struct runner r = {.cli = cli,
                        .plan = plan,
                        .throttles = throttles,
                        .moves_max = moves_max,
-                       .running = steps_new(a, plan),
-                       .began_ms = admin_now_ms(),
-                       .shown_ms = admin_now_ms()};
+                       .running = steps_new(cli->admin, plan),
+                       .began_ms = clock_now_ms(),
+                       .shown_ms = clock_now_ms()};
 
     if (plan->moves == 0)
-        return !throttles->has_leftovers || move_throttles_remove(a);
+        return !throttles->has_leftovers || move_throttles_remove(cli);
     for (int32_t i = 0; i < plan->step_count; i++)
         if (plan->steps[i].action == PLAN_WAIT)
             r.running.v[r.running.n++] = &plan->steps[i];
 
-    bool ok = move_throttles_set_rates(a, throttles) && run_moves(&r);
+    bool ok = move_throttles_set_rates(cli->admin, throttles) && run_moves(&r);
 
-    json_object_set_new(a->result, "moves_done", json_integer(r.done));
+    json_object_set_new(cli->result, "moves_done", json_integer(r.done));
     if (!ok)
         give_up(&r);
-    return ok && move_throttles_remove(a);
+    return ok && move_throttles_remove(cli);
 }
 
 /* ---- leaders ---- */

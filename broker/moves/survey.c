@@ -3,10 +3,10 @@
 #include <stdlib.h>
 
 #include "broker/client/router.h"
-#include "broker/cli/output.h"
-#include "broker/cli/terminal.h"
-#include "broker/text/units.h"
 #include "broker/config/config.h"
+#include "broker/os/clock.h"
+#include "broker/os/interrupt.h"
+#include "broker/text/words.h"
 #include "protocol/wire/own_tags.h"
 
 #define NODES_MAX       4096
@@ -309,7 +309,7 @@ static bool ask_sizes(struct admin *a, struct survey *s)
 bool survey_for_plan(struct admin *a, struct survey *out, int32_t starting)
 {
     struct admin_retry retry = {.deadline_ms =
-                                    admin_now_ms() + MIN(a->timeout_ms, (int64_t)SETTLE_MS)};
+                                    clock_now_ms() + MIN(a->timeout_ms, (int64_t)SETTLE_MS)};
 
     for (bool first = true; survey_cluster(a, out); first = false) {
         int32_t node = layout_find(&out->layout, starting);
@@ -324,7 +324,7 @@ bool survey_for_plan(struct admin *a, struct survey *out, int32_t starting)
             admin_warn(a, "waiting for node %d to start", starting);
         else if (first)
             admin_warn(a, "%s; trying again for a few seconds", a->why.text);
-        if (admin_is_interrupted() || !admin_retry(&retry))
+        if (interrupt_is_pending() || !admin_retry(&retry))
             return ok;
     }
     return false;
@@ -338,7 +338,7 @@ static void name_keys(struct describe_configs_request_describe_configs_resource 
     struct str rest = str_from(keys);
     int32_t count = 0;
 
-    while (count < CONFIG_KEYS_MAX && admin_split(&rest, ' ', &words[count]))
+    while (count < CONFIG_KEYS_MAX && words_split(&rest, ' ', &words[count]))
         count++;
     resource->configuration_keys.v = words;
     resource->configuration_keys.n = keys != NULL ? count : -1;

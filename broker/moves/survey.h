@@ -5,7 +5,7 @@
 #ifndef FLUXMQ_BROKER_MOVES_SURVEY_H
 #define FLUXMQ_BROKER_MOVES_SURVEY_H
 
-#include "broker/cli/command.h"
+#include "broker/client/admin.h"
 #include "broker/moves/layout.h"
 
 struct survey {

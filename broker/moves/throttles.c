@@ -3,8 +3,8 @@
 #include <ctype.h>
 
 #include "broker/client/router.h"
-#include "broker/text/units.h"
 #include "broker/config/config_keys.h"
+#include "broker/text/words.h"
 #include "storage/format/checkpoint.h"
 
 #define LEADER_RATE   "leader.replication.throttled.rate"
@@ -34,7 +34,7 @@ static struct str our_entries(struct admin *a, struct str list, bool *has_others
     struct str entry;
 
     *has_others = false;
-    while (admin_split(&list, ',', &entry)) {
+    while (words_split(&list, ',', &entry)) {
         *has_others = *has_others || is_operators(entry);
         if (!is_ours(entry))
             continue;
@@ -56,10 +56,10 @@ static void take_list(void *ctx, int32_t topic,
 }
 
 /* A synonym has the value as it was written. */
-static bool read_rates(struct admin *a, struct move_throttles *t, int32_t node)
+static bool read_rates(struct cli *cli, struct move_throttles *t, int32_t node)
 {
-    const struct describe_configs_response_describe_configs_result *r =
-        survey_broker_configs(a, t->survey->layout.nodes[node].id, LEADER_RATE " " FOLLOWER_RATE);
+    const struct describe_configs_response_describe_configs_result *r = survey_broker_configs(
+        cli->admin, t->survey->layout.nodes[node].id, LEADER_RATE " " FOLLOWER_RATE);
 
     for (int32_t i = 0; r != NULL && i < r->configs.n; i++) {
         const struct describe_configs_response_describe_configs_resource_result *c =
@@ -67,7 +67,7 @@ static bool read_rates(struct admin *a, struct move_throttles *t, int32_t node)
 
         if (c->synonyms.n > 0 && c->synonyms.v[0].source == CONFIG_SOURCE_DYNAMIC_BROKER)
             t->own_rate[node][str_eq_lit(c->name, FOLLOWER_RATE)] = c->synonyms.v[0].value;
-        for (int32_t k = 0; k < c->synonyms.n && !admin_has(a, "--throttle"); k++) {
+        for (int32_t k = 0; k < c->synonyms.n && !cli_has(cli, "--throttle"); k++) {
             int64_t inherited;
 
             if (c->synonyms.v[k].source != CONFIG_SOURCE_DYNAMIC_BROKER &&
@@ -85,7 +85,7 @@ static int64_t rate_in_effect(const struct move_throttles *t, struct str own)
     return t->rate > 0 && is_operators(own) && parse_int64(own, &rate) ? rate : t->rate;
 }
 
-bool move_throttles_read(struct admin *a, struct survey *s, int64_t rate,
+bool move_throttles_read(struct cli *cli, struct survey *s, int64_t rate,
                          struct move_throttles *out)
 {
     struct layout *l = &s->layout;
@@ -94,12 +94,12 @@ bool move_throttles_read(struct admin *a, struct survey *s, int64_t rate,
     *out = (struct move_throttles){
         .survey = s,
         .rate = rate,
-        .lists = admin_alloc(a, (size_t)l->topic_count, sizeof *out->lists),
-        .own_rate = admin_alloc(a, (size_t)l->node_count, sizeof *out->own_rate)};
-    if (!survey_topic_configs(a, s, LEADER_LIST " " FOLLOWER_LIST, take_list, out))
+        .lists = admin_alloc(cli->admin, (size_t)l->topic_count, sizeof *out->lists),
+        .own_rate = admin_alloc(cli->admin, (size_t)l->node_count, sizeof *out->own_rate)};
+    if (!survey_topic_configs(cli->admin, s, LEADER_LIST " " FOLLOWER_LIST, take_list, out))
         return false;
     for (int32_t n = 0; n < l->node_count; n++)
-        if (l->nodes[n].broker && l->nodes[n].up && !read_rates(a, out, n))
+        if (l->nodes[n].broker && l->nodes[n].up && !read_rates(cli, out, n))
             return false;
     for (int32_t n = 0; n < l->node_count; n++) {
         l->nodes[n].send_rate = rate_in_effect(out, out->own_rate[n][THROTTLE_LEADER]);
@@ -109,7 +109,8 @@ bool move_throttles_read(struct admin *a, struct survey *s, int64_t rate,
         for (int32_t n = 0; n < l->node_count; n++)
             out->has_leftovers |= is_ours(out->own_rate[n][side]);
         for (int32_t topic = 0; topic < l->topic_count; topic++)
-            out->has_leftovers |= our_entries(a, out->lists[topic][side], &has_others).len > 0;
+            out->has_leftovers |=
+                our_entries(cli->admin, out->lists[topic][side], &has_others).len > 0;
     }
     return true;
 }
@@ -125,7 +126,7 @@ bool move_throttles_cover(const struct move_throttles *t, const struct layout_pa
     struct str rest = t->lists[p->topic][THROTTLE_FOLLOWER], entry;
     int32_t partition, node;
 
-    while (admin_split(&rest, ',', &entry))
+    while (words_split(&rest, ',', &entry))
         if (is_ours(entry) && config_parse_replica(entry, &partition, &node) &&
             partition == p->index && layout_holds(p->adding, node))
             return true;
@@ -284,21 +285,22 @@ static void remove_list(void *ctx, int32_t topic,
            has_others ? CONFIG_OP_SUBTRACT : CONFIG_OP_DELETE, has_others ? ours : STR_NULL);
 }
 
-bool move_throttles_remove(struct admin *a)
+bool move_throttles_remove(struct cli *cli)
 {
     struct survey s;
-    struct removal r = {.a = a, .survey = &s, .ok = true};
+    struct removal r = {.a = cli->admin, .survey = &s, .ok = true};
 
-    if (!survey_cluster(a, &s) ||
-        !survey_topic_configs(a, &s, LEADER_LIST " " FOLLOWER_LIST, remove_list, &r))
+    if (!survey_cluster(cli->admin, &s) ||
+        !survey_topic_configs(cli->admin, &s, LEADER_LIST " " FOLLOWER_LIST, remove_list, &r))
         return false;
-    r.ok = send_changes(a, TO_CONTROLLER, &r.changes) && r.ok;
+    r.ok = send_changes(cli->admin, TO_CONTROLLER, &r.changes) && r.ok;
 
     struct move_throttles t = {
-        .survey = &s, .own_rate = admin_alloc(a, (size_t)s.layout.node_count, sizeof *t.own_rate)};
+        .survey = &s,
+        .own_rate = admin_alloc(cli->admin, (size_t)s.layout.node_count, sizeof *t.own_rate)};
 
     for (int32_t n = 0; n < s.layout.node_count; n++)
         if (s.layout.nodes[n].broker && s.layout.nodes[n].up)
-            r.ok = read_rates(a, &t, n) && write_rates(a, &t, n, 0) && r.ok;
+            r.ok = read_rates(cli, &t, n) && write_rates(cli->admin, &t, n, 0) && r.ok;
     return r.ok;
 }

@@ -10,8 +10,9 @@
 #ifndef FLUXMQ_BROKER_MOVES_THROTTLES_H
 #define FLUXMQ_BROKER_MOVES_THROTTLES_H
 
-#include "broker/moves/survey.h"
+#include "broker/cli/command.h"
 #include "broker/moves/plan.h"
+#include "broker/moves/survey.h"
 
 enum { THROTTLE_LEADER, THROTTLE_FOLLOWER, THROTTLE_SIDES };
 
@@ -25,7 +26,7 @@ struct move_throttles {
 
 /* Reads the throttles, and notes in the layout which rate will apply on each node. Without
  * --throttle, a lower rate that the operator has set for the whole cluster replaces `rate`. */
-MUST_USE bool move_throttles_read(struct admin *a, struct survey *s, int64_t rate,
+MUST_USE bool move_throttles_read(struct cli *cli, struct survey *s, int64_t rate,
                                   struct move_throttles *out);
 /* Whether the operator has given this node, an index into the layout, a rate of its own. */
 bool move_throttles_node_keeps(const struct move_throttles *t, int32_t node);
@@ -40,6 +41,6 @@ MUST_USE bool move_throttles_list(struct admin *a, const struct move_throttles *
                                   const struct plan_step *const *steps, int32_t count, bool add);
 /* Reads the cluster again, and removes all values of this run and of earlier ones. A broker that
  * is down keeps its rate, which has no effect without the lists. */
-MUST_USE bool move_throttles_remove(struct admin *a);
+MUST_USE bool move_throttles_remove(struct cli *cli);
 
 #endif

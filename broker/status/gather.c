@@ -28,12 +28,12 @@
 #define SECOND_LOOK_US    500000
 
 struct gathering {
-    struct cli_addresses addresses;
-    const struct cli_security *security;
+    struct node_addresses addresses;
+    const struct client_security *security;
     FILE *notes;     /* for the addresses that fail; NULL: they are not reported */
     int given_count; /* the first addresses are those of the command line */
     /* One for each address. A client that has failed, or has become the witness, is NULL here. */
-    struct cli_opening opened[CLI_ADDRESSES_MAX];
+    struct connection_opening opened[NODE_ADDRESSES_MAX];
     int opened_count;
     struct arena a;    /* every answer stays until the end */
     struct errmsg why; /* of what was tried last */
@@ -43,7 +43,7 @@ struct gathering {
     struct list_partition_reassignments_response *moving; /* NULL: not asked for */
 };
 
-static void note_failure(struct gathering *g, const struct cli_address *at,
+static void note_failure(struct gathering *g, const struct node_address *at,
                          const struct errmsg *why)
 {
     if (g->notes != NULL)
@@ -68,7 +68,7 @@ static struct status_voter *take_voters(struct gathering *g,
 }
 
 static const struct describe_quorum_response *describe_quorum(struct gathering *g,
-                                                              struct cli_client *c)
+                                                              struct connection *c)
 {
     struct describe_quorum_request_topic_data topic;
     struct describe_quorum_request_partition_data partition;
@@ -82,7 +82,7 @@ static const struct describe_quorum_response *describe_quorum(struct gathering *
     topic.partitions.n = 1;
     q.topics.v = &topic;
     q.topics.n = 1;
-    return cli_client_ask(c, API_DESCRIBE_QUORUM, &q, &g->a, &g->why);
+    return connection_ask(c, API_DESCRIBE_QUORUM, &q, &g->a, &g->why);
 }
 
 static const struct describe_quorum_response_partition_data *quorum_of(
@@ -94,7 +94,7 @@ static const struct describe_quorum_response_partition_data *quorum_of(
 }
 
 /* False: it has not answered. A node that knows no leader answers too. */
-static bool ask_quorum(struct gathering *g, struct cli_client *c)
+static bool ask_quorum(struct gathering *g, struct connection *c)
 {
     const struct describe_quorum_response *r = describe_quorum(g, c);
     const struct describe_quorum_response_partition_data *p = r != NULL ? quorum_of(r) : NULL;
@@ -131,7 +131,7 @@ static void take_node(struct gathering *g,
 }
 
 static const struct describe_cluster_response *describe_cluster(struct gathering *g,
-                                                                struct cli_client *c,
+                                                                struct connection *c,
                                                                 struct peer_members *members)
 {
     struct describe_cluster_request q;
@@ -140,7 +140,7 @@ static const struct describe_cluster_response *describe_cluster(struct gathering
     codec_init(&describe_cluster_request_desc, &q);
     q.include_fenced_brokers = true;
     CHECK(own_tag_add(&g->a, &q.unknown_tags, OWN_TAG_MEMBERS, "", 0));
-    r = cli_client_ask(c, API_DESCRIBE_CLUSTER, &q, &g->a, &g->why);
+    r = connection_ask(c, API_DESCRIBE_CLUSTER, &q, &g->a, &g->why);
     if (r != NULL)
         (void)own_tag_get(&g->a, r->unknown_tags, OWN_TAG_MEMBERS, &peer_members_desc, members);
     return r;
@@ -168,7 +168,7 @@ static void take_controllers(struct gathering *g, const struct peer_members *all
     }
 }
 
-static bool ask_cluster(struct gathering *g, struct cli_client *c)
+static bool ask_cluster(struct gathering *g, struct connection *c)
 {
     struct peer_members members;
     const struct describe_cluster_response *r = describe_cluster(g, c, &members);
@@ -186,12 +186,12 @@ static bool ask_cluster(struct gathering *g, struct cli_client *c)
 }
 
 /* False: it is of no use, which is told. */
-static bool is_witness(struct gathering *g, struct cli_client *c, const struct cli_address *at)
+static bool is_witness(struct gathering *g, struct connection *c, const struct node_address *at)
 {
     if (ask_quorum(g, c) && ask_cluster(g, c))
         return true;
     note_failure(g, at, &g->why);
-    cli_client_close(c);
+    connection_close(c);
     return false;
 }
 
@@ -203,22 +203,23 @@ static void open_new_addresses(struct gathering *g)
     g->opened_count = g->addresses.n;
     for (int i = from; i < g->opened_count; i++)
         g->opened[i].address = g->addresses.v[i];
-    cli_clients_open(g->security, &g->opened[from], g->opened_count - from, IDENTITY_MS);
-    for (const struct cli_opening *o = &g->opened[from]; o < &g->opened[g->opened_count]; o++)
+    connections_open(g->security, &g->opened[from], g->opened_count - from, IDENTITY_MS);
+    for (const struct connection_opening *o = &g->opened[from]; o < &g->opened[g->opened_count];
+         o++)
         if (o->client == NULL)
             note_failure(g, &o->address, &o->why);
 }
 
 /* The first that knows who leads the quorum, else the first that answers at all: a node that was
  * cut off may show what was long ago. So those that it names are tried too. */
-static struct cli_client *find_witness(struct gathering *g)
+static struct connection *find_witness(struct gathering *g)
 {
-    struct cli_client *second = NULL;
+    struct connection *second = NULL;
     int second_at = 0;
 
     for (int i = 0; i < g->addresses.n; i++) {
-        const struct cli_address *at = &g->addresses.v[i];
-        struct cli_client *c;
+        const struct node_address *at = &g->addresses.v[i];
+        struct connection *c;
 
         if (i == g->opened_count)
             open_new_addresses(g);
@@ -242,7 +243,7 @@ static struct cli_client *find_witness(struct gathering *g)
         second = c;
         second_at = i;
         for (int32_t n = 0; n < g->s.node_count; n++)
-            (void)cli_addresses_add(
+            (void)node_addresses_add(
                 &g->addresses,
                 arena_printf(&g->a, "%.*s:%d", STR_ARG(g->s.nodes[n].host), g->s.nodes[n].port));
     }
@@ -251,7 +252,7 @@ static struct cli_client *find_witness(struct gathering *g)
 
 /* ---- other clusters ---- */
 
-static bool ask_identity(struct gathering *g, struct cli_client *c, struct status_identity *out)
+static bool ask_identity(struct gathering *g, struct connection *c, struct status_identity *out)
 {
     const struct describe_quorum_response *quorum = describe_quorum(g, c);
     const struct describe_cluster_response *cluster =
@@ -278,8 +279,8 @@ static bool is_known_foreign(const struct gathering *g, struct str host, int32_t
 /* Notes the address if the node `other` there is not of the cluster of `witness`. A registration
  * takes a moment to reach every node, so two nodes with one cluster id get a second look. False:
  * one of them did not respond. */
-static bool compare_clusters(struct gathering *g, struct cli_client *witness,
-                             struct cli_client *other, struct str host, int32_t port)
+static bool compare_clusters(struct gathering *g, struct connection *witness,
+                             struct connection *other, struct str host, int32_t port)
 {
     struct status_identity ours, theirs;
 
@@ -299,15 +300,15 @@ static bool compare_clusters(struct gathering *g, struct cli_client *witness,
     return true;
 }
 
-static void compare_given_addresses(struct gathering *g, struct cli_client *witness)
+static void compare_given_addresses(struct gathering *g, struct connection *witness)
 {
     for (int i = 0; i < g->given_count; i++) {
-        const struct cli_address *at = &g->addresses.v[i];
-        struct cli_client *c = g->opened[i].client;
+        const struct node_address *at = &g->addresses.v[i];
+        struct connection *c = g->opened[i].client;
 
         if (c == NULL)
             continue;
-        cli_client_set_timeout(c, IDENTITY_MS);
+        connection_set_timeout(c, IDENTITY_MS);
         if (!compare_clusters(g, witness, c, str_from(at->host), at->port))
             note_failure(g, at, &g->why);
     }
@@ -323,14 +324,14 @@ static int by_topic(const void *a, const void *b)
 }
 
 /* A node that cannot reassign offers no such API, and has none under way. */
-static bool ask_reassignments(struct gathering *g, struct cli_client *c)
+static bool ask_reassignments(struct gathering *g, struct connection *c)
 {
     struct list_partition_reassignments_request q;
 
-    if (!cli_client_has(c, API_LIST_PARTITION_REASSIGNMENTS))
+    if (!connection_has(c, API_LIST_PARTITION_REASSIGNMENTS))
         return true;
     codec_init(&list_partition_reassignments_request_desc, &q);
-    g->moving = cli_client_ask(c, API_LIST_PARTITION_REASSIGNMENTS, &q, &g->a, &g->why);
+    g->moving = connection_ask(c, API_LIST_PARTITION_REASSIGNMENTS, &q, &g->a, &g->why);
     if (g->moving != NULL && g->moving->topics.n > 0)
         qsort(g->moving->topics.v, (size_t)g->moving->topics.n, sizeof *g->moving->topics.v,
               by_topic);
@@ -379,7 +380,7 @@ static void take_partition(
     g->s.partitions[g->s.partition_count++] = p;
 }
 
-static bool ask_partitions(struct gathering *g, struct cli_client *c)
+static bool ask_partitions(struct gathering *g, struct connection *c)
 {
     struct describe_topic_partitions_request_cursor cursor;
     struct describe_topic_partitions_request q;
@@ -389,7 +390,7 @@ static bool ask_partitions(struct gathering *g, struct cli_client *c)
     codec_init(&describe_topic_partitions_request_cursor_desc, &cursor);
     for (;;) {
         const struct describe_topic_partitions_response *r =
-            cli_client_ask(c, API_DESCRIBE_TOPIC_PARTITIONS, &q, &g->a, &g->why);
+            connection_ask(c, API_DESCRIBE_TOPIC_PARTITIONS, &q, &g->a, &g->why);
 
         if (r == NULL)
             return false;
@@ -408,7 +409,7 @@ static bool ask_partitions(struct gathering *g, struct cli_client *c)
 }
 
 /* min.insync.replicas of the topics of partitions [from, to), which stand together. */
-static bool ask_min_isr(struct gathering *g, struct cli_client *c, int64_t from, int64_t *to)
+static bool ask_min_isr(struct gathering *g, struct connection *c, int64_t from, int64_t *to)
 {
     struct describe_configs_request_describe_configs_resource topics[CONFIGS_PER_ASK];
     struct str key = STR_LIT("min.insync.replicas");
@@ -431,7 +432,7 @@ static bool ask_min_isr(struct gathering *g, struct cli_client *c, int64_t from,
     codec_init(&describe_configs_request_desc, &q);
     q.resources.v = topics;
     q.resources.n = n;
-    r = cli_client_ask(c, API_DESCRIBE_CONFIGS, &q, &g->a, &g->why);
+    r = connection_ask(c, API_DESCRIBE_CONFIGS, &q, &g->a, &g->why);
     for (int64_t i = from; r != NULL && i < end; i++) {
         struct status_partition *p = &g->s.partitions[i];
 
@@ -445,7 +446,7 @@ static bool ask_min_isr(struct gathering *g, struct cli_client *c, int64_t from,
     return r != NULL;
 }
 
-static bool ask_all_min_isr(struct gathering *g, struct cli_client *c)
+static bool ask_all_min_isr(struct gathering *g, struct connection *c)
 {
     for (int64_t i = 0; i < g->s.partition_count;)
         if (!ask_min_isr(g, c, i, &i))
@@ -551,10 +552,10 @@ static void check_address(struct gathering *g, struct status_node *n, int32_t re
 
 /* Asked for no partition a node tells of its directories alone. One that does not answer though it
  * should serve is told of. */
-static void ask_node(struct gathering *g, struct cli_client *witness, struct status_node *n,
-                     struct cli_opening *o)
+static void ask_node(struct gathering *g, struct connection *witness, struct status_node *n,
+                     struct connection_opening *o)
 {
-    struct cli_client *c = o->client;
+    struct connection *c = o->client;
     const struct describe_log_dirs_response *r = NULL;
     struct describe_log_dirs_request q;
     struct peer_members members = {.node_id = -1};
@@ -565,7 +566,7 @@ static void ask_node(struct gathering *g, struct cli_client *witness, struct sta
         if (is_known_foreign(g, n->host, n->port))
             errmsg_set(&g->why, "a node of another cluster responds there");
         else if (describe_cluster(g, c, &members) != NULL)
-            r = cli_client_ask(c, API_DESCRIBE_LOG_DIRS, &q, &g->a, &g->why);
+            r = connection_ask(c, API_DESCRIBE_LOG_DIRS, &q, &g->a, &g->why);
     }
     if (r == NULL)
         n->silence = arena_printf(&g->a, "%s", g->why.text);
@@ -580,14 +581,14 @@ static void ask_node(struct gathering *g, struct cli_client *witness, struct sta
     if (r != NULL && !n->wrong_address)
         cli_transactions_ask(c, &g->a, &g->s);
     /* The node's cluster has been compared, so compare_given_addresses() can skip it. */
-    cli_client_close(c);
+    connection_close(c);
     o->client = NULL;
 }
 
 /* Returns the connection to the node's address that --bootstrap has opened, or NULL. */
-static struct cli_opening *find_opened(struct gathering *g, const struct status_node *n)
+static struct connection_opening *find_opened(struct gathering *g, const struct status_node *n)
 {
-    for (struct cli_opening *o = g->opened; o < g->opened + g->opened_count; o++)
+    for (struct connection_opening *o = g->opened; o < g->opened + g->opened_count; o++)
         if (o->client != NULL && o->address.port == n->port &&
             str_eq(str_from(o->address.host), n->host) && find_sharer(g, n) == NULL)
             return o;
@@ -595,22 +596,22 @@ static struct cli_opening *find_opened(struct gathering *g, const struct status_
 }
 
 /* The nodes are opened together, so that several silent ones cost one timeout. */
-static void ask_nodes(struct gathering *g, struct cli_client *witness)
+static void ask_nodes(struct gathering *g, struct connection *witness)
 {
-    struct cli_opening *v = xcalloc(CLI_ADDRESSES_MAX, sizeof *v);
-    struct status_node *nodes[CLI_ADDRESSES_MAX];
-    struct cli_opening *openings[CLI_ADDRESSES_MAX];
+    struct connection_opening *v = xcalloc(NODE_ADDRESSES_MAX, sizeof *v);
+    struct status_node *nodes[NODE_ADDRESSES_MAX];
+    struct connection_opening *openings[NODE_ADDRESSES_MAX];
 
     for (int32_t next = 0; next < g->s.node_count;) {
         int count = 0, new_count = 0;
 
-        for (; next < g->s.node_count && count < CLI_ADDRESSES_MAX; next++) {
+        for (; next < g->s.node_count && count < NODE_ADDRESSES_MAX; next++) {
             struct status_node *n = &g->s.nodes[next];
 
             if (n->fenced || n->shutting_down)
                 continue;
 
-            struct cli_opening *o = find_opened(g, n);
+            struct connection_opening *o = find_opened(g, n);
 
             if (o == NULL) {
                 o = &v[new_count++];
@@ -620,7 +621,7 @@ static void ask_nodes(struct gathering *g, struct cli_client *witness)
             openings[count] = o;
             nodes[count++] = n;
         }
-        cli_clients_open(g->security, v, new_count, CLIENT_ANSWER_MS);
+        connections_open(g->security, v, new_count, CLIENT_ANSWER_MS);
         for (int i = 0; i < count; i++)
             ask_node(g, witness, nodes[i], openings[i]);
     }
@@ -629,7 +630,7 @@ static void ask_nodes(struct gathering *g, struct cli_client *witness)
 
 /* ---- the command ---- */
 
-static bool gather(struct gathering *g, struct cli_client *c)
+static bool gather(struct gathering *g, struct connection *c)
 {
     if (!status_check_rights(c, &g->a, g->notes, &g->why) || !ask_quorum(g, c) ||
         !ask_cluster(g, c) || !ask_reassignments(g, c) || !ask_partitions(g, c) ||
@@ -640,7 +641,7 @@ static bool gather(struct gathering *g, struct cli_client *c)
     return true;
 }
 
-static struct gathering *gathering_new(const struct cli_security *security, FILE *notes)
+static struct gathering *gathering_new(const struct client_security *security, FILE *notes)
 {
     struct gathering *g = xcalloc(1, sizeof *g);
 
@@ -653,7 +654,7 @@ static struct gathering *gathering_new(const struct cli_security *security, FILE
 static void gathering_free(struct gathering *g)
 {
     for (int i = 0; i < g->opened_count; i++)
-        cli_client_close(g->opened[i].client);
+        connection_close(g->opened[i].client);
     free(g->s.partitions);
     free(g->s.troubles);
     free(g->s.cleaning);
@@ -664,7 +665,7 @@ static void gathering_free(struct gathering *g)
     free(g);
 }
 
-bool cli_status_json(const struct cli_security *security, const struct cli_addresses *addresses,
+bool cli_status_json(const struct client_security *security, const struct node_addresses *addresses,
                      int limit, struct text *out, struct errmsg *why)
 {
     struct gathering *g = gathering_new(security, NULL);
@@ -672,14 +673,14 @@ bool cli_status_json(const struct cli_security *security, const struct cli_addre
     g->addresses = *addresses;
     g->given_count = addresses->n;
 
-    struct cli_client *c = find_witness(g);
+    struct connection *c = find_witness(g);
     bool ok = c != NULL && gather(g, c);
 
     if (ok)
         status_print_json(&g->s, limit, out);
     else
         *why = g->why;
-    cli_client_close(c);
+    connection_close(c);
     gathering_free(g);
     return ok;
 }
@@ -714,14 +715,14 @@ static int report(const struct gathering *g, int limit, bool json)
 
 static int run(struct gathering *g, int limit, bool json)
 {
-    struct cli_client *c = find_witness(g);
+    struct connection *c = find_witness(g);
     int code = EXIT_UNREACHABLE;
 
     if (c != NULL && gather(g, c))
         code = report(g, limit, json);
     else if (c != NULL)
         fprintf(stderr, "fluxmq status: %s\n", g->why.text);
-    cli_client_close(c);
+    connection_close(c);
     return code;
 }
 
@@ -731,7 +732,7 @@ static int usage(const char *what, const char *found)
     return EXIT_USAGE;
 }
 
-static int parse(int argc, char **argv, struct gathering *g, struct cli_security *security,
+static int parse(int argc, char **argv, struct gathering *g, struct client_security *security,
                  int32_t *limit, bool *json)
 {
     for (int i = 1, used = 1; i < argc; i += used) {
@@ -740,16 +741,16 @@ static int parse(int argc, char **argv, struct gathering *g, struct cli_security
         used = 1;
         if (strcmp(argv[i], "--json") == 0) {
             *json = true;
-        } else if ((value = cli_option(argc, argv, i, "--limit", &used)) != NULL) {
+        } else if ((value = older_option(argc, argv, i, "--limit", &used)) != NULL) {
             if (!parse_int32(str_from(value), limit) || *limit < 0)
                 return usage("--limit: expected a number of lines, found ", value);
-        } else if ((value = cli_option(argc, argv, i, "--command-config", &used)) != NULL) {
-            if (cli_security_load(security, value, &g->why) != ERR_NONE)
+        } else if ((value = older_option(argc, argv, i, "--command-config", &used)) != NULL) {
+            if (client_security_load(security, value, &g->why) != ERR_NONE)
                 return usage("--command-config: ", g->why.text);
-        } else if ((value = cli_option(argc, argv, i, "--bootstrap", &used)) != NULL ||
-                   (value = cli_option(argc, argv, i, "-b", &used)) != NULL ||
-                   (value = cli_option(argc, argv, i, "--bootstrap-server", &used)) != NULL) {
-            if (!cli_addresses_parse(&g->addresses, value))
+        } else if ((value = older_option(argc, argv, i, "--bootstrap", &used)) != NULL ||
+                   (value = older_option(argc, argv, i, "-b", &used)) != NULL ||
+                   (value = older_option(argc, argv, i, "--bootstrap-server", &used)) != NULL) {
+            if (!node_addresses_parse(&g->addresses, value))
                 return usage("--bootstrap: expected HOST:PORT[,HOST:PORT...] with at most 256 "
                              "addresses, found ",
                              value);
@@ -758,21 +759,21 @@ static int parse(int argc, char **argv, struct gathering *g, struct cli_security
         }
     }
 
-    struct str listed = cli_security_value(security, "bootstrap.servers"), wrong;
+    struct str listed = client_security_value(security, "bootstrap.servers"), wrong;
 
     if (g->addresses.n == 0 && listed.len > 0 &&
-        !cli_addresses_add_list(&g->addresses, listed, &wrong))
+        !node_addresses_add_list(&g->addresses, listed, &wrong))
         return usage("bootstrap.servers: expected HOST:PORT, found ",
                      arena_printf(&g->a, "%.*s", STR_ARG(wrong)).ptr);
     if (g->addresses.n == 0)
-        (void)cli_addresses_add(&g->addresses, STR_LIT("localhost"));
+        (void)node_addresses_add(&g->addresses, STR_LIT("localhost"));
     g->given_count = g->addresses.n;
     return EXIT_OK;
 }
 
 int cli_status(int argc, char **argv)
 {
-    struct cli_security security = {0};
+    struct client_security security = {0};
     struct gathering *g;
     int32_t limit = 10;
     bool json = false;
@@ -786,6 +787,6 @@ int cli_status(int argc, char **argv)
     if (code == EXIT_OK)
         code = run(g, limit, json);
     gathering_free(g);
-    cli_security_deinit(&security);
+    client_security_deinit(&security);
     return code;
 }

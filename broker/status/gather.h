@@ -10,8 +10,8 @@
 
 /* Appends the report to `out`, with at most `limit` findings of each kind. It prints nothing.
  * Returns false, with `why`, if no node responds or if the principal lacks a right. */
-MUST_USE bool cli_status_json(const struct cli_security *security,
-                              const struct cli_addresses *addresses, int limit, struct text *out,
+MUST_USE bool cli_status_json(const struct client_security *security,
+                              const struct node_addresses *addresses, int limit, struct text *out,
                               struct errmsg *why);
 
 #endif

@@ -10,21 +10,21 @@
 
 enum right { GRANTED, DENIED, NO_RESPONSE };
 
-static enum right describe_cluster(struct cli_client *c, struct arena *a, struct errmsg *why)
+static enum right describe_cluster(struct connection *c, struct arena *a, struct errmsg *why)
 {
     struct describe_cluster_request q;
 
     codec_init(&describe_cluster_request_desc, &q);
     q.include_cluster_authorized_operations = true;
 
-    const struct describe_cluster_response *r = cli_client_ask(c, API_DESCRIBE_CLUSTER, &q, a, why);
+    const struct describe_cluster_response *r = connection_ask(c, API_DESCRIBE_CLUSTER, &q, a, why);
 
     if (r == NULL)
         return NO_RESPONSE;
     return r->cluster_authorized_operations == 0 ? DENIED : GRANTED;
 }
 
-static enum right describe_topics(struct cli_client *c, struct arena *a, struct errmsg *why)
+static enum right describe_topics(struct connection *c, struct arena *a, struct errmsg *why)
 {
     struct describe_topic_partitions_request_topic_request topic;
     struct describe_topic_partitions_request q;
@@ -36,7 +36,7 @@ static enum right describe_topics(struct cli_client *c, struct arena *a, struct 
     q.topics.n = 1;
 
     const struct describe_topic_partitions_response *r =
-        cli_client_ask(c, API_DESCRIBE_TOPIC_PARTITIONS, &q, a, why);
+        connection_ask(c, API_DESCRIBE_TOPIC_PARTITIONS, &q, a, why);
 
     if (r == NULL)
         return NO_RESPONSE;
@@ -45,7 +45,7 @@ static enum right describe_topics(struct cli_client *c, struct arena *a, struct 
                : GRANTED;
 }
 
-static enum right describe_configs(struct cli_client *c, struct arena *a, struct errmsg *why)
+static enum right describe_configs(struct connection *c, struct arena *a, struct errmsg *why)
 {
     struct describe_configs_request_describe_configs_resource topic;
     struct describe_configs_request q;
@@ -57,7 +57,7 @@ static enum right describe_configs(struct cli_client *c, struct arena *a, struct
     q.resources.v = &topic;
     q.resources.n = 1;
 
-    const struct describe_configs_response *r = cli_client_ask(c, API_DESCRIBE_CONFIGS, &q, a, why);
+    const struct describe_configs_response *r = connection_ask(c, API_DESCRIBE_CONFIGS, &q, a, why);
 
     if (r == NULL)
         return NO_RESPONSE;
@@ -66,19 +66,19 @@ static enum right describe_configs(struct cli_client *c, struct arena *a, struct
                : GRANTED;
 }
 
-static enum right describe_transactions(struct cli_client *c, struct arena *a, struct errmsg *why)
+static enum right describe_transactions(struct connection *c, struct arena *a, struct errmsg *why)
 {
     struct describe_transactions_request q;
     struct str id = ALL_NAMES;
 
-    if (!cli_client_has(c, API_DESCRIBE_TRANSACTIONS))
+    if (!connection_has(c, API_DESCRIBE_TRANSACTIONS))
         return GRANTED;
     codec_init(&describe_transactions_request_desc, &q);
     q.transactional_ids.v = &id;
     q.transactional_ids.n = 1;
 
     const struct describe_transactions_response *r =
-        cli_client_ask(c, API_DESCRIBE_TRANSACTIONS, &q, a, why);
+        connection_ask(c, API_DESCRIBE_TRANSACTIONS, &q, a, why);
 
     if (r == NULL)
         return NO_RESPONSE;
@@ -88,10 +88,10 @@ static enum right describe_transactions(struct cli_client *c, struct arena *a, s
                : GRANTED;
 }
 
-bool status_check_rights(struct cli_client *c, struct arena *a, FILE *notes, struct errmsg *why)
+bool status_check_rights(struct connection *c, struct arena *a, FILE *notes, struct errmsg *why)
 {
     static const struct {
-        enum right (*ask)(struct cli_client *c, struct arena *a, struct errmsg *why);
+        enum right (*ask)(struct connection *c, struct arena *a, struct errmsg *why);
         const char *name;
     } needed[] = {
         {describe_cluster, "Describe on the cluster"},
@@ -101,7 +101,7 @@ bool status_check_rights(struct cli_client *c, struct arena *a, FILE *notes, str
     char missing[128] = "";
     size_t used = 0;
 
-    if (!cli_client_has(c, API_DESCRIBE_ACLS)) /* this release has no authorizer */
+    if (!connection_has(c, API_DESCRIBE_ACLS)) /* this release has no authorizer */
         return true;
     for (size_t i = 0; i < ARRAY_COUNT(needed); i++) {
         enum right right = needed[i].ask(c, a, why);

@@ -15,6 +15,6 @@
 
 /* False if a right is missing or the node does not respond; `why` says which. If only the right to
  * see transactions is missing, it says so on `notes`, unless that is NULL, and returns true. */
-bool status_check_rights(struct cli_client *c, struct arena *a, FILE *notes, struct errmsg *why);
+bool status_check_rights(struct connection *c, struct arena *a, FILE *notes, struct errmsg *why);
 
 #endif

@@ -48,7 +48,7 @@ static void take(struct cluster_status *s,
     s->transactions[s->transaction_count++] = x;
 }
 
-void cli_transactions_ask(struct cli_client *c, struct arena *a, struct cluster_status *s)
+void cli_transactions_ask(struct connection *c, struct arena *a, struct cluster_status *s)
 {
     struct str ongoing = STR_LIT("Ongoing");
     struct list_transactions_request list;
@@ -56,14 +56,14 @@ void cli_transactions_ask(struct cli_client *c, struct arena *a, struct cluster_
     struct errmsg why;
 
     /* Without a quorum the node would wait for one. */
-    if (!cli_client_has(c, API_LIST_TRANSACTIONS) || s->quorum_leader < 0)
+    if (!connection_has(c, API_LIST_TRANSACTIONS) || s->quorum_leader < 0)
         return;
     codec_init(&list_transactions_request_desc, &list);
     list.state_filters = (struct str_array){&ongoing, 1};
     list.duration_filter = REPORTED_AGE_MS;
 
     const struct list_transactions_response *listed =
-        cli_client_ask(c, API_LIST_TRANSACTIONS, &list, a, &why);
+        connection_ask(c, API_LIST_TRANSACTIONS, &list, a, &why);
 
     if (listed == NULL || listed->transaction_states.n <= 0)
         return;
@@ -78,7 +78,7 @@ void cli_transactions_ask(struct cli_client *c, struct arena *a, struct cluster_
     describe.transactional_ids = (struct str_array){ids, count};
 
     const struct describe_transactions_response *described =
-        cli_client_ask(c, API_DESCRIBE_TRANSACTIONS, &describe, a, &why);
+        connection_ask(c, API_DESCRIBE_TRANSACTIONS, &describe, a, &why);
     int64_t now_ms = unix_ms();
 
     s->more_transactions += listed->transaction_states.n - count;

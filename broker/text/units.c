@@ -5,99 +5,6 @@
 #include <strings.h>
 #include <time.h>
 
-/* Longer texts are never near. A topic's name has at most 249 bytes. */
-#define NEAREST_LENGTH_MAX 255
-#define NEAREST_EDITS_MAX  3
-#define PREFIX_LENGTH_MIN  3
-
-bool admin_split(struct str *rest, char separator, struct str *part)
-{
-    if (str_is_null(*rest))
-        return false;
-
-    const char *at = rest->len > 0 ? memchr(rest->ptr, separator, (size_t)rest->len) : NULL;
-
-    *part = (struct str){rest->ptr, at != NULL ? (int32_t)(at - rest->ptr) : rest->len};
-    *rest = at != NULL ? (struct str){at + 1, rest->len - part->len - 1} : STR_NULL;
-    return true;
-}
-
-/* ---- the nearest choice ---- */
-
-static bool same_letter(char a, char b)
-{
-    return tolower((unsigned char)a) == tolower((unsigned char)b);
-}
-
-/* Insertions, deletions, replacements and swaps of neighbours each count as one edit. */
-static int edit_distance(struct str a, struct str b)
-{
-    int rows[3][NEAREST_LENGTH_MAX + 1] = {{0}};
-
-    for (int j = 0; j <= b.len; j++)
-        rows[0][j] = j;
-    for (int i = 1; i <= a.len; i++) {
-        int *row = rows[i % 3];
-        const int *above = rows[(i + 2) % 3], *second_above = rows[(i + 1) % 3];
-
-        row[0] = i;
-        for (int j = 1; j <= b.len; j++) {
-            row[j] = MIN(MIN(above[j], row[j - 1]) + 1,
-                         above[j - 1] + !same_letter(a.ptr[i - 1], b.ptr[j - 1]));
-            if (i > 1 && j > 1 && same_letter(a.ptr[i - 1], b.ptr[j - 2]) &&
-                same_letter(a.ptr[i - 2], b.ptr[j - 1]))
-                row[j] = MIN(row[j], second_above[j - 2] + 1);
-        }
-    }
-    return rows[a.len % 3][b.len];
-}
-
-static struct str without_dashes(struct str s)
-{
-    while (s.len > 0 && s.ptr[0] == '-')
-        s = (struct str){s.ptr + 1, s.len - 1};
-    return s;
-}
-
-void admin_nearest_offer(struct admin_nearest *n, struct str choice)
-{
-    struct str a = without_dashes(n->typed), b = without_dashes(choice);
-    int shorter = MIN(a.len, b.len), longer = MAX(a.len, b.len);
-
-    if (shorter <= 0 || longer > NEAREST_LENGTH_MAX)
-        return;
-
-    int allowed = MIN((longer + 1) / 3, NEAREST_EDITS_MAX);
-    int distance = longer - shorter <= allowed ? edit_distance(a, b) : allowed + 1;
-
-    if (distance > allowed) {
-        if (shorter < PREFIX_LENGTH_MIN || strncasecmp(a.ptr, b.ptr, (size_t)shorter) != 0)
-            return;
-        distance = NEAREST_EDITS_MAX + longer - shorter;
-    }
-    if (!n->found || distance < n->distance) {
-        n->found = true;
-        n->best = choice;
-        n->distance = distance;
-    }
-}
-
-void admin_nearest_offer_words(struct admin_nearest *n, const char *words)
-{
-    struct str rest = str_from(words), word;
-
-    while (admin_split(&rest, ' ', &word))
-        admin_nearest_offer(n, word);
-}
-
-const char *admin_nearest_hint(struct admin_nearest *n)
-{
-    if (!n->found)
-        return "";
-    (void)snprintf(n->hint, sizeof n->hint, "; did you mean %.*s?", STR_ARG(n->best));
-    return n->hint;
-}
-
 /* ---- parsing ---- */
 
 struct unit {
@@ -131,7 +38,7 @@ static bool take_quantity(struct str *rest, const struct unit *units, int64_t *o
     return false;
 }
 
-bool admin_parse_duration(struct str text, int64_t *ms)
+bool units_parse_duration(struct str text, int64_t *ms)
 {
     static const struct unit units[] = {{"ms", 1},      {"s", 1000},     {"m", 60000},
                                         {"h", 3600000}, {"d", 86400000}, {0}};
@@ -145,7 +52,7 @@ bool admin_parse_duration(struct str text, int64_t *ms)
     return true;
 }
 
-bool admin_parse_bytes(struct str text, int64_t *bytes)
+bool units_parse_bytes(struct str text, int64_t *bytes)
 {
     static const struct unit units[] = {{"", 1},          {"B", 1},           {"kB", 1000},
                                         {"MB", 1000000},  {"GB", 1000000000}, {"TB", 1000000000000},
@@ -207,14 +114,14 @@ static bool take_time_of_day(struct str *rest, int64_t *ms)
     return true;
 }
 
-bool admin_parse_time(struct str text, int64_t now_ms, int64_t *ms)
+bool units_parse_time(struct str text, int64_t now_ms, int64_t *ms)
 {
     int year, month, day;
     int64_t since_midnight_ms = 0;
 
     if (parse_int64(text, ms))
         return *ms >= 0;
-    if (admin_parse_duration(text, ms)) {
+    if (units_parse_duration(text, ms)) {
         *ms = MAX(now_ms - *ms, (int64_t)0);
         return true;
     }
@@ -235,12 +142,7 @@ bool admin_parse_time(struct str text, int64_t now_ms, int64_t *ms)
 
 /* ---- formatting ---- */
 
-const char *admin_plural(int64_t count)
-{
-    return count == 1 ? "" : "s";
-}
-
-const char *admin_format_bytes(int64_t bytes, char out[ADMIN_TEXT_SIZE])
+const char *units_format_bytes(int64_t bytes, char out[UNITS_TEXT_SIZE])
 {
     double value = (double)bytes / 1024;
     int unit = 0;
@@ -248,40 +150,40 @@ const char *admin_format_bytes(int64_t bytes, char out[ADMIN_TEXT_SIZE])
     for (; value >= 1024; unit++)
         value /= 1024;
     if (bytes < 1024)
-        (void)snprintf(out, ADMIN_TEXT_SIZE, "%lld B", (long long)bytes);
+        (void)snprintf(out, UNITS_TEXT_SIZE, "%lld B", (long long)bytes);
     else
-        (void)snprintf(out, ADMIN_TEXT_SIZE, "%.1f %ciB", value, "KMGTPE"[unit]);
+        (void)snprintf(out, UNITS_TEXT_SIZE, "%.1f %ciB", value, "KMGTPE"[unit]);
     return out;
 }
 
-const char *admin_format_duration(int64_t ms, char out[ADMIN_TEXT_SIZE])
+const char *units_format_duration(int64_t ms, char out[UNITS_TEXT_SIZE])
 {
     long long s = ms / 1000;
 
     if (ms < 1000)
-        (void)snprintf(out, ADMIN_TEXT_SIZE, "%lldms", (long long)ms);
+        (void)snprintf(out, UNITS_TEXT_SIZE, "%lldms", (long long)ms);
     else if (s < 60)
-        (void)snprintf(out, ADMIN_TEXT_SIZE, "%llds", s);
+        (void)snprintf(out, UNITS_TEXT_SIZE, "%llds", s);
     else if (s < 3600)
-        (void)snprintf(out, ADMIN_TEXT_SIZE, "%lldm %llds", s / 60, s % 60);
+        (void)snprintf(out, UNITS_TEXT_SIZE, "%lldm %llds", s / 60, s % 60);
     else if (s < 86400)
-        (void)snprintf(out, ADMIN_TEXT_SIZE, "%lldh %lldm", s / 3600, s / 60 % 60);
+        (void)snprintf(out, UNITS_TEXT_SIZE, "%lldh %lldm", s / 3600, s / 60 % 60);
     else
-        (void)snprintf(out, ADMIN_TEXT_SIZE, "%lldd %lldh", s / 86400, s / 3600 % 24);
+        (void)snprintf(out, UNITS_TEXT_SIZE, "%lldd %lldh", s / 86400, s / 3600 % 24);
     return out;
 }
 
-const char *admin_format_time(int64_t ms, char out[ADMIN_TEXT_SIZE])
+const char *units_format_time(int64_t ms, char out[UNITS_TEXT_SIZE])
 {
     time_t seconds = ms / 1000;
     struct tm t;
     size_t used = 0;
 
     if (ms >= 0 && gmtime_r(&seconds, &t) != NULL)
-        used = strftime(out, ADMIN_TEXT_SIZE, "%Y-%m-%dT%H:%M:%S", &t);
+        used = strftime(out, UNITS_TEXT_SIZE, "%Y-%m-%dT%H:%M:%S", &t);
     if (used == 0)
-        (void)snprintf(out, ADMIN_TEXT_SIZE, "-");
+        (void)snprintf(out, UNITS_TEXT_SIZE, "-");
     else
-        (void)snprintf(out + used, ADMIN_TEXT_SIZE - used, ".%03dZ", (int)(ms % 1000));
+        (void)snprintf(out + used, UNITS_TEXT_SIZE - used, ".%03dZ", (int)(ms % 1000));
     return out;
 }

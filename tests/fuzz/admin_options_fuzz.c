@@ -1,9 +1,10 @@
-/* tests/fuzz/admin_options_fuzz.c -- a command line of an admin command, one word on each line.
+/* tests/fuzz/cli_options_fuzz.c -- a command line of an admin command, one word on each line.
  *
  * Each word also goes to the parsers of times, durations, sizes and configuration keys.
  */
 #include <stdlib.h>
 
+#include "broker/text/units.h"
 #include "broker/commands/commands.h"
 #include "broker/client/configs.h"
 
@@ -13,15 +14,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void parse_value(struct str word)
 {
-    char text[ADMIN_TEXT_SIZE];
+    char text[UNITS_TEXT_SIZE];
     int64_t value, again;
 
-    if (admin_parse_duration(word, &value))
-        CHECK(value >= 0 && admin_format_duration(value, text)[0] != '\0');
-    if (admin_parse_bytes(word, &value))
-        CHECK(value >= 0 && admin_format_bytes(value, text)[0] != '\0');
-    if (admin_parse_time(word, 1000000, &value) && strlen(admin_format_time(value, text)) == 24)
-        CHECK(admin_parse_time(str_from(text), 0, &again) && again == value);
+    if (units_parse_duration(word, &value))
+        CHECK(value >= 0 && units_format_duration(value, text)[0] != '\0');
+    if (units_parse_bytes(word, &value))
+        CHECK(value >= 0 && units_format_bytes(value, text)[0] != '\0');
+    if (units_parse_time(word, 1000000, &value) && strlen(units_format_time(value, text)) == 24)
+        CHECK(units_parse_time(str_from(text), 0, &again) && again == value);
 }
 
 static void parse_settings(struct arena *arena, const char *word)
@@ -38,8 +39,8 @@ static void parse_settings(struct arena *arena, const char *word)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char *text = strndup(size > 0 ? (const char *)data : "", size), *rest = text, *words[WORDS_MAX];
-    const struct admin_command *command = admin_command_find(strsep(&rest, "\n"));
-    struct admin_options options;
+    const struct cli_command *command = commands_find(strsep(&rest, "\n"));
+    struct cli_options options;
     struct errmsg why = {""};
     struct arena arena;
     int count = 0;
@@ -51,7 +52,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     arena_init(&arena, ADMIN_ARENA_BYTES_MAX);
     for (int i = 0; i < count; i++)
         parse_settings(&arena, words[i]);
-    if (command != NULL && admin_options_parse(command, count, words, &arena, &options, &why))
+    if (command != NULL && cli_options_parse(command, count, words, &arena, &options, &why))
         CHECK(options.wants_help || options.operand_count >= options.action->operands_min);
     else
         CHECK(command == NULL || why.text[0] != '\0');

@@ -7,10 +7,13 @@
 
 #include <cmocka.h>
 
+#include "broker/text/units.h"
+#include "broker/text/words.h"
 #include "broker/client/router.h"
 #include "broker/commands/commands.h"
 #include "broker/client/fetched.h"
 #include "broker/commands/lines.h"
+#include "broker/commands/record_text.h"
 #include "broker/client/producer.h"
 
 /* ---- options ---- */
@@ -37,13 +40,13 @@ static bool parse(const char *line, struct errmsg *out)
 {
     char *text = xstrdup(line), *words[32];
     int count = split_words(text, words);
-    struct admin_options o;
+    struct cli_options o;
     struct arena arena;
 
     arena_init(&arena, 1 << 20);
 
-    bool ok = count > 0 && admin_options_parse(admin_command_find(words[0]), count - 1, words + 1,
-                                               &arena, &o, out);
+    bool ok = count > 0 &&
+              cli_options_parse(commands_find(words[0]), count - 1, words + 1, &arena, &o, out);
 
     if (ok) {
         struct str all = STR_EMPTY;
@@ -93,8 +96,8 @@ static void command_lines_are_understood_or_explained(void **state)
 static void every_example_of_the_help_is_accepted(void **state)
 {
     (void)state;
-    for (size_t i = 0; admin_commands[i] != NULL; i++) {
-        for (const struct admin_action *x = admin_commands[i]->actions; x->run != NULL; x++) {
+    for (size_t i = 0; commands_all[i] != NULL; i++) {
+        for (const struct cli_action *x = commands_all[i]->actions; x->run != NULL; x++) {
             assert_non_null(strstr(x->examples, "fluxmq "));
             for (const char *at = x->examples; (at = strstr(at, "fluxmq ")) != NULL; at++) {
                 char *line = strndup(at + strlen("fluxmq "), strcspn(at, "\n") - strlen("fluxmq "));
@@ -121,10 +124,10 @@ static void only_a_near_choice_is_suggested(void **state)
 
     (void)state;
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
-        struct admin_nearest n = {.typed = str_from(cases[i][0])};
+        struct nearest n = {.typed = str_from(cases[i][0])};
 
-        admin_nearest_offer_words(&n, "orders-eu orders payments t");
-        assert_string_equal(admin_nearest_hint(&n), cases[i][1]);
+        nearest_offer_words(&n, "orders-eu orders payments t");
+        assert_string_equal(nearest_hint(&n), cases[i][1]);
     }
 }
 
@@ -148,12 +151,12 @@ static void times_and_sizes_are_parsed(void **state)
 
     (void)state;
     for (size_t i = 0; i < ARRAY_COUNT(times); i++)
-        assert_int_equal(admin_parse_time(str_from(times[i].text), 10000000, &value) ? value : -1,
+        assert_int_equal(units_parse_time(str_from(times[i].text), 10000000, &value) ? value : -1,
                          times[i].ms);
-    assert_true(admin_parse_bytes(STR_LIT("10MB"), &value) && value == 10000000);
-    assert_true(admin_parse_bytes(STR_LIT("10mib"), &value) && value == 10 << 20);
-    assert_false(admin_parse_bytes(STR_LIT("1.5M"), &value));
-    assert_false(admin_parse_duration(STR_LIT("10"), &value));
+    assert_true(units_parse_bytes(STR_LIT("10MB"), &value) && value == 10000000);
+    assert_true(units_parse_bytes(STR_LIT("10mib"), &value) && value == 10 << 20);
+    assert_false(units_parse_bytes(STR_LIT("1.5M"), &value));
+    assert_false(units_parse_duration(STR_LIT("10"), &value));
 }
 
 /* ---- lines ---- */

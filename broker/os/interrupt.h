@@ -1,0 +1,15 @@
+/* broker/os/interrupt.h -- lets a command finish in order after Ctrl-C.
+ *
+ * Thread: any.
+ */
+#ifndef FLUXMQ_BROKER_OS_INTERRUPT_H
+#define FLUXMQ_BROKER_OS_INTERRUPT_H
+
+#include <stdbool.h>
+
+/* After this call, the first SIGINT or SIGTERM only makes interrupt_is_pending() true, so that the
+ * command can finish in order. The same signal a second time ends the process. */
+void interrupt_catch(void);
+bool interrupt_is_pending(void);
+
+#endif
