@@ -104,10 +104,10 @@ static void account_move(struct planning *g, const struct plan_step *s)
 static void add_step(struct planning *g, int32_t partition)
 {
     const struct layout_partition *p = &g->layout->partitions[partition];
-    int32_t first = g->b.first[partition];
-    bool reordered = false, moved = false;
+    int32_t first = g->b.first[partition], count = g->b.first[partition + 1] - first;
+    bool reordered = false, moved = count != p->replicas.n;
 
-    for (int32_t i = 0; i < p->replicas.n; i++) {
+    for (int32_t i = 0; i < count && !moved; i++) {
         reordered = reordered || node_of(g, first + i)->id != p->replicas.v[i];
         moved = moved || !layout_holds(p->replicas, node_of(g, first + i)->id);
     }
@@ -124,9 +124,9 @@ static void add_step(struct planning *g, int32_t partition)
         s.action = PLAN_ELECT;
     else
         return;
-    s.replicas.n = p->replicas.n;
-    s.replicas.v = xcalloc((size_t)p->replicas.n, sizeof *s.replicas.v);
-    for (int32_t i = 0; i < p->replicas.n; i++)
+    s.replicas.n = count;
+    s.replicas.v = xcalloc((size_t)count, sizeof *s.replicas.v);
+    for (int32_t i = 0; i < count; i++)
         s.replicas.v[i] = node_of(g, first + i)->id;
     g->plan->steps[g->plan->step_count++] = s;
     if (s.action == PLAN_MOVE || s.action == PLAN_WAIT)
@@ -176,6 +176,30 @@ bool plan_is_refused(const struct plan *p)
         if (p->findings[problem].count > 0)
             return true;
     return false;
+}
+
+/* ---- given replicas ---- */
+
+void plan_assign(struct plan *out, const struct layout *l, const struct int32_array *targets)
+{
+    struct layout after = *l;
+    struct planning g;
+
+    begin(&g, out, l);
+    after.partitions = xcalloc((size_t)l->partition_count + 1, sizeof *after.partitions);
+    for (int32_t p = 0; p < l->partition_count; p++) {
+        after.partitions[p] = l->partitions[p];
+        if (targets[p].n == 0)
+            continue;
+        after.partitions[p].replicas = targets[p];
+        g.awaited[p] = layout_is_moving(&l->partitions[p]);
+        g.elects[p] = targets[p].v[0] != l->partitions[p].replicas.v[0] &&
+                      g.b.receives[layout_find(l, targets[p].v[0])];
+    }
+    balance_deinit(&g.b);
+    balance_init(&g.b, &after);
+    finish(&g);
+    free(after.partitions);
 }
 
 /* ---- decommission ---- */

@@ -1,9 +1,9 @@
 /* broker/moves/plan.h -- what `node decommission`, `node maintenance` and `cluster rebalance`
  * will do, and what stands in their way.
  *
- * A plan never changes a replication factor. The cluster drops a replica only after its successor
- * is in sync, so no move shrinks an ISR. A running reassignment counts as done, which makes a plan
- * that follows an interrupted one continue it.
+ * Only plan_assign() changes a replication factor. The cluster drops a replica only after its
+ * successor is in sync, so no other move shrinks an ISR. A running reassignment counts as done,
+ * which makes a plan that follows an interrupted one continue it.
  *
  * Pure. Ownership: a plan borrows its layout.
  */
@@ -69,6 +69,9 @@ struct plan {
 
 /* Moves every replica off these nodes, and no other replica. */
 void plan_decommission(struct plan *out, const struct layout *l, struct int32_array nodes);
+/* Gives each partition the replicas that `targets` has at its index, unless that list is empty.
+ * Their nodes must be in the layout. */
+void plan_assign(struct plan *out, const struct layout *l, const struct int32_array *targets);
 /* Spreads partitions over racks, and evens out the replicas and the preferred leaders. */
 void plan_rebalance(struct plan *out, const struct layout *l, bool leaders_only);
 /* Takes the leaders off the node, and checks that the cluster can do without it. */

@@ -15,6 +15,8 @@
 /* A move is given up if it has lacked a node or a leader for this many times --timeout. That is
  * long enough for a restart. */
 #define STALL_TIMEOUTS 4
+/* A move that another client has cancelled does not come back. This only outlasts a node's lag. */
+#define OVERRULED_MS 10000
 
 /* Some steps, in the plan's order, so that those of one topic are adjacent. */
 struct steps {
@@ -80,7 +82,8 @@ static bool check_reassigned(struct admin *a,
     return true;
 }
 
-/* The cluster refuses a change of the replication factor, which only a stale plan would make. */
+/* Unless a step means to change the replication factor, the cluster refuses such a change, which
+ * only a stale plan would make. */
 static bool reassign_batch(struct admin *a, const struct plan *plan, struct steps s, bool cancel)
 {
     struct alter_partition_reassignments_request q = {
@@ -97,6 +100,8 @@ static bool reassign_batch(struct admin *a, const struct plan *plan, struct step
         (void)ADMIN_ARRAY(a, t->partitions, count,
                           alter_partition_reassignments_request_reassignable_partition);
         for (int32_t i = 0; i < count; i++, at++) {
+            if (s.v[at]->replicas.n != s.v[at]->partition->replicas.n)
+                q.allow_replication_factor_change = true;
             t->partitions.v[i].partition_index = s.v[at]->partition->index;
             t->partitions.v[i].replicas =
                 cancel ? (struct int32_array){NULL, -1} : s.v[at]->replicas;
@@ -131,6 +136,7 @@ struct runner {
     int64_t began_ms, shown_ms;
     int64_t stalled_ms; /* since when some move cannot finish; 0: all can */
     struct errmsg stall;
+    bool was_overruled; /* the last round found a move cancelled or changed */
     bool warned_of_stall, warned_of_delay;
 };
 
@@ -168,8 +174,22 @@ static bool is_listed(const struct metadata_response *m, int32_t node)
     return false;
 }
 
+/* If a move drops no replica, the replica list is the target from the start. Only the ISR then
+ * shows that the move has ended. */
+static bool awaits_isr(const struct plan_step *s, struct int32_array isr)
+{
+    const struct layout_partition *p = s->partition;
+    bool drops = p->removing.n > 0, lags = false;
+
+    for (int32_t i = 0; i < p->replicas.n; i++)
+        drops = drops || !layout_holds(s->replicas, p->replicas.v[i]);
+    for (int32_t i = 0; i < s->replicas.n; i++)
+        lags = lags || !layout_holds(isr, s->replicas.v[i]);
+    return lags && !drops;
+}
+
 /* Returns whether the move has ended. If it cannot end as things are, `stall` says why. */
-static bool has_ended(const struct runner *r, const struct plan_step *s,
+static bool has_ended(struct runner *r, const struct plan_step *s,
                       const struct metadata_response *m,
                       const struct metadata_response_metadata_response_topic *t,
                       struct errmsg *stall)
@@ -192,10 +212,11 @@ static bool has_ended(const struct runner *r, const struct plan_step *s,
         if (!layout_holds(p->replica_nodes, s->replicas.v[i])) {
             errmsg_set(stall, "another client has cancelled or changed the move of %.*s-%d",
                        STR_ARG(topic), index);
+            r->was_overruled = true;
             return false;
         }
     }
-    if (p->replica_nodes.n == s->replicas.n)
+    if (p->replica_nodes.n == s->replicas.n && !awaits_isr(s, p->isr_nodes))
         return true;
     if (p->leader_id < 0)
         errmsg_set(stall, "%.*s-%d has no leader", STR_ARG(topic), index);
@@ -234,6 +255,7 @@ static bool collect_ended(struct runner *r)
     if (m == NULL || m->topics.n != topics)
         return false;
     r->stall.text[0] = '\0';
+    r->was_overruled = false;
     r->running.n = 0;
     for (int32_t at = 0, t = 0; at < all.n; at++) {
         const struct plan_step *s = all.v[at];
@@ -264,6 +286,8 @@ static bool check_stall(struct runner *r)
     }
     if (r->stalled_ms == 0)
         r->stalled_ms = now_ms;
+    if (r->was_overruled)
+        limit_ms = MIN(limit_ms, (int64_t)OVERRULED_MS);
     if (now_ms - r->stalled_ms > limit_ms) {
         admin_fail(r->cli->admin, EXIT_FINDING,
                    "%s; check `fluxmq status`, and run the command again", r->stall.text);
