@@ -38,7 +38,7 @@ ARROWS = {
         "network": ["security", "context", "config"],
         "security": ["context", "config", "os"],
         "context": ["config"],
-        "config": ["os"],
+        "config": ["text", "os"],
         "text": [],
         "os": [],
     },

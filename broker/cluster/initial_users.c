@@ -11,6 +11,7 @@
 #include "broker/security/scram.h"
 #include "meta_command.pb-c.h"
 #include "protocol/records/record_batch.h"
+#include "protocol/base/base64.h"
 
 /* A metadata record of Kafka starts with three varints: these two, and its own version. */
 #define FRAME_VERSION    1

@@ -1,12 +1,12 @@
 #include "broker/commands/record_text.h"
 
-#include <openssl/evp.h>
 #include <stdlib.h>
 
 #include "broker/cli/output.h"
 #include "broker/text/rows.h"
 #include "broker/text/units.h"
 #include "broker/text/words.h"
+#include "protocol/base/base64.h"
 
 static struct str as_text(struct bytes b)
 {
@@ -15,16 +15,6 @@ static struct str as_text(struct bytes b)
 
 /* ---- reading JSON ---- */
 
-static bool is_base64(struct str text, int32_t *padding)
-{
-    *padding = 0;
-    while (*padding < 2 && *padding < text.len && text.ptr[text.len - 1 - *padding] == '=')
-        ++*padding;
-    return text.len % 4 == 0 &&
-           strspn(text.ptr, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/") ==
-               (size_t)(text.len - *padding);
-}
-
 static bool read_bytes(const json_t *object, const char *name, struct arena *arena,
                        struct bytes *out, struct errmsg *why)
 {
@@ -32,7 +22,6 @@ static bool read_bytes(const json_t *object, const char *name, struct arena *are
     const json_t *encoding =
         json_object_get(object, name[0] == 'k' ? "key_encoding" : "value_encoding");
     struct str text = row_text(object, name);
-    int32_t padding = 0;
 
     *out = BYTES_NULL;
     if (value == NULL || json_is_null(value))
@@ -43,11 +32,13 @@ static bool read_bytes(const json_t *object, const char *name, struct arena *are
     }
     if (encoding != NULL &&
         (!json_is_string(encoding) || strcmp(json_string_value(encoding), "base64") != 0 ||
-         !is_base64(text, &padding))) {
+         text.len % 4 != 0 || !base64_decode(arena, text, out))) {
         errmsg_set(why, "\"%s_encoding\" must be \"base64\", and \"%s\" must then be base64", name,
                    name);
         return false;
     }
+    if (encoding != NULL)
+        return true;
 
     uint8_t *copy = arena_alloc(arena, (size_t)text.len + 1);
 
@@ -56,10 +47,7 @@ static bool read_bytes(const json_t *object, const char *name, struct arena *are
         return false;
     }
     *out = (struct bytes){copy, text.len};
-    if (encoding == NULL)
-        memcpy(copy, text.ptr, (size_t)text.len);
-    else
-        out->len = EVP_DecodeBlock(copy, (const uint8_t *)text.ptr, text.len) - padding;
+    memcpy(copy, text.ptr, (size_t)text.len);
     return true;
 }
 
@@ -156,9 +144,9 @@ static void set_bytes(json_t *object, const char *name, struct str bytes)
         return;
     }
 
-    char *encoded = xmalloc((size_t)bytes.len / 3 * 4 + 5);
+    char *encoded = xmalloc(BASE64_TEXT_SIZE(bytes.len));
 
-    (void)EVP_EncodeBlock((uint8_t *)encoded, (const uint8_t *)bytes.ptr, bytes.len);
+    (void)base64_write((struct bytes){(const uint8_t *)bytes.ptr, bytes.len}, encoded);
     json_object_set_new(object, name, json_string(encoded));
     json_object_set_new(object, name[0] == 'k' ? "key_encoding" : "value_encoding",
                         json_string("base64"));

@@ -12,6 +12,7 @@
 #include <strings.h>
 
 #include "broker/config/config_listener_keys.h"
+#include "broker/text/words.h"
 
 #define KEY_BYTES_MAX 128 /* longer text is compared with no known key */
 #define TYPO_EDITS    2   /* a key this near to a known one is a typo and not a secret */
@@ -65,33 +66,6 @@ static bool has_invisible(const char *text)
 
 /* ---- the nearest known key ---- */
 
-/* Counts insertions, deletions, replacements and swaps of neighbours, and stops at `limit`. */
-static int edit_distance(const char *a, const char *b, int limit)
-{
-    int rows[3][KEY_BYTES_MAX], a_len = (int)strlen(a), b_len = (int)strlen(b);
-
-    CHECK(b_len < KEY_BYTES_MAX);
-    for (int j = 0; j <= b_len; j++)
-        rows[0][j] = j;
-    for (int i = 1; i <= a_len; i++) {
-        int *row = rows[i % 3], *above = rows[(i + 2) % 3], *two_above = rows[(i + 1) % 3];
-        int least = i;
-
-        row[0] = i;
-        for (int j = 1; j <= b_len; j++) {
-            int gap = MIN(above[j], row[j - 1]) + 1;
-
-            row[j] = MIN(gap, above[j - 1] + (a[i - 1] != b[j - 1]));
-            if (i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1])
-                row[j] = MIN(row[j], two_above[j - 2] + 1);
-            least = MIN(least, row[j]);
-        }
-        if (least >= limit)
-            return limit;
-    }
-    return rows[a_len % 3][b_len];
-}
-
 /* Lower case with dots, and without the prefixes of variables (Bitnami's are KAFKA_CFG_*). */
 static const char *normalize(const char *key, char out[KEY_BYTES_MAX])
 {
@@ -128,11 +102,7 @@ static const char *nearest_key(const char *key, int *distance)
     *distance = size / 3 + 1;
     for (int i = 0; i < config_broker_key_count; i++) {
         const char *known = config_broker_keys[i].name;
-
-        if (abs((int)strlen(known) - size) >= *distance)
-            continue;
-
-        int d = edit_distance(normal, known, *distance);
+        int d = words_distance(str_from(normal), str_from(known), *distance);
 
         if (d < *distance) {
             *distance = d;
@@ -363,7 +333,7 @@ static bool resembles(const char *key, const char *known)
         return true;
     if (strncmp(key, known, known_size) == 0)
         return strchr(key + known_size, '.') == NULL;
-    return edit_distance(key, known, TYPO_EDITS + 1) <= TYPO_EDITS;
+    return words_distance(str_from(key), str_from(known), TYPO_EDITS + 1) <= TYPO_EDITS;
 }
 
 /* Whether `key` is meant to be listener.name.LISTENER.`known`, but has another prefix. */

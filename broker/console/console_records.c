@@ -1,10 +1,10 @@
 #include "broker/console/console_records.h"
 
-#include <openssl/evp.h>
 #include <stdlib.h>
 
 #include "protocol/records/record_batch.h"
 #include "storage/log/log_consumer.h"
+#include "protocol/base/base64.h"
 
 struct page {
     struct fetch_response_partition_data *fetched;
@@ -25,12 +25,9 @@ static json_t *field_json(struct page *p, struct bytes b)
         return json_null();
 
     int shown = MIN(b.len, CONSOLE_FIELD_BYTES_MAX);
-    unsigned char *text = xcalloc((size_t)shown / 3 + 2, 4);
-
-    if (shown > 0)
-        (void)EVP_EncodeBlock(text, b.ptr, shown);
-
-    json_t *j = json_pack("{s:i,s:s}", "size", b.len, "base64", text);
+    char *text = xmalloc(BASE64_TEXT_SIZE(shown));
+    json_t *j = json_pack("{s:i,s:s}", "size", b.len, "base64",
+                          base64_write((struct bytes){b.ptr, shown}, text).ptr);
 
     p->bytes += (size_t)shown;
     free(text);

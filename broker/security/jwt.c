@@ -10,6 +10,7 @@
 #include "broker/security/oauth_json.h"
 #include "broker/security/sasl_server.h"
 #include "broker/security/sasl_text.h"
+#include "protocol/base/base64.h"
 
 /* Decoding needs less than six bytes for each one of the token. */
 #define SCRATCH_BYTES_MAX ((size_t)12 * JWT_BYTES_MAX)

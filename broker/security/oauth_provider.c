@@ -8,6 +8,7 @@
 #include "broker/os/cli_machine.h"
 #include "broker/security/oauth_json.h"
 #include "broker/security/sasl_text.h"
+#include "protocol/base/base64.h"
 
 #define HTTP_OK         200
 #define HTTP_CREATED    201   /* Kafka takes it from a token endpoint */

@@ -1,7 +1,6 @@
 #include "broker/security/sasl_text.h"
 
 #include <ctype.h>
-#include <openssl/evp.h>
 
 struct str sasl_take_field(struct str *rest, char separator)
 {
@@ -83,67 +82,4 @@ bool sasl_is_visible(struct str text)
         if (text.ptr[i] <= ' ' || text.ptr[i] > '~')
             return false;
     return text.len > 0;
-}
-
-/* ---- base64 ---- */
-
-struct str base64_encode(struct arena *a, struct bytes b)
-{
-    uint8_t *text = arena_alloc(a, ((size_t)b.len + 2) / 3 * 4 + 1);
-
-    if (text == NULL)
-        return STR_NULL;
-    return (struct str){(const char *)text, EVP_EncodeBlock(text, b.ptr, b.len)};
-}
-
-struct str base64url_encode(struct arena *a, struct bytes b)
-{
-    struct str text = base64_encode(a, b);
-    char *digits = (char *)text.ptr;
-
-    while (text.len > 0 && digits[text.len - 1] == '=')
-        digits[--text.len] = '\0';
-    for (int32_t i = 0; i < text.len; i++)
-        if (digits[i] == '+' || digits[i] == '/')
-            digits[i] = digits[i] == '+' ? '-' : '_';
-    return text;
-}
-
-bool base64_decode(struct arena *a, struct str text, struct bytes *out)
-{
-    for (int padding = 0; padding < 2 && text.len > 0 && text.ptr[text.len - 1] == '='; padding++)
-        text.len--;
-    if (text.len < 0 || text.len % 4 == 1)
-        return false;
-
-    int32_t padded = (text.len + 3) / 4 * 4;
-    uint8_t *digits = arena_alloc(a, (size_t)padded + 1);
-    uint8_t *bytes = arena_alloc(a, (size_t)padded / 4 * 3 + 1);
-
-    if (digits == NULL || bytes == NULL)
-        return false;
-    memset(digits, '=', (size_t)padded);
-    for (int32_t i = 0; i < text.len; i++) {
-        digits[i] = (uint8_t)text.ptr[i];
-        if (digits[i] != '+' && digits[i] != '/' && !(isascii(digits[i]) && isalnum(digits[i])))
-            return false;
-    }
-    *out = (struct bytes){bytes, padded / 4 * 3 - (padded - text.len)};
-    return EVP_DecodeBlock(bytes, digits, padded) >= 0;
-}
-
-bool base64url_decode(struct arena *a, struct str text, struct bytes *out)
-{
-    char *digits = text.len >= 0 ? arena_alloc(a, (size_t)text.len + 1) : NULL;
-    int32_t count = 0;
-
-    if (digits == NULL)
-        return false;
-    for (int32_t i = 0; i < text.len; i++) {
-        if (text.ptr[i] == '-' || text.ptr[i] == '_')
-            digits[count++] = text.ptr[i] == '-' ? '+' : '/';
-        else if (!isspace((unsigned char)text.ptr[i]))
-            digits[count++] = text.ptr[i];
-    }
-    return base64_decode(a, (struct str){digits, count}, out);
 }

@@ -29,13 +29,4 @@ struct str sasl_escape_name(struct arena *a, struct str name);
 /* Whether the text is not empty, and has only visible ASCII characters. */
 bool sasl_is_visible(struct str text);
 
-/* Both return the null string if the arena's budget is used up. */
-struct str base64_encode(struct arena *a, struct bytes b);
-struct str base64url_encode(struct arena *a, struct bytes b);
-/* Both fail for a character outside the alphabet, and take the text with or without padding. The
- * second reads RFC 7515's alphabet, which has "-" and "_". Like Kafka, it also takes "+" and "/",
- * and skips blanks and line breaks. */
-MUST_USE bool base64_decode(struct arena *a, struct str text, struct bytes *out);
-MUST_USE bool base64url_decode(struct arena *a, struct str text, struct bytes *out);
-
 #endif

@@ -5,6 +5,7 @@
 #include <openssl/hmac.h>
 
 #include "broker/security/sasl_text.h"
+#include "protocol/base/base64.h"
 
 #define BASE_36      "0123456789abcdefghijklmnopqrstuvwxyz"
 #define SALT_LIMBS   17 /* bytes that hold 130 bits */

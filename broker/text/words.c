@@ -2,6 +2,7 @@
 
 #include <ctype.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <strings.h>
 
 /* Longer texts are never near. A topic's name has at most 249 bytes. */
@@ -23,32 +24,38 @@ bool words_split(struct str *rest, char separator, struct str *part)
 
 /* ---- the nearest choice ---- */
 
-static bool same_letter(char a, char b)
+int words_distance(struct str a, struct str b, int limit)
 {
-    return tolower((unsigned char)a) == tolower((unsigned char)b);
-}
+    int rows[3][NEAREST_LENGTH_MAX + 1];
 
-/* Insertions, deletions, replacements and swaps of neighbours each count as one edit. */
-static int edit_distance(struct str a, struct str b)
-{
-    int rows[3][NEAREST_LENGTH_MAX + 1] = {{0}};
-
+    if (a.len < 0 || b.len < 0 || b.len > NEAREST_LENGTH_MAX || abs(a.len - b.len) >= limit)
+        return limit;
     for (int j = 0; j <= b.len; j++)
         rows[0][j] = j;
     for (int i = 1; i <= a.len; i++) {
-        int *row = rows[i % 3];
+        int *row = rows[i % 3], least = i;
         const int *above = rows[(i + 2) % 3], *second_above = rows[(i + 1) % 3];
 
         row[0] = i;
         for (int j = 1; j <= b.len; j++) {
-            row[j] = MIN(MIN(above[j], row[j - 1]) + 1,
-                         above[j - 1] + !same_letter(a.ptr[i - 1], b.ptr[j - 1]));
-            if (i > 1 && j > 1 && same_letter(a.ptr[i - 1], b.ptr[j - 2]) &&
-                same_letter(a.ptr[i - 2], b.ptr[j - 1]))
+            int gap = MIN(above[j], row[j - 1]) + 1;
+
+            row[j] = MIN(gap, above[j - 1] + (a.ptr[i - 1] != b.ptr[j - 1]));
+            if (i > 1 && j > 1 && a.ptr[i - 1] == b.ptr[j - 2] && a.ptr[i - 2] == b.ptr[j - 1])
                 row[j] = MIN(row[j], second_above[j - 2] + 1);
+            least = MIN(least, row[j]);
         }
+        if (least >= limit)
+            return limit;
     }
-    return rows[a.len % 3][b.len];
+    return MIN(rows[a.len % 3][b.len], limit);
+}
+
+static struct str in_lower_case(struct str s, char out[NEAREST_LENGTH_MAX])
+{
+    for (int i = 0; i < s.len; i++)
+        out[i] = (char)tolower((unsigned char)s.ptr[i]);
+    return (struct str){out, s.len};
 }
 
 static struct str without_dashes(struct str s)
@@ -67,7 +74,8 @@ void nearest_offer(struct nearest *n, struct str choice)
         return;
 
     int allowed = MIN((longer + 1) / 3, NEAREST_EDITS_MAX);
-    int distance = longer - shorter <= allowed ? edit_distance(a, b) : allowed + 1;
+    char x[NEAREST_LENGTH_MAX], y[NEAREST_LENGTH_MAX];
+    int distance = words_distance(in_lower_case(a, x), in_lower_case(b, y), allowed + 1);
 
     if (distance > allowed) {
         if (shorter < PREFIX_LENGTH_MIN || strncasecmp(a.ptr, b.ptr, (size_t)shorter) != 0)

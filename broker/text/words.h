@@ -12,6 +12,10 @@
  * string has no parts, and the empty string has one. */
 bool words_split(struct str *rest, char separator, struct str *part);
 
+/* Counts the insertions, deletions, replacements and swaps of neighbours that turn `a` into `b`, up
+ * to `limit`. It also returns `limit` if `b` has more than 255 bytes. */
+int words_distance(struct str a, struct str b, int limit);
+
 /* Set `typed`, and offer each valid choice. A choice is near if a few typing errors explain the
  * difference, or if one text starts with the other. Case is ignored. */
 struct nearest {

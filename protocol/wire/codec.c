@@ -18,6 +18,7 @@
 #include <stdio.h>
 
 #include "protocol/wire/client_text.h"
+#include "protocol/base/base64.h"
 
 #define TRY(call)                                                                                  \
     do {                                                                                           \
@@ -1023,21 +1024,11 @@ static void text_string(struct text *t, struct str s)
 
 static void text_base64(struct text *t, struct bytes b)
 {
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+    char group[BASE64_TEXT_SIZE(3)];
 
     text_char(t, '"');
-    for (int32_t i = 0; i < b.len; i += 3) {
-        int32_t n = MIN(3, b.len - i);
-        uint32_t v = (uint32_t)b.ptr[i] << 16;
-        if (n > 1)
-            v |= (uint32_t)b.ptr[i + 1] << 8;
-        if (n > 2)
-            v |= b.ptr[i + 2];
-        text_char(t, digits[v >> 18]);
-        text_char(t, digits[v >> 12 & 63]);
-        text_char(t, n > 1 ? digits[v >> 6 & 63] : '=');
-        text_char(t, n > 2 ? digits[v & 63] : '=');
-    }
+    for (int32_t i = 0; i < b.len; i += 3)
+        text_add(t, base64_write((struct bytes){b.ptr + i, MIN(3, b.len - i)}, group).ptr);
     text_char(t, '"');
 }
 

@@ -13,6 +13,7 @@
 #include <openssl/evp.h>
 
 #include "broker/security/sasl_text.h"
+#include "protocol/base/base64.h"
 
 #define NOW_MS 1500000
 #define TIMES  "'iat':1000,'exp':2000"

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "broker/security/sasl_text.h"
+#include "protocol/base/base64.h"
 
 #define RFC_NONCE "rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"
 #define RFC_SALT  "W22ZaJ0SNY7soEsUEjb6gQ=="
