@@ -41,7 +41,7 @@ SYSTEM_FILES = {
     "broker/os/clock.c", "broker/os/interrupt.c", "broker/client/connection.c", "broker/client/security.c",
     "broker/status/gather.c", "broker/status/transactions.c",
     "broker/commands/archive.c", "broker/commands/backup.c", "broker/commands/dump.c",
-    "broker/commands/files.c", "broker/commands/format.c", "broker/commands/group_history.c",
+    "broker/commands/files.c", "broker/commands/format.c",
     "broker/commands/health.c", "broker/commands/predecessor.c", "broker/commands/recover.c",
     "broker/commands/repair.c", "broker/commands/verify.c",
     "broker/http/http_jobs.c", "broker/console/console_hosts.c",

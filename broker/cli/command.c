@@ -63,11 +63,21 @@ bool cli_flag_bytes(struct cli *cli, const char *name, int64_t *out)
 
 bool cli_flag_time(struct cli *cli, const char *name, int64_t *out)
 {
-    return !cli_has(cli, name) ||
-           units_parse_time(str_from(cli_flag(cli, name)), clock_unix_ms(), out) ||
-           refuse_value(cli, name,
-                        "a time such as 2026-01-31T12:00:00Z, milliseconds since 1970, or an age "
-                        "such as 10m");
+    struct str text = str_from(cli_flag(cli, name));
+    int64_t number;
+
+    if (str_is_null(text) || units_parse_time(text, clock_unix_ms(), out))
+        return true;
+    if (parse_int64(text, &number) && number >= UNITS_EPOCH_MS_MIN / 1000 &&
+        number < UNITS_EPOCH_MS_END / 1000) {
+        admin_fail(cli->admin, EXIT_USAGE,
+                   "%s: %s would be in 1970 as milliseconds; for seconds, write @%s", name,
+                   text.ptr, text.ptr);
+        return false;
+    }
+    return refuse_value(cli, name,
+                        "a time such as 2026-01-31T12:00:00Z, milliseconds or @SECONDS since 1970, "
+                        "or an age such as 10m");
 }
 
 bool cli_at_most_one(struct cli *cli, const char *names)

@@ -25,6 +25,7 @@ struct admin {
 
     struct node_addresses bootstrap;
     struct client_security security;
+    bool lists_groups;     /* OffsetFetch has its newer form; set it before the first request */
     struct router *router; /* NULL before the first request */
 
     int failure;        /* the exit code of the last failure */

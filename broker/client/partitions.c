@@ -19,7 +19,7 @@ struct listed_partition *partitions_add(struct admin *a, struct partition_list *
         if (l->n > 0)
             memcpy(l->v, old, (size_t)l->n * sizeof *l->v);
     }
-    l->v[l->n] = (struct listed_partition){topic, index, -1, OFFSET_NONE, STR_EMPTY};
+    l->v[l->n] = (struct listed_partition){topic, index, -1, OFFSET_NONE, STR_EMPTY, -1};
     return &l->v[l->n++];
 }
 
@@ -75,6 +75,13 @@ int32_t partitions_find(const struct partition_list *l, struct str topic, int32_
         l->n > 0 ? bsearch(&key, l->v, (size_t)l->n, sizeof key, by_topic_and_index) : NULL;
 
     return found != NULL ? (int32_t)(found - l->v) : -1;
+}
+
+int64_t partitions_offset(const struct partition_list *l, const struct listed_partition *p)
+{
+    int32_t at = partitions_find(l, p->topic, p->index);
+
+    return at >= 0 ? l->v[at].offset : OFFSET_NONE;
 }
 
 struct metadata_response *partitions_find_leaders(struct admin *a, struct partition_list *l)
@@ -254,7 +261,7 @@ int partitions_commit(struct admin *a, struct str group, int32_t generation, str
         *next++ = (struct offset_commit_request_offset_commit_request_partition){
             .partition_index = l->v[i].index,
             .committed_offset = l->v[i].offset,
-            .committed_leader_epoch = -1,
+            .committed_leader_epoch = l->v[i].leader_epoch,
             .committed_metadata = l->v[i].metadata};
         t->partitions.n++;
     }
@@ -277,4 +284,25 @@ int partitions_commit(struct admin *a, struct str group, int32_t generation, str
                                                                             : error_code,
                       message, "commit the offsets of group %.*s", STR_ARG(group));
     return error_code;
+}
+
+bool partitions_delete_committed(struct admin *a, struct str group, const struct partition_list *l)
+{
+    struct offset_delete_request_offset_delete_request_partition *next =
+        admin_alloc(a, (size_t)l->n, sizeof *next);
+    struct offset_delete_request_offset_delete_request_topic *t = NULL;
+    struct offset_delete_request q = {.group_id = group,
+                                      .topics.v = admin_alloc(a, (size_t)l->n, sizeof *t)};
+
+    for (int32_t i = 0; i < l->n; i++) {
+        if (t == NULL || !str_eq(t->name, l->v[i].topic)) {
+            t = &q.topics.v[q.topics.n++];
+            t->name = l->v[i].topic;
+            t->partitions.v = next;
+        }
+        (next++)->partition_index = l->v[i].index;
+        t->partitions.n++;
+    }
+    return l->n == 0 || admin_call(a, TO_GROUP(group), API_OFFSET_DELETE, &q,
+                                   "delete offsets of group %.*s", STR_ARG(group)) != NULL;
 }

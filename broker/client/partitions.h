@@ -15,9 +15,10 @@
 struct listed_partition {
     struct str topic;
     int32_t index;
-    int32_t leader;      /* -1: none, or not looked up */
-    int64_t offset;      /* committed, or to be committed; OFFSET_NONE */
-    struct str metadata; /* of the committed offset */
+    int32_t leader;       /* -1: none, or not looked up */
+    int64_t offset;       /* committed, or to be committed; OFFSET_NONE */
+    struct str metadata;  /* of the committed offset */
+    int32_t leader_epoch; /* to be committed with the offset; -1: not known */
 };
 
 /* A list of zeroes is empty. After adding, sort it before any other use. */
@@ -35,6 +36,8 @@ MUST_USE bool partitions_add_topic(struct admin *a, struct partition_list *l, st
 void partitions_sort(struct partition_list *l);
 /* The position in the list, or -1. */
 int32_t partitions_find(const struct partition_list *l, struct str topic, int32_t index);
+/* The offset that the list has for this partition of another list, or OFFSET_NONE. */
+int64_t partitions_offset(const struct partition_list *l, const struct listed_partition *p);
 /* Sets each partition's leader from new metadata, and returns that. */
 struct metadata_response *partitions_find_leaders(struct admin *a, struct partition_list *l);
 
@@ -56,5 +59,8 @@ MUST_USE bool partitions_fetch_committed(struct admin *a, struct str group,
  * cases the failure is recorded. */
 int partitions_commit(struct admin *a, struct str group, int32_t generation, struct str member_id,
                       const struct partition_list *l);
+/* Deletes the group's offsets of these partitions. */
+MUST_USE bool partitions_delete_committed(struct admin *a, struct str group,
+                                          const struct partition_list *l);
 
 #endif

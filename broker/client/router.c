@@ -92,12 +92,12 @@ static struct node *learn_node(struct router *c, int32_t id, struct str host, in
     return n;
 }
 
-static void limit_versions(struct connection *connection)
+static void limit_versions(const struct admin *a, struct connection *connection)
 {
     connection_limit(connection, API_PRODUCE, 11);
     connection_limit(connection, API_FETCH, 12);
     connection_limit(connection, API_OFFSET_COMMIT, 9);
-    connection_limit(connection, API_OFFSET_FETCH, 7);
+    connection_limit(connection, API_OFFSET_FETCH, a->lists_groups ? 9 : 7);
     connection_limit(connection, API_FIND_COORDINATOR, 3);
     connection_limit(connection, API_DELETE_TOPICS, 5);
 }
@@ -118,7 +118,7 @@ static bool open_node(struct admin *a, struct node *n)
     connections_open_within(&a->security, &o, 1, 0, open_ms(a));
     n->connection = o.client;
     if (o.client != NULL)
-        limit_versions(o.client);
+        limit_versions(a, o.client);
     else if (n->id < 0)
         admin_fail(a, EXIT_UNREACHABLE, "cannot reach %s:%d: %s", o.address.host, o.address.port,
                    o.why.text);
@@ -168,7 +168,7 @@ static bool bootstrap(struct admin *a)
             first = o;
         if (o.client == NULL)
             continue;
-        limit_versions(o.client);
+        limit_versions(a, o.client);
         a->router = xcalloc(1, sizeof *a->router);
         for (int k = 0; k < a->bootstrap.n; k++)
             a->router->nodes[k] = (struct node){-1, a->bootstrap.v[k], k == i ? o.client : NULL};

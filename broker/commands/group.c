@@ -75,20 +75,25 @@ static bool add_description(struct cli *cli, const struct group_view *g)
     const struct group_member **owners;
     struct partition_list l = partitions_of(cli->admin, g, &owners);
     const int64_t *ends = partitions_list_offsets(cli->admin, &l, TIMESTAMP_LATEST, 0);
-    int64_t total = 0; /* -1: a part of it is unknown */
+    const int64_t *starts = ends != NULL && l.n > g->committed.n
+                                ? partitions_list_offsets(cli->admin, &l, TIMESTAMP_EARLIEST, 0)
+                                : ends;
+    int64_t known_lag = 0;
+    bool is_whole = true;
 
-    if (ends == NULL)
+    if (starts == NULL)
         return false;
 
     json_t *offsets = json_array();
 
     for (int32_t i = 0; i < l.n; i++) {
-        int32_t at = partitions_find(&g->committed, l.v[i].topic, l.v[i].index);
-        int64_t offset = at >= 0 ? g->committed.v[at].offset : OFFSET_NONE;
+        int64_t offset = partitions_offset(&g->committed, &l.v[i]);
         int64_t lag = offset >= 0 && ends[i] >= 0 ? MAX(ends[i] - offset, (int64_t)0) : -1;
+        bool has_nothing_to_read = offset < 0 && ends[i] >= 0 && starts[i] == ends[i];
 
-        if (offset >= 0 && (total < 0 || lag < 0 || __builtin_add_overflow(total, lag, &total)))
-            total = -1;
+        /* A member that has committed nothing may be stuck at the first record. */
+        if (lag < 0 ? !has_nothing_to_read : __builtin_add_overflow(known_lag, lag, &known_lag))
+            is_whole = false;
         rows_add(offsets, "{so si so so so so so so}", "topic", json_of_text(l.v[i].topic),
                  "partition", l.v[i].index, "offset", json_of_count(offset), "end_offset",
                  json_of_count(ends[i]), "lag", json_of_count(lag), "member_id",
@@ -98,10 +103,11 @@ static bool add_description(struct cli *cli, const struct group_view *g)
     }
     if (cli->result == NULL)
         cli->result = json_array();
-    rows_add(cli->result, "{so so so so si so so so}", "group", json_of_text(g->id), "state",
+    rows_add(cli->result, "{so so so so si so so so so}", "group", json_of_text(g->id), "state",
              json_of_text(g->state), "type", json_of_text(g->type), "assignor",
              json_of_text(g->assignor), "member_count", g->member_count, "lag",
-             json_of_count(total), "members", members_of(g), "offsets", offsets);
+             json_of_count(is_whole ? known_lag : -1), "known_lag", json_of_count(known_lag),
+             "members", members_of(g), "offsets", offsets);
     return true;
 }
 
@@ -110,6 +116,12 @@ static void print_description(struct cli *cli, const json_t *group)
     const json_t *members = json_object_get(group, "members");
 
     cli_print_fields(cli, group, "group state type assignor MEMBERS=member_count lag");
+    if (json_is_null(json_object_get(group, "lag")))
+        cli_say(
+            cli,
+            "The lag is not known, because a partition with records has no committed offset or no "
+            "leader. The other partitions lag by %lld.",
+            json_integer_value(json_object_get(group, "known_lag")));
     cli_say(cli, "%s", "");
     cli_print_table(cli, json_object_get(group, "offsets"),
                     "topic partition offset end_offset lag client_id host");
@@ -172,23 +184,7 @@ static bool delete_group(struct cli *cli, struct str id)
 
 static bool delete_offsets(struct cli *cli, struct str id, const struct partition_list *l)
 {
-    struct offset_delete_request_offset_delete_request_partition *next =
-        admin_alloc(cli->admin, (size_t)l->n, sizeof *next);
-    struct offset_delete_request_offset_delete_request_topic *t = NULL;
-    struct offset_delete_request q = {.group_id = id,
-                                      .topics.v = admin_alloc(cli->admin, (size_t)l->n, sizeof *t)};
-
-    for (int32_t i = 0; i < l->n; i++) {
-        if (t == NULL || !str_eq(t->name, l->v[i].topic)) {
-            t = &q.topics.v[q.topics.n++];
-            t->name = l->v[i].topic;
-            t->partitions.v = next;
-        }
-        (next++)->partition_index = l->v[i].index;
-        t->partitions.n++;
-    }
-    if (admin_call(cli->admin, TO_GROUP(id), API_OFFSET_DELETE, &q, "delete offsets of group %.*s",
-                   STR_ARG(id)) == NULL)
+    if (!partitions_delete_committed(cli->admin, id, l))
         return false;
     cli_say(cli, "Deleted these offsets of group %.*s.", STR_ARG(id));
     return true;
@@ -242,29 +238,6 @@ static int run_delete(struct cli *cli)
     return EXIT_OK;
 }
 
-/* ---- history and rewind ---- */
-
-static int run_history(struct cli *cli)
-{
-    const struct cli_group_request request = {.addresses = &cli->admin->bootstrap,
-                                              .security = &cli->admin->security,
-                                              .group = cli_operand(cli, 0),
-                                              .to = cli_flag(cli, "--to"),
-                                              .yes = cli_has(cli, "--yes"),
-                                              .json = cli->json ? &cli->result : NULL};
-
-    return cli_group_run(&request);
-}
-
-static int run_rewind(struct cli *cli)
-{
-    if (!cli_has(cli, "--to"))
-        return admin_fail(cli->admin, EXIT_USAGE,
-                          "--to: expected a state's number from `fluxmq group history`, a time, or "
-                          "an age such as 10m");
-    return run_history(cli);
-}
-
 /* ---- the tables ---- */
 
 static const struct cli_flag list_flags[] = {
@@ -305,6 +278,7 @@ static const struct cli_flag rewind_flags[] = {
      .help = "a state's number from the history, a time such as 2026-01-31T12:00:00Z, or an age "
              "such as 90s, 10m, 2h or 3d"},
     {"--yes", NULL, "commit the offsets instead of only showing them", .aliases = "-y"},
+    {"--dry-run", NULL, .help = "only show the offsets, as without --yes"},
     {0},
 };
 
@@ -314,7 +288,8 @@ static const struct cli_action actions[] = {
      "fluxmq group list\nfluxmq group list --state Empty --json\n", list_flags, .run = run_list},
     {"describe", "show", "[GROUP]...", 0, -1, "--group", "show members, offsets and lag",
      "Describes the named consumer groups, or all. The lag of a partition is its end offset minus "
-     "the committed offset. A partition without a committed offset has no lag.",
+     "the committed offset. If a member holds a partition with records and has committed no offset "
+     "for it, the total is not known.",
      "fluxmq group describe billing\n", describe_flags, .run = run_describe},
     {"reset", "reset-offsets seek", "GROUP", 1, 1, "--group",
      "move the offsets to the start, the end, a time or an offset",
@@ -330,16 +305,17 @@ static const struct cli_action actions[] = {
      "fluxmq group delete billing --yes\n", delete_flags, true, run_delete},
     {"history", NULL, "GROUP", 1, 1, "--group", "show earlier committed offsets",
      "Shows a consumer group's earlier committed offsets. Each fluxmq node remembers some states "
-     "from the last minutes, hours and days (group.offsets.history), and forgets them when it "
+     "from the last minutes, hours and days (group.offsets.history), among them those just before "
+     "a reset or a deletion. It forgets them when it "
      "restarts. The history shows each offset that changed after a state, beside its value in the "
      "next newer state.",
-     "fluxmq group history billing\n", .run = run_history},
+     "fluxmq group history billing\n", .run = groups_run_history},
     {"rewind", NULL, "GROUP", 1, 1, "--group", "return to offsets of the history",
      "Shows the offsets of an earlier state, and commits them with --yes. A time or an age selects "
      "the newest state that began at or before that moment. The group must have no members. If a "
      "partition had no offset in that state, its offset is deleted, and consumers start where "
      "auto.offset.reset says.",
-     "fluxmq group rewind billing --to 10m --yes\n", rewind_flags, .run = run_rewind},
+     "fluxmq group rewind billing --to 10m --yes\n", rewind_flags, .run = groups_run_rewind},
     {0},
 };
 

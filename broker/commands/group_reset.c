@@ -90,10 +90,9 @@ static bool make_plan(struct admin *a, const struct group_view *g, struct destin
         return false;
     for (int32_t i = 0; i < l->n; i++) {
         struct listed_partition *p = &l->v[i];
-        int32_t at = partitions_find(&g->committed, p->topic, p->index);
-        int64_t before = at >= 0 ? g->committed.v[at].offset : OFFSET_NONE, wanted = to.value;
+        int64_t before = partitions_offset(&g->committed, p), wanted = to.value;
 
-        if (to.kind == TO_SHIFTED && at < 0) {
+        if (to.kind == TO_SHIFTED && before == OFFSET_NONE) {
             admin_fail(a, EXIT_FINDING,
                        "group %.*s has no offset for %.*s-%d that could be shifted", STR_ARG(g->id),
                        STR_ARG(p->topic), p->index);

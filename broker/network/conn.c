@@ -58,6 +58,14 @@ struct quota_cache *conn_quota_cache(struct conn *c)
     return &c->quotas;
 }
 
+bool conn_first_commit(struct conn *c)
+{
+    bool is_first = !c->has_committed;
+
+    c->has_committed = true;
+    return is_first;
+}
+
 uint64_t conn_live_index(const struct conn *c)
 {
     return c->live_index;

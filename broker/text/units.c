@@ -120,7 +120,10 @@ bool units_parse_time(struct str text, int64_t now_ms, int64_t *ms)
     int64_t since_midnight_ms = 0;
 
     if (parse_int64(text, ms))
-        return *ms >= 0;
+        return *ms == 0 || (*ms >= UNITS_EPOCH_MS_MIN && *ms < UNITS_EPOCH_MS_END);
+    if (take_char(&text, '@'))
+        return parse_int64(text, ms) && *ms >= 0 && *ms < UNITS_EPOCH_MS_END / 1000 &&
+               !__builtin_mul_overflow(*ms, 1000, ms);
     if (units_parse_duration(text, ms)) {
         *ms = MAX(now_ms - *ms, (int64_t)0);
         return true;

@@ -12,8 +12,12 @@ MUST_USE bool units_parse_duration(struct str text, int64_t *ms);
 /* "1048576", or with a unit: "500kB", "10MB", "1GB", "64KiB", "10MiB", "1GiB". K, M, G and T alone
  * are the binary units. */
 MUST_USE bool units_parse_bytes(struct str text, int64_t *bytes);
+/* A plain number is a time in milliseconds only from 1973 to 2286, or if it is 0. Any other could
+ * be seconds, microseconds, an offset or a date such as 20260131. */
+#define UNITS_EPOCH_MS_MIN INT64_C(100000000000)
+#define UNITS_EPOCH_MS_END INT64_C(10000000000000)
 /* "2026-01-31", "2026-01-31T12:00[:00[.000]][Z|+01:00]" (UTC without a zone), milliseconds since
- * 1970, or an age such as "10m", which is counted back from `now_ms`. */
+ * 1970, "@SECONDS" since 1970, or an age such as "10m", which is counted back from `now_ms`. */
 MUST_USE bool units_parse_time(struct str text, int64_t now_ms, int64_t *ms);
 
 #define UNITS_TEXT_SIZE 40

@@ -16,7 +16,8 @@
 
 struct kept {
     struct image *image;
-    int64_t monotonic_ms; /* of its last command */
+    int64_t monotonic_ms; /* of its last command, or of its mark */
+    bool is_marked;
 };
 
 struct commit_history {
@@ -76,17 +77,20 @@ static void drop(struct commit_history *h, int at) REQUIRES(h->lock)
 }
 
 /* The one whose neighbours are nearest to each other, for its age: so the distances grow with it.
- * Neither the newest nor the oldest. */
+ * Neither the newest nor the oldest, unless all others are recent marks. */
 static int least_missed(const struct commit_history *h, int64_t now_ms) REQUIRES(h->lock)
 {
     double least = 1e300;
-    int at = 0;
+    int at = 0, marks = h->kept[h->count - 1].is_marked;
 
-    for (int i = 1; i + 1 < h->count; i++) {
+    for (int i = h->count - 2; i >= 1; i--) {
+        if (h->kept[i].is_marked && ++marks <= h->count_max / 2)
+            continue;
+
         int64_t gap = image_time_ms(h->kept[i + 1].image) - image_time_ms(h->kept[i - 1].image);
         double missed = (double)gap / (double)(now_ms - image_time_ms(h->kept[i].image) + 1);
 
-        if (missed < least) {
+        if (missed <= least) {
             least = missed;
             at = i;
         }
@@ -147,19 +151,41 @@ static bool is_too_large(const struct commit_history *h, const struct image *cur
     return largest > BYTES_MAX / 2 && unshared_bytes(h, current) > MIN(largest / 4, BYTES_MAX);
 }
 
-void commit_history_add(struct commit_history *h, struct image *i, int64_t age_ms)
+/* Clients page through the history by its times, so these must differ. */
+static void keep(struct commit_history *h, struct image *i, int64_t at_ms, bool is_marked)
+    REQUIRES(h->lock)
 {
     int64_t now_ms = image_time_ms(i);
 
+    if (h->count > 0)
+        at_ms = MAX(at_ms, h->kept[h->count - 1].monotonic_ms + 1);
+    h->kept[h->count++] = (struct kept){without_transactions(i), at_ms, is_marked};
+    while (h->count > 1 && now_ms - image_time_ms(h->kept[0].image) > AGE_MAX_MS)
+        drop(h, 0);
+    while (h->count > h->count_max ||
+           (h->count > 2 && h->count * image_groups(i)->bytes > BYTES_MAX))
+        drop(h, least_missed(h, now_ms));
+}
+
+void commit_history_mark(struct commit_history *h, struct image *i)
+{
     mutex_lock(&h->lock);
-    if (h->count_max > 0 && is_due(h, i)) {
-        h->kept[h->count++] = (struct kept){without_transactions(i), monotonic_ms(h) - age_ms};
-        while (h->count > 1 && now_ms - image_time_ms(h->kept[0].image) > AGE_MAX_MS)
-            drop(h, 0);
-        while (h->count > h->count_max ||
-               (h->count > 2 && h->count * image_groups(i)->bytes > BYTES_MAX))
-            drop(h, least_missed(h, now_ms));
-    }
+
+    struct kept *last = h->count > 0 ? &h->kept[h->count - 1] : NULL;
+
+    if (last != NULL && (image_index(last->image) >= image_index(i) ||
+                         image_groups(last->image)->groups.root == image_groups(i)->groups.root))
+        last->is_marked = true;
+    else if (h->count_max > 0)
+        keep(h, i, monotonic_ms(h), true);
+    mutex_unlock(&h->lock);
+}
+
+void commit_history_add(struct commit_history *h, struct image *i, int64_t age_ms)
+{
+    mutex_lock(&h->lock);
+    if (h->count_max > 0 && is_due(h, i))
+        keep(h, i, monotonic_ms(h) - age_ms, false);
     while (is_too_large(h, i))
         drop(h, 0);
     mutex_unlock(&h->lock);

@@ -29,6 +29,9 @@ void commit_history_free(struct commit_history *h);
  * `age_ms` is the time since the image's last command. If the kept images of a large table take too
  * much memory beside this one, the oldest are dropped, so call it every second. */
 void commit_history_add(struct commit_history *h, struct image *i, int64_t age_ms);
+/* Keeps this image whatever the interval, because an operator is about to change offsets. The
+ * newest of these images, up to half of `count_max`, are the last to be dropped. */
+void commit_history_mark(struct commit_history *h, struct image *i);
 /* A reference to the newest image that is not newer than the wall time `unix_ms`, with its own wall
  * time in `found_unix_ms`. Returns NULL, and leaves that as it is, if there is none. */
 struct image *commit_history_find(struct commit_history *h, int64_t unix_ms,

@@ -162,10 +162,13 @@ export function groupPage(id) {
       members.show(group?.members ?? []);
       offsets.preview(() => rows);
       const ends = await endsOf(problems, rows);
+      // A member that has committed nothing may be stuck at the first record.
+      const isKnown = commits.length > 0 &&
+        rows.every((c) => c.committed !== undefined || ends.get(keyOf(c.topic, c.partition)) === 0);
       update(figures, tiles([
         ["State", group?.state ?? "–"],
         ["Members", count(group?.members.length)],
-        ["Lag", count(commits.length > 0 ? sum(commits.map((c) => lagOf(c, ends))) : undefined)],
+        ["Lag", count(isKnown ? sum(commits.map((c) => lagOf(c, ends))) : undefined)],
         ["Assignor", group?.assignor || "–"],
         ["Coordinator", `node ${found.nodeId}`],
       ]));

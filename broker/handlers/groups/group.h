@@ -29,6 +29,9 @@ int32_t group_asked_at(const struct request *r);
 MUST_USE enum err group_check_coordinator(const struct request *r, const struct image *i,
                                           struct str id);
 
+/* Before an operator's change, so that `fluxmq group rewind` can undo it. On the group's owner. */
+void group_remember_offsets(const struct group_call *call);
+
 /* ---- topics that the request's principal may not describe; on the group's owner ---- */
 
 bool group_hides_topic(const struct request *r, const struct live_group *g, struct str topic);

@@ -3,10 +3,20 @@
 
 #include "broker/context/node_context.h"
 #include "broker/network/authorize.h"
+#include "raft-meta/image/commit_history.h"
 
 bool group_id_is_sound(struct str id)
 {
     return id.len >= 0 && memchr(id.ptr, 0, (size_t)id.len) == NULL;
+}
+
+void group_remember_offsets(const struct group_call *call)
+{
+    struct node *n = call->request->home;
+    struct image *i = image_slot_acquire(&n->images);
+
+    commit_history_mark(n->commit_history, i);
+    image_unref(i);
 }
 
 bool group_copy_bytes(struct arena *a, struct bytes b, struct bytes *out)

@@ -356,6 +356,7 @@ static void run_delete(struct group_call *call, struct live_group *g)
     else if (group_member_count(group_of(g)) > 0)
         refuse_delete(call->request, ERR_NON_EMPTY_GROUP);
     else if ((call->group_text = admin_text(call->request, call->group)) != NULL) {
+        group_remember_offsets(call);
         group_forget(call, g, on_deleted);
         return;
     } else {

@@ -11,6 +11,7 @@
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/network/authorize.h"
+#include "broker/network/conn.h"
 #include "broker/network/request_audit.h"
 #include "broker/network/worker.h"
 #include "protocol/base/mutant.h"
@@ -23,6 +24,7 @@ struct commit {
     struct group_call call; /* first: the request's handler state */
     MetaCommitOffsets body;
     struct image *before; /* only if the commit may be an operator's and the audit log is on */
+    bool may_be_reset;
 };
 
 static void refuse_commit(struct request *r, enum err e)
@@ -106,6 +108,8 @@ static void run_commit(struct group_call *call, struct live_group *g)
         group_reply(call, false);
         return;
     }
+    if (c->may_be_reset && group_exists(g))
+        group_remember_offsets(call);
     group_commit(call, g, &c->body, on_committed);
 }
 
@@ -183,6 +187,10 @@ void handle_offset_commit(struct request *r)
         request_send(r);
         return;
     }
+    /* A tool commits once. A consumer without a group keeps its connection, and its later commits
+     * would only crowd the history. */
+    c->may_be_reset =
+        in->generation_id_or_member_epoch < 0 && r->conn != NULL && conn_first_commit(r->conn);
     if (in->generation_id_or_member_epoch < 0 && request_is_audited(r))
         c->before = request_keep_image(r);
     c->call.request = r;
@@ -646,10 +654,12 @@ static void run_offset_delete(struct group_call *call, struct live_group *g)
         if (!take_offsets(r, g, d->denials[i], &in->topics.v[i], &out->topics.v[i], body))
             goto overflow;
     }
-    if (body->n_removed == 0)
+    if (body->n_removed == 0) {
         group_reply(call, false);
-    else
-        group_commit(call, g, body, on_offsets_deleted);
+        return;
+    }
+    group_remember_offsets(call);
+    group_commit(call, g, body, on_offsets_deleted);
     return;
 
 overflow:

@@ -225,6 +225,8 @@ def groups(t, broker, start):
         patiently(lambda: group_wire.consumer_join(conn, "modern", "m" * 22, ["orders"]).error == 0, PATIENCE)
     soon(lambda: [(g["type"], g["member_count"]) for g in t.json("group", "describe", "modern")] == [("consumer", 1)],
          "a group of the consumer protocol is described")
+    soon(lambda: [(len(g["offsets"]), g["lag"], g["known_lag"]) for g in t.json("group", "describe", "modern")]
+         == [(3, None, 0)], "the lag of a member that has committed nothing is unknown")
 
     t.out("group", "reset", HOSTILE, "--topic", "timed", "--to-latest", "--yes")
     soon(lambda: HOSTILE in [g["group"] for g in t.json("group", "list")], "JSON keeps a hostile name")

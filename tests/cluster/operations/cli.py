@@ -199,6 +199,14 @@ def group_offsets(binary):
             found = groups.fetch(conn, "g", metadata=True)
             stood = max(stood, found[1][("t", 0)][1]) # a later state of t may be remembered by now
             check(code == 0 and found == (0, {("t", 0): (0, stood, "at %d" % stood)}), "group rewind --yes goes back", (out, err, found))
+            patiently(lambda: commit(700), 10)
+            for change in (["reset", "g", "--to-earliest"], ["delete", "g", "--topic", "t"], ["delete", "g"]):
+                codes = [run(binary, "group", *words, "--yes", *at)[0] for words in (change, ["rewind", "g", "--to", "1"])]
+                found = groups.fetch(conn, "g")
+                check(codes == [0, 0] and found[1][("t", 0)][1] == 700, "group rewind undoes " + " ".join(change),
+                      (codes, found))
+        refused(binary, "seconds for milliseconds", 2, "write @1769860800", "group", "reset", "g",
+                "--to-datetime", "1769860800", "--yes", *at)
         refused(binary, "a time that nobody remembers", 1, "no state that matches", "group", "rewind", "g",
                 "--to", "9d", *at)
     refused(binary, "group rewind to nowhere", 2, "--to", "group", "rewind", "g")

@@ -562,6 +562,38 @@ static void history_reaches_back(void **state)
     test_env_deinit(&t);
 }
 
+/* The state before a reset is kept within the interval, and outlasts the states around it. */
+static void history_keeps_the_state_before_a_reset(void **state)
+{
+    struct meta *m = *state;
+    struct commit_history *h;
+    struct test_env t;
+
+    test_env_init(&t);
+    h = commit_history_new(&t.env, 4);
+    for (int minute = 0; minute <= 100; minute++) {
+        m->now_ms += 60000;
+        assert_int_equal(meta_do(m, commit(m, "g", 0, minute, "")), ERR_NONE);
+        remember(h, &t, m);
+        if (minute == 50) {
+            assert_int_equal(meta_do(m, commit(m, "g", 0, 7777, "")), ERR_NONE);
+            commit_history_mark(h, m->image);
+        }
+    }
+
+    int64_t found_ms = INT64_MAX;
+    int states = 0, marked = 0;
+
+    for (struct image *i; (i = commit_history_find(h, found_ms - 1, &found_ms)) != NULL; states++) {
+        marked += image_index(m->image) - image_index(i) == 50;
+        image_unref(i);
+    }
+    assert_int_equal(states, 4);
+    assert_int_equal(marked, 1);
+    commit_history_free(h);
+    test_env_deinit(&t);
+}
+
 int main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -576,6 +608,7 @@ int main(void)
         T(groups_have_bounds),
         T(bytes_are_those_of_a_new_table),
         T(history_reaches_back),
+        T(history_keeps_the_state_before_a_reset),
         T(offsets_expire_by_their_age),
         T(offsets_of_members_stay),
         T(offsets_of_an_empty_group_have_time),
