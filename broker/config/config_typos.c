@@ -345,6 +345,21 @@ static bool has_wrong_listener_prefix(const char *key, const char *known)
            strcmp(at, known) == 0;
 }
 
+/* Skips the first part of a normalized key if it is a misspelling of Bitnami's CFG. */
+static const char *without_misspelt_cfg(const char *key)
+{
+    char first[KEY_BYTES_MAX];
+    size_t size = strcspn(key, ".");
+
+    if (key[size] == '\0')
+        return key;
+    memcpy(first, key, size);
+    first[size] = '\0';
+    if (edit_distance(first, "cfg", 2) <= 1 || config_list_has(STR_LIT("conf,config"), first))
+        return key + size + 1;
+    return key;
+}
+
 enum err config_refuse_misspelt_protection(const struct config *c, struct errmsg *why)
 {
     /* Without one of these keys, a node starts and lets more clients do more. */
@@ -363,6 +378,8 @@ enum err config_refuse_misspelt_protection(const struct config *c, struct errmsg
 
         const char *key = normalize(u->key, buffer);
 
+        if (u->from.origin == ORIGIN_ENVIRONMENT)
+            key = without_misspelt_cfg(key);
         for (size_t i = 0; i < ARRAY_COUNT(protections); i++) {
             bool of_listener = has_wrong_listener_prefix(key, protections[i]);
 

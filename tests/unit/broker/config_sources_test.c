@@ -637,6 +637,12 @@ static void a_secured_node_refuses_a_misspelt_protection(void **state)
         accepts(f, text + strlen(TLS_NODE), NULL); /* a node without TLS and SASL */
     }
     refuses(f, TLS_NODE, LIST("KAFKA_CFG_SSL_CLIENTAUTH=required"), "resembles ssl.client.auth");
+    refuses(f, TLS_NODE, LIST("KAFKA_CGF_SSL_CLIENT_AUTH=required"), "resembles ssl.client.auth");
+    refuses(f, TLS_NODE, LIST("KAFKA_CONFIG_AUTHORIZER_CLASS_NAME=x"), "resembles authorizer");
+    refuses(f, TLS_NODE, LIST("KAFKA_CF_LISTENER_NAME_SSL_SSL_CLIENT_AUTH=required"),
+            "resembles listener.name.LISTENER.ssl.client.auth");
+    accepts(f, TLS_NODE "ssl.client.auth=required", LIST("KAFKA_CGF_SSL_CLIENT_AUTH=required"));
+    accepts(f, TLS_NODE, LIST("KAFKA_CLI_SSL_TRUSTSTORE_LOCATION=/ca.pem"));
     accepts(f, TLS_NODE "ssl.clientauth=required\nssl.client.auth=required", NULL);
     accepts(f, TLS_NODE "ssl.clientauth=\nssl=true\nssl.client.auth.plugin=x", NULL);
     accepts(f, TLS_NODE "confluent.metrics.reporter.ssl.truststore.location=/ca.pem", NULL);
