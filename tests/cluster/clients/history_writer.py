@@ -25,7 +25,7 @@ RETRIABLE = {3, 5, 6, 14, 15, 16, 19, 51}
 ENDINGS = ("tombstone", "commit", "abort", "value", "tombstones after values", "committed tombstone", "open",
            "all keys deleted", "two aborts")
 
-# `configs` holds the settings at the start, and `changes` those that are set before a later chapter.
+# `configs` holds the settings at the start, and `changes` those that are set after so many chapters.
 Kind = collections.namedtuple("Kind", "partitions configs changes", defaults=({},))
 CHAPTERS = 4
 UNTIL_LATER = {**EAGER_TOPIC, "cleanup.policy": "delete"}
@@ -38,9 +38,9 @@ KINDS = {
     "keeping": Kind(2, {**EAGER_TOPIC, "delete.retention.ms": 24 * HOUR_MS}),
     "stamped": Kind(2, {**EAGER_TOPIC, "message.timestamp.type": "LogAppendTime"}),
     "formerly": Kind(2, EAGER_TOPIC, {3: {"cleanup.policy": "delete"}}),
-    # Full segments are not merged when they are first cleaned, and most of them lose all their records.
-    "bulky": Kind(1, {**UNTIL_LATER, "segment.bytes": 1 << 20, "segment.ms": 24 * HOUR_MS},
-                  {2: {"cleanup.policy": "compact"}}),
+    # This one is cleaned only once, so its many full segments lose their records and are not merged.
+    "bulky": Kind(1, {"cleanup.policy": "delete", "segment.bytes": 1 << 20, "segment.ms": 100},
+                  {CHAPTERS: {"cleanup.policy": "compact"}}),
 }
 
 
@@ -219,10 +219,9 @@ class History:
 
     def chapter(self, number):
         rng = self.rng
-        if self.topic == "bulky" and number < 2:
-            for _ in range(20):
-                self.send(self.plain, [(self.keys[0], b"%9d" % self.end * 10_000)], wire.NONE)
-            return
+        if self.topic == "bulky" and number == 0:
+            for size in [530_000] * 14 + [1]:
+                self.send(self.plain, [(self.keys[0], b"x" * size)], wire.NONE)
         if number == 2:
             self.clock_ms += 6 * HOUR_MS  # The earlier chapters are now beyond the retention of "trimmed".
             if self.shows_retention:  # The cleaner must not merge the old segments with newer ones first.
@@ -303,8 +302,8 @@ def in_each(broker, histories, step):
 
 
 def write_chapter(broker, histories, number):
+    in_each(broker, histories, lambda history: history.chapter(number))
     with broker.connect() as conn:
         for name, kind in KINDS.items():
-            if number in kind.changes:
-                wire.set_topic_configs(conn, name, kind.changes[number])
-    in_each(broker, histories, lambda history: history.chapter(number))
+            if number + 1 in kind.changes:
+                wire.set_topic_configs(conn, name, kind.changes[number + 1])
