@@ -266,6 +266,8 @@ static int run_delete(struct cli *cli)
     json_object_set_new(cli->result, "applied", json_true());
     cli_say(cli, "Deleted the credentials of user %.*s. Its ACLs and quotas remain.",
             STR_ARG(user));
+    cli_say(cli, "Its open connections stay until they must authenticate again, and a user of "
+                 "PLAIN with this name can still log in.");
     return EXIT_OK;
 }
 
