@@ -506,8 +506,7 @@ int main(int argc, char **argv)
 {
     static const struct command commands[] = {
         {"server", cli_server}, {"dump", cli_dump},     {"verify", cli_verify},
-        {"repair", cli_repair}, {"status", cli_status}, {"format", run_format},
-        {"health", cli_health},
+        {"repair", cli_repair}, {"format", run_format}, {"health", cli_health},
     };
 
     bool wants_help = argc < 2 || strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0 ||

@@ -22,7 +22,7 @@ ARROWS = {
         "moves": ["cli", "client", "config", "text", "os"],
         "http": ["console", "tls", *BELOW_NETWORK],
         "console": ["status", "client", "tls", "security", "context", "config"],
-        "status": ["cli", "client", "security", "context", "config", "text", "os"],
+        "status": ["client", "security", "context", "config", "text", "os"],
         "cli": ["client", "text", "os"],
         "client": ["tls", "security", "config", "text", "os"],
         "handlers": ["handlers/txn", "handlers/groups", "handlers/cluster", "handlers/partitions", *BELOW_NETWORK],

@@ -17,7 +17,6 @@ int cli_print_help(FILE *out, const char *command);
 int cli_dump(int argc, char **argv);
 int cli_verify(int argc, char **argv);
 int cli_repair(int argc, char **argv);
-int cli_status(int argc, char **argv);
 int cli_health(int argc, char **argv);
 /* `surroundings`: the environment and host name, as `fluxmq server` would see them. */
 struct config_arguments;

@@ -13,7 +13,6 @@ static const char program_help[] =
     "  dump     print a segment or an index, as Kafka's dump tool does\n"
     "  verify   check the data directories of a stopped node\n"
     "  repair   show how to repair a damaged data directory, and repair it on request\n"
-    "  status   report what is wrong in a running cluster, and why\n"
     "  health   ask one node whether it is ready, as a container's health check\n"
     "\n";
 
@@ -171,27 +170,6 @@ static const char repair_help[] =
     "Exit codes: 0 there is no damage or it was repaired, 1 damage remains or the plan was not\n"
     "carried out, 2 wrong usage.\n";
 
-static const char status_help[] =
-    "Usage: fluxmq status [--bootstrap HOST:PORT[,HOST:PORT]...] [--limit N] [--json]\n"
-    "                     [--command-config FILE]\n"
-    "\n"
-    "Reports the state of a running cluster: the quorum, the nodes and their disks. It lists\n"
-    "each partition that is offline, under min ISR, under-replicated or being reassigned, with\n"
-    "the reason. It also lists transactions that have been open for more than a second.\n"
-    "\n"
-    "  --bootstrap HOST:PORT  client listeners of any nodes; also -b. The default is\n"
-    "                         bootstrap.servers of the file below, or else localhost:9092.\n"
-    "                         The first node that knows the quorum's leader gives the report.\n"
-    "                         An address of another cluster is reported as a problem.\n"
-    "  --command-config FILE  a Kafka client's properties, for a secured listener\n"
-    "  --limit N              print at most N lines for each kind of problem (default: 10)\n"
-    "  --json                 print the report as one JSON object\n"
-    "\n"
-    "docs/troubleshooting.md has the steps for each problem.\n"
-    "\n"
-    "Exit codes: 0 all is well, 1 a problem was found, 2 wrong usage, 3 no node responded or\n"
-    "the principal lacks a right (docs/authorization.md).\n";
-
 static const char health_help[] =
     "Usage: fluxmq health [URL]\n"
     "\n"
@@ -217,8 +195,7 @@ int cli_print_help(FILE *out, const char *command)
         const char *command, *text;
     } texts[] = {
         {"server", server_help}, {"dump", dump_help},     {"verify", verify_help},
-        {"repair", repair_help}, {"status", status_help}, {"format", format_help},
-        {"health", health_help},
+        {"repair", repair_help}, {"format", format_help}, {"health", health_help},
     };
 
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {

@@ -4,6 +4,7 @@
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <openssl/err.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,7 +23,8 @@
 struct connection {
     int fd;
     SSL *ssl; /* NULL: plaintext */
-    struct tls_failure failure;
+    struct tls_failure tls_failure;
+    enum client_failure failure;
     const struct client_security *security;
     int64_t next_login_ms; /* 0: it has no SASL session that expires */
     int answer_ms;
@@ -123,55 +125,62 @@ static int poll_until(struct pollfd *v, nfds_t count, int64_t deadline_ms)
     return ready;
 }
 
-static bool wait_for(const struct client_security *s, int fd, short events, int64_t deadline_ms,
-                     struct errmsg *why)
+/* Returns false. */
+static bool fail_with_errno(struct connection *c, int error, struct errmsg *why)
 {
-    struct pollfd p[] = {{.fd = fd, .events = events}, cancellation_of(s)};
+    c->failure = error == ECONNREFUSED                   ? CLIENT_REFUSED
+                 : error == ECONNRESET || error == EPIPE ? CLIENT_CLOSED
+                                                         : CLIENT_FAILED;
+    errmsg_set(why, "%s", strerror(error));
+    return false;
+}
+
+static bool wait_for(struct connection *c, short events, int64_t deadline_ms, struct errmsg *why)
+{
+    struct pollfd p[] = {{.fd = c->fd, .events = events}, cancellation_of(c->security)};
 
     if (now_ms() < deadline_ms && poll_until(p, 2, deadline_ms) > 0 && p[1].revents == 0)
         return true;
+    c->failure = CLIENT_TIMED_OUT;
     errmsg_set(why, "the node did not respond in time");
     return false;
 }
 
-static int dial(const struct client_security *s, const struct addrinfo *to, struct errmsg *why)
+static bool dial(struct connection *c, const struct addrinfo *to, struct errmsg *why)
 {
-    int fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     socklen_t size = sizeof(int);
-    int failure = 0;
+    int error = 0;
 
+    if (c->fd >= 0) /* of the previous address */
+        close(c->fd);
+    c->fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (c->fd < 0)
+        return fail_with_errno(c, errno, why);
     /* Otherwise the first request after a TLS handshake waits 40 ms for a delayed ACK. */
-    if (fd >= 0)
-        (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, size);
-    if (fd >= 0 && connect(fd, to->ai_addr, to->ai_addrlen) == 0)
-        return fd;
-    failure = errno;
-    if (fd >= 0 && failure == EINPROGRESS) {
-        if (!wait_for(s, fd, POLLOUT, now_ms() + CLIENT_CONNECT_MS, why)) {
-            close(fd);
-            return -1;
-        }
-        if (getsockopt(fd, SOL_SOCKET, SO_ERROR, &failure, &size) == 0 && failure == 0)
-            return fd;
-    }
-    errmsg_set(why, "%s", strerror(failure));
-    if (fd >= 0)
-        close(fd);
-    return -1;
+    (void)setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, size);
+    if (connect(c->fd, to->ai_addr, to->ai_addrlen) == 0)
+        return true;
+    if (errno != EINPROGRESS)
+        return fail_with_errno(c, errno, why);
+    if (!wait_for(c, POLLOUT, now_ms() + CLIENT_CONNECT_MS, why))
+        return false;
+    if (getsockopt(c->fd, SOL_SOCKET, SO_ERROR, &error, &size) != 0)
+        error = errno;
+    return error == 0 || fail_with_errno(c, error, why);
 }
 
 /* To the first of its addresses that answers. */
-static int connect_to(const struct client_security *s, const char *host, int port,
-                      struct errmsg *why)
+static bool connect_to(struct connection *c, const char *host, int port, struct errmsg *why)
 {
+    const struct client_inside *inside = c->security->inside;
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found = NULL;
     char service[16];
-    int fd = -1;
+    bool ok = false;
 
-    if (s->inside != NULL && port == s->inside->advertised_port &&
-        strcmp(host, s->inside->advertised_host) == 0) {
-        host = s->inside->bound_host;
-        port = s->inside->bound_port;
+    if (inside != NULL && port == inside->advertised_port &&
+        strcmp(host, inside->advertised_host) == 0) {
+        host = inside->bound_host;
+        port = inside->bound_port;
     }
     (void)snprintf(service, sizeof service, "%d", port);
 
@@ -179,12 +188,12 @@ static int connect_to(const struct client_security *s, const char *host, int por
 
     if (e != 0) {
         errmsg_set(why, "%s", gai_strerror(e));
-        return -1;
+        return false;
     }
-    for (const struct addrinfo *to = found; to != NULL && fd < 0; to = to->ai_next)
-        fd = dial(s, to, why);
+    for (const struct addrinfo *to = found; to != NULL && !ok; to = to->ai_next)
+        ok = dial(c, to, why);
     freeaddrinfo(found);
-    return fd;
+    return ok;
 }
 
 /* After a call on `ssl` that did not succeed: the events to wait for, or 0 with `why`. */
@@ -194,8 +203,12 @@ static short tls_events(struct connection *c, int result, struct errmsg *why)
 
     if (error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE)
         return error == SSL_ERROR_WANT_READ ? POLLIN : POLLOUT;
-    tls_explain_failure(c->ssl, &c->failure);
-    errmsg_set(why, "TLS: %.500s", c->failure.why.text);
+    c->failure = error == SSL_ERROR_ZERO_RETURN || error == SSL_ERROR_SYSCALL ||
+                         ERR_GET_REASON(ERR_peek_error()) == SSL_R_UNEXPECTED_EOF_WHILE_READING
+                     ? CLIENT_CLOSED
+                     : CLIENT_FAILED;
+    tls_explain_failure(c->ssl, &c->tls_failure);
+    errmsg_set(why, "TLS: %.500s", c->tls_failure.why.text);
     return 0;
 }
 
@@ -210,7 +223,7 @@ static bool transfer_by_tls(struct connection *c, const uint8_t *from, uint8_t *
 
         short events = tls_events(c, 0, why);
 
-        if (events == 0 || !wait_for(c->security, c->fd, events, deadline_ms, why))
+        if (events == 0 || !wait_for(c, events, deadline_ms, why))
             return false;
         n = 0;
     }
@@ -220,18 +233,14 @@ static bool transfer_by_tls(struct connection *c, const uint8_t *from, uint8_t *
 static bool send_all(struct connection *c, const uint8_t *p, size_t size, int64_t deadline_ms,
                      struct errmsg *why)
 {
-    int fd = c->fd;
-
     if (c->ssl != NULL)
         return transfer_by_tls(c, p, NULL, size, deadline_ms, why);
     while (size > 0) {
-        ssize_t n = send(fd, p, size, MSG_NOSIGNAL);
+        ssize_t n = send(c->fd, p, size, MSG_NOSIGNAL);
 
-        if (n < 0 && errno != EAGAIN && errno != EINTR) {
-            errmsg_set(why, "%s", strerror(errno));
-            return false;
-        }
-        if (n < 0 && !wait_for(c->security, fd, POLLOUT, deadline_ms, why))
+        if (n < 0 && errno != EAGAIN && errno != EINTR)
+            return fail_with_errno(c, errno, why);
+        if (n < 0 && !wait_for(c, POLLOUT, deadline_ms, why))
             return false;
         p += MAX(n, 0);
         size -= (size_t)MAX(n, 0);
@@ -242,18 +251,19 @@ static bool send_all(struct connection *c, const uint8_t *p, size_t size, int64_
 static bool receive_all(struct connection *c, uint8_t *p, size_t size, int64_t deadline_ms,
                         struct errmsg *why)
 {
-    int fd = c->fd;
-
     if (c->ssl != NULL)
         return transfer_by_tls(c, NULL, p, size, deadline_ms, why);
     while (size > 0) {
-        ssize_t n = recv(fd, p, size, 0);
+        ssize_t n = recv(c->fd, p, size, 0);
 
-        if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR)) {
-            errmsg_set(why, "%s", n == 0 ? "the connection was closed" : strerror(errno));
+        if (n == 0) {
+            c->failure = CLIENT_CLOSED;
+            errmsg_set(why, "the connection was closed");
             return false;
         }
-        if (n < 0 && !wait_for(c->security, fd, POLLIN, deadline_ms, why))
+        if (n < 0 && errno != EAGAIN && errno != EINTR)
+            return fail_with_errno(c, errno, why);
+        if (n < 0 && !wait_for(c, POLLIN, deadline_ms, why))
             return false;
         p += MAX(n, 0);
         size -= (size_t)MAX(n, 0);
@@ -285,8 +295,10 @@ static bool send_request(struct connection *c, const struct api_desc *api, int16
     ioqueue_init(&q);
     ok = request_encode(api, version, ++c->correlation_id, STR_LIT("fluxmq"), request, &q) ==
          ERR_NONE;
-    if (!ok)
+    if (!ok) {
+        c->failure = CLIENT_UNENCODABLE;
         errmsg_set(why, "the request cannot be encoded as %s version %d", api->name, version);
+    }
     ok = ok && send_queue(c, &q, deadline_ms, why);
     ioqueue_deinit(&q);
     return ok;
@@ -303,6 +315,7 @@ static uint8_t *receive_frame(struct connection *c, struct arena *a, size_t *siz
     *size = load_be32(head);
     frame = *size <= CLIENT_ANSWER_SIZE_MAX ? arena_alloc(a, *size) : NULL;
     if (frame == NULL) {
+        c->failure = CLIENT_TOO_LARGE;
         errmsg_set(why,
                    "the response claims %zu bytes, so this is not a Kafka listener; check the port",
                    *size);
@@ -355,6 +368,8 @@ static bool log_in(struct connection *c, struct errmsg *why)
         ok = frame != NULL &&
              sasl_client_receive(sasl, (struct bytes){frame, (int32_t)size}, &cause) == ERR_NONE;
     }
+    if (sasl_client_was_refused(sasl))
+        c->failure = CLIENT_LOGIN_REFUSED;
     if (!ok) {
         client_security_login_failed(c->security, &cause);
         errmsg_set(why, "the SASL login failed: %.480s", cause.text);
@@ -367,20 +382,22 @@ static bool log_in(struct connection *c, struct errmsg *why)
     return ok;
 }
 
-static bool was_closed(const struct errmsg *why)
-{
-    return strstr(why->text, "closed") != NULL || strstr(why->text, "reset") != NULL;
-}
-
 /* A SASL listener answers ApiVersions, and closes the connection at the request after it. */
-static void hint_at_sasl(const struct connection *c, struct errmsg *why)
+static void hint_at_sasl(struct connection *c, struct errmsg *why)
 {
     struct errmsg cause = *why;
 
-    if (c->correlation_id == 2 && !security_protocol_has_sasl((int)c->security->protocol) &&
-        was_closed(&cause))
-        errmsg_set(why, "%.300s; if the listener asks for SASL, pass a login in --command-config",
-                   cause.text);
+    if (c->correlation_id != 2 || security_protocol_has_sasl((int)c->security->protocol) ||
+        c->failure != CLIENT_CLOSED)
+        return;
+    c->failure = CLIENT_NEEDS_SASL;
+    errmsg_set(why, "%.300s; if the listener asks for SASL, pass a login in --command-config",
+               cause.text);
+}
+
+enum client_failure connection_failure(const struct connection *c)
+{
+    return c->failure;
 }
 
 void *connection_ask(struct connection *c, int16_t api_key, const void *request, struct arena *a,
@@ -388,6 +405,7 @@ void *connection_ask(struct connection *c, int16_t api_key, const void *request,
 {
     const struct api_desc *api = api_find(api_key);
 
+    c->failure = CLIENT_FAILED;
     if (!connection_has(c, api_key)) {
         errmsg_set(why, "the node supports no version of %s that this program knows", api->name);
         return NULL;
@@ -424,7 +442,7 @@ static bool ask_for_versions(struct connection *c, struct errmsg *why)
     while (c->ssl != NULL && (result = SSL_do_handshake(c->ssl)) != 1) {
         short events = tls_events(c, result, why);
 
-        if (events != POLLOUT || !wait_for(c->security, c->fd, POLLOUT, deadline_ms, why))
+        if (events != POLLOUT || !wait_for(c, POLLOUT, deadline_ms, why))
             return events == POLLIN;
     }
     codec_init(api->request, &q);
@@ -432,26 +450,29 @@ static bool ask_for_versions(struct connection *c, struct errmsg *why)
     return send_request(c, api, 0, &q, deadline_ms, why) || c->ssl != NULL;
 }
 
-static struct connection *begin_opening(const struct client_security *security,
-                                        struct connection_opening *o)
+static void give_up(struct connection_opening *o)
 {
-    int fd = connect_to(security, o->address.host, o->address.port, &o->why);
-    struct connection *c;
+    o->failure = o->client->failure;
+    connection_close(o->client);
+    o->client = NULL;
+}
 
-    if (fd < 0)
-        return NULL;
-    c = xcalloc(1, sizeof *c);
-    c->fd = fd;
-    c->security = security;
-    c->answer_ms = answer_ms_of(security);
-    if (security->tls != NULL) {
-        c->ssl = tls_context_open(security->tls, o->address.host, &c->failure);
-        CHECK(SSL_set_fd(c->ssl, fd) == 1);
+static void begin_opening(const struct client_security *security, struct connection_opening *o)
+{
+    struct connection *c = xcalloc(1, sizeof *c);
+
+    *c = (struct connection){.fd = -1, .security = security, .answer_ms = answer_ms_of(security)};
+    o->client = c;
+
+    bool ok = connect_to(c, o->address.host, o->address.port, &o->why);
+
+    if (ok && security->tls != NULL) {
+        c->ssl = tls_context_open(security->tls, o->address.host, &c->tls_failure);
+        CHECK(SSL_set_fd(c->ssl, c->fd) == 1);
     }
-    if (ask_for_versions(c, &o->why))
-        return c;
-    connection_close(c);
-    return NULL;
+    c->failure = ok ? CLIENT_FAILED : c->failure; /* an earlier address may have failed */
+    if (!ok || !ask_for_versions(c, &o->why))
+        give_up(o);
 }
 
 static bool learn_versions(struct connection *c, int64_t deadline_ms, struct errmsg *why)
@@ -474,18 +495,12 @@ static bool learn_versions(struct connection *c, int64_t deadline_ms, struct err
     return r != NULL;
 }
 
-static void give_up(struct connection_opening *o)
-{
-    connection_close(o->client);
-    o->client = NULL;
-}
-
 /* A listener closes the connection of a client that has the wrong security protocol. */
 static void give_up_with_hint(struct connection_opening *o)
 {
     struct errmsg cause = o->why;
 
-    if (was_closed(&cause))
+    if (o->client->failure == CLIENT_CLOSED)
         errmsg_set(&o->why, "%.300s; %s", cause.text,
                    o->client->ssl != NULL
                        ? "check that the listener uses TLS, and see the node's log"
@@ -495,13 +510,7 @@ static void give_up_with_hint(struct connection_opening *o)
 }
 
 void connections_open(const struct client_security *security, struct connection_opening *v,
-                      int count, int grace_ms)
-{
-    connections_open_within(security, v, count, grace_ms, answer_ms_of(security));
-}
-
-void connections_open_within(const struct client_security *security, struct connection_opening *v,
-                             int count, int grace_ms, int answer_ms)
+                      int count, int grace_ms, int answer_ms)
 {
     struct pollfd waiting[NODE_ADDRESSES_MAX + 1]; /* poll() skips an entry whose fd is negative */
     int left = 0;
@@ -510,7 +519,7 @@ void connections_open_within(const struct client_security *security, struct conn
     (void)client_security_token(
         security); /* so that a slow provider does not use up the nodes' time */
     for (int i = 0; i < count; i++) {
-        v[i].client = begin_opening(security, &v[i]);
+        begin_opening(security, &v[i]);
         waiting[i] =
             (struct pollfd){.fd = v[i].client != NULL ? v[i].client->fd : -1, .events = POLLIN};
         left += v[i].client != NULL;
@@ -543,6 +552,7 @@ void connections_open_within(const struct client_security *security, struct conn
     for (int i = 0; i < count; i++) {
         if (waiting[i].fd < 0)
             continue;
+        v[i].client->failure = CLIENT_NOT_SERVING;
         errmsg_set(&v[i].why, "the node accepts connections but does not serve yet, or it hangs; "
                               "if it is starting, its log says what it waits for");
         give_up(&v[i]);
@@ -555,7 +565,7 @@ struct connection *connection_open(const struct client_security *security, const
     struct connection_opening o = {.address.port = port};
 
     (void)snprintf(o.address.host, sizeof o.address.host, "%s", host);
-    connections_open(security, &o, 1, 0);
+    connections_open(security, &o, 1, 0, answer_ms_of(security));
     if (o.client == NULL)
         *why = o.why;
     return o.client;
@@ -571,7 +581,8 @@ void connection_close(struct connection *c)
     if (c == NULL)
         return;
     SSL_free(c->ssl);
-    close(c->fd);
+    if (c->fd >= 0)
+        close(c->fd);
     free(c);
 }
 

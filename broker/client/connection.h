@@ -31,6 +31,20 @@ bool node_addresses_parse(struct node_addresses *l, const char *list);
 /* Reads a list as Kafka's clients read bootstrap.servers. After a failure, `wrong` is the entry. */
 MUST_USE bool node_addresses_add_list(struct node_addresses *l, struct str list, struct str *wrong);
 
+/* Why a connection could not be opened, or a request got no response. Callers decide by this, and
+ * never by the words of the message. */
+enum client_failure {
+    CLIENT_FAILED,        /* for a cause that no caller treats specially */
+    CLIENT_REFUSED,       /* nothing listens at the address */
+    CLIENT_NOT_SERVING,   /* the address accepts connections, but does not respond to ApiVersions */
+    CLIENT_CLOSED,        /* the node closed or reset the connection */
+    CLIENT_NEEDS_SASL,    /* it did so at the first request of a client that has no login */
+    CLIENT_TIMED_OUT,     /* or the wait was cancelled */
+    CLIENT_LOGIN_REFUSED, /* the node does not accept the password or the token */
+    CLIENT_TOO_LARGE,     /* the response exceeds CLIENT_ANSWER_SIZE_MAX or the arena */
+    CLIENT_UNENCODABLE,   /* the request does not fit the version that the node has */
+};
+
 struct connection;
 
 /* Connects and asks which APIs there are. NULL: `why` says what stood in the way. */
@@ -39,17 +53,15 @@ struct connection *connection_open(const struct client_security *security, const
 
 struct connection_opening {
     struct node_address address;
-    struct connection *client; /* the result; NULL: `why` gives the cause */
+    struct connection *client; /* the result; NULL: `failure` and `why` give the cause */
+    enum client_failure failure;
     struct errmsg why;
 };
 /* Opens at most NODE_ADDRESSES_MAX clients. It connects to one address after the other, and then
- * waits for all responses together: CLIENT_ANSWER_MS in total, and at most `grace_ms` after the
+ * waits for all responses together: `answer_ms` in total, and at most `grace_ms` after the
  * first node has responded. */
 void connections_open(const struct client_security *security, struct connection_opening *v,
-                      int count, int grace_ms);
-/* The same with another limit than CLIENT_ANSWER_MS. */
-void connections_open_within(const struct client_security *security, struct connection_opening *v,
-                             int count, int grace_ms, int answer_ms);
+                      int count, int grace_ms, int answer_ms);
 /* Replaces CLIENT_ANSWER_MS for the later requests of this client. */
 void connection_set_timeout(struct connection *c, int answer_ms);
 void connection_close(struct connection *c); /* NULL is allowed */
@@ -60,5 +72,7 @@ void connection_limit(struct connection *c, int16_t api_key, int16_t version);
  * arena; NULL: the connection is of no use any more, and `why` says what happened. */
 void *connection_ask(struct connection *c, int16_t api_key, const void *request, struct arena *a,
                      struct errmsg *why);
+/* After connection_ask() has returned NULL. */
+enum client_failure connection_failure(const struct connection *c);
 
 #endif

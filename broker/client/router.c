@@ -25,7 +25,8 @@ struct node {
 struct router {
     struct node nodes[NODES_MAX];
     int count;
-    int current; /* the node that TO_ANY_NODE tries first */
+    int current;                 /* the node that TO_ANY_NODE tries first */
+    enum client_failure failure; /* of the last request that got no response */
     bool was_resent, topic_was_unknown;
     /* The last coordinator that was found. */
     struct admin_route coordinated; /* owns its name */
@@ -115,7 +116,7 @@ static bool open_node(struct admin *a, struct node *n)
 
     if (n->connection != NULL)
         return true;
-    connections_open_within(&a->security, &o, 1, 0, open_ms(a));
+    connections_open(&a->security, &o, 1, 0, open_ms(a));
     n->connection = o.client;
     if (o.client != NULL)
         limit_versions(a, o.client);
@@ -141,10 +142,9 @@ static void explain_bootstrap(struct admin *a, const struct connection_opening *
         hint = admin_printf(a, "; did you mean localhost:%d?", o->address.port).ptr;
     else if (o->address.port == 9644)
         hint = "; 9644 is the default HTTP port, and clients use 9092 by default";
-    else if (strstr(o->why.text, "does not serve") != NULL ||
-             strstr(o->why.text, "was closed") != NULL)
+    else if (o->failure == CLIENT_NOT_SERVING || o->failure == CLIENT_CLOSED)
         hint = "; also check that this is a client listener, and not a controller or HTTP port";
-    else if (strstr(o->why.text, "refused") == NULL)
+    else if (o->failure != CLIENT_REFUSED)
         hint = "";
     else if (port.found && port.distance > 0)
         hint = admin_printf(a, "; did you mean %s:%d?", o->address.host, DEFAULT_PORT).ptr;
@@ -163,7 +163,7 @@ static bool bootstrap(struct admin *a)
     for (int i = 0; i < a->bootstrap.n; i++) {
         struct connection_opening o = {.address = a->bootstrap.v[i]};
 
-        connections_open_within(&a->security, &o, 1, 0, open_ms(a));
+        connections_open(&a->security, &o, 1, 0, open_ms(a));
         if (i == 0)
             first = o;
         if (o.client == NULL)
@@ -301,8 +301,9 @@ static enum outcome send_once(struct admin *a, struct node *n, int16_t api_key, 
     *response = connection_ask(n->connection, api_key, request, a->arena, &why);
     if (*response != NULL)
         return OUTCOME_DONE;
+    a->router->failure = connection_failure(n->connection);
     close_node(n);
-    if (strstr(why.text, "cannot be encoded") != NULL) {
+    if (a->router->failure == CLIENT_UNENCODABLE) {
         admin_fail(a, EXIT_FINDING, "%s; a name is too long, or the node is too old", why.text);
         return OUTCOME_FAILED;
     }
@@ -335,7 +336,7 @@ void *admin_ask(struct admin *a, struct admin_route to, int16_t api_key, const v
          * that asks for SASL closes every connection of a client without a login. */
         if (outcome == OUTCOME_FAILED ||
             (response == NULL && broken >= 2 &&
-             (to.kind == ROUTE_NODE || strstr(a->why.text, "asks for SASL") != NULL)))
+             (to.kind == ROUTE_NODE || c->failure == CLIENT_NEEDS_SASL)))
             return NULL;
         if (response != NULL) {
             int16_t error_code = admin_first_error(api_key, response, &message);

@@ -4,9 +4,10 @@
 #include "broker/text/words.h"
 
 const struct cli_command *const commands_all[] = {
-    &topic_command, &produce_command, &consume_command,  &group_command,        &config_command,
-    &user_command,  &acl_command,     &quota_command,    &txn_command,          &quorum_command,
-    &node_command,  &cluster_command, &metadata_command, &debug_bundle_command, NULL,
+    &status_command,  &topic_command,    &produce_command,      &consume_command,
+    &group_command,   &config_command,   &user_command,         &acl_command,
+    &quota_command,   &txn_command,      &quorum_command,       &node_command,
+    &cluster_command, &metadata_command, &debug_bundle_command, NULL,
 };
 
 const struct cli_command *commands_find(const char *name)

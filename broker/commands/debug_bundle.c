@@ -13,6 +13,7 @@
 #include "broker/moves/survey.h"
 #include "broker/os/clock.h"
 #include "broker/status/gather.h"
+#include "broker/status/print.h"
 #include "broker/text/rows.h"
 #include "broker/text/units.h"
 #include "broker/text/words.h"
@@ -94,14 +95,23 @@ static void take_topic_config(
 
 static void add_status(struct bundle *b)
 {
-    struct text status = {0};
+    struct admin *a = b->cli->admin;
+    const struct status_query query = {
+        .security = &a->security, .addresses = &a->bootstrap, .answer_ms = (int)a->timeout_ms};
+    struct status_error error;
+    struct cluster_status *s = status_gather(&query, &error);
 
-    if (cli_status_json(&b->cli->admin->security, &b->cli->admin->bootstrap, STATUS_FINDINGS_MAX,
-                        &status, &b->cli->admin->why))
-        add_file(b, "status.json", status.ptr, status.size);
-    else
+    if (s == NULL) {
+        a->why = error.why;
         note_missing(b, "status.json");
-    text_deinit(&status);
+        return;
+    }
+
+    json_t *report = status_json(s, STATUS_FINDINGS_MAX);
+
+    add_json(b, "status.json", report);
+    json_decref(report);
+    status_free(s);
 }
 
 static void add_topics(struct bundle *b)

@@ -8,7 +8,7 @@
 #include "broker/console/console_records.h"
 #include "broker/console/console_relay.h"
 #include "broker/status/gather.h"
-#include "broker/status/rights.h"
+#include "broker/status/print.h"
 #include "protocol/base/utf8.h"
 #include "protocol/wire/own_tags.h"
 
@@ -46,9 +46,9 @@ struct console_response console_error(int status, const char *fmt, ...)
 
 /* ---- asking a broker ---- */
 
-static void fail(struct console_call *call, const struct errmsg *why)
+static void fail(struct console_call *call, enum client_failure failure, const struct errmsg *why)
 {
-    if (console_link_was_refused(why))
+    if (failure == CLIENT_LOGIN_REFUSED)
         call->response =
             console_error(CONSOLE_NEEDS_LOGIN, "The cluster does not accept this login.");
     else
@@ -61,11 +61,12 @@ static void *ask(struct console_call *call, int16_t api_key, int16_t version_max
                  const void *request)
 {
     struct console_link *l = call->link;
+    enum client_failure failure = CLIENT_FAILED;
     struct errmsg why;
 
     /* The broker may have closed a connection that was kept, so that one gets a second try. */
     for (int tries = l->client != NULL ? 2 : 1; tries > 0; tries--) {
-        if (l->client == NULL && !console_link_open(l, call->options, &why))
+        if (l->client == NULL && !console_link_open(l, call->options, &failure, &why))
             break;
         connection_limit(l->client, api_key, version_max);
 
@@ -73,15 +74,16 @@ static void *ask(struct console_call *call, int16_t api_key, int16_t version_max
 
         if (response != NULL)
             return response;
+        failure = connection_failure(l->client);
         connection_close(l->client);
         l->client = NULL;
-        if (strstr(why.text, "response claims") != NULL)
+        if (failure == CLIENT_TOO_LARGE)
             errmsg_set(&why, "its response is larger than the %zu MiB that the console takes",
                        CONSOLE_KAFKA_BYTES_MAX >> 20);
-        if (strstr(why.text, "in time") != NULL)
+        if (failure == CLIENT_TIMED_OUT)
             break;
     }
-    fail(call, &why);
+    fail(call, failure, &why);
     return NULL;
 }
 
@@ -89,33 +91,39 @@ static void *ask(struct console_call *call, int16_t api_key, int16_t version_max
 
 void console_call_login(struct console_call *call)
 {
+    enum client_failure failure;
     struct errmsg why;
 
-    if (console_link_open(call->link, call->options, &why))
+    if (console_link_open(call->link, call->options, &failure, &why))
         call->response.status = CONSOLE_OK; /* console_finish() adds the session */
     else
-        fail(call, &why);
+        fail(call, failure, &why);
 }
 
 void console_call_status(struct console_call *call)
 {
     struct console_link *l = call->link;
     struct node_addresses *self = xcalloc(1, sizeof *self);
-    struct errmsg why = {""};
-    struct text out = {0};
+    const struct status_query query = {
+        .security = &l->security, .addresses = self, .answer_ms = CONSOLE_ANSWER_MS};
+    struct status_error error;
 
     console_link_prepare(l, call->options);
     (void)snprintf(self->v[0].host, sizeof self->v[0].host, "%s", l->inside.advertised_host);
     self->v[0].port = l->inside.advertised_port;
     self->n = 1;
-    if (cli_status_json(&l->security, self, STATUS_FINDINGS_MAX, &out, &why))
-        call->response = response_of(CONSOLE_OK, out.ptr, out.size);
-    else if (strstr(why.text, STATUS_RIGHTS_MISSING) == why.text)
+
+    struct cluster_status *s = status_gather(&query, &error);
+
+    if (s != NULL)
+        call->response = console_json(CONSOLE_OK, status_json(s, STATUS_FINDINGS_MAX));
+    else if (error.lacks_rights)
         call->response =
             console_error(CONSOLE_FORBIDDEN, "The cluster's health needs Describe on the cluster, "
                                              "and Describe and DescribeConfigs on the topic '*'.");
     else
-        fail(call, &why);
+        fail(call, error.failure, &error.why);
+    status_free(s);
     free(self);
 }
 

@@ -119,19 +119,17 @@ bool console_link_is_current(const struct console_link *l, struct node *n)
     return memcmp(key, l->stored_key, sizeof key) == 0;
 }
 
-bool console_link_open(struct console_link *l, const struct console_options *o, struct errmsg *why)
+bool console_link_open(struct console_link *l, const struct console_options *o,
+                       enum client_failure *failure, struct errmsg *why)
 {
-    struct node_address address;
+    struct connection_opening opening = {.failure = CLIENT_FAILED};
 
     console_link_prepare(l, o);
     read_stored_key(&l->login, o->node, l->stored_key);
-    if (find_address(l, o->node, &address, why))
-        l->client = connection_open(&l->security, address.host, address.port, why);
+    if (find_address(l, o->node, &opening.address, &opening.why))
+        connections_open(&l->security, &opening, 1, 0, CONSOLE_ANSWER_MS);
+    l->client = opening.client;
+    *failure = opening.failure;
+    *why = opening.why;
     return l->client != NULL;
-}
-
-bool console_link_was_refused(const struct errmsg *why)
-{
-    return strstr(why->text, "Authentication failed") != NULL ||
-           strstr(why->text, "does not accept the token") != NULL;
 }

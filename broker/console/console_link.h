@@ -35,10 +35,8 @@ void console_link_free(struct console_link *l);
 void console_link_prepare(struct console_link *l, const struct console_options *o);
 /* Connects and logs in. The address comes from the cluster's metadata, never from a browser. */
 MUST_USE bool console_link_open(struct console_link *l, const struct console_options *o,
-                                struct errmsg *why);
+                                enum client_failure *failure, struct errmsg *why);
 /* Returns false if its user's SCRAM credential has been deleted or replaced since it was opened. */
 bool console_link_is_current(const struct console_link *l, struct node *n);
-/* Whether a client's error says that a broker refused the login. */
-bool console_link_was_refused(const struct errmsg *why);
 
 #endif

@@ -23,7 +23,7 @@ struct sasl_client {
     const char *token;
     struct sasl_derivation *cache;
     enum stage stage;
-    bool awaits_response;
+    bool awaits_response, was_refused;
     struct scram scram;
     struct arena arena;
     int64_t session_ms;
@@ -61,6 +61,11 @@ void sasl_client_free(struct sasl_client *c)
 bool sasl_client_awaits_response(const struct sasl_client *c)
 {
     return c->awaits_response;
+}
+
+bool sasl_client_was_refused(const struct sasl_client *c)
+{
+    return c->was_refused;
 }
 
 bool sasl_client_is_done(const struct sasl_client *c)
@@ -198,6 +203,8 @@ static enum err take_authenticate(struct sasl_client *c, const struct sasl_authe
     struct str message = sasl_text_of(r->auth_bytes);
     const char *cause = NULL;
 
+    c->was_refused = r->error_code == ERR_SASL_AUTHENTICATION_FAILED ||
+                     (r->error_code == ERR_NONE && !is_scram && message.len > 0);
     if (r->error_code != ERR_NONE) {
         errmsg_set(why, "%s", err_name((enum err)r->error_code));
         if (r->error_message.len > 0)

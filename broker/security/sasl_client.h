@@ -34,6 +34,8 @@ MUST_USE enum err sasl_client_receive(struct sasl_client *c, struct bytes frame,
                                       struct errmsg *why);
 bool sasl_client_awaits_response(const struct sasl_client *c);
 bool sasl_client_is_done(const struct sasl_client *c);
+/* Whether the server has refused the password or the token. */
+bool sasl_client_was_refused(const struct sasl_client *c);
 /* Once it is done: the time after which the server demands a new authentication. 0: never. */
 int64_t sasl_client_session_ms(const struct sasl_client *c);
 

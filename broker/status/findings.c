@@ -4,9 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/base/utf8.h"
-#include "raft-meta/fsm/feature_levels.h"
-
 /* A voter that had everything less than this before the leader's last word keeps up. */
 #define VOTER_LAG_MS 5000
 
@@ -61,7 +58,7 @@ bool status_clusters_differ(const struct status_identity *a, const struct status
 
 /* ---- words ---- */
 
-static void add_duration(struct text *t, int64_t ms)
+void status_add_duration(struct text *t, int64_t ms)
 {
     int64_t s = ms / 1000;
 
@@ -81,13 +78,13 @@ static void add_ids(struct text *t, const struct int32_array *ids)
         text_add(t, "%s%d", i > 0 ? ", " : "", ids->v[i]);
 }
 
-static bool is_away(const struct status_node *n)
+bool status_is_away(const struct status_node *n)
 {
     return n->fenced || n->shutting_down || !str_is_null(n->silence);
 }
 
 /* "node 3 is fenced for 12 s: silent for 3012 ms" */
-static void add_node_state(struct text *t, const struct status_node *n)
+void status_add_node_state(struct text *t, const struct status_node *n)
 {
     text_add(t, "node %d ", n->id);
     if (n->shutting_down)
@@ -101,7 +98,7 @@ static void add_node_state(struct text *t, const struct status_node *n)
                  STR_ARG(n->silence));
     if ((n->fenced || n->shutting_down) && n->for_ms >= 0) {
         text_add(t, n->shutting_down && n->fenced ? " " : " (for ");
-        add_duration(t, n->for_ms);
+        status_add_duration(t, n->for_ms);
         text_add(t, n->shutting_down && n->fenced ? " ago" : ")");
     }
     if (n->fenced && !n->shutting_down && !str_is_null(n->cause))
@@ -132,7 +129,7 @@ static bool serves(const struct cluster_status *s, int32_t node)
 {
     const struct status_node *n = find_node(s, node);
 
-    return n != NULL && !is_away(n);
+    return n != NULL && !status_is_away(n);
 }
 
 /* The replica is offline, although its node serves and reports no fault. The node was started
@@ -156,8 +153,8 @@ static void add_replica_state(struct text *t, const struct cluster_status *s,
             t,
             "node %d is not registered, or has no listener with the name of the one that you used",
             replica);
-    } else if (is_away(n)) {
-        add_node_state(t, n);
+    } else if (status_is_away(n)) {
+        status_add_node_state(t, n);
     } else if (x != NULL && x->is_full) {
         text_add(t, "node %d, %.*s: %.*s", replica, STR_ARG(x->directory), STR_ARG(x->text));
     } else if (x != NULL && str_is_null(x->topic)) {
@@ -201,9 +198,21 @@ static void add_replica_states(struct text *t, const struct cluster_status *s,
     }
 }
 
-/* ---- what holds of a partition ---- */
+void status_add_foreign(struct text *t, const struct cluster_status *s,
+                        const struct status_foreign *x)
+{
+    text_add(t, "%.*s:%d ", STR_ARG(x->host), x->port);
+    if (str_eq(x->cluster_id, s->cluster_id))
+        text_add(t,
+                 "has the same cluster id as %.*s:%d, but belongs to a separate quorum; one of "
+                 "them is a restored copy or was formed again",
+                 STR_ARG(s->host), s->port);
+    else
+        text_add(t, "belongs to cluster %.*s, but %.*s:%d belongs to cluster %.*s",
+                 STR_ARG(x->cluster_id), STR_ARG(s->host), s->port, STR_ARG(s->cluster_id));
+}
 
-enum standing { WELL, REASSIGNING, UNDER_REPLICATED, UNDER_MIN_ISR, OFFLINE, STANDINGS };
+/* ---- what holds of a partition ---- */
 
 /* The replicas that it is to have: while it is being reassigned, those of before. */
 static int32_t replicas_wanted(const struct status_partition *p)
@@ -216,7 +225,7 @@ static int32_t isr_wanted(const struct status_partition *p)
     return MIN(p->min_isr, replicas_wanted(p));
 }
 
-static enum standing standing_of(const struct status_partition *p)
+enum standing status_standing(const struct status_partition *p)
 {
     if (p->leader < 0)
         return OFFLINE;
@@ -322,10 +331,10 @@ static void add_reassignment(struct text *t, const struct cluster_status *s,
     add_replica_states(t, s, p, &p->adding, &p->isr);
 }
 
-static void add_why(struct text *t, const struct cluster_status *s,
-                    const struct status_partition *p)
+void status_add_partition_state(struct text *t, const struct cluster_status *s,
+                                const struct status_partition *p)
 {
-    enum standing standing = standing_of(p);
+    enum standing standing = status_standing(p);
 
     if (standing == OFFLINE) {
         add_why_offline(t, s, p);
@@ -363,12 +372,12 @@ static int64_t voter_lag_ms(const struct cluster_status *s, const struct status_
     return v->caught_up_ms < 0 ? INT64_MAX : MAX(leader->caught_up_ms - v->caught_up_ms, 0);
 }
 
-static bool is_behind(const struct cluster_status *s, const struct status_voter *v)
+bool status_is_behind(const struct cluster_status *s, const struct status_voter *v)
 {
     return voter_lag_ms(s, v) > VOTER_LAG_MS;
 }
 
-static void add_voter_state(struct text *t, const struct cluster_status *s,
+void status_add_voter_state(struct text *t, const struct cluster_status *s,
                             const struct status_voter *v)
 {
     const struct status_node *n = find_node(s, v->id);
@@ -382,12 +391,12 @@ static void add_voter_state(struct text *t, const struct cluster_status *s,
         text_add(t, "and has not caught up under this leader");
     } else {
         text_add(t, "and was last caught up ");
-        add_duration(t, lag);
+        status_add_duration(t, lag);
         text_add(t, " ago");
     }
-    if (n != NULL && is_away(n)) {
+    if (n != NULL && status_is_away(n)) {
         text_add(t, "; ");
-        add_node_state(t, n);
+        status_add_node_state(t, n);
     }
 }
 
@@ -407,456 +416,15 @@ void status_count(const struct cluster_status *s, struct status_totals *out)
         out->reassigning += p->adding.n + p->removing.n > 0;
     }
     for (int32_t i = 0; i < s->node_count; i++)
-        out->nodes_away += is_away(&s->nodes[i]);
+        out->nodes_away += status_is_away(&s->nodes[i]);
     for (int32_t i = 0; i < s->controller_count; i++)
-        out->nodes_away += is_away(&s->controllers[i]);
+        out->nodes_away += status_is_away(&s->controllers[i]);
     for (int32_t i = 0; i < s->voter_count; i++)
-        out->voters_behind += is_behind(s, &s->voters[i]);
+        out->voters_behind += status_is_behind(s, &s->voters[i]);
     /* A certificate that only expires soon must not hold up a rolling restart. */
     for (int32_t i = 0; i < s->certificate_count; i++)
         out->well =
             out->well && !s->certificates[i].reload_failed && s->certificates[i].expires_in_s > 0;
     out->well = out->well && out->offline + out->under_replicated + out->under_min_isr == 0 &&
                 out->nodes_away + out->voters_behind == 0;
-}
-
-/* ---- text ---- */
-
-static void add_more(struct text *t, int64_t count, int limit)
-{
-    if (count > limit)
-        text_add(t, "  and %" PRId64 " more\n", count - limit);
-}
-
-static void print_quorum(const struct cluster_status *s, struct text *t)
-{
-    text_add(t, "quorum: ");
-    if (s->quorum_leader < 0)
-        text_add(t,
-                 "no leader is known, so topics, configs and leaders cannot change until a "
-                 "majority of the voters is running; the rest of this report may be out of date\n");
-    else
-        text_add(t, "node %d leads in epoch %d; %d voters, %d observers\n", s->quorum_leader,
-                 s->quorum_epoch, s->voter_count, s->observer_count);
-    for (int32_t i = 0; i < s->voter_count; i++) {
-        if (!is_behind(s, &s->voters[i]))
-            continue;
-        text_add(t, "  ");
-        add_voter_state(t, s, &s->voters[i]);
-        text_add(t, "\n");
-    }
-}
-
-static void print_nodes(const char *title, const struct status_node *nodes, int32_t count,
-                        int limit, struct text *t)
-{
-    int64_t away = 0;
-
-    for (int32_t i = 0; i < count; i++)
-        away += is_away(&nodes[i]);
-    text_add(t, "%s: %" PRId64 " of %d serve\n", title, count - away, count);
-    away = 0;
-    for (int32_t i = 0; i < count; i++) {
-        if (!is_away(&nodes[i]) || away++ >= limit)
-            continue;
-        text_add(t, "  ");
-        add_node_state(t, &nodes[i]);
-        text_add(t, "\n");
-    }
-    add_more(t, away, limit);
-}
-
-static void add_foreign(struct text *t, const struct cluster_status *s,
-                        const struct status_foreign *x)
-{
-    text_add(t, "%.*s:%d ", STR_ARG(x->host), x->port);
-    if (str_eq(x->cluster_id, s->cluster_id))
-        text_add(t,
-                 "has the same cluster id as %.*s:%d, but belongs to a separate quorum; one of "
-                 "them is a restored copy or was formed again",
-                 STR_ARG(s->host), s->port);
-    else
-        text_add(t, "belongs to cluster %.*s, but %.*s:%d belongs to cluster %.*s",
-                 STR_ARG(x->cluster_id), STR_ARG(s->host), s->port, STR_ARG(s->cluster_id));
-}
-
-/* No limit applies: there is at most one line for each address, and each is urgent. */
-static void print_foreign(const struct cluster_status *s, struct text *t)
-{
-    if (s->foreign_count == 0)
-        return;
-    text_add(t,
-             "different clusters: clients that use these addresses together split their records; "
-             "the rest of this report describes the cluster of %.*s:%d\n",
-             STR_ARG(s->host), s->port);
-    for (int32_t i = 0; i < s->foreign_count; i++) {
-        text_add(t, "  ");
-        add_foreign(t, s, &s->foreign[i]);
-        text_add(t, "\n");
-    }
-}
-
-static void add_trouble(struct text *t, const struct status_trouble *x)
-{
-    text_add(t, "node %d, ", x->node);
-    if (str_is_null(x->topic))
-        text_add(t, "%.*s", STR_ARG(x->directory));
-    else
-        text_add(t, "%.*s-%d", STR_ARG(x->topic), x->partition);
-    text_add(t, ": %.*s", STR_ARG(x->text));
-}
-
-static void print_troubles(const struct cluster_status *s, int limit, struct text *t)
-{
-    if (s->trouble_count == 0)
-        return;
-    text_add(t, "disks:\n");
-    for (int32_t i = 0; i < MIN(s->trouble_count, limit); i++) {
-        text_add(t, "  ");
-        add_trouble(t, &s->troubles[i]);
-        text_add(t, "\n");
-    }
-    add_more(t, s->trouble_count + s->more_troubles, limit);
-}
-
-static void print_cleaning(const struct cluster_status *s, int limit, struct text *t)
-{
-    if (s->cleaning_count == 0 && !s->below_cleaning_level && !s->cleanup_is_paused)
-        return;
-    text_add(t, "compaction:\n");
-    if (s->cleanup_is_paused)
-        text_add(t, "  log.cleanup.paused is true, so retention and compaction free no disk space; "
-                    "remove the setting when the topics' configs are right\n");
-    if (s->below_cleaning_level)
-        text_add(
-            t,
-            "  compacted topics are not cleaned until fluxmq.version is %d or higher; when all "
-            "nodes are upgraded, raise it with kafka-features\n",
-            COMPACTION_LEVEL);
-    for (int32_t i = 0; i < MIN(s->cleaning_count, limit); i++) {
-        text_add(t, "  ");
-        add_trouble(t, &s->cleaning[i]);
-        text_add(t, "\n");
-    }
-    add_more(t, s->cleaning_count + s->more_cleaning, limit);
-}
-
-static void print_transactions(const struct cluster_status *s, int limit, struct text *t)
-{
-    if (s->transaction_count == 0)
-        return;
-    text_add(t, "open transactions:\n");
-    for (int32_t i = 0; i < MIN(s->transaction_count, limit); i++) {
-        const struct status_transaction *x = &s->transactions[i];
-        char buffer[UTF8_ESCAPE_SIZE];
-
-        text_add(t, "  ");
-        for (struct str rest = x->id; rest.len > 0;) {
-            struct str next = utf8_escape_next(&rest, UTF8_PLAIN, buffer);
-
-            text_add(t, "%.*s", STR_ARG(next));
-        }
-        text_add(t, " (producer %" PRId64 "): open for ", x->producer_id);
-        add_duration(t, x->age_ms);
-        text_add(t, ", times out after ");
-        add_duration(t, x->timeout_ms);
-        if (x->partition_count > 0)
-            text_add(t, "; read_committed consumers of %.*s-%d", STR_ARG(x->topic), x->partition);
-        if (x->partition_count > 1)
-            text_add(t, " and %" PRId64 " more partitions", x->partition_count - 1);
-        text_add(t, x->partition_count > 0
-                        ? " wait for it\n"
-                        : "; it has no partitions, but a group may wait for its offsets\n");
-    }
-    add_more(t, s->transaction_count + s->more_transactions, limit);
-}
-
-static void print_certificates(const struct cluster_status *s, int limit, struct text *t)
-{
-    if (s->certificate_count > 0)
-        text_add(t, "certificates:\n");
-    for (int32_t i = 0; i < MIN(s->certificate_count, limit); i++) {
-        const struct status_certificate *c = &s->certificates[i];
-
-        text_add(t, "  node %d, listener %.*s: ", c->node, STR_ARG(c->listener));
-        if (c->expires_in_s <= 0)
-            text_add(t, "its certificate or trust store has expired; ");
-        else if (c->expires_soon)
-            text_add(t, "its certificate or trust store expires in %.1f days; ",
-                     (double)c->expires_in_s / 86400);
-        text_add(t, c->reload_failed
-                        ? "it has refused the changed files, and the node's log says why\n"
-                        : "replace the file\n");
-    }
-    add_more(t, s->certificate_count, limit);
-}
-
-static void print_partitions(const struct cluster_status *s, enum standing which, int limit,
-                             struct text *t)
-{
-    static const char *const titles[STANDINGS] = {"", "being reassigned", "under-replicated",
-                                                  "under min ISR", "offline"};
-    int64_t count = 0;
-
-    for (int64_t i = 0; i < s->partition_count; i++) {
-        const struct status_partition *p = &s->partitions[i];
-
-        if (standing_of(p) != which || count++ >= limit)
-            continue;
-        if (count == 1)
-            text_add(t, "%s:\n", titles[which]);
-        text_add(t, "  %.*s-%d: ", STR_ARG(p->topic), p->index);
-        add_why(t, s, p);
-        text_add(t, "\n");
-    }
-    add_more(t, count, limit);
-}
-
-void status_print(const struct cluster_status *s, int limit, struct text *out)
-{
-    struct status_totals n;
-
-    status_count(s, &n);
-    text_add(out,
-             "cluster %.*s: %d nodes, %" PRId64 " topics, %" PRId64 " partitions: %" PRId64
-             " offline, %" PRId64 " under min ISR, %" PRId64 " under-replicated, %" PRId64
-             " being reassigned\n",
-             STR_ARG(s->cluster_id), s->node_count, s->topics_total, s->partitions_total, n.offline,
-             n.under_min_isr, n.under_replicated, n.reassigning);
-    print_foreign(s, out);
-    print_quorum(s, out);
-    if (s->controller_count > 0)
-        print_nodes("controllers", s->controllers, s->controller_count, limit, out);
-    print_nodes("nodes", s->nodes, s->node_count, limit, out);
-    print_troubles(s, limit, out);
-    for (enum standing k = OFFLINE; k > WELL; k--)
-        print_partitions(s, k, limit, out);
-    print_cleaning(s, limit, out);
-    print_transactions(s, limit, out);
-    print_certificates(s, limit, out);
-    if (n.well)
-        text_add(out, "all is well\n");
-}
-
-/* ---- JSON ---- */
-
-static void add_json_string(struct text *t, const char *p, size_t size)
-{
-    struct str rest = {p, to_int32_checked((int64_t)size)};
-    char buffer[UTF8_ESCAPE_SIZE];
-
-    text_add(t, "\"");
-    while (rest.len > 0) {
-        struct str next = utf8_escape_next(&rest, UTF8_JSON, buffer);
-
-        text_add(t, "%.*s", STR_ARG(next));
-    }
-    text_add(t, "\"");
-}
-
-static void add_json_str(struct text *t, const char *key, struct str s)
-{
-    text_add(t, "\"%s\":", key);
-    add_json_string(t, s.ptr, (size_t)MAX(s.len, 0));
-}
-
-/* ,"why":"..." from what has been written into `words`, which it empties. */
-static void add_json_why(struct text *t, struct text *words)
-{
-    text_add(t, ",\"why\":");
-    add_json_string(t, words->ptr, words->size);
-    text_deinit(words);
-}
-
-static void add_json_ids(struct text *t, const char *key, const struct int32_array *ids)
-{
-    text_add(t, ",\"%s\":[", key);
-    for (int32_t i = 0; i < ids->n; i++)
-        text_add(t, "%s%d", i > 0 ? "," : "", ids->v[i]);
-    text_add(t, "]");
-}
-
-static void print_json_quorum(const struct cluster_status *s, struct text *t)
-{
-    struct text words = {.ptr = NULL};
-
-    text_add(t, ",\"quorum\":{\"leader\":%d,\"epoch\":%d,\"voters\":[", s->quorum_leader,
-             s->quorum_epoch);
-    for (int32_t i = 0; i < s->voter_count; i++) {
-        const struct status_voter *v = &s->voters[i];
-
-        text_add(t, "%s{\"id\":%d,\"log_end_offset\":%" PRId64 ",\"behind\":%s", i > 0 ? "," : "",
-                 v->id, v->log_end_offset, is_behind(s, v) ? "true" : "false");
-        if (is_behind(s, v)) {
-            add_voter_state(&words, s, v);
-            add_json_why(t, &words);
-        }
-        text_add(t, "}");
-    }
-    text_add(t, "],\"observers\":[");
-    for (int32_t i = 0; i < s->observer_count; i++)
-        text_add(t, "%s{\"id\":%d,\"log_end_offset\":%" PRId64 "}", i > 0 ? "," : "",
-                 s->observers[i].id, s->observers[i].log_end_offset);
-    text_add(t, "]}");
-}
-
-static void print_json_nodes(const char *key, const struct status_node *nodes, int32_t count,
-                             struct text *t)
-{
-    struct text words = {.ptr = NULL};
-
-    text_add(t, ",\"%s\":[", key);
-    for (int32_t i = 0; i < count; i++) {
-        const struct status_node *n = &nodes[i];
-
-        text_add(t, "%s{\"id\":%d,", i > 0 ? "," : "", n->id);
-        if (!str_is_null(n->host)) {
-            add_json_str(t, "host", n->host);
-            text_add(t, ",\"port\":%d,", n->port);
-        }
-        text_add(t, "\"fenced\":%s,\"shutting_down\":%s,\"serves\":%s",
-                 n->fenced ? "true" : "false", n->shutting_down ? "true" : "false",
-                 is_away(n) ? "false" : "true");
-        if (is_away(n)) {
-            add_node_state(&words, n);
-            add_json_why(t, &words);
-        }
-        text_add(t, "}");
-    }
-    text_add(t, "]");
-}
-
-static void print_json_foreign(const struct cluster_status *s, struct text *t)
-{
-    struct text words = {.ptr = NULL};
-
-    text_add(t, ",\"other_clusters\":[");
-    for (int32_t i = 0; i < s->foreign_count; i++) {
-        const struct status_foreign *x = &s->foreign[i];
-
-        text_add(t, "%s{", i > 0 ? "," : "");
-        add_json_str(t, "host", x->host);
-        text_add(t, ",\"port\":%d,", x->port);
-        add_json_str(t, "cluster", x->cluster_id);
-        add_foreign(&words, s, x);
-        add_json_why(t, &words);
-        text_add(t, "}");
-    }
-    text_add(t, "]");
-}
-
-static void print_json_troubles(const char *key, const struct status_trouble *troubles,
-                                int32_t count, struct text *t)
-{
-    text_add(t, ",\"%s\":[", key);
-    for (int32_t i = 0; i < count; i++) {
-        const struct status_trouble *x = &troubles[i];
-
-        text_add(t, "%s{\"node\":%d,", i > 0 ? "," : "", x->node);
-        add_json_str(t, "directory", x->directory);
-        if (!str_is_null(x->topic)) {
-            text_add(t, ",");
-            add_json_str(t, "topic", x->topic);
-            text_add(t, ",\"partition\":%d", x->partition);
-        }
-        text_add(t, ",");
-        add_json_str(t, "why", x->text);
-        text_add(t, "}");
-    }
-    text_add(t, "]");
-}
-
-static void print_json_certificates(const struct cluster_status *s, struct text *t)
-{
-    text_add(t, ",\"certificates\":[");
-    for (int32_t i = 0; i < s->certificate_count; i++) {
-        const struct status_certificate *c = &s->certificates[i];
-
-        text_add(t, "%s{\"node\":%d,", i > 0 ? "," : "", c->node);
-        add_json_str(t, "listener", c->listener);
-        text_add(t, ",\"expires_in_s\":%" PRId64 ",\"reload_failed\":%s}", c->expires_in_s,
-                 c->reload_failed ? "true" : "false");
-    }
-    text_add(t, "]");
-}
-
-static void print_json_partitions(const struct cluster_status *s, int limit, struct text *t)
-{
-    static const char *const names[STANDINGS] = {"well", "reassigning", "under_replicated",
-                                                 "under_min_isr", "offline"};
-    struct text words = {.ptr = NULL};
-    const char *before = "";
-
-    text_add(t, ",\"partitions\":[");
-    for (enum standing k = OFFLINE; k > WELL; k--) {
-        int count = 0;
-
-        for (int64_t i = 0; i < s->partition_count && count < limit; i++) {
-            const struct status_partition *p = &s->partitions[i];
-
-            if (standing_of(p) != k)
-                continue;
-            count++;
-            text_add(t, "%s{", before);
-            add_json_str(t, "topic", p->topic);
-            text_add(t, ",\"partition\":%d,\"state\":\"%s\",\"leader\":%d", p->index, names[k],
-                     p->leader);
-            add_json_ids(t, "replicas", &p->replicas);
-            add_json_ids(t, "isr", &p->isr);
-            add_why(&words, s, p);
-            add_json_why(t, &words);
-            text_add(t, "}");
-            before = ",";
-        }
-    }
-    text_add(t, "]");
-}
-
-static void print_json_transactions(const struct cluster_status *s, int limit, struct text *t)
-{
-    text_add(t, ",\"open_transactions\":[");
-    for (int32_t i = 0; i < MIN(s->transaction_count, limit); i++) {
-        const struct status_transaction *x = &s->transactions[i];
-
-        text_add(t, "%s{", i > 0 ? "," : "");
-        add_json_str(t, "transactional_id", x->id);
-        text_add(t,
-                 ",\"producer_id\":%" PRId64 ",\"age_ms\":%" PRId64
-                 ",\"timeout_ms\":%d,\"partition_count\":%" PRId64,
-                 x->producer_id, x->age_ms, x->timeout_ms, x->partition_count);
-        if (x->partition_count > 0) {
-            text_add(t, ",");
-            add_json_str(t, "topic", x->topic);
-            text_add(t, ",\"partition\":%d", x->partition);
-        }
-        text_add(t, "}");
-    }
-    text_add(t, "]");
-}
-
-void status_print_json(const struct cluster_status *s, int limit, struct text *out)
-{
-    struct status_totals n;
-
-    status_count(s, &n);
-    text_add(out, "{\"well\":%s,", n.well ? "true" : "false");
-    add_json_str(out, "cluster", s->cluster_id);
-    text_add(out,
-             ",\"topics\":%" PRId64 ",\"partition_count\":%" PRId64 ",\"offline\":%" PRId64
-             ",\"under_min_isr\":%" PRId64 ",\"under_replicated\":%" PRId64
-             ",\"reassigning\":%" PRId64,
-             s->topics_total, s->partitions_total, n.offline, n.under_min_isr, n.under_replicated,
-             n.reassigning);
-    print_json_quorum(s, out);
-    print_json_nodes("nodes", s->nodes, s->node_count, out);
-    print_json_troubles("disks", s->troubles, MIN(s->trouble_count, limit), out);
-    print_json_partitions(s, limit, out);
-    print_json_nodes("controllers", s->controllers, s->controller_count, out);
-    print_json_foreign(s, out);
-    print_json_transactions(s, limit, out);
-    print_json_troubles("compaction", s->cleaning, MIN(s->cleaning_count, limit), out);
-    text_add(out, ",\"compaction_needs_upgrade\":%s", s->below_cleaning_level ? "true" : "false");
-    text_add(out, ",\"cleanup_paused\":%s", s->cleanup_is_paused ? "true" : "false");
-    print_json_certificates(s, out);
-    text_add(out, "}\n");
 }

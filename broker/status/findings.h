@@ -1,8 +1,8 @@
 /* broker/status/findings.h -- what an operator should know of a cluster, and why it is so, in
  * words.
  *
- * Pure: what `fluxmq status` has asked the nodes goes in, text or JSON comes out. Each partition is
- * told of once, under the worst that holds of it.
+ * Pure: what `fluxmq status` has asked the nodes goes in, and verdicts and their reasons come out.
+ * print.h arranges them as text or JSON.
  *
  * Ownership: borrows everything that it is given.
  */
@@ -128,8 +128,20 @@ struct status_totals {
 };
 void status_count(const struct cluster_status *s, struct status_totals *out);
 
-/* At most `limit` lines of each kind, and how many more there are. */
-void status_print(const struct cluster_status *s, int limit, struct text *out);
-void status_print_json(const struct cluster_status *s, int limit, struct text *out);
+/* A partition is reported once, with the worst of these that holds. */
+enum standing { WELL, REASSIGNING, UNDER_REPLICATED, UNDER_MIN_ISR, OFFLINE, STANDINGS };
+enum standing status_standing(const struct status_partition *p);
+bool status_is_away(const struct status_node *n);
+bool status_is_behind(const struct cluster_status *s, const struct status_voter *v);
+
+/* These append the reason for a finding, without a newline. */
+void status_add_node_state(struct text *t, const struct status_node *n);
+void status_add_voter_state(struct text *t, const struct cluster_status *s,
+                            const struct status_voter *v);
+void status_add_partition_state(struct text *t, const struct cluster_status *s,
+                                const struct status_partition *p);
+void status_add_foreign(struct text *t, const struct cluster_status *s,
+                        const struct status_foreign *x);
+void status_add_duration(struct text *t, int64_t ms);
 
 #endif

@@ -13,11 +13,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "broker/cli/older.h"
-#include "broker/status/findings.h"
 #include "broker/status/rights.h"
 #include "broker/status/transactions.h"
-#include "protocol/base/utf8.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/command.h"
 
@@ -29,26 +26,43 @@
 
 struct gathering {
     struct node_addresses addresses;
-    const struct client_security *security;
-    FILE *notes;     /* for the addresses that fail; NULL: they are not reported */
-    int given_count; /* the first addresses are those of the command line */
+    struct status_query query; /* its addresses are the first of `addresses` */
     /* One for each address. A client that has failed, or has become the witness, is NULL here. */
     struct connection_opening opened[NODE_ADDRESSES_MAX];
     int opened_count;
-    struct arena a;    /* every answer stays until the end */
-    struct errmsg why; /* of what was tried last */
+    struct arena a; /* every answer stays until the end */
+    struct status_error error;
     struct cluster_status s;
     int64_t partition_capacity;
     int32_t trouble_capacity;
     struct list_partition_reassignments_response *moving; /* NULL: not asked for */
 };
 
-static void note_failure(struct gathering *g, const struct node_address *at,
-                         const struct errmsg *why)
+static void warn(const struct gathering *g, const char *text)
 {
-    if (g->notes != NULL)
-        fprintf(g->notes, "fluxmq status: %s:%d: %s\n", at->host, at->port, why->text);
-    g->why = *why;
+    if (g->query.on_warning != NULL)
+        g->query.on_warning(g->query.ctx, text);
+}
+
+static void warn_of_address(struct gathering *g, const struct node_address *at)
+{
+    warn(g, arena_printf(&g->a, "%s:%d: %s", at->host, at->port, g->error.why.text).ptr);
+}
+
+static void *ask(struct gathering *g, struct connection *c, int16_t api_key, const void *request)
+{
+    void *response = connection_ask(c, api_key, request, &g->a, &g->error.why);
+
+    g->error.failure = connection_failure(c);
+    return response;
+}
+
+static void open_all(struct gathering *g, struct connection_opening *v, int count, int grace_ms)
+{
+    connections_open(g->query.security, v, count, grace_ms, g->query.answer_ms);
+    for (int i = 0; i < count; i++)
+        if (v[i].client != NULL)
+            connection_set_timeout(v[i].client, g->query.answer_ms);
 }
 
 /* ---- the quorum ---- */
@@ -82,7 +96,7 @@ static const struct describe_quorum_response *describe_quorum(struct gathering *
     topic.partitions.n = 1;
     q.topics.v = &topic;
     q.topics.n = 1;
-    return connection_ask(c, API_DESCRIBE_QUORUM, &q, &g->a, &g->why);
+    return ask(g, c, API_DESCRIBE_QUORUM, &q);
 }
 
 static const struct describe_quorum_response_partition_data *quorum_of(
@@ -140,7 +154,7 @@ static const struct describe_cluster_response *describe_cluster(struct gathering
     codec_init(&describe_cluster_request_desc, &q);
     q.include_fenced_brokers = true;
     CHECK(own_tag_add(&g->a, &q.unknown_tags, OWN_TAG_MEMBERS, "", 0));
-    r = connection_ask(c, API_DESCRIBE_CLUSTER, &q, &g->a, &g->why);
+    r = ask(g, c, API_DESCRIBE_CLUSTER, &q);
     if (r != NULL)
         (void)own_tag_get(&g->a, r->unknown_tags, OWN_TAG_MEMBERS, &peer_members_desc, members);
     return r;
@@ -190,7 +204,7 @@ static bool is_witness(struct gathering *g, struct connection *c, const struct n
 {
     if (ask_quorum(g, c) && ask_cluster(g, c))
         return true;
-    note_failure(g, at, &g->why);
+    warn_of_address(g, at);
     connection_close(c);
     return false;
 }
@@ -203,11 +217,15 @@ static void open_new_addresses(struct gathering *g)
     g->opened_count = g->addresses.n;
     for (int i = from; i < g->opened_count; i++)
         g->opened[i].address = g->addresses.v[i];
-    connections_open(g->security, &g->opened[from], g->opened_count - from, IDENTITY_MS);
-    for (const struct connection_opening *o = &g->opened[from]; o < &g->opened[g->opened_count];
-         o++)
-        if (o->client == NULL)
-            note_failure(g, &o->address, &o->why);
+    open_all(g, &g->opened[from], g->opened_count - from, IDENTITY_MS);
+    for (int i = from; i < g->opened_count; i++) {
+        const struct connection_opening *o = &g->opened[i];
+
+        if (o->client != NULL)
+            continue;
+        g->error = (struct status_error){.failure = o->failure, .why = o->why};
+        warn_of_address(g, &o->address);
+    }
 }
 
 /* The first that knows who leads the quorum, else the first that answers at all: a node that was
@@ -302,15 +320,15 @@ static bool compare_clusters(struct gathering *g, struct connection *witness,
 
 static void compare_given_addresses(struct gathering *g, struct connection *witness)
 {
-    for (int i = 0; i < g->given_count; i++) {
+    for (int i = 0; i < g->query.addresses->n; i++) {
         const struct node_address *at = &g->addresses.v[i];
         struct connection *c = g->opened[i].client;
 
         if (c == NULL)
             continue;
-        connection_set_timeout(c, IDENTITY_MS);
+        connection_set_timeout(c, MIN(IDENTITY_MS, g->query.answer_ms));
         if (!compare_clusters(g, witness, c, str_from(at->host), at->port))
-            note_failure(g, at, &g->why);
+            warn_of_address(g, at);
     }
 }
 
@@ -331,7 +349,7 @@ static bool ask_reassignments(struct gathering *g, struct connection *c)
     if (!connection_has(c, API_LIST_PARTITION_REASSIGNMENTS))
         return true;
     codec_init(&list_partition_reassignments_request_desc, &q);
-    g->moving = connection_ask(c, API_LIST_PARTITION_REASSIGNMENTS, &q, &g->a, &g->why);
+    g->moving = ask(g, c, API_LIST_PARTITION_REASSIGNMENTS, &q);
     if (g->moving != NULL && g->moving->topics.n > 0)
         qsort(g->moving->topics.v, (size_t)g->moving->topics.n, sizeof *g->moving->topics.v,
               by_topic);
@@ -390,7 +408,7 @@ static bool ask_partitions(struct gathering *g, struct connection *c)
     codec_init(&describe_topic_partitions_request_cursor_desc, &cursor);
     for (;;) {
         const struct describe_topic_partitions_response *r =
-            connection_ask(c, API_DESCRIBE_TOPIC_PARTITIONS, &q, &g->a, &g->why);
+            ask(g, c, API_DESCRIBE_TOPIC_PARTITIONS, &q);
 
         if (r == NULL)
             return false;
@@ -432,7 +450,7 @@ static bool ask_min_isr(struct gathering *g, struct connection *c, int64_t from,
     codec_init(&describe_configs_request_desc, &q);
     q.resources.v = topics;
     q.resources.n = n;
-    r = connection_ask(c, API_DESCRIBE_CONFIGS, &q, &g->a, &g->why);
+    r = ask(g, c, API_DESCRIBE_CONFIGS, &q);
     for (int64_t i = from; r != NULL && i < end; i++) {
         struct status_partition *p = &g->s.partitions[i];
 
@@ -560,16 +578,16 @@ static void ask_node(struct gathering *g, struct connection *witness, struct sta
     struct describe_log_dirs_request q;
     struct peer_members members = {.node_id = -1};
 
-    g->why = o->why;
+    g->error.why = o->why;
     codec_init(&describe_log_dirs_request_desc, &q);
     if (c != NULL && compare_clusters(g, witness, c, n->host, n->port)) {
         if (is_known_foreign(g, n->host, n->port))
-            errmsg_set(&g->why, "a node of another cluster responds there");
+            errmsg_set(&g->error.why, "a node of another cluster responds there");
         else if (describe_cluster(g, c, &members) != NULL)
-            r = connection_ask(c, API_DESCRIBE_LOG_DIRS, &q, &g->a, &g->why);
+            r = ask(g, c, API_DESCRIBE_LOG_DIRS, &q);
     }
     if (r == NULL)
-        n->silence = arena_printf(&g->a, "%s", g->why.text);
+        n->silence = arena_printf(&g->a, "%s", g->error.why.text);
     check_address(g, n, members.node_id);
     if (r != NULL && !n->wrong_address) {
         take_certificates(g, n->id, &members);
@@ -579,7 +597,7 @@ static void ask_node(struct gathering *g, struct connection *witness, struct sta
     for (int32_t i = 0; r != NULL && !n->wrong_address && i < r->results.n; i++)
         take_directory(g, n->id, &r->results.v[i]);
     if (r != NULL && !n->wrong_address)
-        cli_transactions_ask(c, &g->a, &g->s);
+        status_transactions_ask(c, &g->a, &g->s);
     /* The node's cluster has been compared, so compare_given_addresses() can skip it. */
     connection_close(c);
     o->client = NULL;
@@ -621,172 +639,68 @@ static void ask_nodes(struct gathering *g, struct connection *witness)
             openings[count] = o;
             nodes[count++] = n;
         }
-        connections_open(g->security, v, new_count, CLIENT_ANSWER_MS);
+        open_all(g, v, new_count, g->query.answer_ms);
         for (int i = 0; i < count; i++)
             ask_node(g, witness, nodes[i], openings[i]);
     }
     free(v);
 }
 
-/* ---- the command ---- */
+/* ---- the whole report ---- */
 
 static bool gather(struct gathering *g, struct connection *c)
 {
-    if (!status_check_rights(c, &g->a, g->notes, &g->why) || !ask_quorum(g, c) ||
+    enum status_rights rights = status_check_rights(c, &g->a, &g->error.why);
+
+    g->error.failure = connection_failure(c);
+    g->error.lacks_rights = rights == STATUS_RIGHTS_MISSING;
+    if (rights == STATUS_RIGHTS_WITHOUT_TRANSACTIONS)
+        warn(g, g->error.why.text);
+    if (rights == STATUS_RIGHTS_MISSING || rights == STATUS_RIGHTS_UNKNOWN || !ask_quorum(g, c) ||
         !ask_cluster(g, c) || !ask_reassignments(g, c) || !ask_partitions(g, c) ||
-        !ask_all_min_isr(g, c))
+        !ask_all_min_isr(g, c)) {
+        warn(g, g->error.why.text);
         return false;
+    }
     ask_nodes(g, c);
     compare_given_addresses(g, c);
     return true;
 }
 
-static struct gathering *gathering_new(const struct client_security *security, FILE *notes)
+struct cluster_status *status_gather(const struct status_query *query, struct status_error *error)
 {
     struct gathering *g = xcalloc(1, sizeof *g);
 
-    g->security = security;
-    g->notes = notes;
+    g->query = *query;
+    g->addresses = *query->addresses;
     arena_init(&g->a, ANSWERS_BYTES_MAX);
-    return g;
-}
-
-static void gathering_free(struct gathering *g)
-{
-    for (int i = 0; i < g->opened_count; i++)
-        connection_close(g->opened[i].client);
-    free(g->s.partitions);
-    free(g->s.troubles);
-    free(g->s.cleaning);
-    free(g->s.transactions);
-    free(g->s.foreign);
-    free(g->s.certificates);
-    arena_deinit(&g->a);
-    free(g);
-}
-
-bool cli_status_json(const struct client_security *security, const struct node_addresses *addresses,
-                     int limit, struct text *out, struct errmsg *why)
-{
-    struct gathering *g = gathering_new(security, NULL);
-
-    g->addresses = *addresses;
-    g->given_count = addresses->n;
 
     struct connection *c = find_witness(g);
     bool ok = c != NULL && gather(g, c);
 
+    connection_close(c);
+    for (int i = 0; i < g->opened_count; i++)
+        connection_close(g->opened[i].client);
+    *error = g->error;
     if (ok)
-        status_print_json(&g->s, limit, out);
-    else
-        *why = g->why;
-    connection_close(c);
-    gathering_free(g);
-    return ok;
+        return &g->s;
+    status_free(&g->s);
+    return NULL;
 }
 
-/* The report quotes paths, host names and messages from the nodes, which may hold any bytes. */
-static void print_lines(struct str rest)
+void status_free(struct cluster_status *s)
 {
-    char buffer[UTF8_ESCAPE_SIZE];
+    if (s == NULL)
+        return;
 
-    while (rest.len > 0) {
-        bool ends_line = rest.ptr[0] == '\n';
-        struct str next = utf8_escape_next(&rest, UTF8_PLAIN, buffer);
+    struct gathering *g = CONTAINER_OF(s, struct gathering, s);
 
-        printf("%.*s", STR_ARG(ends_line ? STR_LIT("\n") : next));
-    }
-}
-
-static int report(const struct gathering *g, int limit, bool json)
-{
-    struct text out = {.ptr = NULL};
-    struct status_totals n;
-
-    status_count(&g->s, &n);
-    (json ? status_print_json : status_print)(&g->s, limit, &out);
-    if (json)
-        (void)fwrite(out.ptr, 1, out.size, stdout);
-    else
-        print_lines((struct str){out.ptr, to_int32_checked((int64_t)out.size)});
-    text_deinit(&out);
-    return n.well ? EXIT_OK : EXIT_FINDING;
-}
-
-static int run(struct gathering *g, int limit, bool json)
-{
-    struct connection *c = find_witness(g);
-    int code = EXIT_UNREACHABLE;
-
-    if (c != NULL && gather(g, c))
-        code = report(g, limit, json);
-    else if (c != NULL)
-        fprintf(stderr, "fluxmq status: %s\n", g->why.text);
-    connection_close(c);
-    return code;
-}
-
-static int usage(const char *what, const char *found)
-{
-    fprintf(stderr, "fluxmq status: %s%s (see `fluxmq status --help`)\n", what, found);
-    return EXIT_USAGE;
-}
-
-static int parse(int argc, char **argv, struct gathering *g, struct client_security *security,
-                 int32_t *limit, bool *json)
-{
-    for (int i = 1, used = 1; i < argc; i += used) {
-        const char *value;
-
-        used = 1;
-        if (strcmp(argv[i], "--json") == 0) {
-            *json = true;
-        } else if ((value = older_option(argc, argv, i, "--limit", &used)) != NULL) {
-            if (!parse_int32(str_from(value), limit) || *limit < 0)
-                return usage("--limit: expected a number of lines, found ", value);
-        } else if ((value = older_option(argc, argv, i, "--command-config", &used)) != NULL) {
-            if (client_security_load(security, value, &g->why) != ERR_NONE)
-                return usage("--command-config: ", g->why.text);
-        } else if ((value = older_option(argc, argv, i, "--bootstrap", &used)) != NULL ||
-                   (value = older_option(argc, argv, i, "-b", &used)) != NULL ||
-                   (value = older_option(argc, argv, i, "--bootstrap-server", &used)) != NULL) {
-            if (!node_addresses_parse(&g->addresses, value))
-                return usage("--bootstrap: expected HOST:PORT[,HOST:PORT...] with at most 256 "
-                             "addresses, found ",
-                             value);
-        } else {
-            return usage("unknown option, or its value is missing: ", argv[i]);
-        }
-    }
-
-    struct str listed = client_security_value(security, "bootstrap.servers"), wrong;
-
-    if (g->addresses.n == 0 && listed.len > 0 &&
-        !node_addresses_add_list(&g->addresses, listed, &wrong))
-        return usage("bootstrap.servers: expected HOST:PORT, found ",
-                     arena_printf(&g->a, "%.*s", STR_ARG(wrong)).ptr);
-    if (g->addresses.n == 0)
-        (void)node_addresses_add(&g->addresses, STR_LIT("localhost"));
-    g->given_count = g->addresses.n;
-    return EXIT_OK;
-}
-
-int cli_status(int argc, char **argv)
-{
-    struct client_security security = {0};
-    struct gathering *g;
-    int32_t limit = 10;
-    bool json = false;
-    int code;
-
-    for (int i = 1; i < argc; i++)
-        if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0)
-            return cli_print_help(stdout, "status");
-    g = gathering_new(&security, stderr);
-    code = parse(argc, argv, g, &security, &limit, &json);
-    if (code == EXIT_OK)
-        code = run(g, limit, json);
-    gathering_free(g);
-    client_security_deinit(&security);
-    return code;
+    free(s->partitions);
+    free(s->troubles);
+    free(s->cleaning);
+    free(s->transactions);
+    free(s->foreign);
+    free(s->certificates);
+    arena_deinit(&g->a);
+    free(g);
 }

@@ -88,7 +88,7 @@ static enum right describe_transactions(struct connection *c, struct arena *a, s
                : GRANTED;
 }
 
-bool status_check_rights(struct connection *c, struct arena *a, FILE *notes, struct errmsg *why)
+enum status_rights status_check_rights(struct connection *c, struct arena *a, struct errmsg *why)
 {
     static const struct {
         enum right (*ask)(struct connection *c, struct arena *a, struct errmsg *why);
@@ -102,29 +102,29 @@ bool status_check_rights(struct connection *c, struct arena *a, FILE *notes, str
     size_t used = 0;
 
     if (!connection_has(c, API_DESCRIBE_ACLS)) /* this release has no authorizer */
-        return true;
+        return STATUS_RIGHTS_COMPLETE;
     for (size_t i = 0; i < ARRAY_COUNT(needed); i++) {
         enum right right = needed[i].ask(c, a, why);
 
         if (right == NO_RESPONSE)
-            return false;
+            return STATUS_RIGHTS_UNKNOWN;
         if (right == DENIED)
             used += (size_t)snprintf(missing + used, sizeof missing - used, "%s%s",
                                      used > 0 ? ", " : "", needed[i].name);
     }
     if (used > 0) {
         errmsg_set(why,
-                   STATUS_RIGHTS_MISSING
-                   "%s. Grant them with "
+                   "the principal of this connection lacks these rights: %s. Grant them with "
                    "`fluxmq acl create`, or connect as another user with --command-config",
                    missing);
-        return false;
+        return STATUS_RIGHTS_MISSING;
     }
 
     enum right right = describe_transactions(c, a, why);
 
-    if (right == DENIED && notes != NULL)
-        (void)fprintf(notes, "fluxmq status: open transactions may be missing, because the "
-                             "principal lacks Describe on the transactional id '*'\n");
-    return right != NO_RESPONSE;
+    if (right != DENIED)
+        return right == GRANTED ? STATUS_RIGHTS_COMPLETE : STATUS_RIGHTS_UNKNOWN;
+    errmsg_set(why, "open transactions may be missing, because the principal lacks Describe on "
+                    "the transactional id '*'");
+    return STATUS_RIGHTS_WITHOUT_TRANSACTIONS;
 }

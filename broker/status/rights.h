@@ -6,15 +6,16 @@
 #ifndef FLUXMQ_BROKER_STATUS_RIGHTS_H
 #define FLUXMQ_BROKER_STATUS_RIGHTS_H
 
-#include <stdio.h>
-
 #include "broker/client/connection.h"
 
-/* The message about missing rights starts with these words. */
-#define STATUS_RIGHTS_MISSING "the principal of this connection lacks these rights: "
+enum status_rights {
+    STATUS_RIGHTS_COMPLETE,
+    STATUS_RIGHTS_WITHOUT_TRANSACTIONS, /* the rest of the report is still true */
+    STATUS_RIGHTS_MISSING,
+    STATUS_RIGHTS_UNKNOWN, /* the node did not respond */
+};
 
-/* False if a right is missing or the node does not respond; `why` says which. If only the right to
- * see transactions is missing, it says so on `notes`, unless that is NULL, and returns true. */
-bool status_check_rights(struct connection *c, struct arena *a, FILE *notes, struct errmsg *why);
+/* Unless the rights are complete, `why` has a sentence for the user. */
+enum status_rights status_check_rights(struct connection *c, struct arena *a, struct errmsg *why);
 
 #endif

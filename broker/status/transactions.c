@@ -1,4 +1,4 @@
-/* broker/status/transactions.c -- see cli_transactions.h. */
+/* broker/status/transactions.c -- see transactions.h. */
 #include "broker/status/transactions.h"
 
 #include <stdlib.h>
@@ -48,7 +48,7 @@ static void take(struct cluster_status *s,
     s->transactions[s->transaction_count++] = x;
 }
 
-void cli_transactions_ask(struct connection *c, struct arena *a, struct cluster_status *s)
+void status_transactions_ask(struct connection *c, struct arena *a, struct cluster_status *s)
 {
     struct str ongoing = STR_LIT("Ongoing");
     struct list_transactions_request list;

@@ -7,6 +7,6 @@
 
 /* Adds those that hold readers back to `s->transactions`, which stays sorted and which the caller
  * frees. A node that has no transactions, or does not respond, adds none. */
-void cli_transactions_ask(struct connection *c, struct arena *a, struct cluster_status *s);
+void status_transactions_ask(struct connection *c, struct arena *a, struct cluster_status *s);
 
 #endif

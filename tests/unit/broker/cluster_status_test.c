@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "broker/status/findings.h"
+#include "broker/status/print.h"
 
 #define IDS(...)                                                                                   \
     ((struct int32_array){(int32_t[]){__VA_ARGS__},                                                \
@@ -372,7 +372,6 @@ static void lists_are_bounded(void **state)
 static void json_says_the_same(void **state)
 {
     struct fixture *f = *state;
-    struct text out = {.ptr = NULL};
 
     fence(f, 3, "a \"quote\"\n");
     (void)add(f, 1, IDS(1, 2));
@@ -380,9 +379,12 @@ static void json_says_the_same(void **state)
         .node = 2, .directory = STR_LIT("/d"), .topic = STR_NULL, .text = STR_LIT("EIO")};
     f->s.trouble_count = 1;
     f->voters[1].caught_up_ms = 0;
-    status_print_json(&f->s, 10, &out);
+
+    json_t *report = status_json(&f->s, 10);
+    char *text = json_dumps(report, JSON_COMPACT);
+
     assert_string_equal(
-        out.ptr,
+        text,
         "{\"well\":false,\"cluster\":\"abc\",\"topics\":2,\"partition_count\":12,\"offline\":0,"
         "\"under_min_isr\":0,\"under_replicated\":1,\"reassigning\":0,"
         "\"quorum\":{\"leader\":1,\"epoch\":7,\"voters\":["
@@ -395,16 +397,17 @@ static void json_says_the_same(void **state)
         "{\"id\":2,\"host\":\"127.0.0.1\",\"port\":9095,\"fenced\":false,\"shutting_down\":false,"
         "\"serves\":true},"
         "{\"id\":3,\"host\":\"127.0.0.1\",\"port\":9098,\"fenced\":true,\"shutting_down\":false,"
-        "\"serves\":false,\"why\":\"node 3 is fenced (for 12 s): a \\\"quote\\\"\\u000a\"}],"
+        "\"serves\":false,\"why\":\"node 3 is fenced (for 12 s): a \\\"quote\\\"\\n\"}],"
         "\"disks\":[{\"node\":2,\"directory\":\"/d\",\"why\":\"EIO\"}],"
         "\"partitions\":[{\"topic\":\"orders\",\"partition\":0,\"state\":\"under_replicated\","
         "\"leader\":1,\"replicas\":[1,2,3],\"isr\":[1,2],"
         "\"why\":\"2 of 3 replicas in sync; node 3 is fenced (for 12 s): "
-        "a \\\"quote\\\"\\u000a\"}],\"controllers\":[],\"other_clusters\":[],"
+        "a \\\"quote\\\"\\n\"}],\"controllers\":[],\"other_clusters\":[],"
         "\"open_transactions\":[],\"compaction\":[],\"compaction_needs_upgrade\":false,"
         "\"cleanup_paused\":false,"
-        "\"certificates\":[]}\n");
-    text_deinit(&out);
+        "\"certificates\":[]}");
+    free(text);
+    json_decref(report);
 }
 
 static void assert_prints(const struct fixture *f, bool well, const char *words)

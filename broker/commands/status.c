@@ -1,0 +1,89 @@
+/* broker/commands/status.c -- `fluxmq status`. broker/status/ asks the nodes and words the report.
+ */
+#include "broker/cli/output.h"
+#include "broker/commands/commands.h"
+#include "broker/status/gather.h"
+#include "broker/status/print.h"
+
+#define LIMIT_DEFAULT 10
+
+static void print_text(const struct cli *cli, const struct cluster_status *s, int limit)
+{
+    struct text out = {0};
+
+    status_print(s, limit, &out);
+
+    /* Without the last newline. */
+    struct str rest = {out.ptr, to_int32_checked((int64_t)out.size - 1)}, line;
+
+    while (words_split(&rest, '\n', &line)) {
+        cli_write_text(stdout, line);
+        cli_say(cli, "%s", "");
+    }
+    text_deinit(&out);
+}
+
+/* It is one line, unlike the JSON of other commands, so that a script can append it to a log. */
+static void print_json(const struct cluster_status *s, int limit)
+{
+    json_t *report = status_json(s, limit);
+
+    cli_write_json(stdout, report, false);
+    json_decref(report);
+}
+
+static int run(struct cli *cli)
+{
+    struct admin *a = cli->admin;
+    const struct status_query query = {.security = &a->security,
+                                       .addresses = &a->bootstrap,
+                                       .answer_ms = a->is_timeout_chosen ? (int)a->timeout_ms
+                                                                         : CLIENT_ANSWER_MS,
+                                       .on_warning = a->on_warning,
+                                       .ctx = a->ctx};
+    int limit = (int)cli_number(cli, "--limit", LIMIT_DEFAULT);
+    struct status_totals totals;
+    struct status_error error;
+    struct cluster_status *s = status_gather(&query, &error);
+
+    if (s == NULL) /* the warnings have named each cause */
+        return EXIT_UNREACHABLE;
+    if (cli->json)
+        print_json(s, limit);
+    else
+        print_text(cli, s, limit);
+    status_count(s, &totals);
+    status_free(s);
+    return totals.well ? EXIT_OK : EXIT_FINDING;
+}
+
+static const struct cli_flag flags[] = {
+    {.name = "--limit",
+     .value = "N",
+     .help = "print at most N lines for each kind of problem (default: 10)",
+     .max = INT32_MAX},
+    {0},
+};
+
+static const struct cli_action actions[] = {
+    {.description =
+         "Reports the state of a running cluster: the quorum, the nodes and their disks. It lists "
+         "each partition that is offline, under min ISR, under-replicated or being reassigned, "
+         "with the reason. It also lists transactions that have been open for more than a second. "
+         "docs/troubleshooting.md has the steps for each problem.\n\n"
+         "The first node that knows the quorum's leader gives the report. An address of another "
+         "cluster is reported as a problem. Here --timeout limits the wait for each response, and "
+         "its default is 10s.\n\n"
+         "The exit code is 0 if all is well, and 1 if a problem was found. It is 3 if no node "
+         "responded, or if the principal lacks a right (docs/authorization.md).",
+     .examples = "fluxmq status\n"
+                 "fluxmq status --bootstrap one:9092,two:9092 --json\n",
+     .flags = flags,
+     .run = run},
+    {0},
+};
+
+const struct cli_command status_command = {.name = "status",
+                                           .summary =
+                                               "report what is wrong in a running cluster, and why",
+                                           .actions = actions};
