@@ -355,7 +355,8 @@ static const char *without_misspelt_cfg(const char *key)
         return key;
     memcpy(first, key, size);
     first[size] = '\0';
-    if (edit_distance(first, "cfg", 2) <= 1 || config_list_has(STR_LIT("conf,config"), first))
+    if (words_distance(str_from(first), STR_LIT("cfg"), 2) <= 1 ||
+        config_list_has(STR_LIT("conf,config"), first))
         return key + size + 1;
     return key;
 }
