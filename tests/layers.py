@@ -13,12 +13,13 @@ ROOT = Path(__file__).resolve().parent.parent
 
 BELOW_NETWORK = ["network", "security", "context", "config"]
 # Sub-folder -> the other sub-folders of its top-level folder that it may use. A row may name only
-# rows below it. "." holds the files that lie directly in the top-level folder.
+# rows below it. "." holds the files that lie directly in the top-level folder, except for main.c.
 ARROWS = {
     "broker": {
-        ".": ["commands", "cli", "http", "tls", "handlers", "cluster", "txn", "groups", "replicas",
-              *BELOW_NETWORK, "client", "status", "text", "os"],
-        "commands": ["moves", "status", "cli", "client", "cluster", "tls", "security", "context", "config", "text", "os"],
+        "main": ["commands", "cli"],
+        "commands": ["http", ".",
+                     "moves", "status", "cli", "client", "cluster", "tls", "security", "context", "config", "text", "os"],
+        ".": ["tls", "handlers", "cluster", "txn", "groups", "replicas", *BELOW_NETWORK, "text", "os"],
         "moves": ["cli", "client", "config", "text", "os"],
         "http": ["console", "tls", *BELOW_NETWORK],
         "console": ["status", "client", "tls", "security", "context", "config"],
@@ -71,6 +72,8 @@ PROTOTYPES = "broker/handlers/handlers.h"
 
 def place(path):
     """Returns (top-level folder, sub-folder) of a path such as broker/network/conn.c."""
+    if path == "broker/main.c":
+        return "broker", "main"
     top, *middle, _ = path.split("/")
     return top, "/".join(middle) or "."
 

@@ -35,7 +35,7 @@ PROTO_ROOMS = {"raft-meta", "broker"}
 
 # The doors to the system. Everything else goes through protocol/base/env.h.
 SYSTEM_FILES = {
-    "broker/os/env_uv.c", "broker/os/env_uv.h", "broker/main.c", "broker/http/http.c",
+    "broker/os/env_uv.c", "broker/os/env_uv.h", "broker/commands/server_process.c", "broker/http/http.c",
     "broker/http/http_connections.c", "broker/os/http_client.c", "broker/os/audit_file.c",
     "broker/security/ip_address.c", "broker/os/process_metrics.c", "broker/cli/terminal.c", "broker/text/units.c",
     "broker/os/clock.c", "broker/os/interrupt.c", "broker/client/connection.c", "broker/client/security.c",

@@ -193,6 +193,8 @@ static bool read_common_options(struct cli *cli)
         return false;
     if (cli->admin->timeout_ms < 1 || cli->admin->timeout_ms > TIMEOUT_MS_MAX)
         return refuse_value(cli, "--timeout", "a duration from 1ms to 1d");
+    if (cli->command->is_local)
+        return true;
     for (int at = 0; (value = cli_options_next(&cli->options, "--bootstrap", &at)) != NULL;)
         if (!add_addresses(cli->admin, "--bootstrap", str_from(value)))
             return false;
@@ -209,10 +211,10 @@ static bool read_common_options(struct cli *cli)
                          listed.len > 0 ? listed : STR_LIT("localhost"));
 }
 
-static int parse_and_run(struct cli *cli, int argc, char **argv)
+static int parse_and_run(struct cli *cli)
 {
-    if (!cli_options_parse(cli->command, argc - 1, argv + 1, cli->admin->arena, &cli->options,
-                           &cli->admin->why))
+    if (!cli_options_parse(cli->command, cli->program->argc - 2, cli->program->argv + 2,
+                           cli->admin->arena, &cli->options, &cli->admin->why))
         return EXIT_USAGE;
     if (cli->options.wants_help) {
         cli_help_print(stdout, cli->command, cli->options.action);
@@ -221,9 +223,11 @@ static int parse_and_run(struct cli *cli, int argc, char **argv)
     return read_common_options(cli) ? cli->options.action->run(cli) : cli->admin->failure;
 }
 
-int cli_run(const struct cli_command *command, int argc, char **argv)
+int cli_run(const struct cli_command *command, const struct cli_program *program)
 {
-    struct cli run = {.command = command, .admin = xcalloc(1, sizeof *run.admin)}, *cli = &run;
+    struct cli run = {
+        .program = program, .command = command, .admin = xcalloc(1, sizeof *run.admin)};
+    struct cli *cli = &run;
     struct admin *a = run.admin;
     struct arena arena;
 
@@ -232,7 +236,7 @@ int cli_run(const struct cli_command *command, int argc, char **argv)
     a->ctx = cli;
     a->arena = &arena;
 
-    int code = parse_and_run(cli, argc, argv);
+    int code = parse_and_run(cli);
 
     if (cli->json && cli->result != NULL)
         cli_write_json(stdout, cli->result, true);

@@ -14,7 +14,15 @@
 #include "broker/cli/options.h"
 #include "broker/client/admin.h"
 
+/* What only main() knows. */
+struct cli_program {
+    int argc;
+    char **argv; /* with the program's name */
+    const char *commit;
+};
+
 struct cli {
+    const struct cli_program *program;
     const struct cli_command *command;
     struct cli_options options;
     bool json;
@@ -23,8 +31,8 @@ struct cli {
         *admin; /* it connects at its first request, and holds the memory and the failure */
 };
 
-/* Runs a command. argv[0] is its name. */
-int cli_run(const struct cli_command *command, int argc, char **argv);
+/* Runs a command. program->argv[1] is its name. */
+int cli_run(const struct cli_command *command, const struct cli_program *program);
 
 /* Prints the recorded failure now, for a command that goes on with its next argument. Returns the
  * exit code. */

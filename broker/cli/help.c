@@ -87,7 +87,7 @@ static void print_action(FILE *out, const struct cli_command *command, const str
         print_row(out, x->operand_flag, "names the argument, as in Kafka's tools");
     print_flags(out, x->flags);
     print_flags(out, x->confirms ? cli_confirm_flags : NULL);
-    print_flags(out, cli_common_flags);
+    print_flags(out, command->is_local ? NULL : cli_common_flags);
     fputs("\nExamples:\n\n", out);
     print_examples(out, x->examples, false);
 }
@@ -101,9 +101,9 @@ static void print_overview(FILE *out, const struct cli_command *command)
     fputc('\n', out);
     for (x = command->actions; x->run != NULL; x++)
         print_row(out, x->name, x->summary);
-    fprintf(out, "\n`fluxmq %s SUBCOMMAND --help` lists the options of one. All have these:\n\n",
-            command->name);
-    print_flags(out, cli_common_flags);
+    fprintf(out, "\n`fluxmq %s SUBCOMMAND --help` lists the options of one.", command->name);
+    fputs(command->is_local ? "\n" : " All have these:\n\n", out);
+    print_flags(out, command->is_local ? NULL : cli_common_flags);
     fputs("\nExamples:\n\n", out);
     for (x = command->actions; x->run != NULL; x++)
         print_examples(out, x->examples, true);
@@ -111,12 +111,17 @@ static void print_overview(FILE *out, const struct cli_command *command)
 
 void cli_help_print(FILE *out, const struct cli_command *command, const struct cli_action *action)
 {
+    const char *codes = command->exit_codes;
+    char text[512];
+
     if (action != NULL)
         print_action(out, command, action);
     else
         print_overview(out, command);
-    fputs(
-        "\nExit codes: 0 success, 1 the request was refused or not confirmed, 2 wrong usage, 3 no\n"
-        "node responded.\n",
-        out);
+    (void)snprintf(text, sizeof text, "Exit codes: %s.",
+                   codes != NULL ? codes
+                                 : "0 success, 1 the request was refused or not confirmed, 2 wrong "
+                                   "usage, 3 no node responded");
+    fputc('\n', out);
+    print_wrapped(out, str_from(text), 0);
 }

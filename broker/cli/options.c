@@ -105,7 +105,7 @@ static bool refuse_flag(const struct parser *p, struct str name)
     }
     if (action->operand_flag != NULL)
         nearest_offer(&nearest, str_from(action->operand_flag));
-    name.len = MIN(name.len, 100);
+    name.len = MIN(MIN(name.len, 100), (int32_t)strcspn(name.ptr, ": "));
     if (nearest.found)
         errmsg_set(p->why, "there is no option %.*s%s", STR_ARG(name), nearest_hint(&nearest));
     else
@@ -140,7 +140,8 @@ static const char *checked_value(const struct parser *p, const struct cli_flag *
 
 static bool store_flag(const struct parser *p, const struct cli_flag *f, const char *value)
 {
-    const char *earlier = f->repeats ? NULL : cli_options_value(p->out, f->name);
+    bool may_differ = f->repeats || p->command->last_value_wins;
+    const char *earlier = may_differ ? NULL : cli_options_value(p->out, f->name);
 
     value = checked_value(p, f, value);
     if (value == NULL)
@@ -150,6 +151,7 @@ static bool store_flag(const struct parser *p, const struct cli_flag *f, const c
         return false;
     }
     p->out->given[p->out->given_count++] = (struct cli_option){f, value};
+    p->out->given_before_operands += p->out->operand_count == 0;
     return true;
 }
 
@@ -212,10 +214,16 @@ static bool check_whole(const struct parser *p)
     return false;
 }
 
+static bool is_help(const char *word)
+{
+    return strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0;
+}
+
 bool cli_options_parse(const struct cli_command *command, int argc, char **argv,
                        struct arena *arena, struct cli_options *out, struct errmsg *why)
 {
-    struct parser p = {command, out, arena, why, {NULL, NULL, cli_common_flags}};
+    struct parser p = {
+        command, out, arena, why, {NULL, NULL, command->is_local ? NULL : cli_common_flags}};
     bool flags_ended = false;
 
     *out = (struct cli_options){.operands =
@@ -236,9 +244,11 @@ bool cli_options_parse(const struct cli_command *command, int argc, char **argv,
                 return false;
         } else if (strcmp(word, "--") == 0) {
             flags_ended = true;
-        } else if (strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0) {
+        } else if (is_help(word)) {
             out->wants_help = true;
         } else if (!take_flag(&p, argc, argv, &i)) {
+            for (; i < argc && strcmp(argv[i], "--") != 0; i++)
+                out->wants_help |= is_help(argv[i]);
             return out->wants_help;
         }
     }
@@ -258,7 +268,11 @@ const char *cli_options_next(const struct cli_options *o, const char *name, int 
 
 const char *cli_options_value(const struct cli_options *o, const char *name)
 {
-    int at = 0;
+    const char *value = NULL;
 
-    return cli_options_next(o, name, &at);
+    for (int i = 0; i < o->given_count; i++)
+        if (strcmp(o->given[i].flag->name, name) == 0 &&
+            (value == NULL || !o->given[i].flag->repeats))
+            value = o->given[i].value;
+    return value;
 }

@@ -44,6 +44,9 @@ struct cli_action {
 struct cli_command {
     const char *name, *summary;
     const struct cli_action *actions;
+    bool is_local;          /* it needs no cluster, and lacks the common flags */
+    bool last_value_wins;   /* a flag that is given twice is no error */
+    const char *exit_codes; /* for the help, if they are not the usual ones */
 };
 
 /* --bootstrap, --command-config, --timeout and --json; and --yes and --dry-run. */
@@ -61,6 +64,7 @@ struct cli_options {
     int operand_count;
     struct cli_option *given; /* in the order of the command line */
     int given_count;
+    int given_before_operands; /* how many of them precede the first operand */
 };
 
 /* Parses the words after the command's name. Flags may stand anywhere, and `--` ends them.

@@ -420,4 +420,4 @@ static const struct cli_action actions[] = {
 };
 
 const struct cli_command acl_command = {"acl", "grant and revoke rights, and show who may do what",
-                                        actions};
+                                        .actions = actions};

@@ -68,4 +68,5 @@ static const struct cli_action actions[] = {
     {0},
 };
 
-const struct cli_command cluster_command = {"cluster", "rebalance replicas and leaders", actions};
+const struct cli_command cluster_command = {"cluster", "rebalance replicas and leaders",
+                                            .actions = actions};

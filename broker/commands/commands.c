@@ -4,10 +4,17 @@
 #include "broker/text/words.h"
 
 const struct cli_command *const commands_all[] = {
-    &status_command,  &topic_command,    &produce_command,      &consume_command,
-    &group_command,   &config_command,   &user_command,         &acl_command,
-    &quota_command,   &txn_command,      &quorum_command,       &node_command,
-    &cluster_command, &metadata_command, &debug_bundle_command, NULL,
+    &server_command,       &format_command,
+    &dump_command,         &verify_command,
+    &repair_command,       &health_command,
+    &status_command,       &topic_command,
+    &produce_command,      &consume_command,
+    &group_command,        &config_command,
+    &user_command,         &acl_command,
+    &quota_command,        &txn_command,
+    &quorum_command,       &node_command,
+    &cluster_command,      &metadata_command,
+    &debug_bundle_command, NULL,
 };
 
 const struct cli_command *commands_find(const char *name)
@@ -18,15 +25,42 @@ const struct cli_command *commands_find(const char *name)
     return NULL;
 }
 
-void commands_print(FILE *out)
+static void print_commands(FILE *out, bool is_local)
 {
-    fputs("These commands manage and use a running cluster:\n\n", out);
     for (size_t i = 0; commands_all[i] != NULL; i++)
-        fprintf(out, "  %-13s  %s\n", commands_all[i]->name, commands_all[i]->summary);
-    fputc('\n', out);
+        if (commands_all[i]->is_local == is_local)
+            (void)fprintf(out, "  %-13s  %s\n", commands_all[i]->name, commands_all[i]->summary);
+    (void)fputc('\n', out);
 }
 
-int commands_help(const struct cli_command *command, int argc, char **argv)
+static void print_overview(FILE *out)
+{
+    (void)fputs(
+        "fluxmq is a message broker that speaks Kafka's protocol. Kafka's clients work unchanged.\n"
+        "\nUsage: fluxmq COMMAND [OPTION]...\n\n",
+        out);
+    print_commands(out, true);
+    (void)fputs("These commands manage and use a running cluster:\n\n", out);
+    print_commands(out, false);
+    (void)fputs(
+        "  fluxmq COMMAND --help   print the options of one command\n"
+        "  fluxmq --version        print the version and the commit\n"
+        "\n"
+        "To start a node without any configuration and send it a record:\n"
+        "\n"
+        "  fluxmq server                     # data in ./fluxmq-data, clients on port 9092\n"
+        "  fluxmq topic create greetings\n"
+        "  echo hello | fluxmq produce greetings\n"
+        "  fluxmq consume greetings --until-end\n"
+        "\n"
+        "Exit codes: 0 success, 1 a problem was found or the request was refused, 2 wrong usage "
+        "or\n"
+        "configuration, 3 no node could be reached.\n",
+        out);
+}
+
+/* `fluxmq help COMMAND [SUBCOMMAND]`. `argv` has the words after the command. */
+static int print_help(const struct cli_command *command, int argc, char **argv)
 {
     struct cli_options options;
     struct errmsg why;
@@ -42,16 +76,46 @@ int commands_help(const struct cli_command *command, int argc, char **argv)
     return EXIT_OK;
 }
 
-void commands_refuse(struct nearest *nearest)
+static void refuse(const char *name)
 {
+    struct nearest nearest = {.typed = {name, (int32_t)strcspn(name, "=")}};
+
     for (size_t i = 0; commands_all[i] != NULL; i++)
-        nearest_offer(nearest, str_from(commands_all[i]->name));
+        nearest_offer(&nearest, str_from(commands_all[i]->name));
     fputs("fluxmq: no command ", stderr);
-    cli_write_text(stderr, nearest->typed);
-    if (nearest->found)
-        fprintf(stderr, "%s\n", nearest_hint(nearest));
-    else if (nearest->typed.len > 0 && nearest->typed.ptr[0] == '-')
+    cli_write_text(stderr, nearest.typed);
+    if (nearest.found)
+        fprintf(stderr, "%s\n", nearest_hint(&nearest));
+    else if (nearest.typed.len > 0 && nearest.typed.ptr[0] == '-')
         fputs("; options go after the command (see `fluxmq --help`)\n", stderr);
     else
         fputs(" (see `fluxmq --help`)\n", stderr);
+}
+
+int commands_main(const struct cli_program *program)
+{
+    if (program->argc < 2) {
+        print_overview(stderr);
+        return EXIT_USAGE;
+    }
+
+    const char *first = program->argv[1];
+    bool wants_help =
+        strcmp(first, "--help") == 0 || strcmp(first, "-h") == 0 || strcmp(first, "help") == 0;
+    const char *name = wants_help ? program->argv[2] : first;
+    const struct cli_command *command = commands_find(name);
+
+    if (command != NULL)
+        return wants_help ? print_help(command, program->argc - 3, program->argv + 3)
+                          : cli_run(command, program);
+    if (name == NULL) {
+        print_overview(stdout);
+        return EXIT_OK;
+    }
+    if (strcmp(first, "--version") == 0 || strcmp(first, "version") == 0) {
+        (void)printf("fluxmq %s (commit %s)\n", FLUXMQ_VERSION, program->commit);
+        return EXIT_OK;
+    }
+    refuse(name);
+    return wants_help ? EXIT_OK : EXIT_USAGE;
 }

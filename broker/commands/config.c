@@ -203,4 +203,5 @@ static const struct cli_action actions[] = {
 };
 
 const struct cli_command config_command = {
-    "config", "show and change the configuration of the cluster, brokers and topics", actions};
+    "config", "show and change the configuration of the cluster, brokers and topics",
+    .actions = actions};

@@ -219,4 +219,5 @@ static const struct cli_action actions[] = {
     {0},
 };
 
-const struct cli_command consume_command = {"consume", "print the records of topics", actions};
+const struct cli_command consume_command = {"consume", "print the records of topics",
+                                            .actions = actions};

@@ -346,4 +346,4 @@ static const struct cli_action actions[] = {
 };
 
 const struct cli_command debug_bundle_command = {
-    "debug-bundle", "collect status, configuration and metrics in one archive", actions};
+    "debug-bundle", "collect status, configuration and metrics in one archive", .actions = actions};

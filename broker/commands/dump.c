@@ -1,6 +1,4 @@
 /* broker/commands/dump.c -- `fluxmq dump`. */
-#include "broker/cli/older.h"
-
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,82 +8,55 @@
 #include "broker/os/env_uv.h"
 #include "protocol/base/bytes.h"
 #include "storage/tools/dump.h"
+#include "broker/commands/commands.h"
 
-struct dump_arguments {
-    struct dump_options options;
-    const char **files; /* in argv, or in `split` */
-    size_t file_count;
-    char *split; /* of --files a,b,c */
-};
-
-static void add_files(struct dump_arguments *a, const char *list)
+/* The operands, and the names in --files. Returns their number; `out` may be NULL. */
+static size_t list_files(struct cli *cli, const char **out)
 {
-    a->split = xstrdup(list);
-    for (char *rest = a->split, *name; (name = strsep(&rest, ",")) != NULL;) {
-        if (*name == '\0')
-            continue;
-        a->files = xrealloc(a->files, (a->file_count + 1) * sizeof *a->files);
-        a->files[a->file_count++] = name;
-    }
-}
+    const struct cli_options *o = &cli->options;
+    size_t count = 0;
 
-static bool dump_flag(struct dump_options *o, const char *word)
-{
-    const struct {
-        const char *name;
-        bool *flag;
-    } flags[] = {
-        {"--print-data-log", &o->print_data},
-        {"--deep-iteration", &o->deep},
-        {"--index-sanity-check", &o->index_sanity},
-        {"--verify-index-only", &o->verify_index_only},
-        {"--skip-record-metadata", &o->skip_metadata},
-    };
+    for (int i = 0; i <= o->given_count; i++) {
+        struct str rest = STR_NULL, name;
 
-    for (size_t i = 0; i < ARRAY_COUNT(flags); i++) {
-        if (strcmp(word, flags[i].name) == 0) {
-            *flags[i].flag = true;
-            return true;
+        for (int k = 0; i == o->given_before_operands && k < o->operand_count; k++, count++)
+            if (out != NULL)
+                out[count] = o->operands[k];
+        if (i < o->given_count && strcmp(o->given[i].flag->name, "--files") == 0)
+            rest = str_from(o->given[i].value);
+        while (words_split(&rest, ',', &name)) {
+            if (name.len > 0 && out != NULL)
+                out[count] = admin_printf(cli->admin, "%.*s", STR_ARG(name)).ptr;
+            count += name.len > 0;
         }
     }
-    return false;
+    return count;
 }
 
-static int parse_dump(int argc, char **argv, struct dump_arguments *a)
+static int run_dump(struct cli *cli)
 {
-    for (int i = 1, used = 1; i < argc; i += used) {
-        const char *value;
-        int32_t number;
+    char directory[PATH_MAX];
+    const struct dump_options options = {.print_data = cli_has(cli, "--print-data-log"),
+                                         .deep = cli_has(cli, "--deep-iteration"),
+                                         .index_sanity = cli_has(cli, "--index-sanity-check"),
+                                         .verify_index_only = cli_has(cli, "--verify-index-only"),
+                                         .skip_metadata = cli_has(cli, "--skip-record-metadata"),
+                                         .bytes_max =
+                                             (int32_t)cli_number(cli, "--max-bytes", INT32_MAX),
+                                         .to_terminal = isatty(STDOUT_FILENO) == 1,
+                                         .directory = getcwd(directory, sizeof directory)};
+    const char **files = admin_alloc(cli->admin, list_files(cli, NULL), sizeof *files);
+    size_t count = list_files(cli, files);
 
-        used = 1;
-        if (argv[i][0] != '-') {
-            a->files = xrealloc(a->files, (a->file_count + 1) * sizeof *a->files);
-            a->files[a->file_count++] = argv[i];
-        } else if (dump_flag(&a->options, argv[i])) {
-            continue;
-        } else if ((value = older_option(argc, argv, i, "--files", &used)) != NULL) {
-            if (a->split != NULL)
-                return cli_usage("dump", "--files was given twice", NULL);
-            add_files(a, value);
-        } else if ((value = older_option(argc, argv, i, "--max-bytes", &used)) != NULL) {
-            if (!parse_int32(str_from(value), &number) || number < 0)
-                return cli_usage("dump", "--max-bytes: expected a number of bytes, found ", value);
-            a->options.bytes_max = number;
-        } else {
-            return cli_usage("dump", "unknown option, or its value is missing: ", argv[i]);
-        }
-    }
-    return a->file_count > 0 ? EXIT_OK : cli_usage("dump", "name at least one file", NULL);
-}
+    if (count == 0)
+        return admin_fail(cli->admin, EXIT_USAGE, "name at least one file");
 
-static int dump_all(const struct dump_arguments *a)
-{
     struct dump_complaints *complaints = dump_complaints_new();
     struct env *env = cli_open_env(1);
     bool good = env != NULL;
 
-    for (size_t i = 0; env != NULL && i < a->file_count; i++)
-        good = dump_file(env, a->files[i], &a->options, complaints, stdout, stderr) && good;
+    for (size_t i = 0; env != NULL && i < count; i++)
+        good = dump_file(env, files[i], &options, complaints, stdout, stderr) && good;
     fflush(stdout);
     dump_complaints_print(complaints, stderr);
     dump_complaints_free(complaints);
@@ -94,24 +65,42 @@ static int dump_all(const struct dump_arguments *a)
     return good && ferror(stdout) == 0 ? EXIT_OK : EXIT_FINDING;
 }
 
-int cli_dump(int argc, char **argv)
-{
-    char directory[PATH_MAX];
-    struct dump_arguments a = {
-        .options = {.bytes_max = INT32_MAX, .to_terminal = isatty(STDOUT_FILENO) == 1}};
+static const struct cli_flag flags[] = {
+    {.name = "--files",
+     .value = "A,B",
+     .help = "name the files as for Kafka's tool",
+     .repeats = true},
+    {.name = "--deep-iteration", .help = "also print each record"},
+    {.name = "--print-data-log", .help = "also print each record with its key and value"},
+    {.name = "--skip-record-metadata",
+     .help = "with --print-data-log, leave out the records' metadata"},
+    {.name = "--index-sanity-check", .help = "check indexes instead of printing them"},
+    {.name = "--verify-index-only",
+     .help = "compare indexes with their log, and print only the mismatches"},
+    {.name = "--max-bytes",
+     .value = "N",
+     .help = "read at most N bytes of each file",
+     .max = INT32_MAX},
+    {0},
+};
 
-    for (int i = 1; i < argc; i++) {
-        if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0)
-            return cli_print_help(stdout, "dump");
-    }
-    if (getcwd(directory, sizeof directory) != NULL)
-        a.options.directory = directory;
+static const struct cli_action actions[] = {
+    {.operands = "FILE...",
 
-    int code = parse_dump(argc, argv, &a);
+     .operands_max = -1,
+     .description =
+         "Prints files of a partition as Kafka's dump tool does, one line per batch: segments "
+         "(.log), indexes (.index, .timeindex, .txnindex) and producer snapshots (.snapshot).",
+     .examples = "fluxmq dump --print-data-log data/orders-0/00000000000000000000.log\n",
+     .flags = flags,
+     .run = run_dump},
+    {0},
+};
 
-    if (code == EXIT_OK)
-        code = dump_all(&a);
-    free(a.files);
-    free(a.split);
-    return code;
-}
+const struct cli_command dump_command = {
+    .name = "dump",
+    .summary = "print a segment or an index, as Kafka's dump tool does",
+    .actions = actions,
+    .is_local = true,
+    .last_value_wins = true,
+    .exit_codes = "0 success, 1 a file could not be read or printed, 2 wrong usage"};

@@ -1,13 +1,13 @@
 #include "broker/commands/files.h"
 
-#include "broker/cli/older.h"
+#include <stdio.h>
+#include <unistd.h>
+
 #include "broker/os/env_uv.h"
 
-int cli_usage(const char *command, const char *what, const char *found)
+bool cli_path_exists(const char *path)
 {
-    fprintf(stderr, "fluxmq %s: %s%s (see `fluxmq %s --help`)\n", command, what,
-            found != NULL ? found : "", command);
-    return EXIT_USAGE;
+    return access(path, F_OK) == 0;
 }
 
 struct env *cli_open_env(int threads)

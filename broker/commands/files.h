@@ -1,4 +1,4 @@
-/* broker/commands/files.h -- what dump, verify and repair share.
+/* broker/commands/files.h -- what the commands that work on files share.
  *
  * They need no server and start none; what they know of the formats is in storage/.
  */
@@ -9,8 +9,7 @@
 
 struct env;
 
-/* Prints `what` and `found` (may be NULL) as a usage error, and returns EXIT_USAGE. */
-int cli_usage(const char *command, const char *what, const char *found);
+bool cli_path_exists(const char *path);
 /* Prints the reason and returns NULL on failure. */
 struct env *cli_open_env(int threads);
 /* Version 4. Its text does not begin with '-', so that it can be an argument. */

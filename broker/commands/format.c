@@ -4,8 +4,6 @@
  * It checks all directories before it writes to any. In each, meta.properties is written last, so
  * a run that was interrupted can be repeated with --ignore-formatted.
  */
-#include "broker/cli/older.h"
-
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -17,6 +15,8 @@
 #include "broker/os/env_uv.h"
 #include "storage/dir/log_manager.h"
 #include "storage/format/checkpoint.h"
+#include "broker/commands/commands.h"
+#include "broker/commands/server_process.h"
 
 #define OVERRIDES_MAX  64
 #define PATH_BYTES_MAX 4096
@@ -58,92 +58,45 @@ static int usage(const char *what, const char *found)
 
 /* ---- the command line ---- */
 
-static bool take_flag(struct arguments *a, const char *word)
+/* Returns false if the flag was given more than `max` times. */
+static bool collect(const struct cli *cli, const char *name, const char **out, int max, int *count)
 {
-    const struct {
-        const char *name, *other_name;
-        bool *flag;
-    } flags[] = {
-        {"--standalone", "-s", &a->standalone},
-        {"--no-initial-controllers", "-N", &a->no_initial_controllers},
-        {"--ignore-formatted", "-g", &a->ignore_formatted},
-        {"--random-uuid", "random-uuid", &a->random_uuid},
-    };
+    const char *value;
 
-    for (size_t i = 0; i < ARRAY_COUNT(flags); i++) {
-        if (strcmp(word, flags[i].name) == 0 || strcmp(word, flags[i].other_name) == 0) {
-            *flags[i].flag = true;
-            return true;
-        }
+    for (int at = 0; (value = cli_options_next(&cli->options, name, &at)) != NULL;) {
+        if (*count == max)
+            return false;
+        out[(*count)++] = value;
     }
-    return false;
+    return true;
 }
 
-static bool take_option(struct arguments *a, int argc, char **argv, int at, int *used)
+static int read_arguments(const struct cli *cli, struct arguments *a)
 {
-    const struct {
-        const char *name, *other_name;
-        const char **value;
-    } options[] = {
-        {"--config", "-c", &a->file},
-        {"--cluster-id", "-t", &a->cluster_id},
-        {"--initial-controllers", "-I", &a->initial_controllers},
-        {"--release-version", "-r", &a->release_version},
-    };
+    bool is_kafkas_word = str_eq_lit(cli_operand(cli, 0), "random-uuid");
 
-    for (size_t i = 0; i < ARRAY_COUNT(options); i++) {
-        const char *value = older_option(argc, argv, at, options[i].name, used);
-
-        if (value == NULL)
-            value = older_option(argc, argv, at, options[i].other_name, used);
-        if (value != NULL) {
-            *options[i].value = value;
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool take_user(struct arguments *a, int argc, char **argv, int at, int *used)
-{
-    const char *user = older_option(argc, argv, at, "--add-scram", used);
-
-    if (user == NULL)
-        user = older_option(argc, argv, at, "-S", used);
-    if (user != NULL && a->user_count < INITIAL_USERS_MAX)
-        a->users[a->user_count] = user;
-    a->user_count += user != NULL;
-    return user != NULL;
-}
-
-static int parse(int argc, char **argv, struct arguments *a)
-{
-    for (int i = 1, used = 1; i < argc; i += used) {
-        const char *pair;
-
-        used = 1;
-        if (take_flag(a, argv[i]) || take_option(a, argc, argv, i, &used) ||
-            take_user(a, argc, argv, i, &used))
-            continue;
-        pair = older_option(argc, argv, i, "--override", &used);
-        if (pair == NULL) {
-            struct errmsg name; /* without its value, which may be a password */
-
-            errmsg_set(&name, "%.*s", (int)strcspn(argv[i], "="), argv[i]);
-            return usage("unknown option, or its value is missing: ", name.text);
-        }
-        if (a->override_count == OVERRIDES_MAX)
-            return usage("at most 64 --override options are allowed; put the settings into the "
-                         "properties file",
-                         "");
-        a->overrides[a->override_count++] = pair;
-    }
-    if (a->user_count > INITIAL_USERS_MAX)
-        return usage("at most 256 --add-scram options are allowed; add more users with "
-                     "kafka-configs",
+    *a = (struct arguments){.file = cli_flag(cli, "--config"),
+                            .cluster_id = cli_flag(cli, "--cluster-id"),
+                            .initial_controllers = cli_flag(cli, "--initial-controllers"),
+                            .release_version = cli_flag(cli, "--release-version"),
+                            .standalone = cli_has(cli, "--standalone"),
+                            .no_initial_controllers = cli_has(cli, "--no-initial-controllers"),
+                            .ignore_formatted = cli_has(cli, "--ignore-formatted"),
+                            .random_uuid = is_kafkas_word || cli_has(cli, "--random-uuid")};
+    if (cli->options.operand_count > is_kafkas_word) /* it may be a part of a password */
+        return usage("unknown argument that is not a flag; quote values with spaces", "");
+    if (!collect(cli, "--override", a->overrides, OVERRIDES_MAX, &a->override_count))
+        return usage("at most 64 --override options are allowed; put the settings into the "
+                     "properties file",
+                     "");
+    if (!collect(cli, "--add-scram", a->users, INITIAL_USERS_MAX, &a->user_count))
+        return usage("at most 256 --add-scram options are allowed; add more users with `fluxmq "
+                     "user create`",
                      "");
     if (a->random_uuid)
-        return argc == 2 ? EXIT_OK : usage("--random-uuid takes no other option", "");
+        return cli->options.given_count + is_kafkas_word == 1
+                   ? EXIT_OK
+                   : usage("--random-uuid takes no other option", "");
     if (a->cluster_id == NULL)
         return usage("--cluster-id is missing; `fluxmq format --random-uuid` prints a new one", "");
 
@@ -532,17 +485,13 @@ static int configure_and_format(struct format *f, struct config_arguments source
     return code;
 }
 
-int cli_format(int argc, char **argv, const struct config_arguments *surroundings)
+static int run_format(struct cli *cli)
 {
     struct format f = {.env = NULL};
     struct errmsg why = {""};
-    int code;
+    char hostname[256];
+    int code = read_arguments(cli, &f.a);
 
-    for (int i = 1; i < argc; i++) {
-        if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0)
-            return cli_print_help(stdout, "format");
-    }
-    code = parse(argc, argv, &f.a);
     if (code != EXIT_OK)
         return code;
     if (env_uv_new(1, &f.env, &why) != ERR_NONE) {
@@ -556,8 +505,71 @@ int cli_format(int argc, char **argv, const struct config_arguments *surrounding
         uuid_format(&id, text);
         printf("%s\n", text);
     } else {
-        code = configure_and_format(&f, *surroundings);
+        code = configure_and_format(&f, server_surroundings(hostname));
     }
     env_uv_free(f.env);
     return code;
 }
+
+static const struct cli_flag flags[] = {
+    {.name = "--cluster-id",
+     .value = "ID",
+     .help = "the cluster's id, which is the same on all nodes",
+     .aliases = "-t"},
+    {.name = "--config", .value = "FILE", .help = "the node's server.properties", .aliases = "-c"},
+    {.name = "--override", .value = "KEY=VALUE", .help = "one key of such a file", .repeats = true},
+    {.name = "--standalone",
+     .help = "this node forms the cluster as its only voter",
+     .aliases = "-s"},
+    {.name = "--initial-controllers",
+     .value = "LIST",
+     .help = "these voters form the cluster together; each gets the same list of "
+             "ID@HOST:PORT:DIRECTORY-ID, separated by commas",
+     .aliases = "-I"},
+    {.name = "--no-initial-controllers",
+     .help = "this node joins a cluster and never forms one",
+     .aliases = "-N"},
+    {.name = "--add-scram",
+     .value = "USER",
+     .help = "a SCRAM user of the new cluster, as 'SCRAM-SHA-256=[name=admin,password=SECRET]'; "
+             "give the same ones on each voter",
+     .aliases = "-S",
+     .repeats = true},
+    {.name = "--ignore-formatted",
+     .help = "skip directories that are formatted, instead of failing",
+     .aliases = "-g"},
+    {.name = "--release-version", .value = "V", .help = "accepted without effect", .aliases = "-r"},
+    {.name = "--random-uuid", .help = "only print a new id, for a cluster or a directory"},
+    {0},
+};
+
+static const struct cli_action actions[] = {
+    {
+
+        .operands_max = -1,
+        .description = "Prepares a node's empty data directories, as kafka-storage format does. A "
+                       "dynamic quorum (controller.quorum.bootstrap.servers) needs this. With "
+                       "controller.quorum.voters it is optional, and keeps the node from joining "
+                       "any other cluster. It never overwrites data.\n"
+                       "It needs --cluster-id. The examples make an id, and format the first node "
+                       "of a cluster, a node that is added or that replaces a lost machine, and "
+                       "one of three voters that form a cluster together.",
+        .examples =
+            "fluxmq format --random-uuid\n"
+            "fluxmq format -c node1.properties -t $CLUSTER --standalone\n"
+            "fluxmq format -c node2.properties -t $CLUSTER --no-initial-controllers\n"
+            "fluxmq format -c server.properties -t $CLUSTER \\\n"
+            "    --initial-controllers 1@host1:9093:$DIR1,2@host2:9093:$DIR2,3@host3:9093:$DIR3\n",
+        .flags = flags,
+        .run = run_format},
+    {0},
+};
+
+const struct cli_command format_command = {
+    .name = "format",
+    .summary = "prepare a node's data directories, as kafka-storage format does",
+    .actions = actions,
+    .is_local = true,
+    .last_value_wins = true,
+    .exit_codes = "0 formatted, 1 a directory is formatted already, holds data or cannot be "
+                  "written, 2 wrong usage or configuration"};

@@ -320,4 +320,5 @@ static const struct cli_action actions[] = {
 };
 
 const struct cli_command group_command = {
-    "group", "show consumer groups and their lag, and reset or rewind their offsets", actions};
+    "group", "show consumer groups and their lag, and reset or rewind their offsets",
+    .actions = actions};

@@ -269,4 +269,4 @@ static const struct cli_action actions[] = {
 };
 
 const struct cli_command metadata_command = {
-    "metadata", "back up the cluster's metadata, and restore it", actions};
+    "metadata", "back up the cluster's metadata, and restore it", .actions = actions};

@@ -363,4 +363,4 @@ static const struct cli_action actions[] = {
 };
 
 const struct cli_command node_command = {
-    "node", "list or decommission nodes, or prepare one for maintenance", actions};
+    "node", "list or decommission nodes, or prepare one for maintenance", .actions = actions};

@@ -295,4 +295,4 @@ static const struct cli_action actions[] = {
 };
 
 const struct cli_command produce_command = {
-    "produce", "write the lines of standard input to a topic", actions};
+    "produce", "write the lines of standard input to a topic", .actions = actions};

@@ -286,4 +286,4 @@ static const struct cli_action actions[] = {
 };
 
 const struct cli_command quorum_command = {
-    "quorum", "show the metadata quorum, and add or remove voters", actions};
+    "quorum", "show the metadata quorum, and add or remove voters", .actions = actions};

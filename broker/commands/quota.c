@@ -253,4 +253,4 @@ static const struct cli_action actions[] = {
 };
 
 const struct cli_command quota_command = {
-    "quota", "limit the rates of users, client ids and addresses", actions};
+    "quota", "limit the rates of users, client ids and addresses", .actions = actions};

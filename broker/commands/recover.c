@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "broker/cli/older.h"
+#include "broker/client/admin.h"
 #include "broker/commands/files.h"
 #include "broker/commands/verify.h"
 #include "broker/context/features.h"

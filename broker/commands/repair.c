@@ -1,6 +1,4 @@
 /* broker/commands/repair.c -- `fluxmq repair`. */
-#include "broker/cli/older.h"
-
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,6 +6,7 @@
 #include "broker/commands/recover.h"
 #include "broker/commands/verify.h"
 #include "storage/tools/repair.h"
+#include "broker/commands/commands.h"
 
 #define RAFT_REPAIR_ROUNDS_MAX 8
 
@@ -229,7 +228,7 @@ static bool print_duplicates(const struct log_dir_facts *a, const struct log_dir
 }
 
 /* Each directory is repaired by itself, so this is the only look at all of them together. */
-static bool report_duplicates(char **directories, size_t count)
+static bool report_duplicates(const char *const *directories, size_t count)
 {
     struct env *env = count > 1 ? cli_open_env(1) : NULL;
     struct survey s = {.env = env};
@@ -250,54 +249,67 @@ static bool report_duplicates(char **directories, size_t count)
     return found;
 }
 
-/* Removes every occurrence of the flag from the arguments. Returns whether there was one. */
-static bool take_flag(int *argc, char **argv, const char *flag)
+static int run_repair(struct cli *cli)
 {
-    int before = *argc;
+    const struct verify_options options = {.deep = cli_has(cli, "--deep"),
+                                           .allow_gaps = cli_has(cli, "--allow-gaps")};
+    const char *const *directories = cli->options.operands;
+    size_t count = (size_t)cli->options.operand_count;
+    bool yes = cli_has(cli, "--yes");
 
-    *argc = 1;
-    for (int i = 1; i < before; i++) {
-        if (strcmp(argv[i], flag) != 0)
-            argv[(*argc)++] = argv[i];
+    if (cli_has(cli, "--sole-voter")) {
+        if (count > 1 || options.deep || options.allow_gaps || cli_has(cli, "--jobs"))
+            return admin_fail(cli->admin, EXIT_USAGE,
+                              "--sole-voter takes --yes and one metadata directory");
+        return cli_recover_sole_voter(directories[0], yes);
     }
-    return *argc < before;
-}
 
-static int repair_sole_voter(int argc, char **argv)
-{
-    bool yes = take_flag(&argc, argv, "--yes");
+    bool has_duplicates = report_duplicates(directories, count);
+    int code = has_duplicates ? EXIT_FINDING : EXIT_OK;
 
-    if (argc != 2 || argv[1][0] == '-')
-        return cli_usage(argv[0], "--sole-voter takes --yes and one metadata directory", NULL);
-    return cli_recover_sole_voter(argv[1], yes);
-}
-
-int cli_repair(int argc, char **argv)
-{
-    struct survey s = {.strict = false};
-    char **directories;
-    size_t count = 0;
-    int32_t jobs = 1;
-    bool yes = false;
-
-    for (int i = 1; i < argc; i++) {
-        if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0)
-            return cli_print_help(stdout, "repair");
-    }
-    if (take_flag(&argc, argv, "--sole-voter"))
-        return repair_sole_voter(argc, argv);
-    directories = xcalloc((size_t)argc, sizeof *directories);
-
-    int code = survey_parse(argc, argv, &s, &jobs, &yes, directories, &count);
-    bool has_duplicates = code != EXIT_USAGE && report_duplicates(directories, count);
-
-    if (has_duplicates)
-        code = EXIT_FINDING;
     for (size_t i = 0; code != EXIT_USAGE && i < count; i++) {
-        int one = repair_one(&s.options, directories[i], yes, has_duplicates);
+        int one = repair_one(&options, directories[i], yes, has_duplicates);
 
         code = MAX(code, one);
     }
-    free(directories);
     return code;
 }
+
+static const struct cli_flag flags[] = {
+    {.name = "--yes", .help = "carry out the plan", .aliases = "-y --execute"},
+    {.name = "--dry-run", .help = "print the plan and change nothing, which is the default"},
+    {.name = "--deep", .help = "also look for damage in each record, as verify --deep does"},
+    {.name = "--allow-gaps", .help = "accept missing offsets anywhere, not only in compacted logs"},
+    {.name = "--sole-voter",
+     .help = "make this node the only voter, after a majority of the voters is lost"},
+    {.name = "--jobs", .value = "N", .help = "accepted without effect", .min = 1, .max = 256},
+    {0},
+};
+
+static const struct cli_action actions[] = {
+    {.operands = "DIR...",
+     .operands_min = 1,
+     .operands_max = -1,
+     .description =
+         "Prints a plan that makes the damaged data directories of a stopped node usable: which "
+         "files would be truncated, rebuilt or set aside, and which records would be lost. It "
+         "changes nothing without --yes.\n"
+         "With --sole-voter, DIR is the metadata directory of a voter that is left. The cluster "
+         "keeps the topics, configs, offsets, users, ACLs and quotas that this voter knows, and "
+         "refuses the other voters if they return. Use it only if they are lost for good. You can "
+         "repeat the command if it is interrupted. docs/disaster-recovery.md has the steps.",
+     .examples = "fluxmq repair data\n"
+                 "fluxmq repair --sole-voter --yes data\n",
+     .flags = flags,
+     .run = run_repair},
+    {0},
+};
+
+const struct cli_command repair_command = {
+    .name = "repair",
+    .summary = "show how to repair a damaged data directory, and repair it on request",
+    .actions = actions,
+    .is_local = true,
+    .last_value_wins = true,
+    .exit_codes = "0 there is no damage or it was repaired, 1 damage remains or the plan was not "
+                  "carried out, 2 wrong usage"};

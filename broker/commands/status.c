@@ -73,9 +73,7 @@ static const struct cli_action actions[] = {
          "docs/troubleshooting.md has the steps for each problem.\n\n"
          "The first node that knows the quorum's leader gives the report. An address of another "
          "cluster is reported as a problem. Here --timeout limits the wait for each response, and "
-         "its default is 10s.\n\n"
-         "The exit code is 0 if all is well, and 1 if a problem was found. It is 3 if no node "
-         "responded, or if the principal lacks a right (docs/authorization.md).",
+         "its default is 10s.",
      .examples = "fluxmq status\n"
                  "fluxmq status --bootstrap one:9092,two:9092 --json\n",
      .flags = flags,
@@ -83,7 +81,9 @@ static const struct cli_action actions[] = {
     {0},
 };
 
-const struct cli_command status_command = {.name = "status",
-                                           .summary =
-                                               "report what is wrong in a running cluster, and why",
-                                           .actions = actions};
+const struct cli_command status_command = {
+    .name = "status",
+    .summary = "report what is wrong in a running cluster, and why",
+    .actions = actions,
+    .exit_codes = "0 all is well, 1 a problem was found, 2 wrong usage, 3 no node responded or the "
+                  "principal lacks a right (docs/authorization.md)"};

@@ -366,4 +366,4 @@ static const struct cli_action actions[] = {
 };
 
 const struct cli_command topic_command = {
-    "topic", "create, list, describe, alter and delete topics", actions};
+    "topic", "create, list, describe, alter and delete topics", .actions = actions};

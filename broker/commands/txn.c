@@ -244,4 +244,5 @@ static const struct cli_action actions[] = {
     {0},
 };
 
-const struct cli_command txn_command = {"txn", "list, describe and abort transactions", actions};
+const struct cli_command txn_command = {"txn", "list, describe and abort transactions",
+                                        .actions = actions};

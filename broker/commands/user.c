@@ -306,4 +306,5 @@ static const struct cli_action actions[] = {
     {0},
 };
 
-const struct cli_command user_command = {"user", "manage SCRAM users and their passwords", actions};
+const struct cli_command user_command = {"user", "manage SCRAM users and their passwords",
+                                         .actions = actions};

@@ -8,10 +8,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "broker/cli/older.h"
 #include "broker/commands/files.h"
 #include "broker/os/env_uv.h"
 #include "protocol/base/bytes.h"
+#include "broker/commands/commands.h"
 
 /* ---- verify: which directories, and their partitions on the pool ---- */
 
@@ -389,64 +389,30 @@ static bool add_compared(struct survey *s, const char *argument)
     log_dir_facts_read(&s->dirs[s->dir_count], s->env, path, &ignored);
     verify_report_deinit(&ignored);
     free(path);
-    return s->dirs[s->dir_count++].is_log_dir ||
-           cli_usage("verify --compare", "this is not a log directory: ", argument) == EXIT_OK;
+    if (s->dirs[s->dir_count++].is_log_dir)
+        return true;
+    fprintf(stderr, "fluxmq verify --compare: this is not a log directory: %s\n", argument);
+    return false;
 }
 
-int survey_parse(int argc, char **argv, struct survey *s, int32_t *jobs, bool *yes,
-                 char **directories, size_t *count)
+static int run_verify(struct cli *cli)
 {
-    bool repair = strcmp(argv[0], "repair") == 0;
-
-    for (int i = 1, used = 1; i < argc; i += used) {
-        const char *value;
-
-        used = 1;
-        if (argv[i][0] != '-')
-            directories[(*count)++] = argv[i];
-        else if (strcmp(argv[i], "--strict") == 0 && !repair)
-            s->strict = true;
-        else if (strcmp(argv[i], "--compare") == 0 && !repair)
-            s->compare = true;
-        else if (strcmp(argv[i], "--deep") == 0)
-            s->options.deep = true;
-        else if (strcmp(argv[i], "--allow-gaps") == 0)
-            s->options.allow_gaps = true;
-        else if (strcmp(argv[i], "--yes") == 0 && repair)
-            *yes = true;
-        else if ((value = older_option(argc, argv, i, "--jobs", &used)) == NULL)
-            return cli_usage(argv[0], "unknown option, or its value is missing: ", argv[i]);
-        else if (!parse_int32(str_from(value), jobs) || *jobs < 1 || *jobs > 256)
-            return cli_usage(argv[0], "--jobs: expected a number from 1 to 256, found ", value);
-    }
-    if (s->compare && *count < 2)
-        return cli_usage(argv[0], "--compare needs at least two directories", NULL);
-    return *count > 0 ? EXIT_OK : cli_usage(argv[0], "name at least one directory", NULL);
-}
-
-int cli_verify(int argc, char **argv)
-{
-    struct survey s = {.strict = false};
+    struct survey s = {
+        .options = {.deep = cli_has(cli, "--deep"), .allow_gaps = cli_has(cli, "--allow-gaps")},
+        .strict = cli_has(cli, "--strict"),
+        .compare = cli_has(cli, "--compare")};
     long cores = sysconf(_SC_NPROCESSORS_ONLN);
-    int32_t jobs = (int32_t)MIN(MAX(cores, 1L), 64L);
-    char **directories;
-    size_t count = 0;
-    bool yes = false;
-
-    for (int i = 1; i < argc; i++) {
-        if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0)
-            return cli_print_help(stdout, "verify");
-    }
-    directories = xcalloc((size_t)argc, sizeof *directories);
-
     double began = survey_seconds_now();
-    int code = survey_parse(argc, argv, &s, &jobs, &yes, directories, &count);
 
-    if (code == EXIT_OK && (s.env = cli_open_env(jobs)) == NULL)
-        code = EXIT_USAGE;
-    for (size_t i = 0; code == EXIT_OK && i < count; i++)
-        code = (s.compare ? add_compared : survey_add_directory)(&s, directories[i]) ? EXIT_OK
-                                                                                     : EXIT_USAGE;
+    if (s.compare && cli->options.operand_count < 2)
+        return admin_fail(cli->admin, EXIT_USAGE, "--compare needs at least two directories");
+    s.env = cli_open_env((int)cli_number(cli, "--jobs", MIN(MAX(cores, 1L), 64L)));
+
+    int code = s.env != NULL ? EXIT_OK : EXIT_USAGE;
+
+    for (int i = 0; code == EXIT_OK && i < cli->options.operand_count; i++)
+        if (!(s.compare ? add_compared : survey_add_directory)(&s, cli->options.operands[i]))
+            code = EXIT_USAGE;
     if (code == EXIT_OK)
         warn_of_servers(&s);
     if (code == EXIT_OK && s.compare) {
@@ -461,6 +427,46 @@ int cli_verify(int argc, char **argv)
             code = EXIT_FINDING;
     }
     survey_deinit(&s);
-    free(directories);
     return code;
 }
+
+static const struct cli_flag flags[] = {
+    {.name = "--jobs",
+     .value = "N",
+     .help = "check N partitions at a time (default: one for each core)",
+     .min = 1,
+     .max = 256},
+    {.name = "--deep", .help = "decompress the batches and check each record"},
+    {.name = "--strict", .help = "also fail on traces of a crash that the next start would repair"},
+    {.name = "--allow-gaps", .help = "accept missing offsets anywhere, not only in compacted logs"},
+    {.name = "--compare", .help = "compare the directories of several nodes"},
+    {0},
+};
+
+static const struct cli_action actions[] = {
+    {.operands = "DIR...",
+     .operands_min = 1,
+     .operands_max = -1,
+     .description =
+         "Checks the data directories of a stopped fluxmq or Kafka node: the checksums and offsets "
+         "of all batches, leader epochs, indexes and producer snapshots. It prints one line for "
+         "each finding, with the file and the position, and changes nothing.\n"
+         "With --compare, it compares the directories of several nodes batch by batch. It prints "
+         "one line for each range of offsets in which replicas differ, with their checksums. "
+         "Replicas may differ above the lower high watermark until they have caught up, so such a "
+         "difference fails the check only with --strict. Where a log is compacted, it compares the "
+         "last value of each key instead.",
+     .examples = "fluxmq verify --deep data\n"
+                 "fluxmq verify --compare node1/data node2/data\n",
+     .flags = flags,
+     .run = run_verify},
+    {0},
+};
+
+const struct cli_command verify_command = {
+    .name = "verify",
+    .summary = "check the data directories of a stopped node",
+    .actions = actions,
+    .is_local = true,
+    .last_value_wins = true,
+    .exit_codes = "0 no problem was found, 1 a problem was found, 2 wrong usage"};

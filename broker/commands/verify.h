@@ -33,8 +33,6 @@ struct raft_look {
     struct raft_files_report report;
 };
 
-int survey_parse(int argc, char **argv, struct survey *s, int32_t *jobs, bool *yes,
-                 char **directories, size_t *count);
 char *survey_resolve(const char *path);
 bool survey_add_directory(struct survey *s, const char *argument);
 bool survey_is_locked(struct env *env, const char *directory, struct file **lock);

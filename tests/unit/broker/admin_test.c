@@ -81,6 +81,12 @@ static void command_lines_are_understood_or_explained(void **state)
          "--replication-factor: found \"0\", expected a whole number from 1 to 32767"},
         {"topic delete a --yes=no", "--yes takes no value"},
         {"topic delete a --yes --dry-run", "--yes and --dry-run exclude each other"},
+        {"server --port=1 --config=a --port 2 b", "[b] --port=1 --config=a --port=2"},
+        {"server --json", "there is no option --json; --help lists the options"},
+        {"server --ssl.key.password:secret",
+         "there is no option --ssl.key.password; --help lists the options"},
+        {"format -t=-id -c a -s", " --cluster-id=-id --config=a --standalone="},
+        {"verify --depe data", "there is no option --depe; did you mean --deep?"},
         {"produce", "an argument is missing; expected TOPIC"},
         {"produce a b", "\"b\" is one argument too many; expected TOPIC"},
     };
