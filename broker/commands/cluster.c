@@ -1,24 +1,7 @@
 /* broker/commands/cluster.c -- `fluxmq cluster rebalance`. */
 #include "broker/cli/output.h"
-#include "broker/cli/terminal.h"
 #include "broker/moves/report.h"
 #include "broker/moves/runner.h"
-#include "broker/os/interrupt.h"
-
-static bool carry_out(struct cli *cli, const struct plan *plan,
-                      const struct move_throttles *throttles, int32_t moves_max)
-{
-    if (!plan_report(cli, plan, throttles))
-        return false;
-    if (plan->step_count == 0 && (throttles == NULL || !throttles->has_leftovers))
-        return true;
-    if (!cli_confirm(cli, "rebalance the cluster"))
-        return false;
-    interrupt_catch();
-    terminal_ignore_closed_pipes();
-    return (throttles == NULL || move_runner_copy(cli, plan, throttles, moves_max)) &&
-           move_runner_elect(cli->admin, plan);
-}
 
 static int rebalance(struct cli *cli)
 {
@@ -33,7 +16,10 @@ static int rebalance(struct cli *cli)
         return cli->admin->failure;
     plan_rebalance(&plan, &survey.layout, leaders_only);
 
-    bool ok = carry_out(cli, &plan, leaders_only ? NULL : &throttles, limits.moves_max);
+    const struct move_throttles *used = leaders_only ? NULL : &throttles;
+    bool ok =
+        plan_report(cli, &plan, used) &&
+        move_runner_confirm_and_run(cli, &plan, used, limits.moves_max, "rebalance the cluster");
 
     if (ok) {
         json_object_set_new(cli->result, "done", json_true());

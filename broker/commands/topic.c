@@ -2,7 +2,11 @@
 #include "broker/cli/output.h"
 #include "broker/client/configs.h"
 #include "broker/commands/commands.h"
+#include "broker/commands/partition_choice.h"
+#include "broker/commands/partition_move.h"
 #include "broker/commands/topic_describe.h"
+#include "broker/commands/topic_records.h"
+#include "broker/moves/report.h"
 #include "broker/os/clock.h"
 #include "broker/text/rows.h"
 #include "broker/text/words.h"
@@ -168,11 +172,12 @@ static bool read_changes(struct cli *cli, struct configs_change *c)
     if (c->n > 0 || cli_has(cli, "--partitions"))
         return true;
     admin_fail(cli->admin, EXIT_USAGE,
-               "nothing to change; give --partitions, --config or --delete-config");
+               "nothing to change; give --partitions, --config or --delete-config, or else "
+               "--replication-factor");
     return false;
 }
 
-static int run_alter(struct cli *cli)
+static int alter_in_place(struct cli *cli)
 {
     struct str name = cli_operand(cli, 0);
     struct configs_change c = {.target = {CONFIGS_TOPIC, name}};
@@ -213,6 +218,22 @@ static int run_alter(struct cli *cli)
     json_object_set_new(cli->result, "applied", json_true());
     cli_say(cli, "Altered topic %.*s.", STR_ARG(name));
     return EXIT_OK;
+}
+
+/* A new replication factor copies data for a long time, so it is not combined with other changes.
+ */
+static int run_alter(struct cli *cli)
+{
+    if (!cli_at_most_one(cli, "--replication-factor --partitions") ||
+        !cli_at_most_one(cli, "--replication-factor --config") ||
+        !cli_at_most_one(cli, "--replication-factor --delete-config"))
+        return cli->admin->failure;
+    if (cli_has(cli, "--replication-factor"))
+        return partition_run_set_factor(cli);
+    if (cli_has(cli, "--throttle") || cli_has(cli, "--max-moves"))
+        return admin_fail(cli->admin, EXIT_USAGE,
+                          "--throttle and --max-moves need --replication-factor");
+    return alter_in_place(cli);
 }
 
 /* ---- delete ---- */
@@ -324,6 +345,27 @@ static const struct cli_flag alter_flags[] = {
      .max = INT32_MAX},
     {"--config", "KEY=VALUE", "set a configuration key", "-c --set --add-config", .repeats = true},
     {"--delete-config", "KEY", "return a key to its default", "-d --delete", .repeats = true},
+    {.name = "--replication-factor",
+     .value = "N",
+     .help = "the new number of replicas of each partition",
+     .aliases = "-r --replicas",
+     .min = 1,
+     .max = INT16_MAX},
+    MOVE_FLAGS,
+    {0},
+};
+
+static const struct cli_flag delete_records_flags[] = {
+    PARTITION_CHOICE_FLAG,
+    {.name = "--before-offset",
+     .value = "N",
+     .help = "delete the records below this offset",
+     .max = INT64_MAX},
+    {.name = "--before-time",
+     .value = "TIME",
+     .help =
+         "delete up to the first record of this time or later, such as 2026-01-31T12:00:00Z or 3d"},
+    {.name = "--to-end", .help = "delete all records that are there now"},
     {0},
 };
 
@@ -352,16 +394,35 @@ static const struct cli_action actions[] = {
      "fluxmq topic describe --under-replicated-partitions\n",
      describe_flags, .run = topic_run_describe},
     {"alter", "alter-config", "TOPIC", 1, 1, "--topic",
-     "add partitions, or change the configuration",
+     "add partitions, or change the configuration or the replication factor",
      "Changes a topic, and prints the values before and after. A change that can delete records, "
-     "such as a shorter retention, needs --yes or a confirmation on a terminal.",
+     "such as a shorter retention, needs --yes or a confirmation on a terminal.\n\n"
+     "So does --replication-factor. It adds or drops replicas so that racks and brokers stay even, "
+     "copies under a throttle and waits until the new replicas are in sync. It refuses to go below "
+     "min.insync.replicas.",
      "fluxmq topic alter orders --partitions 12\n"
+     "fluxmq topic alter orders --replication-factor 3 --yes\n"
      "fluxmq topic alter orders --config retention.ms=86400000 --yes\n",
      alter_flags, true, run_alter},
     {"delete", "rm", "TOPIC...", 1, -1, "--topic", "delete topics and their records",
      "Prints what the topics hold, and deletes them with --yes or after a confirmation on a "
      "terminal. A name is never a pattern. If one of the topics does not exist, none is deleted.",
      "fluxmq topic delete orders --yes\n", delete_flags, true, run_delete},
+    {.name = "delete-records",
+     .aliases = "trim-prefix",
+     .operands = "TOPIC",
+     .operands_min = 1,
+     .operands_max = 1,
+     .operand_flag = "--topic",
+     .summary = "delete the oldest records of a topic",
+     .description = "Moves the start of the partitions up, which cannot be undone. The plan says "
+                    "how many records go, and which groups have not read them. Its counts are "
+                    "offsets, which include transaction markers and compacted records.",
+     .examples = "fluxmq topic delete-records orders --before-time 3d --dry-run\n"
+                 "fluxmq topic delete-records orders --partition 0 --before-offset 1000 --yes\n",
+     .flags = delete_records_flags,
+     .confirms = true,
+     .run = topic_run_delete_records},
     {0},
 };
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "broker/cli/output.h"
+#include "broker/cli/terminal.h"
 #include "broker/client/router.h"
 #include "broker/os/clock.h"
 #include "broker/os/interrupt.h"
@@ -120,6 +121,15 @@ static bool reassign(struct admin *a, const struct plan *plan, struct steps s, b
         if (!reassign_batch(a, plan, next_batch(s, from), cancel))
             return false;
     return true;
+}
+
+bool move_runner_cancel(struct admin *a, const struct plan *plan)
+{
+    struct steps all = steps_new(a, plan);
+
+    for (; all.n < plan->step_count; all.n++)
+        all.v[all.n] = &plan->steps[all.n];
+    return reassign(a, plan, all, true);
 }
 
 /* ---- copying ---- */
@@ -305,36 +315,17 @@ static bool check_stall(struct runner *r)
 static int64_t arrived_bytes(struct runner *r, int32_t node)
 {
     const struct survey *survey = r->throttles->survey;
-    bool *arrives =
-        admin_alloc(r->cli->admin, (size_t)survey->layout.partition_count, sizeof *arrives);
-    bool any = false;
+    const int64_t *sizes = NULL;
     int64_t bytes = 0;
 
     for (int32_t i = 0; i < r->running.n; i++) {
         const struct plan_step *s = r->running.v[i];
 
-        if (layout_holds(s->replicas, node) && plan_step_copies_to(s, node))
-            any = arrives[s->partition - survey->layout.partitions] = true;
-    }
-
-    const struct describe_log_dirs_response *dirs =
-        any ? survey_log_dirs(r->cli->admin, node) : NULL;
-
-    for (int32_t d = 0; dirs != NULL && d < dirs->results.n; d++) {
-        for (int32_t t = 0; t < dirs->results.v[d].topics.n; t++) {
-            const struct describe_log_dirs_response_describe_log_dirs_topic *in =
-                &dirs->results.v[d].topics.v[t];
-            int32_t topic = survey_find_topic(survey, in->name);
-
-            for (int32_t i = 0; i < in->partitions.n; i++) {
-                int32_t at =
-                    survey_find_partition(survey, topic, in->partitions.v[i].partition_index);
-
-                if (at >= 0 && arrives[at])
-                    bytes += MIN(in->partitions.v[i].partition_size,
-                                 survey->layout.partitions[at].bytes);
-            }
-        }
+        if (!layout_holds(s->replicas, node) || !plan_step_copies_to(s, node))
+            continue;
+        if (sizes == NULL && (sizes = survey_replica_sizes(r->cli->admin, survey, node)) == NULL)
+            break;
+        bytes += MIN(sizes[s->partition - survey->layout.partitions], s->partition->bytes);
     }
     return bytes;
 }
@@ -531,4 +522,18 @@ bool move_runner_elect(struct admin *a, const struct plan *plan)
                waiting.v[0]->replicas.v[0], STR_ARG(topic_of(plan, waiting.v[0])),
                waiting.v[0]->partition->index, waiting.n);
     return false;
+}
+
+bool move_runner_confirm_and_run(struct cli *cli, const struct plan *plan,
+                                 const struct move_throttles *throttles, int32_t moves_max,
+                                 const char *deed)
+{
+    if (plan->step_count == 0 && (throttles == NULL || !throttles->has_leftovers))
+        return true;
+    if (!cli_confirm(cli, deed))
+        return false;
+    interrupt_catch();
+    terminal_ignore_closed_pipes();
+    return (throttles == NULL || move_runner_copy(cli, plan, throttles, moves_max)) &&
+           move_runner_elect(cli->admin, plan);
 }

@@ -16,5 +16,12 @@ MUST_USE bool move_runner_copy(struct cli *cli, const struct plan *plan,
 /* Reorders the replica lists, and elects the preferred leaders. It waits for a replica that is not
  * in sync, and fails when no election has succeeded for `a->timeout_ms`. */
 MUST_USE bool move_runner_elect(struct admin *a, const struct plan *plan);
+/* Asks for confirmation unless there is nothing to do, and then does both of the above. `throttles`
+ * is NULL for a plan that copies nothing. `deed` is that of cli_confirm(). */
+MUST_USE bool move_runner_confirm_and_run(struct cli *cli, const struct plan *plan,
+                                          const struct move_throttles *throttles, int32_t moves_max,
+                                          const char *deed);
+/* Cancels the reassignments of all steps. One that has ended meanwhile is no failure. */
+MUST_USE bool move_runner_cancel(struct admin *a, const struct plan *plan);
 
 #endif

@@ -252,6 +252,32 @@ const struct describe_log_dirs_response *survey_log_dirs(struct admin *a, int32_
     return NULL;
 }
 
+const int64_t *survey_replica_sizes(struct admin *a, const struct survey *s, int32_t node)
+{
+    const struct describe_log_dirs_response *dirs = survey_log_dirs(a, node);
+
+    if (dirs == NULL)
+        return NULL;
+
+    int64_t *sizes = admin_alloc(a, (size_t)s->layout.partition_count, sizeof *sizes);
+
+    for (int32_t d = 0; d < dirs->results.n; d++) {
+        for (int32_t t = 0; t < dirs->results.v[d].topics.n; t++) {
+            const struct describe_log_dirs_response_describe_log_dirs_topic *in =
+                &dirs->results.v[d].topics.v[t];
+            int32_t topic = survey_find_topic(s, in->name);
+
+            for (int32_t i = 0; i < in->partitions.n; i++) {
+                int32_t at = survey_find_partition(s, topic, in->partitions.v[i].partition_index);
+
+                if (at >= 0)
+                    sizes[at] = MAX(sizes[at], in->partitions.v[i].partition_size);
+            }
+        }
+    }
+    return sizes;
+}
+
 /* A topic that is missing from the survey is new, deleted, or hidden from the principal. */
 static bool check_not_hidden(struct admin *a, struct str topic)
 {

@@ -34,6 +34,8 @@ int32_t survey_find_partition(const struct survey *s, int32_t topic, int32_t ind
 
 /* All directories and replicas of one broker, or NULL. */
 const struct describe_log_dirs_response *survey_log_dirs(struct admin *a, int32_t node);
+/* The size of one broker's replica of each partition of the layout, or NULL. */
+const int64_t *survey_replica_sizes(struct admin *a, const struct survey *s, int32_t node);
 
 typedef void survey_config_fn(
     void *ctx, int32_t topic,

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "broker/moves/plan.h"
+#include "broker/moves/factor.h"
 
 #define NODES_MAX      64
 #define PARTITIONS_MAX 10000
@@ -427,6 +427,73 @@ static void maintenance_respects_the_isr_and_the_quorum(void **state)
     assert_false(plan_is_refused(&f->plan));
 }
 
+/* Sets the factor of the only topic, and checks that no replica is moved and no leader changes. */
+static void set_factor(struct fixture *f, int32_t factor)
+{
+    assert_true(factor_plan(&f->plan, &f->l, 0, factor));
+    assert_false(plan_is_refused(&f->plan));
+    assert_int_equal(f->plan.step_count, f->l.partition_count);
+    for (int32_t i = 0; i < f->plan.step_count; i++) {
+        const struct plan_step *s = &f->plan.steps[i];
+        struct layout_partition *p = &f->partitions[i];
+        int32_t kept = 0;
+
+        assert_int_equal(s->replicas.n, factor);
+        assert_int_equal(s->replicas.v[0], p->replicas.v[0]);
+        for (int32_t r = 0; r < p->replicas.n; r++)
+            kept += layout_holds(s->replicas, p->replicas.v[r]);
+        assert_int_equal(kept, MIN(factor, p->replicas.n));
+        memcpy(p->replicas.v, s->replicas.v, (size_t)factor * sizeof *p->replicas.v);
+        p->replicas.n = p->isr.n = factor;
+        assert_int_equal(racks_of(f, p->replicas), MIN(factor, f->racks > 0 ? f->racks : factor));
+    }
+    plan_deinit(&f->plan);
+}
+
+static void a_new_replication_factor_keeps_racks_and_brokers_even(void **state)
+{
+    struct fixture *f = *state;
+
+    for (int32_t racks = 0; racks <= 3; racks += racks == 0 ? 2 : 1) {
+        make_nodes(f, 6, racks);
+        for (int32_t p = 0; p < 60; p++)
+            (void)add(f, IDS(1 + p % 6));
+        set_factor(f, 4);
+        assert_in_range(gap(f, -1, false), 0, 2);
+        set_factor(f, 2);
+        assert_in_range(gap(f, -1, false), 0, 2);
+        set_factor(f, 3);
+        assert_in_range(gap(f, -1, false), 0, 2);
+    }
+}
+
+static void a_lower_factor_drops_the_replica_that_is_not_in_sync(void **state)
+{
+    struct fixture *f = *state;
+
+    make_nodes(f, 3, 0);
+    add(f, IDS(1, 2, 3))->isr = IDS(2, 3);
+    f->partitions[0].leader = 2;
+    f->nodes[0].up = false;
+    assert_true(factor_plan(&f->plan, &f->l, 0, 2));
+    assert_false(plan_is_refused(&f->plan));
+    assert_memory_equal(f->plan.steps[0].replicas.v, IDS(2, 3).v, 2 * sizeof(int32_t));
+    assert_int_equal(f->plan.bytes, 0);
+}
+
+static void a_higher_factor_needs_running_brokers(void **state)
+{
+    struct fixture *f = *state;
+
+    make_nodes(f, 3, 0);
+    (void)add(f, IDS(1));
+    assert_false(factor_plan(&f->plan, &f->l, 0, 4));
+    f->nodes[2].up = false;
+    assert_false(factor_plan(&f->plan, &f->l, 0, 3));
+    assert_true(factor_plan(&f->plan, &f->l, 0, 1));
+    assert_int_equal(f->plan.step_count, 0);
+}
+
 int main(void)
 {
 #define t(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -438,6 +505,9 @@ int main(void)
         t(rebalance_waits_for_running_moves_and_needs_every_holder),
         t(ten_thousand_partitions_are_planned),
         t(decommission_moves_only_that_nodes_replicas),
+        t(a_new_replication_factor_keeps_racks_and_brokers_even),
+        t(a_lower_factor_drops_the_replica_that_is_not_in_sync),
+        t(a_higher_factor_needs_running_brokers),
         t(the_time_is_that_of_the_busiest_node),
         t(decommission_refuses_what_cannot_finish),
         t(decommission_warns_of_a_lost_rack),

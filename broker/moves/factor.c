@@ -1,0 +1,141 @@
+#include "broker/moves/factor.h"
+
+#include <stdlib.h>
+
+#include "broker/moves/balance.h"
+
+/* A later pass chooses again with the result of the others in view, which evens out the rest. */
+#define DROP_PASSES 3
+
+/* ---- fewer replicas ---- */
+
+struct dropping {
+    struct balance b; /* for its racks */
+    int32_t *load;    /* by node: its replicas after the choices so far */
+};
+
+static void count_load(struct dropping *d, struct int32_array ids, int32_t change)
+{
+    for (int32_t i = 0; i < ids.n; i++)
+        d->load[layout_find(d->b.layout, ids.v[i])] += change;
+}
+
+/* The replica with the highest rank is dropped. */
+static int64_t rank(const struct dropping *d, const struct layout_partition *p,
+                    struct int32_array kept, int32_t id)
+{
+    const struct layout *l = d->b.layout;
+    int32_t node = layout_find(l, id);
+    int64_t in_rack = 0;
+
+    if (!l->nodes[node].up || !layout_holds(p->isr, id))
+        return INT64_MAX - l->nodes[node].up;
+    if (id == p->replicas.v[0])
+        return -1;
+    for (int32_t i = 0; i < kept.n; i++)
+        in_rack += d->b.rack[layout_find(l, kept.v[i])] == d->b.rack[node];
+    return in_rack * INT32_MAX + d->load[node];
+}
+
+static void drop_from(struct dropping *d, const struct layout_partition *p, int32_t factor,
+                      struct int32_array *kept)
+{
+    count_load(d, *kept, -1);
+    kept->n = p->replicas.n;
+    memcpy(kept->v, p->replicas.v, (size_t)kept->n * sizeof *kept->v);
+    for (; kept->n > factor; kept->n--) {
+        int32_t worst = 0;
+
+        for (int32_t i = 1; i < kept->n; i++)
+            if (rank(d, p, *kept, kept->v[i]) >= rank(d, p, *kept, kept->v[worst]))
+                worst = i;
+        memmove(&kept->v[worst], &kept->v[worst + 1],
+                (size_t)(kept->n - worst - 1) * sizeof *kept->v);
+    }
+    count_load(d, *kept, 1);
+}
+
+static void drop_replicas(const struct layout *l, int32_t factor, struct int32_array *targets)
+{
+    struct dropping d = {.load = xcalloc((size_t)l->node_count + 1, sizeof *d.load)};
+
+    balance_init(&d.b, l);
+    memcpy(d.load, d.b.replicas.of_node, (size_t)l->node_count * sizeof *d.load);
+    for (int pass = 0; pass < DROP_PASSES; pass++)
+        for (int32_t p = 0; p < l->partition_count; p++)
+            if (targets[p].n > 0 && l->partitions[p].replicas.n > factor)
+                drop_from(&d, &l->partitions[p], factor, &targets[p]);
+    balance_deinit(&d.b);
+    free(d.load);
+}
+
+/* ---- more replicas ---- */
+
+/* Each new slot starts as a copy of the partition's first one, and is then given a node. */
+static bool add_replicas(const struct layout *l, int32_t factor, struct int32_array *targets)
+{
+    struct layout wide = *l;
+    struct balance b;
+    bool fits = true;
+
+    wide.partitions = xcalloc((size_t)l->partition_count + 1, sizeof *wide.partitions);
+    for (int32_t p = 0; p < l->partition_count; p++) {
+        wide.partitions[p] = l->partitions[p];
+        while (targets[p].n > 0 && targets[p].n < factor)
+            targets[p].v[targets[p].n++] = l->partitions[p].replicas.v[0];
+        if (targets[p].n > 0)
+            wide.partitions[p].replicas = targets[p];
+    }
+    balance_init(&b, &wide);
+    for (int32_t p = 0; p < l->partition_count && fits; p++) {
+        for (int32_t s = b.first[p] + l->partitions[p].replicas.n; s < b.first[p + 1] && fits;
+             s++) {
+            int32_t node = balance_best_node(&b, s);
+
+            fits = node >= 0;
+            b.slots[s].open = true;
+            if (fits)
+                balance_assign(&b, s, node);
+        }
+    }
+    if (fits) {
+        balance_racks(&b);
+        balance_replicas(&b);
+    }
+    for (int32_t p = 0; p < l->partition_count; p++)
+        for (int32_t i = 0; i < targets[p].n; i++)
+            targets[p].v[i] = l->nodes[b.slots[b.first[p] + i].node].id;
+    balance_deinit(&b);
+    free(wide.partitions);
+    return fits;
+}
+
+bool factor_plan(struct plan *out, const struct layout *l, int32_t topic, int32_t factor)
+{
+    CHECK(factor >= 1);
+    *out = (struct plan){0};
+    if (factor > l->node_count)
+        return false;
+
+    struct int32_array *targets = xcalloc((size_t)l->partition_count + 1, sizeof *targets);
+
+    for (int32_t p = 0; p < l->partition_count; p++) {
+        struct int32_array now = l->partitions[p].replicas;
+
+        if (l->partitions[p].topic != topic)
+            continue;
+        targets[p].v = xcalloc((size_t)MAX(now.n, factor), sizeof *now.v);
+        targets[p].n = now.n;
+        memcpy(targets[p].v, now.v, (size_t)now.n * sizeof *now.v);
+    }
+    drop_replicas(l, factor, targets);
+
+    bool fits = add_replicas(l, factor, targets);
+
+    if (fits)
+        plan_assign(out, l, targets);
+    for (int32_t p = 0; p < l->partition_count; p++)
+        free(targets[p].v);
+    free(targets);
+    return fits;
+}

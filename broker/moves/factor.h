@@ -1,0 +1,19 @@
+/* broker/moves/factor.h -- chooses the replicas of a topic whose replication factor changes.
+ *
+ * New replicas go to the racks that have the fewest replicas of the partition, and there to the
+ * brokers with the fewest replicas. No replica that exists is moved. If replicas must go, those
+ * that are down or out of sync go first, then those that share a rack, and then those on the
+ * fullest brokers. The preferred leader stays if it is in sync.
+ *
+ * Pure.
+ */
+#ifndef FLUXMQ_BROKER_MOVES_FACTOR_H
+#define FLUXMQ_BROKER_MOVES_FACTOR_H
+
+#include "broker/moves/plan.h"
+
+/* `topic` is an index into the layout's topics. Returns false, and an empty plan, if too few
+ * brokers can take a replica. */
+MUST_USE bool factor_plan(struct plan *out, const struct layout *l, int32_t topic, int32_t factor);
+
+#endif
