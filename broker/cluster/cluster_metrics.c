@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "broker/context/node_context.h"
+#include "raft-meta/fsm/maintenance.h"
 
 struct cluster_metrics {
     struct node *home;
@@ -35,6 +36,7 @@ void cluster_count(const struct image *i, int32_t node_id, struct cluster_counts
     }
     for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
          b = image_broker_next(i, b->id)) {
+        out->in_maintenance += maintenance_has(maintenance_nodes(i), b->id);
         if (b->controller_only)
             continue;
         out->active_brokers += !b->fenced;
@@ -74,6 +76,7 @@ READ(imbalanced)
 READ(at_min_isr)
 READ(active_brokers)
 READ(fenced_brokers)
+READ(in_maintenance)
 READ(unclean_elections)
 READ(index)
 #undef READ
@@ -146,6 +149,8 @@ struct cluster_metrics *cluster_metrics_new(struct node *n)
         {CONTROLLER "activebrokercount", "Registered brokers that are not fenced",
          read_active_brokers},
         {CONTROLLER "fencedbrokercount", "Registered brokers that are fenced", read_fenced_brokers},
+        {"fluxmq_nodes_in_maintenance", "Nodes of the cluster that are in maintenance",
+         read_in_maintenance},
         {CONTROLLER "lastappliedrecordoffset", "Index of the last applied metadata command",
          read_index},
         {CONTROLLER "lastappliedrecordtimestamp",

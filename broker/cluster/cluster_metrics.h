@@ -15,6 +15,7 @@ struct cluster_counts {
     int64_t imbalanced; /* not led by their preferred replica */
     int64_t at_min_isr; /* among those that `node_id` leads */
     int64_t active_brokers, fenced_brokers;
+    int64_t in_maintenance; /* nodes */
     int64_t unclean_elections;
     int64_t index, time_ms; /* of the last applied command */
 };

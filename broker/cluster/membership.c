@@ -187,7 +187,7 @@ static bool role_is_refused(const struct membership *m, struct errmsg *why)
         errmsg_set(why,
                    "process.roles: node %d cannot become a dedicated controller, because it has "
                    "replicas of %lld partition(s); start it as a broker again, move them away "
-                   "with kafka-reassign-partitions, and then change its role",
+                   "with `fluxmq node drain`, and then change its role",
                    c->node_id, (long long)replicas);
     else if (level < DEDICATED_CONTROLLER_LEVEL)
         errmsg_set(why,

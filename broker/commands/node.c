@@ -1,14 +1,17 @@
-/* broker/commands/node.c -- `fluxmq node`: list, decommission and maintenance. */
+/* broker/commands/node.c -- `fluxmq node`: list, drain, decommission and maintenance. */
 #include "broker/cli/output.h"
 #include "broker/cli/terminal.h"
 #include "broker/client/router.h"
+#include "broker/commands/node_log_level.h"
+#include "broker/config/config.h"
 #include "broker/moves/report.h"
 #include "broker/moves/runner.h"
 #include "broker/os/interrupt.h"
 #include "broker/text/rows.h"
-#include "broker/text/words.h"
+#include "raft-meta/fsm/feature_levels.h"
+#include "raft-meta/fsm/maintenance.h"
 
-/* A topic that is created meanwhile may be placed on the node, so decommission plans again. */
+/* A topic that is created meanwhile may be placed on the node, so the command plans again. */
 #define ROUNDS_MAX 10
 
 static bool parse_ids(struct cli *cli, struct int32_array *out)
@@ -28,25 +31,6 @@ static bool parse_ids(struct cli *cli, struct int32_array *out)
             out->v[out->n++] = id;
     }
     return true;
-}
-
-static bool check_known(struct admin *a, const struct layout *l, int32_t id, const char *remark)
-{
-    struct nearest nearest = {.typed = admin_printf(a, "%d", id)};
-    struct str all = STR_EMPTY;
-
-    if (layout_find(l, id) >= 0)
-        return true;
-    for (int32_t n = 0; n < l->node_count; n++) {
-        nearest_offer(&nearest, admin_printf(a, "%d", l->nodes[n].id));
-        if (all.len < 200)
-            all = admin_printf(a, "%s%s%d", all.ptr, n > 0 ? ", " : "", l->nodes[n].id);
-    }
-    /* Any two short numbers are one typing error apart, which is no reason to suggest one. */
-    admin_fail(a, EXIT_FINDING, "the cluster has no node %d%s; its nodes are %s%s%s", id, remark,
-               all.ptr, all.len < 200 ? "" : " and more",
-               nearest.typed.len > 2 ? nearest_hint(&nearest) : "");
-    return false;
 }
 
 /* ---- list ---- */
@@ -79,11 +63,12 @@ static int list(struct cli *cli)
     for (int32_t i = 0; i < l->node_count; i++) {
         const struct layout_node *n = &l->nodes[i];
 
-        rows_add(rows, "{s:i,s:o,s:b,s:b,s:b,s:i,s:i}", "node", n->id, "rack",
+        rows_add(rows, "{s:i,s:o,s:b,s:b,s:b,s:i,s:i,s:b}", "node", n->id, "rack",
                  json_of_text(n->rack), "up", n->up, "broker", n->broker, "voter", n->voter,
-                 "replicas", counts[i].replicas, "leaders", counts[i].leaders);
+                 "replicas", counts[i].replicas, "leaders", counts[i].leaders, "maintenance",
+                 n->maintenance);
     }
-    cli_print_table(cli, rows, "node rack up broker voter replicas leaders");
+    cli_print_table(cli, rows, "node rack up broker voter replicas leaders maintenance");
     if (!survey.has_quorum)
         return admin_fail(cli->admin, EXIT_FINDING,
                           "the metadata quorum has no leader, so this list may be out of date; "
@@ -91,11 +76,12 @@ static int list(struct cli *cli)
     return EXIT_OK;
 }
 
-/* ---- decommission ---- */
+/* ---- drain and decommission ---- */
 
 struct decommission {
     struct cli *cli;
     struct int32_array ids;
+    bool stay; /* a drain: the nodes remain members and voters */
     struct move_limits limits;
     struct survey survey;
     struct move_throttles throttles;
@@ -110,12 +96,12 @@ static bool make_plan(struct decommission *d)
     if (!survey_for_plan(cli->admin, &d->survey, -1))
         return false;
     for (int32_t i = 0; i < d->ids.n; i++)
-        if (!check_known(cli->admin, &d->survey.layout, d->ids.v[i],
-                         ", or it has been removed already"))
+        if (!survey_check_known(cli->admin, &d->survey.layout, d->ids.v[i],
+                                ", or it has been removed already"))
             return false;
     if (!move_throttles_read(cli, &d->survey, d->limits.rate, &d->throttles))
         return false;
-    plan_decommission(&d->plan, &d->survey.layout, d->ids);
+    (d->stay ? plan_drain : plan_decommission)(&d->plan, &d->survey.layout, d->ids);
     return true;
 }
 
@@ -249,10 +235,34 @@ static bool run_decommission(struct decommission *d)
     return empty_nodes(d) && remove_nodes(d);
 }
 
-static int decommission(struct cli *cli)
+static bool run_drain(struct decommission *d)
 {
-    struct decommission d = {.cli = cli};
-    bool ok = run_decommission(&d);
+    struct cli *cli = d->cli;
+
+    if (!parse_ids(cli, &d->ids) || !plan_report_read_flags(cli, &d->limits) || !make_plan(d) ||
+        !plan_report(cli, &d->plan, &d->throttles))
+        return false;
+    if (d->plan.step_count > 0 || d->throttles.has_leftovers) {
+        if (!cli_confirm(cli, d->ids.n > 1 ? "drain these nodes" : "drain this node"))
+            return false;
+        interrupt_catch();
+        terminal_ignore_closed_pipes();
+        if (!empty_nodes(d))
+            return false;
+    }
+    for (int32_t i = 0; i < d->ids.n; i++)
+        cli_say(cli, "Node %d has no replicas, and remains a member%s.%s", d->ids.v[i],
+                leaving_node(d, i)->voter ? " and a voter" : "",
+                leaving_node(d, i)->broker
+                    ? " New topics and `fluxmq cluster rebalance` give it replicas again."
+                    : "");
+    return true;
+}
+
+static int move_off(struct cli *cli, bool stay)
+{
+    struct decommission d = {.cli = cli, .stay = stay};
+    bool ok = stay ? run_drain(&d) : run_decommission(&d);
 
     plan_deinit(&d.plan);
     if (ok)
@@ -260,22 +270,77 @@ static int decommission(struct cli *cli)
     return ok ? EXIT_OK : cli->admin->failure;
 }
 
+static int drain(struct cli *cli)
+{
+    return move_off(cli, true);
+}
+
+static int decommission(struct cli *cli)
+{
+    return move_off(cli, false);
+}
+
 /* ---- maintenance ---- */
 
-static bool move_leaders(struct cli *cli, const struct plan *plan, bool ends)
+/* The state machine repeats the plan's checks when it applies this, so of two operators who ask at
+ * the same moment, the second is refused. It also moves the node's leaders. */
+static bool store_maintenance(struct cli *cli, int32_t id, bool ends)
 {
+    struct admin *a = cli->admin;
+    struct incremental_alter_configs_request_alterable_config entry = {
+        .name = STR_LIT(MAINTENANCE_KEY),
+        .config_operation = ends ? CONFIG_OP_SUBTRACT : CONFIG_OP_APPEND,
+        .value = admin_printf(a, "%d%s", id, cli_has(cli, "--force") ? MAINTENANCE_FORCE : "")};
+    struct incremental_alter_configs_request_alter_configs_resource cluster = {
+        .resource_type = CONFIG_BROKER, .resource_name = STR_EMPTY, .configs = {&entry, 1}};
+    struct incremental_alter_configs_request q = {.resources = {&cluster, 1}};
+
+    return admin_call(a, TO_CONTROLLER, API_INCREMENTAL_ALTER_CONFIGS, &q,
+                      "%s the maintenance of node %d", ends ? "end" : "begin", id) != NULL;
+}
+
+/* Another node may have entered maintenance since the plan was made, and cannot be elected. */
+static bool plan_again(struct admin *a, struct survey *survey, struct plan *plan, int32_t id)
+{
+    if (!survey_cluster(a, survey) || !survey_check_known(a, &survey->layout, id, ""))
+        return false;
+    plan_deinit(plan);
+    plan_maintenance(plan, &survey->layout, id);
+    return true;
+}
+
+static bool change_maintenance(struct cli *cli, struct survey *survey, struct plan *plan,
+                               int32_t id, bool ends)
+{
+    struct admin *a = cli->admin;
+    bool stores = survey->stores_maintenance &&
+                  survey->layout.nodes[layout_find(&survey->layout, id)].registered;
+
     if (!plan_report(cli, plan, NULL)) {
         if (!ends)
-            admin_fail(cli->admin, cli->admin->failure, "%s; to accept that, add --force",
-                       cli->admin->why.text);
+            admin_fail(a, a->failure, "%s; to accept that, add --force", a->why.text);
         return false;
     }
-    if (plan->step_count == 0)
+    json_object_set_new(cli->result, "stored", json_false());
+    if (!survey->stores_maintenance && !ends)
+        admin_warn(a,
+                   "warning: only fluxmq.version %d stores a maintenance, so this cluster may give "
+                   "the node leaders again, and will not refuse the maintenance of a second node",
+                   MAINTENANCE_LEVEL);
+    if (plan->step_count == 0 && !stores)
         return true;
-    if (!cli_confirm(cli, ends ? "give the node its leaders back" : "move the leaders"))
+    if (!cli_confirm_if(cli, plan->step_count > 0,
+                        ends ? "give the node its leaders back" : "move the leaders") ||
+        (stores && !store_maintenance(cli, id, ends)))
         return false;
+    json_object_set_new(cli->result, "stored", json_boolean(stores));
     interrupt_catch();
-    return move_runner_elect(cli->admin, plan);
+    if ((!stores || ends || plan_again(a, survey, plan, id)) && move_runner_elect(a, plan))
+        return true;
+    if (stores)
+        admin_fail(a, a->failure, "the maintenance of node %d has %s, but %s", id,
+                   ends ? "ended" : "begun", a->why.text);
+    return false;
 }
 
 static int maintenance(struct cli *cli)
@@ -287,12 +352,16 @@ static int maintenance(struct cli *cli)
 
     if (!parse_ids(cli, &ids) || !cli_at_most_one(cli, "--end --force") ||
         !survey_for_plan(cli->admin, &survey, ends ? ids.v[0] : -1) ||
-        !check_known(cli->admin, &survey.layout, ids.v[0], ""))
+        !survey_check_known(cli->admin, &survey.layout, ids.v[0], ""))
         return cli->admin->failure;
-    (ends ? plan_end_maintenance : plan_maintenance)(&plan, &survey.layout, ids.v[0]);
 
-    int32_t id = ids.v[0], leaders = plan.nodes[layout_find(&survey.layout, id)].leaders_after;
-    bool ok = move_leaders(cli, &plan, ends);
+    int32_t id = ids.v[0], at = layout_find(&survey.layout, id);
+
+    survey.layout.nodes[at].maintenance = false; /* the plans take it as the node that changes */
+    (ends ? plan_end_maintenance : plan_maintenance)(&plan, &survey.layout, id);
+
+    int32_t leaders = plan.nodes[at].leaders_after;
+    bool ok = change_maintenance(cli, &survey, &plan, id, ends);
 
     if (ok)
         json_object_set_new(cli->result, "done", json_true());
@@ -328,6 +397,22 @@ static const struct cli_action actions[] = {
      .description = "Lists brokers and controllers, including those that are down.",
      .examples = "fluxmq node list\n",
      .run = list},
+    {.name = "drain",
+     .operands = "ID...",
+     .operands_min = 1,
+     .operands_max = -1,
+     .summary = "move all replicas off a node that stays in the cluster",
+     .description =
+         "Moves every replica of the node to another broker, with regard for racks. The node "
+         "remains a member, and a voter if it is one. New topics and `fluxmq cluster rebalance` "
+         "give it replicas again.\n\n"
+         "It prints its plan first. Ctrl-C cancels the running moves and removes the throttles. "
+         "Run the command again to continue.",
+     .examples = "fluxmq node drain 4 --dry-run\n"
+                 "fluxmq node drain 4 --throttle 200MB --yes\n",
+     .flags = decommission_flags,
+     .confirms = true,
+     .run = drain},
     {.name = "decommission",
      .operands = "ID...",
      .operands_min = 1,
@@ -351,16 +436,30 @@ static const struct cli_action actions[] = {
      .summary = "move a node's leaders away before you stop it, or give them back",
      .description =
          "Checks that the node can stop without taking a partition below min.insync.replicas or "
-         "the quorum below its majority. Then it makes other replicas the preferred leaders of "
+         "the quorum below its majority, if the nodes that are in maintenance stop too. Then it "
+         "makes other replicas the preferred leaders of "
          "the node's partitions, and elects them. No data is copied.\n\n"
-         "The node gets no leaders back by itself, even after a restart. Use --end for that.",
+         "The cluster stores the maintenance until you end it with --end, also over restarts. "
+         "Until then "
+         "the node leads only partitions that no other replica can lead.",
      .examples = "fluxmq node maintenance 2 --yes\n"
                  "fluxmq node maintenance 2 --end --yes\n",
      .flags = maintenance_flags,
      .confirms = true,
      .run = maintenance},
+    {.name = "log-level",
+     .operands = "[ID|all [LEVEL]]",
+     .operands_max = 2,
+     .summary = "show or change the log level of running brokers",
+     .description = "LEVEL is error, warn, info, debug or trace. It takes effect at once, and "
+                    "lasts until the node restarts or gets SIGHUP. Without LEVEL, the command "
+                    "shows the current level.",
+     .examples = "fluxmq node log-level\n"
+                 "fluxmq node log-level 2 debug\n"
+                 "fluxmq node log-level all info\n",
+     .run = node_log_level},
     {0},
 };
 
 const struct cli_command node_command = {
-    "node", "list or decommission nodes, or prepare one for maintenance", .actions = actions};
+    "node", "list, drain or remove nodes; maintenance and log levels", .actions = actions};

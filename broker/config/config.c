@@ -437,6 +437,8 @@ static enum err judge_together(const struct config *c, struct errmsg *why)
         if (expected != NULL)
             return bad(c, key, why, expected);
     }
+    if (config_static_text(c, "maintenance.nodes").len > 0)
+        return bad(c, "maintenance.nodes", why, "no value; use `fluxmq node maintenance` instead");
     if (config_admits_nobody(config_static_text(c, "max.connections.per.ip"),
                              config_static_text(c, "max.connections.per.ip.overrides")))
         return bad(c, "max.connections.per.ip", why, "at least 1");

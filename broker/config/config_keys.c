@@ -441,6 +441,9 @@ const struct config_key config_broker_keys[] = {
           "Default of segment.bytes of topics."),
     WORKS("log.segment.delete.delay.ms", LONG, "60000", "[0,]", "file.delete.delay.ms", DYNAMIC,
           "Default of file.delete.delay.ms of topics."),
+    WORKS("maintenance.nodes", LIST, "", "", NULL, OURS | UNLISTED | DYNAMIC | CLUSTER_ONLY,
+          "The ids of the nodes in maintenance. `fluxmq node maintenance` changes it for the "
+          "cluster. It cannot be set in a file or for one broker."),
     WORKS("max.connection.creation.rate", INT, "2147483647", "[0,]", NULL, DYNAMIC,
           "Maximum number of new connections per second. Further ones wait to be accepted. It does "
           "not apply to a separate inter-broker listener."),

@@ -184,7 +184,8 @@ enum err config_check_broker_entry(const struct config_entry *e, bool cluster_wi
         return ERR_INVALID_REQUEST;
     }
     if (k->cluster_only && !cluster_wide) {
-        errmsg_set(why, "Broker-level %s cannot be altered while ELR is enabled.", k->name);
+        errmsg_set(why, "Broker-level %s cannot be altered%s.", k->name,
+                   k->ours ? "; set it for the cluster" : " while ELR is enabled");
         return ERR_INVALID_CONFIG;
     }
     if (config_check(k, e->value, why) != ERR_NONE)

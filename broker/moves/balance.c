@@ -58,7 +58,7 @@ void balance_init(struct balance *b, const struct layout *l)
     tally_init(&b->replicas, l);
     tally_init(&b->leaders, l);
     for (int32_t n = 0; n < l->node_count; n++) {
-        b->receives[n] = l->nodes[n].broker && l->nodes[n].up;
+        b->receives[n] = l->nodes[n].broker && l->nodes[n].up && !l->nodes[n].maintenance;
         b->rack[n] = rack_number(l, n);
     }
     for (int32_t p = 0; p < l->partition_count; p++)

@@ -36,7 +36,8 @@ struct balance {
     struct balance_tally replicas, leaders;
 };
 
-/* Nothing is open at first. The brokers that are up receive, and every slot may lead. */
+/* Nothing is open at first. The brokers that are up and not in maintenance receive, and every slot
+ * may lead. */
 void balance_init(struct balance *b, const struct layout *l);
 void balance_deinit(struct balance *b);
 

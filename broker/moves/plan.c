@@ -112,7 +112,8 @@ static void add_step(struct planning *g, int32_t partition)
         moved = moved || !layout_holds(p->replicas, node_of(g, first + i)->id);
     }
 
-    struct plan_step s = {.partition = p, .elects = g->elects[partition]};
+    struct plan_step s = {.partition = p,
+                          .elects = g->elects[partition] && !node_of(g, first)->maintenance};
 
     if (moved)
         s.action = PLAN_MOVE;
@@ -202,7 +203,7 @@ void plan_assign(struct plan *out, const struct layout *l, const struct int32_ar
     free(after.partitions);
 }
 
-/* ---- decommission ---- */
+/* ---- drain and decommission ---- */
 
 static void check_voters_leave(struct planning *g, struct int32_array leaving)
 {
@@ -214,7 +215,7 @@ static void check_voters_leave(struct planning *g, struct int32_array leaving)
 
         going += node->voter && !stays;
         staying += stays;
-        running += stays && node->up;
+        running += stays && node->up && !node->maintenance;
     }
     if (going == 0)
         return;
@@ -250,12 +251,14 @@ static void evacuate(struct planning *g, int32_t partition, struct int32_array l
     g->elects[partition] = g->b.open_leader[partition] || g->awaited[partition];
 }
 
-void plan_decommission(struct plan *out, const struct layout *l, struct int32_array nodes)
+static void plan_empty(struct plan *out, const struct layout *l, struct int32_array nodes,
+                       bool leave)
 {
     struct planning g;
 
     begin(&g, out, l);
-    check_voters_leave(&g, nodes);
+    if (leave)
+        check_voters_leave(&g, nodes);
     for (int32_t n = 0; n < l->node_count; n++)
         g.b.receives[n] = g.b.receives[n] && !layout_holds(nodes, l->nodes[n].id);
     for (int32_t p = 0; p < l->partition_count; p++)
@@ -264,6 +267,16 @@ void plan_decommission(struct plan *out, const struct layout *l, struct int32_ar
     balance_replicas(&g.b);
     balance_leaders(&g.b);
     finish(&g);
+}
+
+void plan_drain(struct plan *out, const struct layout *l, struct int32_array nodes)
+{
+    plan_empty(out, l, nodes, false);
+}
+
+void plan_decommission(struct plan *out, const struct layout *l, struct int32_array nodes)
+{
+    plan_empty(out, l, nodes, true);
 }
 
 /* ---- rebalance ---- */
@@ -303,7 +316,7 @@ static void check_voter_stops(struct planning *g, int32_t id)
         const struct layout_node *node = &g->layout->nodes[n];
 
         voters += node->voter;
-        running += node->voter && node->up && node->id != id;
+        running += node->voter && node->up && !node->maintenance && node->id != id;
     }
     if (g->layout->nodes[layout_find(g->layout, id)].voter && 2 * running <= voters)
         find(g, PLAN_NO_MAJORITY, id, NULL);
@@ -311,16 +324,23 @@ static void check_voter_stops(struct planning *g, int32_t id)
 
 static void check_replica_stops(struct planning *g, const struct layout_partition *p, int32_t id)
 {
+    int32_t left = 0;
+
     if (!layout_holds(p->isr, id))
         return;
-    if (p->isr.n == 1)
+    for (int32_t i = 0; i < p->isr.n; i++) {
+        int32_t n = layout_find(g->layout, p->isr.v[i]);
+
+        left += p->isr.v[i] != id && (n < 0 || !g->layout->nodes[n].maintenance);
+    }
+    if (left == 0)
         find(g, PLAN_ONLY_REPLICA, id, p);
-    else if (p->isr.n - 1 < MIN(g->layout->topics[p->topic].min_isr, p->replicas.n))
+    else if (left < MIN(g->layout->topics[p->topic].min_isr, p->replicas.n))
         find(g, PLAN_UNDER_MIN_ISR, id, p);
 }
 
-/* Puts the node last and an in-sync replica first. The controller's own preferred elections then
- * keep the leadership off the node, also after a restart. */
+/* Puts the node last and an in-sync replica first. That spreads the node's leaders evenly. In a
+ * cluster that does not store maintenance, it is also what keeps them off the node. */
 static void demote(struct planning *g, int32_t partition, int32_t id)
 {
     const struct layout_partition *p = &g->layout->partitions[partition];
@@ -329,7 +349,8 @@ static void demote(struct planning *g, int32_t partition, int32_t id)
     for (int32_t s = last; s >= first; s--) {
         const struct layout_node *node = node_of(g, s);
 
-        g->b.slots[s].may_lead = node->id != id && node->up && layout_holds(p->isr, node->id);
+        g->b.slots[s].may_lead =
+            node->id != id && node->up && !node->maintenance && layout_holds(p->isr, node->id);
         if (g->b.slots[s].may_lead)
             heir = s;
     }

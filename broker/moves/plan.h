@@ -5,6 +5,8 @@
  * successor is in sync, so no other move shrinks an ISR. A running reassignment counts as done,
  * which makes a plan that follows an interrupted one continue it.
  *
+ * A node in maintenance counts as stopped in every check, and gets no replicas and no leaders.
+ *
  * Pure. Ownership: a plan borrows its layout.
  */
 #ifndef FLUXMQ_BROKER_MOVES_PLAN_H
@@ -68,6 +70,8 @@ struct plan {
 };
 
 /* Moves every replica off these nodes, and no other replica. */
+void plan_drain(struct plan *out, const struct layout *l, struct int32_array nodes);
+/* The same, and checks that the nodes can leave the quorum. */
 void plan_decommission(struct plan *out, const struct layout *l, struct int32_array nodes);
 /* Gives each partition the replicas that `targets` has at its index, unless that list is empty.
  * Their nodes must be in the layout. */

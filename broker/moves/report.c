@@ -84,6 +84,24 @@ static struct str explain(struct admin *a, const struct plan *plan, enum plan_pr
     }
 }
 
+/* Names the nodes in maintenance, if they may be the cause of the problem. */
+static struct str add_maintenance(struct admin *a, const struct plan *plan,
+                                  enum plan_problem problem, struct str text)
+{
+    const struct layout *l = plan->layout;
+    struct str ids = STR_EMPTY;
+
+    if (problem != PLAN_TOO_FEW_NODES && problem != PLAN_NO_MAJORITY &&
+        problem != PLAN_ONLY_REPLICA && problem != PLAN_UNDER_MIN_ISR)
+        return text;
+    for (int32_t n = 0; n < l->node_count && ids.len < 100; n++)
+        if (l->nodes[n].maintenance)
+            ids = admin_printf(a, "%s%s%d", ids.ptr, ids.len > 0 ? ", " : "", l->nodes[n].id);
+    return ids.len > 0 ? admin_printf(a, "%s (in maintenance, and counted as stopped: node %s)",
+                                      text.ptr, ids.ptr)
+                       : text;
+}
+
 /* The last problem that refuses the plan becomes the failure, and the others are printed. */
 static bool report_problems(struct cli *cli, const struct plan *plan)
 {
@@ -96,7 +114,8 @@ static bool report_problems(struct cli *cli, const struct plan *plan)
         if (plan->findings[problem].count == 0)
             continue;
 
-        struct str text = explain(cli->admin, plan, problem);
+        struct str text =
+            add_maintenance(cli->admin, plan, problem, explain(cli->admin, plan, problem));
         bool refuses = plan_problem_refuses(problem) && !cli_has(cli, "--force");
 
         json_array_append_new(refuses ? problems : warnings, json_of_text(text));

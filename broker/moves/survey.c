@@ -8,6 +8,7 @@
 #include "broker/os/interrupt.h"
 #include "broker/text/words.h"
 #include "protocol/wire/own_tags.h"
+#include "raft-meta/fsm/maintenance.h"
 
 #define NODES_MAX       4096
 #define TOPICS_PER_ASK  200
@@ -58,6 +59,12 @@ static bool ask_members(struct admin *a, struct survey *s, bool *lists_controlle
         n->broker = n->registered = true;
         n->up = !r->brokers.v[i].is_fenced;
     }
+
+    const struct bytes *tag = own_tag_find(r->unknown_tags, OWN_TAG_MAINTENANCE);
+    struct str in_maintenance =
+        tag != NULL ? (struct str){(const char *)tag->ptr, tag->len} : STR_NULL;
+
+    s->stores_maintenance = tag != NULL;
     *lists_controllers =
         own_tag_get(a->arena, r->unknown_tags, OWN_TAG_MEMBERS, &peer_members_desc, &members);
     for (int32_t i = 0; i < members.members.n; i++) {
@@ -67,6 +74,7 @@ static bool ask_members(struct admin *a, struct survey *s, bool *lists_controlle
             return false;
         n->registered = true;
         n->up = !members.members.v[i].fenced && !members.members.v[i].shutting_down;
+        n->maintenance = maintenance_has(in_maintenance, n->id);
     }
     return true;
 }
@@ -106,6 +114,25 @@ bool survey_nodes(struct admin *a, struct survey *out)
 
     *out = (struct survey){.layout.nodes = admin_alloc(a, NODES_MAX, sizeof *out->layout.nodes)};
     return ask_members(a, out, &lists_controllers) && ask_voters(a, out, lists_controllers);
+}
+
+bool survey_check_known(struct admin *a, const struct layout *l, int32_t id, const char *remark)
+{
+    struct nearest nearest = {.typed = admin_printf(a, "%d", id)};
+    struct str all = STR_EMPTY;
+
+    if (layout_find(l, id) >= 0)
+        return true;
+    for (int32_t n = 0; n < l->node_count; n++) {
+        nearest_offer(&nearest, admin_printf(a, "%d", l->nodes[n].id));
+        if (all.len < 200)
+            all = admin_printf(a, "%s%s%d", all.ptr, n > 0 ? ", " : "", l->nodes[n].id);
+    }
+    /* Any two short numbers are one typing error apart, which is no reason to suggest one. */
+    admin_fail(a, EXIT_FINDING, "the cluster has no node %d%s; its nodes are %s%s%s", id, remark,
+               all.ptr, all.len < 200 ? "" : " and more",
+               nearest.typed.len > 2 ? nearest_hint(&nearest) : "");
+    return false;
 }
 
 /* ---- partitions ---- */

@@ -12,6 +12,7 @@ struct survey {
     struct layout layout; /* topics are sorted by name, and partitions by topic and index */
     struct str cluster_id;
     bool has_quorum; /* false: the node that was asked knows no leader, and may be out of date */
+    bool stores_maintenance;  /* false: Apache Kafka, or below MAINTENANCE_LEVEL */
     int32_t *first_partition; /* by topic, with one more entry for the end */
 };
 
@@ -27,6 +28,10 @@ MUST_USE bool survey_cluster(struct admin *a, struct survey *out);
  * It waits as long for the quorum to elect a leader, and for the node `starting` to come up, unless
  * that is -1. */
 MUST_USE bool survey_for_plan(struct admin *a, struct survey *out, int32_t starting);
+
+/* Fails if the layout has no such node. `remark` follows the node's id in the message. */
+MUST_USE bool survey_check_known(struct admin *a, const struct layout *l, int32_t id,
+                                 const char *remark);
 
 /* These return an index into the layout, or -1. */
 int32_t survey_find_topic(const struct survey *s, struct str name);

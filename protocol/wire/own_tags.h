@@ -23,6 +23,9 @@ enum own_tag {
     OWN_TAG_AS_OF = 28013,
     OWN_TAG_CLEANUP_PAUSED =
         28014, /* DescribeLogDirs, without a value: log.cleanup.paused is true */
+    /* DescribeCluster, beside OWN_TAG_MEMBERS: the text of maintenance_nodes(). It is missing if
+     * the cluster does not store maintenance. */
+    OWN_TAG_MAINTENANCE = 28018,
     OWN_TAG_MEMBERS = 28020,
     OWN_TAG_TRAFFIC = 28021, /* DescribeCluster: broker/handlers/cluster/traffic.h */
     OWN_TAG_METRICS = 28022, /* DescribeCluster: broker/handlers/cluster/scrape.h */

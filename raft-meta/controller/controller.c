@@ -160,10 +160,15 @@ static void complete_create_partitions(const struct image *i, MetaCreatePartitio
 
 /* ---- preferred leaders ---- */
 
-static bool is_away(const struct image *i, const struct partition_image *p)
+static bool is_away(const struct image *i, struct str in_maintenance,
+                    const struct partition_image *p)
 {
     bool in_sync = false;
 
+    if (maintenance_successor(i, in_maintenance, p) >= 0)
+        return true;
+    if (maintenance_has(in_maintenance, p->replicas[0]))
+        return false;
     if (p->leader < 0 || p->leader == p->replicas[0] || !replica_is_live(i, p, p->replicas[0]))
         return false;
     for (int16_t k = 0; k < p->isr_count; k++)
@@ -200,12 +205,13 @@ static void add_election(MetaCommand **c, int32_t type, const struct topic_image
 
 MetaCommand *controller_balance(const struct image *i)
 {
+    struct str in_maintenance = maintenance_nodes(i);
     MetaCommand *c = NULL;
 
     for (const struct topic_image *t = image_topic_next(i, STR_NULL); t != NULL;
          t = image_topic_next(i, t->name)) {
         for (int32_t p = 0; p < t->partition_count; p++) {
-            if (is_away(i, topic_partition(t, p)))
+            if (is_away(i, in_maintenance, topic_partition(t, p)))
                 add_election(&c, 0, t, p);
         }
     }

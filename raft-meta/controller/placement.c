@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "raft-meta/fsm/fsm.h"
+#include "raft-meta/fsm/maintenance.h"
 
 struct candidate {
     int32_t id;
@@ -52,13 +53,28 @@ static uint64_t mix(uint64_t *state)
     return z ^ (z >> 31);
 }
 
+/* The nodes in maintenance count as fenced, unless no other broker could lead. */
+static struct str nodes_to_avoid(const struct image *i)
+{
+    struct str nodes = maintenance_nodes(i);
+
+    for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
+         b = image_broker_next(i, b->id))
+        if (!b->controller_only && !b->fenced && !b->in_controlled_shutdown &&
+            !maintenance_has(nodes, b->id))
+            return nodes;
+    return STR_EMPTY;
+}
+
 static void gather(struct placement *p, const struct image *i, uint64_t seed)
 {
+    struct str avoided = nodes_to_avoid(i);
+
     p->brokers = xcalloc((size_t)image_broker_count(i) + 1, sizeof *p->brokers);
     p->racks = xcalloc((size_t)image_broker_count(i) + 1, sizeof *p->racks);
     for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
          b = image_broker_next(i, b->id)) {
-        bool fenced = b->fenced || b->in_controlled_shutdown;
+        bool fenced = b->fenced || b->in_controlled_shutdown || maintenance_has(avoided, b->id);
 
         if (b->controller_only)
             continue;

@@ -5,6 +5,8 @@
  * followers are spread evenly. Where it begins is drawn from `seed`, which comes from the command
  * (a topic's random id), so that the same command is always placed the same way.
  *
+ * A node in maintenance is placed like a fenced one.
+ *
  * A pure function of its arguments.
  */
 #ifndef FLUXMQ_RAFT_META_PLACEMENT_H

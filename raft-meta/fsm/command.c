@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raft-meta/fsm/maintenance.h"
 #include "raft-meta/image/image.h"
 
 bool command_is_control(const MetaCommand *c)
@@ -75,6 +76,20 @@ static bool sets_quotas(const MetaCommand *c)
     return false;
 }
 
+static bool sets_maintenance(const MetaCommand *c)
+{
+    for (size_t i = 0;
+         c->body_case == META_COMMAND__BODY_SET_CONFIGS && i < c->set_configs->n_resources; i++) {
+        const MetaSetConfigs__Resource *r = c->set_configs->resources[i];
+
+        for (size_t e = 0; r->type == CONFIG_BROKER && e < r->n_entries; e++)
+            if (r->entries[e]->op != META_SET_CONFIGS__OP__DELETE &&
+                str_eq_lit(proto_view(r->entries[e]->key), MAINTENANCE_KEY))
+                return true;
+    }
+    return false;
+}
+
 static bool evicts_id(const MetaCommand *c)
 {
     for (size_t i = 0; c->body_case == META_COMMAND__BODY_TXN_BATCH && i < c->txn_batch->n_items;
@@ -103,6 +118,8 @@ int16_t command_level(const MetaCommand *c)
         return TXN_FAIRNESS_LEVEL;
     if (reports_replicated_markers(c))
         return REPLICATED_MARKERS_LEVEL;
+    if (sets_maintenance(c))
+        return MAINTENANCE_LEVEL;
     if (sets_quotas(c))
         return SECURITY_LEVEL;
     if (has_group_parts(c))

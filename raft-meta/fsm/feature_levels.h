@@ -101,5 +101,7 @@
 /* A producer whose transaction timed out in its last epoch is fenced like any other. Below this
  * level, it gets INVALID_PRODUCER_ID_MAPPING. */
 #define LAST_EPOCH_FENCED_LEVEL 11
+/* The image holds the nodes in maintenance (raft-meta/fsm/maintenance.h). */
+#define MAINTENANCE_LEVEL 11
 
 #endif

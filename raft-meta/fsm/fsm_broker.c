@@ -484,6 +484,8 @@ MetaOutcome *fsm_unregister_broker(struct fsm_step *s, const MetaUnregisterBroke
                            "them first.",
                            c->node, (long long)m.count);
     image_remove_broker(s->after, c->node);
+    if (maintenance_drop_unregistered(s->after))
+        step_config_changed(s, CONFIG_BROKER, STR_EMPTY);
     image_drop_lanes(s->after, c->node);
     s->brokers_changed = true;
     settle_coordinators(s);

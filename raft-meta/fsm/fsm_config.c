@@ -187,7 +187,8 @@ static bool apply_entry(struct image *i, const MetaSetConfigs__Resource *r,
     }
 }
 
-/* Legacy AlterConfigs: what the request does not name goes back to its default. */
+/* Legacy AlterConfigs: what the request does not name goes back to its default. The cluster's min
+ * ISR and the nodes in maintenance stay. */
 static void remove_unnamed(struct image *i, const MetaSetConfigs__Resource *r)
 {
     enum config_resource type = (enum config_resource)r->type;
@@ -198,8 +199,10 @@ static void remove_unnamed(struct image *i, const MetaSetConfigs__Resource *r)
     if (!image_config_entries(i, type, name, &entries, &count))
         return;
     for (int32_t k = count - 1; k >= 0; k--) {
-        bool named = type == CONFIG_BROKER && name.len == 0 &&
-                     str_eq_lit(entries[k].key, MIN_INSYNC_REPLICAS);
+        bool named =
+            type == CONFIG_BROKER && name.len == 0 &&
+            (str_eq_lit(entries[k].key, MIN_INSYNC_REPLICAS) ||
+             (str_eq_lit(entries[k].key, MAINTENANCE_KEY) && maintenance_nodes(i).len > 0));
 
         for (size_t e = 0; !named && e < r->n_entries; e++)
             named = str_eq(proto_view(r->entries[e]->key), entries[k].key);
@@ -226,7 +229,8 @@ static void set_resource(struct fsm_step *s, const MetaSetConfigs__Resource *r,
     struct str name = proto_view(r->name);
     const struct config_entry *before, *entries;
     struct image *scratch;
-    bool min_isr = r->replace_all;
+    bool min_isr = r->replace_all, maintenance;
+    struct errmsg why;
     int32_t count;
 
     item->resource_type = r->type;
@@ -247,6 +251,11 @@ static void set_resource(struct fsm_step *s, const MetaSetConfigs__Resource *r,
             goto fail;
         min_isr = min_isr || str_eq_lit(proto_view(r->entries[e]->key), MIN_INSYNC_REPLICAS);
     }
+    if (!maintenance_admit(s->after, scratch, &why)) {
+        item_set(item, ERR_INVALID_CONFIG, "%s", why.text);
+        goto fail;
+    }
+    maintenance = !str_eq(maintenance_nodes(s->after), maintenance_nodes(scratch));
     (void)image_config_entries(scratch, (enum config_resource)r->type, name, &entries, &count);
     if (count > CONFIG_ENTRIES_MAX) {
         item_set(item, ERR_INVALID_CONFIG, "The resource has too many configs.");
@@ -260,6 +269,8 @@ static void set_resource(struct fsm_step *s, const MetaSetConfigs__Resource *r,
         step_config_changed(s, (enum config_resource)r->type, name);
     image_unref(s->after);
     s->after = scratch;
+    if (maintenance)
+        move_leaders_for_maintenance(s);
     if (!min_isr)
         return;
     if (r->type == CONFIG_TOPIC) {

@@ -5,6 +5,7 @@
 #include "raft-meta/fsm/budget.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm.h"
+#include "raft-meta/fsm/maintenance.h"
 #include "raft-meta/image/image_edit.h"
 #include "raft-meta/image/pmap.h"
 
@@ -91,6 +92,8 @@ const struct last_known_end *last_known_told(const struct image *i, const struct
 int32_t last_known_longest(const struct image *i, const struct partition_image *p);
 /* Recomputes the effective min ISR of all partitions of a topic; where it changes ELR ends. */
 void topic_recompute_min_isr(struct fsm_step *s, struct str topic);
+/* Gives each partition that a node in maintenance leads to another replica, if one is in sync. */
+void move_leaders_for_maintenance(struct fsm_step *s);
 
 /* ---- partition_change.c: replicas on the move ---- */
 

@@ -349,6 +349,20 @@ static void give_up_lost_log(struct fsm_step *s, const struct uuid *id, int32_t 
     partition_store(s, id, partition, &n);
 }
 
+/* A preferred election whose preferred replica is in maintenance. It can still take the leadership
+ * off such a node (Q42). */
+static void keep_leader_off_maintenance(struct fsm_step *s, const struct topic_image *t,
+                                        int32_t partition, MetaItemOutcome *item)
+{
+    struct replica_change change = REPLICA_CHANGE_NONE;
+
+    item_set(item, ERR_PREFERRED_LEADER_NOT_AVAILABLE,
+             "The preferred leader, node %d, is in maintenance.",
+             topic_partition(t, partition)->replicas[0]);
+    change.prefer_first = true;
+    (void)partition_apply(s, t, partition, &change);
+}
+
 static void elect_leader(struct fsm_step *s, bool unclean, const struct topic_image *t,
                          int32_t partition, MetaItemOutcome *item)
 {
@@ -356,6 +370,10 @@ static void elect_leader(struct fsm_step *s, bool unclean, const struct topic_im
     struct replica_change change = REPLICA_CHANGE_NONE;
     struct uuid id = t->id;
 
+    if (!unclean && maintenance_has(maintenance_nodes(s->after), p->replicas[0])) {
+        keep_leader_off_maintenance(s, t, partition, item);
+        return;
+    }
     if (!needs_election(p, unclean)) {
         item_set(item, ERR_ELECTION_NOT_NEEDED, "Leader election not needed for topic partition.");
         return;

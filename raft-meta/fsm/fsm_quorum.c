@@ -139,6 +139,7 @@ MetaOutcome *fsm_add_voter(struct fsm_step *s, const MetaAddVoter *c)
     const struct voter_image *old = image_voter_of_node(s->after, c->node);
     struct voter_image v = {
         .node_id = c->node, .host = proto_view(c->host), .port = c->port, .stage = VOTER_JOINING};
+    struct errmsg why;
 
     if (image_next_raft_id(s->after) == 0)
         return outcome_new(ERR_REQUEST_TIMED_OUT,
@@ -155,6 +156,9 @@ MetaOutcome *fsm_add_voter(struct fsm_step *s, const MetaAddVoter *c)
     if (image_voter_count(s->after) >= VOTERS_MAX)
         return outcome_new(ERR_INVALID_REQUEST, "There are %d voters already, and no more can be.",
                            image_voter_count(s->after));
+    if (old == NULL && maintenance_has(maintenance_nodes(s->after), c->node) &&
+        !maintenance_spares_quorum(s->after, -1, c->node, &why))
+        return outcome_new(ERR_INVALID_REQUEST, "%s", why.text);
     if (old != NULL && !c->majority_is_left)
         return outcome_new(ERR_REQUEST_TIMED_OUT,
                            "Without the voter that it replaces the others that answer are no "
@@ -171,7 +175,7 @@ MetaOutcome *fsm_add_voter(struct fsm_step *s, const MetaAddVoter *c)
 MetaOutcome *fsm_remove_voter(struct fsm_step *s, const MetaRemoveVoter *c)
 {
     const struct voter_image *v = image_voter_of_node(s->after, c->node);
-    struct errmsg voters;
+    struct errmsg voters, why;
     struct uuid id;
 
     if (c->node < 0 || !proto_uuid(&c->directory, &id) || uuid_is_zero(&id))
@@ -189,6 +193,10 @@ MetaOutcome *fsm_remove_voter(struct fsm_step *s, const MetaRemoveVoter *c)
     }
     if (image_voter_count(s->after) == 1)
         return outcome_new(ERR_INVALID_REQUEST, "The last voter cannot be removed.");
+    /* Removing a voter that is in maintenance never makes the others fewer. */
+    if (!maintenance_has(maintenance_nodes(s->after), c->node) &&
+        !maintenance_spares_quorum(s->after, c->node, -1, &why))
+        return outcome_new(ERR_INVALID_REQUEST, "%s", why.text);
     if (!c->majority_is_left) /* nothing could be changed any more, this included */
         return outcome_new(ERR_REQUEST_TIMED_OUT,
                            "Without this voter the others that answer are no majority.");

@@ -135,6 +135,11 @@ static void add_partition(struct fsm_step *s, const struct uuid *id, const int32
     }
     CHECK(p.isr_count > 0);
     p.leader = isr[0];
+
+    int32_t successor = maintenance_successor(s->after, maintenance_nodes(s->after), &p);
+
+    if (successor >= 0) /* Q42 */
+        p.leader = successor;
     image_add_partition(s->after, id, &p);
     step_topic_changed(s, id);
 }

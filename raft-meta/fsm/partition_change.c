@@ -187,6 +187,35 @@ static int32_t elect_any(const struct image *i, const struct partition_image *p)
     return newcomer;
 }
 
+/* The first eligible replica that is not among the nodes `except`, or -1. */
+static int32_t first_eligible(const struct image *i, const struct partition_image *p,
+                              const struct partition_edit *e, struct str except)
+{
+    for (int16_t r = 0; r < p->replica_count; r++) {
+        if (is_eligible(i, p, e, p->replicas[r]) && !maintenance_has(except, p->replicas[r]))
+            return p->replicas[r];
+    }
+    return -1;
+}
+
+/* A leader stays unless a preferred election is asked for. Q42 holds here. -1: none is eligible. */
+static int32_t elect_cleanly(const struct image *i, const struct partition_image *p,
+                             const struct partition_edit *e, bool prefer_first)
+{
+    bool may_stay = p->leader >= 0 && is_eligible(i, p, e, p->leader);
+
+    if (may_stay && !prefer_first)
+        return p->leader;
+
+    struct str in_maintenance = maintenance_nodes(i);
+    int32_t first = first_eligible(i, p, e, in_maintenance);
+
+    if (first == p->replicas[0] ||
+        (first >= 0 && (!may_stay || maintenance_has(in_maintenance, p->leader))))
+        return first;
+    return may_stay ? p->leader : first_eligible(i, p, e, STR_EMPTY);
+}
+
 /* Who leads after the change; *unclean: from outside ISR and ELR. */
 static int32_t elect(const struct image *i, const struct topic_image *t,
                      const struct partition_image *p, const struct partition_edit *e,
@@ -195,15 +224,11 @@ static int32_t elect(const struct image *i, const struct topic_image *t,
     *unclean = false;
     if (c->leader >= 0 && is_eligible(i, p, e, c->leader))
         return c->leader;
-    if (c->prefer_first && is_eligible(i, p, e, p->replicas[0]))
-        return p->replicas[0];
-    if (p->leader >= 0 && is_eligible(i, p, e, p->leader))
-        return p->leader;
-    for (int16_t r = 0; r < p->replica_count; r++) {
-        if (is_eligible(i, p, e, p->replicas[r]))
-            return p->replicas[r];
-    }
 
+    int32_t clean = elect_cleanly(i, p, e, c->prefer_first);
+
+    if (clean >= 0)
+        return clean;
     *unclean = true;
     if (c->last_known >= 0 && e->isr_count == 0 && e->elr_count == 0 &&
         contains(e->last_known, e->last_known_count, c->last_known) &&
@@ -422,6 +447,25 @@ void topic_recompute_min_isr(struct fsm_step *s, struct str topic)
         /* Before level 5 a reassignment may have waited for more members than are asked for now. */
         if (n.adding_count + n.removing_count > 0)
             (void)partition_apply(s, image_topic_by_id(s->after, &id), i, &REPLICA_CHANGE_NONE);
+    }
+}
+
+void move_leaders_for_maintenance(struct fsm_step *s)
+{
+    struct str nodes = maintenance_nodes(s->after);
+    struct replica_change change = REPLICA_CHANGE_NONE;
+
+    change.prefer_first = true;
+    for (const struct topic_image *t = image_topic_next(s->after, STR_NULL); t != NULL;
+         t = image_topic_next(s->after, t->name)) {
+        struct uuid id = t->id;
+
+        for (int32_t p = 0; p < t->partition_count; p++) {
+            if (maintenance_successor(s->after, nodes, topic_partition(t, p)) < 0)
+                continue;
+            (void)partition_apply(s, t, p, &change);
+            t = image_topic_by_id(s->after, &id);
+        }
     }
 }
 

@@ -150,8 +150,13 @@ static void change_level(struct request *r, const struct alteration *a, struct c
     for (int32_t i = 0; i < c->op_count && c->err == ERR_NONE; i++)
         c->err = check_level(&c->ops[i], &level, &why);
     c->message = admin_message(r, why.text);
-    if (c->err == ERR_NONE && c->op_count > 0 && !a->validate_only)
-        atomic_store(&r->home->logger->level, (int)level);
+    if (c->err != ERR_NONE || c->op_count == 0 || a->validate_only)
+        return;
+    /* Before the change, so that a log that falls silent says why. */
+    log_info(r->home->logger, "config",
+             "a client has set the log level to %.*s until the next start or SIGHUP",
+             STR_ARG(c->ops[c->op_count - 1].value));
+    atomic_store(&r->home->logger->level, (int)level);
 }
 
 /* ---- the commands ---- */

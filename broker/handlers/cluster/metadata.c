@@ -23,6 +23,7 @@
 #include "broker/tls/tls_listeners.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/fsm.h"
+#include "raft-meta/fsm/maintenance.h"
 
 #define AUTO_CREATE_TIMEOUT_MS 5000
 #define LINGER_MS              1000
@@ -709,6 +710,13 @@ static bool add_members(struct request *r, const struct image *i)
     if (own_tag_find(in->unknown_tags, OWN_TAG_MEMBERS) == NULL ||
         authorize_item(r, ACL_CLUSTER_NAME) != ERR_NONE)
         return true;
+
+    struct str in_maintenance = maintenance_nodes(i);
+
+    if (!str_is_null(in_maintenance) &&
+        !own_tag_add(&r->arena, &out->unknown_tags, OWN_TAG_MAINTENANCE, in_maintenance.ptr,
+                     (size_t)in_maintenance.len))
+        return false;
     codec_init(&peer_members_desc, &all);
     if (!CODEC_ARRAY(&r->arena, all.members, image_broker_count(i), peer_members_peer_member))
         return false;

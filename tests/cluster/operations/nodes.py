@@ -1,7 +1,7 @@
 """`fluxmq node`, `fluxmq cluster rebalance` and `fluxmq debug-bundle` against real nodes in three racks.
 
 One cluster lives through all steps: it gets a fourth node, is rebalanced with interruptions, has a node in maintenance,
-and loses a dead voter and a running node by decommission.
+has one drained, and loses a dead voter and a running node by decommission.
 """
 
 import argparse
@@ -158,6 +158,12 @@ def maintenance(s):
     s.c.wait_in_sync()
     s.succeeds("node 2 enters maintenance", "node", "maintenance", 2, "--yes")
     check(all(2 not in (p.leader, p.replicas[0]) for p in s.partitions()), "it neither leads nor is preferred")
+    check([n["node"] for n in s.succeeds("node list", "node", "list")["nodes"] if n["maintenance"]] == [2],
+          "node list shows the maintenance")
+    s.refuses(1, "counted as stopped: node 2", "node", "maintenance", 1, "--yes")
+    s.refuses(1, "which is no majority", "config", "set", "--cluster", "maintenance.nodes=[1,2]", "--yes")
+    s.refuses(1, "which is no majority", "quorum", "remove-voter", 1, "--yes")
+    s.succeeds("the command can be repeated", "node", "maintenance", 2, "--yes")
     s.c.stop(2)
     s.wait_up([1, 3, 4])
     done = s.refuses(1, "falls below min.insync.replicas", "node", "maintenance", 1, "--yes")
@@ -166,8 +172,29 @@ def maintenance(s):
     bundle(s, down=2)
     s.c.start([2])
     s.wait_up([1, 2, 3, 4])
+    s.c.wait_in_sync()
+    s.succeeds("a rebalance works during a maintenance", "cluster", "rebalance", "--leaders-only", "--yes")
+    check(all(p.leader != 2 for p in s.partitions()), "after its restart, it gives the node no leaders")
     s.succeeds("node 2 leaves maintenance", "node", "maintenance", 2, "--end", "--yes")
     check(any(p.leader == 2 for p in s.partitions()), "it leads again")
+
+
+def log_level(s):
+    s.refuses(2, "did you mean debug?", "node", "log-level", 1, "debgu")
+    s.refuses(2, "expected a node's id or", "node", "log-level", "debug")
+    s.succeeds("one node's log level is changed", "node", "log-level", 1, "error")
+    nodes = s.succeeds("all log levels are changed", "node", "log-level", "all", "INFO")["nodes"]
+    check([(n["before"] == "ERROR", n["level"]) for n in nodes] == [(i == 1, "INFO") for i in (1, 2, 3, 4)],
+          "the first change was of that node alone", nodes)
+
+
+def drain(s):
+    s.refuses(1, "add --yes", "node", "drain", 1)
+    s.succeeds("a voter is drained", "node", "drain", 1, "--throttle", 0, "--yes")
+    node = s.succeeds("node list", "node", "list")["nodes"][0]
+    check((node["up"], node["voter"], node["replicas"]) == (True, True, 0), "it is empty, and still votes", node)
+    s.succeeds("the cluster is rebalanced", "cluster", "rebalance", "--throttle", 0, "--yes")
+    check(any(1 in p.replicas for p in s.partitions()), "that gives it replicas again")
 
 
 def bundle(s, down):
@@ -243,7 +270,8 @@ def main():
             node.properties["broker.rack"] = RACKS[i]
         cluster.start()
         site = Site(options, cluster)
-        for step in (fill, mistakes, rebalance, maintenance, decommission, check_records, bundle_without_quorum):
+        for step in (fill, mistakes, rebalance, maintenance, log_level, drain, decommission, check_records,
+                     bundle_without_quorum):
             step(site)
     return checks.finish()
 

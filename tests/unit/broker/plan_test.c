@@ -427,6 +427,58 @@ static void maintenance_respects_the_isr_and_the_quorum(void **state)
     assert_false(plan_is_refused(&f->plan));
 }
 
+static void a_node_in_maintenance_counts_as_stopped(void **state)
+{
+    struct fixture *f = *state;
+
+    make_nodes(f, 3, 0);
+    (void)add(f, IDS(2, 1, 3));
+    f->nodes[0].voter = f->nodes[1].voter = f->nodes[2].voter = f->nodes[0].maintenance = true;
+    plan_maintenance(&f->plan, &f->l, 2);
+    assert_int_equal(f->plan.findings[PLAN_NO_MAJORITY].count, 1);
+    assert_int_equal(f->plan.findings[PLAN_UNDER_MIN_ISR].count, 1);
+    assert_int_equal(f->plan.steps[0].replicas.v[0], 3);
+    plan_deinit(&f->plan);
+    plan_decommission(&f->plan, &f->l, IDS(3));
+    assert_int_equal(f->plan.findings[PLAN_NO_MAJORITY].count, 1);
+}
+
+static void a_node_in_maintenance_gets_no_replicas_and_no_leaders(void **state)
+{
+    struct fixture *f = *state;
+
+    for (int seed = 0; seed < SEEDS; seed++) {
+        make_nodes(f, 6, 0);
+        add_random(f, 60, 3, draw(f, 4, 6));
+        f->nodes[draw(f, 1, 5)].maintenance = true;
+        if (seed % 2 == 0)
+            plan_rebalance(&f->plan, &f->l, false);
+        else
+            plan_drain(&f->plan, &f->l, IDS(1));
+        assert_false(plan_is_refused(&f->plan));
+        for (const struct plan_step *s = f->plan.steps; s < f->plan.steps + f->plan.step_count;
+             s++) {
+            assert_false(s->elects && f->nodes[s->replicas.v[0] - 1].maintenance);
+            for (int32_t i = 0; i < s->replicas.n; i++)
+                assert_false(f->nodes[s->replicas.v[i] - 1].maintenance &&
+                             plan_step_copies_to(s, s->replicas.v[i]));
+        }
+        plan_deinit(&f->plan);
+    }
+}
+
+static void the_only_voter_can_be_drained(void **state)
+{
+    struct fixture *f = *state;
+
+    make_nodes(f, 3, 0);
+    (void)add(f, IDS(1, 2));
+    f->nodes[0].voter = true;
+    plan_drain(&f->plan, &f->l, IDS(1));
+    assert_false(plan_is_refused(&f->plan));
+    assert_int_equal(f->plan.nodes[0].replicas_after, 0);
+}
+
 /* Sets the factor of the only topic, and checks that no replica is moved and no leader changes. */
 static void set_factor(struct fixture *f, int32_t factor)
 {
@@ -514,6 +566,9 @@ int main(void)
         t(a_voter_leaves_only_a_working_quorum),
         t(maintenance_moves_leaders_away_and_back),
         t(maintenance_respects_the_isr_and_the_quorum),
+        t(a_node_in_maintenance_counts_as_stopped),
+        t(a_node_in_maintenance_gets_no_replicas_and_no_leaders),
+        t(the_only_voter_can_be_drained),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
