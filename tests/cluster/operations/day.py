@@ -2,6 +2,8 @@
 
 The cluster has TLS, SCRAM and ACLs. The day creates users, a topic and ACLs, produces and consumes, resets a group's
 offsets, adds a node as a voter, rebalances, takes a node through maintenance, and decommissions the quorum's leader.
+It also changes a replication factor, moves a partition, elects leaders and deletes records. With --old, the cluster
+starts on that binary, and is first upgraded. Every process has an empty PATH, so none can find Java.
 A producer and a consumer run all the while. The operator has only the rights that docs/authorization.md lists.
 
 No acknowledged record may be lost. The times of the commands that only read are reported, and not judged.
@@ -33,7 +35,8 @@ RACKS = {1: "a", 2: "b", 3: "c"}
 CHUNK, KEYS, PADDING = 200, 50, "." * 200
 PATIENCE = 180
 READS = ["status", "topic list", f"topic describe {TOPIC}", "group list", f"group describe {GROUP}", "acl list",
-         "user list", "quorum describe", "node list", "cluster rebalance --dry-run"]
+         "user list", "quorum describe", "node list", "cluster rebalance --dry-run", "feature describe",
+         "partition moves"]
 
 
 class Day:
@@ -65,7 +68,7 @@ class Day:
             "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
             "super.users": "User:admin"}
         node.write_config()
-        subprocess.run([self.binary, "format", "--config", node.config, "--cluster-id", self.cluster_id, "--add-scram",
+        subprocess.run([node.binary, "format", "--config", node.config, "--cluster-id", self.cluster_id, "--add-scram",
                         f"{MECHANISM}=[name=admin,password={self.passwords['admin']}]"],
                        check=True, stdout=subprocess.DEVNULL)
         node.start(wait=False)
@@ -166,6 +169,58 @@ def create_and_grant(day):
     day.wait_everywhere("operator", f"topic describe {TOPIC}")
 
 
+def upgrade(day, load):
+    """The steps of docs/upgrades.md."""
+    def version():
+        return {f["feature"]: f for f in json.loads(day.run("operator", "feature describe --json"))}["fluxmq.version"]
+
+    before = version()["level"]
+    waiting = list(day.cluster.nodes)
+    while waiting:
+        node = day.cluster.nodes[waiting[0]]
+        check(day.cluster.stop(waiting.pop(0)) == 0, "a node with the older binary stops")
+        node.binary = day.binary
+        node.start(wait=False)
+        day.wait_well(3)
+        load.wait_for(3)
+        if waiting:
+            check(version()["held_back_by"] == waiting, f"the nodes {waiting} hold the level back")
+            refused = day.attempt("operator", "feature upgrade --yes")
+            check(refused.returncode == 1 and f"{', '.join(map(str, waiting))}; restart" in refused.stderr,
+                  "the upgrade is refused, and names them", refused)
+    day.run("operator", "feature upgrade --yes")
+    after = version()
+    check(before < after["level"] == after["highest"], "the level is the highest", after)
+    day.run("operator", "cluster rebalance --leaders-only --yes")
+
+
+def change_partitions(day, load):
+    def partitions(topic):
+        return json.loads(day.run("admin", f"topic describe {topic} --json"))[0]["partitions"]
+
+    day.run("admin", "topic create notes --partitions 1 --replication-factor 1")
+    day.wait_everywhere("operator", "topic describe notes")
+    day.run("admin", "produce notes", "a\nb\nc\n")
+    day.run("operator", "topic alter notes --replication-factor 3 --yes")
+    day.run("admin", "topic delete-records notes --before-offset 2 --yes")
+    check(day.run("admin", "consume notes --until-end") == "c\n", "only the last note is left")
+    day.run("admin", "topic delete notes --yes")
+
+    day.run("operator", f"topic alter {TOPIC} --replication-factor 2 --yes")
+    check(all(len(p["replicas"]) == 2 for p in partitions(TOPIC)), "each partition has two replicas")
+    load.wait_for(3)
+    old = partitions(TOPIC)[0]["replicas"]
+    (spare,) = set(RACKS) - set(old)
+    day.run("operator", f"partition move {TOPIC} --partition 0 --replicas {spare},{old[0]} --throttle 5MB --yes")
+    check(partitions(TOPIC)[0]["leader"] == spare, f"node {spare} leads the moved partition")
+    day.run("operator", f"topic alter {TOPIC} --replication-factor 3 --throttle 5MB --yes")
+    day.wait_well(3)
+    for command in ("partition cancel --all", "partition elect --all", "partition elect --all --unclean",
+                    "feature downgrade transaction.version=1", "feature upgrade transaction.version"):
+        day.run("operator", f"{command} --yes")
+    load.wait_for(3)
+
+
 def consume_and_reset(day):
     consume = f"consume {TOPIC} --group {GROUP} --until-end"
     first, second = (set(numbers_in(day.run("billing", consume))) for _ in range(2))
@@ -178,6 +233,7 @@ def replace_leader(day, load):
     """Adds node 4 to the rack of the quorum's leader, and then removes that leader."""
     leaving = json.loads(day.run("admin", "status --json"))["quorum"]["leader"]
     node = day.cluster.add(4)
+    node.binary = day.binary
     day.start_node(4, RACKS[leaving])
     day.wait_well(4)
     day.run("operator", f"quorum add-voter 4 {node.host}:{node.controller_port} --yes")
@@ -245,10 +301,12 @@ def report_times(day):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
     parser.add_argument("--fluxmq", metavar="BIN", required=True, type=os.path.abspath)
+    parser.add_argument("--old", metavar="BIN", type=os.path.abspath, help="a release with a lower feature level")
     parser.add_argument("--plant", action="store_true", help="expect one record too many: must fail")
     options = parser.parse_args()
-    with Cluster(fluxmq=options.fluxmq) as cluster, tempfile.TemporaryDirectory() as directory:
+    with Cluster(fluxmq=options.old or options.fluxmq) as cluster, tempfile.TemporaryDirectory() as directory:
         day = Day(options.fluxmq, cluster, Path(directory))
+        os.environ["PATH"] = str(Path(directory) / "no-programs")  # the certificates have been made
         for i, rack in RACKS.items():
             day.start_node(i, rack)
         day.wait_well(3)
@@ -256,7 +314,10 @@ def main():
         load = Load(day)
         try:
             load.wait_for(10)
+            if options.old:
+                upgrade(day, load)
             consume_and_reset(day)
+            change_partitions(day, load)
             replace_leader(day, load)
             load.end()
         finally:
