@@ -193,7 +193,7 @@ static bool role_is_refused(const struct membership *m, struct errmsg *why)
         errmsg_set(why,
                    "process.roles: a dedicated controller needs fluxmq.version %d, and this "
                    "cluster is at %d; run node %d with a client listener until every node is "
-                   "upgraded and you have raised the level with kafka-features",
+                   "upgraded and you have raised the level with `fluxmq feature upgrade`",
                    DEDICATED_CONTROLLER_LEVEL, level, c->node_id);
     return replicas > 0 || level < DEDICATED_CONTROLLER_LEVEL;
 }

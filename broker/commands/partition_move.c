@@ -149,18 +149,13 @@ static bool read_replicas(struct cli *cli, struct int32_array *out)
 static bool check_brokers(struct admin *a, const struct layout *l, struct int32_array ids)
 {
     for (int32_t i = 0; i < ids.n; i++) {
-        int32_t node = layout_find(l, ids.v[i]);
-        struct str known = STR_LIT("");
-
-        if (node >= 0 && l->nodes[node].broker)
-            continue;
-        for (node = 0; node < l->node_count && known.len < 200; node++)
-            if (l->nodes[node].broker)
-                known = admin_printf(a, "%s%s%d", known.ptr, known.len > 0 ? ", " : "",
-                                     l->nodes[node].id);
-        admin_fail(a, EXIT_FINDING, "the cluster has no broker %d; its brokers are %s", ids.v[i],
-                   known.ptr);
-        return false;
+        if (!survey_check_known(a, l, ids.v[i], ""))
+            return false;
+        if (!l->nodes[layout_find(l, ids.v[i])].broker) {
+            admin_fail(a, EXIT_FINDING,
+                       "node %d is not a registered broker, so it cannot hold replicas", ids.v[i]);
+            return false;
+        }
     }
     return true;
 }

@@ -239,7 +239,7 @@ enum standing status_standing(const struct status_partition *p)
 static void add_unclean_election(struct text *t, const struct status_partition *p)
 {
     text_add(t,
-             "an unclean election: kafka-leader-election --election-type unclean --topic %.*s "
+             "an unclean election: fluxmq partition elect --election-type unclean --topic %.*s "
              "--partition %d",
              STR_ARG(p->topic), p->index);
 }

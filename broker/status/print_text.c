@@ -100,7 +100,7 @@ static void print_cleaning(const struct cluster_status *s, int limit, struct tex
         text_add(
             t,
             "  compacted topics are not cleaned until fluxmq.version is %d or higher; when all "
-            "nodes are upgraded, raise it with kafka-features\n",
+            "nodes are upgraded, raise it with `fluxmq feature upgrade`\n",
             COMPACTION_LEVEL);
     for (int32_t i = 0; i < MIN(s->cleaning_count, limit); i++) {
         text_add(t, "  ");

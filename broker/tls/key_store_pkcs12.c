@@ -151,8 +151,8 @@ static bool add_safe(STACK_OF(PKCS12_SAFEBAG) * all, PKCS7 *safe,
     if (!ok && access->store_password == NULL)
         errmsg_set(why, "the PKCS12 store is encrypted; set its password");
     else if (!ok)
-        errmsg_set(why, "cannot decrypt the PKCS12 store; if it uses RC2, convert it with Java 17: "
-                        "keytool -importkeystore -srckeystore OLD -destkeystore NEW.p12");
+        errmsg_set(why, "cannot decrypt the PKCS12 store; if it uses RC2, convert it to PEM with: "
+                        "openssl pkcs12 -legacy -in OLD -out NEW.pem");
     for (int i = 0; i < sk_PKCS12_SAFEBAG_num(bags); i++)
         CHECK(sk_PKCS12_SAFEBAG_push(all, sk_PKCS12_SAFEBAG_value(bags, i)) > 0);
     sk_PKCS12_SAFEBAG_free(bags);

@@ -235,8 +235,8 @@ static void warn_of_untrusted(const struct tls_listener *l)
 
         log_warn(l->all->node->logger, "tls",
                  "listener %s does not trust \"%.256s\", because its trust store has that "
-                 "certificate only in the chain of a key; to trust it, add it with keytool "
-                 "-importcert",
+                 "certificate only in the chain of a key; to trust it, put it into a PEM trust "
+                 "store, or add it with keytool -importcert",
                  l->name, subject);
         free(subject);
         return;

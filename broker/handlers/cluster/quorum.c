@@ -146,7 +146,7 @@ static void look_at_change(struct request *r)
     else if (now_ns >= c->deadline_ns || r->conn == NULL)
         answer_change(r, ERR_REQUEST_TIMED_OUT,
                       "The voter change did not finish before the timeout and is still in "
-                      "progress. Check it with kafka-metadata-quorum describe.");
+                      "progress. Check it with `fluxmq quorum describe`.");
     else
         request_park(r, now_ns + LOOK_NS, look_at_change);
 }

@@ -15,7 +15,7 @@ enum key_type { KEY_GROUP = 0, KEY_TRANSACTION = 1, KEY_SHARE = 2 }; /* Kafka's 
 #define NOT_BUILT "fluxmq does not support share groups"
 #define TOO_OLD                                                                                    \
     "Transactions need the feature fluxmq.version at level 9 or higher. Raise it with "            \
-    "kafka-features."
+    "`fluxmq feature upgrade`."
 #define NOBODY "The coordinator is not available."
 
 static enum err authorize_key(struct request *r, int8_t type, struct str key)

@@ -140,8 +140,8 @@ void target_warn_transactional(struct request *r, struct str transactional_id)
         worker_first_offence(r->worker, request_peer_host(r), "transactional id"))
         log_warn(r->home->logger, "broker",
                  "%s: refused transactional.id %.*s, because transactions need fluxmq.version 9; "
-                 "when all nodes run this release, run `kafka-features upgrade --feature "
-                 "fluxmq.version=9` (logged once per peer)",
+                 "when all nodes run this release, run `fluxmq feature upgrade` "
+                 "(logged once per peer)",
                  request_peer(r), STR_ARG(transactional_id));
 }
 

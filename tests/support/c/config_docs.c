@@ -16,7 +16,7 @@ static const char intro[] =
     "  the key and the expected value.\n"
     "- An unknown key, or a key without effect, is logged once and ignored. A\n"
     "  [misspelt security key](configuration-sources.md#misspelt-security-keys) stops the start.\n"
-    "- A *dynamic* key can be changed with `kafka-configs.sh` while the node runs. Some keys are\n"
+    "- A *dynamic* key can be changed with `fluxmq config set` while the node runs. Some keys are\n"
     "  [*stored only*](configuration-sources.md#dynamic-values-without-effect): a dynamic value "
     "is\n"
     "  accepted as in Kafka, but has no effect. A dynamic value for an unknown key is refused.\n"
