@@ -19,33 +19,41 @@ PACKAGING = Path(__file__).resolve().parents[3] / "broker/packaging"
 
 
 class Image:
-    def __init__(self, binary, directory):
-        self.directory, self.root = directory, directory / "rootfs"
+    """target: the name of a stage, as for `docker build --target`."""
+
+    def __init__(self, binary, directory, target=None):
+        self.directory, self.root = directory, directory / f"rootfs-{target or 'plain'}"
         text = (PACKAGING / "container/Containerfile").read_text()
-        last = dict(re.findall(r"(?m)^([A-Z]+) (.*)$", text.split("\nFROM scratch\n")[1]))
-        self.entrypoint, self.command = json.loads(last["ENTRYPOINT"]), json.loads(last["CMD"])
-        self.health_check = json.loads(last["HEALTHCHECK"].partition(" CMD ")[2])
+        before, stage = text.split(f"\nFROM scratch AS {target}\n" if target else "\nFROM scratch\n")
+        last = dict(re.findall(r"(?m)^([A-Z]+) (.*)$", stage.split("\nFROM ")[0]))
+        self.entrypoint, self.command = json.loads(last.get("ENTRYPOINT", "[]")), json.loads(last["CMD"])
+        self.health_check = json.loads(last.get("HEALTHCHECK", " CMD []").partition(" CMD ")[2])
         self.user = tuple(map(int, last["USER"].split(":")))
         self.environment = dict(pair.split("=") for pair in last["ENV"].split())
         self.workdir, (self.volume,) = last["WORKDIR"], json.loads(last["VOLUME"])
-        script = re.search(r"(?m)^RUN (\S+/rootfs\.sh) ", text)[1]
+        plain, variant = re.findall(r"(?m)^RUN (\S+/rootfs\.sh) ", before)
         subprocess.run(["strip", "-o", directory / "fluxmq", binary], check=True)
-        subprocess.run([PACKAGING.parents[1] / script, directory / "fluxmq", self.root], check=True)
+        subprocess.run([PACKAGING.parents[1] / plain, directory / "fluxmq", self.root], check=True)
+        if target:
+            subprocess.run([PACKAGING.parents[1] / variant, self.root], check=True)
 
-    def new_volume(self, name):
+    def megabytes(self):
+        return sum(p.stat().st_size for p in self.root.rglob("*") if not p.is_symlink() and p.is_file()) / 1e6
+
+    def new_volume(self, name, inner=None):
         """As in Docker, it gets the owner and the mode of the image's directory."""
         path = self.directory / f"volume-{name}"
-        subprocess.run(["cp", "-a", f"{self.root}{self.volume}", path], check=True)
+        subprocess.run(["cp", "-a", f"{self.root}{inner or self.volume}", path], check=True)
         return path
 
 
 class Container:
-    """Process 1 of new namespaces, in a read-only chroot, without privileges. `mounts` maps inner to outer paths."""
+    """Process 1 of new namespaces, in a chroot, without privileges. `mounts` maps inner to outer paths."""
 
-    def __init__(self, image, network, number, name, arguments, environment, mounts, user=None):
+    def __init__(self, image, network, number, name, arguments, environment, mounts, user=None, writable=False):
         self.root = Path(tempfile.mkdtemp(dir=image.directory), "root")
         self.log = image.directory / f"{name}.log"
-        subprocess.run(["cp", "-al", image.root, self.root], check=True)
+        subprocess.run(["cp", "-a" if writable else "-al", image.root, self.root], check=True)
         hosts = self.root.parent / "hosts"
         hosts.write_text(f"127.0.0.1 localhost\n{network.bridge.address(number)} {name}\n")
         mounts = {**mounts, "/etc/hosts": hosts, "/etc/resolv.conf": network.resolv_conf, "/dev/null": "/dev/null",
@@ -58,7 +66,7 @@ class Container:
                       *(f"{k}={v}" for k, v in {**image.environment, **environment}.items()), shutil.which("unshare"),
                       f"--root={self.root}", f"--wd={image.workdir}", f"--setuid={uid}", f"--setgid={gid}"]
         script = [["hostname", name],
-                  ["mount", "--bind", "-o", "ro", self.root, self.root],
+                  ["mount", "--bind", "-o", "rw" if writable else "ro", self.root, self.root],
                   ["mount", "-t", "proc", "proc", self.root / "proc"],
                   ["mount", "-t", "sysfs", "-o", "ro", "sysfs", self.root / "sys"],
                   *(["mount", "--bind", outer, f"{self.root}{inner}"] for inner, outer in mounts.items()),
@@ -88,8 +96,7 @@ class Container:
 
 
 def check_image(image, network):
-    files = [path for path in image.root.rglob("*") if path.is_file() and not path.is_symlink()]
-    say(f"the root file system has {sum(path.stat().st_size for path in files) / 1e6:.1f} MB")
+    say(f"the root file system has {image.megabytes():.1f} MB")
     number, volume = network.attach(), image.new_volume("single")
     address = network.bridge.address(number)
 

@@ -1,6 +1,6 @@
 """Tests the image, the Compose file and the Helm chart without a container engine (docs/containers.md). Needs root.
 
-    run.py --fluxmq build/release/fluxmq [image | compose | values | plain | secured | single]...
+    run.py --fluxmq build/release/fluxmq [image | kafka | compose | values | plain | secured | single]...
 
 Programs that are not on PATH are installed from conda-forge with micromamba. Everything then runs in new network,
 mount and pid namespaces, so it reaches nothing outside and leaves no process behind.
@@ -19,6 +19,7 @@ from tests.cluster.containers.chart_values import check_values
 from tests.cluster.containers.compose import check_compose
 from tests.cluster.containers.control_plane import ControlPlane
 from tests.cluster.containers.image import Image, check_image
+from tests.cluster.containers.kafka_image import check_kafka_image
 from tests.cluster.containers.kubelet import Kubelet
 from tests.cluster.containers.network import Network
 from tests.support.harness import broker as brokers
@@ -26,7 +27,7 @@ from tests.support.harness import checks
 from tests.support.harness.noted_load import Tools
 
 RELEASES = {"plain": chart.check_plain, "secured": chart.check_secured, "single": chart.check_single}
-PARTS = ("image", "compose", "values", *RELEASES)
+PARTS = ("image", "kafka", "compose", "values", *RELEASES)
 KUBERNETES = ("helm", "kubectl", "etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 PACKAGES = ("kubernetes-helm", "kubernetes-server=1.34", "kubernetes-client=1.34", "etcd", "docker-compose")
 ENTERED = "FLUXMQ_TEST_CONTAINERS"
@@ -50,6 +51,8 @@ def run(parts, binary, programs, directory):
         print(f"== {part}", flush=True)
         if part == "image":
             check_image(image, network)
+        elif part == "kafka":
+            check_kafka_image(Image(binary, directory, "kafka"), network)
         elif part == "compose":
             check_compose(image, network, tools, programs["docker-compose"])
         elif part == "values":
@@ -72,7 +75,7 @@ def main():
         sys.exit("this test makes namespaces and mounts, so it must run as root")
     parts = [part for part in PARTS if part in options.parts or not options.parts]
     programs = find_programs(["docker-compose"] * ("compose" in parts)
-                             + list(KUBERNETES) * bool(set(parts) - {"image", "compose"}))
+                             + list(KUBERNETES) * bool(set(parts) - {"image", "kafka", "compose"}))
     if ENTERED in os.environ:
         run(parts, options.fluxmq, programs, Path(os.environ[ENTERED]))
         return checks.finish()
