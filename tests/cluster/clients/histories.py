@@ -23,9 +23,9 @@ from pathlib import Path
 from tests.cluster.clients import history_writer, records, run, toolchains
 from tests.cluster.clients.driver import ClientError, Driver
 from tests.cluster.clients.history_writer import in_each
-from tests.cluster.clients.served_log import LARGE_FETCH, ServedLog
+from tests.cluster.clients.served_log import LARGE_FETCH, ServedLog, records_of
 from tests.support.harness import broker as brokers
-from tests.support.harness import checks
+from tests.support.harness import checks, group_wire
 from tests.support.harness import kafka_wire as wire
 from tests.support.harness.cluster import patiently
 from tests.support.harness.keyed import EAGER_BROKER
@@ -45,11 +45,9 @@ NO_POSITION = {"position": "tells only the offsets of the records that it delive
 CANNOT = {
     "franz-go": NO_POSITION,
     "sarama": NO_POSITION,
-    "kafkajs": {**NO_POSITION, "overlapping aborts": "takes only one entry of the aborted transactions for each record"},
+    "kafkajs": {**NO_POSITION, "overlapping aborts": "takes only one entry of the aborted transactions per record"},
     "kafka-go": {**NO_POSITION, "hide transactions": "its Reader delivers markers and aborted records"},
 }
-# These fail on empty batches. Apache Kafka sends those, so there they read only the logs that have none.
-FAIL_ON_EMPTY_BATCHES = {"kafka-go", "kafkajs"}
 
 # With 1 byte, a response has one batch. That is slow, so such a read takes only one half of the topics.
 # With a few hundred bytes, a response often ends inside a batch.
@@ -58,6 +56,15 @@ READS = (Read(False, False, LARGE_FETCH), Read(False, False, 1, half=0), Read(Tr
          Read(True, True, 300), Read(False, True, 700))
 # The consumer waits at the end of this read while the epilogue is written.
 WAITING_READ = Read(True, False, LARGE_FETCH)
+
+
+def fails_on_kafka(client, read, batch):
+    """Whether the client cannot get past this batch as Apache Kafka sends it. On fluxmq, it must."""
+    if not batch.count:
+        return client in ("kafka-go", "kafkajs")
+    # If a compressed batch has lost its last record and is alone in a response, kafka-go asks for it again.
+    return (client == "kafka-go" and read.fetch_bytes < LARGE_FETCH and batch.compression
+            and records_of(batch)[-1][0] < batch.last_offset)
 
 
 def line_of(name, offset, record):
@@ -69,12 +76,11 @@ def line_of(name, offset, record):
 class Reader:
     """One client program, and the read that it is busy with."""
 
-    def __init__(self, name, argv, bootstrap, work, patience):
-        self.name, self.work, self.patience = name, work, patience
+    def __init__(self, name, argv, broker, work, patience):
+        self.name, self.work, self.patience, self.on_kafka = name, work, patience, bool(broker.jars)
         self.cannot = run.CANNOT.get(name, {}) | CANNOT.get(name, {})
-        self.driver = Driver(argv, bootstrap, work / f"{name}.log")
+        self.driver = Driver(argv, broker.bootstrap, work / f"{name}.log")
         self.failures, self.compared, self.reads, self.read = [], 0, 0, None
-        self.avoided = set()  # the names of logs that it does not read
 
     def begin(self, read, logs, seed):
         rng = random.Random(f"{seed} {self.name}")
@@ -84,7 +90,8 @@ class Reader:
         self.read, self.out = read, self.work / f"{self.name}-{self.reads}.jsonl"
         rng.seed(f"{seed} {self.name} {read}")
         self.starts = {log.name: rng.randint(log.start, log.limit(read.committed)) if read.from_middle else log.start
-                       for log in logs if log.history.topic in topics and log.name not in self.avoided}
+                       for log in logs if log.history.topic in topics
+                       and not (self.on_kafka and any(fails_on_kafka(self.name, read, b) for b in log.batches))}
         self.lines, self.positions, self.repeats, self.taken = collections.defaultdict(list), {}, {}, 0
         self.out.write_bytes(b"")
         self.driver.allow(Driver.CALL_SECONDS_MAX)
@@ -245,10 +252,16 @@ def check_logs(broker, histories, when, options, is_frozen=True):
     return logs
 
 
+def await_group_coordinator(broker):
+    """Apache Kafka makes its coordinator when it is first asked for, and kafkajs does not wait that long."""
+    with broker.connect() as conn:
+        patiently(lambda: not group_wire.find_coordinators(conn, ["any"])["any"][0]
+                  and group_wire.heartbeat(conn, "any", 1, "none") not in history_writer.RETRIABLE,
+                  history_writer.PATIENCE, 0.1)
+
+
 def read_with_clients(broker, histories, logs, readers, seed, options):
     def before_epilogue(reader):
-        if broker.jars and reader.name in FAIL_ON_EMPTY_BATCHES:
-            reader.avoided = {log.name for log in logs if not all(batch.count for batch in log.batches)}
         for read in READS:
             reader.begin(read, logs, seed)
             reader.await_end(logs)
@@ -263,6 +276,7 @@ def read_with_clients(broker, histories, logs, readers, seed, options):
         reader.end(logs)
         reader.driver.stop()
 
+    await_group_coordinator(broker)
     with concurrent.futures.ThreadPoolExecutor(CLIENTS_AT_A_TIME) as pool:
         list(pool.map(before_epilogue, readers))
         list(pool.map(await_epilogue, readers))
@@ -291,7 +305,7 @@ def run_seed(seed, ready, work, options):
         if tails := [log for log in logs if log.start < log.end and log.end - 1 not in {*log.records, *log.markers}]:
             checks.say(f"{len(tails)} logs have lost their last record, and "
                        f"{sum(not log.records and not log.markers for log in tails)} of them have no record at all")
-        readers = [Reader(name, argv, broker.bootstrap, work, options.patience) for name, argv in ready.items()]
+        readers = [Reader(name, argv, broker, work, options.patience) for name, argv in ready.items()]
         try:
             read_with_clients(broker, histories, logs, readers, seed, options)
         finally:
