@@ -39,6 +39,7 @@ SYSTEM_FILES = {
     "broker/http/http_connections.c", "broker/os/http_client.c", "broker/os/audit_file.c",
     "broker/security/ip_address.c", "broker/os/process_metrics.c", "broker/cli/terminal.c", "broker/text/units.c",
     "broker/os/clock.c", "broker/os/interrupt.c", "broker/client/connection.c", "broker/client/security.c",
+    "broker/client/settings.c", "broker/cli/profiles.c",
     "broker/status/gather.c", "broker/status/transactions.c",
     "broker/commands/archive.c", "broker/commands/backup.c", "broker/commands/dump.c",
     "broker/commands/files.c", "broker/commands/format.c",

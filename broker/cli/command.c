@@ -10,6 +10,8 @@
 #include "broker/os/clock.h"
 #include "broker/text/units.h"
 #include "broker/text/words.h"
+#include "broker/cli/target.h"
+#include "broker/text/pasted.h"
 
 #define TIMEOUT_MS     30000
 #define TIMEOUT_MS_MAX 86400000
@@ -128,6 +130,15 @@ const char *cli_property(const struct cli *cli, const char *key)
     return value;
 }
 
+bool cli_check_new_name(struct cli *cli, const char *what, struct str name)
+{
+    const char *mistake = pasted_name_mistake(name);
+
+    if (mistake != NULL)
+        admin_fail(cli->admin, EXIT_USAGE, "%s has %s; type it again", what, mistake);
+    return mistake == NULL;
+}
+
 struct str cli_operand(const struct cli *cli, int index)
 {
     return index < cli->options.operand_count ? str_from(cli->options.operands[index]) : STR_NULL;
@@ -137,6 +148,7 @@ bool cli_confirm(struct cli *cli, const char *deed)
 {
     char answer[16] = "";
 
+    target_print(cli);
     if (cli_has(cli, "--yes"))
         return true;
     if (cli_has(cli, "--dry-run")) {
@@ -166,26 +178,25 @@ bool cli_confirm_if(struct cli *cli, bool is_destructive, const char *deed)
 
 /* ---- running ---- */
 
-static bool add_addresses(struct admin *a, const char *source, struct str list)
+/* Any text may be meant, so this is only a note. It never repeats a value. */
+static void note_pasted_text(const struct cli *cli)
 {
-    struct str wrong;
-    int32_t port;
+    const struct cli_options *o = &cli->options;
 
-    if (node_addresses_add_list(&a->bootstrap, list, &wrong))
-        return true;
-    admin_fail(a, EXIT_USAGE,
-               "%s: found \"%.*s\", expected HOST:PORT with a port from 1 to 65535, such "
-               "as localhost:%d",
-               source, MIN(wrong.len, 100), wrong.ptr,
-               parse_int32(wrong, &port) && port > 0 && port <= 65535 ? port : 9092);
-    return false;
+    for (int i = 0; i < o->operand_count + o->given_count; i++) {
+        const struct cli_option *given =
+            i < o->operand_count ? NULL : &o->given[i - o->operand_count];
+        const char *mistake =
+            pasted_mistake(str_from(given != NULL ? given->value : o->operands[i]));
+
+        if (mistake != NULL)
+            admin_warn(cli->admin, "note: %s has %s",
+                       given != NULL ? given->flag->name : "an argument", mistake);
+    }
 }
 
 static bool read_common_options(struct cli *cli)
 {
-    const char *file = cli_flag(cli, "--command-config"), *value;
-    struct errmsg why;
-
     cli->json = cli_has(cli, "--json");
     cli->admin->timeout_ms = TIMEOUT_MS;
     cli->admin->is_timeout_chosen = cli_has(cli, "--timeout");
@@ -193,22 +204,7 @@ static bool read_common_options(struct cli *cli)
         return false;
     if (cli->admin->timeout_ms < 1 || cli->admin->timeout_ms > TIMEOUT_MS_MAX)
         return refuse_value(cli, "--timeout", "a duration from 1ms to 1d");
-    if (cli->command->is_local)
-        return true;
-    for (int at = 0; (value = cli_options_next(&cli->options, "--bootstrap", &at)) != NULL;)
-        if (!add_addresses(cli->admin, "--bootstrap", str_from(value)))
-            return false;
-    if (file != NULL && client_security_load(&cli->admin->security, file, &why) != ERR_NONE) {
-        admin_fail(cli->admin, EXIT_USAGE, "--command-config: %s", why.text);
-        return false;
-    }
-    if (cli->admin->bootstrap.n > 0)
-        return true;
-
-    struct str listed = client_security_value(&cli->admin->security, "bootstrap.servers");
-
-    return add_addresses(cli->admin, "bootstrap.servers",
-                         listed.len > 0 ? listed : STR_LIT("localhost"));
+    return cli->command->is_local || target_choose(cli);
 }
 
 static int parse_and_run(struct cli *cli)
@@ -220,7 +216,14 @@ static int parse_and_run(struct cli *cli)
         cli_help_print(stdout, cli->command, cli->options.action);
         return EXIT_OK;
     }
-    return read_common_options(cli) ? cli->options.action->run(cli) : cli->admin->failure;
+    if (!read_common_options(cli))
+        return cli->admin->failure;
+
+    int code = cli->options.action->run(cli);
+
+    if (code != EXIT_USAGE) /* then the command has named the mistake */
+        note_pasted_text(cli);
+    return code;
 }
 
 int cli_run(const struct cli_command *command, const struct cli_program *program)

@@ -25,6 +25,8 @@ struct cli {
     const struct cli_program *program;
     const struct cli_command *command;
     struct cli_options options;
+    const char *profile;  /* the one in use, or NULL */
+    struct str addresses; /* the bootstrap servers as they were written */
     bool json;
     json_t *result; /* owned; with --json, it is printed when the command returns */
     struct admin
@@ -54,6 +56,8 @@ MUST_USE bool cli_at_most_one(struct cli *cli, const char *names);
 MUST_USE bool cli_check_properties(struct cli *cli, const char *known);
 const char *cli_property(const struct cli *cli, const char *key);
 struct str cli_operand(const struct cli *cli, int index);
+/* Fails with EXIT_USAGE if a name that is to be stored is not what it looks like. */
+MUST_USE bool cli_check_new_name(struct cli *cli, const char *what, struct str name);
 
 /* Call this after printing the plan. Returns true with --yes, or if the user agrees on a terminal.
  * Otherwise the command returns `admin->failure`, which is EXIT_OK for --dry-run and else

@@ -3,6 +3,7 @@
 #include <strings.h>
 
 #include "broker/text/words.h"
+#include "broker/text/pasted.h"
 
 const struct cli_flag cli_common_flags[] = {
     {"--bootstrap", "HOST:PORT",
@@ -10,6 +11,8 @@ const struct cli_flag cli_common_flags[] = {
      .aliases = "-b --bootstrap-server --brokers", .repeats = true},
     {"--command-config", "FILE", .help = "a Kafka client's properties, for a secured listener",
      .aliases = "--producer.config --consumer.config"},
+    {"-X", "KEY=VALUE", "one such property, as Java or librdkafka names it", .repeats = true},
+    {"--profile", "NAME", .help = "connect as this profile says (see `fluxmq profile`)"},
     {"--timeout", "DURATION",
      .help = "how long to retry a request, such as 5s or 2m (default: 30s)"},
     {"--json", NULL, .help = "print the result as JSON"},
@@ -30,21 +33,11 @@ struct parser {
     const struct cli_flag *tables[3];
 };
 
-static bool has_word(const char *words, struct str wanted)
-{
-    struct str rest = str_from(words), word;
-
-    while (words_split(&rest, ' ', &word))
-        if (str_eq(word, wanted))
-            return true;
-    return false;
-}
-
 static const struct cli_flag *find_flag(const struct parser *p, struct str name)
 {
     for (size_t t = 0; t < ARRAY_COUNT(p->tables); t++)
         for (const struct cli_flag *f = p->tables[t]; f != NULL && f->name != NULL; f++)
-            if (str_eq_lit(name, f->name) || has_word(f->aliases, name))
+            if (str_eq_lit(name, f->name) || words_have(f->aliases, name))
                 return f;
     return NULL;
 }
@@ -83,7 +76,7 @@ static bool refuse_action(const struct parser *p, const char *word)
 static bool take_action(struct parser *p, const char *word)
 {
     for (const struct cli_action *x = p->command->actions; x->run != NULL; x++) {
-        if (strcmp(x->name, word) == 0 || has_word(x->aliases, str_from(word))) {
+        if (strcmp(x->name, word) == 0 || words_have(x->aliases, str_from(word))) {
             choose_action(p, x);
             return true;
         }
@@ -163,8 +156,12 @@ static bool take_flag(struct parser *p, int argc, char **argv, int *i)
     struct str name = {word, (int32_t)(end - word)};
     const struct cli_flag *f = find_flag(p, name);
     const char *value = *end == '=' ? end + 1 : *end != '\0' ? end : NULL;
-    bool is_operand = f == NULL && action != NULL && has_word(action->operand_flag, name);
+    bool is_operand = f == NULL && action != NULL && words_have(action->operand_flag, name);
 
+    if (f == NULL && pasted_mistake(name) != NULL) {
+        errmsg_set(p->why, "an option has %s; type it again", pasted_mistake(name));
+        return false;
+    }
     if (f == NULL && action == NULL)
         return refuse_action(p, arena_printf(p->arena, "%.*s", STR_ARG(name)).ptr);
     /* "-bootstrap" is a long flag with a dash missing, and not "-b ootstrap". */
@@ -195,15 +192,48 @@ static bool take_flag(struct parser *p, int argc, char **argv, int *i)
     return true;
 }
 
+/* Word processors turn "--yes" into a dash and "yes", which would become an operand. */
+static bool check_dashes(const struct parser *p, const char *word)
+{
+    struct str rest = {word, (int32_t)strcspn(word, "=")};
+    int32_t size;
+
+    if (pasted_dash_at(rest) + pasted_invisible_at(rest) == 0)
+        return true;
+    while ((size = pasted_dash_at(rest) + pasted_invisible_at(rest)) > 0 ||
+           (size = rest.len > 0 && rest.ptr[0] == '-') > 0)
+        rest = (struct str){rest.ptr + size, rest.len - size};
+
+    struct str name = arena_printf(p->arena, "%s%.*s", rest.len == 1 ? "-" : "--", STR_ARG(rest));
+
+    if (find_flag(p, name) == NULL &&
+        (p->out->action == NULL || !words_have(p->out->action->operand_flag, name)))
+        return true;
+    errmsg_set(p->why, "%s starts with a typographic dash or an invisible character; type it again",
+               name.ptr);
+    return false;
+}
+
+/* Then a stray argument may be a password, or the second half of one. */
+static bool may_have_secret(const struct parser *p)
+{
+    return cli_options_value(p->out, "-X") != NULL || find_flag(p, STR_LIT("--password")) != NULL;
+}
+
 static bool check_whole(const struct parser *p)
 {
     const struct cli_options *o = p->out;
 
     if (o->action == NULL)
         return refuse_action(p, NULL);
+
+    bool has_too_many = o->action->operands_max >= 0 && o->operand_count > o->action->operands_max;
+
     if (o->operand_count < o->action->operands_min)
         errmsg_set(p->why, "an argument is missing; expected %s", o->action->operands);
-    else if (o->action->operands_max >= 0 && o->operand_count > o->action->operands_max)
+    else if (has_too_many && may_have_secret(p))
+        errmsg_set(p->why, "there is one argument too many; quote values with spaces");
+    else if (has_too_many)
         errmsg_set(p->why, "\"%.100s\" is one argument too many; expected %s",
                    o->operands[o->action->operands_max],
                    o->action->operands != NULL ? o->action->operands : "only options");
@@ -235,6 +265,8 @@ bool cli_options_parse(const struct cli_command *command, int argc, char **argv,
     for (int i = 0; i < argc; i++) {
         const char *word = argv[i];
 
+        if (!flags_ended && !check_dashes(&p, word))
+            return false;
         if (flags_ended || word[0] != '-' || word[1] == '\0') {
             if (out->action != NULL)
                 out->operands[out->operand_count++] = word;

@@ -49,7 +49,7 @@ struct cli_command {
     const char *exit_codes; /* for the help, if they are not the usual ones */
 };
 
-/* --bootstrap, --command-config, --timeout and --json; and --yes and --dry-run. */
+/* --bootstrap, --command-config, -X, --profile, --timeout and --json; and --yes and --dry-run. */
 extern const struct cli_flag cli_common_flags[], cli_confirm_flags[];
 
 struct cli_option {

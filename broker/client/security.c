@@ -11,26 +11,18 @@
 #include "broker/security/sasl_client.h"
 #include "broker/tls/tls_context.h"
 #include "broker/tls/tls_http.h"
+#include "broker/client/settings.h"
 
 /* Far more than a properties file and a JAAS file can need. */
 #define ARENA_BYTES_MAX ((size_t)64 << 20)
 #define TOKEN_RETRY_MS  1000 /* after a fetch has failed */
 
-struct str client_security_value(const struct client_security *s, const char *key)
-{
-    for (size_t i = s->properties.count; i > 0; i--)
-        if (strcmp(s->properties.items[i - 1].key, key) == 0)
-            return config_trim(str_from(s->properties.items[i - 1].value));
-    return STR_NULL;
-}
-
-/* A client's defaults are those of a broker. ssl.ca.location is librdkafka's trust store. */
+/* A client's defaults are those of a broker. */
 static struct str tls_value(void *ctx, const char *key)
 {
-    struct str value = client_security_value(ctx, key);
+    const struct client_security *s = ctx;
+    struct str value = client_settings_value(s->settings, key);
 
-    if (str_is_null(value) && strcmp(key, "ssl.truststore.location") == 0)
-        value = client_security_value(ctx, "ssl.ca.location");
     return str_is_null(value) ? str_from(config_key_find(str_from(key))->default_value) : value;
 }
 
@@ -49,15 +41,14 @@ static enum err load_tls(struct client_security *s, struct errmsg *why)
     return e;
 }
 
-/* A client has no keys of single mechanisms. sasl.mechanisms is librdkafka's name. */
+/* A client has no keys of single mechanisms. */
 static const char *sasl_value(const struct sasl_source *source, const char *mechanism,
                               const char *key)
 {
-    struct str value = client_security_value(source->ctx, key);
+    const struct client_security *s = source->ctx;
+    struct str value = client_settings_value(s->settings, key);
 
     (void)mechanism;
-    if (str_is_null(value) && strcmp(key, "sasl.mechanism") == 0)
-        value = client_security_value(source->ctx, "sasl.mechanisms");
     return str_is_null(value) ? NULL : arena_printf(source->arena, "%.*s", STR_ARG(value)).ptr;
 }
 
@@ -140,11 +131,14 @@ static enum err load_sasl(struct client_security *s, struct errmsg *why)
     return ERR_IO;
 }
 
-static enum err resolve(struct client_security *s, struct errmsg *why)
+enum err client_security_load(struct client_security *s, const struct client_settings *settings,
+                              struct errmsg *why)
 {
-    struct str name = client_security_value(s, "security.protocol");
+    struct str name = client_settings_value(settings, "security.protocol");
     int protocol = str_is_null(name) ? SECURITY_PLAINTEXT : security_protocol_find(name);
 
+    client_security_deinit(s);
+    s->settings = settings;
     if (protocol < 0) {
         errmsg_set(why, "security.protocol: expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL");
         return ERR_CONFIG;
@@ -155,35 +149,11 @@ static enum err resolve(struct client_security *s, struct errmsg *why)
     return security_protocol_has_tls(protocol) ? load_tls(s, why) : ERR_NONE;
 }
 
-enum err client_security_load(struct client_security *s, const char *path, struct errmsg *why)
-{
-    struct properties properties;
-    struct errmsg reason;
-    char *bytes = NULL;
-    size_t size = 0;
-
-    client_security_deinit(s);
-    if (cli_read_file(path, (size_t)PROPERTIES_FILE_BYTES_MAX, &bytes, &size, why) != ERR_NONE)
-        return ERR_CONFIG;
-
-    enum err e = properties_parse(bytes, size, &properties, &reason);
-
-    free(bytes);
-    if (e == ERR_NONE) {
-        s->properties = properties;
-        e = resolve(s, &reason);
-    }
-    if (e != ERR_NONE)
-        errmsg_set(why, "%.100s: %.400s", path, reason.text);
-    return e == ERR_NONE ? ERR_NONE : ERR_CONFIG;
-}
-
 void client_security_deinit(struct client_security *s)
 {
     tls_context_unref(s->tls);
     if (s->token != NULL)
         free(s->token->text);
     arena_deinit(&s->arena);
-    properties_deinit(&s->properties);
     *s = (struct client_security){0};
 }

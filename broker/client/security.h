@@ -1,7 +1,4 @@
-/* broker/client/security.h -- --command-config: how a command connects, from the properties file
- * of a Kafka client.
- *
- * Keys that have nothing to do with security are ignored, so the file of any client will do.
+/* broker/client/security.h -- the TLS and SASL of a connection, from the settings of a client.
  *
  * Thread: one.
  */
@@ -9,7 +6,6 @@
 #define FLUXMQ_BROKER_CLIENT_SECURITY_H
 
 #include "broker/config/config_listener_keys.h"
-#include "broker/config/properties.h"
 #include "broker/config/sasl_settings.h"
 
 /* How a client differs if it runs inside a node, as those of the web console do. */
@@ -22,6 +18,8 @@ struct client_inside {
     int advertised_port, bound_port;
 };
 
+struct client_settings;
+
 struct client_token {
     char *text;
     int64_t renew_unix_ms; /* INT64_MAX: it was given, and cannot be fetched again */
@@ -30,7 +28,7 @@ struct client_token {
 
 /* Zeroed, it means plaintext. */
 struct client_security {
-    struct properties properties;
+    const struct client_settings *settings; /* borrowed; NULL inside a node */
     enum security_protocol protocol;
     struct tls_context *tls; /* NULL: the protocol has no TLS */
     /* If the protocol has SASL: */
@@ -41,9 +39,9 @@ struct client_security {
     const struct client_inside *inside; /* borrowed; NULL for a command */
 };
 
-/* Replaces what `s` holds. Returns ERR_CONFIG with "path: reason". */
-MUST_USE enum err client_security_load(struct client_security *s, const char *path,
-                                       struct errmsg *why);
+/* Replaces what `s` holds. Returns ERR_CONFIG with the reason. */
+MUST_USE enum err client_security_load(struct client_security *s,
+                                       const struct client_settings *settings, struct errmsg *why);
 void client_security_deinit(struct client_security *s);
 /* The token for the next login, or NULL for another mechanism. If it is near its end, a new one is
  * fetched first. If that fails, the old one is returned, because it may still be valid. */
@@ -51,7 +49,5 @@ const char *client_security_token(const struct client_security *s);
 /* A login has failed. The next one gets a new token. If the last fetch has failed, its cause is
  * added to `why`. */
 void client_security_login_failed(const struct client_security *s, struct errmsg *why);
-/* The trimmed value of a key, or the null string if the file does not have it. */
-struct str client_security_value(const struct client_security *s, const char *key);
 
 #endif

@@ -12,6 +12,7 @@
 #include "meta_command.pb-c.h"
 #include "protocol/records/record_batch.h"
 #include "protocol/base/base64.h"
+#include "broker/text/pasted.h"
 
 /* A metadata record of Kafka starts with three varints: these two, and its own version. */
 #define FRAME_VERSION    1
@@ -101,6 +102,9 @@ static const char *split_fields(struct str list, struct fields *f)
     }
     if (f->name.len <= 0)
         return "expected a name";
+    if (pasted_name_mistake(f->name) != NULL)
+        return "expected a name without invisible characters, typographic quotes and dashes, or a "
+               "space at either end";
     if (f->password.len <= 0 && (f->salted_password.len <= 0 || str_is_null(f->salt)))
         return "expected a password, or a saltedpassword and its salt";
     return NULL;

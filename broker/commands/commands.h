@@ -6,7 +6,7 @@
 #include "broker/text/words.h"
 
 extern const struct cli_command server_command, format_command, dump_command, verify_command,
-    repair_command, health_command;
+    repair_command, health_command, profile_command;
 extern const struct cli_command topic_command, produce_command, consume_command, group_command,
     config_command, user_command, acl_command, quota_command, txn_command, quorum_command,
     node_command, cluster_command, partition_command, feature_command, metadata_command,

@@ -153,6 +153,9 @@ static int run_set(struct cli *cli)
     struct entity entity;
     int count = 0;
 
+    for (int i = 0; i < TYPE_COUNT; i++)
+        if (!cli_check_new_name(cli, types[i].flag, str_from(cli_flag(cli, types[i].flag))))
+            return cli->admin->failure;
     for (int i = 0; i < cli->options.operand_count; i++) {
         struct str rest = cli_operand(cli, i), setting;
 

@@ -13,6 +13,7 @@
 #include "broker/security/scram.h"
 #include "broker/text/rows.h"
 #include "broker/text/words.h"
+#include "broker/text/pasted.h"
 
 #define PASSWORD_BYTES_MAX 4096
 /* A set of mechanisms has one bit for each. */
@@ -151,6 +152,8 @@ static struct str read_password(struct cli *cli)
                        : password_of_file(cli->admin, path != NULL ? path : "-");
     if (password.len == 0)
         admin_fail(cli->admin, EXIT_USAGE, "the password is empty");
+    else if (!cli_has(cli, "--password") && pasted_name_mistake(password) != NULL)
+        admin_warn(cli->admin, "note: the password has %s", pasted_name_mistake(password));
     return password;
 }
 
@@ -226,7 +229,8 @@ static int set_password(struct cli *cli, bool is_new)
 
 static int run_create(struct cli *cli)
 {
-    return set_password(cli, true);
+    return cli_check_new_name(cli, "the user's name", cli_operand(cli, 0)) ? set_password(cli, true)
+                                                                           : cli->admin->failure;
 }
 
 static int run_alter(struct cli *cli)

@@ -1,6 +1,7 @@
 #include "broker/config/config_authorizer.h"
 
 #include "broker/config/config_keys.h"
+#include "broker/text/pasted.h"
 
 static enum err refuse(const struct config *c, const char *key, struct errmsg *why,
                        const char *expected)
@@ -65,6 +66,9 @@ static enum err check_super_users(const struct config *c, struct errmsg *why)
             config_warn(c->store, LOG_WARN,
                         "super.users: an entry has a blank after \"User:\", which counts as a part "
                         "of the name; remove it");
+        else if (pasted_mistake(principal) != NULL)
+            config_warn(c->store, LOG_WARN, "super.users: an entry has %s; type it again",
+                        pasted_mistake(principal));
     }
     return ERR_NONE;
 }

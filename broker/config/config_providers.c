@@ -5,11 +5,11 @@
  * the placeholder would otherwise become the cluster's secret or the name of a directory. The text
  * that a provider gives is not searched for further placeholders.
  */
-#include "broker/config/config_sources.h"
+#include "broker/config/config_providers.h"
 
 #include <stdlib.h>
 
-#include "broker/config/properties.h"
+#include "broker/config/config_sources.h"
 #include "broker/os/cli_machine.h"
 #include "raft-meta/groups/regex.h"
 
@@ -33,7 +33,8 @@ struct placeholder {
 
 /* One value while its placeholders are replaced. */
 struct expansion {
-    const struct config *config;
+    const struct config *config;     /* a node's settings, or NULL */
+    const struct properties *client; /* otherwise a client's */
     const struct config_arguments *arguments;
     char *text; /* CONFIG_PROVIDED_BYTES_MAX */
     int32_t size;
@@ -53,12 +54,23 @@ bool config_is_provider_key(const char *key)
            config_list_has(STR_LIT(".class,.param.allowlist.pattern,.param.allowed.paths"), rest);
 }
 
-/* The value of config.providers.PROVIDER.SUFFIX, or the null string. */
-static struct str setting(const struct config *c, struct str provider, const char *suffix)
+static struct str client_value(const struct properties *client, const char *key)
 {
+    for (size_t i = client->count; i > 0; i--)
+        if (strcmp(client->items[i - 1].key, key) == 0)
+            return config_trim(str_from(client->items[i - 1].value));
+    return STR_NULL;
+}
+
+/* The value of config.providers.PROVIDER.SUFFIX, or the null string. */
+static struct str setting(const struct expansion *x, struct str provider, const char *suffix)
+{
+    const struct config *c = x->config;
     char key[512];
 
     (void)snprintf(key, sizeof key, KEY_PREFIX "%.*s.%s", STR_ARG(provider), suffix);
+    if (c == NULL)
+        return client_value(x->client, key);
     for (int i = 0; i < c->store->unknown_count; i++)
         if (str_eq_lit(c->store->unknown[i].key, key))
             return config_trim(c->store->unknown[i].value);
@@ -66,9 +78,9 @@ static struct str setting(const struct config *c, struct str provider, const cha
 }
 
 /* PROVIDER_KINDS if the provider has no class of these. */
-static enum provider_kind kind_of(const struct config *c, struct str provider)
+static enum provider_kind kind_of(const struct expansion *x, struct str provider)
 {
-    struct str class_name = setting(c, provider, "class");
+    struct str class_name = setting(x, provider, "class");
     enum provider_kind kind = PROVIDER_ENV;
 
     while (kind < PROVIDER_KINDS && !str_eq_lit(class_name, kinds[kind].class_name))
@@ -76,9 +88,10 @@ static enum provider_kind kind_of(const struct config *c, struct str provider)
     return kind;
 }
 
-static bool is_listed(const struct config *c, struct str provider)
+static bool is_listed(const struct expansion *x, struct str provider)
 {
-    struct str list = config_static_text(c, "config.providers"), item;
+    struct str item, list = x->config != NULL ? config_static_text(x->config, "config.providers")
+                                              : client_value(x->client, "config.providers");
 
     while (provider.len > 0 && config_list_next(&list, &item))
         if (str_eq(item, provider))
@@ -86,13 +99,14 @@ static bool is_listed(const struct config *c, struct str provider)
     return false;
 }
 
-static enum err check_providers(const struct config *c, struct errmsg *why)
+static enum err check_providers(const struct expansion *x, struct errmsg *why)
 {
+    const struct config *c = x->config;
     struct str list = config_static_text(c, "config.providers"), item;
     char place[512];
 
     while (config_list_next(&list, &item)) {
-        if (item.len == 0 || kind_of(c, item) != PROVIDER_KINDS)
+        if (item.len == 0 || kind_of(x, item) != PROVIDER_KINDS)
             continue;
         errmsg_set(why,
                    "%s: found %.*s, expected a provider whose " KEY_PREFIX "NAME.class is " PACKAGE
@@ -128,7 +142,7 @@ static bool append(struct expansion *x, const char *text, size_t size)
 
 static bool is_allowed_variable(struct expansion *x, const struct placeholder *p)
 {
-    struct str pattern = setting(x->config, p->provider, "param.allowlist.pattern");
+    struct str pattern = setting(x, p->provider, "param.allowlist.pattern");
     char fault[200];
 
     if (str_is_null(pattern))
@@ -175,7 +189,7 @@ static bool real_path(struct expansion *x, struct str path, char **out)
  * past an allowed /etc/secrets. */
 static bool is_allowed_path(struct expansion *x, const struct placeholder *p, const char *real)
 {
-    struct str list = setting(x->config, p->provider, "param.allowed.paths"), item;
+    struct str list = setting(x, p->provider, "param.allowed.paths"), item;
     bool allowed = false;
 
     if (list.len <= 0)
@@ -243,9 +257,12 @@ static bool provide_content(struct expansion *x, const char *directory, struct s
 
 static bool provide(struct expansion *x, const struct placeholder *p)
 {
-    enum provider_kind kind = kind_of(x->config, p->provider);
+    enum provider_kind kind = kind_of(x, p->provider);
     char *real = NULL;
 
+    if (kind == PROVIDER_KINDS)
+        return fail(x, "the provider's class must be " PACKAGE
+                       "EnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider");
     if (kind == PROVIDER_ENV)
         return provide_variable(x, p);
     if (p->path.len <= 0)
@@ -305,6 +322,14 @@ static bool find_placeholder(const char *value, const char *text, struct placeho
     return false;
 }
 
+static bool has_usual_name(const struct placeholder *p)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(kinds); i++)
+        if (str_eq_lit(p->provider, kinds[i].usual_name))
+            return true;
+    return false;
+}
+
 /* Only a usual name is repeated: other text between "${" and "}" may be a part of a password. */
 static enum err no_provider(const char *place, const struct placeholder *p, struct errmsg *why)
 {
@@ -327,23 +352,27 @@ static enum err no_provider(const char *place, const struct placeholder *p, stru
     return ERR_CONFIG;
 }
 
-static enum err expand(struct expansion *x, const struct config_key *k, const char *place,
-                       const char *value, struct errmsg *why)
+static enum err expand(struct expansion *x, bool is_secret, const char *place, const char *value,
+                       struct errmsg *why)
 {
     const char *text = value;
     struct placeholder p;
 
     x->size = 0;
     for (int count = 0; find_placeholder(value, text, &p); count++) {
-        if (!is_listed(x->config, p.provider))
+        bool is_text = !is_listed(x, p.provider);
+
+        if (is_text && (x->config != NULL || has_usual_name(&p)))
             return no_provider(place, &p, why);
         if (count == CONFIG_PLACEHOLDERS_MAX) {
             errmsg_set(why, "%s: expected at most %d placeholders", place, CONFIG_PLACEHOLDERS_MAX);
             return ERR_CONFIG;
         }
-        if (!append(x, text, (size_t)(p.whole.ptr - text)) || !provide(x, &p)) {
+        if (!append(x, text, (size_t)(p.whole.ptr - text)) ||
+            !(is_text ? append(x, p.whole.ptr, (size_t)p.whole.len) : provide(x, &p))) {
             /* In ${env:NAME:-default} the default may be a password. */
-            bool has_default = p.path.len > 0 && kind_of(x->config, p.provider) == PROVIDER_ENV;
+            enum provider_kind kind = kind_of(x, p.provider);
+            bool has_default = p.path.len > 0 && (kind == PROVIDER_ENV || kind == PROVIDER_KINDS);
 
             errmsg_set(why, "%s: cannot resolve %.*s: %s", place,
                        STR_ARG(has_default ? STR_LIT("a placeholder") : p.whole), x->reason.text);
@@ -356,7 +385,7 @@ static enum err expand(struct expansion *x, const struct config_key *k, const ch
         return ERR_CONFIG;
     }
     /* An empty secret would turn the protection off. */
-    if (k->sensitive && config_trim((struct str){x->text, x->size}).len == 0) {
+    if (is_secret && config_trim((struct str){x->text, x->size}).len == 0) {
         errmsg_set(why, "%s: the config provider gave an empty value", place);
         return ERR_CONFIG;
     }
@@ -374,7 +403,8 @@ static enum err resolve_value(struct expansion *x, const struct config_key *k, c
         !find_placeholder(v->text, v->text, &p))
         return ERR_NONE;
 
-    enum err err = expand(x, k, config_value_where(x->config, v, name, place), v->text, why);
+    enum err err =
+        expand(x, k->sensitive, config_value_where(x->config, v, name, place), v->text, why);
 
     if (err == ERR_NONE) {
         v->written = v->text;
@@ -387,7 +417,7 @@ enum err config_resolve_placeholders(struct config *c, const struct config_argum
                                      struct errmsg *why)
 {
     struct expansion x = {.config = c, .arguments = a, .text = xmalloc(CONFIG_PROVIDED_BYTES_MAX)};
-    enum err err = check_providers(c, why);
+    enum err err = check_providers(&x, why);
 
     for (int i = 0; err == ERR_NONE && i < config_broker_key_count; i++)
         err = resolve_value(&x, &config_broker_keys[i], config_broker_keys[i].name,
@@ -395,6 +425,26 @@ enum err config_resolve_placeholders(struct config *c, const struct config_argum
     for (struct config_listener_setting *s = c->store->listener_settings;
          err == ERR_NONE && s != NULL; s = s->next)
         err = resolve_value(&x, s->key, s->name, &s->value, why);
+    free(x.text);
+    return err;
+}
+
+enum err config_resolve_client_value(const struct properties *all, struct property *p,
+                                     const struct config_arguments *a, struct arena *arena,
+                                     struct errmsg *why)
+{
+    struct placeholder first;
+
+    if (!find_placeholder(p->value, p->value, &first))
+        return ERR_NONE;
+
+    struct expansion x = {
+        .client = all, .arguments = a, .text = xmalloc(CONFIG_PROVIDED_BYTES_MAX)};
+    enum err err = expand(&x, false, p->key, p->value, why);
+
+    if (err == ERR_NONE)
+        p->value = arena_printf(arena, "%.*s", x.size, x.text).ptr;
+    CHECK(p->value != NULL);
     free(x.text);
     return err;
 }

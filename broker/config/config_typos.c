@@ -13,6 +13,7 @@
 
 #include "broker/config/config_listener_keys.h"
 #include "broker/text/words.h"
+#include "broker/text/pasted.h"
 
 #define KEY_BYTES_MAX 128 /* longer text is compared with no known key */
 #define TYPO_EDITS    2   /* a key this near to a known one is a typo and not a secret */
@@ -30,30 +31,21 @@ struct config_unknown {
 
 /* ---- characters that word processors and web pages put into text ---- */
 
-/* Returns the size of the first of `marks` with which `text` begins, or 0. */
-static size_t mark_at(const char *text, const char *const *marks, size_t count)
+/* No character has more than four bytes. */
+static struct str start_of(const char *text)
 {
-    for (size_t i = 0; i < count; i++)
-        if (strncmp(text, marks[i], strlen(marks[i])) == 0)
-            return strlen(marks[i]);
-    return 0;
+    return (struct str){text, (int32_t)strnlen(text, 4)};
 }
 
 static size_t quote_at(const char *text)
 {
-    static const char *const quotes[] = {"\"",     "'",      "`",      "\u2018", "\u2019",
-                                         "\u201c", "\u201d", "\u201e", "\u00ab", "\u00bb"};
-
-    return mark_at(text, quotes, ARRAY_COUNT(quotes));
+    return *text != '\0' && strchr("\"'`", *text) != NULL ? 1
+                                                          : (size_t)pasted_quote_at(start_of(text));
 }
 
 static size_t invisible_at(const char *text)
 {
-    static const char *const invisible[] = {"\u00a0", "\u00ad", "\u2002", "\u2003", "\u2007",
-                                            "\u2009", "\u200b", "\u200e", "\u200f", "\u202f",
-                                            "\u2060", "\u3000", "\ufeff"};
-
-    return mark_at(text, invisible, ARRAY_COUNT(invisible));
+    return (size_t)pasted_invisible_at(start_of(text));
 }
 
 static bool has_invisible(const char *text)

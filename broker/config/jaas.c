@@ -3,6 +3,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "broker/text/pasted.h"
+
 struct parser {
     const char *at, *end;
     int line;
@@ -51,11 +53,19 @@ static bool skip_past(struct parser *p, const char *text)
     return true;
 }
 
+static struct str rest_of(const struct parser *p)
+{
+    return (struct str){p->at, (int32_t)(p->end - p->at)};
+}
+
+/* A byte order mark and a non-breaking space before a token count as blanks. */
 static void skip_blanks(struct parser *p)
 {
     while (p->at < p->end) {
         if ((unsigned char)*p->at <= ' ') {
             advance(p);
+        } else if (pasted_invisible_at(rest_of(p)) > 0) {
+            p->at += pasted_invisible_at(rest_of(p));
         } else if (looks_at(p, "//")) {
             (void)skip_past(p, "\n");
         } else if (looks_at(p, "/*")) {
@@ -136,10 +146,15 @@ static const char *take_text(struct parser *p)
     skip_blanks(p);
     if (looks_at(p, "\"") || looks_at(p, "'"))
         return take_string(p);
+    if (pasted_quote_at(rest_of(p)) > 0) {
+        (void)fail(p, "straight quotes in place of typographic ones");
+        return NULL;
+    }
 
     const char *start = p->at;
 
-    while (p->at < p->end && (unsigned char)*p->at > ' ' && strchr("=;{}\"'/", *p->at) == NULL)
+    while (p->at < p->end && (unsigned char)*p->at > ' ' && strchr("=;{}\"'/", *p->at) == NULL &&
+           pasted_invisible_at(rest_of(p)) == 0)
         p->at++;
 
     char *text = p->at > start ? allocate(p, (size_t)(p->at - start) + 1) : NULL;

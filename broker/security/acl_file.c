@@ -6,6 +6,7 @@
 
 #include "broker/security/principal.h"
 #include "protocol/base/utf8.h"
+#include "broker/text/pasted.h"
 
 #define SHOWN_BYTES_MAX 80
 
@@ -141,7 +142,13 @@ bool acl_can_match(const struct acl *a, struct errmsg *why)
 {
     bool is_wildcard = str_eq(a->name, ACL_WILDCARD);
 
-    if (!is_user(a->principal))
+    if (pasted_name_mistake(a->principal) != NULL && is_user(a->principal))
+        errmsg_set(why, "\"principal\": \"%s\" has %s; type it again", show(a->principal).text,
+                   pasted_name_mistake(a->principal));
+    else if (pasted_name_mistake(a->name) != NULL)
+        errmsg_set(why, "\"resource_name\": \"%s\" has %s; type it again", show(a->name).text,
+                   pasted_name_mistake(a->name));
+    else if (!is_user(a->principal))
         errmsg_set(why, "\"principal\": found \"%s\", expected User:NAME or User:*",
                    show(a->principal).text);
     else if (!str_eq(a->host, ACL_WILDCARD) && acl_network_parse(a->host).size == 0)

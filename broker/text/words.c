@@ -22,6 +22,16 @@ bool words_split(struct str *rest, char separator, struct str *part)
     return true;
 }
 
+bool words_have(const char *words, struct str wanted)
+{
+    struct str rest = str_from(words), word;
+
+    while (words_split(&rest, ' ', &word))
+        if (str_eq(word, wanted))
+            return true;
+    return false;
+}
+
 /* ---- the nearest choice ---- */
 
 int words_distance(struct str a, struct str b, int limit)

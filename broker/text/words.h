@@ -11,6 +11,8 @@
 /* Takes the text before the next separator off `rest`. Returns false after the last part. The null
  * string has no parts, and the empty string has one. */
 bool words_split(struct str *rest, char separator, struct str *part);
+/* Whether `wanted` is one of some words that are separated by spaces. NULL has no words. */
+bool words_have(const char *words, struct str wanted);
 
 /* Counts the insertions, deletions, replacements and swaps of neighbours that turn `a` into `b`, up
  * to `limit`. It also returns `limit` if `b` has more than 255 bytes. */

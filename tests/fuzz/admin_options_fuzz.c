@@ -7,6 +7,8 @@
 #include "broker/text/units.h"
 #include "broker/commands/commands.h"
 #include "broker/client/configs.h"
+#include "broker/client/settings.h"
+#include "broker/text/pasted.h"
 
 #define WORDS_MAX 64
 
@@ -36,6 +38,26 @@ static void parse_settings(struct arena *arena, const char *word)
     free(a);
 }
 
+/* What -X accepts must read back unchanged from the file of a profile. */
+static void parse_pair(struct arena *arena, const char *word)
+{
+    struct client_settings s = {.arena = arena};
+    struct properties file;
+    struct errmsg why;
+
+    (void)pasted_name_mistake(str_from(word));
+    if (!client_settings_add_pair(&s, word, &why) || s.count == 0)
+        return;
+
+    struct str text = client_settings_text(&s);
+
+    if (text.len > PROPERTIES_FILE_BYTES_MAX)
+        return;
+    CHECK(properties_parse(text.ptr, (size_t)text.len, &file, &why) == ERR_NONE);
+    CHECK(file.count == 1 && strcmp(file.items[0].value, s.items[0].value) == 0);
+    properties_deinit(&file);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char *text = strndup(size > 0 ? (const char *)data : "", size), *rest = text, *words[WORDS_MAX];
@@ -50,8 +72,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         parse_value(str_from(words[count++]));
     }
     arena_init(&arena, ADMIN_ARENA_BYTES_MAX);
-    for (int i = 0; i < count; i++)
+    for (int i = 0; i < count; i++) {
         parse_settings(&arena, words[i]);
+        parse_pair(&arena, words[i]);
+    }
     if (command != NULL && cli_options_parse(command, count, words, &arena, &options, &why))
         CHECK(options.wants_help || options.operand_count >= options.action->operands_min);
     else
