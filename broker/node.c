@@ -487,7 +487,7 @@ static void on_listening(struct message *m)
         return;
     }
     raft_node_register_metrics(n->raft, n->metrics);
-    p->cluster_metrics = cluster_metrics_new(n);
+    p->cluster_metrics = cluster_metrics_new(n, p->options.software);
     group_metrics_register(n);
     txn_metrics_register(n);
 }
@@ -610,9 +610,11 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     p->listening.run = on_listening;
     p->acceptor = acceptor_new(n, o->descriptors);
 
-    p->membership = membership_new(
-        n, &(struct membership_options){
-               .on_joined = on_joined, .on_left = on_left, .on_failed = start_failed, .ctx = n});
+    p->membership = membership_new(n, &(struct membership_options){.on_joined = on_joined,
+                                                                   .on_left = on_left,
+                                                                   .on_failed = start_failed,
+                                                                   .ctx = n,
+                                                                   .software = o->software});
 
     enum err e = tls_listeners_start(n, why);
 

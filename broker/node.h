@@ -27,6 +27,9 @@ struct node_options {
     /* What this software says that it knows; NULL: supported_features. Older software has lower
      * levels: the simulator runs some beside this one. */
     const struct supported_feature *features;
+    /* The version that the node registers, as `fluxmq --version` prints it. It is NULL in the
+     * simulator, whose traces must not depend on the commit. */
+    const char *software;
     /* The limit of the process, which protocol/base/descriptors.h divides. 0: no limit. */
     int64_t descriptors;
     /* A group's decision that is larger goes to the quorum in parts of this size. 0: the default.

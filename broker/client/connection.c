@@ -559,18 +559,6 @@ void connections_open(const struct client_security *security, struct connection_
     }
 }
 
-struct connection *connection_open(const struct client_security *security, const char *host,
-                                   int port, struct errmsg *why)
-{
-    struct connection_opening o = {.address.port = port};
-
-    (void)snprintf(o.address.host, sizeof o.address.host, "%s", host);
-    connections_open(security, &o, 1, 0, answer_ms_of(security));
-    if (o.client == NULL)
-        *why = o.why;
-    return o.client;
-}
-
 void connection_set_timeout(struct connection *c, int answer_ms)
 {
     c->answer_ms = answer_ms;

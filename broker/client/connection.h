@@ -47,10 +47,6 @@ enum client_failure {
 
 struct connection;
 
-/* Connects and asks which APIs there are. NULL: `why` says what stood in the way. */
-struct connection *connection_open(const struct client_security *security, const char *host,
-                                   int port, struct errmsg *why);
-
 struct connection_opening {
     struct node_address address;
     struct connection *client; /* the result; NULL: `failure` and `why` give the cause */

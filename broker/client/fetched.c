@@ -1,7 +1,7 @@
 #include "broker/client/fetched.h"
 
 /* A producer's first marker after the start of an aborted transaction ends that transaction. */
-static bool is_hidden(struct fetch_response_partition_data *p, const struct record_batch *b)
+bool fetched_is_aborted(struct fetch_response_partition_data *p, const struct record_batch *b)
 {
     bool is_control = record_batch_is_control(b);
 
@@ -14,7 +14,7 @@ static bool is_hidden(struct fetch_response_partition_data *p, const struct reco
             return true;
         t->first_offset = INT64_MAX;
     }
-    return is_control;
+    return false;
 }
 
 /* Returns ERR_CLOSED if it stopped before the end of the batch. */
@@ -53,7 +53,7 @@ enum err fetched_walk(struct fetch_response_partition_data *p, int64_t *position
 
         if (!record_batch_crc_ok(&b))
             return ERR_CORRUPT_MESSAGE;
-        if (!is_hidden(p, &b))
+        if (!fetched_is_aborted(p, &b) && !record_batch_is_control(&b))
             e = walk_batch(&b, position, end, visit, ctx);
         if (e != ERR_NONE)
             break;

@@ -23,5 +23,8 @@ typedef bool fetched_visitor(void *ctx, const struct record *r);
  * `*position` is in the batch that could not be read. */
 MUST_USE enum err fetched_walk(struct fetch_response_partition_data *p, int64_t *position,
                                int64_t end, fetched_visitor *visit, void *ctx);
+/* Whether the batch holds records of an aborted transaction. Call it once for each batch of the
+ * response, in their order, because a marker ends its transaction in the list of `p`. */
+bool fetched_is_aborted(struct fetch_response_partition_data *p, const struct record_batch *b);
 
 #endif

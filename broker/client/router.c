@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "broker/os/clock.h"
+#include "broker/os/interrupt.h"
 #include "broker/text/words.h"
 
 /* A wrong address must show quickly. A long --timeout allows a quarter of itself, so that a node
@@ -372,6 +373,37 @@ void *admin_call(struct admin *a, struct admin_route to, int16_t api_key, const 
     va_end(arguments);
     admin_refused(a, error_code, message, "%s", deed);
     return NULL;
+}
+
+bool admin_choose_node(struct admin *a, admin_rank_fn *rank, void *ctx, int enough)
+{
+    int64_t deadline_ms = clock_now_ms() + a->timeout_ms;
+    int best_rank = rank(a, ctx);
+
+    if (best_rank < 0 || best_rank >= enough)
+        return best_rank >= 0;
+
+    struct router *c = a->router;
+    int first = c->current, best = first;
+
+    (void)admin_metadata(a, NULL, 0); /* it learns the brokers' addresses */
+    for (int i = 0; i < c->count && best_rank < enough && clock_now_ms() < deadline_ms &&
+                    !interrupt_is_pending();
+         i++) {
+        if (i == first || !open_node(a, &c->nodes[i]))
+            continue;
+        c->current = i;
+
+        int its_rank = rank(a, ctx);
+
+        if (its_rank > best_rank) {
+            best_rank = its_rank;
+            best = c->current;
+        }
+    }
+    c->current = best;
+    a->why.text[0] = '\0'; /* of a node that was skipped */
+    return true;
 }
 
 bool admin_was_resent(const struct admin *a)

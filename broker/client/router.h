@@ -38,6 +38,11 @@ void *admin_ask(struct admin *a, struct admin_route to, int16_t api_key, const v
  * "cannot DEED: cause". */
 void *admin_call(struct admin *a, struct admin_route to, int16_t api_key, const void *request,
                  const char *deed_fmt, ...) PRINTF(5, 6);
+/* Ranks the node that TO_ANY_NODE goes to, by asking it. -1 means that a request failed. */
+typedef int admin_rank_fn(struct admin *a, void *ctx);
+/* Ranks one node after the other, until one has the rank `enough` or `a->timeout_ms` has passed.
+ * TO_ANY_NODE then goes to the best one. It fails if the first call of `rank` does. */
+MUST_USE bool admin_choose_node(struct admin *a, admin_rank_fn *rank, void *ctx, int enough);
 /* Whether the last request was sent again after a connection broke. Its first copy may then have
  * taken effect. */
 bool admin_was_resent(const struct admin *a);

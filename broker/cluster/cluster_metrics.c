@@ -1,7 +1,9 @@
 #include "broker/cluster/cluster_metrics.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
+#include "broker/context/features.h"
 #include "broker/context/node_context.h"
 #include "raft-meta/fsm/maintenance.h"
 
@@ -125,7 +127,37 @@ static double read_voters(void *ctx)
     return quorum(ctx).voter_count;
 }
 
-struct cluster_metrics *cluster_metrics_new(struct node *n)
+static double read_level(void *ctx)
+{
+    struct image *i = image_slot_acquire(&((struct cluster_metrics *)ctx)->home->images);
+    double level = image_feature(i, "fluxmq.version");
+
+    image_unref(i);
+    return level;
+}
+
+static double read_highest_level(void *ctx)
+{
+    return ((const struct cluster_metrics *)ctx)->home->features[0].max;
+}
+
+static double read_one(void *ctx)
+{
+    (void)ctx;
+    return 1;
+}
+
+static void add_build_info(struct cluster_metrics *m, const char *software)
+{
+    char labels[METRIC_LABEL_MAX];
+
+    (void)snprintf(labels, sizeof labels, "version=\"%s\"", software);
+    metrics_add_callback(m->home->metrics, METRIC_GAUGE, "fluxmq_build_info", labels,
+                         "Always 1; the label has the version of this node's software", read_one,
+                         m);
+}
+
+struct cluster_metrics *cluster_metrics_new(struct node *n, const char *software)
 {
     struct cluster_metrics *m = xcalloc(1, sizeof *m);
 
@@ -164,6 +196,10 @@ struct cluster_metrics *cluster_metrics_new(struct node *n)
         {"kafka_server_raft_metrics_current_epoch", "Current epoch (Raft term) of the quorum",
          read_quorum_epoch},
         {"kafka_server_raft_metrics_number_of_voters", "Voters of the quorum", read_voters},
+        {"fluxmq_feature_level", "Level of fluxmq.version that the cluster has finalized",
+         read_level},
+        {"fluxmq_feature_level_highest", "Highest level of fluxmq.version that this node supports",
+         read_highest_level},
     };
 #undef CONTROLLER
 
@@ -175,6 +211,8 @@ struct cluster_metrics *cluster_metrics_new(struct node *n)
                          "Leaders elected from outside the ISR and ELR since the cluster was "
                          "formed; acknowledged records may be lost",
                          read_unclean_elections, m);
+    if (software != NULL)
+        add_build_info(m, software);
     return m;
 }
 

@@ -23,8 +23,8 @@ void cluster_count(const struct image *i, int32_t node_id, struct cluster_counts
 
 struct node;
 struct cluster_metrics;
-/* Registers them; the raft node is there. */
-struct cluster_metrics *cluster_metrics_new(struct node *n);
+/* Registers them; the raft node is there. `software` is as in struct node_options. */
+struct cluster_metrics *cluster_metrics_new(struct node *n, const char *software);
 void cluster_metrics_free(struct cluster_metrics *m);
 
 #endif

@@ -93,20 +93,30 @@ static void fill_endpoints(struct membership *m, struct own_proposal *o, MetaReg
     }
 }
 
-static void fill_features(struct own_proposal *o, MetaRegisterBroker *r)
+static void add_feature(struct own_proposal *o, MetaRegisterBroker *r, struct supported_feature in)
 {
-    const struct supported_feature *features = o->node->features;
+    MetaFeatureRange *f = own_array(o, 1, sizeof *f);
 
-    r->features = own_array(o, (size_t)SUPPORTED_FEATURE_COUNT, sizeof *r->features);
-    for (int32_t i = 0; i < SUPPORTED_FEATURE_COUNT; i++) {
-        MetaFeatureRange *f = own_array(o, 1, sizeof *f);
+    meta_feature_range__init(f);
+    f->name = (char *)(uintptr_t)in.name;
+    f->min = in.min;
+    f->max = in.max;
+    r->features[r->n_features++] = f;
+}
 
-        meta_feature_range__init(f);
-        f->name = (char *)(uintptr_t)features[i].name;
-        f->min = features[i].min;
-        f->max = features[i].max;
-        r->features[r->n_features++] = f;
-    }
+static void fill_features(struct membership *m, struct own_proposal *o, MetaRegisterBroker *r)
+{
+    r->features = own_array(o, (size_t)SUPPORTED_FEATURE_COUNT + 1, sizeof *r->features);
+    for (int32_t i = 0; i < SUPPORTED_FEATURE_COUNT; i++)
+        add_feature(o, r, m->node->features[i]);
+    if (m->options.software == NULL)
+        return;
+
+    size_t size = sizeof SOFTWARE_PREFIX + strlen(m->options.software);
+    char *name = own_array(o, size, 1);
+
+    (void)snprintf(name, size, SOFTWARE_PREFIX "%s", m->options.software);
+    add_feature(o, r, (struct supported_feature){.name = name});
 }
 
 static void fill_ids(struct own_proposal *o, const struct lives *l, ProtobufCBinaryData **out,
@@ -221,7 +231,7 @@ static void register_broker(struct membership *m)
         r->rack = (char *)(uintptr_t)m->node->config->rack;
     fill_endpoints(m, o, r);
     fill_directories(m, o, r);
-    fill_features(o, r);
+    fill_features(m, o, r);
     o->proposal.command->body_case = META_COMMAND__BODY_REGISTER_BROKER;
     o->proposal.command->register_broker = r;
     raft_node_propose(m->node->raft, &o->proposal);

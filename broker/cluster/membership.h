@@ -34,6 +34,7 @@ struct membership_options {
     void (*on_left)(void *ctx); /* membership_leave() is over. Once. */
     void (*on_failed)(void *ctx, enum err err, const char *why); /* the process must end */
     void *ctx;
+    const char *software; /* as in struct node_options */
 };
 
 struct membership *membership_new(struct node *n, const struct membership_options *o);

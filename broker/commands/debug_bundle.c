@@ -21,7 +21,8 @@
 
 #define STATUS_FINDINGS_MAX 1000
 /* Without --timeout, a node that hangs delays the bundle by about twice this. */
-#define TIMEOUT_MS 10000
+#define TIMEOUT_MS     10000
+#define NEVER_INCLUDED "the nodes' own logs, records, group members, users, ACLs or quotas"
 
 struct bundle {
     struct cli *cli;
@@ -29,6 +30,8 @@ struct bundle {
     struct cli_archive *archive;
     json_t *files, *missing; /* borrowed from the result */
     json_t *topics;
+    struct survey listed; /* the topics of topics.json */
+    bool hides_topics;
 };
 
 static void add_file(struct bundle *b, const char *name, const void *data, size_t size)
@@ -53,6 +56,12 @@ static void note_missing(struct bundle *b, const char *name)
     admin_warn(b->cli->admin, "%s is missing: %s", name, b->cli->admin->why.text);
     rows_add(b->missing, "{s:s,s:o}", "part", name, "reason",
              json_of_text(str_from(b->cli->admin->why.text)));
+}
+
+static void note_missing_because(struct bundle *b, const char *name, const char *reason)
+{
+    admin_fail(b->cli->admin, EXIT_FINDING, "%s", reason);
+    note_missing(b, name);
 }
 
 /* ---- configs ---- */
@@ -111,7 +120,25 @@ static void add_status(struct bundle *b)
 
     add_json(b, "status.json", report);
     json_decref(report);
+    if (s->may_lack_transactions)
+        note_missing_because(b, "a full list of open transactions",
+                             "the principal lacks Describe on the transactional id '*'");
     status_free(s);
+}
+
+/* A node leaves a hidden topic out of a listing without an error, but refuses a request for it. */
+static void check_hidden(struct bundle *b, struct str topic)
+{
+    const struct metadata_response *r =
+        b->hides_topics ? NULL : admin_metadata(b->cli->admin, &topic, 1);
+
+    if (r == NULL || r->topics.n != 1 ||
+        r->topics.v[0].error_code != ERR_TOPIC_AUTHORIZATION_FAILED)
+        return;
+    b->hides_topics = true;
+    admin_fail(b->cli->admin, EXIT_FINDING, "the principal lacks Describe on the topic '%.*s'",
+               STR_ARG(topic));
+    note_missing(b, "a full list of topics");
 }
 
 static void add_topics(struct bundle *b)
@@ -122,6 +149,8 @@ static void add_topics(struct bundle *b)
         note_missing(b, "topics.json");
         return;
     }
+    b->listed = s;
+    check_hidden(b, STR_LIT("*")); /* only an ACL for all topics allows this name */
     b->topics = json_array();
     for (int32_t t = 0; t < s.layout.topic_count; t++) {
         json_t *partitions = json_array();
@@ -188,6 +217,9 @@ static bool add_log_dirs(struct bundle *b, int32_t node, const char *name)
                  dir->error_code != 0 ? err_name(dir->error_code) : NULL, "total_bytes",
                  json_of_count(dir->total_bytes), "usable_bytes", json_of_count(dir->usable_bytes),
                  "replicas", replicas);
+        for (int32_t t = 0; t < dir->topics.n && b->listed.layout.topics != NULL; t++)
+            if (survey_find_topic(&b->listed, dir->topics.v[t].name) < 0)
+                check_hidden(b, dir->topics.v[t].name);
         for (int32_t t = 0; t < dir->topics.n; t++)
             for (int32_t i = 0; i < dir->topics.v[t].partitions.n; i++)
                 rows_add(replicas, "{s:o,s:i,s:I}", "topic", json_of_text(dir->topics.v[t].name),
@@ -301,8 +333,11 @@ static int run(struct cli *cli)
 
     if (!cli_has(cli, "--timeout"))
         cli->admin->timeout_ms = TIMEOUT_MS;
+
     /* If only the quorum could not be described, the brokers are known and worth asking. */
-    if (!survey_nodes(cli->admin, &b.survey) && b.survey.layout.node_count == 0)
+    bool knows_voters = survey_nodes(cli->admin, &b.survey);
+
+    if (!knows_voters && b.survey.layout.node_count == 0)
         return cli->admin->failure;
     b.archive = cli_archive_create(path, now_ms, &cli->admin->why);
     if (b.archive == NULL)
@@ -313,6 +348,13 @@ static int run(struct cli *cli)
     cli->result = json_pack("{s:s,s:s,s:o,s:o,s:o}", "time", time, "client_version", FLUXMQ_VERSION,
                             "cluster_id", json_of_text(b.survey.cluster_id), "files", b.files,
                             "missing", b.missing);
+    json_object_set_new(cli->result, "never_included", json_string(NEVER_INCLUDED));
+    if (!knows_voters)
+        note_missing(&b, "the list of controllers");
+    else if (!b.survey.has_quorum)
+        note_missing_because(&b, "current metadata",
+                             "no node that responded knows a leader of the quorum, so the nodes "
+                             "and topics may be out of date");
     add_status(&b);
     add_topics(&b);
     add_nodes(&b);
@@ -323,6 +365,7 @@ static int run(struct cli *cli)
     cli_say(cli, "Wrote %s with %zu file%s.%s", path, json_array_size(b.files),
             words_plural((int64_t)json_array_size(b.files)),
             json_array_size(b.missing) > 0 ? " manifest.json says which parts are missing." : "");
+    cli_say(cli, "A bundle never has " NEVER_INCLUDED ".");
     return EXIT_OK;
 }
 
@@ -337,7 +380,10 @@ static const struct cli_action actions[] = {
          "Writes a .tar.gz archive with the cluster's status, its topics, and each broker's "
          "configuration, log directories and metrics. It has no records, passwords or keys, but "
          "it names hosts, topics, groups and principals.\n\n"
-         "If a node is down, the archive is written without it, and the exit code is still 0.",
+         "If a part cannot be collected, for example because a node is down, the archive is "
+         "written "
+         "without it. Standard error and manifest.json name the part and the cause, and the exit "
+         "code is still 0.",
      .examples = "fluxmq debug-bundle\n"
                  "fluxmq debug-bundle --output incident.tar.gz --bootstrap one:9092,two:9092\n",
      .flags = flags,

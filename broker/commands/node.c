@@ -1,12 +1,14 @@
 /* broker/commands/node.c -- `fluxmq node`: list, drain, decommission and maintenance. */
 #include "broker/cli/output.h"
 #include "broker/cli/terminal.h"
+#include "broker/client/quorum.h"
 #include "broker/client/router.h"
 #include "broker/commands/node_log_level.h"
 #include "broker/config/config.h"
 #include "broker/moves/report.h"
 #include "broker/moves/runner.h"
 #include "broker/os/interrupt.h"
+#include "broker/status/print.h"
 #include "broker/text/rows.h"
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/maintenance.h"
@@ -37,9 +39,10 @@ static bool parse_ids(struct cli *cli, struct int32_array *out)
 
 static int list(struct cli *cli)
 {
+    struct peer_members members;
     struct survey survey;
 
-    if (!survey_cluster(cli->admin, &survey))
+    if (!survey_cluster(cli->admin, &survey) || !admin_members(cli->admin, &members))
         return cli->admin->failure;
 
     const struct layout *l = &survey.layout;
@@ -67,8 +70,10 @@ static int list(struct cli *cli)
                  json_of_text(n->rack), "up", n->up, "broker", n->broker, "voter", n->voter,
                  "replicas", counts[i].replicas, "leaders", counts[i].leaders, "maintenance",
                  n->maintenance);
+        status_put_software(json_array_get(rows, (size_t)i), quorum_find_member(&members, n->id));
     }
-    cli_print_table(cli, rows, "node rack up broker voter replicas leaders maintenance");
+    cli_print_table(cli, rows,
+                    "node rack up broker voter replicas leaders maintenance version highest_level");
     if (!survey.has_quorum)
         return admin_fail(cli->admin, EXIT_FINDING,
                           "the metadata quorum has no leader, so this list may be out of date; "

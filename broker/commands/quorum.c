@@ -1,6 +1,7 @@
 /* broker/commands/quorum.c -- `fluxmq quorum`: the voters and observers of the metadata quorum
  * (KIP-853). */
 #include "broker/cli/output.h"
+#include "broker/client/quorum.h"
 #include "broker/client/router.h"
 #include "broker/commands/commands.h"
 #include "broker/os/clock.h"
@@ -18,10 +19,10 @@ struct quorum_view {
 
 static bool ask_quorum(struct admin *a, struct quorum_view *out)
 {
-    struct describe_quorum_request_partition_data partition = {.partition_index = 0};
-    struct describe_quorum_request_topic_data topic = {.topic_name = STR_LIT("__cluster_metadata"),
-                                                       .partitions = {&partition, 1}};
-    const struct describe_quorum_request q = {.topics = {&topic, 1}};
+    if (!admin_choose_current_node(a))
+        return false;
+
+    struct quorum_question q;
     const struct metadata_response *m = admin_metadata(a, NULL, 0);
     struct admin_retry retry = admin_retry_begin(a);
     const struct describe_quorum_response *r = NULL;
@@ -29,7 +30,7 @@ static bool ask_quorum(struct admin *a, struct quorum_view *out)
     int16_t error_code = 0;
 
     do {
-        r = m != NULL ? admin_ask(a, TO_CONTROLLER, API_DESCRIBE_QUORUM, &q) : NULL;
+        r = m != NULL ? admin_ask(a, TO_CONTROLLER, API_DESCRIBE_QUORUM, quorum_request(&q)) : NULL;
         if (r == NULL)
             return false;
         error_code = admin_first_error(API_DESCRIBE_QUORUM, r, &message);
@@ -38,11 +39,11 @@ static bool ask_quorum(struct admin *a, struct quorum_view *out)
         admin_fail(a, EXIT_FINDING, "the quorum has no leader; `fluxmq status` shows why");
         return false;
     }
-    if (error_code != 0 || r->topics.n != 1 || r->topics.v[0].partitions.n != 1) {
+    if (error_code != 0 || quorum_log(r) == NULL) {
         admin_refused(a, error_code, message, "describe the quorum");
         return false;
     }
-    *out = (struct quorum_view){m->cluster_id, m, r, r->topics.v[0].partitions.v};
+    *out = (struct quorum_view){m->cluster_id, m, r, quorum_log(r)};
     return true;
 }
 
@@ -102,6 +103,9 @@ static int run_describe(struct cli *cli)
     if (!ask_quorum(cli->admin, &q))
         return cli->admin->failure;
     print_quorum(cli, &q);
+    if (q.log->leader_id < 0)
+        admin_warn(cli->admin, "no node that responded knows a leader, so this list may be out of "
+                               "date; `fluxmq status` says why");
     return EXIT_OK;
 }
 

@@ -47,6 +47,7 @@ struct process {
     struct http_server *http;
     sem_t stopped;
     uint64_t started_ns;
+    char software[128]; /* the version and the commit */
     const struct cli_program *program;
 };
 
@@ -254,6 +255,7 @@ static int run(struct process *p, const struct config_arguments *a)
 {
     struct node_options o = {.logger = &p->logger,
                              .config = p->config,
+                             .software = p->software,
                              .uv_loop = env_uv_loop,
                              .on_ready = on_ready,
                              .on_failed = on_failed,
@@ -282,8 +284,10 @@ static int run(struct process *p, const struct config_arguments *a)
     p->started_ns = env_now_ns(p->env);
     logger_init(&p->logger, p->env, p->config->log_level, p->config->log_json, write_line, NULL);
     bound_queued_bytes(p->config);
-    log_info(&p->logger, "main", "fluxmq %s (commit %s), node %d, %d workers", FLUXMQ_VERSION,
-             p->program->commit, p->config->node_id, p->config->workers);
+    (void)snprintf(p->software, sizeof p->software, FLUXMQ_VERSION " (commit %s)",
+                   p->program->commit);
+    log_info(&p->logger, "main", "fluxmq %s, node %d, %d workers", p->software, p->config->node_id,
+             p->config->workers);
     o.descriptors = raise_descriptor_limit(p->env, &p->logger);
     config_report(p->config, &p->logger);
     CHECK(sem_init(&p->stopped, 0, 0) == 0);

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "broker/client/fetched.h"
 #include "protocol/records/record_batch.h"
 #include "storage/log/log_consumer.h"
 #include "protocol/base/base64.h"
@@ -11,6 +12,7 @@ struct page {
     json_t *records;
     int64_t next_offset;
     size_t limit, bytes;
+    bool is_aborted; /* the current batch */
 };
 
 static bool is_full(const struct page *p)
@@ -49,19 +51,6 @@ static json_t *headers_json(struct page *p, struct bytes rest)
     return all;
 }
 
-/* Returns the aborted transaction that the batch belongs to, or NULL. */
-static struct fetch_response_aborted_transaction *abort_of(const struct page *p,
-                                                           const struct record_batch *b)
-{
-    for (int32_t i = 0; i < p->fetched->aborted_transactions.n; i++) {
-        struct fetch_response_aborted_transaction *t = &p->fetched->aborted_transactions.v[i];
-
-        if (t->producer_id == b->producer_id && t->first_offset <= b->base_offset)
-            return t;
-    }
-    return NULL;
-}
-
 static const char *transaction_of(const struct page *p, const struct record_batch *b,
                                   const struct record *r)
 {
@@ -71,7 +60,7 @@ static const char *transaction_of(const struct page *p, const struct record_batc
         return NULL;
     if (r->offset >= p->fetched->last_stable_offset)
         return "unstable";
-    return abort_of(p, b) != NULL ? "aborted" : "committed";
+    return p->is_aborted ? "aborted" : "committed";
 }
 
 static void add_record(struct page *p, const struct record_batch *b, const struct record *r)
@@ -111,15 +100,18 @@ static enum err add_batch(struct page *p, const struct record_batch *b)
 json_t *console_records_json(struct fetch_response_partition_data *p, int64_t offset, int limit)
 {
     struct record_batch_iterator batches = {p->records.ptr, (size_t)MAX(p->records.len, 0)};
-    struct page page = {p, json_array(), offset, (size_t)MIN(limit, CONSOLE_RECORDS_MAX), 0};
+    struct page page = {.fetched = p,
+                        .records = json_array(),
+                        .next_offset = offset,
+                        .limit = (size_t)MIN(limit, CONSOLE_RECORDS_MAX)};
     struct record_batch b;
 
     while (!is_full(&page) && record_batch_next(&batches, &b) == ERR_NONE &&
            record_batch_last_offset(&b) < INT64_MAX) {
+        page.is_aborted = fetched_is_aborted(p, &b);
+
         bool is_filler = record_batch_is_control(&b) && b.producer_id == LOG_FILLER_PRODUCER_ID;
         enum err e = is_filler ? ERR_NOT_FOUND : add_batch(&page, &b);
-        struct fetch_response_aborted_transaction *ended =
-            record_batch_is_control(&b) ? abort_of(&page, &b) : NULL;
 
         if (e == ERR_NONE)
             break;
@@ -130,8 +122,6 @@ json_t *console_records_json(struct fetch_response_partition_data *p, int64_t of
                           "unreadable", "The batch is too large for the console, or is damaged."));
             page.bytes = CONSOLE_PAGE_BYTES_MAX; /* one such batch is enough work for a page */
         }
-        if (ended != NULL)
-            ended->first_offset = INT64_MAX;
         page.next_offset = MAX(page.next_offset, record_batch_last_offset(&b) + 1);
     }
     return json_pack("{s:i,s:I,s:I,s:I,s:I,s:o}", "errorCode", p->error_code, "logStartOffset",

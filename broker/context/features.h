@@ -27,6 +27,11 @@ static const struct supported_feature supported_features[] = {
 };
 #define SUPPORTED_FEATURE_COUNT ((int32_t)ARRAY_COUNT(supported_features))
 
+/* A registration names the node's software in a feature of its own: this prefix and the version,
+ * with only level 0. Every release stores a registration's features without looking at the names,
+ * so the versions are known during a rolling upgrade, before any level is raised. */
+#define SOFTWARE_PREFIX "fluxmq.software="
+
 /* Kafka's features whose behaviour comes with a level of `fluxmq.version`. From that level on they
  * are reported as finalized at `max`, and only transaction.version can be lowered. They are neither
  * stored nor registered as features, so nodes that do not report them can stay in the cluster. */

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "broker/client/quorum.h"
 #include "broker/client/router.h"
 #include "broker/config/config.h"
 #include "broker/os/clock.h"
@@ -40,9 +41,7 @@ static bool ask_members(struct admin *a, struct survey *s, bool *lists_controlle
     struct describe_cluster_request q;
     struct peer_members members;
 
-    codec_init(&describe_cluster_request_desc, &q);
-    q.include_fenced_brokers = true;
-    admin_need_memory(own_tag_add(a->arena, &q.unknown_tags, OWN_TAG_MEMBERS, "", 0));
+    quorum_members_request(a->arena, &q);
 
     const struct describe_cluster_response *r =
         admin_call(a, TO_ANY_NODE, API_DESCRIBE_CLUSTER, &q, "describe the cluster");
@@ -81,19 +80,16 @@ static bool ask_members(struct admin *a, struct survey *s, bool *lists_controlle
 
 static bool ask_voters(struct admin *a, struct survey *s, bool lists_controllers)
 {
-    struct describe_quorum_request_partition_data partition = {0};
-    struct describe_quorum_request_topic_data topic = {.topic_name = STR_LIT("__cluster_metadata"),
-                                                       .partitions = {&partition, 1}};
-    struct describe_quorum_request q = {.topics = {&topic, 1}};
+    struct quorum_question q;
     const struct describe_quorum_response *r =
-        admin_call(a, TO_ANY_NODE, API_DESCRIBE_QUORUM, &q, "describe the quorum");
+        admin_call(a, TO_ANY_NODE, API_DESCRIBE_QUORUM, quorum_request(&q), "describe the quorum");
 
     if (r == NULL)
         return false;
-    if (r->topics.n != 1 || r->topics.v[0].partitions.n != 1)
+    if (quorum_log(r) == NULL)
         return true;
 
-    const struct describe_quorum_response_partition_data *p = r->topics.v[0].partitions.v;
+    const struct describe_quorum_response_partition_data *p = quorum_log(r);
 
     s->has_quorum = p->leader_id >= 0;
     for (int32_t i = 0; i < p->current_voters.n; i++) {
@@ -113,7 +109,8 @@ bool survey_nodes(struct admin *a, struct survey *out)
     bool lists_controllers = false;
 
     *out = (struct survey){.layout.nodes = admin_alloc(a, NODES_MAX, sizeof *out->layout.nodes)};
-    return ask_members(a, out, &lists_controllers) && ask_voters(a, out, lists_controllers);
+    return admin_choose_current_node(a) && ask_members(a, out, &lists_controllers) &&
+           ask_voters(a, out, lists_controllers);
 }
 
 bool survey_check_known(struct admin *a, const struct layout *l, int32_t id, const char *remark)

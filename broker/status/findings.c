@@ -372,9 +372,14 @@ static int64_t voter_lag_ms(const struct cluster_status *s, const struct status_
     return v->caught_up_ms < 0 ? INT64_MAX : MAX(leader->caught_up_ms - v->caught_up_ms, 0);
 }
 
+bool status_quorum_is_current(const struct cluster_status *s)
+{
+    return s->quorum_leader >= 0 && !s->is_out_of_touch;
+}
+
 bool status_is_behind(const struct cluster_status *s, const struct status_voter *v)
 {
-    return voter_lag_ms(s, v) > VOTER_LAG_MS;
+    return !s->is_out_of_touch && voter_lag_ms(s, v) > VOTER_LAG_MS;
 }
 
 void status_add_voter_state(struct text *t, const struct cluster_status *s,
@@ -406,7 +411,7 @@ void status_count(const struct cluster_status *s, struct status_totals *out)
 {
     *out = (struct status_totals){.well = s->trouble_count + s->cleaning_count + s->foreign_count ==
                                               0 &&
-                                          s->quorum_leader >= 0};
+                                          status_quorum_is_current(s)};
     for (int64_t i = 0; i < s->partition_count; i++) {
         const struct status_partition *p = &s->partitions[i];
 

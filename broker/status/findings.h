@@ -18,10 +18,11 @@ struct status_node {
     struct str host;
     int32_t port;
     bool fenced, shutting_down;
-    int64_t for_ms;     /* how long it has been so; -1: unknown */
-    struct str cause;   /* why it was fenced; null: unknown, or it has not served yet */
-    struct str silence; /* why it has not answered us; null: it has, or was not asked */
-    bool wrong_address; /* `silence` says that its address is another node's */
+    int64_t for_ms;      /* how long it has been so; -1: unknown */
+    struct str cause;    /* why it was fenced; null: unknown, or it has not served yet */
+    struct str silence;  /* why it has not answered us; null: it has, or was not asked */
+    bool in_maintenance; /* the cluster still counts as well, which a rolling restart waits for */
+    bool wrong_address;  /* `silence` says that its address is another node's */
 };
 
 struct status_voter {
@@ -86,13 +87,15 @@ struct status_certificate {
 struct cluster_status {
     struct str cluster_id;
     int32_t quorum_leader, quorum_epoch; /* leader -1: the node that was asked knows none */
+    bool is_out_of_touch;                /* that node knows the leader, but does not hear from it */
     struct status_voter *voters, *observers;
     int32_t voter_count, observer_count;
     struct status_node *nodes;
     int32_t node_count;
     struct status_node *controllers; /* dedicated ones; they have no address for clients */
     int32_t controller_count;
-    struct str host; /* of the node that described the cluster */
+    struct peer_members members; /* with their software; empty if no node sends that */
+    struct str host;             /* of the node that described the cluster */
     int32_t port;
     struct status_foreign *foreign;
     int32_t foreign_count;
@@ -113,6 +116,7 @@ struct cluster_status {
     struct status_transaction *transactions;
     int32_t transaction_count;
     int64_t more_transactions;
+    bool may_lack_transactions; /* the principal may not describe all of them */
     struct status_certificate *certificates;
     int32_t certificate_count;
     /* Of all partitions those of which something may have to be said. */
@@ -131,6 +135,7 @@ void status_count(const struct cluster_status *s, struct status_totals *out);
 /* A partition is reported once, with the worst of these that holds. */
 enum standing { WELL, REASSIGNING, UNDER_REPLICATED, UNDER_MIN_ISR, OFFLINE, STANDINGS };
 enum standing status_standing(const struct status_partition *p);
+bool status_quorum_is_current(const struct cluster_status *s);
 bool status_is_away(const struct status_node *n);
 bool status_is_behind(const struct cluster_status *s, const struct status_voter *v);
 

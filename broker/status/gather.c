@@ -1,7 +1,7 @@
 /* broker/status/gather.c -- `fluxmq status`: asks the nodes, as any client would, and says what is
  * wrong and why.
  *
- * One node, the first that answers and knows who leads the quorum, tells of cluster, quorum and
+ * One node, the first that answers and hears from the quorum's leader, tells of cluster, quorum and
  * partitions; then each node that should serve tells of its own disks. All of it comes by Kafka's
  * APIs; what they have no field for stands in tagged fields (protocol/wire/own_tags.h).
  *
@@ -13,10 +13,12 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "broker/client/quorum.h"
 #include "broker/status/rights.h"
 #include "broker/status/transactions.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/command.h"
+#include "raft-meta/fsm/maintenance.h"
 
 #define ANSWERS_BYTES_MAX ((size_t)2 << 30)
 #define CONFIG_TOPIC_TYPE 2
@@ -32,6 +34,7 @@ struct gathering {
     int opened_count;
     struct arena a; /* every answer stays until the end */
     struct status_error error;
+    enum quorum_knowledge knowledge; /* of the node that `s` is from */
     struct cluster_status s;
     int64_t partition_capacity;
     int32_t trouble_capacity;
@@ -84,45 +87,22 @@ static struct status_voter *take_voters(struct gathering *g,
 static const struct describe_quorum_response *describe_quorum(struct gathering *g,
                                                               struct connection *c)
 {
-    struct describe_quorum_request_topic_data topic;
-    struct describe_quorum_request_partition_data partition;
-    struct describe_quorum_request q;
+    struct quorum_question q;
 
-    codec_init(&describe_quorum_request_desc, &q);
-    codec_init(&describe_quorum_request_topic_data_desc, &topic);
-    codec_init(&describe_quorum_request_partition_data_desc, &partition);
-    topic.topic_name = STR_LIT("__cluster_metadata");
-    topic.partitions.v = &partition;
-    topic.partitions.n = 1;
-    q.topics.v = &topic;
-    q.topics.n = 1;
-    return ask(g, c, API_DESCRIBE_QUORUM, &q);
+    return ask(g, c, API_DESCRIBE_QUORUM, quorum_request(&q));
 }
 
-static const struct describe_quorum_response_partition_data *quorum_of(
-    const struct describe_quorum_response *r)
+static void take_quorum(struct gathering *g,
+                        const struct describe_quorum_response_partition_data *p)
 {
-    if (r->topics.n != 1 || r->topics.v[0].partitions.n != 1)
-        return NULL;
-    return &r->topics.v[0].partitions.v[0];
-}
-
-/* False: it has not answered. A node that knows no leader answers too. */
-static bool ask_quorum(struct gathering *g, struct connection *c)
-{
-    const struct describe_quorum_response *r = describe_quorum(g, c);
-    const struct describe_quorum_response_partition_data *p = r != NULL ? quorum_of(r) : NULL;
-
-    g->s.quorum_leader = -1;
+    g->s.quorum_leader = p != NULL && p->error_code == 0 ? p->leader_id : -1;
     if (p == NULL)
-        return r != NULL;
-    g->s.quorum_leader = p->error_code == 0 ? p->leader_id : -1;
+        return;
     g->s.quorum_epoch = p->leader_epoch;
     g->s.voters = take_voters(g, p->current_voters.v, p->current_voters.n);
     g->s.voter_count = MAX(p->current_voters.n, 0);
     g->s.observers = take_voters(g, p->observers.v, p->observers.n);
     g->s.observer_count = MAX(p->observers.n, 0);
-    return true;
 }
 
 /* ---- nodes ---- */
@@ -151,9 +131,7 @@ static const struct describe_cluster_response *describe_cluster(struct gathering
     struct describe_cluster_request q;
     const struct describe_cluster_response *r;
 
-    codec_init(&describe_cluster_request_desc, &q);
-    q.include_fenced_brokers = true;
-    CHECK(own_tag_add(&g->a, &q.unknown_tags, OWN_TAG_MEMBERS, "", 0));
+    quorum_members_request(&g->a, &q);
     r = ask(g, c, API_DESCRIBE_CLUSTER, &q);
     if (r != NULL)
         (void)own_tag_get(&g->a, r->unknown_tags, OWN_TAG_MEMBERS, &peer_members_desc, members);
@@ -182,13 +160,38 @@ static void take_controllers(struct gathering *g, const struct peer_members *all
     }
 }
 
+static void take_maintenance(struct gathering *g, const struct bytes *tag)
+{
+    struct str ids = tag != NULL ? (struct str){(const char *)tag->ptr, tag->len} : STR_EMPTY;
+
+    for (int32_t i = 0; i < g->s.node_count; i++)
+        g->s.nodes[i].in_maintenance = maintenance_has(ids, g->s.nodes[i].id);
+    for (int32_t i = 0; i < g->s.controller_count; i++)
+        g->s.controllers[i].in_maintenance = maintenance_has(ids, g->s.controllers[i].id);
+}
+
+/* A node of an older release lists the members without their software. */
+static void take_software(struct gathering *g, const struct peer_members *members)
+{
+    if (members->level >= 0)
+        g->s.members = *members;
+}
+
+/* Asks for the quorum and the nodes. False: the node did not respond. */
 static bool ask_cluster(struct gathering *g, struct connection *c)
 {
     struct peer_members members;
-    const struct describe_cluster_response *r = describe_cluster(g, c, &members);
+    const struct describe_quorum_response *quorum = describe_quorum(g, c);
+    const struct describe_cluster_response *r =
+        quorum != NULL ? describe_cluster(g, c, &members) : NULL;
 
     if (r == NULL)
         return false;
+    g->knowledge = quorum_knowledge(&g->a, quorum, r);
+    g->s.is_out_of_touch = g->knowledge != QUORUM_CURRENT && g->knowledge != QUORUM_NO_LEADER;
+    take_quorum(g, quorum_log(quorum));
+    g->s.members = (struct peer_members){0}; /* the previous node may be of another cluster */
+    take_software(g, &members);
     take_controllers(g, &members);
     g->s.cluster_id = r->cluster_id;
     g->s.node_count = MAX(r->brokers.n, 0);
@@ -196,17 +199,8 @@ static bool ask_cluster(struct gathering *g, struct connection *c)
     CHECK(g->s.nodes != NULL);
     for (int32_t i = 0; i < g->s.node_count; i++)
         take_node(g, &r->brokers.v[i], &g->s.nodes[i]);
+    take_maintenance(g, own_tag_find(r->unknown_tags, OWN_TAG_MAINTENANCE));
     return true;
-}
-
-/* False: it is of no use, which is told. */
-static bool is_witness(struct gathering *g, struct connection *c, const struct node_address *at)
-{
-    if (ask_quorum(g, c) && ask_cluster(g, c))
-        return true;
-    warn_of_address(g, at);
-    connection_close(c);
-    return false;
 }
 
 /* Opens the addresses that were added since the last call, and reports those that fail. */
@@ -228,44 +222,49 @@ static void open_new_addresses(struct gathering *g)
     }
 }
 
-/* The first that knows who leads the quorum, else the first that answers at all: a node that was
- * cut off may show what was long ago. So those that it names are tried too. */
+/* Returns the first node that hears from the quorum's leader, or else the one that knows most. A
+ * node that was cut off or removed may show what was long ago, so those that it names are tried. */
 static struct connection *find_witness(struct gathering *g)
 {
-    struct connection *second = NULL;
-    int second_at = 0;
+    enum quorum_knowledge best_knowledge = QUORUM_NO_LEADER;
+    struct connection_opening *best = NULL;
 
-    for (int i = 0; i < g->addresses.n; i++) {
-        const struct node_address *at = &g->addresses.v[i];
-        struct connection *c;
+    for (int i = 0; i < g->addresses.n && best_knowledge != QUORUM_CURRENT; i++) {
+        struct connection_opening *o = &g->opened[i];
 
         if (i == g->opened_count)
             open_new_addresses(g);
-        c = g->opened[i].client;
-        g->opened[i].client = NULL;
-        if (c == NULL || !is_witness(g, c, at))
+        if (o->client == NULL)
             continue;
-        if (g->s.quorum_leader >= 0 || second == NULL) {
-            g->s.host = str_from(at->host);
-            g->s.port = at->port;
-        }
-        if (g->s.quorum_leader >= 0) {
-            if (second != NULL)
-                g->opened[second_at].client = second;
-            return c;
-        }
-        if (second != NULL) {
-            g->opened[i].client = c;
+        if (!ask_cluster(g, o->client)) {
+            warn_of_address(g, &o->address);
+            connection_close(o->client);
+            o->client = NULL;
             continue;
         }
-        second = c;
-        second_at = i;
-        for (int32_t n = 0; n < g->s.node_count; n++)
+        if (g->knowledge == QUORUM_REMOVED) {
+            errmsg_set(&g->error.why, "this node has been removed from the cluster; stop it");
+            warn_of_address(g, &o->address);
+        }
+        for (int32_t n = 0; best == NULL && g->knowledge != QUORUM_CURRENT && n < g->s.node_count;
+             n++)
             (void)node_addresses_add(
                 &g->addresses,
                 arena_printf(&g->a, "%.*s:%d", STR_ARG(g->s.nodes[n].host), g->s.nodes[n].port));
+        if (best == NULL || g->knowledge > best_knowledge) {
+            best = o;
+            best_knowledge = g->knowledge;
+        }
     }
-    return second;
+    if (best == NULL)
+        return NULL;
+
+    struct connection *c = best->client;
+
+    best->client = NULL;
+    g->s.host = str_from(best->address.host);
+    g->s.port = best->address.port;
+    return c;
 }
 
 /* ---- other clusters ---- */
@@ -279,7 +278,7 @@ static bool ask_identity(struct gathering *g, struct connection *c, struct statu
     if (cluster == NULL)
         return false;
 
-    const struct describe_quorum_response_partition_data *p = quorum_of(quorum);
+    const struct describe_quorum_response_partition_data *p = quorum_log(quorum);
 
     out->cluster_id = cluster->cluster_id;
     out->knows_leader = p != NULL && p->error_code == 0 && p->leader_id >= 0;
@@ -591,6 +590,8 @@ static void ask_node(struct gathering *g, struct connection *witness, struct sta
     check_address(g, n, members.node_id);
     if (r != NULL && !n->wrong_address) {
         take_certificates(g, n->id, &members);
+        if (g->s.members.members.n == 0)
+            take_software(g, &members);
         if (own_tag_find(r->unknown_tags, OWN_TAG_CLEANUP_PAUSED) != NULL)
             g->s.cleanup_is_paused = true;
     }
@@ -654,11 +655,11 @@ static bool gather(struct gathering *g, struct connection *c)
 
     g->error.failure = connection_failure(c);
     g->error.lacks_rights = rights == STATUS_RIGHTS_MISSING;
-    if (rights == STATUS_RIGHTS_WITHOUT_TRANSACTIONS)
+    g->s.may_lack_transactions = rights == STATUS_RIGHTS_WITHOUT_TRANSACTIONS;
+    if (g->s.may_lack_transactions)
         warn(g, g->error.why.text);
-    if (rights == STATUS_RIGHTS_MISSING || rights == STATUS_RIGHTS_UNKNOWN || !ask_quorum(g, c) ||
-        !ask_cluster(g, c) || !ask_reassignments(g, c) || !ask_partitions(g, c) ||
-        !ask_all_min_isr(g, c)) {
+    if (rights == STATUS_RIGHTS_MISSING || rights == STATUS_RIGHTS_UNKNOWN || !ask_cluster(g, c) ||
+        !ask_reassignments(g, c) || !ask_partitions(g, c) || !ask_all_min_isr(g, c)) {
         warn(g, g->error.why.text);
         return false;
     }

@@ -15,5 +15,8 @@
 void status_print(const struct cluster_status *s, int limit, struct text *out);
 /* Returns a new reference. */
 json_t *status_json(const struct cluster_status *s, int limit);
+/* Adds "version" and "highest_level" to a node's row. They are null if `m` is NULL or lacks them.
+ */
+void status_put_software(json_t *row, const struct peer_members_peer_member *m);
 
 #endif

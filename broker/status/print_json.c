@@ -1,4 +1,5 @@
 /* broker/status/print_json.c -- the report as JSON. Scripts and the console read these fields. */
+#include "broker/client/quorum.h"
 #include "broker/status/print.h"
 #include "broker/text/rows.h"
 
@@ -33,11 +34,19 @@ static json_t *quorum_json(const struct cluster_status *s)
     for (int32_t i = 0; i < s->observer_count; i++)
         rows_add(observers, "{s:i,s:I}", "id", s->observers[i].id, "log_end_offset",
                  (json_int_t)s->observers[i].log_end_offset);
-    return json_pack("{s:i,s:i,s:o,s:o}", "leader", s->quorum_leader, "epoch", s->quorum_epoch,
-                     "voters", voters, "observers", observers);
+    return json_pack("{s:i,s:i,s:o,s:o,s:b}", "leader", s->quorum_leader, "epoch", s->quorum_epoch,
+                     "voters", voters, "observers", observers, "current",
+                     status_quorum_is_current(s));
 }
 
-static json_t *nodes_json(const struct status_node *nodes, int32_t count)
+void status_put_software(json_t *row, const struct peer_members_peer_member *m)
+{
+    put(row, "version", json_of_text(m != NULL ? m->software : STR_NULL));
+    put(row, "highest_level", json_of_count(m != NULL ? m->highest_level : -1));
+}
+
+static json_t *nodes_json(const struct cluster_status *s, const struct status_node *nodes,
+                          int32_t count)
 {
     json_t *rows = json_array();
 
@@ -57,6 +66,8 @@ static json_t *nodes_json(const struct status_node *nodes, int32_t count)
             status_add_node_state(&words, n);
             put_why(row, &words);
         }
+        put(row, "maintenance", json_boolean(n->in_maintenance));
+        status_put_software(row, quorum_find_member(&s->members, n->id));
     }
     return rows;
 }
@@ -168,15 +179,16 @@ json_t *status_json(const struct cluster_status *s, int limit)
     put(report, "under_replicated", json_integer(n.under_replicated));
     put(report, "reassigning", json_integer(n.reassigning));
     put(report, "quorum", quorum_json(s));
-    put(report, "nodes", nodes_json(s->nodes, s->node_count));
+    put(report, "nodes", nodes_json(s, s->nodes, s->node_count));
     put(report, "disks", troubles_json(s->troubles, MIN(s->trouble_count, limit)));
     put(report, "partitions", partitions_json(s, limit));
-    put(report, "controllers", nodes_json(s->controllers, s->controller_count));
+    put(report, "controllers", nodes_json(s, s->controllers, s->controller_count));
     put(report, "other_clusters", foreign_json(s));
     put(report, "open_transactions", transactions_json(s, limit));
     put(report, "compaction", troubles_json(s->cleaning, MIN(s->cleaning_count, limit)));
     put(report, "compaction_needs_upgrade", json_boolean(s->below_cleaning_level));
     put(report, "cleanup_paused", json_boolean(s->cleanup_is_paused));
     put(report, "certificates", certificates_json(s));
+    put(report, "level", json_of_count(s->members.level > 0 ? s->members.level : -1));
     return report;
 }

@@ -21,6 +21,10 @@ static void print_quorum(const struct cluster_status *s, struct text *t)
     else
         text_add(t, "node %d leads in epoch %d; %d voters, %d observers\n", s->quorum_leader,
                  s->quorum_epoch, s->voter_count, s->observer_count);
+    if (s->is_out_of_touch)
+        text_add(
+            t,
+            "  no node that responded hears from that leader, so this report may be out of date\n");
     for (int32_t i = 0; i < s->voter_count; i++) {
         if (!status_is_behind(s, &s->voters[i]))
             continue;
@@ -47,6 +51,43 @@ static void print_nodes(const char *title, const struct status_node *nodes, int3
         text_add(t, "\n");
     }
     add_more(t, away, limit);
+    for (int32_t i = 0; i < count; i++)
+        if (nodes[i].in_maintenance)
+            text_add(
+                t, "  node %d is in maintenance until you run `fluxmq node maintenance %d --end`\n",
+                nodes[i].id, nodes[i].id);
+}
+
+static bool is_same_software(const struct peer_members_peer_member *a,
+                             const struct peer_members_peer_member *b)
+{
+    return a->highest_level == b->highest_level && str_eq(a->software, b->software);
+}
+
+/* One line for each version, with its nodes. A stopped node counts with the version that it ran. */
+static void print_versions(const struct peer_members *all, struct text *t)
+{
+    const struct peer_members_peer_member *v = all->members.v;
+
+    if (all->members.n > 0)
+        text_add(t, "versions: the cluster is at fluxmq.version %d\n", all->level);
+    for (int32_t i = 0; i < all->members.n; i++) {
+        int32_t first = 0;
+
+        while (!is_same_software(&v[first], &v[i]))
+            first++;
+        if (first < i)
+            continue;
+
+        struct str name = str_is_null(v[i].software) ? STR_LIT("an older release") : v[i].software;
+
+        text_add(t, "  %.*s, up to level %d: node %d", STR_ARG(name), v[i].highest_level,
+                 v[i].node_id);
+        for (int32_t k = i + 1; k < all->members.n; k++)
+            if (is_same_software(&v[k], &v[i]))
+                text_add(t, ", %d", v[k].node_id);
+        text_add(t, "\n");
+    }
 }
 
 /* No limit applies: there is at most one line for each address, and each is urgent. */
@@ -197,6 +238,7 @@ void status_print(const struct cluster_status *s, int limit, struct text *out)
     if (s->controller_count > 0)
         print_nodes("controllers", s->controllers, s->controller_count, limit, out);
     print_nodes("nodes", s->nodes, s->node_count, limit, out);
+    print_versions(&s->members, out);
     print_troubles(s, limit, out);
     for (enum standing k = OFFLINE; k > WELL; k--)
         print_partitions(s, k, limit, out);

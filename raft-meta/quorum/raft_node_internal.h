@@ -156,7 +156,7 @@ struct raft_node {
     struct mutex view_lock;
     struct quorum_view view GUARDED_BY(view_lock);
     struct quorum_view leader_view; /* what the leader told last */
-    uint64_t leader_view_term, view_told_ns;
+    uint64_t leader_view_term, leader_view_ns, view_told_ns;
 
     struct feed *feed;
     _Atomic size_t feed_piece_bytes; /* tests: the largest snapshot piece; 0: the default */

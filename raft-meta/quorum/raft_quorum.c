@@ -13,6 +13,7 @@
 
 #define ENTRIES_BACKLOG_MAX (4 << 20) /* to one follower; the rest it is sent as it answers */
 #define RANK_NS             100000000u
+#define VIEW_EXPIRY_NS      (10ull * VIEW_MS * 1000000)
 #define DIGEST_SEED         0x766f74657273ull
 
 /* ---- addresses ---- */
@@ -356,22 +357,37 @@ static void copy_view(struct quorum_view *to, const struct quorum_view *from)
     memcpy(to->observers, from->observers, (size_t)from->observer_count * sizeof *to->observers);
 }
 
-/* The leader knows; the others repeat what it told last, and until then the members alone. */
+/* The leader sends its view only to the voters and the registered nodes that it reaches. Any other
+ * node may still learn the leader's id from the feed, so its last view must expire. */
+static bool has_current_view(const struct raft_node *n)
+{
+    return n->leader_id >= 0 && n->leader_view_term == n->leader_term &&
+           n->leader_view.leader_id == n->leader_id &&
+           elapsed_ns(node_now_ns(n), n->leader_view_ns) < VIEW_EXPIRY_NS &&
+           (image_broker(n->image, n->o.node_id) != NULL ||
+            image_voter_of_node(n->image, n->o.node_id) != NULL);
+}
+
+/* The leader knows, and the others repeat what it told last. Without that, they list the voters
+ * with unknown offsets. libraft's configuration is out of date on a node that has been removed. */
 static void make_view(const struct raft_node *n, struct quorum_view *v)
 {
     const struct raft_configuration *c = &n->raft.configuration;
     bool leads = n->leader_id == n->o.node_id;
 
-    if (!leads && n->leader_id >= 0 && n->leader_view_term == n->leader_term &&
-        n->leader_view.leader_id == n->leader_id) {
+    if (!leads && has_current_view(n)) {
         copy_view(v, &n->leader_view);
     } else {
+        bool was_removed = !leads && n->state == STATE_READY && image_voter_count(n->image) > 0 &&
+                           image_voter_of_node(n->image, n->o.node_id) == NULL;
+        bool has_configuration = n->guard != NULL && !was_removed;
+
         *v = (struct quorum_view){.leader_id = n->leader_id};
-        for (unsigned i = 0; n->guard != NULL && i < c->n; i++) {
+        for (unsigned i = 0; has_configuration && i < c->n; i++) {
             if (c->servers[i].role == RAFT_VOTER && v->voter_count < QUORUM_VOTERS_MAX)
                 fill_voter(n, &c->servers[i], &v->voters[v->voter_count++]);
         }
-        if (n->guard == NULL)
+        if (!has_configuration)
             fill_from_image(n, v);
         if (leads)
             fill_observers(n, v);
@@ -454,6 +470,7 @@ static bool on_view(struct raft_node *n, const struct peer_identity *from, struc
                                               .voter_count = m.voters.n,
                                               .observer_count = m.observers.n};
         n->leader_view_term = (uint64_t)m.term;
+        n->leader_view_ns = node_now_ns(n);
         decode_views(m.voters.v, m.voters.n, n->leader_view.voters);
         decode_views(m.observers.v, m.observers.n, n->leader_view.observers);
     }

@@ -27,6 +27,8 @@ function reasons(s) {
   return [
     s.quorum.leader < 0 && "the quorum has no leader, so topics, configs and leaders cannot change until a majority " +
       "of the voters is running; the rest of this page may be out of date",
+    s.quorum.leader >= 0 && !s.quorum.current &&
+      "no node that responded hears from the quorum's leader, so this page may be out of date",
     ...[...s.other_clusters, ...s.controllers, ...s.nodes, ...s.quorum.voters].map((f) => f.why),
     ...s.disks.map((f) => [`node ${f.node}, `, place(f), `: ${f.why}`]),
     ...s.partitions.map((f) => [place(f), `: ${f.why}`]),
@@ -65,6 +67,12 @@ function totals(s) {
   ]);
 }
 
+/** @param {StatusNode | undefined} n */
+function versionOf(n) {
+  if (n === undefined || n.highest_level === null) return "unknown";
+  return `${n.version ?? "an older release"}, up to level ${n.highest_level}`;
+}
+
 /** @param {boolean} showsAll whether every reason is listed @returns {Page} */
 export function overviewPage(showsAll) {
   const history = new TrafficHistory();
@@ -85,11 +93,18 @@ export function overviewPage(showsAll) {
       status?.quorum.leader === b.brokerId && badge("quorum leader", "accent")]},
     {title: "Address", value: (b) => `${b.host}:${b.port}`},
     {title: "Rack", value: (b) => b.rack ?? "", show: (b) => b.rack ?? muted("–")},
+    {title: "Version", style: "wrap", value: (b) => versionOf(status?.nodes.find((n) => n.id === b.brokerId))},
     numbers("Records in", (b) => history.rates.get(b.brokerId)?.recordsIn,
       (n) => n === undefined ? "–" : `${count(n)}/s`),
     numbers("In", (b) => history.rates.get(b.brokerId)?.bytesIn, rate),
     numbers("Out", (b) => history.rates.get(b.brokerId)?.bytesOut, rate),
   ]);
+  /** @type {Table<StatusNode>} */
+  const controllers = new Table("Dedicated controllers", "", [
+    {title: "Node", value: (n) => n.id, show: (n) => `node ${n.id}`},
+    {title: "Version", value: versionOf},
+  ]);
+  controllers.element.hidden = true;
 
   /** It never throws. The charts do not wait for it, because it waits for every node that hangs. */
   async function loadStatus() {
@@ -99,6 +114,8 @@ export function overviewPage(showsAll) {
       status = /** @type {Status} */ (await call("status"));
       update(state, health(status, showsAll));
       update(figures, totals(status));
+      controllers.show(status.controllers);
+      controllers.element.hidden = status.controllers.length === 0;
     } catch (error) {
       const isDenied = error instanceof ApiError && error.status === FORBIDDEN;
       status = undefined;
@@ -112,7 +129,7 @@ export function overviewPage(showsAll) {
 
   return {
     title: "Overview",
-    parts: [name, state, figures, charts, nodes.element],
+    parts: [name, state, figures, charts, nodes.element, controllers.element],
     refreshMs: 1000,
     async load(problems) {
       const cluster = await describeCluster();

@@ -14,12 +14,15 @@ interface Session { needsLogin: boolean; mechanisms: string[]; user?: string | n
 interface Traffic { ms: number; bytesIn: number; bytesOut: number; recordsIn: number; produce: [number, number][] }
 
 interface Finding { why?: string; node?: number; topic?: string; partition?: number; directory?: string }
+interface StatusNode extends Finding {
+  id: number; serves: boolean; version: string | null; highest_level: number | null;
+}
 interface Status {
   well: boolean; topics: number; partition_count: number;
   offline: number; under_min_isr: number; under_replicated: number; reassigning: number;
-  quorum: { leader: number; voters: Finding[] };
-  nodes: (Finding & { id: number; serves: boolean })[];
-  controllers: Finding[]; other_clusters: Finding[]; disks: Finding[]; partitions: Finding[]; compaction: Finding[];
+  quorum: { leader: number; current: boolean; voters: Finding[] };
+  nodes: StatusNode[];
+  controllers: StatusNode[]; other_clusters: Finding[]; disks: Finding[]; partitions: Finding[]; compaction: Finding[];
   compaction_needs_upgrade: boolean;
   cleanup_paused: boolean;
   open_transactions: { transactional_id: string; age_ms: number }[];

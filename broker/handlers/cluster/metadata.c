@@ -5,6 +5,7 @@
  */
 #include <stdlib.h>
 
+#include "broker/context/features.h"
 #include "broker/context/node_context.h"
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
@@ -699,6 +700,19 @@ static bool add_certificates(struct request *r, struct peer_members *all)
     return true;
 }
 
+static void add_software(const struct broker_image *b, struct peer_members_peer_member *m)
+{
+    const int32_t skipped = (int32_t)strlen(SOFTWARE_PREFIX);
+
+    for (const struct broker_feature *f = b->features; f < b->features + b->feature_count; f++) {
+        if (str_eq_lit(f->name, "fluxmq.version"))
+            m->highest_level = f->max;
+        else if (f->name.len > skipped &&
+                 memcmp(f->name.ptr, SOFTWARE_PREFIX, (size_t)skipped) == 0)
+            m->software = (struct str){f->name.ptr + skipped, f->name.len - skipped};
+    }
+}
+
 /* For `fluxmq status`, which sends the same tag. False: there is no memory. */
 static bool add_members(struct request *r, const struct image *i)
 {
@@ -718,6 +732,7 @@ static bool add_members(struct request *r, const struct image *i)
                      (size_t)in_maintenance.len))
         return false;
     codec_init(&peer_members_desc, &all);
+    all.level = image_feature(i, "fluxmq.version");
     if (!CODEC_ARRAY(&r->arena, all.members, image_broker_count(i), peer_members_peer_member))
         return false;
     for (const struct broker_image *b = image_broker_next(i, -1); b != NULL;
@@ -731,6 +746,7 @@ static bool add_members(struct request *r, const struct image *i)
         m->shutting_down = b->in_controlled_shutdown;
         m->for_ms = MAX(request_unix_ms(r) - b->state_ms, (int64_t)0);
         m->cause = b->fence_cause;
+        add_software(b, m);
         if (b->id == r->home->config->node_id) {
             all.node_id = b->id;
             all.process = m->process;

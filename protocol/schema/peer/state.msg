@@ -20,11 +20,14 @@ data PeerMembers 0 flexible 0+
         ShuttingDown    bool    0+
         ForMs           int64   0+
         Cause           string  0+  null = null
+        Software        string  0+  null = null  tag 0    # its version and commit, if it has registered them
+        HighestLevel    int16   0+  = -1  tag 1           # of fluxmq.version, that its software supports
     Certificates  []PeerCertificate  0+  tag 0      # of the responding node, if they need attention
         Listener      string  0+
         ExpiresInS    int64   0+
         ExpiresSoon   bool    0+
         ReloadFailed  bool    0+
+    Level  int16  0+  = -1  tag 1                   # the cluster's level of fluxmq.version
 
 # Of a directory in DescribeLogDirs.
 data PeerLogDirState 0 flexible 0+

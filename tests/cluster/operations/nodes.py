@@ -175,6 +175,7 @@ def maintenance(s):
     s.c.wait_in_sync()
     s.succeeds("a rebalance works during a maintenance", "cluster", "rebalance", "--leaders-only", "--yes")
     check(all(p.leader != 2 for p in s.partitions()), "after its restart, it gives the node no leaders")
+    check("node 2 is in maintenance" in s.run("status").stdout, "status names the node in maintenance")
     s.succeeds("node 2 leaves maintenance", "node", "maintenance", 2, "--end", "--yes")
     check(any(p.leader == 2 for p in s.partitions()), "it leads again")
 

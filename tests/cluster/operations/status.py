@@ -3,6 +3,8 @@
     well      all is well: exit 0
     group     a consumer group's state, members, generation, and how far it is behind
     stopped   SIGTERM of one node: it is named, and why partitions lack a replica
+    versions  each node's version, also of the stopped one
+    removed   a decommissioned node that still runs does not report its old quorum
     killed    kill -9 of one: the same, by evidence
     altered   a byte of a stopped follower's old segment is changed, and its CRC with it, so that only
               another replica can tell: `verify --compare` finds it offline; started again, the scrub
@@ -98,6 +100,38 @@ def part_well(c, binary):
            what="a cluster that is well")
     code, out, _ = run(binary, "status", "--bootstrap", c.bootstrap, "--json")
     check(code == 0 and json.loads(out)["well"] is True, "the same as JSON", out)
+
+
+def part_versions(c, binary):
+    """Node 3 is stopped, and is still listed with the version that it ran."""
+    version = run(binary, "--version")[1].strip().removeprefix("fluxmq ")
+    for command in (["status"], ["node", "list"]):
+        nodes = json.loads(run(binary, *command, "--bootstrap", c.bootstrap, "--json")[1])["nodes"]
+        check([n.get("version") for n in nodes] == [version] * 3 and all(n["highest_level"] >= 11 for n in nodes),
+              f"{' '.join(command)} shows each node's version", nodes)
+    check(metric(c.nodes[1], "fluxmq_build_info") == [f'fluxmq_build_info{{version="{version}"}} 1'], "so does a metric")
+
+
+def part_removed(binary):
+    """The removed node keeps running, and is the only address that the commands get."""
+    with Cluster(nodes=4, fluxmq=binary, workers=1) as c:
+        c.start()
+        expect(c, binary, 0, "4 voters", what="a cluster of four voters")
+        code, out, err = run(binary, "node", "decommission", "1", "--yes", "--bootstrap", c.bootstrap)
+        check(code == 0, "node 1 is decommissioned", out + err)
+
+        def ask(*command):
+            return json.loads(run(binary, *command, "--json", "--bootstrap", c.nodes[1].bootstrap)[1] or "{}")
+
+        def is_current():
+            """status, quorum describe and node list have the three voters that are left"""
+            status, quorum, nodes = ask("status"), ask("quorum", "describe"), ask("node", "list")
+            return (status.get("well") and [v["id"] for v in status["quorum"]["voters"]] == [2, 3, 4]
+                    and [n["node"] for n in quorum.get("nodes", []) if n["end_offset"]] == [2, 3, 4]
+                    and [n["node"] for n in nodes.get("nodes", []) if n["voter"]] == [2, 3, 4])
+        check(patiently(is_current, PATIENCE, 0.1), "a removed node does not report its old quorum")
+        check(patiently(lambda: metric(c.nodes[1], "kafka_server_raft_metrics_number_of_voters")[0].endswith(" 3"),
+                        PATIENCE, 0.1), "nor do its metrics")
 
 
 def part_group(c, _):
@@ -254,6 +288,7 @@ def run_parts(c, binary):
     part_well(c, binary)
     part_group(c, binary)
     part_stopped(c, binary)
+    part_versions(c, binary)
     part_compare(c, binary)
     part_altered(c, binary)
     part_damaged(c, binary)
@@ -274,6 +309,7 @@ def main():
         except NotReady as e:
             check(False, "the run", "%s\n%s" % (e, "\n".join(b.log_tail() for b in c.nodes.values())))
     part_only_voter(binary)
+    part_removed(binary)
     return checks.finish()
 
 

@@ -14,6 +14,8 @@
     ((struct int32_array){(int32_t[]){__VA_ARGS__},                                                \
                           (int32_t)(sizeof((int32_t[]){__VA_ARGS__}) / sizeof(int32_t))})
 
+#define NODE_DEFAULTS ",\"maintenance\":false,\"version\":null,\"highest_level\":null"
+
 struct fixture {
     struct cluster_status s;
     struct status_node nodes[3];
@@ -391,13 +393,14 @@ static void json_says_the_same(void **state)
         "{\"id\":1,\"log_end_offset\":1000,\"behind\":false},"
         "{\"id\":2,\"log_end_offset\":1000,\"behind\":true,"
         "\"why\":\"voter 2 is behind, and was last caught up 8 min ago\"},"
-        "{\"id\":3,\"log_end_offset\":1000,\"behind\":false}],\"observers\":[]},"
+        "{\"id\":3,\"log_end_offset\":1000,\"behind\":false}],\"observers\":[],\"current\":true},"
         "\"nodes\":[{\"id\":1,\"host\":\"127.0.0.1\",\"port\":9092,\"fenced\":false,"
-        "\"shutting_down\":false,\"serves\":true},"
+        "\"shutting_down\":false,\"serves\":true" NODE_DEFAULTS "},"
         "{\"id\":2,\"host\":\"127.0.0.1\",\"port\":9095,\"fenced\":false,\"shutting_down\":false,"
-        "\"serves\":true},"
+        "\"serves\":true" NODE_DEFAULTS "},"
         "{\"id\":3,\"host\":\"127.0.0.1\",\"port\":9098,\"fenced\":true,\"shutting_down\":false,"
-        "\"serves\":false,\"why\":\"node 3 is fenced (for 12 s): a \\\"quote\\\"\\n\"}],"
+        "\"serves\":false,\"why\":\"node 3 is fenced (for 12 s): a "
+        "\\\"quote\\\"\\n\"" NODE_DEFAULTS "}],"
         "\"disks\":[{\"node\":2,\"directory\":\"/d\",\"why\":\"EIO\"}],"
         "\"partitions\":[{\"topic\":\"orders\",\"partition\":0,\"state\":\"under_replicated\","
         "\"leader\":1,\"replicas\":[1,2,3],\"isr\":[1,2],"
@@ -405,7 +408,7 @@ static void json_says_the_same(void **state)
         "a \\\"quote\\\"\\n\"}],\"controllers\":[],\"other_clusters\":[],"
         "\"open_transactions\":[],\"compaction\":[],\"compaction_needs_upgrade\":false,"
         "\"cleanup_paused\":false,"
-        "\"certificates\":[]}");
+        "\"certificates\":[],\"level\":null}");
     free(text);
     json_decref(report);
 }
@@ -420,6 +423,32 @@ static void assert_prints(const struct fixture *f, bool well, const char *words)
     status_print(&f->s, 10, &out);
     assert_non_null(memmem(out.ptr, out.size, words, strlen(words)));
     text_deinit(&out);
+}
+
+static void nodes_are_grouped_by_version(void **state)
+{
+    struct fixture *f = *state;
+    struct peer_members_peer_member members[] = {
+        {.node_id = 1, .software = STR_LIT("0.2.0"), .highest_level = 11},
+        {.node_id = 2, .software = STR_NULL, .highest_level = 10},
+        {.node_id = 3, .software = STR_LIT("0.2.0"), .highest_level = 11}};
+
+    f->s.members = (struct peer_members){.members = {members, 3}, .level = 10};
+    assert_prints(f, true,
+                  "versions: the cluster is at fluxmq.version 10\n"
+                  "  0.2.0, up to level 11: node 1, 3\n"
+                  "  an older release, up to level 10: node 2\nall is well");
+}
+
+/* Its offsets are unknown or old, so they show nothing about the voters. */
+static void a_node_out_of_touch_calls_no_voter_behind(void **state)
+{
+    struct fixture *f = *state;
+
+    f->voters[1].caught_up_ms = -1;
+    f->s.is_out_of_touch = true;
+    assert_false(status_is_behind(&f->s, &f->voters[1]));
+    assert_prints(f, false, "no node that responded hears from that leader");
 }
 
 /* A rolling upgrade waits until the cluster is well, and raises the level only afterwards. */
@@ -491,6 +520,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(compaction_has_a_section_of_its_own, setup, teardown),
         cmocka_unit_test_setup_teardown(lists_are_bounded, setup, teardown),
         cmocka_unit_test_setup_teardown(json_says_the_same, setup, teardown),
+        cmocka_unit_test_setup_teardown(nodes_are_grouped_by_version, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_node_out_of_touch_calls_no_voter_behind, setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

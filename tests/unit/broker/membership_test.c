@@ -203,8 +203,8 @@ static int setup_with(void **state, const char *second_dir)
     f->node.meta_loop = test_env_loop(&f->logs.t);
     image_slot_init(&f->node.images, f->node.env);
     image_slot_publish(&f->node.images, f->meta->image);
-    f->membership =
-        membership_new(&f->node, &(struct membership_options){on_joined, on_left, on_failed, f});
+    f->membership = membership_new(
+        &f->node, &(struct membership_options){on_joined, on_left, on_failed, .ctx = f});
     f->node.replicas = replica_manager_new(&(struct replica_manager_options){
         .env = f->node.env,
         .logs = f->node.logs,
