@@ -11,25 +11,41 @@
 #define RESPONSE_MS         10000
 #define HEARTBEAT_MS        1000 /* also between commits */
 #define METADATA_AGE_MS     10000
+#define PATTERN_AGE_MS      2000
 #define WARN_AFTER_MS       3000
 #define RETRY_PAUSE_MS      100
+/* Most transactions end within this time. A consumer with an end does not wait for the others. */
+#define TRANSACTION_WAIT_MS 1000
+/* A cooperative member gives up partitions after one rebalance, and they move in the next. */
+#define HANDOVER_WAIT_MS 7000
+
+/* What is known of an assigned partition. */
+struct reading {
+    int64_t end;        /* INT64_MAX: none */
+    int64_t committed;  /* what the group has, as far as this member knows */
+    int64_t hidden_end; /* an open transaction hides the records from the position up to here */
+};
 
 struct consumer {
     struct admin *a;
     const struct consumer_options *o;
     struct member member;
-    /* The assignment. A partition's `offset` is the next one to hand over. */
+    enum member_state membership; /* also without a group, MEMBER_MUST_JOIN asks for assign() */
+    struct partition_list initial, subscribed; /* at the start, and at the last assignment */
+    /* The assignment. A partition's `offset` is the first one that is not written. */
     struct partition_list list;
-    int64_t *ends;
-    int32_t subscribed; /* the partitions of the topics when the assignment was made */
-    struct arena assignments[2],
-        round; /* the previous assignment outlives the making of the next */
+    struct reading *readings;
+    struct arena assignments[2]; /* the previous assignment outlives the making of the next */
+    struct arena round, heartbeat;
     int assignment_count;
 
-    const struct listed_partition *current; /* while its records are handed over */
-    int64_t records, rounds, last_record_ms, heartbeat_ms, metadata_ms;
+    struct listed_partition *current; /* while its records are handed over */
+    enum sink_state sink;
+    int64_t queued_end; /* the offset after the last record in the sink */
+    int32_t queued_count;
+    int64_t records, rounds, last_record_ms, assigned_ms, heartbeat_ms, metadata_ms;
     int64_t troubled_since_ms; /* 0: the last round had no error */
-    bool has_moved, is_uncommitted, is_troubled, has_warned, output_failed;
+    bool has_moved, is_uncommitted, is_troubled, has_warned, is_interrupted;
 };
 
 static bool in_group(const struct consumer *c)
@@ -37,99 +53,194 @@ static bool in_group(const struct consumer *c)
     return !str_is_null(c->o->group);
 }
 
-static int64_t *list_offsets(struct consumer *c, struct partition_list *l, int64_t timestamp)
+static bool has_end(const struct consumer *c)
 {
-    return partitions_list_offsets(
-        c->a, l, timestamp, OFFSETS_REQUIRED | (c->o->reads_uncommitted ? 0 : OFFSETS_COMMITTED));
+    return c->o->range.end.kind != POSITION_NONE;
+}
+
+static bool is_stopped(const struct consumer *c)
+{
+    return c->records >= c->o->records_max || c->sink >= SINK_FAILED || c->is_interrupted;
+}
+
+static bool may_read(const struct consumer *c)
+{
+    return c->membership == MEMBER_STABLE && !is_stopped(c);
 }
 
 /* ---- the assignment ---- */
 
-/* The first offset at or after a time, and the end of the partition if no record is that new. */
-static int64_t *offsets_at(struct consumer *c, struct partition_list *l, int64_t timestamp,
-                           int64_t *latest)
+/* Says where the first assignment does not start or end as the options say (C4). */
+static bool check_range(struct consumer *c, const struct partition_list *l, const int64_t *starts,
+                        const int64_t *ends)
 {
-    int64_t *found = timestamp == TIMESTAMP_LATEST ? latest : list_offsets(c, l, timestamp);
+    struct position start = c->o->range.start, end = c->o->range.end;
+    int64_t highest_start = 0, highest_end = 0;
+    int32_t moved = -1, moved_count = 0, resumed = 0;
 
-    for (int32_t i = 0; found != NULL && i < l->n; i++)
-        if (found[i] < 0)
-            found[i] = latest[i];
-    return found;
-}
-
-static int64_t *starts_of(struct consumer *c, struct partition_list *l, int64_t *latest)
-{
-    const struct consumer_options *o = c->o;
-    int64_t *starts =
-        offsets_at(c, l, o->start_kind == START_AT_TIME ? o->start : TIMESTAMP_EARLIEST, latest);
-    int64_t highest = 0;
-
-    if (starts == NULL || o->start_kind == START_AT_TIME)
-        return starts;
     for (int32_t i = 0; i < l->n; i++) {
-        int64_t wanted = o->start_kind == START_AT_OFFSET ? o->start : latest[i] - o->start;
-
-        starts[i] = MAX(starts[i], MIN(wanted, latest[i]));
-        highest = MAX(highest, latest[i]);
+        highest_start = MAX(highest_start, starts[i]);
+        highest_end = MAX(highest_end, ends != NULL ? ends[i] : 0);
+        if (l->v[i].offset != starts[i])
+            resumed++;
+        else if (start.kind == POSITION_OFFSET &&
+                 (starts[i] > start.value || (starts[i] < start.value && ends == NULL)) &&
+                 moved_count++ == 0)
+            moved = i;
     }
-    if (o->start_kind != START_AT_OFFSET || o->start <= highest || in_group(c))
-        return starts;
-    admin_fail(c->a, EXIT_FINDING, "offset %lld does not exist yet; the highest end offset is %lld",
-               (long long)o->start, (long long)highest);
-    return NULL;
+    if (start.kind == POSITION_OFFSET && start.value > highest_start && !in_group(c) && l->n > 0) {
+        admin_fail(c->a, EXIT_FINDING,
+                   "offset %lld does not exist yet; the highest end offset is %lld",
+                   (long long)start.value, (long long)highest_start);
+        return false;
+    }
+    if (moved >= 0)
+        admin_warn(c->a, "%.*s-%d has no offset %lld, so reading starts at offset %lld%s",
+                   STR_ARG(l->v[moved].topic), l->v[moved].index, (long long)start.value,
+                   (long long)starts[moved],
+                   moved_count > 1 ? "; other partitions also start at their nearest offset" : "");
+    if (end.kind == POSITION_OFFSET && end.value > highest_end && l->n > 0)
+        admin_warn(c->a, "offset %lld does not exist yet, so reading stops at the end, offset %lld",
+                   (long long)end.value, (long long)highest_end);
+    if (resumed > 0 && (start.kind != POSITION_TIME || start.value >= 0))
+        admin_warn(c->a,
+                   "group %.*s has committed offsets, which count instead of the given start; "
+                   "`fluxmq group reset` changes them",
+                   STR_ARG(c->o->group));
+    return true;
 }
 
-/* `known` has the offsets to go on from: the group's, or those of the previous assignment. */
-static bool position(struct consumer *c, struct partition_list *l,
-                     const struct partition_list *known, int64_t **ends)
+/* Sets the offset of each partition of a new assignment. Returns NULL after a failure. */
+static struct reading *position(struct consumer *c, struct partition_list *l,
+                                const struct partition_list *committed)
 {
-    int64_t *latest = list_offsets(c, l, TIMESTAMP_LATEST), *starts = NULL;
+    struct position_range range = c->o->range;
+    bool is_first = c->assignment_count == 0, is_stable = !c->o->reads_uncommitted;
+    struct reading *readings = admin_alloc(c->a, (size_t)l->n, sizeof *readings);
+    const int64_t *starts = positions_find(c->a, l, range.start, is_stable), *ends = NULL;
+    const int64_t *oldest =
+        is_first || starts == NULL ? starts : positions_find(c->a, l, POSITION_EARLIEST, false);
 
-    /* A partition that was added while the command ran is read from its beginning. */
-    if (latest != NULL)
-        starts = c->assignment_count > 0 && !in_group(c) ? list_offsets(c, l, TIMESTAMP_EARLIEST)
-                                                         : starts_of(c, l, latest);
-    if (starts == NULL)
-        return false;
-    *ends = c->o->has_end ? offsets_at(c, l, c->o->end_time, latest) : latest;
-    for (int32_t i = 0; *ends != NULL && i < l->n; i++) {
-        int32_t at = partitions_find(known, l->v[i].topic, l->v[i].index);
-        int32_t before = partitions_find(&c->list, l->v[i].topic, l->v[i].index);
+    if (oldest != NULL && has_end(c))
+        ends = positions_find(c->a, l, range.end, is_stable && range.end.kind != POSITION_TIME);
+    if (oldest == NULL || (has_end(c) && ends == NULL))
+        return NULL;
+    for (int32_t i = 0; i < l->n; i++) {
+        struct listed_partition *p = &l->v[i];
+        int32_t at = partitions_find(committed, p->topic, p->index);
+        int32_t before = partitions_find(&c->list, p->topic, p->index);
+        bool is_new = !in_group(c) || partitions_find(&c->initial, p->topic, p->index) < 0;
 
-        l->v[i].offset = at >= 0 ? known->v[at].offset : starts[i];
-        if (!c->o->has_end || before >= 0)
-            (*ends)[i] = before >= 0 ? c->ends[before] : INT64_MAX;
+        readings[i].committed = at >= 0 ? committed->v[at].offset : OFFSET_NONE;
+        readings[i].end = before >= 0    ? c->readings[before].end
+                          : ends != NULL ? ends[i]
+                                         : INT64_MAX;
+        /* If the last commit was refused and no other member has committed since, this member's
+         * own offset is the newer one (C1). */
+        if (before >= 0 && c->readings[before].committed == readings[i].committed)
+            p->offset = c->list.v[before].offset;
+        else if (at >= 0)
+            p->offset = readings[i].committed;
+        else /* a partition that was added while the command ran is read from its beginning */
+            p->offset = is_new ? oldest[i] : starts[i];
     }
-    return *ends != NULL;
+    return !is_first || check_range(c, l, starts, ends) ? readings : NULL;
 }
 
 static bool assign(struct consumer *c)
 {
     struct admin *a = c->a;
-    struct partition_list all = {0}, assigned = {0}, committed = {0};
-    int64_t *ends = NULL;
+    struct partition_list all = c->initial, assigned = {0}, committed = {0};
     bool ok = true;
 
     a->arena = &c->assignments[c->assignment_count % 2];
     arena_reset(a->arena);
-    for (int32_t t = 0; ok && t < c->o->topics.n; t++)
-        ok = partitions_add_topic(a, &all, c->o->topics.v[t], c->o->partitions);
-    partitions_sort(&all);
+    if (c->assignment_count > 0) {
+        all = (struct partition_list){0};
+        ok = subscription_list(a, &c->o->subscription, &all);
+    }
     if (!in_group(c))
         assigned = all;
     else if (ok)
-        ok = member_join(a, &c->member, &assigned) &&
+        ok = member_join(a, &c->member, subscription_topics(a, &all), &assigned) &&
              partitions_fetch_committed(a, c->o->group, &committed);
-    ok = ok && position(c, &assigned, in_group(c) ? &committed : &c->list, &ends);
+
+    struct reading *readings = ok ? position(c, &assigned, &committed) : NULL;
+
     a->arena = &c->round;
-    if (!ok)
+    if (readings == NULL)
         return false;
     c->list = assigned;
-    c->ends = ends;
-    c->subscribed = all.n;
+    c->readings = readings;
+    c->subscribed = all;
     c->assignment_count++;
+    c->membership = MEMBER_STABLE;
     c->is_uncommitted = true;
-    c->heartbeat_ms = c->metadata_ms = c->last_record_ms = clock_now_ms();
+    c->assigned_ms = c->heartbeat_ms = c->metadata_ms = c->last_record_ms = clock_now_ms();
+    return true;
+}
+
+/* ---- the group ---- */
+
+static enum member_state commit(struct consumer *c)
+{
+    if (!in_group(c) || !c->is_uncommitted || c->sink == SINK_CLOSED)
+        return MEMBER_STABLE;
+
+    enum member_state state = member_commit(c->a, &c->member, &c->list);
+
+    c->is_uncommitted = state != MEMBER_STABLE;
+    for (int32_t i = 0; i < c->list.n && state == MEMBER_STABLE; i++)
+        c->readings[i].committed = c->list.v[i].offset;
+    return state;
+}
+
+/* Commits and sends a heartbeat if they are due. It may run while a Fetch response is in use. */
+static void keep_membership(struct consumer *c)
+{
+    struct arena *outer = c->a->arena;
+
+    if (!in_group(c) || c->membership == MEMBER_FAILED ||
+        clock_now_ms() - c->heartbeat_ms < HEARTBEAT_MS)
+        return;
+    c->a->arena = &c->heartbeat;
+    arena_reset(&c->heartbeat);
+
+    enum member_state state = commit(c);
+
+    if (state == MEMBER_STABLE)
+        state = member_heartbeat(c->a, &c->member);
+    c->membership = MAX(c->membership, state);
+    c->heartbeat_ms = clock_now_ms();
+    c->a->arena = outer;
+}
+
+/* ---- writing ---- */
+
+/* Empties the sink. Returns false if it has dropped records instead of writing them (C3). */
+static bool drain(struct consumer *c)
+{
+    const struct consumer_sink *sink = &c->o->sink;
+
+    while (c->queued_count > 0) {
+        int64_t unwritten = c->queued_end;
+
+        c->sink = sink->write(sink->ctx, &unwritten);
+        c->is_uncommitted |= c->current->offset != unwritten;
+        c->current->offset = unwritten; /* C2 */
+        if (c->sink == SINK_EMPTY)
+            break;
+        keep_membership(c);
+        c->is_interrupted = interrupt_is_pending();
+        if (c->sink >= SINK_FAILED || c->is_interrupted ||
+            (c->membership != MEMBER_STABLE && c->sink == SINK_BETWEEN_RECORDS)) {
+            c->records -= sink->clear(sink->ctx);
+            c->queued_count = 0;
+            return false;
+        }
+    }
+    c->queued_count = 0;
+    keep_membership(c);
     return true;
 }
 
@@ -139,39 +250,45 @@ static bool hand_over(void *ctx, const struct record *r)
 {
     struct consumer *c = ctx;
 
-    if (c->records >= c->o->records_max)
+    if (!may_read(c))
         return false;
     c->records++;
-    c->o->on_record(c->o->ctx, c->current->topic, c->current->index, r);
-    return true;
+    c->queued_count++;
+    c->queued_end = r->offset + 1;
+    return !c->o->sink.add(c->o->sink.ctx, c->current->topic, c->current->index, r) || drain(c);
 }
 
 /* Retention has removed the records at the position, or the log was truncated below it. */
-static bool move_into_range(struct consumer *c, struct listed_partition *p)
+static bool move_into_range(struct consumer *c, int32_t at)
 {
+    struct listed_partition *p = &c->list.v[at];
     struct partition_list one = {p, 1, 1};
-    const int64_t *start = list_offsets(c, &one, TIMESTAMP_EARLIEST);
-    const int64_t *end = start != NULL ? list_offsets(c, &one, TIMESTAMP_LATEST) : NULL;
+    const int64_t *nearest =
+        positions_find(c->a, &one, (struct position){POSITION_OFFSET, p->offset}, false);
 
-    if (end == NULL)
+    if (nearest == NULL)
         return false;
-
-    int64_t nearest = MAX(*start, MIN(p->offset, *end));
-
-    if (nearest != p->offset)
-        admin_warn(c->a, "%.*s-%d has no offset %lld; reading goes on at offset %lld",
-                   STR_ARG(p->topic), p->index, (long long)p->offset, (long long)nearest);
-    p->offset = nearest;
+    if (*nearest != p->offset)
+        admin_warn(c->a, "%.*s-%d has no offset %lld, because %s; reading goes on at offset %lld",
+                   STR_ARG(p->topic), p->index, (long long)p->offset,
+                   *nearest > p->offset ? "records were deleted before they were read"
+                                        : "its log ends before that",
+                   (long long)*nearest);
+    if (*nearest < p->offset && has_end(c))
+        c->readings[at].end = *nearest;
+    c->is_uncommitted = true;
+    p->offset = *nearest;
     return true;
 }
 
 static bool take_partition(struct consumer *c, int32_t at, struct fetch_response_partition_data *r)
 {
     struct listed_partition *p = &c->list.v[at];
-    int64_t before = p->offset;
+    struct reading *reading = &c->readings[at];
+    int64_t before = p->offset, walked = p->offset;
 
     if (r->error_code == ERR_OFFSET_OUT_OF_RANGE)
-        return move_into_range(c, p);
+        return move_into_range(c, at);
     if (r->error_code != 0) {
         admin_refused(c->a, r->error_code, STR_NULL, "read %.*s-%d", STR_ARG(p->topic), p->index);
         c->is_troubled = true;
@@ -179,18 +296,30 @@ static bool take_partition(struct consumer *c, int32_t at, struct fetch_response
     }
     c->current = p;
 
-    enum err e = fetched_walk(r, &p->offset, c->ends[at], hand_over, c);
+    enum err e = fetched_walk(r, &walked, reading->end, hand_over, c);
 
+    /* Markers and aborted records count as written once the records before them are. */
+    if (drain(c) && may_read(c))
+        p->offset = walked;
     if (e != ERR_NONE)
         admin_fail(c->a, EXIT_FINDING, "cannot decode the batch at offset %lld of %.*s-%d (%s)",
-                   (long long)p->offset, STR_ARG(p->topic), p->index, err_name(e));
+                   (long long)walked, STR_ARG(p->topic), p->index, err_name(e));
+    reading->hidden_end = !c->o->reads_uncommitted && p->offset >= r->last_stable_offset
+                              ? MIN(reading->end, r->high_watermark)
+                              : 0;
     c->has_moved |= p->offset != before;
+    c->is_uncommitted |= p->offset != before;
     return e == ERR_NONE;
 }
 
 static bool is_unfinished(const struct consumer *c, int32_t at)
 {
-    return c->list.v[at].offset < c->ends[at];
+    return c->list.v[at].offset < c->readings[at].end;
+}
+
+static bool is_held_back(const struct consumer *c, int32_t at)
+{
+    return c->list.v[at].offset < c->readings[at].hidden_end;
 }
 
 static bool fetch_from(struct consumer *c, int32_t leader, int32_t wait_ms)
@@ -236,7 +365,7 @@ static bool fetch_from(struct consumer *c, int32_t leader, int32_t wait_ms)
             struct fetch_response_partition_data *data = &r->responses.v[i].partitions.v[k];
             int32_t at = partitions_find(&c->list, r->responses.v[i].topic, data->partition_index);
 
-            if (at >= 0 && !take_partition(c, at, data))
+            if (at >= 0 && may_read(c) && !take_partition(c, at, data))
                 return false;
         }
     }
@@ -269,14 +398,9 @@ static bool fetch_round(struct consumer *c)
     }
     if (count == 0)
         clock_sleep_ms(RETRY_PAUSE_MS);
-    for (int32_t i = 0; i < count && c->records < c->o->records_max && !c->output_failed; i++) {
-        bool ok = fetch_from(c, leaders[i], was_idle ? ROUND_WAIT_MS / count + 1 : 0);
-
-        c->output_failed = !c->o->flush(c->o->ctx);
-        c->is_uncommitted |= c->has_moved;
-        if (!ok)
+    for (int32_t i = 0; i < count && may_read(c); i++)
+        if (!fetch_from(c, leaders[i], was_idle ? ROUND_WAIT_MS / count + 1 : 0))
             return false;
-    }
     c->rounds++;
     return true;
 }
@@ -289,13 +413,13 @@ static bool bear_trouble(struct consumer *c)
 {
     int64_t now_ms = clock_now_ms();
 
-    if (!c->is_troubled || c->troubled_since_ms == 0 || (c->has_moved && c->o->has_end))
+    if (!c->is_troubled || c->troubled_since_ms == 0 || (c->has_moved && has_end(c)))
         c->troubled_since_ms = c->is_troubled ? now_ms : 0;
     if (!c->is_troubled) {
         c->has_warned = false;
         return true;
     }
-    if (c->o->has_end && now_ms - c->troubled_since_ms > c->a->timeout_ms)
+    if (has_end(c) && now_ms - c->troubled_since_ms > c->a->timeout_ms)
         return false;
     if (!c->has_warned && now_ms - c->troubled_since_ms > WARN_AFTER_MS) {
         admin_warn(c->a, "retrying: %s", c->a->why.text);
@@ -306,65 +430,110 @@ static bool bear_trouble(struct consumer *c)
     return true;
 }
 
-static enum member_state commit(struct consumer *c)
+static bool is_same_list(const struct partition_list *x, const struct partition_list *y)
 {
-    if (!in_group(c) || !c->is_uncommitted || c->output_failed)
-        return MEMBER_STABLE;
-
-    enum member_state state = member_commit(c->a, &c->member, &c->list);
-
-    c->is_uncommitted = state != MEMBER_STABLE;
-    return state;
+    for (int32_t i = 0; i < x->n; i++)
+        if (partitions_find(y, x->v[i].topic, x->v[i].index) < 0)
+            return false;
+    return x->n == y->n;
 }
 
 static enum member_state refresh_metadata(struct consumer *c)
 {
-    const struct metadata_response *m = partitions_find_leaders(c->a, &c->list);
-    int32_t count = 0;
+    struct partition_list now = {0};
 
-    if (m != NULL && in_group(c))
-        m = admin_metadata(c->a, c->o->topics.v, c->o->topics.n);
-    if (m == NULL)
+    if (partitions_find_leaders(c->a, &c->list) == NULL ||
+        !subscription_list(c->a, &c->o->subscription, &now))
         return MEMBER_FAILED;
     c->metadata_ms = clock_now_ms();
-    for (int32_t t = 0; t < m->topics.n; t++) {
-        if (m->topics.v[t].error_code != 0 && admin_topic(c->a, m->topics.v[t].name) == NULL)
-            return MEMBER_FAILED;
-        count += m->topics.v[t].partitions.n;
-    }
-    return count > c->subscribed && str_is_null(c->o->partitions) && !c->o->has_end
-               ? MEMBER_MUST_JOIN
-               : MEMBER_STABLE;
+    if (!has_end(c) && !is_same_list(&now, &c->subscribed))
+        return MEMBER_MUST_JOIN;
+    return in_group(c) ? member_check_topics(c->a, &c->member) : MEMBER_STABLE;
 }
 
 static bool maintain(struct consumer *c)
 {
-    enum member_state state = MEMBER_STABLE;
+    int64_t age_ms = c->o->subscription.pattern != NULL ? PATTERN_AGE_MS : METADATA_AGE_MS;
 
-    if (c->is_troubled || clock_now_ms() - c->metadata_ms > METADATA_AGE_MS)
-        state = refresh_metadata(c);
-    if (state != MEMBER_FAILED && in_group(c) &&
-        (state == MEMBER_MUST_JOIN || clock_now_ms() - c->heartbeat_ms > HEARTBEAT_MS)) {
-        c->heartbeat_ms = clock_now_ms();
-        state = MAX(state, commit(c));
-        if (state == MEMBER_STABLE)
-            state = member_heartbeat(c->a, &c->member);
-    }
-    return state == MEMBER_STABLE || (state == MEMBER_MUST_JOIN && assign(c));
+    keep_membership(c);
+    if (c->membership == MEMBER_STABLE &&
+        (c->is_troubled || clock_now_ms() - c->metadata_ms > age_ms))
+        c->membership = refresh_metadata(c);
+    if (c->membership != MEMBER_MUST_JOIN)
+        return c->membership == MEMBER_STABLE;
+    return commit(c) != MEMBER_FAILED && assign(c);
+}
+
+static bool is_idle(const struct consumer *c, int64_t ms)
+{
+    return ms > 0 && c->rounds > 0 && !c->has_moved && clock_now_ms() - c->last_record_ms >= ms;
+}
+
+static bool is_at_end(const struct consumer *c)
+{
+    for (int32_t i = 0; i < c->list.n; i++)
+        if (is_unfinished(c, i) && !(is_held_back(c, i) && is_idle(c, TRANSACTION_WAIT_MS)))
+            return false;
+    return c->member.strategy != STRATEGY_COOPERATIVE || c->list.n == c->subscribed.n ||
+           clock_now_ms() - c->assigned_ms > HANDOVER_WAIT_MS;
 }
 
 static bool is_done(struct consumer *c)
 {
-    bool has_work = !c->o->has_end;
+    int64_t unwritten;
 
-    for (int32_t i = 0; i < c->list.n && !has_work; i++)
-        has_work = is_unfinished(c, i);
     if (c->has_moved)
         c->last_record_ms = clock_now_ms();
-    return !has_work || c->records >= c->o->records_max || c->output_failed ||
-           interrupt_is_pending() ||
-           (c->o->idle_ms > 0 && c->rounds > 0 &&
-            clock_now_ms() - c->last_record_ms >= c->o->idle_ms);
+    else if (c->sink < SINK_FAILED) /* the reader may have gone while no record came */
+        c->sink = c->o->sink.write(c->o->sink.ctx, &unwritten);
+    c->is_interrupted = interrupt_is_pending();
+    return is_stopped(c) || (has_end(c) && is_at_end(c)) || is_idle(c, c->o->idle_ms);
+}
+
+/* A consumer that has stopped by itself says which records it could not see (C4). */
+static void report_unread(const struct consumer *c)
+{
+    int32_t first = -1, count = 0;
+
+    for (int32_t i = 0; i < c->list.n; i++)
+        if (is_held_back(c, i) && count++ == 0)
+            first = i;
+    if (first >= 0)
+        admin_warn(c->a,
+                   "an open transaction hides offsets %lld to %lld of %.*s-%d%s, which were not "
+                   "printed; `fluxmq txn list` shows it, and --isolation-level read_uncommitted "
+                   "reads past it",
+                   (long long)c->list.v[first].offset, (long long)c->readings[first].hidden_end - 1,
+                   STR_ARG(c->list.v[first].topic), c->list.v[first].index,
+                   count > 1 ? " and records of other partitions" : "");
+    if (in_group(c) && c->list.n < c->subscribed.n)
+        admin_warn(c->a,
+                   "other members of group %.*s have %d of the %d partitions, which this "
+                   "command has not read to the end",
+                   STR_ARG(c->o->group), c->subscribed.n - c->list.n, c->subscribed.n);
+}
+
+/* A member that has lost its generation must join again before it can commit. */
+static bool commit_last(struct consumer *c)
+{
+    enum member_state state = commit(c);
+
+    if (state == MEMBER_MUST_JOIN && !c->is_interrupted) {
+        struct partition_list written = c->list;
+
+        if (!assign(c))
+            return false;
+        for (int32_t i = 0; i < written.n; i++)
+            if (partitions_find(&c->list, written.v[i].topic, written.v[i].index) < 0) {
+                admin_warn(c->a,
+                           "%.*s-%d has moved to another member, which may print its last "
+                           "records again",
+                           STR_ARG(written.v[i].topic), written.v[i].index);
+                break;
+            }
+        state = commit(c);
+    }
+    return state == MEMBER_STABLE;
 }
 
 /* Without this commit, every further run would print the records before the failure again. */
@@ -381,24 +550,42 @@ static void commit_after_failure(struct consumer *c)
 
 static bool consume(struct consumer *c)
 {
+    if (!subscription_list(c->a, &c->o->subscription, &c->initial))
+        return false;
+    if (c->initial.n == 0) {
+        admin_fail(c->a, EXIT_FINDING,
+                   "no topic matches the pattern, which is a regular expression for the whole "
+                   "name, such as 'orders-.*'");
+        if (has_end(c))
+            return false;
+        admin_warn(c->a, "%s; waiting for a topic that does", c->a->why.text);
+    }
     if (!assign(c))
         return false;
     while (!is_done(c)) {
         arena_reset(&c->round);
         if (!maintain(c))
             return false;
-        if (!fetch_round(c) || !bear_trouble(c)) {
-            commit_after_failure(c);
+        if (!fetch_round(c) || c->membership == MEMBER_FAILED || !bear_trouble(c)) {
+            if (c->membership != MEMBER_FAILED)
+                commit_after_failure(c);
             return false;
         }
     }
-    return commit(c) == MEMBER_STABLE;
+    if (!is_stopped(c) && c->is_troubled) { /* a partition that cannot be read is not idle (C4) */
+        commit_after_failure(c);
+        return false;
+    }
+    if (!is_stopped(c))
+        report_unread(c);
+    return commit_last(c);
 }
 
 bool consumer_run(struct admin *a, const struct consumer_options *o)
 {
-    struct consumer c = {.a = a, .o = o, .member = {.group = o->group, .topics = o->topics}};
-    struct arena *outer = a->arena, *arenas[] = {&c.assignments[0], &c.assignments[1], &c.round};
+    struct consumer c = {.a = a, .o = o, .member = {.group = o->group}};
+    struct arena *outer = a->arena,
+                 *arenas[] = {&c.assignments[0], &c.assignments[1], &c.round, &c.heartbeat};
 
     for (size_t i = 0; i < ARRAY_COUNT(arenas); i++)
         arena_init(arenas[i], ADMIN_ARENA_BYTES_MAX);

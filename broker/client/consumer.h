@@ -1,33 +1,52 @@
 /* broker/client/consumer.h -- reads partitions, alone or in a group, and hands over their records.
  *
- * C1  The records of a partition are handed over once and in order, also across leader changes.
- * C2  An offset is committed only after `flush` has succeeded for the records below it. A group
- *     therefore misses no record, but may repeat some after a crash or a rebalance.
+ * C1  The records of a partition are written once and in order, also across leader changes, and
+ *     across a rebalance after which this member still has the partition.
+ * C2  An offset is committed only after the sink has written the records below it. A group
+ *     therefore misses no record, but may repeat some after a crash.
+ * C3  While the sink waits for its reader, the member sends heartbeats and commits. At a rebalance,
+ *     it drops the records that the sink has not begun, and commits before it joins again.
+ * C4  If it skips records or stops before the end that was asked for, it warns or fails.
  *
  * Thread: one. It blocks.
  */
 #ifndef FLUXMQ_BROKER_CLIENT_CONSUMER_H
 #define FLUXMQ_BROKER_CLIENT_CONSUMER_H
 
-#include "broker/client/partitions.h"
+#include "broker/client/positions.h"
+#include "broker/client/subscription.h"
 #include "protocol/records/record_batch.h"
 
+/* The last two stop the consumer, and are not its failure. */
+enum sink_state {
+    SINK_EMPTY,
+    SINK_BETWEEN_RECORDS,
+    SINK_WITHIN_RECORD,
+    SINK_FAILED,
+    SINK_CLOSED, /* its reader has gone, perhaps without the records that were written last */
+};
+
+/* A queue of records, which are all of one partition. */
+struct consumer_sink {
+    /* Returns true if the queue is now full. */
+    bool (*add)(void *ctx, struct str topic, int32_t partition, const struct record *r);
+    /* Writes some of the queue. In a group, it must return within a fraction of a second. If
+     * records are left, it sets `*unwritten` to the offset of the first. */
+    enum sink_state (*write)(void *ctx, int64_t *unwritten);
+    /* Drops the records that are not completely written, and returns their number. */
+    int32_t (*clear)(void *ctx);
+    void *ctx;
+};
+
 struct consumer_options {
-    struct str_array topics;
-    struct str partitions; /* as in "0,2"; null: all */
-    struct str group;      /* null: none */
-    /* Where a partition starts unless the group has an offset for it. */
-    enum { START_AT_TIME, START_AT_OFFSET, START_BEFORE_END } start_kind;
-    int64_t start; /* a time may be TIMESTAMP_EARLIEST or TIMESTAMP_LATEST */
-    bool has_end;
-    int64_t end_time;    /* TIMESTAMP_LATEST: where each partition ends at the start */
+    struct subscription subscription;
+    struct str group; /* null: none */
+    /* The start applies unless the group has an offset. The end is at most the current end. */
+    struct position_range range;
     int64_t records_max; /* INT64_MAX: no limit */
     int64_t idle_ms;     /* it stops after this time without a record; 0: never */
     bool reads_uncommitted;
-
-    void (*on_record)(void *ctx, struct str topic, int32_t partition, const struct record *r);
-    bool (*flush)(void *ctx); /* false stops the consumer, and is not its failure */
-    void *ctx;
+    struct consumer_sink sink;
 };
 
 /* Runs until an end or a limit is reached, or until interrupt_is_pending(). */

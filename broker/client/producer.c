@@ -36,6 +36,7 @@ struct partition_queue {
 struct producer {
     struct admin *a;
     struct str topic;
+    const char *unit;
     int codec;
     int64_t id;
     int16_t epoch;
@@ -118,12 +119,14 @@ static bool get_producer_id(struct producer *p)
     return true;
 }
 
-struct producer *producer_new(struct admin *a, struct str topic, int32_t partition, int codec)
+struct producer *producer_new(struct admin *a, struct str topic, int32_t partition, int codec,
+                              const char *unit)
 {
     struct producer *p = xmalloc(sizeof *p);
 
     *p = (struct producer){.a = a,
                            .topic = topic,
+                           .unit = unit,
                            .codec = codec,
                            .fixed = partition,
                            .batch_bytes_max = BATCH_BYTES_MAX};
@@ -234,10 +237,10 @@ static enum step on_response(struct producer *p, struct partition_queue *q, bool
     }
     if (is_too_large && q->batch_count == 1)
         admin_fail(p->a, EXIT_FINDING,
-                   "line %lld makes a batch of %s, which is more than max.message.bytes of topic "
+                   "%s %lld makes a batch of %s, which is more than max.message.bytes of topic "
                    "%.*s allows",
-                   (long long)q->head->line, units_format_bytes((int64_t)q->batch->len, size),
-                   STR_ARG(p->topic));
+                   p->unit, (long long)q->head->line,
+                   units_format_bytes((int64_t)q->batch->len, size), STR_ARG(p->topic));
     return STEP_FAILED;
 }
 

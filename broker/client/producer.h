@@ -32,8 +32,10 @@ struct producer_progress {
 };
 
 /* If `partition` is negative, a record with a key goes where Kafka's Java producer would put it,
- * and records without a key fill one partition after the other. Returns NULL after a failure. */
-struct producer *producer_new(struct admin *a, struct str topic, int32_t partition, int codec);
+ * and records without a key fill one partition after the other. `unit` is what messages call
+ * a record's source: "line" or "file". Returns NULL after a failure. */
+struct producer *producer_new(struct admin *a, struct str topic, int32_t partition, int codec,
+                              const char *unit);
 void producer_free(struct producer *p);
 
 /* Copies the record, and may send. `line` names it in messages. After a failure of either

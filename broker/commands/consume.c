@@ -3,36 +3,16 @@
 #include <strings.h>
 
 #include "broker/cli/terminal.h"
-#include "broker/client/consumer.h"
 #include "broker/commands/commands.h"
+#include "broker/commands/record_queue.h"
 #include "broker/commands/record_text.h"
+#include "broker/os/clock.h"
 #include "broker/os/interrupt.h"
-#include "broker/text/words.h"
 
 struct printer {
     const char *format; /* NULL: JSON */
     bool escapes;
-    int error; /* the errno of the first write that failed */
 };
-
-static void print_record(void *ctx, struct str topic, int32_t partition, const struct record *r)
-{
-    const struct printer *p = ctx;
-
-    if (p->format == NULL)
-        record_text_write_json(stdout, topic, partition, r);
-    else
-        record_text_write(stdout, p->format, p->escapes, topic, partition, r);
-}
-
-static bool flush_output(void *ctx)
-{
-    struct printer *p = ctx;
-
-    if (p->error == 0 && (fflush(stdout) != 0 || ferror(stdout)))
-        p->error = errno != 0 ? errno : EIO;
-    return p->error == 0;
-}
 
 /* ---- options ---- */
 
@@ -101,77 +81,111 @@ static bool read_printer(struct cli *cli, struct printer *out)
     return true;
 }
 
-static bool read_offset(struct admin *a, const char *text, struct consumer_options *o)
+static bool read_range(struct cli *cli, struct position_range *out)
 {
-    struct nearest nearest = {.typed = str_from(text)};
+    int64_t now_ms = clock_unix_ms();
+    struct position_range given = {0};
+    struct errmsg why;
 
-    if (strcmp(text, "earliest") == 0 || strcmp(text, "start") == 0 ||
-        strcmp(text, "beginning") == 0) {
-        o->start = TIMESTAMP_EARLIEST;
-    } else if (strcmp(text, "latest") == 0 || strcmp(text, "end") == 0) {
-        o->start = TIMESTAMP_LATEST;
-    } else if (parse_int64(str_from(text + (*text == '-')), &o->start) && o->start >= 0) {
-        o->start_kind = *text == '-' ? START_BEFORE_END : START_AT_OFFSET;
-    } else {
-        nearest_offer_words(&nearest, "earliest latest");
-        admin_fail(a, EXIT_USAGE,
-                   "--offset: found \"%.100s\", expected an offset, -N, earliest or latest%s", text,
-                   nearest_hint(&nearest));
+    if (cli_has(cli, "--until-end") || cli_has(cli, "--until-time"))
+        out->end = POSITION_LATEST;
+    out->start = out->end.kind != POSITION_NONE || cli_has(cli, "--from-beginning")
+                     ? POSITION_EARLIEST
+                     : POSITION_LATEST;
+    if (!cli_at_most_one(cli, "--from-beginning --offset --from-time") ||
+        !cli_flag_time(cli, "--from-time", &out->start.value) ||
+        !cli_flag_time(cli, "--until-time", &out->end.value))
+        return false;
+    if (cli_has(cli, "--offset") &&
+        !positions_parse(str_from(cli_flag(cli, "--offset")), now_ms, &given, &why)) {
+        admin_fail(cli->admin, EXIT_USAGE, "--offset: %s", why.text);
         return false;
     }
-    return true;
+    if (given.start.kind != POSITION_NONE)
+        out->start = given.start;
+    if (given.end.kind != POSITION_NONE)
+        out->end = given.end;
+    if (given.end.kind != POSITION_NONE && cli_has(cli, "--until-time"))
+        admin_fail(cli->admin, EXIT_USAGE,
+                   "--until-time and a range in --offset exclude each other; give only one end");
+    else if (positions_are_reversed(*out))
+        admin_fail(cli->admin, EXIT_USAGE,
+                   "--until-time is before the start; the older time comes first, as in "
+                   "--from-time 2h --until-time 1h");
+    else if (out->end.kind == POSITION_TIME && out->end.value > clock_unix_ms())
+        admin_warn(cli->admin, "the end time is in the future, but the command does not wait for "
+                               "new records");
+    return cli->admin->failure == EXIT_OK;
 }
 
-static bool read_range(struct cli *cli, struct consumer_options *o)
+static bool read_subscription(struct cli *cli, struct subscription *out)
 {
-    o->has_end = cli_has(cli, "--until-end") || cli_has(cli, "--until-time");
-    o->end_time = TIMESTAMP_LATEST;
-    o->start =
-        o->has_end || cli_has(cli, "--from-beginning") ? TIMESTAMP_EARLIEST : TIMESTAMP_LATEST;
-    return cli_at_most_one(cli, "--from-beginning --offset --from-time") &&
-           cli_at_most_one(cli, "--group --partition") &&
-           cli_flag_time(cli, "--from-time", &o->start) &&
-           cli_flag_time(cli, "--until-time", &o->end_time) &&
-           (!cli_has(cli, "--offset") || read_offset(cli->admin, cli_flag(cli, "--offset"), o));
+    const char *pattern = cli_flag(cli, "--pattern");
+    char why[200];
+
+    out->topics.n = cli->options.operand_count;
+    out->topics.v = admin_alloc(cli->admin, (size_t)out->topics.n, sizeof *out->topics.v);
+    for (int i = 0; i < out->topics.n; i++)
+        out->topics.v[i] = cli_operand(cli, i);
+    out->partitions = str_from(cli_flag(cli, "--partition"));
+    if (!cli_at_most_one(cli, "--group --partition") ||
+        !cli_at_most_one(cli, "--pattern --partition"))
+        return false;
+    if (pattern == NULL && out->topics.n == 0)
+        admin_fail(cli->admin, EXIT_USAGE, "name a TOPIC, or give --pattern");
+    else if (pattern != NULL && out->topics.n > 0)
+        admin_fail(cli->admin, EXIT_USAGE,
+                   "found both --pattern and the topic \"%.100s\"; give one pattern in quotes, "
+                   "such as 'orders|payments-.*'",
+                   out->topics.v[0].ptr);
+    else if (pattern != NULL &&
+             (out->pattern = regex_new(pattern, strlen(pattern), why, sizeof why)) == NULL)
+        admin_fail(cli->admin, EXIT_USAGE,
+                   "--pattern: %s; expected a regular expression such as 'orders-.*'", why);
+    return cli->admin->failure == EXIT_OK;
 }
 
 static int run(struct cli *cli)
 {
     const char *isolation = cli_flag(cli, "--isolation-level");
     struct printer printer = {0};
-    struct consumer_options o = {
-        .topics = {admin_alloc(cli->admin, (size_t)cli->options.operand_count, sizeof(struct str)),
-                   cli->options.operand_count},
-        .partitions = str_from(cli_flag(cli, "--partition")),
-        .group = str_from(cli_flag(cli, "--group")),
-        .records_max = cli_number(cli, "--max-messages", INT64_MAX),
-        .idle_ms = cli_number(cli, "--timeout-ms", 0),
-        .reads_uncommitted = isolation != NULL && strcmp(isolation, "read_uncommitted") == 0,
-        .on_record = print_record,
-        .flush = flush_output,
-        .ctx = &printer};
+    struct consumer_options o = {.group = str_from(cli_flag(cli, "--group")),
+                                 .records_max = cli_number(cli, "--max-messages", INT64_MAX),
+                                 .idle_ms = cli_number(cli, "--timeout-ms", 0),
+                                 .reads_uncommitted = isolation != NULL &&
+                                                      strcmp(isolation, "read_uncommitted") == 0};
 
-    for (int i = 0; i < o.topics.n; i++)
-        o.topics.v[i] = cli_operand(cli, i);
-    if (!read_printer(cli, &printer) || !read_range(cli, &o))
-        return cli->admin->failure;
     if (o.group.len == 0)
         return admin_fail(cli->admin, EXIT_USAGE, "--group: the group id is empty");
-    if (o.group.len > 0) /* it must commit and leave; otherwise a signal may end it at once */
-        interrupt_catch();
-    terminal_ignore_closed_pipes();
-    if (!consumer_run(cli->admin, &o))
+    if (!read_printer(cli, &printer) || !read_range(cli, &o.range) ||
+        !read_subscription(cli, &o.subscription))
         return cli->admin->failure;
-    clearerr(stdout);
-    if (printer.error != 0 && printer.error != EPIPE)
-        return admin_fail(cli->admin, EXIT_FINDING, "cannot write the output: %s",
-                          strerror(printer.error));
-    return EXIT_OK;
+    if (o.group.len > 0) /* it must commit and leave; otherwise a signal may end it at once */
+        interrupt_catch_briefly();
+    terminal_ignore_closed_pipes();
+
+    struct record_queue *queue = record_queue_new(printer.format, printer.escapes, o.group.len > 0);
+
+    o.sink = record_queue_sink(queue);
+
+    bool ok = consumer_run(cli->admin, &o);
+    int error = record_queue_error(queue);
+
+    record_queue_free(queue);
+    if (o.subscription.pattern != NULL)
+        regex_free(o.subscription.pattern);
+    if (error != 0 && error != EPIPE)
+        return admin_fail(cli->admin, EXIT_FINDING, "cannot write the output: %s", strerror(error));
+    return ok ? EXIT_OK : cli->admin->failure;
 }
 
 static const struct cli_flag flags[] = {
+    {"--pattern", "REGEX", "read all topics whose whole name matches, also those created later",
+     .aliases = "-r --regex --include"},
     {"--from-beginning", NULL, .help = "start at the oldest record"},
-    {"--offset", "OFFSET", "start at this offset, at -N for the last N, at earliest or at latest",
+    {"--offset", "START[:END]",
+     "start here, and stop before END; each is an offset, -N for N before the end, @TIME, earliest "
+     "or latest",
      .aliases = "-o --from-offset"},
     {"--from-time", "TIME", "start at a time such as 2026-01-31T12:00:00Z, or an age such as 10m",
      .aliases = "--since"},
@@ -204,7 +218,7 @@ static const struct cli_flag flags[] = {
 };
 
 static const struct cli_action actions[] = {
-    {NULL, NULL, "TOPIC...", 1, -1, "--topic", NULL,
+    {NULL, NULL, "[TOPIC]...", 0, -1, "--topic", NULL,
      "Prints the value of each record on a line. It starts with new records and runs until Ctrl-C. "
      "With --until-end or --until-time, it starts at the oldest record. In a group, it starts at "
      "the committed offsets, and the options apply to partitions that have none.\n"
@@ -213,6 +227,8 @@ static const struct cli_action actions[] = {
      "binary data is base64.",
      "fluxmq consume orders --from-beginning --until-end\n"
      "fluxmq consume orders --offset -10 --format '%p %o %T %k %v\\n'\n"
+     "fluxmq consume orders --partition 0 --offset 100:200\n"
+     "fluxmq consume --pattern 'orders-.*' --format '%t %v\\n'\n"
      "fluxmq consume orders --from-time 2h --until-time 1h --json\n"
      "fluxmq consume orders --group billing --max-messages 100\n",
      flags, .run = run},

@@ -117,11 +117,28 @@ static enum lines_result take_line(struct lines *l, size_t skipped, struct str *
     return LINES_LINE;
 }
 
+/* Moves `l->scanned` to the next byte that may end the line, but not beyond the longest line. */
+static void skip_ordinary_bytes(struct lines *l)
+{
+    size_t size = MIN(l->end, l->start + l->line_bytes_max) - l->scanned;
+
+    if (size == 0)
+        return;
+
+    const char *from = l->text + l->scanned;
+    const char *found = memchr(from, l->splits_at_cr ? '\r' : '\n', size);
+
+    size = found != NULL ? (size_t)(found - from) : size;
+    found = l->is_raw ? NULL : memchr(from, l->splits_at_cr ? '\n' : '\r', size);
+    l->scanned += found != NULL ? (size_t)(found - from) : size;
+}
+
 enum lines_result lines_next(struct lines *l, struct str *line)
 {
     bool is_complete = l->has_ended || l->is_damaged;
 
     for (; l->scanned - l->start <= l->line_bytes_max; l->scanned++) {
+        skip_ordinary_bytes(l);
         if (l->scanned == l->end) {
             if (l->is_damaged || !l->has_ended)
                 return l->is_damaged ? LINES_DAMAGED : LINES_MORE;

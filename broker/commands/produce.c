@@ -1,4 +1,4 @@
-/* broker/commands/produce.c -- `fluxmq produce`: turns the lines of standard input into records.
+/* broker/commands/produce.c -- `fluxmq produce`: turns lines, or whole files, into records.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -10,6 +10,7 @@
 #include "broker/commands/commands.h"
 #include "broker/commands/lines.h"
 #include "broker/commands/record_text.h"
+#include "broker/os/cli_machine.h"
 #include "broker/os/clock.h"
 #include "broker/os/interrupt.h"
 #include "broker/text/rows.h"
@@ -26,7 +27,11 @@ struct input {
     struct cli *cli;
     struct producer *producer;
     struct lines lines;
-    int64_t line; /* the number of the last line that was taken */
+    const char **files; /* each is one record, and counts as a line; none: standard input */
+    int file_count;
+    int64_t line;        /* the number of the last line that was taken */
+    int64_t skipped;     /* empty lines */
+    int64_t marked_line; /* the first later line that starts with a byte order mark; 0: none */
     bool is_json;
     struct str separator, null_marker; /* null: none */
     struct outgoing_record common;     /* --key and --header */
@@ -57,12 +62,64 @@ static bool read_headers(struct cli *cli, struct outgoing_record *out)
     return true;
 }
 
+static const char *path_of(const char *file)
+{
+    return strcmp(file, "-") == 0 ? "/dev/stdin" : file;
+}
+
+static bool refuse_file(struct admin *a, const char *file, enum err e, const struct errmsg *why)
+{
+    if (e == ERR_TOO_LARGE)
+        admin_fail(a, EXIT_FINDING, "cannot use %.300s: it is larger than 96 MiB", file);
+    else
+        admin_fail(a, EXIT_FINDING, "cannot read %.400s", why->text);
+    return false;
+}
+
+/* The shell turns `--file *.png` into one flag and further operands. All files are checked before
+ * the first is written. */
+static bool list_files(struct cli *cli, struct input *in)
+{
+    const struct cli_options *o = &cli->options;
+    const char *file;
+    struct errmsg why;
+    int inputs = 0;
+
+    in->files = admin_alloc(cli->admin, (size_t)o->given_count + (size_t)o->operand_count,
+                            sizeof *in->files);
+    for (int at = 0; (file = cli_options_next(o, "--file", &at)) != NULL;)
+        in->files[in->file_count++] = file;
+    if (o->operand_count > 1 && in->file_count != 1) {
+        admin_fail(cli->admin, EXIT_USAGE,
+                   "found \"%.100s\" after the topic; write --file once before all files, or "
+                   "before each of them",
+                   o->operands[1]);
+        return false;
+    }
+    for (int i = 1; i < o->operand_count; i++)
+        in->files[in->file_count++] = o->operands[i];
+    for (int i = 0; i < in->file_count; i++) {
+        enum err e = cli_check_file(path_of(in->files[i]), LINE_BYTES_MAX, &why);
+
+        if (e != ERR_NONE)
+            return refuse_file(cli->admin, in->files[i], e, &why);
+        inputs += strcmp(in->files[i], "-") == 0;
+    }
+    if (inputs > 1)
+        admin_fail(cli->admin, EXIT_USAGE, "--file: standard input can be read only once");
+    return inputs <= 1;
+}
+
 static bool read_options(struct cli *cli, struct input *in)
 {
     const char *format = cli_flag(cli, "--input"), *parse_key = cli_property(cli, "parse.key");
 
     if (!cli_check_properties(cli, "parse.key key.separator null.marker") ||
-        !read_headers(cli, &in->common))
+        !cli_at_most_one(cli, "--file --input") ||
+        !cli_at_most_one(cli, "--file --key-separator") ||
+        !cli_at_most_one(cli, "--file --null-marker") ||
+        !cli_at_most_one(cli, "--file --property") || !read_headers(cli, &in->common) ||
+        !list_files(cli, in))
         return false;
     in->is_json = format != NULL && strcmp(format, "json") == 0;
     in->lines = (struct lines){.is_raw = format != NULL && strcmp(format, "raw") == 0,
@@ -75,6 +132,8 @@ static bool read_options(struct cli *cli, struct input *in)
 
         in->separator = str_from(separator != NULL ? separator : "\t");
     }
+    if (str_is_null(in->separator) && cli_property(cli, "key.separator") != NULL)
+        admin_warn(cli->admin, "key.separator has no effect without --property parse.key=true");
     if (str_eq_lit(in->separator, "\\t"))
         in->separator = STR_LIT("\t");
     in->null_marker = str_from(cli_has(cli, "--null-marker") ? cli_flag(cli, "--null-marker")
@@ -135,8 +194,12 @@ static bool take_line(struct input *in, struct str line)
     /* An empty line can be neither JSON nor a key with a value, and files often end with one. */
     if (line.len == 0 && (in->is_json || in->separator.len > 0)) {
         in->line++;
+        in->skipped++;
         return true;
     }
+    if (in->marked_line == 0 && !in->lines.is_raw && line.len >= 3 &&
+        memcmp(line.ptr, "\xef\xbb\xbf", 3) == 0)
+        in->marked_line = in->line + 1;
     if (in->is_json)
         arena_reset(&in->scratch);
     if (in->is_json ? !record_text_read_json(line, &in->scratch, &record, &why)
@@ -203,23 +266,77 @@ static bool take_input(struct input *in)
     }
 }
 
+static bool take_file(struct input *in, const char *file)
+{
+    struct outgoing_record record = in->common;
+    struct errmsg why;
+    char *bytes = NULL;
+    size_t size = 0;
+    enum err e = cli_read_file(path_of(file), LINE_BYTES_MAX, &bytes, &size, &why);
+
+    if (e == ERR_NONE && size > LINE_BYTES_MAX)
+        e = ERR_TOO_LARGE;
+    record.value = (struct bytes){(const uint8_t *)bytes, (int32_t)size};
+
+    bool ok = e == ERR_NONE
+                  ? producer_add(in->producer, &record, in->line + 1)
+                  : producer_flush(in->producer) && refuse_file(in->cli->admin, file, e, &why);
+
+    in->line += ok;
+    free(bytes);
+    return ok;
+}
+
+/* No signal is caught, because a file may be a pipe that blocks or whose writer was interrupted. */
+static bool take_files(struct input *in)
+{
+    for (int i = 0; i < in->file_count; i++)
+        if (!take_file(in, in->files[i]))
+            return false;
+    return producer_flush(in->producer);
+}
+
+static const char *unit_of(const struct input *in)
+{
+    return in->file_count > 0 ? "file" : "line";
+}
+
 /* Adds to the failure what became of the lines, and returns the first that is not acknowledged. */
 static int64_t explain_progress(struct admin *a, const struct input *in, struct producer_progress p)
 {
     long long next = p.first_line > 0 ? p.first_line : in->line + 1;
-    const char *before = next == 1 ? "nothing was written"
-                         : next == 2
-                             ? "only line 1 was written"
-                             : admin_printf(a, "only lines 1 to %lld were written", next - 1).ptr;
+    const char *unit = unit_of(in);
+    const char *before =
+        next == 1   ? "nothing was written"
+        : next == 2 ? admin_printf(a, "only %s 1 was written", unit).ptr
+                    : admin_printf(a, "only %ss 1 to %lld were written", unit, next - 1).ptr;
 
     if (p.in_doubt > 0 || p.last_line > next)
         before = admin_printf(a,
-                              "all lines before line %lld were written, and some of the lines "
+                              "all %ss before %s %lld were written, and some of the %ss "
                               "%lld to %lld may have been",
-                              next, next, (long long)in->line + 1)
+                              unit, unit, next, unit, next, (long long)in->line + 1)
                      .ptr;
+    if (next <= in->file_count)
+        before = admin_printf(a, "%s (file %lld is %.100s)", before, next, in->files[next - 1]).ptr;
     admin_fail(a, a->failure, "%.380s; %s", a->why.text, before);
     return next;
+}
+
+/* Says where the records are not simply the lines of the input. */
+static void report_changes(struct admin *a, const struct input *in)
+{
+    if (in->skipped > 0)
+        admin_warn(a, "skipped %lld empty line%s", (long long)in->skipped,
+                   words_plural(in->skipped));
+    if (in->lines.encoding == LINES_UTF16_LE || in->lines.encoding == LINES_UTF16_BE)
+        admin_warn(a, "the input was converted from UTF-16 to UTF-8; --input raw keeps its bytes");
+    if (in->lines.splits_at_cr)
+        admin_warn(a, "the first line ends at a lone CR, so each CR has ended a line; --input raw "
+                      "splits only at LF");
+    if (in->marked_line > 0)
+        admin_warn(a, "line %lld starts with a byte order mark, which is now part of its record",
+                   (long long)in->marked_line);
 }
 
 static int codec_of(const char *name)
@@ -238,21 +355,25 @@ static int run(struct cli *cli)
     if (!read_options(cli, &in))
         return cli->admin->failure;
     in.producer = producer_new(cli->admin, topic, (int32_t)cli_number(cli, "--partition", -1),
-                               codec_of(cli_flag(cli, "--compression")));
+                               codec_of(cli_flag(cli, "--compression")), unit_of(&in));
     if (in.producer == NULL)
         return cli->admin->failure;
     arena_init(&in.scratch, ADMIN_ARENA_BYTES_MAX);
-    interrupt_catch();
-    if (terminal_is(stdin))
+    if (in.file_count == 0)
+        interrupt_catch();
+    if (in.file_count == 0 && terminal_is(stdin))
         admin_warn(cli->admin, "each line that you type becomes a record; end with Ctrl-D");
 
-    bool ok = take_input(&in);
+    bool ok = in.file_count > 0 ? take_files(&in) : take_input(&in);
     struct producer_progress progress = producer_progress(in.producer);
 
-    cli->result = json_pack("{so sI sI so}", "topic", json_of_text(topic), "records",
-                            (json_int_t)progress.stored, "records_in_doubt",
-                            (json_int_t)progress.in_doubt, "first_unwritten_line",
-                            json_of_count(ok ? -1 : explain_progress(cli->admin, &in, progress)));
+    cli->result =
+        json_pack("{so sI sI sI so}", "topic", json_of_text(topic), "records",
+                  (json_int_t)progress.stored, "records_in_doubt", (json_int_t)progress.in_doubt,
+                  "skipped_lines", (json_int_t)in.skipped, "first_unwritten_line",
+                  json_of_count(ok ? -1 : explain_progress(cli->admin, &in, progress)));
+    if (ok)
+        report_changes(cli->admin, &in);
     if (ok)
         cli_say(cli, "Produced %lld record%s to topic %.*s.", (long long)progress.stored,
                 words_plural(progress.stored), STR_ARG(topic));
@@ -263,6 +384,8 @@ static int run(struct cli *cli)
 }
 
 static const struct cli_flag flags[] = {
+    {"--file", "FILE", "write each file unchanged as one record; - is all of standard input",
+     .repeats = true},
     {"--key", "KEY", "the key of every record", .aliases = "-k"},
     {"--key-separator", "TEXT", "the key is what precedes this text in each line; \\t is a tab",
      .aliases = "-K"},
@@ -281,7 +404,7 @@ static const struct cli_flag flags[] = {
 };
 
 static const struct cli_action actions[] = {
-    {NULL, NULL, "TOPIC", 1, 1, "--topic", NULL,
+    {NULL, NULL, "TOPIC", 1, -1, "--topic", NULL,
      "Writes each line of standard input as one record to a topic, which must exist. Lines may end "
      "with LF, CRLF or CR, the last line needs no line end, and a byte order mark is dropped.\n"
      "Each record is stored once, with acks=all, even if a leader changes. If the command fails, "
@@ -289,10 +412,11 @@ static const struct cli_action actions[] = {
      "Kafka's Java producer.",
      "echo hello | fluxmq produce greetings\n"
      "fluxmq produce prices --key-separator : -H source=import < prices.txt\n"
+     "fluxmq produce images --file front.png back.png\n"
      "fluxmq consume orders --until-end --json | fluxmq produce copy --input json\n",
      flags, .run = run},
     {0},
 };
 
-const struct cli_command produce_command = {
-    "produce", "write the lines of standard input to a topic", .actions = actions};
+const struct cli_command produce_command = {"produce", "write lines or whole files to a topic",
+                                            .actions = actions};

@@ -38,6 +38,19 @@ enum err cli_read_file(const char *path, size_t bytes_max, char **out, size_t *s
     return ERR_NONE;
 }
 
+enum err cli_check_file(const char *path, size_t bytes_max, struct errmsg *why)
+{
+    struct stat s = {0};
+    int error = stat(path, &s) != 0 || access(path, R_OK) != 0 ? errno
+                : S_ISDIR(s.st_mode)                           ? EISDIR
+                                                               : 0;
+
+    if (error == 0)
+        return (size_t)s.st_size > bytes_max ? ERR_TOO_LARGE : ERR_NONE;
+    errmsg_set(why, "%s: %s", path, strerror(error));
+    return ERR_IO;
+}
+
 enum err cli_create_private_file(const char *path, struct errmsg *why)
 {
     (void)unlink(path);

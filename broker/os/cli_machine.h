@@ -17,6 +17,10 @@
 MUST_USE enum err cli_read_file(const char *path, size_t bytes_max, char **out, size_t *size,
                                 struct errmsg *why);
 
+/* Whether cli_read_file() would get all of this file. It opens nothing, so a named pipe stays
+ * unread. ERR_IO with "path: reason", or ERR_TOO_LARGE. */
+MUST_USE enum err cli_check_file(const char *path, size_t bytes_max, struct errmsg *why);
+
 /* Makes an empty file that only this user can read, in place of any that is there. ERR_IO. */
 MUST_USE enum err cli_create_private_file(const char *path, struct errmsg *why);
 

@@ -1,11 +1,13 @@
 /* tests/fuzz/admin_records_fuzz.c -- any bytes as the input of `fluxmq produce`.
  *
- * The lines must not depend on how the bytes arrive. Each line is also read as a JSON record and as
- * a format. An accepted record must come back unchanged from a batch and the JSON of `consume`.
+ * The lines must not depend on how the bytes arrive. Each line is also read as a JSON record,
+ * a format and a range of offsets. An accepted record must come back unchanged from a batch and the
+ * JSON of `consume`.
  */
 #include <stdlib.h>
 
 #include "broker/client/fetched.h"
+#include "broker/client/positions.h"
 #include "broker/commands/lines.h"
 #include "broker/commands/record_text.h"
 
@@ -45,6 +47,7 @@ static void use_line(struct str line)
 {
     const struct record empty = {.key = BYTES_NULL};
     struct outgoing_record first, second;
+    struct position_range range;
     struct errmsg why;
     struct arena arena;
     char *text = NULL;
@@ -64,6 +67,8 @@ static void use_line(struct str line)
 
     if (record_text_check_format(format, &why))
         record_text_write(out, format, true, line, 0, &empty);
+    if (positions_parse(line, 1800000000000, &range, &why))
+        CHECK(range.start.kind != POSITION_NONE && !positions_are_reversed(range));
     fclose(out);
     free(text);
     arena_deinit(&arena);
