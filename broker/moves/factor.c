@@ -28,13 +28,31 @@ static int64_t rank(const struct dropping *d, const struct layout_partition *p,
     int32_t node = layout_find(l, id);
     int64_t in_rack = 0;
 
-    if (!l->nodes[node].up || !layout_holds(p->isr, id))
-        return INT64_MAX - l->nodes[node].up;
+    if (!l->nodes[node].up)
+        return INT64_MAX;
+    if (l->nodes[node].maintenance)
+        return INT64_MAX - 1;
+    if (!layout_holds(p->isr, id))
+        return INT64_MAX - 2;
     if (id == p->replicas.v[0])
         return -1;
     for (int32_t i = 0; i < kept.n; i++)
         in_rack += d->b.rack[layout_find(l, kept.v[i])] == d->b.rack[node];
     return in_rack * INT32_MAX + d->load[node];
+}
+
+/* If the preferred leader is dropped, a node in maintenance must not take its place. */
+static void choose_first(const struct layout *l, struct int32_array ids)
+{
+    for (int32_t i = 0; i < ids.n; i++) {
+        int32_t id = ids.v[i];
+
+        if (l->nodes[layout_find(l, id)].maintenance)
+            continue;
+        ids.v[i] = ids.v[0];
+        ids.v[0] = id;
+        return;
+    }
 }
 
 static void drop_from(struct dropping *d, const struct layout_partition *p, int32_t factor,
@@ -52,6 +70,7 @@ static void drop_from(struct dropping *d, const struct layout_partition *p, int3
         memmove(&kept->v[worst], &kept->v[worst + 1],
                 (size_t)(kept->n - worst - 1) * sizeof *kept->v);
     }
+    choose_first(d->b.layout, *kept);
     count_load(d, *kept, 1);
 }
 

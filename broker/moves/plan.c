@@ -181,6 +181,47 @@ bool plan_is_refused(const struct plan *p)
 
 /* ---- given replicas ---- */
 
+static bool is_in_maintenance(const struct layout *l, int32_t id)
+{
+    int32_t node = layout_find(l, id);
+
+    return node >= 0 && l->nodes[node].maintenance;
+}
+
+static int32_t count_in_service(const struct layout *l, struct int32_array ids)
+{
+    int32_t count = 0;
+
+    for (int32_t i = 0; i < ids.n; i++)
+        count += !is_in_maintenance(l, ids.v[i]);
+    return count;
+}
+
+/* A node in maintenance was told that it can stop, so no move may make a partition depend on it.
+ * When the move ends, all its target replicas are in sync. */
+static void check_maintenance(struct planning *g, const struct layout_partition *p,
+                              struct int32_array target)
+{
+    const struct layout *l = g->layout;
+    int32_t left = count_in_service(l, target), stopping = -1;
+
+    for (int32_t i = 0; i < target.n; i++) {
+        if (!is_in_maintenance(l, target.v[i]))
+            continue;
+        stopping = target.v[i];
+        if (!layout_holds(p->replicas, stopping) || (i == 0 && p->replicas.v[0] != stopping)) {
+            find(g, PLAN_IN_MAINTENANCE, stopping, p);
+            return;
+        }
+    }
+    if (stopping < 0 || left >= count_in_service(l, p->isr))
+        return;
+    if (left == 0)
+        find(g, PLAN_ONLY_REPLICA, stopping, p);
+    else if (left < MIN(l->topics[p->topic].min_isr, target.n))
+        find(g, PLAN_UNDER_MIN_ISR, stopping, p);
+}
+
 void plan_assign(struct plan *out, const struct layout *l, const struct int32_array *targets)
 {
     struct layout after = *l;
@@ -192,6 +233,7 @@ void plan_assign(struct plan *out, const struct layout *l, const struct int32_ar
         after.partitions[p] = l->partitions[p];
         if (targets[p].n == 0)
             continue;
+        check_maintenance(&g, &l->partitions[p], targets[p]);
         after.partitions[p].replicas = targets[p];
         g.awaited[p] = layout_is_moving(&l->partitions[p]);
         g.elects[p] = targets[p].v[0] != l->partitions[p].replicas.v[0] &&
@@ -328,11 +370,8 @@ static void check_replica_stops(struct planning *g, const struct layout_partitio
 
     if (!layout_holds(p->isr, id))
         return;
-    for (int32_t i = 0; i < p->isr.n; i++) {
-        int32_t n = layout_find(g->layout, p->isr.v[i]);
-
-        left += p->isr.v[i] != id && (n < 0 || !g->layout->nodes[n].maintenance);
-    }
+    for (int32_t i = 0; i < p->isr.n; i++)
+        left += p->isr.v[i] != id && !is_in_maintenance(g->layout, p->isr.v[i]);
     if (left == 0)
         find(g, PLAN_ONLY_REPLICA, id, p);
     else if (left < MIN(g->layout->topics[p->topic].min_isr, p->replicas.n))

@@ -30,15 +30,16 @@ struct plan_step {
 
 enum plan_problem {
     /* These refuse the plan. */
-    PLAN_TOO_FEW_NODES, /* fewer nodes would be left than the partition has replicas */
-    PLAN_NO_LEADER,     /* the partition cannot be copied */
-    PLAN_REPLICA_DOWN,  /* the partition's replica on `node` would never get in sync */
-    PLAN_NODE_DOWN,     /* `node` must run for this command */
-    PLAN_NO_SPACE,      /* `node` lacks the disk space for its new replicas */
-    PLAN_LAST_VOTER,    /* no voter would be left */
-    PLAN_NO_MAJORITY,   /* the voters that go on running would be no majority */
-    PLAN_ONLY_REPLICA,  /* the partition is offline while the node is stopped */
-    PLAN_UNDER_MIN_ISR, /* the partition refuses acks=all while the node is stopped */
+    PLAN_TOO_FEW_NODES,  /* fewer nodes would be left than the partition has replicas */
+    PLAN_NO_LEADER,      /* the partition cannot be copied */
+    PLAN_REPLICA_DOWN,   /* the partition's replica on `node` would never get in sync */
+    PLAN_NODE_DOWN,      /* `node` must run for this command */
+    PLAN_IN_MAINTENANCE, /* `node` would get a replica of the partition, or come to lead it */
+    PLAN_NO_SPACE,       /* `node` lacks the disk space for its new replicas */
+    PLAN_LAST_VOTER,     /* no voter would be left */
+    PLAN_NO_MAJORITY,    /* the voters that go on running would be no majority */
+    PLAN_ONLY_REPLICA,   /* the partition is offline while the node is stopped */
+    PLAN_UNDER_MIN_ISR,  /* the partition refuses acks=all while the node is stopped */
     /* These are warnings. */
     PLAN_FEWER_RACKS,    /* the partition ends up in fewer racks */
     PLAN_FRAGILE_QUORUM, /* fewer than three voters are left */

@@ -56,6 +56,12 @@ static struct str explain(struct admin *a, const struct plan *plan, enum plan_pr
                             partitions, f->node);
     case PLAN_NODE_DOWN:
         return admin_printf(a, "node %d is down; start it or decommission it first", f->node);
+    case PLAN_IN_MAINTENANCE:
+        return admin_printf(a,
+                            "node %d is in maintenance, so it cannot become a replica or the "
+                            "preferred leader of partition %s; choose another broker, or first run "
+                            "`fluxmq node maintenance %d --end`",
+                            f->node, partitions, f->node);
     case PLAN_NO_SPACE:
         return admin_printf(a, "node %d would get %s, but has only %s free; add space or a broker",
                             f->node, units_format_bytes(plan->nodes[node].bytes_in, needed),

@@ -546,6 +546,54 @@ static void a_higher_factor_needs_running_brokers(void **state)
     assert_int_equal(f->plan.step_count, 0);
 }
 
+static bool refuses_move(struct fixture *f, struct int32_array target)
+{
+    plan_deinit(&f->plan);
+    plan_assign(&f->plan, &f->l, &target);
+    return plan_is_refused(&f->plan);
+}
+
+static void a_move_does_not_rely_on_a_node_in_maintenance(void **state)
+{
+    struct fixture *f = *state;
+
+    make_nodes(f, 5, 0);
+    (void)add(f, IDS(1, 2, 3));
+    f->nodes[2].maintenance = f->nodes[4].maintenance = true;
+    assert_true(refuses_move(f, IDS(1, 2, 5)));
+    assert_true(refuses_move(f, IDS(3, 1, 2)));
+    assert_true(refuses_move(f, IDS(1, 3)));
+    assert_false(refuses_move(f, IDS(1, 2)));
+    assert_false(refuses_move(f, IDS(4, 2, 3)));
+    f->topics[0].min_isr = 1;
+    assert_true(refuses_move(f, IDS(3)));
+    assert_false(refuses_move(f, IDS(1, 3)));
+    /* After a forced maintenance, a move that makes nothing worse is allowed. */
+    f->topics[0].min_isr = 3;
+    assert_false(refuses_move(f, IDS(4, 2, 3)));
+}
+
+static void a_lower_factor_drops_the_replica_in_maintenance(void **state)
+{
+    struct fixture *f = *state;
+
+    make_nodes(f, 3, 0);
+    (void)add(f, IDS(1, 2, 3));
+    f->nodes[1].maintenance = true;
+    assert_true(factor_plan(&f->plan, &f->l, 0, 2));
+    assert_false(plan_is_refused(&f->plan));
+    assert_memory_equal(f->plan.steps[0].replicas.v, IDS(1, 3).v, 2 * sizeof(int32_t));
+    plan_deinit(&f->plan);
+
+    /* If it has to stay, it does not become the preferred leader. */
+    f->nodes[0].up = false;
+    f->partitions[0].isr = IDS(2, 3);
+    f->partitions[0].leader = 3;
+    assert_true(factor_plan(&f->plan, &f->l, 0, 2));
+    assert_false(plan_is_refused(&f->plan));
+    assert_memory_equal(f->plan.steps[0].replicas.v, IDS(3, 2).v, 2 * sizeof(int32_t));
+}
+
 int main(void)
 {
 #define t(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -568,6 +616,8 @@ int main(void)
         t(maintenance_respects_the_isr_and_the_quorum),
         t(a_node_in_maintenance_counts_as_stopped),
         t(a_node_in_maintenance_gets_no_replicas_and_no_leaders),
+        t(a_move_does_not_rely_on_a_node_in_maintenance),
+        t(a_lower_factor_drops_the_replica_in_maintenance),
         t(the_only_voter_can_be_drained),
     };
 
