@@ -111,7 +111,7 @@ static void check_cluster_id(struct watch *w, int node)
                       STR_ARG(id), w->cluster_id);
 }
 
-static void take_views(struct watch *w)
+static void take_views_if(struct watch *w, bool (*may_look)(const struct machine *m))
 {
     for (int i = 1; i <= w->run->node_count; i++) {
         const struct machine *m = run_machine(w->run, i);
@@ -123,7 +123,7 @@ static void take_views(struct watch *w)
             w->life[i]++;
             w->index[i] = w->unfenced_ns[i] = 0;
         }
-        if (machine_node(m) == NULL || !machine_is_ready(m) || !machine_is_quiet(m))
+        if (machine_node(m) == NULL || !machine_is_ready(m) || !may_look(m))
             continue;
         v->node = machine_node(m);
         v->image = image_slot_acquire(&v->node->images);
@@ -136,6 +136,11 @@ static void take_views(struct watch *w)
         w->index[i] = image_index(v->image);
         check_memory(w, i);
     }
+}
+
+static void take_views(struct watch *w)
+{
+    take_views_if(w, machine_is_quiet);
 }
 
 static void drop_views(struct watch *w)
@@ -817,7 +822,8 @@ bool watch_is_level(struct watch *w)
     const struct image *image;
     bool level;
 
-    take_views(w);
+    /* After a crash, a node may sync hundreds of segments without a pause, while it replicates. */
+    take_views_if(w, machine_shows_metadata);
     image = newest_image(w);
     level = image != NULL;
     if (!level)
