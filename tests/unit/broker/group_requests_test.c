@@ -36,6 +36,12 @@ struct fixture {
 
 /* ---- the connection ---- */
 
+bool conn_first_commit(struct conn *c)
+{
+    (void)c;
+    return false;
+}
+
 bool tls_listeners_state(struct tls_listeners *all, int index, struct tls_listener_state *out)
 {
     (void)all, (void)index, (void)out;
