@@ -159,6 +159,11 @@ room(raft-meta fluxmq_protocol dep_raft dep_uv dep_crypto dep_re2)
 # raft-meta reaches the disk through env alone; tests of it bring storage/disk_posix themselves.
 room(broker fluxmq_replication fluxmq_raft_meta dep_uv dep_event dep_ssl dep_jansson dep_cjose
     dep_uring)
+# With a sanitizer, optimizing takes two thirds of the compile time, and the tests spend little of
+# their time in this folder.
+if(FLUXMQ_SANITIZE AND NOT FLUXMQ_FUZZ)
+    target_compile_options(fluxmq_broker PRIVATE -O0)
+endif()
 
 file(GLOB CONSOLE_FILES CONFIGURE_DEPENDS broker/console/web/*.html broker/console/web/*.css
     broker/console/web/*.js broker/console/web/*.svg)
