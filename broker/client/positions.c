@@ -23,7 +23,8 @@ static bool parse_one(struct str text, int64_t now_ms, struct position *out)
     }
     if (text.ptr[0] == '@') {
         out->kind = POSITION_TIME;
-        return units_parse_time(rest, now_ms, &out->value);
+        return units_parse_time(rest, now_ms, &out->value) ||
+               units_parse_time(text, now_ms, &out->value); /* @SECONDS, as in other options */
     }
     out->kind = text.ptr[0] == '-' ? POSITION_BEFORE_END : POSITION_OFFSET;
     return parse_int64(text.ptr[0] == '-' ? rest : text, &out->value) && out->value >= 0;

@@ -18,31 +18,44 @@ _Static_assert(sizeof(struct header) == BLOCK, "a header is one block");
 
 struct cli_archive {
     const char *path;
-    gzFile file;
+    FILE *stream; /* it appends to `tar` */
+    char *tar;
+    size_t size;
     int64_t unix_seconds;
     int error; /* errno of the first failure */
 };
 
-struct cli_archive *cli_archive_create(const char *path, int64_t unix_ms, struct errmsg *why)
+static int create_file(const char *path, struct errmsg *why)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 
-    if (fd < 0) {
+    if (fd < 0)
         errmsg_set(why, "cannot create %.200s: %s", path, strerror(errno));
+    return fd;
+}
+
+/* The archive stays in memory until it is complete, so that Ctrl-C leaves no file behind. */
+struct cli_archive *cli_archive_create(const char *path, int64_t unix_ms, struct errmsg *why)
+{
+    int fd = create_file(path, why);
+
+    if (fd < 0)
         return NULL;
-    }
+    (void)close(fd);
+    (void)unlink(path);
 
     struct cli_archive *a = xmalloc(sizeof *a);
 
-    *a = (struct cli_archive){path, gzdopen(fd, "wb"), unix_ms / 1000, 0};
-    CHECK(a->file != NULL);
+    *a = (struct cli_archive){.path = path, .unix_seconds = unix_ms / 1000};
+    a->stream = open_memstream(&a->tar, &a->size);
+    CHECK(a->stream != NULL);
     return a;
 }
 
 static void put(struct cli_archive *a, const void *data, size_t size)
 {
-    if (a->error == 0 && size > 0 && gzfwrite(data, 1, size, a->file) != size)
-        a->error = errno != 0 ? errno : EIO;
+    if (size > 0 && fwrite(data, 1, size, a->stream) != size)
+        a->error = ENOMEM;
 }
 
 static void put_zeros(struct cli_archive *a, size_t size)
@@ -81,18 +94,36 @@ void cli_archive_add(struct cli_archive *a, const char *name, const void *data, 
     put_zeros(a, (BLOCK - size % BLOCK) % BLOCK);
 }
 
-bool cli_archive_finish(struct cli_archive *a, struct errmsg *why)
+static bool write_file(struct cli_archive *a, struct errmsg *why)
 {
-    put_zeros(a, 2 * BLOCK);
-    if (gzclose(a->file) != Z_OK && a->error == 0)
+    int fd = create_file(a->path, why);
+
+    if (fd < 0)
+        return false;
+
+    gzFile file = gzdopen(fd, "wb");
+
+    CHECK(file != NULL);
+    if (a->error == 0 && gzfwrite(a->tar, 1, a->size, file) != a->size)
         a->error = errno != 0 ? errno : EIO;
-
-    bool ok = a->error == 0;
-
-    if (!ok) {
+    if (gzclose(file) != Z_OK && a->error == 0)
+        a->error = errno != 0 ? errno : EIO;
+    if (a->error != 0) {
         errmsg_set(why, "cannot write %.200s: %s", a->path, strerror(a->error));
         (void)unlink(a->path);
     }
+    return a->error == 0;
+}
+
+bool cli_archive_finish(struct cli_archive *a, struct errmsg *why)
+{
+    put_zeros(a, 2 * BLOCK);
+    if (fclose(a->stream) != 0)
+        a->error = ENOMEM;
+
+    bool ok = write_file(a, why);
+
+    free(a->tar);
     free(a);
     return ok;
 }

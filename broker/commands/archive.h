@@ -12,11 +12,13 @@
 
 struct cli_archive;
 
-/* Creates the file, which must not exist. It borrows `path`. NULL: `why` gives the cause. */
+/* Checks that the file can be created, so it must not exist. It borrows `path`. NULL: `why` gives
+ * the cause. */
 struct cli_archive *cli_archive_create(const char *path, int64_t unix_ms, struct errmsg *why);
 /* A failure is reported by cli_archive_finish(). */
 void cli_archive_add(struct cli_archive *a, const char *name, const void *data, size_t size);
-/* Frees the archive. If any write has failed, it deletes the file and returns false. */
+/* Writes the file, and frees the archive. If a write fails, it deletes the file and returns false.
+ */
 MUST_USE bool cli_archive_finish(struct cli_archive *a, struct errmsg *why);
 
 #endif

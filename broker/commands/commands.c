@@ -98,10 +98,10 @@ static void refuse(const char *name)
         nearest_offer(&nearest, str_from(commands_all[i]->name));
     fputs("fluxmq: no command ", stderr);
     cli_write_text(stderr, nearest.typed);
-    if (nearest.found)
-        fprintf(stderr, "%s\n", nearest_hint(&nearest));
-    else if (nearest.typed.len > 0 && nearest.typed.ptr[0] == '-')
+    if (name[0] == '-')
         fputs("; options go after the command (see `fluxmq --help`)\n", stderr);
+    else if (nearest.found)
+        fprintf(stderr, "%s\n", nearest_hint(&nearest));
     else
         fputs(" (see `fluxmq --help`)\n", stderr);
 }

@@ -1,4 +1,5 @@
 /* broker/commands/consume.c -- `fluxmq consume`: prints the records of topics. */
+#include <ctype.h>
 #include <errno.h>
 #include <strings.h>
 
@@ -118,6 +119,16 @@ static bool read_range(struct cli *cli, struct position_range *out)
     return cli->admin->failure == EXIT_OK;
 }
 
+/* Whether a * follows a character of a name, as it does in the shell's patterns. */
+static bool looks_like_glob(const char *pattern)
+{
+    for (const char *at = pattern; *at != '\0'; at++)
+        if (at[1] == '*' && (isalnum((unsigned char)*at) || *at == '-' || *at == '_') &&
+            (at == pattern || at[-1] != '\\'))
+            return true;
+    return false;
+}
+
 static bool read_subscription(struct cli *cli, struct subscription *out)
 {
     const char *pattern = cli_flag(cli, "--pattern");
@@ -125,8 +136,16 @@ static bool read_subscription(struct cli *cli, struct subscription *out)
 
     out->topics.n = cli->options.operand_count;
     out->topics.v = admin_alloc(cli->admin, (size_t)out->topics.n, sizeof *out->topics.v);
-    for (int i = 0; i < out->topics.n; i++)
+    for (int i = 0; i < out->topics.n; i++) {
         out->topics.v[i] = cli_operand(cli, i);
+        if (pattern == NULL && strpbrk(out->topics.v[i].ptr, "*|^") != NULL) {
+            admin_fail(cli->admin, EXIT_USAGE,
+                       "\"%.100s\" is not the name of a topic; for a regular expression, use "
+                       "--pattern",
+                       out->topics.v[i].ptr);
+            return false;
+        }
+    }
     out->partitions = str_from(cli_flag(cli, "--partition"));
     if (!cli_at_most_one(cli, "--group --partition") ||
         !cli_at_most_one(cli, "--pattern --partition"))
@@ -142,6 +161,9 @@ static bool read_subscription(struct cli *cli, struct subscription *out)
              (out->pattern = regex_new(pattern, strlen(pattern), why, sizeof why)) == NULL)
         admin_fail(cli->admin, EXIT_USAGE,
                    "--pattern: %s; expected a regular expression such as 'orders-.*'", why);
+    else if (pattern != NULL && looks_like_glob(pattern))
+        admin_warn(cli->admin, "note: in --pattern, * only repeats the character before it; write "
+                               ".* for any text");
     return cli->admin->failure == EXIT_OK;
 }
 

@@ -1,10 +1,11 @@
 /* broker/commands/feature.c -- `fluxmq feature`: shows, raises and lowers feature levels (KIP-584).
  *
- * A running broker says in ApiVersions which levels it knows. Only the controller knows that of a
- * dedicated controller or of a node that is down, so it validates every change before the plan is
- * printed, and its refusal names such a node.
+ * A running broker says in ApiVersions which levels it knows. For a dedicated controller or a node
+ * that is down, fluxmq reports the registered level of fluxmq.version. The controller knows the
+ * rest, so it validates every change before the plan is printed.
  */
 #include "broker/cli/output.h"
+#include "broker/client/quorum.h"
 #include "broker/client/router.h"
 #include "broker/commands/commands.h"
 #include "broker/text/rows.h"
@@ -22,6 +23,7 @@ struct levels {
     struct broker_levels *brokers; /* those that have responded; at least one */
     int32_t count;
     const struct api_versions_response *newest; /* by the epoch of the finalized levels */
+    struct peer_members registered;             /* none in Apache Kafka */
 };
 
 /* ---- asking ---- */
@@ -53,7 +55,7 @@ static bool ask_levels(struct admin *a, struct levels *out)
     }
     if (out->newest == NULL)
         admin_fail(a, EXIT_UNREACHABLE, "no broker has described its features");
-    return out->newest != NULL;
+    return out->newest != NULL && admin_members(a, &out->registered);
 }
 
 static int32_t finalized_level(const struct levels *l, struct str name)
@@ -82,18 +84,36 @@ static int32_t highest_level(const struct levels *l, struct str name)
     return highest;
 }
 
-/* Returns the running brokers that do not know `level`, and in `*common` the highest level up to
- * that one which all of them know. */
-static struct int32_array brokers_below(struct admin *a, const struct levels *l, struct str name,
-                                        int32_t level, int32_t *common)
+static bool has_responded(const struct levels *l, int32_t id)
 {
-    struct int32_array ids = {admin_alloc(a, (size_t)l->count, sizeof *ids.v), 0};
+    for (int32_t b = 0; b < l->count; b++)
+        if (l->brokers[b].id == id)
+            return true;
+    return false;
+}
+
+/* Returns the nodes that do not know `level`, and in `*common` the highest level up to
+ * that one which all of them know. */
+static struct int32_array nodes_below(struct admin *a, const struct levels *l, struct str name,
+                                      int32_t level, int32_t *common)
+{
+    int32_t registered = str_eq_lit(name, "fluxmq.version") ? l->registered.members.n : 0;
+    struct int32_array ids = {admin_alloc(a, (size_t)l->count + (size_t)registered, sizeof *ids.v),
+                              0};
 
     *common = level;
     for (int32_t b = 0; b < l->count; b++) {
         *common = MIN(*common, known_level(&l->brokers[b], name));
         if (known_level(&l->brokers[b], name) < level)
             ids.v[ids.n++] = l->brokers[b].id;
+    }
+    for (int32_t i = 0; i < registered; i++) {
+        const struct peer_members_peer_member *m = &l->registered.members.v[i];
+
+        if (m->highest_level < 0 || m->highest_level >= level || has_responded(l, m->node_id))
+            continue;
+        *common = MIN(*common, (int32_t)m->highest_level);
+        ids.v[ids.n++] = m->node_id;
     }
     return ids;
 }
@@ -112,7 +132,7 @@ static json_t *feature_rows(struct admin *a, const struct levels *l)
                 continue;
             json_object_setn_new_nocheck(seen, name.ptr, (size_t)name.len, json_true());
 
-            struct int32_array behind = brokers_below(a, l, name, highest, &common);
+            struct int32_array behind = nodes_below(a, l, name, highest, &common);
 
             rows_add(rows, "{so si si si so}", "feature", json_of_text(name), "level",
                      finalized_level(l, name), "known_to_all", common, "highest", highest,
@@ -201,7 +221,7 @@ static bool check_level(const struct change *c, int32_t level)
 {
     struct admin *a = c->cli->admin;
     int32_t highest = highest_level(&c->levels, c->name), common;
-    struct int32_array behind = brokers_below(a, &c->levels, c->name, level, &common);
+    struct int32_array behind = nodes_below(a, &c->levels, c->name, level, &common);
     struct str ids = STR_LIT("");
 
     if (behind.n == 0)
@@ -289,9 +309,9 @@ static const struct cli_action actions[] = {
      .aliases = "list",
      .summary = "show the level of each feature",
      .description =
-         "Shows the level of each feature, the highest level that all running brokers know, the "
-         "highest that any of them knows, and the brokers that do not know that one. `fluxmq "
-         "feature upgrade --dry-run` also checks dedicated controllers and nodes that are down.",
+         "Shows the level of each feature, the highest level that all nodes know, the highest that "
+         "a running broker knows, and the nodes that do not know that one. Dedicated controllers "
+         "and nodes that are down count only for fluxmq.version.",
      .examples = "fluxmq feature describe\n",
      .run = run_describe},
     {.name = "upgrade",

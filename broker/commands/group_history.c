@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "broker/cli/output.h"
+#include "broker/cli/target.h"
 #include "broker/client/partitions.h"
 #include "broker/text/rows.h"
 #include "broker/text/units.h"
@@ -298,6 +299,7 @@ int groups_run_rewind(struct cli *cli)
         return EXIT_OK;
     }
     print_plan(cli, s, offsets);
+    target_print(cli);
     /* Other commands exit with 1 here. Scripts rely on the 0 that this one has always had. */
     if (!cli_has(cli, "--yes")) {
         cli_say(cli, "Nothing has been changed. Add --yes to commit these offsets.");

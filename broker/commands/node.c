@@ -362,6 +362,10 @@ static int maintenance(struct cli *cli)
 
     int32_t id = ids.v[0], at = layout_find(&survey.layout, id);
 
+    for (int32_t n = 0; n < survey.layout.node_count; n++)
+        if (ends && !survey.layout.nodes[at].maintenance && survey.layout.nodes[n].maintenance)
+            admin_warn(cli->admin, "note: node %d is not in maintenance, but node %d is", id,
+                       survey.layout.nodes[n].id);
     survey.layout.nodes[at].maintenance = false; /* the plans take it as the node that changes */
     (ends ? plan_end_maintenance : plan_maintenance)(&plan, &survey.layout, id);
 

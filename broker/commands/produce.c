@@ -90,10 +90,11 @@ static bool list_files(struct cli *cli, struct input *in)
     for (int at = 0; (file = cli_options_next(o, "--file", &at)) != NULL;)
         in->files[in->file_count++] = file;
     if (o->operand_count > 1 && in->file_count != 1) {
-        admin_fail(cli->admin, EXIT_USAGE,
-                   "found \"%.100s\" after the topic; write --file once before all files, or "
-                   "before each of them",
-                   o->operands[1]);
+        admin_fail(
+            cli->admin, EXIT_USAGE, "found \"%.100s\" after the topic; %s", o->operands[1],
+            in->file_count == 0
+                ? "write `< FILE` for a record for each line, or `--file FILE` for one record"
+                : "write --file once before all files, or before each of them");
         return false;
     }
     for (int i = 1; i < o->operand_count; i++)

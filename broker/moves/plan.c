@@ -84,7 +84,8 @@ static void account_move(struct planning *g, const struct plan_step *s)
     plan->moves++;
     if (leader < 0)
         find(g, PLAN_NO_LEADER, -1, p);
-    if (count_racks(g, s->replicas) < count_racks(g, p->replicas))
+    /* A node without a rack counts as a rack, and fewer replicas need fewer racks. */
+    if (count_racks(g, s->replicas) < MIN(count_racks(g, p->replicas), s->replicas.n))
         find(g, PLAN_FEWER_RACKS, -1, p);
     for (int32_t i = 0; i < s->replicas.n; i++) {
         int32_t id = s->replicas.v[i], node = layout_find(g->layout, id);

@@ -179,6 +179,8 @@ def upgrade(day, load):
     while waiting:
         node = day.cluster.nodes[waiting[0]]
         check(day.cluster.stop(waiting.pop(0)) == 0, "a node with the older binary stops")
+        if not waiting:
+            check(version()["held_back_by"] == [node.node_id], "a stopped node still holds the level back")
         node.binary = day.binary
         node.start(wait=False)
         day.wait_well(3)

@@ -176,6 +176,7 @@ def maintenance(s):
     s.succeeds("a rebalance works during a maintenance", "cluster", "rebalance", "--leaders-only", "--yes")
     check(all(p.leader != 2 for p in s.partitions()), "after its restart, it gives the node no leaders")
     check("node 2 is in maintenance" in s.run("status").stdout, "status names the node in maintenance")
+    s.refuses(0, "node 4 is not in maintenance, but node 2 is", "node", "maintenance", 4, "--end", "--dry-run")
     s.succeeds("node 2 leaves maintenance", "node", "maintenance", 2, "--end", "--yes")
     check(any(p.leader == 2 for p in s.partitions()), "it leads again")
 

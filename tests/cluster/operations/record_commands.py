@@ -59,7 +59,8 @@ def files(t, _):
             Path(path).write_bytes(content)
         t.refuses(1, "No such file", "produce", "files", "--file", binary, f"{folder}/missing")
         t.refuses(1, "Is a directory", "produce", "files", "--file", binary, folder)
-        t.refuses(2, "write --file once", "produce", "files", binary)
+        t.refuses(2, "write `< FILE` for a record for each line", "produce", "files", binary)
+        t.refuses(2, "write --file once", "produce", "files", "--file", binary, "--file", empty, large)
         t.refuses(2, "exclude each other", "produce", "files", "--file", binary, "-K", ":")
         t.out("produce", "files", "-k", "k", "--file", binary, empty, "-", given=b"a\nb\n")
         t.refuses(1, f"only file 1 was written (file 2 is {large})", "produce", "files", "--file", empty, "--file", large)
@@ -89,7 +90,10 @@ def patterns(t, _, *options):
     t.out("topic", "create", f"{prefix}-a", f"not-{prefix}-a", "-p", "1")
     for topic in (f"not-{prefix}-a", f"{prefix}-a"):
         t.out("produce", topic, given=b"old\n")
-    t.refuses(1, "no topic matches", "consume", "--pattern", f"{prefix}-*", "-e", *options)
+    t.refuses(1, "no topic matches", "consume", "--pattern", prefix, "-e", *options)
+    check(b"write .* for any text" in t.run("consume", "--pattern", f"{prefix}-*", "-e", *options).stderr,
+          "a pattern of the shell gets a note")
+    t.refuses(2, "for a regular expression, use --pattern", "consume", f"{prefix}-.*", *options)
     t.refuses(2, "expected a regular expression", "consume", "--pattern", "*")
     with running(t.command("consume", "--pattern", f"{prefix}-.*", "-o", "-1", "-n", "4", *options)) as reader:
         check(reader.stdout.readline() == b"old\n", "a pattern matches whole names")

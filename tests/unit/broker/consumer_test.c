@@ -31,6 +31,7 @@ static void ranges_are_understood(void **state)
     assert_range(":-2", POSITION_EARLIEST, (struct position){POSITION_BEFORE_END, 2});
     assert_range("-5:end", (struct position){POSITION_BEFORE_END, 5}, POSITION_LATEST);
     assert_range("@2023-11-14T22:13:20", time, none);
+    assert_range("@1700000000", time, none);
     assert_range("@2023-11-14T23:13:20+01:00:@1s", time,
                  (struct position){POSITION_TIME, NOW_MS - 1000});
     assert_range("3:@2023-11-14T22:13:20", (struct position){POSITION_OFFSET, 3}, time);

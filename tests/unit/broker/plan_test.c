@@ -553,6 +553,16 @@ static bool refuses_move(struct fixture *f, struct int32_array target)
     return plan_is_refused(&f->plan);
 }
 
+static void a_lower_factor_loses_no_rack_that_it_could_keep(void **state)
+{
+    struct fixture *f = *state;
+
+    make_nodes(f, 3, 0);
+    (void)add(f, IDS(1, 2, 3));
+    assert_false(refuses_move(f, IDS(1, 2)));
+    assert_int_equal(f->plan.findings[PLAN_FEWER_RACKS].count, 0);
+}
+
 static void a_move_does_not_rely_on_a_node_in_maintenance(void **state)
 {
     struct fixture *f = *state;
@@ -617,6 +627,7 @@ int main(void)
         t(a_node_in_maintenance_counts_as_stopped),
         t(a_node_in_maintenance_gets_no_replicas_and_no_leaders),
         t(a_move_does_not_rely_on_a_node_in_maintenance),
+        t(a_lower_factor_loses_no_rack_that_it_could_keep),
         t(a_lower_factor_drops_the_replica_in_maintenance),
         t(the_only_voter_can_be_drained),
     };
