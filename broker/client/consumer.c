@@ -24,6 +24,10 @@ struct reading {
     int64_t end;        /* INT64_MAX: none */
     int64_t committed;  /* what the group has, as far as this member knows */
     int64_t hidden_end; /* an open transaction hides the records from the position up to here */
+    /* After a start at -N, these are the offsets among those N for which no record has come. */
+    int64_t awaited, awaited_end;
+    struct uuid topic_id;  /* that the position belongs to (C5) */
+    struct uuid former_id; /* a node that lags may still report it */
 };
 
 struct consumer {
@@ -45,7 +49,7 @@ struct consumer {
     int32_t queued_count;
     int64_t records, rounds, last_record_ms, assigned_ms, heartbeat_ms, metadata_ms;
     int64_t troubled_since_ms; /* 0: the last round had no error */
-    bool has_moved, is_uncommitted, is_troubled, has_warned, is_interrupted;
+    bool has_moved, is_uncommitted, is_troubled, has_warned, has_noted_gap, is_interrupted;
 };
 
 static bool in_group(const struct consumer *c)
@@ -127,22 +131,27 @@ static struct reading *position(struct consumer *c, struct partition_list *l,
         return NULL;
     for (int32_t i = 0; i < l->n; i++) {
         struct listed_partition *p = &l->v[i];
-        int32_t at = partitions_find(committed, p->topic, p->index);
         int32_t before = partitions_find(&c->list, p->topic, p->index);
-        bool is_new = !in_group(c) || partitions_find(&c->initial, p->topic, p->index) < 0;
+        bool is_new = !in_group(c) || partitions_find(&c->initial, p->topic, p->index) < 0 ||
+                      (!is_first && partitions_find(&c->subscribed, p->topic, p->index) < 0);
 
-        readings[i].committed = at >= 0 ? committed->v[at].offset : OFFSET_NONE;
-        readings[i].end = before >= 0    ? c->readings[before].end
-                          : ends != NULL ? ends[i]
-                                         : INT64_MAX;
+        readings[i] = before >= 0 ? c->readings[before]
+                                  : (struct reading){.end = ends != NULL ? ends[i] : INT64_MAX,
+                                                     .topic_id = p->topic_id};
+        readings[i].hidden_end = 0;
+        readings[i].committed = partitions_offset(committed, p);
         /* If the last commit was refused and no other member has committed since, this member's
          * own offset is the newer one (C1). */
         if (before >= 0 && c->readings[before].committed == readings[i].committed)
             p->offset = c->list.v[before].offset;
-        else if (at >= 0)
+        else if (readings[i].committed != OFFSET_NONE)
             p->offset = readings[i].committed;
         else /* a partition that was added while the command ran is read from its beginning */
             p->offset = is_new ? oldest[i] : starts[i];
+        readings[i].awaited = readings[i].awaited_end = p->offset;
+        if (is_first && readings[i].committed == OFFSET_NONE &&
+            range.start.kind == POSITION_BEFORE_END)
+            readings[i].awaited_end += MIN(range.start.value, INT64_MAX - p->offset);
     }
     return !is_first || check_range(c, l, starts, ends) ? readings : NULL;
 }
@@ -252,6 +261,10 @@ static bool hand_over(void *ctx, const struct record *r)
 
     if (!may_read(c))
         return false;
+
+    struct reading *reading = &c->readings[c->current - c->list.v];
+
+    reading->awaited += reading->awaited == r->offset;
     c->records++;
     c->queued_count++;
     c->queued_end = r->offset + 1;
@@ -277,8 +290,25 @@ static bool move_into_range(struct consumer *c, int32_t at)
     if (*nearest < p->offset && has_end(c))
         c->readings[at].end = *nearest;
     c->is_uncommitted = true;
+    c->readings[at].awaited_end = 0;
     p->offset = *nearest;
     return true;
+}
+
+/* A user who starts at -N expects N records of the partition. */
+static void note_gap(struct consumer *c, int32_t at)
+{
+    const struct listed_partition *p = &c->list.v[at];
+    const struct reading *reading = &c->readings[at];
+
+    if (c->has_noted_gap || reading->awaited >= MIN(p->offset, reading->awaited_end))
+        return;
+    c->has_noted_gap = true;
+    admin_warn(c->a,
+               "note: -%lld counts offsets, and offset %lld of %.*s-%d has no record, because of "
+               "a transaction or compaction; to see more records, start further back",
+               (long long)c->o->range.start.value, (long long)reading->awaited, STR_ARG(p->topic),
+               p->index);
 }
 
 static bool take_partition(struct consumer *c, int32_t at, struct fetch_response_partition_data *r)
@@ -301,6 +331,7 @@ static bool take_partition(struct consumer *c, int32_t at, struct fetch_response
     /* Markers and aborted records count as written once the records before them are. */
     if (drain(c) && may_read(c))
         p->offset = walked;
+    note_gap(c, at);
     if (e != ERR_NONE)
         admin_fail(c->a, EXIT_FINDING, "cannot decode the batch at offset %lld of %.*s-%d (%s)",
                    (long long)walked, STR_ARG(p->topic), p->index, err_name(e));
@@ -320,6 +351,19 @@ static bool is_unfinished(const struct consumer *c, int32_t at)
 static bool is_held_back(const struct consumer *c, int32_t at)
 {
     return c->list.v[at].offset < c->readings[at].hidden_end;
+}
+
+/* From version 13 on, a response has the topic's id instead of its name. It normally has the order
+ * of the request, so the search goes on at `*at`. */
+static struct str name_of(const struct fetch_request *q,
+                          const struct fetch_response_fetchable_topic_response *t, int32_t *at)
+{
+    for (int32_t tried = 0; t->topic.len <= 0 && tried < q->topics.n; tried++) {
+        if (uuid_eq(&q->topics.v[*at].topic_id, &t->topic_id))
+            return q->topics.v[*at].topic;
+        *at = (*at + 1) % q->topics.n;
+    }
+    return t->topic;
 }
 
 static bool fetch_from(struct consumer *c, int32_t leader, int32_t wait_ms)
@@ -342,9 +386,11 @@ static bool fetch_from(struct consumer *c, int32_t leader, int32_t wait_ms)
 
         if (p->leader != leader || !is_unfinished(c, i))
             continue;
-        if (t == NULL || !str_eq(t->topic, p->topic)) {
+        if (t == NULL || !str_eq(t->topic, p->topic) ||
+            !uuid_eq(&t->topic_id, &c->readings[i].topic_id)) {
             t = &q.topics.v[q.topics.n++];
             t->topic = p->topic;
+            t->topic_id = c->readings[i].topic_id;
             t->partitions.v = next;
         }
         codec_init(&fetch_request_fetch_partition_desc, next);
@@ -360,10 +406,12 @@ static bool fetch_from(struct consumer *c, int32_t leader, int32_t wait_ms)
     if (r != NULL && r->error_code != 0)
         admin_refused(a, r->error_code, STR_NULL, "read from node %d", leader);
     c->is_troubled |= r == NULL || r->error_code != 0;
-    for (int32_t i = 0; r != NULL && i < r->responses.n; i++) {
+    for (int32_t i = 0, asked = 0; r != NULL && i < r->responses.n; i++) {
+        struct str topic = name_of(&q, &r->responses.v[i], &asked);
+
         for (int32_t k = 0; k < r->responses.v[i].partitions.n; k++) {
             struct fetch_response_partition_data *data = &r->responses.v[i].partitions.v[k];
-            int32_t at = partitions_find(&c->list, r->responses.v[i].topic, data->partition_index);
+            int32_t at = partitions_find(&c->list, topic, data->partition_index);
 
             if (at >= 0 && may_read(c) && !take_partition(c, at, data))
                 return false;
@@ -438,11 +486,45 @@ static bool is_same_list(const struct partition_list *x, const struct partition_
     return x->n == y->n;
 }
 
+/* C5. A commit names the topic, so one may have given the new topic an offset of the old one. The
+ * next commit corrects that. */
+static bool follow_new_topics(struct consumer *c)
+{
+    struct str told = STR_EMPTY;
+
+    for (int32_t i = 0; i < c->list.n; i++) {
+        struct listed_partition *p = &c->list.v[i];
+        struct reading *reading = &c->readings[i];
+
+        if (uuid_eq(&p->topic_id, &reading->topic_id) || uuid_is_zero(&p->topic_id) ||
+            uuid_eq(&p->topic_id, &reading->former_id))
+            continue;
+        if (has_end(c) && is_unfinished(c, i)) {
+            admin_fail(c->a, EXIT_FINDING,
+                       "topic %.*s was deleted and created again before it was read to the end",
+                       STR_ARG(p->topic));
+            return false;
+        }
+        if (!has_end(c) && !str_eq(told, p->topic))
+            admin_warn(c->a,
+                       "topic %.*s was deleted and created again; reading goes on at its beginning",
+                       STR_ARG(p->topic));
+        told = p->topic;
+        *reading = (struct reading){.end = has_end(c) ? 0 : INT64_MAX,
+                                    .committed = reading->committed,
+                                    .topic_id = p->topic_id,
+                                    .former_id = reading->topic_id};
+        p->offset = 0;
+        c->is_uncommitted = true;
+    }
+    return true;
+}
+
 static enum member_state refresh_metadata(struct consumer *c)
 {
     struct partition_list now = {0};
 
-    if (partitions_find_leaders(c->a, &c->list) == NULL ||
+    if (partitions_find_leaders(c->a, &c->list) == NULL || !follow_new_topics(c) ||
         !subscription_list(c->a, &c->o->subscription, &now))
         return MEMBER_FAILED;
     c->metadata_ms = clock_now_ms();

@@ -7,6 +7,7 @@
  * C3  While the sink waits for its reader, the member sends heartbeats and commits. At a rebalance,
  *     it drops the records that the sink has not begun, and commits before it joins again.
  * C4  If it skips records or stops before the end that was asked for, it warns or fails.
+ * C5  An offset belongs to a topic id. If a new topic takes the name, it is read from its start.
  *
  * Thread: one. It blocks.
  */

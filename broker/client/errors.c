@@ -57,6 +57,8 @@ bool admin_is_leader_error(int16_t error_code)
     case ERR_LEADER_NOT_AVAILABLE:
     case ERR_REPLICA_NOT_AVAILABLE:
     case ERR_UNKNOWN_TOPIC_OR_PARTITION: /* the leader may not know of a new topic yet */
+    case ERR_UNKNOWN_TOPIC_ID:
+    case ERR_INCONSISTENT_TOPIC_ID:
     case ERR_FENCED_LEADER_EPOCH:
     case ERR_UNKNOWN_LEADER_EPOCH:
     case ERR_OFFSET_NOT_AVAILABLE:

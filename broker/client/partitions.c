@@ -19,7 +19,8 @@ struct listed_partition *partitions_add(struct admin *a, struct partition_list *
         if (l->n > 0)
             memcpy(l->v, old, (size_t)l->n * sizeof *l->v);
     }
-    l->v[l->n] = (struct listed_partition){topic, index, -1, OFFSET_NONE, STR_EMPTY, -1};
+    l->v[l->n] =
+        (struct listed_partition){topic, index, -1, OFFSET_NONE, STR_EMPTY, .leader_epoch = -1};
     return &l->v[l->n++];
 }
 
@@ -33,7 +34,7 @@ bool partitions_add_topic(struct admin *a, struct partition_list *l, struct str 
     if (t == NULL)
         return false;
     for (index = 0; str_is_null(numbers) && index < t->partitions.n; index++)
-        (void)partitions_add(a, l, topic, index);
+        partitions_add(a, l, topic, index)->topic_id = t->topic_id;
     while (words_split(&numbers, ',', &number)) {
         bool is_number = parse_int32(number, &index);
 
@@ -43,7 +44,7 @@ bool partitions_add_topic(struct admin *a, struct partition_list *l, struct str 
                        STR_ARG(topic), STR_ARG(number), t->partitions.n - 1);
             return false;
         }
-        (void)partitions_add(a, l, topic, index);
+        partitions_add(a, l, topic, index)->topic_id = t->topic_id;
     }
     return true;
 }
@@ -103,11 +104,33 @@ struct metadata_response *partitions_find_leaders(struct admin *a, struct partit
         for (int32_t p = 0; p < topic->partitions.n; p++) {
             int32_t at = partitions_find(l, topic->name, topic->partitions.v[p].partition_index);
 
-            if (at >= 0)
-                l->v[at].leader = topic->partitions.v[p].leader_id;
+            if (at < 0)
+                continue;
+            l->v[at].leader = topic->partitions.v[p].leader_id;
+            l->v[at].topic_id = topic->topic_id;
         }
     }
     return m;
+}
+
+bool partitions_check_topics(struct admin *a, const struct partition_list *l)
+{
+    for (int32_t i = 0; i < l->n; i++) {
+        const struct listed_partition *p = &l->v[i];
+
+        if (i > 0 && str_eq(p->topic, l->v[i - 1].topic))
+            continue;
+
+        const struct metadata_response_metadata_response_topic *t = admin_topic(a, p->topic);
+
+        if (t != NULL && uuid_eq(&t->topic_id, &p->topic_id))
+            continue;
+        if (t != NULL || admin_topic_was_unknown(a))
+            admin_fail(a, EXIT_FINDING, "topic %.*s was deleted%s after the plan was made",
+                       STR_ARG(p->topic), t != NULL ? " and created again" : "");
+        return false;
+    }
+    return true;
 }
 
 /* ---- the offsets of the log ---- */
@@ -236,6 +259,27 @@ bool partitions_fetch_committed(struct admin *a, struct str group, struct partit
     return r != NULL;
 }
 
+/* Clears the errors of partitions that no longer exist. The others were committed on their own. */
+static void excuse_deleted(struct admin *a, struct offset_commit_response *r)
+{
+    for (int32_t t = 0; t < r->topics.n; t++) {
+        const struct metadata_response *m = NULL;
+
+        for (int32_t i = 0; i < r->topics.v[t].partitions.n; i++) {
+            struct offset_commit_response_offset_commit_response_partition *p =
+                &r->topics.v[t].partitions.v[i];
+
+            if (p->error_code != ERR_UNKNOWN_TOPIC_OR_PARTITION)
+                continue;
+            if (m == NULL && (m = admin_metadata(a, &r->topics.v[t].name, 1)) == NULL)
+                return;
+            if (m->topics.n == 1 && p->partition_index >= m->topics.v[0].partitions.n &&
+                (m->topics.v[0].error_code == 0 || m->topics.v[0].error_code == p->error_code))
+                p->error_code = 0;
+        }
+    }
+}
+
 int partitions_commit(struct admin *a, struct str group, int32_t generation, struct str member_id,
                       const struct partition_list *l)
 {
@@ -272,10 +316,12 @@ int partitions_commit(struct admin *a, struct str group, int32_t generation, str
     int16_t error_code;
 
     do { /* the coordinator may not know of a new topic yet */
-        const void *r = admin_ask(a, TO_GROUP(group), API_OFFSET_COMMIT, &q);
+        struct offset_commit_response *r = admin_ask(a, TO_GROUP(group), API_OFFSET_COMMIT, &q);
 
         if (r == NULL)
             return ERR_CLOSED;
+        if (generation >= 0)
+            excuse_deleted(a, r);
         error_code = admin_first_error(API_OFFSET_COMMIT, r, &message);
     } while (error_code == ERR_UNKNOWN_TOPIC_OR_PARTITION && admin_retry(&retry));
     if (error_code != 0)

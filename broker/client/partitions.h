@@ -19,6 +19,7 @@ struct listed_partition {
     int64_t offset;       /* committed, or to be committed; OFFSET_NONE */
     struct str metadata;  /* of the committed offset */
     int32_t leader_epoch; /* to be committed with the offset; -1: not known */
+    struct uuid topic_id; /* as the metadata had it last; zero: not known */
 };
 
 /* A list of zeroes is empty. After adding, sort it before any other use. */
@@ -38,8 +39,10 @@ void partitions_sort(struct partition_list *l);
 int32_t partitions_find(const struct partition_list *l, struct str topic, int32_t index);
 /* The offset that the list has for this partition of another list, or OFFSET_NONE. */
 int64_t partitions_offset(const struct partition_list *l, const struct listed_partition *p);
-/* Sets each partition's leader from new metadata, and returns that. */
+/* Sets each partition's leader and topic id from new metadata, and returns that. */
 struct metadata_response *partitions_find_leaders(struct admin *a, struct partition_list *l);
+/* Fails if a topic has been deleted since its id was set, also if a new topic has its name. */
+MUST_USE bool partitions_check_topics(struct admin *a, const struct partition_list *l);
 
 enum offsets_mode {
     /* Without it, an offset that cannot be had soon is OFFSET_NONE and no failure. */
@@ -56,7 +59,7 @@ MUST_USE bool partitions_fetch_committed(struct admin *a, struct str group,
                                          struct partition_list *out);
 /* Commits the partitions that have an offset. A caller that is no member passes the generation -1
  * and an empty member id. Returns the first error code, or ERR_CLOSED if no response came; in both
- * cases the failure is recorded. */
+ * cases the failure is recorded. For a member, a topic that has been deleted is no error. */
 int partitions_commit(struct admin *a, struct str group, int32_t generation, struct str member_id,
                       const struct partition_list *l);
 /* Deletes the group's offsets of these partitions. */

@@ -97,7 +97,7 @@ static struct node *learn_node(struct router *c, int32_t id, struct str host, in
 static void limit_versions(const struct admin *a, struct connection *connection)
 {
     connection_limit(connection, API_PRODUCE, 11);
-    connection_limit(connection, API_FETCH, 12);
+    connection_limit(connection, API_FETCH, 13);
     connection_limit(connection, API_OFFSET_COMMIT, 9);
     connection_limit(connection, API_OFFSET_FETCH, a->lists_groups ? 9 : 7);
     connection_limit(connection, API_FIND_COORDINATOR, 3);

@@ -75,10 +75,9 @@ static bool add_description(struct cli *cli, const struct group_view *g)
     const struct group_member **owners;
     struct partition_list l = partitions_of(cli->admin, g, &owners);
     const int64_t *ends = partitions_list_offsets(cli->admin, &l, TIMESTAMP_LATEST, 0);
-    const int64_t *starts = ends != NULL && l.n > g->committed.n
-                                ? partitions_list_offsets(cli->admin, &l, TIMESTAMP_EARLIEST, 0)
-                                : ends;
-    int64_t known_lag = 0;
+    const int64_t *starts =
+        ends != NULL ? partitions_list_offsets(cli->admin, &l, TIMESTAMP_EARLIEST, 0) : NULL;
+    int64_t known_lag = 0, deleted = 0;
     bool is_whole = true;
 
     if (starts == NULL)
@@ -94,21 +93,49 @@ static bool add_description(struct cli *cli, const struct group_view *g)
         /* A member that has committed nothing may be stuck at the first record. */
         if (lag < 0 ? !has_nothing_to_read : __builtin_add_overflow(known_lag, lag, &known_lag))
             is_whole = false;
-        rows_add(offsets, "{so si so so so so so so}", "topic", json_of_text(l.v[i].topic),
-                 "partition", l.v[i].index, "offset", json_of_count(offset), "end_offset",
-                 json_of_count(ends[i]), "lag", json_of_count(lag), "member_id",
+        if (lag > 0 && starts[i] > offset)
+            deleted += MIN(MIN(starts[i] - offset, lag), INT64_MAX - deleted);
+        rows_add(offsets, "{so si so so so so so so so}", "topic", json_of_text(l.v[i].topic),
+                 "partition", l.v[i].index, "offset", json_of_count(offset), "start_offset",
+                 json_of_count(starts[i]), "end_offset", json_of_count(ends[i]), "lag",
+                 json_of_count(lag), "member_id",
                  json_of_text(owners[i] != NULL ? owners[i]->id : STR_NULL), "client_id",
                  json_of_text(owners[i] != NULL ? owners[i]->client_id : STR_NULL), "host",
                  json_of_text(owners[i] != NULL ? owners[i]->host : STR_NULL));
     }
     if (cli->result == NULL)
         cli->result = json_array();
-    rows_add(cli->result, "{so so so so si so so so so}", "group", json_of_text(g->id), "state",
+    rows_add(cli->result, "{so so so so si so so so so so}", "group", json_of_text(g->id), "state",
              json_of_text(g->state), "type", json_of_text(g->type), "assignor",
              json_of_text(g->assignor), "member_count", g->member_count, "lag",
              json_of_count(is_whole ? known_lag : -1), "known_lag", json_of_count(known_lag),
-             "members", members_of(g), "offsets", offsets);
+             "deleted_unread", json_of_count(deleted), "members", members_of(g), "offsets",
+             offsets);
     return true;
+}
+
+/* The lag is defined as in Kafka's tools, and so misleads if an offset is outside the log. */
+static void explain_lag(struct cli *cli, const json_t *group)
+{
+    const json_t *offsets = json_object_get(group, "offsets");
+    json_int_t deleted = json_integer_value(json_object_get(group, "deleted_unread"));
+
+    if (deleted > 0)
+        cli_say(cli, "Of this lag, %lld record%s deleted before the group read %s.", deleted,
+                deleted == 1 ? " was" : "s were", deleted == 1 ? "it" : "them");
+    for (size_t i = 0; i < json_array_size(offsets); i++) {
+        const json_t *row = json_array_get(offsets, i), *end = json_object_get(row, "end_offset");
+
+        if (json_is_null(end) ||
+            json_integer_value(json_object_get(row, "offset")) <= json_integer_value(end))
+            continue;
+        cli_say(cli,
+                "The committed offset is beyond the end of %.*s-%lld, so the group may skip "
+                "records; `fluxmq group reset` corrects it.",
+                STR_ARG(row_text(row, "topic")),
+                json_integer_value(json_object_get(row, "partition")));
+        return;
+    }
 }
 
 static void print_description(struct cli *cli, const json_t *group)
@@ -122,6 +149,7 @@ static void print_description(struct cli *cli, const json_t *group)
             "The lag is not known, because a partition with records has no committed offset or no "
             "leader. The other partitions lag by %lld.",
             json_integer_value(json_object_get(group, "known_lag")));
+    explain_lag(cli, group);
     cli_say(cli, "%s", "");
     cli_print_table(cli, json_object_get(group, "offsets"),
                     "topic partition offset end_offset lag client_id host");

@@ -132,7 +132,7 @@ int groups_run_reset(struct cli *cli)
         admin_warn(cli->admin, "note: the reset creates the new group %.*s%s", STR_ARG(g.id),
                    groups_hint(cli->admin, g.id));
     cli_print_table(cli, plan, "topic partition offset new_offset new_lag");
-    if (!cli_confirm(cli, "commit these offsets") ||
+    if (!cli_confirm(cli, "commit these offsets") || !partitions_check_topics(cli->admin, &l) ||
         partitions_commit(cli->admin, g.id, -1, STR_EMPTY, &l) != ERR_NONE)
         return cli->admin->failure;
     json_object_set_new(cli->result, "applied", json_true());

@@ -215,7 +215,7 @@ int topic_run_delete_records(struct cli *cli)
     cli_say(cli, "Up to %lld record%s will be deleted for good.", (long long)d.count,
             words_plural(d.count));
     report_groups(&d);
-    if (!cli_confirm(cli, "delete these records"))
+    if (!cli_confirm(cli, "delete these records") || !partitions_check_topics(cli->admin, &d.list))
         return cli->admin->failure;
     if (!delete_all(&d)) {
         cli_print_table(cli, d.rows, "partition deleted");

@@ -8,6 +8,8 @@ Most scenarios wait for heartbeats, so they run at the same time.
 import argparse
 import contextlib
 import json
+import os
+import pty
 import signal
 import subprocess
 import sys
@@ -102,6 +104,78 @@ def patterns(t, _, *options):
         check(reader.communicate(timeout=PATIENCE)[0] == numbered(1, 3), "a new topic is read from its beginning")
 
 
+def recreate(t, topic, lines):
+    t.out("topic", "delete", topic, "--yes")
+    t.out("topic", "create", topic, "-p", "1")
+    t.out("produce", topic, given=lines)
+
+
+def recreated_topic(t, _, topic, *options):
+    """The reader is stopped meanwhile, so it never finds the topic missing."""
+    t.out("topic", "create", topic, "-p", "1")
+    t.out("produce", topic, given=numbered(1, 3))
+    with running(t.command("consume", topic, "--from-beginning", "-n", "5", *options)) as reader:
+        check(b"".join(reader.stdout.readline() for _ in range(3)) == numbered(1, 3), "the first topic is read")
+        reader.send_signal(signal.SIGSTOP)
+        recreate(t, topic, numbered(11, 15))
+        reader.send_signal(signal.SIGCONT)
+        check(reader.stdout.read() == numbered(11, 12), "a recreated topic is read from its beginning")
+
+
+def recreated_at_the_prompt(t, _, topic, *words):
+    t.out("topic", "create", topic, "-p", "1")
+    t.out("produce", topic, given=numbered(1, 3))
+    ours, theirs = pty.openpty()
+    with subprocess.Popen(t.command(*words), stdin=theirs, stdout=theirs, stderr=theirs) as process:
+        os.close(theirs)
+        shown = b""
+        while b"[y/N]" not in shown:
+            shown += os.read(ours, 65536)
+        recreate(t, topic, numbered(11, 15))
+        os.write(ours, b"y\n")
+        check(process.wait(PATIENCE) == 1, f"the plan of {words[1]} is not applied to a recreated topic")
+    os.close(ours)
+
+
+def deleted_match(t, _):
+    """The full pipe keeps the member from finding the topic missing before it has to commit."""
+    t.out("topic", "create", "match-gone", "match-stays", "-p", "1")
+    t.out("produce", "match-stays", given=numbered(1, 100000))
+    with running(t.command("consume", "-r", "match-.*", "-g", "match", "--from-beginning", "-n", "100000")) as reader:
+        line = reader.stdout.readline()
+        t.out("topic", "delete", "match-gone", "--yes")
+        check(line + reader.stdout.read() == numbered(1, 100000) and reader.wait(PATIENCE) == 0,
+              "a member goes on if one topic of its pattern is deleted")
+
+
+def last_offsets(t, broker):
+    t.out("topic", "create", "marked", "-p", "1")
+    with broker.connect() as conn:
+        patiently(lambda: txn_wire.find_coordinator(conn, "marker")[0] == 0, PATIENCE)
+        producer = patiently(lambda: (found := txn_wire.init(conn, "marker", 600000))[0] == 0 and found[1], PATIENCE)
+        txn_wire.add_partitions(conn, producer, [("marked", 0)])
+        txn_wire.produce(conn, producer, ("marked", 0), 0, b"committed")
+        txn_wire.end(conn, producer, True)
+    patiently(lambda: t.out("consume", "marked", "-e"), PATIENCE)
+    warns(t, b"", "offset 1 of marked-0 has no record", "consume", "marked", "-o", "-1", "-e")
+    t.out("produce", "marked", given=b"plain\n")
+    done = t.run("consume", "marked", "-o", "-1", "-e")
+    check((done.stdout, done.stderr) == (b"plain\n", b""), "without a gap, there is no note", done)
+
+
+def offsets_outside_the_log(t, broker):
+    t.out("topic", "create", "trimmed", "-p", "1")
+    t.out("produce", "trimmed", given=numbered(1, 10))
+    t.out("group", "reset", "behind", "--topic", "trimmed", "--to-offset", "2", "--yes")
+    t.out("topic", "delete-records", "trimmed", "--before-offset", "7", "--yes")
+    group = described(t, "behind")
+    check((group["lag"], group.get("deleted_unread")) == (8, 5), "the deleted part of the lag is named", group)
+    check(b"5 records were deleted" in t.out("group", "describe", "behind"), "also in the text")
+    with broker.connect() as conn:
+        group_wire.commit(conn, "behind", {("trimmed", 0): 50})
+    check(b"beyond the end of trimmed-0" in t.out("group", "describe", "behind"), "a lag of 0 may hide a wrong offset")
+
+
 def open_transaction(t, broker):
     t.out("topic", "create", "held", "-p", "1")
     t.out("produce", "held", given=b"before\n")
@@ -170,7 +244,11 @@ def main():
     parser.add_argument("--against", help="the folder of Apache Kafka's jars")
     arguments = parser.parse_args()
     scenarios = [(files,), (ranges,), (patterns,), (patterns, "-g", "matching"), (open_transaction,), (blocked_pipe,),
-                 (rebalance_while_blocked,), (closed_pipe,),
+                 (rebalance_while_blocked,), (closed_pipe,), (recreated_topic, "reborn"),
+                 (recreated_topic, "reborn-shared", "-g", "reborn"), (deleted_match,), (last_offsets,),
+                 (offsets_outside_the_log,),
+                 (recreated_at_the_prompt, "asked-1", "topic", "delete-records", "asked-1", "--to-end"),
+                 (recreated_at_the_prompt, "asked-2", "group", "reset", "asked", "--topic", "asked-2", "--to-latest"),
                  *((foreign_member, s, leads) for s in ("roundrobin", "cooperative-sticky") for leads in (True, False))]
     with Broker(**({"kafka": arguments.against} if arguments.against else {"fluxmq": arguments.fluxmq})) as broker:
         broker.properties = {"group.initial.rebalance.delay.ms": 0, "offsets.topic.num.partitions": 1,
