@@ -53,28 +53,12 @@ static int32_t begin(struct moving *m)
     return -1;
 }
 
-/* The runner removes all throttles of these commands at its end, so it must not run beside a
- * throttled move that it does not wait for. */
+/* A new target would silently replace that of a running move. */
 static bool check_running_moves(struct moving *m)
 {
-    const struct layout *l = &m->survey.layout;
-    const struct plan_step *s = m->plan.steps, *end = s + m->plan.step_count;
-
-    for (const struct layout_partition *p = l->partitions; p < l->partitions + l->partition_count;
-         p++) {
-        const struct plan_step *own = s < end && s->partition == p ? s++ : NULL;
-        bool is_in_the_way = own != NULL
-                                 ? layout_is_moving(p) && !same_ids(own->replicas, p->replicas)
-                                 : move_throttles_cover(&m->throttles, p);
-
-        if (!is_in_the_way)
-            continue;
-        admin_fail(m->cli->admin, EXIT_FINDING,
-                   "partition %.*s-%d is still moving; wait until `fluxmq partition moves` no "
-                   "longer lists it, or use `fluxmq partition cancel`",
-                   STR_ARG(topic_of(m, p)), p->index);
-        return false;
-    }
+    for (const struct plan_step *s = m->plan.steps; s < m->plan.steps + m->plan.step_count; s++)
+        if (layout_is_moving(s->partition) && !same_ids(s->replicas, s->partition->replicas))
+            return plan_report_still_moving(m->cli->admin, &m->plan, s->partition);
     return true;
 }
 
@@ -115,7 +99,9 @@ static bool carry_out(struct moving *m, const char *deed)
 
     if (ok)
         say_factor(m);
-    ok = ok && move_runner_confirm_and_run(cli, &m->plan, &m->throttles, m->limits.moves_max, deed);
+    ok = ok &&
+         move_runner_confirm_and_run(cli, &m->plan, &m->throttles, m->limits.moves_max, deed) &&
+         partitions_check_topics(cli->admin, &m->chosen);
     if (ok)
         json_object_set_new(cli->result, "done", json_true());
     plan_deinit(&m->plan);

@@ -137,6 +137,34 @@ static bool report_problems(struct cli *cli, const struct plan *plan)
     return str_is_null(refusal);
 }
 
+bool plan_report_still_moving(struct admin *a, const struct plan *plan,
+                              const struct layout_partition *p)
+{
+    admin_fail(a, EXIT_FINDING,
+               "partition %.*s-%d is still moving; wait until `fluxmq partition moves` no longer "
+               "lists it, or use `fluxmq partition cancel`",
+               STR_ARG(plan->layout->topics[p->topic].name), p->index);
+    return false;
+}
+
+/* The runner removes all throttles of these commands at its end, so it must not run beside a
+ * throttled move that it does not wait for. */
+static bool check_other_moves(struct admin *a, const struct plan *plan,
+                              const struct move_throttles *throttles)
+{
+    const struct layout *l = plan->layout;
+    const struct plan_step *s = plan->steps, *end = s + plan->step_count;
+
+    for (const struct layout_partition *p = l->partitions; p < l->partitions + l->partition_count;
+         p++) {
+        if (s < end && s->partition == p)
+            s++;
+        else if (move_throttles_cover(throttles, p))
+            return plan_report_still_moving(a, plan, p);
+    }
+    return true;
+}
+
 /* ---- tables ---- */
 
 static json_t *step_rows(const struct plan *plan)
@@ -256,6 +284,12 @@ bool plan_report(struct cli *cli, const struct plan *plan, const struct move_thr
                             "nodes", node_rows(plan), "partitions", step_rows(plan));
     if (plan_is_refused(plan) && !cli_has(cli, "--force"))
         return report_problems(cli, plan);
+    if (throttles != NULL && !check_other_moves(cli->admin, plan, throttles)) {
+        json_object_set_new(cli->result, "problems",
+                            json_pack("[o]", json_of_text(str_from(cli->admin->why.text))));
+        json_object_set_new(cli->result, "warnings", json_array());
+        return false;
+    }
     if (plan->step_count > 0)
         print_plan(cli, plan, throttles);
     if (throttles != NULL && throttles->has_leftovers)

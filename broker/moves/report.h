@@ -29,8 +29,11 @@ MUST_USE bool plan_report_read_flags(struct cli *cli, struct move_limits *out);
 
 /* Makes the plan `a->result`, and prints it with its warnings. `throttles` is NULL for a command
  * that copies nothing. If the plan is refused, this fails with the reason, unless --force was
- * given. */
+ * given. It also fails if the plan would take the throttle from a running move. */
 MUST_USE bool plan_report(struct cli *cli, const struct plan *plan,
                           const struct move_throttles *throttles);
+/* Records that this partition's running move is in the way, and returns false. */
+bool plan_report_still_moving(struct admin *a, const struct plan *plan,
+                              const struct layout_partition *p);
 
 #endif

@@ -208,8 +208,11 @@ static bool has_ended(struct runner *r, const struct plan_step *s,
     struct str topic = topic_of(r->plan, s);
 
     if (t->error_code == ERR_UNKNOWN_TOPIC_OR_PARTITION ||
-        (t->error_code == 0 && index >= t->partitions.n))
+        (t->error_code == 0 && index >= t->partitions.n)) {
+        admin_warn(r->cli->admin, "the move of %.*s-%d is dropped, because its topic was deleted",
+                   STR_ARG(topic), index);
         return true;
+    }
     if (t->error_code != 0 || index < 0) {
         errmsg_set(stall, "topic %.*s cannot be described: %s", STR_ARG(topic),
                    err_name(t->error_code));

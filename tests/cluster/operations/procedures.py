@@ -83,6 +83,8 @@ def start_slowly(s, *words):
     try:
         patiently(lambda: s.moving() or process.poll() is not None, s.c.patience)
         s.refuses(1, "orders-0 is still moving", "partition", "move", TOPIC, "-p", 1, "--replicas", 5, "--yes")
+        for command in ("drain", "decommission"):
+            s.refuses(1, "orders-0 is still moving", "node", command, 5, "--dry-run")
         check(process.poll() is None, "the command waits while the new replica is not in sync")
     finally:
         process.kill()
@@ -106,6 +108,21 @@ def moving(s):
     check(not s.throttles(), "the throttles of the killed command are gone", s.throttles())
     s.succeeds("a partition moves", *move, "2", "--throttle", 0, "--yes")
     check(list(described(s, TOPIC)[TOPIC, 0].replicas) == [2], "to the given broker")
+
+
+def deleted_while_moving(s):
+    s.c.create("doomed", replicas=[[1]])
+    write(s, "doomed", 0, 4)
+    words = s.words("partition", "move", "doomed", "-p", 0, "--replicas", 2, "--throttle", 1, "--yes")
+    with subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as process:
+        try:
+            patiently(lambda: s.moving() or process.poll() is not None, s.c.patience)
+            s.succeeds("a topic is deleted while it moves", "topic", "delete", "doomed", "--yes")
+            errors = process.communicate(timeout=s.c.patience)[1]
+        finally:
+            process.kill()
+    check(process.returncode == 1 and "doomed was deleted" in errors, "the move is no success", errors)
+    check(not s.throttles(), "and leaves no throttle", s.throttles())
 
 
 def replication_factor(s):
@@ -163,7 +180,7 @@ def main():
             (cluster.nodes.get(i) or cluster.add(i)).properties["broker.rack"] = rack
         cluster.start()
         site = Site(options, cluster)
-        for step in (features, deleting, moving, replication_factor, elections):
+        for step in (features, deleting, moving, deleted_while_moving, replication_factor, elections):
             step(site)
     return checks.finish()
 
