@@ -275,8 +275,9 @@ static bool is_unused(const char *key, int protocol)
 bool client_settings_check_protocol(const struct client_settings *s, struct errmsg *why)
 {
     int protocol = protocol_of(s);
+    const char *name = client_settings_value(s, "security.protocol").ptr;
 
-    if (protocol < 0 && strstr(client_settings_value(s, "security.protocol").ptr, "${") != NULL)
+    if (protocol < 0 && name != NULL && strstr(name, "${") != NULL)
         return true; /* a config provider will tell */
     if (protocol < 0) {
         errmsg_set(why, "security.protocol: expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL");

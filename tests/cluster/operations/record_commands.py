@@ -57,7 +57,7 @@ def files(t, _):
     contents = {"binary": b"\xff\xfe\x00\r\n\n" + bytes(range(256)), "empty": b"", "large": b"x" * 2000000}
     with tempfile.TemporaryDirectory() as folder:
         binary, empty, large = paths = [f"{folder}/{name}" for name in contents]
-        for path, content in zip(paths, contents.values()):
+        for path, content in zip(paths, contents.values(), strict=True):
             Path(path).write_bytes(content)
         t.refuses(1, "No such file", "produce", "files", "--file", binary, f"{folder}/missing")
         t.refuses(1, "Is a directory", "produce", "files", "--file", binary, folder)
@@ -65,7 +65,8 @@ def files(t, _):
         t.refuses(2, "write --file once", "produce", "files", "--file", binary, "--file", empty, large)
         t.refuses(2, "exclude each other", "produce", "files", "--file", binary, "-K", ":")
         t.out("produce", "files", "-k", "k", "--file", binary, empty, "-", given=b"a\nb\n")
-        t.refuses(1, f"only file 1 was written (file 2 is {large})", "produce", "files", "--file", empty, "--file", large)
+        t.refuses(1, f"only file 1 was written (file 2 is {large})",
+                  "produce", "files", "--file", empty, "--file", large)
     check(t.out("consume", "files", "-e", "-f", "<%k|%v>") == b"<k|" + contents["binary"] + b"><k|><k|a\nb\n><null|>",
           "each file is one record")
     warns(t, None, "skipped 2 empty lines", "produce", "files", "-K", ":", given=b"\na:b\r\n\r\n")
