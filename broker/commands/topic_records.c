@@ -4,6 +4,7 @@
 #include "broker/client/configs.h"
 #include "broker/client/groups.h"
 #include "broker/commands/partition_choice.h"
+#include "broker/os/clock.h"
 #include "broker/text/rows.h"
 #include "broker/text/words.h"
 
@@ -214,6 +215,9 @@ int topic_run_delete_records(struct cli *cli)
         "partition START=start_offset NEW_START=new_start_offset END=end_offset records");
     cli_say(cli, "Up to %lld record%s will be deleted for good.", (long long)d.count,
             words_plural(d.count));
+    if (time_ms > clock_unix_ms())
+        admin_warn(cli->admin, "warning: --before-time is in the future, so even records that were "
+                               "written just now are deleted");
     report_groups(&d);
     if (!cli_confirm(cli, "delete these records") || !partitions_check_topics(cli->admin, &d.list))
         return cli->admin->failure;
@@ -222,6 +226,7 @@ int topic_run_delete_records(struct cli *cli)
         return cli->admin->failure;
     }
     json_object_set_new(cli->result, "applied", json_true());
-    cli_say(cli, "Deleted the records of topic %.*s.", STR_ARG(d.topic));
+    cli_say(cli, "Deleted up to %lld record%s of topic %.*s.", (long long)d.count,
+            words_plural(d.count), STR_ARG(d.topic));
     return EXIT_OK;
 }

@@ -180,11 +180,11 @@ static json_t *step_rows(const struct plan *plan)
         json_t *from = json_array();
         int64_t bytes = 0;
 
-        for (int32_t i = 0; i < p->replicas.n; i++) {
+        for (int32_t i = 0; i < p->replicas.n; i++)
             if (!layout_holds(p->adding, p->replicas.v[i]))
                 json_array_append_new(from, json_integer(p->replicas.v[i]));
+        for (int32_t i = 0; i < s->replicas.n; i++)
             bytes += plan_step_copies_to(s, s->replicas.v[i]) ? p->bytes : 0;
-        }
         for (int32_t i = 0; i < p->removing.n; i++)
             json_array_append_new(from, json_integer(p->removing.v[i]));
         rows_add(rows, "{s:o,s:i,s:s,s:o,s:o,s:I}", "topic",
@@ -273,6 +273,29 @@ static void print_plan(const struct cli *cli, const struct plan *plan,
                 words_plural(others));
 }
 
+/* The command that has set the throttles may still be running. */
+static void report_takeover(const struct cli *cli, const struct plan *plan,
+                            const struct move_throttles *throttles)
+{
+    char before[UNITS_TEXT_SIZE], after[UNITS_TEXT_SIZE];
+    int64_t rate = move_throttles_earlier_rate(throttles);
+    int32_t running = 0;
+
+    for (int32_t i = 0; i < plan->step_count; i++)
+        running += move_throttles_cover(throttles, plan->steps[i].partition);
+    if (running == 0 || rate == 0) {
+        cli_say(cli, "An earlier run has left throttles, which will be removed at the end.");
+        return;
+    }
+    cli_say(cli,
+            "An earlier run has left throttles, and %d move%s still running at %s/s. This command "
+            "takes over, %s%s%s.",
+            running, running == 1 ? " is" : "s are", units_format_bytes(rate, before),
+            throttles->rate > 0 ? "at " : "without a throttle",
+            throttles->rate > 0 ? units_format_bytes(throttles->rate, after) : "",
+            throttles->rate > 0 ? "/s" : "");
+}
+
 bool plan_report(struct cli *cli, const struct plan *plan, const struct move_throttles *throttles)
 {
     int64_t rate = throttles != NULL && throttles->rate > 0 ? throttles->rate : -1;
@@ -293,6 +316,6 @@ bool plan_report(struct cli *cli, const struct plan *plan, const struct move_thr
     if (plan->step_count > 0)
         print_plan(cli, plan, throttles);
     if (throttles != NULL && throttles->has_leftovers)
-        cli_say(cli, "An earlier run has left throttles, which will be removed at the end.");
+        report_takeover(cli, plan, throttles);
     return report_problems(cli, plan);
 }

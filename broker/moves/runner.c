@@ -146,7 +146,8 @@ struct runner {
     int64_t began_ms, shown_ms;
     int64_t stalled_ms; /* since when some move cannot finish; 0: all can */
     struct errmsg stall;
-    bool was_overruled; /* the last round found a move cancelled or changed */
+    int32_t overruled;        /* the moves that the last round found cancelled or changed */
+    struct errmsg overruling; /* names the first of them */
     bool warned_of_stall, warned_of_delay;
 };
 
@@ -223,9 +224,10 @@ static bool has_ended(struct runner *r, const struct plan_step *s,
 
     for (int32_t i = 0; i < s->replicas.n; i++) {
         if (!layout_holds(p->replica_nodes, s->replicas.v[i])) {
-            errmsg_set(stall, "another client has cancelled or changed the move of %.*s-%d",
-                       STR_ARG(topic), index);
-            r->was_overruled = true;
+            if (r->overruled++ == 0)
+                errmsg_set(&r->overruling,
+                           "another client has cancelled or changed the move of %.*s-%d",
+                           STR_ARG(topic), index);
             return false;
         }
     }
@@ -268,7 +270,7 @@ static bool collect_ended(struct runner *r)
     if (m == NULL || m->topics.n != topics)
         return false;
     r->stall.text[0] = '\0';
-    r->was_overruled = false;
+    r->overruled = 0;
     r->running.n = 0;
     for (int32_t at = 0, t = 0; at < all.n; at++) {
         const struct plan_step *s = all.v[at];
@@ -283,6 +285,9 @@ static bool collect_ended(struct runner *r)
         if (s->action == PLAN_MOVE)
             ended.v[ended.n++] = s;
     }
+    if (r->overruled > 0)
+        errmsg_set(&r->stall, "%.400s%s", r->overruling.text,
+                   r->overruled > 1 ? " and others" : "");
     return move_throttles_list(cli->admin, r->throttles, ended.v, ended.n, false);
 }
 
@@ -299,7 +304,7 @@ static bool check_stall(struct runner *r)
     }
     if (r->stalled_ms == 0)
         r->stalled_ms = now_ms;
-    if (r->was_overruled)
+    if (r->overruled > 0)
         limit_ms = MIN(limit_ms, (int64_t)OVERRULED_MS);
     if (now_ms - r->stalled_ms > limit_ms) {
         admin_fail(r->cli->admin, EXIT_FINDING,
@@ -349,7 +354,7 @@ static void show_progress(struct runner *r)
 
     struct str line = admin_printf(
         r->cli->admin, "%d of %d moves done, %d running, %s of %s copied, after %s", r->done,
-        plan->moves, r->running.n, units_format_bytes(r->shown_bytes, copied),
+        plan->moves, r->running.n - r->overruled, units_format_bytes(r->shown_bytes, copied),
         units_format_bytes(plan->bytes, total),
         units_format_duration(elapsed_ms - (elapsed_ms > 1000 ? elapsed_ms % 1000 : 0), elapsed));
 

@@ -121,6 +121,17 @@ bool move_throttles_node_keeps(const struct move_throttles *t, int32_t node)
            is_operators(t->own_rate[node][THROTTLE_FOLLOWER]);
 }
 
+int64_t move_throttles_earlier_rate(const struct move_throttles *t)
+{
+    int64_t rate;
+
+    for (int32_t n = 0; n < t->survey->layout.node_count; n++)
+        for (int side = 0; side < THROTTLE_SIDES; side++)
+            if (is_ours(t->own_rate[n][side]) && parse_int64(t->own_rate[n][side], &rate))
+                return rate;
+    return 0;
+}
+
 bool move_throttles_cover(const struct move_throttles *t, const struct layout_partition *p)
 {
     struct str rest = t->lists[p->topic][THROTTLE_FOLLOWER], entry;

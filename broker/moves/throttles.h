@@ -30,6 +30,8 @@ MUST_USE bool move_throttles_read(struct cli *cli, struct survey *s, int64_t rat
                                   struct move_throttles *out);
 /* Whether the operator has given this node, an index into the layout, a rate of its own. */
 bool move_throttles_node_keeps(const struct move_throttles *t, int32_t node);
+/* The rate that another run of these commands has set, or 0. */
+int64_t move_throttles_earlier_rate(const struct move_throttles *t);
 /* Whether an earlier run has throttled this running reassignment, and so has started it. */
 bool move_throttles_cover(const struct move_throttles *t, const struct layout_partition *p);
 

@@ -71,6 +71,8 @@ def deleting(s):
     plan = s.succeeds("the plan of a deletion", *delete, "--before-time", "2026-01-31T14:30:00Z", "--dry-run")
     check(plan["records"] == 5 and plan["groups"] == [{"group": "slow", "unread": 4}],
           "it counts the records, and names the group that has not read them", plan)
+    future = s.run(*delete, "--before-time", "2200-01-01T00:00:00Z", "--dry-run")
+    check("is in the future" in future.stderr, "a time in the future gets a warning", future)
     check(starts() == [0, 0], "nothing is deleted so far")
     for bound, wanted in [(("--partition", 0, "--before-offset", 2), [2, 0]), (("--before-offset", 1), [2, 1]),
                           (("--before-time", "2026-01-31T14:30:00Z"), [3, 2]), (("--to-end",), [5, 2])]:
@@ -101,6 +103,8 @@ def moving(s):
     start_slowly(s, *move, "1,4")
     (row,) = s.succeeds("the moves are listed", "partition", "moves")
     check(row["adding"] == [4] and row["copied_bytes"] < row["size_bytes"], "with their progress", row)
+    plan = s.run(*move, "1,4", "--dry-run").stdout
+    check("running at 1 B/s. This command takes over, at 50" in plan, "a plan says that it changes a throttle", plan)
     s.refuses(2, "or give --all", "partition", "cancel", "--yes")
     s.refuses(1, "add --yes", "partition", "cancel", "--all")
     s.succeeds("the move is cancelled", "partition", "cancel", TOPIC, "--yes")
@@ -125,12 +129,28 @@ def deleted_while_moving(s):
     check(not s.throttles(), "and leaves no throttle", s.throttles())
 
 
+def cancelled_by_another(s):
+    s.c.create("both", replicas=[[1], [1]])
+    for partition in (0, 1):
+        write(s, "both", partition, 4)
+    words = s.words("partition", "move", "both", "-p", "0,1", "--replicas", 2, "--throttle", 1, "--yes")
+    with subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as process:
+        try:
+            patiently(lambda: len(s.moving()) == 2, s.c.patience)
+            s.succeeds("another command cancels two moves", "partition", "cancel", "both", "--yes")
+            warning = process.stderr.readline()
+        finally:
+            process.kill()
+    check("move of both-0 and others" in warning, "the first command names the first of them", warning)
+
+
 def replication_factor(s):
     alter = ("topic", "alter", TOPIC, "--replication-factor")
     s.refuses(1, "fewer than 6 brokers", *alter, 6, "--yes")
     s.refuses(2, "exclude each other", *alter, 3, "--partitions", 9, "--yes")
     for factor in (3, 2):
-        s.succeeds(f"the replication factor becomes {factor}", *alter, factor, "--throttle", 0, "--yes")
+        plan = s.succeeds(f"the replication factor becomes {factor}", *alter, factor, "--throttle", 0, "--yes")
+        check(sum(p["copy_bytes"] for p in plan["partitions"]) == plan["copy_bytes"], "the rows add up", plan)
         now = described(s, TOPIC).values()
         check(all(len(p.replicas) == len({RACKS[i] for i in p.isr}) == factor for p in now),
               "each replica is in sync, and in a rack of its own", now)
@@ -180,7 +200,8 @@ def main():
             (cluster.nodes.get(i) or cluster.add(i)).properties["broker.rack"] = rack
         cluster.start()
         site = Site(options, cluster)
-        for step in (features, deleting, moving, deleted_while_moving, replication_factor, elections):
+        for step in (features, deleting, moving, deleted_while_moving, cancelled_by_another, replication_factor,
+                     elections):
             step(site)
     return checks.finish()
 
