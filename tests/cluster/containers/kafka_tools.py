@@ -21,11 +21,12 @@ class Tools:
         self.node, self.directory = node, Path(node.dir)
         (self.directory / "fluxmq").symlink_to(node.binary)
 
-    def expect(self, line, *more, code=0, out=None, says="", stdin=""):
+    def expect(self, line, *more, code=0, out=None, says="", stdin="", server=None):
         """`line` is split at spaces, and each of `more` is one argument."""
         tool, *words = line.split()
         done = subprocess.run(
-            [PACKAGING / "container/kafka/tools" / tool, *words, *more, "--bootstrap-server", self.node.bootstrap],
+            [PACKAGING / "container/kafka/tools" / tool, *words, *more, "--bootstrap-server",
+             server or self.node.bootstrap],
             env={"PATH": f"{self.directory}:{os.environ['PATH']}"}, cwd=self.directory, input=stdin, text=True,
             capture_output=True, timeout=PATIENCE, check=False)
         check(done.returncode == code and out in (None, done.stdout) and says in done.stdout + done.stderr,
@@ -55,6 +56,8 @@ def check_topics(expect):
 def check_others(expect, node):
     expect("kafka-broker-api-versions", says=f"{node.bootstrap} (id: 1 ")
     expect("kafka-cluster cluster-id", says="Cluster ID: ")
+    expect("kafka-topics -list -topic a-1", out="a-1\n")
+    expect("kafka-topics --list", server=node.bootstrap[node.bootstrap.rindex(":"):], out="a-1\n")
     expect("cub kafka-ready 1 30")
     expect("cub kafka-ready 2 0", code=1, says="Expected 2 brokers but found only 1")
     expect("kafka-console-producer --topic new --property parse.key=true --property key.separator=:",
@@ -66,12 +69,21 @@ def check_others(expect, node):
     expect("kafka-configs --alter --topic a-1 --delete-config retention.ms,segment.ms")
     expect("kafka-configs --describe --topic a-1",
            out="Dynamic configs for topic a-1 are:\n  cleanup.policy=compact,delete sensitive=false\n")
+    for pairs in ("SCRAM-SHA-256=[password=first]",
+                  "SCRAM-SHA-256=[iterations=8192,password=a=b],SCRAM-SHA-512=[password=other]"):
+        expect("kafka-configs --alter --entity-type users --entity-name shop --add-config", pairs,
+               out="Completed updating config for user shop.\n")
+    users = subprocess.run([node.binary, "user", "list", "-b", node.bootstrap], capture_output=True, text=True,
+                           timeout=PATIENCE, check=False).stdout
+    check("8192" in users and "SCRAM-SHA-512" in users, "the user has both mechanisms, with their iterations", users)
+    expect("kafka-configs --alter --user shop --add-config producer_byte_rate=1", code=1, says="fluxmq quota")
     expect("kafka-acls --add --allow-principal User:shop --operation Write --topic a --resource-pattern-type PREFIXED")
     expect("kafka-acls --list", says="User:shop")
 
 
 def check_mistakes(expect, directory):
-    for line, says in (("kafka-topics --list --zookeeper z:2181", "--zookeeper is not supported"),
+    for line, says in (("kafka-topics --list --zookeeper z:2181", "give --bootstrap-server with a broker"),
+                       ("kafka-topics --list --unknown", "--unknown is not supported"),
                        ("kafka-topics --list --partitions 1", "--partitions cannot be used with --list"),
                        ("kafka-topics --list --delete", "exactly one of"),
                        ("kafka-topics --delete", "--topic is missing"),

@@ -39,6 +39,8 @@ parse_with_operands() {
             echo "$tool stands in for Kafka's tool, and runs fluxmq. Its options are:$names"
             exit 0
         fi
+        [[ $name != -[!-]?* ]] || name=-$name # Kafka's parser takes -topic for --topic.
+        [ "$name" != --zookeeper ] || fail "fluxmq has no ZooKeeper; give --bootstrap-server with a broker's address"
         for word in "${words[@]}"; do
             [[ $word != "$name":* ]] || name=${word#*:}
         done
@@ -109,7 +111,7 @@ forward_flags() {
 
 set_connection() {
     need --bootstrap-server
-    connection=(--bootstrap "${option[--bootstrap-server]}")
+    connection=(--bootstrap "${option[--bootstrap-server]/#:/localhost:}") # Java takes an empty host for this one.
     ! has --command-config || connection+=(--command-config "${option[--command-config]}")
 }
 
