@@ -54,13 +54,15 @@ class Container:
         self.root = Path(tempfile.mkdtemp(dir=image.directory), "root")
         self.log = image.directory / f"{name}.log"
         subprocess.run(["cp", "-a" if writable else "-al", image.root, self.root], check=True)
+        (self.root / "dev/stdin").symlink_to("/proc/self/fd/0")
         hosts = self.root.parent / "hosts"
         hosts.write_text(f"127.0.0.1 localhost\n{network.bridge.address(number)} {name}\n")
         mounts = {**mounts, "/etc/hosts": hosts, "/etc/resolv.conf": network.resolv_conf, "/dev/null": "/dev/null",
                   "/dev/urandom": "/dev/urandom"}
         for inner, outer in mounts.items():
             point = Path(f"{self.root}{inner}")
-            point.mkdir(parents=True, exist_ok=True) if os.path.isdir(outer) else point.touch()
+            point.parent.mkdir(parents=True, exist_ok=True)
+            point.mkdir(exist_ok=True) if os.path.isdir(outer) else point.touch()
         uid, gid = user or image.user
         self.enter = ["setpriv", "--no-new-privs", "env", "-i",
                       *(f"{k}={v}" for k, v in {**image.environment, **environment}.items()), shutil.which("unshare"),

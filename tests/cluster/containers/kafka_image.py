@@ -101,11 +101,11 @@ class Engine:
             self.network.names = {**self.network.names, name: [self.network.bridge.address(self.numbers[name])]}
         return self.network.names[name][0]
 
-    def run(self, name, environment, command=(), mounts=None):
+    def run(self, name, environment, command=(), mounts=None, user=None):
         self.address(name)
         (self.image.directory / f"{name}.log").unlink(missing_ok=True)
         return Container(self.image, self.network, self.numbers[name], name, command, environment, mounts or {},
-                         writable=True)
+                         user, writable=True)
 
 
 def wait_for_line(container, pattern):
@@ -134,7 +134,7 @@ def check_module(engine, name, module, published):
     script.chmod(0o644 if module.shell else 0o777)
     script.rename(f"{container.root}{module.path}")
     wait_for_line(container, module.waits_for)
-    check("accepts peers" not in container.log.read_text(), "a single node accepts no peers")
+    check("allow.insecure.peers" not in container.log.read_text(), "a single node accepts no peers")
     # This tool does not wait or try again.
     done = container.execute("kafka-broker-api-versions", "--bootstrap-server", "localhost:9092")
     check(done.returncode == 0, "the node serves when the line is there", done)
@@ -214,7 +214,7 @@ def check_cluster(engine):
 
 def report_start(engine):
     times = []
-    for _ in range(5):
+    for _ in range(11):
         container = engine.run("default", {})
         begun = time.monotonic()
         patiently(lambda container=container: RUNNING in container.log.read_text(), PATIENCE, 0.002)

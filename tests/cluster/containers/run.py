@@ -20,6 +20,7 @@ from tests.cluster.containers.compose import check_compose
 from tests.cluster.containers.control_plane import ControlPlane
 from tests.cluster.containers.image import Image, check_image
 from tests.cluster.containers.kafka_image import check_kafka_image
+from tests.cluster.containers.kafka_setups import check_setups
 from tests.cluster.containers.kubelet import Kubelet
 from tests.cluster.containers.network import Network
 from tests.support.harness import broker as brokers
@@ -52,7 +53,9 @@ def run(parts, binary, programs, directory):
         if part == "image":
             check_image(image, network)
         elif part == "kafka":
-            check_kafka_image(Image(binary, directory, "kafka"), network)
+            variant = Image(binary, directory, "kafka")
+            check_kafka_image(variant, network)
+            check_setups(variant, network)
         elif part == "compose":
             check_compose(image, network, tools, programs["docker-compose"])
         elif part == "values":

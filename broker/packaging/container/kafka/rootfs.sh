@@ -26,7 +26,7 @@ for applet in $(busybox --list); do
     [ -e "$root/usr/bin/$applet" ] || ln -s busybox "$root/usr/bin/$applet"
 done
 
-install -D -m 0644 -t "$root/opt/fluxmq" "$here/tool.bash"
+install -D -m 0644 -t "$root/opt/fluxmq" "$here"/{tool,start}.bash
 install -D -t "$root/opt/fluxmq/tools" "$here"/tools/*
 for path in "$here"/tools/*; do
     for link in {/usr,/opt/kafka,/opt/bitnami/kafka}/bin/"${path##*/}"{,.sh}; do
@@ -38,11 +38,16 @@ done
 install -d -m 0775 -o $user -g 0 "$root"/{etc/confluent/docker,home/appuser,var/lib/{fluxmq,kafka,kafka/data}} \
     "$root"/{bitnami{,/kafka,/kafka/data},tmp/{kraft-combined-logs,kafka-logs}}
 install -m 0775 -o $user -g 0 -t "$root/etc/confluent/docker" "$here"/start/*
-ln -s /etc/confluent/docker/run "$root/etc/kafka/docker/run"
-ln -s /etc/confluent/docker/run "$root/opt/bitnami/scripts/kafka/run.sh"
+ln -s /etc/confluent/docker/{bash-config,configure,launch,run} "$root/etc/kafka/docker"
+for script in run entrypoint; do
+    ln -s /etc/confluent/docker/$script "$root/opt/bitnami/scripts/kafka/$script.sh"
+    ln -s /etc/confluent/docker/$script "$root/$script.sh"
+done
+ln -s entrypoint.sh "$root/opt/bitnami/scripts/kafka/setup.sh"
+# Commands for Apache's and Bitnami's images run in /, and some name a tool as ./opt/...
+ln -s /opt "$root/home/appuser/opt"
 # Both log.dirs and a variable for log.dir override this key.
 echo log.dir=/var/lib/kafka/data >"$root/etc/kafka/kafka.properties"
-echo log.dir=/bitnami/kafka/data >"$root/etc/kafka/bitnami.properties"
 echo "appuser:x:$user:$user::/home/appuser:/bin/bash" >>"$root/etc/passwd"
 echo "appuser:x:$user:" >>"$root/etc/group"
 
