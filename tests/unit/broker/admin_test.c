@@ -88,7 +88,7 @@ static void command_lines_are_understood_or_explained(void **state)
         {"format -t=-id -c a -s", " --cluster-id=-id --config=a --standalone="},
         {"verify --depe data", "there is no option --depe; did you mean --deep?"},
         {"produce", "an argument is missing; expected TOPIC"},
-        {"produce a b", "\"b\" is one argument too many; expected TOPIC"},
+        {"topic delete-records a b", "\"b\" is one argument too many; expected TOPIC"},
     };
     struct errmsg result;
 

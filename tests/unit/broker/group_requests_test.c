@@ -232,6 +232,8 @@ static int setup(void **state)
     f->node.config = f->config;
     f->node.raft = (struct raft_node *)f;
     f->node.commit_history = commit_history_new(&f->t.env, 1);
+    image_slot_init(&f->node.images, &f->t.env);
+    image_slot_publish(&f->node.images, f->m->image);
     f->node.workers = f->workers;
     f->node.worker_count = 1;
     f->workers[0] = &f->worker;
@@ -253,6 +255,7 @@ static int teardown(void **state)
     coordinator_free(f->worker.coordinator);
     histogram_deinit(&f->worker.metrics.rebalances);
     commit_history_free(f->node.commit_history);
+    image_slot_deinit(&f->node.images);
     config_free(f->config);
     arena_deinit(&f->r.arena);
     meta_free(f->m);
