@@ -1,4 +1,4 @@
-"""Shows each line of docs/durability.md in a run, and runs four kinds of fault on both fluxmq and Apache Kafka.
+"""Shows each line of docs/concepts/durability.md in a run, and runs four kinds of fault on both fluxmq and Apache Kafka.
 
 A run that must lose nothing passes if it is valid with --strict. A run that shows an allowed loss passes only if it is
 valid and did lose records. Apache Kafka's verdicts are only reported.

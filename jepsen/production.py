@@ -4,7 +4,7 @@ The phases are a steady load without a fault, a rolling restart, a rebalance, an
 fence, election or ISR change may happen without a fault, and only a kill may pause a partition for longer than --pause.
 
 The exit code is 0 if all of that holds, 1 if not, 2 if the run could not start, and 3 if it fell short of the profile.
-docs/fault-testing.md has the details.
+docs/operate/fault-testing.md has the details.
 """
 
 import argparse

@@ -1,7 +1,7 @@
 """Runs a workload against a cluster under faults, reads everything, and checks the history.
 
 The last line is the result folder, with history.edn, the nodes' logs and report.html. The exit code is 0 for valid,
-1 for invalid or unavailable, 2 if the run could not start, and 3 for unknown. docs/fault-testing.md has the details.
+1 for invalid or unavailable, 2 if the run could not start, and 3 for unknown. docs/operate/fault-testing.md has the details.
 """
 
 import argparse
@@ -91,7 +91,7 @@ def make_parser() -> argparse.ArgumentParser:
     add("--config", type=properties_file, default=[], metavar="FILE", help="take the settings of a server.properties")
     add("--topic-set", type=setting, action="append", default=[], metavar="KEY=VALUE", help="a config of each topic")
     add("--acks", choices=("all", "1", "0"), default="all", help="of the producers")
-    add("--strict", action="store_true", help="do not allow the losses that docs/durability.md allows")
+    add("--strict", action="store_true", help="do not allow the losses that docs/concepts/durability.md allows")
     add("--fault-count", type=positive, default=0, metavar="N", help="go on until N faults have taken effect")
     add("--operations", type=positive, default=0, metavar="N", help="go on until N operations have completed")
     add("--rate", type=positive, default=200, metavar="N", help="operations per second, at most (default: 200)")

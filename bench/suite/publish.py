@@ -1,7 +1,7 @@
 """./dev bench publish: puts results of the suite into the docs.
 
-It merges the lines of a run into docs/performance/results.json. From that file it draws the plots, and rewrites the
-blocks between <!-- bench:NAME --> and <!-- /bench --> in docs/performance.md and README.md.
+It merges the lines of a run into docs/concepts/performance/results.json. From that file it draws the plots, and rewrites the
+blocks between <!-- bench:NAME --> and <!-- /bench --> in docs/concepts/performance.md and README.md.
 """
 
 import argparse
@@ -12,8 +12,8 @@ from pathlib import Path
 from bench.suite import report, results
 from bench.suite.machine import ROOT
 
-PUBLISHED = ROOT / "docs" / "performance" / "results.json"
-PAGES = [ROOT / "docs" / "performance.md", ROOT / "README.md"]
+PUBLISHED = ROOT / "docs" / "concepts" / "performance" / "results.json"
+PAGES = [ROOT / "docs" / "concepts" / "performance.md", ROOT / "README.md"]
 BLOCK = re.compile(r"<!-- bench:([\w-]+) -->\n.*?<!-- /bench -->", re.DOTALL)
 
 

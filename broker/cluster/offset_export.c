@@ -134,7 +134,7 @@ static const struct topic_image *find_topic(struct offset_export *x, const struc
     if (t != NULL)
         complain(x, "a client has created a topic of that name. Delete it, or change " KEY, "");
     else if (image_feature(i, "fluxmq.version") < OFFSET_EXPORT_LEVEL)
-        complain(x, "the export needs fluxmq.version 10; see docs/upgrades.md", "");
+        complain(x, "the export needs fluxmq.version 10; see docs/operate/upgrades.md", "");
     else if (!x->is_creating && env_now_ns(x->node->env) >= x->create_due_ns)
         create_topic(x);
     return NULL;

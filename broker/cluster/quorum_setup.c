@@ -193,6 +193,6 @@ void quorum_warn_of_non_voters(const struct config *c, const struct image *image
                  "controller.quorum.voters names nodes that do not vote in the stored quorum: %s. "
                  "The setting adds no voters to a cluster that has already formed. Run "
                  "`fluxmq quorum add-voter` for each of these nodes, or remove them "
-                 "from the setting (see docs/operations.md)",
+                 "from the setting (see docs/operate/nodes.md)",
                  ids);
 }

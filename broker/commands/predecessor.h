@@ -10,8 +10,8 @@
 #include "protocol/base/logger.h"
 
 /* Blocks until the directories' locks and the ports are free, or until the bounds in
- * docs/data-directories.md are reached. It takes nothing and reports no error: the start that
- * follows refuses what is still held. */
+ * docs/reference/data-directories.md are reached. It takes nothing and reports no error: the start
+ * that follows refuses what is still held. */
 void wait_for_predecessor(const struct config *c, struct logger *logger);
 
 #endif

@@ -83,12 +83,12 @@ static bool check_not_superseded(const struct cli_recover *r, struct errmsg *why
     path_in(r, "fluxmq-raft." SUPERSEDED_NOTE, path);
     if (access(path, F_OK) != 0)
         return true;
-    errmsg_set(
-        why,
-        "the cluster was already recovered without this voter, so its metadata log is "
-        "obsolete. Let the node rejoin (see docs/disaster-recovery.md). Only if the recovered "
-        "cluster is lost too, remove %s and repeat this command",
-        path);
+    errmsg_set(why,
+               "the cluster was already recovered without this voter, so its metadata log is "
+               "obsolete. Let the node rejoin (see docs/operate/disaster-recovery.md). Only if the "
+               "recovered "
+               "cluster is lost too, remove %s and repeat this command",
+               path);
     return false;
 }
 
@@ -323,7 +323,7 @@ void cli_recover_print_next_steps(const struct cli_recover *r, FILE *out)
     fprintf(out,
             "Node %d is now the only voter. Start it with its controller listener, and then the "
             "brokers.\nThen add voters and replace the lost replicas (see "
-            "docs/disaster-recovery.md).\n",
+            "docs/operate/disaster-recovery.md).\n",
             r->meta.node_id);
     if (r->backup != NULL)
         fputs("When each topic's retention and cleanup.policy are right, resume the cleanup:\n"

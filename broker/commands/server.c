@@ -89,7 +89,7 @@ static const struct cli_flag flags[] = {
      .value = "PORT",
      .help = "serve metrics on 127.0.0.1:PORT (metrics.listener)"},
     {.name = "--enable-acl",
-     .help = "enforce ACLs (authorizer.class.name; see docs/authorization.md)"},
+     .help = "enforce ACLs (authorizer.class.name; see docs/security/authorization.md)"},
     {.name = "--super-users",
      .value = "LIST",
      .help = "such as 'User:admin;User:operator' (super.users)"},
@@ -122,11 +122,13 @@ static const struct cli_action actions[] = {
          "node.id). It also reads FLUXMQ_HOST, FLUXMQ_PORT, FLUXMQ_DATA_DIR and FLUXMQ_LOG_LEVEL. "
          "Variables override the file, and the command line overrides both. If the command line "
          "sets a key twice, the last value is used. Dynamic values (fluxmq config) override all "
-         "three. Values may use Kafka's config providers; see docs/configuration-sources.md.\n"
+         "three. Values may use Kafka's config providers; see "
+         "docs/reference/configuration-sources.md.\n"
          "Clients connect to advertised.listeners. If that is not set, they get the listener's "
          "host, or this machine's name if the host is empty. In a container, set it as in the last "
          "example.\n"
-         "The keys are those of Kafka 4.4, and docs/configuration.md describes each. The node logs "
+         "The keys are those of Kafka 4.4, and docs/reference/configuration.md describes each. The "
+         "node logs "
          "to standard error (log.format=text or json). SIGHUP makes it read log.level again.",
      .examples = "fluxmq server\n"
                  "fluxmq server server.properties --print-config\n"

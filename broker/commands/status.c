@@ -70,7 +70,7 @@ static const struct cli_action actions[] = {
          "Reports the state of a running cluster: the quorum, the nodes and their disks. It lists "
          "each partition that is offline, under min ISR, under-replicated or being reassigned, "
          "with the reason. It also lists transactions that have been open for more than a second. "
-         "docs/troubleshooting.md has the steps for each problem.\n\n"
+         "docs/operate/troubleshooting.md has the steps for each problem.\n\n"
          "The first node that knows the quorum's leader gives the report. An address of another "
          "cluster is reported as a problem. Here --timeout limits the wait for each response, and "
          "its default is 10s.",
@@ -86,4 +86,4 @@ const struct cli_command status_command = {
     .summary = "report what is wrong in a running cluster, and why",
     .actions = actions,
     .exit_codes = "0 all is well, 1 a problem was found, 2 wrong usage, 3 no node responded or the "
-                  "principal lacks a right (docs/authorization.md)"};
+                  "principal lacks a right (docs/security/authorization.md)"};

@@ -1,7 +1,7 @@
 /* broker/config/config_bitnami.h -- the variables of Bitnami's Kafka image.
  *
  * KAFKA_CFG_* names a key. From its other variables, the image's start script derives the stores,
- * the JAAS lines and the first SCRAM users. docs/configuration-sources.md has the rules.
+ * the JAAS lines and the first SCRAM users. docs/reference/configuration-sources.md has the rules.
  *
  * Invariants
  *  BN1  A derived value never replaces one that a source has set.

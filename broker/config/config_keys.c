@@ -2,7 +2,7 @@
  *
  * Names, types, defaults and limits are Kafka's; the sentences are ours. Sorted by name. What is
  * true of a key stands only here: defaults, checks, DescribeConfigs, --print-config, warnings and
- * docs/configuration.md are made from it.
+ * docs/reference/configuration.md are made from it.
  */
 #include "broker/config/config_keys.h"
 
@@ -373,7 +373,7 @@ const struct config_key config_broker_keys[] = {
     WORKS("log.dir.reserve.bytes", LONG, "-1", "[-1,]", NULL, OURS,
           "Space of each log directory's file system that records may not use, so that the quorum, "
           "checkpoints and deletion go on when the disk is full; -1 is 5 % of it, at most 1 GiB. "
-          "The reserve is larger where the quorum needs more (docs/disk-space.md)."),
+          "The reserve is larger where the quorum needs more (docs/operate/disks.md)."),
     WORKS("log.dirs", LIST, NULL, "", NULL, 0,
           "Directories that hold the data, separated by commas; a new partition goes to the one "
           "with the fewest partitions. If it is not set, log.dir is used."),
@@ -553,7 +553,7 @@ const struct config_key config_broker_keys[] = {
         "A Java class that makes a principal of a connection; fluxmq cannot load Java classes."),
     WORKS("process.roles", LIST, NULL, "list:broker|controller", NULL, 0,
           "broker, controller or both. With controller alone and no client listener, the node "
-          "holds no replicas and serves no clients (docs/roles.md)."),
+          "holds no replicas and serves no clients (docs/deploy/roles.md)."),
     WORKS("producer.id.expiration.ms", INT, "86400000", "[1,]", NULL, DYNAMIC,
           "How long the sequence numbers of an idle producer are remembered."),
     ACCEPTED("producer.purgatory.purge.interval.requests", INT, "1000", "", NULL, 0,

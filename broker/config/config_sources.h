@@ -1,8 +1,8 @@
 /* broker/config/config_sources.h -- the steps of config_load() that read and check what people
  * wrote.
  *
- * Included only by broker/config*.c and their tests. docs/configuration-sources.md has the rules
- * as users see them.
+ * Included only by broker/config*.c and their tests. docs/reference/configuration-sources.md has
+ * the rules as users see them.
  *
  * Invariant: no message, warning or printed line contains a secret. A secret is the value of a
  * password key, the value of an unknown key, and any text that may be a stray part of either.

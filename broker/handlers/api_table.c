@@ -5,8 +5,8 @@
 
 #define API(key, handler, rule) [API_##key] = {handler, rule}
 
-/* The rules; see struct api_rule. docs/authorization.md also lists the further rights that some
- * handlers ask for. */
+/* The rules; see struct api_rule. docs/security/authorization.md also lists the further rights that
+ * some handlers ask for. */
 /* clang-format off */
 #define OPEN                      {RULE_OPEN, ACL_OPERATION_ANY, ACL_RESOURCE_ANY, 0}
 #define EACH(operation, resource) {RULE_EACH, ACL_##operation, ACL_##resource, 0}

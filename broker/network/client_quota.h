@@ -1,4 +1,4 @@
-/* broker/network/client_quota.h -- client quotas applied to requests (docs/quotas.md).
+/* broker/network/client_quota.h -- client quotas applied to requests (docs/security/quotas.md).
  *
  * A request that exceeds a quota is still served. Its response carries the throttle time, and its
  * connection is muted for that long (KIP-219), so a client that ignores the time gains nothing.

@@ -96,8 +96,9 @@ static bool is_refused(const struct worker *w, const struct frame_header *h, enu
         dispatch_explain(why, "the request header cannot be decoded", api, h->api_version,
                          h->client_id);
     } else if (!dispatch_has(w, api)) {
-        dispatch_explain(why, "fluxmq does not implement this API (see docs/compatibility.md)", api,
-                         h->api_version, h->client_id);
+        dispatch_explain(why,
+                         "fluxmq does not implement this API (see docs/reference/compatibility.md)",
+                         api, h->api_version, h->client_id);
     } else if (!is_unknown_api_versions(h) &&
                (h->api_version < api->version_min || h->api_version > api->version_max_stable)) {
         errmsg_set(&detail, "this broker supports versions %d to %d; %s", api->version_min,
@@ -210,8 +211,9 @@ static bool decode(struct request *r, const char **reason)
 
     r->arena.bytes_max = REQUEST_ARENA_BYTES_MAX;
     if (e == ERR_TOO_LARGE)
-        *reason = "the decoded request exceeds 48 MiB or another limit in docs/limits.md; name "
-                  "fewer topics or partitions in it";
+        *reason =
+            "the decoded request exceeds 48 MiB or another limit in docs/reference/limits.md; name "
+            "fewer topics or partitions in it";
     else if (e != ERR_NONE)
         *reason = "the request body cannot be decoded";
     return e == ERR_NONE;

@@ -188,7 +188,7 @@ void request_reject(struct request *r, const char *reason)
 void request_overflow(struct request *r)
 {
     request_reject(r, "the request and its response need more memory than one request may have; "
-                      "name fewer topics or partitions in it (see docs/limits.md)");
+                      "name fewer topics or partitions in it (see docs/reference/limits.md)");
 }
 
 void request_appended(struct request *r)

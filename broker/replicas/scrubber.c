@@ -289,8 +289,8 @@ static void report_difference(struct scrubber *s, const struct log_sum *own,
     if (known)
         return;
     counter_add(&s->found, 1);
-    log_error(s->home->logger, "scrub", "%s-%d: %s (see docs/troubleshooting.md)", s->at.topic,
-              s->at.partition, found.text);
+    log_error(s->home->logger, "scrub", "%s-%d: %s (see docs/operate/troubleshooting.md)",
+              s->at.topic, s->at.partition, found.text);
 }
 
 bool scrubber_finding(struct scrubber *s, const struct log_identity *id,

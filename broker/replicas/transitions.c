@@ -416,7 +416,7 @@ static void carry_out(struct node *n, const struct transition *x)
             log_warn(n->logger, "node",
                      "log.cleanup.paused is true, so retention and compaction free no disk space. "
                      "Remove the setting when the topics' configs are right (see "
-                     "docs/disaster-recovery.md)");
+                     "docs/operate/disaster-recovery.md)");
     }
 
     if (x->brokers)

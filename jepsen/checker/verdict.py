@@ -26,7 +26,7 @@ class Verdict:
 
     @property
     def allowed(self) -> frozenset[str]:
-        """A run names the anomalies that docs/durability.md allows under its faults and settings."""
+        """A run names the anomalies that docs/concepts/durability.md allows under its faults and settings."""
         return HARMLESS | frozenset(self.observed.run.get("allowed", ()))
 
     @property

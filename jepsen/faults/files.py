@@ -1,4 +1,4 @@
-"""Damaged files and wiped disks. Healing takes the steps of docs/troubleshooting.md."""
+"""Damaged files and wiped disks. Healing takes the steps of docs/operate/troubleshooting.md."""
 
 import random
 import shutil

@@ -1,4 +1,4 @@
-"""Everything that defines one run, and the anomalies that docs/durability.md allows in it."""
+"""Everything that defines one run, and the anomalies that docs/concepts/durability.md allows in it."""
 
 import enum
 from collections.abc import Collection

@@ -21,7 +21,8 @@
 #include "raft-meta/image/group_table.h"
 #include "raft-meta/groups/protocol_choice.h"
 
-/* The limits of docs/limits.md. A member's size is that of its ids and its subscriptions. */
+/* The limits of docs/reference/limits.md. A member's size is that of its ids and its subscriptions.
+ */
 #define MEMBER_BYTES_MAX ((size_t)3 << 20)
 /* All members together, below WIDE_GROUPS_LEVEL: with their assignments they fill one command. */
 #define NARROW_GROUP_BYTES_MAX ((size_t)3 << 20)

@@ -67,7 +67,7 @@ static void complain_of_waiting(struct raft_node *n)
         complain(n, "waiting for a cluster: none of controller.quorum.bootstrap.servers has one "
                     "yet. If no cluster exists yet, stop its first voters and prepare them with "
                     "`fluxmq format --standalone` or `--initial-controllers` (see "
-                    "docs/forming-a-cluster.md)");
+                    "docs/deploy/cluster.md)");
     else
         complain(n, "waiting for a cluster: none of the nodes that are configured as voters has "
                     "one yet");

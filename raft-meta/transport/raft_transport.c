@@ -36,9 +36,9 @@ static const struct refusal_text refusal_texts[REFUSAL_COUNT] = {
     [REFUSED_LATE] = {"late", "did not finish the handshake in time"},
     [REFUSED_SLOW] = {"slow", "does not read the messages that are sent to it"},
     [REFUSED_COPY] = {"copy", "runs on a copy of the directories of a node that is connected "
-                              "already (see docs/backup.md)"},
+                              "already (see docs/operate/backup.md)"},
     [REFUSED_LEGACY] = {"legacy", "uses the handshake of an older release and is not known to be a "
-                                  "member that runs one (see docs/upgrades.md)"},
+                                  "member that runs one (see docs/operate/upgrades.md)"},
 };
 
 /* ---- the end of a connection ---- */

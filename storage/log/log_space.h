@@ -1,8 +1,8 @@
 /* storage/log/log_space.h -- one space budget for each file system that holds log directories.
  *
  * Every byte of a segment is claimed here before it is allocated. A claim has two parts: the bytes
- * that a waiting append needs, and preallocation for later appends. docs/disk-space.md explains the
- * rules to operators.
+ * that a waiting append needs, and preallocation for later appends. docs/operate/disks.md explains
+ * the rules to operators.
  *
  * Invariants
  *  B1  A claim is granted only if the reserve stays free after it and after all claims in progress.

@@ -90,7 +90,7 @@ class Checker:
         self.folders = {name.split("/")[0] for name in files if "/" in name}
         self.endings = {"/".join(name.split("/")[at:]) for name in self.paths for at in range(name.count("/") + 1)}
         # The unit test of the configuration holds this page to the tables in the code.
-        keys = re.findall(r"(?m)^\| `([^`]+)` \|", (ROOT / "docs/configuration.md").read_text())
+        keys = re.findall(r"(?m)^\| `([^`]+)` \|", (ROOT / "docs/reference/configuration.md").read_text())
         self.keys = set(keys) | product.features
         self.foreign = re.sub(r"#.*", "", (ROOT / "tests/docs/foreign_names.txt").read_text()).split()
         self.dev_commands = set(re.findall(r"[\w-]+", " ".join(

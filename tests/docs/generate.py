@@ -22,7 +22,7 @@ def metric_table(product):
     return rows
 
 
-TABLES = [("docs/compatibility.md", "apis", api_table), ("docs/monitoring.md", "metrics", metric_table)]
+TABLES = [("docs/reference/compatibility.md", "apis", api_table), ("docs/operate/monitoring.md", "metrics", metric_table)]
 
 
 def current_pages(product):

@@ -138,7 +138,7 @@ static enum err check_topic(struct request *r,
         image_topic(request_image(r), in->name) == NULL) {
         errmsg_set(why,
                    "Creation of internal topic %.*s is prohibited. fluxmq keeps this state in its "
-                   "metadata quorum; see docs/compatibility.md.",
+                   "metadata quorum; see docs/reference/compatibility.md.",
                    STR_ARG(in->name));
         return ERR_INVALID_REQUEST;
     }

@@ -1,4 +1,4 @@
-# Three nodes for development (docs/containers.md):
+# Three nodes for development (docs/deploy/docker.md):
 #
 #   docker compose -f broker/packaging/container/compose.yaml up --build --wait
 #

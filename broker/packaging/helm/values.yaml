@@ -1,4 +1,4 @@
-# The values of the fluxmq chart. docs/containers.md describes how to install and operate it.
+# The values of the fluxmq chart. docs/deploy/docker.md describes how to install and operate it.
 
 # No image is published. Build one and push it to your registry.
 image:
@@ -14,7 +14,7 @@ voters: 3
 # To lower `replicas`, list the ids of the nodes that you have decommissioned.
 decommissioned: []
 
-# Keys of server.properties (docs/configuration.md), such as `num.partitions: 6`. A change restarts the pods in turn.
+# Keys of server.properties (docs/reference/configuration.md), such as `num.partitions: 6`. A change restarts the pods in turn.
 config: {}
 
 persistence:

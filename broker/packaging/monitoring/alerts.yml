@@ -1,4 +1,4 @@
-# Prometheus alert rules for fluxmq. docs/monitoring.md explains how to load them.
+# Prometheus alert rules for fluxmq. docs/operate/monitoring.md explains how to load them.
 # The rules assume that each cluster is scraped by a job of its own. The job may have any name.
 groups:
   - name: fluxmq-availability
@@ -79,7 +79,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} replicas on {{ $labels.instance }} differ from their leaders."
-          description: Run fluxmq status, and see docs/troubleshooting.md.
+          description: Run fluxmq status, and see docs/operate/troubleshooting.md.
 
       - alert: FluxmqReplicaOffline
         expr: kafka_server_replicamanager_offlinereplicacount > 0
@@ -94,7 +94,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A log directory of {{ $labels.instance }} is offline."
-          description: Its disk has failed. See docs/data-directories.md.
+          description: Its disk has failed. See docs/reference/data-directories.md.
 
       - alert: FluxmqDiskFull
         expr: fluxmq_log_directories_below_reserve > 0
@@ -118,7 +118,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Compaction in {{ $labels.job }} cannot remove tombstones."
-          description: A replica is down or has not cleaned its log. See docs/compaction.md.
+          description: A replica is down or has not cleaned its log. See docs/concepts/retention-and-compaction.md.
 
       - alert: FluxmqFileDescriptorsRunOut
         expr: process_open_fds / process_max_fds > 0.9 and on (job, instance) fluxmq_raft_applied_index
@@ -155,7 +155,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A transaction in {{ $labels.job }} has been open for more than five minutes."
-          description: Consumers with read_committed wait for it. See docs/transactions.md.
+          description: Consumers with read_committed wait for it. See docs/concepts/transactions.md.
 
       - alert: FluxmqOffsetExportStalled
         expr: time() - max by (job) (fluxmq_offset_export_timestamp_seconds) > 60
@@ -172,7 +172,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within 30 days."
-          description: Replace it as docs/tls.md describes. That needs no restart.
+          description: Replace it as docs/security/tls.md describes. That needs no restart.
 
       - alert: FluxmqCertificateRefused
         expr: max by (job, instance) (fluxmq_tls_reload_failed) > 0

@@ -1,4 +1,4 @@
-"""Odd but legal requests to one broker: the answers must be those of docs/compatibility.md."""
+"""Odd but legal requests to one broker: the answers must be those of docs/reference/compatibility.md."""
 
 import argparse
 import gzip

@@ -1,4 +1,4 @@
-"""Tests the image, the Compose file and the Helm chart without a container engine (docs/containers.md). Needs root.
+"""Tests the image, the Compose file and the Helm chart without a container engine (docs/deploy/docker.md). Needs root.
 
     run.py --fluxmq build/release/fluxmq [image | kafka | compose | values | plain | secured | single]...
 

@@ -1,4 +1,4 @@
-"""Records fill volumes of 128 MiB, with default settings (P10, docs/disk-space.md).
+"""Records fill volumes of 128 MiB, with default settings (P10, docs/operate/disks.md).
 
     tmpfs     one node with two log directories on one volume
     ext4      one node on a loop device (needs root)

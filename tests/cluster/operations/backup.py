@@ -1,4 +1,4 @@
-"""Backup and restore as docs/backup.md describes them, beside the running original.
+"""Backup and restore as docs/operate/backup.md describes them, beside the running original.
 
     partial   one voter and the observer of a copy start alone, and contact nothing
     restore   a second voter starts: the copy serves its own data, with one node still missing

@@ -4,7 +4,7 @@ The cluster has TLS, SCRAM and ACLs. The day creates users, a topic and ACLs, pr
 offsets, adds a node as a voter, rebalances, takes a node through maintenance, and decommissions the quorum's leader.
 It also changes a replication factor, moves a partition, elects leaders and deletes records. With --old, the cluster
 starts on that binary, and is first upgraded. Every process has an empty PATH, so none can find Java.
-A producer and a consumer run all the while. The operator has only the rights that docs/authorization.md lists.
+A producer and a consumer run all the while. The operator has only the rights that docs/security/authorization.md lists.
 
 No acknowledged record may be lost. The times of the commands that only read are reported, and not judged.
 """
@@ -170,7 +170,7 @@ def create_and_grant(day):
 
 
 def upgrade(day, load):
-    """The steps of docs/upgrades.md."""
+    """The steps of docs/operate/upgrades.md."""
     def version():
         return {f["feature"]: f for f in json.loads(day.run("operator", "feature describe --json"))}["fluxmq.version"]
 

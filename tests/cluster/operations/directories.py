@@ -1,4 +1,4 @@
-"""What operators do by hand to the directories of a stopped node (docs/data-directories.md).
+"""What operators do by hand to the directories of a stopped node (docs/reference/data-directories.md).
 
 Each row of the tables below makes one change, after a clean stop and after kill -9, and says what
 the next start must do: serve a range of offsets, take the partition offline, or refuse to start.

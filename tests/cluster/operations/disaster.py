@@ -1,4 +1,4 @@
-"""The ways back after the loss of the quorum, as docs/disaster-recovery.md describes them.
+"""The ways back after the loss of the quorum, as docs/operate/disaster-recovery.md describes them.
 
     survivor   two of three voters are lost, and the third was behind them: `repair --sole-voter`
     returning  the lost voters return, are refused, and rejoin as the message says
@@ -36,7 +36,7 @@ from tests.support.harness.cluster import SECRET, Cluster, patiently
 
 PATIENCE = 60.0
 FAST = {"raft.founding.wait.ms": 0, "min.insync.replicas": 2}
-GUIDE = "docs/disaster-recovery.md"
+GUIDE = "docs/operate/disaster-recovery.md"
 
 
 def run(binary, *words):

@@ -210,7 +210,7 @@ def part_damaged(c, binary):
 
 
 def part_mended(c, binary):
-    """Both as docs/troubleshooting.md says."""
+    """Both as docs/operate/troubleshooting.md says."""
     c.stop(2)
     c.stop(3)
     code, out, err = run(binary, "repair", "--yes", c.nodes[2].log_dirs[0])
@@ -253,7 +253,7 @@ def part_only_voter(binary):
 
 
 def part_voter(c, binary):
-    """As the node's last line and docs/troubleshooting.md say."""
+    """As the node's last line and docs/operate/troubleshooting.md say."""
     b = c.nodes[3]
     c.stop(3)
     data = b.log_dirs[0]

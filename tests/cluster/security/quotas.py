@@ -1,4 +1,4 @@
-"""Client quotas on three real nodes (docs/quotas.md).
+"""Client quotas on three real nodes (docs/security/quotas.md).
 
 A busy machine only makes things slower, so the checks put lower bounds on time, never upper ones.
 `./dev bench quotas` measures how close real clients come to their quota.

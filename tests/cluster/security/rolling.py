@@ -1,4 +1,4 @@
-"""Follows docs/securing-a-cluster.md and the rotation of an authority in docs/tls.md, under load.
+"""Follows docs/security/README.md and the rotation of an authority in docs/security/tls.md, under load.
 
 Three plaintext nodes get TLS, SCRAM and ACLs by three rolling restarts, and then a new authority. At
 every moment, librdkafka produces to a topic. No record may fail, be lost or be written twice.

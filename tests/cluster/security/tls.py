@@ -1,4 +1,4 @@
-"""TLS on real nodes (docs/tls.md): clients, peers, HTTP, bad certificates and reloading.
+"""TLS on real nodes (docs/security/tls.md): clients, peers, HTTP, bad certificates and reloading.
 
     tls.py --fluxmq build/release/fluxmq [--stalled 10000]
 """

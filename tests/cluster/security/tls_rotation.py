@@ -1,4 +1,4 @@
-"""Stores that change, and the restarts after it (docs/tls.md): only the current authority's peers get in.
+"""Stores that change, and the restarts after it (docs/security/tls.md): only the current authority's peers get in.
 
     tls_rotation.py --fluxmq build/release/fluxmq [--quorum]
 """

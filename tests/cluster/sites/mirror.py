@@ -1,7 +1,7 @@
-"""Runs the guides that use MirrorMaker 2, with the mm2.properties of docs/second-site.md.
+"""Runs the guides that use MirrorMaker 2, with the mm2.properties of docs/deploy/second-site.md.
 
-    failover    two fluxmq clusters; the active one is killed under load (docs/second-site.md)
-    migration   applications move from Apache Kafka to fluxmq under load (docs/migration.md)
+    failover    two fluxmq clusters; the active one is killed under load (docs/deploy/second-site.md)
+    migration   applications move from Apache Kafka to fluxmq under load (docs/deploy/migrate-from-kafka.md)
 
 The first records of the source are deleted before mirroring begins. So offsets differ between the clusters, and a
 consumer that resumed at an untranslated offset would skip records.
@@ -24,7 +24,7 @@ from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import Cluster, patiently
 from tests.support.harness.stock_tools import java
 
-GUIDE = Path(__file__).resolve().parents[3] / "docs" / "second-site.md"
+GUIDE = Path(__file__).resolve().parents[3] / "docs" / "deploy" / "second-site.md"
 TOPIC, GROUP = "orders", "billing"
 PARTITIONS = range(3)
 DELETED = 100  # records of each partition

@@ -1,4 +1,4 @@
-"""The transaction coordinator's answers, request by request, in both protocols (docs/transactions.md).
+"""The transaction coordinator's answers, request by request, in both protocols (docs/concepts/transactions.md).
 
     python3 -m tests.cluster.transactions.coordinator --fluxmq BIN
     python3 -m tests.cluster.transactions.coordinator --kafka-broker JARS    # the same checks pass on Apache Kafka

@@ -5,7 +5,7 @@
 #include "broker/node.h"
 #include "storage/dir/log_manager.h"
 
-/* The figures of docs/disk-space.md. */
+/* The figures of docs/operate/disks.md. */
 #define DISK_BYTES          (UINT64_C(128) << 20)
 #define RESERVE_BYTES       (UINT64_C(24) << 20)
 #define BALLAST_BYTES       (UINT64_C(16) << 20)

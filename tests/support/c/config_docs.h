@@ -1,4 +1,4 @@
-/* tests/support/c/config_docs.h -- docs/configuration.md, made from the tables of keys.
+/* tests/support/c/config_docs.h -- docs/reference/configuration.md, made from the tables of keys.
  *
  * The unit test compares the file with this; `./dev docs` writes it.
  */

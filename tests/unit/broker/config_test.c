@@ -335,10 +335,10 @@ static void synonyms_agree_with_the_table(void **state)
     }
 }
 
-/* docs/configuration.md says what the tables say. */
+/* docs/reference/configuration.md says what the tables say. */
 static void documentation_is_up_to_date(void **state)
 {
-    FILE *f = fopen("docs/configuration.md", "re"), *out;
+    FILE *f = fopen("docs/reference/configuration.md", "re"), *out;
     char *expected = NULL, *found;
     size_t size = 0, n;
 
@@ -351,7 +351,7 @@ static void documentation_is_up_to_date(void **state)
     n = fread(found, 1, size + 1, f);
     fclose(f);
     if (n != size || memcmp(found, expected, size) != 0)
-        fail_msg("docs/configuration.md is stale: run ./dev docs");
+        fail_msg("docs/reference/configuration.md is stale: run ./dev docs");
     free(found);
     free(expected);
 }
