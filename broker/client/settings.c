@@ -235,7 +235,7 @@ static bool refuse_key(const char *key, struct errmsg *why)
     errmsg_set(why, "%s is not a setting of the connection%s", key,
                nearest.found
                    ? nearest_hint(&nearest)
-                   : "; docs/operate/topics-and-groups.md lists those, and --help the options");
+                   : "; docs/operate/connecting.md lists those, and --help the options");
     return false;
 }
 
