@@ -2,8 +2,8 @@
  *
  * A command, a stored format or a decision that older nodes do not know is used only when
  * image_feature(image, "fluxmq.version") has reached its level. A released level never changes.
- * broker/context/features.h names the highest level, and docs/operate/upgrades.md describes each
- * for users.
+ * broker/context/features.h names the highest level, and docs/reference/feature-levels.md
+ * describes each for users.
  */
 #ifndef FLUXMQ_RAFT_META_FEATURE_LEVELS_H
 #define FLUXMQ_RAFT_META_FEATURE_LEVELS_H
