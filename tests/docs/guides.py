@@ -1,0 +1,91 @@
+"""Runs the code blocks of the manual's guides from the pages themselves.
+
+Each script in tests/docs/guide_scripts/ follows one page, which its line `# page: PATH` names. The script refers to a
+fenced block as ANCHOR.N, which is the Nth block under the heading with that anchor. It must run or skip every block
+that is marked `sh`. tests/docs/guide_functions.sh has the functions that a script can call.
+
+A script runs in an empty directory with the binary on its PATH. It has its own network and process namespaces, so a
+page can use fixed ports, and no node outlives the script. Files outside that directory are the machine's own.
+"""
+
+import argparse
+import collections
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import textwrap
+from pathlib import Path
+
+from tests.docs.product import ROOT
+from tests.support.harness import checks
+
+SCRIPTS = ROOT / "tests/docs/guide_scripts"
+FUNCTIONS = ROOT / "tests/docs/guide_functions.sh"
+HEADING_OR_BLOCK = re.compile(r"^#+ +(?P<title>[^\n]*)|^ *```(?P<language>\w*)\n(?P<code>.*?)^ *```$", re.M | re.S)
+NAMESPACES = ["unshare", "--net", "--mount-proc", "--pid", "--kill-child"]
+HANG_SECONDS = 300
+
+
+def blocks(page):
+    """Yields the name, the language and the text of each fenced block."""
+    anchor, counts = "", collections.Counter()
+    for match in HEADING_OR_BLOCK.finditer(page.read_text()):
+        if match["title"]:
+            anchor = re.sub(r"[^\w\- ]", "", match["title"].strip().lower()).replace(" ", "-")
+        else:
+            counts[anchor] += 1
+            yield f"{anchor}.{counts[anchor]}", match["language"], textwrap.dedent(match["code"])
+
+
+def run_script(script, fluxmq, directory):
+    """Returns the script's exit code, or None if it hangs."""
+    environment = {"PATH": f"{directory}/bin:{os.environ['PATH']}", "HOME": str(directory / "work"), "LC_ALL": "C",
+                   "GUIDE": str(directory), "ROOT": str(ROOT)}
+    (directory / "bin/fluxmq").symlink_to(fluxmq)
+    as_root = [] if os.geteuid() == 0 else ["--map-root-user"]
+    command = [*NAMESPACES, *as_root, "bash", "-c", 'source "$1"; source "$2"', "guide", FUNCTIONS, script]
+    with (directory / "log").open("a") as log:
+        try:
+            return subprocess.call(command, cwd=directory / "work", env=environment, stdin=subprocess.DEVNULL,
+                                   stdout=log, stderr=log, timeout=HANG_SECONDS)
+        except subprocess.TimeoutExpired:
+            return None
+
+
+def follow(script, fluxmq):
+    page = re.search(r"(?m)^# page: (\S+)$", script.read_text())[1]
+    directory = Path(tempfile.mkdtemp(prefix=f"fluxmq-guide-{script.stem}-"))
+    for name in ("bin", "blocks", "used", "work"):
+        (directory / name).mkdir()
+    found = list(blocks(ROOT / page))
+    for name, _, code in found:
+        (directory / "blocks" / name).write_text(code)
+
+    exit_code = run_script(script, fluxmq, directory)
+    tail = [line for name in ("log", "output") if (directory / name).exists()
+            for line in (directory / name).read_text(errors="replace").splitlines()[-20:]]
+    detail = "\n    ".join([f"exit code {exit_code}; the files are in {directory}", *tail])
+    if checks.check(exit_code == 0, f"the commands of {page} work", detail):
+        unused = [name for name, language, _ in found if language == "sh" and not (directory / "used" / name).exists()]
+        checks.check(not unused, f"{script.name} runs or skips each shell block of that page", unused)
+        shutil.rmtree(directory)
+
+
+def main():
+    scripts = {path.stem: path for path in sorted(SCRIPTS.glob("*.sh"))}
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--fluxmq", required=True, help="the binary")
+    parser.add_argument("guides", nargs="*", help=f"any of {', '.join(scripts)}; without any, all of them")
+    options = parser.parse_args()
+    if unknown := set(options.guides) - set(scripts):
+        parser.error(f"no guide {unknown.pop()}")
+    for name in options.guides or scripts:
+        follow(scripts[name], Path(options.fluxmq).resolve())
+    return checks.finish()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
