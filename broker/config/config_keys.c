@@ -88,8 +88,8 @@ const struct config_key config_broker_keys[] = {
     WORKS("connections.max.idle.ms", LONG, "600000", "", NULL, 0,
           "A client connection that is idle for this long is closed."),
     WORKS("connections.max.reauth.ms", LONG, "0", "", NULL, 0,
-          "Time after which a SASL client must authenticate again (KIP-368). 0: no limit, other "
-          "than the expiry of an OAuth token."),
+          "The time after which a SASL client must authenticate again (KIP-368). With 0, only the "
+          "expiry of an OAuth token ends a session."),
     WORKS("console.allowed.hosts", LIST, "", "", NULL, OURS | UNLISTED,
           "Further host names by which browsers may reach the web console, without ports."),
     WORKS("console.enable", STRING, "auto", "ini:auto|true|false", NULL, OURS | UNLISTED,
@@ -145,12 +145,12 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("controller.socket.timeout.ms", INT, "30000", "", NULL, 0,
              "Socket timeout of requests to the controller."),
     REFUSED("cordoned.log.dirs", LIST, "", "", NULL, 0,
-            "Log directories that get no new replicas; not built yet."),
+            "Log directories that get no new replicas. Cordoning is not supported."),
     REFUSED("create.topic.policy.class.name", CLASS, NULL, "", NULL, 0,
             "A Java class that may veto the creation of topics; fluxmq cannot load Java classes."),
     WORKS("default.replication.factor", INT, "0", "[0,32767]", NULL, DEVIATES,
-          "Replication factor of topics created without one. If it is not set, it is the number of "
-          "brokers, and at most 3. Kafka's default is 1."),
+          "The replication factor of topics that are created without one. If it is not set or 0, "
+          "it is the number of brokers, and at most 3. Kafka's default is 1."),
     ACCEPTED("delegation.token.expiry.check.interval.ms", LONG, "3600000", "[1,]", NULL, 0,
              "How often expired delegation tokens are removed."),
     ACCEPTED("delegation.token.expiry.time.ms", LONG, "86400000", "[1,]", NULL, 0,
@@ -158,8 +158,7 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("delegation.token.max.lifetime.ms", LONG, "604800000", "[1,]", NULL, 0,
              "Age at which a delegation token can no longer be renewed."),
     REFUSED("delegation.token.secret.key", PASSWORD, NULL, "", NULL, 0,
-            "The key that signs delegation tokens. They are not built yet, so a node that is asked "
-            "for them does not start."),
+            "The key that signs delegation tokens, which are not supported."),
     ACCEPTED("delete.records.purgatory.purge.interval.requests", INT, "1", "", NULL, 0,
              "How often Kafka sweeps its wait list of DeleteRecords; fluxmq does not need to."),
     WORKS("delete.topic.enable", BOOLEAN, "true", "", NULL, 0,
@@ -231,8 +230,8 @@ const struct config_key config_broker_keys[] = {
     WORKS("group.min.session.timeout.ms", INT, "6000", "", NULL, 0,
           "Smallest session timeout that a member of a classic group may ask for."),
     WORKS("group.offsets.history", INT, "8", "[0,64]", NULL, OURS,
-          "How many earlier states of all committed offsets a node remembers, for `fluxmq group`: "
-          "the last minutes, hours and days."),
+          "How many earlier states of the committed offsets a node keeps for `fluxmq group "
+          "history` and `fluxmq group rewind`."),
     ACCEPTED("group.share.assignment.interval.ms", INT, "1000", "[0,]", NULL, DYNAMIC,
              "Minimum time between two assignments of a share group."),
     ACCEPTED("group.share.assignors", LIST, "simple", "", NULL, 0,
@@ -309,7 +308,8 @@ const struct config_key config_broker_keys[] = {
         "group.streams.topology.description.plugin.class", CLASS, NULL, "", NULL, 0,
         "A Java class that stores descriptions of topologies; fluxmq cannot load Java classes."),
     WORKS("host", STRING, NULL, "", NULL, UNLISTED | OURS,
-          "Host of the first client listener, as the flag --host and FLUXMQ_HOST give it."),
+          "The host of the first client listener. The flag --host and the variable FLUXMQ_HOST set "
+          "it."),
     ACCEPTED("initial.broker.registration.timeout.ms", INT, "60000", "", NULL, 0,
              "How long a starting broker tries to register before it gives up; fluxmq keeps trying "
              "and logs that."),
@@ -342,7 +342,7 @@ const struct config_key config_broker_keys[] = {
     WORKS("log.cleaner.backoff.ms", LONG, "15000", "[0,]", NULL, DYNAMIC,
           "How often the cleaner looks for logs to compact."),
     WORKS("log.cleaner.dedupe.buffer.size", LONG, "134217728", "", NULL, DYNAMIC,
-          "Most memory that the key maps of all running rounds of compaction take together."),
+          "Maximum memory of the key maps of all running rounds of compaction together."),
     WORKS("log.cleaner.delete.retention.ms", LONG, "86400000", "[0,]", "delete.retention.ms",
           DYNAMIC, "Default of delete.retention.ms of topics."),
     WORKS("log.cleaner.enable", BOOLEAN, "true", "", NULL, 0, "Whether the cleaner runs."),
@@ -371,9 +371,9 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("log.dir.failure.timeout.ms", LONG, "30000", "[1,]", NULL, 0,
              "How long a broker tries to report a failed directory before it stops."),
     WORKS("log.dir.reserve.bytes", LONG, "-1", "[-1,]", NULL, OURS,
-          "Space of each log directory's file system that records may not use, so that the quorum, "
-          "checkpoints and deletion go on when the disk is full; -1 is 5 % of it, at most 1 GiB. "
-          "The reserve is larger where the quorum needs more (docs/operate/disks.md)."),
+          "Space on each log directory's file system that records may not use. It lets the quorum, "
+          "checkpoints and deletion continue on a full disk. With -1, it is 5 % of the file system "
+          "and at most 1 GiB. The reserve is larger if the quorum needs more."),
     WORKS("log.dirs", LIST, NULL, "", NULL, 0,
           "Directories that hold the data, separated by commas; a new partition goes to the one "
           "with the fewest partitions. If it is not set, log.dir is used."),
@@ -488,8 +488,9 @@ const struct config_key config_broker_keys[] = {
           "Maximum number of series that a node exports for each consumer group metric. The sum of "
           "each group's lag is always exported."),
     WORKS("metrics.listener", STRING, "127.0.0.1:9644", "", NULL, OURS,
-          "host:port of /metrics, /live and /ready; none turns them off. If the key is not set and "
-          "the default port is taken, the node warns and runs without them."),
+          "The host:port of the HTTP listener, which serves /metrics, /live, /ready, /in-sync and "
+          "the web console. The value none turns it off. If the key is not set and the default "
+          "port is taken, the node logs a warning and runs without it."),
     ACCEPTED("metrics.num.samples", INT, "2", "[1,]", NULL, 0, "Samples of Kafka's rates."),
     WORKS("metrics.partition.series.max", INT, "2000", "[0,]", NULL, OURS | UNLISTED,
           "Maximum number of replicas on a node that have metric series with a partition label."),
@@ -504,11 +505,12 @@ const struct config_key config_broker_keys[] = {
     WORKS("metrics.topic.series.max", INT, "1000", "[0,]", NULL, OURS | UNLISTED,
           "Maximum number of topics on a node that have their own series of traffic and size. "
           "With 0, only the node's totals are exported."),
-    WORKS("min.insync.replicas", INT, "2", "[1,]", "min.insync.replicas",
-          DYNAMIC | CLUSTER_ONLY | DEVIATES,
-          "How many replicas must have a record before acks=all is acknowledged, and at most the "
-          "replication factor. The cluster has one value, taken from the file of the node that "
-          "forms it. Change it later as a cluster-wide dynamic default. Kafka's default is 1."),
+    WORKS(
+        "min.insync.replicas", INT, "2", "[1,]", "min.insync.replicas",
+        DYNAMIC | CLUSTER_ONLY | DEVIATES,
+        "How many replicas must have a record before acks=all is acknowledged. A partition never "
+        "needs more than it has. The cluster takes this value from the node that forms it. You can "
+        "change it for the cluster or a topic, but not for one broker. Kafka's default is 1."),
     WORKS("node.id", INT, "1", "[0,]", NULL, DEVIATES,
           "The id of this node, unique in the cluster. Kafka has no default."),
     ACCEPTED("num.io.threads", INT, "8", "[1,]", NULL, DYNAMIC,
@@ -546,21 +548,22 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("offsets.topic.segment.bytes", INT, "104857600", "[1,]", NULL, 0,
              "Segment size of Kafka's offsets topic; fluxmq keeps offsets in the metadata quorum."),
     WORKS("port", INT, NULL, "[0,65535]", NULL, UNLISTED | OURS,
-          "Port of the first client listener, as the flag --port and FLUXMQ_PORT give it."),
+          "The port of the first client listener. The flag --port and the variable FLUXMQ_PORT set "
+          "it."),
     REFUSED(
         "principal.builder.class", CLASS,
         "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder", "", NULL, 0,
         "A Java class that makes a principal of a connection; fluxmq cannot load Java classes."),
     WORKS("process.roles", LIST, NULL, "list:broker|controller", NULL, 0,
-          "broker, controller or both. With controller alone and no client listener, the node "
-          "holds no replicas and serves no clients (docs/deploy/roles.md)."),
+          "The node's roles: broker, controller or both. A node with only the role controller and "
+          "no client listener holds no replicas and serves no clients."),
     WORKS("producer.id.expiration.ms", INT, "86400000", "[1,]", NULL, DYNAMIC,
           "How long the sequence numbers of an idle producer are remembered."),
     ACCEPTED("producer.purgatory.purge.interval.requests", INT, "1000", "", NULL, 0,
              "How often Kafka sweeps its wait list of produce requests; fluxmq does not need to."),
     WORKS("queued.max.request.bytes", LONG, "-1", "", NULL, 0,
-          "Maximum bytes of requests that this node holds at one time; 0 or less means a share of "
-          "the machine's memory."),
+          "Maximum bytes of requests that this node holds at one time. With 0 or less, it is a "
+          "quarter of the memory."),
     ACCEPTED("queued.max.requests", INT, "500", "[1,]", NULL, 0,
              "Length of Kafka's request queue; see connection.inflight.requests.max."),
     WORKS("quota.window.num", INT, "11", "[1,]", NULL, 0,
@@ -569,9 +572,9 @@ const struct config_key config_broker_keys[] = {
     WORKS("quota.window.size.seconds", INT, "1", "[1,]", NULL, 0,
           "Length of one sample of client quotas."),
     WORKS("raft.founding.wait.ms", INT, "-1", "[-1,]", NULL, OURS,
-          "How long an empty node with a controller listener waits for the nodes of an existing "
-          "cluster to call before it forms a new one. -1: 100 without cluster.secret, 1100 if the "
-          "listener is on loopback, else 2500."),
+          "How long an empty node with a controller listener waits for an existing cluster to "
+          "contact it before it forms a new one. With -1, it waits 100 ms if it accepts no nodes "
+          "on other hosts, 1100 ms if the listener is on loopback, and 2500 ms otherwise."),
     WORKS("raft.heartbeat.interval.ms", INT, "50", "[1,]", NULL, OURS,
           "How often the quorum's leader sends a heartbeat to the voters. Keep it well below "
           "controller.quorum.election.timeout.ms."),
@@ -626,8 +629,7 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("remote.log.storage.manager.impl.prefix", STRING, "rsm.config.", "nonempty", NULL, 0,
              "Prefix of settings for the class that talks to remote storage."),
     REFUSED("remote.log.storage.system.enable", BOOLEAN, "false", "", NULL, 0,
-            "Whether segments move to remote storage. It is not built, so a node that is asked for "
-            "it does not start."),
+            "Whether segments move to tiered storage, which is not supported."),
     ACCEPTED("replica.alter.log.dirs.io.max.bytes.per.second", LONG, "9223372036854775807", "[0,]",
              NULL, DYNAMIC | UNLISTED,
              "Maximum bytes per second for moves between log directories."),
@@ -653,7 +655,10 @@ const struct config_key config_broker_keys[] = {
     WORKS("replica.selector.class", STRING, NULL,
           "in:|org.apache.kafka.common.replica.LeaderSelector|org.apache.kafka.common.replica."
           "RackAwareReplicaSelector",
-          NULL, 0, "How consumers are sent to a replica in their rack."),
+          NULL, 0,
+          "With org.apache.kafka.common.replica.RackAwareReplicaSelector, a consumer that sets "
+          "client.rack reads from a replica in its rack. By default, consumers read from the "
+          "leader."),
     ACCEPTED("replica.socket.receive.buffer.bytes", INT, "65536", "", NULL, 0,
              "Receive buffer of a follower's socket."),
     WORKS("replica.socket.timeout.ms", INT, "30000", "", NULL, 0,
@@ -693,17 +698,17 @@ const struct config_key config_broker_keys[] = {
           "The class of this node's SASL login. Only Kafka's own classes whose behaviour is built "
           "in are allowed."),
     WORKS("sasl.login.connect.timeout.ms", INT, NULL, "", NULL, 0,
-          "Added to sasl.login.read.timeout.ms, it limits a call to the OAuth provider. If it is "
-          "not set, 10000."),
+          "A call to the OAuth provider may take this time plus sasl.login.read.timeout.ms. If it "
+          "is not set, it is 10000."),
     WORKS("sasl.login.read.timeout.ms", INT, NULL, "", NULL, 0,
-          "Added to sasl.login.connect.timeout.ms, it limits a call to the OAuth provider. If it "
-          "is not set, 10000."),
+          "A call to the OAuth provider may take this time plus sasl.login.connect.timeout.ms. If "
+          "it is not set, it is 10000."),
     ACCEPTED("sasl.login.refresh.buffer.seconds", SHORT, "300", "", NULL, 0,
              "Time kept free before a credential of this node expires."),
     ACCEPTED("sasl.login.refresh.min.period.seconds", SHORT, "60", "", NULL, 0,
              "Minimum time between two refreshes of a credential of this node."),
     WORKS("sasl.login.refresh.window.factor", DOUBLE, "0.8", "", NULL, 0,
-          "Share of a credential's life after which it is refreshed."),
+          "The share of a credential's lifetime after which it is refreshed."),
     ACCEPTED("sasl.login.refresh.window.jitter", DOUBLE, "0.05", "", NULL, 0,
              "Random part of the refresh time of a credential."),
     WORKS("sasl.login.retry.backoff.max.ms", LONG, "10000", "", NULL, 0,
@@ -823,10 +828,11 @@ const struct config_key config_broker_keys[] = {
     ACCEPTED("socket.send.buffer.bytes", INT, "102400", "", NULL, 0,
              "Send buffer of client sockets; fluxmq lets the kernel tune it."),
     WORKS("ssl.allow.dn.changes", BOOLEAN, "false", "", NULL, 0,
-          "Whether kafka-configs may set a certificate with another distinguished name."),
+          "Whether `fluxmq config set` or another admin client may set a certificate with another "
+          "distinguished name."),
     WORKS("ssl.allow.san.changes", BOOLEAN, "false", "", NULL, 0,
-          "Whether kafka-configs may set a certificate that lacks a subject alternative name of "
-          "the current one."),
+          "Whether `fluxmq config set` or another admin client may set a certificate that lacks a "
+          "subject alternative name of the current one."),
     WORKS("ssl.certificate.location", STRING, NULL, "", NULL, OURS | UNLISTED,
           "PEM file with the node's certificate and its issuers, in place of a key store. The flag "
           "--tls-cert sets it."),
@@ -892,7 +898,7 @@ const struct config_key config_broker_keys[] = {
              "Whether a partition leader checks that a transaction is open before it writes. In "
              "fluxmq it always does."),
     WORKS("transaction.remove.expired.transaction.cleanup.interval.ms", INT, "3600000", "[1,]",
-          NULL, 0, "How often unused transactional ids are looked for."),
+          NULL, 0, "How often the coordinator looks for expired transactional ids."),
     ACCEPTED("transaction.state.log.load.buffer.size", INT, "5242880", "[1,]", NULL, 0,
              "Read size when Kafka loads its transaction topic."),
     ACCEPTED("transaction.state.log.min.isr", INT, "2", "[1,]", NULL, 0,
@@ -921,8 +927,8 @@ const struct config_key config_broker_keys[] = {
     WORKS("unclean.recovery.wait.ms", LONG, "30000", "[0,]", NULL, OURS,
           "How long the controller waits for the last known ELR of a partition."),
     WORKS("workers", INT, "0", "[0,1024]", NULL, OURS,
-          "Threads that serve clients. 0 is the CPU limit of the container, rounded up, or half of "
-          "the cores if that is less, and at least one."),
+          "The number of threads that serve clients. With 0, it is half of the cores, or the "
+          "container's CPU limit rounded up if that is less, and at least 1."),
 };
 
 const int config_broker_key_count = (int)ARRAY_COUNT(config_broker_keys);

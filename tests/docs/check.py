@@ -89,8 +89,9 @@ class Checker:
         self.paths = set(files) | {name[:at] for name in files for at, c in enumerate(name) if c == "/"}
         self.folders = {name.split("/")[0] for name in files if "/" in name}
         self.endings = {"/".join(name.split("/")[at:]) for name in self.paths for at in range(name.count("/") + 1)}
-        # The unit test of the configuration holds this page to the tables in the code.
+        # The unit test of the configuration holds these pages to the tables in the code.
         keys = re.findall(r"(?m)^\| `([^`]+)` \|", (ROOT / "docs/reference/configuration.md").read_text())
+        keys += re.findall(r"(?m)^- `([^`]+)`$", (ROOT / "docs/reference/ignored-keys.md").read_text())
         self.keys = set(keys) | product.features
         self.foreign = re.sub(r"#.*", "", (ROOT / "tests/docs/foreign_names.txt").read_text()).split()
         self.dev_commands = set(re.findall(r"[\w-]+", " ".join(

@@ -1,6 +1,7 @@
-/* tests/support/c/config_docs.h -- docs/reference/configuration.md, made from the tables of keys.
+/* tests/support/c/config_docs.h -- docs/reference/configuration.md and
+ * docs/reference/ignored-keys.md, made from the tables of keys.
  *
- * The unit test compares the file with this; `./dev docs` writes it.
+ * The unit test compares the files with this; `./dev docs` writes them.
  */
 #ifndef FLUXMQ_TESTS_CONFIG_DOCS_H
 #define FLUXMQ_TESTS_CONFIG_DOCS_H
@@ -8,5 +9,6 @@
 #include <stdio.h>
 
 void config_docs_write(FILE *out);
+void config_docs_write_ignored(FILE *out);
 
 #endif

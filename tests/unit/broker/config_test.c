@@ -335,25 +335,47 @@ static void synonyms_agree_with_the_table(void **state)
     }
 }
 
-/* docs/reference/configuration.md says what the tables say. */
-static void documentation_is_up_to_date(void **state)
+/* Returns the generated text, which the caller frees. */
+static char *expect_current_page(const char *path, void (*generate)(FILE *))
 {
-    FILE *f = fopen("docs/reference/configuration.md", "re"), *out;
+    FILE *f = fopen(path, "re"), *out;
     char *expected = NULL, *found;
     size_t size = 0, n;
 
-    (void)state;
     assert_non_null(f);
     out = open_memstream(&expected, &size);
-    config_docs_write(out);
+    generate(out);
     fclose(out);
     found = xcalloc(1, size + 2);
     n = fread(found, 1, size + 1, f);
     fclose(f);
     if (n != size || memcmp(found, expected, size) != 0)
-        fail_msg("docs/reference/configuration.md is stale: run ./dev docs");
+        fail_msg("%s is stale: run ./dev docs", path);
     free(found);
-    free(expected);
+    return expected;
+}
+
+/* The manual says what the tables say, and lists each broker key on the right page. */
+static void documentation_is_up_to_date(void **state)
+{
+    char *working = expect_current_page("docs/reference/configuration.md", config_docs_write);
+    char *ignored =
+        expect_current_page("docs/reference/ignored-keys.md", config_docs_write_ignored);
+    const char *sections = strstr(working, "\n## Broker keys");
+
+    (void)state;
+    assert_non_null(sections);
+    for (int i = 0; i < config_broker_key_count; i++) {
+        const struct config_key *k = &config_broker_keys[i];
+        bool is_ignored = k->effect == CONFIG_ACCEPTED;
+        char start[160];
+
+        (void)snprintf(start, sizeof start, "\n%c `%s`", is_ignored ? '-' : '|', k->name);
+        if (strstr(is_ignored ? ignored : sections, start) == NULL)
+            fail_msg("%s fits no subject in tests/support/c/config_docs.c", k->name);
+    }
+    free(working);
+    free(ignored);
 }
 
 /* ---- loading ---- */
@@ -1891,6 +1913,10 @@ int main(int argc, char **argv)
 {
     if (argc > 1 && strcmp(argv[1], "--docs") == 0) {
         config_docs_write(stdout);
+        return 0;
+    }
+    if (argc > 1 && strcmp(argv[1], "--ignored-keys") == 0) {
+        config_docs_write_ignored(stdout);
         return 0;
     }
 
