@@ -2,7 +2,7 @@
 
 With the defaults it takes about 20 minutes, and needs an idle machine, 12 GB of free memory and 15 GB of
 disk in $TMPDIR. It writes JSON and SVG plots. `./dev bench publish` then puts them into the docs. bench/README.md
-describes the method, and `./dev help` lists the other benchmarks.
+describes the method, and `./dev help all` lists the other benchmarks.
 
 The exit code is 0 if no target is missed, 1 if one is missed, and 2 if a line failed.
 """

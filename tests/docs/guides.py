@@ -6,6 +6,8 @@ that is marked `sh`. tests/docs/guide_functions.sh has the functions that a scri
 
 A script runs in an empty directory with the binary on its PATH. It has its own network and process namespaces, so a
 page can use fixed ports, and no node outlives the script. Files outside that directory are the machine's own.
+
+A script with the line `# needs: --old` runs only if that option names an earlier release, which it finds in $OLD.
 """
 
 import argparse
@@ -40,10 +42,10 @@ def blocks(page):
             yield f"{anchor}.{counts[anchor]}", match["language"], textwrap.dedent(match["code"])
 
 
-def run_script(script, fluxmq, directory):
+def run_script(script, fluxmq, old, directory):
     """Returns the script's exit code, or None if it hangs."""
     environment = {"PATH": f"{directory}/bin:{os.environ['PATH']}", "HOME": str(directory / "work"), "LC_ALL": "C",
-                   "GUIDE": str(directory), "ROOT": str(ROOT)}
+                   "GUIDE": str(directory), "ROOT": str(ROOT), "OLD": old or ""}
     (directory / "bin/fluxmq").symlink_to(fluxmq)
     as_root = [] if os.geteuid() == 0 else ["--map-root-user"]
     command = [*NAMESPACES, *as_root, "bash", "-c", 'source "$1"; source "$2"', "guide", FUNCTIONS, script]
@@ -55,7 +57,7 @@ def run_script(script, fluxmq, directory):
             return None
 
 
-def follow(script, fluxmq):
+def follow(script, fluxmq, old):
     page = re.search(r"(?m)^# page: (\S+)$", script.read_text())[1]
     directory = Path(tempfile.mkdtemp(prefix=f"fluxmq-guide-{script.stem}-"))
     for name in ("bin", "blocks", "used", "work"):
@@ -64,7 +66,7 @@ def follow(script, fluxmq):
     for name, _, code in found:
         (directory / "blocks" / name).write_text(code)
 
-    exit_code = run_script(script, fluxmq, directory)
+    exit_code = run_script(script, fluxmq, old, directory)
     tail = [line for name in ("log", "output") if (directory / name).exists()
             for line in (directory / name).read_text(errors="replace").splitlines()[-20:]]
     detail = "\n    ".join([f"exit code {exit_code}; the files are in {directory}", *tail])
@@ -78,12 +80,16 @@ def main():
     scripts = {path.stem: path for path in sorted(SCRIPTS.glob("*.sh"))}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--fluxmq", required=True, help="the binary")
+    parser.add_argument("--old", type=os.path.abspath, help="the binary of a release with a lower feature level")
     parser.add_argument("guides", nargs="*", help=f"any of {', '.join(scripts)}; without any, all of them")
     options = parser.parse_args()
     if unknown := set(options.guides) - set(scripts):
         parser.error(f"no guide {unknown.pop()}")
     for name in options.guides or scripts:
-        follow(scripts[name], Path(options.fluxmq).resolve())
+        if options.old or "\n# needs: --old\n" not in scripts[name].read_text():
+            follow(scripts[name], Path(options.fluxmq).resolve(), options.old)
+        elif options.guides:
+            parser.error(f"the guide {name} needs --old")
     return checks.finish()
 
 
