@@ -55,10 +55,8 @@ def minutes(results: Results) -> Any:
     for place, (name, r) in enumerate(sustained.items(), 1):
         axes = page.add_subplot(1, len(sustained), place)
         seconds = range(1, len(r.per_second) + 1)
-        axes.plot(seconds, [rate / 1e6 for rate in r.per_second], color=COLORS[FLUXMQ], label=FLUXMQ)
-        axes.axhline(LINES[name].targets[0].bound / 1e6, color="black", linestyle=":", label="target")
+        axes.plot(seconds, [rate / 1e6 for rate in r.per_second], color=COLORS[FLUXMQ])
         axes.set(title=title(name, r), xlabel="second", ylabel="million records/s", ylim=(0, None))
-        axes.legend(frameon=False, loc="lower right")
     return page
 
 

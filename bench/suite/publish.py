@@ -1,7 +1,8 @@
 """./dev bench publish: puts results of the suite into the docs.
 
-It merges the lines of a run into docs/concepts/performance/results.json. From that file it draws the plots, and rewrites the
-blocks between <!-- bench:NAME --> and <!-- /bench --> in docs/concepts/performance.md and README.md.
+It merges the lines of a run into docs/concepts/performance/results.json. From that file it draws the plots, and
+rewrites the blocks between <!-- bench:NAME --> and <!-- /bench --> in docs/concepts/performance.md and README.md.
+Kafka's figures appear only where Kafka was warm, kept up with the load, and ran as many rounds as fluxmq.
 """
 
 import argparse
@@ -10,6 +11,7 @@ import sys
 from pathlib import Path
 
 from bench.suite import report, results
+from bench.suite.fairness import publishable
 from bench.suite.machine import ROOT
 
 PUBLISHED = ROOT / "docs" / "concepts" / "performance" / "results.json"
@@ -36,14 +38,14 @@ def main() -> int:
     from bench.suite import plots  # The test imports this module without matplotlib.
 
     published = results.merge_into(PUBLISHED, new)
-    plots.draw(published, PUBLISHED.parent)
+    plots.draw(publishable(published), PUBLISHED.parent)
     for page in PAGES:
         page.write_text(rendered(page.read_text(), published))
     if new:
-        print(f"Published {len(new)} new lines. {report.score(published)}")
+        print(f"Published {len(new)} new lines.")
     else:
         print(f"There are no results in {o.file or results.OF_LAST_RUN}. Run ./dev bench to measure some.")
-        print(f"The docs were rewritten from the results that were published before. {report.score(published)}")
+        print("The docs were rewritten from the results that were published before.")
     return 0
 
 

@@ -1,176 +1,171 @@
 """The Markdown that is generated from the results: one function for each marked block of the docs."""
 
+import re
 import textwrap
-from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
 
+from bench.suite.fairness import publishable
 from bench.suite.lines import LINES
 from bench.suite.results import Results, title
 from bench.suite.session import FLOOR, FLUXMQ, KAFKA
-from bench.suite.targets import BOUND_BY_CLIENT, FIGURES, MET, MISSED, UNKNOWN, median, number
+from bench.suite.shape_lines import ALONE, TENTH
+from bench.suite.targets import FIGURES, median, number
 
 RATES = {"rate", "mb_per_s", "reader_mb_per_s"}  # More is better. Of the other compared figures, less is better.
-QUEUED_MS = 50  # A median latency above this means that requests piled up.
 NOT_OF_THE_BROKER = {"from_disk", "client_cpu_per_record"}
+ABSENT = "–"
 
 
-def paragraph(text: str, bullet: bool = False) -> str:
-    first, rest = ("- ", "  ") if bullet else ("", "")
-    return textwrap.fill(text, 120, initial_indent=first, subsequent_indent=rest, break_on_hyphens=False)
+@dataclass(frozen=True)
+class Load:
+    """A row of a table. Its text may name the options of the run, as in {idle}."""
+
+    line: str
+    text: str
+    case: str = FLUXMQ
 
 
-def table(head: Sequence[str], alignment: str, rows: Iterable[Sequence[str]]) -> str:
-    rule = ["---:" if side == "r" else "---" for side in alignment]
-    return "\n".join("|" + "".join(f" {cell} |" if cell else " |" for cell in row) for row in [head, rule, *rows])
+BY_BYTES = [
+    Load("1m", "Produce 1 KB records in requests of 1 MB, on one connection"),
+    Load("1m-untouched", "Produce those 1 MB requests into untouched memory"),
+    Load("16k", "Produce 100 B records in requests of 16 KB, on one connection"),
+    Load("16k-untouched", "Produce those 16 KB requests into untouched memory"),
+    Load("cached", "Consume a backlog from the page cache"),
+    Load("cold", "Consume a backlog from the disk"),
+]
+BY_RECORDS = [
+    Load("small", "Produce one 100 B record per request, on 64 connections"),
+    Load("java", "Four Java producers, 740 B records in batches of 128 KB"),
+    Load("minute", "The same in one run of {sustain} s, with retention and a consumer"),
+    Load("java-lz4", "Four Java producers, 100 B records in batches of 1 MB with lz4"),
+    Load("minute-lz4", "The same in one run of {sustain} s, with retention and a consumer"),
+    Load("flush", "16 producers with `flush.messages=1`, each with one 1 KB record in flight"),
+    Load("flush-one", "One such producer"),
+    Load("spread", "Three replicas, `acks=all`: librdkafka spreads 200 B records over 500 of {spread:,} partitions"),
+]
+PACED = [
+    Load("tail", "To a consumer: 2,000 batches of 16 KB per second"),
+    Load("beside-cold", "To a consumer: 1,000 records of 1 KB per second", ALONE),
+    Load("beside-cold", "The same while another consumer reads a backlog from the disk"),
+    Load("consumer", "To a consumer: 2,000 records of 100 B per second", ALONE),
+    Load("consumer", "The same while that consumer also fetches {idle:,} idle partitions"),
+    Load("replicated", "To the acknowledgement by three replicas (`acks=all`): 1,000 records of 100 B per second"),
+    Load("idle", "The same with 2,000 records per second", ALONE),
+    Load("idle", "The same with 2,000 records per second, beside {idle:,} idle partitions"),
+]
+STARTS = [Load("many", "{tenth:,} partitions", TENTH), Load("many", "{many:,} partitions")]
+
+
+def paragraph(text: str) -> str:
+    return textwrap.fill(text, 120, break_on_hyphens=False)
+
+
+def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    """The first column is text, and the others are numbers."""
+    rule = ["---"] + ["---:"] * (len(head) - 1)
+    return "\n".join(f"| {' | '.join(row)} |" for row in [head, rule, *rows])
 
 
 def figure(results: Results, line: str, name: str, case: str = FLUXMQ) -> float | None:
     return median(results[line].cases, case, name) if line in results else None
 
 
+def measured(results: Results, loads: list[Load]) -> Iterator[tuple[Load, str]]:
+    """The loads that have a result, each with its finished text."""
+    for load in loads:
+        if load.line in results and load.case in results[load.line].cases:
+            options = results[load.line].options
+            yield load, load.text.format(tenth=options["many"] // 10, **options)
+
+
+def beside_kafka(results: Results, load: Load, name: str) -> list[str]:
+    cases = (load.case, load.case.replace(FLUXMQ, KAFKA))
+    return [number(figure(publishable(results), load.line, name, case)) or ABSENT for case in cases]
+
+
 def setup(results: Results) -> str:
     runs: dict[str, list[str]] = {}
     for name, r in results.items():
+        version = re.sub(r" \(.*\)", "", r.version)
         sizes = " ".join(f"--{key} {r.options[key]:g}" for key in ("rounds", "seconds", "warm"))
-        runs.setdefault(f"{r.version} on {r.date}, with `{sizes}`, on {r.machine}", []).append(f"`{name}`")
-    parts = [f"{'The suite' if len(runs) == 1 else ', '.join(names)} measured {run}." for run, names in runs.items()]
-    checked = sum(r.records_checked for r in results.values())
-    parts.append(f"It read back and checked {number(checked / 1e6)} million acknowledged records.")
-    if stolen := max((r.stolen_cores for r in results.values()), default=0):
-        parts.append(f"The host took up to {stolen:.2f} cores away during a line.")
-    compiling = [f"`{name}`" for name in results if (figure(results, name, "compiler_share", KAFKA) or 0) > 0.1]
-    if compiling:
-        parts.append(
-            f"In {', '.join(compiling)}, Kafka's JIT compiler still took over a tenth of its CPU time. That time is "
-            "not counted, but **these lines understate a Kafka that has run for long**."
-        )
-    if behind := [f"`{name}`" for name in results if (figure(results, name, "p50", KAFKA) or 0) > QUEUED_MS]:
-        parts.append(f"In {', '.join(behind)}, Kafka did not keep up with the rate, so its latency is that of a queue.")
+        runs.setdefault(f"{version} with `./dev bench {sizes}`, on {r.machine}", []).append(title(name, r))
+    usual, *others = sorted(runs, key=lambda run: -len(runs[run])) or ["nothing"]
+    parts = [f"The benchmark suite measured {usual}."]
+    parts += [f'For the load "{load}", it measured {run}.' for run in others for load in runs[run]]
+    parts += [f'The load "{title(name, r)}" failed and has no figures.' for name, r in results.items() if r.error]
     return paragraph(" ".join(parts))
 
 
-def verdicts(results: Results) -> Counter[str]:
-    return Counter(
-        target.verdict(results[name].cases if name in results else {})
-        for name, line in LINES.items()
-        for target in line.targets
-    )
+def throughput(results: Results) -> str:
+    def of(loads: list[Load], rate: str, cpu: str) -> str:
+        rows = [
+            [
+                text,
+                *beside_kafka(results, load, rate),
+                *beside_kafka(results, load, cpu),
+                number(figure(results, load.line, cpu, FLOOR)) or ABSENT,
+            ]
+            for load, text in measured(results, loads)
+        ]
+        return table(["Load", FIGURES[rate], KAFKA, FIGURES[cpu], KAFKA, "Floor"], rows)
+
+    return of(BY_BYTES, "mb_per_s", "cpu_per_gb") + "\n\n" + of(BY_RECORDS, "rate", "cpu_per_record")
 
 
-def score(results: Results) -> str:
-    count = verdicts(results)
-    words = [f"{count[verdict]} {verdict}" for verdict in (MET, BOUND_BY_CLIENT, MISSED, UNKNOWN) if count[verdict]]
-    return f"The suite has {count.total()} targets: {', '.join(words)}."
-
-
-def targets(results: Results) -> str:
-    rows = []
-    for name, line in LINES.items():
-        cases = results[name].cases if name in results else {}
-        for target in line.targets:
-            rounds, verdict = target.rounds(cases), target.verdict(cases)
-            rows.append(
-                [
-                    f"`{name}`",
-                    f"{FIGURES[target.figure]} {target.text()}",
-                    number(target.measured(cases)),
-                    f"{number(min(rounds))} to {number(max(rounds))}" if len(rounds) > 1 else "",
-                    f"**{verdict}**" if verdict == MISSED else verdict,
-                ]
-            )
-    failed = [
-        paragraph(f"The line `{name}` failed: {r.error.splitlines()[0]}") for name, r in results.items() if r.error
+def latency(results: Results) -> str:
+    shown = ("p50", "p99", "cpu_per_record")
+    rows = [
+        [text, *(cell for name in shown for cell in beside_kafka(results, load, name))]
+        for load, text in measured(results, PACED)
     ]
-    body = table(["Line", "Target", "Measured", "Single rounds", "Result"], "llrrl", rows)
-    return "\n\n".join([score(results), body, *failed])
+    return table(["Load", *(cell for name in shown for cell in (FIGURES[name], KAFKA))], rows)
 
 
-def figures(results: Results) -> str:
-    rows = []
-    for name, r in results.items():
-        if r.error or r.per_second:
-            continue
-        for i, shown in enumerate(LINES[name].figures()):
-            medians = {case: number(median(r.cases, case, shown)) for case in r.cases}
-            usual = [medians.pop(case, "") for case in (FLUXMQ, KAFKA, FLOOR)]
-            others = "; ".join(f"{case}: {value}" for case, value in medians.items() if value)
-            rows.append(["" if i else f"`{name}`", FIGURES[shown], *usual, others])
-    return table(["Line", "Figure", FLUXMQ, KAFKA, "Floor", "Other cases"], "llrrrl", rows)
-
-
-def minutes(results: Results) -> str:
-    bullets = []
-    for name, r in results.items():
-        if not r.per_second:
-            continue
-        (f,), (target,) = r.cases[FLUXMQ], LINES[name].targets
-        holds = "holds on average" if target.verdict(r.cases) == MET else "**does not hold**"
-        below = sum(rate < target.bound for rate in r.per_second)
-        users = {"the producers": f["client_cores"], "fluxmq": f["broker_cores"], "the consumer": f["consumer_cores"]}
-        cores = ", ".join(f"{user} {used:.2f}" for user, used in users.items())
-        if f["idle_cores"] < 0.15 * (sum(users.values()) + f["idle_cores"]):
-            bound = f"The CPU bounds the rate, and the largest share goes to {max(users, key=users.__getitem__)}."
-        else:
-            bound = "The cores were not full, so waiting for the disk or for responses bounds the rate."
-        text = (
-            f"{title(name, r)}: {target.bound:,.0f} records/s {holds}. The rate was below that in {below} of "
-            f"{len(r.per_second)} seconds, and the slowest second had {number(f['slowest_second'])} records. "
-            f"The cores in use were: {cores}, with {f['idle_cores']:.2f} idle. The kernel's threads and the host "
-            f"had the rest. The disk wrote {number(f['device_mb_per_s'])} MB/s. {bound}"
-        )
-        bullets.append(paragraph(text, bullet=True))
-    return "\n".join(bullets) or "These lines have no results."
+def start(results: Results) -> str:
+    shown = {"start_s": "Start in s", "stop_s": "Clean stop in s", "rss_mb": "Resident memory in MB"}
+    rows = [
+        [text, *(number(figure(results, load.line, name, load.case)) for name in shown)]
+        for load, text in measured(results, STARTS)
+    ]
+    parts = [table(["One node, with a record in each partition", *shown.values()], rows)]
+    if memory := figure(results, "replicated", "rss_mb"):
+        parts.append(f"Three nodes that replicate 1,000 records per second use {number(memory)} MB of memory together.")
+    return "\n\n".join(parts)
 
 
 def slower(results: Results) -> str:
+    """Kafka's lead counts even if it was not warm, because warming up would only widen it."""
     bullets = []
-    for name in results:
+    for name, r in results.items():
         for shown in LINES[name].figures():
             ours, theirs = figure(results, name, shown), figure(results, name, shown, KAFKA)
             if ours and theirs and shown not in NOT_OF_THE_BROKER and (ours < theirs) == (shown in RATES):
-                bullets.append(f"- `{name}`: {FIGURES[shown]}, at {number(ours / theirs)} × Kafka's")
+                bullets.append(f"- {title(name, r)}: {FIGURES[shown]}, at {number(ours / theirs)} times Kafka's.")
     if not bullets:
-        return "No median above is worse than Kafka's."
-    return "These medians are worse than Kafka's:\n\n" + "\n".join(bullets)
-
-
-def on_paper(results: Results) -> str:
-    rows = []
-    for what, line, cost, per_core, unit in (
-        ("Produce, 1 MB requests", "1m", "cpu_per_gb", 1, "GB/s"),
-        ("Produce, 16 KB requests", "16k", "cpu_per_gb", 1, "GB/s"),
-        ("Fetch from the page cache", "cached", "cpu_per_gb", 1, "GB/s"),
-        ("One record per request", "small", "cpu_per_record", 1e6, "records/s"),
-        ("Small batches, three replicas", "spread", "cpu_per_record", 1e6, "records/s"),
-        ("One record per request and per Fetch, three replicas", "replicated", "cpu_per_record", 1e6, "records/s"),
-    ):
-        if measured := figure(results, line, cost):
-            rows.append([what, f"`{line}`", f"{number(16 * per_core / measured)} {unit}"])
-    return table(["Work", "From the line", "What 16 busy cores could do"], "llr", rows)
+        return "In the suite's own loads, no median of fluxmq is worse than Kafka's."
+    return "In the suite's own loads, these medians are worse than Kafka's:\n\n" + "\n".join(bullets)
 
 
 def headline(results: Results) -> str:
     rows = [
-        [what, number(figure(results, line, name)), number(figure(results, line, name, KAFKA))]
-        for what, line, name in (
-            ("CPU seconds per GB produced in requests of 1 MB", "1m", "cpu_per_gb"),
-            ("CPU microseconds per request with one record", "small", "cpu_per_record"),
-            ("Records of 740 B per second from four Java producers", "java", "rate"),
-            ("Acknowledgements per second of 16 producers with `flush.messages=1`", "flush", "rate"),
-            ("Median latency in ms from a producer to a consumer", "tail", "p50"),
-            ("Memory in MB of three nodes (Kafka with heaps of 1 GiB)", "replicated", "rss_mb"),
+        [load.text, *beside_kafka(results, load, name)]
+        for load, name in (
+            (Load("1m", "CPU seconds per GB produced in requests of 1 MB"), "cpu_per_gb"),
+            (Load("small", "CPU microseconds per Produce request with one record"), "cpu_per_record"),
+            (Load("java", "Records of 740 B per second from four Java producers"), "rate"),
+            (Load("tail", "Median latency in ms from a producer to a consumer"), "p50"),
         )
-        if figure(results, line, name) is not None
+        if figure(results, load.line, name) is not None
     ]
-    return table(["Measurement", FLUXMQ, KAFKA], "lrr", rows) + "\n\n" + score(results)
+    return table(["Measurement on one node", FLUXMQ, KAFKA], rows)
 
 
 BLOCKS: dict[str, Callable[[Results], str]] = {
     "setup": setup,
-    "targets": targets,
-    "figures": figures,
-    "minutes": minutes,
+    "throughput": throughput,
+    "latency": latency,
+    "start": start,
     "slower": slower,
-    "on-paper": on_paper,
     "headline": headline,
 }

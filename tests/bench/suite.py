@@ -7,10 +7,12 @@ import argparse
 import sys
 import tempfile
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 
-from bench.suite import publish, results
+from bench.suite import publish, report, results
 from bench.suite.clients import Failed
+from bench.suite.lines import LINES
 from bench.suite.session import FLOOR, FLUXMQ, KAFKA, Options, Session
 from bench.suite.targets import BOUND_BY_CLIENT, MET, MISSED, UNKNOWN, Target
 from tests.support.harness import checks
@@ -76,7 +78,24 @@ def check_verdicts():
         checks.check(found == verdict, f"120 beside Kafka's 100 and the floor's {floor_rate}, {target.text()}", found)
 
 
+def check_fairness():
+    tail = results.load(publish.PUBLISHED)["tail"]
+    for what, rounds, is_shown in (
+        ("is warm and keeps up", [{"p50": 7.77, "compiler_share": 0.05}] * 3, True),
+        ("still compiles", [{"p50": 7.77, "compiler_share": 0.2}] * 3, False),
+        ("queues requests", [{"p50": 777}] * 3, False),
+        ("ran fewer rounds", [{"p50": 7.77}], False),
+    ):
+        run = {"tail": replace(tail, cases={FLUXMQ: [{"p50": 1.11}] * 3, KAFKA: rounds})}
+        for block in ("headline", "latency"):
+            text = report.BLOCKS[block](run)
+            is_right = "1.11" in text and ("77" in text) == is_shown
+            checks.check(is_right, f"the {block} table {'shows' if is_shown else 'omits'} a Kafka that {what}", text)
+
+
 def check_docs():
+    shown = {load.line for load in report.BY_BYTES + report.BY_RECORDS + report.PACED + report.STARTS}
+    checks.check(shown == set(LINES), "every line has a row in the docs", shown ^ set(LINES))
     published = results.load(publish.PUBLISHED)
     for page in publish.PAGES:
         text = page.read_text()
@@ -93,6 +112,7 @@ def main():
     with tempfile.TemporaryDirectory() as work, closing(Session(options, Path(work))) as session:
         check_read_back(session)
     check_verdicts()
+    check_fairness()
     check_docs()
     return checks.finish()
 
