@@ -3,6 +3,7 @@
 import argparse
 import re
 
+from tests.docs.command_reference import command_reference
 from tests.docs.product import ROOT, ask
 
 
@@ -22,7 +23,11 @@ def metric_table(product):
     return rows
 
 
-TABLES = [("docs/reference/compatibility.md", "apis", api_table), ("docs/operate/monitoring.md", "metrics", metric_table)]
+TABLES = [
+    ("docs/reference/cli.md", "commands", command_reference),
+    ("docs/reference/compatibility.md", "apis", api_table),
+    ("docs/reference/metrics.md", "metrics", metric_table),
+]
 
 
 def current_pages(product):

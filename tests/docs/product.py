@@ -19,18 +19,24 @@ class Product:
     apis: dict[int, tuple[int, int]]  # API key -> lowest and highest version
     features: set[str]
     metrics: dict[str, tuple[str, str]]  # name -> type and help text
-    commands: dict[str, str]  # subcommand -> its --help
+    summaries: dict[str, str]  # command -> its line in fluxmq --help
+    helps: dict[str, dict[str, str]]  # "topic" -> the --help of "topic", "topic create" and so on
+
+    @property
+    def commands(self):
+        """Maps each command to its whole help, with that of its subcommands."""
+        return {name: "".join(helps.values()) for name, helps in self.helps.items()}
 
 
 def output(*command):
     return subprocess.check_output(command, text=True)
 
 
-def whole_help(binary, command):
-    """The help of a command, and that of each of its subcommands."""
+def command_helps(binary, command):
+    """The help of a command, and that of each of its subcommands, by their names."""
     text = output(binary, command, "--help")
     subcommands = re.findall(rf"(?m)^(?:Usage:| {{6}}) fluxmq {command} ([a-z][a-z-]*)", text)
-    return text + "".join(output(binary, command, name, "--help") for name in subcommands)
+    return {command: text} | {f"{command} {name}": output(binary, command, name, "--help") for name in subcommands}
 
 
 def oauth_listener(broker):
@@ -57,10 +63,11 @@ def ask(binary):
         with urllib.request.urlopen(f"http://127.0.0.1:{broker.metrics_port}/metrics") as response:
             scrape = response.read().decode()
     described = re.findall(r"(?m)^# HELP (\S+) (.*)\n# TYPE \S+ (\S+)$", scrape)
-    commands = re.findall(r"(?m)^  ([a-z-]+)  +\S", output(binary, "--help"))
+    summaries = dict(re.findall(r"(?m)^  ([a-z-]+)  +(\S.*)$", output(binary, "--help")))
     return Product(
         apis=apis,
         features={*supported, *finalized},
         metrics={name: (kind, text) for name, text, kind in described},
-        commands={name: whole_help(binary, name) for name in commands},
+        summaries=summaries,
+        helps={name: command_helps(binary, name) for name in summaries},
     )

@@ -120,7 +120,8 @@ def main():
     text = RULES.read_text()
     alerts = set(re.findall(r"- alert: (\w+)", text))
     check(alerts == set(CASES), "each rule has a case", alerts ^ set(CASES))
-    documented = set(re.findall(r"(?m)^\| `(\w+)` \| (?:counter|gauge) ", (ROOT / "docs/operate/monitoring.md").read_text()))
+    page = (ROOT / "docs/reference/metrics.md").read_text()
+    documented = set(re.findall(r"(?m)^\| `(\w+)` \| (?:counter|gauge) ", page))
     unknown = set(re.findall(r"\b(?:kafka|fluxmq|process)_\w+", text)) - documented
     check(not unknown, "the rules use only metrics that a node exports", unknown)
     with tempfile.TemporaryDirectory() as directory:
