@@ -1,4 +1,4 @@
-"""Runs each workload with each kind of fault and with a mix, and prints the table of docs/operate/fault-testing.md.
+"""Runs each workload with each kind of fault and with a mix, and prints a table of the results.
 
 A cell is named WORKLOAD.FAULT, such as txn.kill. Cells that have a result are not run again, unless --rerun names them.
 No cell allows any loss.
