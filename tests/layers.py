@@ -68,6 +68,7 @@ ARROWS = {
 }
 # It only declares the handlers, and each handler includes it for its own prototype.
 PROTOTYPES = "broker/handlers/handlers.h"
+MAP = "docs/internals/architecture.md"
 
 
 def place(path):
@@ -95,6 +96,29 @@ def table_findings():
             for other in used:
                 if other not in order[order.index(folder) + 1:]:
                     yield f"tests/layers.py: the arrow from {top}/{folder} to {other} does not point down"
+
+
+def map_rows():
+    """Returns the row of each (top-level folder, sub-folder) in the map of the architecture page."""
+    head, *lines = re.search(r"(?ms)^broker/ +raft-meta/.*?(?=^```)", (ROOT / MAP).read_text())[0].splitlines()
+    rows = {}
+    for row, line in enumerate(lines):
+        for name in re.finditer(r"\S+", line):
+            top = [column[0] for column in re.finditer(r"\S+", head) if column.start() < name.start()][-1]
+            rows[place(top + name[0])] = row
+    return rows
+
+
+def map_findings():
+    """The map shows handlers/ without its sub-folders."""
+    rows = map_rows()
+    arrows = {((top, folder.split("/")[0]), (top, other.split("/")[0]))
+              for top, table in ARROWS.items() for folder, used in table.items() for other in [folder, *used]}
+    for top, folder in sorted(rows.keys() ^ {user for user, _ in arrows}):
+        yield f"{MAP}: {top}/{folder} is not both in the map and in tests/layers.py"
+    for user, used in sorted(arrows):
+        if user != used and user in rows and used in rows and rows[user] >= rows[used]:
+            yield f"{MAP}: {'/'.join(user)} must be above {'/'.join(used)}"
 
 
 def include_findings():
@@ -129,7 +153,7 @@ def call_findings(build):
 
 def findings(build=None):
     """Without a build folder, only the includes are checked."""
-    return [*table_findings(), *include_findings(), *(call_findings(build) if build else [])]
+    return [*table_findings(), *map_findings(), *include_findings(), *(call_findings(build) if build else [])]
 
 
 if __name__ == "__main__":
