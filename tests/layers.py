@@ -17,8 +17,8 @@ BELOW_NETWORK = ["network", "security", "context", "config"]
 ARROWS = {
     "broker": {
         "main": ["commands", "cli"],
-        "commands": ["http", ".",
-                     "moves", "status", "cli", "client", "cluster", "tls", "security", "context", "config", "text", "os"],
+        "commands": ["http", ".", "moves", "status", "cli", "client", "cluster", "tls",
+                     "security", "context", "config", "text", "os"],
         ".": ["tls", "handlers", "cluster", "txn", "groups", "replicas", *BELOW_NETWORK, "text", "os"],
         "moves": ["cli", "client", "config", "text", "os"],
         "http": ["console", "tls", *BELOW_NETWORK],
