@@ -3,6 +3,9 @@
 It checks links and their anchors. In code spans and code blocks, it checks paths, source files, Python modules, config
 keys, metrics, subcommands with their options, and ./dev commands. In all other files, it checks pointers to docs/.
 A name that belongs to another program goes into tests/docs/foreign_names.txt.
+
+The users' pages are those in docs/ outside internals/. The packages install them without the source tree, so they must
+link only to each other. docs/README.md must link to each of them.
 """
 
 import argparse
@@ -20,6 +23,7 @@ SOURCE_FILE = re.compile(r"[\w./*-]*[\w*]\.(c|h|cc|py|md|proto|sh|java|go|js|cma
 CONFIG_KEY = re.compile(r"[a-z]{2,}(\.([a-z][a-z0-9]+|\*))+")
 METRIC = re.compile(r"(fluxmq|kafka)_[a-z0-9_*]+")
 CODE_SPAN = re.compile(r"`([^`]+)`")
+INDEX = "docs/README.md"
 
 # Each line has one fault, which the check must report with these words.
 PLANTED = {
@@ -75,6 +79,49 @@ def anchors(page):
     return found
 
 
+def link_targets(prose):
+    return re.findall(r"\]\(([^)\s]+)\)", CODE_SPAN.sub("code", prose))
+
+
+def linked_file(page, target):
+    """The path from the repository's root, or None for a URL."""
+    if re.match(r"[a-z]+:", target):
+        return None
+    path = target.partition("#")[0]
+    return os.path.normpath(os.path.join(os.path.dirname(page), path)) if path else page
+
+
+def linked_files(page, text):
+    return {linked_file(page, target) for target in link_targets(split_page(text)[0])} - {None}
+
+
+def is_for_users(name):
+    return name.startswith("docs/") and not (name + "/").startswith("docs/internals/")
+
+
+def manual_faults(pages):
+    """`pages` has the text of each Markdown file by its path."""
+    indexed = linked_files(INDEX, pages.get(INDEX, "")) | {INDEX}
+    for page in filter(is_for_users, sorted(pages)):
+        for name in sorted(linked_files(page, pages[page])):
+            if not is_for_users(name):
+                yield f"{page} links to {name}, which is not a users' page"
+        if page not in indexed:
+            yield f"{INDEX} does not link to {page}"
+
+
+def check_manual(files):
+    planted = {INDEX: "[a](start.md#client) [b](internals/storage.md) [c](https://example.org/)",
+               "docs/start.md": "[a](../README.md) [b](#client) [c](operate/console.png)",
+               "docs/deploy/install.md": "",
+               "docs/internals/storage.md": "[a](../../README.md)"}
+    found = list(manual_faults(planted))
+    checks.check(len(found) == 3, "two planted links out of the manual and an unlisted page are reported", found)
+    found = list(manual_faults({name: (ROOT / name).read_text() for name in files if name.endswith(".md")}))
+    checks.check(not found, f"the users' pages link only to each other, and {INDEX} links to each",
+                 "".join(f"\n    {line}" for line in found))
+
+
 def alternatives(word):
     """Expands a shell's braces: a.{c,h} gives a.c and a.h."""
     group = re.search(r"\{([^{}]*,[^{}]*)\}", word)
@@ -100,7 +147,7 @@ class Checker:
     def faults(self, page, text):
         prose, code = split_page(text)
         spans = [" ".join(span.split()) for span in CODE_SPAN.findall(prose)]
-        for target in re.findall(r"\]\(([^)\s]+)\)", CODE_SPAN.sub("code", prose)):
+        for target in link_targets(prose):
             yield from self.link_faults(page, target)
         for line in spans + code:
             yield from self.command_faults(line.split(" # ")[0])
@@ -108,10 +155,9 @@ class Checker:
                 yield from self.word_faults(word, is_span=line in spans)
 
     def link_faults(self, page, target):
-        if re.match(r"[a-z]+:", target):
+        name, anchor = linked_file(page, target), target.partition("#")[2]
+        if name is None:
             return
-        path, _, anchor = target.partition("#")
-        name = os.path.normpath(os.path.join(os.path.dirname(page), path)) if path else page
         if name not in self.paths:
             yield "link", target
         elif anchor and name.endswith(".md") and anchor not in anchors(ROOT / name):
@@ -183,6 +229,7 @@ def main():
             checks.check(not faults, f"everything that {name} names exists",
                          "".join(f"\n    no such {kind}: {what}" for kind, what in faults))
     checks.check(not pointers, "every pointer to a page exists", "".join(f"\n    {line}" for line in pointers))
+    check_manual(files)
     return checks.finish()
 
 
