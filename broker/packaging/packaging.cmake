@@ -19,9 +19,9 @@ install(FILES ${PACKAGING}/sysusers.conf RENAME fluxmq.conf DESTINATION lib/sysu
 # As a sample, so that installing again overwrites no configuration.
 install(FILES ${PACKAGING}/server.properties DESTINATION ${CMAKE_INSTALL_DATADIR}/fluxmq)
 install(DIRECTORY ${PACKAGING}/monitoring DESTINATION ${CMAKE_INSTALL_DATADIR}/fluxmq)
-# The manual's links to the source tree, such as those to a folder's README, work only there.
-install(FILES README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE THIRD-PARTY.md TYPE DOC)
-install(DIRECTORY docs TYPE DOC)
+# Only the users' pages, which link only to each other. The others link into the source tree.
+install(FILES CHANGELOG.md SECURITY.md LICENSE THIRD-PARTY.md TYPE DOC)
+install(DIRECTORY docs TYPE DOC PATTERN internals EXCLUDE)
 
 # The unit names the binary by its path, and `cmake --install --prefix` sets that only now. The
 # tarball is meant to be unpacked into /usr/local.
@@ -52,6 +52,11 @@ if(FLUXMQ_STATIC)
     endforeach()
     install(FILES /usr/share/common-licenses/LGPL-3 /usr/share/common-licenses/GPL-3
         DESTINATION ${CMAKE_INSTALL_DOCDIR}/licenses OPTIONAL)
+endif()
+
+# libraries.py reads from the linker's map which static libraries the binary contains.
+if(FLUXMQ_STATIC)
+    target_link_options(fluxmq PRIVATE LINKER:-Map=${CMAKE_BINARY_DIR}/fluxmq.map)
 endif()
 
 set(CPACK_GENERATOR DEB TGZ)

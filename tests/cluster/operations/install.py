@@ -1,4 +1,7 @@
-"""What `cmake --install` installs: the binary, its man pages, completion, the unit and the sample."""
+"""What `cmake --install` installs: the binary, its man pages, completion, the unit, the sample and the manual.
+
+It also checks the list of linked libraries that `./dev package` writes.
+"""
 
 import argparse
 import os
@@ -10,6 +13,8 @@ from pathlib import Path
 
 from tests.support.harness import checks
 from tests.support.harness.checks import check
+
+ROOT = Path(__file__).resolve().parents[3]
 
 
 def output(*command):
@@ -34,12 +39,33 @@ def completes(prefix, *words):
                   prefix / "bin/fluxmq", *words).split()
 
 
+def manual(folder):
+    check((folder / "docs/operate/upgrades.md").exists() and not (folder / "docs/internals").exists(),
+          "the users' pages are installed, and the internals are not")
+    broken = [f"{page.relative_to(folder)}: {target}" for page in sorted(folder.rglob("*.md"))
+              for target in re.findall(r"\]\((?![a-z]+:)([^)#\s]+)[^)\s]*\)", page.read_text())
+              if not (page.parent / target).exists()]
+    check(not broken, "each link in them leads to an installed file", broken)
+
+
+def libraries(built, licenses):
+    listed = output(sys.executable, ROOT / "broker/packaging/libraries.py", built, f"{built}.map")
+    rows = re.findall(r"(?m)^(\S+) +(static|header|shared) +(\S+) +\d\S*$", listed)
+    check({("libssl.a", "static"), ("libraft.a", "static"), ("xxhash.h", "header"), ("libc.so.6", "shared")}
+          <= {(name, how) for name, how, _ in rows}, "the linked libraries are listed with their versions", listed)
+    # The notice of libstdc++ covers libgcc too, and libc6-dev adds only stubs that call the shared C library.
+    missing = {package for _, how, package in rows if how != "shared" and not (licenses / package).exists()
+               and not re.fullmatch(r"-|libc6-dev|libgcc-\d+-dev", package)}
+    check(not missing, "the notice of each library in the binary is installed", missing)
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--fluxmq", required=True, type=Path, help="the binary in the release build's folder")
+    built = parser.parse_args().fluxmq.resolve()
     with tempfile.TemporaryDirectory() as folder:
         prefix = Path(folder)
-        output("cmake", "--install", parser.parse_args().fluxmq.parent, "--prefix", prefix)
+        output("cmake", "--install", built.parent, "--prefix", prefix)
         fluxmq = prefix / "bin/fluxmq"
         binary(fluxmq)
         commands = [word for word in completes(prefix, "") if not word.startswith("-")]
@@ -57,6 +83,8 @@ def main():
         check("/var/lib/fluxmq/data" in printed, "the sample configuration is valid")
         monitoring = sorted(path.name for path in (prefix / "share/fluxmq/monitoring").iterdir())
         check(monitoring == ["alerts.yml", "dashboard.json"], "the alert rules and the dashboard are there", monitoring)
+        manual(prefix / "share/doc/fluxmq")
+        libraries(built, prefix / "share/doc/fluxmq/licenses")
     return checks.finish()
 
 
