@@ -189,7 +189,8 @@ bool maintenance_admit(const struct image *before, struct image *after, struct e
     /* The checks read the plain list, whose length the number of nodes bounds. */
     char *copy = xmalloc((size_t)asked.len + 1);
 
-    asked.ptr = memcpy(copy, asked.ptr, (size_t)asked.len);
+    if (asked.ptr != NULL)
+        asked.ptr = memcpy(copy, asked.ptr, (size_t)asked.len);
     store(after, asked);
     for (const struct broker_image *b = image_broker_next(after, -1); ok && b != NULL;
          b = image_broker_next(after, b->id)) {

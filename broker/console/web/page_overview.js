@@ -102,7 +102,7 @@ export function overviewPage(showsAll) {
   /** @type {Table<StatusNode>} */
   const controllers = new Table("Dedicated controllers", "", [
     {title: "Node", value: (n) => n.id, show: (n) => `node ${n.id}`},
-    {title: "Version", value: versionOf},
+    {title: "Version", value: (n) => versionOf(n)},
   ]);
   controllers.element.hidden = true;
 

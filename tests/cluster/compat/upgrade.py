@@ -165,7 +165,8 @@ def main():
     parser.add_argument("--fluxmq", required=True, help="the binary")
     parser.add_argument("--old", required=True, help="the binary of the release that knows level 10")
     options = parser.parse_args()
-    with tempfile.TemporaryDirectory() as directory, Cluster(fluxmq=options.old, properties=keyed.EAGER_BROKER) as cluster:
+    with (tempfile.TemporaryDirectory() as directory,
+          Cluster(fluxmq=options.old, properties=keyed.EAGER_BROKER) as cluster):
         upgrade = Upgrade(options, cluster, directory)
         cluster.start()
         upgrade.prepare()

@@ -1,4 +1,4 @@
-"""Runs the image's stand-ins for Kafka's tools against one node, without the image (docs/deploy/testing-applications.md)."""
+"""Runs the image's stand-ins for Kafka's tools against one node, without the image."""
 
 import argparse
 import os

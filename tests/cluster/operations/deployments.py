@@ -134,11 +134,14 @@ def arguments_are_not_repeated(binary):
     for args in (["--override", "cluster.secret", SECRET], ["--cluster-secret=" + SECRET],
                  ["--override", "cluster.secret=a", SECRET], ["cluster.secret=" + SECRET],
                  ["--override", "cluster.secret=a", "-" + SECRET],
-                 ["--override=cluster.secret=" + SECRET]):
+                 ["--overide=cluster.secret=" + SECRET]):
         p = subprocess.run([binary, "server", "--print-config", *args], capture_output=True,
                            text=True, timeout=60, check=False)
         check(p.returncode == 2 and SECRET not in p.stdout + p.stderr,
               "refused without the secret: " + " ".join(args).replace(SECRET, "SECRET"), p.stderr)
+    p = subprocess.run([binary, "server", "--print-config", "--override=cluster.secret=" + SECRET],
+                       capture_output=True, text=True, timeout=60, check=False)
+    check(p.returncode == 0 and SECRET not in p.stdout + p.stderr, "--override=KEY=SECRET is not repeated", p.stderr)
 
 
 def without_kernel_aio(binary):

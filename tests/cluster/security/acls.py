@@ -198,14 +198,14 @@ def useless_acls(broker, admin):
           "an ACL that can never match is created, with one warning for the request", broker.log_tail())
 
 
-def bundle_names_what_is_hidden(node):
-    path = f"{node.dir}/bundle.tar.gz"
+def bundle_names_what_is_hidden(node, *parts):
+    path = f"{node.dir}/bundle-{len(parts)}.tar.gz"
     done = subprocess.run([node.binary, "debug-bundle", "--bootstrap", node.bootstrap, "--output", path, "--json"],
                           capture_output=True, text=True, check=False)
     with tarfile.open(path) as archive:
         manifest = archive.extractfile("fluxmq-debug/manifest.json").read().decode()
-    check(all(part in text for part in ("status.json", "the list of controllers", "a full list of topics")
-              for text in (done.stderr, done.stdout, manifest)), "debug-bundle says what it may not read", done)
+    check(all(part in text for part in parts for text in (done.stderr, done.stdout, manifest)),
+          "debug-bundle says what it may not read", done)
 
 
 def status(node, admin):
@@ -221,8 +221,11 @@ def status(node, admin):
 
     text = refusal()
     check("Describe on the cluster, Describe on the topic '*'" in text, "status names the missing rights", text)
-    bundle_names_what_is_hidden(node)
-    create_acls(admin, [Acl("ANONYMOUS", "Describe", "Cluster"), Acl("ANONYMOUS", "Describe", "Topic", "*")])
+    bundle_names_what_is_hidden(node, "status.json", "the list of controllers", "topics.json")
+    create_acls(admin, [Acl("ANONYMOUS", "Describe", "Cluster")])
+    eventually("the cluster may be described", lambda: "Describe on the cluster" not in refusal())
+    bundle_names_what_is_hidden(node, "status.json", "a full list of topics")
+    create_acls(admin, [Acl("ANONYMOUS", "Describe", "Topic", "*")])
     check(eventually("one right is left", lambda: "rights: DescribeConfigs on the topic '*'." in refusal()),
           "status names the last missing right")
     create_acls(admin, [Acl("ANONYMOUS", "DescribeConfigs", "Topic", "*"),
