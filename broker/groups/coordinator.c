@@ -492,8 +492,11 @@ static void on_refreshed(struct topic_search *s)
             struct classic_output *out = group_output(g);
 
             group_follow_settings(g);
-            out->store = consumer_on_topics(group_of(g)->consumer, &s->pattern, group_image_now(g),
-                                            group_now_ns(g));
+
+            const struct image *image = group_image_now(g);
+
+            out->store =
+                consumer_on_topics(group_of(g)->consumer, &s->pattern, image, group_now_ns(g));
             group_carry_out(g);
         }
     }
@@ -666,8 +669,10 @@ static void time_rebalance(struct live_group *g)
 void group_carry_out(struct live_group *g)
 {
     struct classic_output *out = &g->output;
+    /* Not as an argument: compilers differ on the order, which the simulator's traces show. */
+    const struct image *image = group_image_now(g);
 
-    if (group_settle(&g->core, group_image_now(g), group_now_ns(g), out))
+    if (group_settle(&g->core, image, group_now_ns(g), out))
         log_info(g->owner->worker->node->logger, "group",
                  "%.*s: the group was converted back to the classic protocol", g->id_size, g->id);
 

@@ -191,7 +191,9 @@ static void run_join(struct group_call *call, struct live_group *g)
     group_follow_settings(g);
     group_for_classic(group_of(g));
     if (group_of(g)->consumer != NULL) {
-        e = consumer_on_join(group_of(g)->consumer, &join, group_image_now(g), group_now_ns(g), &a);
+        const struct image *image = group_image_now(g);
+
+        e = consumer_on_join(group_of(g)->consumer, &join, image, group_now_ns(g), &a);
         answer_migrant(call, g, e, &a, fill_joined_migrant);
         return;
     }

@@ -109,7 +109,10 @@ static void run_heartbeat(struct group_call *call, struct live_group *g)
     enum err e;
 
     group_follow_settings(g);
-    e = group_on_consumer_heartbeat(group_of(g), &h, group_image_now(g), group_now_ns(g), o, &a);
+
+    const struct image *image = group_image_now(g);
+
+    e = group_on_consumer_heartbeat(group_of(g), &h, image, group_now_ns(g), o, &a);
     o->store = o->store || a.store;
     if (e != ERR_NONE) {
         o->refusal = e == ERR_GROUP_MAX_SIZE_REACHED ? a.why.text : NULL;
