@@ -23,7 +23,7 @@ import tempfile
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 from tests.support.harness.cluster import Cluster
 
 # The log stays bounded: touching memory that was free is slow, and neither side should pay for it.

@@ -3,7 +3,7 @@
 from collections import Counter
 from pathlib import Path
 
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 
 THREAD = "the whole thread"
 LIST_GROUPS = 16

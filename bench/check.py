@@ -25,9 +25,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from bench.callgrind import THREAD, Callgrind
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import NotReady
-from tests.support.harness.cluster import Cluster, patiently
+from tests.support.harness.cluster import Cluster
+from tests.support.harness.wait import patiently
 
 ROOT = Path(__file__).resolve().parent.parent
 BASELINE = ROOT / "bench/check_baseline.json"

@@ -17,7 +17,8 @@ import sys
 import time
 
 from tests.support.harness.broker import add_broker_options, broker_choice
-from tests.support.harness.cluster import Cluster, patiently
+from tests.support.harness.cluster import Cluster
+from tests.support.harness.wait import patiently
 from bench.targets import Report
 
 TOPIC, PARTITIONS = "commits", 10  # as in commit_load.c

@@ -30,7 +30,7 @@ from dataclasses import dataclass
 
 from bench.beside import touch_memory
 from bench.targets import Report
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import Broker
 
 PROPERTIES = {"log.cleaner.backoff.ms": 100}

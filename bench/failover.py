@@ -20,7 +20,7 @@ The client `ordinary` is that librdkafka with one partition, which the victim le
 a second. It has no other traffic that would refresh its metadata, so it depends on the first
 Metadata response after the disconnect. It runs the faults kill and raft.
 
-Exit 1 when a bound is broken, or a log (rules L1 to L4 in tests/support/harness/noted_load.py).
+Exit 1 when a bound is broken, or a log (rules L1 to L4 in tests/support/harness/load/noted.py).
 """
 import argparse
 import json
@@ -32,12 +32,13 @@ import tempfile
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 from tests.support.harness import netns
 from tests.support.harness.broker import NotReady, help_formatter
-from tests.support.harness.cluster import Cluster, patiently
-from tests.support.harness.noted_load import CLIENTS, NotedLoad, Tools, check_logs, plant
-from tests.cluster.clients.toolchains import Cache, newest_librdkafka
+from tests.support.harness.cluster import Cluster
+from tests.support.harness.wait import patiently
+from tests.support.harness.load.noted import CLIENTS, NotedLoad, Tools, check_logs, plant
+from tests.support.harness.toolchains import Cache, newest_librdkafka
 
 LED, FOLLOWED = 100, 20  # partitions of a trial's topic
 INTERVAL_MS = {"raw": 20, "librdkafka": 50, "java": 50}  # what two cores carry without a wait

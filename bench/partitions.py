@@ -15,9 +15,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from itertools import groupby
 
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import add_broker_options, broker_choice
-from tests.support.harness.cluster import Cluster, patiently
+from tests.support.harness.cluster import Cluster
+from tests.support.harness.wait import patiently
 from bench.targets import Report
 
 TOPICS = 20

@@ -17,7 +17,8 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
-from tests.support.harness import quota_wire, stock_tools
+from tests.support.harness import stock_tools
+from tests.support.harness.wire import quotas as quota_wire
 from tests.support.harness.cluster import Cluster
 
 RECORD_BYTES = 1000

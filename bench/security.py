@@ -26,8 +26,8 @@ from typing import Any
 
 from bench import beside
 from bench.targets import Report
-from tests.support.harness import acl_wire
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import acls as acl_wire
+from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import free_ports
 from tests.support.harness.certificates import RSA, Authority
 from tests.support.harness.cluster import Cluster

@@ -7,8 +7,9 @@ deleted or expires. So whatever a node keeps of a visit is a leak.
 import os
 from typing import Any
 
-from tests.support.harness import group_wire, txn_wire
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import groups as group_wire
+from tests.support.harness.wire import txn as txn_wire
+from tests.support.harness.wire import kafka as wire
 
 KEYED, KEYED_PARTITIONS, KEYS = "keyed", 3, 100
 KEYED_CONFIGS = {"cleanup.policy": "compact", "segment.ms": "5000", "min.cleanable.dirty.ratio": "0.01",

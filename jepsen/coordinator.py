@@ -27,8 +27,8 @@ from jepsen import trial
 from jepsen.runner import sandbox
 from jepsen.trial import TROUBLE, check, checks, now, patiently, say, wire
 
-from tests.support.harness import group_wire as groups
-from tests.cluster.clients import toolchains
+from tests.support.harness.wire import groups
+from tests.support.harness import toolchains
 from tests.support.harness.stock_group import StockGroup, silence_after
 
 MEMBERS = os.path.join(trial.ROOT, "tests", "cluster", "consumers")

@@ -26,8 +26,8 @@ from jepsen import trial
 from jepsen.runner import sandbox
 from jepsen.trial import check, checks, now, say, wire
 
-from tests.support.harness import peer_wire
-from tests.support.harness.peer_wire import HEADER, HELLO, PROOF, REFUSAL, STATE, frame, frames
+from tests.support.harness.wire import peer as peer_wire
+from tests.support.harness.wire.peer import HEADER, HELLO, PROOF, REFUSAL, STATE, frame, frames
 
 HELLO_MAX = 4096
 STRANGER = 7  # the node id that is claimed

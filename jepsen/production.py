@@ -27,7 +27,7 @@ from jepsen.runner import session
 from jepsen.runner.plan import BUSY_TOPIC, Plan
 from jepsen.runner.schedule import steps
 from jepsen.workloads import WORKLOADS
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 
 KILLS = "kill:raft-leader,kill:leader,kill:random"
 CATCH_UP_SHARE = 0.35  # of the disk's bandwidth: a move may copy this much faster than its partition grows

@@ -21,7 +21,7 @@ import time
 from jepsen import churn, leveling, trial
 from jepsen.runner import sandbox
 from jepsen.trial import check, checks, now, say, wire
-from tests.cluster.clients.toolchains import Cache, newest_librdkafka
+from tests.support.harness.toolchains import Cache, newest_librdkafka
 
 MORE = 0.10
 BULK, BULK_PARTITIONS, BULK_BYTES = "bulk", 6, 32768

@@ -9,7 +9,7 @@
 
 The clients (tests/cluster/producers) write idempotently with acks=all to topics of replication
 factor 3 and min.insync.replicas 2; one topic is read from every node meanwhile. judge() holds the
-logs against what was acknowledged and read (L1 to L5 of tests/support/harness/noted_load.py), and then the
+logs against what was acknowledged and read (L1 to L5 of tests/support/harness/load/noted.py), and then the
 directories of the stopped nodes against each other.
 
 After a failure the directories stay, with what was acknowledged, and are named.
@@ -27,13 +27,13 @@ import time
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 from jepsen.runner import replicas
 from tests.support.harness import checks
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 from tests.support.harness import netns
 from tests.support.harness.broker import BootId, NotReady, help_formatter
 from tests.support.harness.checks import check, say  # noqa: F401
 from tests.support.harness.cluster import SECRET, Cluster, patiently  # noqa: F401
-from tests.support.harness.noted_load import NotedLoad, NotedReader, Tools, check_logs, plant
-from tests.cluster.clients.toolchains import Cache, newest_librdkafka
+from tests.support.harness.load.noted import NotedLoad, NotedReader, Tools, check_logs, plant
+from tests.support.harness.toolchains import Cache, newest_librdkafka
 
 CLIENTS = ("raw", "librdkafka")
 PLANTS = ("error", "offset", "replica", "given")

@@ -8,9 +8,10 @@ from dataclasses import dataclass, field
 
 from bench.suite import machine
 from bench.suite.clients import Clients, Failed, Report
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import Broker
-from tests.support.harness.cluster import Cluster, patiently
+from tests.support.harness.cluster import Cluster
+from tests.support.harness.wait import patiently
 
 TOPIC_PARTITIONS = 500  # of each topic that create_many() makes
 

@@ -11,8 +11,8 @@ from bench.suite.consume_lines import followed
 from bench.suite.produce_lines import paced
 from bench.suite.servers import TOPIC_PARTITIONS, Server, Topic
 from bench.suite.session import FLOOR, FLUXMQ, RELEASE, Cases, Figures, Session, figures_of
-from tests.support.harness import kafka_wire as wire
-from tests.support.harness.cluster import patiently
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wait import patiently
 
 ALONE, TENTH = "fluxmq alone", "a tenth"
 RATE = 2000  # requests per second to the busy partition

@@ -9,7 +9,7 @@ import threading
 from pathlib import Path
 from typing import Any
 
-from tests.cluster.clients import toolchains
+from tests.support.harness import toolchains
 
 HERE = Path(__file__).resolve().parent
 LIBRDKAFKA, JAVA = "librdkafka", "java"

@@ -5,7 +5,7 @@ from typing import Any
 
 from jepsen.faults.fault import Aim, Fault, Probe, eventually
 from jepsen.runner.nodes import replace_text
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 
 # All are far below the default retention, which follows the wall clock and would rightly delete records.
 JUMPS_S = (20, 90, 1800, 3 * 3600)

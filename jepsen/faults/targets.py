@@ -4,8 +4,9 @@ import random
 
 from jepsen.interface import Workload
 from jepsen.runner.nodes import Nodes
-from tests.support.harness import group_wire, txn_wire
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import groups as group_wire
+from tests.support.harness.wire import txn as txn_wire
+from tests.support.harness.wire import kafka as wire
 
 ONE_NODE = ("random", "leader", "raft-leader", "coordinator")
 SEVERAL_NODES = ("majority", "all")

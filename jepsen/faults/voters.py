@@ -4,7 +4,7 @@ from typing import Any
 
 from jepsen.faults.fault import Aim, Fault, Probe, eventually
 from jepsen.runner.nodes import Nodes
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 
 ADD_RAFT_VOTER = 80
 

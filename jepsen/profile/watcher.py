@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 from jepsen.profile.background import Connections
 from jepsen.runner.nodes import Nodes
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 
 INTERVAL_S, TIMEOUT_S = 0.2, 1
 PAUSE_MIN_S = 0.1  # a shorter one is recorded only if it is the longest of its partition

@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 from jepsen.interface import Recorder, Security
 from jepsen.runner import sandbox
 from jepsen.runner.plan import BUSY_TOPIC, ROOT, Plan, Profile
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 from tests.support.harness import loop_fs, netns
 from tests.support.harness.broker import BootId, NotReady
 from tests.support.harness.certificates import Authority

@@ -4,7 +4,7 @@ import time
 from collections.abc import Callable, Sequence
 
 from jepsen.runner.nodes import Nodes
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 
 # The clients have recovered when this many operations have succeeded since the cluster was whole.
 SUCCESSES = 20

@@ -4,7 +4,7 @@ from jepsen.clients import settings
 from jepsen.clients.agents import ClientError
 from jepsen.interface import CLIENT_PRINCIPAL
 from jepsen.workloads.load import PARTITIONS, PREFIX, Actor, Load
-from tests.support.harness import acl_wire
+from tests.support.harness.wire import acls as acl_wire
 
 # A prefixed ACL allows writes to this topic, and a literal one denies them. So a node that has lost only the second
 # ACL accepts them too.

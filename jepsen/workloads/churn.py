@@ -6,8 +6,8 @@ from typing import Any
 
 from jepsen.clients import settings
 from jepsen.workloads.load import KEYS, PREFIX, Actor
-from tests.support.harness import kafka_wire as wire
-from tests.support.harness import schema_wire
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire import schema as schema_wire
 
 SETTING, SETTING_BEFORE, SETTING_AFTER = "retention.ms", "86400001", "86400002"
 KEEP, KEPT_MAX = 0.25, 20

@@ -5,7 +5,7 @@ from typing import Any
 from jepsen.clients import settings
 from jepsen.clients.agents import ClientError
 from jepsen.workloads.load import PARTITIONS, PREFIX, Actor, Load
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 from tests.support.harness.keyed import ANY_REPLICA, last_values
 
 TOPIC = f"{PREFIX}compacted"

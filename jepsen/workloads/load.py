@@ -9,7 +9,7 @@ from typing import Any
 from jepsen.clients.agents import LIBRDKAFKA, Agent, ClientError, Connection
 from jepsen.interface import Context
 from jepsen.recorder import Recorder
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 
 PREFIX = "jepsen-"  # of all topics, groups and transactional ids that the clients may use
 PARTITIONS = 3

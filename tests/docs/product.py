@@ -7,7 +7,8 @@ import urllib.request
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.support.harness import kafka_wire, oauth_provider
+from tests.support.harness import oauth_provider
+from tests.support.harness.wire import kafka as kafka_wire
 from tests.support.harness.broker import Broker, free_ports
 from tests.support.harness.certificates import Authority
 

@@ -9,7 +9,7 @@ from jepsen.profile import watcher
 from jepsen.recorder import Recorder
 from jepsen.report import write_report
 from tests.jepsen.histories import correct, lines
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 
 
 def ns(seconds):

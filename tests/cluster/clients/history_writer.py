@@ -10,9 +10,9 @@ import dataclasses
 import random
 import time
 
-from tests.support.harness import kafka_wire as wire
-from tests.support.harness import txn_wire
-from tests.support.harness.cluster import patiently
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire import txn as txn_wire
+from tests.support.harness.wait import patiently
 from tests.support.harness.keyed import EAGER_TOPIC
 
 HOUR_MS = 3_600_000

@@ -4,8 +4,8 @@ import functools
 import itertools
 import random
 
-from tests.support.harness import kafka_wire as wire
-from tests.support.harness.txn_wire import CONTROL, TRANSACTIONAL
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire.txn import CONTROL, TRANSACTIONAL
 
 APPEND_TIME, DELETE_HORIZON = 0x08, 0x40
 LARGE_FETCH = 1 << 20

@@ -10,8 +10,9 @@ import time
 
 from tests.cluster.clients.driver import ClientError
 from tests.cluster.clients.records import PARTITIONS
-from tests.support.harness import kafka_wire, txn_wire
-from tests.support.harness.cluster import patiently
+from tests.support.harness.wire import kafka as kafka_wire
+from tests.support.harness.wire import txn as txn_wire
+from tests.support.harness.wait import patiently
 
 LONG_MS = 60_000
 SHORT_MS = 3000

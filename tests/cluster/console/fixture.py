@@ -7,11 +7,14 @@ import gzip
 import http.client
 import json
 
-from tests.support.harness import acl_wire, group_wire, txn_wire
-from tests.support.harness import kafka_wire as wire
-from tests.support.harness.acl_wire import PASSWORD, Acl
+from tests.support.harness.wire import acls as acl_wire
+from tests.support.harness.wire import groups as group_wire
+from tests.support.harness.wire import txn as txn_wire
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire.acls import PASSWORD, Acl
 from tests.support.harness.broker import free_ports
-from tests.support.harness.cluster import PATIENCE, Cluster, patiently
+from tests.support.harness.cluster import PATIENCE, Cluster
+from tests.support.harness.wait import patiently
 
 MARKUP = "<img src=x onerror=alert(1)><script>alert(2)</script>\"'&amp;"
 HOSTILE_GROUP = MARKUP + "/../?#%zz\u202e\n"

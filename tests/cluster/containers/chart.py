@@ -5,8 +5,8 @@ import time
 
 from tests.cluster.containers.network import HOST
 from tests.cluster.containers.release import Release
-from tests.support.harness import kafka_wire as wire
-from tests.support.harness import sasl_wire
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire import sasl as sasl_wire
 from tests.support.harness.certificates import Authority
 from tests.support.harness.checks import check
 

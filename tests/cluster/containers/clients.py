@@ -4,11 +4,12 @@ import contextlib
 import ssl
 from types import SimpleNamespace
 
-from tests.support.harness import kafka_wire as wire
-from tests.support.harness import sasl_wire
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire import sasl as sasl_wire
 from tests.support.harness.checks import check, say
-from tests.support.harness.cluster import PATIENCE, patiently
-from tests.support.harness.noted_load import NotedLoad, check_logs
+from tests.support.harness.cluster import PATIENCE
+from tests.support.harness.wait import patiently
+from tests.support.harness.load.noted import NotedLoad, check_logs
 
 PARTITIONS = 6
 MECHANISM = "SCRAM-SHA-512"

@@ -9,7 +9,8 @@ from tests.cluster.containers.clients import Clients
 from tests.cluster.containers.image import PACKAGING, Container
 from tests.cluster.containers.network import publish
 from tests.support.harness.checks import check
-from tests.support.harness.cluster import PATIENCE, patiently
+from tests.support.harness.cluster import PATIENCE
+from tests.support.harness.wait import patiently
 
 
 class Project:

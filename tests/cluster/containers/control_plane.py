@@ -11,7 +11,8 @@ import subprocess
 
 from tests.cluster.containers.network import HOST, SERVICE_RANGE
 from tests.support.harness.certificates import Authority
-from tests.support.harness.cluster import PATIENCE, patiently
+from tests.support.harness.cluster import PATIENCE
+from tests.support.harness.wait import patiently
 
 PORT = 6443
 ETCD = "http://127.0.0.1:2379"

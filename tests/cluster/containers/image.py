@@ -11,9 +11,10 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 from tests.support.harness.checks import check, say
-from tests.support.harness.cluster import PATIENCE, patiently
+from tests.support.harness.cluster import PATIENCE
+from tests.support.harness.wait import patiently
 
 PACKAGING = Path(__file__).resolve().parents[3] / "broker/packaging"
 

@@ -13,7 +13,8 @@ from typing import NamedTuple
 from tests.cluster.containers.image import Container
 from tests.cluster.containers.network import HOST, publish
 from tests.support.harness.checks import check, say
-from tests.support.harness.cluster import PATIENCE, patiently
+from tests.support.harness.cluster import PATIENCE
+from tests.support.harness.wait import patiently
 
 CLUSTER_ID = "4L6g3nShT-eMCtK--X86sw"
 CONFLUENT = "/etc/confluent/docker"

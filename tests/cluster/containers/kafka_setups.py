@@ -4,7 +4,8 @@ import os
 
 from tests.cluster.containers.kafka_image import CONFLUENT, RUNNING, Engine, listeners, quorum, variables, wait_for_line
 from tests.support.harness.checks import check
-from tests.support.harness.cluster import PATIENCE, patiently
+from tests.support.harness.cluster import PATIENCE
+from tests.support.harness.wait import patiently
 
 AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 SINGLE = {**listeners(PLAINTEXT=9092, CONTROLLER=9093), **quorum("1@setup:9093"),

@@ -5,7 +5,8 @@ import json
 
 from tests.cluster.containers.clients import Clients
 from tests.cluster.containers.image import PACKAGING
-from tests.support.harness.cluster import PATIENCE, patiently
+from tests.support.harness.cluster import PATIENCE
+from tests.support.harness.wait import patiently
 
 CHART = PACKAGING / "helm"
 

@@ -10,7 +10,8 @@ import urllib.request
 from pathlib import Path
 
 from tests.support.harness.broker import free_ports
-from tests.support.harness.cluster import PATIENCE, patiently
+from tests.support.harness.cluster import PATIENCE
+from tests.support.harness.wait import patiently
 
 
 @contextlib.contextmanager

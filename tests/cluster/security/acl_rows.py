@@ -6,8 +6,8 @@ are never granted. `w` is the World of acl_matrix.py, and `v` is the version of 
 
 from collections import namedtuple
 
-from tests.support.harness import kafka_wire as wire
-from tests.support.harness.acl_wire import Acl
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire.acls import Acl
 
 TOPICS = ["a-topic", "a-missing", "hidden", "hidden-missing"]
 GROUPS = ["a-group", "a-missing", "hidden", "hidden-missing"]

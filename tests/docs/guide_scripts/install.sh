@@ -2,7 +2,7 @@
 # page: docs/deploy/install.md
 
 # The test must not change the machine. So it creates no user, and /usr/local and /etc are below its own directory.
-# tests/cluster/operations/install.py checks what `cmake --install` puts into a prefix.
+# tests/cluster/operations/install_test.py checks what `cmake --install` puts into a prefix.
 own_paths='s# /\(usr\|etc\)/# ./\1/#g'
 install -D "$ROOT/broker/packaging/server.properties" usr/local/share/fluxmq/server.properties
 run install-the-files.1 "/^systemd-sysusers /d; s/ -g fluxmq//; $own_paths"

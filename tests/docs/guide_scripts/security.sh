@@ -18,7 +18,7 @@ start_nodes() {
 }
 
 # restart_with BLOCK: adds a block to the configuration. To save time, the nodes are killed together.
-# tests/cluster/security/rolling.py takes the same steps one node at a time, under load.
+# tests/cluster/security/rolling_test.py takes the same steps one node at a time, under load.
 restart_with() {
     block "$1" >>server.properties
     kill -KILL "${pids[@]}"

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Not built: it names the jars that tests/cluster/compat/exactly_once.py runs its Flink job with. -->
+<!-- Not built: it names the jars that tests/cluster/compat/exactly_once_test.py runs its Flink job with. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>fluxmq.tests</groupId>

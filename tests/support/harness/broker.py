@@ -24,7 +24,7 @@ import time
 import urllib.request
 import uuid
 
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 
 CLUSTER_ID = "dGVzdC1jbHVzdGVyLTAwMA"
 

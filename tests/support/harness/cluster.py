@@ -13,25 +13,14 @@ a test adds goes to `properties`, or to `c.nodes[i].properties` for one node, be
 
 import time
 
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import Broker, NotReady
+from tests.support.harness.wait import patiently
 
 SECRET = "not-so-secret-but-long"
 PATIENCE = 60.0
 TOPIC_ALREADY_EXISTS = 36
 CREATE_AGAIN = {7, 14, 41}  # REQUEST_TIMED_OUT, COORDINATOR_LOAD_IN_PROGRESS, NOT_CONTROLLER
-
-
-def patiently(what, timeout, pause=0.01):
-    """what() until it answers something true. -> that; NotReady when it takes too long."""
-    deadline = time.monotonic() + timeout
-    while True:
-        answer = what()
-        if answer:
-            return answer
-        if time.monotonic() > deadline:
-            raise NotReady("not within %.0f s: %s" % (timeout, (what.__doc__ or what.__name__)))
-        time.sleep(pause)
 
 
 class Cluster:

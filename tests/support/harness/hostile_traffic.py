@@ -16,7 +16,7 @@ import zlib
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = pathlib.Path(HERE).parents[2]
-from tests.support.harness import kafka_wire as wire
+from tests.support.harness.wire import kafka as wire
 from protocol.gen import msgc
 
 TOPICS = ["hostile-0", "hostile-1", "hostile-2"]

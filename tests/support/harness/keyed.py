@@ -1,7 +1,8 @@
 """Keyed records in partition 0 of a compacted topic, and what its log must contain."""
 
-from tests.support.harness import kafka_wire as wire
-from tests.support.harness.cluster import PATIENCE, patiently
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.cluster import PATIENCE
+from tests.support.harness.wait import patiently
 
 # With these, a log is cleaned within about a second of a write.
 EAGER_BROKER = {"log.cleaner.backoff.ms": 50}

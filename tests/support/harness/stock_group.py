@@ -13,7 +13,7 @@ import subprocess
 import threading
 import time
 
-from tests.support.harness.cluster import patiently
+from tests.support.harness.wait import patiently
 
 QUIET_S = 0.7
 

@@ -1,6 +1,6 @@
 /* The transaction coordinator from the handler to the image: its rules for connections and leaders,
  * its timers, and its place in the worker's batch. The connection and the quorum are stand-ins.
- * tests/cluster/transactions/coordinator.py checks the error codes. */
+ * tests/cluster/transactions/coordinator_test.py checks the error codes. */
 #include "tests/support/c/meta_fixture.h"
 
 #include "broker/context/node_context.h"

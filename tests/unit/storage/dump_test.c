@@ -1,5 +1,5 @@
 /* The lines of dump, as Kafka's DumpLogSegments 4.3.1 prints them over the same bytes. Whole
- * directories are compared with that tool in tests/cluster/compat/dump_compare.py. */
+ * directories are compared with that tool in tests/cluster/compat/dump_compare_test.py. */
 #include "storage/tools/dump.h"
 #include "tests/support/c/folder_fixture.h"
 

@@ -1,0 +1,153 @@
+"""Takes over a data directory that Apache Kafka wrote: every record must be served as before.
+
+    adopt.py --fluxmq build/release/fluxmq --kafka path/of/kafka/jars
+
+Kafka writes topics in every codec, idempotently, with keys, one with deleted records, one with
+settings of its own, is started again, which begins new leader epochs, and stops cleanly. fluxmq
+starts on the same directory with --adopt-log-dirs. What kcat reads (partition, offset, timestamp,
+key, value) must be the same lines, topic ids and settings too, and what a group has committed;
+then more is written, and a kill -9 loses nothing. A directory that was not stopped cleanly, or
+without the flag, is refused.
+"""
+import argparse
+import os
+import subprocess
+import sys
+import time
+
+from tests.support.harness import checks
+from tests.support.harness.wire import groups
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.broker import Broker, NotReady
+from tests.support.harness.checks import check
+
+CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
+PARTITIONS = 3
+RECORDS = 3000
+
+
+def kcat(bootstrap, *args, given=None):
+    p = subprocess.run(["kcat", "-q", "-b", bootstrap, *args], input=given, stdout=subprocess.PIPE,
+                       stderr=subprocess.PIPE, timeout=120)
+    if p.returncode != 0:
+        raise SystemExit("kcat %s: %s" % (" ".join(args), p.stderr.decode()))
+    return p.stdout
+
+
+def read_all(bootstrap, topic):
+    out = kcat(bootstrap, "-C", "-t", topic, "-o", "beginning", "-e", "-f", "%p %o %T %K %k %S %s\n")
+    return sorted(out.split(b"\n"))
+
+
+def write(bootstrap, topic, codec, first, count):
+    lines = "".join("key-%d:value %d of %s\n" % (i % 97, i, topic) for i in range(first, first + count))
+    kcat(bootstrap, "-P", "-t", topic, "-K:", "-z", codec, "-X", "enable.idempotence=true", given=lines.encode())
+
+
+def tool(jars, cls, *args):
+    p = subprocess.run(["java", "-cp", jars + "/*", cls, *args], stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                       text=True, timeout=120)
+    if p.returncode != 0:
+        raise SystemExit("%s: %s%s" % (cls, p.stdout, p.stderr))
+    return p.stdout
+
+
+def describe(jars, bootstrap):
+    """Topic, id, partition count and settings, as kafka-topics prints them."""
+    out = tool(jars, "org.apache.kafka.tools.TopicCommand", "--bootstrap-server", bootstrap, "--describe",
+               "--exclude-internal")
+    return sorted(line.split("\tReplicationFactor")[0] + "|" + ",".join(sorted(
+        c for c in line.split("Configs: ")[1].split(",") if c and not c.startswith("min.insync")))
+        for line in out.split("\n") if line.startswith("Topic: ") and "Configs:" in line)
+
+
+def fill(b, jars):
+    topics = ["t-" + c for c in CODECS] + ["deleted", "settings"]
+    for t in topics:
+        settings = ["--config", "cleanup.policy=compact,delete", "--config", "retention.ms=86400000",
+                    "--config", "segment.bytes=1048576"] if t == "settings" else []
+        tool(jars, "org.apache.kafka.tools.TopicCommand", "--bootstrap-server", b.bootstrap, "--create", "--topic", t,
+             "--partitions", str(PARTITIONS), *settings)
+        write(b.bootstrap, t, t[2:] if t.startswith("t-") else "lz4", 0, RECORDS)
+    with b.connect() as c:
+        wire.delete_records(c, [("deleted", [(0, 100), (1, 333)])])
+    return topics
+
+
+def commit(b, offsets):
+    """As a consumer without a group's membership does, once Kafka has made its topic for it."""
+    deadline = time.monotonic() + 60
+    with b.connect() as c:
+        while (groups.find_coordinators(c, ["readers"])["readers"][0] or
+               any(groups.commit(c, "readers", offsets, metadata="by hand").values())):
+            if time.monotonic() > deadline:
+                raise SystemExit("Kafka takes no commit")
+            time.sleep(0.2)
+
+
+def refused(b, reason, what):
+    """It must end by itself, and say why."""
+    try:
+        b.start(timeout=5)
+        check(False, what, "it started")
+    except NotReady as e:
+        check(b.ended() == 2 and reason in b.log_since_start(), what, e)
+    b.kill()
+
+
+def main():
+    p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    p.add_argument("--fluxmq", default="build/release/fluxmq")
+    p.add_argument("--kafka", required=True, help="Apache Kafka's jars")
+    p.add_argument("--plant", action="store_true", help="lose a record before comparing: must fail")
+    o = p.parse_args()
+    with Broker(kafka=o.kafka) as k:
+        k.start()
+        topics = fill(k, o.kafka)
+        for i in range(2):
+            k.stop()
+            k.start()
+            for t in topics:
+                write(k.bootstrap, t, "lz4", RECORDS + i * 100, 100)
+        commit(k, {("t-none", 0): 5, ("t-none", 1): 6, ("t-gzip", 2): 7})
+        commit(k, {("t-none", 0): 400})
+        before = {t: read_all(k.bootstrap, t) for t in topics}
+        described = describe(o.kafka, k.bootstrap)
+        k.stop()
+        if o.plant:
+            before["t-gzip"].pop()
+        with Broker(fluxmq=o.fluxmq, log_dirs=k.log_dirs) as f:
+            refused(f, "--adopt-log-dirs takes it over", "without --adopt-log-dirs it is refused")
+            f.properties["adopt.log.dirs"] = "true"
+            marker = os.path.join(k.log_dirs[0], ".kafka_cleanshutdown")
+            os.rename(marker, marker + ".aside")
+            refused(f, "only a cleanly stopped data directory", "not stopped cleanly, it is refused")
+            os.rename(marker + ".aside", marker)
+            f.start()
+            for t in topics:
+                after = read_all(f.bootstrap, t)
+                check(after == before[t], "%s: %d records as before" % (t, len(before[t]) - 1),
+                      "%d lines instead of %d" % (len(after), len(before[t])))
+            now = describe(o.kafka, f.bootstrap)
+            check(now == described, "topic ids, partitions and settings", "%s\n%s" % (described, now))
+            with f.connect() as c:
+                found = groups.fetch(c, "readers", metadata=True)
+            check(found == (0, {("t-none", 0): (0, 400, "by hand"), ("t-none", 1): (0, 6, "by hand"),
+                                ("t-gzip", 2): (0, 7, "by hand")}),
+                  "a group reads on where it had committed", str(found))
+            for t in topics:
+                write(f.bootstrap, t, "zstd", RECORDS + 200, 500)
+            more = {t: read_all(f.bootstrap, t) for t in topics}
+            check(all(set(before[t]) <= set(more[t]) and len(more[t]) == len(before[t]) + 500 for t in topics),
+                  "500 more written to each", str({t: (len(before[t]), len(more[t])) for t in topics}))
+            f.kill()
+            del f.properties["adopt.log.dirs"]
+            f.start()
+            check(all(read_all(f.bootstrap, t) == more[t] for t in topics), "a kill -9 loses none of it")
+            told = f.log_tail(200) if hasattr(f, "log_tail") else ""
+            check("__cluster_metadata" in open(f.log_path).read(), "internal folders are named and left alone", str(told))
+    return checks.finish()
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,177 @@
+"""offsets.export.topic holds the committed offsets, also after its leader dies and after a restart."""
+
+import argparse
+import contextlib
+import glob
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from tests.support.harness import checks
+from tests.support.harness.wire import groups as group_wire
+from tests.support.harness.wire import schema as schema_wire
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.broker import Broker
+from tests.support.harness.checks import check
+from tests.support.harness.cluster import PATIENCE, Cluster
+from tests.support.harness.wait import patiently
+
+EXPORT = "__consumer_offsets"
+UNKNOWN_TOPIC, UNSUPPORTED_VERSION = 3, 35
+INVALID_TOPIC, INVALID_REQUEST, TOPIC_ALREADY_EXISTS, GROUP_ID_NOT_FOUND = 17, 42, 36, 69
+
+
+def at_coordinator(cluster, action):
+    """Tries action(connection) at each node until it returns true."""
+    def succeeded():
+        """the group's coordinator accepts the request"""
+        for node in cluster.running():
+            with cluster.nodes[node].connect() as conn:
+                if action(conn):
+                    return True
+        return False
+    patiently(succeeded, PATIENCE, pause=0.05)
+
+
+def commit(cluster, group, offsets):
+    at_coordinator(cluster, lambda conn: not any(group_wire.commit(conn, group, offsets).values()))
+
+
+def decode(key, value):
+    """Returns (group, topic, partition) and (offset, commit time), which is None for a tombstone."""
+    k = wire.Reader(key)
+    versions, place, committed = [k.i16()], (k.string(), k.string(), k.i32()), None
+    k.end()
+    if value is not None:
+        v = wire.Reader(value)
+        versions.append(v.i16())
+        offset, _epoch, _metadata, commit_ms = v.i64(), v.i32(), v.string(), v.i64()
+        v.end()
+        committed = offset, commit_ms
+    if versions not in ([1], [1, 3]):
+        raise ValueError(f"a record has the versions {versions}")
+    return place, committed
+
+
+def read(conn, topic):
+    """Returns the topic's records, or nothing if this node cannot serve them."""
+    (partition,) = wire.fetch(conn, [(topic, [(0, 0)])])
+    return [decode(key, value) for batch in wire.split_batches(partition.records or b"")
+            for _, _, key, value, _ in wire.decode_records(batch)]
+
+
+def wait_for(cluster, topic, expected):
+    """Waits until the last records give {(group, topic, partition): offset}. Returns all records."""
+    def matches():
+        """the export topic has the committed offsets"""
+        for node in cluster.running():
+            records = cluster.ask(lambda conn: read(conn, topic), ids=[node])
+            if {place: value[0] for place, value in dict(records).items() if value} == expected:
+                return records
+        return None
+    return patiently(matches, PATIENCE, pause=0.05)
+
+
+def check_read_only(conn, topic):
+    (described,) = schema_wire.call(conn, "Metadata", 12, {"Topics": [{"Name": topic}]})["Topics"]
+    check(described["IsInternal"], f"{topic} is an internal topic")
+    answer = wire.produce(conn, topic, 0, wire.encode_batch([(b"k", b"v", [])]), check=False)
+    check(answer.error == INVALID_TOPIC, "a client cannot write to it", answer)
+    request = {"Topics": [{"Name": topic, "Partitions": [{"PartitionIndex": 0, "Offset": 0}]}], "TimeoutMs": 30000}
+
+    def is_refused():
+        """DeleteRecords is refused, once the replica exists"""
+        (deleted,) = schema_wire.call(conn, "DeleteRecords", 2, request)["Topics"]
+        return deleted["Partitions"][0]["ErrorCode"] == INVALID_TOPIC
+    check(patiently(is_refused, PATIENCE), "a client cannot delete its records")
+
+
+def list_offsets_v0(conn, topic, timestamp):
+    """Returns the error and the offsets of partition 0."""
+    request = wire.Writer(False).i32(-1).count(1).string(topic).count(1).i32(0).i64(timestamp).i32(1)
+    r = conn.call(wire.LIST_OFFSETS, 0, request.bytes())
+    r.count(), r.string(), r.count(), r.i32()
+    answer = r.i16(), r.array(r.i64)
+    r.end()
+    return answer
+
+
+def failover(binary):
+    with Cluster(fluxmq=binary, properties={"offsets.export.topic": EXPORT}) as cluster:
+        cluster.start()
+        cluster.create("orders", partitions=2)
+        commit(cluster, "kept", {("orders", 0): 5, ("orders", 1): 6})
+        commit(cluster, "deleted", {("orders", 0): 7})
+        expected = {("kept", "orders", 0): 5, ("kept", "orders", 1): 6}
+        records = wait_for(cluster, EXPORT, {**expected, ("deleted", "orders", 0): 7})
+        check(all(abs(value[1] / 1000 - time.time()) < 600 for _, value in records), "commit times are wall times")
+        patiently(lambda: all(cluster.partitions([EXPORT], by=node) for node in cluster.running()), PATIENCE)
+        cluster.wait_in_sync()
+        check(len(cluster.partitions([EXPORT])[EXPORT, 0].replicas) == 3, "the topic has three replicas")
+
+        leader = cluster.leader(EXPORT)
+        cluster.kill(leader)
+        commit(cluster, "kept", {("orders", 0): 8})
+        at_coordinator(cluster, lambda conn: group_wire.delete(conn, "deleted") in (0, GROUP_ID_NOT_FOUND))
+        expected["kept", "orders", 0] = 8
+        first, records = records, wait_for(cluster, EXPORT, expected)
+        written = {place for place, _ in records[len(first):]}
+        check(written == {("kept", "orders", 0), ("deleted", "orders", 0)},
+              "a new leader writes the new commit and the tombstone, and nothing else", records)
+
+
+def restart(binary):
+    """Kafka's own directories of this name are passed over at a start, but this one must be opened."""
+    with Cluster(nodes=1, fluxmq=binary, properties={"offsets.export.topic": EXPORT}) as cluster:
+        cluster.start()
+        cluster.create("orders", partitions=2, replication_factor=1)
+        commit(cluster, "kept", {("orders", 0): 5, ("orders", 1): 6})
+        before = wait_for(cluster, EXPORT, {("kept", "orders", 0): 5, ("kept", "orders", 1): 6})
+        check(cluster.stop(1) == 0, "a node that exports stops cleanly")
+        cluster.start()
+        commit(cluster, "kept", {("orders", 0): 9})
+        after = wait_for(cluster, EXPORT, {("kept", "orders", 0): 9, ("kept", "orders", 1): 6})
+        check(after[:len(before)] == before and {place for place, _ in after[len(before):]} == {("kept", "orders", 0)},
+              "after a restart, the records are still there and only the new commit is added", after)
+        strays = glob.glob(cluster.nodes[1].log_dirs[0] + "/*-stray")
+        check(not strays, "the node does not take the topic's directory for one of Kafka's", strays)
+
+
+def names(binary):
+    """A topic that a client has created stays the client's, and the export's own topic is read-only."""
+    with Broker(fluxmq=binary) as broker:
+        broker.start()
+        with broker.connect() as conn:
+            wire.create_topics(conn, [wire.Topic("offsets")])
+            with contextlib.suppress(OSError, wire.WireError):
+                list_offsets_v0(conn, "offsets", wire.LATEST)
+        broker.stop()
+        check("upgrade the client" in broker.log_since_start(), "without the export, ListOffsets v0 is refused")
+        broker.properties["offsets.export.topic"] = "offsets"
+        broker.start()
+        patiently(lambda: "a client has created a topic of that name" in broker.log_since_start(), PATIENCE, 0.05)
+        with broker.connect() as conn:
+            answer = wire.produce(conn, "offsets", 0, wire.encode_batch([(b"k", b"v", [])]))
+            check(answer.base_offset == 0, "a client's topic of the same name is left alone", answer)
+            answers = [list_offsets_v0(conn, *asked) for asked in (("offsets", wire.LATEST), ("offsets", wire.EARLIEST),
+                                                                   ("offsets", 1000), ("missing", wire.LATEST))]
+            check(answers == [(0, [1]), (0, [0]), (UNSUPPORTED_VERSION, []), (UNKNOWN_TOPIC, [])],
+                  "with the export, ListOffsets v0 gives the ends of a log", answers)
+            wire.delete_topics(conn, ["offsets"])
+            error = wire.create_topics(conn, [wire.Topic("offsets")], check=False)["offsets"][0]
+            check(error in (INVALID_REQUEST, TOPIC_ALREADY_EXISTS), "a client cannot create the topic again", error)
+            patiently(lambda: not wire.metadata(conn, ["offsets"]).topics[0].error, PATIENCE, 0.05)
+            check_read_only(conn, "offsets")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--fluxmq", required=True)
+    binary = parser.parse_args().fluxmq
+    with ThreadPoolExecutor() as pool:  # they mostly wait for the export's next second
+        list(pool.map(lambda scenario: scenario(binary), [failover, restart, names]))
+    return checks.finish()
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,336 @@
+"""A day's work on a secured cluster under load, with the fluxmq binary alone.
+
+The cluster has TLS, SCRAM and ACLs. The day creates users, a topic and ACLs, produces and consumes, resets a group's
+offsets, adds a node as a voter, rebalances, takes a node through maintenance, and decommissions the quorum's leader.
+It also changes a replication factor, moves a partition, elects leaders and deletes records. With --old, the cluster
+starts on that binary, and is first upgraded. Every process has an empty PATH, so none can find Java.
+A producer and a consumer run all the while. The operator has only the rights that docs/security/authorization.md lists.
+
+No acknowledged record may be lost. The times of the commands that only read are reported, and not judged.
+"""
+
+import argparse
+import json
+import os
+import resource
+import secrets
+import signal
+import statistics
+import subprocess
+import sys
+import tarfile
+import tempfile
+import threading
+import time
+from pathlib import Path
+
+from tests.support.harness import broker as brokers
+from tests.support.harness import checks
+from tests.support.harness.certificates import Authority
+from tests.support.harness.checks import check, say
+from tests.support.harness.cluster import SECRET, Cluster
+from tests.support.harness.wait import patiently
+
+TOPIC, GROUP, MECHANISM = "orders", "billing", "SCRAM-SHA-512"
+RACKS = {1: "a", 2: "b", 3: "c"}
+CHUNK, KEYS, PADDING = 200, 50, "." * 200
+PATIENCE = 180
+READS = ["status", "topic list", f"topic describe {TOPIC}", "group list", f"group describe {GROUP}", "acl list",
+         "user list", "quorum describe", "node list", "cluster rebalance --dry-run", "feature describe",
+         "partition moves"]
+
+
+class Day:
+    def __init__(self, binary, cluster, directory):
+        self.binary, self.cluster, self.directory = binary, cluster, directory
+        self.authority = Authority(directory)
+        self.identity = self.authority.issue("/CN=node", hosts=["127.0.0.1"])
+        self.passwords = {user: secrets.token_hex(12) for user in ("admin", "operator", "shop", "billing")}
+        for user in self.passwords:
+            settings = {"security.protocol": "SASL_SSL", "sasl.mechanism": MECHANISM,
+                        "sasl.jaas.config": self.login(user), **self.authority.properties()}
+            (directory / user).write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
+        self.cluster_id = subprocess.check_output([binary, "format", "--random-uuid"], text=True).strip()
+
+    def login(self, user):
+        return ("org.apache.kafka.common.security.scram.ScramLoginModule required "
+                f'username="{user}" password="{self.passwords[user]}";')
+
+    def start_node(self, i, rack):
+        node = self.cluster.nodes[i]
+        node.properties = {
+            **self.cluster.properties, **self.identity.properties(), "node.id": i, "broker.rack": rack,
+            "cluster.secret": SECRET, "group.initial.rebalance.delay.ms": 0,
+            "listeners": f"CLIENT://{node.bootstrap},CONTROLLER://{node.host}:{node.controller_port}",
+            "advertised.listeners": f"CLIENT://{node.bootstrap}", "inter.broker.listener.name": "CLIENT",
+            "listener.security.protocol.map": "CLIENT:SASL_SSL,CONTROLLER:SSL",
+            "sasl.enabled.mechanisms": MECHANISM, "sasl.mechanism.inter.broker.protocol": MECHANISM,
+            "listener.name.client.scram-sha-512.sasl.jaas.config": self.login("admin"),
+            "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "super.users": "User:admin"}
+        node.write_config()
+        subprocess.run([node.binary, "format", "--config", node.config, "--cluster-id", self.cluster_id, "--add-scram",
+                        f"{MECHANISM}=[name=admin,password={self.passwords['admin']}]"],
+                       check=True, stdout=subprocess.DEVNULL)
+        node.start(wait=False)
+
+    def words(self, user, command, bootstrap=None):
+        return [self.binary, *command.split(), "--bootstrap", bootstrap or self.cluster.bootstrap,
+                "--command-config", self.directory / user]
+
+    def attempt(self, user, command, text="", bootstrap=None):
+        return subprocess.run(self.words(user, command, bootstrap), input=text, capture_output=True, text=True,
+                              timeout=PATIENCE, check=False)
+
+    def run(self, user, command, text=""):
+        done = self.attempt(user, command, text)
+        if not check(done.returncode == 0, f"{user}: fluxmq {command}", done.stdout[-2000:] + done.stderr):
+            raise SystemExit(checks.finish())
+        return done.stdout
+
+    def wait_well(self, nodes):
+        def well():
+            """every running node says that all is well"""
+            return all(done.returncode == 0 and f"nodes: {nodes} of {nodes} serve" in done.stdout
+                       for i in self.cluster.running()
+                       for done in [self.attempt("admin", "status", bootstrap=self.cluster.nodes[i].bootstrap)])
+        patiently(well, PATIENCE, pause=0.2)
+
+    def wait_everywhere(self, user, command):
+        """A new user or ACL takes a moment to reach every node."""
+        def allowed():
+            """every node allows the command"""
+            return all(self.attempt(user, command, bootstrap=self.cluster.nodes[i].bootstrap).returncode == 0
+                       for i in self.cluster.running())
+        patiently(allowed, PATIENCE, pause=0.1)
+
+    def nodes(self):
+        return {n["node"]: n for n in json.loads(self.run("operator", "node list --json"))["nodes"]}
+
+
+class Load:
+    """One `fluxmq produce` after the other, each with the next numbers, and one `fluxmq consume` in a group."""
+
+    def __init__(self, day):
+        self.day, self.acknowledged, self.failures = day, 0, []
+        self.stopping = threading.Event()
+        self.output = day.directory / "consumed"
+        with open(self.output, "w") as out:
+            self.consumer = subprocess.Popen(day.words("billing", f"consume {TOPIC} --group live --from-beginning"),
+                                             stdout=out)
+        self.thread = threading.Thread(target=self._produce, daemon=True)
+        self.thread.start()
+
+    def _produce(self):
+        while not self.stopping.wait(0.05) and not self.failures:
+            numbers = range(self.acknowledged, self.acknowledged + CHUNK)
+            done = self.day.attempt("shop", f"produce {TOPIC} --key-separator :",
+                                    "".join(f"{n % KEYS}:{n} {PADDING}\n" for n in numbers))
+            if done.returncode:
+                self.failures.append(done.stderr)
+            else:
+                self.acknowledged += CHUNK
+
+    def wait_for(self, chunks):
+        goal = self.acknowledged + chunks * CHUNK
+        patiently(lambda: self.acknowledged >= goal or self.failures, PATIENCE)
+
+    def consumed(self):
+        text = self.output.read_text()
+        return set(numbers_in(text[:text.rfind("\n") + 1]))
+
+    def end(self):
+        self.stopping.set()
+        self.thread.join()
+        patiently(lambda: len(self.consumed()) >= self.acknowledged or self.consumer.poll() is not None, PATIENCE, 0.2)
+        self.consumer.send_signal(signal.SIGINT)
+        self.consumer.wait(PATIENCE)
+
+
+def numbers_in(text):
+    return [int(line.split()[0]) for line in text.splitlines()]
+
+
+def create_and_grant(day):
+    for user in ("operator", "shop", "billing"):
+        secret = day.directory / f"{user}.secret"
+        secret.write_text(day.passwords[user])
+        day.run("admin", f"user create {user} --password-file {secret}")
+    day.run("admin", f"topic create {TOPIC} --partitions 12 --replication-factor 3")
+    day.wait_everywhere("shop", "topic list")
+    check(day.attempt("shop", f"produce {TOPIC}", "denied\n").returncode == 1, "shop may not write before its grant")
+    day.run("admin", f"acl create --allow-principal shop --producer --topic {TOPIC}")
+    day.run("admin", f"acl create --allow-principal billing --consumer --topic {TOPIC} --group {GROUP} --group live")
+    rights = "acl create --allow-principal operator --operation Describe,DescribeConfigs,AlterConfigs"
+    day.run("admin", f"{rights},Alter --cluster")
+    day.wait_everywhere("operator", "node list")
+    hidden = day.attempt("operator", "cluster rebalance --dry-run")
+    check(hidden.returncode == 1 and TOPIC in hidden.stderr, "no plan is made while a topic is hidden", hidden)
+    day.run("admin", f"{rights} --topic *")
+    day.wait_everywhere("operator", f"topic describe {TOPIC}")
+
+
+def upgrade(day, load):
+    """The steps of docs/operate/upgrades.md."""
+    def version():
+        return {f["feature"]: f for f in json.loads(day.run("operator", "feature describe --json"))}["fluxmq.version"]
+
+    before = version()["level"]
+    waiting = list(day.cluster.nodes)
+    while waiting:
+        node = day.cluster.nodes[waiting[0]]
+        check(day.cluster.stop(waiting.pop(0)) == 0, "a node with the older binary stops")
+        if not waiting:
+            check(version()["held_back_by"] == [node.node_id], "a stopped node still holds the level back")
+        node.binary = day.binary
+        node.start(wait=False)
+        day.wait_well(3)
+        load.wait_for(3)
+        if waiting:
+            check(version()["held_back_by"] == waiting, f"the nodes {waiting} hold the level back")
+            refused = day.attempt("operator", "feature upgrade --yes")
+            check(refused.returncode == 1 and f"{', '.join(map(str, waiting))}; restart" in refused.stderr,
+                  "the upgrade is refused, and names them", refused)
+    day.run("operator", "feature upgrade --yes")
+    after = version()
+    check(before < after["level"] == after["highest"], "the level is the highest", after)
+    day.run("operator", "cluster rebalance --leaders-only --yes")
+
+
+def change_partitions(day, load):
+    def partitions(topic):
+        return json.loads(day.run("admin", f"topic describe {topic} --json"))[0]["partitions"]
+
+    day.run("admin", "topic create notes --partitions 1 --replication-factor 1")
+    day.wait_everywhere("operator", "topic describe notes")
+    day.run("admin", "produce notes", "a\nb\nc\n")
+    day.run("operator", "topic alter notes --replication-factor 3 --yes")
+    day.run("admin", "topic delete-records notes --before-offset 2 --yes")
+    check(day.run("admin", "consume notes --until-end") == "c\n", "only the last note is left")
+    day.run("admin", "topic delete notes --yes")
+
+    day.run("operator", f"topic alter {TOPIC} --replication-factor 2 --yes")
+    check(all(len(p["replicas"]) == 2 for p in partitions(TOPIC)), "each partition has two replicas")
+    load.wait_for(3)
+    old = partitions(TOPIC)[0]["replicas"]
+    (spare,) = set(RACKS) - set(old)
+    day.run("operator", f"partition move {TOPIC} --partition 0 --replicas {spare},{old[0]} --throttle 5MB --yes")
+    check(partitions(TOPIC)[0]["leader"] == spare, f"node {spare} leads the moved partition")
+    day.run("operator", f"topic alter {TOPIC} --replication-factor 3 --throttle 5MB --yes")
+    day.wait_well(3)
+    for command in ("partition cancel --all", "partition elect --all", "partition elect --all --unclean",
+                    "feature downgrade transaction.version=1", "feature upgrade transaction.version"):
+        day.run("operator", f"{command} --yes")
+    load.wait_for(3)
+
+
+def consume_and_reset(day):
+    consume = f"consume {TOPIC} --group {GROUP} --until-end"
+    first, second = (set(numbers_in(day.run("billing", consume))) for _ in range(2))
+    check(first and not first & second, "the group resumes after what it has read")
+    day.run("billing", f"group reset {GROUP} --to-earliest --yes")
+    check(set(numbers_in(day.run("billing", consume))) >= first | second, "after the reset it reads all of that again")
+
+
+def replace_leader(day, load):
+    """Adds node 4 to the rack of the quorum's leader, and then removes that leader."""
+    leaving = json.loads(day.run("admin", "status --json"))["quorum"]["leader"]
+    node = day.cluster.add(4)
+    node.binary = day.binary
+    day.start_node(4, RACKS[leaving])
+    day.wait_well(4)
+    day.run("operator", f"quorum add-voter 4 {node.host}:{node.controller_port} --yes")
+    say(day.run("operator", "cluster rebalance --throttle 5MB --max-moves 2 --yes").replace("\n", "\n      "))
+    nodes = day.nodes()
+    check([nodes[i]["replicas"] for i in (leaving, 4)] == [6, 6], "node 4 has half the replicas of its rack", nodes)
+    load.wait_for(3)
+
+    day.wait_well(4)
+    day.run("operator", "node maintenance 4 --yes")
+    check(day.cluster.stop(4) == 0, "node 4 stops")
+    load.wait_for(3)
+    node.start(wait=False)
+    day.wait_well(4)
+    day.run("operator", "node maintenance 4 --end --yes")
+
+    say(day.run("operator", f"node decommission {leaving} --throttle 5MB --yes").replace("\n", "\n      "))
+    check(day.cluster.stop(leaving) == 0, f"node {leaving} stops")
+    day.cluster.nodes.pop(leaving).remove()
+    day.wait_well(3)
+    nodes = day.nodes()
+    check(leaving not in nodes and all(n["voter"] and n["replicas"] == 12 for n in nodes.values()),
+          f"node {leaving} is gone, and three voters hold everything", nodes)
+    load.wait_for(3)
+
+
+def check_records(day, load, plant):
+    check(not load.failures, "every produce has succeeded", load.failures)
+    stored = numbers_in(day.run("billing", f"consume {TOPIC} --until-end"))
+    wanted = list(range(load.acknowledged + plant))
+    check(sorted(stored) == wanted, f"all {len(wanted)} acknowledged records are stored once", len(stored))
+    by_key = [[n for n in stored if n % KEYS == key] for key in range(KEYS)]
+    check(all(numbers == sorted(numbers) for numbers in by_key), "the records of each key are in order")
+    check(load.consumed() == set(wanted), "the running consumer has read them all", len(load.consumed()))
+
+
+def check_bundle(day):
+    path = day.directory / "bundle.tar.gz"
+    result = json.loads(day.run("operator", f"debug-bundle --output {path} --json"))
+    with tarfile.open(path) as archive:
+        text = "".join(archive.extractfile(member).read().decode() for member in archive)
+    check(not result["missing"], "the bundle is complete", result)
+    check(not any(secret in text for secret in (SECRET, "PRIVATE KEY", *day.passwords.values())), "it has no secret")
+    result = json.loads(day.run("shop", f"debug-bundle --output {path}.2 --json"))
+    check(not any(name.startswith("nodes/") for name in result["files"]), "shop gets no node's data", result)
+
+
+def children_cpu_s():
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
+def report_times(day):
+    for command in READS:
+        times, cpu_s = [], children_cpu_s()
+        for _ in range(9):
+            began = time.monotonic()
+            done = day.attempt("admin", command)
+            times.append(1000 * (time.monotonic() - began))
+        cpu_ms = 1000 * (children_cpu_s() - cpu_s) / len(times)
+        check(done.returncode == 0, f"fluxmq {command}: {statistics.median(times):.0f} ms (the median of 9), "
+              f"with {cpu_ms:.0f} ms of its own CPU time", done)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
+    parser.add_argument("--fluxmq", metavar="BIN", required=True, type=os.path.abspath)
+    parser.add_argument("--old", metavar="BIN", type=os.path.abspath, help="a release with a lower feature level")
+    parser.add_argument("--plant", action="store_true", help="expect one record too many: must fail")
+    options = parser.parse_args()
+    with Cluster(fluxmq=options.old or options.fluxmq) as cluster, tempfile.TemporaryDirectory() as directory:
+        day = Day(options.fluxmq, cluster, Path(directory))
+        os.environ["PATH"] = str(Path(directory) / "no-programs")  # the certificates have been made
+        for i, rack in RACKS.items():
+            day.start_node(i, rack)
+        day.wait_well(3)
+        create_and_grant(day)
+        load = Load(day)
+        try:
+            load.wait_for(10)
+            if options.old:
+                upgrade(day, load)
+            consume_and_reset(day)
+            change_partitions(day, load)
+            replace_leader(day, load)
+            load.end()
+        finally:
+            load.stopping.set()
+            load.consumer.kill()
+        check_records(day, load, options.plant)
+        check_bundle(day)
+        report_times(day)
+    return checks.finish()
+
+
+if __name__ == "__main__":
+    sys.exit(main())

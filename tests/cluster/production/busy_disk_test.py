@@ -1,0 +1,207 @@
+"""Three nodes on modelled disks that are busy, overloaded or hung, and a truncation on such a disk.
+
+    steady    One partition takes 60 % of the disk's bandwidth. No sync is large, and no node is fenced.
+    many      300 partitions share the same rate.
+    overload  A producer offers several times what the disk can take. It is throttled, and no node is fenced.
+    hung      A voter's disk stops under load. The node is fenced, names the new leader and refuses writes.
+    truncate  A former leader drops records that it had sent to followers, one of which does not read its socket.
+              It does not copy the segment. This needs TMPDIR on ext4 or xfs.
+
+    python3 -m tests.cluster.production.busy_disk_test --fluxmq build/release/fluxmq
+"""
+
+import argparse
+import sys
+import time
+from pathlib import Path
+
+from tests.support.harness import checks
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.broker import NotReady, help_formatter
+from tests.support.harness.checks import check, say
+from tests.support.harness.cluster import PATIENCE, Cluster
+from tests.support.harness.wait import patiently
+from tests.support.harness.disk_model import give_disks
+
+MB = 1000 * 1000
+MIB = 1 << 20
+DISK_MB_PER_S = 125
+NOT_LEADER_OR_FOLLOWER = 6
+# A sync writes a few pieces of 4 MiB, and the unused part of a mapped step of 16 MiB.
+SYNC_BYTES_MAX = 32 * MIB
+BACKLOG_BYTES_MAX = 2 * 1024 * MIB + 8 * MIB
+
+
+def batch_of(size):
+    return wire.encode_batch([(None, bytes(size), ())])
+
+
+def produce(broker, partitions, batch, mb_per_s, until):
+    """Writes to the partitions of topic t in turn, with acks=all, until until(bytes written) is true."""
+    began, written = time.monotonic(), 0
+    with broker.connect() as conn:
+        while not until(written):
+            wire.produce(conn, "t", written // len(batch) % partitions, batch)
+            written += len(batch)
+            time.sleep(max(0, began + written / (mb_per_s * MB) - time.monotonic()))
+
+
+def fences(cluster):
+    return [line for b in cluster.nodes.values() for line in b.log_since_start().splitlines()
+            if "will be fenced" in line]
+
+
+def check_disks(cluster, disks, what):
+    counters = [disk.counters() for disk in disks.values()]
+    largest = max(c.largest_sync_bytes for c in counters)
+    say("%s: the largest sync wrote %.1f MB, the longest took %.2f s, and the longest queue was %.1f MB" % (
+        what, largest / MB, max(c.longest_sync_ns for c in counters) / 1e9,
+        max(c.largest_queue_bytes for c in counters) / MB))
+    check(largest <= SYNC_BYTES_MAX, what + ": no sync is large", largest)
+    check(not fences(cluster), what + ": no node is fenced", fences(cluster))
+
+
+def at_sixty_percent(options, what, partitions, batch):
+    rate = 0.6 * DISK_MB_PER_S
+    with Cluster(fluxmq=options.fluxmq) as cluster:
+        disks = give_disks(cluster, mb_per_s=DISK_MB_PER_S, sync_ms=2)
+        cluster.start()
+        cluster.create("t", replicas=[[1, 2, 3]] * partitions, configs={"retention.bytes": str(1024 * MIB)})
+        produce(cluster.nodes[1], partitions, batch, rate, lambda written: written >= options.seconds * rate * MB)
+        check_disks(cluster, disks, what)
+        check(all(disk.counters().written_bytes >= options.seconds * rate * MB / 2 for disk in disks.values()),
+              what + ": each disk has written at least half of the records")
+
+
+def steady(options):
+    at_sixty_percent(options, "steady", 1, batch_of(500_000))
+
+
+def many(options):
+    at_sixty_percent(options, "many", 300, batch_of(250_000))
+
+
+def overload(options):
+    with Cluster(fluxmq=options.fluxmq) as cluster:
+        disks = give_disks(cluster, mb_per_s=20, sync_ms=2)
+        cluster.start()
+        cluster.create("t", replicas=[[1]])
+        leader, backlogs, throttled = cluster.nodes[1], [], []
+
+        def enough(written):
+            if written // MB % 20 == 0:
+                backlogs.append(leader.metric("fluxmq_log_write_back_backlog_bytes"))
+                throttled.append(leader.metric("fluxmq_log_throttled_partitions"))
+            return sum(throttled) >= 2 or written > 2 * BACKLOG_BYTES_MAX
+        produce(leader, 1, batch_of(MB), 1000, enough)
+        check(sum(throttled) > 0 and max(backlogs) <= BACKLOG_BYTES_MAX, "overload: the producer is throttled",
+              max(backlogs))
+        check_disks(cluster, disks, "overload")
+
+
+def hang_a_voter(options, what, leads_quorum):
+    with Cluster(fluxmq=options.fluxmq) as cluster:
+        observers = [4, 5, 6]
+        for i in observers:
+            cluster.add(i)
+        disks = give_disks(cluster, mb_per_s=DISK_MB_PER_S, sync_ms=2)
+        cluster.start([1, 2, 3])
+        while not leads_quorum and cluster.raft_leader() == 1:
+            cluster.stop(1)
+            cluster.start([1])
+        cluster.start(observers)  # They prefer node 1 as their source, and must leave it when its disk hangs.
+        victim = cluster.raft_leader() if leads_quorum else 1
+        successor, small = victim % 3 + 1, batch_of(100)
+        cluster.create("t", replicas=[[victim, successor, successor % 3 + 1]])
+        cluster.wait_in_sync()
+        disks[victim].set(stalled=True)
+        produce(cluster.nodes[victim], 1, batch_of(MB), 50, lambda written: written > 5 * MB)
+
+        def stuck():
+            """a fence of the node whose disk hangs"""
+            return [line for line in fences(cluster) if "stuck" in line]
+
+        def moved():
+            """the new leader in the Metadata of every node"""
+            return all(cluster.leader("t", 0, by=i) == successor for i in cluster.nodes)
+
+        def refused():
+            """NOT_LEADER_OR_FOLLOWER from the node whose disk hangs"""
+            with cluster.nodes[victim].connect() as conn:
+                return wire.produce(conn, "t", 0, small, acks=1, check=False).error == NOT_LEADER_OR_FOLLOWER
+        try:
+            check(patiently(stuck, PATIENCE, pause=0.1), what + ": the node is fenced")
+            check(patiently(moved, PATIENCE, pause=0.1), what + ": every node names the new leader")
+            check(patiently(refused, PATIENCE, pause=0.1), what + ": the node refuses acks=1 writes")
+        finally:
+            disks[victim].set(stalled=False)
+        cluster.wait_members()
+        cluster.wait_in_sync()
+
+
+def hung(options):
+    hang_a_voter(options, "hung follower of the quorum", leads_quorum=False)
+    hang_a_voter(options, "hung leader of the quorum", leads_quorum=True)
+
+
+def truncate(options):
+    segment_bytes, small = 200 * MB, batch_of(30_000)
+    patient = {"broker.session.timeout.ms": 60000, "replica.fetch.wait.max.ms": 20000}
+    with Cluster(fluxmq=options.fluxmq, properties=patient) as cluster:
+        cluster.add(4)
+        cluster.add(5)
+        disks = give_disks(cluster, sync_ms=2)
+        cluster.start()
+        cluster.create("t", replicas=[[1, 4, 5]], configs={"max.message.bytes": str(16 * MB)})
+        leader, large = cluster.nodes[1], batch_of(8 * MB)
+        produce(leader, 1, batch_of(MB), 1000, lambda written: written >= segment_bytes)
+        (segment,) = map(Path, leader.segments())
+        inode = segment.stat().st_ino
+        with leader.connect() as conn:
+            wire.alter_reassignments(conn, {("t", 0): [4, 1, 5]})
+            wire.produce(conn, "t", 0, small)
+            time.sleep(1)  # for the followers' next Fetch
+            cluster.pause(4)
+            wire.produce(conn, "t", 0, small, acks=1)  # the response to node 4's last Fetch
+            time.sleep(1)
+            cluster.pause(5)
+            wire.produce(conn, "t", 0, large, acks=1)  # more than node 5's socket takes
+            disks[1].reset_counters()
+            wire.elect_preferred_leaders(conn)
+        cluster.resume(4)
+
+        def truncated():
+            """the former leader's truncation"""
+            return segment.stat().st_size < segment_bytes + len(large)
+        patiently(truncated, PATIENCE, pause=0.1)
+        written = disks[1].counters().written_bytes
+        say("truncate: the former leader wrote %.1f MB" % (written / MB))
+        check(segment.stat().st_ino == inode, "truncate: the segment is not copied", written)
+        cluster.resume(5)
+        produce(cluster.nodes[4], 1, small, 1, lambda written: written > 0)
+        cluster.wait_in_sync()
+        check(all("offline" not in b.log_since_start() for b in cluster.nodes.values()),
+              "truncate: acks=all goes on, and no replica is offline")
+
+
+def main():
+    parts = [steady, many, overload, hung, truncate]
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=help_formatter)
+    parser.add_argument("--fluxmq", metavar="BIN", default="build/release/fluxmq")
+    parser.add_argument("--seconds", type=int, default=20, help="of steady and of many")
+    parser.add_argument("--only", nargs="+", choices=[part.__name__ for part in parts], help="these parts")
+    options = parser.parse_args()
+    for part in parts:
+        if options.only and part.__name__ not in options.only:
+            continue
+        began = time.monotonic()
+        try:
+            part(options)
+        except (NotReady, OSError, KeyError, wire.WireError, wire.KafkaError) as e:
+            check(False, part.__name__, e)
+        say("%s: %.1f s" % (part.__name__, time.monotonic() - began))
+    return checks.finish()
+
+
+if __name__ == "__main__":
+    sys.exit(main())

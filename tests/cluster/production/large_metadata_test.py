@@ -1,0 +1,185 @@
+#!/usr/bin/env python3
+"""The cost of large metadata on the voters: disk writes, memory, restarts and catching up.
+
+    python3 tests/cluster/production/large_metadata_test.py --fluxmq build/release/fluxmq
+
+Three voters on modelled disks of 125 MB/s store 200 MB of committed offsets. One voter stops, falls behind the
+leader's log, and catches up by InstallSnapshot over a round trip of 30 ms, while commits go on. Then all
+offsets are committed again.
+
+The stored size is that of the snapshot. With --metadata-bytes 0 the offsets are small, and take about four times
+as much in memory as in a snapshot. Give --memory-ratio for such a run.
+"""
+
+import argparse
+import itertools
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[3]))
+
+from tests.support.harness.wire import groups as group_wire
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.broker import add_broker_options, broker_choice
+from tests.support.harness.checks import check, finish, say
+from tests.support.harness.cluster import Cluster
+from tests.support.harness.wait import patiently
+from tests.support.harness.disk_model import give_disks
+from tests.support.harness.relay import Relay
+
+MB = 1_000_000
+PARTITIONS = 100
+SNAPSHOT_BYTES_PER_OFFSET = 10  # without its metadata
+SYNC_BYTES_MAX = 8 * MB
+
+
+class Commits:
+    """Commits all partitions of a group. Each group is committed through its coordinator."""
+
+    def __init__(self, cluster, topics, metadata_bytes):
+        self.cluster, self.local = cluster, threading.local()
+        self.asked = None  # the nodes that are asked for coordinators; None: all
+        offsets = {(topic, p): 1 for topic in topics for p in range(PARTITIONS)}
+        # Only the group id differs between the requests, and encoding the rest is slow.
+        self.tail = group_wire.commit_body("", offsets, metadata="m" * metadata_bytes)[1:]
+        self.stored_bytes = len(offsets) * (metadata_bytes + SNAPSHOT_BYTES_PER_OFFSET)
+
+    def attempt(self, group):
+        connections = self.local.__dict__.setdefault("connections", {})
+        node = self.cluster.ask(lambda conn: group_wire.find_coordinator(conn, group), ids=self.asked)
+        try:
+            if node not in connections:
+                connections[node] = self.cluster.nodes[node].connect()
+            body = wire.Writer(True).string(group).bytes() + self.tail
+            return not any(group_wire.read_commit(connections[node].call(group_wire.OFFSET_COMMIT, 9, body)).values())
+        except (OSError, wire.WireError):
+            connections.pop(node, None)
+            return False
+
+    def one(self, number):
+        patiently(lambda: self.attempt(f"g{number}"), self.cluster.patience)
+
+    def many(self, numbers):
+        with ThreadPoolExecutor(2) as pool:
+            list(pool.map(self.one, numbers))
+
+
+def newest_snapshot(broker):
+    """Returns its index and its size."""
+    names = set((Path(broker.log_dirs[0]) / "fluxmq-raft").glob("snapshot-*"))
+    complete = [p for p in names if p.with_name(p.name + ".meta") in names]
+    newest = max(complete, key=lambda p: int(p.name.split("-")[2]))
+    return int(newest.name.split("-")[2]), newest.stat().st_size
+
+
+def check_memory(cluster, stored, ratio, when):
+    peaks = [cluster.nodes[i].rss_kb(peak=True) * 1024 for i in cluster.running()]
+    check(max(peaks) <= ratio * stored, f"{when}, no voter has used more than {ratio} times the stored size",
+          f"peaks of {[peak // MB for peak in peaks]} MB")
+    say(f"peaks: {[peak // MB for peak in peaks]} MB")
+
+
+def put_behind_relays(cluster):
+    relays = {i: Relay(node.controller_port) for i, node in cluster.nodes.items()}
+    cluster.properties["controller.quorum.voters"] = ",".join(f"{i}@127.0.0.1:{r.port}" for i, r in relays.items())
+    for i, node in cluster.nodes.items():
+        controller = f"CONTROLLER://127.0.0.1:{relays[i].port}"
+        node.properties["advertised.listeners"] = f"PLAINTEXT://{node.bootstrap},{controller}"
+    return relays.values()
+
+
+def catch_up_under_commits(cluster, commits, node):
+    """Returns when the node has stored a snapshot of the leader's, and its log goes on from there."""
+    done = threading.Event()
+
+    def commit_steadily():
+        for number in itertools.cycle(range(3)):
+            commits.one(number)
+            if done.wait(commits.stored_bytes / (5 * MB)):
+                return
+
+    def has_caught_up():
+        """the voter has applied what the leader had applied"""
+        goal = cluster.nodes[cluster.raft_leader()].metric("fluxmq_raft_applied_index")
+        time.sleep(0.2)
+        return (newest_snapshot(cluster.nodes[node])[0] > before
+                and cluster.nodes[node].metric("fluxmq_raft_applied_index") >= goal)
+
+    before, began = newest_snapshot(cluster.nodes[node])[0], time.monotonic()
+    with ThreadPoolExecutor(1) as pool:
+        steady = pool.submit(commit_steadily)
+        try:
+            cluster.start([node])
+            patiently(has_caught_up, cluster.patience)
+        finally:
+            done.set()
+        steady.result()
+    say(f"the voter restarted and caught up in {time.monotonic() - began:.1f} s")
+
+
+def run(cluster, options):
+    disks = give_disks(cluster, mb_per_s=125, sync_ms=1)
+    relays = put_behind_relays(cluster)
+    cluster.start()
+    topics = [f"t{k}" for k in range(1 if options.metadata_bytes >= 1000 else 10)]
+    for topic in topics:
+        cluster.create(topic, PARTITIONS, replication_factor=1)
+    commits = Commits(cluster, topics, options.metadata_bytes)
+    groups = range(options.mb * MB // commits.stored_bytes)
+    commits.many(groups)
+    leader = cluster.raft_leader()
+    lagging = next(i for i in cluster.nodes if i != leader)
+
+    commits.asked = [leader]  # a node that is starting does not respond
+    cluster.stop(lagging)
+    disks[leader].reset_counters()
+    logged = cluster.nodes[leader].metric("fluxmq_raft_entry_bytes_total")
+    commits.many(groups)
+    logged = cluster.nodes[leader].metric("fluxmq_raft_entry_bytes_total") - logged
+    written, stored = disks[leader].counters().written_bytes, newest_snapshot(cluster.nodes[leader])[1]
+    say(f"{stored // MB} MB are stored; the leader wrote {written / logged:.1f} bytes for each byte of commands")
+    check(written <= 5 * logged, "the leader writes at most 5 bytes for each byte of commands")
+    check_memory(cluster, stored, options.memory_ratio, "under commits")
+
+    for relay in relays:
+        relay.round_trip_s = 0.03  # of new connections, which are those of the restarted voter
+    logged = cluster.nodes[leader].metric("fluxmq_raft_entry_bytes_total")
+    catch_up_under_commits(cluster, commits, lagging)
+    received = cluster.nodes[lagging].metric("fluxmq_peer_bytes_in_total")
+    logged = cluster.nodes[leader].metric("fluxmq_raft_entry_bytes_total") - logged
+    # It needs the snapshot and the log after it. Until it hears the leader, it may also fetch the image as an observer.
+    check(received <= 3 * stored + 2 * logged, "the voter is not sent the same bytes again and again", received)
+    say(f"it received {received // MB:.0f} MB, while {logged // MB:.0f} MB were committed")
+    check_memory(cluster, stored, options.memory_ratio, "after a restart and an InstallSnapshot")
+
+    # These commits are acknowledged only if the log of the voter that caught up is complete.
+    for relay in relays:
+        relay.round_trip_s = 0.0
+        relay.close_distant_connections()
+    cluster.stop(next(i for i in cluster.nodes if i not in (leader, lagging)))
+    commits.many(groups)
+    check_memory(cluster, stored, options.memory_ratio, "after all offsets were committed again")
+    largest = max(disk.counters().largest_sync_bytes for disk in disks.values())
+    check(largest <= SYNC_BYTES_MAX, "no sync has written more than 8 MB", f"{largest} bytes")
+    for i in cluster.running():
+        left = list((Path(cluster.nodes[i].log_dirs[0]) / "fluxmq-raft").glob("tmp-snapshot-[0-9]*"))
+        check(not left, f"node {i} has no received snapshot left under a temporary name", left)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    add_broker_options(parser)
+    parser.add_argument("--mb", type=int, default=200, help="the size of the snapshot")
+    parser.add_argument("--metadata-bytes", type=int, default=4000, help="of each committed offset")
+    parser.add_argument("--memory-ratio", type=float, default=2.5)
+    options = parser.parse_args()
+    with Cluster(**broker_choice(options)) as cluster:
+        run(cluster, options)
+    return finish()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
