@@ -2,8 +2,9 @@
 
 Versions are pinned (requirements.txt, package-lock.json, go.sum, pom.xml). A directory of the cache
 is named by a hash of what went into it and is complete once it holds `.done`; then nothing is
-fetched again.
+fetched again. A lock beside each directory lets several tests ask for it at once.
 """
+import fcntl
 import glob
 import hashlib
 import os
@@ -49,11 +50,16 @@ class Cache:
             with open(os.path.join(HERE, path), "rb") as f:
                 digest.update(f.read())
         directory = os.path.join(self.root, f"{name}-{digest.hexdigest()[:12]}")
-        if not os.path.exists(os.path.join(directory, ".done")):
-            shutil.rmtree(directory, ignore_errors=True)
-            os.makedirs(directory)
-            build(directory)
-            open(os.path.join(directory, ".done"), "w").close()
+        done = os.path.join(directory, ".done")
+        if not os.path.exists(done):
+            os.makedirs(self.root, exist_ok=True)
+            with open(directory + ".lock", "w") as lock:
+                fcntl.flock(lock, fcntl.LOCK_EX)
+                if not os.path.exists(done):  # The lock's previous holder may have built it.
+                    shutil.rmtree(directory, ignore_errors=True)
+                    os.makedirs(directory)
+                    build(directory)
+                    open(done, "w").close()
         return directory
 
 
@@ -159,3 +165,35 @@ def kafkajs(cache):
 
     modules = cache.directory("kafkajs", pins, build) + "/node_modules"
     return ["env", f"NODE_PATH={modules}", "node", os.path.join(HERE, "node/client.js")]
+
+
+CLIENTS = {
+    "librdkafka": librdkafka,
+    "java-4.1.1": java("4.1.1"),
+    "java-4.4.0": java("4.4.0"),
+    "franz-go": go("franz-go"),
+    "kafka-go": go("kafka-go"),
+    "sarama": go("sarama"),
+    "confluent-kafka": python("confluent_client.py"),
+    "kafka-python": python("kafka_python_client.py"),
+    "aiokafka": python("aiokafka_client.py"),
+    "kafkajs": kafkajs,
+}
+
+
+def install(names, clients=CLIENTS):
+    """Returns the command of each client that can be had, and for each other one the reason."""
+    cache, ready, missing = Cache(), {}, {}
+    for name in names:
+        try:
+            ready[name] = clients[name](cache)
+        except Missing as error:
+            missing[name] = str(error)
+    return ready, missing
+
+
+def install_all():
+    """Installs every client of the matrix. Raises Missing, which names all that cannot be had."""
+    _, missing = install(CLIENTS)
+    if missing:
+        raise Missing("\n".join(f"{name}: {why}" for name, why in missing.items()))
