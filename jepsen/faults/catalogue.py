@@ -5,6 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from jepsen.faults import clocks, disks, files, links, partitions, processes, voters
+from tests.support.harness.links import TUN
 from jepsen.faults.fault import Aim, Fault
 from jepsen.faults.targets import LAST_ISR, ONE_NODE, SEVERAL_NODES
 from jepsen.runner.nodes import faketime_library, why_no_disks
@@ -33,7 +34,7 @@ class Kind:
             "network": why_no_namespaces,
             "disk": lambda: "the production profile has modelled disks" if plan.profile else why_no_disks(),
             "votes": lambda: "it needs every node to be a voter" if plan.voters < plan.nodes else None,
-            "tun": lambda: None if links.TUN.exists() else f"it needs {links.TUN}",
+            "tun": lambda: None if TUN.exists() else f"it needs {TUN}",
             "faketime": lambda: None if faketime_library() else "it needs the package libfaketime",
             "faultio": lambda: None if shutil.which("cc") else "it needs a C compiler",
             "fluxmq": lambda: "it works only with fluxmq" if plan.kafka else None}

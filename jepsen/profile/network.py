@@ -1,6 +1,6 @@
 """A network in which every packet between two nodes is delayed. The clients reach the nodes without a delay.
 
-Many kernels lack netem, and the thread of faults/links.py is too slow for the replication of a busy disk. So the
+Many kernels lack netem, and the thread of harness/links.py is too slow for the replication of a busy disk. So the
 packets go through TUN devices and delay_line.c.
 """
 
@@ -8,7 +8,7 @@ import os
 import subprocess
 from pathlib import Path
 
-from jepsen.faults.links import open_device
+from tests.support.harness.links import open_device
 from tests.support.harness import netns
 
 DEVICE = "distant0"

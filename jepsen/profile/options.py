@@ -7,7 +7,7 @@ import os
 import shutil
 from pathlib import Path
 
-from jepsen.faults import links
+from tests.support.harness.links import TUN
 from jepsen.runner.plan import Plan, Profile
 from jepsen.runner.sandbox import why_no_namespaces
 
@@ -53,8 +53,8 @@ def why_not(plan: Plan, profile: Profile) -> str | None:
         return f"it does not work with the workload {plan.workload}"
     if not os.access(profile.tools / "raw_producer", os.X_OK):
         return f"{profile.tools} has no raw_producer; build it, or name its folder with --tools"
-    if os.uname().machine != "x86_64" or not links.TUN.exists() or not shutil.which("cc"):
-        return f"it needs x86-64, {links.TUN} and a C compiler"
+    if os.uname().machine != "x86_64" or not TUN.exists() or not shutil.which("cc"):
+        return f"it needs x86-64, {TUN} and a C compiler"
     return why_no_namespaces()
 
 
