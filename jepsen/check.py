@@ -11,7 +11,7 @@ from pathlib import Path
 
 from jepsen.checker.history import History, Malformed, read_history
 from jepsen.checker.verdict import Verdict, judge
-from jepsen.report import write_report
+from jepsen.report.report import write_report
 
 NO_OBSERVATIONS = ("observations.edn is missing or empty, so crashes, replicas, recovery and committed offsets were "
                    "not checked, and no loss is allowed.")

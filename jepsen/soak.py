@@ -18,7 +18,9 @@ import sys
 import threading
 import time
 
-from jepsen import churn, leveling, trial
+from jepsen import trial
+from jepsen.checker import leveling
+from jepsen.workloads import visits as churn
 from jepsen.runner import sandbox
 from jepsen.trial import check, checks, now, say, wire
 from tests.support.harness.toolchains import Cache, newest_librdkafka

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from jepsen.clients.agents import JAVA, LIBRDKAFKA
-from jepsen.interface import Context
+from jepsen.runner.interface import Context
 
 Settings = dict[str, str | int]
 

@@ -2,7 +2,7 @@
 
 import random
 
-from jepsen.interface import Workload
+from jepsen.runner.interface import Workload
 from jepsen.runner.nodes import Nodes
 from tests.support.harness.wire import groups as group_wire
 from tests.support.harness.wire import txn as txn_wire

@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 
 from jepsen.faults.fault import Aim
-from jepsen.interface import Workload
+from jepsen.runner.interface import Workload
 from jepsen.profile import background, watcher
 from jepsen.profile.network import DistantNetwork
 from jepsen.runner.nodes import NO_ANSWER

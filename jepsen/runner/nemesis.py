@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from jepsen.faults import targets
 from jepsen.faults.catalogue import KINDS
 from jepsen.faults.fault import Aim, eventually
-from jepsen.interface import Workload
+from jepsen.runner.interface import Workload
 from jepsen.runner.nodes import Nodes
 from jepsen.runner.plan import Loss
 from jepsen.runner.schedule import Step

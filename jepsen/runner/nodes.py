@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 from typing import Any, TypeVar
 
-from jepsen.interface import Recorder, Security
+from jepsen.runner.interface import Recorder, Security
 from jepsen.runner import sandbox
 from jepsen.runner.plan import BUSY_TOPIC, ROOT, Plan, Profile
 from tests.support.harness.wire import kafka as wire

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from jepsen import interface
+from jepsen.runner import interface
 from jepsen.clients.agents import JAVA, LIBRDKAFKA
 from jepsen.clients.settings import Group
 from jepsen.workloads import keyed

@@ -2,7 +2,7 @@
 
 from jepsen.clients import settings
 from jepsen.clients.agents import ClientError
-from jepsen.interface import CLIENT_PRINCIPAL
+from jepsen.runner.interface import CLIENT_PRINCIPAL
 from jepsen.workloads.load import PARTITIONS, PREFIX, Actor, Load
 from tests.support.harness.wire import acls as acl_wire
 

@@ -7,8 +7,8 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from jepsen.clients.agents import LIBRDKAFKA, Agent, ClientError, Connection
-from jepsen.interface import Context
-from jepsen.recorder import Recorder
+from jepsen.runner.interface import Context
+from jepsen.runner.recorder import Recorder
 from tests.support.harness.wire import kafka as wire
 
 PREFIX = "jepsen-"  # of all topics, groups and transactional ids that the clients may use

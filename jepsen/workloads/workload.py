@@ -5,7 +5,7 @@ import traceback
 from collections.abc import Mapping, Sequence
 
 from jepsen.clients import agents, settings
-from jepsen.interface import Context
+from jepsen.runner.interface import Context
 from jepsen.workloads.final_read import FinalReader
 from jepsen.workloads.load import PARTITIONS, TOPICS, Actor, Load
 from jepsen.workloads.processes import Subscriber, Transactor, Transformer

@@ -9,7 +9,7 @@ import unittest
 from html.parser import HTMLParser
 from pathlib import Path
 
-from jepsen import plots, report
+from jepsen.report import plots, report
 from jepsen.check import NO_OBSERVATIONS, check_file
 from jepsen.checker import edn
 from jepsen.checker.history import History, NemesisEvent

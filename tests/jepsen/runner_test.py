@@ -12,10 +12,12 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from jepsen import full, report, run
+from jepsen import run
+from jepsen.report import report
+from jepsen.suites import full
 from jepsen.check import check_file
 from jepsen.faults import catalogue, targets
-from jepsen.recorder import Recorder
+from jepsen.runner.recorder import Recorder
 from jepsen.runner import sandbox, schedule, session, settings
 from jepsen.runner.plan import ROOT, Choice, Loss, Plan
 

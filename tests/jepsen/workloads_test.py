@@ -13,8 +13,8 @@ from pathlib import Path
 from jepsen.checker import edn
 from jepsen.checker.history import read_history
 from jepsen.clients.agents import LIBRDKAFKA, ClientError
-from jepsen.interface import Context
-from jepsen.recorder import Recorder
+from jepsen.runner.interface import Context
+from jepsen.runner.recorder import Recorder
 from jepsen.workloads import GROUPS, churn, processes
 from jepsen.workloads.load import TOPICS, Load
 from jepsen.workloads.processes import GAINED, LOST, POLL, SEND

@@ -9,7 +9,7 @@ from html import escape
 from pathlib import Path
 from statistics import median
 
-from jepsen import plots
+from jepsen.report import plots
 from jepsen.checker.availability import Availability
 from jepsen.checker.findings import Example, Findings
 from jepsen.checker.history import History
