@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The functions for the scripts in guide_scripts/. guides.py explains how a BLOCK is named.
+# The functions for the scripts in guide_scripts/. guides_test.py explains how a BLOCK is named.
 # $GUIDE is the directory of this run, and $ROOT is the repository.
 set -euo pipefail
 ip link set lo up

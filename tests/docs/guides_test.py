@@ -7,19 +7,17 @@ that is marked `sh`. tests/docs/guide_functions.sh has the functions that a scri
 A script runs in an empty directory with the binary on its PATH. It has its own network and process namespaces, so a
 page can use fixed ports, and no node outlives the script. Files outside that directory are the machine's own.
 
-A script with the line `# needs: --old` runs only if that option names an earlier release, which it finds in $OLD.
+A script with the line `# needs: --old` is a long test. It finds the binary of the last release in $OLD.
 """
 
-import argparse
 import collections
 import os
 import re
-import shutil
 import subprocess
-import sys
-import tempfile
 import textwrap
 from pathlib import Path
+
+import pytest
 
 from tests.docs.product import ROOT
 from tests.support.harness import checks
@@ -57,41 +55,25 @@ def run_script(script, fluxmq, old, directory):
             return None
 
 
-def follow(script, fluxmq, old):
+def guide(script):
+    needs_old = "\n# needs: --old\n" in script.read_text()
+    return pytest.param(script, id=script.stem, marks=[pytest.mark.slow, pytest.mark.old_release] if needs_old else [])
+
+
+@pytest.mark.parametrize("script", [guide(script) for script in sorted(SCRIPTS.glob("*.sh"))])
+def test_guide(script, options, tmp_path):
     page = re.search(r"(?m)^# page: (\S+)$", script.read_text())[1]
-    directory = Path(tempfile.mkdtemp(prefix=f"fluxmq-guide-{script.stem}-"))
+    directory = tmp_path
     for name in ("bin", "blocks", "used", "work"):
         (directory / name).mkdir()
     found = list(blocks(ROOT / page))
     for name, _, code in found:
         (directory / "blocks" / name).write_text(code)
 
-    exit_code = run_script(script, fluxmq, old, directory)
+    exit_code = run_script(script, Path(options.fluxmq).resolve(), options.old, directory)
     tail = [line for name in ("log", "output") if (directory / name).exists()
             for line in (directory / name).read_text(errors="replace").splitlines()[-20:]]
-    detail = "\n    ".join([f"exit code {exit_code}; the files are in {directory}", *tail])
+    detail = "\n    ".join([f"exit code {exit_code}", *tail])
     if checks.check(exit_code == 0, f"the commands of {page} work", detail):
         unused = [name for name, language, _ in found if language == "sh" and not (directory / "used" / name).exists()]
         checks.check(not unused, f"{script.name} runs or skips each shell block of that page", unused)
-        shutil.rmtree(directory)
-
-
-def main():
-    scripts = {path.stem: path for path in sorted(SCRIPTS.glob("*.sh"))}
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--fluxmq", required=True, help="the binary")
-    parser.add_argument("--old", type=os.path.abspath, help="the binary of a release with a lower feature level")
-    parser.add_argument("guides", nargs="*", help=f"any of {', '.join(scripts)}; without any, all of them")
-    options = parser.parse_args()
-    if unknown := set(options.guides) - set(scripts):
-        parser.error(f"no guide {unknown.pop()}")
-    for name in options.guides or scripts:
-        if options.old or "\n# needs: --old\n" not in scripts[name].read_text():
-            follow(scripts[name], Path(options.fluxmq).resolve(), options.old)
-        elif options.guides:
-            parser.error(f"the guide {name} needs --old")
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

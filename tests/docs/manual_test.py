@@ -8,12 +8,10 @@ The users' pages are those in docs/ outside internals/. The packages install the
 link only to each other. docs/README.md must link to each of them.
 """
 
-import argparse
 import fnmatch
 import os
 import re
 import subprocess
-import sys
 
 from tests.docs.generate import current_pages
 from tests.docs.product import ROOT, ask
@@ -110,24 +108,19 @@ def manual_faults(pages):
             yield f"{INDEX} does not link to {page}"
 
 
-def check_manual(files):
-    planted = {INDEX: "[a](start.md#client) [b](internals/storage.md) [c](https://example.org/)",
-               "docs/start.md": "[a](../README.md) [b](#client) [c](operate/console.png)",
-               "docs/deploy/install.md": "",
-               "docs/internals/storage.md": "[a](../../README.md)"}
-    found = list(manual_faults(planted))
-    checks.check(len(found) == 3, "two planted links out of the manual and an unlisted page are reported", found)
-    found = list(manual_faults({name: (ROOT / name).read_text() for name in files if name.endswith(".md")}))
-    checks.check(not found, f"the users' pages link only to each other, and {INDEX} links to each",
-                 "".join(f"\n    {line}" for line in found))
-
-
 def alternatives(word):
     """Expands a shell's braces: a.{c,h} gives a.c and a.h."""
     group = re.search(r"\{([^{}]*,[^{}]*)\}", word)
     if not group:
         return [word]
     return [w for part in group[1].split(",") for w in alternatives(word[:group.start()] + part + word[group.end():])]
+
+
+def dev_commands():
+    """A line of the help begins with two spaces and `name` or `name | name`."""
+    text = subprocess.check_output([ROOT / "dev", "help", "all"], cwd=ROOT, text=True)
+    lines = re.findall(r"(?m)^  ([a-z][\w-]*(?: \| [a-z][\w-]*)*)", text)
+    return {name for line in lines for name in line.split(" | ")}
 
 
 class Checker:
@@ -141,8 +134,7 @@ class Checker:
         keys += re.findall(r"(?m)^- `([^`]+)`$", (ROOT / "docs/reference/ignored-keys.md").read_text())
         self.keys = set(keys) | product.features
         self.foreign = re.sub(r"#.*", "", (ROOT / "tests/docs/foreign_names.txt").read_text()).split()
-        self.dev_commands = set(re.findall(r"[\w-]+", " ".join(
-            re.findall(r"(?m)^    ([\w |-]+)\)", (ROOT / "dev").read_text().split("\ncase $command in")[1]))))
+        self.dev_commands = dev_commands()
 
     def faults(self, page, text):
         prose, code = split_page(text)
@@ -208,10 +200,8 @@ class Checker:
         return pattern in names or bool(fnmatch.filter(names, pattern))
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--fluxmq", required=True)
-    product = ask(parser.parse_args().fluxmq)
+def test_tables_are_current_and_names_exist(fluxmq):
+    product = ask(fluxmq)
     files = tracked_files()
     checker = Checker(product, files)
     for text, kind in PLANTED.items():
@@ -229,9 +219,16 @@ def main():
             checks.check(not faults, f"everything that {name} names exists",
                          "".join(f"\n    no such {kind}: {what}" for kind, what in faults))
     checks.check(not pointers, "every pointer to a page exists", "".join(f"\n    {line}" for line in pointers))
-    check_manual(files)
-    return checks.finish()
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+def test_the_users_pages_stand_alone():
+    files = tracked_files()
+    planted = {INDEX: "[a](start.md#client) [b](internals/storage.md) [c](https://example.org/)",
+               "docs/start.md": "[a](../README.md) [b](#client) [c](operate/console.png)",
+               "docs/deploy/install.md": "",
+               "docs/internals/storage.md": "[a](../../README.md)"}
+    found = list(manual_faults(planted))
+    checks.check(len(found) == 3, "two planted links out of the manual and an unlisted page are reported", found)
+    found = list(manual_faults({name: (ROOT / name).read_text() for name in files if name.endswith(".md")}))
+    checks.check(not found, f"the users' pages link only to each other, and {INDEX} links to each",
+                 "".join(f"\n    {line}" for line in found))

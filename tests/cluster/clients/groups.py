@@ -18,6 +18,8 @@ TOPICS = 3
 # member `s` is static where the client can be: it comes back as itself before it is missed.
 STEPS = ("+a", "+b +s", "-a +c", "-b +a", "!s +s", "-a -c", "+a +b", "-b +c", "-a +b", "-c +a",
          "!a !b")
+# Each kind of change, in fewer steps.
+SHORT_STEPS = ("+a", "+b +s", "-a +c", "!s +s", "!b")
 # A member with a capital letter has the other protocol: the group goes over to KIP-848 when the first
 # of them comes, and back when the last has left.
 MIGRATIONS = ("+A", "-a +B", "-b", "+a", "-A +b", "-B")

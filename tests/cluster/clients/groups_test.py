@@ -1,5 +1,4 @@
 """The verdict on a group sees records lost and done twice, and excuses only what a kill explains."""
-import unittest
 
 from tests.cluster.clients import groups
 
@@ -16,14 +15,14 @@ def member(name, *events, killed=False):
     return m
 
 
-class Verdict(unittest.TestCase):
+class TestVerdict:
     def expect(self, rule, *members):
         difference = groups.verdict(SENT, members)
-        self.assertTrue(difference and difference.startswith(rule), difference)
+        assert difference and difference.startswith(rule), difference
 
     def test_each_record_once_passes(self):
-        self.assertIsNone(groups.verdict(SENT, [member("a", range(4), 4), member("b", range(4, 10)),
-                                                member("c")]))
+        assert groups.verdict(SENT, [member("a", range(4), 4), member("b", range(4, 10)),
+                                     member("c")]) is None
 
     def test_a_lost_record_is_seen(self):
         self.expect("C15", member("a", range(4), 5), member("b", range(5, 10)))
@@ -44,11 +43,11 @@ class Verdict(unittest.TestCase):
 
     def test_a_killed_member_excuses_what_it_had_not_committed(self):
         killed = member("a", range(4), 4, range(4, 7), killed=True)
-        self.assertIsNone(groups.verdict(SENT, [killed, member("b", range(4, 10))]))
+        assert groups.verdict(SENT, [killed, member("b", range(4, 10))]) is None
 
     def test_its_last_commit_may_be_stored_and_not_noted(self):
         killed = member("a", range(4), 4, range(4, 7), killed=True)
-        self.assertIsNone(groups.verdict(SENT, [killed, member("b", range(7, 10))]))
+        assert groups.verdict(SENT, [killed, member("b", range(7, 10))]) is None
 
     def test_it_does_not_excuse_what_it_had_committed(self):
         killed = member("a", range(4), 4, range(4, 7), killed=True)
@@ -59,7 +58,7 @@ class Verdict(unittest.TestCase):
         self.expect("C16", killed, member("b", range(5)), member("c", range(4, 10)))
 
 
-class Rest(unittest.TestCase):
+class TestRest:
     PARTITIONS = [("t", 0), ("t", 1)]
 
     @staticmethod
@@ -69,13 +68,9 @@ class Rest(unittest.TestCase):
         return m
 
     def test_each_partition_has_one_member(self):
-        self.assertIsNone(groups.unrest([self.having(1), self.having(0)], self.PARTITIONS))
+        assert groups.unrest([self.having(1), self.having(0)], self.PARTITIONS) is None
 
     def test_none_two_or_an_idle_member_is_no_rest(self):
         for members in ([self.having(0)], [self.having(0, 1), self.having(1)],
                         [self.having(0, 1), self.having()]):
-            self.assertTrue(groups.unrest(members, self.PARTITIONS).startswith("C14"))
-
-
-if __name__ == "__main__":
-    unittest.main()
+            assert groups.unrest(members, self.PARTITIONS).startswith("C14")

@@ -1,39 +1,42 @@
 """Every client reads every log: seeded random histories of compacted topics, read to the end by all clients.
 
-    python3 -m tests.cluster.clients.histories_test --fluxmq BIN [--seed S] [--seeds N] [--clients a,b]
-    python3 -m tests.cluster.clients.histories_test --fluxmq BIN --old BIN     the older binary writes and cleans the logs
-    python3 -m tests.cluster.clients.histories_test --kafka LIBDIR             Apache Kafka, as the control
+    ./dev test clients/histories [--seed S] [--seeds N] [--clients a,b]
+    ./dev test clients/histories --kafka-broker LIBDIR      Apache Kafka, as the control
 
 history_writer.py writes the histories while the broker cleans and restarts. Then the broker restarts without its
 cleaner, so that the logs stand still. served_log.py compares them with what was written, and each client must deliver
 exactly what they hold. tests/cluster/README.md has the rules H1 to H7.
 """
 
-import argparse
 import collections
 import concurrent.futures
 import json
 import os
 import random
-import sys
 import tempfile
 import time
 from pathlib import Path
 
-from tests.cluster.clients import history_writer, records
-from tests.cluster.clients import matrix_test as run
-from tests.support.harness import toolchains
+import pytest
+
+from tests.cluster.clients import history_writer, records, scenarios
 from tests.cluster.clients.driver import ClientError, Driver
 from tests.cluster.clients.history_writer import in_each
 from tests.cluster.clients.served_log import LARGE_FETCH, ServedLog, records_of
+from tests.runner.options import KAFKA_BROKER, Option, sizes
 from tests.support.harness import broker as brokers
-from tests.support.harness import checks
+from tests.support.harness import checks, toolchains
 from tests.support.harness.wire import groups as group_wire
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wait import patiently
 from tests.support.harness.keyed import EAGER_BROKER
 
-CLIENTS = {**run.CLIENTS, "kcat": toolchains.kcat}
+CLIENTS = {**toolchains.CLIENTS, "kcat": toolchains.kcat}
+OPTIONS = {"seed": Option(1, "the first seed"),
+           "seeds": Option(1, "how many seeds to run"),
+           "clients": Option(",".join(CLIENTS), "names with commas, or '' for only raw requests"),
+           "work": Option(None, "keep the clients' notes and logs in this directory"),
+           "kafka_broker": KAFKA_BROKER}
 BROKER = {**EAGER_BROKER, "log.retention.check.interval.ms": 100, "log.initial.task.delay.ms": 100,
           "group.initial.rebalance.delay.ms": 0, "offsets.topic.num.partitions": 1,
           "transaction.state.log.num.partitions": 1}
@@ -42,8 +45,10 @@ FROZEN = {"log.cleaner.enable": "false", "log.retention.check.interval.ms": 3_60
 CLIENTS_AT_A_TIME = 4
 QUIET_SECONDS = 0.6  # longer than the lag and the retention of tombstones together
 SETTLE_SECONDS_MAX = 10
+STALL_SECONDS_MAX = 40  # that a client may make no progress
+FAILURES_SHOWN = 3  # for each client
 
-# What a client cannot do in addition to run.CANNOT, and why. Each of these shows on Apache Kafka too.
+# What a client cannot do in addition to scenarios.CANNOT, and why. Each of these shows on Apache Kafka too.
 NO_POSITION = {"position": "tells only the offsets of the records that it delivers"}
 CANNOT = {
     "franz-go": NO_POSITION,
@@ -79,9 +84,9 @@ def line_of(name, offset, record):
 class Reader:
     """One client program, and the read that it is busy with."""
 
-    def __init__(self, name, argv, broker, work, patience):
-        self.name, self.work, self.patience, self.on_kafka = name, work, patience, bool(broker.jars)
-        self.cannot = run.CANNOT.get(name, {}) | CANNOT.get(name, {})
+    def __init__(self, name, argv, broker, work):
+        self.name, self.work, self.on_kafka = name, work, bool(broker.jars)
+        self.cannot = scenarios.CANNOT.get(name, {}) | CANNOT.get(name, {})
         self.driver = Driver(argv, broker.bootstrap, work / f"{name}.log")
         self.failures, self.compared, self.reads, self.read = [], 0, 0, None
 
@@ -145,11 +150,11 @@ class Reader:
             return (lines[-1]["offset"] if lines else -1) >= last and self.is_at_end(log)
 
         waiting = [(log, max(self.expected(log), default=-1)) for log in logs if log.name in self.starts]
-        deadline = time.monotonic() + self.patience
+        deadline = time.monotonic() + STALL_SECONDS_MAX
         while waiting and not self.repeats and time.monotonic() < deadline and not self.driver.has_answered():
             time.sleep(0.03)
             if self.take_notes():
-                deadline = time.monotonic() + self.patience
+                deadline = time.monotonic() + STALL_SECONDS_MAX
             waiting = [(log, last) for log, last in waiting if not is_done(log, last)]
 
     def end(self, logs):
@@ -186,9 +191,9 @@ class Reader:
         return None
 
 
-def report(failures, what, shown):
+def report(failures, what):
     checks.check(not failures, what, f"{len(failures)} failures")
-    for failure in failures[:shown]:
+    for failure in failures[:FAILURES_SHOWN]:
         checks.say(failure)
 
 
@@ -243,7 +248,7 @@ def write(broker, seed):
     return histories
 
 
-def check_logs(broker, histories, when, options, is_frozen=True):
+def check_logs(broker, histories, when, is_frozen=True):
     def examine(history):
         log = ServedLog(history)
         return log, [*log.differences(), *log.bad_responses(is_frozen)]
@@ -251,7 +256,7 @@ def check_logs(broker, histories, when, options, is_frozen=True):
     logs, faults = zip(*in_each(broker, histories, examine), strict=True)
     # Apache Kafka sends the shapes of H4 too, though seldom.
     faults = [fault for found in faults for fault in found if not (broker.jars and fault.startswith("H4"))]
-    report(faults, f"raw Fetch requests {when}", options.show)
+    report(faults, f"raw Fetch requests {when}")
     return logs
 
 
@@ -263,7 +268,7 @@ def await_group_coordinator(broker):
                   history_writer.PATIENCE, 0.1)
 
 
-def read_with_clients(broker, histories, logs, readers, seed, options):
+def read_with_clients(broker, histories, logs, readers, seed):
     def before_epilogue(reader):
         for read in READS:
             reader.begin(read, logs, seed)
@@ -284,33 +289,35 @@ def read_with_clients(broker, histories, logs, readers, seed, options):
         list(pool.map(before_epilogue, readers))
         list(pool.map(await_epilogue, readers))
         in_each(broker, histories, history_writer.History.epilogue)
-        logs = check_logs(broker, histories, "after the epilogue", options)
+        logs = check_logs(broker, histories, "after the epilogue")
         list(pool.map(after_epilogue, readers))
     for reader in readers:
-        report(reader.failures, f"{reader.name}: {reader.compared:,} records in {reader.reads} reads", options.show)
+        report(reader.failures, f"{reader.name}: {reader.compared:,} records in {reader.reads} reads")
 
 
 def run_seed(seed, ready, work, options):
     began = time.monotonic()
-    with brokers.Broker(fluxmq=options.old or options.fluxmq, kafka=options.kafka, properties=dict(BROKER)) as broker:
+    server = brokers.broker_choice(options)
+    writer = {"fluxmq": options.old} if options.old else server
+    with brokers.Broker(properties=dict(BROKER), **writer) as broker:
         histories = write(broker.start(), seed)
         if not options.old:
-            check_logs(broker, histories, "while the cleaner runs", options, is_frozen=False)
+            check_logs(broker, histories, "while the cleaner runs", is_frozen=False)
         with broker.connect() as conn:
             wire.set_topic_configs(conn, "trimmed", {"retention.ms": -1})
         broker.stop()
-        broker.binary = options.fluxmq and os.path.abspath(options.fluxmq)
+        broker.binary = server.get("fluxmq")
         broker.properties |= FROZEN
-        logs = check_logs(broker.start(), histories, "after a restart", options)
+        logs = check_logs(broker.start(), histories, "after a restart")
         checks.say(f"seed {seed}: {sum(h.end for h in histories):,} offsets in {len(logs)} partitions after "
                    f"{time.monotonic() - began:.0f} s; removed: " +
                    ", ".join(f"{count} {what}" for what, count in removed(logs).items()))
         if tails := [log for log in logs if log.start < log.end and log.end - 1 not in {*log.records, *log.markers}]:
             checks.say(f"{len(tails)} logs have lost their last record, and "
                        f"{sum(not log.records and not log.markers for log in tails)} of them have no record at all")
-        readers = [Reader(name, argv, broker, work, options.patience) for name, argv in ready.items()]
+        readers = [Reader(name, argv, broker, work) for name, argv in ready.items()]
         try:
-            read_with_clients(broker, histories, logs, readers, seed, options)
+            read_with_clients(broker, histories, logs, readers, seed)
         finally:
             for reader in readers:
                 if reader.read:
@@ -320,37 +327,25 @@ def run_seed(seed, ready, work, options):
                      f"{time.monotonic() - began:.0f} s", broker.log_tail())
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    where = parser.add_mutually_exclusive_group(required=True)
-    where.add_argument("--fluxmq", metavar="BIN", help="the binary")
-    where.add_argument("--kafka", metavar="LIBDIR", help="start Apache Kafka from these jars instead")
-    parser.add_argument("--old", metavar="BIN", help="a release that writes and cleans the logs, which --fluxmq serves")
-    parser.add_argument("--seed", type=int, default=1, help="the first seed (1)")
-    parser.add_argument("--seeds", type=int, default=1, help="how many seeds to run (1)")
-    parser.add_argument("--clients", default=",".join(CLIENTS), help="names with commas, or '' for only raw requests")
-    parser.add_argument("--patience", type=float, default=40, help="seconds that a client may make no progress (40)")
-    parser.add_argument("--show", type=int, default=3, help="failures to print for each client (3)")
-    parser.add_argument("--work", metavar="DIR", help="keep the clients' notes and logs here")
-    options = parser.parse_args()
-    names = [name for name in options.clients.split(",") if name]
-    if set(names) - set(CLIENTS):
-        parser.error(f"the clients are {', '.join(CLIENTS)}")
-    if options.old and options.kafka:
-        parser.error("--old needs --fluxmq")
-    ready, missing = run.prepare(names, CLIENTS)
-    for name, why in missing.items():
-        checks.say(f"{name} is skipped: {why}")
-        if os.environ.get("CI") == "true":
-            checks.check(False, name, "with CI=true, no client may be skipped")
+def run_seeds(options):
+    assert not (options.old and options.kafka_broker), "Apache Kafka cannot serve the logs of an earlier release"
+    ready = scenarios.prepare(options.clients, CLIENTS)
     if options.work:
         os.makedirs(options.work, exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix="histories-") as temporary:
-        for seed in range(options.seed, options.seed + options.seeds):
-            work = tempfile.mkdtemp(prefix=f"seed-{seed}-", dir=options.work or temporary)
-            run_seed(seed, ready, Path(work).absolute(), options)
-    return checks.finish()
+    for seed in range(options.seed, options.seed + options.seeds):
+        work = tempfile.mkdtemp(prefix=f"seed-{seed}-", dir=options.work)
+        run_seed(seed, ready, Path(work).absolute(), options)
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+@pytest.mark.heavy
+@sizes(short={}, long={"seed": 2, "seeds": 9})
+def test_every_client_reads_every_log(options):
+    run_seeds(options)
+
+
+@pytest.mark.slow
+@pytest.mark.heavy
+@pytest.mark.old_release
+@pytest.mark.options(seeds=4)
+def test_logs_that_the_last_release_cleaned(options):
+    run_seeds(options)

@@ -1,4 +1,4 @@
-"""Writes the seeded random histories of histories.py, and remembers what it wrote.
+"""Writes the seeded random histories of histories_test.py, and remembers what it wrote.
 
 Each partition has its own history and its own producers. The seed decides what is written. When the cleaner runs is up
 to the broker, so two runs of one seed may leave different logs.

@@ -1,6 +1,5 @@
 """The comparison sees what no changed byte can show: records lost, twice, moved or out of order."""
 import copy
-import unittest
 
 from tests.cluster.clients import records
 
@@ -14,13 +13,13 @@ def noted():
     return out
 
 
-class Comparison(unittest.TestCase):
+class TestComparison:
     def expect(self, rule, read):
         difference = records.compare(noted(), read)
-        self.assertTrue(difference and difference.startswith(rule), difference)
+        assert difference and difference.startswith(rule), difference
 
     def test_equal_passes_in_any_order_of_partitions(self):
-        self.assertIsNone(records.compare(noted(), sorted(noted(), key=lambda r: r["partition"])))
+        assert records.compare(noted(), sorted(noted(), key=lambda r: r["partition"])) is None
 
     def test_a_lost_record_is_seen(self):
         self.expect("C3", noted()[:-1])
@@ -54,13 +53,13 @@ class Comparison(unittest.TestCase):
             self.expect("C6", read)
 
 
-class Notes(unittest.TestCase):
+class TestNotes:
     def expect(self, rule, notes, ordered=True):
         difference = records.check_notes(noted(), notes, ordered)
-        self.assertTrue(difference and difference.startswith(rule), difference)
+        assert difference and difference.startswith(rule), difference
 
     def test_an_answer_for_each_record_in_order_passes(self):
-        self.assertIsNone(records.check_notes(noted(), noted()))
+        assert records.check_notes(noted(), noted()) is None
 
     def test_a_missing_answer_is_seen(self):
         self.expect("C1", noted()[1:])
@@ -77,7 +76,3 @@ class Notes(unittest.TestCase):
                 for n in notes[30:]:
                     n["offset"] += delta
                 self.expect("C2", notes, ordered)
-
-
-if __name__ == "__main__":
-    unittest.main()

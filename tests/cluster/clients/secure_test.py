@@ -1,28 +1,29 @@
 """The client matrix over TLS, mutual TLS and each SASL mechanism.
 
-    python3 -m tests.cluster.clients.secure_test --fluxmq BIN [--whole]
+    ./dev test clients/secure [--whole] [--clients a,b]
 
 Every client produces and reads back in each of the six ways. With --whole, it also runs in each way the scenarios of
-run.py that need no proxy, and a consumer group, while its SASL sessions expire every few seconds.
+scenarios.py that need no proxy, and a consumer group, while its SASL sessions expire every few seconds.
 
 A client program reads its settings from the JSON file that MATRIX_SECURITY names, whenever it makes a client object.
 """
 
-import argparse
 import concurrent.futures
 import json
-import sys
-import tempfile
-import types
 from pathlib import Path
 
-from tests.cluster.clients import groups
-from tests.cluster.clients import matrix_test as run
+import pytest
+
+from tests.cluster.clients import groups, scenarios
+from tests.runner.options import Option, sizes
 from tests.support.harness import broker as brokers
-from tests.support.harness import certificates, oauth_provider
+from tests.support.harness import certificates, oauth_provider, toolchains
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import sasl
 
+OPTIONS = {"whole": Option(False, "all scenarios, which takes minutes"),
+           "clients": Option(",".join(toolchains.CLIENTS), "names, separated by commas"),
+           "work": Option(None, "keep the clients' files and logs in this directory")}
 USER, PASSWORD = "alice", "a-password"
 LISTENERS = {"SSL": "SSL", "MTLS": "SSL", "SASL": "SASL_SSL"}
 WAYS = ["SSL", "MTLS", *sasl.MODULES]
@@ -93,69 +94,57 @@ class Setup:
 def round_trip(c, setup, way):
     topic = f"{c.name}-{way}"
     with setup.broker.connect() as conn:
-        wire.create_topics(conn, [wire.Topic(topic, run.PARTITIONS)])
+        wire.create_topics(conn, [wire.Topic(topic, scenarios.PARTITIONS)])
     c.keep(topic, c.produce(topic, c.plan(topic, 60)))
 
 
 def codec(c, name):
     topic = c.create(name)
-    c.keep(topic, c.produce(topic, c.plan(topic, run.RECORDS_PER_CODEC), compression=name))
+    c.keep(topic, c.produce(topic, c.plan(topic, scenarios.RECORDS_PER_CODEC), compression=name))
 
 
-def scenarios(c, way):
+def all_scenarios(c, way):
     c.driver.stop()  # its admin client is of the way before
-    for body in (run.administration, run.large, run.append_time):
+    for body in (scenarios.administration, scenarios.large, scenarios.append_time):
         if body.__name__.replace("_", " ") not in c.cannot:
             c.scenario(f"{way}: {body.__name__}", body)
-    for name in run.CODECS:
+    for name in scenarios.CODECS:
         c.scenario(f"{way}: {name}", codec, name)
-    if c.name in run.GROUPS:
-        c.scenario(f"{way}: group", run.group, run.GROUPS[c.name][-1], groups.STEPS[:3])
+    if c.name in scenarios.GROUPS:
+        c.scenario(f"{way}: group", scenarios.group, scenarios.GROUPS[c.name][-1], groups.STEPS[:3])
 
 
 def all_ways(setup, work, name, argv, whole):
     path = Path(work, f"{name}.json")
     allowed = "JDK_JAVA_OPTIONS=-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=" + setup.provider.token_url
-    c = run.Client(name, run.Run(types.SimpleNamespace(bootstrap=setup.addresses["SSL"]), work),
-                   ["env", f"MATRIX_SECURITY={path}", allowed, *argv])
+    c = scenarios.Client(name, scenarios.Run(setup.addresses["SSL"], work),
+                         ["env", f"MATRIX_SECURITY={path}", allowed, *argv])
     for way in WAYS:
         listener = way if way in LISTENERS else "SHORT" if whole and name not in NEEDS_LONG_SESSIONS else "SASL"
         path.write_text(json.dumps(setup.settings(way), default=str))
         c.run.bootstrap = c.driver.bootstrap = setup.addresses[listener]
         c.run.prefix = way
-        c.driver.allow(2 * run.CLIENT_SECONDS_MAX)
+        c.driver.allow(2 * scenarios.CLIENT_SECONDS_MAX)
         if c.version == "unknown":
-            run.greet(c)
+            scenarios.greet(c)
         c.scenario(way, round_trip, setup, way)
         if whole and way not in c.cannot:
-            scenarios(c, way)
+            all_scenarios(c, way)
     c.driver.stop()
-    c.cannot = {}  # run.py reports these
+    c.cannot = {}  # matrix_test.py reports these
     return c
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", required=True, help="the binary")
-    parser.add_argument("--whole", action="store_true", help="all scenarios, which takes minutes")
-    parser.add_argument("--clients", help="names with commas; by default all, but java-4.1.1 only with --whole")
-    parser.add_argument("--work", metavar="DIR", help="keep the clients' files and logs here")
-    options = parser.parse_args()
-    names = [name for name in run.CLIENTS if options.whole or name != "java-4.1.1"]
-    ready, missing = run.prepare(options.clients.split(",") if options.clients else names)
-    with (tempfile.TemporaryDirectory(prefix="secure-clients-") as temporary,
-          oauth_provider.Provider(temporary, "RS256") as provider, brokers.Broker(fluxmq=options.fluxmq) as broker,
+@pytest.mark.heavy
+@sizes(short={"clients": ",".join(name for name in toolchains.CLIENTS if name != "java-4.1.1")}, long={"whole": True})
+def test_every_client_in_every_way(options, tmp_path):
+    ready, temporary = scenarios.prepare(options.clients), str(tmp_path)
+    with (oauth_provider.Provider(temporary, "RS256") as provider, brokers.Broker(fluxmq=options.fluxmq) as broker,
           concurrent.futures.ThreadPoolExecutor(3) as pool):
         setup = Setup(broker, temporary, provider)
         clients = list(pool.map(
             lambda name: all_ways(setup, options.work or temporary, name, ready[name], options.whole), ready))
-        renewals = broker.metric(RENEWALS)
-        print(f"{renewals:.0f} SASL sessions were renewed")
-        failed = run.report(clients, missing)
-        if failed:
+        print(f"{broker.metric(RENEWALS):.0f} SASL sessions were renewed")
+        if any(c.failures for c in clients):
             print(broker.log_tail())
-        return failed
-
-
-if __name__ == "__main__":
-    sys.exit(1 if main() else 0)
+        scenarios.report(clients)

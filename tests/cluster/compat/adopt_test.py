@@ -1,6 +1,6 @@
 """Takes over a data directory that Apache Kafka wrote: every record must be served as before.
 
-    adopt.py --fluxmq build/release/fluxmq --kafka path/of/kafka/jars
+    ./dev test adopt [--plant]
 
 Kafka writes topics in every codec, idempotently, with keys, one with deleted records, one with
 settings of its own, is started again, which begins new leader epochs, and stops cleanly. fluxmq
@@ -9,18 +9,23 @@ key, value) must be the same lines, topic ids and settings too, and what a group
 then more is written, and a kill -9 loses nothing. A directory that was not stopped cleanly, or
 without the flag, is refused.
 """
-import argparse
+import contextlib
 import os
 import subprocess
-import sys
 import time
 
-from tests.support.harness import checks
+import pytest
+
+from tests.runner.options import Option, sizes
 from tests.support.harness.wire import groups
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import Broker, NotReady
 from tests.support.harness.checks import check
+from tests.support.harness.stock_tools import TOOLS, ToolRunner
+from tests.support.harness.toolchains import SHORT_LIVED_JVM
 
+OPTIONS = {"restarts": Option(2, "how often Apache Kafka is restarted"),
+           "plant": Option(False, "lose a record before comparing: must fail")}
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 PARTITIONS = 3
 RECORDS = 3000
@@ -35,7 +40,8 @@ def kcat(bootstrap, *args, given=None):
 
 
 def read_all(bootstrap, topic):
-    out = kcat(bootstrap, "-C", "-t", topic, "-o", "beginning", "-e", "-f", "%p %o %T %K %k %S %s\n")
+    out = kcat(bootstrap, "-C", "-t", topic, "-o", "beginning", "-e", "-X", "fetch.wait.max.ms=10",
+               "-f", "%p %o %T %K %k %S %s\n")
     return sorted(out.split(b"\n"))
 
 
@@ -44,30 +50,27 @@ def write(bootstrap, topic, codec, first, count):
     kcat(bootstrap, "-P", "-t", topic, "-K:", "-z", codec, "-X", "enable.idempotence=true", given=lines.encode())
 
 
-def tool(jars, cls, *args):
-    p = subprocess.run(["java", "-cp", jars + "/*", cls, *args], stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-                       text=True, timeout=120)
-    if p.returncode != 0:
-        raise SystemExit("%s: %s%s" % (cls, p.stdout, p.stderr))
-    return p.stdout
+def kafka_topics(tools, bootstrap, *args):
+    class_name, option = TOOLS["topics"]
+    code, out, err = tools.run(class_name, "", [option, bootstrap, *args])
+    assert code == 0, out + err
+    return out
 
 
-def describe(jars, bootstrap):
+def describe(tools, bootstrap):
     """Topic, id, partition count and settings, as kafka-topics prints them."""
-    out = tool(jars, "org.apache.kafka.tools.TopicCommand", "--bootstrap-server", bootstrap, "--describe",
-               "--exclude-internal")
+    out = kafka_topics(tools, bootstrap, "--describe", "--exclude-internal")
     return sorted(line.split("\tReplicationFactor")[0] + "|" + ",".join(sorted(
         c for c in line.split("Configs: ")[1].split(",") if c and not c.startswith("min.insync")))
         for line in out.split("\n") if line.startswith("Topic: ") and "Configs:" in line)
 
 
-def fill(b, jars):
+def fill(b, tools):
     topics = ["t-" + c for c in CODECS] + ["deleted", "settings"]
     for t in topics:
         settings = ["--config", "cleanup.policy=compact,delete", "--config", "retention.ms=86400000",
                     "--config", "segment.bytes=1048576"] if t == "settings" else []
-        tool(jars, "org.apache.kafka.tools.TopicCommand", "--bootstrap-server", b.bootstrap, "--create", "--topic", t,
-             "--partitions", str(PARTITIONS), *settings)
+        kafka_topics(tools, b.bootstrap, "--create", "--topic", t, "--partitions", str(PARTITIONS), *settings)
         write(b.bootstrap, t, t[2:] if t.startswith("t-") else "lz4", 0, RECORDS)
     with b.connect() as c:
         wire.delete_records(c, [("deleted", [(0, 100), (1, 333)])])
@@ -88,35 +91,35 @@ def commit(b, offsets):
 def refused(b, reason, what):
     """It must end by itself, and say why."""
     try:
-        b.start(timeout=5)
+        b.start()
         check(False, what, "it started")
     except NotReady as e:
         check(b.ended() == 2 and reason in b.log_since_start(), what, e)
     b.kill()
 
 
-def main():
-    p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    p.add_argument("--fluxmq", default="build/release/fluxmq")
-    p.add_argument("--kafka", required=True, help="Apache Kafka's jars")
-    p.add_argument("--plant", action="store_true", help="lose a record before comparing: must fail")
-    o = p.parse_args()
-    with Broker(kafka=o.kafka) as k:
-        k.start()
-        topics = fill(k, o.kafka)
-        for i in range(2):
+@pytest.mark.kafka
+@pytest.mark.heavy
+@sizes(short={"restarts": 1}, long={})
+def test_a_kafka_directory_is_adopted(options):
+    flags = " ".join(flag for flag in SHORT_LIVED_JVM if not flag.endswith("GC"))  # Broker chooses the collector.
+    os.environ["JDK_JAVA_OPTIONS"] = flags
+    with contextlib.closing(ToolRunner(options.kafka)) as tools, Broker(kafka=options.kafka) as k:
+        k.start(timeout=240)
+        topics = fill(k, tools)
+        for i in range(options.restarts):
             k.stop()
-            k.start()
+            k.start(timeout=240)
             for t in topics:
                 write(k.bootstrap, t, "lz4", RECORDS + i * 100, 100)
         commit(k, {("t-none", 0): 5, ("t-none", 1): 6, ("t-gzip", 2): 7})
         commit(k, {("t-none", 0): 400})
         before = {t: read_all(k.bootstrap, t) for t in topics}
-        described = describe(o.kafka, k.bootstrap)
+        described = describe(tools, k.bootstrap)
         k.stop()
-        if o.plant:
+        if options.plant:
             before["t-gzip"].pop()
-        with Broker(fluxmq=o.fluxmq, log_dirs=k.log_dirs) as f:
+        with Broker(fluxmq=options.fluxmq, log_dirs=k.log_dirs) as f:
             refused(f, "--adopt-log-dirs takes it over", "without --adopt-log-dirs it is refused")
             f.properties["adopt.log.dirs"] = "true"
             marker = os.path.join(k.log_dirs[0], ".kafka_cleanshutdown")
@@ -128,7 +131,7 @@ def main():
                 after = read_all(f.bootstrap, t)
                 check(after == before[t], "%s: %d records as before" % (t, len(before[t]) - 1),
                       "%d lines instead of %d" % (len(after), len(before[t])))
-            now = describe(o.kafka, f.bootstrap)
+            now = describe(tools, f.bootstrap)
             check(now == described, "topic ids, partitions and settings", "%s\n%s" % (described, now))
             with f.connect() as c:
                 found = groups.fetch(c, "readers", metadata=True)
@@ -146,8 +149,3 @@ def main():
             check(all(read_all(f.bootstrap, t) == more[t] for t in topics), "a kill -9 loses none of it")
             told = f.log_tail(200) if hasattr(f, "log_tail") else ""
             check("__cluster_metadata" in open(f.log_path).read(), "internal folders are named and left alone", str(told))
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

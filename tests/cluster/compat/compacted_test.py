@@ -5,27 +5,30 @@
     streams  Kafka Streams loses its state directory, and restores its counts from a cleaned changelog.
     connect  A Connect worker restarts from its cleaned config, offset and status topics.
 
-    python3 -m tests.cluster.compat.compacted_test --fluxmq build/release/fluxmq --kafka path/of/kafka/jars
+    ./dev test compacted
 """
 
-import argparse
 import os
 import random
 import re
 import subprocess
-import sys
 import time
 
-from tests.cluster.compat import frameworks_test as frameworks
-from tests.support.harness import checks
+import pytest
+
+from tests.cluster.compat import frameworks
+from tests.runner.options import Option
 from tests.support.harness import dump_log
 from tests.support.harness.wire import groups
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness import keyed
-from tests.support.harness.broker import Broker, NotReady, free_ports, help_formatter
-from tests.support.harness.checks import check, say
+from tests.support.harness.broker import Broker, free_ports
+from tests.support.harness.checks import check
 from tests.support.harness.cluster import PATIENCE
 from tests.support.harness.wait import patiently
+
+OPTIONS = {"plant": Option(False, "give the frameworks other input: they must fail")}
+pytestmark = [pytest.mark.slow, pytest.mark.kafka, pytest.mark.heavy]
 
 # For the topics that the frameworks create themselves.
 EAGER_DEFAULTS = {**keyed.EAGER_BROKER, "log.cleaner.max.compaction.lag.ms": 300, "log.cleaner.min.cleanable.ratio": 0,
@@ -62,7 +65,7 @@ def check_dump(options, broker, records):
           "Kafka's dump tool reads the %d records that are left" % len(records), complaints or text[-2000:])
 
 
-def dump(options):
+def test_dump(options):
     # Tombstones stay, so that the tool also meets batches with a delete horizon.
     configs = {**keyed.EAGER_TOPIC, "delete.retention.ms": "86400000"}
     with Broker(fluxmq=options.fluxmq, properties=keyed.EAGER_BROKER) as broker:
@@ -79,7 +82,7 @@ def dump(options):
         check_dump(options, broker, records)
 
 
-def adopt(options):
+def test_adopt(options):
     rng = random.Random(2)
     with Broker(kafka=options.kafka, properties=keyed.EAGER_BROKER) as kafka:
         kafka.start(timeout=4 * PATIENCE)
@@ -121,7 +124,7 @@ def await_cleaned(broker, topic):
     check(records < offsets, "%s is cleaned to %d of %d records" % (topic, records, offsets))
 
 
-def streams(options):
+def test_streams(options):
     partitions = frameworks.PARTITIONS
 
     def start(name):
@@ -140,7 +143,7 @@ def streams(options):
         return True
 
     with Broker(fluxmq=options.fluxmq, properties=EAGER_DEFAULTS) as broker:
-        options.dir = broker.dir
+        options.dir, options.processes = broker.dir, []
         broker.start()
         with broker.connect() as conn:
             wire.create_topics(conn, [wire.Topic(name, partitions) for name in ("lines", "counts")])
@@ -156,7 +159,7 @@ def streams(options):
         words.compare("with a store that was restored from the cleaned changelog")
 
 
-def connect(options):
+def test_connect(options):
     (port,) = free_ports(1)
     stores = ("config", "offset", "status")
 
@@ -179,7 +182,7 @@ def connect(options):
         return read["position"] == os.path.getsize(copied.source) and wrote["kafka_offset"] >= len(copied.expected)
 
     with Broker(fluxmq=options.fluxmq, properties=EAGER_DEFAULTS) as broker:
-        options.dir = broker.dir
+        options.dir, options.processes = broker.dir, []
         broker.start()
         copied, worker = frameworks.Copied(options, "copied"), start()
         for version in range(3):  # each version supersedes the config, the status and the offset of the last
@@ -197,30 +200,3 @@ def connect(options):
         check(config["batch.size"] == "102", "the restarted worker has the last config", config)
         worker.stop()
         copied.compare("are copied once by a worker that restarted from cleaned topics")
-
-
-def main():
-    parts = [dump, adopt, streams, connect]
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=help_formatter)
-    parser.add_argument("--fluxmq", metavar="BIN", default="build/release/fluxmq")
-    parser.add_argument("--kafka", metavar="LIBDIR", required=True, help="Apache Kafka's jars")
-    parser.add_argument("--only", choices=[part.__name__ for part in parts], help="one part")
-    parser.add_argument("--plant", action="store_true", help="give the frameworks other input: they must fail")
-    options = parser.parse_args()
-    options.processes = []
-    for part in parts:
-        if options.only not in (None, part.__name__):
-            continue
-        began = time.monotonic()
-        try:
-            part(options)
-        except (NotReady, OSError, subprocess.TimeoutExpired, wire.WireError, wire.KafkaError) as e:
-            check(False, part.__name__, e)
-        while options.processes:
-            options.processes.pop().kill()
-        say("%s: %.0f s" % (part.__name__, time.monotonic() - began))
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

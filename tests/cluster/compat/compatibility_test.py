@@ -1,6 +1,5 @@
 """Odd but legal requests to one broker: the answers must be those of docs/reference/compatibility.md."""
 
-import argparse
 import gzip
 import json
 import os
@@ -9,29 +8,18 @@ import re
 import socket
 import struct
 import subprocess
-import sys
-import time
 import urllib.request
 
 from tests.support.harness import broker as brokers
-from tests.support.harness import checks
 from tests.support.harness.wire import groups
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.checks import check
+from tests.support.harness.wait import eventually
 from tests.support.harness.wire.kafka import Writer
 
 DESCRIBE_CONFIGS, UPDATE_FEATURES, DESCRIBE_TOPIC_PARTITIONS = 32, 57, 75
 INVALID_REQUEST, INVALID_UPDATE_VERSION, INVALID_REGULAR_EXPRESSION = 42, 95, 128
 AT = ("t", 0)
-
-
-def eventually(condition):
-    deadline = time.monotonic() + 60
-    while not condition():
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(0.02)
-    return True
 
 
 def fetch_batches(conn, topic):
@@ -208,12 +196,10 @@ def features(conn):
               "version 1 answers for each feature", errors)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--fluxmq", metavar="BIN", required=True)
+def test_odd_but_legal_requests(fluxmq):
     properties = {"group.initial.rebalance.delay.ms": 0, "auto.create.topics.enable": "true",
                   "log.format": "json", "broker.session.timeout.ms": 60000}
-    with brokers.Broker(fluxmq=parser.parse_args().fluxmq, properties=properties) as broker:
+    with brokers.Broker(fluxmq=fluxmq, properties=properties) as broker:
         conn = broker.start().connect()
         wire.create_topics(conn, [wire.Topic(name) for name in ("t", "P", "zipped", "reset")])
         check(eventually(lambda: groups.commit(conn, "büro", {AT: 0}) == {AT: 0}),
@@ -228,8 +214,3 @@ def main():
         min_isr(conn)
         features(conn)
         reset_after_produce(broker, conn)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,30 +1,35 @@
 """Holds `fluxmq dump` to Apache Kafka's DumpLogSegments, line by line, over files that Kafka wrote.
 
-    dump_compare.py JARS [--fluxmq BIN] [--data DIR]
+    ./dev test dump_compare [--data DIR]
 
-JARS is a directory with Apache Kafka's jars. Without --data a Kafka broker writes a sample (each
+Without --data a Kafka broker writes a sample (each
 codec, idempotent, transactional, null and binary keys and values, headers, deleted records,
 compacted) and is stopped; with it, the files below DIR are compared, which may be fluxmq's own.
 
 Standard output must be the same, line by line. Of standard error the blocks are compared without
-regard to their order, which in Kafka's tool is that of a hash map. Exits 1 on any difference.
+regard to their order, which in Kafka's tool is that of a hash map.
 """
 
-import argparse
 import collections
 import os
 import shutil
 import subprocess
-import sys
 import tempfile
 import time
 
+import pytest
+
+from tests.runner.options import Option
+from tests.support.harness.broker import Broker
+from tests.support.harness.checks import check
+
+OPTIONS = {"data": Option(None, "compare the files below this directory"),
+           "plant": Option(False, "change a bit of the sample between the two tools: the run must fail"),
+           "records": Option(4000, "size of the sample")}
 HERE = os.path.dirname(os.path.abspath(__file__))
 SUPPORT = os.path.join(HERE, "..", "..", "support")
-from tests.support.harness.broker import Broker
-
 SUFFIXES = (".log", ".index", ".timeindex", ".txnindex", ".snapshot")
-OPTIONS = (
+DUMP_FLAGS = (
     [],
     ["--deep-iteration"],
     ["--print-data-log"],
@@ -122,35 +127,23 @@ def compare(jars, binary, options, files, plant):
     return len(theirs) + len(their_errors), differences
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__,
-                                     formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("jars")
-    parser.add_argument("--fluxmq", default=os.path.join(HERE, "..", "..", "..", "build", "release", "fluxmq"))
-    parser.add_argument("--data", help="compare the files below this directory")
-    parser.add_argument("--plant", action="store_true",
-                        help="change a bit of the sample between the two tools: the run must fail")
-    parser.add_argument("--records", type=int, default=4000, help="size of the sample")
-    o = parser.parse_args()
-    if o.data and o.plant:
-        parser.error("--plant changes files: only of a sample")
-
-    data = o.data or make_sample(os.path.abspath(o.jars), o.records)
+@pytest.mark.slow
+@pytest.mark.kafka
+@pytest.mark.heavy
+def test_dump_prints_what_kafka_prints(options):
+    assert not (options.data and options.plant), "--plant changes files: only of a sample"
+    data = options.data or make_sample(options.kafka, options.records)
     files = files_of(data)
     lines = differences = 0
     by_suffix = collections.Counter(os.path.splitext(f)[1] for f in files)
-    for options in OPTIONS:
+    for flags in DUMP_FLAGS:
         for i in range(0, len(files), CHUNK):
-            n, d = compare(os.path.abspath(o.jars), o.fluxmq, options, files[i:i + CHUNK], o.plant)
+            n, d = compare(options.kafka, options.fluxmq, flags, files[i:i + CHUNK], options.plant)
             lines += n
             differences += d
-    if not o.data:
+    if not options.data:
         shutil.rmtree(data, ignore_errors=True)
     print("dump_compare: %d files (%s), %d sets of options, %d lines compared, %d differences" % (
-        len(files), ", ".join("%d %s" % (by_suffix[s], s) for s in SUFFIXES), len(OPTIONS), lines,
+        len(files), ", ".join("%d %s" % (by_suffix[s], s) for s in SUFFIXES), len(DUMP_FLAGS), lines,
         differences))
-    return 1 if differences or not files else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    check(files and not differences, "fluxmq dump prints the same lines", "%d differences" % differences)

@@ -8,31 +8,35 @@
 Input flows all the time. kill -9 hits in turn a transaction coordinator, a leader of the output, the
 application and the Raft leader. Before each kill, the application must have committed more output.
 
-    exactly_once.py --fluxmq build/release/fluxmq --kafka JARS [--kills 20] [--only NAME]
-    exactly_once.py --kafka-broker JARS --kafka JARS     # the control
-    exactly_once.py ... --plant                          # at-least-once processing: must fail
+    ./dev test exactly_once [--kills 20] [--only NAME]
+    ./dev test exactly_once --kafka-broker JARS     # the control
+    ./dev test exactly_once --plant                 # at-least-once processing: must fail
 """
 
-import argparse
 import glob
 import itertools
 import os
 import random
 import subprocess
-import sys
-import tempfile
 import threading
 import time
+import types
 from collections import Counter, defaultdict
 
-from tests.cluster.compat import frameworks_test as frameworks
+import pytest
+
+from tests.cluster.compat import frameworks
+from tests.runner.options import KAFKA_BROKER, Option
 from tests.support.harness import broker as brokers
-from tests.support.harness import checks
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
 
+OPTIONS = {"kills": Option(20, "for each application"),
+           "only": Option(None, "one application", choices=["streams", "connect", "flink"]),
+           "plant": Option(False, "turn exactly-once off: must fail"),
+           "kafka_broker": KAFKA_BROKER}
 PARTITIONS = 4
 PATIENCE_S = 180
 LIST_TRANSACTIONS = 66
@@ -170,7 +174,7 @@ class Flink(Application):
         if self.process is None:  # Flink cannot load a job from Java's source launcher
             subprocess.run(["javac", "-cp", f"{jars}/*", "-d", self.options.dir,
                             os.path.join(folder, "Copy.java")], check=True)
-        options = argparse.Namespace(**{**vars(self.options), "kafka": f"{self.options.dir}:{jars}"})
+        options = types.SimpleNamespace(**{**vars(self.options), "kafka": f"{self.options.dir}:{jars}"})
         self.process = frameworks.Process(options, self.name, "Copy", properties,
                                           self.cluster.bootstrap, self.input, self.output)
 
@@ -237,34 +241,25 @@ def run(options, cluster, app):
     say(f"{len(app.read('read_uncommitted')) - len(output)} records were aborted")
 
 
-def main():
-    applications = {a.name: a for a in (Streams, Connect, Flink)}
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    brokers.add_broker_options(parser)
-    parser.add_argument("--kafka", metavar="JARS", required=True, help="the folder of Apache Kafka's jars")
-    parser.add_argument("--kills", type=int, default=20, help="for each application")
-    parser.add_argument("--only", choices=applications, help="one application")
-    parser.add_argument("--plant", action="store_true", help="turn exactly-once off: must fail")
-    options = parser.parse_args()
-    options.processes = []
+@pytest.mark.slow
+@pytest.mark.kafka
+@pytest.mark.heavy
+@pytest.mark.parametrize("application", [Streams, Connect, Flink], ids=lambda application: application.name)
+def test_exact_result(options, tmp_path, application):
+    if options.only not in (None, application.name):
+        pytest.skip(f"--only {options.only}")
+    options.dir, options.processes = str(tmp_path), []
     properties = {"group.initial.rebalance.delay.ms": 0, "log.cleaner.backoff.ms": 1000}
-    for name in [options.only] if options.only else applications:
-        with (tempfile.TemporaryDirectory(prefix="exactly-once-") as options.dir,
-              Cluster(3, properties, **brokers.broker_choice(options)) as cluster):
-            cluster.start()
-            app = applications[name](options, cluster)
-            try:
-                run(options, cluster, app)
-            except (brokers.NotReady, OSError, subprocess.TimeoutExpired, wire.WireError) as e:
-                check(False, name, "\n".join([str(e), *(p.tail() for p in options.processes[-1:]),
+    with Cluster(3, properties, **brokers.broker_choice(options)) as cluster:
+        cluster.start()
+        app = application(options, cluster)
+        try:
+            run(options, cluster, app)
+        except (brokers.NotReady, OSError, subprocess.TimeoutExpired, wire.WireError) as e:
+            check(False, app.name, "\n".join([str(e), *(p.tail() for p in options.processes[-1:]),
                                               *(n.log_tail() for n in cluster.nodes.values())]))
-            finally:
-                while options.processes:
-                    options.processes.pop().kill()
-                if app.writer is not None:
-                    app.writer.kill()
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+        finally:
+            while options.processes:
+                options.processes.pop().kill()
+            if app.writer is not None:
+                app.writer.kill()

@@ -12,28 +12,38 @@ are, who leads, what is left when a node dies.
 API version ranges and features are compared with kafka-4.4.0-apis.txt instead: fluxmq follows 4.4,
 the tools are of 4.3.1, the last version for which they are published.
 
-    tools.py --fluxmq build/release/fluxmq --kafka path/of/kafka/jars
-    tools.py --cluster --fluxmq ... --kafka ...
-    tools.py --kafka LIBDIR --kafka-broker LIBDIR            # the control: no difference is allowed
-    tools.py --kafka LIBDIR --kafka-broker LIBDIR --record   # write tools_golden.txt anew
+    ./dev test compat/tools
+    ./dev test compat/tools --kafka-broker LIBDIR            # the control: no difference is allowed
+    ./dev test compat/tools --kafka-broker LIBDIR --record   # write the golden files anew
 """
 
-import argparse
 import difflib
 import fnmatch
 import json
 import os
 import re
-import sys
 import time
 from collections import namedtuple
 
-HERE = os.path.dirname(os.path.abspath(__file__))
+import pytest
+
+from tests.runner.options import KAFKA_BROKER, Option
 from tests.support.harness import broker as brokers
+from tests.support.harness import checks
 from tests.support.harness import cluster as clusters
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.stock_tools import TOOLS, Member, ToolRunner
+from tests.support.harness.wait import patiently
 
+OPTIONS = {"cluster": Option(False, "three nodes, and their own cases"),
+           "record": Option(False, "write the golden file from what the control printed"),
+           "only": Option(None, "only cases whose names match this glob (later cases need earlier ones)"),
+           "plant": Option(False, "expect one other character: the run must fail"),
+           "show": Option(False, "print every output"),
+           "kafka_broker": KAFKA_BROKER}
+pytestmark = pytest.mark.kafka
+
+HERE = os.path.dirname(os.path.abspath(__file__))
 APIS = os.path.join(HERE, "kafka-4.4.0-apis.txt")
 
 ENDLESS = {"replica-verification": 3}  # runs until it is ended: that many lines are looked at
@@ -542,7 +552,7 @@ def act(cluster, what, *args):
         return all(s == states[0] for s in states) and all(
             p.leader != gone if gone else p.leader > 0 and len(p.isr) == len(p.replicas)
             for p in states[0].values())
-    clusters.patiently(settled, cluster.patience, pause=0.1)
+    patiently(settled, cluster.patience, pause=0.1)
 
 
 def attend(members, jars, bootstrap, what, *args):
@@ -626,7 +636,7 @@ def write_golden(path, cases, results):
         results = {**read_golden(path), **results}
     with open(path, "w") as f:
         f.write("# What the stock tools print against Apache Kafka 4.3.1, normalised.\n"
-                "# Written by tools.py --record; \"! \" marks standard error.\n")
+                "# Written by tools_test.py --record; \"! \" marks standard error.\n")
         for c in cases:
             if c.compare and c.name in results:
                 f.write("\n### %s\n" % c.name)
@@ -733,23 +743,9 @@ def check_apis(broker, results):
     return passed, complaints
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    brokers.add_broker_options(parser)
-    parser.add_argument("--kafka", metavar="LIBDIR", required=True,
-                        help="Apache Kafka's jars: where the tools come from")
-    parser.add_argument("--cluster", action="store_true", help="three nodes, and their own cases")
-    parser.add_argument("--record", action="store_true",
-                        help="write the golden file from what the control printed")
-    parser.add_argument("--only", metavar="GLOB", help="only cases with such names (for debugging: "
-                        "later cases need earlier ones)")
-    parser.add_argument("--plant", action="store_true",
-                        help="expect one other character: the run must fail")
-    parser.add_argument("--show", action="store_true", help="print every output")
-    options = parser.parse_args()
+def run_suite(options):
     control = bool(options.kafka_broker)
-    if options.record and not control:
-        parser.error("--record needs --kafka-broker")
+    assert control or not options.record, "--record needs --kafka-broker"
 
     suite = THREE_NODES if options.cluster else ONE_NODE
     began = time.monotonic()
@@ -774,7 +770,7 @@ def main():
     if options.record:
         write_golden(suite.golden, suite.cases, results)
         print("wrote %s: %d cases" % (suite.golden, len(results)))
-        return 0
+        return
 
     results = {c.name: results[c.name] for c in suite.cases
                if c.compare and c.name in results}
@@ -783,22 +779,22 @@ def main():
     if options.plant:
         next(iter(golden.values()))[-1] += "?"
     passed, wrong, stale = compare(results, golden, differences)
-    for text in complaints + wrong:
-        print("FAIL  " + text)
+    checks.check(not wrong, "the tools print what they print against Apache Kafka", "\n" + "\n".join(wrong))
+    checks.check(not complaints, "no broker has ended" + ", and the API versions are as listed" * bool(api_passed),
+                 "\n" + "\n".join(complaints))
     if not options.only:
-        for d in stale:
-            print("FAIL  %s:%d explains no difference: %s %s" % (
-                os.path.basename(suite.differences), d.line, d.side, d.pattern.pattern))
-    else:
-        stale = []
+        checks.check(not stale, "each entry of %s explains a difference" % os.path.basename(suite.differences),
+                     "".join("\nline %d: %s %s" % (d.line, d.side, d.pattern.pattern) for d in stale))
     print("%d tool runs against %s compared in %.0f s: %d as Apache Kafka prints, %d known lines of "
           "difference in the list; %d version ranges and features" % (
               len(results), broker.name, time.monotonic() - began, passed, len(differences),
               api_passed))
-    failed = len(complaints) + len(wrong) + len(stale)
-    print("%d passed, %d failed" % (passed + api_passed, failed))
-    return 1 if failed else 0
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+def test_one_node(options):
+    run_suite(options)
+
+
+@pytest.mark.options(cluster=True)
+def test_three_nodes(options):
+    run_suite(options)

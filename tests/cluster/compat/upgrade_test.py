@@ -6,20 +6,19 @@ and one is aborted. Two more span all of them. Meanwhile librdkafka produces to 
 
 No acknowledged record may be lost, no deleted key or aborted record may appear, and kcat must read every topic.
 
-    upgrade.py --fluxmq build/release/fluxmq --old OLD_BINARY
+    ./dev test compat/upgrade [--old OLD_BINARY]
 """
 
-import argparse
 import os
 import random
 import subprocess
-import sys
 import tempfile
 
-from tests.support.harness import checks, keyed
+import pytest
+
+from tests.support.harness import keyed
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import txn
-from tests.support.harness.broker import help_formatter
 from tests.support.harness.certificates import Authority
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import PATIENCE, Cluster
@@ -161,11 +160,9 @@ class Upgrade:
         self.check_topics("after another restart")
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=help_formatter)
-    parser.add_argument("--fluxmq", required=True, help="the binary")
-    parser.add_argument("--old", required=True, help="the binary of the release that knows level 10")
-    options = parser.parse_args()
+@pytest.mark.slow
+@pytest.mark.old_release
+def test_upgrade_and_rollback(options):
     with (tempfile.TemporaryDirectory() as directory,
           Cluster(fluxmq=options.old, properties=keyed.EAGER_BROKER) as cluster):
         upgrade = Upgrade(options, cluster, directory)
@@ -182,8 +179,3 @@ def main():
         cluster.wait_in_sync()
         wrong = check_logs(cluster, load) + load.errors
         check(load.records() > 0 and not wrong, f"all {load.records()} records of the load are there once", wrong[:5])
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

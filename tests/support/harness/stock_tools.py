@@ -7,6 +7,8 @@ import os
 import subprocess
 import threading
 
+from tests.support.harness import toolchains
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 
 # The class, and the option that names the cluster.
@@ -36,9 +38,21 @@ TOOLS = {
 
 
 def java(jars, *options):
-    return ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
+    return ["java", "-Xmx256m", *toolchains.SHORT_LIVED_JVM,
             "-Dorg.apache.logging.log4j.simplelog.StatusLogger.level=OFF", "-Dlog4j2.level=OFF",
             *options, "-cp", jars + "/*"]
+
+
+def java_program(jars, source, *options):
+    """The command that runs a source file. It is compiled once, into the cache."""
+    name = os.path.basename(source).removesuffix(".java")
+
+    def build(directory):
+        toolchains.run(["javac", *("-J" + flag for flag in toolchains.SHORT_LIVED_JVM), "-proc:none",
+                        "-cp", jars + "/*", "-d", directory, source])
+
+    classes = toolchains.Cache().directory(name, [os.path.abspath(source)], build, sorted(os.listdir(jars)))
+    return java(classes + ":" + jars, *options) + [name]
 
 
 class ToolRunner:
@@ -47,8 +61,8 @@ class ToolRunner:
     def __init__(self, jars):
         self.jars = jars
         self.process = subprocess.Popen(
-            java(jars, "--add-opens", "java.base/java.lang=ALL-UNNAMED")
-            + [os.path.join(HERE, "..", "java", "ToolRunner.java")],
+            java_program(jars, os.path.join(HERE, "..", "java", "ToolRunner.java"),
+                         "--add-opens", "java.base/java.lang=ALL-UNNAMED"),
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def run_endless(self, class_name, lines, args):

@@ -15,6 +15,9 @@ import sys
 
 HERE = os.path.abspath(os.path.join(os.path.dirname(__file__), "../../cluster/clients"))
 INSTALL_SECONDS_MAX = 600
+# A test's JVM lives for seconds, so most of its CPU time goes into loading and compiling classes.
+SHORT_LIVED_JVM = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-XX:MetaspaceSize=128m",
+                   "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote"]
 
 
 class Missing(Exception):
@@ -98,8 +101,7 @@ def java(version):
                  *(os.path.join(HERE, source) for source in sources)])
 
         classes = cache.directory(f"java-{version}", [*sources, "java/pom.xml"], build)
-        return ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
-                "-cp", f"{classes}:{jars}/*", "Client"]
+        return ["java", "-Xmx256m", *SHORT_LIVED_JVM, "-cp", f"{classes}:{jars}/*", "Client"]
     return prepare
 
 

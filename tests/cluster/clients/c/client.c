@@ -71,7 +71,7 @@ static void set_int(rd_kafka_conf_t *conf, const char *key, const json_t *value)
     set(conf, key, text);
 }
 
-/* The file that MATRIX_SECURITY names (see secure.py), or NULL. */
+/* The file that MATRIX_SECURITY names (see secure_test.py), or NULL. */
 static json_t *load_security(rd_kafka_conf_t *conf)
 {
     const char *path = getenv("MATRIX_SECURITY"), *key;

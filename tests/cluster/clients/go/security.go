@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
-// security is the file that MATRIX_SECURITY names (see secure.py).
+// security is the file that MATRIX_SECURITY names (see secure_test.py).
 type security struct {
 	Authority, Identity, Mechanism, User, Password, Token string
 }

@@ -5,7 +5,7 @@ import java.io.UncheckedIOException;
 import java.util.HashMap;
 import java.util.Map;
 
-/** The TLS and SASL settings in the file that MATRIX_SECURITY names (see secure.py). */
+/** The TLS and SASL settings in the file that MATRIX_SECURITY names (see secure_test.py). */
 final class Security {
     private Security() {
     }

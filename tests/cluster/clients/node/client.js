@@ -32,7 +32,7 @@ const COMPRESSION = {
   zstd: CompressionTypes.ZSTD,
 }
 
-// The options for the file that MATRIX_SECURITY names (see secure.py).
+// The options for the file that MATRIX_SECURITY names (see secure_test.py).
 const security = () => {
   if (!process.env.MATRIX_SECURITY) return {}
   const s = JSON.parse(fs.readFileSync(process.env.MATRIX_SECURITY))

@@ -14,7 +14,7 @@ READ_SECONDS_MAX = 20
 
 
 def security():
-    """The content of the file that MATRIX_SECURITY names (see secure.py), or nothing."""
+    """The content of the file that MATRIX_SECURITY names (see secure_test.py), or nothing."""
     if "MATRIX_SECURITY" not in os.environ:
         return {}
     with open(os.environ["MATRIX_SECURITY"], encoding="utf-8") as f:

@@ -214,7 +214,7 @@ def end_transaction(producer, commit):
 
 @contextlib.contextmanager
 def taking(bootstrap, group, topic, count):
-    """It uses the group's offsets but does not join it, for the reason that CANNOT gives in run.py."""
+    """It uses the group's offsets but does not join it, for the reason that CANNOT gives in scenarios.py."""
     consumer = kafka.KafkaConsumer(**connection(bootstrap), group_id=group, enable_auto_commit=False,
                                    auto_offset_reset="earliest", isolation_level="read_committed",
                                    fetch_max_wait_ms=50)
