@@ -16,6 +16,7 @@ One process, one thread: a selector loop drives all producers, so that a test ca
 and look.
 """
 
+import functools
 import random
 import selectors
 import socket
@@ -23,6 +24,7 @@ import time
 import zlib
 from collections import deque
 
+from tests.support.harness.load.checker import Checker, Item
 from tests.support.harness.wire import kafka as wire
 
 IN_FLIGHT = 5  # requests per connection, and so at most batches per producer and partition
@@ -44,25 +46,23 @@ class TopicPlan:
         self.start, self.shape, self.weight, self.durable = start, shape, weight, durable
 
 
-class Entry:
+class Entry(Item):
     """One batch: what was sent, and where it is known to be."""
 
-    __slots__ = ("key", "count", "digest", "size", "base", "acked", "seen", "in_flight", "data")
+    __slots__ = ("key", "size", "in_flight", "data")
 
     def __init__(self, key, count, data):
-        self.key, self.count, self.size = key, count, len(data)
-        self.digest = zlib.crc32(data[16:])
-        self.base = -1          # answered or read
-        self.acked = False
-        self.seen = 0           # the last pass of the reader that met it
+        super().__init__(count, zlib.crc32(data[16:]))
+        self.key, self.size = key, len(data)
         self.in_flight = False
         self.data = data        # kept until it is answered
 
 
 class Partition:
-    def __init__(self, plan, index):
+    def __init__(self, plan, index, report):
         self.plan, self.topic, self.index = plan, plan.name, index
-        self.sent = {}              # (producer id, epoch, sequence) -> Entry
+        self.checker = Checker(str(self), report)
+        self.sent = self.checker.sent  # (producer id, epoch, sequence) -> Entry
         self.deletes_asked = 0      # DeleteRecords: highest offset asked for
         self.deletes_done = 0       # ... and answered
         self.verified = 0           # a reader has been here
@@ -78,7 +78,8 @@ class Notes:
 
     def __init__(self, plans, strict_log_start=True):
         self.plans = plans
-        self.partitions = [Partition(p, i) for p in plans for i in range(p.partitions)]
+        self.partitions = [Partition(p, i, functools.partial(self.violation, "%s"))
+                           for p in plans for i in range(p.partitions)]
         self.by_name = {(p.topic, p.index): p for p in self.partitions}
         self.strict_log_start = strict_log_start
         self.violations = []
@@ -102,17 +103,17 @@ class Notes:
         partition, entry = rng.choice(acked)
         lie = rng.choice(["offset", "content", "lost", "duplicate"])
         if lie == "offset":
-            entry.base += 1
+            entry.offset += 1
         elif lie == "content":
             entry.digest ^= 1
         elif lie == "lost":
             ghost = Entry((entry.key[0], entry.key[1], entry.key[2] + 1_000_000_000), 1, entry.data
                           or b"")
-            ghost.base, ghost.acked = entry.base, True
+            ghost.offset, ghost.acked = entry.offset, True
             partition.sent[ghost.key] = ghost
         else:
             del partition.sent[entry.key]  # what is there twice looks like something never sent
-        return "%s of %s at offset %d" % (lie, partition, entry.base)
+        return "%s of %s at offset %d" % (lie, partition, entry.offset)
 
 
 # ---------------------------------------------------------------- writing
@@ -274,11 +275,9 @@ class Producer:
         # A later batch may be answered first: both were stored, and only the earlier one's repeat
         # came before the partition was ready. The reader sees to the order of what is stored.
         lane.unanswered.remove(entry)
-        if entry.base >= 0 and entry.base != answer.base_offset:
-            notes.violation("%s: batch %s acknowledged at %d, but read at %d", p, entry.key,
-                            answer.base_offset, entry.base)
-        entry.base, entry.acked, entry.data = answer.base_offset, True, None
-        p.highest_acked = max(p.highest_acked, entry.base + entry.count)
+        p.checker.acknowledge(entry.key, answer.base_offset)
+        entry.data = None
+        p.highest_acked = max(p.highest_acked, answer.base_offset + entry.count)
         self.acks += 1
         notes.acked_batches += 1
         notes.acked_records += entry.count
@@ -400,12 +399,13 @@ class _Cursor:
 
     def __init__(self, partition, start, end, full):
         self.p, self.end, self.full, self.stalled = partition, end, full, 0
+        partition.checker.begin()
         self.begin(start if full else min(max(start, partition.verified), end))
 
     def begin(self, offset):
         self.position = self.first = offset
         self.expected = None
-        self.sequences = {}
+        self.p.checker.skip()
         self.bytes = 0
 
 
@@ -510,41 +510,16 @@ class Reader:
         if c.full:
             self.contents[str(p)].append((b.base_offset, b.count))
         key = (b.producer_id, b.epoch, b.sequence)
-        entry = p.sent.get(key)
-        if entry is None:
-            notes.violation("%s: batch %s at %d was never sent, or is there twice", p, key,
-                            b.base_offset)
-            return
-        if entry.seen == notes.passes:
-            notes.violation("%s: batch %s is there twice, at %d and %d", p, key, entry.base,
-                            b.base_offset)
-        entry.seen = notes.passes
-        if zlib.crc32(b.data[16:]) != entry.digest or b.count != entry.count:
-            notes.violation("%s: batch %s at %d is not what was sent", p, key, b.base_offset)
-        if entry.base >= 0 and entry.base != b.base_offset:
-            notes.violation("%s: batch %s is at %d, was %s at %d", p, key, b.base_offset,
-                            "acknowledged" if entry.acked else "read", entry.base)
-        elif entry.base < 0:
-            entry.base = b.base_offset  # N4: from now on it must stay
-            notes.found_unanswered += 1
-        expected = c.sequences.get(key[:2])
-        if expected is not None and b.sequence != expected:
-            notes.violation("%s: producer %d jumps to sequence %d at offset %d, expected %d", p,
-                            b.producer_id, b.sequence, b.base_offset, expected)
-        c.sequences[key[:2]] = b.sequence + b.count
+        notes.found_unanswered += key in p.sent and p.sent[key].offset is None
+        p.checker.read(key, b.base_offset, b.count, zlib.crc32(b.data[16:]))
 
     def _finish(self, c, start, full):
         """What should have been met and was not; the log's start; forget what is deleted."""
-        notes, p = self.notes, c.p
-        for key in [k for k, e in p.sent.items() if e.acked and e.base + e.count <= start]:
+        p = c.p
+        for key in [k for k, e in p.sent.items()
+                    if e.acked and e.offset is not None and e.offset + e.count <= start]:
             del p.sent[key]  # deleted on request; whether that was right, _check_start says
-        for entry in p.sent.values():
-            if entry.base >= 0 and entry.seen != notes.passes and (
-                    entry.base >= max(c.first, start)):
-                notes.violation("%s: LOST batch %s of %d records, %s at %d (log is %d..%d)", p,
-                                entry.key, entry.count,
-                                "acknowledged" if entry.acked else "read", entry.base, start,
-                                c.end)
+        p.checker.end(max(c.first, start))
         self._check_start(c, start, full)
         p.verified = max(c.position, start)
 

@@ -24,6 +24,7 @@ import threading
 import time
 from collections import defaultdict
 
+from tests.support.harness.load.checker import Checker, Item
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import NotReady
 
@@ -241,32 +242,42 @@ def _compare_replicas(cluster, replicas, topic, partition, data, wrong):
                 topic, partition, i, "other bytes" if len(held) == len(data) else "fewer bytes"))
 
 
-def _check_partition(load, partition, batches, wrong):
-    """L1 to L3."""
-    where, last = {}, -1
+def _check_partition(load, partition, acks, batches, wrong):
+    """L1 to L3. Returns the number of records."""
     told = any(e[1] == partition for e in load.errors)
+    checker = Checker("%s-%d" % (load.topic, partition), wrong.append, ordered=not told, first_sequence=0)
+    for _, _, offset, first, count in acks:
+        for i in range(count):
+            key = (partition, first + i)
+            checker.sent.setdefault(key, Item())
+            checker.acknowledge(key, None if offset == NOT_TOLD else offset + i)
+    checker.begin()
+    records = 0
     for b in batches:
         for offset, _, _, value, _ in wire.decode_records(b):
             owner, number, _ = value.split(b"/", 2)
-            number = int(number)
-            if int(owner) != partition or number in where:
-                wrong.append("L2: %s-%d: record %s at offset %d is there twice or never sent" % (
-                    load.topic, partition, value[:20], offset))
-            elif number != last + 1 and not told:
-                wrong.append("L3: %s-%d: record %d at offset %d follows %d" % (
-                    load.topic, partition, number, offset, last))
-            where[number] = offset
-            last = number
-    return where
+            key = (int(owner), int(number))
+            if key not in checker.sent and key[0] == partition:
+                checker.sent[key] = Item()  # The producers do not note what stays unanswered.
+            checker.read(key, offset)
+            records += 1
+    checker.end()
+    return records
 
 
 def _compare_given(reader, got, wrong):
-    """L5"""
-    held = {(p, b.base_offset): b.crc for p, batches in got.items() for b in batches}
-    for (p, offset), (crc, node) in reader.given.items():
-        if held.get((p, offset)) != crc:
-            wrong.append("L5: %s-%d: the batch that node %d gave at offset %d is %s" % (
-                reader.topic, p, node, offset, "another" if (p, offset) in held else "gone"))
+    """L5. A batch's key is its partition and its offset."""
+    for node in sorted({node for _, node in reader.given.values()}):
+        checker = Checker("%s, as node %d gave it" % (reader.topic, node), wrong.append, ordered=False)
+        for (p, offset), (crc, giver) in reader.given.items():
+            if giver == node:
+                checker.sent[p, offset] = Item(digest=crc, offset=offset)
+        checker.begin()
+        for p, batches in got.items():
+            for b in batches:
+                if (p, b.base_offset) in checker.sent:
+                    checker.read((p, b.base_offset), b.base_offset, digest=b.crc)
+        checker.end()
 
 
 def check_logs(cluster, load, reader=None):
@@ -274,22 +285,18 @@ def check_logs(cluster, load, reader=None):
     wrong = list(reader.wrong) if reader else []
     replicas = {p: info.replicas for (_, p), info in cluster.partitions([load.topic]).items()}
     got, end = _read_whole(cluster, load.topic, load.partitions)
-    where = {}
+    acks = {p: [] for p in got}
+    for ack in load.acks:
+        acks[ack[1]].append(ack)
     for p, batches in got.items():
-        where[p] = _check_partition(load, p, batches, wrong)
+        records = _check_partition(load, p, acks[p], batches, wrong)
         data = b"".join(b.data for b in batches)
         _compare_replicas(cluster, replicas[p], load.topic, p, data, wrong)
-        if len(where[p]) != end[p]:
+        if records != end[p]:
             wrong.append("L1: %s-%d: %d records below the high watermark %d" % (
-                load.topic, p, len(where[p]), end[p]))
+                load.topic, p, records, end[p]))
     if reader:
         _compare_given(reader, got, wrong)
-    for _, p, offset, first, count in load.acks:
-        for i in range(count):
-            found = where[p].get(first + i)
-            if found != offset + i and (found is None or offset != NOT_TOLD):
-                wrong.append("L1: %s-%d: record %d, acknowledged at %d, is at %s" % (
-                    load.topic, p, first + i, offset + i, found))
     return wrong
 
 
