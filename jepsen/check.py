@@ -58,7 +58,3 @@ def main() -> int:
         return 2
     print("\n".join(verdict.summary()), flush=True)
     os._exit(verdict.exit_code)  # freeing the objects one by one would take seconds
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,7 +1,8 @@
 """Runs a workload against a cluster under faults, reads everything, and checks the history.
 
 The last line is the result folder, with history.edn, the nodes' logs and report.html. The exit code is 0 for valid,
-1 for invalid or unavailable, 2 if the run could not start, and 3 for unknown. docs/operate/fault-testing.md has the details.
+1 for invalid or unavailable, 2 if the run could not start, and 3 for unknown.
+docs/operate/fault-testing.md has the details.
 """
 
 import argparse
@@ -71,7 +72,7 @@ def add_binary_option(parser: argparse.ArgumentParser) -> None:
 
 
 def make_parser() -> argparse.ArgumentParser:
-    lists = {"workloads": [*WORKLOADS], "faults": [*catalogue.KINDS], "groups of faults": [*catalogue.GROUPS],
+    lists = {"workloads": [*WORKLOADS], "faults": [*catalogue.OFFERED], "groups of faults": [*catalogue.GROUPS],
              "targets": [*catalogue.ANY, targets.LAST_ISR]}
     parser = argparse.ArgumentParser(
         prog="./dev jepsen run", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter,
@@ -97,6 +98,7 @@ def make_parser() -> argparse.ArgumentParser:
     add("--rate", type=positive, default=200, metavar="N", help="operations per second, at most (default: 200)")
     add("--patience", type=positive, default=120, metavar="S", help="seconds that recovery may take (default: 120)")
     add("--out", type=Path, metavar="DIR", help="the result folder (default: a new one in build/jepsen)")
+    add("--old", type=binary, metavar="BIN", help="the nodes start with this binary, for the fault upgrade")
     add_binary_option(parser)
     profile_options.add_to(parser)
     return parser
@@ -155,7 +157,8 @@ def make_plan(options: argparse.Namespace) -> Plan:
                 seed=random.randrange(10**6) if options.seed is None else options.seed,
                 seconds=options.time if options.time is not None else 0 if counted else 60,
                 fault_count=options.fault_count, operation_count=options.operations, rate=options.rate,
-                acks=options.acks, patience_s=options.patience, strict=options.strict, folder=options.out)
+                acks=options.acks, patience_s=options.patience, strict=options.strict, folder=options.out,
+                old=options.old)
     apply_settings(plan, options)
     apply_profile(plan, options)
     check_keys(plan, options)
@@ -165,6 +168,8 @@ def make_plan(options: argparse.Namespace) -> Plan:
         raise ValueError("wipe:last-isr needs --nodes 5, because the quorum must keep a majority of its disks")
     if options.broker == "kafka":
         plan.kafka = Path(subprocess.check_output([ROOT / "tests/support/kafka-control/setup"], text=True).strip())
+    if plan.old and all(choice.kind != "upgrade" for choice in plan.faults):
+        raise ValueError("--old needs the fault upgrade")
     missing = catalogue.drop_unavailable(plan)
     if missing and (options.faults not in ("mix", "all") or not plan.faults):
         raise ValueError(" ".join(missing))

@@ -1,64 +1,60 @@
-"""Decides whether what a running node takes has leveled off.
+"""Checks that what a node takes has leveled off.
 
-The first third of a run is the warm-up, in which caches fill. The last third is compared with the second. Each third
-is represented by its median, so a stall of the machine or a burst of work does not change the verdict. The files of
-the Raft log grow and shrink with its snapshots, so they are represented by their peak.
+A node that is restarted has one sample at the end of each life. Its last life is compared with the first settled one.
+
+For a node that keeps running, the first third of the run is the warm-up, in which caches fill. The last third is
+compared with the second. Each third is represented by its median, so a stall of the machine or a burst of work does not
+change the verdict. The files of the Raft log grow and shrink with its snapshots, so they are represented by their peak.
 """
 
-import statistics
-from collections.abc import Callable, Iterable, Sequence
-from pathlib import Path
-from typing import NamedTuple
+from collections import defaultdict
+from statistics import median
+from typing import Any
 
-from tests.support.harness.checks import check
+from jepsen.checker.findings import Findings
+from jepsen.checker.history import integer
 
+Usage = dict[str, float]
+# The share by which each measure may grow. The heap is the anonymous part of RSS.
+STEADY_GROWTH = {"rss-mb": 0.10, "heap-mb": 0.10, "descriptors": 0.05, "maps": 0.05, "raft-mb": 0.25}
+LIFE_GROWTH = dict.fromkeys(("rss-mb", "descriptors", "maps", "raft-mb"), 0.10)
 SAMPLES_MIN = 10  # in each third
 
 
-class Measure(NamedTuple):
-    name: str
-    growth_max: float  # from the second third to the last
-    summary: Callable[[Iterable[float]], float] = statistics.median
+def summarize(samples: list[Usage]) -> Usage:
+    return {name: median(s[name] for s in samples) for name in STEADY_GROWTH} | {
+        "raft-mb": max(s["raft-mb"] for s in samples)}
 
 
-# The heap is the anonymous part of RSS. The rest is the program's code and the mapped ends of the logs.
-MEASURES = (Measure("RSS MB", 0.10), Measure("heap MB", 0.10), Measure("descriptors", 0.05), Measure("maps", 0.05),
-            Measure("raft MB", 0.25, max))
+class Leveling:
+    def __init__(self, findings: Findings, doubts: list[str]) -> None:
+        self.findings, self.doubts = findings, doubts
+        self.rules: dict[int, tuple[bool, float]] = {}  # by node: is it steady; the duration, or when it has settled
+        self.samples: dict[int, list[tuple[float, Usage]]] = defaultdict(list)
+        self.lines: list[str] = []
 
+    def expect(self, event: dict[str, Any]) -> None:
+        steady = "duration" in event
+        self.rules[integer(event["node"])] = steady, float(event["duration" if steady else "settled"])
 
-class Sample(NamedTuple):
-    at_s: float
-    values: Sequence[float]  # in the order of MEASURES
+    def usage(self, event: dict[str, Any]) -> None:
+        values = {name: float(event[name]) for name in STEADY_GROWTH}
+        self.samples[integer(event["node"])].append((float(event["second"]), values))
 
+    def compare(self, node: int, before: Usage, after: Usage, growth: dict[str, float]) -> None:
+        for name, most in growth.items():
+            self.lines.append(f"On node {node}, {name} went from {before[name]:.1f} to {after[name]:.1f}.")
+            if after[name] > (1 + most) * before[name]:
+                self.findings.add("resource-growth", f"{self.lines[-1]} It may grow by {most:.0%}.")
 
-def heap_mb(pid: int) -> float:
-    status = Path(f"/proc/{pid}/status").read_text()
-    return int(status.split("RssAnon:")[1].split()[0]) / 1024
-
-
-def between(samples: Sequence[Sample], from_s: float, to_s: float) -> list[Sample]:
-    return [s for s in samples if from_s <= s.at_s < to_s]
-
-
-def summarize(samples: Sequence[Sample]) -> list[float]:
-    return [m.summary(s.values[i] for s in samples) for i, m in enumerate(MEASURES)]
-
-
-def heading() -> str:
-    return "minute  node" + "".join(f"{m.name:>13}" for m in MEASURES)
-
-
-def row(node: int, at_s: float, samples: Sequence[Sample]) -> str:
-    return f"{at_s / 60:6.1f}  {node:4}" + "".join(f"{value:13.1f}" for value in summarize(samples))
-
-
-def judge(node: int, samples: Sequence[Sample], duration_s: float) -> None:
-    second, last = (between(samples, k * duration_s / 3, (k + 1) * duration_s / 3) for k in (1, 2))
-    if not check(min(len(second), len(last)) >= SAMPLES_MIN,
-                 f"node {node}: {len(second)} samples in the second third, and {len(last)} in the last",
-                 f"fewer than {SAMPLES_MIN}"):
-        return
-    for m, before, after in zip(MEASURES, summarize(second), summarize(last), strict=True):
-        check(after <= (1 + m.growth_max) * before,
-              f"node {node}: {m.name} {before:.1f} in the second third, and {after:.1f} in the last "
-              f"({after / before - 1:+.1%})", f"more than {m.growth_max:.0%}")
+    def finish(self) -> None:
+        for node, (steady, seconds) in self.rules.items():
+            samples = self.samples[node]
+            second, last = ([s for at, s in samples if k * seconds <= 3 * at < (k + 1) * seconds] for k in (1, 2))
+            lives = [s for at, s in samples if at >= seconds]
+            if steady and min(len(second), len(last)) >= SAMPLES_MIN:
+                self.compare(node, summarize(second), summarize(last), STEADY_GROWTH)
+            elif not steady and len(lives) > 1:
+                self.compare(node, lives[0], lives[-1], LIFE_GROWTH)
+            else:
+                self.doubts.append(f"The run was too short to tell whether node {node} levels off.")

@@ -13,12 +13,15 @@ from typing import Any
 from jepsen.checker.availability import OBSERVATIONS, Availability
 from jepsen.checker.findings import Findings
 from jepsen.checker.history import Malformed, integer, read_events
+from jepsen.checker.leveling import Leveling
+from jepsen.checker.service import Service
 
 Event = dict[str, Any]
 OffsetRead = tuple[str, int, int, int, int]  # group, key, offset, the floor when it was invoked, time
 
 # The harness has established these by itself, and their :value says what it saw.
-ANOMALIES = ("replicas-differ", "node-crashed", "admin-change-lost", "acl-bypassed", "committed-offset-regression")
+ANOMALIES = ("replicas-differ", "node-crashed", "admin-change-lost", "acl-bypassed", "committed-offset-regression",
+             "wrong-log", "client-error", "member-disturbed", "stalled")
 
 
 @dataclass
@@ -60,20 +63,25 @@ class Observations:
     last_written: dict[str, int | None] = field(default_factory=dict)
     maybe_written: dict[str, set[int | None]] = field(default_factory=lambda: defaultdict(set))
 
-    def add(self, event: Event) -> None:
-        f = event["f"]
-        handlers: dict[str, Callable[[Event], None]] = {
+    def __post_init__(self) -> None:
+        self.service, self.leveling = Service(self.findings), Leveling(self.findings, self.incomplete)
+        self.handlers: dict[str, Callable[[Event], None]] = {
             "commit": self.commit, "committed": self.committed, "owns": self.owns,
             "keyed-write": self.keyed_write, "keyed-read": self.keyed_read,
-            "recovery": self.recovery, "run": self.run.update}
+            "recovery": self.recovery, "run": self.run.update, "log-end": self.log_end,
+            "wait": self.service.wait, "group": self.service.group, "visits": self.service.visits,
+            "leveling": self.leveling.expect, "usage": self.leveling.usage}
+
+    def add(self, event: Event) -> None:
+        f = event["f"]
         if f in ANOMALIES:
             self.findings.add(f, str(event["value"]))
         elif f == "incomplete":
             self.incomplete.append(str(event["value"]))
         elif f in OBSERVATIONS:
             self.availability.add(event)
-        elif f in handlers:
-            handlers[f](event)
+        elif f in self.handlers:
+            self.handlers[f](event)
         else:
             raise ValueError(f"there is no observation :{f}")
 
@@ -122,6 +130,10 @@ class Observations:
                 self.findings.add("phantom-read",
                                   f"On {event['replica']}, key {key} has {found}, which was never written.")
 
+    def log_end(self, event: Event) -> None:
+        if integer(event["offset"]) != integer(event["expected"]):
+            self.findings.add("wrong-log", f"{event['value']} ends at {event['offset']}, not at {event['expected']}.")
+
     def recovery(self, event: Event) -> None:
         if event["seconds"] is not None:
             self.recovery_s.append(float(event["seconds"]))
@@ -152,4 +164,6 @@ def check(lines: Iterable[bytes], findings: Findings) -> Observations:
             raise Malformed(line, str(e)) from None
     observations.finish()
     observations.availability.finish()
+    observations.service.finish()
+    observations.leveling.finish()
     return observations

@@ -43,8 +43,11 @@ class Verdict:
         codes = {EXIT_CODES[name] for name in (self.name, self.observed.availability.name) if name}
         return 1 if 1 in codes else max(codes)
 
+    def measurements(self) -> list[str]:
+        return [*self.observed.service.lines, *self.observed.leveling.lines]
+
     def summary(self) -> list[str]:
-        lines = []
+        lines = self.measurements()
         for name, count in sorted(self.findings.counts.items()):
             lines.append(f"{name}: {count}" + " (allowed)" * (name in self.allowed)
                          + " Kafka's protocol permits this." * (name in HARMLESS))

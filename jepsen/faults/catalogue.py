@@ -4,13 +4,13 @@ import shutil
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from jepsen.faults import clocks, disks, files, links, partitions, processes, voters
-from tests.support.harness.links import TUN
+from jepsen.faults import clocks, disks, files, links, operations, partitions, processes, voters
 from jepsen.faults.fault import Aim, Fault
 from jepsen.faults.targets import LAST_ISR, ONE_NODE, SEVERAL_NODES
 from jepsen.runner.nodes import faketime_library, why_no_disks
 from jepsen.runner.plan import Choice, Loss, Plan
 from jepsen.runner.sandbox import why_no_namespaces
+from tests.support.harness.links import TUN
 
 ANY = (*ONE_NODE, *SEVERAL_NODES)
 NOT_ALL = (*ONE_NODE, "majority")
@@ -19,10 +19,11 @@ NOT_ALL = (*ONE_NODE, "majority")
 @dataclass(frozen=True)
 class Kind:
     apply: Callable[[Aim], Fault]
-    targets: tuple[str, ...]
+    targets: tuple[str, ...]  # a kind without targets is only for scripts
     needs: tuple[str, ...] = ()
     loss: Loss = Loss.NOTHING
     overlaps: bool = False  # whether a node may also be killed, stopped or paused meanwhile
+    in_mix: bool = True
 
     def usual_targets(self, plan: Plan) -> list[str]:
         """Unless --faults names the target, a fault stays within what the cluster must survive without loss."""
@@ -30,10 +31,14 @@ class Kind:
         return [target for target in self.targets if target in (ANY if harmless else ONE_NODE)]
 
     def why_not(self, plan: Plan) -> str | None:
+        all_vote = plan.voters == plan.nodes and all(choice.kind != "join" for choice in plan.faults)
+        fixed_nodes = plan.profile or plan.workload in ("secure", "admin", "compact")
         checks: dict[str, Callable[[], str | None]] = {
             "network": why_no_namespaces,
             "disk": lambda: "the production profile has modelled disks" if plan.profile else why_no_disks(),
-            "votes": lambda: "it needs every node to be a voter" if plan.voters < plan.nodes else None,
+            "votes": lambda: None if all_vote else "it needs every node to be a voter",
+            "old": lambda: None if plan.old else "it needs --old with the binary of an earlier release",
+            "growth": lambda: "this workload or profile needs a fixed set of nodes" if fixed_nodes else None,
             "tun": lambda: None if TUN.exists() else f"it needs {TUN}",
             "faketime": lambda: None if faketime_library() else "it needs the package libfaketime",
             "faultio": lambda: None if shutil.which("cc") else "it needs a C compiler",
@@ -60,12 +65,18 @@ KINDS = {
     "damage": Kind(files.damage, ONE_NODE, ("fluxmq", "votes"), Loss.DISK),
     "wipe": Kind(files.wipe, (*ONE_NODE, LAST_ISR), ("votes",), Loss.DISK),
     "voters": Kind(voters.change, ONE_NODE, ("fluxmq", "votes")),
+    "upgrade": Kind(operations.upgrade, ANY, ("fluxmq", "old"), in_mix=False),
+    "join": Kind(operations.join, ("all",), ("fluxmq", "growth"), in_mix=False),
+    "retire": Kind(voters.retire, (), in_mix=False),
+    "lost-tails": Kind(files.lost_tails, (), in_mix=False),
 }
+OFFERED = tuple(name for name, kind in KINDS.items() if kind.targets)
+MIX = tuple(name for name, kind in KINDS.items() if kind.in_mix)
 
 GROUPS = {
     "partition": ("isolate", "halves", "bridge", "one-way", "flap"),
     "disk": ("disk-full", "disk-slow", "disk-fail"),
-    "mix": tuple(KINDS),
+    "mix": MIX,
     "none": (),
 }
 
@@ -79,8 +90,8 @@ def parse(text: str) -> list[Choice]:
     for word in text.split(","):
         name, _, target = word.strip().partition(":")
         name = OTHER_NAMES.get(name, name)
-        if name not in KINDS and name not in GROUPS:
-            raise ValueError(f"there is no fault {name!r}; choose from {', '.join([*KINDS, *GROUPS])}")
+        if name not in OFFERED and name not in GROUPS:
+            raise ValueError(f"there is no fault {name!r}; choose from {', '.join([*OFFERED, *GROUPS])}")
         kinds = GROUPS.get(name, (name,))
         fitting = [Choice(kind, target or None) for kind in kinds if not target or target in KINDS[kind].targets]
         if kinds and not fitting:

@@ -5,11 +5,11 @@ resumed. It needs no clean-up for errors, because the sandbox removes everything
 """
 
 import random
-import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from jepsen.runner.nodes import Nodes
+from tests.support.harness import wait
 
 PROBE_S = 15.0
 
@@ -25,6 +25,7 @@ class Aim:
     role: str  # why these nodes were chosen
     topics: Sequence[str]
     rng: random.Random
+    variant: int | None = None
 
     @property
     def others(self) -> list[int]:
@@ -44,9 +45,4 @@ Fault = Iterator[Probe]
 
 
 def eventually(condition: Callable[[], object], seconds: float = PROBE_S) -> bool:
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(0.05)
-    return True
+    return bool(wait.eventually(condition, seconds, 0.05))

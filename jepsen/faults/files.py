@@ -7,9 +7,11 @@ from pathlib import Path
 
 from jepsen.faults import voters
 from jepsen.faults.fault import Aim, Fault, Probe
-from jepsen.runner.nodes import Nodes
+from jepsen.runner.nodes import AGREED, Nodes
+from tests.support.harness.wire import kafka as wire
 
 RAFT = "fluxmq-raft"
+LOST, LOST_BATCHES = "lost-tails", 50
 
 
 def damageable_files(data: Path, aim: Aim) -> list[Path]:
@@ -77,3 +79,32 @@ def wipe(aim: Aim) -> Fault:
     nodes.launch_missing(aim.victims)
     for i in aim.victims if old_voters else ():
         voters.await_replacement(nodes, i, old_voters)
+
+
+def lost_tails(aim: Aim) -> Fault:
+    """The victim stops in time, with all of a new partition. The other nodes lose their power, and all but its first
+    batch. While the last of them is away, it might have everything. When it returns, the longest log must lead."""
+    nodes, place = aim.nodes, (LOST, 0)
+    nodes.create(LOST, replicas=[aim.others + aim.victims])
+    with nodes.nodes[nodes.leader(LOST)].connect() as connection:
+        for number in range(LOST_BATCHES):
+            wire.produce(connection, *place, wire.encode_batch([(b"k", b"%d" % number, [])]))
+    nodes.stop_all(aim.victims)
+    lost = []
+    for i in nodes.kill_all(aim.others):
+        with (nodes.machines[i].data / f"{LOST}-0/{0:020}.log").open("r+b") as f:
+            first, *rest = wire.split_batches(f.read(1 << 20))
+            f.truncate(len(first.data))
+        lost.append(len(rest))
+        nodes.machines[i].boot.renew()
+    yield Probe(len(lost) == len(aim.others) and all(lost), f"the other nodes lost {lost} batches")
+
+    def end_is_known() -> bool:
+        answer = nodes.ask_once(nodes.leader(LOST), lambda c: wire.list_offsets(c, [(LOST, [(0, wire.LATEST)])])[place])
+        if not answer or answer[0]:
+            return False
+        nodes.recorder.observe("log-end", value=f"{LOST}-0", offset=answer[2], expected=LOST_BATCHES)
+        return True
+
+    nodes.start(aim.others[:-1] + aim.victims)
+    nodes.chores += [(AGREED, nodes.agree), ("the leader knew the end of its log", end_is_known)]

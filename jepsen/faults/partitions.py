@@ -4,9 +4,10 @@ import threading
 from collections.abc import Iterable
 
 from jepsen.faults.fault import Aim, Fault, Probe, named
+from tests.support.harness.links import Link
 from tests.support.harness.netns import CLIENTS
 
-Link = tuple[int, int]  # from, to
+FROM_CLIENTS = 3  # a variant of `isolate`
 
 
 def between(these: Iterable[int], those: list[int]) -> list[Link]:
@@ -23,12 +24,14 @@ def partition(aim: Aim, links: list[Link], text: str) -> Fault:
     wrong = aim.nodes.net.prove()
     yield Probe(not wrong, f"{text}; " + (", ".join(wrong) or f"the probe found those {len(set(links))} links down"))
     aim.nodes.net.heal()
+    aim.nodes.chores.append(("the probe found every link up", lambda: not aim.nodes.net.prove()))
 
 
 def isolate(aim: Aim) -> Fault:
     """The dangerous case is a node that the clients still reach, so it is the most frequent."""
-    hosts, text = aim.rng.choice(2 * [(aim.nodes.ids, "the other nodes")] + [
-        ([CLIENTS, *aim.nodes.ids], "the other nodes and the clients"), ([CLIENTS], "the clients")])
+    variants = 2 * [(aim.nodes.ids, "the other nodes")] + [
+        ([CLIENTS, *aim.nodes.ids], "the other nodes and the clients"), ([CLIENTS], "the clients")]
+    hosts, text = aim.rng.choice(variants) if aim.variant is None else variants[aim.variant]
     return partition(aim, between(aim.victims, hosts), f"isolated from {text}")
 
 
@@ -50,9 +53,12 @@ def bridge(aim: Aim) -> Fault:
 
 
 def one_way(aim: Aim) -> Fault:
-    if aim.rng.random() < 0.5:
-        return partition(aim, [(a, b) for a in aim.victims for b in aim.others], "packets to the other nodes are lost")
-    return partition(aim, [(b, a) for a in aim.victims for b in aim.others], "packets from the other nodes are lost")
+    """An odd variant loses what the victims send. Variants 0 and 1 affect only one of the other nodes."""
+    variant = 2 + (aim.rng.random() < 0.5) if aim.variant is None else aim.variant
+    others = aim.others if variant >= 2 else [aim.rng.choice(aim.others)]
+    if variant % 2:
+        return partition(aim, [(a, b) for a in aim.victims for b in others], f"packets to {named(others)} are lost")
+    return partition(aim, [(b, a) for a in aim.victims for b in others], f"packets from {named(others)} are lost")
 
 
 def flap(aim: Aim) -> Fault:

@@ -27,7 +27,14 @@ def coordinator(nodes: Nodes, workload: Workload, rng: random.Random) -> tuple[i
 
 
 def resolve(target: str, nodes: Nodes, workload: Workload, rng: random.Random) -> tuple[list[int], str]:
-    """Returns the nodes and their role. If no node has the role just now, it returns a random node."""
+    """Returns the nodes and their role. If no node has the role just now, it returns a random node.
+
+    A script may also aim at a node's id, or at `raft-follower`.
+    """
+    if target.isdecimal():
+        return [int(target)], "by the script"
+    if target == "raft-follower":
+        return [min(set(nodes.voters) - {nodes.raft_leader()})], "a Raft follower"
     if target == "all":
         return list(nodes.ids), "all"
     if target == "majority":

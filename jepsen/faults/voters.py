@@ -20,7 +20,7 @@ def await_replacement(nodes: Nodes, i: int, old: dict[int, bytes]) -> None:
     """The next fault must wait for this, or two voters could be lost at once."""
     def replaced() -> bool:
         now = directories(nodes, at_once=True)
-        return len(now) == len(nodes.ids) and now.get(i) != old.get(i)
+        return len(now) == len(nodes.voters) and i in now and now[i] != old.get(i)
 
     nodes.chores.append(("the emptied node was a voter again", replaced))
 
@@ -51,3 +51,12 @@ def change(aim: Aim) -> Fault:
     yield Probe(in_force, "DescribeQuorum lists the voters " + ", ".join(map(str, sorted(now))))
     added()
     nodes.chores.append(("the removed node was a voter again", added))
+
+
+def retire(aim: Aim) -> Fault:
+    """The node is removed from the quorum for good. It notes beside its Raft files that it has given them up."""
+    nodes, (i,) = aim.nodes, aim.victims
+    directory, note = directories(nodes)[i], nodes.machines[i].data / "fluxmq-raft.retired"
+    nodes.ask(lambda c: wire.remove_raft_voter(c, i, directory))
+    nodes.chores.append(("the removed voter had given up its Raft files", note.exists))
+    yield Probe(eventually(lambda: i not in directories(nodes)), "DescribeQuorum no longer lists it as a voter")

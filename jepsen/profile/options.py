@@ -7,9 +7,9 @@ import os
 import shutil
 from pathlib import Path
 
-from tests.support.harness.links import TUN
 from jepsen.runner.plan import Plan, Profile
 from jepsen.runner.sandbox import why_no_namespaces
+from tests.support.harness.links import TUN
 
 NODES = 5
 DEFAULT_SEGMENT_MS = str(7 * 24 * 3600 * 1000)  # the workloads would roll a segment every few seconds

@@ -12,9 +12,8 @@ from jepsen.runner.interface import Workload
 from jepsen.profile import background, watcher
 from jepsen.profile.network import DistantNetwork
 from jepsen.runner.nodes import NO_ANSWER
-from jepsen.runner.plan import Plan
+from jepsen.runner.plan import Plan, Step
 from jepsen.runner.recovery import recover
-from jepsen.runner.schedule import Step
 from jepsen.runner.session import NotStarted, Session
 
 MEASURED_S_MIN = 30  # a shorter time says too little about rates, because of write-back and the cache

@@ -50,6 +50,14 @@ MEANINGS = {
     "node-crashed": "A node ended although no fault had stopped it.",
     "admin-change-lost": "A node lacks an acknowledged change of a topic.",
     "acl-bypassed": "A node accepted a write that an ACL denies.",
+    "wrong-log": "A log differs from what was acknowledged or read, or from a replica's files.",
+    "client-error": "An application got an error, or no response, that the faults do not excuse.",
+    "member-disturbed": "A member joined again, got other partitions or another epoch, or skipped a record.",
+    "needless-rebalance": "A group was not stable, or its members, epoch or assignment changed.",
+    "long-wait": "A client waited too long for its writes or commits to go on.",
+    "stalled": "The cluster did not reach a state that a step of the script waits for.",
+    "mostly-failed": "A kind of client failed at least as often as it succeeded.",
+    "resource-growth": "A node's memory, descriptors, maps or Raft files kept growing.",
     "needless-fence": "A node was fenced although no fault had struck it.",
     "needless-election": "The quorum or a partition had an election without a fault.",
     "needless-isr-change": "An ISR changed without a fault.",
@@ -86,6 +94,7 @@ def overview(history: History, verdict: Verdict) -> str:
              ("Faults in force", verdict.fault_count)]
     if recovery_s := verdict.observed.recovery_s:
         rows.append(("Recovery", f"median {median(recovery_s):.1f} s, at most {max(recovery_s):.1f} s"))
+    rows += [("Measured", text) for text in verdict.measurements()]
     return "".join(f"<p><b>{escape(text)}</b></p>" for text in (*verdict.notes, *verdict.doubts)) + table(rows)
 
 

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
+from jepsen.runner.plan import Step
 from tests.support.harness.certificates import Authority, Identity
 from tests.support.harness.cluster import Cluster
 
@@ -63,7 +64,34 @@ class Context:
     topic_settings: Mapping[str, str]  # for every topic; they override the workload's own
 
 
+@dataclass
+class Strike:
+    """A step that has been applied. Its times are those of time.monotonic()."""
+
+    step: Step
+    victims: Sequence[int]
+    began: float
+    healed: float = 0
+
+
+class Witness:
+    """The runner calls it around each fault, and waits for it. If the cluster stalls, it raises NotReady."""
+
+    def before_fault(self, step: Step) -> None:
+        """The victims have not been chosen yet."""
+
+    def during_fault(self, strike: Strike) -> None:
+        """The fault stays in force until this returns."""
+
+    def after_fault(self, strike: Strike) -> None:
+        """The cluster has recovered."""
+
+
 class Workload(Protocol):
+    @property
+    def actors(self) -> Sequence[Witness]:
+        """Those that the runner tells of each fault."""
+
     @property
     def secure(self) -> bool:
         """Whether the nodes must use TLS and ACLs."""

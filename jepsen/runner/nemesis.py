@@ -8,10 +8,9 @@ from collections.abc import Callable, Iterator
 from jepsen.faults import targets
 from jepsen.faults.catalogue import KINDS
 from jepsen.faults.fault import Aim, eventually
-from jepsen.runner.interface import Workload
+from jepsen.runner.interface import Strike, Workload
 from jepsen.runner.nodes import Nodes
-from jepsen.runner.plan import Loss
-from jepsen.runner.schedule import Step
+from jepsen.runner.plan import Loss, Step
 
 
 class Nemesis:
@@ -23,7 +22,7 @@ class Nemesis:
     def aim(self, step: Step) -> Aim:
         rng = random.Random(step.seed)
         victims, role = targets.resolve(step.target, self.nodes, self.workload, rng)
-        return Aim(self.nodes, victims, role, self.workload.topics(), rng)
+        return Aim(self.nodes, victims, role, self.workload.topics(), rng, step.variant)
 
     @contextlib.contextmanager
     def in_force(self, kind: str, aim: Aim) -> Iterator[None]:
@@ -41,9 +40,12 @@ class Nemesis:
         next(fault, None)
         record(f"stop-{kind}", str(aim))
 
-    def apply(self, step: Step) -> None:
+    def apply(self, step: Step) -> Strike:
         """Returns when the fault has been healed."""
+        for actor in self.workload.actors:
+            actor.before_fault(step)
         aim = self.aim(step)
+        strike = Strike(step, aim.victims, time.monotonic())
         with contextlib.ExitStack() as faults:
             if step.target == targets.LAST_ISR:
                 self.shrink_isr(aim, faults)
@@ -53,6 +55,10 @@ class Nemesis:
                 time.sleep(step.seconds / 2)
                 faults.enter_context(self.in_force(*second))
             time.sleep(step.second.seconds if step.second else step.seconds)
+            for actor in self.workload.actors:
+                actor.during_fault(strike)
+        strike.healed = time.monotonic()
+        return strike
 
     def shrink_isr(self, aim: Aim, faults: contextlib.ExitStack) -> None:
         """Pauses the last victim, a follower, until the other victims alone hold some acknowledged records."""

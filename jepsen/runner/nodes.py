@@ -12,10 +12,10 @@ from typing import Any, TypeVar
 
 from jepsen.runner.interface import Recorder, Security
 from jepsen.runner import sandbox
-from jepsen.runner.plan import BUSY_TOPIC, ROOT, Plan, Profile
+from jepsen.runner.plan import BUSY_TOPIC, ROOT, Plan
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness import loop_fs, netns
-from tests.support.harness.broker import BootId, NotReady
+from tests.support.harness.broker import BootId, Broker, NotReady
 from tests.support.harness.certificates import Authority
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.disk_model import ModelledDisk
@@ -23,6 +23,7 @@ from tests.support.harness.disk_model import ModelledDisk
 T = TypeVar("T")
 
 DISK_MEGABYTES = 512
+AGREED = "all nodes showed the same leaders, epochs and full ISRs for all topics"
 NO_ANSWER = (OSError, NotReady, wire.WireError, wire.KafkaError)
 
 # The timeouts are short enough for a fault of a few seconds to outlast them.
@@ -69,14 +70,16 @@ def replace_text(path: Path, text: str) -> None:
 class Machine:
     """What one node runs on."""
 
-    def __init__(self, directory: Path, namespaces: bool, own_disk: bool, profile: Profile | None) -> None:
+    def __init__(self, directory: Path, plan: Plan) -> None:
+        profile, namespaces = plan.profile, not sandbox.why_no_namespaces()
+        own_disk = not (profile or plan.script or why_no_disks())
         directory.mkdir()
         self.disk: Any = loop_fs.LoopFs(DISK_MEGABYTES) if own_disk else None
         self.data = Path(self.disk.mount_point if self.disk else directory) / "data"
         # On tmpfs, a node truncates a log in another way than on a disk. So the profile's partitions lie beside the
         # sandbox's tmpfs. Its Raft log stays there, because a write with O_DSYNC would wait for the real disk.
         self.metadata = directory / "metadata" if profile else None
-        if profile:
+        if profile or plan.script:
             self.data = directory.parents[1] / directory.name / "data"
         # As a slave, the node's mount namespace lets go of another node's disk when that is unmounted.
         self.boot: Any = BootId(str(directory / "boot-id"), random.Random(), "slave") if namespaces else None
@@ -111,18 +114,17 @@ class Nodes(Cluster):
 
     def __init__(self, plan: Plan, settings: Mapping[str, str], needs: Collection[str], scratch: Path, folder: Path,
                  recorder: Recorder, net: netns.Network | None = None) -> None:
-        self.plan, self.recorder, self.scratch = plan, recorder, scratch
+        self.plan, self.recorder, self.scratch, self.folder = plan, recorder, scratch, folder
         self.ids = list(range(1, plan.nodes + 1))
         self.voters = self.ids[:plan.voters]
-        namespaces, own_disks = not sandbox.why_no_namespaces(), not plan.profile and not why_no_disks()
-        self.net: Any = net or (netns.Network(plan.nodes) if namespaces else None)
-        self.machines = {i: Machine(scratch / f"node-{i}", namespaces, own_disks, plan.profile) for i in self.ids}
+        self.net: Any = net or (None if sandbox.why_no_namespaces() else netns.Network(plan.nodes))
+        self.machines = {i: Machine(scratch / f"node-{i}", plan) for i in self.ids}
         self.libraries = preloaded_libraries(needs, scratch)
         self.may_exit: set[int] = set()  # the nodes that a fault entitles to exit with an error
         self.chores: list[tuple[str, Callable[[], bool]]] = []  # recovery calls each until it returns True
         self.probe_count = 0
-        broker = {"kafka": plan.kafka, "log_level": "INFO"} if plan.kafka else {"fluxmq": plan.fluxmq}
-        own_settings = PROFILE_SETTINGS if plan.profile else SETTINGS
+        broker = {"kafka": plan.kafka, "log_level": "INFO"} if plan.kafka else {"fluxmq": plan.old or plan.fluxmq}
+        own_settings = PROFILE_SETTINGS if plan.profile else {} if plan.script else SETTINGS
         super().__init__(plan.voters, {**own_settings, **settings, **plan.node_settings}, self.place, **broker)
         for i in self.ids[plan.voters:]:
             self.add(i)
@@ -131,7 +133,22 @@ class Nodes(Cluster):
             if metadata := self.machines[i].metadata:
                 metadata.mkdir()
                 node.properties["metadata.log.dir"] = str(metadata)
-            node.log_path, node.config = str(folder / f"node-{i}.log"), str(folder / f"node-{i}.properties")
+            self.name_files(i, node)
+
+    def name_files(self, i: int, node: Broker) -> None:
+        node.log_path, node.config = str(self.folder / f"node-{i}.log"), str(self.folder / f"node-{i}.properties")
+
+    def add_machine(self) -> int:
+        """Adds a node without a vote, which does not run yet, and returns its id."""
+        i = len(self.ids) + 1
+        if self.net:
+            self.net.add(i)
+        self.machines[i] = Machine(self.scratch / f"node-{i}", self.plan)
+        node = Broker(fluxmq=self.plan.fluxmq, properties={"node.id": i}, **self.place(i))
+        self.name_files(i, node)
+        self.nodes = {**self.nodes, i: node}  # other threads may be iterating over the old dictionary
+        self.ids.append(i)
+        return i
 
     def place(self, i: int) -> dict[str, Any]:
         machine = self.machines[i]
@@ -167,6 +184,15 @@ class Nodes(Cluster):
                 return question(connection)
         except NO_ANSWER:
             return None
+
+    def agree(self) -> bool:
+        """Whether AGREED holds at this moment."""
+        def view(connection: Any) -> dict[tuple[str, int], Any]:
+            return {(t.name, p.index): p for t in wire.metadata(connection).topics for p in t.partitions}
+
+        first, *others = (self.ask_once(i, view) for i in self.ids)
+        return (first is not None and all(other == first for other in others)
+                and all(p.leader > 0 and len(p.isr) == len(p.replicas) for p in first.values()))
 
     def create_probe_topic(self, leaders: Collection[int], configs: Mapping[str, str]) -> str:
         """Tries to create a topic with one partition on each of these nodes. Recovery deletes it."""

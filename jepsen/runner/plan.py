@@ -1,9 +1,13 @@
 """Everything that defines one run, and the anomalies that docs/concepts/durability.md allows in it."""
 
 import enum
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from jepsen.runner.interface import Workload
 
 ROOT = Path(__file__).resolve().parents[2]
 RESULTS = ROOT / "build" / "jepsen"
@@ -33,6 +37,19 @@ class Choice:
 
     def __str__(self) -> str:
         return f"{self.kind}:{self.target}" if self.target else self.kind
+
+
+@dataclass(frozen=True)
+class Step:
+    """One fault of a schedule or of a script."""
+
+    kind: str
+    target: str
+    seconds: float = 0
+    seed: int = 0  # for the choices that depend on the state of the cluster
+    second: "Step | None" = None  # it begins and ends while this fault is in force
+    variant: int | None = None  # of a kind that has several; None: the seed chooses
+    at_s: float = 0  # in a script, it begins no earlier than this
 
 
 @dataclass(frozen=True)
@@ -74,6 +91,10 @@ class Plan:
     strict: bool = False
     folder: Path | None = None
     profile: Profile | None = None
+    old: Path | None = None  # the nodes start with this binary, and `upgrade` switches between it and `fluxmq`
+    # A script replaces the schedule. Its nodes keep the default timers, and store on the machine's own disk.
+    script: Sequence[Step] = ()
+    clients: "Workload | None" = None  # None: `workload` names them
 
     @property
     def voters(self) -> int:

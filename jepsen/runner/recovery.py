@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable, Sequence
 
-from jepsen.runner.nodes import Nodes
+from jepsen.runner.nodes import AGREED, Nodes
 from tests.support.harness.wire import kafka as wire
 
 # The clients have recovered when this many operations have succeeded since the cluster was whole.
@@ -63,6 +63,8 @@ def recover(nodes: Nodes, topics: Sequence[str]) -> float | None:
     if not all(reach(*chore) for chore in chores):
         return None
     if not reach("every replica was in sync", InSync(nodes, topics), timed=True):
+        return None
+    if nodes.plan.script and not reach(AGREED, nodes.agree):
         return None
     goal = recorder.ok_count + SUCCESSES
     if not reach("the clients succeeded again", lambda: recorder.ok_count >= goal, timed=True):

@@ -2,12 +2,12 @@
 
 import random
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TypeVar
 
 from jepsen.faults.catalogue import KINDS
 from jepsen.faults.targets import LAST_ISR
-from jepsen.runner.plan import Choice, Plan
+from jepsen.runner.plan import Choice, Plan, Step
 
 T = TypeVar("T")
 
@@ -16,15 +16,6 @@ SHORT_S, LONG_S = (0.2, 1.5), (3.5, 5.0)
 LENGTHS = (SHORT_S, SHORT_S, LONG_S)
 SECOND_FAULTS = ("kill", "stop", "pause")
 OVERLAP_SHARE = 0.4
-
-
-@dataclass(frozen=True)
-class Step:
-    kind: str
-    target: str
-    seconds: float
-    seed: int  # for the choices that depend on the state of the cluster
-    second: "Step | None" = None  # it begins and ends while this fault is in force
 
 
 def rounds(rng: random.Random, items: Sequence[T]) -> Iterator[T]:

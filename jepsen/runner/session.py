@@ -19,10 +19,11 @@ from jepsen.report.report import write_report
 from jepsen.runner import replicas, sandbox, settings
 from jepsen.runner.nemesis import Nemesis
 from jepsen.runner.nodes import NO_ANSWER, Nodes, replace_text, why_no_disks
-from jepsen.runner.plan import LOST_RECORDS, RESULTS, Plan
+from jepsen.runner.plan import LOST_RECORDS, RESULTS, Plan, Step
 from jepsen.runner.recovery import recover
-from jepsen.runner.schedule import Step, steps
+from jepsen.runner.schedule import steps
 from jepsen.workloads import WORKLOADS
+from tests.support.harness.broker import NotReady
 from tests.support.harness.netns import Network
 
 EXIT_NOT_STARTED, EXIT_INTERRUPTED = 2, 130
@@ -112,8 +113,34 @@ class Session:
 
     def survive(self, step: Step) -> float | None:
         """Applies one fault and heals it. Returns as recover()."""
-        self.nemesis.apply(step)
-        return recover(self.nodes, self.topics())
+        strike = self.nemesis.apply(step)
+        seconds = recover(self.nodes, self.topics())
+        for actor in self.workload.actors if seconds is not None else ():
+            actor.after_fault(strike)
+        return seconds
+
+    def recovers_from(self, step: Step) -> bool:
+        seconds = self.survive(step)
+        if seconds is None:
+            self.say(f"Healed, but a node crashed twice, or recovery took more than {self.plan.patience_s:g} s.")
+        else:
+            self.say(f"Healed, and recovered after {seconds:.1f} s.")
+        return seconds is not None
+
+    def follow_script(self) -> None:
+        """Every step must take effect at its first attempt."""
+        began = time.monotonic()
+        for number, step in enumerate(self.plan.script, 1):
+            time.sleep(max(0, began + step.at_s - time.monotonic()))
+            try:
+                if not self.recovers_from(step):
+                    return
+            except NotReady as e:
+                self.recorder.observe("stalled", value=f"In step {number}, {step.kind}: {e}")
+                return
+            if len(self.nemesis.proven) < number:
+                self.give_up(f"Step {number}, {step.kind}, did not take effect.")
+                return
 
     def apply_faults(self) -> None:
         plan, recorder, proven = self.plan, self.recorder, self.nemesis.proven
@@ -136,11 +163,8 @@ class Session:
             if time.monotonic() >= end and len(proven) >= plan.fault_count and every_kind:
                 break
             before = len(proven)
-            seconds = self.survive(step)
-            if seconds is None:
-                self.say(f"Healed, but a node crashed twice, or recovery took more than {plan.patience_s:g} s.")
+            if not self.recovers_from(step):
                 return
-            self.say(f"Healed, and recovered after {seconds:.1f} s.")
             unproven = 0 if step.kind in proven[before:] else unproven + 1
             if unproven == UNPROVEN_MAX:
                 self.give_up(f"{UNPROVEN_MAX} faults in a row did not take effect.")
@@ -183,7 +207,7 @@ class Session:
         try:
             self.start()
             self.load.start()
-            self.guarded(self.apply_faults)
+            self.guarded(self.follow_script if self.plan.script else self.apply_faults)
             self.guarded(self.finish)
         except KeyboardInterrupt:
             self.give_up("The run was interrupted.")
@@ -224,7 +248,7 @@ def make_folder(plan: Plan) -> Path:
 
 def run(plan: Plan, make_session: Callable[[Plan, Workload, Path, Path], Session] = Session) -> int:
     """Returns the exit code. The last line that it prints is the result folder."""
-    workload: Workload = WORKLOADS[plan.workload]()
+    workload = plan.clients or WORKLOADS[plan.workload]()
     try:
         workload.prepare()
         folder = make_folder(plan)

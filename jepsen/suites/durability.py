@@ -1,10 +1,9 @@
-"""Shows each line of docs/concepts/durability.md in a run, and runs four kinds of fault on both fluxmq and Apache Kafka.
+"""Shows each line of docs/concepts/durability.md in a run, and runs four kinds of fault on Apache Kafka too.
 
 A run that must lose nothing passes if it is valid with --strict. A run that shows an allowed loss passes only if it is
 valid and did lose records. Apache Kafka's verdicts are only reported.
 """
 
-import sys
 from dataclasses import dataclass
 
 from jepsen.runner import batch
@@ -75,7 +74,3 @@ def make_table(results: dict[str, Result]) -> str:
 def main() -> int:
     options = batch.make_parser("durability", __doc__, jobs=2).parse_args()
     return batch.Batch(runs(), options, passed).run(make_table)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -5,10 +5,9 @@ No cell allows any loss.
 """
 
 import itertools
-import sys
 import zlib
 
-from jepsen.faults.catalogue import KINDS
+from jepsen.faults.catalogue import MIX
 from jepsen.runner import batch
 from jepsen.runner.session import Result
 from jepsen.workloads import WORKLOADS
@@ -19,7 +18,7 @@ FAULTS = 6
 OPERATIONS, OPERATIONS_USUAL = {"pipeline": 48_000}, 300
 
 ROWS = {
-    **{kind: ["--faults", kind] for kind in KINDS},
+    **{kind: ["--faults", kind] for kind in MIX},
     # With three nodes, these two would add little to `isolate`.
     "halves": ["--faults", "halves", "--nodes", "5"],
     "bridge": ["--faults", "bridge", "--nodes", "5"],
@@ -61,7 +60,3 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1, metavar="N", help="decides the cells' seeds (default: 1)")
     options = parser.parse_args()
     return batch.Batch(cells(options.seed), options, lambda _, result: result.verdict == "valid").run(make_table)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

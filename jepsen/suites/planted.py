@@ -5,7 +5,6 @@ Whether a fault hits a bug depends on timing, so a bug that a run has missed get
 
 import os
 import subprocess
-import sys
 from dataclasses import dataclass
 
 from jepsen.runner import batch
@@ -81,7 +80,3 @@ def main() -> int:
     parser = batch.make_parser("planted", __doc__, jobs=2)
     parser.set_defaults(fluxmq=str(ROOT / "build/mutants/fluxmq"))
     return PlantedBatch(runs(SEEDS[0]), parser.parse_args(), found).run(make_table)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -10,7 +10,6 @@ docs/operate/fault-testing.md has the details.
 import argparse
 import itertools
 import subprocess
-import sys
 import time
 from functools import partial
 from pathlib import Path
@@ -133,7 +132,3 @@ def main() -> int:
     except ValueError as e:
         parser.error(str(e))
     return session.run(plan, partial(ProductionSession, options))
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from jepsen.clients.agents import LIBRDKAFKA, Agent, ClientError, Connection
-from jepsen.runner.interface import Context
+from jepsen.runner.interface import Context, Witness
 from jepsen.runner.recorder import Recorder
 from tests.support.harness.wire import kafka as wire
 
@@ -67,7 +67,7 @@ class Load:
         return result
 
 
-class Actor:
+class Actor(Witness):
     """One thread of a workload. It calls step() at a limited rate, and keeps one connection to an agent."""
 
     share = 0.0  # its weight when the run's rate is divided
@@ -76,6 +76,13 @@ class Actor:
     def __init__(self, library: str = LIBRDKAFKA) -> None:
         self.library = library
         self.connection: Connection | None = None
+
+    def prepare(self) -> None:
+        """Installs what it needs besides its agent."""
+
+    def groups(self) -> list[str]:
+        """The consumer groups that it uses."""
+        return []
 
     def setup(self, load: Load, number: int) -> None:
         self.load, self.number = load, number
@@ -124,3 +131,10 @@ class Actor:
                 due = time.monotonic() + BACKOFF_S
             time.sleep(max(0, min(due - time.monotonic(), 1)))
         self.disconnect()
+
+
+class Bystander(Actor):
+    """It acts only when the runner calls it: at the start, around each fault, and at the end."""
+
+    def run(self) -> None:
+        pass

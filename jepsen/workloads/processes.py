@@ -149,6 +149,9 @@ class Subscriber(Process):
 
     group: Group
 
+    def groups(self) -> list[str]:
+        return [self.group.name]
+
     def __init__(self, library: str, group: Group) -> None:
         super().__init__(library)
         self.group = group

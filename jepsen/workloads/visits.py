@@ -1,16 +1,24 @@
-"""Clients that come and go, for `soak --steady`.
+"""Clients that come and go, for `soak`.
 
 Each function is one visit of a client. It uses names that no earlier visit has used, and what it leaves behind is
 deleted or expires. So whatever a node keeps of a visit is a leak.
 """
 
+import functools
 import os
+from collections.abc import Callable
 from typing import Any
 
+from jepsen.runner.nodes import NO_ANSWER
+from jepsen.workloads.load import Actor, Load
 from tests.support.harness.wire import groups as group_wire
 from tests.support.harness.wire import txn as txn_wire
 from tests.support.harness.wire import kafka as wire
 
+BULK, BULK_PARTITIONS, BULK_BYTES = "bulk", 6, 32768
+BULK_CONFIGS = {"segment.bytes": "1048576", "retention.bytes": "4194304", "min.insync.replicas": "2",
+                "file.delete.delay.ms": "1000"}
+KEPT_TOPICS = 5
 KEYED, KEYED_PARTITIONS, KEYS = "keyed", 3, 100
 KEYED_CONFIGS = {"cleanup.policy": "compact", "segment.ms": "5000", "min.cleanable.dirty.ratio": "0.01",
                  "delete.retention.ms": "5000", "file.delete.delay.ms": "1000"}
@@ -18,6 +26,53 @@ KEYED_CONFIGS = {"cleanup.policy": "compact", "segment.ms": "5000", "min.cleanab
 PROPERTIES = {"producer.id.expiration.ms": 30000, "transactional.id.expiration.ms": 30000,
               "transaction.remove.expired.transaction.cleanup.interval.ms": 10000,
               "group.initial.rebalance.delay.ms": 0, "log.cleaner.backoff.ms": 5000}
+
+
+class Visitor(Actor):
+    """Makes one visit after another. A visit may fail, because a node is away or a leader has moved."""
+
+    def __init__(self, visit: Callable[[Any, int], None], pause_s: float, repeats: bool = False) -> None:
+        """With `repeats`, a visit that has failed is made again under its number."""
+        super().__init__()
+        self.visit, self.pause_s, self.repeats = visit, pause_s, repeats
+        self.ok = self.failed = 0
+
+    def setup(self, load: Load, number: int) -> None:
+        super().setup(load, number)
+        load.context.cluster.create(BULK, BULK_PARTITIONS, configs=BULK_CONFIGS)
+        load.context.cluster.create(KEYED, KEYED_PARTITIONS, configs=KEYED_CONFIGS)
+
+    def run(self) -> None:
+        while not self.context.stop.wait(self.pause_s):
+            try:
+                self.visit(self.context.cluster, self.ok if self.repeats else self.ok + self.failed)
+                self.ok += 1
+            except (*NO_ANSWER, KeyError):  # a node may not know a topic yet
+                self.failed += 1
+        self.recorder.observe("visits", value=self.visit.__name__, ok=self.ok, failed=self.failed)
+
+
+@functools.cache
+def bulk_batch() -> bytes:
+    return bytes(wire.encode_batch([(b"k", os.urandom(BULK_BYTES), [])]))
+
+
+def visit_bulk(cluster: Any, n: int) -> None:
+    """A client writes a large record to a topic whose old segments are deleted, and reads it."""
+    partition = n % BULK_PARTITIONS
+    with cluster.nodes[cluster.leader(BULK, partition)].connect(timeout=5) as conn:
+        offset = wire.produce(conn, BULK, partition, bulk_batch()).base_offset
+        wire.fetch(conn, [(BULK, [(partition, offset)])])
+
+
+def visit_topic(cluster: Any, n: int) -> None:
+    """A topic is created and written to, and an earlier one is deleted."""
+    name = f"churn-{n}"
+    cluster.create(name, 3)
+    with cluster.nodes[cluster.leader(name)].connect(timeout=5) as conn:
+        wire.produce(conn, name, 0, wire.encode_batch([(b"k", b"v" * 1000, [])]))
+    if n >= KEPT_TOPICS:
+        cluster.ask(lambda conn: wire.delete_topics(conn, [f"churn-{n - KEPT_TOPICS}"]))
 
 
 def require(error: int, what: str) -> None:
@@ -60,9 +115,9 @@ def visit_producer(cluster: Any, n: int) -> None:
         wire.produce(conn, KEYED, partition, wire.encode_batch([record], None, producer_id, epoch, 0))
 
 
-def visit_transaction(cluster: Any, n: int, topic: str) -> None:
+def visit_transaction(cluster: Any, n: int) -> None:
     """A new transactional producer writes one record, and commits or aborts."""
-    name, place = f"transaction-{n}", (topic, 0)
+    name, place = f"transaction-{n}", (BULK, 0)
     error, coordinator = cluster.ask(lambda conn: txn_wire.find_coordinator(conn, name))
     require(error, "FindCoordinator")
     with cluster.nodes[coordinator].connect(name, timeout=5) as conn:
@@ -74,9 +129,9 @@ def visit_transaction(cluster: Any, n: int, topic: str) -> None:
         require(txn_wire.end(conn, producer, n % 2 == 0)[0], "EndTxn")
 
 
-def visit_reader(cluster: Any, n: int, topic: str, partitions: int) -> None:
+def visit_reader(cluster: Any, n: int) -> None:
     """A new consumer looks up a timestamp and fetches the oldest records. It hangs up without reading them."""
-    partition = n % partitions
+    topic, partition = BULK, n % BULK_PARTITIONS
     with cluster.nodes[cluster.leader(topic, partition)].connect(f"reader-{n}", timeout=5) as conn:
         error, _, offset = wire.list_offsets(conn, [(topic, [(partition, 1)])])[topic, partition]
         require(error, "ListOffsets")

@@ -8,7 +8,7 @@ from jepsen.clients import agents, settings
 from jepsen.runner.interface import Context
 from jepsen.workloads.final_read import FinalReader
 from jepsen.workloads.load import PARTITIONS, TOPICS, Actor, Load
-from jepsen.workloads.processes import Subscriber, Transactor, Transformer
+from jepsen.workloads.processes import Transactor, Transformer
 
 
 class Workload:
@@ -23,6 +23,8 @@ class Workload:
     def prepare(self) -> None:
         libraries = {actor.library for actor in (*self.actors, self.reader)}
         self.commands = {library: agents.install(library) for library in sorted(libraries)}
+        for actor in self.actors:
+            actor.prepare()
 
     def setup(self, context: Context) -> None:
         for library, command in self.commands.items():
@@ -65,7 +67,7 @@ class Workload:
         return [*TOPICS, *self.more_topics]
 
     def groups(self) -> Sequence[str]:
-        return sorted({actor.group.name for actor in self.actors if isinstance(actor, Subscriber)})
+        return sorted({name for actor in self.actors for name in actor.groups()})
 
     def transactional_ids(self) -> Sequence[str]:
         return [actor.transactional_id for actor in self.actors if isinstance(actor, Transactor)]

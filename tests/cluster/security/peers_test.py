@@ -1,4 +1,4 @@
-"""jepsen peers: hostile bytes on the controllers' port, beside a load that notices nothing.
+"""Hostile bytes on the controllers' port, beside a load that notices nothing.
 
 What real nodes said to each other while the cluster formed is captured on the wire. For the given
 minutes strangers then send the nodes random bytes, frames that are cut short, too long, changed or
@@ -17,18 +17,36 @@ import re
 import select
 import socket
 import struct
-import sys
+import subprocess
 import threading
 import time
 from collections import Counter, defaultdict
+from time import monotonic as now
 
-from jepsen import trial
-from jepsen.runner import sandbox
-from jepsen.trial import check, checks, now, say, wire
+import pytest
 
+from tests.runner.options import Option
+from tests.support.harness import netns, toolchains
+from tests.support.harness.broker import NotReady
+from tests.support.harness.checks import check, say
+from tests.support.harness.cluster import SECRET, Cluster
+from tests.support.harness.load import noted
+from tests.support.harness.provision import ROOT
+from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import peer as peer_wire
 from tests.support.harness.wire.peer import HEADER, HELLO, PROOF, REFUSAL, STATE, frame, frames
 
+OPTIONS = {"minutes": Option(5.0, "how long the strangers send"),
+           "strangers": Option(16, "connections at a time"),
+           "partitions": Option(12, "of each client's topic"),
+           "interval": Option(40, "milliseconds between two records of a client in a partition"),
+           "seed": Option(1),
+           "debug": Option(None, "librdkafka's debug property"),
+           "set": Option([], "lines of server.properties", nargs="+", metavar="KEY=VALUE"),
+           "plant": Option(None, "falsify one thing; the test must fail",
+                           choices=("error", "offset", "replica", "given", "secret"))}
+CLIENTS = ("raw", "librdkafka")
+TROUBLE = (OSError, NotReady, wire.WireError, wire.KafkaError)
 HELLO_MAX = 4096
 STRANGER = 7  # the node id that is claimed
 QUIET_S, GAP_S = 20.0, 1.0
@@ -101,11 +119,11 @@ class Capture(threading.Thread):
 class Strangers:
     def __init__(self, t, captured):
         self.t, self.captured = t, captured
-        self.secret = trial.SECRET if t.options.plant == "secret" else "guessed"
+        self.secret = SECRET if t.options.plant == "secret" else "guessed"
         with t.nodes[1].connect() as conn:
             m = wire.metadata(conn)
             self.cluster_id = m.cluster_id
-            self.topic_id = next(x.topic_id for x in m.topics if x.name == trial.CLIENTS[0])
+            self.topic_id = next(x.topic_id for x in m.topics if x.name == CLIENTS[0])
         self.sent, self.wrong, self.over = Counter(), [], False
 
     def random_bytes(self, rng, _):
@@ -215,7 +233,7 @@ class Strangers:
         while not self.over:
             try:
                 rng.choice([self.send] * len(self.KINDS) + [self.other_secret, self.posing])(rng)
-            except trial.TROUBLE as e:
+            except TROUBLE as e:
                 self.wrong.append("a stranger: %r" % e)
             time.sleep(0.05)
 
@@ -256,7 +274,7 @@ def told_once(t, since):
 
 def followers_stand_still(t, strangers):
     """Nobody but they may acknowledge for them."""
-    topic = trial.CLIENTS[0]
+    topic = CLIENTS[0]
     leader = t.leader(topic)
     followers = [i for i in t.nodes if i != leader]
     end = t.ask(lambda c: wire.list_offsets(c, [(topic, [(0, wire.LATEST)])]), [leader])[topic, 0][2]
@@ -282,45 +300,92 @@ def followers_stand_still(t, strangers):
             "is acknowledged" % asked, wire.error_name(answer.error))
 
 
-def main():
-    p = trial.parser(__doc__, ["secret"])
-    p.add_argument("minutes", type=float, nargs="?", default=5.0)
-    p.add_argument("--strangers", type=int, default=16, help="connections at a time")
-    o = p.parse_args()
-    sandbox.enter()
-    with trial.Trial(o) as t:
-        capture = Capture(t)
-        t.begin()
-        time.sleep(1)
-        captured = capture.end()
-        check(len(captured) == 3, "captured: %d connections between nodes" % sum(
-            map(len, captured.values())), captured.keys())
-        strangers = Strangers(t, captured)
-        time.sleep(QUIET_S)
-        logs = {i: b.log_mark_here() for i, b in t.nodes.items()}
-        before, counted, began = quorum(t), refusals(t), now()
-        strangers.besiege(60 * o.minutes, o.strangers)
-        ended, after = now(), quorum(t)
-        counted = {i: n - counted[i] for i, n in refusals(t).items()}
-        say(", ".join("%d %s" % (n, k) for k, n in sorted(strangers.sent.items())))
-        check(not strangers.wrong, "%d strangers, each refused as it should be" %
-                sum(strangers.sent.values()), Counter(strangers.wrong).most_common(5))
-        hostile = sum(strangers.sent.values()) - strangers.sent["posing"]
-        check(sum(counted.values()) == hostile, "the nodes count %d refusals" % hostile, counted)
-        told_once(t, logs)
-        check(before == after, "quorum: the same leader, term and last entry (%d, %d, %d)" % before,
-                after)
-        check(all(b.ended() is None for b in t.nodes.values()), "no node has ended")
-        t.end_load()
-        for load in t.loads:
-            gaps = load.gap(began - QUIET_S, began)[0], load.gap(began, ended)[0]
-            check(gaps[1] < GAP_S, "%s: no partition waits for more than %.0f ms (before: %.0f ms)" % (
-                load.client, 1000 * gaps[1], 1000 * gaps[0]))
-        t.judge_logs()
-        followers_stand_still(t, strangers)
-        t.compare()
-    return checks.finish()
+def begin(t, tools):
+    """Starts the nodes, and returns a load of each client and a reader of the first."""
+    o, loads = t.options, []
+    t.start()
+    for client in CLIENTS:
+        t.create(client, o.partitions, configs={"min.insync.replicas": "2"})
+        debug = ["debug=" + o.debug] if o.debug and client != "raw" else []
+        loads.append(noted.NotedLoad(tools, client, t, client, o.partitions, o.interval, debug))
+        loads[-1].wait_ready()
+    return loads, noted.NotedReader(t, CLIENTS[0], o.partitions)
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+def judge_log(t, load, reader):
+    if reader:
+        noted.plant(t.options.plant, t, load, reader)
+    elif t.options.debug:
+        with open(load.log) as log:
+            print(log.read())
+    check(not load.errors, "%s: the application is told of no error" % load.client, load.errors[:3])
+    wrong = noted.check_logs(t, load, reader)
+    check(not wrong, "%s: all %d acknowledged records are on every replica, at their offsets, once" % (
+        load.client, load.records()), wrong[:5])
+
+
+def compare_replicas(t):
+    codes = [t.stop(i) for i in t.nodes]
+    check(codes == [0] * len(codes), "every node stops with exit code 0", codes)
+    directories = [b.log_dirs[0] for b in t.nodes.values()]
+    done = subprocess.run([t.options.fluxmq, "verify", "--compare", *directories], check=False)
+    check(done.returncode == 0, "the replicas' logs are equal below the high watermark")
+
+
+@pytest.fixture
+def tools(tmp_path):
+    return noted.Tools(tmp_path, ROOT / "build/release", clients=CLIENTS,
+                       librdkafka=toolchains.newest_librdkafka(toolchains.Cache()))
+
+
+@pytest.fixture
+def t(options, tools):
+    """Three nodes in networks of their own. `tools` comes first, because it may have to download librdkafka."""
+    netns.unshare()
+    net = netns.Network(3)
+    with Cluster(place=net.place, fluxmq=options.fluxmq, properties=dict(x.split("=", 1) for x in options.set)) as t:
+        t.net, t.options = net, options
+        yield t
+        for i, b in t.nodes.items():
+            print("--- node %d\n%s" % (i, b.log_tail(25)))
+    net.remove()
+
+
+@pytest.mark.slow
+@pytest.mark.root
+@pytest.mark.alone
+@pytest.mark.build("release", "raw_producer")
+def test_strangers_are_refused_and_disturb_nobody(t, tools, options):
+    capture = Capture(t)
+    loads, reader = begin(t, tools)
+    time.sleep(1)
+    captured = capture.end()
+    check(len(captured) == 3, "captured: %d connections between nodes" % sum(
+        map(len, captured.values())), captured.keys())
+    strangers = Strangers(t, captured)
+    time.sleep(QUIET_S)
+    logs = {i: b.log_mark_here() for i, b in t.nodes.items()}
+    before, counted, began = quorum(t), refusals(t), now()
+    strangers.besiege(60 * options.minutes, options.strangers)
+    ended, after = now(), quorum(t)
+    counted = {i: n - counted[i] for i, n in refusals(t).items()}
+    say(", ".join("%d %s" % (n, k) for k, n in sorted(strangers.sent.items())))
+    check(not strangers.wrong, "%d strangers, each refused as it should be" %
+            sum(strangers.sent.values()), Counter(strangers.wrong).most_common(5))
+    hostile = sum(strangers.sent.values()) - strangers.sent["posing"]
+    check(sum(counted.values()) == hostile, "the nodes count %d refusals" % hostile, counted)
+    told_once(t, logs)
+    check(before == after, "quorum: the same leader, term and last entry (%d, %d, %d)" % before,
+            after)
+    check(all(b.ended() is None for b in t.nodes.values()), "no node has ended")
+    for client in (*loads, reader):
+        client.end()
+    for load in loads:
+        gaps = load.gap(began - QUIET_S, began)[0], load.gap(began, ended)[0]
+        check(gaps[1] < GAP_S, "%s: no partition waits for more than %.0f ms (before: %.0f ms)" % (
+            load.client, 1000 * gaps[1], 1000 * gaps[0]))
+    t.wait_in_sync(timeout=30)
+    judge_log(t, loads[0], reader)
+    judge_log(t, loads[1], None)
+    followers_stand_still(t, strangers)
+    compare_replicas(t)

@@ -33,6 +33,12 @@ def enter():
     os.execvp("unshare", ["unshare", "--net", sys.executable] + sys.orig_argv[1:])
 
 
+def unshare():
+    """Moves the calling thread, and whatever it starts from now on, into a new network namespace."""
+    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET):
+        raise OSError(ctypes.get_errno(), "unshare")
+
+
 def _run(*words):
     subprocess.run(words, check=True)
 
