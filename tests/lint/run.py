@@ -18,6 +18,7 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 CACHE = Path(os.environ.get("FLUXMQ_CACHE") or Path.home() / ".cache/fluxmq")
 WEB = "broker/console/web/"
+PACKAGES = ("clang-tidy-14", "shellcheck", "python3-venv", "nodejs", "npm")
 
 
 def exempt_files():

@@ -23,6 +23,7 @@ def main(words):
 
     from tests.runner import plugin, selection
 
+    request.names = [full for name in request.names for full in selection.expand(name)]
     try:
         files = selection.files_named(request.names, sorted(glob.glob("tests/**/*_test.py", recursive=True)))
     except pytest.UsageError as error:

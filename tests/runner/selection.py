@@ -5,9 +5,27 @@ The test `test_one[long]` in tests/cluster/faults/groups_test.py has the name `f
 """
 
 import difflib
+import functools
 import re
+from pathlib import Path
 
 import pytest
+
+TESTS = Path(__file__).resolve().parents[1]
+C_SOURCES = {"integration": "*_test.c", "unit": "*/*_test.c", "fuzz": "*_fuzz.c"}
+
+
+@functools.cache
+def c_programs():
+    """Returns the kind of each C test program, by its name."""
+    return {path.stem: kind for kind, pattern in C_SOURCES.items() for path in sorted((TESTS / kind).glob(pattern))}
+
+
+def expand(name):
+    """Returns the full names that a C program, or a folder of them, stands for."""
+    wanted = Path(name).stem if name.endswith(".c") else name.removeprefix("tests/").rstrip("/")
+    return [f"c_programs::test_program[{program}]" for program, kind in c_programs().items()
+            if wanted in (program, kind)] or [name]
 
 
 def file_name(path):
@@ -30,7 +48,7 @@ def selects_file(name, path):
 def files_named(names, paths):
     for name in names:
         if not any(selects_file(name, path) for path in paths):
-            raise unknown(name, {part for path in paths for part in file_name(path).split("/")})
+            raise unknown(name, {*c_programs(), *(part for path in paths for part in file_name(path).split("/"))})
     return [path for path in paths if any(selects_file(name, path) for name in names)]
 
 

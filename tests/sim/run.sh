@@ -33,8 +33,16 @@ tuned_pass() { # tuned_pass COMPILER_FLAGS LINKER_FLAGS; warnings are the other 
     ninja -C build/tuned --quiet fluxmq_sim
 }
 
-sim_run() { # sim [--tuned] --seeds N [--first S] [--resume LEDGER] | SEED [--trace] | --mutants | --shrink SEED | --raft N
+sim_run() {
     local preset=sim arg
+    case ${1:---help} in
+        -h | --help)
+            echo "usage: ./dev sim [--tuned] --seeds N [--first S] [--resume LEDGER]"
+            echo "       ./dev sim SEED [--trace] | --shrink SEED | --mutants | --raft N"
+            echo "docs/internals/testing.md explains each form."
+            exit $(($# ? 0 : 2))
+            ;;
+    esac
     if [ "${1:-}" = --tuned ]; then
         build_tuned
         exec build/tuned/fluxmq_sim --tree "$(sim_tree)" "${@:2}"

@@ -1,4 +1,4 @@
-# The recorded sample runs in every ctest; run.py is the full comparison and needs Java.
+# The recorded sample runs in every ctest; conformance_test.py compares in full, with Java.
 add_executable(conformance conformance.c)
 target_link_libraries(conformance PRIVATE fluxmq_test_support dep_zlib)
 add_test(NAME wire.sample

@@ -3,14 +3,13 @@
 It runs twice: with the CRC32 instructions, and with a C library that says that the processor lacks them.
 """
 
-import argparse
 import json
 import re
 import shlex
 import subprocess
-import sys
-import tempfile
 from pathlib import Path
+
+import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 GCC = "aarch64-linux-gnu-gcc"
@@ -18,23 +17,26 @@ SOURCES = ["tests/unit/protocol/crc32c_test.c", "protocol/records/crc32c.c", "pr
 # Every processor that qemu emulates has the instructions, so their absence is simulated.
 NO_CAPABILITIES = "unsigned long __wrap_getauxval(unsigned long type) { (void)type; return 0; }"
 
+pytestmark = [pytest.mark.slow, pytest.mark.packages("gcc-aarch64-linux-gnu", "libc6-dev-arm64-cross", "qemu-user")]
 
-def check_crc(folder, has_instructions):
-    test, trace = Path(folder, "crc32c_test"), Path(folder, "trace")
+
+@pytest.mark.parametrize("has_instructions", [True, False])
+def test_crc(tmp_path, has_instructions):
+    test, trace = tmp_path / "crc32c_test", tmp_path / "trace"
     build = [GCC, "-O2", "-static", "-D_GNU_SOURCE", "-Wall", "-Wextra", "-Werror", "-I.", "-Itests/arm", "-o", test]
     hide = [] if has_instructions else ["-Wl,--wrap=getauxval", "-xc", "-"]
     subprocess.run([*build, *SOURCES, *hide], input=NO_CAPABILITIES, text=True, cwd=ROOT, check=True)
     qemu = ["qemu-aarch64", "-cpu", "cortex-a53", "-d", "in_asm", "-D", trace]
-    said = subprocess.check_output([*qemu, test], text=True, cwd=folder)
+    said = subprocess.check_output([*qemu, test], text=True, cwd=tmp_path)
     tested = re.search(r"armv8-crc32 +tested", said) is not None
     executed = "IN: crc_armv8" in trace.read_text()  # qemu names each function whose code it translates.
-    if (tested, executed) != (has_instructions, has_instructions):
-        sys.exit(f"arm: the processor has CRC32: {has_instructions}, but detected: {tested}, executed: {executed}")
-    print(f"arm: CRC32C is correct on a processor {'with' if has_instructions else 'without'} the instructions")
+    assert (tested, executed) == (has_instructions, has_instructions)
 
 
-def compile_tree(build):
+@pytest.mark.build("release", "fluxmq")
+def test_tree_compiles():
     """Compiles the product's C files with this machine's library headers. It links nothing."""
+    build = ROOT / "build/release"
     native = subprocess.check_output(["gcc", "-print-multiarch"], text=True).strip()
     headers = ["-isystem", build / "generated", "-idirafter", "/usr/include", "-idirafter", f"/usr/include/{native}"]
     entries = [entry for entry in json.loads((build / "compile_commands.json").read_text())
@@ -45,21 +47,3 @@ def compile_tree(build):
         subprocess.run([GCC, *flags, *headers, "-U_FORTIFY_SOURCE", "-S", "-o", "-", entry["file"]],
                        stdout=subprocess.DEVNULL, check=True)
     print(f"arm: all {len(entries)} C files of the product compile")
-
-
-def main():
-    parser = argparse.ArgumentParser(prog="./dev arm", description=__doc__, allow_abbrev=False)
-    parser.add_argument("--tree", action="store_true", help="also compile every C file of the product for ARM")
-    options = parser.parse_args()
-    try:
-        with tempfile.TemporaryDirectory() as folder:
-            check_crc(folder, True)
-            check_crc(folder, False)
-        if options.tree:
-            compile_tree(ROOT / "build/release")
-    except subprocess.CalledProcessError as error:
-        sys.exit(f"arm: {error.cmd[0]} failed with exit code {error.returncode}")
-
-
-if __name__ == "__main__":
-    main()

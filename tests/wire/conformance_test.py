@@ -1,28 +1,31 @@
-#!/usr/bin/env python3
 """Holds our codec against the official Java client's message classes, both ways.
-
-    python3 tests/wire/run.py [--jar kafka-clients-4.4.0.jar] [--program build/dev/.../conformance]
-                              [--rounds N] [--seed N] [--sample FILE]
 
 Java writes random messages, C decodes and encodes them to the same bytes; then the other way round.
 Without --jar the client comes from Maven Central, once, into $FLUXMQ_CACHE (~/.cache/fluxmq).
 With --sample FILE nothing is compared: Java's text is stored there, for runs without Java.
 """
 
-import argparse
 import gzip
 import os
 import pathlib
 import re
 import subprocess
-import sys
 import tempfile
-import time
+
+import pytest
+
+from tests.runner.options import Option
 
 HERE = pathlib.Path(__file__).resolve().parent
 REPOSITORY = HERE.parent.parent
 CLIENT = "org.apache.kafka:kafka-clients:4.4.0"
 SLF4J = "org.slf4j:slf4j-api:1.7.36"
+OPTIONS = {
+    "jar": Option(None, "the jar of another version of kafka-clients"),
+    "rounds": Option(None, "messages of each schema and version", type=int),
+    "seed": Option(1, "of the random messages"),
+    "sample": Option(None, "record Java's messages in this file", type=pathlib.Path),
+}
 
 
 def artifact(name):
@@ -40,27 +43,18 @@ def artifact(name):
     return jar
 
 
-def find_program():
-    built = sorted(REPOSITORY.glob("build/**/conformance"), key=lambda p: p.stat().st_mtime)
-    if not built:
-        sys.exit("no conformance program under build/: build first, or say --program PATH")
-    return built[-1]
-
-
 def tally(output):
     passed, failed = re.findall(r"(\d+) passed, (\d+) failed", output)[-1]
     return int(passed), int(failed)
 
 
-def main():
-    args = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    args.add_argument("--jar", type=pathlib.Path)
-    args.add_argument("--program", type=pathlib.Path)
-    args.add_argument("--rounds", type=int, default=100)
-    args.add_argument("--seed", type=int, default=int(time.time()))
-    args.add_argument("--sample", type=pathlib.Path)
-    args = args.parse_args()
-
+@pytest.mark.computation
+@pytest.mark.packages("default-jdk-headless", "maven")
+@pytest.mark.build("asan", "conformance")
+@pytest.mark.parametrize("rounds", [20, pytest.param(100, marks=pytest.mark.slow)])
+def test_both_codecs_agree(own_options, rounds):
+    args = own_options
+    args.rounds = args.rounds or rounds
     jar = args.jar or artifact(CLIENT)
     class_path = f"{jar}:{artifact(SLF4J)}"
     with tempfile.TemporaryDirectory() as work:
@@ -72,9 +66,9 @@ def main():
             text = subprocess.run([*java, "write", *write], check=True, stdout=subprocess.PIPE).stdout
             args.sample.write_bytes(gzip.compress(text, mtime=0))
             print(f"{args.sample}: {len(text)} bytes of text in {args.sample.stat().st_size}")
-            return 0
+            return
 
-        program = (args.program or find_program()).resolve()
+        program = REPOSITORY / "build/asan/conformance"
         print(f"wire: seed {args.seed}, {args.rounds} messages of each schema and version, each way")
         passed = failed = 0
         for writer, reader in (
@@ -91,8 +85,4 @@ def main():
                 continue
             p, f = tally(r.stdout)
             passed, failed = passed + p, failed + f
-    print(f"{passed} passed, {failed} failed")
-    return 1 if failed else 0
-
-
-sys.exit(main())
+    assert passed and not failed

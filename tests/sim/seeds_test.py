@@ -1,0 +1,45 @@
+"""Runs the simulator. The gate uses fixed seeds, so that its result depends only on the code."""
+
+import os
+import re
+import subprocess
+import time
+
+import pytest
+
+SIMULATOR = "build/sim/fluxmq_sim"
+
+pytestmark = [pytest.mark.computation, pytest.mark.build("sim", "fluxmq_sim")]
+
+
+def test_seeds_that_once_failed():
+    assert subprocess.call([SIMULATOR, "--regressions", "tests/sim/regressions"]) == 0
+
+
+def test_seeds_1_to_100():
+    assert subprocess.call([SIMULATOR, "--seeds", "100", "--first", "1"]) == 0
+
+
+@pytest.mark.build("asan", "fluxmq_sim")
+@pytest.mark.parametrize("seeds", [5, pytest.param(20, marks=pytest.mark.slow)])
+def test_gcc_and_clang_give_the_same_trace(seeds):
+    """The two builds also have different allocators."""
+    os.environ["ASAN_OPTIONS"] = "detect_leaks=0:detect_stack_use_after_return=0"
+    hashes = []
+    for simulator in (SIMULATOR, "build/asan/fluxmq_sim"):
+        done = subprocess.run([simulator, "--seeds", str(seeds)], stdout=subprocess.PIPE, text=True, check=False)
+        print(done.stdout)
+        assert done.returncode == 0
+        hashes.append(re.search(r"^trace hash.*", done.stdout, re.M)[0])
+    assert hashes[0] == hashes[1]
+
+
+@pytest.mark.slow
+def test_new_seeds():
+    assert subprocess.call([SIMULATOR, "--seeds", "1000", "--first", f"{time.time():.0f}000"]) == 0
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(12 * 3600)
+def test_every_mutant_is_caught():
+    assert subprocess.call(["./dev", "sim", "--mutants"]) == 0
