@@ -1,17 +1,16 @@
 """The web console over HTTP, without a browser: what it shows to whom, and what it refuses."""
 
-import argparse
 import base64
 import json
 import socket
 import subprocess
-import sys
 import tempfile
 from pathlib import Path
 
+import pytest
+
 from tests.cluster.console import fixture
 from tests.cluster.console.fixture import Client
-from tests.support.harness import checks
 from tests.support.harness.wire import acls as acl_wire
 from tests.support.harness.wire import sasl as sasl_wire
 from tests.support.harness.broker import Broker, free_ports
@@ -40,7 +39,7 @@ def connect(b):
     return socket.create_connection(("127.0.0.1", b.metrics_port), PATIENCE)
 
 
-def without_login(fluxmq):
+def test_without_login(fluxmq):
     # Nothing listens at the advertised port, as in a container whose port is mapped to another one.
     properties = {"auto.create.topics.enable": "true", "console.allowed.hosts": "kafka.test",
                   "advertised.listeners": f"PLAINTEXT://127.0.0.1:{free_ports(1)[0]}"}
@@ -84,9 +83,9 @@ def without_login(fluxmq):
         check(b.stop() == 0, "the node stops cleanly")
 
 
-def switches(fluxmq):
+@pytest.mark.namespaces("net")
+def test_switches(fluxmq):
     """It listens on all addresses, so it runs in a network namespace of its own."""
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     for host, enable, expected in [("0.0.0.0", "auto", 404), ("0.0.0.0", "true", 200), ("127.0.0.1", "false", 404)]:
         with Broker(fluxmq=fluxmq, properties={"console.enable": enable}) as b:
             b.wrapper = ["sh", "-c", f'exec "$@" --override metrics.listener={host}:{b.metrics_port}', "sh"]
@@ -98,7 +97,7 @@ def switches(fluxmq):
     check(done.returncode == 2 and "console.listener.name" in done.stderr, "an unknown listener is refused", done)
 
 
-def with_tls(fluxmq):
+def test_with_tls(fluxmq):
     with tempfile.TemporaryDirectory() as folder:
         identity = Authority(folder).issue("/CN=node", ["127.0.0.1"])
         for protocol in ("SASL_SSL", "SSL"):
@@ -133,7 +132,7 @@ def scram_over_tls(b):
     check(other.settle("kafka", api="Metadata")[0] == 401, "a connection that was kept is not used either")
 
 
-def with_oauth(fluxmq):
+def test_with_oauth(fluxmq):
     with tempfile.TemporaryDirectory() as folder, Provider(folder) as provider, acl_wire.SecuredBroker(
             ["alice"], fluxmq=fluxmq, properties=provider.properties()) as b:
         b.properties.update({
@@ -232,20 +231,7 @@ def hanging_node(c):
     check(c.stop(1) == 0, "the node stops cleanly")
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--fluxmq", required=True)
-    parser.add_argument("--in-namespace", action="store_true", help=argparse.SUPPRESS)
-    options = parser.parse_args()
-    fluxmq = options.fluxmq
-    if options.in_namespace:
-        switches(fluxmq)
-        return checks.finish()
-    without_login(fluxmq)
-    inner = ["unshare", "-rn", sys.executable, "-m", __spec__.name, "--fluxmq", fluxmq, "--in-namespace"]
-    check(subprocess.run(inner).returncode == 0, "the console is on exactly where it should be")
-    with_tls(fluxmq)
-    with_oauth(fluxmq)
+def test_three_nodes(fluxmq):
     # With the long session, a busy machine does not move leaders in the middle of a check.
     with fixture.secured_cluster(fluxmq, {"broker.session.timeout.ms": 60000}) as c:
         c.start()
@@ -253,8 +239,3 @@ def main():
         fixture.fill(c)
         for test in (logins, records, few_rights, hanging_node):
             test(c)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

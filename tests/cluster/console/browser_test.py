@@ -1,27 +1,29 @@
 """The web console in headless Chromium, against three real nodes. `./dev console` runs it."""
 
-import argparse
 import contextlib
 import datetime
+import importlib
 import math
 import os
 import re
 import shutil
-import sys
 import threading
 import time
 from pathlib import Path
 
-from playwright.sync_api import expect, sync_playwright
+import pytest
 
 from tests.cluster.console import fixture
 from tests.cluster.console.fixture import MARKUP
+from tests.runner.options import Option
 from tests.support.harness import checks
 from tests.support.harness.wire import groups as group_wire
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire.acls import PASSWORD
 from tests.support.harness.checks import check
 
+OPTIONS = {"chromium": Option(None, "the browser's binary", metavar="BIN"),
+           "screenshots": Option(None, "a folder for a picture of each page", type=Path, metavar="DIR")}
 FLAGS = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
          "--disable-component-update", "--disable-sync"]
 DESKTOP, PHONE = {"width": 1200, "height": 790}, {"width": 375, "height": 740}
@@ -29,6 +31,11 @@ PAGES = ["", "nodes", "nodes/2", "topics", "topics/orders", "topics/orders/confi
          "topics/payloads/records/0/oldest", "groups", "groups/billing", "transactions", "acls"]
 PATIENCE_MS = 90000
 MANY = 10000
+
+
+def sync_api():
+    """Playwright is installed only after the test has been selected."""
+    return importlib.import_module("playwright.sync_api")
 
 
 class Tab:
@@ -52,13 +59,13 @@ class Tab:
 
     def open(self, path):
         """Returns when the page has loaded or failed."""
-        expect(self.page.get_by_role("navigation", name="Pages")).to_be_visible()
+        sync_api().expect(self.page.get_by_role("navigation", name="Pages")).to_be_visible()
         self.page.evaluate("""path => {
             document.querySelector("main").dataset.state = "loading";
             history.pushState(null, "", "#/" + path);
             dispatchEvent(new Event("hashchange"));
         }""", path)
-        expect(self.main).to_have_attribute("data-state", re.compile("loaded|failed"))
+        sync_api().expect(self.main).to_have_attribute("data-state", re.compile("loaded|failed"))
 
     def rows(self, table):
         return self.page.get_by_role("region", name=table, exact=True).locator("tbody tr")
@@ -66,7 +73,7 @@ class Tab:
     def shows(self, what, text, where=None):
         """Waits for the text, which may be a pattern, or a list with one entry for each element."""
         try:
-            expect(where or self.main).to_contain_text(text, use_inner_text=True)
+            sync_api().expect(where or self.main).to_contain_text(text, use_inner_text=True)
         except AssertionError:
             return check(False, what, self.main.inner_text()[:1500])
         return check(True, what)
@@ -305,16 +312,14 @@ def own_node_dies(t, c):
     t.shows("if its own node dies, the page says that it is out of date", re.compile("not respond.*out of date"))
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--fluxmq", required=True)
-    parser.add_argument("--chromium", default=shutil.which("chromium"))
-    parser.add_argument("--screenshots", type=Path, help="a folder for a picture of each page")
-    options = parser.parse_args()
-    expect.set_options(timeout=PATIENCE_MS)
+@pytest.mark.slow
+@pytest.mark.packages("chromium")
+@pytest.mark.requirements("tests/cluster/console/requirements.txt")
+def test_in_chromium(options):
+    sync_api().expect.set_options(timeout=PATIENCE_MS)
     properties = {"group.consumer.session.timeout.ms": 1800000, "group.consumer.max.session.timeout.ms": 1800000}
-    with fixture.secured_cluster(options.fluxmq, properties) as c, sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=options.chromium, args=FLAGS)
+    with fixture.secured_cluster(options.fluxmq, properties) as c, sync_api().sync_playwright() as playwright:
+        browser = playwright.chromium.launch(executable_path=options.chromium or shutil.which("chromium"), args=FLAGS)
         c.start()
         fixture.create_topics(c)
         c.create("clicks", replicas=[[1, 2, 3], [2, 3, 1], [3, 1, 2]])
@@ -330,8 +335,3 @@ def main():
         for test in (dying_node, many_partitions, own_node_dies):
             test(admin, c)
         admin.close()
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -3,16 +3,15 @@
 import json
 import re
 import subprocess
-import sys
-import tempfile
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.support.harness import checks
-from tests.support.harness.checks import check
+import pytest
 
-ROOT = Path(__file__).resolve().parents[3]
-RULES = ROOT / "broker/packaging/monitoring/alerts.yml"
+from tests.cluster.monitoring.servers import RULES
+from tests.support.harness.checks import check
+from tests.support.harness.provision import ROOT
+
 CONTROLLER = "kafka_controller_kafkacontroller_"
 REPLICAS = "kafka_server_replicamanager_"
 NODE = {"instance": "a"}
@@ -116,7 +115,7 @@ def run_case(name, case, directory):
           result.stdout + result.stderr)
 
 
-def main():
+def test_rules_have_cases_and_known_metrics():
     text = RULES.read_text()
     alerts = set(re.findall(r"- alert: (\w+)", text))
     check(alerts == set(CASES), "each rule has a case", alerts ^ set(CASES))
@@ -124,11 +123,10 @@ def main():
     documented = set(re.findall(r"(?m)^\| `(\w+)` \| (?:counter|gauge) ", page))
     unknown = set(re.findall(r"\b(?:kafka|fluxmq|process)_\w+", text)) - documented
     check(not unknown, "the rules use only metrics that a node exports", unknown)
-    with tempfile.TemporaryDirectory() as directory:
-        for name, case in CASES.items():
-            run_case(name, case, directory)
-    return checks.finish()
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+@pytest.mark.slow
+@pytest.mark.usefixtures("monitoring_programs")
+def test_with_promtool(tmp_path):
+    for name, case in CASES.items():
+        run_case(name, case, tmp_path)

@@ -1,13 +1,12 @@
 """The real Burrow shows a group's lag from offsets.export.topic, also after the death of a node."""
 
-import argparse
 import subprocess
-import sys
 import tempfile
 
+import pytest
+
 from tests.cluster.monitoring import servers
-from tests.cluster.monitoring.export_test import EXPORT, commit, wait_for
-from tests.support.harness import checks
+from tests.cluster.monitoring.offsets import EXPORT, commit, wait_for
 from tests.support.harness.wire import groups as group_wire
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import PATIENCE, Cluster
@@ -56,10 +55,11 @@ def stalled(cluster, ask):
     check(patiently(is_stalled, PATIENCE, pause=0.5), "repeated commits of one offset show as STALL")
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--fluxmq", required=True)
-    with (Cluster(fluxmq=parser.parse_args().fluxmq, properties={"offsets.export.topic": EXPORT}) as cluster,
+@pytest.mark.slow
+@pytest.mark.usefixtures("monitoring_programs")
+@pytest.mark.packages("libzookeeper-java")
+def test_lag(fluxmq):
+    with (Cluster(fluxmq=fluxmq, properties={"offsets.export.topic": EXPORT}) as cluster,
           tempfile.TemporaryDirectory() as directory, servers.zookeeper(directory) as zookeeper):
         cluster.start()
         cluster.create("orders")
@@ -72,8 +72,3 @@ def main():
             check(lag_becomes(ask, "billing", 60), "Burrow shows a lag of 60")
             deaths(cluster, ask)
             stalled(cluster, ask)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

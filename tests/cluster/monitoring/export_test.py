@@ -1,13 +1,12 @@
 """offsets.export.topic holds the committed offsets, also after its leader dies and after a restart."""
 
-import argparse
 import contextlib
 import glob
-import sys
 import time
-from concurrent.futures import ThreadPoolExecutor
 
-from tests.support.harness import checks
+import pytest
+
+from tests.cluster.monitoring.offsets import EXPORT, at_coordinator, commit, wait_for
 from tests.support.harness.wire import groups as group_wire
 from tests.support.harness.wire import schema as schema_wire
 from tests.support.harness.wire import kafka as wire
@@ -16,60 +15,8 @@ from tests.support.harness.checks import check
 from tests.support.harness.cluster import PATIENCE, Cluster
 from tests.support.harness.wait import patiently
 
-EXPORT = "__consumer_offsets"
 UNKNOWN_TOPIC, UNSUPPORTED_VERSION = 3, 35
 INVALID_TOPIC, INVALID_REQUEST, TOPIC_ALREADY_EXISTS, GROUP_ID_NOT_FOUND = 17, 42, 36, 69
-
-
-def at_coordinator(cluster, action):
-    """Tries action(connection) at each node until it returns true."""
-    def succeeded():
-        """the group's coordinator accepts the request"""
-        for node in cluster.running():
-            with cluster.nodes[node].connect() as conn:
-                if action(conn):
-                    return True
-        return False
-    patiently(succeeded, PATIENCE, pause=0.05)
-
-
-def commit(cluster, group, offsets):
-    at_coordinator(cluster, lambda conn: not any(group_wire.commit(conn, group, offsets).values()))
-
-
-def decode(key, value):
-    """Returns (group, topic, partition) and (offset, commit time), which is None for a tombstone."""
-    k = wire.Reader(key)
-    versions, place, committed = [k.i16()], (k.string(), k.string(), k.i32()), None
-    k.end()
-    if value is not None:
-        v = wire.Reader(value)
-        versions.append(v.i16())
-        offset, _epoch, _metadata, commit_ms = v.i64(), v.i32(), v.string(), v.i64()
-        v.end()
-        committed = offset, commit_ms
-    if versions not in ([1], [1, 3]):
-        raise ValueError(f"a record has the versions {versions}")
-    return place, committed
-
-
-def read(conn, topic):
-    """Returns the topic's records, or nothing if this node cannot serve them."""
-    (partition,) = wire.fetch(conn, [(topic, [(0, 0)])])
-    return [decode(key, value) for batch in wire.split_batches(partition.records or b"")
-            for _, _, key, value, _ in wire.decode_records(batch)]
-
-
-def wait_for(cluster, topic, expected):
-    """Waits until the last records give {(group, topic, partition): offset}. Returns all records."""
-    def matches():
-        """the export topic has the committed offsets"""
-        for node in cluster.running():
-            records = cluster.ask(lambda conn: read(conn, topic), ids=[node])
-            if {place: value[0] for place, value in dict(records).items() if value} == expected:
-                return records
-        return None
-    return patiently(matches, PATIENCE, pause=0.05)
 
 
 def check_read_only(conn, topic):
@@ -96,8 +43,9 @@ def list_offsets_v0(conn, topic, timestamp):
     return answer
 
 
-def failover(binary):
-    with Cluster(fluxmq=binary, properties={"offsets.export.topic": EXPORT}) as cluster:
+@pytest.mark.light
+def test_failover(fluxmq):
+    with Cluster(fluxmq=fluxmq, properties={"offsets.export.topic": EXPORT}) as cluster:
         cluster.start()
         cluster.create("orders", partitions=2)
         commit(cluster, "kept", {("orders", 0): 5, ("orders", 1): 6})
@@ -120,9 +68,10 @@ def failover(binary):
               "a new leader writes the new commit and the tombstone, and nothing else", records)
 
 
-def restart(binary):
+@pytest.mark.light
+def test_restart(fluxmq):
     """Kafka's own directories of this name are passed over at a start, but this one must be opened."""
-    with Cluster(nodes=1, fluxmq=binary, properties={"offsets.export.topic": EXPORT}) as cluster:
+    with Cluster(nodes=1, fluxmq=fluxmq, properties={"offsets.export.topic": EXPORT}) as cluster:
         cluster.start()
         cluster.create("orders", partitions=2, replication_factor=1)
         commit(cluster, "kept", {("orders", 0): 5, ("orders", 1): 6})
@@ -137,9 +86,10 @@ def restart(binary):
         check(not strays, "the node does not take the topic's directory for one of Kafka's", strays)
 
 
-def names(binary):
+@pytest.mark.light
+def test_names(fluxmq):
     """A topic that a client has created stays the client's, and the export's own topic is read-only."""
-    with Broker(fluxmq=binary) as broker:
+    with Broker(fluxmq=fluxmq) as broker:
         broker.start()
         with broker.connect() as conn:
             wire.create_topics(conn, [wire.Topic("offsets")])
@@ -162,16 +112,3 @@ def names(binary):
             check(error in (INVALID_REQUEST, TOPIC_ALREADY_EXISTS), "a client cannot create the topic again", error)
             patiently(lambda: not wire.metadata(conn, ["offsets"]).topics[0].error, PATIENCE, 0.05)
             check_read_only(conn, "offsets")
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--fluxmq", required=True)
-    binary = parser.parse_args().fluxmq
-    with ThreadPoolExecutor() as pool:  # they mostly wait for the export's next second
-        list(pool.map(lambda scenario: scenario(binary), [failover, restart, names]))
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,26 +1,27 @@
 """A real Prometheus scrapes three loaded nodes: the dashboard has data, and real faults raise the main alerts."""
 
-import argparse
 import contextlib
 import json
 import math
 import re
 import subprocess
-import sys
 import tempfile
 import threading
 from pathlib import Path
 
+import pytest
+
 from tests.cluster.monitoring import servers
-from tests.cluster.monitoring.alert_rules_test import RULES
-from tests.cluster.monitoring.export_test import commit
+from tests.cluster.monitoring.offsets import commit
 from tests.cluster.monitoring.scrape import Scrape
-from tests.support.harness import checks
-from tests.support.harness.broker import NotReady
+from tests.cluster.monitoring.servers import RULES
+from tests.runner.options import Option
 from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import PATIENCE, Cluster
-from tests.support.harness.wait import patiently
+from tests.support.harness.wait import eventually, patiently
 
+OPTIONS = {"count_panels": Option([], "also say how many panels of these dashboards of Strimzi have data", nargs="+",
+                                  metavar="FILE")}
 DASHBOARD = RULES.with_name("dashboard.json")
 VARIABLES = {"job": "cluster", "instance": ".+", "topic": ".+", "group": ".+", "__rate_interval": "15s",
              "kubernetes_namespace": "test", "strimzi_cluster_name": "c", "kafka_broker": ".*", "kraft_node": ".*",
@@ -95,8 +96,7 @@ def check_dashboard(query):
     def all_have_data():
         empty.difference_update([e for e in empty if has_data(query, e)])
         return not empty
-    with contextlib.suppress(NotReady):
-        patiently(all_have_data, PATIENCE, pause=1)
+    eventually(all_have_data, PATIENCE, pause=1)
     check(not empty, f"all {len(expressions)} queries of the dashboard return data", empty)
 
 
@@ -124,8 +124,7 @@ def expect(query, what, firing=(), quiet=None):
         now.update(labels["alertname"].removeprefix("Fluxmq") for labels, _ in query('ALERTS{alertstate="firing"}')
                    if labels["alertname"] not in HOST_ALERTS)
         return now >= set(firing) and not now & (now - set(firing) if quiet is None else set(quiet))
-    with contextlib.suppress(NotReady):
-        patiently(is_reached, 2 * PATIENCE, pause=0.5)
+    eventually(is_reached, 2 * PATIENCE, pause=0.5)
     check(is_reached(), f"{what}: {', '.join(firing) or 'no alert'}", now)
 
 
@@ -168,12 +167,9 @@ def slow_consumer(cluster, query):
     expect(query, "a group has stopped reading", ["ConsumerLagGrows"])
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--fluxmq", required=True)
-    parser.add_argument("--count-panels", nargs="+", default=[], metavar="FILE",
-                        help="also say how many panels of these dashboards of Strimzi have data")
-    options = parser.parse_args()
+@pytest.mark.slow
+@pytest.mark.usefixtures("monitoring_programs")
+def test_dashboard_and_alerts(options):
     with (Cluster(fluxmq=options.fluxmq, properties={"offsets.export.topic": "offsets"}) as cluster,
           tempfile.TemporaryDirectory() as directory):
         cluster.start()
@@ -188,8 +184,3 @@ def main():
                 expect(query, "the loaded cluster is healthy")
             for scenario in (slow_consumer, node_faults, full_disk, unclean_election):
                 scenario(cluster, query)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

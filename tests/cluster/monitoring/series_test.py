@@ -1,12 +1,9 @@
 """Checks the series of topics, partitions, groups and the process against traffic of a known size."""
 
-import argparse
 import os
-import sys
 import time
 
 from tests.cluster.monitoring.scrape import Scrape
-from tests.support.harness import checks
 from tests.support.harness.wire import groups as group_wire
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import Broker
@@ -107,12 +104,10 @@ def process(broker, started):
     check(patiently(connections(0), PATIENCE), "a listener's connections are counted up and down")
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--fluxmq", required=True)
+def test_series(fluxmq):
     properties = {"metrics.topic.series.max": 2, "metrics.partition.series.max": 3,
                   "metrics.consumergroup.series.max": 2, "auto.create.topics.enable": "false"}
-    with Broker(fluxmq=parser.parse_args().fluxmq, properties=properties) as broker:
+    with Broker(fluxmq=fluxmq, properties=properties) as broker:
         started = time.time()
         broker.start()
         with broker.connect() as conn:
@@ -120,8 +115,3 @@ def main():
             limits(broker, conn)
             groups(broker, conn)
         process(broker, started)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

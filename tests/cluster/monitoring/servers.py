@@ -11,7 +11,10 @@ from pathlib import Path
 
 from tests.support.harness.broker import free_ports
 from tests.support.harness.cluster import PATIENCE
+from tests.support.harness.provision import ROOT
 from tests.support.harness.wait import patiently
+
+RULES = ROOT / "broker/packaging/monitoring/alerts.yml"
 
 
 @contextlib.contextmanager

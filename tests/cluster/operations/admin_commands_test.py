@@ -1,128 +1,32 @@
-"""The admin commands against real nodes: topics, records, groups, rights, transactions and bad input.
+"""The admin commands against real nodes: topics, records, groups, rights, transactions and bad input."""
 
-    python3 -m tests.cluster.operations.admin_commands_test --fluxmq build/release/fluxmq [--against JARS]
-
-With --against, the single node is Apache Kafka, and the part with three nodes is left out.
-"""
-
-import argparse
-import contextlib
 import json
-import os
-import pty
 import signal
 import socket
-import struct
 import subprocess
-import sys
 import tempfile
-import threading
 from pathlib import Path
 
-from tests.support.harness import checks
+import pytest
+
+from tests.cluster.operations.tool import PATIENCE, Tool, numbered
 from tests.support.harness.wire import groups as group_wire
 from tests.support.harness.wire import txn as txn_wire
-from tests.support.harness.broker import Broker, NotReady, free_ports
+from tests.support.harness.broker import Broker, free_ports
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster
-from tests.support.harness.wait import patiently
+from tests.support.harness.proxy import FETCH, Cut, Policy, Proxy
+from tests.support.harness.wait import check_soon, patiently
 
-PATIENCE = 120
-PRODUCE, FETCH = 0, 1
 DAMAGED = b"the proxy damages this value"
 HOSTILE = "evil\x1b]0;title\x07\u202e"
 
 
-class Tool:
-    """Runs the binary against one cluster."""
+class Damage(Policy):
+    """Changes the bytes of DAMAGED in each Fetch response, so that the CRC of their batch is wrong."""
 
-    def __init__(self, binary, bootstrap, *options):
-        self.binary, self.options = binary, ["--bootstrap", bootstrap, "--timeout", f"{PATIENCE}s", *options]
-
-    def command(self, *words):
-        return [self.binary, *words, *self.options]
-
-    def run(self, *words, given=b""):
-        return subprocess.run(self.command(*words), input=given, capture_output=True, timeout=PATIENCE, check=False)
-
-    def out(self, *words, given=b""):
-        done = self.run(*words, given=given)
-        if done.returncode != 0:
-            raise AssertionError(f"{words} exited with {done.returncode}: {done.stderr!r}")
-        return done.stdout
-
-    def json(self, *words):
-        return json.loads(self.out(*words, "--json"))
-
-    def records(self, *words):
-        return [json.loads(line) for line in self.out("consume", *words, "--until-end", "--json").splitlines()]
-
-    def refuses(self, code, text, *words, given=b""):
-        done = self.run(*words, given=given)
-        lines = [line for line in done.stderr.decode().splitlines() if "retrying" not in line]
-        check(done.returncode == code and len(lines) == 1 and text in lines[0], f"{' '.join(words[:3])}: {text}", done)
-
-    def on_terminal(self, *words, typed=b""):
-        """Returns the exit code and all that a terminal would show."""
-        ours, theirs = pty.openpty()
-        shown = b""
-        with subprocess.Popen(self.command(*words), stdin=theirs, stdout=theirs, stderr=theirs) as process:
-            os.close(theirs)
-            os.write(ours, typed)
-            with contextlib.suppress(OSError):  # EIO says that the process has closed the terminal
-                while piece := os.read(ours, 65536):
-                    shown += piece
-        os.close(ours)
-        return process.returncode, shown
-
-
-def soon(condition, what):
-    """A change may reach the node that is asked a moment after it was acknowledged."""
-    try:
-        check(patiently(condition, PATIENCE, 0.05), what)
-    except NotReady as error:
-        check(False, what, error)
-
-
-class LossyProxy:
-    """The node's advertised address. While `losses` is above 0, it drops the response to every other Produce.
-
-    It changes the bytes of DAMAGED in each Fetch response, so that the CRC of their batch is wrong.
-    """
-
-    def __init__(self, port, target):
-        self.listener, self.target = socket.create_server(("127.0.0.1", port)), target
-        self.losses = self.produces = 0
-        threading.Thread(target=self.accept, daemon=True).start()
-
-    def accept(self):
-        while True:
-            threading.Thread(target=self.relay, args=self.listener.accept()[:1], daemon=True).start()
-
-    @staticmethod
-    def frame(stream):
-        head = stream.read(4)
-        return head + stream.read(struct.unpack(">i", head)[0])
-
-    def relay(self, client):
-        with contextlib.suppress(OSError, struct.error), client, socket.create_connection(self.target) as node, \
-                client.makefile("rb") as requests, node.makefile("rb") as responses:
-            while True:
-                request = self.frame(requests)
-                node.sendall(request)
-                response = self.frame(responses)
-                if struct.unpack_from(">h", request, 4)[0] == PRODUCE and self.losses > 0:
-                    self.produces += 1
-                    if self.produces % 2 == 1:
-                        self.losses -= 1
-                        return
-                if struct.unpack_from(">h", request, 4)[0] == FETCH:
-                    response = response.replace(DAMAGED, DAMAGED.upper())
-                client.sendall(response)
-
-
-def numbered(first, last):
-    return b"".join(b"%d\n" % n for n in range(first, last + 1))
+    async def on_answer(self, api, version, frame, connection):
+        return frame.replace(DAMAGED, DAMAGED.upper()) if api == FETCH else frame
 
 
 def topics(t):
@@ -144,8 +48,8 @@ def topics(t):
     t.out("config", "delete", "--topic", "orders", "retention.ms", "--yes")
     t.out("config", "set", "--topic", "orders", "--add-config", "cleanup.policy=[delete],max.message.bytes=2000")
     t.out("topic", "alter", "orders", "--delete-config", "cleanup.policy,segment.ms", "--yes")
-    soon(lambda: t.json("topic", "describe", "orders")[0]["configs"] == {"max.message.bytes": "2000"},
-         "keys are set and deleted")
+    check_soon(lambda: t.json("topic", "describe", "orders")[0]["configs"] == {"max.message.bytes": "2000"},
+               "keys are set and deleted")
     t.refuses(1, "did you mean log.retention.ms?", "config", "set", "log.retension.ms=1")
     t.refuses(1, "use its default log.retention.ms", "config", "set", "--cluster", "retention.ms=1")
     t.refuses(1, "the live brokers are 1", "config", "describe", "--broker", "7")
@@ -163,10 +67,10 @@ def topics(t):
     check(t.on_terminal("topic", "delete", "doomed", typed=b"\n")[0] == 1, "the prompt's default is no")
     check(b"doomed" in t.out("topic", "list"), "an unconfirmed deletion deletes nothing")
     check(t.on_terminal("topic", "delete", "doomed", typed=b"y\n")[0] == 0, "the prompt takes a yes")
-    soon(lambda: b"doomed" not in t.out("topic", "list"), "the topic is deleted")
+    check_soon(lambda: b"doomed" not in t.out("topic", "list"), "the topic is deleted")
 
 
-def records(t, proxy):
+def records(t, broker):
     t.out("topic", "create", "lines", "binary", "copy", "lossy", "-p", "1")
     huge = b"x" * 950000
     t.out("produce", "lines", "-z", "lz4", given=b"\xef\xbb\xbfa\r\n\r\n" + huge + b"\r\nlast")
@@ -186,10 +90,11 @@ def records(t, proxy):
               given=numbered(1, 3000) + b"y" * 3000 + b"\nafter\n")
     check(t.out("consume", "orders", "-e") == numbered(1, 3000), "batches shrink to max.message.bytes")
 
-    proxy.losses = 3
-    t.out("produce", "lossy", given=numbered(1, 100000))
-    check(proxy.losses == 0 and t.out("consume", "lossy", "-e") == numbered(1, 100000),
-          "lost responses neither lose nor duplicate a line", proxy.losses)
+    losses = Cut([(1, "answer"), (3, "answer"), (5, "answer")])
+    with Proxy(broker.bootstrap, losses) as address:
+        Tool(t.binary, address).out("produce", "lossy", given=numbered(1, 100000))
+    check(not losses.moments and t.out("consume", "lossy", "-e") == numbered(1, 100000),
+          "lost responses neither lose nor duplicate a line", losses.moments)
 
     t.out("topic", "create", "timed")
     start = t.records("binary")[0]["timestamp"]
@@ -208,7 +113,8 @@ def groups(t, broker, start):
                        (["--yes", "--shift-by", "2"], 3), (["--yes", "--to-offset", "99"], 0),
                        (["--yes", "--to-datetime", str(start + 4)], 1)]:
         t.out("group", "reset", "billing", *words)
-        soon(lambda lag=lag: t.json("group", "describe", "billing")[0]["lag"] == lag, f"reset {words[1]}: lag {lag}")
+        check_soon(lambda lag=lag: t.json("group", "describe", "billing")[0]["lag"] == lag,
+                   f"reset {words[1]}: lag {lag}")
     t.refuses(1, "did you mean billing?", "group", "describe", "biling")
 
     def shares():
@@ -216,7 +122,7 @@ def groups(t, broker, start):
         return done.returncode == 0 and sorted(m["partition_count"] for m in json.loads(done.stdout)[0]["members"])
 
     members = [subprocess.Popen(t.command("consume", "orders", "-g", "pair"), stdout=subprocess.PIPE) for _ in "ab"]
-    soon(lambda: shares() == [1, 2], "two members share three partitions")
+    check_soon(lambda: shares() == [1, 2], "two members share three partitions", pause=0.2)
     t.refuses(1, "stop them first", "group", "reset", "pair", "--topic", "orders", "--to-earliest", "--yes")
     t.refuses(1, "stop them first", "group", "delete", "pair", "--yes")
     for member in members:
@@ -226,24 +132,25 @@ def groups(t, broker, start):
 
     with broker.connect() as conn:
         patiently(lambda: group_wire.consumer_join(conn, "modern", "m" * 22, ["orders"]).error == 0, PATIENCE)
-    soon(lambda: [(g["type"], g["member_count"]) for g in t.json("group", "describe", "modern")] == [("consumer", 1)],
-         "a group of the consumer protocol is described")
-    soon(lambda: [(len(g["offsets"]), g["lag"], g["known_lag"]) for g in t.json("group", "describe", "modern")]
-         == [(3, None, 0)], "the lag of a member that has committed nothing is unknown")
+    check_soon(lambda: [(g["type"], g["member_count"]) for g in t.json("group", "describe", "modern")]
+               == [("consumer", 1)], "a group of the consumer protocol is described")
+    check_soon(lambda: [(len(g["offsets"]), g["lag"], g["known_lag"]) for g in t.json("group", "describe", "modern")]
+               == [(3, None, 0)], "the lag of a member that has committed nothing is unknown")
 
     t.out("group", "reset", HOSTILE, "--topic", "timed", "--to-latest", "--yes")
-    soon(lambda: HOSTILE in [g["group"] for g in t.json("group", "list")], "JSON keeps a hostile name")
+    check_soon(lambda: HOSTILE in [g["group"] for g in t.json("group", "list")], "JSON keeps a hostile name")
     shown = t.out("group", "list") + t.out("group", "describe") + t.out("group", "list", "--json")
     check(b"evil\\x1b" in shown and not any(c.encode() in shown for c in "\x1b\x07\u202e"), "no output passes it on")
     t.out("group", "delete", HOSTILE, "billing", "--yes")
-    soon(lambda: [g["group"] for g in t.json("group", "list")] == ["modern", "pair"], "groups are deleted")
+    check_soon(lambda: [g["group"] for g in t.json("group", "list")] == ["modern", "pair"], "groups are deleted")
 
 
-def damaged_batch(t):
+def damaged_batch(t, broker):
     t.out("topic", "create", "damaged", "-p", "1")
     t.out("produce", "damaged", given=b"a\nb\n")
     t.out("produce", "damaged", given=DAMAGED)
-    runs = [t.run("consume", "damaged", "-g", "careful", "-e") for _ in range(2)]
+    with Proxy(broker.bootstrap, Damage()) as address:
+        runs = [Tool(t.binary, address).run("consume", "damaged", "-g", "careful", "-e") for _ in range(2)]
     check(all(r.returncode == 1 and b"cannot decode the batch at offset 2" in r.stderr for r in runs),
           "a damaged batch stops the consumer", runs)
     check([r.stdout for r in runs] == [b"a\nb\n", b""], "the records before it are committed", runs)
@@ -259,35 +166,35 @@ def transactions(t, broker):
         txn_wire.produce(conn, producer, place, 0, b"aborted")
     t.out("produce", "paid", given=b"plain\n")
     check(t.out("consume", "paid", "-e") == b"", "an open transaction holds the consumer back")
-    soon(lambda: [x["state"] for x in t.json("txn", "list")] == ["Ongoing"], "txn list shows it")
+    check_soon(lambda: [x["state"] for x in t.json("txn", "list")] == ["Ongoing"], "txn list shows it")
     check(t.json("txn", "describe", "payments")["partitions"] == ["paid-0"], "txn describe names its partition")
     check(0 in [p["transaction_start_offset"] for p in t.json("txn", "producers", "paid")], "txn producers shows it")
     t.refuses(1, "did you mean payments?", "txn", "abort", "payment", "--yes")
     t.refuses(1, "add --yes", "txn", "abort", "payments")
     t.out("txn", "abort", "payments", "--yes")
-    soon(lambda: t.out("consume", "paid", "-e") == b"plain\n", "the aborted record is hidden")
+    check_soon(lambda: t.out("consume", "paid", "-e") == b"plain\n", "the aborted record is hidden")
     check(t.out("consume", "paid", "-e", "--isolation-level", "read_uncommitted") == b"aborted\nplain\n",
           "read_uncommitted shows it")
 
 
 def rights(t, folder, sasl_address):
     t.out("user", "create", "alice", given=b"secret\r\n")
-    soon(lambda: len(t.json("user", "list")) == 2, "a user has both mechanisms")
+    check_soon(lambda: len(t.json("user", "list")) == 2, "a user has both mechanisms")
     t.refuses(1, "exists already", "user", "create", "alice", "--password", "other")
     login = folder / "alice.properties"
     login.write_text("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=org.apache."
                      'kafka.common.security.scram.ScramLoginModule required username="alice" password="secret";\n')
     alice = Tool(t.binary, sasl_address, "--command-config", login)
-    soon(lambda: alice.run("topic", "list").returncode == 0, "the new user logs in")
+    check_soon(lambda: alice.run("topic", "list").returncode == 0, "the new user logs in")
     alice.refuses(1, "TOPIC_AUTHORIZATION_FAILED", "produce", "copy", given=b"x\n")
     t.out("acl", "create", "--allow-principal", "alice", "--operation", "describe", "--topic", "copy")
-    soon(lambda: b"lacks Write on the topic" in alice.run("produce", "copy", given=b"x\n").stderr,
-         "a reader is told which right it lacks")
+    check_soon(lambda: b"lacks Write on the topic" in alice.run("produce", "copy", given=b"x\n").stderr,
+               "a reader is told which right it lacks")
     t.out("acl", "delete", "--principal", "alice", "--yes")
     Tool(t.binary, sasl_address).refuses(3, "--command-config", "topic", "list")
     t.out("acl", "create", "--allow-principal", "alice", "--producer", "--topic", "co", "--pattern", "prefixed")
-    soon(lambda: alice.run("produce", "copy", given=b"x\n").returncode == 0, "a grant lets the user produce")
-    soon(lambda: len(t.json("acl", "list")["acls"]) == 3, "--producer is three ACLs")
+    check_soon(lambda: alice.run("produce", "copy", given=b"x\n").returncode == 0, "a grant lets the user produce")
+    check_soon(lambda: len(t.json("acl", "list")["acls"]) == 3, "--producer is three ACLs")
 
     def who_can(operation):
         found = t.json("acl", "who-can", operation, "topic:copy")["allowed"]
@@ -304,18 +211,18 @@ def rights(t, folder, sasl_address):
     check(plan["create"] == [denial] and len(plan["delete"]) == 2 and t.json("acl", "list")["acls"] == acls,
           "apply shows the difference first", plan)
     t.out("acl", "apply", file, "--yes")
-    soon(lambda: t.json("acl", "list")["acls"] == wanted[::-1], "apply makes the cluster equal to the file")
+    check_soon(lambda: t.json("acl", "list")["acls"] == wanted[::-1], "apply makes the cluster equal to the file")
     check((who_can("write"), who_can("describe")) == ([], ["User:alice"]), "a denial wins and implies nothing")
     t.refuses(2, "not valid JSON", "acl", "apply", "-", "--yes")
     t.out("acl", "delete", "--principal", "User:*", "--yes")
-    soon(lambda: t.json("acl", "list")["acls"] == wanted[:1], "delete takes only that principal's ACLs")
+    check_soon(lambda: t.json("acl", "list")["acls"] == wanted[:1], "delete takes only that principal's ACLs")
 
     t.out("quota", "set", "--user", "alice", "producer_byte_rate=1MiB,consumer_byte_rate=5")
-    soon(lambda: [q["value"] for q in t.json("quota", "list")] == [5, 1 << 20], "quotas are set")
+    check_soon(lambda: [q["value"] for q in t.json("quota", "list")] == [5, 1 << 20], "quotas are set")
     t.out("quota", "delete", "--user", "alice", "consumer_byte_rate", "--yes")
-    soon(lambda: [q["key"] for q in t.json("quota", "list")] == ["producer_byte_rate"], "one quota is deleted")
+    check_soon(lambda: [q["key"] for q in t.json("quota", "list")] == ["producer_byte_rate"], "one quota is deleted")
     t.out("user", "delete", "alice", "--yes")
-    soon(lambda: alice.run("topic", "list").returncode == 3, "a deleted user cannot log in")
+    check_soon(lambda: alice.run("topic", "list").returncode == 3, "a deleted user cannot log in")
 
 
 def status_finds_the_cluster(binary, folder, bootstrap):
@@ -327,12 +234,12 @@ def status_finds_the_cluster(binary, folder, bootstrap):
 
 
 def one_node(binary, jars):
-    proxy_port, sasl_port = free_ports(2)
+    (sasl_port,) = free_ports(1)
     with Broker(**({"kafka": jars} if jars else {"fluxmq": binary})) as b, tempfile.TemporaryDirectory() as folder:
-        proxy, sasl = LossyProxy(proxy_port, (b.host, b.port)), f"{b.host}:{sasl_port}"
+        sasl = f"{b.host}:{sasl_port}"
         b.properties = {
             "listeners": f"PLAINTEXT://{b.bootstrap},SASL://{sasl},CONTROLLER://{b.host}:{b.controller_port}",
-            "advertised.listeners": f"PLAINTEXT://{b.host}:{proxy_port},SASL://{sasl}",
+            "advertised.listeners": f"PLAINTEXT://{b.bootstrap},SASL://{sasl}",
             "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL:SASL_PLAINTEXT",
             "listener.name.sasl.sasl.enabled.mechanisms": "SCRAM-SHA-512",
             "listener.name.sasl.scram-sha-512.sasl.jaas.config":
@@ -344,8 +251,8 @@ def one_node(binary, jars):
         b.start(timeout=2 * PATIENCE)
         t = Tool(binary, b.bootstrap)
         topics(t)
-        groups(t, b, records(t, proxy))
-        damaged_batch(t)
+        groups(t, b, records(t, b))
+        damaged_batch(t, b)
         transactions(t, b)
         rights(t, Path(folder), sasl)
         check([n["role"] for n in t.json("quorum", "describe")["nodes"]] == ["leader"], "the quorum is described")
@@ -360,13 +267,23 @@ def one_node(binary, jars):
     t.refuses(2, "options go after the command", "--json", "topic", "list")
 
 
-def leader_dies(binary):
-    with Cluster(fluxmq=binary, properties={"group.initial.rebalance.delay.ms": 0}) as c, \
+def test_one_node(fluxmq):
+    one_node(fluxmq, None)
+
+
+@pytest.mark.slow
+@pytest.mark.kafka
+def test_against_kafka(fluxmq, kafka):
+    one_node(fluxmq, kafka)
+
+
+def test_leader_dies(fluxmq):
+    with Cluster(fluxmq=fluxmq, properties={"group.initial.rebalance.delay.ms": 0}) as c, \
             tempfile.NamedTemporaryFile() as output:
         c.start()
         c.create("t")
         c.wait_in_sync()
-        t = Tool(binary, c.bootstrap)
+        t = Tool(fluxmq, c.bootstrap)
         consumer = subprocess.Popen(t.command("consume", "t", "--from-beginning", "-n", "60000"), stdout=output)
         with subprocess.Popen(t.command("produce", "t"), stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as producer:
             producer.stdin.write(numbered(1, 30000))
@@ -376,18 +293,3 @@ def leader_dies(binary):
             producer.stdin.write(numbered(30001, 60000))
         check((producer.returncode, consumer.wait(PATIENCE)) == (0, 0), "both commands outlive the leader")
         check(Path(output.name).read_bytes() == numbered(1, 60000), "each line arrives once and in order")
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--fluxmq", required=True)
-    parser.add_argument("--against", help="the folder of Apache Kafka's jars")
-    arguments = parser.parse_args()
-    one_node(arguments.fluxmq, arguments.against)
-    if not arguments.against:
-        leader_dies(arguments.fluxmq)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -10,21 +10,17 @@
     renamed   new names for the same addresses are not taken for a restore
     one port  a voter of a dynamic quorum moves, where all nodes share one port on loopback
     grown     a node that has run alone warns that the voters in its new file do not vote
-    old copy  (with --old) a copy that runs an older release dials the original, and is refused
-
-    backup.py --fluxmq build/release/fluxmq [--old BINARY]
+    old copy  a copy that runs an older release dials the original, and is refused
 """
 
-import argparse
 import os
 import shutil
 import subprocess
-import sys
-import tempfile
 
-from tests.support.harness import checks
+import pytest
+
 from tests.support.harness.wire import kafka as wire
-from tests.support.harness.broker import Broker, NotReady, free_ports
+from tests.support.harness.broker import Broker, free_ports
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import SECRET, Cluster
 from tests.support.harness.wait import patiently
@@ -117,7 +113,7 @@ def part_restore(original, binary, folder):
                 return all(copy.nodes[i].metric("fluxmq_peer_connects_total") > 20 for i in (1, 4))
             except (OSError, KeyError):
                 return False
-        patiently(has_tried_often, copy.patience)
+        patiently(has_tried_often, copy.patience, pause=0.2)
         watch.check_unnoticed("partial copy")
         copy.kill(1)  # a restore survives a restart
         copy.start([1, 2])
@@ -208,16 +204,29 @@ def run_three(binary, old, folder):
         holds(c, [b"before"], "the backup is restored to the same addresses")
 
 
-def run_single(binary, folder):
-    with new_cluster(binary, 1, 2) as c, new_cluster(binary, 1, 2) as copy:
+@pytest.mark.light
+def test_three_voters(fluxmq, tmp_path):
+    run_three(fluxmq, None, tmp_path)
+
+
+@pytest.mark.slow
+@pytest.mark.old_release(6)
+def test_old_copy(fluxmq, old_fluxmq, tmp_path):
+    """The older release also writes the backup."""
+    run_three(fluxmq, old_fluxmq, tmp_path)
+
+
+@pytest.mark.light
+def test_single(fluxmq, tmp_path):
+    with new_cluster(fluxmq, 1, 2) as c, new_cluster(fluxmq, 1, 2) as copy:
         c.start()
         c.create(TOPIC, replicas=[[2, 1], [2, 1]])
         write(c, b"before")
         c.kill(1)  # the image keeps node 2 as the leader, at the original's address
-        back_up(c, folder)
+        back_up(c, tmp_path)
         start(c)
         watch = Watch(c)
-        put_back(copy, folder)
+        put_back(copy, tmp_path)
         copy.start([1])
         listed = [b.port for b in copy.metadata([]).brokers]
         check(listed == [copy.nodes[1].port], "the copy of the only voter lists itself alone", listed)
@@ -228,7 +237,7 @@ def run_single(binary, folder):
               "a copy with its own addresses does not warn")
         for i in copy.nodes:
             copy.kill(i)
-        put_back(copy, folder)
+        put_back(copy, tmp_path)
         copy.nodes[1].properties["advertised.listeners"] = "PLAINTEXT://" + c.nodes[1].bootstrap
         copy.launch([1])
         copy.nodes[1].wait_ready()
@@ -261,16 +270,17 @@ def wait_log(c, i, text):
     patiently(is_logged, c.patience)
 
 
-def run_one_port(binary, folder):
+@pytest.mark.light
+def test_one_port(fluxmq, tmp_path):
     key = "controller.quorum.bootstrap.servers"
-    with Cluster(fluxmq=binary, workers=1) as c, Cluster(fluxmq=binary, workers=1) as copy:
+    with Cluster(fluxmq=fluxmq, workers=1) as c, Cluster(fluxmq=fluxmq, workers=1) as copy:
         port = c.nodes[1].controller_port
         for i in c.nodes:
             c.nodes[i].host, copy.nodes[i].host = "127.0.0.%d" % i, "127.0.0.2%d" % i
             c.nodes[i].controller_port = copy.nodes[i].controller_port = port
-        format_dynamic(c, binary)
+        format_dynamic(c, fluxmq)
         use_bootstrap_servers(copy)
-        fill_and_back_up(c, folder, [[3, 1, 2], [2, 1, 3]], binary)
+        fill_and_back_up(c, tmp_path, [[3, 1, 2], [2, 1, 3]], fluxmq)
         node = c.nodes[3]
         c.stop(3)
         node.host = "127.0.0.13"
@@ -279,7 +289,7 @@ def run_one_port(binary, folder):
               "a voter that moves to another loopback address stays a member", node.log_tail())
 
         watch = Watch(c)
-        put_back(copy, folder)
+        put_back(copy, tmp_path)
         start(copy)
         holds(copy, [b"before"], "a copy on the original's port has the backup's records")
         watch.check_unnoticed("one port")
@@ -296,8 +306,9 @@ def run_one_port(binary, folder):
         check(True, "a voter that was taken for a copy warns, and votes once its file is corrected")
 
 
-def run_grown(binary):
-    with Cluster(fluxmq=binary, workers=1) as c:
+@pytest.mark.light
+def test_grown(fluxmq):
+    with Cluster(fluxmq=fluxmq, workers=1) as c:
         first, key = c.nodes[1], "controller.quorum.voters"
         first.properties[key] = c.properties[key].split(",")[0]
         c.start([1])
@@ -310,13 +321,14 @@ def run_grown(binary):
               first.log_tail())
 
 
-def run_dynamic(binary, folder):
-    with new_cluster(binary, 3, 4) as c, new_cluster(binary, 3, 4) as copy:
-        format_dynamic(c, binary)
+@pytest.mark.light
+def test_dynamic(fluxmq, tmp_path):
+    with new_cluster(fluxmq, 3, 4) as c, new_cluster(fluxmq, 3, 4) as copy:
+        format_dynamic(c, fluxmq)
         use_bootstrap_servers(copy)
-        fill_and_back_up(c, folder, [[3, 1, 2, 4], [4, 2, 1, 3]], binary)
+        fill_and_back_up(c, tmp_path, [[3, 1, 2, 4], [4, 2, 1, 3]], fluxmq)
         watch = Watch(c)
-        put_back(copy, folder)
+        put_back(copy, tmp_path)
         start(copy)
         for i in copy.nodes:
             copy.kill(i)
@@ -331,26 +343,3 @@ def run_dynamic(binary, folder):
         start(c, [4])
         check("is not a restore" in c.nodes[4].log_since_start(),
               "an observer that knows one voter by a new name stays a member")
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__,
-                                     formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--fluxmq", required=True)
-    parser.add_argument("--old", help="an older release, which then also writes the backup")
-    options = parser.parse_args()
-    binary = os.path.abspath(options.fluxmq)
-    with tempfile.TemporaryDirectory(prefix="backup-") as folder:
-        try:
-            run_three(binary, options.old and os.path.abspath(options.old), folder)
-            run_single(binary, folder)
-            run_dynamic(binary, folder)
-            run_one_port(binary, folder)
-            run_grown(binary)
-        except NotReady as e:
-            check(False, "the run", str(e))
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,17 +1,12 @@
-"""How commands are told where and how to connect, and how they read pasted text.
+"""How commands are told where and how to connect, and how they read pasted text."""
 
-    python3 -m tests.cluster.operations.connecting_test --fluxmq build/release/fluxmq
-"""
-
-import argparse
 import json
-import os
 import subprocess
-import sys
 import tempfile
 from pathlib import Path
 
-from tests.support.harness import checks
+import pytest
+
 from tests.support.harness.broker import Broker, free_ports
 from tests.support.harness.checks import check
 
@@ -110,11 +105,9 @@ def names(u, plain):
     u.expects("a dash is no operand", 2, "--dry-run starts with", "group", "delete", "g", "\u2014dry-run", "-y", *at)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--fluxmq", required=True)
-    binary = os.path.abspath(parser.parse_args().fluxmq)
-    with tempfile.TemporaryDirectory() as home, Broker(fluxmq=binary) as b:
+@pytest.mark.namespaces("net")  # A command that ignores its profile must not reach a broker at the default address.
+def test_settings(fluxmq):
+    with tempfile.TemporaryDirectory() as home, Broker(fluxmq=fluxmq) as b:
         secure = f"{b.host}:{free_ports(1)[0]}"
         listeners = f"PLAINTEXT://{b.bootstrap},SASL://{secure}"
         b.properties |= {
@@ -125,13 +118,8 @@ def main():
             "listener.name.sasl.plain.sasl.jaas.config": f"${{file:{home}/users:jaas}}"}
         Path(home, "users").write_text(f'jaas={PLAIN} user_ops="{SECRET}";\n')
         b.start()
-        u = User(binary, Path(home).resolve())
+        u = User(fluxmq, Path(home).resolve())
         files(u, secure)
         pairs(u, secure)
         names(u, b.bootstrap)
         profiles(u, b.bootstrap, secure)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -2,110 +2,38 @@
 
 The cluster has TLS, SCRAM and ACLs. The day creates users, a topic and ACLs, produces and consumes, resets a group's
 offsets, adds a node as a voter, rebalances, takes a node through maintenance, and decommissions the quorum's leader.
-It also changes a replication factor, moves a partition, elects leaders and deletes records. With --old, the cluster
-starts on that binary, and is first upgraded. Every process has an empty PATH, so none can find Java.
+It also changes a replication factor, moves a partition, elects leaders and deletes records. The cluster starts on
+the last release, and is first upgraded. Every process has an empty PATH, so none can find Java.
 A producer and a consumer run all the while. The operator has only the rights that docs/security/authorization.md lists.
 
 No acknowledged record may be lost. The times of the commands that only read are reported, and not judged.
 """
 
-import argparse
 import json
 import os
 import resource
-import secrets
 import signal
 import statistics
 import subprocess
-import sys
 import tarfile
-import tempfile
 import threading
 import time
-from pathlib import Path
 
-from tests.support.harness import broker as brokers
-from tests.support.harness import checks
-from tests.support.harness.certificates import Authority
+import pytest
+
+from tests.cluster.operations.secured_site import PATIENCE, SecuredSite
+from tests.runner.options import Option
 from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import SECRET, Cluster
 from tests.support.harness.wait import patiently
 
-TOPIC, GROUP, MECHANISM = "orders", "billing", "SCRAM-SHA-512"
+OPTIONS = {"plant": Option(False, "expect one record too many; the test must fail")}
+TOPIC, GROUP = "orders", "billing"
 RACKS = {1: "a", 2: "b", 3: "c"}
 CHUNK, KEYS, PADDING = 200, 50, "." * 200
-PATIENCE = 180
 READS = ["status", "topic list", f"topic describe {TOPIC}", "group list", f"group describe {GROUP}", "acl list",
          "user list", "quorum describe", "node list", "cluster rebalance --dry-run", "feature describe",
          "partition moves"]
-
-
-class Day:
-    def __init__(self, binary, cluster, directory):
-        self.binary, self.cluster, self.directory = binary, cluster, directory
-        self.authority = Authority(directory)
-        self.identity = self.authority.issue("/CN=node", hosts=["127.0.0.1"])
-        self.passwords = {user: secrets.token_hex(12) for user in ("admin", "operator", "shop", "billing")}
-        for user in self.passwords:
-            settings = {"security.protocol": "SASL_SSL", "sasl.mechanism": MECHANISM,
-                        "sasl.jaas.config": self.login(user), **self.authority.properties()}
-            (directory / user).write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
-        self.cluster_id = subprocess.check_output([binary, "format", "--random-uuid"], text=True).strip()
-
-    def login(self, user):
-        return ("org.apache.kafka.common.security.scram.ScramLoginModule required "
-                f'username="{user}" password="{self.passwords[user]}";')
-
-    def start_node(self, i, rack):
-        node = self.cluster.nodes[i]
-        node.properties = {
-            **self.cluster.properties, **self.identity.properties(), "node.id": i, "broker.rack": rack,
-            "cluster.secret": SECRET, "group.initial.rebalance.delay.ms": 0,
-            "listeners": f"CLIENT://{node.bootstrap},CONTROLLER://{node.host}:{node.controller_port}",
-            "advertised.listeners": f"CLIENT://{node.bootstrap}", "inter.broker.listener.name": "CLIENT",
-            "listener.security.protocol.map": "CLIENT:SASL_SSL,CONTROLLER:SSL",
-            "sasl.enabled.mechanisms": MECHANISM, "sasl.mechanism.inter.broker.protocol": MECHANISM,
-            "listener.name.client.scram-sha-512.sasl.jaas.config": self.login("admin"),
-            "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-            "super.users": "User:admin"}
-        node.write_config()
-        subprocess.run([node.binary, "format", "--config", node.config, "--cluster-id", self.cluster_id, "--add-scram",
-                        f"{MECHANISM}=[name=admin,password={self.passwords['admin']}]"],
-                       check=True, stdout=subprocess.DEVNULL)
-        node.start(wait=False)
-
-    def words(self, user, command, bootstrap=None):
-        return [self.binary, *command.split(), "--bootstrap", bootstrap or self.cluster.bootstrap,
-                "--command-config", self.directory / user]
-
-    def attempt(self, user, command, text="", bootstrap=None):
-        return subprocess.run(self.words(user, command, bootstrap), input=text, capture_output=True, text=True,
-                              timeout=PATIENCE, check=False)
-
-    def run(self, user, command, text=""):
-        done = self.attempt(user, command, text)
-        if not check(done.returncode == 0, f"{user}: fluxmq {command}", done.stdout[-2000:] + done.stderr):
-            raise SystemExit(checks.finish())
-        return done.stdout
-
-    def wait_well(self, nodes):
-        def well():
-            """every running node says that all is well"""
-            return all(done.returncode == 0 and f"nodes: {nodes} of {nodes} serve" in done.stdout
-                       for i in self.cluster.running()
-                       for done in [self.attempt("admin", "status", bootstrap=self.cluster.nodes[i].bootstrap)])
-        patiently(well, PATIENCE, pause=0.2)
-
-    def wait_everywhere(self, user, command):
-        """A new user or ACL takes a moment to reach every node."""
-        def allowed():
-            """every node allows the command"""
-            return all(self.attempt(user, command, bootstrap=self.cluster.nodes[i].bootstrap).returncode == 0
-                       for i in self.cluster.running())
-        patiently(allowed, PATIENCE, pause=0.1)
-
-    def nodes(self):
-        return {n["node"]: n for n in json.loads(self.run("operator", "node list --json"))["nodes"]}
 
 
 class Load:
@@ -301,15 +229,12 @@ def report_times(day):
               f"with {cpu_ms:.0f} ms of its own CPU time", done)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", metavar="BIN", required=True, type=os.path.abspath)
-    parser.add_argument("--old", metavar="BIN", type=os.path.abspath, help="a release with a lower feature level")
-    parser.add_argument("--plant", action="store_true", help="expect one record too many: must fail")
-    options = parser.parse_args()
-    with Cluster(fluxmq=options.old or options.fluxmq) as cluster, tempfile.TemporaryDirectory() as directory:
-        day = Day(options.fluxmq, cluster, Path(directory))
-        os.environ["PATH"] = str(Path(directory) / "no-programs")  # the certificates have been made
+@pytest.mark.slow
+@pytest.mark.old_release
+def test_day(options, tmp_path):
+    with Cluster(fluxmq=options.old) as cluster:
+        day = SecuredSite(options.fluxmq, cluster, tmp_path)
+        os.environ["PATH"] = str(tmp_path / "no-programs")  # the certificates have been made
         for i, rack in RACKS.items():
             day.start_node(i, rack)
         day.wait_well(3)
@@ -317,8 +242,7 @@ def main():
         load = Load(day)
         try:
             load.wait_for(10)
-            if options.old:
-                upgrade(day, load)
+            upgrade(day, load)
             consume_and_reset(day)
             change_partitions(day, load)
             replace_leader(day, load)
@@ -329,8 +253,3 @@ def main():
         check_records(day, load, options.plant)
         check_bundle(day)
         report_times(day)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

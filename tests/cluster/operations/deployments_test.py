@@ -1,47 +1,19 @@
-"""Nodes start as people deploy them: from variables, side by side, and without kernel AIO.
-
-    deployments.py --fluxmq build/release/fluxmq
-
-It runs in a network namespace of its own, because it needs the default metrics port.
-"""
-import argparse
-import ctypes
-import errno
+"""Nodes start as people deploy them: from variables, side by side, and without kernel AIO."""
 import os
 import platform
-import struct
 import subprocess
 import sys
 
-from tests.support.harness import checks
+import pytest
+
 from tests.support.harness.wire import kafka as wire
-from tests.support.harness import netns
 from tests.support.harness.wire import sasl
-from tests.support.harness.broker import CLUSTER_ID, Broker, NotReady
+from tests.support.harness.broker import CLUSTER_ID, Broker
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster
 
 SECRET = "hunter2-and-long-enough-for-a-cluster"
-X86_64_AIO_CALLS = range(206, 211)  # io_setup to io_cancel
-
-
-def exec_without_aio(error, command):
-    """Becomes `command`, under a seccomp filter that fails every AIO call with `error`."""
-    load_number, jump_at_least, answer = 0x20, 0x35, 0x06
-    program = [(load_number, 0, 0, 0),
-               (jump_at_least, 0, 2, X86_64_AIO_CALLS.start),
-               (jump_at_least, 1, 0, X86_64_AIO_CALLS.stop),
-               (answer, 0, 0, 0x00050000 | error),  # SECCOMP_RET_ERRNO
-               (answer, 0, 0, 0x7FFF0000)]  # SECCOMP_RET_ALLOW
-    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *i) for i in program))
-    header = struct.pack("HP", len(program), ctypes.addressof(code))
-    libc = ctypes.CDLL(None, use_errno=True)
-    no_new_privs, set_seccomp, filter_mode = 38, 22, 2
-    if libc.prctl(no_new_privs, 1, 0, 0, 0) or libc.prctl(set_seccomp, filter_mode, header, 0, 0):
-        raise OSError(ctypes.get_errno(), "cannot install the seccomp filter")
-    if libc.syscall(X86_64_AIO_CALLS.start, 1, None) != -1 or ctypes.get_errno() != error:
-        raise AssertionError("the filter does not stop io_setup")
-    os.execv(command[0], command)
+WITHOUT_AIO = os.path.join(os.path.dirname(__file__), "without_aio.py")
 
 
 class ContainerBroker(Broker):
@@ -76,7 +48,8 @@ class ContainerCluster(Cluster):
         return b
 
 
-def from_variables(binary):
+@pytest.mark.namespaces("net")  # It needs the default metrics port.
+def test_from_variables(fluxmq):
     properties = {
         "config.providers": "env",
         "config.providers.env.class": "org.apache.kafka.common.config.provider.EnvVarConfigProvider",
@@ -87,7 +60,7 @@ def from_variables(binary):
         return {"environment": {"CLUSTER_ID": CLUSTER_ID, "PEER_SECRET": SECRET,
                                 "KAFKA_PORT": "tcp://127.0.0.1:1", "KAFKA_HEAP_OPTS": "-Xmx1G"}}
 
-    with ContainerCluster(3, properties, place, fluxmq=binary) as cluster:
+    with ContainerCluster(3, properties, place, fluxmq=fluxmq) as cluster:
         cluster.start()
         cluster.create("t")
         found = cluster.metadata().cluster_id
@@ -97,7 +70,7 @@ def from_variables(binary):
               "the two nodes that find the default metrics port taken warn and go on", logs)
         check(not any(SECRET in log for log in logs), "no node logs the secret")
 
-        with Broker(fluxmq=binary) as fourth:
+        with Broker(fluxmq=fluxmq) as fourth:
             fourth.metrics_port = 9644
             fourth.start(wait=False)
             check(fourth.process.wait(60) == 1 and "metrics listener" in fourth.log_tail(),
@@ -112,11 +85,11 @@ def from_variables(binary):
               "a node with data keeps its cluster id and warns", node.log_since_start())
 
 
-def from_bitnami_variables(binary):
+def test_from_bitnami_variables(fluxmq):
     properties = {"listener.security.protocol.map": "CONTROLLER:SASL_PLAINTEXT,PLAINTEXT:SASL_PLAINTEXT",
                   "sasl.mechanism.inter.broker.protocol": "SCRAM-SHA-512",
                   "sasl.mechanism.controller.protocol": "PLAIN", "raft.founding.wait.ms": 0}
-    with BitnamiBroker(fluxmq=binary, properties=properties) as node:
+    with BitnamiBroker(fluxmq=fluxmq, properties=properties) as node:
         node.environment = {"KAFKA_CLIENT_USERS": "ann", "KAFKA_CLIENT_PASSWORDS": SECRET,
                             "KAFKA_INTER_BROKER_PASSWORD": SECRET + "-2", "KAFKA_CONTROLLER_PASSWORD": SECRET + "-3"}
         node.start()
@@ -130,26 +103,27 @@ def from_bitnami_variables(binary):
         check(SECRET not in node.log_since_start(), "the node logs no password")
 
 
-def arguments_are_not_repeated(binary):
+def test_arguments_are_not_repeated(fluxmq):
     for args in (["--override", "cluster.secret", SECRET], ["--cluster-secret=" + SECRET],
                  ["--override", "cluster.secret=a", SECRET], ["cluster.secret=" + SECRET],
                  ["--override", "cluster.secret=a", "-" + SECRET],
                  ["--overide=cluster.secret=" + SECRET]):
-        p = subprocess.run([binary, "server", "--print-config", *args], capture_output=True,
+        p = subprocess.run([fluxmq, "server", "--print-config", *args], capture_output=True,
                            text=True, timeout=60, check=False)
         check(p.returncode == 2 and SECRET not in p.stdout + p.stderr,
               "refused without the secret: " + " ".join(args).replace(SECRET, "SECRET"), p.stderr)
-    p = subprocess.run([binary, "server", "--print-config", "--override=cluster.secret=" + SECRET],
+    p = subprocess.run([fluxmq, "server", "--print-config", "--override=cluster.secret=" + SECRET],
                        capture_output=True, text=True, timeout=60, check=False)
     check(p.returncode == 0 and SECRET not in p.stdout + p.stderr, "--override=KEY=SECRET is not repeated", p.stderr)
 
 
-def without_kernel_aio(binary):
+@pytest.mark.skipif(platform.machine() != "x86_64", reason="running without kernel AIO is built for x86-64 only")
+def test_without_kernel_aio(fluxmq):
     """Each start finds the topics that the earlier ones acknowledged before their kill -9."""
-    with Broker(fluxmq=binary) as broker:
+    with Broker(fluxmq=fluxmq) as broker:
         created = set()
         for name in ("ENOSYS", "EPERM", "EAGAIN", None):
-            broker.wrapper = [sys.executable, "-m", __spec__.name, "--without-aio", name] if name else []
+            broker.wrapper = [sys.executable, WITHOUT_AIO, name] if name else []
             with broker.start().connect() as conn:
                 found = {t.name for t in wire.metadata(conn).topics}
                 check(found == created, "starts with all topics where io_setup gives %s"
@@ -159,28 +133,3 @@ def without_kernel_aio(binary):
                     wire.create_topics(conn, [wire.Topic(topic)])
                     created.add(topic)
             broker.kill()
-
-
-def main():
-    if sys.argv[1:2] == ["--without-aio"]:
-        exec_without_aio(getattr(errno, sys.argv[2]), sys.argv[3:])
-    p = argparse.ArgumentParser(description=__doc__)
-    p.add_argument("--fluxmq", default="build/release/fluxmq")
-    binary = os.path.abspath(p.parse_args().fluxmq)
-    netns.enter()
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    tests = [from_variables, from_bitnami_variables, arguments_are_not_repeated]
-    if platform.machine() == "x86_64":
-        tests.append(without_kernel_aio)
-    else:
-        checks.say("skipped: running without kernel AIO is built for x86-64 only")
-    for test in tests:
-        try:
-            test(binary)
-        except NotReady as e:
-            check(False, test.__name__, e)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

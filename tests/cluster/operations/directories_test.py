@@ -5,26 +5,24 @@ the next start must do: serve a range of offsets, take the partition offline, or
 Where a message names a remedy, the row applies it and checks the result.
 """
 
-import argparse
 import fcntl
+import functools
 import os
 import shutil
 import socket
 import subprocess
-import sys
 import tempfile
 from collections import namedtuple
-from concurrent.futures import ThreadPoolExecutor
 
-from tests.support.harness import checks
+import pytest
+
 from tests.support.harness.wire import kafka as wire
-from tests.support.harness.broker import Broker, NotReady, add_broker_options, broker_choice, help_formatter
+from tests.support.harness.broker import Broker, NotReady
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
 
 PATIENCE = 30
-BATCH = wire.encode_batch([(None, bytes(300_000), [])])  # three of these fill a segment
 TOPIC_CONFIG = {"segment.bytes": str(1 << 20)}
 PROPERTIES = {"log.segment.delete.delay.ms": 0}
 OLDER, END = 7, 11  # the log end offsets of the two runs; segments begin at 0, 3, 6 and 9
@@ -32,9 +30,15 @@ STATE_FILES = ["fluxmq-clean-state", "recovery-point-offset-checkpoint",
                "replication-offset-checkpoint", "log-start-offset-checkpoint"]
 
 
+@functools.cache
+def batch():
+    """Three of these fill a segment."""
+    return wire.encode_batch([(None, bytes(300_000), [])])
+
+
 def produce(broker, count):
     with broker.connect() as conn:
-        return [wire.produce(conn, "t", 0, BATCH).base_offset for _ in range(count)]
+        return [wire.produce(conn, "t", 0, batch()).base_offset for _ in range(count)]
 
 
 def offsets(broker):
@@ -344,7 +348,7 @@ def expect(site, outcome):
         return None if got == list(range(outcome.start, outcome.end + 1)) else "it returned %s" % got
     if isinstance(outcome, Offline):
         with broker.connect() as conn:
-            if offsets(broker) or not wire.produce(conn, "t", 0, BATCH, check=False).error:
+            if offsets(broker) or not wire.produce(conn, "t", 0, batch(), check=False).error:
                 return "the partition is served"
     broker.stop()
     outcome.remedy(site)
@@ -364,9 +368,15 @@ def prepare(broker, other_file_system, killed):
     return site
 
 
-def try_row(choice, row, killed):
+@pytest.mark.parametrize("row", ONE_NODE, ids=lambda row: row.change.__name__)
+def test_one_node(fluxmq, row):
+    for killed in (False, True):
+        check(*try_row(fluxmq, row, killed))
+
+
+def try_row(fluxmq, row, killed):
     """-> the arguments of check()"""
-    with Broker(**choice, properties=dict(PROPERTIES)) as broker, \
+    with Broker(fluxmq=fluxmq, properties=dict(PROPERTIES)) as broker, \
             tempfile.TemporaryDirectory(dir="/dev/shm") as other_file_system:
         site = prepare(broker, other_file_system, killed)
         row.change(site)
@@ -385,17 +395,9 @@ def title(change, killed):
                              "kill -9" if killed else "a clean stop")
 
 
-def one_node(choice):
-    with ThreadPoolExecutor(4) as pool:  # the nodes mostly wait for the disk
-        runs = [pool.submit(try_row, choice, row, killed)
-                for row in ONE_NODE for killed in (False, True)]
-        for run in runs:
-            check(*run.result())
-
-
-def deleted_topic(choice):
+def test_deleted_topic(fluxmq):
     """Deleting a topic frees the records behind a link, and nothing else that lies there."""
-    with Broker(**choice, properties=dict(PROPERTIES)) as broker:
+    with Broker(fluxmq=fluxmq, properties=dict(PROPERTIES)) as broker:
         site = prepare(broker, None, killed=False)
         site.link_partition()
         os.mkdir(site.away + "/lost+found")
@@ -411,8 +413,8 @@ def deleted_topic(choice):
         check(left == ["lost+found", "notes.txt"], "a linked partition is deleted with its topic", left)
 
 
-def moved_start_offset(choice):
-    with Broker(**choice) as broker:
+def test_moved_start_offset(fluxmq):
+    with Broker(fluxmq=fluxmq) as broker:
         site = prepare(broker, None, killed=False)
         wait_served(broker.start())
         with broker.connect() as conn:
@@ -423,7 +425,7 @@ def moved_start_offset(choice):
         check(wrong is None, "deleted records stay deleted when a partition is moved", wrong)
 
 
-def advice(choice):
+def test_advice(fluxmq):
     """What the log, `status` and `repair` say about a partition that was copied or moved."""
     def run(*args):
         return subprocess.run([broker.binary, *args], capture_output=True, text=True, check=False)
@@ -433,7 +435,7 @@ def advice(choice):
         out = run("status", "--bootstrap", broker.bootstrap).stdout
         return "t-0: no leader" in out and out
 
-    with Broker(**choice) as broker:
+    with Broker(fluxmq=fluxmq) as broker:
         site = prepare(broker, None, killed=False)
         broker.start()
         with broker.connect() as conn:
@@ -465,12 +467,12 @@ def advice(choice):
         check("t-0 existed when the node stopped" in log, "a deletion beside a move warns", log)
 
 
-def removed_log_dir(choice):
+def test_removed_log_dir(fluxmq):
     """The only replica waits for its log directory, and has its records when that is back."""
     def put_back(site):
         broker.log_dirs = [site.data, site.spare]
 
-    with Broker(**choice) as broker:
+    with Broker(fluxmq=fluxmq) as broker:
         broker.properties["metadata.log.dir"] = broker.dir + "/metadata"
         site = prepare(broker, None, killed=False)
         broker.log_dirs = [site.spare]
@@ -480,7 +482,7 @@ def removed_log_dir(choice):
               "%s\n%s" % (wrong, broker.log_since_start()))
 
 
-def three_nodes(choice):
+def test_three_nodes(fluxmq):
     """After each change node 1 catches up, and then leads with every acknowledged record."""
     def copy_from_other_replica(site):
         site.delete_partition()
@@ -500,7 +502,7 @@ def three_nodes(choice):
         leader = c.leader("t", by=2)
         return leader > 1 and offsets(c.nodes[leader]) and produce(c.nodes[leader], 1)
 
-    with Cluster(**choice) as c:
+    with Cluster(fluxmq=fluxmq) as c:
         c.start()
         c.create("t", configs=TOPIC_CONFIG, replicas=[[1, 2, 3]])
         patiently(leads, PATIENCE)
@@ -520,7 +522,7 @@ def three_nodes(choice):
                       "three nodes: " + title(change, killed), found)
 
 
-def predecessor(choice):
+def test_predecessor(fluxmq):
     """The test holds the lock and then the port, as a process does that has not finished exiting."""
     def waits_for(broker, text, held):
         def said():
@@ -535,7 +537,7 @@ def predecessor(choice):
             return False
         return True
 
-    with Broker(**choice) as broker:
+    with Broker(fluxmq=fluxmq) as broker:
         broker.start().kill()
         with open(broker.log_dirs[0] + "/.lock", "w") as lock:
             fcntl.lockf(lock, fcntl.LOCK_EX)
@@ -547,8 +549,8 @@ def predecessor(choice):
                   broker.log_tail())
 
 
-def messages(choice):
-    with Cluster(**choice) as c:
+def test_messages(fluxmq):
+    with Cluster(fluxmq=fluxmq) as c:
         c.start()
         log = c.nodes[1].log_since_start()
         check("new log directory" in log and "cleanly" not in log, "a first start says so", log)
@@ -561,23 +563,3 @@ def messages(choice):
         log = c.nodes[1].log_since_start()
         check("1 topics, 12 partitions" in log and "0 topics" not in log and "not stopped" not in log,
               "a clean restart counts the topics that there are", log)
-
-
-def main():
-    parts = [one_node, deleted_topic, moved_start_offset, advice, removed_log_dir, three_nodes,
-             predecessor, messages]
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=help_formatter)
-    add_broker_options(parser)
-    parser.add_argument("--only", choices=[p.__name__ for p in parts], help="run this part alone")
-    options = parser.parse_args()
-    for part in parts:
-        if options.only in (None, part.__name__):
-            try:
-                part(broker_choice(options))
-            except NotReady as e:
-                check(False, part.__name__, e)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -8,32 +8,28 @@
     files      backups over TLS and SASL, a backup of many parts, and files that cannot be restored
     paused     the outdated topic configs of a backup remove no record until the operator allows it
     drill      a backup is restored beside the running cluster
-
-    disaster.py --fluxmq build/release/fluxmq [--old BINARY] [PART...]
-
-With --old, the clusters of the first three parts run that binary until the disaster.
 """
 
-import argparse
 import json
-import os
 import shutil
 import subprocess
-import sys
 import tempfile
 import time
 from pathlib import Path
 
-from tests.cluster.operations.day_test import Day
-from tests.cluster.operations.roles_test import SeparateRoles, as_broker, wait_for_ready_route
-from tests.support.harness import checks
+import pytest
+
+from tests.cluster.operations.secured_site import SecuredSite
+from tests.cluster.operations.separate_roles import SeparateRoles, as_broker, wait_for_ready_route
 from tests.support.harness.wire import groups
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import txn as txns
 from tests.support.harness.broker import Broker, NotReady
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import SECRET, Cluster
-from tests.support.harness.wait import patiently
+from tests.support.harness.wait import eventually, patiently
+
+pytestmark = pytest.mark.light
 
 PATIENCE = 60.0
 FAST = {"raft.founding.wait.ms": 0, "min.insync.replicas": 2}
@@ -89,11 +85,7 @@ def expect_records(c, topic, expected, what):
         seen[:] = ask_leader(c, topic, lambda conn: txns.read_committed(conn, (topic, 0)))
         return seen == [expected, True]
 
-    try:
-        patiently(matches, PATIENCE)
-    except NotReady:
-        pass
-    check(seen == [expected, True], what, seen)
+    check(eventually(matches, PATIENCE), what, seen)
 
 
 def ask_coordinator(c, name, question):
@@ -177,11 +169,11 @@ def expect_filled(c):
     check("1234567" in admin(node, "quota list --json"), "the quota is kept")
 
 
-def part_survivor(binary, before):
-    with Cluster(fluxmq=before, properties=FAST) as c:
+def test_survivor(fluxmq, old=None):
+    with Cluster(fluxmq=old or fluxmq, properties=FAST) as c:
         add_brokers(c, 4, 5)
         survivor, running, restarted = c.nodes[1], c.nodes[4], c.nodes[5]
-        running.binary = binary
+        running.binary = fluxmq
         c.start()
         c.create("t", replicas=[[2, 3, 1]], configs={"retention.ms": -1})
         c.create("empty", replicas=[[2, 3, 1]])
@@ -192,7 +184,7 @@ def part_survivor(binary, before):
         producer = init_transactions(c)
         errors = [ask_leader(c, "shared", lambda conn: txns.produce(conn, producer, ("shared", 0), 0, b"open", 12))]
         check(errors == [0], "a transaction is open", errors)
-        code, text = run(binary, "repair", "--sole-voter", "--yes", data(survivor))
+        code, text = run(fluxmq, "repair", "--sole-voter", "--yes", data(survivor))
         check(code == 1 and "stop the server" in text, "a running node is refused", text)
         c.wait_in_sync()
         wait_until_caught_up(c, survivor)
@@ -209,17 +201,17 @@ def part_survivor(binary, before):
             c.kill(i)
 
         files = contents(data(survivor))
-        code, text = run(binary, "repair", "--sole-voter", data(survivor))
+        code, text = run(fluxmq, "repair", "--sole-voter", data(survivor))
         check(code == 1 and "What may be lost" in text and "voters: 2, 3." in text, "it prints a plan", text)
         check(contents(data(survivor)) == files, "without --yes it changes nothing")
-        code, text = run(binary, "repair", "--sole-voter", "--yes", data(running))
+        code, text = run(fluxmq, "repair", "--sole-voter", "--yes", data(running))
         check(code == 1, "a running broker is refused", text)
-        code, text = run(binary, "repair", "--sole-voter", "--yes", data(restarted))
+        code, text = run(fluxmq, "repair", "--sole-voter", "--yes", data(restarted))
         check(code == 1 and "holds no metadata log" in text, "a node without a vote is refused", text)
         for attempt in ("succeeds", "can be repeated"):
-            code, text = run(binary, "repair", "--sole-voter", "--yes", data(survivor))
+            code, text = run(fluxmq, "repair", "--sole-voter", "--yes", data(survivor))
             check(code == 0, "the repair " + attempt, text)
-        code, text = run(binary, "verify", data(survivor))
+        code, text = run(fluxmq, "verify", data(survivor))
         check(code == 0, "verify accepts the result", text)
 
         survivor.binary = restarted.binary = running.binary
@@ -241,8 +233,8 @@ def part_survivor(binary, before):
         expect_records(c, "shared", [b"early", b"late", b"after"], "it starts again")
 
 
-def part_returning(binary, before):
-    with Cluster(fluxmq=before, properties=FAST) as c:
+def test_returning(fluxmq, old=None):
+    with Cluster(fluxmq=old or fluxmq, properties=FAST) as c:
         add_brokers(c, 4)
         c.start()
         c.create("t", replicas=[[1, 2, 3]])
@@ -253,10 +245,10 @@ def part_returning(binary, before):
         c.create("newer", replicas=[[2, 3]])
         for i in (2, 3, 4):
             c.kill(i)
-        code, text = run(binary, "repair", "--sole-voter", "--yes", data(c.nodes[1]))
+        code, text = run(fluxmq, "repair", "--sole-voter", "--yes", data(c.nodes[1]))
         check(code == 0, "the repair succeeds", text)
         for node in c.nodes.values():
-            node.binary = binary
+            node.binary = fluxmq
         c.start([1, 4])
         expect_records(c, "t", [b"a"], "the survivor serves what it has")
 
@@ -278,7 +270,7 @@ def part_returning(binary, before):
         c.stop(1)
         c.launch([2])
         check(wait_for_exit(c.nodes[2]) == 2, "an old voter does not start again, even without the survivor")
-        code, text = run(binary, "repair", "--sole-voter", "--yes", data(c.nodes[2]))
+        code, text = run(fluxmq, "repair", "--sole-voter", "--yes", data(c.nodes[2]))
         check(code == 1 and "already recovered" in text, "its obsolete log cannot replace the recovered cluster", text)
 
         for i in (2, 3):
@@ -319,8 +311,8 @@ def wait_until_caught_up(c, node):
     patiently(lambda: node.metric("fluxmq_raft_applied_index") >= index, PATIENCE)
 
 
-def part_dedicated(binary, before):
-    with SeparateRoles(3, 2, fluxmq=before, properties=FAST) as c:
+def test_dedicated(fluxmq, old=None):
+    with SeparateRoles(3, 2, fluxmq=old or fluxmq, properties=FAST) as c:
         survivor = c.nodes[2]
         start_separate(c)
         c.create("t", replicas=[[4, 5]] * 20)
@@ -330,15 +322,15 @@ def part_dedicated(binary, before):
         wait_until_caught_up(c, survivor)
         for i, node in c.nodes.items():
             c.kill(i)
-            node.binary = binary
-        code, text = run(binary, "repair", "--sole-voter", "--yes", data(survivor))
+            node.binary = fluxmq
+        code, text = run(fluxmq, "repair", "--sole-voter", "--yes", data(survivor))
         check(code == 0 and "topics: 2," in text, "the repair reads the snapshot and the log", text)
         c.launch([2])
         c.start(c.brokers)
         expect_records(c, "t", [b"a"], "the brokers serve their records")
         check(committed(c, "t") == 1, "the committed offset is kept")
         c.wait_in_sync()
-        patiently(lambda: run(binary, "status", "-b", c.bootstrap)[0] == 0, PATIENCE)
+        patiently(lambda: run(fluxmq, "status", "-b", c.bootstrap)[0] == 0, PATIENCE, pause=0.1)
         commit_until_snapshot(c, survivor, 2)
         c.kill(2)
         c.launch([2])
@@ -368,9 +360,9 @@ def wait_for_replicas(c, topic, replicas):
     patiently(moved, PATIENCE)
 
 
-def part_restore(binary, _):
+def test_restore(fluxmq):
     properties = {**FAST, "super.users": "User:ANONYMOUS"}  # the backup holds a user's keys
-    with SeparateRoles(3, 2, fluxmq=binary, properties=properties) as c, tempfile.TemporaryDirectory() as folder:
+    with SeparateRoles(3, 2, fluxmq=fluxmq, properties=properties) as c, tempfile.TemporaryDirectory() as folder:
         backup, rescued = Path(folder, "backup"), Path(folder, "rescued")
         start_separate(c)
         c.create("t", replicas=[[4, 5]], configs={"retention.ms": -1})
@@ -395,15 +387,15 @@ def part_restore(binary, _):
             shutil.rmtree(data(c.nodes[i]))
 
         words = ["metadata", "backup", rescued, "--bootstrap", c.nodes[4].bootstrap]
-        attempt = subprocess.Popen([binary, *words], stderr=subprocess.PIPE, text=True)
+        attempt = subprocess.Popen([fluxmq, *words], stderr=subprocess.PIPE, text=True)
         text = admin(c.nodes[5], f"metadata backup {rescued}2 --allow-stale --json")
         check('"topics": 4' in text and '"stale": true' in text, "a broker's image can be rescued", text)
         text = attempt.communicate(timeout=PATIENCE)[1]
         check(attempt.returncode == 1 and "--allow-stale" in text and not rescued.exists(), "but only on request", text)
 
-        code, text = run(binary, "metadata", "restore", backup, data(c.nodes[1]), "--node-id", 1)
+        code, text = run(fluxmq, "metadata", "restore", backup, data(c.nodes[1]), "--node-id", 1)
         check(code == 1 and "What may be lost" in text and not data(c.nodes[1]).exists(), "it prints a plan", text)
-        code, text = run(binary, "metadata", "restore", backup, data(c.nodes[1]), "--node-id", 1, "--yes")
+        code, text = run(fluxmq, "metadata", "restore", backup, data(c.nodes[1]), "--node-id", 1, "--yes")
         check(code == 0, "the restore succeeds", text)
         c.launch([1])
         for i in c.brokers:
@@ -435,8 +427,8 @@ def part_restore(binary, _):
         check(c.raft_leader() in (2, 3), "new controllers become voters, and take over")
 
 
-def part_combined(binary, _):
-    with Cluster(fluxmq=binary, properties=FAST) as c:
+def test_combined(fluxmq):
+    with Cluster(fluxmq=fluxmq, properties=FAST) as c:
         backup = Path(c.nodes[1].dir, "backup")
         c.start()
         c.create("t", replicas=[[1, 2, 3]])
@@ -445,7 +437,7 @@ def part_combined(binary, _):
         for i, node in c.nodes.items():
             c.kill(i)
             shutil.rmtree(data(node) if i == 1 else data(node) / "fluxmq-raft")
-        code, text = run(binary, "metadata", "restore", backup, data(c.nodes[1]), "--node-id", 1, "--yes")
+        code, text = run(fluxmq, "metadata", "restore", backup, data(c.nodes[1]), "--node-id", 1, "--yes")
         check(code == 0, "the restore succeeds", text)
         c.start([1])
         c.launch([2])
@@ -478,10 +470,10 @@ def check_bad_files(binary, backup, folder):
     expect_refusal(binary, backup, folder / "empty", "add --node-id", "an empty directory needs a node id")
 
 
-def part_files(binary, _):
-    with Cluster(nodes=1, fluxmq=binary, properties=FAST) as c, tempfile.TemporaryDirectory() as name:
+def test_files(fluxmq):
+    with Cluster(nodes=1, fluxmq=fluxmq, properties=FAST) as c, tempfile.TemporaryDirectory() as name:
         folder, node = Path(name), c.nodes[1]
-        site, backup = Day(binary, c, folder), folder / "backup"
+        site, backup = SecuredSite(fluxmq, c, folder), folder / "backup"
         c.properties["audit.log"] = folder / "audit"
         site.start_node(1, "a")
         wait_for_ready_route(node)
@@ -500,14 +492,16 @@ def part_files(binary, _):
         acls = site.attempt("admin", "acl list").stdout
         c.kill(1)
         shutil.rmtree(data(node) / "fluxmq-raft")
-        code, text = run(binary, "metadata", "restore", backup, data(node), "--yes")
+        code, text = run(fluxmq, "metadata", "restore", backup, data(node), "--yes")
         check(code == 0, "a node's own directory takes the backup", text)
         node.start(wait=False)
         wait_for_ready_route(node)
         check(site.attempt("operator", "acl list").stdout == acls != "", "users and ACLs are restored")
-        check_bad_files(binary, backup, folder)
+        check_bad_files(fluxmq, backup, folder)
 
-    with Cluster(nodes=1, fluxmq=binary, properties=FAST) as c, tempfile.TemporaryDirectory() as name:
+
+def test_large_file(fluxmq):
+    with Cluster(nodes=1, fluxmq=fluxmq, properties=FAST) as c, tempfile.TemporaryDirectory() as name:
         node, backup = c.nodes[1], Path(name, "backup")
         c.start()
         c.create("t", partitions=10, replication_factor=1)
@@ -522,11 +516,11 @@ def part_files(binary, _):
         for add, remove in (("config set --node 1 sasl.jaas.config=x", "config delete --node 1 sasl.jaas.config"),
                             (f"user create alice --password-file {name}/secret", "user delete alice --yes")):
             admin(node, add)
-            code, text = run(binary, *words)
+            code, text = run(fluxmq, *words)
             check(code == 1 and "super.users" in text, f"no authorizer, no secret: {add.split()[0]}", text)
             admin(node, remove)
         c.kill(1)
-        code, text = run(binary, "metadata", "restore", backup, data(node), "--yes")
+        code, text = run(fluxmq, "metadata", "restore", backup, data(node), "--yes")
         check(code == 0 and list(data(node).glob("fluxmq-raft.before-*")), "the present log is kept", text)
         c.start()
         found = [ask_coordinator(c, f"g{g}", lambda conn, g=g: groups.fetch(conn, f"g{g}")) for g in range(100)]
@@ -544,9 +538,9 @@ def stored_values(c, topic):
     return [value for offset in sorted(found) for value in found[offset]]
 
 
-def part_paused(binary, _):
+def test_paused(fluxmq):
     properties = {**FAST, "log.retention.check.interval.ms": 100, "log.cleaner.backoff.ms": 100}
-    with Cluster(nodes=1, fluxmq=binary, properties=properties) as c:
+    with Cluster(nodes=1, fluxmq=fluxmq, properties=properties) as c:
         node, backup = c.nodes[1], Path(c.nodes[1].dir, "backup")
         outdated = {"expires": "cleanup.policy=delete retention.ms=1000", "compacts": "cleanup.policy=compact"}
         c.start()
@@ -561,11 +555,11 @@ def part_paused(binary, _):
                 batch = wire.encode_batch([(b"key", value, ())], int(time.time() - 86400 + 3600 * hour) * 1000)
                 ask_leader(c, topic, lambda conn, t=topic, b=batch: wire.produce(conn, t, 0, b))
         c.stop(1)
-        code, text = run(binary, "metadata", "restore", backup, data(node), "--yes")
+        code, text = run(fluxmq, "metadata", "restore", backup, data(node), "--yes")
         check(code == 0 and "The newer metadata in this directory" in text, "the plan names a newer log", text)
         c.start()
         wait_for_log(node, "log.cleanup.paused is true")
-        patiently(lambda: "log.cleanup.paused is true" in run(binary, "status", "--bootstrap", node.bootstrap)[1],
+        patiently(lambda: "log.cleanup.paused is true" in run(fluxmq, "status", "--bootstrap", node.bootstrap)[1],
                   PATIENCE)
         time.sleep(3)  # long enough for a cleanup that is not paused
         for topic in outdated:
@@ -575,13 +569,13 @@ def part_paused(binary, _):
         check(stored_values(c, "compacts")[-1] == b"c", "retention and compaction resume")
 
 
-def part_drill(binary, _):
-    with Cluster(fluxmq=binary, properties=FAST) as c, Broker(fluxmq=binary) as drill:
+def test_drill(fluxmq):
+    with Cluster(fluxmq=fluxmq, properties=FAST) as c, Broker(fluxmq=fluxmq) as drill:
         backup = Path(drill.dir, "backup")
         c.start()
         c.create("t")
         admin(c.nodes[1], f"metadata backup {backup}")
-        run(binary, "metadata", "restore", backup, data(drill), "--node-id", 9, "--yes")
+        run(fluxmq, "metadata", "restore", backup, data(drill), "--node-id", 9, "--yes")
         # By mistake, its file names the voters of the running cluster.
         drill.properties = {**c.properties, "node.id": 9, "cluster.secret": SECRET}
         drill.properties["controller.quorum.voters"] += f",9@{drill.host}:{drill.controller_port}"
@@ -593,32 +587,9 @@ def part_drill(binary, _):
         check("after" not in admin(drill, "topic list"), "the two stay apart")
 
 
-PARTS = {
-    "survivor": part_survivor,
-    "returning": part_returning,
-    "dedicated": part_dedicated,
-    "restore": part_restore,
-    "combined": part_combined,
-    "files": part_files,
-    "paused": part_paused,
-    "drill": part_drill,
-}
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--fluxmq", required=True)
-    parser.add_argument("--old", metavar="BINARY")
-    parser.add_argument("parts", nargs="*", metavar="PART")
-    options = parser.parse_args()
-    binary = os.path.abspath(options.fluxmq)
-    for name in options.parts or PARTS:
-        try:
-            PARTS[name](binary, os.path.abspath(options.old or binary))
-        except NotReady as e:
-            check(False, name, e)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+@pytest.mark.slow
+@pytest.mark.old_release
+@pytest.mark.parametrize("scenario", [test_survivor, test_returning, test_dedicated],
+                         ids=["survivor", "returning", "dedicated"])
+def test_old_release_until_the_disaster(fluxmq, old_fluxmq, scenario):
+    scenario(fluxmq, old_fluxmq)

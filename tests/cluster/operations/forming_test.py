@@ -1,19 +1,15 @@
-"""How clusters form, and that an empty node never splits or takes over one (Q31, Q32).
+"""How clusters form, and that an empty node never splits or takes over one (Q31, Q32)."""
 
-    forming.py --fluxmq build/release/fluxmq [--kafka JARS] [--old BIN] [NAME...]
-
-With --kafka, the dynamic quorum is also formatted by Kafka's own storage tool and grown by
-kafka-metadata-quorum. The scenarios run side by side, because they mostly wait.
-"""
-
-import argparse
 import base64
+import contextlib
 import os
 import shutil
 import subprocess
-import sys
 import threading
+import traceback
 from concurrent.futures import ThreadPoolExecutor
+
+import pytest
 
 from tests.support.harness import checks
 from tests.support.harness.wire import kafka as wire
@@ -116,14 +112,14 @@ def wait_voters(*nodes):
     def all_vote():
         """these nodes, and no others, vote with their present directories"""
         return all(voters(b) == wanted for b in nodes)
-    patiently(all_vote, PATIENCE)
+    patiently(all_vote, PATIENCE, pause=0.05)
 
 
 def wait_log(b, text):
     def logged():
         return text in b.log_since_start()
     logged.__doc__ = f"node {b.properties['node.id']} logs {text!r}"
-    patiently(logged, PATIENCE)
+    patiently(logged, PATIENCE, pause=0.05)
 
 
 def wait_exit(b, text):
@@ -157,7 +153,7 @@ def remove_voter(by, b):
                 return node not in known or wire.remove_raft_voter(conn, node, known[node][0])
             except wire.KafkaError:  # the change before it is not settled yet
                 return False
-    patiently(removed, PATIENCE)
+    patiently(removed, PATIENCE, pause=0.05)
 
 
 # ---------------------------------------------------------------- replaced machines
@@ -401,7 +397,7 @@ def dedicated_controllers(scene):
     def replaced():
         """the new directory of controller 1 votes"""
         return voters(broker) == {**DIRECTORIES, 1: directory_id(controllers[0])}
-    patiently(replaced, PATIENCE)
+    patiently(replaced, PATIENCE, pause=0.05)
 
 
 def joiner_alone(scene):
@@ -497,43 +493,32 @@ WITH_KAFKA = [initial_controllers, standalone, dedicated_controllers]
 
 
 def play(scenario, scene):
-    """-> None, or what went wrong"""
+    problem = None
     try:
         scenario(scene)
-        return None
-    except (AssertionError, NotReady, OSError, subprocess.TimeoutExpired, wire.WireError) as e:
-        logs = "".join(f"--- node {b.properties['node.id']}\n{b.log_tail(12)}"
-                       for b in scene.nodes if b.starts)
-        return f"{e!r}\n{logs}"
+    except (AssertionError, NotReady, OSError, subprocess.TimeoutExpired, wire.WireError):
+        problem = traceback.format_exc() + "".join(f"--- node {b.properties['node.id']}\n{b.log_tail(12)}"
+                                                   for b in scene.nodes if b.starts)
     finally:
         for b in scene.nodes:
             b.remove()
+    checks.check(problem is None, scenario.__doc__ + (" (Kafka's tools)" if scene.tools else ""), problem)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--fluxmq", default="build/release/fluxmq")
-    parser.add_argument("--kafka", metavar="JARS", help="Apache Kafka's jars")
-    parser.add_argument("--old", metavar="BIN", help="a release that ends at fluxmq.version 6")
-    parser.add_argument("names", nargs="*", metavar="NAME", help="only these scenarios")
-    options = parser.parse_args()
-    tools = ToolRunner(options.kafka) if options.kafka else None
-    plays = [(s, Scene(options.fluxmq, tools)) for s in WITH_KAFKA if tools]
-    plays += [(s, Scene(options.fluxmq)) for s in SCENARIOS]
-    if options.old:
-        plays.append((founder_among_older, Scene(options.old, newer=options.fluxmq)))
-    plays = [(s, t) for s, t in plays if not options.names or s.__name__ in options.names]
-    if not plays:
-        parser.error("there is no such scenario")
-    with ThreadPoolExecutor(5) as pool:
-        results = pool.map(lambda p: play(*p), plays)
-        for (scenario, scene), problem in zip(plays, results, strict=True):
-            checks.check(problem is None,
-                         scenario.__doc__ + (" (Kafka's tools)" if scene.tools else ""), problem)
-    if tools:
-        tools.close()
-    return checks.finish()
+@pytest.mark.light
+@pytest.mark.parametrize("scenario", SCENARIOS)
+def test_scenario(fluxmq, scenario):
+    play(scenario, Scene(fluxmq))
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+@pytest.mark.kafka
+def test_with_kafkas_tools(fluxmq, kafka):
+    """Kafka's storage tool formats the dynamic quorum, and kafka-metadata-quorum grows it."""
+    with contextlib.closing(ToolRunner(kafka)) as tools, ThreadPoolExecutor() as pool:
+        list(pool.map(lambda scenario: play(scenario, Scene(fluxmq, tools)), WITH_KAFKA))
+
+
+@pytest.mark.slow
+@pytest.mark.old_release(6)
+def test_founder_among_older(fluxmq, old_fluxmq):
+    play(founder_among_older, Scene(old_fluxmq, newer=fluxmq))

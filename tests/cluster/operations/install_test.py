@@ -3,7 +3,6 @@
 It also checks the list of linked libraries that `./dev package` writes.
 """
 
-import argparse
 import os
 import re
 import subprocess
@@ -11,7 +10,6 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.support.harness import checks
 from tests.support.harness.checks import check
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -59,10 +57,8 @@ def libraries(built, licenses):
     check(not missing, "the notice of each library in the binary is installed", missing)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--fluxmq", required=True, type=Path, help="the binary in the release build's folder")
-    built = parser.parse_args().fluxmq.resolve()
+def test_install(options):
+    built = Path(options.fluxmq).resolve()
     with tempfile.TemporaryDirectory() as folder:
         prefix = Path(folder)
         output("cmake", "--install", built.parent, "--prefix", prefix)
@@ -85,8 +81,3 @@ def main():
         check(monitoring == ["alerts.yml", "dashboard.json"], "the alert rules and the dashboard are there", monitoring)
         manual(prefix / "share/doc/fluxmq")
         libraries(built, prefix / "share/doc/fluxmq/licenses")
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -4,109 +4,40 @@ One cluster lives through all steps: it gets a fourth node, is rebalanced with i
 has one drained, and loses a dead voter and a running node by decommission.
 """
 
-import argparse
 import json
-import os
 import signal
 import subprocess
-import sys
 import tarfile
 from pathlib import Path
 
+from tests.cluster.operations.racks import BROKER_TYPE, RACKS, SLOW, TOPIC, TOPIC_TYPE, Site
 from tests.support.harness import broker as brokers
-from tests.support.harness import checks
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import SECRET, Cluster
 from tests.support.harness.wait import patiently
-from tests.support.harness.wire.schema import call
 
-RACKS = {1: "a", 2: "b", 3: "c", 4: "a", 5: "b"}
-TOPIC, PARTITIONS, BATCHES = "orders", 6, 2
-TOPIC_TYPE, BROKER_TYPE = 2, 4
+PARTITIONS, BATCHES = 6, 2
 OPERATORS_RATE, OPERATORS_LIST = "987654321", "0:1,5:2"
-# One Fetch then gets one batch, and the throttle of 1 byte a second allows one Fetch in an hour.
-SLOW = {"replica.fetch.max.bytes": 1, "replica.fetch.response.max.bytes": 1, "replication.quota.window.num": 3600}
 URL_SECRET = "secret-in-a-url"
 
 
-class Site:
-    def __init__(self, options, cluster):
-        self.binary, self.c = options.fluxmq, cluster
-        self.node = 3  # it is never stopped; every request goes here first, so each sees the changes before it
+def check_only_operators_throttles(s, when):
+    wanted = {(s.node, "leader.replication.throttled.rate"): OPERATORS_RATE,
+              (TOPIC, "leader.replication.throttled.replicas"): OPERATORS_LIST}
+    found = s.throttles()
+    check(found == wanted, f"{when}, exactly the operator's throttles are set", found)
 
-    def words(self, *words):
-        return [self.binary, *map(str, words), "--bootstrap", self.c.nodes[self.node].bootstrap]
 
-    def run(self, *words):
-        return subprocess.run(self.words(*words), stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                              timeout=self.c.patience * 3, check=False)
-
-    def succeeds(self, what, *words):
-        done = self.run(*words, "--json")
-        check(done.returncode == 0, what, done.stderr)
-        return json.loads(done.stdout)
-
-    def refuses(self, code, text, *words):
-        done = self.run(*words)
-        check(done.returncode == code and text in done.stderr, f"{' '.join(map(str, words))}: {text}", done)
-        return done
-
-    def call(self, api, version, request, node=None):
-        return self.c.ask(lambda conn: call(conn, api, version, request), ids=[node or self.node])
-
-    def partitions(self):
-        return list(self.c.partitions(by=self.node).values())
-
-    def moving(self):
-        listed = self.call("ListPartitionReassignments", 0, {"Topics": None})
-        return [p["PartitionIndex"] for t in listed["Topics"] for p in t["Partitions"]]
-
-    def set_config(self, kind, name, key, value):
-        resource = {"ResourceType": kind, "ResourceName": str(name), "Configs": [{"Name": key, "Value": value}]}
-        (result,) = self.call("IncrementalAlterConfigs", 1, {"Resources": [resource]})["Responses"]
-        assert result["ErrorCode"] == 0, result
-
-    def throttles(self):
-        found = {}
-        for kind, name in [(TOPIC_TYPE, TOPIC), *((BROKER_TYPE, i) for i in self.registered(fenced=False))]:
-            resource = {"ResourceType": kind, "ResourceName": str(name), "ConfigurationKeys": None}
-            (result,) = self.call("DescribeConfigs", 4, {"Resources": [resource]},
-                                  name if kind == BROKER_TYPE else None)["Results"]
-            found.update({(name, c["Name"]): c["Value"] for c in result["Configs"]
-                          if "replication.throttled" in c["Name"] and c["ConfigSource"] in (1, 2)})
-        return found
-
-    def check_only_operators_throttles(self, when):
-        wanted = {(self.node, "leader.replication.throttled.rate"): OPERATORS_RATE,
-                  (TOPIC, "leader.replication.throttled.replicas"): OPERATORS_LIST}
-        found = self.throttles()
-        check(found == wanted, f"{when}, exactly the operator's throttles are set", found)
-
-    def registered(self, fenced=True):
-        listed = self.call("DescribeCluster", 2, {"IncludeFencedBrokers": fenced})
-        return sorted(b["BrokerId"] for b in listed["Brokers"])
-
-    def wait_up(self, wanted):
-        def agreed():
-            """the expected nodes are up"""
-            listed = json.loads(self.run("node", "list", "--json").stdout)["nodes"]
-            return [n["node"] for n in listed if n["up"]] == wanted
-        patiently(agreed, self.c.patience)
-
-    def add(self, i):
-        self.c.add(i).properties["broker.rack"] = RACKS[i]
-        self.c.start([i])
-
-    def start_slow_rebalance(self):
-        process = subprocess.Popen(self.words("cluster", "rebalance", "--throttle", 1, "--max-moves", 2, "--yes"),
-                                   stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
-        try:
-            patiently(lambda: self.moving() or process.poll() is not None, self.c.patience)
-        except brokers.NotReady:
-            process.kill()
-            raise
-        return process
+def start_slow_rebalance(s):
+    process = subprocess.Popen(s.words("cluster", "rebalance", "--throttle", 1, "--max-moves", 2, "--yes"),
+                               stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+    try:
+        patiently(lambda: s.moving() or process.poll() is not None, s.c.patience)
+    except brokers.NotReady:
+        process.kill()
+        raise
+    return process
 
 
 def fill(s):
@@ -134,20 +65,20 @@ def rebalance(s):
     check("3 moves will copy" in plan and "takes about" in plan, "the plan has the moves, bytes and time", plan)
     check([p.replicas for p in s.partitions()] == before, "nothing moves without --yes")
 
-    process = s.start_slow_rebalance()
+    process = start_slow_rebalance(s)
     running = s.moving()
     process.send_signal(signal.SIGINT)
     said = process.communicate(timeout=s.c.patience)[1]
     check(len(running) == 2, "--max-moves bounds the running moves", running)
     check(process.returncode == 1 and "interrupted" in said and not s.moving(), "Ctrl-C cancels the moves", said)
-    s.check_only_operators_throttles("after Ctrl-C")
+    check_only_operators_throttles(s, "after Ctrl-C")
 
-    process = s.start_slow_rebalance()
+    process = start_slow_rebalance(s)
     process.kill()
     process.communicate()
     check(s.moving() and len(s.throttles()) > 2, "the moves of a killed command go on, with their throttle")
     s.succeeds("the next run finishes the rebalance", "cluster", "rebalance", "--yes")
-    s.check_only_operators_throttles("after that run")
+    check_only_operators_throttles(s, "after that run")
     s.succeeds("the leaders can be balanced alone", "cluster", "rebalance", "--leaders-only", "--yes")
     partitions = s.partitions()
     check(all(sorted(RACKS[i] for i in p.replicas) == ["a", "b", "c"] for p in partitions)
@@ -224,7 +155,7 @@ def decommission(s):
         """add-voter refuses the client listener of node 5, once it lists that node as an observer"""
         done = s.run("quorum", "add-voter", 5, s.c.nodes[5].bootstrap, "--dry-run")
         return done.returncode == 2 and "is a client listener of node 5" in done.stderr
-    patiently(refused, s.c.patience)
+    patiently(refused, s.c.patience, pause=0.1)
     s.c.kill(2)
     s.wait_up([1, 3, 4, 5])
     s.refuses(1, "replica on node 2 is down", "node", "decommission", 4, "--yes")
@@ -236,10 +167,10 @@ def decommission(s):
         """the nodes are unregistered, and node 2 has left the quorum"""
         nodes = json.loads(s.run("node", "list", "--json").stdout)["nodes"]
         return [(n["node"], n["voter"]) for n in nodes] == [(1, True), (3, True), (5, False)]
-    patiently(gone, s.c.patience)  # the last requests went to another node
+    patiently(gone, s.c.patience, pause=0.1)  # the last requests went to another node
     check(s.registered() == [1, 3, 5], "both are gone")
     check(all(sorted(p.replicas) == [1, 3, 5] for p in s.partitions()), "each replica has stayed in its rack")
-    s.check_only_operators_throttles("at the end")
+    check_only_operators_throttles(s, "at the end")
     check(s.c.stop(4) == 0, "the decommissioned node stops cleanly", s.c.nodes[4].log_tail())
 
 
@@ -261,23 +192,15 @@ def check_records(s):
         check(set(values) == {b"%d/%d" % (p, batch) for batch in range(BATCHES)}, f"partition {p} is whole", values)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", metavar="BIN", required=True, type=os.path.abspath)
-    options = parser.parse_args()
+def test_node_commands(fluxmq):
     # No listener uses OAuth, so no node opens this URL.
     properties = {**SLOW, "sasl.oauthbearer.token.endpoint.url": f"https://user:{URL_SECRET}@localhost/token",
                   "auto.leader.rebalance.enable": "false"}
-    with Cluster(fluxmq=options.fluxmq, properties=properties) as cluster:
+    with Cluster(fluxmq=fluxmq, properties=properties) as cluster:
         for i, node in cluster.nodes.items():
             node.properties["broker.rack"] = RACKS[i]
         cluster.start()
-        site = Site(options, cluster)
+        site = Site(fluxmq, cluster)
         for step in (fill, mistakes, rebalance, maintenance, log_level, drain, decommission, check_records,
                      bundle_without_quorum):
             step(site)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -4,20 +4,17 @@
     guesses    an independent implementation of the handshake gets in with the right secret only
     listeners  a program at a stopped voter's address gets no incarnation and no proof
     short      a short secret gets a warning
-    upgrade    (with --old) three voters and an observer go to this binary and back, one at a time
-
-    peer_security.py --fluxmq build/release/fluxmq [--old BINARY]
+    upgrade    three voters and an observer go to this binary and back, one at a time
 """
 
-import argparse
 import os
 import socket
-import sys
 
-from tests.support.harness import checks
+import pytest
+
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import peer
-from tests.support.harness.broker import Broker, NotReady
+from tests.support.harness.broker import Broker
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import SECRET, Cluster
 
@@ -79,16 +76,18 @@ def part_listeners(c, who):
                 check_nothing_learned(peer.read_frames(s), "legacy listener %d" % attempt)
 
 
-def part_short(binary):
+@pytest.mark.light
+def test_short_secret(fluxmq):
     for secret, warns in (("short", True), (os.urandom(24).hex(), False)):
-        with Broker(fluxmq=binary, properties={"cluster.secret": secret}) as b:
+        with Broker(fluxmq=fluxmq, properties={"cluster.secret": secret}) as b:
             b.start()
             check(("cluster.secret is too short" in b.log_since_start()) == warns,
                   "a secret of %d characters: %s" % (len(secret), "warning" if warns else "none"))
 
 
-def run_current(binary):
-    with Cluster(fluxmq=binary, workers=1) as c:
+@pytest.mark.light
+def test_handshake(fluxmq):
+    with Cluster(fluxmq=fluxmq, workers=1) as c:
         c.add(4)
         c.start()
         names = {"an unknown node": ("", 99, os.urandom(16)), "a running voter": identity(c, 2),
@@ -99,7 +98,6 @@ def run_current(binary):
         c.stop(4)
         part_callers(c, 1, {"a stopped voter": identity(c, 3), "a stopped observer": identity(c, 4)})
         part_listeners(c, identity(c, 3))
-    part_short(binary)
 
 
 def replace(c, node, binary, written):
@@ -114,42 +112,25 @@ def replace(c, node, binary, written):
         written[p].append(offset)
 
 
-def run_upgrade(new, old):
-    with Cluster(fluxmq=old, workers=1) as c:
+@pytest.mark.slow
+@pytest.mark.old_release(6)
+def test_upgrade(fluxmq, old_fluxmq):
+    with Cluster(fluxmq=old_fluxmq, workers=1) as c:
         c.add(4)
         c.start()
         c.create(TOPIC, replicas=[[1 + (p + k) % 4 for k in range(4)] for p in range(4)])
         written = [[] for _ in range(4)]
         for node in (1, 2, 3):
-            replace(c, node, new, written)
-        replace(c, 4, old, written)
+            replace(c, node, fluxmq, written)
+        replace(c, 4, old_fluxmq, written)
         part_callers(c, 1, {"an unknown node": ("", 99, os.urandom(16)),
                             "an upgraded voter": identity(c, 2),
                             "a running old observer": identity(c, 4)})
         c.stop(4)
         frames = call(c.nodes[1], peer.hello(*identity(c, 4)))
         check(not holds_incarnation(frames), "a stopped old observer's name gets no incarnation")
-        replace(c, 4, new, written)
+        replace(c, 4, fluxmq, written)
         for node in (4, 2, 1, 3):
-            replace(c, node, old, written)
+            replace(c, node, old_fluxmq, written)
         check(all(offsets == list(range(9)) for offsets in written),
               "every write of the upgrade and the way back is there once", written)
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__,
-                                     formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--fluxmq", required=True)
-    parser.add_argument("--old", help="a release whose highest fluxmq.version is 6")
-    options = parser.parse_args()
-    try:
-        run_current(os.path.abspath(options.fluxmq))
-        if options.old:
-            run_upgrade(os.path.abspath(options.fluxmq), os.path.abspath(options.old))
-    except NotReady as e:
-        check(False, "the run", str(e))
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,17 +1,12 @@
 """`fluxmq feature`, `fluxmq partition`, `topic delete-records` and `topic alter --replication-factor` on real nodes.
 
-The nodes 1 to 3 vote, and 4 and 5 do not. day.py runs the same commands under load, and in a rolling upgrade.
+The nodes 1 to 3 vote, and 4 and 5 do not. day_test.py runs the same commands under load, and in a rolling upgrade.
 """
 
-import argparse
 import json
-import os
 import subprocess
-import sys
 
-from tests.cluster.operations.nodes_test import RACKS, SLOW, TOPIC, Site
-from tests.support.harness import broker as brokers
-from tests.support.harness import checks
+from tests.cluster.operations.racks import RACKS, SLOW, TOPIC, Site
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster
@@ -191,21 +186,13 @@ def elections(s):
     check(partition().leader == 5, "the candidate leads")
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", metavar="BIN", required=True, type=os.path.abspath)
-    options = parser.parse_args()
+def test_procedures(fluxmq):
     properties = {**SLOW, "auto.leader.rebalance.enable": "false", "replica.fetch.wait.max.ms": 50}
-    with Cluster(fluxmq=options.fluxmq, properties=properties) as cluster:
+    with Cluster(fluxmq=fluxmq, properties=properties) as cluster:
         for i, rack in RACKS.items():
             (cluster.nodes.get(i) or cluster.add(i)).properties["broker.rack"] = rack
         cluster.start()
-        site = Site(options, cluster)
+        site = Site(fluxmq, cluster)
         for step in (features, deleting, moving, deleted_while_moving, cancelled_by_another, replication_factor,
                      elections):
             step(site)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -20,23 +20,24 @@ What must hold at the end and after each part: every acknowledged topic is on al
 one id; brokers, controller, leaders, ISRs are the same on all; every acknowledged record is there.
 Replication factor 1: what is tested is the metadata.
 
-    quorum.py --fluxmq build/release/fluxmq
-    quorum.py --fluxmq ... --plant          # must fail: an acknowledged topic is deleted unseen
+Only the timed form judges how long each step takes.
 """
 
-import argparse
 import re
 import shutil
-import sys
 import threading
 import time
 
+from tests.cluster.operations.timing import untimed_and_timed
+from tests.runner.options import Option
 from tests.support.harness import broker as brokers
 from tests.support.harness import checks
 from tests.support.harness import cluster
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.checks import check, say
+from tests.support.harness.wait import eventually, patiently
 
+OPTIONS = {"plant": Option(False, "delete an acknowledged topic unseen; the test must fail")}
 NODES = 3
 PATIENCE = 30.0
 QUIET_S = 4.0
@@ -46,13 +47,16 @@ PAUSE = 0.01  # between two topics of a creator
 class Topics(cluster.Cluster):
     """A cluster that notes which topics and records were acknowledged."""
 
-    def __init__(self, options):
-        super().__init__(NODES, fluxmq=options.fluxmq, workers=options.workers)
+    def __init__(self, fluxmq, timed):
+        super().__init__(NODES, fluxmq=fluxmq)
         self.topics = {}   # name: id, acknowledged
         self.records = {}  # name: value, acknowledged
         self.made = 0
-        self.trials = options.trials
+        self.timed, self.trials = timed, 3
         self.lock = threading.Lock()
+
+    def in_time(self, took, bound):
+        return took < bound or not self.timed
 
     def join(self, i):
         """One more node, without a controller listener."""
@@ -158,6 +162,7 @@ class Topics(cluster.Cluster):
         lost = list(self.records)
         while lost and time.monotonic() < deadline:
             lost = [name for name in lost if not self.has_record(views[1][3], name)]
+            time.sleep(0.02)
         check(not lost, "%s: all %d acknowledged records are there" % (when, len(self.records)),
               lost[:5])
 
@@ -175,12 +180,19 @@ class Creator(threading.Thread):
         k = 0
         while not self.over:
             k += 1
-            time.sleep(PAUSE)
+            time.sleep(PAUSE if self.topics.timed else 5 * PAUSE)
             try:
                 self.topics.make(self.nodes[k % len(self.nodes)], replicas=self.replicas)
                 self.acknowledged.append(time.monotonic())
             except (OSError, wire.WireError, wire.KafkaError) as e:
                 self.errors.append(str(e))
+
+    def go_on(self, seconds):
+        """Waits for four more responses. The timed form also waits that long."""
+        goal = len(self.acknowledged) + len(self.errors) + 4
+        if self.topics.timed:
+            time.sleep(seconds)
+        patiently(lambda: len(self.acknowledged) + len(self.errors) >= goal, PATIENCE, what="topic creation goes on")
 
     def end(self):
         """-> the longest time between two acknowledged topics, in ms"""
@@ -224,7 +236,9 @@ def follower(c):
         conn.close()
         c.start([victim])
     say("fenced on evidence after %s ms" % ", ".join("%.0f" % t for t in times))
-    check(max(times) < 500, "follower: fenced long before its session is over", times)
+    check(max(times) < 1000 * PATIENCE, "follower: it is fenced", times)
+    if c.timed:
+        check(max(times) < 500, "follower: fenced long before its session is over", times)
     c.verify("follower")
 
 
@@ -233,15 +247,15 @@ def leader(c):
     for _ in range(c.trials):
         victim = c.raft_leader()
         creator = Creator(c, others(victim))
-        time.sleep(0.5)
+        creator.go_on(0.5)
         c.kill(victim)
-        time.sleep(2.5)
+        creator.go_on(2.5)
         gaps.append(creator.end())
         errors += creator.errors
         c.start([victim])
     say("topics went on %s ms after the leader's kill -9, %d refused" % (
         ", ".join("%.0f" % g for g in gaps), len(errors)))
-    check(max(gaps) < 2000, "leader: topic creation goes on", gaps)
+    check(c.in_time(max(gaps), 2000), "leader: topic creation goes on", gaps)
     check(not errors, "leader: nobody is refused", errors[:5])
     c.verify("leader")
 
@@ -257,18 +271,18 @@ def each(c):
 def stop(c):
     for i in c.nodes:
         creator = Creator(c, others(i))
-        time.sleep(0.3)
+        creator.go_on(0.3)
         leads = c.raft_leader() == i
         began = time.monotonic()
         code = c.stop(i, PATIENCE)
         took = time.monotonic() - began
-        time.sleep(0.7)
+        creator.go_on(0.7)
         gap = creator.end()
         say("node %d%s stopped in %.0f ms; longest time between two topics %.0f ms" % (
             i, ", which led," if leads else "", 1000 * took, gap))
-        check(code == 0 and took < 3, "stop: node %d ends with exit code 0" % i, (code, took))
+        check(code == 0 and c.in_time(took, 3), "stop: node %d ends with exit code 0" % i, (code, took))
         check(not creator.errors, "stop: no topic is refused", creator.errors[:3])
-        check(gap < 1000, "stop: topic creation goes on", gap)
+        check(c.in_time(gap, 1000), "stop: topic creation goes on", gap)
         c.start([i])
     c.verify("stop")
 
@@ -280,7 +294,7 @@ def beyond(c):
     c.wait_members()
     q = c.quorum(5)
     check(sorted(q.voters) == [1, 2, 3], "beyond: a new node knows who votes", q)
-    time.sleep(0.6)  # the leader tells how far everybody is
+    eventually(lambda: len(c.quorum(5).observers) == 2, 0.6 if c.timed else PATIENCE)  # the leader tells how far everybody is
     q = c.quorum(5)
     check(sorted(q.voters) == [1, 2, 3] and sorted(q.observers) == [4, 5],
           "beyond: the quorum has three voters and two observers", q)
@@ -291,12 +305,12 @@ def beyond(c):
         c.produce(name)
     victim = c.quorum(1).leader
     creator = Creator(c, [4, 5])
-    time.sleep(0.3)
+    creator.go_on(0.3)
     c.nodes[victim].kill()
-    time.sleep(2)
+    creator.go_on(2)
     gap = creator.end()
     say("topics through them went on %.0f ms after the leader's kill -9" % gap)
-    check(gap < 2000 and not creator.errors, "beyond: they go on with the next leader",
+    check(c.in_time(gap, 2000) and not creator.errors, "beyond: they go on with the next leader",
           (gap, creator.errors[:3]))
     c.start([victim])
     for i in (4, 5):
@@ -327,12 +341,13 @@ def replaced(c):
             break
         time.sleep(0.01)
     took = time.monotonic() - began
+    creator.go_on(0)
     gap = creator.end()
     say("an empty machine took its place after %.0f ms; longest time between two topics %.0f ms" % (
         1000 * took, gap))
     check(q.voters.get(victim, (before,))[0] != before and len(q.voters) == NODES,
           "replaced: it votes under its new directory", q)
-    check(not creator.errors and gap < 2000, "replaced: topic creation goes on", creator.errors[:3])
+    check(not creator.errors and c.in_time(gap, 2000), "replaced: topic creation goes on", creator.errors[:3])
     away = [i for i in rest if i != q.leader][0]
     c.nodes[away].kill()
     c.make(victim, replicas=3)
@@ -359,7 +374,7 @@ def everyone(c):
     for b in c.nodes.values():
         b.kill()
     c.launch([1])
-    cluster.patiently(lambda: "waiting for a majority" in c.nodes[1].log_since_start(), PATIENCE, 0.1)
+    patiently(lambda: "waiting for a majority" in c.nodes[1].log_since_start(), PATIENCE, 0.1)
     check(re.search(r"2 of 3 are needed, and this node cannot reach node 2 at \S+, node 3 at ",
                     c.nodes[1].log_since_start()), "all: a voter that is alone names the missing voters")
     c.kill(1)
@@ -375,41 +390,24 @@ def everyone(c):
         took.append((b.stop(timeout=PATIENCE), time.monotonic() - began))
     say("all stopped together in %.0f ms" % (1000 * sum(t for _, t in took)))
     check(all(code == 0 for code, _ in took), "all: they stop together with exit code 0", took)
-    check(sum(t for _, t in took) < 8, "all: nobody waits long for a quorum that is gone", took)
+    if c.timed:
+        check(sum(t for _, t in took) < 8, "all: nobody waits long for a quorum that is gone", took)
     c.start()
     c.verify("all, again")
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", required=True, metavar="BIN")
-    parser.add_argument("--workers", type=int, default=2)
-    parser.add_argument("--trials", type=int, default=3, help="of follower and leader")
-    parser.add_argument("--only", nargs="*", metavar="PART",
-                        help="of quiet, create, follower, leader, each, stop, beyond, replaced")
-    parser.add_argument("--plant", action="store_true",
-                        help="an acknowledged topic is deleted unseen: must fail")
-    parser.add_argument("--logs", action="store_true", help="show the nodes' logs at the end")
-    parser.add_argument("--lines", type=int, default=60, help="of each log")
-    options = parser.parse_args()
-    c = Topics(options)
-    try:
-        form(c)
-        for part in (quiet, create, follower, leader, each, stop, replaced, beyond):
-            if not options.only or part.__name__ in options.only:
+@untimed_and_timed
+def test_quorum(options, timed):
+    with Topics(options.fluxmq, timed) as c:
+        try:
+            for part in (form, quiet, create, follower, leader, each, stop, replaced, beyond):
                 part(c)
-        if options.plant:
-            with c.nodes[2].connect() as conn:
-                wire.delete_topics(conn, [next(iter(c.topics))])
-        everyone(c)
-    except (brokers.NotReady, OSError, wire.WireError, wire.KafkaError) as e:
-        check(False, "the run", e)
-    if options.logs or checks.failed:
-        for i, b in c.nodes.items():
-            print("--- node %d\n%s" % (i, b.log_tail(options.lines)))
-    c.remove()
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+            if options.plant:
+                with c.nodes[2].connect() as conn:
+                    wire.delete_topics(conn, [next(iter(c.topics))])
+            everyone(c)
+        except (brokers.NotReady, OSError, wire.WireError, wire.KafkaError) as e:
+            check(False, "the run", e)
+        if checks.failed:
+            for i, b in c.nodes.items():
+                print("--- node %d\n%s" % (i, b.log_tail(60)))

@@ -1,29 +1,23 @@
-"""`fluxmq produce` and `fluxmq consume` with files, ranges, patterns, blocked pipes and the members of other clients.
+"""`fluxmq produce` and `fluxmq consume` with files, ranges, patterns, blocked pipes and other clients' members."""
 
-    python3 -m tests.cluster.operations.record_commands_test --fluxmq build/release/fluxmq [--against JARS]
-
-Most scenarios wait for heartbeats, so they run at the same time.
-"""
-
-import argparse
 import contextlib
 import json
 import os
 import pty
 import signal
 import subprocess
-import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from tests.cluster.operations.admin_commands_test import PATIENCE, Tool, numbered, soon
-from tests.support.harness import checks
+import pytest
+
+from tests.cluster.operations.tool import PATIENCE, Tool, numbered
 from tests.support.harness.wire import groups as group_wire
 from tests.support.harness.wire import txn as txn_wire
 from tests.support.harness.broker import Broker
 from tests.support.harness.checks import check
-from tests.support.harness.wait import patiently
+from tests.support.harness.wait import check_soon, patiently
 
 
 @contextlib.contextmanager
@@ -197,7 +191,8 @@ def blocked_pipe(t, broker):
     t.out("topic", "create", "blocked", "-p", "1")
     t.out("produce", "blocked", given=numbered(1, 100000))
     with running(t.command("consume", "blocked", "-g", "blocked", "--from-beginning")) as reader:
-        soon(lambda: committed(broker, "blocked", "blocked") > 0, "a member commits while its pipe is full")
+        check_soon(lambda: committed(broker, "blocked", "blocked") > 0,
+                   "a member commits while its pipe is full", pause=0.2)
         reader.send_signal(signal.SIGINT)
         check(reader.wait(PATIENCE) == 0, "Ctrl-C ends it")
         printed = reader.stdout.read()
@@ -212,7 +207,8 @@ def rebalance_while_blocked(t, _):
     with running(command) as first:
         line = first.stdout.readline()
         with running(command) as second, ThreadPoolExecutor() as pool:
-            soon(lambda: shares(t, "halves") == [1, 1], "a member with a full pipe takes part in a rebalance")
+            check_soon(lambda: shares(t, "halves") == [1, 1],
+                       "a member with a full pipe takes part in a rebalance", pause=0.2)
             printed = line + b"".join(pool.map(lambda reader: reader.stdout.read(), (first, second)))
     check(sorted(map(int, printed.split())) == list(range(1, 100001)), "the two members print each record once")
 
@@ -236,32 +232,43 @@ def foreign_member(t, broker, strategy, leads):
             "-X", "heartbeat.interval.ms=100", "-G", name, name]
     ours = t.command("consume", name, "-g", name)
     with running(ours if leads else kcat):
-        patiently(lambda: shares(t, name) == [4], PATIENCE, 0.05)
+        patiently(lambda: shares(t, name) == [4], PATIENCE, 0.2)
         with running(kcat if leads else ours):
-            soon(lambda: shares(t, name) == [2, 2], f"it {'leads' if leads else 'joins'} a group with {strategy}")
+            check_soon(lambda: shares(t, name) == [2, 2],
+                       f"it {'leads' if leads else 'joins'} a group with {strategy}", pause=0.2)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--fluxmq", required=True)
-    parser.add_argument("--against", help="the folder of Apache Kafka's jars")
-    arguments = parser.parse_args()
-    scenarios = [(files,), (ranges,), (patterns,), (patterns, "-g", "matching"), (open_transaction,), (blocked_pipe,),
-                 (rebalance_while_blocked,), (closed_pipe,), (recreated_topic, "reborn"),
-                 (recreated_topic, "reborn-shared", "-g", "reborn"), (deleted_match,), (last_offsets,),
-                 (offsets_outside_the_log,),
-                 (recreated_at_the_prompt, "asked-1", "topic", "delete-records", "asked-1", "--to-end"),
-                 (recreated_at_the_prompt, "asked-2", "group", "reset", "asked", "--topic", "asked-2", "--to-latest"),
-                 *((foreign_member, s, leads) for s in ("roundrobin", "cooperative-sticky") for leads in (True, False))]
-    with Broker(**({"kafka": arguments.against} if arguments.against else {"fluxmq": arguments.fluxmq})) as broker:
-        broker.properties = {"group.initial.rebalance.delay.ms": 0, "offsets.topic.num.partitions": 1,
-                             "transaction.state.log.num.partitions": 1}
+SCENARIOS = {
+    **{s.__name__: (s,) for s in (files, ranges, patterns, open_transaction, blocked_pipe, rebalance_while_blocked,
+                                  closed_pipe, deleted_match, last_offsets, offsets_outside_the_log)},
+    "patterns_in_a_group": (patterns, "-g", "matching"),
+    "recreated_topic": (recreated_topic, "reborn"),
+    "recreated_topic_in_a_group": (recreated_topic, "reborn-shared", "-g", "reborn"),
+    "prompt_of_delete_records": (recreated_at_the_prompt, "asked-1", "topic", "delete-records", "asked-1", "--to-end"),
+    "prompt_of_reset": (recreated_at_the_prompt, "asked-2", "group", "reset", "asked", "--topic", "asked-2",
+                        "--to-latest"),
+    **{f"{role}_{strategy}": (foreign_member, strategy, role == "leads")
+       for strategy in ("roundrobin", "cooperative-sticky") for role in ("leads", "joins")},
+}
+PROPERTIES = {"group.initial.rebalance.delay.ms": 0, "offsets.topic.num.partitions": 1,
+              "transaction.state.log.num.partitions": 1}
+
+
+def play(name, fluxmq, broker):
+    scenario, *arguments = SCENARIOS[name]
+    scenario(Tool(fluxmq, broker.bootstrap), broker, *arguments)
+
+
+@pytest.mark.light
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_scenario(fluxmq, name):
+    with Broker(fluxmq=fluxmq, properties=PROPERTIES) as broker:
+        play(name, fluxmq, broker.start())
+
+
+@pytest.mark.slow
+@pytest.mark.kafka
+def test_against_kafka(fluxmq, kafka):
+    with Broker(kafka=kafka, properties=PROPERTIES) as broker, ThreadPoolExecutor(len(SCENARIOS)) as pool:
         broker.start(timeout=2 * PATIENCE)
-        t = Tool(arguments.fluxmq, broker.bootstrap)
-        with ThreadPoolExecutor(len(scenarios)) as pool:
-            list(pool.map(lambda scenario: scenario[0](t, broker, *scenario[1:]), scenarios))
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+        list(pool.map(lambda name: play(name, fluxmq, broker), SCENARIOS))

@@ -4,33 +4,36 @@ librdkafka and the official Java client write at least 5,000 records a second ea
 with their default retries. A node is stopped, started again, and the next one follows as soon as
 every replica is in sync. In each round one node, another each time, is killed instead (kill -9).
 
-    rolling.py --fluxmq build/release/fluxmq --kafka path/of/the/jars     # the Java client's
-    rolling.py --kafka-broker path/of/the/jars                            # the control
-    rolling.py --fluxmq ... --plant error | offset | replica              # must fail
-
 What must hold: no application is told of an error, but for those of a kill; none waits as long as
 for a node that falls silent (of the control that is only shown); every stop ends with exit code 0;
 and the logs are as acknowledged (rules L1 to L4 in tests/support/harness/load/noted.py).
+The untimed form judges neither the waits nor the rate, and writes less.
 
 librdkafka doubles its pause with each connection to a node, up to 10 s, and nodes come back here
 within a second. So with its defaults it may wait that long after each restart, whatever the cluster
 does. A second one, whose pause is 0.2 s at most, is held to the same bound as the other clients.
 """
 
-import argparse
 import os
-import sys
 import tempfile
 import time
 from collections import namedtuple
 
+import pytest
+
+from tests.cluster.operations.timing import untimed_and_timed
+from tests.runner.options import KAFKA_BROKER, Option
 from tests.support.harness import broker as brokers
 from tests.support.harness import checks
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.load.noted import NotedLoad, Tools, check_logs, plant
 
-PARTITIONS, INTERVAL_MS = 60, 10
+OPTIONS = {"rounds": Option(3, "how often each node is restarted"),
+           "clients": Option(["librdkafka", "java"], "who writes", nargs="+", choices=["raw", "librdkafka", "java"]),
+           "plant": Option(None, "falsify one thing; the test must fail", choices=["error", "offset", "replica"]),
+           "kafka_broker": KAFKA_BROKER}
+PARTITIONS, INTERVAL_MS, UNTIMED_INTERVAL_MS = 60, 10, 50
 RATE_MIN = 5000
 KILL_ERRORS_S = 10.0  # after a kill, errors for the application may be its
 SESSION_S = 3.0       # broker.session.timeout.ms
@@ -59,8 +62,7 @@ def restart(c, node, kill):
     return began
 
 
-def judge(c, loads, steps, options):
-    kills = [at for at, _, kill in steps if kill]
+def judge_times(c, loads, steps):
     ends = [at for at, _, _ in steps[1:]] + [float("inf")]
     for load in loads:
         backoff_s = APPLICATIONS[load.topic].backoff_s
@@ -73,28 +75,24 @@ def judge(c, loads, steps, options):
                       " since then (%.0f ms in all)" % (1000 * load.gap(at, end)[0])
                       if backoff_s else ""),
                   "partition %d" % partition)
+        check(load.rate() >= RATE_MIN, "%s: %d records, %.0f a second" % (
+            load.topic, load.records(), load.rate()), "at least %d" % RATE_MIN)
+
+
+def judge(c, loads, steps, options):
+    kills = [at for at, _, kill in steps if kill]
+    for load in loads:
         if options.plant:
             plant(options.plant, c, load)
         late = [e for e in load.errors if not any(0 <= e[0] - at < KILL_ERRORS_S for at in kills)]
         check(not late, "%s: the application is told of no error (%d by kills)" % (
             load.topic, len(load.errors) - len(late)), late[:5])
-        check(load.rate() >= RATE_MIN, "%s: %d records, %.0f a second" % (
-            load.topic, load.records(), load.rate()), "at least %d" % RATE_MIN)
         wrong = check_logs(c, load)
         check(not wrong, "%s: what was acknowledged is there, once, in order, on all replicas" %
               load.topic, wrong[:5])
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    brokers.add_broker_options(parser)
-    parser.add_argument("--kafka", metavar="LIBDIR", help="Apache Kafka's jars, for the Java client")
-    parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--clients", nargs="+", default=["librdkafka", "java"],
-                        choices=["raw", "librdkafka", "java"])
-    parser.add_argument("--plant", choices=["error", "offset", "replica"],
-                        help="falsify one thing: must fail")
-    options = parser.parse_args()
+def restart_in_turn(options, timed):
     kind = brokers.broker_choice(options)
     build = os.path.dirname(os.path.abspath(kind.get("fluxmq", "")))
     chosen = {name: a for name, a in APPLICATIONS.items() if a.client in options.clients}
@@ -105,8 +103,8 @@ def main():
         try:
             for name, a in chosen.items():
                 c.create(name, PARTITIONS)
-                loads.append(NotedLoad(tools, a.client, c, name, PARTITIONS, INTERVAL_MS,
-                                       a.settings))
+                loads.append(NotedLoad(tools, a.client, c, name, PARTITIONS,
+                                       INTERVAL_MS if timed else UNTIMED_INTERVAL_MS, a.settings))
             for load in loads:
                 load.wait_ready()
             steps = []
@@ -118,6 +116,8 @@ def main():
             time.sleep(1 + max(a.backoff_s for a in chosen.values()))
             for load in loads:
                 load.end()
+            if timed:
+                judge_times(c, loads, steps)
             judge(c, loads, steps, options)
         except (OSError, brokers.NotReady) as e:
             check(False, "the run", e)
@@ -127,8 +127,16 @@ def main():
         if checks.failed:
             for i, b in c.nodes.items():
                 print("--- node %d\n%s" % (i, b.log_tail(60)))
-    return checks.finish()
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+@untimed_and_timed
+@pytest.mark.options(rounds=1, clients=["raw"])
+def test_raw_client(options, timed):
+    restart_in_turn(options, timed)
+
+
+@pytest.mark.slow
+@pytest.mark.alone
+@pytest.mark.kafka
+def test_stock_clients(options):
+    restart_in_turn(options, timed=True)

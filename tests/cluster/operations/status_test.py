@@ -13,22 +13,17 @@
     mended    repaired and fetched again, all replicas are the same
     voter     one whose raft files are damaged is not repaired, and joins the others anew
     alone     two of three killed: the last one says that no quorum leads; then nobody answers: exit 3
-
-    status.py --fluxmq build/release/fluxmq
 """
 
-import argparse
 import glob
 import json
 import os
 import re
 import struct
 import subprocess
-import sys
 import time
 import urllib.request
 
-from tests.support.harness import checks
 from tests.support.harness.wire import groups
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import NotReady
@@ -113,16 +108,16 @@ def part_versions(c, binary):
     check(metric(c.nodes[1], "fluxmq_build_info") == [f'fluxmq_build_info{{version="{version}"}} 1'], "so does a metric")
 
 
-def part_removed(binary):
+def test_removed(fluxmq):
     """The removed node keeps running, and is the only address that the commands get."""
-    with Cluster(nodes=4, fluxmq=binary, workers=1) as c:
+    with Cluster(nodes=4, fluxmq=fluxmq, workers=1) as c:
         c.start()
-        expect(c, binary, 0, "4 voters", what="a cluster of four voters")
-        code, out, err = run(binary, "node", "decommission", "1", "--yes", "--bootstrap", c.bootstrap)
+        expect(c, fluxmq, 0, "4 voters", what="a cluster of four voters")
+        code, out, err = run(fluxmq, "node", "decommission", "1", "--yes", "--bootstrap", c.bootstrap)
         check(code == 0, "node 1 is decommissioned", out + err)
 
         def ask(*command):
-            return json.loads(run(binary, *command, "--json", "--bootstrap", c.nodes[1].bootstrap)[1] or "{}")
+            return json.loads(run(fluxmq, *command, "--json", "--bootstrap", c.nodes[1].bootstrap)[1] or "{}")
 
         def is_current():
             """status, quorum describe and node list have the three voters that are left"""
@@ -234,8 +229,8 @@ def damage_metadata_log(data):
         f.write(bytes([byte[0] ^ 1]))
 
 
-def part_only_voter(binary):
-    with Cluster(nodes=1, fluxmq=binary, workers=1) as c:
+def test_only_voter(fluxmq):
+    with Cluster(nodes=1, fluxmq=fluxmq, workers=1) as c:
         b = c.nodes[1]
         c.start()
         c.create(TOPIC, replicas=[[1]])
@@ -246,10 +241,10 @@ def part_only_voter(binary):
               "a start after an error says why records may be missing", b.log_tail())
         c.stop(1)
         damage_metadata_log(b.log_dirs[0])
-        code, out, err = run(binary, "repair", "--yes", b.log_dirs[0])
+        code, out, err = run(fluxmq, "repair", "--yes", b.log_dirs[0])
         check(code == 0 and "the metadata log was repaired" in out and "nothing to repair" not in out,
               "repair says that it truncated the only voter's log", out + err)
-        code, out, err = run(binary, "repair", b.log_dirs[0])
+        code, out, err = run(fluxmq, "repair", b.log_dirs[0])
         check(code == 0 and "nothing to repair" in out, "and then there is nothing to repair", out + err)
 
 
@@ -298,21 +293,10 @@ def run_parts(c, binary):
     part_killed(c, binary)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--fluxmq", required=True)
-    options = parser.parse_args()
-    binary = os.path.abspath(options.fluxmq)
+def test_three_nodes(fluxmq):
     properties = {"replica.scrub.interval.ms": 1000, "replica.scrub.bytes.per.second": 50 << 20}
-    with Cluster(fluxmq=binary, properties=properties) as c:
+    with Cluster(fluxmq=fluxmq, properties=properties) as c:
         try:
-            run_parts(c, binary)
+            run_parts(c, fluxmq)
         except NotReady as e:
             check(False, "the run", "%s\n%s" % (e, "\n".join(b.log_tail() for b in c.nodes.values())))
-    part_only_voter(binary)
-    part_removed(binary)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

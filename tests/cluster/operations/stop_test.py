@@ -14,26 +14,32 @@ is there (N1 to N5 in tests/support/harness/load/checked.py); after a stop of a 
 start says so and looks at no partition. A signal before the first log line may end the process as
 it ends any program.
 
-    stop.py --fluxmq build/release/fluxmq
-    stop.py --fluxmq ... --plant            # must fail: kill -9 instead of the signal
+The untimed form requires only that a stop does not wait for the parked fetches.
 """
 
-import argparse
-import os
 import random
 import signal
 import socket
 import struct
-import sys
 import threading
 import time
 
+import pytest
+
+from tests.runner.options import Option
 from tests.support.harness import broker as brokers
-from tests.support.harness import checks
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.load.checked import Load, Notes, Reader, TopicPlan
 from tests.support.harness.checks import check
+from tests.support.harness.wait import eventually, patiently
+from tests.support.harness.wire.schema import call
 
+OPTIONS = {"starts": Option(40, "how many signals come during starts"),
+           "stops": Option(6, "how many stops come while topics are created and deleted"),
+           "seconds": Option(2.0, "how long a stop may take"),
+           "seed": Option(1, "the seed of the load and of the moments"),
+           "plant": Option(False, "send SIGKILL instead; the test must fail")}
+BROKER_LOGGER = 8
 PRODUCERS, PARKED, HALF_OPEN, DEAF = 20, 20, 12, 4
 RATE = 400  # Produce requests a second of all producers
 PARKED_MS = 30000
@@ -112,7 +118,7 @@ class Stop:
     def __init__(self, options):
         self.options = options
         self.rng = random.Random(options.seed)
-        self.broker = brokers.Broker(fluxmq=options.fluxmq, workers=options.workers)
+        self.broker = brokers.Broker(fluxmq=options.fluxmq, workers=4)
         self.plans = [TopicPlan("busy", 8, {"segment.bytes": "1048576"}, shape="mixed", weight=3),
                       TopicPlan("flushed", 4, {"flush.messages": "1"}, shape="small")]
         self.notes = Notes(self.plans)
@@ -245,13 +251,20 @@ class Stop:
         self.broker.start(wait=False)
         ready = self.broker.wait_ready()
         early = late = starting = 0
-        for _ in range(self.options.starts):
+        for attempt in range(3 * self.options.starts):
+            aimed = attempt >= self.options.starts  # On a busy machine, too few random moments fall within a start.
+            if aimed and starting >= self.options.starts // 4:
+                break
             if "main: SIG" in self.broker.log_since_start():  # stopped cleanly: there would be nothing to recover
                 self.broker.start()
             self.broker.kill()
             self.broker.start(wait=False)
             at = self.rng.uniform(0, ready * 1.2)
-            time.sleep(at)
+            if aimed:
+                patiently(lambda: "main: fluxmq" in self.broker.log_since_start(), pause=0.001)
+                at = time.monotonic() - self.broker.started
+            else:
+                time.sleep(at)
             asked = time.monotonic()
             self.send([self.rng.choice([signal.SIGTERM, signal.SIGINT])])
             code, took = self.end(asked)
@@ -266,7 +279,7 @@ class Stop:
                 check(False, "starting: %.0f ms after the start" % (at * 1000), "%s after %.2f s\n%s" % (
                     code, took, log))
         check(starting >= self.options.starts // 4, "starting: %d signals, a start takes %.0f ms: %d before the first "
-              "line, %d before it was ready, %d after" % (self.options.starts, ready * 1000, early, starting, late))
+              "line, %d before it was ready, %d after" % (early + starting + late, ready * 1000, early, starting, late))
         self.broker.start()
         self.check_data("starting")
 
@@ -274,16 +287,19 @@ class Stop:
         def told():
             return self.broker.log_since_start().count("log.level read again")
 
+        def is_handled(name):
+            resource = {"ResourceType": BROKER_LOGGER, "ResourceName": "1", "ConfigurationKeys": None}
+            with self.broker.connect() as conn:
+                (result,) = call(conn, "DescribeConfigs", 4, {"Resources": [resource]})["Results"]
+            return result["Configs"][0]["Value"] == name.upper() or "configuration not read" in self.broker.log_since_start()
+
         def level(name, expected):
             self.broker.properties["log.level"] = name
             self.broker.write_config()
             self.broker.process.send_signal(signal.SIGHUP)
-            deadline = time.monotonic() + 5
-            while told() < expected and time.monotonic() < deadline:
-                time.sleep(0.01)
-            if expected == told():
-                time.sleep(0.2)
-            check(told() == expected and self.broker.answers(), "SIGHUP: log.level=" + name, self.broker.log_tail(5))
+            handled = eventually(lambda: told() >= expected and is_handled(name))
+            time.sleep(0.2)  # for a line too many
+            check(handled and told() == expected and self.broker.answers(30), "SIGHUP: log.level=" + name, self.broker.log_tail(5))
 
         level("info", 1)
         level("error", 1)  # from now on the line itself is not told
@@ -296,10 +312,9 @@ class Stop:
 
     def run(self):
         self.prepare()
-        for _ in range(self.options.rounds):
-            for signals in ([signal.SIGTERM], [signal.SIGINT], [signal.SIGTERM, signal.SIGTERM],
-                            [signal.SIGHUP, signal.SIGTERM, signal.SIGINT]):
-                self.busy(signals)
+        for signals in ([signal.SIGTERM], [signal.SIGINT], [signal.SIGTERM, signal.SIGTERM],
+                        [signal.SIGHUP, signal.SIGTERM, signal.SIGINT]):
+            self.busy(signals)
         self.topics()
         self.idle(0)
         self.idle(50)
@@ -313,31 +328,13 @@ class Stop:
         n = self.notes
         print("acknowledged: %d batches, %d records; repeated: %d; read and compared: %d batches; slowest stop %.2f s" % (
             n.acked_batches, n.acked_records, n.retried, n.read_batches, self.slowest))
-        return checks.finish()
 
 
-def main():
-    # A shell ignores it in what it starts in the background, and so would every node before it waits
-    # for its signals.
-    signal.signal(signal.SIGINT, signal.default_int_handler)
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", metavar="BIN", default=os.environ.get("FLUXMQ"), required="FLUXMQ" not in os.environ)
-    parser.add_argument("--rounds", type=int, default=1, help="of the busy stops (default 1)")
-    parser.add_argument("--starts", type=int, default=40, help="signals during starts (default 40)")
-    parser.add_argument("--stops", type=int, default=6, help="while topics come and go (default 6)")
-    parser.add_argument("--seconds", type=float, default=2.0, help="longest stop (default 2)")
-    parser.add_argument("--workers", type=int, default=4, help="(default 4)")
-    parser.add_argument("--seed", type=int, default=1, help="of load and moments (default 1)")
-    parser.add_argument("--plant", action="store_true", help="kill -9 instead: the run must fail")
-    options = parser.parse_args()
-    test = Stop(options)
-    try:
-        test.run()
-        status = test.report()
-    finally:
-        test.broker.remove()
-    sys.exit(status)
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize("options", indirect=True, argvalues=[
+    pytest.param({"starts": 16, "stops": 2, "seconds": 25}, id="untimed"),
+    pytest.param({}, id="timed", marks=[pytest.mark.slow, pytest.mark.alone])])
+def test_stops(options):
+    stop = Stop(options)
+    with stop.broker:
+        stop.run()
+        stop.report()

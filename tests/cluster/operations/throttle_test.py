@@ -9,29 +9,28 @@
     free        --execute alone: much faster
     written     throttled, while the partition itself is written with acks=all: no write waits for it
 
-    throttle.py --fluxmq build/release/fluxmq --kafka path/of/kafka/jars
-    throttle.py --kafka-broker LIBDIR --kafka LIBDIR       # the control
-    throttle.py --fluxmq ... --kafka ... --plant           # the throttle is left out: must fail
-
-The bounds are wide: this is a property, no measurement.
+The bounds are wide: this is a property, no measurement. The untimed test checks only what a busy
+machine cannot change: no move is too fast, and writes complete while a move is all but halted.
 """
 
-import argparse
+import contextlib
+import functools
 import json
 import os
-import sys
 import time
 
+import pytest
+
+from tests.runner.options import KAFKA_BROKER, Option
 from tests.support.harness import broker as brokers
-from tests.support.harness import checks
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.stock_tools import TOOLS, ToolRunner
 
+OPTIONS = {"plant": Option(False, "leave the throttle out; the test must fail"), "kafka_broker": KAFKA_BROKER}
 MB = 1000000
-BATCH = wire.encode_batch([(b"key", os.urandom(500000), ())])
 MOVING = 60 * MB
 BESIDE = 30 * MB
 THROTTLE = 5 * MB
@@ -39,13 +38,18 @@ NOT_LEADER_OR_FOLLOWER = 6
 BOUNDS = 0.5, 1.3  # of what is asked for
 
 
+@functools.cache
+def large_batch():
+    return wire.encode_batch([(b"key", os.urandom(500000), ())])
+
+
 def write(c, topic, size):
     """-> (seconds, those of the slowest batch)"""
     slowest, began = 0, time.monotonic()
     with c.nodes[c.leader(topic)].connect() as conn:
-        for _ in range(size // len(BATCH)):
+        for _ in range(size // len(large_batch())):
             asked = time.monotonic()
-            wire.produce(conn, topic, 0, BATCH)
+            wire.produce(conn, topic, 0, large_batch())
             slowest = max(slowest, time.monotonic() - asked)
     return time.monotonic() - began, slowest
 
@@ -79,7 +83,7 @@ class Mover:
 
     def end(self):
         """-> seconds since begin()"""
-        patiently(self.is_over, 2 * self.c.patience)
+        patiently(self.is_over, 2 * self.c.patience, pause=0.05)
         return time.monotonic() - self.began
 
 
@@ -112,15 +116,15 @@ def throttled(c, mover, plant):
     return took
 
 
-def one_side(mover, side):
-    throttle = 2 * THROTTLE
+def one_side(mover, side, throttle):
+    """-> the seconds of the move"""
     for i in mover.c.nodes:
         mover.tool("configs", "--alter", "--entity-type", "brokers", "--entity-name", str(i),
                    "--add-config", "%s.replication.throttled.rate=%d" % (side, throttle))
     mover.tool("configs", "--alter", "--entity-type", "topics", "--entity-name", "moving",
                "--add-config", "%s.replication.throttled.replicas=*" % side)
     mover.begin()
-    holds(mover.end(), throttle)
+    return mover.end()
 
 
 def written(c, mover):
@@ -161,34 +165,50 @@ def free(mover, throttled_took):
         MOVING // MB, took), throttled_took)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    brokers.add_broker_options(parser)
-    parser.add_argument("--kafka", metavar="LIBDIR", required=True,
-                        help="Apache Kafka's jars: where the tool comes from")
-    parser.add_argument("--plant", action="store_true", help="leave the throttle out: must fail")
-    options = parser.parse_args()
-    runner = ToolRunner(options.kafka)
-    with Cluster(**brokers.broker_choice(options)) as c:
-        try:
-            c.start()
-            c.create("moving", replicas=[[1]])
-            c.create("beside", replicas=[[1, 2]])
-            write(c, "moving", MOVING)
-            mover = Mover(c, runner)
-            took = throttled(c, mover, options.plant)
-            verified(mover)
-            for side in ("leader", "follower"):
-                one_side(mover, side)
-                verified(mover)
-            free(mover, took)
-            written(c, mover)
-            verified(mover)
-        except (brokers.NotReady, OSError, wire.WireError, wire.KafkaError) as e:
-            check(False, "the run", "%s\n%s" % (e, "\n".join(b.log_tail() for b in c.nodes.values())))
-    runner.close()
-    return checks.finish()
+def halted(c, mover, plant):
+    """At this throttle, the move would take minutes."""
+    mover.begin(*([] if plant else ["--throttle", "1000"]))
+    write(c, "beside", BESIDE)
+    check(not mover.is_over(), "no other partition waits for the throttle")
+    write(c, "moving", 2 * MB)
+    check(not mover.is_over(), "no write to the moving partition waits for the throttle")
+    mover.tool("reassign", "--execute", "--additional", "--reassignment-json-file", mover.plan,
+               "--throttle", str(1000 * MB))
+    mover.end()
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+@pytest.fixture
+def mover(options):
+    with contextlib.closing(ToolRunner(options.kafka)) as runner, Cluster(**brokers.broker_choice(options)) as c:
+        c.start()
+        c.create("moving", replicas=[[1]])
+        c.create("beside", replicas=[[1, 2]])
+        write(c, "moving", MOVING)
+        yield Mover(c, runner)
+        print("\n".join(b.log_tail() for b in c.nodes.values()))
+
+
+@pytest.mark.kafka
+def test_untimed(options, mover):
+    for side in ("leader", "follower"):
+        took = one_side(mover, side, 2 * THROTTLE)
+        check(MOVING / took < BOUNDS[1] * 2 * THROTTLE, "the throttle of the %s holds by itself" % side, took)
+        verified(mover)
+    mover.begin()  # back to the node that leads the other partition
+    mover.end()
+    halted(mover.c, mover, options.plant)
+    verified(mover)
+
+
+@pytest.mark.slow
+@pytest.mark.alone
+@pytest.mark.kafka
+def test_timed(options, mover):
+    took = throttled(mover.c, mover, options.plant)
+    verified(mover)
+    for side in ("leader", "follower"):
+        holds(one_side(mover, side, 2 * THROTTLE), 2 * THROTTLE)
+        verified(mover)
+    free(mover, took)
+    written(mover.c, mover)
+    verified(mover)

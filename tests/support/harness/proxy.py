@@ -11,6 +11,8 @@ import socket
 import struct
 import threading
 
+from tests.support.harness.wire.kafka import crc32c
+
 PRODUCE, FETCH, METADATA, FIND_COORDINATOR = 0, 1, 3, 10
 FLEXIBLE_FROM = {FETCH: 12, METADATA: 9, FIND_COORDINATOR: 3}  # compact fields and tags (KIP-482)
 FRAME_BYTES_MAX = 128 << 20
@@ -137,25 +139,6 @@ def batches_in_fetch(frame, version):
                 at = batch_end
             c.tags()
         c.tags()
-
-
-def _crc32c_table():
-    table = []
-    for n in range(256):
-        for _ in range(8):
-            n = n >> 1 ^ (0x82F63B78 if n & 1 else 0)
-        table.append(n)
-    return table
-
-
-CRC32C_TABLE = _crc32c_table()
-
-
-def crc32c(data):
-    crc = 0xFFFFFFFF
-    for byte in data:
-        crc = CRC32C_TABLE[(crc ^ byte) & 0xFF] ^ crc >> 8
-    return crc ^ 0xFFFFFFFF
 
 
 class Policy:
