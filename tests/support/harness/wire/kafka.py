@@ -1,8 +1,9 @@
 """A small Kafka client that does exactly what it is told.
 
 The tests need a client that pipelines, repeats a batch byte for byte, keeps its own sequence
-numbers and sends what no library would send. It shares no code and no schema file with fluxmq, so
-that a mistake in one is not repeated in the other. Plain python3, nothing to install.
+numbers and sends what no library would send. Headers, Produce, Fetch and record batches are encoded
+by hand, so that a mistake in fluxmq is not repeated here. The other APIs use fluxmq's schema files
+through schema.py; tests/wire compares those with Kafka's own classes.
 
     conn = Connection("127.0.0.1", 9092)
     versions = api_versions(conn)                       # {api key: (min, max)}
@@ -10,17 +11,19 @@ that a mistake in one is not repeated in the other. Plain python3, nothing to in
     batch = encode_batch([(b"key", b"value", [])], timestamp_ms=1)
     print(produce(conn, "t", 0, batch).base_offset)
 
-Layers: Writer/Reader (primitive types of the protocol guide), Connection (frames, headers,
+Layers: Writer/Reader (primitives.py), Connection (frames, headers,
 correlation ids, pipelining), one function per API, record batches (magic 2).
 """
 
 import gzip
+import operator
 import socket
 import struct
 import time
 from collections import namedtuple
 
 from tests.support.harness import compression as codecs
+from tests.support.harness.wire import schema
 from tests.support.harness.wire.primitives import Reader, WireError, Writer, uvarint, varint
 
 PRODUCE, FETCH, LIST_OFFSETS, METADATA = 0, 1, 2, 3
@@ -29,6 +32,7 @@ DESCRIBE_CONFIGS, DESCRIBE_LOG_DIRS, ELECT_LEADERS, INCREMENTAL_ALTER_CONFIGS = 
 ALTER_PARTITION_REASSIGNMENTS, DESCRIBE_QUORUM, REMOVE_RAFT_VOTER = 45, 55, 81
 
 COORDINATOR_LOAD_IN_PROGRESS = 14
+TOPIC_RESOURCE = 2
 
 # The first version of each API with compact types and tagged fields (KIP-482); None: never.
 FIRST_FLEXIBLE = {
@@ -182,37 +186,31 @@ class Connection:
 # ---------------------------------------------------------------- one function per API
 
 
+def _raise_error(code, what):
+    if code:
+        raise KafkaError(code, what)
+
+
+def by_partition(topics, *fields):
+    """Turns a response's topics into {(name or id, partition): a field's value, or a tuple of several}."""
+    pick = operator.itemgetter(*fields)
+    return {(t["Name"] if "Name" in t else t["TopicId"], p["PartitionIndex"]): pick(p)
+            for t in topics for p in t["Partitions"]}
+
+
 def api_versions(conn, version=3, software="checked-client"):
     """{api key: (min, max)}; see api_versions_full for the features."""
     return api_versions_full(conn, version, software)[0]
 
 
 def api_versions_full(conn, version=3, software="checked-client"):
-    w = Writer(is_flexible(API_VERSIONS, version))
-    if version >= 3:
-        w.string(software).string("1").tags()
-    r = conn.call(API_VERSIONS, version, w.bytes())
-    error = r.i16()
-    if error:
-        raise KafkaError(error, "ApiVersions")
-    keys = {}
-    for _ in range(r.count()):
-        key, low, high = r.i16(), r.i16(), r.i16()
-        r.tags()
-        keys[key] = (low, high)
-    if version >= 1:
-        r.i32()
-    supported, finalized = {}, {}
-    tags = r.tags()
-    for tag, into in ((0, supported), (2, finalized)):
-        if tag in tags:
-            f = Reader(tags[tag], True)
-            for _ in range(f.count()):
-                name, a, b = f.string(), f.i16(), f.i16()
-                f.tags()
-                into[name] = (a, b) if tag == 0 else (b, a)  # finalized: maximum comes first
-    r.end()
-    return keys, supported, finalized
+    request = {"ClientSoftwareName": software, "ClientSoftwareVersion": "1"}
+    r = conn.call(API_VERSIONS, version, schema.encode("ApiVersions", version, request))
+    _raise_error(Reader(r.data, pos=r.pos).i16(), "ApiVersions")  # A refusal may come in version 0 (KIP-511).
+    response = schema.decode("ApiVersions", version, r)
+    return ({k["ApiKey"]: (k["MinVersion"], k["MaxVersion"]) for k in response["ApiKeys"]},
+            {f["Name"]: (f["MinVersion"], f["MaxVersion"]) for f in response.get("SupportedFeatures", ())},
+            {f["Name"]: (f["MinVersionLevel"], f["MaxVersionLevel"]) for f in response.get("FinalizedFeatures", ())})
 
 
 Broker = namedtuple("Broker", "node_id host port rack")
@@ -223,63 +221,35 @@ MetadataAnswer = namedtuple("MetadataAnswer", "brokers cluster_id controller top
 
 def metadata(conn, names=None, version=12, auto_create=False):
     """names None: all topics."""
-    w = Writer(is_flexible(METADATA, version))
-    w.count(None if names is None else len(names))
-    for name in names or ():
-        if version >= 10:
-            w.raw(bytes(16))
-        w.string(name).tags()
-    w.boolean(auto_create)
-    if 8 <= version <= 10:
-        w.boolean(False)
-    if version >= 8:
-        w.boolean(False)
-    w.tags()
-    return read_metadata(conn.call(METADATA, version, w.bytes()), version)
+    request = {"Topics": None if names is None else [{"Name": name} for name in names],
+               "AllowAutoTopicCreation": auto_create}
+    return read_metadata(conn.call(METADATA, version, schema.encode("Metadata", version, request)), version)
 
 
 def read_metadata(r, version):
-    r.i32()
-    brokers = []
-    for _ in range(r.count()):
-        brokers.append(Broker(r.i32(), r.string(), r.i32(), r.string()))
-        r.tags()
-    cluster_id, controller = r.string(), r.i32()
+    response = schema.decode("Metadata", version, r)
+    brokers = [Broker(b["NodeId"], b["Host"], b["Port"], b["Rack"]) for b in response["Brokers"]]
     topics = []
-    for _ in range(r.count()):
-        error, name = r.i16(), r.string()
-        topic_id = bytes(r.raw(16)) if version >= 10 else bytes(16)
-        r.boolean()
-        partitions = []
-        for _ in range(r.count()):
-            partitions.append(PartitionInfo(r.i16(), r.i32(), r.i32(),
-                                            r.i32() if version >= 7 else -1,
-                                            r.i32s(), r.i32s(), r.i32s() if version >= 5 else []))
-            r.tags()
-        if version >= 8:
-            r.i32()
-        r.tags()
-        topics.append(TopicInfo(error, name, topic_id, partitions))
-    if 8 <= version <= 10:
-        r.i32()
-    if version >= 13:
-        r.i16()
-    r.tags()
-    r.end()
-    return MetadataAnswer(brokers, cluster_id, controller, topics)
+    for t in response["Topics"]:
+        partitions = [PartitionInfo(p["ErrorCode"], p["PartitionIndex"], p["LeaderId"], p.get("LeaderEpoch", -1),
+                                    p["ReplicaNodes"], p["IsrNodes"], p.get("OfflineReplicas", []))
+                      for p in t["Partitions"]]
+        topics.append(TopicInfo(t["ErrorCode"], t["Name"], t.get("TopicId", bytes(16)), partitions))
+    return MetadataAnswer(brokers, response["ClusterId"], response["ControllerId"], topics)
+
+
+def _quorum_partition(conn, version):
+    response = schema.call(conn, "DescribeQuorum", version, {
+        "Topics": [{"TopicName": "__cluster_metadata", "Partitions": [{"PartitionIndex": 0}]}]})
+    _raise_error(response["ErrorCode"], response.get("ErrorMessage", "DescribeQuorum"))
+    partition = response["Topics"][0]["Partitions"][0]
+    _raise_error(partition["ErrorCode"], partition.get("ErrorMessage", "DescribeQuorum"))
+    return partition
 
 
 def raft_leader(conn):
     """The node that leads the metadata quorum, -1 for none."""
-    body = Writer(True).count(1).string("__cluster_metadata").count(1).i32(0).tags().tags().tags()
-    r = conn.call(DESCRIBE_QUORUM, 0, body.bytes())
-    error = r.i16()
-    if not error:
-        r.count(), r.string(), r.count(), r.i32()
-        error = r.i16()
-    if error:
-        raise KafkaError(error, "DescribeQuorum")
-    return r.i32()
+    return _quorum_partition(conn, 0)["LeaderId"]
 
 
 class Topic(namedtuple("Topic", "name partitions configs replication_factor replicas")):
@@ -292,107 +262,50 @@ class Topic(namedtuple("Topic", "name partitions configs replication_factor repl
 
 def create_topics(conn, topics, timeout_ms=30000, version=7, check=True):
     """-> {name: (error, message, topic id)}; with check an error raises."""
-    w = Writer(is_flexible(CREATE_TOPICS, version)).count(len(topics))
-    for t in topics:
-        w.string(t.name).i32(t.partitions).i16(t.replication_factor).count(len(t.replicas))
-        for index, nodes in enumerate(t.replicas):
-            w.i32(index).i32s(nodes).tags()
-        w.count(len(t.configs))
-        for k, v in t.configs.items():
-            w.string(k).string(str(v)).tags()
-        w.tags()
-    w.i32(timeout_ms).boolean(False).tags()
-    r = conn.call(CREATE_TOPICS, version, w.bytes())
-    r.i32()
-    out = {}
-    for _ in range(r.count()):
-        name = r.string()
-        topic_id = bytes(r.raw(16)) if version >= 7 else bytes(16)
-        error, message = r.i16(), r.string()
-        if version >= 5:
-            r.i32(), r.i16()
-            for _ in range(max(r.count(), 0)):
-                r.string(), r.string(), r.boolean(), r.i8(), r.boolean(), r.tags()
-        r.tags()
-        out[name] = (error, message, topic_id)
-        if check and error:
-            raise KafkaError(error, "CreateTopics %s: %s" % (name, message))
-    r.tags()
-    r.end()
-    return out
+    response = schema.call(conn, "CreateTopics", version, {"timeoutMs": timeout_ms, "Topics": [
+        {"Name": t.name, "NumPartitions": t.partitions, "ReplicationFactor": t.replication_factor,
+         "Assignments": [{"PartitionIndex": index, "BrokerIds": nodes} for index, nodes in enumerate(t.replicas)],
+         "Configs": [{"Name": name, "Value": str(value)} for name, value in t.configs.items()]} for t in topics]})
+    if check:
+        for t in response["Topics"]:
+            _raise_error(t["ErrorCode"], "CreateTopics %s: %s" % (t["Name"], t["ErrorMessage"]))
+    return {t["Name"]: (t["ErrorCode"], t["ErrorMessage"], t.get("TopicId", bytes(16))) for t in response["Topics"]}
 
 
 def alter_reassignments(conn, moves, timeout_ms=30000, version=0):
     """moves: {(topic, partition): the replicas it is to have, None to cancel}. An error raises."""
-    w = Writer(True).i32(timeout_ms).count(len(moves))
-    for (topic, partition), replicas in moves.items():
-        w.string(topic).count(1).i32(partition)
-        (w.count(None) if replicas is None else w.i32s(replicas)).tags().tags()
-    r = conn.call(ALTER_PARTITION_REASSIGNMENTS, version, w.tags().bytes())
-    r.i32()
-    errors = [(r.i16(), r.string())]
-    for _ in range(r.count()):
-        r.string()
-        for _ in range(r.count()):
-            r.i32()
-            errors.append((r.i16(), r.string()))
-            r.tags()
-        r.tags()
-    r.tags()
-    r.end()
-    for error, message in errors:
-        if error:
-            raise KafkaError(error, "AlterPartitionReassignments: %s" % message)
+    response = schema.call(conn, "AlterPartitionReassignments", version, {"TimeoutMs": timeout_ms, "Topics": [
+        {"Name": topic, "Partitions": [{"PartitionIndex": partition, "Replicas": replicas}]}
+        for (topic, partition), replicas in moves.items()]})
+    for result in [response, *(p for t in response["Responses"] for p in t["Partitions"])]:
+        _raise_error(result["ErrorCode"], "AlterPartitionReassignments: %s" % result["ErrorMessage"])
 
 
 def elect_preferred_leaders(conn, timeout_ms=30000, version=2):
     """Of all partitions. -> how many it was necessary for"""
-    w = Writer(is_flexible(ELECT_LEADERS, version)).i8(0).count(None).i32(timeout_ms).tags()
-    r = conn.call(ELECT_LEADERS, version, w.bytes())
-    r.i32()
-    errors = [r.i16()]
-    for _ in range(r.count()):
-        r.string()
-        for _ in range(r.count()):
-            r.i32()
-            errors.append(r.i16())
-            r.string(), r.tags()
-        r.tags()
-    r.tags()
-    r.end()
-    if any(errors):
-        raise KafkaError(next(e for e in errors if e), "ElectLeaders")
-    return len(errors) - 1
+    response = schema.call(conn, "ElectLeaders", version, {"TopicPartitions": None, "TimeoutMs": timeout_ms})
+    elected = [p for t in response["ReplicaElectionResults"] for p in t["PartitionResult"]]
+    for result in [response, *elected]:
+        _raise_error(result["ErrorCode"], "ElectLeaders")
+    return len(elected)
 
 
 def delete_topics(conn, names, timeout_ms=30000, version=5):
     """-> {name: error}"""
-    w = Writer(True).count(len(names))
-    for name in names:
-        w.string(name)
-    w.i32(timeout_ms).tags()
-    r = conn.call(DELETE_TOPICS, version, w.bytes())
-    r.i32()
-    out = {}
-    for _ in range(r.count()):
-        name, error = r.string(), r.i16()
-        r.string(), r.tags()
-        out[name] = error
-    r.tags()
-    r.end()
-    return out
+    response = schema.call(conn, "DeleteTopics", version, {
+        "TopicNames": names, "Topics": [{"Name": name} for name in names], "TimeoutMs": timeout_ms})
+    return {t["Name"]: t["ErrorCode"] for t in response["Responses"]}
 
 
 def init_producer_id(conn, version=4, transactional_id=None, patience_s=10):
     """-> (producer id, epoch); asks again while the block of ids is being fetched."""
-    w = Writer(True).string(transactional_id).i32(60000).i64(-1).i16(-1).tags()
     deadline = time.monotonic() + patience_s
     while True:
-        r = conn.call(INIT_PRODUCER_ID, version, w.bytes())
-        r.i32()
-        error, producer_id, epoch = r.i16(), r.i64(), r.i16()
+        response = schema.call(conn, "InitProducerId", version,
+                               {"TransactionalId": transactional_id, "TransactionTimeoutMs": 60000})
+        error = response["ErrorCode"]
         if not error:
-            return producer_id, epoch
+            return response["ProducerId"], response["ProducerEpoch"]
         if error != COORDINATOR_LOAD_IN_PROGRESS or time.monotonic() > deadline:
             raise KafkaError(error, "InitProducerId")
         time.sleep(0.05)
@@ -529,54 +442,23 @@ LATEST, EARLIEST = -1, -2
 
 def list_offsets(conn, topics, version=7, read_committed=False):
     """topics: [(name, [(partition, timestamp)])] -> {(name, partition): (error, timestamp, offset)}"""
-    w = Writer(is_flexible(LIST_OFFSETS, version)).i32(-1).i8(int(read_committed)).count(len(topics))
-    for name, partitions in topics:
-        w.string(name).count(len(partitions))
-        for index, timestamp in partitions:
-            w.i32(index).i32(-1).i64(timestamp).tags()
-        w.tags()
-    if version >= 10:
-        w.i32(30000)
-    r = conn.call(LIST_OFFSETS, version, w.tags().bytes())
-    r.i32()
-    out = {}
-    for _ in range(r.count()):
-        name = r.string()
-        for _ in range(r.count()):
-            index, error, timestamp, offset = r.i32(), r.i16(), r.i64(), r.i64()
-            r.i32(), r.tags()
-            out[name, index] = (error, timestamp, offset)
-        r.tags()
-    r.tags()
-    r.end()
-    return out
+    response = schema.call(conn, "ListOffsets", version, {
+        "ReplicaId": -1, "IsolationLevel": int(read_committed), "TimeoutMs": 30000,
+        "Topics": [{"Name": name, "Partitions": [{"PartitionIndex": p, "Timestamp": at} for p, at in partitions]}
+                   for name, partitions in topics]})
+    return by_partition(response["Topics"], "ErrorCode", "Timestamp", "Offset")
 
 
 def delete_records_body(topics, timeout_ms=30000):
     """topics: [(name, [(partition, offset)])]"""
-    w = Writer(True).count(len(topics))
-    for name, partitions in topics:
-        w.string(name).count(len(partitions))
-        for index, offset in partitions:
-            w.i32(index).i64(offset).tags()
-        w.tags()
-    return w.i32(timeout_ms).tags().bytes()
+    return schema.encode("DeleteRecords", 2, {"TimeoutMs": timeout_ms, "Topics": [
+        {"Name": name, "Partitions": [{"PartitionIndex": p, "Offset": offset} for p, offset in partitions]}
+        for name, partitions in topics]})
 
 
 def read_delete_records(r):
     """-> {(name, partition): (error, low watermark)}"""
-    r.i32()
-    out = {}
-    for _ in range(r.count()):
-        name = r.string()
-        for _ in range(r.count()):
-            index, low, error = r.i32(), r.i64(), r.i16()
-            r.tags()
-            out[name, index] = (error, low)
-        r.tags()
-    r.tags()
-    r.end()
-    return out
+    return by_partition(schema.decode("DeleteRecords", 2, r)["Topics"], "ErrorCode", "LowWatermark")
 
 
 def delete_records(conn, topics, version=2):
@@ -588,68 +470,30 @@ Quorum = namedtuple("Quorum", "leader term high_watermark voters observers")
 
 def describe_quorum(conn, version=2):
     """Voters and observers: {node id: (directory id, log end offset)}"""
-    r = conn.call(DESCRIBE_QUORUM, version, Writer(True).count(1).string("__cluster_metadata")
-                  .count(1).i32(0).tags().tags().tags().bytes())
-    error, message = r.i16(), r.string()
-    if error:
-        raise KafkaError(error, message)
-    r.count(), r.string(), r.count(), r.i32()
-    error, message = r.i16(), r.string()
-    if error:
-        raise KafkaError(error, message)
-    state = r.i32(), r.i32(), r.i64()
-    replicas = [{}, {}]
-    for into in replicas:
-        for _ in range(r.count()):
-            node, directory = r.i32(), bytes(r.raw(16))
-            into[node] = (directory, r.i64())
-            r.i64(), r.i64(), r.tags()
-    return Quorum(*state, *replicas)
+    def nodes(replicas):
+        return {r["ReplicaId"]: (r["ReplicaDirectoryId"], r["LogEndOffset"]) for r in replicas}
+
+    p = _quorum_partition(conn, version)
+    return Quorum(p["LeaderId"], p["LeaderEpoch"], p["HighWatermark"], nodes(p["CurrentVoters"]), nodes(p["Observers"]))
 
 
 def remove_raft_voter(conn, node, directory, version=0):
-    w = Writer(True).string(None).i32(node).raw(directory).tags()
-    r = conn.call(REMOVE_RAFT_VOTER, version, w.bytes())
-    r.i32()
-    error, message = r.i16(), r.string()
-    if error:
-        raise KafkaError(error, "RemoveRaftVoter: %s" % message)
+    response = schema.call(conn, "RemoveRaftVoter", version,
+                           {"ClusterId": None, "VoterId": node, "VoterDirectoryId": directory})
+    _raise_error(response["ErrorCode"], "RemoveRaftVoter: %s" % response["ErrorMessage"])
 
 
 def set_topic_configs(conn, topic, configs):
-    w = Writer(True).count(1).i8(2).string(topic).count(len(configs))
-    for name, value in configs.items():
-        w.string(name).i8(0).string(str(value)).tags()
-    r = conn.call(INCREMENTAL_ALTER_CONFIGS, 1, w.tags().boolean(False).tags().bytes())
-    r.i32(), r.count()
-    error, message = r.i16(), r.string()
-    if error:
-        raise KafkaError(error, "IncrementalAlterConfigs %s: %s" % (topic, message))
+    result = schema.call(conn, "IncrementalAlterConfigs", 1, {"Resources": [
+        {"ResourceType": TOPIC_RESOURCE, "ResourceName": topic,
+         "Configs": [{"Name": name, "Value": str(value)} for name, value in configs.items()]}]})["Responses"][0]
+    _raise_error(result["ErrorCode"], "IncrementalAlterConfigs %s: %s" % (topic, result["ErrorMessage"]))
 
 
 def describe_log_dirs(conn, version=4):
     """-> [(error, path, {(topic, partition): (size, offset lag)})]"""
-    r = conn.call(DESCRIBE_LOG_DIRS, version, Writer(True).count(None).tags().bytes())
-    r.i32()
-    if version >= 3:
-        r.i16()
-    out = []
-    for _ in range(r.count()):
-        error, path = r.i16(), r.string()
-        replicas = {}
-        for _ in range(r.count()):
-            topic = r.string()
-            for _ in range(r.count()):
-                index, size, lag = r.i32(), r.i64(), r.i64()
-                r.boolean(), r.tags()
-                replicas[topic, index] = (size, lag)
-            r.tags()
-        if version >= 4:
-            r.i64(), r.i64()
-        r.tags()
-        out.append((error, path, replicas))
-    r.tags()
-    return out
+    return [(d["ErrorCode"], d["LogDir"], by_partition(d["Topics"], "PartitionSize", "OffsetLag"))
+            for d in schema.call(conn, "DescribeLogDirs", version, {"Topics": None})["Results"]]
 
 
 # ---------------------------------------------------------------- record batches

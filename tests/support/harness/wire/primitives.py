@@ -84,7 +84,7 @@ class Reader:
     def __init__(self, data, flexible=False, pos=0):
         self.data, self.pos, self.flexible = data, pos, flexible
 
-    def _take(self, fmt, size):
+    def number(self, fmt, size):
         try:
             (v,) = struct.unpack_from(fmt, self.data, self.pos)
         except struct.error:
@@ -93,16 +93,16 @@ class Reader:
         return v
 
     def i8(self):
-        return self._take(">b", 1)
+        return self.number(">b", 1)
 
     def i16(self):
-        return self._take(">h", 2)
+        return self.number(">h", 2)
 
     def i32(self):
-        return self._take(">i", 4)
+        return self.number(">i", 4)
 
     def i64(self):
-        return self._take(">q", 8)
+        return self.number(">q", 8)
 
     def boolean(self):
         return self.i8() != 0
@@ -114,9 +114,12 @@ class Reader:
         return self.data[self.pos - n:self.pos]
 
     def uvarint(self):
+        if self.pos < len(self.data) and (value := self.data[self.pos]) < 0x80:  # Nearly all take one byte.
+            self.pos += 1
+            return value
         value = shift = 0
         while True:
-            b = self._take(">B", 1)
+            b = self.number(">B", 1)
             value |= (b & 0x7F) << shift
             if b < 0x80:
                 return value
@@ -140,7 +143,8 @@ class Reader:
         return [item() for _ in range(max(self.count(), 0))]
 
     def i32s(self):
-        return self.array(self.i32)
+        n = self.count()
+        return list(struct.unpack(f">{n}i", self.raw(4 * n))) if n > 0 else []
 
     def tags(self):
         """Reads a tag buffer: {tag: bytes}."""

@@ -1,4 +1,4 @@
-"""SASL and the SCRAM admin APIs for kafka_wire, written from the RFCs and Kafka's protocol guide.
+"""SASL and the SCRAM admin APIs for kafka.py, written from the RFCs and Kafka's protocol guide.
 
     conn = broker.connect()
     session_ms = login(conn, "SCRAM-SHA-256", "alice", "secret")       # raises Refused
@@ -12,6 +12,7 @@ import struct
 from typing import NamedTuple
 
 from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire import schema
 
 HANDSHAKE, AUTHENTICATE, DESCRIBE_USERS, ALTER_USERS = 17, 36, 50, 51
 UNSUPPORTED_SASL_MECHANISM, ILLEGAL_SASL_STATE, SASL_AUTHENTICATION_FAILED = 33, 34, 58
@@ -40,13 +41,14 @@ class Answer(NamedTuple):
 
 def handshake(conn, mechanism, version=1):
     """-> (error, the listener's mechanisms)"""
-    r = conn.call(HANDSHAKE, version, wire.Writer(False).string(mechanism).bytes())
-    return r.i16(), sorted(r.array(r.string))
+    response = schema.call(conn, "SaslHandshake", version, {"Mechanism": mechanism})
+    return response["ErrorCode"], sorted(response["Mechanisms"])
 
 
 def authenticate(conn, data, version=2):
-    r = conn.call(AUTHENTICATE, version, wire.Writer(version >= 2).blob(data).tags().bytes())
-    return Answer(r.i16(), r.string(), bytes(r.blob()), r.i64() if version >= 1 else 0)
+    response = schema.call(conn, "SaslAuthenticate", version, {"AuthBytes": data})
+    return Answer(response["ErrorCode"], response["ErrorMessage"], bytes(response["AuthBytes"]),
+                  response.get("SessionLifetimeMs", 0))
 
 
 def receive_exactly(conn, size):
@@ -134,28 +136,20 @@ def credential(user, mechanism, password, iterations=4096):
 
 def alter_users(conn, upsertions=(), deletions=()):
     """deletions: (user, mechanism's number). -> {user: (error, message)}"""
-    w = wire.Writer(True).count(len(deletions))
-    for user, mechanism in deletions:
-        w.string(user).i8(mechanism).tags()
-    w.count(len(upsertions))
-    for user, mechanism, iterations, salt, salted in upsertions:
-        w.string(user).i8(mechanism).i32(iterations).blob(salt).blob(salted).tags()
-    r = conn.call(ALTER_USERS, 0, w.tags().bytes())
-    r.i32()
-    return dict(r.array(lambda: (r.string(), (r.i16(), r.string()), r.tags())[:2]))
+    response = schema.call(conn, "AlterUserScramCredentials", 0, {
+        "Deletions": [{"Name": user, "Mechanism": mechanism} for user, mechanism in deletions],
+        "Upsertions": [
+            {"Name": user, "Mechanism": mechanism, "Iterations": iterations, "Salt": salt, "SaltedPassword": salted}
+            for user, mechanism, iterations, salt, salted in upsertions]})
+    return {r["User"]: (r["ErrorCode"], r["ErrorMessage"]) for r in response["Results"]}
 
 
 def describe_users(conn, users=None):
     """-> {user: (error, message, [(mechanism's number, iterations)])}"""
-    w = wire.Writer(True).count(None if users is None else len(users))
-    for user in users or ():
-        w.string(user).tags()
-    r = conn.call(DESCRIBE_USERS, 0, w.tags().bytes())
-    _, error, _ = r.i32(), r.i16(), r.string()
-    if error:
-        raise wire.KafkaError(error, "DescribeUserScramCredentials")
-
-    def infos():
-        return sorted(r.array(lambda: (r.i8(), r.i32(), r.tags())[:2]))
-
-    return dict(r.array(lambda: (r.string(), (r.i16(), r.string() or None, infos()), r.tags())[:2]))
+    response = schema.call(conn, "DescribeUserScramCredentials", 0,
+                           {"Users": None if users is None else [{"Name": user} for user in users]})
+    if response["ErrorCode"]:
+        raise wire.KafkaError(response["ErrorCode"], "DescribeUserScramCredentials")
+    return {r["User"]: (r["ErrorCode"], r["ErrorMessage"] or None,
+                        sorted((c["Mechanism"], c["Iterations"]) for c in r["CredentialInfos"]))
+            for r in response["Results"]}

@@ -5,28 +5,47 @@
 
 A field that is left out gets its default, and a field that the version lacks is ignored. The key TAGS holds the
 tagged fields that the schema does not know, as {number: bytes}.
+
+Tests poll in loops, and each runs in a new process. So a schema is parsed on its first use, and each version of it is
+turned into functions once.
 """
 
 import functools
+import re
 import struct
 from pathlib import Path
 
 from protocol.gen import msgc
-from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire.primitives import Reader, Writer, uvarint
 
+SCHEMAS = Path(msgc.__file__).resolve().parents[1] / "schema"
 TAGS = "unknown tags"
 NUMBERS = {"bool": "?", "int8": "b", "int16": "h", "uint16": "H", "int32": "i", "uint32": "I", "int64": "q",
            "float64": "d"}
 EMPTY = {"string": "", "bytes": b"", "uuid": bytes(16)}
 
+_names = {}  # API key -> name, of the schemas that have been parsed
+
+
+@functools.cache
+def _parse(path):
+    reader = msgc.Reader(path)
+    reader.read()
+    if reader.api:
+        _names[reader.api.key] = reader.api.name
+    return reader.api
+
+
+@functools.cache
+def api(name):
+    """Returns the msgc.Api, and parses no other schema."""
+    return _parse(SCHEMAS / (re.sub(r"\B(?=[A-Z])", "_", name).lower() + ".msg"))
+
 
 @functools.cache
 def apis():
     """-> {name: msgc.Api}"""
-    readers = [msgc.Reader(path) for path in (Path(msgc.__file__).parent.parent / "schema").glob("*.msg")]
-    for reader in readers:
-        reader.read()
-    return {reader.api.name: reader.api for reader in readers if reader.api}
+    return {found.name: found for found in map(_parse, SCHEMAS.glob("*.msg")) if found}
 
 
 def default_of(field):
@@ -41,91 +60,133 @@ def default_of(field):
     return field.default == "true" if field.type == "bool" else int(field.default or "0", 0)
 
 
-def write_element(w, message, version, field, value):
-    if field.is_pointer:
-        w.i8(-1 if value is None else 1)
+def _element_writer(message, version, field):
+    """Like the next two functions, it returns a function of a Writer and a value."""
     if field.type in NUMBERS:
-        w.raw(struct.pack(">" + NUMBERS[field.type], value))
-    elif field.type == "uuid":
-        w.raw(value)
-    elif field.type == "string":
-        w.string(value)
-    elif not field.is_struct:
-        w.blob(value)
-    elif value is not None:
-        write_struct(w, message, version, message.structs[field.type], value)
+        pack = struct.Struct(">" + NUMBERS[field.type]).pack
+        return lambda w, value: w.raw(pack(value))
+    if not field.is_struct:
+        return {"uuid": Writer.raw, "string": Writer.string}.get(field.type, Writer.blob)
+    write = _struct_writer(message, version, message.structs[field.type])
+    if field.is_pointer:
+        return lambda w, value: w.i8(-1) if value is None else write(w.i8(1), value)
+    return write
 
 
-def write_field(w, message, version, field, value):
-    if field.is_array:
-        w.count(None if value is None else len(value))
-    for element in (value or []) if field.is_array else [value]:
-        write_element(w, message, version, field, element)
-    return w
+def _field_writer(message, version, field):
+    write = _element_writer(message, version, field)
+
+    def write_array(w, values):
+        w.count(None if values is None else len(values))
+        for value in values or ():
+            write(w, value)
+    return write_array if field.is_array else write
 
 
-def write_struct(w, message, version, of, values):
-    unknown = set(values) - {field.name for field in of.fields} - {TAGS}
-    if unknown:
-        raise KeyError(f"{of.name} has no field {unknown}")
+def _struct_writer(message, version, of):
+    known = {field.name for field in of.fields} | {TAGS}
+    fields = [(field, _field_writer(message, version, field)) for field in of.fields if version in field.versions]
+    plain = [(field.name, default_of(field), write) for field, write in fields if field.tag < 0]
+    tagged = [(field, write) for field, write in fields if field.tag >= 0]
+
+    def write_struct(w, values):
+        if not known.issuperset(values):
+            raise KeyError(f"{of.name} has no field {set(values) - known}")
+        for name, default, write in plain:
+            write(w, values.get(name, default))
+        if w.flexible and (tagged or TAGS in values):
+            _write_tags(w, tagged, values)
+        else:
+            w.tags()
+    return write_struct
+
+
+def _write_tags(w, tagged, values):
     tags = dict(values.get(TAGS, {}))
-    for field in of.fields:
-        if version in field.versions and field.tag < 0:
-            write_field(w, message, version, field, values.get(field.name, default_of(field)))
-        elif version in field.versions and field.name in values:
-            tags[field.tag] = write_field(wire.Writer(True), message, version, field, values[field.name]).bytes()
-    if w.flexible:
-        w.raw(wire.uvarint(len(tags)))
-        for tag, data in sorted(tags.items()):
-            w.raw(wire.uvarint(tag) + wire.uvarint(len(data)) + data)
+    for field, write in tagged:
+        if field.name in values:
+            inner = Writer(True)
+            write(inner, values[field.name])
+            tags[field.tag] = inner.bytes()
+    w.raw(uvarint(len(tags)))
+    for tag, data in sorted(tags.items()):
+        w.raw(uvarint(tag) + uvarint(len(data)) + data)
 
 
-def read_element(r, message, version, field):
+def _element_reader(message, version, field):
+    """Like the next two functions, it returns a function that takes a value from a Reader."""
     if field.type in NUMBERS:
         form = ">" + NUMBERS[field.type]
-        return struct.unpack(form, r.raw(struct.calcsize(form)))[0]
+        size = struct.calcsize(form)
+        return lambda r: r.number(form, size)
     if field.type == "uuid":
-        return bytes(r.raw(16))
-    if field.type == "string":
-        return r.string()
+        return lambda r: bytes(r.raw(16))
     if not field.is_struct:
-        return r.blob()
-    if field.is_pointer and r.i8() < 0:
-        return None
-    return read_struct(r, message, version, message.structs[field.type])
+        return Reader.string if field.type == "string" else Reader.blob
+    read = _struct_reader(message, version, message.structs[field.type])
+    if field.is_pointer:
+        return lambda r: None if r.i8() < 0 else read(r)
+    return read
 
 
-def read_field(r, message, version, field):
-    if field.is_array:
-        return r.array(lambda: read_element(r, message, version, field))
-    return read_element(r, message, version, field)
+def _field_reader(message, version, field):
+    read = _element_reader(message, version, field)
+    if not field.is_array:
+        return read
+    if field.type == "int32":
+        return Reader.i32s
+    return lambda r: [read(r) for _ in range(r.count())]
 
 
-def read_struct(r, message, version, of):
-    fields = [field for field in of.fields if version in field.versions]
-    values = {field.name: read_field(r, message, version, field) for field in fields if field.tag < 0}
-    tags = r.tags()
-    for field in fields:
-        if field.tag in tags:
-            values[field.name] = read_field(wire.Reader(tags.pop(field.tag), True), message, version, field)
-    return {**values, TAGS: tags} if tags else values
+def _struct_reader(message, version, of):
+    fields = [(field, _field_reader(message, version, field)) for field in of.fields if version in field.versions]
+    plain = [(field.name, read) for field, read in fields if field.tag < 0]
+
+    def read_struct(r):
+        values = {name: read(r) for name, read in plain}
+        if tags := r.tags():
+            for field, read in fields:
+                if field.tag in tags:
+                    values[field.name] = read(Reader(tags.pop(field.tag), True))
+        return {**values, TAGS: tags} if tags else values
+    return read_struct
 
 
-def send(conn, name, version, request):
-    api = apis()[name]
-    w = wire.Writer(version in api.request.flexible)
-    write_struct(w, api.request, version, api.request.root, request)
-    conn.send(api.key, version, w.bytes())
+@functools.cache
+def _request_writer(name, version):
+    message = api(name).request
+    return _struct_writer(message, version, message.root)
 
 
-def receive(conn):
-    _, key, version, r = conn.receive()
-    message = next(api.response for api in apis().values() if api.key == key)
-    response = read_struct(r, message, version, message.root)
+@functools.cache
+def _response_reader(name, version):
+    message = api(name).response
+    return _struct_reader(message, version, message.root)
+
+
+def encode(name, version, request):
+    """Returns the request's body."""
+    w = Writer(version in api(name).request.flexible)
+    _request_writer(name, version)(w, request)
+    return w.bytes()
+
+
+def decode(name, version, r):
+    """Reads a response's body, which must be all that is left in the Reader."""
+    response = _response_reader(name, version)(r)
     r.end()
     return response
 
 
+def send(conn, name, version, request):
+    conn.send(api(name).key, version, encode(name, version, request))
+
+
+def receive(conn):
+    """Returns the response to the oldest unanswered send()."""
+    _, key, version, r = conn.receive()
+    return decode(_names[key], version, r)
+
+
 def call(conn, name, version, request):
-    send(conn, name, version, request)
-    return receive(conn)
+    return decode(name, version, conn.call(api(name).key, version, encode(name, version, request)))

@@ -1,4 +1,4 @@
-"""The requests of transactions, for kafka_wire.Connection. They return error codes and never retry.
+"""The requests of transactions, for kafka.Connection. They return error codes and never retry.
 
     error, producer = init(conn, "id")
     add_partitions(conn, producer, [("t", 0)])
@@ -9,7 +9,7 @@
 from collections import namedtuple
 
 from tests.support.harness.wire import kafka as wire
-from tests.support.harness.wire.kafka import Writer, is_flexible
+from tests.support.harness.wire import schema
 
 FIND_COORDINATOR, ADD_PARTITIONS, ADD_OFFSETS, END_TXN, TXN_OFFSET_COMMIT = 10, 24, 25, 26, 28
 UPDATE_FEATURES, DESCRIBE_TRANSACTIONS, LIST_TRANSACTIONS = 57, 65, 66
@@ -19,105 +19,68 @@ Producer = namedtuple("Producer", "name id epoch")
 Description = namedtuple("Description", "error state timeout_ms start_ms id epoch partitions")
 
 
-def _writer(api, version):
-    return Writer(is_flexible(api, version))
-
-
-def _producer(w, p):
-    return w.string(p.name).i64(p.id).i16(p.epoch)
-
-
-def _topics(w, partitions):
-    topics = {}
-    for topic, index in partitions:
-        topics.setdefault(topic, []).append(index)
-    w.count(len(topics))
-    for topic, indexes in topics.items():
-        w.string(topic).i32s(indexes).tags()
-    return w
-
-
-def _read_errors(r, by_id=False):
-    """Returns {(topic, partition): error}."""
-    out = {}
-    for _ in range(r.count()):
-        topic = bytes(r.raw(16)) if by_id else r.string()
-        for _ in range(r.count()):
-            index = r.i32()
-            out[topic, index] = r.i16()
-            r.tags()
-        r.tags()
-    return out
+def _fields(producer):
+    return {"TransactionalId": producer.name, "ProducerId": producer.id, "ProducerEpoch": producer.epoch}
 
 
 def find_coordinator(conn, name):
     """Returns (error, node)."""
-    r = conn.call(FIND_COORDINATOR, 2, Writer(False).string(name).i8(1).bytes())
-    r.i32()
-    error = r.i16()
-    r.string()
-    return error, r.i32()
+    response = schema.call(conn, "FindCoordinator", 2, {"Key": name, "KeyType": 1})
+    return response["ErrorCode"], response["NodeId"]
 
 
 def init_body(name, timeout_ms=60000, had=None, version=5):
-    w = _writer(wire.INIT_PRODUCER_ID, version).string(name).i32(timeout_ms)
-    if version >= 3:
-        w.i64(had.id if had else -1).i16(had.epoch if had else -1)
-    return w.tags().bytes()
+    ids = {"ProducerId": had.id, "ProducerEpoch": had.epoch} if had else {}
+    return schema.encode("InitProducerId", version,
+                         {"TransactionalId": name, "TransactionTimeoutMs": timeout_ms, **ids})
 
 
-def read_init(r, name):
-    r.i32()
-    return r.i16(), Producer(name, r.i64(), r.i16())
+def read_init(r, name, version=5):
+    response = schema.decode("InitProducerId", version, r)
+    return response["ErrorCode"], Producer(name, response["ProducerId"], response["ProducerEpoch"])
 
 
 def init(conn, name, timeout_ms=60000, had=None, version=5):
     """Returns (error, Producer). `had` is the Producer that asks for a new epoch (KIP-360)."""
-    return read_init(conn.call(wire.INIT_PRODUCER_ID, version, init_body(name, timeout_ms, had, version)), name)
+    r = conn.call(wire.INIT_PRODUCER_ID, version, init_body(name, timeout_ms, had, version))
+    return read_init(r, name, version)
 
 
 def add_partitions(conn, producer, partitions, version=3, verify_only=False):
     """Returns {(topic, partition): error}."""
-    w = _writer(ADD_PARTITIONS, version)
+    topics = {}
+    for topic, index in partitions:
+        topics.setdefault(topic, []).append(index)
+    transaction = {**_fields(producer), "Topics": [{"Name": t, "Partitions": p} for t, p in topics.items()]}
     if version >= 4:
-        _topics(_producer(w.count(1), producer).boolean(verify_only), partitions).tags()
+        request = {"Transactions": [{**transaction, "VerifyOnly": verify_only}]}
+        results = schema.call(conn, "AddPartitionsToTxn", version, request)["ResultsByTransaction"][0]["TopicResults"]
     else:
-        _topics(_producer(w, producer), partitions)
-    r = conn.call(ADD_PARTITIONS, version, w.tags().bytes())
-    r.i32()
-    if version >= 4:
-        r.i16(), r.count(), r.string()
-    return _read_errors(r)
+        request = {"V3AndBelow" + name: value for name, value in transaction.items()}
+        results = schema.call(conn, "AddPartitionsToTxn", version, request)["ResultsByTopicV3AndBelow"]
+    return {(t["Name"], p["PartitionIndex"]): p["PartitionErrorCode"] for t in results for p in t["ResultsByPartition"]}
 
 
 def add_offsets(conn, producer, group, version=4):
-    r = conn.call(ADD_OFFSETS, version, _producer(_writer(ADD_OFFSETS, version), producer).string(group).tags().bytes())
-    r.i32()
-    return r.i16()
+    return schema.call(conn, "AddOffsetsToTxn", version, {**_fields(producer), "GroupId": group})["ErrorCode"]
 
 
 def end(conn, producer, commit, version=4):
     """Returns (error, the Producer to continue with)."""
-    r = conn.call(END_TXN, version, _producer(_writer(END_TXN, version), producer).boolean(commit).tags().bytes())
-    r.i32()
-    error = r.i16()
-    return error, Producer(producer.name, r.i64(), r.i16()) if version >= 5 and not error else producer
+    response = schema.call(conn, "EndTxn", version, {**_fields(producer), "Committed": commit})
+    if version >= 5 and not response["ErrorCode"]:
+        producer = Producer(producer.name, response["ProducerId"], response["ProducerEpoch"])
+    return response["ErrorCode"], producer
 
 
 def commit_offsets(conn, producer, group, offsets, *, version=4, member=("", -1), metadata=""):
     """`offsets` is {(topic, partition): offset}, with topic ids from version 6 on. Returns their errors."""
-    w = _writer(TXN_OFFSET_COMMIT, version).string(producer.name).string(group).i64(producer.id).i16(producer.epoch)
-    if version >= 3:
-        w.i32(member[1]).string(member[0]).string(None)
-    w.count(len(offsets))
-    for (topic, index), offset in offsets.items():
-        (w.raw if version >= 6 else w.string)(topic).count(1).i32(index).i64(offset)
-        if version >= 2:
-            w.i32(-1)
-        w.string(metadata).tags().tags()
-    r = conn.call(TXN_OFFSET_COMMIT, version, w.tags().bytes())
-    r.i32()
-    return _read_errors(r, version >= 6)
+    response = schema.call(conn, "TxnOffsetCommit", version, {
+        **_fields(producer), "GroupId": group, "MemberId": member[0], "GenerationIdOrMemberEpoch": member[1],
+        "Topics": [{"TopicId" if version >= 6 else "Name": topic,
+                    "Partitions": [{"PartitionIndex": p, "CommittedOffset": offset, "CommittedMetadata": metadata}]}
+                   for (topic, p), offset in offsets.items()]})
+    return wire.by_partition(response["Topics"], "ErrorCode")
 
 
 def produce(conn, producer, place, sequence, value, version=11):
@@ -128,9 +91,8 @@ def produce(conn, producer, place, sequence, value, version=11):
 
 
 def produce_batch(conn, producer, place, batch, version=11):
-    w = Writer(True).string(producer.name).i16(-1).i32(30000)
-    w.count(1).string(place[0]).count(1).i32(place[1]).blob(batch).tags().tags()
-    return wire.read_produce(conn.call(wire.PRODUCE, version, w.tags().bytes()), version)[0].error
+    body = wire.produce_body([(place[0], [(place[1], batch)])], version=version, transactional_id=producer.name)
+    return wire.read_produce(conn.call(wire.PRODUCE, version, body), version)[0].error
 
 
 def read_committed(conn, place):
@@ -152,35 +114,22 @@ def read_committed(conn, place):
 
 
 def describe(conn, name):
-    r = conn.call(DESCRIBE_TRANSACTIONS, 0, Writer(True).count(1).string(name).tags().bytes())
-    r.i32(), r.count()
-    error, _, *fields = r.i16(), r.string(), r.string(), r.i32(), r.i64(), r.i64(), r.i16()
-    partitions = set()
-    for _ in range(r.count()):
-        topic = r.string()
-        partitions |= {(topic, index) for index in r.i32s()}
-        r.tags()
-    return Description(error, *fields, partitions)
+    found = schema.call(conn, "DescribeTransactions", 0, {"TransactionalIds": [name]})["TransactionStates"][0]
+    return Description(found["ErrorCode"], found["TransactionState"], found["TransactionTimeoutMs"],
+                       found["TransactionStartTimeMs"], found["ProducerId"], found["ProducerEpoch"],
+                       {(t["Topic"], index) for t in found["Topics"] for index in t["Partitions"]})
 
 
 def list_transactions(conn, states=(), producer_ids=(), duration_ms=-1, pattern=None):
     """Returns (error, unknown states, {transactional id: state})."""
-    w = Writer(True).count(len(states))
-    for state in states:
-        w.string(state)
-    w.count(len(producer_ids))
-    for producer_id in producer_ids:
-        w.i64(producer_id)
-    r = conn.call(LIST_TRANSACTIONS, 2, w.i64(duration_ms).string(pattern).tags().bytes())
-    r.i32()
-    error, unknown = r.i16(), r.array(r.string)
-    listed = r.array(lambda: (r.string(), r.i64(), r.string(), r.tags()))
-    return error, unknown, {name: state for name, _, state, _ in listed}
+    response = schema.call(conn, "ListTransactions", 2, {
+        "StateFilters": states, "ProducerIdFilters": producer_ids, "DurationFilter": duration_ms,
+        "TransactionalIdPattern": pattern})
+    listed = {t["TransactionalId"]: t["TransactionState"] for t in response["TransactionStates"]}
+    return response["ErrorCode"], response["UnknownStateFilters"], listed
 
 
 def set_feature(conn, name, level, downgrade=False):
     """Returns the error."""
-    w = Writer(True).i32(30000).count(1).string(name).i16(level).i8(2 if downgrade else 1).tags()
-    r = conn.call(UPDATE_FEATURES, 2, w.boolean(False).tags().bytes())
-    r.i32()
-    return r.i16()
+    update = {"Feature": name, "MaxVersionLevel": level, "UpgradeType": 2 if downgrade else 1}
+    return schema.call(conn, "UpdateFeatures", 2, {"timeoutMs": 30000, "FeatureUpdates": [update]})["ErrorCode"]
