@@ -1,4 +1,4 @@
-"""A client's view of a cluster in containers, with what noted_load.check_logs() asks of a cluster."""
+"""A client's view of a cluster in containers, with what check_logs() asks of a cluster."""
 
 import contextlib
 import ssl

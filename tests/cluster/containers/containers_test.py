@@ -1,18 +1,15 @@
 """Tests the image, the Compose file and the Helm chart without a container engine (docs/deploy/docker.md). Needs root.
 
-    run.py --fluxmq build/release/fluxmq [image | kafka | compose | values | plain | secured | single]...
-
-Programs that are not on PATH are installed from conda-forge with micromamba. Everything then runs in new network,
-mount and pid namespaces, so it reaches nothing outside and leaves no process behind.
+Programs that are not on PATH are installed from conda-forge with micromamba. Each test then runs in new network and
+mount namespaces, so it reaches nothing outside.
 """
 
-import argparse
+import contextlib
 import os
 import shutil
 import subprocess
-import sys
-import tempfile
-from pathlib import Path
+
+import pytest
 
 from tests.cluster.containers import chart
 from tests.cluster.containers.chart_values import check_values
@@ -23,74 +20,89 @@ from tests.cluster.containers.kafka_image import check_kafka_image
 from tests.cluster.containers.kafka_setups import check_setups
 from tests.cluster.containers.kubelet import Kubelet
 from tests.cluster.containers.network import Network
-from tests.support.harness import broker as brokers
-from tests.support.harness import checks
+from tests.runner import namespaces
+from tests.support.harness import checks, provision
 from tests.support.harness.load.noted import Tools
 
-RELEASES = {"plain": chart.check_plain, "secured": chart.check_secured, "single": chart.check_single}
-PARTS = ("image", "kafka", "compose", "values", *RELEASES)
+pytestmark = [pytest.mark.slow, pytest.mark.root,
+              pytest.mark.packages("busybox", "jq", "netcat-openbsd", "kcat", "iproute2", "openssl")]
+
 KUBERNETES = ("helm", "kubectl", "etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 PACKAGES = ("kubernetes-helm", "kubernetes-server=1.34", "kubernetes-client=1.34", "etcd", "docker-compose")
-ENTERED = "FLUXMQ_TEST_CONTAINERS"
+LOG_LINES = 100
 
 
 def find_programs(names):
-    prefix = Path(os.environ.get("FLUXMQ_CACHE") or Path.home() / ".cache/fluxmq", "kubernetes")
+    prefix = provision.CACHE / "kubernetes"
     path = f"{prefix}/bin{os.pathsep}{os.environ['PATH']}"
     if missing := [name for name in names if not shutil.which(name, path=path)]:
         if not shutil.which("micromamba"):
-            sys.exit(f"not on PATH: {', '.join(missing)}; install them, or install micromamba, which fetches them")
+            pytest.fail(f"not on PATH: {', '.join(missing)}; install them, or install micromamba, which fetches them")
         subprocess.run(["micromamba", "create", "-q", "-y", "-p", prefix, "--override-channels", "-c", "conda-forge",
                         *PACKAGES], check=True)
     return {name: shutil.which(name, path=path) for name in names}
 
 
-def run(parts, binary, programs, directory):
-    network, image = Network(directory), Image(binary, directory)
-    tools, plane, kubelet = Tools(directory, None, clients=["librdkafka"]), None, None
-    for part in parts:
-        print(f"== {part}", flush=True)
-        if part == "image":
-            check_image(image, network)
-        elif part == "kafka":
-            variant = Image(binary, directory, "kafka")
-            check_kafka_image(variant, network)
-            check_setups(variant, network)
-        elif part == "compose":
-            check_compose(image, network, tools, programs["docker-compose"])
-        elif part == "values":
-            check_values(plane := plane or ControlPlane(programs, directory))
-        else:
-            plane = plane or ControlPlane(programs, directory)
-            kubelet = kubelet or Kubelet(plane, image, network, directory)
-            RELEASES[part](kubelet, tools)
-            checks.check(not kubelet.failures, "no container has crashed or failed a liveness probe", kubelet.failures)
+@contextlib.contextmanager
+def private_network(directory):
+    """Enters new namespaces, and prints the end of each log after a failure.
+
+    The mark `namespaces` would act too early, because find_programs() may need the machine's network.
+    """
+    namespaces.enter(["mount", "net"])
+    passed = False
+    try:
+        yield Network(directory)
+        passed = not checks.failed
+    finally:
+        if not passed:
+            for log in sorted(directory.glob("*.log")):
+                print(f"== {log.name}", *log.read_text(errors="replace").splitlines()[-LOG_LINES:], sep="\n")
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", required=True, help="the binary")
-    parser.add_argument("parts", nargs="*", help="the parts to run; without any, all of them")
-    options = parser.parse_args()
-    if unknown := set(options.parts) - set(PARTS):
-        parser.error(f"no part {unknown.pop()}; the parts are {', '.join(PARTS)}")
-    if os.geteuid() != 0:
-        sys.exit("this test makes namespaces and mounts, so it must run as root")
-    parts = [part for part in PARTS if part in options.parts or not options.parts]
-    programs = find_programs(["docker-compose"] * ("compose" in parts)
-                             + list(KUBERNETES) * bool(set(parts) - {"image", "kafka", "compose"}))
-    if ENTERED in os.environ:
-        run(parts, options.fluxmq, programs, Path(os.environ[ENTERED]))
-        return checks.finish()
-    directory = tempfile.mkdtemp(prefix="fluxmq-containers-")
-    code = subprocess.call(["unshare", "--net", "--mount-proc", "--pid", "--kill-child", sys.executable,
-                            *sys.orig_argv[1:]], env={**os.environ, ENTERED: directory})
-    if code:
-        print(f"the logs are in {directory}")
-    else:
-        shutil.rmtree(directory)
-    return code
+def producer_tools(directory):
+    return Tools(directory, None, clients=["librdkafka"])
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+def check_release(scenario, binary, directory):
+    programs = find_programs(KUBERNETES)
+    with private_network(directory) as network:
+        kubelet = Kubelet(ControlPlane(programs, directory), Image(binary, directory), network, directory)
+        scenario(kubelet, producer_tools(directory))
+        checks.check(not kubelet.failures, "no container has crashed or failed a liveness probe", kubelet.failures)
+
+
+def test_image(fluxmq, tmp_path):
+    with private_network(tmp_path) as network:
+        check_image(Image(fluxmq, tmp_path), network)
+
+
+def test_kafka(fluxmq, tmp_path):
+    with private_network(tmp_path) as network:
+        image = Image(fluxmq, tmp_path, "kafka")
+        check_kafka_image(image, network)
+        check_setups(image, network)
+
+
+def test_compose(fluxmq, tmp_path):
+    programs = find_programs(["docker-compose"])
+    with private_network(tmp_path) as network:
+        check_compose(Image(fluxmq, tmp_path), network, producer_tools(tmp_path), programs["docker-compose"])
+
+
+def test_values(tmp_path):
+    programs = find_programs(KUBERNETES)
+    with private_network(tmp_path):
+        check_values(ControlPlane(programs, tmp_path))
+
+
+def test_plain(fluxmq, tmp_path):
+    check_release(chart.check_plain, fluxmq, tmp_path)
+
+
+def test_secured(fluxmq, tmp_path):
+    check_release(chart.check_secured, fluxmq, tmp_path)
+
+
+def test_single(fluxmq, tmp_path):
+    check_release(chart.check_single, fluxmq, tmp_path)

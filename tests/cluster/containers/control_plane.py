@@ -51,7 +51,7 @@ class ControlPlane:
         self.start("kube-scheduler", *common)
 
     def start(self, name, *arguments):
-        """The process ends with the test's pid namespace."""
+        """The test runner kills the process at the end of the test."""
         with (self.directory / f"{name}.log").open("w") as log:
             self.processes[name] = subprocess.Popen([self.programs[name], *arguments], env=self.environment,
                                                     stdout=log, stderr=log)

@@ -1,14 +1,11 @@
 """Runs the image's stand-ins for Kafka's tools against one node, without the image."""
 
-import argparse
 import os
 import subprocess
-import sys
 from pathlib import Path
 
 from tests.cluster.containers.image import PACKAGING
 from tests.support.harness import broker as brokers
-from tests.support.harness import checks
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import PATIENCE
 
@@ -103,10 +100,8 @@ def check_mistakes(expect, directory):
     check(not (directory / "evaluated").exists(), "the shell has evaluated no argument")
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--fluxmq", required=True, help="the binary")
-    with brokers.Broker(fluxmq=parser.parse_args().fluxmq, properties=PROPERTIES) as node:
+def test_stand_ins(fluxmq):
+    with brokers.Broker(fluxmq=fluxmq, properties=PROPERTIES) as node:
         node.start()
         tools = Tools(node)
         check_topics(tools.expect)
@@ -115,8 +110,3 @@ def main():
         node.stop()
         tools.expect("kafka-broker-api-versions", code=1, out="")
         tools.expect("cub kafka-ready 1 0", code=1, says="found only 0")
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -6,26 +6,25 @@
     hung      A voter's disk stops under load. The node is fenced, names the new leader and refuses writes.
     truncate  A former leader drops records that it had sent to followers, one of which does not read its socket.
               It does not copy the segment. This needs TMPDIR on ext4 or xfs.
-
-    python3 -m tests.cluster.production.busy_disk_test --fluxmq build/release/fluxmq
 """
 
-import argparse
-import sys
 import time
 from pathlib import Path
 
-from tests.support.harness import checks
+import pytest
+
 from tests.support.harness.wire import kafka as wire
-from tests.support.harness.broker import NotReady, help_formatter
 from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import PATIENCE, Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.disk_model import give_disks
 
+pytestmark = pytest.mark.slow
+
 MB = 1000 * 1000
 MIB = 1 << 20
 DISK_MB_PER_S = 125
+SECONDS = 20  # of steady and of many
 NOT_LEADER_OR_FOLLOWER = 6
 # A sync writes a few pieces of 4 MiB, and the unused part of a mapped step of 16 MiB.
 SYNC_BYTES_MAX = 32 * MIB
@@ -67,21 +66,21 @@ def at_sixty_percent(options, what, partitions, batch):
         disks = give_disks(cluster, mb_per_s=DISK_MB_PER_S, sync_ms=2)
         cluster.start()
         cluster.create("t", replicas=[[1, 2, 3]] * partitions, configs={"retention.bytes": str(1024 * MIB)})
-        produce(cluster.nodes[1], partitions, batch, rate, lambda written: written >= options.seconds * rate * MB)
+        produce(cluster.nodes[1], partitions, batch, rate, lambda written: written >= SECONDS * rate * MB)
         check_disks(cluster, disks, what)
-        check(all(disk.counters().written_bytes >= options.seconds * rate * MB / 2 for disk in disks.values()),
+        check(all(disk.counters().written_bytes >= SECONDS * rate * MB / 2 for disk in disks.values()),
               what + ": each disk has written at least half of the records")
 
 
-def steady(options):
+def test_steady(options):
     at_sixty_percent(options, "steady", 1, batch_of(500_000))
 
 
-def many(options):
+def test_many(options):
     at_sixty_percent(options, "many", 300, batch_of(250_000))
 
 
-def overload(options):
+def test_overload(options):
     with Cluster(fluxmq=options.fluxmq) as cluster:
         disks = give_disks(cluster, mb_per_s=20, sync_ms=2)
         cluster.start()
@@ -139,12 +138,15 @@ def hang_a_voter(options, what, leads_quorum):
         cluster.wait_in_sync()
 
 
-def hung(options):
+def test_hung_follower(options):
     hang_a_voter(options, "hung follower of the quorum", leads_quorum=False)
+
+
+def test_hung_leader(options):
     hang_a_voter(options, "hung leader of the quorum", leads_quorum=True)
 
 
-def truncate(options):
+def test_truncate(options):
     segment_bytes, small = 200 * MB, batch_of(30_000)
     patient = {"broker.session.timeout.ms": 60000, "replica.fetch.wait.max.ms": 20000}
     with Cluster(fluxmq=options.fluxmq, properties=patient) as cluster:
@@ -182,26 +184,3 @@ def truncate(options):
         cluster.wait_in_sync()
         check(all("offline" not in b.log_since_start() for b in cluster.nodes.values()),
               "truncate: acks=all goes on, and no replica is offline")
-
-
-def main():
-    parts = [steady, many, overload, hung, truncate]
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=help_formatter)
-    parser.add_argument("--fluxmq", metavar="BIN", default="build/release/fluxmq")
-    parser.add_argument("--seconds", type=int, default=20, help="of steady and of many")
-    parser.add_argument("--only", nargs="+", choices=[part.__name__ for part in parts], help="these parts")
-    options = parser.parse_args()
-    for part in parts:
-        if options.only and part.__name__ not in options.only:
-            continue
-        began = time.monotonic()
-        try:
-            part(options)
-        except (NotReady, OSError, KeyError, wire.WireError, wire.KafkaError) as e:
-            check(False, part.__name__, e)
-        say("%s: %.1f s" % (part.__name__, time.monotonic() - began))
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

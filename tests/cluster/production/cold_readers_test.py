@@ -1,19 +1,14 @@
 """Consumers read old records from a slow disk, while a topic is created and written to.
 
-    cold_readers.py --fluxmq build/release/fluxmq [--readers 24] [--workers 1]
-
 The consumers ask for far more reads than the disk can serve during the test. Writes need no read, so they must finish
 while most of those reads are still waiting.
 """
 
-import argparse
 import contextlib
 import os
-import sys
 
-from tests.support.harness import broker as brokers
-from tests.support.harness import checks
 from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire import schema
 from tests.support.harness.broker import Broker
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import PATIENCE
@@ -21,6 +16,7 @@ from tests.support.harness.wait import patiently
 from tests.support.harness.disk_model import give_disk
 
 BATCH = wire.encode_batch([(None, os.urandom(100000), ())])
+READERS = 24
 PARTITIONS_EACH = 5
 READ_MS = 1000
 WRITES = 100
@@ -39,20 +35,13 @@ def ask_for_cold_reads(conn, reader):
     if reader % 3:
         conn.send(wire.FETCH, 12, wire.fetch_body([("old", [(p, 0) for p in partitions])]))
         return
-    body = wire.Writer(False).i32(-1).count(1).string("old").count(len(partitions))
-    for p in partitions:
-        body.i32(p).i64(0)
-    conn.send(wire.LIST_OFFSETS, 1, body.bytes())
+    schema.send(conn, "ListOffsets", 1, {"ReplicaId": -1, "Topics": [
+        {"Name": "old", "Partitions": [{"PartitionIndex": p, "Timestamp": 0} for p in partitions]}]})
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", required=True, help="the binary")
-    parser.add_argument("--readers", type=int, default=24, help="how many consumers read at once")
-    parser.add_argument("--workers", type=int, default=1, help="of the node")
-    options = parser.parse_args()
-    partitions = options.readers * PARTITIONS_EACH
-    with Broker(fluxmq=options.fluxmq, workers=options.workers) as node, contextlib.ExitStack() as readers:
+def test_writes_do_not_wait_for_cold_reads(fluxmq):
+    partitions = READERS * PARTITIONS_EACH
+    with Broker(fluxmq=fluxmq, workers=1) as node, contextlib.ExitStack() as readers:
         disk = give_disk(node)
         node.start()
         with node.connect(timeout=100) as conn:
@@ -65,7 +54,7 @@ def main():
             disk.set(read_ms=READ_MS)
             disk.evict()
             disk.reset_counters()
-            for reader in range(options.readers):
+            for reader in range(READERS):
                 ask_for_cold_reads(readers.enter_context(node.connect()), reader)
 
             def reading():
@@ -80,8 +69,3 @@ def main():
                                       f"before the consumers have had one for each of their {partitions} partitions")
         disk.set(read_ms=0)
         check(node.stop() == 0, "the node stops while cold reads are waiting")
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,12 +1,9 @@
 """A burst of consumers connects and reads a backlog, while a producer writes with acks=all.
 
-    consumer_burst.py --fluxmq build/release/fluxmq [--consumers 1500] [--workers 2] [--plaintext]
-
 The check compares processor times of the leader, so it does not depend on the machine's speed: no write may wait
 while the leader does more than a small part of the work for the burst.
 """
 
-import argparse
 import contextlib
 import multiprocessing
 import os
@@ -14,12 +11,12 @@ import resource
 import selectors
 import socket
 import ssl
-import sys
 import tempfile
 import time
 from pathlib import Path
 
-from tests.support.harness import broker as brokers
+import pytest
+
 from tests.support.harness import checks
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.certificates import Authority
@@ -28,6 +25,7 @@ from tests.support.harness.cluster import Cluster
 
 BATCH = wire.encode_batch([(None, os.urandom(100000), ())])
 SMALL_BATCH = wire.encode_batch([(None, b"x" * 1000, ())])
+CONSUMERS = 1500
 BACKLOG_BATCHES = 20
 FETCH = wire.encode_request(wire.FETCH, 12, 1, wire.fetch_body([("old", [(0, 0)])]))
 BURST_TIMEOUT_S = 100
@@ -106,30 +104,21 @@ def write_beside_burst(leader, count):
           leader.log_tail())
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", required=True, help="the binary")
-    parser.add_argument("--consumers", type=int, default=1500, help="how many connect at once")
-    parser.add_argument("--workers", type=int, default=2, help="of each node")
-    parser.add_argument("--plaintext", action="store_true", help="without TLS")
-    options = parser.parse_args()
+@pytest.mark.slow
+@pytest.mark.parametrize("plaintext", [False, True], ids=["tls", "plaintext"])
+def test_writes_go_on(fluxmq, plaintext):
     _, descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))
     with tempfile.TemporaryDirectory() as directory:
         ca = Authority(directory)
-        properties = {} if options.plaintext else {
+        properties = {} if plaintext else {
             **ca.issue("/CN=node", ["127.0.0.1"]).properties(),
             "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:SSL",
         }
-        with Cluster(3, properties, fluxmq=options.fluxmq, workers=options.workers) as cluster:
+        with Cluster(3, properties, fluxmq=fluxmq, workers=2) as cluster:
             for node in cluster.nodes.values():
-                node.tls = None if options.plaintext else ca.client()
+                node.tls = None if plaintext else ca.client()
             cluster.start()
             cluster.create("old", replicas=[[1]])
             cluster.create("new", replicas=[[1, 2, 3]], configs={"min.insync.replicas": "3"})
-            write_beside_burst(cluster.nodes[1], options.consumers)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+            write_beside_burst(cluster.nodes[1], CONSUMERS)

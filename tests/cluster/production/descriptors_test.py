@@ -1,24 +1,17 @@
-#!/usr/bin/env python3
 """A node with few file descriptors stays up, whatever its clients do.
-
-    python3 tests/cluster/production/descriptors_test.py --fluxmq build/release/fluxmq
 
 A consumer reads many more segments than the node may open. Then clients take every connection that they can get.
 At last the limit is lowered below what is open, as if the system had run out of files.
 """
 
-import argparse
 import contextlib
 import os
 import resource
-import sys
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[3]))
-from tests.support.harness import checks
 from tests.support.harness.wire import groups as group_wire
 from tests.support.harness.wire import kafka as wire
-from tests.support.harness.broker import Broker, NotReady, add_broker_options, broker_choice, help_formatter
+from tests.support.harness.broker import Broker, NotReady
 from tests.support.harness.checks import check
 
 LIMIT, PARTITIONS, SEGMENTS = 256, 2, 50
@@ -129,10 +122,8 @@ def no_descriptors(node, conn):
         read_segments(node, fresh, SEGMENTS + 21)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=help_formatter)
-    add_broker_options(parser)
-    with Broker(**broker_choice(parser.parse_args()), wrapper=["prlimit", f"--nofile={LIMIT}"]) as node:
+def test_the_node_stays_up(fluxmq):
+    with Broker(fluxmq=fluxmq, wrapper=["prlimit", f"--nofile={LIMIT}"]) as node:
         try:
             with node.start().connect() as conn:
                 configs = {"segment.ms": "1000", "retention.ms": "-1", "index.interval.bytes": "0"}
@@ -144,8 +135,3 @@ def main():
             check(node.stop() == 0, "the node has served everything, and stops with exit code 0")
         except TROUBLE as e:
             check(False, "the node serves its clients", f"{e!r}\n{node.log_tail(5)}")
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

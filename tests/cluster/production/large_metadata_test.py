@@ -1,70 +1,33 @@
-#!/usr/bin/env python3
 """The cost of large metadata on the voters: disk writes, memory, restarts and catching up.
-
-    python3 tests/cluster/production/large_metadata_test.py --fluxmq build/release/fluxmq
 
 Three voters on modelled disks of 125 MB/s store 200 MB of committed offsets. One voter stops, falls behind the
 leader's log, and catches up by InstallSnapshot over a round trip of 30 ms, while commits go on. Then all
 offsets are committed again.
 
-The stored size is that of the snapshot. With --metadata-bytes 0 the offsets are small, and take about four times
-as much in memory as in a snapshot. Give --memory-ratio for such a run.
+The stored size is that of the snapshot. Offsets without metadata are small, and take about four times as much in
+memory as in a snapshot.
 """
 
-import argparse
 import itertools
-import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[3]))
+import pytest
 
-from tests.support.harness.wire import groups as group_wire
-from tests.support.harness.wire import kafka as wire
-from tests.support.harness.broker import add_broker_options, broker_choice
-from tests.support.harness.checks import check, finish, say
+from tests.cluster.production.commits import MB, PARTITIONS, Commits
+from tests.runner.options import Option, sizes
+from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.disk_model import give_disks
 from tests.support.harness.relay import Relay
 
-MB = 1_000_000
-PARTITIONS = 100
-SNAPSHOT_BYTES_PER_OFFSET = 10  # without its metadata
+OPTIONS = {"mb": Option(200, "the size of the snapshot"),
+           "metadata_bytes": Option(4000, "of each committed offset"),
+           "memory_ratio": Option(2.5, "a voter's highest memory use, as a multiple of the stored size")}
 SYNC_BYTES_MAX = 8 * MB
-
-
-class Commits:
-    """Commits all partitions of a group. Each group is committed through its coordinator."""
-
-    def __init__(self, cluster, topics, metadata_bytes):
-        self.cluster, self.local = cluster, threading.local()
-        self.asked = None  # the nodes that are asked for coordinators; None: all
-        offsets = {(topic, p): 1 for topic in topics for p in range(PARTITIONS)}
-        # Only the group id differs between the requests, and encoding the rest is slow.
-        self.tail = group_wire.commit_body("", offsets, metadata="m" * metadata_bytes)[1:]
-        self.stored_bytes = len(offsets) * (metadata_bytes + SNAPSHOT_BYTES_PER_OFFSET)
-
-    def attempt(self, group):
-        connections = self.local.__dict__.setdefault("connections", {})
-        node = self.cluster.ask(lambda conn: group_wire.find_coordinator(conn, group), ids=self.asked)
-        try:
-            if node not in connections:
-                connections[node] = self.cluster.nodes[node].connect()
-            body = wire.Writer(True).string(group).bytes() + self.tail
-            return not any(group_wire.read_commit(connections[node].call(group_wire.OFFSET_COMMIT, 9, body)).values())
-        except (OSError, wire.WireError):
-            connections.pop(node, None)
-            return False
-
-    def one(self, number):
-        patiently(lambda: self.attempt(f"g{number}"), self.cluster.patience)
-
-    def many(self, numbers):
-        with ThreadPoolExecutor(2) as pool:
-            list(pool.map(self.one, numbers))
 
 
 def newest_snapshot(broker):
@@ -169,17 +132,8 @@ def run(cluster, options):
         check(not left, f"node {i} has no received snapshot left under a temporary name", left)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    add_broker_options(parser)
-    parser.add_argument("--mb", type=int, default=200, help="the size of the snapshot")
-    parser.add_argument("--metadata-bytes", type=int, default=4000, help="of each committed offset")
-    parser.add_argument("--memory-ratio", type=float, default=2.5)
-    options = parser.parse_args()
-    with Cluster(**broker_choice(options)) as cluster:
+@pytest.mark.slow
+@sizes(large_offsets={}, small_offsets={"mb": 20, "metadata_bytes": 0, "memory_ratio": 4 * 2.5})
+def test_costs_stay_bounded(options):
+    with Cluster(fluxmq=options.fluxmq) as cluster:
         run(cluster, options)
-    return finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -5,19 +5,19 @@ other. Each time every partition must accept writes again, and only the stopped 
 The producer follows the cluster's metadata, so its pause is the cluster's and not a client timeout.
 """
 
-import argparse
 import os
 import re
-import sys
 import tempfile
 import time
 
-from tests.support.harness import checks
-from tests.support.harness.broker import help_formatter
+import pytest
+
 from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.load.noted import NotedLoad, Tools, check_logs
+
+NODES = 24
 
 
 def fenced(cluster):
@@ -56,21 +56,13 @@ def hang(cluster, tools, role, victim):
     check(not wrong, f"{role}: every acknowledged record is on every replica", wrong[:3])
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=help_formatter)
-    parser.add_argument("--fluxmq", required=True, metavar="BIN")
-    parser.add_argument("--nodes", type=int, default=24)
-    options = parser.parse_args()
-    with Cluster(3, fluxmq=options.fluxmq) as cluster, tempfile.TemporaryDirectory() as work:
-        tools = Tools(work, os.path.dirname(options.fluxmq), clients=("raw",))
-        for i in range(4, options.nodes + 1):
+@pytest.mark.slow
+def test_one_node_hangs(fluxmq):
+    with Cluster(3, fluxmq=fluxmq) as cluster, tempfile.TemporaryDirectory() as work:
+        tools = Tools(work, os.path.dirname(fluxmq), clients=("raw",))
+        for i in range(4, NODES + 1):
             cluster.add(i)
         cluster.start()
-        hang(cluster, tools, "broker", options.nodes)
+        hang(cluster, tools, "broker", NODES)
         hang(cluster, tools, "voter", next(i for i in (1, 2, 3) if i != cluster.raft_leader()))
         hang(cluster, tools, "leader", cluster.raft_leader())
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

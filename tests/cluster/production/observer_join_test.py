@@ -1,33 +1,30 @@
-#!/usr/bin/env python3
 """Brokers without a vote join a cluster with large metadata, over 30 ms and under steady commits.
-
-    python3 tests/cluster/production/observer_join_test.py --fluxmq build/release/fluxmq [--old BIN]
 
 Four observers join at once. Then one joins over a slow link that also loses its connection, while the voters compact
 their logs. Then one stops in the middle of its transfer. From --mb 200 on, the voters' memory is checked too.
 
-With --old, a new observer joins voters of that release instead, and an observer of that release joins new voters.
+In the second test, a new observer joins voters of the release with level 10, and the other way round.
 """
 
-import argparse
 import contextlib
 import itertools
 import os
-import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[3]))
+import pytest
 
-from tests.cluster.production.large_metadata_test import MB, PARTITIONS, Commits
-from tests.support.harness.broker import add_broker_options, broker_choice
-from tests.support.harness.checks import check, finish, say
+from tests.cluster.production.commits import MB, PARTITIONS, Commits
+from tests.runner.options import Option, sizes
+from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.relay import Relay
 
+pytestmark = pytest.mark.slow
+
+OPTIONS = {"mb": Option(40, "the size of the snapshot")}
 VOTERS = (1, 2, 3)
 METADATA_BYTES = 4000
 MEMORY_CHECKED_FROM_MB = 200  # below it, the process itself outweighs the metadata
@@ -152,8 +149,10 @@ def stopped_observer(site, mb):
     site.check_joins([observer], "the voter gives up on a stopped observer, which joins when it runs again")
 
 
-def one_release(binary, mb):
-    with Cluster(fluxmq=binary) as cluster:
+@sizes(small={}, large={"mb": MEMORY_CHECKED_FROM_MB})
+def test_one_release(options):
+    mb = options.mb
+    with Cluster(fluxmq=options.fluxmq) as cluster:
         site = Site(cluster)
         site.store(mb)
         several_at_once(site)
@@ -165,7 +164,9 @@ def one_release(binary, mb):
             check(max(peaks) <= 2.5 * mb, "no voter has used more than 2.5 times the stored size", peaks)
 
 
-def two_releases(new, old, mb):
+@pytest.mark.old_release(10)
+def test_two_releases(options):
+    new, old, mb = options.fluxmq, options.old, options.mb
     with Cluster(fluxmq=old) as cluster:
         site = Site(cluster)
         site.store(min(mb, 8))
@@ -182,21 +183,3 @@ def two_releases(new, old, mb):
         site.set_links(0.03)
         with site.steady_commits(5 * MB):
             site.check_joins(site.launch([5], old), "an older observer joins new voters")
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    add_broker_options(parser)
-    parser.add_argument("--mb", type=int, default=40, help="the size of the snapshot")
-    parser.add_argument("--old", metavar="BIN", help="a release whose highest fluxmq.version is 10")
-    options = parser.parse_args()
-    binary = broker_choice(options)["fluxmq"]
-    if options.old:
-        two_releases(binary, options.old, options.mb)
-    else:
-        one_release(binary, options.mb)
-    return finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -7,17 +7,16 @@ The first records of the source are deleted before mirroring begins. So offsets 
 consumer that resumed at an untranslated offset would skip records.
 """
 
-import argparse
 import contextlib
-import os
 import re
 import subprocess
-import sys
 import threading
 from pathlib import Path
 
-from tests.support.harness import broker as brokers
-from tests.support.harness import checks
+import pytest
+
+from tests.runner.options import Option
+from tests.support.harness import provision
 from tests.support.harness.wire import groups
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.checks import check, say
@@ -25,6 +24,10 @@ from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.stock_tools import java
 
+pytestmark = [pytest.mark.slow, pytest.mark.heavy]
+
+OPTIONS = {"mirror_maker": Option(None, "use the jars of MirrorMaker 2 in this folder", metavar="LIBDIR"),
+           "plant": Option(False, "do not translate the offsets; the test must fail")}
 GUIDE = Path(__file__).resolve().parents[3] / "docs" / "deploy" / "second-site.md"
 TOPIC, GROUP = "orders", "billing"
 PARTITIONS = range(3)
@@ -35,6 +38,12 @@ PATIENCE = 300
 SETTINGS = {"group.initial.rebalance.delay.ms": 0}
 # kcat sees the end of a partition in an empty response, and the load leaves only short pauses.
 SHORT_FETCHES = ["-X", "fetch.wait.max.ms=20"]
+
+
+@pytest.fixture(autouse=True)
+def mirror_maker_jars(options):
+    options.mirror_maker = options.mirror_maker or provision.run(
+        "tests/support/kafka-control/setup", "--pom", "tests/support/mirror-maker", capture=True)
 
 
 def wait(what):
@@ -187,7 +196,7 @@ def check_config(options, standby):
     check(RETENTION_MS in described, "the topic's config is mirrored", described)
 
 
-def failover(options):
+def test_failover(options):
     producer = Producer()
     with (Cluster(fluxmq=options.fluxmq, properties=SETTINGS) as active,
           Cluster(fluxmq=options.fluxmq, properties=SETTINGS) as standby):
@@ -216,7 +225,8 @@ def failover(options):
         check_config(options, standby)
 
 
-def migration(options):
+@pytest.mark.kafka
+def test_migration(options):
     producer = Producer()
     with (Cluster(1, kafka=options.kafka, properties=SETTINGS) as kafka,
           Cluster(fluxmq=options.fluxmq, properties=SETTINGS) as fluxmq):
@@ -240,22 +250,3 @@ def migration(options):
                   f"partition {p}: fluxmq holds all {len(held[p])} acknowledged records, once and in order")
         check_resumed(before, {p: during[p] + after[p] for p in PARTITIONS}, held)
         check_config(options, fluxmq)
-
-
-def main():
-    guides = {"failover": failover, "migration": migration}
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("guide", choices=guides)
-    parser.add_argument("--fluxmq", metavar="BIN", required=True, type=os.path.abspath)
-    parser.add_argument("--mirror-maker", metavar="LIBDIR", required=True, help="the jars of MirrorMaker 2")
-    parser.add_argument("--kafka", metavar="LIBDIR", help="Apache Kafka's jars, for the migration")
-    parser.add_argument("--plant", action="store_true", help="do not translate the offsets: must fail")
-    options = parser.parse_args()
-    if options.guide == "migration" and not options.kafka:
-        parser.error("the migration needs --kafka")
-    guides[options.guide](options)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

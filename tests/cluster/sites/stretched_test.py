@@ -4,26 +4,26 @@ Six nodes run in three racks, with a delay between the racks. Under load, the ra
 packets, and later gets them back. Every acknowledged record must survive.
 """
 
-import argparse
 import itertools
-import os
 import random
 import re
 import statistics
 import subprocess
-import sys
 import time
 from pathlib import Path
 
-from jepsen.faults.links import Shape, send_probes, shaped
-from tests.support.harness import broker as brokers
-from tests.support.harness import checks, netns
+import pytest
+
+from tests.runner.options import Option
+from tests.support.harness import netns
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import Cluster
+from tests.support.harness.links import Shape, send_probes, shaped
 from tests.support.harness.wait import patiently
 from tests.support.harness.load.noted import NotedLoad, Tools, check_logs, plant
 
+OPTIONS = {"plant": Option(False, "falsify one acknowledgement; the test must fail")}
 GUIDE = Path(__file__).resolve().parents[3] / "docs" / "deploy" / "second-site.md"
 RACKS = {1: "site-a", 2: "site-b", 3: "site-c", 4: "site-a", 5: "site-b", 6: "site-c"}  # 1 to 3 vote
 DELAY_S = 0.01  # each way
@@ -123,12 +123,10 @@ def run(options, net, cluster):
         say(f"the longest pause of a partition's writes was {load.gap(lost_at, back_at)[0]:.1f} s")
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", metavar="BIN", required=True, type=os.path.abspath)
-    parser.add_argument("--plant", action="store_true", help="falsify one acknowledgement: must fail")
-    options = parser.parse_args()
-    netns.enter()
+@pytest.mark.slow
+@pytest.mark.root
+@pytest.mark.namespaces("net")
+def test_stretched(options):
     net = netns.Network(len(RACKS))
     try:
         with Cluster(fluxmq=options.fluxmq, properties=guide_properties(), place=net.place) as cluster:
@@ -137,8 +135,3 @@ def main():
             run(options, net, cluster)
     finally:
         net.remove()
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

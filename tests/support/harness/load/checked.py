@@ -19,7 +19,6 @@ and look.
 import functools
 import random
 import selectors
-import socket
 import time
 import zlib
 from collections import deque
