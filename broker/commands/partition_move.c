@@ -86,6 +86,9 @@ static void say_factor(const struct moving *m)
             continue;
         cli_say(m->cli, "The replication factor changes from %d to %d.", s->partition->replicas.n,
                 s->replicas.n);
+        if (s->replicas.n <= m->survey.layout.topics[s->partition->topic].min_isr)
+            cli_say(m->cli, "That is not above min.insync.replicas, so writes with acks=all will "
+                            "stop while any replica is down.");
         return;
     }
 }
