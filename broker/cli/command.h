@@ -13,6 +13,7 @@
 
 #include "broker/cli/options.h"
 #include "broker/client/admin.h"
+#include "broker/client/settings.h"
 
 /* What only main() knows. */
 struct cli_program {
@@ -27,6 +28,7 @@ struct cli {
     struct cli_options options;
     const char *profile;  /* the one in use, or NULL */
     struct str addresses; /* the bootstrap servers as they were written */
+    struct consumer_settings unused;
     bool json;
     json_t *result; /* owned; with --json, it is printed when the command returns */
     struct admin

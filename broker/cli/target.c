@@ -97,6 +97,7 @@ bool target_choose(struct cli *cli)
 
     struct str listed = client_settings_value(s, "bootstrap.servers");
 
+    cli->unused = s->unused;
     cli->addresses = listed.len > 0 ? listed : STR_LIT("localhost:9092");
     return a->bootstrap.n > 0 || add_addresses(a, "bootstrap.servers", cli->addresses);
 }

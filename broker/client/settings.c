@@ -175,6 +175,17 @@ static bool check_not_disguised(const struct property *p, struct errmsg *why)
     return false;
 }
 
+static void remember_unused(struct client_settings *s, const struct property *p)
+{
+    struct str *slot = strcmp(p->key, "group.id") == 0            ? &s->unused.group_id
+                       : strcmp(p->key, "auto.offset.reset") == 0 ? &s->unused.auto_offset_reset
+                       : strcmp(p->key, "isolation.level") == 0   ? &s->unused.isolation_level
+                                                                  : NULL;
+
+    if (slot != NULL)
+        *slot = arena_printf(s->arena, "%.*s", STR_ARG(config_trim(str_from(p->value))));
+}
+
 static bool add_properties(struct client_settings *s, const struct properties *file,
                            struct errmsg *why)
 {
@@ -185,6 +196,7 @@ static bool add_properties(struct client_settings *s, const struct properties *f
 
             if ((javas_name(p->key) == p->key) != is_javas)
                 continue;
+            remember_unused(s, p);
             if (!check_not_disguised(p, why) ||
                 (is_kept(p->key) && !set(s, javas_name(p->key), p->value, why)))
                 return false;
@@ -218,20 +230,26 @@ bool client_settings_add_file(struct client_settings *s, const char *path, struc
 
 static bool refuse_key(const char *key, struct errmsg *why)
 {
-    static const char *const of_rpk[][2] = {{"user", "sasl.username"},
-                                            {"pass", "sasl.password"},
-                                            {"tls.enabled", "security.protocol=SSL"},
-                                            {"tls.ca", "ssl.ca.location"},
-                                            {"tls.cert", "ssl.certificate.location"},
-                                            {"tls.key", "ssl.key.location"}};
+    /* The keys of rpk, and the keys for which a command has an option. */
+    static const char *const instead[][2] = {{"user", "sasl.username"},
+                                             {"pass", "sasl.password"},
+                                             {"tls.enabled", "security.protocol=SSL"},
+                                             {"tls.ca", "ssl.ca.location"},
+                                             {"tls.cert", "ssl.certificate.location"},
+                                             {"tls.key", "ssl.key.location"},
+                                             {"group.id", "consume --group"},
+                                             {"auto.offset.reset", "consume --offset"},
+                                             {"isolation.level", "consume --isolation-level"},
+                                             {"compression.type", "produce --compression"},
+                                             {"compression.codec", "produce --compression"}};
     struct nearest nearest = {.typed = str_from(key)};
 
     nearest_offer_words(&nearest, known_keys);
     for (size_t i = 0; i < ARRAY_COUNT(other_names); i++)
         nearest_offer(&nearest, str_from(other_names[i][0]));
-    for (size_t i = 0; i < ARRAY_COUNT(of_rpk); i++)
-        if (strcmp(key, of_rpk[i][0]) == 0)
-            nearest = (struct nearest){.found = true, .best = str_from(of_rpk[i][1])};
+    for (size_t i = 0; i < ARRAY_COUNT(instead); i++)
+        if (strcmp(key, instead[i][0]) == 0)
+            nearest = (struct nearest){.found = true, .best = str_from(instead[i][1])};
     errmsg_set(why, "%s is not a setting of the connection%s", key,
                nearest.found ? nearest_hint(&nearest)
                              : "; docs/operate/connecting.md lists those, and --help the options");

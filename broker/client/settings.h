@@ -14,12 +14,18 @@
 
 #define CLIENT_SETTINGS_MAX 256
 
+/* What a file says about the records that a consumer gets. Each is empty if no file has its key. */
+struct consumer_settings {
+    struct str group_id, auto_offset_reset, isolation_level;
+};
+
 /* Set the arena, and zero the rest. */
 struct client_settings {
     struct arena *arena;
     struct property items[CLIENT_SETTINGS_MAX]; /* each key once */
     size_t count;
     size_t source_start; /* the first item of the source that is being read */
+    struct consumer_settings unused;
 };
 
 /* Call this before the pairs of each source. client_settings_add_file() does it itself. */

@@ -9,6 +9,7 @@
 #include "broker/commands/record_text.h"
 #include "broker/os/clock.h"
 #include "broker/os/interrupt.h"
+#include "broker/text/words.h"
 
 struct printer {
     const char *format; /* NULL: JSON */
@@ -37,6 +38,11 @@ static const char *separator_of(struct cli *cli)
     if (text == NULL || strcmp(text, "\\t") == 0)
         return "\t";
 
+    const char *note = record_text_separator_note(text);
+
+    if (note != NULL)
+        admin_warn(cli->admin, "note: %s", note);
+
     char *quoted = admin_alloc(cli->admin, strlen(text) + 1, 2);
 
     for (char *to = quoted; *text != '\0'; text++) {
@@ -53,12 +59,12 @@ static const char *format_of_fields(struct cli *cli)
     static const char *const fields[][2] = {{"timestamp", "%T"}, {"partition", "%p"},
                                             {"offset", "%o"},    {"headers", "%h"},
                                             {"key", "%k"},       {"value", "%v"}};
-    const char *format = "";
+    const char *format = "", *separator = separator_of(cli);
 
     for (size_t i = 0; i < ARRAY_COUNT(fields); i++)
         if (prints(cli, fields[i][0]))
-            format = admin_printf(cli->admin, "%s%s%s", format,
-                                  *format != '\0' ? separator_of(cli) : "", fields[i][1])
+            format = admin_printf(cli->admin, "%s%s%s", format, *format != '\0' ? separator : "",
+                                  fields[i][1])
                          .ptr;
     return admin_printf(cli->admin, "%s\n", format).ptr;
 }
@@ -167,6 +173,29 @@ static bool read_subscription(struct cli *cli, struct subscription *out)
     return cli->admin->failure == EXIT_OK;
 }
 
+static void note_unused(struct cli *cli, const char *key, const char *option)
+{
+    admin_warn(cli->admin, "note: %s in the properties file has no effect; use %s", key, option);
+}
+
+/* Kafka's console consumer obeys these keys. This command does not, because a look at a topic with
+ * an application's file would then commit that application's offsets. */
+static void note_unused_settings(struct cli *cli, const struct consumer_options *o)
+{
+    const struct consumer_settings *s = &cli->unused;
+    bool starts_at_end = o->range.start.kind == POSITION_LATEST.kind &&
+                         o->range.start.value == POSITION_LATEST.value;
+
+    if (s->group_id.len > 0 && str_is_null(o->group))
+        note_unused(cli, "group.id", "--group");
+    if (starts_at_end && !cli_has(cli, "--offset") && s->auto_offset_reset.len > 0 &&
+        !words_have("latest largest end", s->auto_offset_reset))
+        note_unused(cli, "auto.offset.reset", "--from-beginning or --offset");
+    if (s->isolation_level.len > 0 && !cli_has(cli, "--isolation-level") &&
+        !str_eq_lit(s->isolation_level, "read_committed"))
+        note_unused(cli, "isolation.level", "--isolation-level");
+}
+
 static int run(struct cli *cli)
 {
     const char *isolation = cli_flag(cli, "--isolation-level");
@@ -182,6 +211,7 @@ static int run(struct cli *cli)
     if (!read_printer(cli, &printer) || !read_range(cli, &o.range) ||
         !read_subscription(cli, &o.subscription))
         return cli->admin->failure;
+    note_unused_settings(cli, &o);
     if (o.group.len > 0) /* it must commit and leave; otherwise a signal may end it at once */
         interrupt_catch_briefly();
     terminal_ignore_closed_pipes();
@@ -230,7 +260,7 @@ static const struct cli_flag flags[] = {
      .aliases = "-K"},
     {"--format", "FORMAT",
      "print this for each record, with %t topic, %p partition, %o offset, %T time, %d time in "
-     "milliseconds, %k key, %v value, %h headers, \\t and \\n",
+     "milliseconds, %k key, %v value, %h headers, \\t, \\n and \\xNN for any byte",
      .aliases = "-f"},
     {"--raw", NULL, .help = "print bytes unchanged, even on a terminal"},
     {"--escape", NULL, .help = "print control characters as \\xNN, even into a pipe or a file"},

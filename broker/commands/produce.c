@@ -137,6 +137,11 @@ static bool read_options(struct cli *cli, struct input *in)
         admin_warn(cli->admin, "key.separator has no effect without --property parse.key=true");
     if (str_eq_lit(in->separator, "\\t"))
         in->separator = STR_LIT("\t");
+
+    const char *note = in->separator.len > 0 ? record_text_separator_note(in->separator.ptr) : NULL;
+
+    if (note != NULL)
+        admin_warn(cli->admin, "note: %s", note);
     in->null_marker = str_from(cli_has(cli, "--null-marker") ? cli_flag(cli, "--null-marker")
                                                              : cli_property(cli, "null.marker"));
     if (in->separator.len == 0)
@@ -390,7 +395,8 @@ static const struct cli_flag flags[] = {
     {"--key", "KEY", "the key of every record", .aliases = "-k"},
     {"--key-separator", "TEXT", "the key is what precedes this text in each line; \\t is a tab",
      .aliases = "-K"},
-    {"--header", "KEY=VALUE", "a header of every record", "-H", .repeats = true},
+    {"--header", "KEY=VALUE", "a header of every record; its key ends at the first = or :", "-H",
+     .repeats = true},
     {"--partition", "N", "write to this partition only", "-p", .max = INT32_MAX},
     {"--null-marker", "TEXT", .help = "a key or value that equals this text is null"},
     {"--compression", "CODEC", "compress the batches", "-z --compression-codec",

@@ -1,5 +1,6 @@
 #include "broker/commands/record_text.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 
 #include "broker/cli/output.h"
@@ -177,13 +178,34 @@ void record_text_write_json(FILE *out, struct str topic, int32_t partition, cons
 
 /* ---- formats ---- */
 
+const char *record_text_separator_note(const char *separator)
+{
+    const char *at = strchr(separator, '\\');
+
+    if (at == NULL || !isalnum((unsigned char)at[1]))
+        return NULL;
+    return "the backslash in the key separator is an ordinary character; for a control character, "
+           "use the shell's quoting, as in $'\\037'";
+}
+
+/* Returns the byte of the \xNN at `at`, or -1 if there is none. */
+static int hex_escape_at(const char *at)
+{
+    if (at[0] != '\\' || at[1] != 'x' || !isxdigit((unsigned char)at[2]) ||
+        !isxdigit((unsigned char)at[3]))
+        return -1;
+    return (int)strtol((const char[]){at[2], at[3], '\0'}, NULL, 16);
+}
+
 bool record_text_check_format(const char *format, struct errmsg *why)
 {
     for (const char *at = format; (at = strpbrk(at, "%\\")) != NULL; at += 2) {
         if (at[1] != '\0' && strchr(*at == '%' ? "tpoTdkvsh%" : "nrt\\", at[1]) != NULL)
             continue;
+        if (hex_escape_at(at) >= 0)
+            continue;
         errmsg_set(why, "found \"%.2s\", expected one of %s", at,
-                   *at == '%' ? "%t %p %o %T %d %k %v %h %%" : "\\n \\r \\t \\\\");
+                   *at == '%' ? "%t %p %o %T %d %k %v %h %%" : "\\n \\r \\t \\\\ \\xNN");
         return false;
     }
     return true;
@@ -219,6 +241,13 @@ void record_text_write(FILE *out, const char *format, bool escapes, struct str t
     char text[UNITS_TEXT_SIZE];
 
     for (const char *at = format; *at != '\0'; at++) {
+        int byte = hex_escape_at(at);
+
+        if (byte >= 0) {
+            fputc(byte, out);
+            at += 3;
+            continue;
+        }
         if (*at == '\\') {
             at++;
             fputc(*at == 'n' ? '\n' : *at == 'r' ? '\r' : *at == 't' ? '\t' : '\\', out);

@@ -21,10 +21,13 @@ MUST_USE bool record_text_read_json(struct str line, struct arena *arena,
 void record_text_write_json(FILE *out, struct str topic, int32_t partition, const struct record *r);
 
 /* A format has %t (topic), %p (partition), %o (offset), %T (time), %d (time in milliseconds), %k
- * (key), %v or %s (value), %h (headers) and %%, and the escapes \n, \r, \t and \\. */
+ * (key), %v or %s (value), %h (headers) and %%, and the escapes \n, \r, \t, \\ and \xNN. */
 MUST_USE bool record_text_check_format(const char *format, struct errmsg *why);
 /* The format must have passed the check. With `escapes`, fields are in their printable form. */
 void record_text_write(FILE *out, const char *format, bool escapes, struct str topic,
                        int32_t partition, const struct record *r);
+
+/* A key separator has no escapes. Returns a note for the user if it seems to have one, or NULL. */
+const char *record_text_separator_note(const char *separator);
 
 #endif
