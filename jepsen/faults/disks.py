@@ -7,8 +7,8 @@ from pathlib import Path
 
 from jepsen.faults.fault import Aim, Fault, Probe, eventually
 from jepsen.runner.nodes import Machine, replace_text
-from tests.support.harness.wire import kafka as wire
 from tests.support.harness.loop_fs import write_back_some
+from tests.support.harness.wire import kafka as wire
 
 
 def write_error(path: Path) -> int:

@@ -5,8 +5,8 @@ import random
 from jepsen.runner.interface import Workload
 from jepsen.runner.nodes import Nodes
 from tests.support.harness.wire import groups as group_wire
-from tests.support.harness.wire import txn as txn_wire
 from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire import txn as txn_wire
 
 ONE_NODE = ("random", "leader", "raft-leader", "coordinator")
 SEVERAL_NODES = ("majority", "all")

@@ -11,9 +11,9 @@ from typing import Any, TypeVar
 
 from jepsen.runner.nodes import NO_ANSWER, Nodes
 from jepsen.runner.plan import BUSY_TOPIC, Profile
+from tests.support.harness.load.noted import NotedLoad, Tools
 from tests.support.harness.wire import groups as group_wire
 from tests.support.harness.wire import kafka as wire
-from tests.support.harness.load.noted import NotedLoad, Tools
 
 T = TypeVar("T")
 

@@ -8,8 +8,8 @@ import os
 import subprocess
 from pathlib import Path
 
-from tests.support.harness.links import open_device
 from tests.support.harness import netns
+from tests.support.harness.links import open_device
 
 DEVICE = "distant0"
 # The route with the lowest metric wins. The faults `loss` and `delay` use 0.

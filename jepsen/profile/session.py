@@ -8,9 +8,9 @@ from functools import partial
 from pathlib import Path
 
 from jepsen.faults.fault import Aim
-from jepsen.runner.interface import Workload
 from jepsen.profile import background, watcher
 from jepsen.profile.network import DistantNetwork
+from jepsen.runner.interface import Workload
 from jepsen.runner.nodes import NO_ANSWER
 from jepsen.runner.plan import Plan, Step
 from jepsen.runner.recovery import recover

@@ -9,11 +9,11 @@ from html import escape
 from pathlib import Path
 from statistics import median
 
-from jepsen.report import plots
 from jepsen.checker.availability import Availability
 from jepsen.checker.findings import Example, Findings
 from jepsen.checker.history import History
 from jepsen.checker.verdict import Verdict
+from jepsen.report import plots
 
 LINE_CHARACTERS_MAX = 600
 LINES_PER_EXAMPLE_MAX = 12

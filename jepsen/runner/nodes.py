@@ -10,15 +10,15 @@ from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 from typing import Any, TypeVar
 
-from jepsen.runner.interface import Recorder, Security
 from jepsen.runner import sandbox
+from jepsen.runner.interface import Recorder, Security
 from jepsen.runner.plan import BUSY_TOPIC, ROOT, Plan
-from tests.support.harness.wire import kafka as wire
 from tests.support.harness import loop_fs, netns
 from tests.support.harness.broker import BootId, Broker, NotReady
 from tests.support.harness.certificates import Authority
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.disk_model import ModelledDisk
+from tests.support.harness.wire import kafka as wire
 
 T = TypeVar("T")
 

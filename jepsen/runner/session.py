@@ -13,13 +13,13 @@ from pathlib import Path
 
 from jepsen.check import check_file
 from jepsen.faults.catalogue import KINDS
-from jepsen.runner.interface import Context, Workload
-from jepsen.runner.recorder import Recorder
 from jepsen.report.report import write_report
 from jepsen.runner import replicas, sandbox, settings
+from jepsen.runner.interface import Context, Workload
 from jepsen.runner.nemesis import Nemesis
 from jepsen.runner.nodes import NO_ANSWER, Nodes, replace_text, why_no_disks
 from jepsen.runner.plan import LOST_RECORDS, RESULTS, Plan, Step
+from jepsen.runner.recorder import Recorder
 from jepsen.runner.recovery import recover
 from jepsen.runner.schedule import steps
 from jepsen.workloads import WORKLOADS

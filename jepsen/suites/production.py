@@ -18,11 +18,11 @@ from typing import Any
 from jepsen import run
 from jepsen.faults import catalogue
 from jepsen.faults.fault import eventually
-from jepsen.runner.interface import Workload
 from jepsen.profile import options as profile_options
 from jepsen.profile.background import BUSY_PARTITIONS, BUSY_VALUE_BYTES
 from jepsen.profile.session import ProfileSession
 from jepsen.runner import session
+from jepsen.runner.interface import Workload
 from jepsen.runner.plan import BUSY_TOPIC, Plan
 from jepsen.runner.schedule import steps
 from jepsen.workloads import WORKLOADS

@@ -21,7 +21,7 @@ STEADY, RESTARTED = (1, 2), "3"
 # A log opens its two index files with its 512th index entry. At the default interval, the producers' slow logs would do
 # that after an hour, which looks like a leak.
 STEADY_SETTINGS = {**visits.PROPERTIES, "log.index.interval.bytes": 0}
-leaked = []
+leaked: list[object] = []  # by --plant leak
 
 
 def leak_connection(cluster: Any, n: int) -> None:

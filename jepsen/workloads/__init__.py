@@ -2,9 +2,9 @@
 
 from collections.abc import Callable
 
-from jepsen.runner import interface
 from jepsen.clients.agents import JAVA, LIBRDKAFKA
 from jepsen.clients.settings import Group
+from jepsen.runner import interface
 from jepsen.workloads import keyed
 from jepsen.workloads.acls import ForbiddenWriter
 from jepsen.workloads.churn import Mover, TopicChurn

@@ -5,8 +5,8 @@ from typing import Any
 from jepsen.clients import settings
 from jepsen.clients.agents import ClientError
 from jepsen.workloads.load import PARTITIONS, PREFIX, Actor, Load
-from tests.support.harness.wire import kafka as wire
 from tests.support.harness.keyed import ANY_REPLICA, last_values
+from tests.support.harness.wire import kafka as wire
 
 TOPIC = f"{PREFIX}compacted"
 # With these, tombstones are removed while a fault keeps a replica away.

@@ -31,7 +31,7 @@ class RawMember:
         self.late = 0  # responses that took longer than LATE_S
         self.threads = [threading.Thread(target=self._live, daemon=True)] + [
             threading.Thread(target=self._read_from, args=(i, b), daemon=True)
-            for i, b in cluster.nodes.items()]
+            for i, b in self.cluster.nodes.items()]
         for t in self.threads:
             t.start()
 

@@ -78,8 +78,9 @@ class Producers(Bystander):
 
     def final_check(self) -> None:
         cluster, observe = self.context.cluster, self.recorder.observe
-        for client in (*self.producers, self.reader):
-            client.end()
+        for producer in self.producers:
+            producer.end()
+        self.reader.end()
         cluster.wait_in_sync()
         noted.plant(self.options.plant, cluster, self.producers[0], self.reader)
         for producer in self.producers:

@@ -12,8 +12,8 @@ from typing import Any
 from jepsen.runner.nodes import NO_ANSWER
 from jepsen.workloads.load import Actor, Load
 from tests.support.harness.wire import groups as group_wire
-from tests.support.harness.wire import txn as txn_wire
 from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire import txn as txn_wire
 
 BULK, BULK_PARTITIONS, BULK_BYTES = "bulk", 6, 32768
 BULK_CONFIGS = {"segment.bytes": "1048576", "retention.bytes": "4194304", "min.insync.replicas": "2",

@@ -6,8 +6,8 @@ from pathlib import Path
 
 from jepsen.check import check_file
 from jepsen.profile import watcher
-from jepsen.runner.recorder import Recorder
 from jepsen.report.report import write_report
+from jepsen.runner.recorder import Recorder
 from tests.jepsen.histories import correct, lines
 from tests.support.harness.wire import kafka as wire
 

@@ -1,6 +1,6 @@
 """The checker names each planted anomaly, and accuses none of their clean twins.
 
-    python3 -m unittest tests.jepsen.checker_test
+    ./dev test jepsen/checker
 """
 
 import random

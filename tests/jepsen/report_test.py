@@ -1,6 +1,6 @@
 """report.html shows each anomaly with its operations, and keeps all text as text.
 
-    python3 -m unittest tests.jepsen.report_test
+    ./dev test jepsen/report
 """
 
 import re
@@ -9,10 +9,10 @@ import unittest
 from html.parser import HTMLParser
 from pathlib import Path
 
-from jepsen.report import plots, report
 from jepsen.check import NO_OBSERVATIONS, check_file
-from jepsen.checker import edn
+from jepsen.checker import edn, observations
 from jepsen.checker.history import History, NemesisEvent
+from jepsen.report import plots, report
 from tests.jepsen.checker_test import A, B, K, op, poll, send
 from tests.jepsen.histories import correct, event, lines
 
@@ -76,8 +76,8 @@ class Report(unittest.TestCase):
                          [("isolate", 1, 11), ("kill", 3, 6), ("kill", 12, 20)])
 
     def test_every_anomaly_is_explained(self):
-        checker = Path(report.__file__).with_name("checker")
+        checker = Path(report.__file__).parent.with_name("checker")
         named = {name for path in checker.glob("*.py")
                  for name in re.findall(r'(?:findings\.add|report)\("([\w-]+)",', path.read_text())}
         self.assertGreater(len(named), 10)
-        self.assertFalse(named - report.MEANINGS.keys())
+        self.assertFalse({*named, *observations.ANOMALIES} - report.MEANINGS.keys())

@@ -13,13 +13,14 @@ from pathlib import Path
 from unittest import mock
 
 from jepsen import run
-from jepsen.report import report
-from jepsen.suites import full
+from jepsen.__main__ import peers_command
 from jepsen.check import check_file
 from jepsen.faults import catalogue, targets
-from jepsen.runner.recorder import Recorder
+from jepsen.report import report
 from jepsen.runner import sandbox, schedule, session, settings
 from jepsen.runner.plan import ROOT, Choice, Loss, Plan
+from jepsen.runner.recorder import Recorder
+from jepsen.suites import full
 
 
 def plan_of(faults, **fields):
@@ -36,7 +37,7 @@ class ScheduleTest(unittest.TestCase):
         self.assertNotEqual(first_steps(plan_of("mix", seed=7), 50), first_steps(plan_of("mix", seed=8), 50))
 
     def test_each_kind_and_target_comes_before_any_comes_again(self):
-        self.assertCountEqual([s.kind for s in first_steps(plan_of("mix"), len(catalogue.KINDS))], catalogue.KINDS)
+        self.assertCountEqual([s.kind for s in first_steps(plan_of("mix"), len(catalogue.MIX))], catalogue.MIX)
         self.assertCountEqual([s.target for s in first_steps(plan_of("kill"), 6)], catalogue.ANY)
 
     def test_only_a_synced_cluster_loses_the_power_of_several_nodes_unasked(self):
@@ -59,7 +60,7 @@ class ScheduleTest(unittest.TestCase):
             return sum(int(words[words.index(flag) + 1]) for words in full.cells(1).values())
 
         mixes = sum(name.endswith(".mix") for name in full.cells(1))
-        self.assertGreaterEqual(total("--fault-count") + mixes * (len(catalogue.KINDS) - full.FAULTS), 1000)
+        self.assertGreaterEqual(total("--fault-count") + mixes * (len(catalogue.MIX) - full.FAULTS), 1000)
         self.assertGreaterEqual(total("--operations"), 10**6)
 
 
@@ -83,8 +84,19 @@ class OptionsTest(unittest.TestCase):
     def test_faults(self):
         self.assertEqual(catalogue.parse("kill:leader,isolation"), [Choice("kill", "leader"), Choice("isolate")])
         self.assertEqual([c.kind for c in catalogue.parse("partition:all")], ["isolate", "flap"])
-        for wrong in ("", "kill,", "fire", "kill:nobody", "wipe:all"):
+        for wrong in ("", "kill,", "fire", "kill:nobody", "wipe:all", "retire"):
             self.assertRaises(ValueError, catalogue.parse, wrong)
+
+    def test_what_upgrade_and_join_need(self):
+        for words, reason in [(["--faults", "upgrade"], "needs --old"), (["--old", sys.executable], "needs the fault"),
+                              (["--faults", "join,wipe"], "every node to be a voter"),
+                              (["--faults", "join", "--workload", "secure"], "fixed set of nodes")]:
+            self.assertRaisesRegex(ValueError, reason, self.plan, *words)
+
+    def test_the_minutes_of_peers_become_an_option(self):
+        for words, passed in [("", ""), ("0.5 --seed 2", "--minutes 0.5 --seed 2"),
+                              ("--seed 2 3", "--seed 2 --minutes 3"), ("--seed=2 3", "--seed=2 --minutes 3")]:
+            self.assertEqual(peers_command(words.split())[1:], ["test", "peers", *passed.split()])
 
     def test_settings_reach_nodes_or_topics(self):
         with tempfile.NamedTemporaryFile("w") as f, mock.patch("builtins.print"):
@@ -175,7 +187,3 @@ except KeyboardInterrupt:
         foreign.mkdir()
         sandbox.remove_leftovers()
         self.assertEqual(list(self.tmp.iterdir()), [foreign])
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,6 +1,6 @@
 """The actors classify each outcome as jepsen/workloads/README.md says. Their agent is a script here.
 
-    python3 -m unittest tests.jepsen.workloads_test
+    ./dev test jepsen/workloads
 """
 
 import tempfile
