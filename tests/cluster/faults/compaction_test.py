@@ -3,30 +3,34 @@
     kills        A node is killed (-9) while its cleaner has unfinished files. No last value may be lost.
     absent       Keys are deleted while a replica is down. When it returns and leads, they stay deleted.
     uncleanable  A batch cannot be parsed. `fluxmq status` names it, and other partitions are cleaned.
-    upgrade      With --old: nothing is cleaned until fluxmq.version is raised, and `fluxmq status` says so.
+    upgrade      Nothing is cleaned until fluxmq.version is raised, and `fluxmq status` says so.
 
-    python3 -m tests.cluster.faults.compaction_test --fluxmq build/release/fluxmq --kills 50
+    ./dev test faults/compaction::test_kills --kills 50
 """
 
-import argparse
 import json
 import os
 import random
 import signal
 import struct
 import subprocess
-import sys
 import time
 from collections import Counter
 
-from tests.cluster.compat.compatibility_test import update_features
-from tests.support.harness import checks
-from tests.support.harness.wire import kafka as wire
+import pytest
+
+from tests.runner.options import Option, sizes
 from tests.support.harness import keyed
-from tests.support.harness.broker import Broker, NotReady, help_formatter
+from tests.support.harness.broker import Broker
 from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import PATIENCE, Cluster
 from tests.support.harness.wait import patiently
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire import txn
+
+OPTIONS = {"kills": Option(50, "how often the node is killed"),
+           "seed": Option(1, "the seed of the records"),
+           "plant": Option(False, "expect a value that was never written; the test must fail")}
 
 COMPACTION_LEVEL = 8
 KEYS = 100
@@ -99,7 +103,8 @@ def kill_in_round(broker, topic, rng, prefers_swap):
     return stage
 
 
-def kills(options):
+@sizes(short={"kills": 3}, long={})
+def test_kills(options):
     rng, stages = random.Random(options.seed), Counter()
     # The throttle makes rounds last long enough to be caught.
     properties = {**keyed.EAGER_BROKER, "log.cleaner.io.max.bytes.per.second": 20e6}
@@ -162,7 +167,8 @@ def make_leader(cluster, topic, node):
     patiently(leads, PATIENCE, 0.1)
 
 
-def absent(options):
+@pytest.mark.light
+def test_absent(options):
     users, control = keyed.KeyedTopic("users"), keyed.KeyedTopic("control")
     keys = [b"user-%d" % i for i in range(KEYS)]
     with Cluster(fluxmq=options.fluxmq, properties=keyed.EAGER_BROKER) as cluster:
@@ -216,7 +222,7 @@ def write_twice(broker, topic):
             topic.write(conn, [(b"key-%d" % i, value) for i in range(KEYS)])
 
 
-def uncleanable(options):
+def test_uncleanable(options):
     with Broker(fluxmq=options.fluxmq, properties={**keyed.EAGER_BROKER, "log.cleaner.threads": 0}) as broker:
         broker.start()
         bad, good = create(broker, "bad"), create(broker, "good")
@@ -238,7 +244,9 @@ def uncleanable(options):
         check(not good.differences(keyed.await_compacted(broker, good.name)), "another partition is cleaned")
 
 
-def upgrade(options):
+@pytest.mark.slow
+@pytest.mark.old_release(6)
+def test_upgrade(options):
     with Broker(fluxmq=options.old, properties=dict(keyed.EAGER_BROKER)) as broker:
         broker.start()
         topic = create(broker, "older")
@@ -252,34 +260,6 @@ def upgrade(options):
         time.sleep(2)  # many times what a round needs; a slow machine can only hide a failure here
         with broker.connect() as conn:
             check(len(keyed.read_log(conn, topic.name)) == topic.written, "nothing is cleaned below the level")
-            check(update_features(conn, 2, [("fluxmq.version", COMPACTION_LEVEL, 1)]) == [0], "the level is raised")
+            check(txn.set_feature(conn, "fluxmq.version", COMPACTION_LEVEL) == 0, "the level is raised")
         check(not topic.differences(keyed.await_compacted(broker, topic.name)), "then the old log is cleaned")
         check(not status(options, broker.bootstrap)["compaction_needs_upgrade"], "and status asks no more")
-
-
-def main():
-    parts = [kills, absent, uncleanable, upgrade]
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=help_formatter)
-    parser.add_argument("--fluxmq", metavar="BIN", default="build/release/fluxmq")
-    parser.add_argument("--old", metavar="BIN", help="a release without compaction, for the upgrade")
-    parser.add_argument("--kills", type=int, default=4)
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--only", choices=[part.__name__ for part in parts], help="one part")
-    parser.add_argument("--plant", action="store_true", help="expect a value that was never written: must fail")
-    options = parser.parse_args()
-    if options.only == "upgrade" and not options.old:
-        parser.error("the upgrade needs --old")
-    for part in parts:
-        if options.only not in (None, part.__name__) or (part is upgrade and not options.old):
-            continue
-        began = time.monotonic()
-        try:
-            part(options)
-        except (NotReady, OSError, wire.WireError, wire.KafkaError) as e:
-            check(False, part.__name__, e)
-        say("%s: %.1f s" % (part.__name__, time.monotonic() - began))
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -5,26 +5,36 @@ whose segments are so small that every life of the broker rolls some and deletes
 size, DeleteRecords). The process is killed at a moment drawn uniformly from 0 to 3 s after its
 start, so into recovery too; nobody waits for a good moment. After each restart a reader compares
 all that is new with what was acknowledged, every tenth time and at the end all that there is. Then
-the broker is stopped, and Apache Kafka's DumpLogSegments reads every file that is left (--kafka).
+the broker is stopped, and Apache Kafka's DumpLogSegments reads every file that is left.
 
-    crash.py --fluxmq build/release/fluxmq --kills 100 --kafka path/of/kafka/jars
-    crash.py --kafka-broker path/of/kafka/jars --kills 5         # the control
-    crash.py --fluxmq ... --kills 3 --plant                      # must fail: the notes are falsified
+How much is written in that time depends on the machine. So the short test draws a number of
+acknowledgements for each life instead, and aims every fifth kill at the start.
+
+    ./dev test crash::test_kills_by_time --kills 100
+    ./dev test crash::test_kills_by_time --kafka-broker JARS --kills 5    # the control
+    ./dev test crash --kills 3 --plant                                    # must fail: the notes are falsified
 
 What must hold is listed in tests/support/harness/load/checked.py (N1 to N5).
 """
 
-import argparse
 import os
 import random
-import sys
 import threading
 import time
 
+import pytest
+
+from tests.runner.options import KAFKA_BROKER, Option
 from tests.support.harness import broker as brokers
 from tests.support.harness import dump_log
 from tests.support.harness.wire import kafka as wire
+from tests.support.harness.checks import check
 from tests.support.harness.load.checked import Load, Notes, Reader, TopicPlan
+
+OPTIONS = {"kills": Option(100, "how often the node is killed"),
+           "seed": Option(1, "the seed of the kill times and the load"),
+           "plant": Option(False, "falsify one note before the last look; the test must fail"),
+           "kafka_broker": KAFKA_BROKER}
 
 LIFE_S = 3.0
 ACKS_PER_KILL = 1000
@@ -57,7 +67,7 @@ def create(broker):
             if left:
                 wire.delete_topics(conn, left)
                 time.sleep(1)
-    raise SystemExit("cannot create the topics: %s" % errors)
+    raise AssertionError("cannot create the topics: %s" % errors)
 
 
 class Crash:
@@ -84,11 +94,8 @@ class Crash:
         print("%s, seed %d, %d partitions, %s" % (
             self.broker.name, self.options.seed, len(self.notes.partitions), segment), flush=True)
         self.broker.kill()
-        began = time.monotonic()
         kills = 0
         while kills < self.options.kills:
-            if self.options.minutes and time.monotonic() - began > self.options.minutes * 60:
-                break
             self.life(kills)
             kills += 1
             if kills % 10 == 0:
@@ -125,6 +132,9 @@ class Crash:
             self.look(full=number % FULL_READ_EVERY == FULL_READ_EVERY - 1)
             self.load.run(self.broker, until=lambda: self.broker.ended() is not None)
         timer.join()
+        self.after_kill()
+
+    def after_kill(self):
         if self.broker.process.wait() != -9:
             self.notes.violation("the broker ended by itself with %d:\n%s", self.broker.ended(),
                                  self.broker.log_tail())
@@ -160,8 +170,7 @@ class Crash:
         code = self.broker.stop()
         if code not in (0, 143 if self.control else 0):
             notes.violation("SIGTERM: ended with %s\n%s", code, self.broker.log_tail())
-        if self.options.kafka:
-            self.dump()
+        self.dump()
 
     def dump(self):
         files = self.broker.segments(".log") + self.broker.segments(".index") + \
@@ -202,36 +211,52 @@ class Crash:
             ("batches were repeated after kills", n.retried > 0),
         ]
         for text, ok in checks:
-            print("%s  %s" % ("ok  " if ok else "FAIL", text))
-        failed = sum(not ok for _, ok in checks)
-        print("%d passed, %d failed" % (len(checks) - failed, failed))
-        return 1 if failed else 0
+            check(ok, text)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    brokers.add_broker_options(parser)
-    parser.add_argument("--kills", type=int, default=100, help="how often (default 100)")
-    parser.add_argument("--minutes", type=float, help="stop killing after that time")
-    parser.add_argument("--seed", type=int, default=1, help="of kill times and load (default 1)")
-    parser.add_argument("--kafka", metavar="LIBDIR",
-                        help="Apache Kafka's jars, for DumpLogSegments at the end")
-    parser.add_argument("--plant", action="store_true",
-                        help="falsify one note before the last look: the run must fail")
-    parser.add_argument("--keep", action="store_true", help="keep the data directory")
-    options = parser.parse_args()
-    test = Crash(options)
-    try:
-        test.run()
-        status = test.report()
-    finally:
-        test.broker.kill()
-        if options.keep:
-            print("data: " + test.broker.dir)
-        else:
-            test.broker.remove()
-    sys.exit(status)
+class CrashByProgress(Crash):
+    """Each life does the same work on a slow machine as on a fast one."""
+
+    def kill_time(self):
+        return self.rng.random() * self.ready_times[-1], False
+
+    def life(self, number):
+        if number % 5 == 2:
+            super().life(number)
+            return
+        enough = self.notes.acked_batches + ACKS_PER_KILL * self.rng.uniform(1.5, 2)
+        self.ready_times.append(self.broker.start(wait=False).wait_ready())
+        self.look(full=number % FULL_READ_EVERY == FULL_READ_EVERY - 1)
+        # A timer kills, so that the load goes on until that moment.
+        timer = threading.Timer(self.rng.uniform(0, 0.1), self.broker.process.kill)
+        deadline = time.monotonic() + 60
+
+        def has_ended():
+            if timer.ident is None and (self.notes.acked_batches >= enough or time.monotonic() > deadline):
+                timer.start()
+            return self.broker.ended() is not None
+
+        while not has_ended():
+            self.load.run(self.broker, until=has_ended)
+            time.sleep(0.01)
+        self.after_kill()
 
 
-if __name__ == "__main__":
-    main()
+def run(crash):
+    with crash.broker:
+        crash.run()
+        crash.report()
+
+
+@pytest.mark.kafka
+@pytest.mark.heavy
+@pytest.mark.options(kills=20)
+def test_kills_by_progress(options):
+    run(CrashByProgress(options))
+
+
+@pytest.mark.slow
+@pytest.mark.alone
+@pytest.mark.kafka
+def test_kills_by_time(options):
+    run(Crash(options))

@@ -15,23 +15,30 @@ writing resumes by itself after "full", after a restart (with a sound file syste
 restart with the broken one changes nothing of this.
 Apache Kafka, the control, needs the restart in each case.
 
-    disk.py --fluxmq build/release/fluxmq            # all four; as root
-    disk.py --kafka-broker LIBDIR --only full
+    ./dev test faults/disk            # all four; as root
+    ./dev test faults/disk --kafka-broker JARS --only full
 """
 
-import argparse
 import errno
 import os
 import random
 import subprocess
-import sys
-import tempfile
 import time
 
+import pytest
+
+from tests.runner.options import KAFKA_BROKER, Option
 from tests.support.harness import broker as brokers
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness import loop_fs
+from tests.support.harness.checks import check
 from tests.support.harness.load.checked import Load, Notes, Reader, TopicPlan
+
+TROUBLES = ["full", "eio-write", "eio-sync", "read-only"]
+OPTIONS = {"only": Option(None, "one of the four troubles", choices=TROUBLES),
+           "seed": Option(1, "the seed of the load"),
+           "plant": Option(False, "falsify one note before the last look; the test must fail"),
+           "kafka_broker": KAFKA_BROKER}
 
 SUPPORT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "support")
 RATE = 150  # requests a second: enough to fill what is left of the small disk, and no more
@@ -44,7 +51,6 @@ class Scenario:
     def __init__(self, options, name, faultio):
         self.name, self.options = name, options
         self.control = bool(options.kafka_broker)
-        self.checks = []
         print("--- %s" % name, flush=True)
         self.fs = loop_fs.LoopFs(DISK_MB)
         self.bad_dir = os.path.join(self.fs.mount_point, "data")
@@ -59,8 +65,7 @@ class Scenario:
         self.broker.properties["metadata.log.dir"] = self.good_dir
 
     def check(self, ok, text):
-        self.checks.append(bool(ok))
-        print("%s  %s: %s" % ("ok  " if ok else "FAIL", self.name, text), flush=True)
+        check(ok, "%s: %s" % (self.name, text))
 
     def prepare(self):
         self.broker.start()
@@ -203,7 +208,6 @@ class Scenario:
                 print(self.broker.log_tail())
         finally:
             self.clean()
-        return self.checks
 
 
 def build_faultio(directory):
@@ -213,27 +217,12 @@ def build_faultio(directory):
     return out
 
 
-def main():
-    names = ["full", "eio-write", "eio-sync", "read-only"]
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    brokers.add_broker_options(parser)
-    parser.add_argument("--only", choices=names, help="one of the four")
-    parser.add_argument("--seed", type=int, default=1, help="of the load (default 1)")
-    parser.add_argument("--plant", action="store_true",
-                        help="falsify one note before the last look: the run must fail")
-    options = parser.parse_args()
-    reason = loop_fs.why_not()
-    if reason:
-        print("skipped: %s\n0 passed, %d failed" % (reason, bool(os.environ.get("CI"))))
-        sys.exit(1 if os.environ.get("CI") else 0)
-    checks = []
-    with tempfile.TemporaryDirectory(prefix="faultio-") as directory:
-        faultio = build_faultio(directory)
-        for name in [options.only] if options.only else names:
-            checks += Scenario(options, name, faultio).run()
-    print("%d passed, %d failed" % (checks.count(True), checks.count(False)))
-    sys.exit(1 if False in checks else 0)
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.slow
+@pytest.mark.root
+@pytest.mark.namespaces("mount")
+def test_disks_in_trouble(options, tmp_path):
+    if reason := loop_fs.why_not():
+        pytest.skip(reason)
+    faultio = build_faultio(tmp_path)
+    for name in [options.only] if options.only else TROUBLES:
+        Scenario(options, name, faultio).run()

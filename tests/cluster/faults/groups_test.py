@@ -5,20 +5,22 @@ First what has one right answer (the table EXACT), at three nodes. Then 10,000 j
 group, by those who never come back and by those who do, and to 10,000 groups; meanwhile the
 heartbeats of groups that have nothing to do with it are timed.
 
-    groups.py --fluxmq build/release/fluxmq
-    groups.py --kafka-broker LIBDIR         # the control: the same answers; its memory is a heap
+    ./dev test faults/groups
+    ./dev test faults/groups --long                 # also with bounds on the time of heartbeats
+    ./dev test faults/groups --kafka-broker JARS    # the control: the same answers; its memory is a heap
 """
 
-import argparse
 import multiprocessing
 import resource
 import selectors
 import socket
 import struct
-import sys
 import time
 from collections import Counter
 
+import pytest
+
+from tests.runner.options import KAFKA_BROKER, Option
 from tests.support.harness import broker as brokers
 from tests.support.harness import checks
 from tests.support.harness.wire import groups
@@ -26,6 +28,12 @@ from tests.support.harness.wire import kafka as wire
 from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
+
+OPTIONS = {"nodes": Option(None, "3 by default, and 1 for the control", type=int),
+           "rounds": Option(1, "the rounds of 10,000 joins of each kind"),
+           "patterns": Option(0, "instead of the joins, this many rounds of hostile and harmless patterns"),
+           "plant": Option(None, "falsify one thing; the timed test must fail", choices=("code", "beat")),
+           "kafka_broker": KAFKA_BROKER}
 
 TOPIC = "t"
 SUBSCRIPTION = b"\0\0" + b"\0\0\0\1" + b"\0\1t" + b"\xff\xff\xff\xff"  # of the classic consumer
@@ -46,9 +54,10 @@ PROPERTIES = {"group.initial.rebalance.delay.ms": 0, "offsets.topic.num.partitio
 
 
 class Asked:
-    """The cluster, and groups that are in order."""
+    """The cluster, and groups that are in order. is_timed: whether a late answer is a failure."""
 
-    def __init__(self, cluster):
+    def __init__(self, cluster, is_timed=False):
+        self.is_timed = is_timed
         self.cluster, self.nodes, self.connections, self.made = cluster, {}, {}, 0
 
     def at(self, group, elsewhere=False):
@@ -371,7 +380,7 @@ class Beating:
         at = [(a.cluster.nodes[n].host, a.cluster.nodes[n].port, *m) for n, m in members.items()]
         self.over = multiprocessing.Event()
         self.queue = multiprocessing.Queue()
-        self.process = multiprocessing.Process(target=self._beat, args=(at,))
+        self.process = multiprocessing.Process(target=self._beat, args=(at,), daemon=True)
         self.process.start()
 
     def _beat(self, members):
@@ -472,7 +481,7 @@ def flood_members(a):
                 group, member, **MEMBER)))
             waiting.register(s, selectors.EVENT_READ)
         members += new
-    deadline = time.monotonic() + ANSWERED_S
+    deadline = time.monotonic() + (ANSWERED_S if a.is_timed else a.cluster.patience)
     while waiting.get_map() and time.monotonic() < deadline:
         for key, _ in waiting.select(0.1):
             waiting.unregister(key.fileobj)
@@ -538,9 +547,11 @@ def beside_heartbeats(a, events):
         say("heartbeats, %-25s %5d: median %.1f ms, 99th percentile %.1f ms, longest %.1f ms" % (
             event.__name__ + ":", len(took), took[len(took) // 2], p99[event], took[-1]))
     wrong = Counter(wire.error_name(e) for _, _, e in beats if e)
-    late = [round(t, 2) for _, t, _ in beats if t > BEAT_S]
-    check(beats and not wrong and not late, "no other group notices: %d heartbeats, each answered "
-          "without error within %.0f s" % (len(beats), BEAT_S), (wrong, late[:10]))
+    check(beats and not wrong, "no other group notices: %d heartbeats, each answered without error" % len(beats),
+          wrong)
+    if a.is_timed:
+        late = [round(t, 2) for _, t, _ in beats if t > BEAT_S]
+        check(not late, "each heartbeat is answered within %.0f s" % BEAT_S, late[:10])
     return p99
 
 
@@ -567,36 +578,14 @@ def floods(a, rounds, plant):
     check(grown < RSS_GROWTH_MB, "no node has grown by more than %d MB" % RSS_GROWTH_MB, grown)
 
 
-def settings(choice):
-    """What a node is told not to do."""
-    for key, value, assignor, expected in (
-            ("group.consumer.assignors", "range", "range", "NONE"),
-            ("group.consumer.assignors", "range", "uniform", "UNSUPPORTED_ASSIGNOR"),
-            ("group.coordinator.rebalance.protocols", "classic", None, "UNSUPPORTED_VERSION")):
-        with Cluster(1, {**PROPERTIES, key: value}, **choice) as c:
-            c.start()
-            c.create(TOPIC, 3, 1)
-            a = Asked(c)
-            error = wire.error_name(groups.consumer_join(a.at("g"), "g", "m", [TOPIC], assignor=assignor).error)
-            check(error == expected, "%s=%s: a member that asks for the assignor %s hears %s" % (
-                key, value, assignor, expected), error)
-
-
-def main():
-    p = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    brokers.add_broker_options(p)
-    p.add_argument("--nodes", type=int, help="(default: 3; of the control 1)")
-    p.add_argument("--rounds", type=int, default=1, help="of 10,000 joins of each kind")
-    p.add_argument("--patterns", type=int, metavar="ROUNDS", help="instead of the joins: what hostile patterns cost")
-    p.add_argument("--plant", choices=("code", "beat"), help="falsify one thing: must fail")
-    o = p.parse_args()
+def run(o, is_timed):
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     nodes = o.nodes or (1 if o.kafka_broker else 3)
     with Cluster(nodes, PROPERTIES, **brokers.broker_choice(o)) as c:
         c.start()
         c.create(TOPIC, 3, nodes)
-        a = Asked(c)
+        a = Asked(c, is_timed)
         exact(a, o.plant)
         if o.patterns:
             patterns(a, o.patterns, o.plant)
@@ -606,9 +595,37 @@ def main():
             for i, b in c.nodes.items():
                 lines = [x for x in b.log_since_start().split("\n") if "rebalance after" not in x]
                 print("--- node %d\n%s" % (i, "\n".join(lines[-20:])))
-    settings(brokers.broker_choice(o))
-    return checks.finish()
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+@pytest.mark.heavy
+def test_errors_and_floods(options):
+    run(options, is_timed=False)
+
+
+@pytest.mark.slow
+@pytest.mark.alone
+def test_timed_floods(options):
+    run(options, is_timed=True)
+
+
+@pytest.mark.slow
+@pytest.mark.alone
+@pytest.mark.options(patterns=10)
+def test_timed_patterns(options):
+    run(options, is_timed=True)
+
+
+@pytest.mark.light
+@pytest.mark.parametrize("key, value, assignor, expected", [
+    pytest.param("group.consumer.assignors", "range", "range", "NONE", id="listed-assignor"),
+    pytest.param("group.consumer.assignors", "range", "uniform", "UNSUPPORTED_ASSIGNOR", id="other-assignor"),
+    pytest.param("group.coordinator.rebalance.protocols", "classic", None, "UNSUPPORTED_VERSION", id="classic-only")])
+def test_settings(options, key, value, assignor, expected):
+    """What a node is told not to do."""
+    with Cluster(1, {**PROPERTIES, key: value}, **brokers.broker_choice(options)) as c:
+        c.start()
+        c.create(TOPIC, 3, 1)
+        a = Asked(c)
+        error = wire.error_name(groups.consumer_join(a.at("g"), "g", "m", [TOPIC], assignor=assignor).error)
+        check(error == expected, "%s=%s: a member that asks for the assignor %s hears %s" % (
+            key, value, assignor, expected), error)

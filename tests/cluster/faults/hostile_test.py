@@ -11,25 +11,34 @@ percentile under hostile traffic is at most twice that under well-formed traffic
 each of its records is there, once, in order. Before that, what has one right answer is asked once
 (EXACT), with the answers that Apache Kafka gives.
 
-    hostile.py --fluxmq build/release/fluxmq --minutes 10
-    hostile.py --kafka-broker LIBDIR --minutes 1        # the control; its heap is not held to 64 MB
+    ./dev test hostile                        # everything but the comparison of latencies
+    ./dev test hostile::test_latency --minutes 10
+    ./dev test hostile --kafka-broker JARS    # the control; its heap is not held to 64 MB
 """
 
-import argparse
 import gzip
 import multiprocessing
 import random
 import signal
 import socket
 import struct
-import sys
 import threading
 import time
 from collections import Counter
 
+import pytest
+
+from tests.runner.options import KAFKA_BROKER, Option
 from tests.support.harness import broker as brokers
 from tests.support.harness import hostile_traffic as hostile
+from tests.support.harness.checks import check
+from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
+
+OPTIONS = {"minutes": Option(10.0, "the length of the traffic, half of which is hostile"),
+           "seed": Option(1, "the seed of the traffic"),
+           "plant": Option(False, "stop the broker now and then beside hostile traffic; test_latency must fail"),
+           "kafka_broker": KAFKA_BROKER}
 
 TOPIC = "the-checked-clients-own-topic"
 RSS_GROWTH_MB = 64
@@ -288,19 +297,14 @@ def percentile(values, q):
 
 
 class Hostile:
-    def __init__(self, options):
-        self.options = options
-        self.checks = []
+    def __init__(self, options, is_timed):
+        self.options, self.is_timed = options, is_timed
         self.broker = brokers.Broker(**brokers.broker_choice(options), properties={
             "log.retention.check.interval.ms": 1000})
         self.latencies = {True: [], False: []}
         self.counts, self.outcomes, self.apis = Counter(), Counter(), set()
         self.sent = {True: Counter(), False: Counter()}
         self.extra_topics = 0
-
-    def check(self, ok, text):
-        self.checks.append(ok)
-        print("%s  %s" % ("ok  " if ok else "FAIL", text), flush=True)
 
     def run(self):
         self.broker.start()
@@ -310,14 +314,17 @@ class Hostile:
                 wire.Topic(n, 3, {"retention.bytes": "1000000"}) for n in hostile.TOPICS])
             deleted = wire.create_topics(conn, [wire.Topic("deleted")])["deleted"][2]
             wire.delete_topics(conn, ["deleted"])
-        time.sleep(0.5)
+            ends = [(name, [(0, wire.LATEST)]) for name in (TOPIC, *hostile.TOPICS)]
+            patiently(lambda: not any(found[0] for found in wire.list_offsets(conn, ends).values()),
+                      what="the node leads the topics")
+            patiently(lambda: wire.metadata(conn, ["deleted"]).topics[0].error, what="the topic is deleted")
         self.exact(deleted)
         if self.broker.ended() is not None:
             print(self.broker.log_tail())
-            return self.total()
+            return
         self.phases(versions)
         self.last_look()
-        return self.report()
+        self.report()
 
     def exact(self, deleted_id):
         for what, right, ask in exact_cases(self.broker, deleted_id):
@@ -327,21 +334,23 @@ class Hostile:
                 got = str(e)
             if self.broker.ended() is not None:
                 got = "the broker ended with %d" % self.broker.ended()
-            self.check(got in right, "%s: %s%s" % (what, got, "" if got in right else
-                                                   ", expected " + " or ".join(right)))
+            check(got in right, "%s: %s%s" % (what, got, "" if got in right else
+                                              ", expected " + " or ".join(right)))
             if self.broker.ended() is not None:
                 return
 
     def phases(self, versions):
+        hostile.prepare()
         client = self.client = Client(self.broker)
-        client.run(3, CLIENT_RATE, [])
+        if self.is_timed:
+            client.run(3, CLIENT_RATE, [])
         # Two phases make a pair, with one seed: the same things, in order and not; and who begins
         # changes from pair to pair, so that what drifts with time drifts for both.
         pairs = max(1, round(self.options.minutes * 60 / 2 / PHASE_S))
         seconds = self.options.minutes * 60 / 2 / pairs
         queue, rss_first, rss_max, phase = multiprocessing.Queue(), None, 0, 0
         while phase < 2 * pairs or phase % 2 == 1 or (
-                phase * seconds < ENOUGH_S and self.is_late()):
+                self.is_timed and phase * seconds < ENOUGH_S and self.is_late()):
             is_hostile = phase % 4 in (1, 2)
             self.phase(queue, versions, phase // 2, seconds, is_hostile)
             if client.errors or self.broker.ended() is not None:
@@ -399,20 +408,20 @@ class Hostile:
 
     def last_look(self):
         client = self.client
-        self.check(self.broker.ended() is None, "the broker is still there%s" % (
+        check(self.broker.ended() is None, "the broker is still there%s" % (
             "" if self.broker.ended() is None else ": ended with %s\n%s" % (
                 self.broker.ended(), self.broker.log_tail())))
         if self.broker.ended() is None and not client.errors:
             client.read_all()
         for e in client.errors[:20]:
             print("      " + e)
-        self.check(not client.errors, "the checked client's %d records are there, in order, and it "
-                   "saw no error" % client.written)
+        check(not client.errors, "the checked client's %d records are there, in order, and it "
+              "saw no error" % client.written)
 
     def report(self):
         control = bool(self.options.kafka_broker)
         grown = (self.rss_max - self.rss_first) / 1024
-        self.check(grown < RSS_GROWTH_MB or control, "RSS %.0f MB, grew by %.1f MB (limit %d)" % (
+        check(grown < RSS_GROWTH_MB or control, "RSS %.0f MB, grew by %.1f MB (limit %d)" % (
             self.rss_first / 1024, grown, RSS_GROWTH_MB))
         p = {h: [percentile(self.latencies[h], q) for q in (0.5, 0.99, 0.999)]
              for h in (False, True)}
@@ -421,38 +430,30 @@ class Hostile:
                 name, ", ".join("%d %s" % (n, k) for k, n in self.sent[h].items()), *p[h],
                 len(self.latencies[h])))
         apart = max(abs(self.sent[True][k] / max(n, 1) - 1) for k, n in self.sent[False].items())
-        self.check(apart <= RATE_DIFFERENCE, "the two kinds differ by at most %.0f %% in what they send" % (
+        check(apart <= RATE_DIFFERENCE, "the two kinds differ by at most %.0f %% in what they send" % (
             100 * apart))
-        limit = self.p99_limit()
-        self.check(p[True][1] <= limit and len(self.latencies[True]) > 0,
-                   "p99 %.2f ms, limit %.2f ms" % (p[True][1], limit))
+        if self.is_timed:
+            limit = self.p99_limit()
+            check(p[True][1] <= limit and len(self.latencies[True]) > 0,
+                  "p99 %.2f ms, limit %.2f ms" % (p[True][1], limit))
         print("      attacks: " + ", ".join("%s %d" % i for i in sorted(self.counts.items())))
         print("      they were " + ", ".join("%s %d" % i for i in sorted(self.outcomes.items())) +
               "; %d topics made by spoilt requests; %d API versions used" % (
                   self.extra_topics, len(self.apis)))
-        return self.total()
-
-    def total(self):
-        failed = self.checks.count(False)
-        print("%d passed, %d failed" % (len(self.checks) - failed, failed))
-        return 1 if failed else 0
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    brokers.add_broker_options(parser)
-    parser.add_argument("--minutes", type=float, default=10, help="of traffic, half of it hostile "
-                        "(default 10)")
-    parser.add_argument("--seed", type=int, default=1, help="of the traffic (default 1)")
-    parser.add_argument("--plant", action="store_true",
-                        help="stop the broker now and then beside hostile traffic: the run must fail")
-    test = Hostile(parser.parse_args())
-    try:
-        status = test.run()
-    finally:
-        test.broker.remove()
-    sys.exit(status)
+def run(options, is_timed):
+    test = Hostile(options, is_timed)
+    with test.broker:
+        test.run()
 
 
-if __name__ == "__main__":
-    main()
+@pytest.mark.options(minutes=0.5)
+def test_answers_records_and_memory(options):
+    run(options, is_timed=False)
+
+
+@pytest.mark.slow
+@pytest.mark.alone
+def test_latency(options):
+    run(options, is_timed=True)

@@ -1,17 +1,14 @@
 """The HTTP listener: its routes, and that no client keeps a health probe waiting."""
 
-import argparse
 import http.client
 import os
 import select
 import socket
-import sys
 
-from tests.support.harness import checks
-from tests.support.harness.wire import groups as group_wire
-from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import Broker
 from tests.support.harness.checks import check
+from tests.support.harness.wire import groups as group_wire
+from tests.support.harness.wire import kafka as wire
 
 CONNECTIONS_MAX = 64
 SCRAPE = b"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n"
@@ -105,10 +102,8 @@ def unread_scrapes(b):
         s.close()
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--fluxmq", required=True)
-    with Broker(fluxmq=parser.parse_args().fluxmq) as b:
+def test_routes_and_rude_clients(fluxmq):
+    with Broker(fluxmq=fluxmq) as b:
         b.start()
         routes(b)
         probe_among(b, "idle connections", b"")
@@ -122,8 +117,3 @@ def main():
         check(ask(b, "/live")[0] == 200, "/live still answers")
         with connect(b):
             check(b.stop() == 0, "the node stops cleanly with a connection open")
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

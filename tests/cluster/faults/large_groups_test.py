@@ -2,32 +2,37 @@
 
 On three nodes the group forms, rebalances and is described. Then its coordinator is killed, and
 then all nodes are restarted; each time the same members must still have the same partitions.
-
-    large_groups.py --fluxmq build/release/fluxmq
-    large_groups.py --fluxmq BIN --members 1000 --existing 1000 [--name-bytes 249 | --shuffle]
-    large_groups.py --fluxmq BIN --cpu 200 2000 20000    # instead: what joining and leaving cost
 """
 
-import argparse
+import contextlib
 import os
 import random
 import resource
 import struct
-import sys
 import time
 
+import pytest
+
+from tests.runner.options import KAFKA_BROKER, Option
 from tests.support.harness import broker as brokers
-from tests.support.harness import checks
-from tests.support.harness.wire import groups
-from tests.support.harness.wire import kafka as wire
 from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
+from tests.support.harness.wire import groups
+from tests.support.harness.wire import kafka as wire
+
+OPTIONS = {"members": Option(1000, "the members of each group"),
+           "existing": Option(1000, "how many of the topics are created"),
+           "name_bytes": Option(60, "the length of a topic's name"),
+           "shuffle": Option(False, "no two members have the same list"),
+           "cpu": Option([200, 2000, 20000], "the sizes of the groups that join and leave", type=int, nargs="+"),
+           "kafka_broker": KAFKA_BROKER}
 
 LONG_MS = 600000  # sessions: no member may time out, however slow the machine is
 PROPERTIES = {"group.initial.rebalance.delay.ms": 0, "socket.listen.backlog.size": 10000,
               "group.consumer.session.timeout.ms": LONG_MS,
               "group.consumer.max.session.timeout.ms": LONG_MS}
+TOPICS = 1000  # that each member subscribes to
 PARTITIONS = 2  # of each topic that exists
 
 
@@ -198,7 +203,7 @@ def has_snapshot(node):
 
 
 def survive(c, o):
-    names = [("company.orders.%05d." % i).ljust(o.name_bytes, "x") for i in range(o.topics)]
+    names = [("company.orders.%05d." % i).ljust(o.name_bytes, "x") for i in range(TOPICS)]
     create(c, names[:o.existing], PARTITIONS)
 
     def topics_of(n):
@@ -214,7 +219,7 @@ def survive(c, o):
         g.leave(1)
         g.settle()
         check(g.is_intact(), "%s: %d members of %d topics form, rebalance and are described"
-              % (g.name, o.members, o.topics))
+              % (g.name, o.members, TOPICS))
     say("peak memory of the nodes, MB: %s" % [b.rss_kb(peak=True) >> 10 for b in c.nodes.values()])
     for g in both:
         node = coordinator(c, g.name)
@@ -243,8 +248,8 @@ def cpu_seconds(node):
     return total / 1e9
 
 
-def measure(c, sizes):
-    """Prints figures and checks nothing. Twenty requests are in flight at a time."""
+def measure(c, counts):
+    """Prints the CPU times, and puts no bound on them. Twenty requests are in flight at a time."""
     node, names = c.nodes[1], ["t%02d" % i for i in range(20)]
     create(c, names, 100)
     coordinator(c, "g")
@@ -267,42 +272,45 @@ def measure(c, sizes):
         return each(groups.CONSUMER_GROUP_HEARTBEAT, 1, groups.read_consumer_heartbeat, bodies)
 
     body = groups.consumer_heartbeat_body
-    for size in sizes:
+    for size in counts:
         for how, said in (("names", {"topics": names}), ("regex", {"regex": "t.*"})):
             g, ids = "%s-%d" % (how, size), ["member-%d" % n for n in range(size)]
             joined, join_s = beats([body(g, m, 0, rebalance_ms=LONG_MS, owned={}, **said)
                                     for m in ids])
             _, beat_s = beats([body(g, j.member_id, j.epoch) for j in joined])
             _, leave_s = beats([body(g, m, -1) for m in ids])
+            state = described(conns[0], groups.consumer_describe, g).state
+            check(state == "Empty", "%d members join by %s and leave an empty group" % (size, how), state)
             say("%6d members by %s, CPU: join %.2f s, heartbeat %.2f s, leave %.2f s"
                 % (size, how, join_s, beat_s, leave_s))
 
 
-def main():
-    p = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    brokers.add_broker_options(p)
-    p.add_argument("--members", type=int, default=100)
-    p.add_argument("--topics", type=int, default=1000, help="that each member subscribes to")
-    p.add_argument("--existing", type=int, default=10, help="how many of the topics are created")
-    p.add_argument("--name-bytes", type=int, default=60)
-    p.add_argument("--shuffle", action="store_true", help="no two members have the same list")
-    p.add_argument("--cpu", type=int, nargs="+", metavar="MEMBERS")
-    o = p.parse_args()
+@contextlib.contextmanager
+def started(nodes, o):
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-    with Cluster(1 if o.cpu else 3, PROPERTIES, **brokers.broker_choice(o)) as c:
+    with Cluster(nodes, PROPERTIES, **brokers.broker_choice(o)) as c:
         c.start()
         try:
-            if o.cpu:
-                measure(c, o.cpu)
-            else:
-                survive(c, o)
+            yield c
         except (OSError, wire.KafkaError, wire.WireError, brokers.NotReady):
             for i, b in c.nodes.items():
                 print("--- node %d\n%s" % (i, b.log_tail()))
             raise
-    return checks.finish()
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+@pytest.mark.parametrize("options", [
+    pytest.param({"members": 100, "existing": 10}, id="short"),
+    pytest.param({}, id="long", marks=[pytest.mark.slow, pytest.mark.heavy]),
+    pytest.param({"name_bytes": 249}, id="long-names", marks=[pytest.mark.slow, pytest.mark.heavy]),
+    pytest.param({"shuffle": True}, id="shuffled", marks=[pytest.mark.slow, pytest.mark.heavy])], indirect=True)
+def test_groups_survive(options):
+    with started(3, options) as c:
+        survive(c, options)
+
+
+@pytest.mark.slow
+@pytest.mark.heavy
+def test_joining_and_leaving(options):
+    with started(1, options) as c:
+        measure(c, options.cpu)

@@ -23,12 +23,11 @@ each partition that takes one, and it is stopped.
   M6  what is written to a partition afterwards is there;
   M7  the stop after it ends with 0.
 
-    mutated.py --fluxmq build/release/fluxmq                  # 200 damaged directories
-    mutated.py --fluxmq ... --keep DIR --only 17              # one of them again
-    mutated.py --fluxmq ... --count 5 --plant                 # must fail: a changed truth
+    ./dev test mutated --count 200               # damaged directories
+    ./dev test mutated --keep DIR --only 17      # one of them again
+    ./dev test mutated --count 5 --plant         # must fail: a changed truth
 """
 
-import argparse
 import collections
 import copy
 import fnmatch
@@ -38,13 +37,20 @@ import re
 import shutil
 import struct
 import subprocess
-import sys
 import tempfile
 import time
 
+from tests.runner.options import Option, sizes
 from tests.support.harness import broker as brokers
 from tests.support.harness.wire import kafka as wire
+from tests.support.harness.checks import check
 from tests.support.harness.load.checked import Load, Notes, Reader, TopicPlan
+
+OPTIONS = {"count": Option(200, "the number of damaged directories"),
+           "seed": Option(1, "the seed of the load and the damage"),
+           "only": Option(None, "only the Nth directory, with the server's log", type=int, metavar="N"),
+           "keep": Option(None, "the two originals are made there, or are there already", metavar="DIR"),
+           "plant": Option(False, "falsify one batch of the truth; the test must fail")}
 
 START_S = 20
 STOP_S = 10
@@ -417,7 +423,7 @@ class Originals:
         self.check(broker, notes, load)
         broker.stop()
         if notes.violations:
-            raise SystemExit("the original is not what was written: no damage was needed for that")
+            raise AssertionError("the original is not what was written: no damage was needed for that")
         return notes
 
     def write(self, load, seconds, fresh=True, until=None, then=None):
@@ -649,36 +655,22 @@ class Mutated:
                            ("M3", "nothing is lost in silence"), ("M4", "whole partitions are whole"),
                            ("M5", "lookups find what they found"), ("M6", "what is written after it is there"),
                            ("M7", "stops end with 0")):
-            print("%s  %s %s%s" % ("FAIL" if rules[rule] else "ok  ", rule, what,
-                                   ": %d violations" % rules[rule] if rules[rule] else ""))
+            check(not rules[rule], "%s %s" % (rule, what), "%d violations" % rules[rule])
         bad = sorted({number for number, _, _ in self.violations})
         ran = sum(self.totals[o] for o in outcomes + ("hung", "lost contact"))
+        assert ran, "no directory was tried"
         if bad:
-            print("again: mutated.py --keep %s --seed %d --only N, N of %s" % (
-                self.folder, self.options.seed, ", ".join(map(str, bad))))
-        print("%d passed, %d failed" % (ran - len(bad), len(bad)))
-        return 1 if bad or not ran else 0
+            kept = self.options.keep
+            if not kept:  # $TMPDIR is removed after the test
+                kept = "build/mutated-originals/seed-%d-count-%d" % (self.options.seed, self.options.count)
+                copy_tree(self.folder, kept)
+            print("again: ./dev test mutated --keep %s --seed %d --only N, N of %s" % (
+                kept, self.options.seed, ", ".join(map(str, bad))))
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", metavar="BIN", default=os.environ.get("FLUXMQ"), required="FLUXMQ" not in os.environ)
-    parser.add_argument("--count", type=int, default=200, help="damaged directories (default 200)")
-    parser.add_argument("--seed", type=int, default=1, help="of load and damage (default 1)")
-    parser.add_argument("--only", type=int, metavar="N", help="only the Nth of them, with the server's log")
-    parser.add_argument("--keep", metavar="DIR", help="the two originals are made there, or are there already")
-    parser.add_argument("--plant", action="store_true", help="falsify one batch of the truth: the run must fail")
-    test = Mutated(parser.parse_args())
-    status = 1
-    try:
+@sizes(short={"count": 40}, long={})
+def test_damaged_directories(options):
+    test = Mutated(options)
+    with test.broker:
         test.run()
-        status = test.report()
-    finally:
-        test.broker.remove()
-        if status == 0 and not test.options.keep:
-            shutil.rmtree(test.folder, ignore_errors=True)
-    sys.exit(status)
-
-
-if __name__ == "__main__":
-    main()
+        test.report()

@@ -5,7 +5,7 @@ broker is stopped, a random part of the dirty pages of logs, indexes, checkpoint
 written back, and the image as it then stands is what the next life finds: all else is gone. That
 life runs with another boot id, bound over the kernel's in a mount namespace of its own.
 
-Four idempotent producers write to topics with flush.messages=1, as in crash.py; beside them goes
+Four idempotent producers write to topics with flush.messages=1, as in crash_test.py; beside them goes
 unchecked traffic to topics without, whose pages are torn: of these the log must be readable,
 without gaps, and hold nothing that was not sent.
 
@@ -15,27 +15,36 @@ node's log and counted; flush.messages=1 topics lose nothing and are not counted
 all processes are killed instead, with their page caches kept: then nothing is lost anywhere, and
 nobody is suspected.
 
-    powerfail.py --fluxmq build/release/fluxmq --times 30      # as root
-    powerfail.py --fluxmq ... --nodes 3 --times 6
-    powerfail.py --kafka-broker LIBDIR --times 3               # the control
-    powerfail.py --fluxmq ... --times 3 --no-flush             # must fail
+    ./dev test powerfail                                                      # as root
+    ./dev test powerfail::test_power_failures --kafka-broker JARS --times 3   # the control
+    ./dev test powerfail --times 3 --no-flush                                 # must fail
 """
 
-import argparse
 import os
 import random
 import re
 import signal
 import subprocess
-import sys
 import threading
 import time
 
+import pytest
+
+from tests.runner.options import KAFKA_BROKER, Option
 from tests.support.harness import broker as brokers
 from tests.support.harness import dump_log
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness import loop_fs
+from tests.support.harness.checks import check
 from tests.support.harness.load.checked import Load, Notes, Reader, TopicPlan
+
+OPTIONS = {"times": Option(30, "the number of power failures"),
+           "seed": Option(1, "the seed of the moments, the pages and the load"),
+           "plant": Option(False, "falsify one note before the last look; the test must fail"),
+           "nodes": Option(1, "the nodes of a cluster; the power fails for all"),
+           "no_flush": Option(False, "leave out flush.messages=1; the test must find losses and fail"),
+           "kafka_broker": KAFKA_BROKER}
+pytestmark = [pytest.mark.slow, pytest.mark.root, pytest.mark.heavy, pytest.mark.namespaces("mount")]
 
 LIFE_S = 2.5
 LOOSE = "loose"
@@ -226,10 +235,7 @@ class PowerFail:
                    not n.violations),
                   ("something was acknowledged in each life", n.acked_batches > 20 * self.failures)]
         for text, ok in checks:
-            print("%s  %s" % ("ok  " if ok else "FAIL", text))
-        failed = sum(not ok for _, ok in checks)
-        print("%d passed, %d failed" % (len(checks) - failed, failed))
-        return 1 if failed else 0
+            check(ok, text)
 
 
 # ---------------------------------------------------------------- all nodes of a cluster
@@ -446,8 +452,8 @@ class ClusterPowerFail:
         print("%d rounds; %d acknowledged records in %d partitions, %d lost; served again after %.2f s "
               "at most" % (self.options.times, sum(len(w.acked) for w in self.writers),
                            len(self.writers), self.lost, self.longest_s))
-        print("%d passed, %d failed" % (not self.failures, len(self.failures)))
-        return 1 if self.failures else 0
+        check(not self.failures, "all partitions are served again, and each loss is allowed, named and counted",
+              len(self.failures))
 
     def remove(self):
         self.over = True
@@ -461,10 +467,7 @@ def run_cluster(options):
     test = ClusterPowerFail(options)
     try:
         test.run()
-        return test.report()
-    except (brokers.NotReady, OSError, wire.WireError, wire.KafkaError) as e:
-        print("FAIL  the run: %s\n0 passed, 1 failed" % e)
-        return 1
+        test.report()
     finally:
         if test.failures:
             for n in test.nodes:
@@ -472,36 +475,28 @@ def run_cluster(options):
         test.remove()
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    brokers.add_broker_options(parser)
-    parser.add_argument("--times", type=int, default=30, help="power failures (default 30)")
-    parser.add_argument("--seed", type=int, default=1, help="of moments, pages and load (default 1)")
-    parser.add_argument("--kafka", metavar="LIBDIR",
-                        help="Apache Kafka's jars, for DumpLogSegments at the end")
-    parser.add_argument("--plant", action="store_true",
-                        help="falsify one note before the last look: the run must fail")
-    parser.add_argument("--nodes", type=int, default=1, help="of a cluster; the power fails for all")
-    parser.add_argument("--no-flush", action="store_true",
-                        help="leave out flush.messages=1: the run must find losses and fail")
-    options = parser.parse_args()
-    reason = loop_fs.why_not()
-    if reason:
-        print("skipped: %s\n0 passed, %d failed" % (reason, bool(os.environ.get("CI"))))
-        sys.exit(1 if os.environ.get("CI") else 0)
+def run(options):
+    if reason := loop_fs.why_not():
+        pytest.skip(reason)
     if options.nodes > 1:
-        sys.exit(run_cluster(options))
+        run_cluster(options)
+        return
     test = PowerFail(options)
     try:
         test.run()
-        status = test.report()
+        test.report()
     finally:
         test.broker.remove()
         if os.path.exists(test.boot.path):
             os.unlink(test.boot.path)
         test.fs.remove()
-    sys.exit(status)
 
 
-if __name__ == "__main__":
-    main()
+@pytest.mark.kafka
+def test_power_failures(options):
+    run(options)
+
+
+@pytest.mark.options(nodes=3, times=6)
+def test_whole_cluster(options):
+    run(options)

@@ -3,18 +3,18 @@
 One node is killed and another is stopped meanwhile. No node may report a data race.
 """
 
-import argparse
 import subprocess
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from tests.support.harness import checks
-from tests.support.harness.wire import groups
+import pytest
+
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import PATIENCE, Cluster
 from tests.support.harness.wait import patiently
+from tests.support.harness.wire import groups
 
+BINARY = Path(__file__).resolve().parents[3] / "build/tsan/fluxmq"
 SUPPRESSIONS = Path(__file__).resolve().parents[2] / "support/tsan.supp"
 RECORDS = 3000
 # Segments roll, and checkpoints and retention run, several times during the test.
@@ -55,13 +55,12 @@ def work(c, rounds_before):
     check(len(read.split()) == RECORDS * (rounds_before + 1), f"round {rounds_before + 1}: every record is read")
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--fluxmq", required=True, help="a binary of the preset tsan")
-    binary = parser.parse_args().fluxmq
-    check(b"__tsan_init" in Path(binary).read_bytes(), "the binary is built with ThreadSanitizer")
+@pytest.mark.build("tsan", "fluxmq")
+@pytest.mark.heavy
+def test_no_data_race():
+    check(b"__tsan_init" in BINARY.read_bytes(), "the binary is built with ThreadSanitizer")
     environment = {"TSAN_OPTIONS": f"suppressions={SUPPRESSIONS} atexit_sleep_ms=0"}
-    with Cluster(fluxmq=binary, properties=PROPERTIES, environment=environment) as c:
+    with Cluster(fluxmq=BINARY, properties=PROPERTIES, environment=environment) as c:
         c.start()
         c.create("plain", 6, configs={"segment.ms": "100"})
         c.create("synced", 3, configs={"flush.messages": "1"})
@@ -76,8 +75,3 @@ def main():
             code = c.stop(i)
             _, found, report = Path(node.log_path).read_text(errors="replace").partition("ThreadSanitizer")
             check(code == 0 and not found, f"node {i} stops cleanly and reports no race", f"{code} {report[:5000]}")
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

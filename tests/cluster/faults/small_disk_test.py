@@ -5,29 +5,26 @@
     apart     one node whose metadata.log.dir is on another disk
     foreign   one node whose volume another program fills while the node is down
     cluster   three nodes, each on a volume of its own, with replication factor 3
-    compacted as cluster, and compaction frees the space (only with --only)
+    compacted as cluster, and compaction frees the space (only with --long)
 
 On the full disk, commits, joins and restarts must work. Each of DeleteRecords, a shorter retention
-and the deletion of a topic must let writing resume. The script runs in its own mount namespace.
-
-    small_disk.py --fluxmq build/release/fluxmq [--only NAME]
+and the deletion of a topic must let writing resume.
 """
 
-import argparse
 import contextlib
 import os
 import shutil
 import subprocess
-import sys
 import tempfile
-from concurrent.futures import ThreadPoolExecutor
+
+import pytest
 
 from tests.support.harness import broker as brokers
-from tests.support.harness.wire import groups
-from tests.support.harness.wire import kafka as wire
-from tests.support.harness import keyed, loop_fs
+from tests.support.harness import checks, keyed, loop_fs
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
+from tests.support.harness.wire import groups
+from tests.support.harness.wire import kafka as wire
 
 MIB = 1 << 20
 VOLUME_MIB = 128
@@ -35,7 +32,6 @@ PARTITIONS = 12
 STORAGE_ERROR = 56
 TOPIC_RESOURCE = 2
 PATIENCE_S = 40  # less than file.delete.delay.ms and log.retention.check.interval.ms
-IN_NAMESPACE = "SMALL_DISK_IN_NAMESPACE"
 BATCH = wire.encode_batch([(None, b"x" * 200000, ())])
 
 
@@ -71,11 +67,9 @@ def set_config(conn, topic, key, value):
 class Scenario:
     def __init__(self, name, cluster, volumes):
         self.name, self.cluster, self.volumes = name, cluster, volumes
-        self.checks = []
 
     def check(self, ok, text):
-        self.checks.append(bool(ok))
-        print(f"{'ok  ' if ok else 'FAIL'}  {self.name}: {text}\n", end="", flush=True)
+        checks.check(ok, f"{self.name}: {text}")
 
     def create(self, topic):
         self.cluster.create(topic, PARTITIONS, len(self.cluster.nodes))
@@ -267,7 +261,13 @@ class Scenario:
         self.resumes("DeleteRecords")
 
 
-def run(name, fluxmq):
+@pytest.mark.light
+@pytest.mark.namespaces("mount")
+@pytest.mark.parametrize("name", ["tmpfs", pytest.param("ext4", marks=pytest.mark.root), "apart", "foreign", "cluster",
+                                  pytest.param("compacted", marks=pytest.mark.slow)])
+def test_full_volume(name, fluxmq):
+    if name == "ext4" and (reason := loop_fs.why_not()):
+        pytest.skip(reason)
     with contextlib.ExitStack() as stack:
         count = 3 if name in ("cluster", "compacted") else 1
         volumes = [stack.enter_context(volume(name)) for _ in range(count)]
@@ -282,40 +282,6 @@ def run(name, fluxmq):
             scenario.run()
         except (brokers.NotReady, OSError, wire.WireError, wire.KafkaError) as e:
             scenario.check(False, f"{type(e).__name__}: {e}")
-        if not all(scenario.checks):
+        if checks.failed:
             for node in cluster.nodes.values():
                 print(node.log_tail())
-        return scenario.checks
-
-
-def main():
-    names = ["tmpfs", "ext4", "apart", "foreign", "cluster"]
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", required=True, help="the binary")
-    parser.add_argument("--only", choices=[*names, "compacted"], help="one of the scenarios")
-    options = parser.parse_args()
-    if IN_NAMESPACE not in os.environ:
-        unshare = ["unshare", "-m" if os.geteuid() == 0 else "-rm"]
-        if subprocess.run([*unshare, "true"], check=False).returncode != 0:
-            in_ci = bool(os.environ.get("CI"))
-            print(f"skipped: no mount namespace can be made\n0 passed, {in_ci:d} failed")
-            sys.exit(in_ci)
-        os.environ[IN_NAMESPACE] = "1"
-        os.execvp("unshare", [*unshare, sys.executable, *sys.orig_argv[1:]])
-    checks, runnable = [], []
-    for name in [options.only] if options.only else names:
-        reason = loop_fs.why_not() if name == "ext4" else None
-        if reason:
-            print(f"skipped ext4: {reason}")
-            checks += [False] if os.environ.get("CI") else []
-        else:
-            runnable.append(name)
-    with ThreadPoolExecutor() as pool:  # they mostly wait for the nodes' one-second ticks
-        for results in pool.map(lambda name: run(name, options.fluxmq), runnable):
-            checks += results
-    print(f"{checks.count(True)} passed, {checks.count(False)} failed")
-    sys.exit(False in checks)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,6 +1,6 @@
 """Changes a data directory thousands of times and asks `fluxmq verify` each time.
 
-    verify_mutate.py [--fluxmq BIN] [--kafka-broker JARS] [--data DIR] [--count N] [--seed S]
+    ./dev test verify_mutate [--kafka-broker JARS] [--data DIR] [--count N] [--seed S]
 
 One change at a time: a bit, a byte, or the end of a file cut off; then verify must find it, and the
 file is put back. The data is written and cleanly stopped by fluxmq, or by Apache Kafka with
@@ -8,23 +8,35 @@ file is put back. The data is written and cleanly stopped by fluxmq, or by Apach
 
 Half of the changes go to a file drawn by its size, half to any file. A change that is not found is
 harmless when it is one of the cases named in HARMLESS, each with its reason; any other is a miss.
-Prints the table; exits 1 when something was missed.
+Prints the table; fails when something was missed.
 """
 
-import argparse
 import collections
 import glob
 import os
 import random
 import shutil
 import subprocess
-import sys
 import tempfile
 import time
 
+import pytest
+
+from tests.runner.options import KAFKA_BROKER, Option
+from tests.support.harness.broker import Broker, broker_choice
+from tests.support.harness.checks import check
+
+OPTIONS = {"jars": Option(None, "other jars of the official client, to write the sample with"),
+           "data": Option(None, "a clean data directory to copy, instead of making one"),
+           "count": Option(2000, "the number of changes"),
+           "seed": Option(1, "the seed of the changes"),
+           "records": Option(4000, "the size of the sample"),
+           "plant": Option(False, "ask only after each change is undone; the test must fail"),
+           "transactions": Option("no", "whether the sample has transactions", choices=("yes", "no")),
+           "kafka_broker": KAFKA_BROKER}
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 SUPPORT = os.path.join(HERE, "..", "..", "support")
-from tests.support.harness.broker import Broker, add_broker_options, broker_choice
 
 # Files whose bytes nobody reads: deleted ones that wait to go, the lock, which is only held, and the
 # room that is kept for the quorum.
@@ -208,7 +220,7 @@ def make_data(options):
                              stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True,
                              env={**os.environ, "TRANSACTIONS": options.transactions})
         if run.returncode:
-            raise SystemExit("the sample cannot be written:\n" + run.stderr[-3000:])
+            pytest.fail("the sample cannot be written:\n" + run.stderr[-3000:])
         if options.kafka_broker:
             time.sleep(10)  # the cleaner's own time
         broker.stop(120)
@@ -232,28 +244,16 @@ def found(binary, change, data):
     for path in ([folder] if folder != data and kind_of(change.path) != RAFT else []) + [data]:
         run = verify(binary, path)
         if run.returncode not in (0, 1):
-            raise SystemExit("verify ended with %d over %s:\n%s" % (run.returncode, change,
-                                                                    run.stdout[-2000:]))
+            pytest.fail("verify ended with %d over %s:\n%s" % (run.returncode, change,
+                                                               run.stdout[-2000:]))
         if run.returncode == 1:
             return True
     return False
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__,
-                                     formatter_class=argparse.RawDescriptionHelpFormatter)
-    add_broker_options(parser)
-    parser.add_argument("--jars", help="official client's jars, to write the sample with")
-    parser.add_argument("--data", help="a clean data directory to copy, instead of making one")
-    parser.add_argument("--count", type=int, default=2000)
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--records", type=int, default=4000, help="size of the sample")
-    parser.add_argument("--plant", action="store_true",
-                        help="ask only after each change is undone: the run must fail")
-    parser.add_argument("--transactions", choices=("yes", "no"), default="no")
-    o = parser.parse_args()
-    o.jars = o.jars or o.kafka_broker
-    binary = o.fluxmq or os.path.join(HERE, "..", "..", "..", "build", "release", "fluxmq")
+def mutate(o):
+    o.jars = o.jars or o.kafka
+    binary = o.fluxmq
     if o.data:
         data = tempfile.mkdtemp(prefix="verify-mutate-")
         shutil.copytree(o.data, data, dirs_exist_ok=True)
@@ -263,7 +263,7 @@ def main():
     clean = verify(binary, data)
     print(clean.stdout[-400:] if clean.returncode == 0 else clean.stdout)
     if clean.returncode != 0:
-        raise SystemExit("the directory is not clean to begin with")
+        pytest.fail("the directory is not clean to begin with")
 
     rng = random.Random(o.seed)
     files = files_of(data)
@@ -306,9 +306,20 @@ def main():
              total["missed"]))
     shutil.rmtree(data, ignore_errors=True)
     if last.returncode != 0:
-        raise SystemExit("the directory was not put back as it was:\n" + last.stdout[-2000:])
-    return 1 if misses else 0
+        pytest.fail("the directory was not put back as it was:\n" + last.stdout[-2000:])
+    check(not misses, "fluxmq verify finds each change that is not harmless", len(misses))
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+@pytest.mark.slow
+@pytest.mark.kafka
+@pytest.mark.heavy
+def test_small_directory(options):
+    mutate(options)
+
+
+@pytest.mark.slow
+@pytest.mark.kafka
+@pytest.mark.heavy
+@pytest.mark.options(count=10000, records=400000)
+def test_large_directory(options):
+    mutate(options)

@@ -5,29 +5,28 @@ with every other operation, and for each right one who is allowed everything but
 reduced to its error codes, the names that it reveals and its authorized operations. acl_matrix_golden.txt has the
 same for Apache Kafka, so the comparison needs no JVM.
 
-    python3 -m tests.cluster.security.acl_matrix_test --fluxmq build/dev/fluxmq
-    python3 -m tests.cluster.security.acl_matrix_test --kafka LIBDIR        # records the golden file anew
+    ./dev test acl_matrix
+    ./dev test acl_matrix --record JARS        # records the golden file anew, and then compares
 
 Kafka lets a client tell the id of a hidden topic from an id that does not exist, and fluxmq does not. So those ids are
 not compared with Kafka. Instead, fluxmq must say the same of a hidden name or id whether it exists or not.
 """
 
-import argparse
 import itertools
-import os
 import re
-import sys
 import uuid
 from pathlib import Path
 
 from tests.cluster.security.acl_rows import ROWS, TOPICS
-from tests.support.harness import broker as brokers
+from tests.runner.options import Option
 from tests.support.harness import checks
-from tests.support.harness.wire import kafka as wire
-from tests.support.harness.wire.acls import (OPERATIONS, TOPIC_DENIED, UNKNOWN_TOPIC_ID, Acl, SecuredBroker, create_acls,
-                                            eventually)
 from tests.support.harness.checks import check
+from tests.support.harness.wait import patiently
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire.acls import OPERATIONS, TOPIC_DENIED, UNKNOWN_TOPIC_ID, Acl, SecuredBroker, create_acls
 from tests.support.harness.wire.schema import apis, call
+
+OPTIONS = {"record": Option(None, "first record the golden file from Apache Kafka's jars", metavar="JARS")}
 
 GOLDEN = Path(__file__).with_name("acl_matrix_golden.txt")
 RESOURCES = ["Topic", "Group", "TransactionalId", "Cluster"]
@@ -75,7 +74,8 @@ class World:
             self.commit(group)
         self.join("a-consumers", "a-topic")
         self.join("a-spies", "hidden")
-        eventually("a producer id", lambda: not self.admin("InitProducerId", 4, {"TransactionalId": None})["ErrorCode"])
+        patiently(lambda: not self.admin("InitProducerId", 4, {"TransactionalId": None})["ErrorCode"],
+                  what="a producer id")
         for name in ("a-txn", "hidden"):
             producer = self.init_producer(name)
             self.admin("AddPartitionsToTxn", 3, {
@@ -91,7 +91,7 @@ class World:
         def attempt():
             response = self.admin(api, version, request)
             return not any(code for _, _, code in findings(self, response, ()) if isinstance(code, int)) and response
-        return eventually(f"{api} succeeds", attempt)
+        return patiently(attempt, what=f"{api} succeeds")
 
     def fresh(self, stem):
         self.count += 1
@@ -121,8 +121,8 @@ class World:
     def join(self, group, topic):
         request = {"GroupId": group, "MemberId": "member", "MemberEpoch": 0, "RebalanceTimeoutMs": 600000,
                    "SubscribedTopicNames": [topic], "TopicPartitions": []}
-        eventually("an assignment", lambda: (self.admin("ConsumerGroupHeartbeat", 1, request)["Assignment"] or {})
-                   .get("TopicPartitions"))
+        patiently(lambda: (self.admin("ConsumerGroupHeartbeat", 1, request)["Assignment"] or {})
+                   .get("TopicPartitions"), what="an assignment")
 
     def init_producer(self, name):
         self.until_no_error("FindCoordinator", 3, {"KeyType": 1, "Key": name})
@@ -231,7 +231,7 @@ def run_matrix(choice):
 
 
 def write_golden(lines):
-    out = ["# What Apache Kafka 4.3.1 responds, as acl_matrix.py --kafka records it.",
+    out = ["# What Apache Kafka 4.3.1 responds, as acl_matrix_test.py --record records it.",
            "# request | the user's rights | versions | name=error code"]
     for (row, label), by_version in lines.items():
         for line, run in itertools.groupby(by_version, by_version.get):
@@ -268,22 +268,12 @@ def compare(lines, golden):
         check(not wrong, row, "\n      " + "\n      ".join(wrong))
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", metavar="BIN", default=os.environ.get("FLUXMQ", "build/release/fluxmq"))
-    parser.add_argument("--kafka", metavar="LIBDIR", help="record the golden file from Apache Kafka's jars")
-    options = parser.parse_args()
-    if options.kafka:
-        write_golden(run_matrix({"kafka": options.kafka})[0])
-        return 0
+def test_every_api_responds_as_kafka_does(options):
+    if options.record:
+        write_golden(run_matrix({"kafka": options.record})[0])
     lines, versions, leaking = run_matrix({"fluxmq": options.fluxmq})
     missing = set(versions) - {row.split()[0] for row, _ in lines}
     check(not missing, f"each of the {len(versions)} advertised APIs has a row", missing)
     compare(lines, read_golden())
     check(not leaking, "no response tells a hidden name from a missing one", leaking[:3])
     checks.say(f"{sum(map(len, lines.values()))} requests in {len(lines)} cells")
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -2,24 +2,21 @@
 
 The application may read its input and write its output. Its internal topics, its group and its transactional ids all
 start with its application id. It has no right on the cluster, and the audit log must show no denial.
-
-    python3 -m tests.cluster.security.acl_streams_test --fluxmq BIN --kafka LIBDIR
 """
 
-import argparse
 import os
 import subprocess
-import sys
 from collections import Counter
 from pathlib import Path
 
+import pytest
+
 from tests.cluster.compat import frameworks_test as frameworks
 from tests.support.harness import broker as brokers
-from tests.support.harness import checks
-from tests.support.harness.wire import kafka as wire
-from tests.support.harness.wire.acls import PASSWORD, Acl, SecuredBroker, create_acls
 from tests.support.harness.checks import check
 from tests.support.harness.wait import patiently
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire.acls import PASSWORD, Acl, SecuredBroker, create_acls
 
 ACLS = [Acl("app", "Read", "Topic", "lines"), Acl("app", "Write", "Topic", "totals"),
         Acl("app", "All", "Topic", "count", "Prefixed"), Acl("app", "All", "Group", "count", "Prefixed"),
@@ -27,11 +24,10 @@ ACLS = [Acl("app", "Read", "Topic", "lines"), Acl("app", "Write", "Topic", "tota
 LINES = [f"a{n % 7} b{n % 11}" for n in range(200)]
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", metavar="BIN", default=os.environ.get("FLUXMQ", "build/release/fluxmq"))
-    parser.add_argument("--kafka", metavar="LIBDIR", required=True, help="Apache Kafka's jars, for Kafka Streams")
-    options = parser.parse_args()
+@pytest.mark.slow
+@pytest.mark.kafka
+@pytest.mark.heavy
+def test_documented_acls_are_enough(options):
     written = Counter(word for line in LINES for word in line.split())
     expected = sorted(f"{word} {count}" for word, total in written.items() for count in range(1, total + 1))
     with SecuredBroker(["app"], fluxmq=options.fluxmq) as broker:
@@ -64,8 +60,3 @@ def main():
         broker.stop()
         denials = [line for line in audit.read_text().splitlines() if '"event":"denied"' in line]
         check(not denials, "nothing was denied", denials[:3])
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

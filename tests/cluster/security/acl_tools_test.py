@@ -2,22 +2,24 @@
 
 The tool prints sets in no fixed order. So the lines of each resource are sorted, and then the resources.
 
-    python3 -m tests.cluster.security.acl_tools_test --kafka LIBDIR --fluxmq BIN
-    python3 -m tests.cluster.security.acl_tools_test --kafka LIBDIR --record
+    ./dev test acl_tools [--record]
 """
 
-import argparse
 import difflib
-import os
 import re
-import sys
 from pathlib import Path
 
+import pytest
+
+from tests.runner.options import Option
 from tests.support.harness import broker as brokers
 from tests.support.harness import checks
-from tests.support.harness.wire.acls import AUTHORIZER, Acl, create_acls, delete_acls, eventually
-from tests.support.harness.wire.acls import count_acls as count
 from tests.support.harness.stock_tools import ToolRunner
+from tests.support.harness.wait import patiently
+from tests.support.harness.wire.acls import AUTHORIZER, Acl, create_acls, delete_acls
+from tests.support.harness.wire.acls import count_acls as count
+
+OPTIONS = {"record": Option(False, "first run Apache Kafka and write the golden file")}
 
 GOLDEN = Path(__file__).with_name("acl_tools_golden.txt")
 COMMANDS = """
@@ -53,7 +55,7 @@ def settle(conn):
     marker = Acl("marker", "Read", "Topic", "marker")
     create_acls(conn, [marker])
     delete_acls(conn, [marker])
-    eventually("the marker is deleted", lambda: not count(conn, marker))
+    patiently(lambda: not count(conn, marker), what="the marker is deleted")
 
 
 def normalize(text):
@@ -76,21 +78,13 @@ def transcript(choice, jars):
     return lines
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", metavar="BIN", default=os.environ.get("FLUXMQ", "build/release/fluxmq"))
-    parser.add_argument("--kafka", metavar="LIBDIR", required=True, help="Apache Kafka's jars, for the tool")
-    parser.add_argument("--record", action="store_true", help="run Apache Kafka and write the golden file")
-    options = parser.parse_args()
+@pytest.mark.slow
+@pytest.mark.kafka
+@pytest.mark.heavy
+def test_kafka_acls(options):
     if options.record:
         GOLDEN.write_text("\n".join(transcript({"kafka": options.kafka}, options.kafka)) + "\n")
-        return 0
     difference = list(difflib.unified_diff(GOLDEN.read_text().splitlines(),
                                            transcript({"fluxmq": options.fluxmq}, options.kafka), lineterm=""))
     checks.check(not difference, f"{len(COMMANDS)} runs of kafka-acls print what they print for Apache Kafka",
                  "\n".join(difference))
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

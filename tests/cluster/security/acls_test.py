@@ -1,28 +1,38 @@
-"""ACLs beyond the error codes of acl_matrix.py: revoking, hidden topics, fluxmq's own fields, the ACL file, the
+"""ACLs beyond the error codes of acl_matrix_test.py: revoking, hidden topics, fluxmq's own fields, the ACL file, the
 audit log, `fluxmq status`, and a node that restarts with ACLs that are out of date.
-
-    python3 -m tests.cluster.security.acls_test --fluxmq build/dev/fluxmq [--old BIN]
 """
 
-import argparse
 import json
 import os
 import struct
 import subprocess
-import sys
 import tarfile
 from pathlib import Path
 
+import pytest
+
 from tests.support.harness import broker as brokers
-from tests.support.harness import checks
-from tests.support.harness.wire import groups as group_wire
-from tests.support.harness.wire import schema as schema_wire
-from tests.support.harness.wire import kafka as wire
-from tests.support.harness.wire.acls import (AUTHORIZER, CLUSTER_DENIED, EVERY_ACL, GROUP_DENIED, TOPIC_DENIED,
-                                            UNKNOWN_TOPIC_ID, Acl, SecuredBroker, count_acls, create_acls, delete_acls,
-                                            eventually, log_in, security_properties)
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster
+from tests.support.harness.wait import patiently
+from tests.support.harness.wire import groups as group_wire
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire import schema as schema_wire
+from tests.support.harness.wire.acls import (
+    AUTHORIZER,
+    CLUSTER_DENIED,
+    EVERY_ACL,
+    GROUP_DENIED,
+    TOPIC_DENIED,
+    UNKNOWN_TOPIC_ID,
+    Acl,
+    SecuredBroker,
+    count_acls,
+    create_acls,
+    delete_acls,
+    log_in,
+    security_properties,
+)
 from tests.support.harness.wire.schema import TAGS, call
 
 USERS = ["alice", "bob", "carol", "admin"]
@@ -53,9 +63,9 @@ def fetched(response):
 
 def commit(conn, group, offsets):
     topics = [{"Name": name, "Partitions": [{"CommittedOffset": offset}]} for name, offset in offsets.items()]
-    eventually("a commit", lambda: not any(
+    patiently(lambda: not any(
         topic["Partitions"][0]["ErrorCode"]
-        for topic in call(conn, "OffsetCommit", 8, {"GroupId": group, "Topics": topics})["Topics"]))
+        for topic in call(conn, "OffsetCommit", 8, {"GroupId": group, "Topics": topics})["Topics"]), what="a commit")
 
 
 def revoking(broker, admin):
@@ -77,7 +87,7 @@ def revoking(broker, admin):
     requests = "kafka_server_brokertopicmetrics_totalfetchrequests_total"
     before = broker.metric(requests)
     schema_wire.send(waiting, "Fetch", 16, fetch_request("orders", topic_id, 1, MaxWaitMs=600000, MinBytes=1))
-    eventually("the fetch has started", lambda: broker.metric(requests) > before)
+    patiently(lambda: broker.metric(requests) > before, what="the fetch has started")
     delete_acls(admin, rights)
     produce(admin, "orders")
     check(fetched(schema_wire.receive(waiting)) == [(UNKNOWN_TOPIC_ID, b"")], "a waiting fetch gets no later record")
@@ -109,24 +119,24 @@ def regular_expressions(broker, admin):
     secret, shown = (topic["TopicId"] for topic in sorted(topics, key=lambda topic: topic["Name"]))
     Consumer(admin, "everything", "log-.*")  # its search for the same expression finds both
     member = Consumer(broker.log_in("alice"), "regex", "log-.*")
-    eventually("the first assignment", lambda: member.beat() == {shown})
+    patiently(lambda: member.beat() == {shown}, what="the first assignment")
     check(member.ever == {shown}, "a regular expression matches only topics that the member may describe")
     grant = Acl("alice", "Describe", "Topic", "log-secret")
     create_acls(admin, [grant])
-    check(eventually("the wider assignment", lambda: member.beat() == {shown, secret}), "it follows a grant")
+    check(patiently(lambda: member.beat() == {shown, secret}, what="the wider assignment"), "it follows a grant")
     delete_acls(admin, [grant])
-    check(eventually("the narrower assignment", lambda: member.beat() == {shown}), "it follows a revocation")
+    check(patiently(lambda: member.beat() == {shown}, what="the narrower assignment"), "it follows a revocation")
 
     member = Consumer(broker.log_in("alice"), "mixed", "log-.*")
     other = Consumer(admin, "mixed", "log-.*")
-    eventually("the hidden topic is assigned", lambda: member.beat() is not None and other.beat() is not None and any(
+    patiently(lambda: member.beat() is not None and other.beat() is not None and any(
         topic["TopicName"] == "log-secret"
         for m in call(admin, "ConsumerGroupDescribe", 1, {"GroupIds": ["mixed"]})["Groups"][0]["Members"]
-        for topic in m["Assignment"]["TopicPartitions"]))
+        for topic in m["Assignment"]["TopicPartitions"]), what="the hidden topic is assigned")
     group_wire.consumer_heartbeat(admin, "mixed", admin.client_id, -1)
-    eventually("the remaining member has both", lambda: member.beat() is not None and len(call(
+    patiently(lambda: member.beat() is not None and len(call(
         admin, "ConsumerGroupDescribe", 1, {"GroupIds": ["mixed"]})["Groups"][0]["Members"][0]["Assignment"]
-        ["TopicPartitions"]) == 2)
+        ["TopicPartitions"]) == 2, what="the remaining member has both")
     check(secret not in member.ever, "a member is not told of a topic that was matched for another principal")
 
 
@@ -167,7 +177,7 @@ def own_fields(broker, admin):
         return [(g["ErrorCode"], sorted(t["Name"] for t in g["Topics"]))
                 for g in call(conn, "OffsetFetch", 9, past)["Groups"]]
 
-    eventually("the history has the commit", lambda: remembered(admin) == [(0, ["log-secret", "log-shown"])])
+    patiently(lambda: remembered(admin) == [(0, ["log-secret", "log-shown"])], what="the history has the commit")
     check((remembered(alice), remembered(bob)) == ([(0, ["log-shown"])], [(GROUP_DENIED, [])]),
           "a group's history needs the same rights as its offsets")
 
@@ -195,7 +205,7 @@ def useless_acls(broker, admin):
     """Kafka accepts an ACL with a host name, so fluxmq does too."""
     denial = Acl("bob", "Write", "Topic", "filed", permission="Deny", host="build.example")
     create_acls(admin, [denial._replace(host="10.1.2.3"), denial, denial._replace(operation="Read")])
-    eventually("a warning", lambda: "build.example\", expected *, an IP address" in broker.log_since_start())
+    patiently(lambda: "build.example\", expected *, an IP address" in broker.log_since_start(), what="a warning")
     check(broker.log_since_start().count("can never match") == 1 and count_acls(admin, denial) == 1,
           "an ACL that can never match is created, with one warning for the request", broker.log_tail())
 
@@ -218,21 +228,21 @@ def status(node, admin):
         return done.returncode, done.stderr
 
     def refusal():
-        return eventually("status names a right",
-                          lambda: (result := run())[0] == 3 and "lacks" in result[1] and result[1])
+        return patiently(lambda: (result := run())[0] == 3 and "lacks" in result[1] and result[1],
+                         what="status names a right")
 
     text = refusal()
     check("Describe on the cluster, Describe on the topic '*'" in text, "status names the missing rights", text)
     bundle_names_what_is_hidden(node, "status.json", "the list of controllers", "topics.json")
     create_acls(admin, [Acl("ANONYMOUS", "Describe", "Cluster")])
-    eventually("the cluster may be described", lambda: "Describe on the cluster" not in refusal())
+    patiently(lambda: "Describe on the cluster" not in refusal(), what="the cluster may be described")
     bundle_names_what_is_hidden(node, "status.json", "a full list of topics")
     create_acls(admin, [Acl("ANONYMOUS", "Describe", "Topic", "*")])
-    check(eventually("one right is left", lambda: "rights: DescribeConfigs on the topic '*'." in refusal()),
+    check(patiently(lambda: "rights: DescribeConfigs on the topic '*'." in refusal(), what="one right is left"),
           "status names the last missing right")
     create_acls(admin, [Acl("ANONYMOUS", "DescribeConfigs", "Topic", "*"),
                         Acl("ANONYMOUS", "Describe", "TransactionalId", "*")])
-    check(eventually("all is well", lambda: run() == (0, "")), "status works with the documented rights")
+    check(patiently(lambda: run() == (0, ""), what="all is well"), "status works with the documented rights")
 
 
 def audit_log(broker, admin, path):
@@ -268,8 +278,9 @@ def audit_log(broker, admin, path):
     check("ssl.key.password" in text and "hunter2" not in text, "the audit log names a secret's key and not its value")
 
 
-def one_node(binary):
-    with SecuredBroker(USERS, fluxmq=binary) as broker:
+@pytest.mark.light
+def test_one_node(fluxmq):
+    with SecuredBroker(USERS, fluxmq=fluxmq) as broker:
         acl_file, audit_path = Path(broker.dir, "acls.json"), Path(broker.dir, "audit.log")
         acl_file.write_text(json.dumps({"version": 1, "acls": [{
             "principal": "User:carol", "resource_type": "Topic", "resource_name": "filed", "operation": "Write",
@@ -285,8 +296,8 @@ def one_node(binary):
         audit_log(broker, admin, audit_path)
 
 
-def without_an_authorizer(binary):
-    with brokers.Broker(fluxmq=binary) as broker:
+def test_without_an_authorizer(fluxmq):
+    with brokers.Broker(fluxmq=fluxmq) as broker:
         conn = broker.start().connect()
         codes = [call(conn, "DescribeAcls", 3, EVERY_ACL.filter())["ErrorCode"],
                  call(conn, "CreateAcls", 3, {"Creations": [FILE_ACL.creation()]})["Results"][0]["ErrorCode"],
@@ -294,9 +305,10 @@ def without_an_authorizer(binary):
         check(codes == [SECURITY_DISABLED] * 3, "without an authorizer the ACL APIs say SECURITY_DISABLED", codes)
 
 
-def three_nodes(binary):
+@pytest.mark.light
+def test_three_nodes(fluxmq):
     """The brokers are User:ANONYMOUS, which has no right at all."""
-    with Cluster(fluxmq=binary, workers=1, properties={**security_properties(USERS), "super.users": "User:admin"}) as c:
+    with Cluster(fluxmq=fluxmq, workers=1, properties={**security_properties(USERS), "super.users": "User:admin"}) as c:
         ports = dict(zip(c.nodes, brokers.free_ports(3), strict=True))
         for i, node in c.nodes.items():
             clients = f"PLAINTEXT://{node.bootstrap},USERS://{node.host}:{ports[i]}"
@@ -308,7 +320,7 @@ def three_nodes(binary):
         topic = wire.Topic("t", -1, {"min.insync.replicas": 3}, -1, [[1, 2, 3]])
         topic_id = wire.create_topics(admin, [topic])["t"][2]
         producers = [log_in(host, port, "admin") for port in ports.values()]
-        check(eventually("acks=all", lambda: any(produce(conn, "t") == 0 for conn in producers)),
+        check(patiently(lambda: any(produce(conn, "t") == 0 for conn in producers), what="acks=all"),
               "followers replicate without an ACL")
 
         stranger = c.nodes[1].connect()
@@ -324,9 +336,10 @@ def three_nodes(binary):
         status(c.nodes[1], admin)
         describe = {"Topics": [{"Name": "t"}]}
         with c.nodes[3].connect() as conn:
-            eventually("node 3 has the ACL", lambda: not call(conn, "Metadata", 12, describe)["Topics"][0]["ErrorCode"])
+            patiently(lambda: not call(conn, "Metadata", 12, describe)["Topics"][0]["ErrorCode"],
+                      what="node 3 has the ACL")
         c.stop(3)
-        eventually("the ACLs are deleted", lambda: not delete_acls(admin, [EVERY_ACL])[0]["ErrorCode"])
+        patiently(lambda: not delete_acls(admin, [EVERY_ACL])[0]["ErrorCode"], what="the ACLs are deleted")
         c.kill(1)
         c.kill(2)
         c.launch([3])
@@ -337,19 +350,21 @@ def three_nodes(binary):
             except OSError:
                 return None
 
-        early = eventually("node 3 listens", connect)
+        early = patiently(connect, what="node 3 listens")
         schema_wire.send(early, "Metadata", 12, describe)
         c.launch([1, 2])
         check(schema_wire.receive(early)["Topics"][0]["ErrorCode"] == TOPIC_DENIED,
               "a restarted node does not respond from the ACLs that it had before")
 
 
-def below_the_level(binary, old):
-    with brokers.Broker(fluxmq=old) as broker:
+@pytest.mark.slow
+@pytest.mark.old_release(6)
+def test_below_the_level(fluxmq, old_fluxmq):
+    with brokers.Broker(fluxmq=old_fluxmq) as broker:
         broker.start()
         create(broker.connect(), "t")
         broker.stop()
-        broker.binary = os.path.abspath(binary)
+        broker.binary = os.path.abspath(fluxmq)
         broker.properties = {"authorizer.class.name": AUTHORIZER}
         check(produce(broker.start().connect(), "t") == TOPIC_DENIED, "the authorizer denies below level 10")
         broker.stop()
@@ -362,19 +377,3 @@ def below_the_level(binary, old):
         create_acls(conn, [FILE_ACL])
         broker.kill()
         check(count_acls(broker.start().connect()) == 1, "at level 10 an ACL is stored")
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", metavar="BIN", default=os.environ.get("FLUXMQ", "build/release/fluxmq"))
-    parser.add_argument("--old", metavar="BIN", help="a release whose highest fluxmq.version is below 10")
-    options = parser.parse_args()
-    for case in (without_an_authorizer, one_node, three_nodes):
-        case(options.fluxmq)
-    if options.old:
-        below_the_level(options.fluxmq, options.old)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

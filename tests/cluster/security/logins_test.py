@@ -1,17 +1,14 @@
-"""Logins while credentials and keys change, the forms in which a provider responds, and a command's tokens.
+"""Logins while credentials and keys change, the forms in which a provider responds, and a command's tokens."""
 
-    python3 -m tests.cluster.security.logins_test --fluxmq BIN
-"""
-
-import argparse
 import json
 import struct
 import subprocess
-import sys
 import tempfile
 from pathlib import Path
 
-from tests.cluster.security.sasl_test import (
+import pytest
+
+from tests.cluster.security.sasl_nodes import (
     ADMIN,
     ALICE,
     PATIENCE,
@@ -20,15 +17,14 @@ from tests.cluster.security.sasl_test import (
     all_mechanisms,
     attempt,
     connect,
-    eventually,
     login_properties,
 )
 from tests.support.harness import broker as brokers
-from tests.support.harness import checks, oauth_provider
+from tests.support.harness import oauth_provider
+from tests.support.harness.checks import check
+from tests.support.harness.wait import check_soon, patiently
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import sasl
-from tests.support.harness.checks import check
-from tests.support.harness.wait import patiently
 
 SCRAM = "SCRAM-SHA-256"
 OK = b"HTTP/1.1 200 OK\r\n"
@@ -90,7 +86,7 @@ def misplaced_passwords(broker):
         conn.sock.sendall(struct.pack(">i", len(message)) + message)
         sasl.is_closed(conn)
     attempt(broker, "PLAIN", "alice", "wrong")
-    eventually("the name of a real user is audited", lambda: '"User:alice"' in broker.log_since_start())
+    check_soon(lambda: '"User:alice"' in broker.log_since_start(), "the name of a real user is audited")
     check(PLANTED not in broker.log_since_start(), "a password in the wrong field is neither logged nor audited")
 
 
@@ -107,7 +103,7 @@ def unfinished_reauthentication(broker):
         except (wire.WireError, ConnectionError):  # the first login took too long
             return False
 
-    eventually("a re-authentication that is not finished closes its connection", is_closed)
+    check_soon(is_closed, "a re-authentication that is not finished closes its connection")
 
 
 # ---------------------------------------------------------------- key sets
@@ -124,11 +120,11 @@ def response_forms(broker, provider):
     for name, form in forms.items():
         provider.responses = form(json.dumps({"keys": [{**key.jwk, "kid": name}]}).encode())
         token = key.sign(oauth_provider.claims_of("carol"), kid=name)
-        eventually(f"a key set is read with {name}", lambda token=token: token_attempt(broker, token) == "in")
+        check_soon(lambda token=token: token_attempt(broker, token) == "in", f"a key set is read with {name}")
     for location, cause in [("/keys", "redirects too many times"),
                             (provider.keys_url.replace("http:", "https:"), "another scheme")]:
         provider.responses = {"/keys": redirect(302, location)}
-        eventually(f"a fetch fails: {cause}", lambda cause=cause: cause in broker.log_since_start())
+        check_soon(lambda cause=cause: cause in broker.log_since_start(), f"a fetch fails: {cause}")
     check(token_attempt(broker, token) == "in", "a failed fetch keeps the keys")
     provider.responses = {}
 
@@ -137,9 +133,9 @@ def withdrawn_keys(broker, key, publish):
     token = key.sign(oauth_provider.claims_of("carol"))
     for what, keys in [("an empty set", []), ("a set without a signing key", [{**key.jwk, "key_ops": ["encrypt"]}])]:
         publish({"keys": [key.jwk]})
-        eventually("a published key is accepted", lambda: token_attempt(broker, token) == "in")
+        check_soon(lambda: token_attempt(broker, token) == "in", "a published key is accepted")
         publish({"keys": keys})
-        eventually(f"{what} withdraws the last key", lambda: token_attempt(broker, token) == 58)
+        check_soon(lambda: token_attempt(broker, token) == 58, f"{what} withdraws the last key")
     check("every OAuth token is refused" in broker.log_since_start(), "the node says so")
 
 
@@ -161,7 +157,7 @@ def token_responses(broker, provider, work):
 
     body = json.dumps({"id_token": provider.token("admin"), "serial": 2**64}).encode()
     provider.responses = {"/token": redirect(307, "/moved"), "/moved": b"HTTP/1.1 201 Created\r\n\r\n" + body}
-    eventually("a command takes a token as Kafka's clients do", lambda: run().returncode == 0)
+    check_soon(lambda: run().returncode == 0, "a command takes a token as Kafka's clients do")
     with oauth_provider.Provider(tempfile.mkdtemp(dir=work)) as other:
         other.clients = provider.clients
         provider.responses = {"/token": redirect(307, other.token_url)}
@@ -176,16 +172,16 @@ def token_renewal(broker, provider, work):
     provider.token_seconds, before = 1, len(provider.issued)  # the allowed clock skew keeps such a token valid
     with output.open("w") as out, subprocess.Popen(command(broker, provider, "consume", "t"), stdout=out) as consumer:
         try:
-            eventually("a command renews its token", lambda: len(provider.issued) >= before + 2)
+            check_soon(lambda: len(provider.issued) >= before + 2, "a command renews its token")
             provider.token_seconds = 3600
-            eventually("it gets one that lasts", lambda: provider.issued[-1] == 3600)
+            check_soon(lambda: provider.issued[-1] == 3600, "it gets one that lasts")
             old, before = provider.token("carol"), len(provider.issued)
             provider.keys = [oauth_provider.Key(work, "second")]
-            eventually("the provider's old key is withdrawn", lambda: token_attempt(broker, old) == 58)
-            eventually("the command replaces a token that is refused", lambda: len(provider.issued) > before)
+            check_soon(lambda: token_attempt(broker, old) == 58, "the provider's old key is withdrawn")
+            check_soon(lambda: len(provider.issued) > before, "the command replaces a token that is refused")
             with broker.connect() as conn:
                 wire.produce(conn, "t", 0, wire.encode_batch([(None, b"still here", [])]))
-            eventually("it goes on reading", lambda: "still here" in output.read_text())
+            check_soon(lambda: "still here" in output.read_text(), "it goes on reading")
         finally:
             consumer.kill()
 
@@ -199,7 +195,15 @@ def endless_session(broker, mechanism, user, secret):
           f"{mechanism}: an endless session lasts 100 years, which clients can count in nanoseconds", session_ms)
 
 
-def with_a_provider(options, work, provider):
+@pytest.fixture
+def provider(tmp_path):
+    with oauth_provider.Provider(tmp_path) as started:
+        started.clients = {"admin": ADMIN}
+        yield started
+
+
+@pytest.mark.light
+def test_with_a_provider(options, tmp_path, provider):
     properties = {**all_mechanisms(provider), "sasl.oauthbearer.jwks.endpoint.refresh.ms": 100,
                   "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms": 100,
                   "sasl.oauthbearer.clock.skew.seconds": 600,
@@ -213,12 +217,13 @@ def with_a_provider(options, work, provider):
         response_forms(broker, provider)
         withdrawn_keys(broker, provider.keys[0],
                        lambda keys: provider.responses.update({"/keys": OK + b"\r\n" + json.dumps(keys).encode()}))
-        token_responses(broker, provider, work)
-        token_renewal(broker, provider, work)
+        token_responses(broker, provider, tmp_path)
+        token_renewal(broker, provider, tmp_path)
 
 
-def with_a_file(options, work, provider):
-    path = Path(work, "keys.json")
+@pytest.mark.light
+def test_with_a_file(options, tmp_path, provider):
+    path = Path(tmp_path, "keys.json")
     path.write_text('{"keys": []}')
     properties = {**all_mechanisms(provider), "sasl.oauthbearer.jwks.endpoint.url": path.as_uri(),
                   "sasl.authentication.timeout.ms": 500}
@@ -226,24 +231,9 @@ def with_a_file(options, work, provider):
         broker.start()
         token = provider.token("carol")
         path.write_text(json.dumps(provider.key_set()))
-        eventually("a key that is added to the file is accepted", lambda: token_attempt(broker, token) == "in")
+        check_soon(lambda: token_attempt(broker, token) == "in", "a key that is added to the file is accepted")
         endless_session(broker, "OAUTHBEARER", "", provider.token("carol", 7000 * 365 * 86400))
         path.write_text('{"keys": []}')
         unfinished_reauthentication(broker)
-        eventually("a key that is removed from it is refused, without waiting for the refresh period",
-                   lambda: token_attempt(broker, token) == 58)
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", required=True, help="the binary")
-    options = parser.parse_args()
-    with tempfile.TemporaryDirectory(prefix="logins-") as work, oauth_provider.Provider(work) as provider:
-        provider.clients = {"admin": ADMIN}
-        with_a_provider(options, work, provider)
-        with_a_file(options, work, provider)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+        check_soon(lambda: token_attempt(broker, token) == 58,
+                   "a key that is removed from it is refused, without waiting for the refresh period")

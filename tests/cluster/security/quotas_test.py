@@ -2,27 +2,22 @@
 
 A busy machine only makes things slower, so the checks put lower bounds on time, never upper ones.
 `./dev bench quotas` measures how close real clients come to their quota.
-
-    quotas.py --fluxmq build/release/fluxmq [--kafka JARS]
-
-With --kafka, kafka-configs and the two APIs must answer as they do on Apache Kafka.
 """
 
-import argparse
 import contextlib
 import select
 import struct
-import sys
 import time
 
-from tests.support.harness import checks, stock_tools
-from tests.support.harness.wire import acls as acl_wire
-from tests.support.harness import broker as brokers
-from tests.support.harness.wire import kafka as wire
-from tests.support.harness.wire import quotas
+import pytest
+
+from tests.support.harness import stock_tools
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
+from tests.support.harness.wire import acls as acl_wire
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire import quotas
 from tests.support.harness.wire.schema import call
 
 INVALID_REQUEST, THROTTLING_QUOTA_EXCEEDED = 42, 89
@@ -292,7 +287,16 @@ def connections(cluster):
         check(is_served(conn), "they are accepted once the quota is removed")
 
 
-def node_connection_rate(fluxmq):
+@pytest.mark.light
+def test_three_nodes(cluster):
+    cluster.create("t")
+    cluster.wait_in_sync()
+    for part in (storing, producing, fetching, request_time, mutations, restart, connections):
+        part(cluster)
+
+
+@pytest.mark.light
+def test_node_connection_rate(fluxmq):
     properties = {"max.connection.creation.rate": 20, "quota.window.num": 2}
     with Cluster(1, properties, fluxmq=fluxmq) as cluster:
         cluster.start()
@@ -305,7 +309,8 @@ def node_connection_rate(fluxmq):
     check(served == 41 and seconds >= 0.95, "the node's rate delays connections", (served, seconds))
 
 
-def listener_limits(fluxmq):
+@pytest.mark.light
+def test_listener_limits(fluxmq):
     key = "listener.name.users.max.connections"
     properties = {key: 2, "listener.name.users.max.connection.creation.rate": 50, "quota.window.num": 2}
     with acl_wire.SecuredBroker(["alice"], properties, fluxmq=fluxmq) as broker, contextlib.ExitStack() as opened:
@@ -331,7 +336,7 @@ def listener_limits(fluxmq):
         change("1", key, "6")
         check(served(3) == 2, "it is changed in any letter case")
         opened.close()
-        acl_wire.eventually("a closed connection frees its place", lambda: served(1))
+        patiently(lambda: served(1), what="a closed connection frees its place")
         admin = opened.enter_context(broker.connect())
         change("1", key, "1000")
         began = time.monotonic()
@@ -351,10 +356,14 @@ def tool_outputs(cluster, runner):
     return outputs
 
 
-def compare(fluxmq, jars):
-    runner = stock_tools.ToolRunner(jars)
+@pytest.mark.slow
+@pytest.mark.kafka
+@pytest.mark.heavy
+def test_beside_kafka(fluxmq, kafka):
+    """kafka-configs and the two APIs answer as they do on Apache Kafka."""
+    runner = stock_tools.ToolRunner(kafka)
     results = []
-    for broker in ({"fluxmq": fluxmq}, {"kafka": jars}):
+    for broker in ({"fluxmq": fluxmq}, {"kafka": kafka}):
         with Cluster(1, **broker) as cluster:
             cluster.start()
             errors, found = api_answers(cluster)
@@ -362,25 +371,3 @@ def compare(fluxmq, jars):
     runner.close()
     for what, ours, theirs in zip(["AlterClientQuotas", *FILTERS, *TOOL_RUNS], *results, strict=True):
         check(ours == theirs, f"as Kafka: {what}", (ours, theirs))
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", required=True, help="the binary")
-    parser.add_argument("--kafka", help="the folder of Apache Kafka's jars")
-    options = parser.parse_args()
-    with Cluster(3, fluxmq=options.fluxmq) as cluster:
-        cluster.start()
-        cluster.create("t")
-        cluster.wait_in_sync()
-        for part in (storing, producing, fetching, request_time, mutations, restart, connections):
-            part(cluster)
-    node_connection_rate(options.fluxmq)
-    listener_limits(options.fluxmq)
-    if options.kafka:
-        compare(options.fluxmq, options.kafka)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

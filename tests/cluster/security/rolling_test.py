@@ -2,27 +2,24 @@
 
 Three plaintext nodes get TLS, SCRAM and ACLs by three rolling restarts, and then a new authority. At
 every moment, librdkafka produces to a topic. No record may fail, be lost or be written twice.
-
-    rolling.py --fluxmq build/release/fluxmq
 """
 
-import argparse
-import sys
-import tempfile
 from pathlib import Path
 from types import SimpleNamespace
 
-from tests.cluster.security.tls_test import is_served, logged, served_serial
-from tests.support.harness import checks
-from tests.support.harness.wire import acls as acl_wire
-from tests.support.harness.wire import sasl as sasl_wire
+import pytest
+
+from tests.cluster.security.tls_nodes import is_served, logged, served_serial
 from tests.support.harness import broker as brokers
-from tests.support.harness.wire import kafka as wire
+from tests.support.harness import checks
 from tests.support.harness.certificates import Authority, replace
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import PATIENCE, Cluster
-from tests.support.harness.wait import patiently
 from tests.support.harness.load.noted import NotedLoad, Tools, check_logs
+from tests.support.harness.wait import patiently
+from tests.support.harness.wire import acls as acl_wire
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire import sasl as sasl_wire
 
 PARTITIONS = 6
 MECHANISM, USER, PASSWORD = "SCRAM-SHA-512", "app", "app-secret"
@@ -156,12 +153,10 @@ class Migration:
             checks.say(f"the longest pause of a partition was {load.gap()[0]:.2f} s")
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", required=True, help="the binary")
-    options = parser.parse_args()
-    with tempfile.TemporaryDirectory() as directory, Cluster(3, fluxmq=options.fluxmq) as cluster:
-        migration = Migration(cluster, Tools(directory, None, clients=["librdkafka"]), directory)
+@pytest.mark.slow
+def test_securing_under_load(fluxmq, tmp_path):
+    with Cluster(3, fluxmq=fluxmq) as cluster:
+        migration = Migration(cluster, Tools(str(tmp_path), None, clients=["librdkafka"]), tmp_path)
         cluster.start()
         for topic in TOPICS:
             cluster.create(topic, PARTITIONS)
@@ -173,8 +168,3 @@ def main():
         finally:
             for load in migration.loads:
                 load.kill()
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

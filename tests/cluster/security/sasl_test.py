@@ -1,11 +1,5 @@
-"""SASL with real processes: every mechanism, bad input, secrets, and clusters that log in to each other.
+"""SASL with real processes: every mechanism, bad input, secrets, and clusters that log in to each other."""
 
-    python3 -m tests.cluster.security.sasl_test --fluxmq BIN [--kafka JARS] [--flood 10000]
-
-With --kafka, the answers to a script of requests and the output of kafka-configs are compared with Apache Kafka's.
-"""
-
-import argparse
 import base64
 import contextlib
 import hmac
@@ -15,53 +9,37 @@ import resource
 import socket
 import struct
 import subprocess
-import sys
-import tempfile
 import time
 import urllib.request
 from pathlib import Path
 
+import pytest
+
+from tests.cluster.security.sasl_nodes import (
+    ADMIN,
+    ALICE,
+    BOB,
+    PATIENCE,
+    PLANTED,
+    add_listener,
+    all_mechanisms,
+    attempt,
+    connect,
+    login_properties,
+)
+from tests.runner.options import Option, sizes
 from tests.support.harness import broker as brokers
 from tests.support.harness import certificates, checks, oauth_provider, stock_tools
-from tests.support.harness.wire import kafka as wire
-from tests.support.harness.wire import sasl
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster
-from tests.support.harness.wait import patiently
+from tests.support.harness.wait import check_soon, patiently
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire import sasl
 
-PATIENCE = 60
-# Every password here contains this, and so it must be in nothing that a node shows.
-PLANTED = "plant3d"
-ALICE, ADMIN, BOB = (f"{PLANTED}-{name}" for name in ("alice", "admin", "bob"))
+OPTIONS = {"flood": Option(10000, "the number of stalled connections")}
+
 FIRST_USERS = [word for m in sasl.SCRAM for word in ("--add-scram", f"{m}=[name=admin,password={ADMIN}]")]
 METRIC = 'kafka_server_socket_server_metrics_%s{listener="SECURE"}'
-VALIDATOR = sasl.SECURITY + "oauthbearer.OAuthBearerValidatorCallbackHandler"
-
-
-def add_listener(broker, properties):
-    """Gives a broker the SASL listener SECURE beside its plaintext one."""
-    (broker.secure_port,) = brokers.free_ports(1)
-    clients = f"PLAINTEXT://{broker.bootstrap},SECURE://{broker.host}:{broker.secure_port}"
-    broker.properties.update({
-        "listeners": f"{clients},CONTROLLER://{broker.host}:{broker.controller_port}",
-        "advertised.listeners": clients,
-        "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SECURE:SASL_PLAINTEXT",
-        **properties})
-    return broker
-
-
-def all_mechanisms(provider):
-    prefix = "listener.name.secure."
-    return {
-        "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER",
-        prefix + "plain.sasl.jaas.config": sasl.jaas("PLAIN", user_alice=ALICE, user_bob=BOB),
-        prefix + "scram-sha-256.sasl.jaas.config": sasl.jaas("SCRAM-SHA-256"),
-        prefix + "scram-sha-512.sasl.jaas.config": sasl.jaas("SCRAM-SHA-512"),
-        prefix + "oauthbearer.sasl.jaas.config": sasl.jaas("OAUTHBEARER", unsecuredLoginStringClaim_sub="unused"),
-        prefix + "oauthbearer.sasl.server.callback.handler.class": VALIDATOR,
-        prefix + "plain.connections.max.reauth.ms": 3600_000,
-        "connection.failed.authentication.delay.ms": 10,
-        **provider.properties()}
 
 
 def format_directories(broker, tool=None):
@@ -70,30 +48,6 @@ def format_directories(broker, tool=None):
     program = [*stock_tools.java(tool), "kafka.tools.StorageTool"] if tool else [broker.binary]
     subprocess.run([*program, "format", "-t", brokers.CLUSTER_ID, "-c", broker.config, *FIRST_USERS], check=True,
                    stdout=subprocess.DEVNULL, env={**os.environ, **broker.environment})
-
-
-def connect(broker):
-    return wire.Connection(broker.host, broker.secure_port, timeout=PATIENCE)
-
-
-def attempt(broker, *credentials, **options):
-    """-> "in" if the login succeeds and the connection then serves; else how it was refused"""
-    with connect(broker) as conn:
-        try:
-            sasl.login(conn, *credentials, **options)
-            wire.metadata(conn, [])
-        except sasl.Refused as refusal:
-            return (*refusal.args, "closed" if sasl.is_closed(conn) else "open")
-        except (wire.WireError, ConnectionError):
-            return "closed"
-    return "in"
-
-
-def eventually(what, condition):
-    try:
-        check(patiently(condition, PATIENCE), what)
-    except brokers.NotReady as error:
-        check(False, what, error)
 
 
 # ---------------------------------------------------------------- the same answers as Kafka
@@ -263,10 +217,10 @@ def key_rotation(broker, provider, work):
     old = provider.token("carol")
     provider.keys = [oauth_provider.Key(work, "second")]
     new = provider.token("carol")
-    eventually("a token of a new key is accepted", lambda: attempt(broker, "OAUTHBEARER", "", new) == "in")
+    check_soon(lambda: attempt(broker, "OAUTHBEARER", "", new) == "in", "a token of a new key is accepted")
     provider.is_up = False
     check(attempt(broker, "OAUTHBEARER", "", old)[0] == 58, "one of a withdrawn key is not")
-    eventually("a failing provider is logged", lambda: "/keys: HTTP status 503" in broker.log_since_start())
+    check_soon(lambda: "/keys: HTTP status 503" in broker.log_since_start(), "a failing provider is logged")
     check(attempt(broker, "OAUTHBEARER", "", new) == "in", "the keys that were fetched stay in use")
     provider.is_up = True
 
@@ -315,7 +269,7 @@ def reporting(broker):
         lines = Path(broker.properties["audit.log"]).read_text().splitlines()
         return any("User:bob" in line and "authorization id" in line and "127.0.0.1" in line for line in lines)
 
-    eventually("it is audited", is_audited)
+    check_soon(is_audited, "it is audited")
     check(broker.metric(METRIC % "successful_reauthentication_total") == 1, "re-authentications are counted")
 
 
@@ -329,12 +283,13 @@ def flood(broker, count):
             with contextlib.suppress(ConnectionError):
                 s.sendall(struct.pack(">i", 524288) + bytes(400_000) if i % 2 else b"\0\0")
         check(attempt(broker, "PLAIN", "alice", ALICE) == "in", f"a client logs in beside {count} stalled ones")
-        eventually("the oldest large frames are dropped", lambda: "sending large frames" in broker.log_since_start())
+        check_soon(lambda: "sending large frames" in broker.log_since_start(), "the oldest large frames are dropped")
         checks.say(f"the node has grown by {(broker.rss_kb() - before) // 1024} MiB")
 
 
-def one_node(options, work):
-    with (oauth_provider.Provider(work, "RS256") as provider,
+@sizes(short={"flood": 300}, long={})
+def test_one_node(options, tmp_path):
+    with (oauth_provider.Provider(tmp_path, "RS256") as provider,
           add_listener(brokers.Broker(fluxmq=options.fluxmq), all_mechanisms(provider)) as broker):
         broker.properties.update({"audit.log": f"{broker.dir}/audit.log", "log.level": "trace"})
         format_directories(broker)
@@ -343,8 +298,8 @@ def one_node(options, work):
         answers(broker, provider)
         for part in (scram_abuse, bad_frames, pipelining, reporting):
             part(broker)
-        bad_tokens(broker, provider, work)
-        key_rotation(broker, provider, work)
+        bad_tokens(broker, provider, tmp_path)
+        key_rotation(broker, provider, tmp_path)
         flood(broker, options.flood)
         secrets_are_hidden(broker, provider)
         broker.start()
@@ -353,9 +308,10 @@ def one_node(options, work):
 
 # ---------------------------------------------------------------- time, HTTPS, and a provider that is down
 
-def deadlines(options, work):
-    authority = certificates.Authority(work)
-    with oauth_provider.Provider(work, identity=authority.issue("/CN=provider", ["127.0.0.1"])) as provider:
+@pytest.mark.light
+def test_deadlines(options, tmp_path):
+    authority = certificates.Authority(tmp_path)
+    with oauth_provider.Provider(tmp_path, identity=authority.issue("/CN=provider", ["127.0.0.1"])) as provider:
         properties = {**all_mechanisms(provider), "listener.name.secure.plain.connections.max.reauth.ms": 50,
                       "connection.failed.authentication.delay.ms": 200, "sasl.authentication.timeout.ms": 2000}
         with add_listener(brokers.Broker(fluxmq=options.fluxmq), properties) as broker:
@@ -363,19 +319,19 @@ def deadlines(options, work):
             silent = connect(broker)
             check(attempt(broker, "OAUTHBEARER", "", provider.token("carol")) == "closed",
                   "without keys, a token's connection is closed")
-            eventually("an untrusted provider is logged", lambda: "certificate is refused" in broker.log_since_start())
+            check_soon(lambda: "certificate is refused" in broker.log_since_start(), "an untrusted provider is logged")
             began = time.monotonic()
             attempt(broker, "PLAIN", "alice", BOB)
             check(time.monotonic() - began >= 0.199, "a failure is delayed")
-            eventually("a session expires", lambda: expires(broker))
+            check_soon(lambda: expires(broker), "a session expires")
             check(sasl.is_closed(silent), "a connection that does not authenticate is closed")
             silent.close()
             broker.kill()
             broker.properties["listener.name.secure.oauthbearer.sasl.jaas.config"] = sasl.jaas(
                 "OAUTHBEARER", **authority.properties())
             broker.start()
-            eventually("keys are fetched by HTTPS",
-                       lambda: attempt(broker, "OAUTHBEARER", "", provider.token("carol")) == "in")
+            check_soon(lambda: attempt(broker, "OAUTHBEARER", "", provider.token("carol")) == "in",
+                       "keys are fetched by HTTPS")
 
 
 def expires(broker):
@@ -389,15 +345,6 @@ def expires(broker):
 
 # ---------------------------------------------------------------- brokers and commands as clients
 
-def login_properties(mechanism, provider, password=ADMIN):
-    """-> (the JAAS line, further keys)"""
-    if mechanism != "OAUTHBEARER":
-        return sasl.jaas(mechanism, username="admin", password=password, user_admin=ADMIN), {}
-    return sasl.jaas(mechanism, clientId="admin", clientSecret=password), {
-        "sasl.oauthbearer.token.endpoint.url": provider.token_url,
-        "sasl.login.callback.handler.class": sasl.SECURITY + "oauthbearer.OAuthBearerLoginCallbackHandler"}
-
-
 def commands(cluster, mechanism, provider):
     node = cluster.nodes[1]
 
@@ -410,7 +357,7 @@ def commands(cluster, mechanism, provider):
         return subprocess.run([node.binary, *words, "--bootstrap-server", f"{node.host}:{node.secure_port}",
                                "--command-config", path], capture_output=True, text=True, check=False)
 
-    eventually(f"{mechanism}: status logs in at every node", lambda: run(ADMIN, "status").returncode == 0)
+    check_soon(lambda: run(ADMIN, "status").returncode == 0, f"{mechanism}: status logs in at every node")
     done = run(BOB, "status")
     check(done.returncode != 0 and PLANTED not in done.stdout + done.stderr
           and ("Authentication failed" in done.stderr or "invalid_client" in done.stderr),
@@ -437,8 +384,8 @@ def cluster_of(options, mechanism, provider):
             format_directories(node)
         cluster.start()
         cluster.create("t", replicas=[[1, 2]])
-        eventually(f"{mechanism}: the follower re-authenticates",
-                   lambda: sum(n.metric(METRIC % "successful_reauthentication_total") for n in nodes) >= 2)
+        check_soon(lambda: sum(n.metric(METRIC % "successful_reauthentication_total") for n in nodes) >= 2,
+                   f"{mechanism}: the follower re-authenticates")
 
         def produce(conn):
             return wire.produce(conn, "t", 0, wire.encode_batch([(None, b"v", [])]))
@@ -449,15 +396,15 @@ def cluster_of(options, mechanism, provider):
         commands(cluster, mechanism, provider)
         if mechanism in sasl.SCRAM:
             cluster.ask(lambda conn: sasl.alter_users(conn, [sasl.credential("admin", mechanism, BOB)]))
-            eventually("a follower with a wrong password says so",
-                       lambda: any("cannot log in at the inter-broker" in n.log_since_start() for n in nodes))
+            check_soon(lambda: any("cannot log in at the inter-broker" in n.log_since_start() for n in nodes),
+                       "a follower with a wrong password says so")
 
 
-def clusters(options, work):
-    with oauth_provider.Provider(work) as provider:
+@pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-512", "OAUTHBEARER"])
+def test_cluster(options, tmp_path, mechanism):
+    with oauth_provider.Provider(tmp_path) as provider:
         provider.clients = {"admin": ADMIN}
-        for mechanism in ("PLAIN", "SCRAM-SHA-512", "OAUTHBEARER"):
-            cluster_of(options, mechanism, provider)
+        cluster_of(options, mechanism, provider)
 
 
 # ---------------------------------------------------------------- beside Apache Kafka
@@ -489,9 +436,13 @@ def tool_outputs(broker, runner):
         yield code, sorted(out.splitlines()), [line for line in err.splitlines() if "Exception: " in line]
 
 
-def beside_kafka(options, work):
+@pytest.mark.slow
+@pytest.mark.kafka
+@pytest.mark.heavy
+def test_beside_kafka(options, tmp_path):
+    """The answers to a script of requests and the output of kafka-configs are those of Apache Kafka."""
     runner, outputs = stock_tools.ToolRunner(options.kafka), []
-    with oauth_provider.Provider(work, "RS256") as provider:
+    with oauth_provider.Provider(tmp_path, "RS256") as provider:
         for kind in ({"fluxmq": options.fluxmq}, {"kafka": options.kafka}):
             with add_listener(brokers.Broker(**kind), all_mechanisms(provider)) as broker:
                 broker.environment = {
@@ -503,19 +454,3 @@ def beside_kafka(options, work):
     runner.close()
     for run, ours, theirs in zip(TOOL_RUNS, *outputs, strict=True):
         check(ours == theirs, f"as Kafka: {run}", json.dumps([ours, theirs]))
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", required=True, help="the binary")
-    parser.add_argument("--kafka", help="the folder of Apache Kafka's jars; then only the comparison runs")
-    parser.add_argument("--flood", type=int, default=300, help="the number of stalled connections")
-    options = parser.parse_args()
-    with tempfile.TemporaryDirectory(prefix="sasl-") as work:
-        for part in [beside_kafka] if options.kafka else [one_node, deadlines, clusters]:
-            part(options, work)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,16 +1,12 @@
-"""Stores that change, and the restarts after it (docs/security/tls.md): only the current authority's peers get in.
+"""Stores that change, and the restarts after it (docs/security/tls.md): only the current authority's peers get in."""
 
-    tls_rotation.py --fluxmq build/release/fluxmq [--quorum]
-"""
-
-import argparse
 import stat
-import sys
-import tempfile
 import urllib.request
 from pathlib import Path
 
-from tests.cluster.security.tls_test import (
+import pytest
+
+from tests.cluster.security.tls_nodes import (
     BROKER_RESOURCE,
     CLIENT_TLS,
     HOSTS,
@@ -20,14 +16,12 @@ from tests.cluster.security.tls_test import (
     served_serial,
     start_with,
 )
-from tests.support.harness import broker as brokers
-from tests.support.harness import checks
-from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import Broker
 from tests.support.harness.certificates import Authority, replace
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import PATIENCE, Cluster
 from tests.support.harness.wait import patiently
+from tests.support.harness.wire import kafka as wire
 
 TRUST, KEYS = "listener.name.{}.ssl.truststore.location", "listener.name.{}.ssl.keystore.location"
 SET, DELETE = 0, 1
@@ -117,13 +111,13 @@ def restarts(node, former, current):
     node.start()
 
 
-def one_node(binary, directory):
-    old, new = Authority(directory, "/CN=old", days=9), Authority(directory, "/CN=new")
+def test_one_node(fluxmq, tmp_path):
+    old, new = Authority(tmp_path, "/CN=old", days=9), Authority(tmp_path, "/CN=new")
     own, former = new.issue("/CN=node", HOSTS), new.client(old.issue("/CN=former"))
-    both, current = bundle(directory, "both", old, new), bundle(directory, "current", new)
+    both, current = bundle(tmp_path, "both", old, new), bundle(tmp_path, "current", new)
     properties = {**CLIENT_TLS, **own.properties(), "ssl.truststore.location": both, "ssl.client.auth": "required",
                   "metrics.security.protocol": "SSL", "listener.name.metrics.ssl.client.auth": "required"}
-    with Broker(fluxmq=binary, properties=properties, workers=1) as node:
+    with Broker(fluxmq=fluxmq, properties=properties, workers=1) as node:
         start_with(node, new.client(new.issue("/CN=app")))
         check('"CN=old" in the trust store of listener PLAINTEXT expires in 9.0 days' in node.log_since_start(),
               "the node warns of the authority that expires first")
@@ -136,19 +130,20 @@ def one_node(binary, directory):
         check(remove_all(node) == 0 and is_served(node, former), "it can go back to one that is there")
         replace(own.store, "damaged")
         logged(node, "keeps its current certificates")
-        bundle(directory, "both", new)
+        bundle(tmp_path, "both", new)
         check(patiently(lambda: not is_served(node, former), PATIENCE) and served_serial(node) == own.serial,
               "an authority can be removed while the key store is refused")
         check(node.stop() == 0, "the node stops cleanly", node.log_tail())
 
 
-def quorum(binary, directory):
+@pytest.mark.slow
+def test_quorum(fluxmq, tmp_path):
     """Node 2 does not vote and has no controller listener. Only dynamic keys name the new authority."""
-    old, new = Authority(directory, "/CN=old"), Authority(directory, "/CN=new")
+    old, new = Authority(tmp_path, "/CN=old"), Authority(tmp_path, "/CN=new")
     first, renewed = old.issue("/CN=node", HOSTS), new.issue("/CN=node", HOSTS)
-    both = bundle(directory, "both", old, new)
+    both = bundle(tmp_path, "both", old, new)
     properties = {**first.properties(), "listener.security.protocol.map": "CONTROLLER:SSL,PLAINTEXT:PLAINTEXT"}
-    with Cluster(1, properties, fluxmq=binary, workers=1) as cluster:
+    with Cluster(1, properties, fluxmq=fluxmq, workers=1) as cluster:
         voter, broker = cluster.nodes[1], cluster.add(2)
         voter.properties["ssl.client.auth"] = "required"
         broker.properties.update({"process.roles": "broker", "listeners": "PLAINTEXT://" + broker.bootstrap})
@@ -174,19 +169,3 @@ def quorum(binary, directory):
         broker.start()
         check(len(logged(broker, "it starts again")) == 1, "a node that started with a removed authority starts again")
         check([broker.stop(), voter.stop()] == [0, 0], "the nodes stop cleanly")
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", required=True, help="the binary")
-    parser.add_argument("--quorum", action="store_true", help="also rotate the authority of the controller listener")
-    options = parser.parse_args()
-    with tempfile.TemporaryDirectory() as directory:
-        one_node(options.fluxmq, directory)
-        if options.quorum:
-            quorum(options.fluxmq, directory)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,46 +1,53 @@
-"""TLS on real nodes (docs/security/tls.md): clients, peers, HTTP, bad certificates and reloading.
+"""TLS on real nodes (docs/security/tls.md): clients, peers, HTTP, bad certificates and reloading."""
 
-    tls.py --fluxmq build/release/fluxmq [--stalled 10000]
-"""
-
-import argparse
 import json
 import os
 import resource
 import socket
 import ssl
 import subprocess
-import sys
-import tempfile
 import time
 import urllib.request
 from pathlib import Path
 
-from tests.support.harness import broker as brokers
+import pytest
+
+from tests.cluster.security.tls_nodes import (
+    BROKER_RESOURCE,
+    CLIENT_TLS,
+    CLUSTER_AUTHORIZATION_FAILED,
+    HOSTS,
+    INVALID_REQUEST,
+    is_served,
+    logged,
+    served_serial,
+    start_with,
+)
+from tests.runner.options import Option, sizes
 from tests.support.harness import checks
-from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import Broker
 from tests.support.harness.certificates import Authority, replace
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import PATIENCE, Cluster
 from tests.support.harness.wait import patiently
+from tests.support.harness.wire import kafka as wire
 
-HOSTS = ["127.0.0.1"]
-INVALID_REQUEST, CLUSTER_AUTHORIZATION_FAILED = 42, 31
-BROKER_RESOURCE = 4
+OPTIONS = {"stalled": Option(10000, "how many handshakes stall at once")}
+
 VALUE = os.urandom(200000)
 BATCH = wire.encode_batch([(None, VALUE, ())])
-CLIENT_TLS = {"listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:SSL"}
 PREFIX = "listener.name.plaintext."
 STALLED_KB_MAX = 100 * 1024
 
 
-def logged(node, text):
-    """Waits for the text, and returns the log lines that have it. Audit lines are not among them."""
-    def lines():
-        return [line for line in node.log_since_start().splitlines() if text in line and not line.startswith("{")]
-    lines.__doc__ = f"a log line with: {text}"
-    return patiently(lines, PATIENCE)
+@pytest.fixture
+def ca(tmp_path):
+    return Authority(tmp_path)
+
+
+@pytest.fixture
+def foreign(tmp_path):
+    return Authority(tmp_path, "/CN=foreign authority")
 
 
 def audited(node, text):
@@ -49,24 +56,6 @@ def audited(node, text):
         whole = node.log_since_start().split("\n")[:-1]
         return [json.loads(line) for line in whole if line.startswith("{") and text in line]
     return patiently(lines, PATIENCE)[0]
-
-
-def is_served(node, tls):
-    try:
-        with wire.Connection(node.host, node.port, tls=tls) as conn:
-            return bool(wire.api_versions(conn))
-    except (OSError, wire.WireError):
-        return False
-
-
-def served_serial(node):
-    with node.connect() as conn:
-        return int(conn.sock.getpeercert()["serialNumber"], 16)
-
-
-def start_with(node, tls):
-    node.tls = tls
-    return node.start()
 
 
 def status(node, properties, *options):
@@ -173,15 +162,18 @@ def reloading(node, ca, foreign, files):
     check(code == 1 and json.loads(said)["certificates"][0]["reload_failed"], "status reports that", said)
 
 
-def one_node(binary, ca, foreign, stalled_count):
+@sizes(short={"stalled": 600}, long={})
+def test_one_node(options, ca, foreign):
+    _, descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))
     files = ca.issue("/CN=node", HOSTS)
     flags = ["sh", "-c", f'exec "$@" --enable-tls --tls-cert {files.certificate} --tls-key {files.key}', "sh"]
-    with Broker(fluxmq=binary, wrapper=flags, workers=1) as node:
+    with Broker(fluxmq=options.fluxmq, wrapper=flags, workers=1) as node:
         create_topic(start_with(node, ca.client()))
         versions(node, ca)
         plaintext(node)
         reloading(node, ca, foreign, files)
-        stalled(node, stalled_count)
+        stalled(node, options.stalled)
         with socket.create_connection((node.host, node.port)) as s:
             s.sendall(client_hello(node.tls))
             check(node.stop() == 0, "the node stops cleanly during a handshake", node.log_tail())
@@ -253,7 +245,7 @@ def https(node, ca):
         check(True, "plain HTTP is refused")
 
 
-def mutual(binary, ca, foreign):
+def test_client_certificates(fluxmq, ca, foreign):
     properties = {
         **CLIENT_TLS, **ca.issue("/CN=node", HOSTS).properties(),
         "ssl.client.auth": "required",
@@ -262,7 +254,7 @@ def mutual(binary, ca, foreign):
         "super.users": "User:admin",
         "metrics.security.protocol": "SSL",
     }
-    with Broker(fluxmq=binary, properties=properties) as node:
+    with Broker(fluxmq=fluxmq, properties=properties) as node:
         start_with(node, ca.client(ca.issue("/O=staff/CN=Admin")))
         bad_clients(node, ca, foreign)
         https(node, ca)
@@ -273,7 +265,7 @@ def mutual(binary, ca, foreign):
 # ---------------------------------------------------------------- between nodes
 
 
-def peers(binary, ca):
+def test_peers(fluxmq, ca):
     """Nodes 4 and 5 do not vote. Node 4 is no super user, and node 5 has a certificate for another host."""
     own = ca.issue("/CN=node", HOSTS)
     properties = {
@@ -283,7 +275,7 @@ def peers(binary, ca):
         "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "super.users": "User:CN=node",
     }
-    with Cluster(3, properties, fluxmq=binary, workers=1) as cluster:
+    with Cluster(3, properties, fluxmq=fluxmq, workers=1) as cluster:
         cluster.add(4).properties.update(ca.issue("/CN=client", HOSTS).properties())
         cluster.add(5).properties.update(ca.issue("/CN=node", ["elsewhere.example"]).properties())
         for node in cluster.nodes.values():
@@ -304,22 +296,3 @@ def peers(binary, ca):
         check(logged(cluster.nodes[1], "User:CN=client is not in super.users"), "a client's certificate cannot join")
         check(4 not in [b.node_id for b in cluster.metadata([], by=1).brokers], "it is not registered")
         check([cluster.stop(i) for i in (5, 3)] == [0, 0], "nodes stop cleanly")
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", required=True, help="the binary")
-    parser.add_argument("--stalled", type=int, default=600, help="how many handshakes stall at once")
-    options = parser.parse_args()
-    _, descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))
-    with tempfile.TemporaryDirectory() as directory:
-        ca, foreign = Authority(directory), Authority(directory, "/CN=foreign authority")
-        one_node(options.fluxmq, ca, foreign, options.stalled)
-        mutual(options.fluxmq, ca, foreign)
-        peers(options.fluxmq, ca)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,68 +1,58 @@
 """The transaction coordinator's answers, request by request, in both protocols (docs/concepts/transactions.md).
 
-    python3 -m tests.cluster.transactions.coordinator_test --fluxmq BIN
-    python3 -m tests.cluster.transactions.coordinator_test --kafka-broker JARS    # the same checks pass on Apache Kafka
-    python3 -m tests.cluster.transactions.coordinator_test --fluxmq BIN --ids 1000000    # instead, the memory of idle ids
+    ./dev test transactions/coordinator
+    ./dev test transactions/coordinator --kafka-broker JARS    # the same checks pass on Apache Kafka
 """
 
-import argparse
-import sys
 import time
 
+import pytest
+
+from tests.cluster.transactions.asking import (
+    ABORTABLE,
+    CONCURRENT,
+    FENCED,
+    GROUP_ID_NOT_FOUND,
+    ID_NOT_FOUND,
+    ILLEGAL_GENERATION,
+    INVALID_EPOCH,
+    INVALID_MAPPING,
+    INVALID_REGEX,
+    INVALID_REQUEST,
+    INVALID_STATE,
+    INVALID_TIMEOUT,
+    INVALID_UPDATE_VERSION,
+    METADATA_TOO_LARGE,
+    NOT_ATTEMPTED,
+    PATIENCE,
+    PROPERTIES,
+    RETRIABLE,
+    STALE_MEMBER_EPOCH,
+    T0,
+    T1,
+    T2,
+    UNKNOWN_MEMBER_ID,
+    UNKNOWN_TOPIC_ID,
+    UNKNOWN_TOPIC_OR_PARTITION,
+    UNSTABLE,
+    ask,
+    errors_of,
+    expect,
+    expect_soon,
+    start,
+)
+from tests.runner.options import KAFKA_BROKER, Option
 from tests.support.harness import broker as brokers
 from tests.support.harness import checks
-from tests.support.harness.wire import groups
-from tests.support.harness.wire import kafka as wire
-from tests.support.harness.wire import txn
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
+from tests.support.harness.wire import groups, txn
+from tests.support.harness.wire import kafka as wire
 
-UNKNOWN_TOPIC_OR_PARTITION, METADATA_TOO_LARGE = 3, 12
-ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID, INVALID_REQUEST = 22, 25, 42
-INVALID_EPOCH, INVALID_STATE, INVALID_MAPPING, INVALID_TIMEOUT, CONCURRENT = 47, 48, 49, 50, 51
-NOT_ATTEMPTED, GROUP_ID_NOT_FOUND, UNSTABLE, FENCED, INVALID_UPDATE_VERSION = 55, 69, 88, 90, 95
-UNKNOWN_TOPIC_ID, ID_NOT_FOUND, STALE_MEMBER_EPOCH, ABORTABLE, INVALID_REGEX = 100, 105, 113, 120, 128
-RETRIABLE = {6, 14, 15, 16, 19, CONCURRENT}
-PATIENCE = 120
-T0, T1, T2 = ("t", 0), ("t", 1), ("t", 2)
-PROPERTIES = {"transaction.abort.timed.out.transaction.cleanup.interval.ms": 50, "group.initial.rebalance.delay.ms": 0,
-              "transaction.state.log.num.partitions": 1, "offsets.topic.num.partitions": 1}
-
-
-def errors_of(answer):
-    if isinstance(answer, dict):
-        return set(answer.values())
-    return {answer[0] if isinstance(answer, tuple) else answer}
-
-
-def ask(request, *arguments, **options):
-    """Sends the request again for as long as a client would."""
-    def answered():
-        answer = request(*arguments, **options)
-        return None if errors_of(answer) & RETRIABLE else [answer]
-    return patiently(answered, PATIENCE)[0]
-
-
-def expect(what, wanted, request, *arguments, **options):
-    answer = ask(request, *arguments, **options)
-    check(errors_of(answer) == {wanted}, what, answer)
-    return answer
-
-
-def eventually(what, wanted, question):
-    try:
-        patiently(lambda: question() == wanted, PATIENCE)
-    except brokers.NotReady:
-        return check(False, what, question())
-    return check(True, what)
-
-
-def start(conn, name, **options):
-    ask(txn.find_coordinator, conn, name)
-    error, producer = ask(txn.init, conn, name, **options)
-    assert error == 0, error
-    return producer
+OPTIONS = {"ids": Option(1200000, "how many idle transactional ids are created"),
+           "id_length": Option(36, "the length of each of those ids, in bytes"),
+           "kafka_broker": KAFKA_BROKER}
 
 
 def offset(conn, group, stable=True):
@@ -121,12 +111,12 @@ def older_protocol(conn):
         expect(f"v1: EndTxn, commit={commit}", 0, txn.end, conn, p, commit)
         expect("v1: its retry succeeds", 0, txn.end, conn, p, commit)
         expect("v1: the other result is refused", INVALID_STATE, txn.end, conn, p, not commit)
-    eventually("v1: readers get what was committed", ([b"0", b"2"], True), lambda: txn.read_committed(conn, T0))
+    expect_soon("v1: readers get what was committed", ([b"0", b"2"], True), lambda: txn.read_committed(conn, T0))
     ask(txn.add_partitions, conn, p, [T0])
     ask(txn.produce, conn, p, T0, 3, b"fenced")
     start(conn, "v1")
     check(txn.read_committed(conn, T0)[0] == [b"0", b"2"], "a new instance aborts the open transaction")
-    eventually("and readers go on", True, lambda: txn.read_committed(conn, T0)[1])
+    expect_soon("and readers go on", True, lambda: txn.read_committed(conn, T0)[1])
     expect("the old instance cannot commit", FENCED, txn.end, conn, p, True)
 
 
@@ -149,7 +139,7 @@ def newer_protocol(conn, is_kafka):
         error = ask(txn.end, conn, p, not commit, 5)[0]
         check(error in ({INVALID_STATE} if commit else late_commit_errors(is_kafka)), "v2: the other result is refused",
               error)
-    eventually("v2: readers get what was committed", ([b"0", b"2"], True), lambda: txn.read_committed(conn, T1))
+    expect_soon("v2: readers get what was committed", ([b"0", b"2"], True), lambda: txn.read_committed(conn, T1))
     ask(txn.produce, conn, after, T1, 0, b"3", 12)
     expect("v2: a delayed EndTxn cannot end the next transaction", FENCED, txn.end, conn, p, True, 5)
     ask(txn.end, conn, after, False, 5)
@@ -166,7 +156,7 @@ def offsets(conn):
         check(offset(conn, "o") == (UNSTABLE, -1), "a pending offset is unstable")
         check(offset(conn, "o", stable=False)[1] != value, "and no reader gets it")
         ask(txn.end, conn, p, commit)
-        eventually(f"after commit={commit} the offset is {wanted}", (0, wanted), lambda: offset(conn, "o"))
+        expect_soon(f"after commit={commit} the offset is {wanted}", (0, wanted), lambda: offset(conn, "o"))
     expect("v2: TxnOffsetCommit enrols", 0, txn.commit_offsets, conn, p, "o", {T0: 9}, version=5)
     answer = ask(txn.commit_offsets, conn, p, "o", {T1: 1, ("none", 0): 1}, version=5, metadata="x" * 5000)
     check(answer == {T1: METADATA_TOO_LARGE, ("none", 0): UNKNOWN_TOPIC_OR_PARTITION}, "errors of partitions", answer)
@@ -210,7 +200,7 @@ def members(conn):
 def timeouts(conn, is_kafka):
     p = start(conn, "slow", timeout_ms=1)
     ask(txn.add_partitions, conn, p, [T2])
-    eventually("a transaction times out", "CompleteAbort", lambda: txn.describe(conn, "slow").state)
+    expect_soon("a transaction times out", "CompleteAbort", lambda: txn.describe(conn, "slow").state)
     expect("v1: its producer is fenced", FENCED, txn.end, conn, p, True)
     expect("v1: it cannot add a partition", FENCED, txn.add_partitions, conn, p, [T1])
     expect("v1: it cannot add a group", FENCED, txn.add_offsets, conn, p, "g")
@@ -264,7 +254,7 @@ def feature(conn):
     expect("an upgrade cannot lower it", INVALID_UPDATE_VERSION, txn.set_feature, conn, "transaction.version", 1)
     for wanted, downgrade in ((1, True), (0, True), (2, False)):
         expect(f"it is set to {wanted}", 0, txn.set_feature, conn, "transaction.version", wanted, downgrade)
-        eventually("and clients see that", wanted, level)
+        expect_soon("and clients see that", wanted, level)
 
 
 def stale_end(broker):
@@ -282,7 +272,8 @@ def stale_end(broker):
             check(txn.end(fresh, p, True)[0] == 0, "a connection that is newer than the transaction needs no retry")
 
 
-def failover(fluxmq):
+@pytest.mark.light
+def test_failover(fluxmq):
     with Cluster(3, fluxmq=fluxmq) as cluster:
         cluster.start()
 
@@ -331,17 +322,17 @@ def idle_ids(broker, count, length):
         check(min(errors[0] + 2, 800000) <= listed <= errors[0] + 2, "all that were not evicted are listed", listed)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    brokers.add_broker_options(parser)
-    parser.add_argument("--ids", type=int, help="create this many transactional ids, and measure their memory")
-    parser.add_argument("--id-length", type=int, default=36, help="of each of those ids, in bytes")
-    options = parser.parse_args()
+@pytest.mark.slow
+@pytest.mark.heavy
+@pytest.mark.parametrize("options", [{}, {"ids": 12000, "id_length": 30000}], indirect=True, ids=["many", "large"])
+def test_idle_ids(options):
+    with brokers.Broker(**brokers.broker_choice(options), properties=PROPERTIES) as broker:
+        idle_ids(broker.start(timeout=240), options.ids, options.id_length)
+
+
+def test_answers(options):
     with brokers.Broker(**brokers.broker_choice(options), properties=PROPERTIES) as broker:
         broker.start(timeout=240)
-        if options.ids:
-            idle_ids(broker, options.ids, options.id_length)
-            return checks.finish()
         with broker.connect(timeout=PATIENCE) as conn:
             wire.create_topics(conn, [wire.Topic("t", 3)])
             patiently(lambda: not any(p.error for p in wire.fetch(conn, [("t", [(0, 0), (1, 0), (2, 0)])])), PATIENCE)
@@ -353,10 +344,3 @@ def main():
             feature(conn)
         if broker.binary:
             stale_end(broker)
-    if broker.binary:
-        failover(broker.binary)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,25 +1,27 @@
 """Transactions as a partition sees them: Produce, read_committed, markers and the operator's abort.
 
-    python3 -m tests.cluster.transactions.partitions_test --fluxmq BIN
-    python3 -m tests.cluster.transactions.partitions_test --kafka-broker JARS    # the checks that hold for Apache Kafka too
-    python3 -m tests.cluster.transactions.partitions_test --fluxmq BIN --wide 10000    # instead, one wide transaction
+    ./dev test transactions/partitions
+    ./dev test transactions/partitions --kafka-broker JARS    # the checks that hold for Apache Kafka too
 """
 
-import argparse
-import sys
 import time
 from pathlib import Path
 
-from tests.cluster.transactions import coordinator_test as codes
-from tests.cluster.transactions.coordinator_test import PATIENCE, ask, eventually, expect, start
+import pytest
+
+from tests.cluster.transactions import asking as codes
+from tests.cluster.transactions.asking import PATIENCE, ask, expect, expect_soon, start
+from tests.runner.options import KAFKA_BROKER, Option
 from tests.support.harness import broker as brokers
 from tests.support.harness import checks
-from tests.support.harness.wire import kafka as wire
-from tests.support.harness.wire import txn
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
+from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire import txn
 from tests.support.harness.wire.kafka import Writer
+
+OPTIONS = {"wide": Option(10000, "the partitions of the wide transaction"), "kafka_broker": KAFKA_BROKER}
 
 WRITE_TXN_MARKERS, DESCRIBE_PRODUCERS = 27, 61
 OUT_OF_ORDER_SEQUENCE, COORDINATOR_FENCED, INVALID_RECORD = 45, 52, 87
@@ -96,7 +98,7 @@ def refusals(conn):
           "a plain batch inside a transaction is refused")
     expect("a retry is acknowledged", 0, txn.produce, conn, p, place, 0, b"kept")
     ask(txn.end, conn, p, True)
-    eventually("none of this has touched the transaction", ([b"kept"], True), lambda: txn.read_committed(conn, place))
+    expect_soon("none of this has touched the transaction", ([b"kept"], True), lambda: txn.read_committed(conn, place))
     expect("a late batch opens no transaction", codes.ABORTABLE, txn.produce, conn, p, place, 1, b"late")
     expect("in the newer protocol the first sequence is 0", OUT_OF_ORDER_SEQUENCE,
            txn.produce, conn, start(conn, "refusals-2"), other, 3, b"x", 12)
@@ -128,7 +130,7 @@ def deleting(conn):
     check(deleted == (0, 2), "DeleteRecords passes an open transaction", deleted)
     check(stable_offset(conn, place) == 2, "the last stable offset moves to the log start")
     ask(txn.end, conn, p, False)
-    eventually("its remaining records are listed as aborted", (4, [(p.id, 0)]), lambda: fetch(conn, place, 2)[:2])
+    expect_soon("its remaining records are listed as aborted", (4, [(p.id, 0)]), lambda: fetch(conn, place, 2)[:2])
 
 
 def operator(conn):
@@ -145,7 +147,7 @@ def operator(conn):
     check(write_marker(conn, p, place, serial - 1) == COORDINATOR_FENCED, "the coordinator epoch must not be lower")
     check(write_marker(conn, p, place, serial) == 0, "an operator aborts an open transaction")
     check(txn.read_committed(conn, place) == ([b"committed"], True), "the partition is readable at once")
-    eventually("the other partition is aborted too", ([], True), lambda: txn.read_committed(conn, other))
+    expect_soon("the other partition is aborted too", ([], True), lambda: txn.read_committed(conn, other))
     check(ask(txn.end, conn, p, True)[0] != 0, "the producer cannot commit it")
 
 
@@ -164,13 +166,14 @@ def crash(broker):
     (directory / "00000000000000000000.txnindex").unlink()
     broker.start(timeout=240)
     with broker.connect(timeout=PATIENCE) as conn:
-        eventually("a missing .txnindex is rebuilt, and the open transaction stays open", (2, [(p.id, 0)]),
-                   lambda: fetch(conn, place)[:2])
+        expect_soon("a missing .txnindex is rebuilt, and the open transaction stays open", (2, [(p.id, 0)]),
+                    lambda: fetch(conn, place)[:2])
         ask(txn.end, conn, p, True)
-        eventually("it commits after the restart", 5, lambda: stable_offset(conn, place))
+        expect_soon("it commits after the restart", 5, lambda: stable_offset(conn, place))
 
 
-def three_nodes(fluxmq):
+@pytest.mark.light
+def test_three_nodes(fluxmq):
     place = ("t", 0)
     with Cluster(3, fluxmq=fluxmq) as cluster:
         cluster.start()
@@ -194,8 +197,8 @@ def three_nodes(fluxmq):
 
         def everywhere(what, stable, aborted, nodes):
             for node in nodes:
-                eventually(f"{what} (node {node})", (stable, aborted),
-                           lambda node=node: cluster.ask(lambda conn: fetch(conn, place)[:2], ids=[node]))
+                expect_soon(f"{what} (node {node})", (stable, aborted),
+                            lambda node=node: cluster.ask(lambda conn: fetch(conn, place)[:2], ids=[node]))
 
         _, p = at(coordinator, txn.init, "moving", 900000)
         aborted = [(p.id, 0)]
@@ -222,27 +225,27 @@ def wide(broker, count):
         for index in range(count):
             w.i32(index).blob(batch).tags()
         body = w.tags().tags().bytes()
-        eventually(f"one Produce enrols and writes {count} partitions", {0},
-                   lambda: {a.error for a in wire.read_produce(conn.call(wire.PRODUCE, 12, body), 12)})
+        expect_soon(f"one Produce enrols and writes {count} partitions", {0},
+                    lambda: {a.error for a in wire.read_produce(conn.call(wire.PRODUCE, 12, body), 12)})
         began = time.monotonic()
         expect("the transaction commits", 0, txn.end, conn, p, True, 5)
         everything = [(name, [(index, -1) for index in range(count)])]
-        eventually("every partition has its marker", {2},
-                   lambda: {found[2] for found in wire.list_offsets(conn, everything, read_committed=True).values()})
+        expect_soon("every partition has its marker", {2},
+                    lambda: {found[2] for found in wire.list_offsets(conn, everything, read_committed=True).values()})
         checks.say(f"all partitions were readable {time.monotonic() - began:.2f} s after the commit was sent")
         expect("the markers are retired for the next producer", 0, txn.init, conn, p.name)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    brokers.add_broker_options(parser)
-    parser.add_argument("--wide", type=int, metavar="N", help="commit one transaction over N partitions")
-    options = parser.parse_args()
+@pytest.mark.slow
+@pytest.mark.heavy
+def test_wide_transaction(options):
+    with brokers.Broker(**brokers.broker_choice(options), properties=codes.PROPERTIES) as broker:
+        wide(broker.start(timeout=240), options.wide)
+
+
+def test_one_node(options):
     with brokers.Broker(**brokers.broker_choice(options), properties=codes.PROPERTIES) as broker:
         broker.start(timeout=240)
-        if options.wide:
-            wide(broker, options.wide)
-            return checks.finish()
         with broker.connect(timeout=PATIENCE) as conn, broker.connect(timeout=PATIENCE) as waiting:
             refusals(conn)
             reading(conn, waiting, is_kafka=not broker.binary)
@@ -251,10 +254,3 @@ def main():
                 operator(conn)
         if broker.binary:
             crash(broker)
-    if broker.binary:
-        three_nodes(broker.binary)
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,20 +1,15 @@
-"""Every command of kafka-transactions, and kafka-features, against an open transaction.
+"""Every command of kafka-transactions, and kafka-features, against an open transaction."""
 
-    python3 -m tests.cluster.transactions.tools_test --fluxmq BIN --kafka JARS [--old BIN]
-
-With --old, a binary from before transactions formats the node, so that the feature level must be raised first.
-"""
-
-import argparse
 import os
-import sys
 
-from tests.cluster.transactions.coordinator_test import FENCED, PATIENCE, T0, T1, ask, eventually, expect, start
+import pytest
+
+from tests.cluster.transactions.asking import FENCED, PATIENCE, T0, T1, ask, expect, expect_soon, start
 from tests.support.harness import broker as brokers
-from tests.support.harness import checks, stock_tools
+from tests.support.harness import stock_tools
+from tests.support.harness.checks import check
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire import txn
-from tests.support.harness.checks import check
 
 AUTHORIZATION_FAILED = 53
 
@@ -41,7 +36,7 @@ def raise_level(tools):
     with tools.broker.connect() as conn:
         check(txn.find_coordinator(conn, "id")[0] == AUTHORIZATION_FAILED, "below level 9, producers are refused")
         check("transaction.version" not in wire.api_versions_full(conn, 4)[2], "and the feature is not finalized")
-    eventually("the log says what to do", True, lambda: "fluxmq.version=9" in tools.broker.log_since_start())
+    expect_soon("the log says what to do", True, lambda: "fluxmq.version=9" in tools.broker.log_since_start())
     tools.features("upgrade --feature fluxmq.version=9", "was upgraded to 9")
 
 
@@ -64,11 +59,11 @@ def commands(tools, conn):
     check(found.endswith("Duration(min)"), "a transaction that the coordinator knows does not hang", found)
     tools.transactions("abort --topic t --partition 0 --start-offset 0")
     for place in (T0, T1):
-        eventually(f"abort frees {place}", ([], True), lambda place=place: txn.read_committed(conn, place))
+        expect_soon(f"abort frees {place}", ([], True), lambda place=place: txn.read_committed(conn, place))
     expect("its producer cannot commit", FENCED, txn.end, conn, p, True)
     p = open_transaction(conn, "second")
     tools.transactions("forceTerminateTransaction --transactionalId second")
-    eventually("forceTerminateTransaction frees the readers", ([], True), lambda: txn.read_committed(conn, T0))
+    expect_soon("forceTerminateTransaction frees the readers", ([], True), lambda: txn.read_committed(conn, T0))
     expect("its producer cannot commit", FENCED, txn.end, conn, p, True, 5)
     tools.features("describe",
                    "transaction.version SupportedMinVersion: 0 SupportedMaxVersion: 2 FinalizedVersionLevel: 2")
@@ -77,17 +72,18 @@ def commands(tools, conn):
     tools.features("upgrade --feature transaction.version=2", "was upgraded to 2")
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=brokers.help_formatter)
-    parser.add_argument("--fluxmq", required=True, help="the binary")
-    parser.add_argument("--kafka", required=True, help="the folder of Apache Kafka's jars")
-    parser.add_argument("--old", help="a binary whose highest fluxmq.version is below 9")
-    options = parser.parse_args()
+@pytest.mark.slow
+@pytest.mark.kafka
+@pytest.mark.heavy
+@pytest.mark.parametrize("is_upgraded", [False, pytest.param(True, marks=pytest.mark.old_release(6))],
+                         ids=["new", "upgraded"])
+def test_commands(options, is_upgraded):
+    """If a release from before transactions has formatted the node, the feature level must be raised first."""
     runner = stock_tools.ToolRunner(options.kafka)
-    with brokers.Broker(fluxmq=options.old or options.fluxmq) as broker:
+    with brokers.Broker(fluxmq=options.old if is_upgraded else options.fluxmq) as broker:
         tools = Tools(runner, broker)
         broker.start()
-        if options.old:
+        if is_upgraded:
             broker.stop()
             broker.binary = os.path.abspath(options.fluxmq)
             broker.start()
@@ -95,8 +91,3 @@ def main():
         with broker.connect(timeout=PATIENCE) as conn:
             commands(tools, conn)
     runner.close()
-    return checks.finish()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -17,11 +17,11 @@ _KNOWN = re.compile(r"^(Log starting offset: \d+|Starting offset: \d+|offset: \d
 _LOGGER = re.compile(r".*(SLF4J|StatusLogger)")
 
 
-def dump(jars, files, chunk=200):
+def dump(jars, files, chunk=500):
     """-> (text, exit code) of DumpLogSegments --deep-iteration over all the files."""
     text, code = [], 0
     for i in range(0, len(files), chunk):
-        run = subprocess.run(["java", "-Xmx512m", "-XX:+UseSerialGC", "-cp", jars + "/*",
+        run = subprocess.run(["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", jars + "/*",
                               "org.apache.kafka.tools.DumpLogSegments", "--deep-iteration", "--files",
                               ",".join(files[i:i + chunk])],
                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)

@@ -5,6 +5,7 @@ own schemas (protocol/schema); Attacker sends them, well-formed or spoilt in one
 connections of its own. Loopback only, bounded in connections, bytes and time.
 """
 
+import functools
 import os
 import pathlib
 import random
@@ -121,7 +122,7 @@ def bad_batch(rng, kind=None):
         "garbage compressed": lambda: wire.encode_batch(records, attributes=rng.randrange(1, 5),
                                                         payload=rng.randbytes(200)),
         "empty": lambda: wire.encode_batch([], payload=b""),
-        "bomb": lambda: make_bomb(rng, rng.randrange(1, 5)),
+        "bomb": lambda: make_bomb(rng.randrange(1, 5), rng.random() < 0.5),
     }
     kind = kind or rng.choice(list(kinds))
     return kind, kinds[kind]()
@@ -130,10 +131,17 @@ def bad_batch(rng, kind=None):
 _bombs = {}  # (codec, whole) -> batch
 
 
-def make_bomb(rng, codec, size=64 << 20):
+def prepare():
+    """Does the costly work once, for all processes that are forked afterwards."""
+    _schemas()
+    for codec in BOMBS:
+        for whole in (False, True):
+            make_bomb(codec, whole)
+
+
+def make_bomb(codec, whole, size=64 << 20):
     """A batch of under 1 MB that unpacks to far more. Either it is one whole record, whose value is
     zero bytes, and a broker may take it; or what it unpacks to is nonsense from the first byte."""
-    whole = rng.random() < 0.5
     if (codec, whole) not in _bombs:
         make = BOMBS[codec]
         size = size if codec != wire.SNAPPY else 12 << 20
@@ -150,15 +158,21 @@ def make_bomb(rng, codec, size=64 << 20):
 # ---------------------------------------------------------------- valid requests of all APIs
 
 
+@functools.cache
+def _schemas():
+    readers = [msgc.Reader(path) for path in sorted((ROOT / "protocol" / "schema").glob("*.msg"))]
+    for reader in readers:
+        reader.read()
+    return readers
+
+
 class RequestMaker:
     """Random requests that decode, of each API and version that was advertised."""
 
     def __init__(self, rng, versions, topic_ids):
         self.rng, self.topic_ids = rng, topic_ids
         self.apis = {}
-        for path in sorted((ROOT / "protocol" / "schema").glob("*.msg")):
-            reader = msgc.Reader(path)
-            reader.read()
+        for reader in _schemas():
             if reader.api and reader.api.request and reader.api.key in set(versions) - LEFT_OUT:
                 low, high = versions[reader.api.key]
                 low = max(low, reader.api.request.versions.low)
