@@ -215,10 +215,27 @@ class Crash:
 
 
 class CrashByProgress(Crash):
-    """Each life does the same work on a slow machine as on a fast one."""
+    """A life lasts until enough has been acknowledged and deleted, however slow the machine is."""
 
     def kill_time(self):
         return self.rng.random() * self.ready_times[-1], False
+
+    def write_until_deleted(self, count):
+        """Retention runs by the clock, so the load is paced until it has deleted that many segments in all."""
+        next_look, deadline = 0, time.monotonic() + 60
+
+        def are_deleted():
+            nonlocal next_look
+            if time.monotonic() > next_look:
+                next_look = time.monotonic() + 0.1
+                self.note_segments()
+            return len(self.deleted) >= count or time.monotonic() > deadline
+
+        self.load.run(self.broker, until=are_deleted, rate=100)
+        retried = self.notes.retried
+        self.load.run(self.broker, fresh=False,
+                      until=lambda: not self.load.unanswered() or time.monotonic() > deadline)
+        self.notes.retried = retried  # no kill has caused these repeats
 
     def life(self, number):
         if number % 5 == 2:
@@ -227,6 +244,7 @@ class CrashByProgress(Crash):
         enough = self.notes.acked_batches + ACKS_PER_KILL * self.rng.uniform(1.5, 2)
         self.ready_times.append(self.broker.start(wait=False).wait_ready())
         self.look(full=number % FULL_READ_EVERY == FULL_READ_EVERY - 1)
+        self.write_until_deleted(len(self.deleted) + 2)
         # A timer kills, so that the load goes on until that moment.
         timer = threading.Timer(self.rng.uniform(0, 0.1), self.broker.process.kill)
         deadline = time.monotonic() + 60
@@ -249,7 +267,6 @@ def run(crash):
 
 
 @pytest.mark.kafka
-@pytest.mark.heavy
 @pytest.mark.options(kills=20)
 def test_kills_by_progress(options):
     run(CrashByProgress(options))

@@ -421,7 +421,7 @@ def each(a, names, request, read):
 def join_each(a, names, member_ids=None, **options):
     """-> ({error name: how many}, [member id])"""
     joined = each(a, names, lambda i: (groups.JOIN_GROUP, 9, groups.join_body(
-        names[i], member_ids[i] if member_ids else "", **MEMBER, **options)), groups.read_join)
+        names[i], member_ids[i] if member_ids else "", **MEMBER | options)), groups.read_join)
     return Counter(wire.error_name(j.error) for j in joined), [j.member_id for j in joined]
 
 
@@ -505,7 +505,8 @@ def flood_groups(a):
             if error:
                 raise wire.KafkaError(error, "FindCoordinator")
             a.nodes[g] = node
-    first, members = join_each(a, names)
+    # A member id expires if it is not used within the session, which bounds the time of this flood.
+    first, members = join_each(a, names, session_ms=MEMBER["session_ms"] if a.is_timed else 600000)
     second, _ = join_each(a, names, members)
     return (first, second) == ({"MEMBER_ID_REQUIRED": JOINS}, {"NONE": JOINS}), (first, second)
 

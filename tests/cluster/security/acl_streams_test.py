@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.compat import frameworks_test as frameworks
+from tests.cluster.compat import frameworks
 from tests.support.harness import broker as brokers
 from tests.support.harness.checks import check
 from tests.support.harness.wait import patiently
