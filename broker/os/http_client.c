@@ -88,8 +88,11 @@ static void write_request(const struct attempt *a, struct evbuffer *out)
                               evhttp_uri_get_host(a->uri));
     if (evhttp_uri_get_port(a->uri) >= 0)
         (void)evbuffer_add_printf(out, ":%d", a->port);
-    (void)evbuffer_add_printf(out, "\r\nAccept: application/json\r\nCache-Control: no-cache\r\n"
-                                   "Connection: close\r\nUser-Agent: fluxmq\r\n");
+    /* Some providers, such as Kubernetes, serve keys only as application/jwk-set+json. */
+    (void)evbuffer_add_printf(out, "\r\nAccept: application/json%s\r\n",
+                              form != NULL ? "" : ", application/jwk-set+json, */*;q=0.1");
+    (void)evbuffer_add_printf(
+        out, "Cache-Control: no-cache\r\nConnection: close\r\nUser-Agent: fluxmq\r\n");
     if (a->call->authorization != NULL)
         (void)evbuffer_add_printf(out, "Authorization: %s\r\n", a->call->authorization);
     if (form != NULL)

@@ -358,7 +358,8 @@ static const char *check_signature(const struct jwt_keys *k, struct token *t, co
             return NULL;
         tries++;
     }
-    *may_be_of_new_key = text_of(header, "kid") == NULL || !is_named;
+    /* A known id proves nothing, because some providers give a new key the id of the old one. */
+    *may_be_of_new_key = true;
     return is_named ? cause : explain_missing_key(k, header);
 }
 
