@@ -48,6 +48,34 @@ bool certificate_is_in(const X509 *c, const STACK_OF(X509) * list)
     return false;
 }
 
+bool certificate_chain_has_purpose(const STACK_OF(X509) * chain, int purpose)
+{
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        X509 *c = sk_X509_value(chain, i);
+
+        if ((i == 0 || !certificate_is_root(c)) && X509_check_purpose(c, purpose, i > 0) <= 0)
+            return false;
+    }
+    return true;
+}
+
+size_t certificate_host_length(const char *host)
+{
+    size_t length = strlen(host);
+
+    return length > 1 && host[length - 1] == '.' ? length - 1 : length;
+}
+
+bool certificate_is_for_host(X509 *c, const char *host)
+{
+    int as_address = X509_check_ip_asc(c, host, 0);
+
+    if (as_address != -2) /* -2: the host is not an address */
+        return as_address == 1;
+    return X509_check_host(c, host, 0, 0, NULL) == 1 ||
+           X509_check_host(c, host, certificate_host_length(host), 0, NULL) == 1;
+}
+
 /* OpenSSL takes the first authority with the right name if `c` has no authority key identifier. */
 static int find_trusted_issuer(X509 **out, X509_STORE_CTX *verification, X509 *c)
 {

@@ -2,6 +2,7 @@
 
 #include <openssl/err.h>
 #include <openssl/pkcs12.h>
+#include <openssl/x509v3.h>
 
 #include "broker/tls/certificate.h"
 
@@ -9,6 +10,8 @@
 #define JCEKS_MAGIC      0xcecececeU
 #define DER_SEQUENCE     0x30
 #define CHAIN_LENGTH_MAX 16
+/* What the security level of a context demands. */
+#define SECURITY_BITS_MIN 112
 
 void key_store_init(struct key_store *s)
 {
@@ -18,7 +21,8 @@ void key_store_init(struct key_store *s)
 
 void key_store_deinit(struct key_store *s)
 {
-    EVP_PKEY_free(s->key);
+    for (int i = 0; i < s->key_count; i++)
+        EVP_PKEY_free(s->keys[i]);
     sk_X509_pop_free(s->certificates, X509_free);
     sk_X509_pop_free(s->others, X509_free);
 }
@@ -39,6 +43,21 @@ enum err key_store_add(struct key_store *s, struct bytes content,
         errmsg_set(why, content.len > 0 ? "the content is not PEM, PKCS12 or JKS" : "it is empty");
     ERR_clear_error();
     return e;
+}
+
+bool key_store_wants_key(const struct key_store *s, const struct key_store_access *access)
+{
+    return !access->skip_keys && s->key_count + s->unreadable_count < KEY_STORE_KEYS_MAX;
+}
+
+bool key_store_take_key(struct key_store *s, EVP_PKEY *key)
+{
+    CHECK(s->key_count < KEY_STORE_KEYS_MAX);
+    if (key != NULL)
+        s->keys[s->key_count++] = key;
+    else
+        s->unreadable_count++;
+    return s->key_count > 0;
 }
 
 /* ---- encrypted keys ---- */
@@ -100,7 +119,7 @@ static bool is_better(X509 *a, X509 *b)
     return X509_issuer_name_cmp(a, b) == 0 && certificate_expires_s(a) > certificate_expires_s(b);
 }
 
-static X509 *find_next(const struct key_store *s, const STACK_OF(X509) * among,
+static X509 *find_next(const EVP_PKEY *key, const STACK_OF(X509) * among,
                        const STACK_OF(X509) * chain)
 {
     X509 *last = sk_X509_value(chain, sk_X509_num(chain) - 1), *best = NULL;
@@ -108,7 +127,7 @@ static X509 *find_next(const struct key_store *s, const STACK_OF(X509) * among,
     for (int i = 0; i < sk_X509_num(among); i++) {
         X509 *c = sk_X509_value(among, i);
         bool fits = last == NULL
-                        ? X509_check_private_key(c, s->key) == 1
+                        ? X509_check_private_key(c, key) == 1
                         : !certificate_is_in(c, chain) && certificate_is_issued_by(last, c);
 
         if (fits && is_better(c, best))
@@ -117,16 +136,16 @@ static X509 *find_next(const struct key_store *s, const STACK_OF(X509) * among,
     return best;
 }
 
-STACK_OF(X509) * key_store_chain(const struct key_store *s)
+STACK_OF(X509) * key_store_chain(const struct key_store *s, const EVP_PKEY *key)
 {
     STACK_OF(X509) *chain = sk_X509_new_null();
 
     CHECK(chain != NULL);
-    while (s->key != NULL && sk_X509_num(chain) < CHAIN_LENGTH_MAX) {
-        X509 *next = find_next(s, s->certificates, chain);
+    while (key != NULL && sk_X509_num(chain) < CHAIN_LENGTH_MAX) {
+        X509 *next = find_next(key, s->certificates, chain);
 
         if (next == NULL)
-            next = find_next(s, s->others, chain);
+            next = find_next(key, s->others, chain);
         if (next == NULL)
             break;
         CHECK(sk_X509_push(chain, next) > 0);
@@ -135,4 +154,46 @@ STACK_OF(X509) * key_store_chain(const struct key_store *s)
     }
     ERR_clear_error();
     return chain;
+}
+
+/* ---- the choice among keys ---- */
+
+enum fitness { UNFIT, NOT_VALID_NOW, FIT };
+
+/* A store may hold leftovers, such as a weak old key or the key of its authority. */
+static bool may_replace_first_key(const STACK_OF(X509) * chain)
+{
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        X509 *c = sk_X509_value(chain, i);
+        int signature_bits = 0;
+
+        (void)X509_get_signature_info(c, NULL, NULL, &signature_bits, NULL);
+        if (EVP_PKEY_get_security_bits(X509_get0_pubkey(c)) < SECURITY_BITS_MIN ||
+            (signature_bits < SECURITY_BITS_MIN && !certificate_is_root(c)))
+            return false;
+    }
+    return X509_check_ca(sk_X509_value(chain, 0)) == 0;
+}
+
+static enum fitness fitness_of(const struct key_store *s, int index, int purpose)
+{
+    STACK_OF(X509) *chain = key_store_chain(s, s->keys[index]);
+    X509 *own = sk_X509_value(chain, 0);
+    bool has_purpose = own != NULL && (index == 0 || may_replace_first_key(chain)) &&
+                       certificate_chain_has_purpose(chain, purpose);
+
+    sk_X509_free(chain);
+    if (!has_purpose)
+        return UNFIT;
+    return certificate_is_valid_now(own) ? FIT : NOT_VALID_NOW;
+}
+
+EVP_PKEY *key_store_choose(const struct key_store *s, int purpose)
+{
+    int best = 0;
+
+    for (int i = 1; i < s->key_count; i++)
+        if (fitness_of(s, i, purpose) > fitness_of(s, best, purpose))
+            best = i;
+    return s->keys[best];
 }

@@ -14,9 +14,13 @@
 #include "protocol/base/bytes.h"
 #include "protocol/base/err.h"
 
+#define KEY_STORE_KEYS_MAX 16
+
 struct key_store {
-    EVP_PKEY *key; /* the first private key, or NULL */
-    /* In a key store, those that were stored with the key. In a trust store, the trusted ones. */
+    EVP_PKEY *keys[KEY_STORE_KEYS_MAX]; /* the private keys, in the order of the store */
+    int key_count, unreadable_count;
+    /* In a key store, those that were stored with the first key, or with any key if the format does
+     * not tell. In a trust store, the trusted ones. */
     STACK_OF(X509) * certificates;
     /* In a key store, the other entries. In a trust store, the issuers of its keys, which Java does
      * not trust. */
@@ -37,7 +41,10 @@ MUST_USE enum err key_store_add(struct key_store *s, struct bytes content,
 /* The key's certificate, followed by its issuers. The certificates are borrowed, and the caller
  * frees the stack. It is empty if no certificate belongs to the key. Other entries of the store are
  * used only where the key's own certificates have no issuer. */
-STACK_OF(X509) * key_store_chain(const struct key_store *s);
+STACK_OF(X509) * key_store_chain(const struct key_store *s, const EVP_PKEY *key);
+/* The first of the keys that best fit X509_PURPOSE_SSL_SERVER or X509_PURPOSE_SSL_CLIENT. It is
+ * borrowed, and NULL if the store has no key. */
+EVP_PKEY *key_store_choose(const struct key_store *s, int purpose);
 
 /* The readers of the three formats, for key_store_add() and the fuzz target. */
 MUST_USE enum err key_store_add_pem(struct key_store *s, struct bytes content,
@@ -49,6 +56,10 @@ MUST_USE enum err key_store_add_pkcs12(struct key_store *s, struct bytes content
 
 /* For those readers. */
 
+bool key_store_wants_key(const struct key_store *s, const struct key_store_access *access);
+/* Takes a wanted key, or NULL for one that could not be read. Returns false if the first key could
+ * not be read. A later one may belong to another program, with a password of its own. */
+MUST_USE bool key_store_take_key(struct key_store *s, EVP_PKEY *key);
 /* Returns NULL, with `why`, if the key cannot be decrypted. `password` may be NULL. */
 EVP_PKEY *key_store_decrypt(const X509_SIG *encrypted, const char *password, struct errmsg *why);
 /* OpenSSL has DES, RC2 and RC4 only in this provider, and Java reads keys and stores that use them.

@@ -184,12 +184,17 @@ static void take_certificate(struct byte_reader *r, int32_t version, STACK_OF(X5
         CHECK(sk_X509_push(to, certificate) > 0);
 }
 
-/* Sets *key to the protected key if this is the first entry that has one. Returns the tag. */
+struct protected_keys {
+    struct bytes v[KEY_STORE_KEYS_MAX];
+    int n;
+};
+
+/* Returns the entry's tag. */
 static int32_t take_entry(struct byte_reader *r, int32_t version, struct key_store *s,
-                          bool is_trust_store, struct bytes *key)
+                          bool is_trust_store, struct protected_keys *keys)
 {
     int32_t tag = take_int32(r);
-    bool is_first_key = tag == TAG_KEY && key->len < 0;
+    bool is_first_key = tag == TAG_KEY && keys->n == 0;
 
     skip_text(r);
     (void)take_int64(r);
@@ -198,8 +203,8 @@ static int32_t take_entry(struct byte_reader *r, int32_t version, struct key_sto
     struct bytes found = tag == TAG_KEY ? take_blob(r) : BYTES_NULL;
     int32_t count = tag == TAG_KEY ? take_int32(r) : 1;
 
-    if (is_first_key)
-        *key = found;
+    if (tag == TAG_KEY && keys->n < KEY_STORE_KEYS_MAX)
+        keys->v[keys->n++] = found;
     /* Of a key's chain, Java trusts only the first certificate. */
     for (int32_t i = 0; i < count && !r->failed; i++)
         take_certificate(r, version,
@@ -220,7 +225,9 @@ enum err key_store_add_jks(struct key_store *s, struct bytes content,
                            const struct key_store_access *access, struct errmsg *why)
 {
     struct byte_reader r = reader_of(content);
-    struct bytes key = BYTES_NULL;
+    struct protected_keys keys = {.n = 0};
+    const char *password =
+        access->key_password != NULL ? access->key_password : access->store_password;
 
     (void)take_int32(&r);
 
@@ -228,7 +235,7 @@ enum err key_store_add_jks(struct key_store *s, struct bytes content,
 
     for (int32_t i = 0; i < count && !r.failed; i++) {
         /* Such an entry is a serialized Java object, and has no length. */
-        if (take_entry(&r, version, s, access->skip_keys, &key) == TAG_SECRET_KEY) {
+        if (take_entry(&r, version, s, access->skip_keys, &keys) == TAG_SECRET_KEY) {
             errmsg_set(why, "a JCEKS store with a secret key is not supported; convert it with: "
                             "keytool -importkeystore -srckeystore OLD -srcstoretype JCEKS "
                             "-destkeystore NEW.p12 -deststoretype PKCS12");
@@ -243,11 +250,11 @@ enum err key_store_add_jks(struct key_store *s, struct bytes content,
         errmsg_set(why, "the password of the JKS store is wrong, or the store is damaged");
         return ERR_CONFIG;
     }
-    if (access->skip_keys || key.len < 0 || s->key != NULL)
-        return ERR_NONE;
-    s->key =
-        read_key(key, access->key_password != NULL ? access->key_password : access->store_password);
-    if (s->key == NULL)
-        errmsg_set(why, "cannot decrypt the private key; check ssl.key.password");
-    return s->key != NULL ? ERR_NONE : ERR_CONFIG;
+    for (int i = 0; i < keys.n && key_store_wants_key(s, access); i++) {
+        if (!key_store_take_key(s, read_key(keys.v[i], password))) {
+            errmsg_set(why, "cannot decrypt the private key; check ssl.key.password");
+            return ERR_CONFIG;
+        }
+    }
+    return ERR_NONE;
 }

@@ -157,9 +157,8 @@ static bool add_key(struct key_store *s, const struct block *b,
     const char *password =
         access->key_password != NULL ? access->key_password : access->store_password;
 
-    s->key = has(b->body, "DEK-Info:") ? read_traditional_key(b, password, why)
-                                       : read_key(b, password, why);
-    return s->key != NULL;
+    return key_store_take_key(s, has(b->body, "DEK-Info:") ? read_traditional_key(b, password, why)
+                                                           : read_key(b, password, why));
 }
 
 static bool add_certificate(struct key_store *s, const struct block *b, struct errmsg *why)
@@ -197,7 +196,7 @@ enum err key_store_add_pem(struct key_store *s, struct bytes content,
         }
         if (has(b.label, "CERTIFICATE") && !has(b.label, "REQUEST"))
             ok = add_certificate(s, &b, why);
-        else if (has(b.label, "PRIVATE") && !access->skip_keys && s->key == NULL)
+        else if (has(b.label, "PRIVATE") && key_store_wants_key(s, access))
             ok = add_key(s, &b, access, why);
     }
     return ok ? ERR_NONE : ERR_CONFIG;

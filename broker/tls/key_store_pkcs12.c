@@ -67,12 +67,13 @@ static bool add_key(struct key_store *s, const PKCS12_SAFEBAG *bag,
     const char *password =
         access->key_password != NULL ? access->key_password : access->store_password;
     const PKCS8_PRIV_KEY_INFO *plain = PKCS12_SAFEBAG_get0_p8inf(bag);
+    EVP_PKEY *key = plain != NULL
+                        ? EVP_PKCS82PKEY(plain)
+                        : key_store_decrypt(PKCS12_SAFEBAG_get0_pkcs8(bag), password, why);
 
-    s->key = plain != NULL ? EVP_PKCS82PKEY(plain)
-                           : key_store_decrypt(PKCS12_SAFEBAG_get0_pkcs8(bag), password, why);
-    if (s->key == NULL && plain != NULL)
+    if (key == NULL && plain != NULL)
         errmsg_set(why, "the private key is damaged");
-    return s->key != NULL;
+    return key_store_take_key(s, key);
 }
 
 static bool add_certificate(STACK_OF(X509) * to, const PKCS12_SAFEBAG *bag, struct errmsg *why)
@@ -95,7 +96,7 @@ static bool add_as_key_store(struct key_store *s, const STACK_OF(PKCS12_SAFEBAG)
     for (int i = 0; ok && i < sk_PKCS12_SAFEBAG_num(bags); i++) {
         const PKCS12_SAFEBAG *bag = sk_PKCS12_SAFEBAG_value(bags, i);
 
-        if (is_key(bag) && s->key == NULL)
+        if (is_key(bag) && key_store_wants_key(s, access))
             ok = add_key(s, bag, access, why);
         else if (is_certificate(bag))
             ok = add_certificate(is_trusted_entry(bag) ? s->others : s->certificates, bag, why);

@@ -154,13 +154,14 @@ static bool check_not_both(const struct tls_settings *s, enum tls_key a, enum tl
     return false;
 }
 
-static bool use_chain(struct tls_context *c, const struct key_store *store, struct errmsg *why)
+static bool use_chain(struct tls_context *c, const struct key_store *store, EVP_PKEY *key,
+                      struct errmsg *why)
 {
-    STACK_OF(X509) *borrowed = key_store_chain(store), *issuers = sk_X509_dup(borrowed);
+    STACK_OF(X509) *borrowed = key_store_chain(store, key), *issuers = sk_X509_dup(borrowed);
     X509 *own = sk_X509_shift(issuers);
-    bool ok = own != NULL && SSL_CTX_use_cert_and_key(c->ssl, own, store->key, issuers, 1) == 1;
+    bool ok = own != NULL && SSL_CTX_use_cert_and_key(c->ssl, own, key, issuers, 1) == 1;
 
-    if (store->key == NULL)
+    if (key == NULL)
         errmsg_set(why, "the key store has no private key");
     else if (own == NULL)
         errmsg_set(why, "the key store has no certificate that belongs to its private key");
@@ -173,6 +174,19 @@ static bool use_chain(struct tls_context *c, const struct key_store *store, stru
     sk_X509_free(issuers);
     sk_X509_free(borrowed);
     return ok;
+}
+
+static struct tls_context *allocate_context(void);
+
+static bool use_keys(struct tls_context *c, const struct key_store *store, struct errmsg *why)
+{
+    EVP_PKEY *server = key_store_choose(store, X509_PURPOSE_SSL_SERVER);
+    EVP_PKEY *client = key_store_choose(store, X509_PURPOSE_SSL_CLIENT);
+
+    if (client != server)
+        c->dialer = allocate_context();
+    return use_chain(c, store, server, why) &&
+           (c->dialer == NULL || use_chain(c->dialer, store, client, why));
 }
 
 static bool set_identity(struct tls_context *c, const struct tls_settings *s, struct errmsg *why)
@@ -194,17 +208,25 @@ static bool set_identity(struct tls_context *c, const struct tls_settings *s, st
         is_set |= s->values[sources[i]] != NULL;
         ok = add_source(&store, s, sources[i], &access, why);
     }
-    ok = ok && (!is_set || use_chain(c, &store, why));
+    ok = ok && (!is_set || use_keys(c, &store, why));
     key_store_deinit(&store);
     return ok;
 }
 
+static bool copy_chain(struct tls_context *c, const struct tls_context *from, struct errmsg *why)
+{
+    const struct key_store store = {.certificates = from->chain};
+
+    return tls_context_certificate(from) == NULL ||
+           use_chain(c, &store, SSL_CTX_get0_privatekey(from->ssl), why);
+}
+
 static bool copy_identity(struct tls_context *c, const struct tls_context *from, struct errmsg *why)
 {
-    const struct key_store store = {.key = SSL_CTX_get0_privatekey(from->ssl),
-                                    .certificates = from->chain};
-
-    return tls_context_certificate(from) == NULL || use_chain(c, &store, why);
+    if (from->dialer != NULL)
+        c->dialer = allocate_context();
+    return copy_chain(c, from, why) &&
+           (from->dialer == NULL || copy_chain(c->dialer, from->dialer, why));
 }
 
 static bool set_trust(struct tls_context *c, const struct tls_settings *s, struct errmsg *why)
@@ -290,8 +312,7 @@ enum err tls_context_new(const struct tls_settings *s, struct tls_context **out,
     return tls_context_new_with_key_of(s, NULL, out, why);
 }
 
-enum err tls_context_new_with_key_of(const struct tls_settings *s, const struct tls_context *other,
-                                     struct tls_context **out, struct errmsg *why)
+static struct tls_context *allocate_context(void)
 {
     struct tls_context *c = xcalloc(1, sizeof *c);
 
@@ -306,10 +327,23 @@ enum err tls_context_new_with_key_of(const struct tls_settings *s, const struct 
     SSL_CTX_set_mode(c->ssl, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
     SSL_CTX_set_session_cache_mode(c->ssl, SSL_SESS_CACHE_OFF);
     CHECK(SSL_CTX_set_num_tickets(c->ssl, 0) == 1 && SSL_CTX_set_dh_auto(c->ssl, 1) == 1);
+    return c;
+}
 
-    bool ok = set_algorithms(c->ssl, s, why) && set_checks(c, s, why) &&
-              (other != NULL ? copy_identity(c, other, why) : set_identity(c, s, why)) &&
-              set_trust(c, s, why);
+static bool set_options(struct tls_context *c, const struct tls_settings *s, struct errmsg *why)
+{
+    return set_algorithms(c->ssl, s, why) && set_checks(c, s, why);
+}
+
+enum err tls_context_new_with_key_of(const struct tls_settings *s, const struct tls_context *other,
+                                     struct tls_context **out, struct errmsg *why)
+{
+    struct tls_context *c = allocate_context();
+    bool ok =
+        set_options(c, s, why) &&
+        (other != NULL ? copy_identity(c, other, why) : set_identity(c, s, why)) &&
+        set_trust(c, s, why) &&
+        (c->dialer == NULL || (set_options(c->dialer, s, why) && set_trust(c->dialer, s, why)));
 
     ERR_clear_error();
     if (!ok) {
@@ -326,6 +360,8 @@ void tls_context_trust_nothing(struct tls_context *c)
 
     CHECK(empty != NULL);
     SSL_CTX_set_cert_store(c->ssl, empty);
+    if (c->dialer != NULL)
+        SSL_CTX_set1_cert_store(c->dialer->ssl, empty);
 }
 
 struct tls_context *tls_context_new_client_of(const struct tls_context *listener)
@@ -358,16 +394,28 @@ struct tls_context *tls_context_ref(struct tls_context *c)
     return c;
 }
 
-void tls_context_unref(struct tls_context *c)
+static void free_context(struct tls_context *c)
 {
-    if (c == NULL || atomic_fetch_sub(&c->references, 1) > 1)
-        return;
     principal_rules_free(c->rules);
     sk_X509_pop_free(c->chain, X509_free);
     sk_X509_pop_free(c->trusted, X509_free);
     sk_X509_pop_free(c->untrusted, X509_free);
     SSL_CTX_free(c->ssl);
     free(c);
+}
+
+void tls_context_unref(struct tls_context *c)
+{
+    if (c == NULL || atomic_fetch_sub(&c->references, 1) > 1)
+        return;
+    if (c->dialer != NULL)
+        free_context(c->dialer);
+    free_context(c);
+}
+
+const struct tls_context *tls_context_dialer(const struct tls_context *c)
+{
+    return c->dialer != NULL ? c->dialer : c;
 }
 
 X509 *tls_context_certificate(const struct tls_context *c)
@@ -380,12 +428,17 @@ X509 *tls_context_certificate(const struct tls_context *c)
 static void expect_host(SSL *ssl, const char *host, bool verify)
 {
     ASN1_OCTET_STRING *address = a2i_IPADDRESS(host);
+    char *name = xstrdup(host);
 
+    name[certificate_host_length(host)] = '\0';
     if (address == NULL) /* RFC 6066 allows only names here */
-        (void)SSL_set_tlsext_host_name(ssl, host);
+        (void)SSL_set_tlsext_host_name(ssl, name);
     ASN1_OCTET_STRING_free(address);
     /* An empty name would turn the check off. */
     CHECK(!verify || SSL_set1_host(ssl, host[0] != '\0' ? host : "invalid") == 1);
+    if (verify && strcmp(name, host) != 0)
+        CHECK(X509_VERIFY_PARAM_add1_host(SSL_get0_param(ssl), name, 0) == 1);
+    free(name);
     ERR_clear_error();
 }
 
@@ -398,7 +451,7 @@ static int on_certificate_request(SSL *ssl, void *ctx)
 
 SSL *tls_context_open(struct tls_context *c, const char *dialed_host, struct tls_failure *failure)
 {
-    SSL *ssl = SSL_new(c->ssl);
+    SSL *ssl = SSL_new(dialed_host != NULL ? tls_context_dialer(c)->ssl : c->ssl);
 
     CHECK(ssl != NULL && SSL_set_app_data(ssl, failure) == 1);
     if (dialed_host == NULL) {

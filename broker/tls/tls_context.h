@@ -22,6 +22,9 @@ struct tls_context {
     STACK_OF(X509) * trusted;   /* the certificates of the trust store */
     STACK_OF(X509) * untrusted; /* the issuers of keys in the trust store, which are not trusted */
     struct principal_rules *rules;
+    /* The same settings with the key for outgoing connections, or NULL if one key has both roles.
+     */
+    struct tls_context *dialer;
     bool verifies_host, has_trust_store;
     /* A server has asked for the certificate. This is the only field that changes. */
     atomic_bool was_asked;
@@ -30,7 +33,7 @@ struct tls_context {
 /* The files of `s` must have been read. Returns ERR_CONFIG with the key that is at fault. */
 MUST_USE enum err tls_context_new(const struct tls_settings *s, struct tls_context **out,
                                   struct errmsg *why);
-/* The same, but with the key and the chain of `other` in place of a key store. */
+/* The same, but with the keys and the chains of `other` in place of a key store. */
 MUST_USE enum err tls_context_new_with_key_of(const struct tls_settings *s,
                                               const struct tls_context *other,
                                               struct tls_context **out, struct errmsg *why);
@@ -44,6 +47,9 @@ void tls_context_unref(struct tls_context *c); /* `c` may be NULL */
 
 /* NULL if the context has no certificate of its own. */
 X509 *tls_context_certificate(const struct tls_context *c);
+
+/* The context whose certificate outgoing connections show. It lives as long as `c`. */
+const struct tls_context *tls_context_dialer(const struct tls_context *c);
 
 /* Why a handshake or a connection failed. */
 struct tls_failure {

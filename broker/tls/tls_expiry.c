@@ -34,7 +34,7 @@ static bool counts_in_trust(const struct tls_context *c, int index)
     return true;
 }
 
-int64_t tls_expiry_of_chain_s(const struct tls_context *c)
+static int64_t first_in_chain_s(const struct tls_context *c)
 {
     int64_t first_s = 0;
 
@@ -42,6 +42,11 @@ int64_t tls_expiry_of_chain_s(const struct tls_context *c)
         if (counts_in_chain(c, i))
             first_s = earlier(first_s, certificate_expires_s(sk_X509_value(c->chain, i)));
     return first_s;
+}
+
+int64_t tls_expiry_of_chain_s(const struct tls_context *c)
+{
+    return earlier(first_in_chain_s(c), c->dialer != NULL ? first_in_chain_s(c->dialer) : 0);
 }
 
 static int64_t first_trusted_after_s(const struct tls_context *c, int64_t after_s)
@@ -125,6 +130,8 @@ int64_t tls_expiry_warn(const struct tls_context *c, const char *listener, int64
     struct warnings w = {listener, logger, now_s, now_s + DAY_S};
 
     warn_of_store(&w, c, false);
+    if (c->dialer != NULL)
+        warn_of_store(&w, c->dialer, false);
     warn_of_store(&w, c, true);
     return w.again_s;
 }

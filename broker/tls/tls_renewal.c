@@ -46,16 +46,9 @@ bool tls_has_same_subject(const struct tls_context *a, const struct tls_context 
            X509_NAME_cmp(X509_get_subject_name(x), X509_get_subject_name(y)) == 0;
 }
 
-static bool is_for_host(X509 *certificate, const char *host)
-{
-    int as_address = X509_check_ip_asc(certificate, host, 0);
-
-    return as_address == -2 ? X509_check_host(certificate, host, 0, 0, NULL) == 1 : as_address == 1;
-}
-
 bool tls_is_for_host(const struct tls_context *c, const char *host)
 {
-    return is_for_host(tls_context_certificate(c), host);
+    return certificate_is_for_host(tls_context_certificate(c), host);
 }
 
 static bool has_name(const GENERAL_NAMES *names, GENERAL_NAME *name)
@@ -81,18 +74,6 @@ static bool has_all_names_of(const X509 *next, const X509 *current)
 
 /* ---- what a context must be able to do ---- */
 
-static bool has_purpose(const struct tls_context *c, int purpose)
-{
-    for (int i = 0; i < sk_X509_num(c->chain); i++) {
-        X509 *certificate = sk_X509_value(c->chain, i);
-
-        if ((i == 0 || !certificate_is_root(certificate)) &&
-            X509_check_purpose(certificate, purpose, i > 0) <= 0)
-            return false;
-    }
-    return true;
-}
-
 static bool can_sign(const struct tls_renewal *r, const struct tls_context *c)
 {
     return !(r->is_server || r->is_client) ||
@@ -101,12 +82,12 @@ static bool can_sign(const struct tls_renewal *r, const struct tls_context *c)
 
 static bool can_serve(const struct tls_renewal *r, const struct tls_context *c)
 {
-    return !r->is_server || has_purpose(c, X509_PURPOSE_SSL_SERVER);
+    return !r->is_server || certificate_chain_has_purpose(c->chain, X509_PURPOSE_SSL_SERVER);
 }
 
 static bool can_connect(const struct tls_renewal *r, const struct tls_context *c)
 {
-    return !r->is_client || has_purpose(c, X509_PURPOSE_SSL_CLIENT);
+    return !r->is_client || certificate_chain_has_purpose(c->chain, X509_PURPOSE_SSL_CLIENT);
 }
 
 /* An expired cross-signed certificate does no harm if a trusted root makes it unnecessary. */
@@ -175,12 +156,35 @@ static const struct requirement {
                   "super.users"},
 };
 
-const char *tls_renewal_fault(const struct tls_renewal *r, const struct tls_context *c)
+/* A context may have one certificate for each role, so the roles are checked apart. */
+static struct tls_renewal as_server(struct tls_renewal r)
+{
+    r.is_client = false;
+    return r;
+}
+
+static struct tls_renewal as_client(const struct tls_renewal *r)
+{
+    return (struct tls_renewal){.is_client = true,
+                                .is_for_peers = r->is_for_peers,
+                                .keeps_subject = r->keeps_subject,
+                                .quorum = r->quorum};
+}
+
+static const char *fault_in_role(const struct tls_renewal *r, const struct tls_context *c)
 {
     for (size_t i = 0; tls_context_certificate(c) != NULL && i < ARRAY_COUNT(requirements); i++)
         if (!requirements[i].is_met(r, c))
             return requirements[i].fault;
     return NULL;
+}
+
+const char *tls_renewal_fault(const struct tls_renewal *r, const struct tls_context *c)
+{
+    const struct tls_renewal server = as_server(*r), client = as_client(r);
+    const char *fault = fault_in_role(&server, c);
+
+    return fault == NULL && r->is_client ? fault_in_role(&client, tls_context_dialer(c)) : fault;
 }
 
 /* ---- the comparison ---- */
@@ -221,8 +225,8 @@ static bool has_valid_authority(const struct tls_context *c)
 static const char *lost_host(const struct tls_renewal *r, X509 *current, X509 *next)
 {
     for (size_t i = 0; i < ARRAY_COUNT(r->hosts); i++)
-        if (r->hosts[i] != NULL && is_for_host(current, r->hosts[i]) &&
-            !is_for_host(next, r->hosts[i]))
+        if (r->hosts[i] != NULL && certificate_is_for_host(current, r->hosts[i]) &&
+            !certificate_is_for_host(next, r->hosts[i]))
             return r->hosts[i];
     return NULL;
 }
@@ -249,7 +253,7 @@ static bool check_certificate(const struct tls_renewal *r, X509 *current, X509 *
     return false;
 }
 
-bool tls_renewal_is_safe(const struct tls_renewal *r, struct errmsg *why)
+static bool is_safe_in_role(const struct tls_renewal *r, struct errmsg *why)
 {
     X509 *current = tls_context_certificate(r->current), *next = tls_context_certificate(r->next);
     const char *reason = NULL;
@@ -281,4 +285,13 @@ bool tls_renewal_is_safe(const struct tls_renewal *r, struct errmsg *why)
         return false;
     }
     return true;
+}
+
+bool tls_renewal_is_safe(const struct tls_renewal *r, struct errmsg *why)
+{
+    struct tls_renewal server = as_server(*r), client = as_client(r);
+
+    client.current = tls_context_dialer(r->current);
+    client.next = tls_context_dialer(r->next);
+    return is_safe_in_role(&server, why) && (!r->is_client || is_safe_in_role(&client, why));
 }

@@ -275,7 +275,8 @@ static void publish(struct tls_listener *l, struct tls_context *next)
 
 static void replace(struct tls_listener *l, struct tls_context *next)
 {
-    if (tls_listener_is_for_peers(l) && !tls_has_same_subject(l->context, next))
+    if (tls_listener_is_for_peers(l) &&
+        !tls_has_same_subject(tls_context_dialer(l->context), tls_context_dialer(next)))
         log_warn(l->all->node->logger, "tls",
                  "the new certificate of listener %s has another distinguished name; check that "
                  "super.users and the ACLs name it",
@@ -433,7 +434,8 @@ static void warn_of_trust(const struct tls_listener *l)
                  "authority that this machine trusts; set ssl.truststore.location",
                  l->name);
     if (tls_listener_is_for_peers(l) && tls_context_certificate(l->context) != NULL &&
-        !tls_is_trusted(l->context, l->context, &reason))
+        (!tls_is_trusted(l->context, l->context, &reason) ||
+         !tls_is_trusted(tls_context_dialer(l->context), l->context, &reason)))
         log_warn(logger, "tls",
                  "the trust store of listener %s does not accept this node's own certificate (%s), "
                  "so other nodes may refuse it too",

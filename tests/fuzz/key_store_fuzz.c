@@ -4,6 +4,7 @@
  * their iteration counts would make the run as slow as the input likes.
  */
 #include <openssl/err.h>
+#include <openssl/x509v3.h>
 
 #include "broker/tls/key_store.h"
 
@@ -18,8 +19,8 @@ static void read_with(enum err (*add)(struct key_store *, struct bytes,
 
     key_store_init(&s);
     CHECK(add(&s, content, &access, &why) == ERR_NONE || why.text[0] != '\0');
-    CHECK(s.key == NULL || !access.skip_keys);
-    sk_X509_free(key_store_chain(&s));
+    CHECK(s.key_count == 0 || !access.skip_keys);
+    sk_X509_free(key_store_chain(&s, key_store_choose(&s, X509_PURPOSE_SSL_CLIENT)));
     key_store_deinit(&s);
     ERR_clear_error();
 }

@@ -155,6 +155,7 @@ static struct bytes pkcs12(struct made *m, const struct identity *own, X509 *iss
 struct stores {
     struct bytes keys, trust;
     const char *suites;
+    const struct tls_context *with_key_of;
 };
 
 static struct tls_context *context_of(struct made *m, struct stores stores)
@@ -162,12 +163,13 @@ static struct tls_context *context_of(struct made *m, struct stores stores)
     struct tls_settings s = {
         .values = {[TLS_KEYSTORE_LOCATION] = stores.keys.len > 0 ? (char *)"keys" : NULL,
                    [TLS_TRUSTSTORE_LOCATION] = stores.trust.len > 0 ? (char *)"trust" : NULL,
+                   [TLS_ENDPOINT_IDENTIFICATION] = (char *)"https",
                    [TLS_CIPHER_SUITES] = (char *)stores.suites},
         .files = {[TLS_KEYSTORE_LOCATION] = stores.keys, [TLS_TRUSTSTORE_LOCATION] = stores.trust}};
     struct tls_context **c = &m->contexts[next_slot(m)];
     struct errmsg why;
 
-    if (tls_context_new(&s, c, &why) != ERR_NONE)
+    if (tls_context_new_with_key_of(&s, stores.with_key_of, c, &why) != ERR_NONE)
         fail_msg("%s", why.text);
     return *c;
 }
@@ -267,7 +269,7 @@ static void assert_key(struct bytes content, const char *password, EVP_PKEY *exp
 
     enum err e = key_store_add(&s, content, &access, &why);
 
-    if (expected != NULL && (e != ERR_NONE || EVP_PKEY_eq(s.key, expected) != 1))
+    if (expected != NULL && (e != ERR_NONE || EVP_PKEY_eq(s.keys[0], expected) != 1))
         fail_msg("the key was not read: %s", why.text);
     assert_true(expected != NULL || strstr(why.text, "password") != NULL);
     key_store_deinit(&s);
@@ -422,6 +424,131 @@ static void the_first_expiry_of_a_trust_store_counts(void **state)
     assert_int_equal(days_left(tls_expiry_next_s(c, time(NULL))), -3);
 }
 
+/* ---- handshakes ---- */
+
+struct handshake {
+    bool is_done;
+    char server_name[64], server[64],
+        client[64]; /* the SNI, and the common names that were shown */
+};
+
+static void copy_common_name(const X509 *c, char out[64])
+{
+    assert_true(X509_NAME_get_text_by_NID(X509_get_subject_name(c), NID_commonName, out, 64) > 0);
+}
+
+/* Two nodes with the same stores verify each other. */
+static struct handshake shake_hands(struct tls_context *c, const char *host)
+{
+    SSL *server = tls_context_open(c, NULL, NULL), *client = tls_context_open(c, host, NULL);
+    BIO *server_end = NULL, *client_end = NULL;
+    struct handshake h = {.is_done = false};
+
+    assert_true(BIO_new_bio_pair(&server_end, 0, &client_end, 0));
+    SSL_set_bio(server, server_end, server_end);
+    SSL_set_bio(client, client_end, client_end);
+    SSL_set_verify(server, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
+    for (int round = 0; round < 4 && !h.is_done; round++) {
+        bool is_connected = SSL_do_handshake(client) == 1;
+
+        h.is_done = SSL_do_handshake(server) == 1 && is_connected;
+    }
+    if (h.is_done) {
+        (void)snprintf(h.server_name, sizeof h.server_name, "%s",
+                       SSL_get_servername(server, TLSEXT_NAMETYPE_host_name));
+        copy_common_name(SSL_get0_peer_certificate(client), h.server);
+        copy_common_name(SSL_get0_peer_certificate(server), h.client);
+    }
+    SSL_free(client);
+    SSL_free(server);
+    return h;
+}
+
+/* A key store with the key of each entry of `list`. */
+static struct stores with_keys(struct made *m, struct identity ca, const struct identity *list)
+{
+    BIO *text = new_text(m);
+
+    for (; list->certificate != NULL; list++) {
+        struct bytes entry = pem(m, list->key, LIST(*list));
+
+        assert_int_equal(BIO_write(text, entry.ptr, entry.len), entry.len);
+    }
+    return (struct stores){.keys = bytes_of(text), .trust = pem(m, NULL, LIST(ca))};
+}
+
+#define node_with(m, ca, ...) context_of(m, with_keys(m, ca, LIST(__VA_ARGS__)))
+
+static void a_host_name_may_end_in_a_dot(void **state)
+{
+    static const char *const names[] = {"a.cluster.test", "*.cluster.test", "a.cluster.test."};
+    struct made *m = *state;
+    struct identity ca = authority(m, "ca");
+
+    for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
+        struct tls_context *c = node_with(m, ca, issue(m, names[i], .issuer = &ca));
+        struct handshake h = shake_hands(c, "a.cluster.test.");
+
+        assert_true(h.is_done && tls_is_for_host(c, "a.cluster.test."));
+        assert_string_equal(h.server_name, "a.cluster.test");
+        assert_false(shake_hands(c, "a.other.test.").is_done ||
+                     tls_is_for_host(c, "a.other.test."));
+        assert_false(shake_hands(c, ".").is_done);
+    }
+}
+
+static void assert_shows(struct tls_context *c, const char *server, const char *client)
+{
+    struct handshake h = shake_hands(c, server);
+
+    assert_string_equal(h.server, server);
+    assert_string_equal(h.client, client);
+}
+
+static void each_role_takes_the_first_key_that_fits(void **state)
+{
+    struct made *m = *state;
+    struct identity ca = authority(m, "ca"), both = issue(m, "both", .issuer = &ca);
+    struct identity server = issue(m, "server", .issuer = &ca, .extended_usage = "serverAuth");
+    struct identity client = issue(m, "client", .issuer = &ca, .extended_usage = "clientAuth");
+    struct identity expired = issue(m, "expired", .issuer = &ca, .days = -1);
+    struct identity weak =
+        issue(m, "weak", .issuer = &ca, .key = (m->keys[next_slot(m)] = EVP_RSA_gen(1024)));
+    struct tls_context *c = node_with(m, ca, server, client);
+
+    assert_shows(c, "server", "client");
+    assert_shows(node_with(m, ca, client, both), "both", "client");
+    assert_shows(node_with(m, ca, both, server, client), "both", "both");
+    assert_shows(node_with(m, ca, expired, ca, weak, both), "both", "both");
+    assert_shows(context(m, .with_key_of = c, .trust = pem(m, NULL, LIST(ca))), "server", "client");
+    /* Outgoing connections still verify their server. */
+    assert_false(shake_hands(c, "other").is_done);
+}
+
+static void both_certificates_of_a_node_are_watched(void **state)
+{
+    struct made *m = *state;
+    struct identity ca = authority(m, "ca"), other = authority(m, "other");
+    struct identity server = issue(m, "server", .issuer = &ca, .extended_usage = "serverAuth");
+    const struct tls_context *c =
+        node_with(m, ca, server, issue(m, "client", .issuer = &ca, .days = 9));
+    struct tls_renewal r = {.current = c,
+                            .hosts = {"server"},
+                            .is_server = true,
+                            .is_client = true,
+                            .is_for_peers = true};
+
+    assert_int_equal(days_left(tls_expiry_of_chain_s(c)), 9);
+    assert_null(tls_renewal_fault(&r, c));
+    assert_renewal(r, node_with(m, ca, server), "needs clientAuth");
+    assert_renewal(r, node_with(m, ca, server, issue(m, "client", .issuer = &ca, .days = -1)),
+                   "has expired");
+    assert_renewal(r, node_with(m, ca, server, issue(m, "client", .issuer = &other)),
+                   "would not accept");
+    r.current = node_with(m, ca, issue(m, "server", .issuer = &ca));
+    assert_renewal(r, c, NULL);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -435,6 +562,9 @@ int main(void)
         TEST(a_renewal_needs_the_usages_of_its_roles),
         TEST(a_renewal_needs_a_chain_and_a_key_that_work),
         TEST(the_first_expiry_of_a_trust_store_counts),
+        TEST(a_host_name_may_end_in_a_dot),
+        TEST(each_role_takes_the_first_key_that_fits),
+        TEST(both_certificates_of_a_node_are_watched),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
