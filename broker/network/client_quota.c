@@ -344,6 +344,12 @@ bool client_quota_admit_partitions(struct request *r, int64_t count, bool may_re
     return !may_refuse || wait_ns == 0;
 }
 
+void client_quota_refund_partitions(struct request *r, int64_t count)
+{
+    if (r->quotas != NULL && count > 0)
+        (void)charge(r->quotas, QUOTA_MUTATION, -(double)count, request_now_ns(r));
+}
+
 /* ---- the response ---- */
 
 static double fetched_bytes(const struct fetch_response *out)

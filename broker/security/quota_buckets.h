@@ -46,7 +46,8 @@ void quota_buckets_register_metrics(struct quota_buckets *all, struct metrics *m
 struct quota_bucket *quota_bucket_acquire(struct quota_buckets *all, enum quota_type type,
                                           struct str user, struct str client);
 void quota_bucket_release(struct quota_bucket *b);
-/* Charges `amount`, which may be 0. Returns the nanoseconds until the bucket is out of debt. */
+/* Charges `amount`, which may be 0, or negative for a refund. Returns the nanoseconds until the
+ * bucket is out of debt. */
 uint64_t quota_bucket_charge(struct quota_bucket *b, const struct quota_rate *rate, double amount,
                              uint64_t now_ns);
 /* If the bucket is not in debt, charges `amount` and returns 0. Otherwise charges nothing and

@@ -4,6 +4,7 @@
 
 #include "broker/context/node_context.h"
 #include "broker/network/authorize.h"
+#include "broker/network/client_quota.h"
 #include "broker/network/worker.h"
 #include "broker/replicas/transitions.h"
 #include "raft-meta/fsm/command.h"
@@ -45,6 +46,15 @@ enum err admin_command_error(const struct request *r)
     if (r->proposal.err != ERR_NONE)
         return r->proposal.err;
     return (enum err)r->proposal.outcome->error;
+}
+
+void admin_refund_if_refused(struct request *r, size_t item, int64_t partitions)
+{
+    enum err whole = admin_command_error(r);
+
+    if (whole == ERR_POLICY_VIOLATION ||
+        (whole == ERR_NONE && r->proposal.outcome->items[item]->error != ERR_NONE))
+        client_quota_refund_partitions(r, partitions);
 }
 
 /* The state machine refuses too many partitions in Kafka's words, which give no number. Its

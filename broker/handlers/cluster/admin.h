@@ -22,6 +22,9 @@ struct str admin_message(struct request *r, const char *message);
 MetaCommand *admin_command(struct request *r);
 /* The proposal as a whole: ERR_NONE when there are outcomes per item to look at. */
 enum err admin_command_error(const struct request *r);
+/* Gives `partitions` back to controller_mutation_rate if the state machine has refused that item of
+ * the command. After a timeout the charge stays, because the command may still be applied. */
+void admin_refund_if_refused(struct request *r, size_t item, int64_t partitions);
 /* The message for an item's outcome, or for the whole proposal if `item` is NULL. If a limit
  * refused the command, the message names that limit. */
 struct str admin_outcome_message(struct request *r, const MetaItemOutcome *item);

@@ -361,6 +361,7 @@ static void on_auto_created(struct request *r)
     for (size_t k = 0; k < create->n_topics; k++) {
         enum err e = whole == ERR_NONE ? (enum err)r->proposal.outcome->items[k]->error : whole;
 
+        admin_refund_if_refused(r, k, create->default_num_partitions);
         request_audit_change(r, ACL_CREATE, ACL_TOPIC, str_from(create->topics[k]->name),
                              err_to_wire(e), "create the topic automatically");
     }

@@ -23,7 +23,8 @@
 
 /* What a handler keeps while its command is on its way. */
 struct pending {
-    int32_t *slot; /* command item -> answer index */
+    int32_t *slot;    /* command item -> answer index */
+    int64_t *charged; /* command item -> the partitions that it has cost the client's quota */
     int32_t count;
     /* CreateTopics answers in several turns if they are many. */
     int32_t answered;
@@ -36,18 +37,31 @@ static struct pending *pending_new(struct request *r, int32_t items)
 
     if (p == NULL || (p->slot = arena_array(&r->arena, (size_t)items + 1, sizeof *p->slot)) == NULL)
         return NULL;
+    p->charged = arena_array(&r->arena, (size_t)items + 1, sizeof *p->charged);
     r->handler_state = p;
-    return p;
+    return p->charged != NULL ? p : NULL;
 }
 
 #define THROTTLED_TEXT "The throttling quota has been exceeded."
 
-/* Charges controller_mutation_rate. Clients understand a refusal from `strict_version` on. A count
- * that the state machine refuses anyway costs nothing. */
+/* Charges controller_mutation_rate for the command's next item. Clients understand a refusal from
+ * `strict_version` on. A count that the state machine refuses anyway costs nothing. */
 static bool is_within_quota(struct request *r, int64_t partitions, int16_t strict_version)
 {
-    return partitions > COMMAND_PARTITIONS_MAX ||
-           client_quota_admit_partitions(r, partitions, r->version >= strict_version);
+    struct pending *p = r->handler_state;
+
+    p->charged[p->count] = partitions > COMMAND_PARTITIONS_MAX ? 0 : partitions;
+    return client_quota_admit_partitions(r, p->charged[p->count], r->version >= strict_version);
+}
+
+/* Returns the item's outcome, or NULL if the whole command has failed. A refused item gets its
+ * charge back. */
+static const MetaItemOutcome *settle_item(struct request *r, enum err whole, int32_t item)
+{
+    const struct pending *p = r->handler_state;
+
+    admin_refund_if_refused(r, (size_t)item, p->charged[item]);
+    return whole == ERR_NONE ? r->proposal.outcome->items[item] : NULL;
 }
 
 /* ---- CreateTopics ---- */
@@ -279,7 +293,7 @@ static void on_topics_created(struct request *r)
     while (p->answered < p->count) {
         int32_t i = p->answered++;
         struct create_topics_response_creatable_topic_result *t = &out->topics.v[p->slot[i]];
-        const MetaItemOutcome *o = whole == ERR_NONE ? r->proposal.outcome->items[i] : NULL;
+        const MetaItemOutcome *o = settle_item(r, whole, i);
 
         if (o == NULL) {
             topic_refuse(r, t, whole, NULL);
@@ -384,7 +398,7 @@ static void on_topics_deleted(struct request *r)
 
     for (int32_t i = 0; i < p->count; i++) {
         struct delete_topics_response_deletable_topic_result *t = &out->responses.v[p->slot[i]];
-        const MetaItemOutcome *o = whole == ERR_NONE ? r->proposal.outcome->items[i] : NULL;
+        const MetaItemOutcome *o = settle_item(r, whole, i);
 
         t->error_code = err_to_wire(o != NULL ? (enum err)o->error : whole);
         t->error_message = admin_outcome_message(r, o);
@@ -588,7 +602,7 @@ static void on_partitions_created(struct request *r)
     for (int32_t i = 0; i < p->count; i++) {
         struct create_partitions_response_create_partitions_topic_result *t =
             &out->results.v[p->slot[i]];
-        const MetaItemOutcome *o = whole == ERR_NONE ? r->proposal.outcome->items[i] : NULL;
+        const MetaItemOutcome *o = settle_item(r, whole, i);
 
         t->error_code = err_to_wire(o != NULL ? (enum err)o->error : whole);
         t->error_message = admin_outcome_message(r, o);

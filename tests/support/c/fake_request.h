@@ -63,6 +63,12 @@ bool client_quota_admit_partitions(struct request *r, int64_t count, bool may_re
     return r->quotas == NULL;
 }
 
+void client_quota_refund_partitions(struct request *r, int64_t count)
+{
+    (void)count;
+    assert_null(r->quotas);
+}
+
 void request_overflow(struct request *r)
 {
     request_reject(r, "memory");
