@@ -38,6 +38,8 @@ def plan(name: str, options: argparse.Namespace, script: Sequence[Step], actors:
          settings: Mapping[str, object]) -> Plan:
     clients = Workload([Sender(), Process(), *actors])
     clients.node_settings = {}  # the groups keep their default timeouts
+    if any(isinstance(actor, steady.Producers) for actor in actors):
+        clients.topic_names = list(steady.CLIENTS)  # the faults must strike those whose waits are measured
     return Plan(name, list(dict.fromkeys(Choice(step.kind) for step in script)), options.fluxmq, seed=options.seed,
                 script=script, clients=clients, rate=RATE, patience_s=30, strict=True,
                 node_settings={key: str(value) for key, value in [*settings.items(), *options.set]},

@@ -72,7 +72,9 @@ class Producers(Bystander):
     def observe_waits(self, producer: Any) -> None:
         waits = longest_waits(producer.acks, [strike.began for strike in self.strikes])
         for strike, seconds in zip([None, *self.strikes], waits, strict=True):
-            when = f"{strike.step.kind} held for {strike.step.seconds:g} s" if strike else "before the faults"
+            when = strike.step.kind if strike else "before the faults"
+            if strike and strike.step.seconds:
+                when += f" for {strike.step.seconds:g} s after its probe"
             self.recorder.observe("wait", value=f"Writes of {producer.client}, {when}", seconds=round(seconds, 4),
                                   bound=self.bound(producer.client, strike))
 

@@ -14,7 +14,7 @@ from jepsen.workloads.processes import Transactor, Transformer
 class Workload:
     def __init__(self, actors: Sequence[Actor], secure: bool = False, node_settings: Mapping[str, str] | None = None,
                  more_topics: Sequence[str] = ()) -> None:
-        self.actors, self.secure, self.more_topics = actors, secure, more_topics
+        self.actors, self.secure, self.topic_names = actors, secure, [*TOPICS, *more_topics]
         self.node_settings = {**settings.NODE_SETTINGS, **(node_settings or {})}
         self.reader = FinalReader()
         self.commands: dict[str, list[str]] = {}
@@ -64,7 +64,7 @@ class Workload:
             agent.close()
 
     def topics(self) -> Sequence[str]:
-        return [*TOPICS, *self.more_topics]
+        return self.topic_names
 
     def groups(self) -> Sequence[str]:
         return sorted({name for actor in self.actors for name in actor.groups()})
