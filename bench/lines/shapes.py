@@ -6,11 +6,11 @@ from contextlib import ExitStack
 from functools import partial
 
 from bench import scale
-from bench.suite.clients import Failed, Report
-from bench.suite.consume_lines import followed
-from bench.suite.produce_lines import paced
-from bench.suite.servers import TOPIC_PARTITIONS, Server, Topic
-from bench.suite.session import FLOOR, FLUXMQ, RELEASE, Cases, Figures, Session, figures_of
+from bench.runner.clients import Failed, Report
+from bench.lines.consume import followed
+from bench.lines.produce import paced
+from bench.runner.servers import TOPIC_PARTITIONS, Server, Topic
+from bench.runner.session import FLOOR, FLUXMQ, RELEASE, Cases, Figures, Session, figures_of
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wait import patiently
 

@@ -3,7 +3,7 @@
 import statistics
 from dataclasses import dataclass
 
-from bench.suite.session import FLOOR, FLUXMQ, Cases
+from bench.runner.session import FLOOR, FLUXMQ, Cases
 
 FIGURES = {
     "rate": "records/s",

@@ -5,8 +5,8 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from bench.suite import machine
-from bench.suite.session import Session
+from bench.runner import machine
+from bench.runner.session import Session
 
 Timeline = dict[str, list[float]]  # "device MB/s", "NAME: cores" and "NAME: resident MB", one value for each second
 

@@ -2,9 +2,9 @@
 
 from dataclasses import replace
 
-from bench.suite.results import Results
-from bench.suite.session import FLUXMQ, KAFKA, RELEASE, Cases
-from bench.suite.targets import median
+from bench.report.results import Results
+from bench.runner.session import FLUXMQ, KAFKA, RELEASE, Cases
+from bench.runner.targets import median
 
 COMPILER_SHARE = 0.1  # A JVM whose JIT compiler takes more of its CPU time is not warm.
 QUEUED_MS = 50  # A median latency above this means that requests piled up.

@@ -6,8 +6,8 @@ Both binaries get each load in turns, and the table has the CPU time of their th
 import argparse
 import statistics
 
-from bench.standard_load import LOADS, ROOT, Load, LoadedCluster, loaded_cluster
-from bench.suite.machine import cpu_s
+from bench.profile.standard_load import LOADS, ROOT, Load, LoadedCluster, loaded_cluster
+from bench.runner.machine import cpu_s
 
 PLAIN, PROFILED = str(ROOT / "build/release/fluxmq"), str(ROOT / "build/pgo/fluxmq")
 

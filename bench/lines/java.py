@@ -4,10 +4,10 @@ import time
 from dataclasses import dataclass
 from functools import partial
 
-from bench.suite import machine
-from bench.suite.clients import Client, Report
-from bench.suite.servers import Server, Topic
-from bench.suite.session import FLOOR, FLUXMQ, KAFKA, Cases, Figures, Session, figures_of
+from bench.runner import machine
+from bench.runner.clients import Client, Report
+from bench.runner.servers import Server, Topic
+from bench.runner.session import FLOOR, FLUXMQ, KAFKA, Cases, Figures, Session, figures_of
 
 PARTITIONS = 3
 RETENTION = {"segment.bytes": 256 << 20, "retention.bytes": 2 << 30, "file.delete.delay.ms": 100}

@@ -7,10 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from functools import partial
 
-from bench.suite import machine
-from bench.suite.clients import Failed
-from bench.suite.servers import Server, Topic
-from bench.suite.session import FLOOR, FLUXMQ, KAFKA, Cases, Figures, Session, figures_of, latency_of, mean_of
+from bench.runner import machine
+from bench.runner.clients import Failed
+from bench.runner.servers import Server, Topic
+from bench.runner.session import FLOOR, FLUXMQ, KAFKA, Cases, Figures, Session, figures_of, latency_of, mean_of
 
 BACKLOG_MB_PER_S = 250  # for each of --seconds
 

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from bench.suite.machine import ROOT
+from bench.runner.machine import ROOT
 
 Report = dict[str, Any]
 LOAD = ROOT / "bench" / "load"

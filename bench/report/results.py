@@ -5,10 +5,10 @@ import re
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from bench.suite.lines import LINES
-from bench.suite.machine import ROOT
-from bench.suite.session import Cases
-from bench.suite.timeline import Timeline
+from bench.lines.core import LINES
+from bench.runner.machine import ROOT
+from bench.runner.session import Cases
+from bench.runner.timeline import Timeline
 
 OF_LAST_RUN = ROOT / "build" / "bench" / "results.json"
 

@@ -19,13 +19,13 @@ from contextlib import closing
 from dataclasses import fields
 from pathlib import Path
 
-from bench.suite import results
-from bench.suite.lines import JAVA, LINES, SHAPES
-from bench.suite.machine import ROOT
-from bench.suite.run import run
-from bench.suite.servers import TOPIC_PARTITIONS
-from bench.suite.session import Options, Session
-from bench.suite.targets import MISSED
+from bench.report import results
+from bench.lines.core import JAVA, LINES, SHAPES
+from bench.runner.machine import ROOT
+from bench.run import run
+from bench.runner.servers import TOPIC_PARTITIONS
+from bench.runner.session import Options, Session
+from bench.runner.targets import MISSED
 
 DEFAULTS = {"rounds": 3, "seconds": 2, "warm": 4, "sustain": 60, "idle": 10_000, "spread": 6_000, "many": 100_000}
 CLEANUP_S = 10
@@ -86,7 +86,7 @@ def run_and_summarize(session: Session, o: argparse.Namespace) -> int:
     missed = [name for name, r in done.items() if any(t.verdict(r.cases) == MISSED for t in LINES[name].targets)]
     print(f"Missed: {', '.join(missed) or 'none'}. Failed: {', '.join(failed) or 'none'}. Results: {o.out}", flush=True)
     if importlib.util.find_spec("matplotlib"):
-        from bench.suite import plots
+        from bench.report import plots
 
         plots.draw(results.load(o.out), o.out.parent)
     return 2 if failed else 1 if missed else 0

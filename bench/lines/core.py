@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from functools import partial
 
 from bench.suite import consume_lines, java_lines, produce_lines, shape_lines
-from bench.suite.produce_lines import REQUESTS_1M, REQUESTS_16K
-from bench.suite.session import FLOOR, KAFKA, RELEASE, Cases, Session
-from bench.suite.shape_lines import ALONE, TENTH
-from bench.suite.targets import Target
+from bench.lines.produce import REQUESTS_1M, REQUESTS_16K
+from bench.runner.session import FLOOR, KAFKA, RELEASE, Cases, Session
+from bench.lines.shapes import ALONE, TENTH
+from bench.runner.targets import Target
 
 
 @dataclass(frozen=True)

@@ -24,14 +24,14 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from bench.callgrind import THREAD, Callgrind
+from bench.profile.callgrind import THREAD, Callgrind
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import NotReady
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
 
 ROOT = Path(__file__).resolve().parent.parent
-BASELINE = ROOT / "bench/check_baseline.json"
+BASELINE = ROOT / "bench/profile/check_baseline.json"
 TOLERANCE = 0.03
 ROUNDS, STEPS = 15, 20
 PLAIN, COUNTED = 1, 2  # node ids; the plain node is the only voter
@@ -140,7 +140,7 @@ def count_all(binary: str) -> Counts:
     counts = count(binary)
     for name, instructions in counts.items():
         if instructions == 0:
-            raise LookupError(f'Nothing was counted for "{name}". If its function was renamed, change bench/check.py.')
+            raise LookupError(f'Nothing was counted for "{name}". If its function was renamed, change bench/profile/check.py.')
     return counts
 
 
@@ -166,7 +166,7 @@ def read_baseline(binary: str) -> Counts:
 
 def report(counts: Counts, reference: Counts) -> int:
     if counts.keys() != reference.keys():
-        raise LookupError("The baseline lists other paths than bench/check.py. Run `./dev bench check --update`.")
+        raise LookupError("The baseline lists other paths than bench/profile/check.py. Run `./dev bench check --update`.")
     print(f"{'Instructions for one step':<50} {'now':>8} {'reference':>10} {'change':>8}")
     changes = {name: now / reference[name] - 1 for name, now in counts.items() if reference[name]}
     for name in counts:
@@ -198,7 +198,7 @@ def main() -> int:
     parser.add_argument("--fluxmq", default=str(ROOT / "build/release/fluxmq"), help="the binary to check")
     action = parser.add_mutually_exclusive_group()
     action.add_argument("--against", metavar="REVISION", help="compare with this revision, or with this binary")
-    action.add_argument("--update", action="store_true", help="write the counts to bench/check_baseline.json")
+    action.add_argument("--update", action="store_true", help="write the counts to bench/profile/check_baseline.json")
     try:
         return run(parser.parse_args())
     except (LookupError, OSError, NotReady, subprocess.CalledProcessError, wire.WireError, wire.KafkaError) as error:

@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from bench.suite import machine
-from bench.suite.clients import Client, Clients, Report
-from bench.suite.servers import Cost, FloorCluster, Server
+from bench.runner import machine
+from bench.runner.clients import Client, Clients, Report
+from bench.runner.servers import Cost, FloorCluster, Server
 from tests.support.harness.cluster import Cluster
 
 FLUXMQ, KAFKA, FLOOR, RELEASE = "fluxmq", "Kafka", "floor", "cde9b62"

@@ -5,12 +5,12 @@ import textwrap
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from bench.suite.fairness import publishable
-from bench.suite.lines import LINES
-from bench.suite.results import Results, title
-from bench.suite.session import FLOOR, FLUXMQ, KAFKA
-from bench.suite.shape_lines import ALONE, TENTH
-from bench.suite.targets import FIGURES, median, number
+from bench.report.fairness import publishable
+from bench.lines.core import LINES
+from bench.report.results import Results, title
+from bench.runner.session import FLOOR, FLUXMQ, KAFKA
+from bench.lines.shapes import ALONE, TENTH
+from bench.runner.targets import FIGURES, median, number
 
 RATES = {"rate", "mb_per_s", "reader_mb_per_s"}  # More is better. Of the other compared figures, less is better.
 NOT_OF_THE_BROKER = {"from_disk", "client_cpu_per_record"}

@@ -8,10 +8,10 @@ from typing import Any
 import matplotlib  # type: ignore[import-not-found]
 from matplotlib.figure import Figure  # type: ignore[import-not-found]
 
-from bench.suite.lines import LINES
-from bench.suite.results import Results, title
-from bench.suite.session import FLOOR, FLUXMQ, KAFKA
-from bench.suite.targets import FIGURES, median, number, values
+from bench.lines.core import LINES
+from bench.report.results import Results, title
+from bench.runner.session import FLOOR, FLUXMQ, KAFKA
+from bench.runner.targets import FIGURES, median, number, values
 
 COLORS = {FLUXMQ: "#0072b2", KAFKA: "#e69f00", FLOOR: "#999999"}
 OTHER_COLOR = "#009e73"

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-from bench.suite import machine
-from bench.suite.clients import Clients, Failed, Report
+from bench.runner import machine
+from bench.runner.clients import Clients, Failed, Report
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import Broker
 from tests.support.harness.cluster import Cluster

@@ -17,7 +17,7 @@ from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
 
-from bench.standard_load import LOADS, ROOT, loaded_cluster
+from bench.profile.standard_load import LOADS, ROOT, loaded_cluster
 
 # Brendan Gregg's flamegraph.pl, which Debian ships in libdevel-nytprof-perl.
 FLAMEGRAPH = "/usr/share/perl5/Devel/NYTProf/flamegraph.pl"

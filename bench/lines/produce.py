@@ -6,9 +6,9 @@ import time
 from contextlib import ExitStack, nullcontext
 from functools import partial
 
-from bench.suite import machine
-from bench.suite.servers import Server, Topic
-from bench.suite.session import FLOOR, FLUXMQ, KAFKA, Cases, Figures, Session, figures_of, latency_of
+from bench.runner import machine
+from bench.runner.servers import Server, Topic
+from bench.runner.session import FLOOR, FLUXMQ, KAFKA, Cases, Figures, Session, figures_of, latency_of
 
 REQUESTS_16K = {"size": 100, "batch": 150, "depth": 5}
 REQUESTS_1M = {"size": 1024, "batch": 900, "depth": 5}

@@ -11,8 +11,8 @@ import sys
 from pathlib import Path
 
 from bench.suite import report, results
-from bench.suite.fairness import publishable
-from bench.suite.machine import ROOT
+from bench.report.fairness import publishable
+from bench.runner.machine import ROOT
 
 PUBLISHED = ROOT / "docs" / "concepts" / "performance" / "results.json"
 PAGES = [ROOT / "docs" / "concepts" / "performance.md", ROOT / "README.md"]
@@ -35,7 +35,7 @@ def main() -> int:
         new = results.load(o.file or results.OF_LAST_RUN)
     except (OSError, ValueError, TypeError) as error:
         p.error(f"{o.file or results.OF_LAST_RUN} is not a file of results: {error}")
-    from bench.suite import plots  # The test imports this module without matplotlib.
+    from bench.report import plots  # The test imports this module without matplotlib.
 
     published = results.merge_into(PUBLISHED, new)
     plots.draw(publishable(published), PUBLISHED.parent)

@@ -8,11 +8,11 @@ import traceback
 from pathlib import Path
 
 from bench.suite import machine, results, timeline
-from bench.suite.clients import Failed
-from bench.suite.lines import LINES
-from bench.suite.results import Result, Results
-from bench.suite.session import Session
-from bench.suite.targets import FIGURES, median, number
+from bench.runner.clients import Failed
+from bench.lines.core import LINES
+from bench.report.results import Result, Results
+from bench.runner.session import Session
+from bench.runner.targets import FIGURES, median, number
 
 
 def run_line(session: Session, name: str) -> Result:
