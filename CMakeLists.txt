@@ -188,22 +188,7 @@ include(broker/packaging/packaging.cmake)
 # Load for tests/cluster and bench, which run the release build.
 add_executable(raw_producer tests/cluster/producers/raw_producer.c)
 target_link_libraries(raw_producer PRIVATE fluxmq_warnings fluxmq_protocol)
-foreach(load commit_load group_load keyed_load produce_latency txn_load)
-    add_executable(${load} bench/load/${load}.c bench/load/raw_client.c)
-    target_link_libraries(${load} PRIVATE fluxmq_warnings fluxmq_protocol)
-endforeach()
-foreach(load fetch_load produce_load)
-    add_executable(${load} bench/load/${load}.c bench/load/measure.c bench/load/raw_client.c)
-    target_link_libraries(${load} PRIVATE fluxmq_warnings fluxmq_protocol)
-endforeach()
-add_executable(floor bench/floor/floor.c bench/floor/floor_log.c bench/floor/floor_requests.c
-    bench/load/raw_client.c)
-target_link_libraries(floor PRIVATE fluxmq_warnings fluxmq_protocol)
-if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
-    file(GLOB VECTOR_BENCH CONFIGURE_DEPENDS bench/micro/vector/*.c)
-    add_executable(vector_bench EXCLUDE_FROM_ALL ${VECTOR_BENCH})
-    target_link_libraries(vector_bench PRIVATE fluxmq_warnings fluxmq_broker)
-endif()
+add_subdirectory(bench)
 
 # ---- tests ----
 

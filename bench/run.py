@@ -2,26 +2,58 @@
 
 import datetime
 import os
+import resource
 import subprocess
+import tempfile
 import time
 import traceback
+from argparse import Namespace
+from contextlib import closing
 from pathlib import Path
 
-from bench.suite import machine, results, timeline
+from bench import options
+from bench.lines.catalog import LINES, SETS
+from bench.report import publish, results
+from bench.report.results import Result
+from bench.runner import machine, timeline
 from bench.runner.clients import Failed
-from bench.lines.core import LINES
-from bench.report.results import Result, Results
+from bench.runner.figures import FIGURES, by_variant, number, summary
 from bench.runner.session import Session
-from bench.runner.targets import FIGURES, median, number
+from bench.runner.targets import MISSED
+from tests.support.harness import provision
+
+LOADS = ("commit", "fetch", "group", "keyed", "produce", "rdkafka", "txn")
 
 
-def run_line(session: Session, name: str) -> Result:
-    o = session.options
+def provide(o: Namespace) -> None:
+    """Builds or downloads the programs that the command line has not named."""
+    provision.install_clients()
+    provision.install("time")
+    o.fluxmq = o.fluxmq or str(provision.build("release", "fluxmq") / "fluxmq")
+    o.tools = o.tools or provision.build("release", "floor", "raw_producer", *(f"{load}_load" for load in LOADS))
+    o.kafka = getattr(o, "kafka_broker", o.kafka)
+    o.kafka = provision.kafka_jars() if o.kafka is None else o.kafka or None
+    if "spread" in o.lines and not o.baseline:
+        commit = provision.release_commit(6)
+        if subprocess.call(["git", "cat-file", "-e", commit], cwd=provision.ROOT, stderr=subprocess.DEVNULL) == 0:
+            o.baseline = provision.old_release(commit)
+        else:
+            print(f"This copy has no commit {commit}, so the line spread runs without it.")
+
+
+def run_line(session: Session, given: Namespace, name: str) -> Result:
+    line = LINES[name]
+    o = session.options = options.of_line(given, name)
+    print(f"{name}: {line.title.format(**vars(o))}", flush=True)
+    if not line.shares_servers:
+        session.stop_shared()
     result = Result(
         version=subprocess.check_output([o.fluxmq, "--version"], text=True).strip(),
         machine=machine.description(),
         date=datetime.date.today().isoformat(),
-        options={key: value for key, value in vars(o).items() if isinstance(value, int | float)},
+        options={key: getattr(o, key) for key in line.options},
+        command=options.command_of(given, name),
+        method=line.method.format(**vars(o)),
     )
     began, stolen = time.monotonic(), machine.stolen_s()
     session.per_second = []
@@ -30,12 +62,12 @@ def run_line(session: Session, name: str) -> Result:
     os.sync()
     try:
         with timeline.recorded(session) as result.timeline:
-            cases = LINES[name].measure(session)
+            cases = line.measure(session)
         for case, rounds in cases.items():
             result.cases[case] = [{key: float(f"{value:.5g}") for key, value in r.items()} for r in rounds]
         result.records_checked = sum(server.records_checked for server in session.servers)
         result.per_second = session.per_second
-    except (Exception, SystemExit) as error:  # bench/scale.py raises SystemExit.
+    except Exception as error:
         if not isinstance(error, Failed):
             traceback.print_exc()
         result.error = str(error) or repr(error)
@@ -47,25 +79,55 @@ def run_line(session: Session, name: str) -> Result:
 
 
 def show(name: str, result: Result) -> None:
-    line, cases = LINES[name], result.cases
     if result.error:
         print(f"  FAILED: {result.error}", flush=True)
         return
-    print(f"  {'':32}" + "".join(f"{case:>14}" for case in cases))
-    for figure in line.figures():
-        print(f"  {FIGURES[figure]:32}" + "".join(f"{number(median(cases, case, figure)):>14}" for case in cases))
-    for target in line.targets:
-        measured = f"{number(target.measured(cases))} ({' '.join(map(number, target.rounds(cases)))})"
-        print(f"  {target.verdict(cases).upper()}: {FIGURES[target.figure]} {target.text()}: {measured}")
-    print(f"  {result.records_checked:,} records were read back. The line took {result.took_s} s.", flush=True)
+    for variant, cases in by_variant(result.cases).items():
+        print(f"  {variant:36}" + "".join(f"  {case:>12}" for case in cases))
+        for figure, text in FIGURES.items():
+            cells = [number(summary(cases, case, figure)).rjust(max(12, len(case))) for case in cases]
+            if "".join(cells).strip() and (figure in LINES[name].shown or not figure.startswith("max_")):
+                print(f"    {text:34}", *cells, sep="  ")
+        for target in LINES[name].targets_of(variant):
+            rounds = " ".join(map(number, target.rounds(cases)))
+            measured = f": {number(target.measured(cases))} ({rounds})" if rounds else ""
+            print(f"    {target.verdict(cases).upper()}: {target.text()}{measured}")
+    checked = f"{result.records_checked:,} records were read back. " if result.records_checked else ""
+    print(f"  {checked}The line took {result.took_s} s.", flush=True)
 
 
-def run(session: Session, names: list[str], out: Path) -> Results:
-    """Each result is saved as soon as its line ends."""
-    done: Results = {}
-    for name in names:
-        print(f"{name}: {LINES[name].title.format(**vars(session.options))}", flush=True)
-        done[name] = run_line(session, name)
-        results.merge_into(out, {name: done[name]})
-        show(name, done[name])
-    return done
+def has_missed(name: str, result: Result) -> bool:
+    variants = by_variant(result.cases).items()
+    return any(t.verdict(cases) == MISSED for variant, cases in variants for t in LINES[name].targets_of(variant))
+
+
+def run_lines(session: Session, o: Namespace) -> int:
+    """Each result is saved as soon as its line ends. Returns the exit code."""
+    done = {name: r for name, r in o.earlier.items() if o.resume and name in o.lines and not r.error}
+    if done:
+        print(f"These lines have a result and are skipped: {', '.join(done)}.", flush=True)
+    for name in o.lines:
+        if name not in done:
+            done[name] = run_line(session, o, name)
+            results.merge_into(o.out, {name: done[name]})
+            show(name, done[name])
+    failed = [name for name, result in done.items() if result.error]
+    missed = [name for name, result in done.items() if has_missed(name, result)]
+    print(f"Missed: {', '.join(missed) or 'none'}. Failed: {', '.join(failed) or 'none'}. Results: {o.out}", flush=True)
+    return 2 if SETS["core"].keys() & failed else 1 if failed or missed else 0
+
+
+def main(arguments: list[str]) -> int:
+    o = options.parse(arguments)
+    provide(o)
+    _, descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))
+    try:
+        with tempfile.TemporaryDirectory(prefix="bench-") as work, closing(Session(o, Path(work))) as session:
+            code = run_lines(session, o)
+    except KeyboardInterrupt:
+        print(f"The finished lines are in {o.out}, and --resume runs the others.")
+        raise
+    if SETS["core"].keys() & o.lines:
+        publish.draw(o.out, o.out.parent)
+    return code

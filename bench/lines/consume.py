@@ -9,8 +9,9 @@ from functools import partial
 
 from bench.runner import machine
 from bench.runner.clients import Failed
+from bench.runner.figures import FLOOR, FLUXMQ, KAFKA, Cases, Figures
 from bench.runner.servers import Server, Topic
-from bench.runner.session import FLOOR, FLUXMQ, KAFKA, Cases, Figures, Session, figures_of, latency_of, mean_of
+from bench.runner.session import Session, figures_of, latency_of, mean_of
 
 BACKLOG_MB_PER_S = 250  # for each of --seconds
 

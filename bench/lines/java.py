@@ -6,8 +6,9 @@ from functools import partial
 
 from bench.runner import machine
 from bench.runner.clients import Client, Report
+from bench.runner.figures import FLOOR, FLUXMQ, KAFKA, Cases, Figures
 from bench.runner.servers import Server, Topic
-from bench.runner.session import FLOOR, FLUXMQ, KAFKA, Cases, Figures, Session, figures_of
+from bench.runner.session import Session, figures_of
 
 PARTITIONS = 3
 RETENTION = {"segment.bytes": 256 << 20, "retention.bytes": 2 << 30, "file.delete.delay.ms": 100}

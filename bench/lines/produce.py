@@ -7,9 +7,12 @@ from contextlib import ExitStack, nullcontext
 from functools import partial
 
 from bench.runner import machine
+from bench.runner.clients import Failed
+from bench.runner.figures import FLOOR, FLUXMQ, KAFKA, Cases, Figures
 from bench.runner.servers import Server, Topic
-from bench.runner.session import FLOOR, FLUXMQ, KAFKA, Cases, Figures, Session, figures_of, latency_of
+from bench.runner.session import PROMPT_DELETION, Session, figures_of, latency_of
 
+WITHOUT_URING = "fluxmq without io_uring"
 REQUESTS_16K = {"size": 100, "batch": 150, "depth": 5}
 REQUESTS_1M = {"size": 1024, "batch": 900, "depth": 5}
 TURN_MB_PER_S = 200  # A turn with large requests writes this much for each of --seconds.
@@ -31,13 +34,22 @@ def large_requests(session: Session, shape: dict[str, int], is_warm: bool) -> Ca
     return session.in_turns({server.name: partial(case, server) for server in servers}, warm_up=is_warm)
 
 
-def small_requests(session: Session) -> Cases:
-    def case(server: Server, seconds: float) -> Figures:
-        with server.topic(4) as topic, machine.warm_memory(64 << 20), server.cost() as cost:
-            report = server.produce(topic, seconds, connections=64, partitions=4)
-        return figures_of(report, cost)
+def one_record_each(server: Server, seconds: float) -> Figures:
+    with server.topic(4) as topic, machine.warm_memory(64 << 20), server.cost() as cost:
+        report = server.produce(topic, seconds, connections=64, partitions=4)
+    return figures_of(report, cost)
 
-    return session.in_turns({s.name: partial(case, s) for s in session.single_nodes(FLUXMQ, KAFKA, FLOOR)})
+
+def small_requests(session: Session) -> Cases:
+    return session.in_turns({s.name: partial(one_record_each, s) for s in session.single_nodes(FLUXMQ, KAFKA, FLOOR)})
+
+
+def io_uring(session: Session) -> Cases:
+    ring = session.start(FLUXMQ, properties={**PROMPT_DELETION, "io.uring.enable": "true"})
+    if "uses io_uring" not in ring.first.log_since_start():
+        raise Failed("the node runs without io_uring:\n" + ring.first.log_tail())
+    plain = session.start(FLUXMQ, name=WITHOUT_URING)
+    return session.in_turns({s.name: partial(one_record_each, s) for s in (ring, plain)})
 
 
 def flushed(session: Session, producers: int) -> Cases:
@@ -61,11 +73,10 @@ def paced(server: Server, topic: Topic, rate: int, seconds: float) -> Figures:
 
 
 def replicated(session: Session) -> Cases:
-    session.stop_shared()
     with ExitStack() as stack:
         cases = {}
         for kind in session.kinds(FLUXMQ, KAFKA, FLOOR):
-            server = session.start(kind, nodes=3)
+            server = session.start_warm(kind, nodes=3)
             topic = stack.enter_context(server.topic(configs={"min.insync.replicas": 2}))
             server.produce(topic, 0.05, acks=-1)
             cases[kind] = partial(paced, server, topic, 1000)

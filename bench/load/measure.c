@@ -54,8 +54,9 @@ void latencies_finish(struct latencies *l)
 {
     if (l->count > 0) {
         sort_times(l->us, l->count);
-        printf(", \"p50_us\": %u, \"p99_us\": %u, \"max_us\": %u", l->us[l->count / 2],
-               l->us[l->count * 99 / 100], l->us[l->count - 1]);
+        printf(", \"p50_us\": %u, \"p99_us\": %u, \"p999_us\": %u, \"max_us\": %u",
+               l->us[l->count / 2], l->us[l->count * 99 / 100], l->us[l->count * 999 / 1000],
+               l->us[l->count - 1]);
     }
     free(l->us);
     *l = (struct latencies){0};

@@ -1,285 +1,226 @@
-/* bench/load/rdkafka_load.c -- librdkafka as load: fills a topic, reads it back, or sends at a
- * pace.
+/* bench/load/rdkafka_load.c -- librdkafka writes a topic, or reads it from its beginning.
  *
- *   rdkafka_load produce BOOTSTRAP TOPIC PARTITIONS RECORDS BYTES [KEY=VALUE ...]
- *   rdkafka_load spread  BOOTSTRAP TOPIC PARTITIONS RECORDS BYTES [KEY=VALUE ...]
- *   rdkafka_load paced   BOOTSTRAP TOPIC PARTITIONS RECORDS BYTES RATE [KEY=VALUE ...]
- *   rdkafka_load consume BOOTSTRAP TOPIC PARTITIONS RECORDS [KEY=VALUE ...]
+ *   rdkafka_load produce|consume BOOTSTRAP TOPIC [NAME=VALUE]...
  *
- * `consume` reads assigned partitions from the beginning.
- * `spread` is `produce` with each record going to the next partition, so that batches are small.
- * `produce` goes as fast as it can; both do so with acks=all and what KEY=VALUE sets in librdkafka.
+ *   partitions=1
+ *   records=0     records to send or to read
+ *   ms=0          sends for at least this time
+ *   size=100      bytes of each value, at least 8
+ *   run=1000      records that go to one partition before the next one has its turn
+ *   rate=0        records per second. If it is not 0, a record's latency counts from the time at
+ *                 which it was due.
  *
- * Prints one JSON object: records, bytes, seconds, and for `paced` the latencies in microseconds
- * counted from the time at which each record was due (no coordinated omission).
- *
- * Built by bench/beside.py:  cc -O2 rdkafka_load.c -lrdkafka
+ * A name with a dot is a setting of librdkafka. Before its clock starts, the producer writes one
+ * more record to each partition. Prints one JSON object, which has the digest (digest.h) of the
+ * records.
  */
-#define _GNU_SOURCE /* ppoll */
+#include <inttypes.h>
 #include <librdkafka/rdkafka.h>
 #include <poll.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/prctl.h>
-#include <time.h>
 #include <unistd.h>
 
-#define MIN2(a, b) ((a) < (b) ? (a) : (b))
+#include "bench/load/digest.h"
+#include "bench/load/measure.h"
+#include "bench/load/raw_client.h"
 
-struct run {
+#define PATIENCE_MS   60000
+#define POLL_RECORDS  500
+#define BATCH_RECORDS 10000
+
+struct load {
+    int64_t partitions, records, ms, size, run, rate;
     rd_kafka_t *client;
-    long records, failed, answered;
-    double *latency_us; /* paced */
+    rd_kafka_topic_t *topic;
+    uint8_t *value;    /* begins with the time at which it is due, or else with a serial number */
+    uint64_t began_us; /* 0 until the clock starts */
+    int64_t done, untimed;
+    uint64_t bytes, digest;
+    struct latencies latencies;
 };
 
-static double now_s(void)
+static void count(struct load *l, const rd_kafka_message_t *m)
 {
-    struct timespec t;
-
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
-}
-
-static void fail(const char *what, const char *why)
-{
-    fprintf(stderr, "rdkafka_load: %s: %s\n", what, why);
-    exit(1);
-}
-
-static void set(rd_kafka_conf_t *c, const char *key, const char *value)
-{
-    char why[256];
-
-    if (rd_kafka_conf_set(c, key, value, why, sizeof why) != RD_KAFKA_CONF_OK)
-        fail(key, why);
-}
-
-static void set_all(rd_kafka_conf_t *c, char **settings)
-{
-    for (; *settings != NULL; settings++) {
-        char *value = strchr(*settings, '=');
-
-        if (value == NULL)
-            fail("not KEY=VALUE", *settings);
-        *value = '\0';
-        set(c, *settings, value + 1);
-    }
+    l->digest += value_factor(m->payload, m->len) * position_factor(m->partition, m->offset);
+    l->bytes += m->len;
+    l->done++;
 }
 
 static void on_delivered(rd_kafka_t *client, const rd_kafka_message_t *m, void *opaque)
 {
-    struct run *r = opaque;
-    const double *due = m->_private;
+    struct load *l = opaque;
 
     (void)client;
-    if (m->err)
-        r->failed++;
-    if (due != NULL)
-        r->latency_us[r->answered] = (now_s() - *due) * 1e6;
-    r->answered++;
+    if (m->err != RD_KAFKA_RESP_ERR_NO_ERROR)
+        fail("a record was refused: %s", rd_kafka_err2str(m->err));
+    if (l->rate > 0 && l->began_us > 0)
+        latencies_add(&l->latencies, now_us() - load_be64(m->payload));
+    count(l, m);
 }
 
-static rd_kafka_t *producer(const char *bootstrap, struct run *r, const char *linger_ms,
-                            char **settings)
+static void send_one(const struct load *l, int64_t partition, uint64_t stamp)
 {
-    rd_kafka_conf_t *c = rd_kafka_conf_new();
-    char why[256];
-
-    set(c, "bootstrap.servers", bootstrap);
-    set(c, "acks", "all");
-    set(c, "linger.ms", linger_ms);
-    set(c, "queue.buffering.max.messages", "1000000");
-    set_all(c, settings);
-    rd_kafka_conf_set_opaque(c, r);
-    rd_kafka_conf_set_dr_msg_cb(c, on_delivered);
-
-    rd_kafka_t *p = rd_kafka_new(RD_KAFKA_PRODUCER, c, why, sizeof why);
-
-    if (p == NULL)
-        fail("producer", why);
-    return p;
-}
-
-static void send_one(struct run *r, const char *topic, int partition, const char *value,
-                     size_t size, void *due)
-{
-    for (;;) {
-        rd_kafka_resp_err_t e = rd_kafka_producev(
-            r->client, RD_KAFKA_V_TOPIC(topic), RD_KAFKA_V_PARTITION(partition),
-            RD_KAFKA_V_VALUE((void *)(uintptr_t)value, size),
-            RD_KAFKA_V_MSGFLAGS(RD_KAFKA_MSG_F_COPY), RD_KAFKA_V_OPAQUE(due), RD_KAFKA_V_END);
-
-        if (e == RD_KAFKA_RESP_ERR_NO_ERROR)
-            return;
-        if (e != RD_KAFKA_RESP_ERR__QUEUE_FULL)
-            fail("produce", rd_kafka_err2str(e));
-        rd_kafka_poll(r->client, 10);
+    store_be64(l->value, stamp);
+    while (rd_kafka_produce(l->topic, (int32_t)partition, RD_KAFKA_MSG_F_COPY, l->value,
+                            (size_t)l->size, NULL, 0, NULL) != 0) {
+        if (rd_kafka_last_error() != RD_KAFKA_RESP_ERR__QUEUE_FULL)
+            fail("cannot send a record: %s", rd_kafka_err2str(rd_kafka_last_error()));
+        rd_kafka_poll(l->client, 10);
     }
 }
 
-static char *random_value(size_t size)
+static void flush(const struct load *l)
 {
-    char *v = malloc(size + 1);
-
-    srand(1);
-    for (size_t i = 0; i < size; i++)
-        v[i] = (char)('a' + rand() % 26);
-    return v;
+    if (rd_kafka_flush(l->client, PATIENCE_MS) != RD_KAFKA_RESP_ERR_NO_ERROR)
+        fail("some records were not acknowledged within a minute");
 }
 
-static void finish(struct run *r)
+/* Sleeps between the responses, because a client that spins takes a core from the brokers. */
+static void take_responses_until(const struct load *l, struct pollfd *responses, uint64_t due_us)
 {
-    if (rd_kafka_flush(r->client, 60000) != RD_KAFKA_RESP_ERR_NO_ERROR || r->failed > 0)
-        fail("produce", "not every record was acknowledged");
-}
+    rd_kafka_poll(l->client, 0);
+    for (uint64_t now = now_us(); now < due_us; now = now_us()) {
+        uint64_t events, left_us = due_us - now;
+        struct timespec left = {(time_t)(left_us / 1000000), (long)(left_us % 1000000) * 1000};
 
-static void produce(struct run *r, const char *topic, int partitions, size_t size, long run)
-{
-    char *value = random_value(size);
-    double start = now_s();
-
-    for (long i = 0; i < r->records; i++) {
-        send_one(r, topic, (int)(i / run % partitions), value, size, NULL);
-        if (i % 1000 == 0)
-            rd_kafka_poll(r->client, 0);
-    }
-    finish(r);
-    printf("{\"records\": %ld, \"bytes\": %ld, \"seconds\": %.6f}\n", r->records,
-           r->records * (long)size, now_s() - start);
-    free(value);
-}
-
-static int by_value(const void *a, const void *b)
-{
-    double x = *(const double *)a, y = *(const double *)b;
-
-    return x < y ? -1 : x > y;
-}
-
-/* Takes answers until then, asleep between them: who spins takes a core from the brokers. */
-static void take_answers_until(struct run *r, struct pollfd *answers, double due)
-{
-    for (;;) {
-        uint64_t count;
-
-        rd_kafka_poll(r->client, 0);
-
-        double left = due - now_s();
-
-        if (left <= 0)
-            return;
-
-        struct timespec t = {.tv_sec = (time_t)left};
-
-        t.tv_nsec = (long)((left - (double)t.tv_sec) * 1e9);
-        if (ppoll(answers, 1, &t, NULL) > 0 && read(answers->fd, &count, sizeof count) < 0)
-            fail("paced", "eventfd");
+        if (ppoll(responses, 1, &left, NULL) > 0 && read(responses->fd, &events, sizeof events) < 0)
+            fail("cannot read an eventfd");
+        rd_kafka_poll(l->client, 0);
     }
 }
 
-static void paced(struct run *r, const char *topic, int partitions, size_t size, double rate)
+static void produce(struct load *l)
 {
-    char *value = random_value(size);
-    double *due = calloc((size_t)r->records, sizeof *due), start = now_s() + 0.1;
-    struct pollfd answers = {.fd = eventfd(0, 0), .events = POLLIN};
-    uint64_t one = 1;
+    struct pollfd responses = {.fd = eventfd(0, 0), .events = POLLIN};
+    uint64_t one = 1, end_us;
 
-    prctl(PR_SET_TIMERSLACK, 1);
-    rd_kafka_queue_io_event_enable(rd_kafka_queue_get_main(r->client), answers.fd, &one,
-                                   sizeof one);
-    r->latency_us = calloc((size_t)r->records, sizeof *r->latency_us);
-    for (long i = 0; i < r->records; i++) {
-        due[i] = start + (double)i / rate;
-        take_answers_until(r, &answers, due[i]);
-        send_one(r, topic, (int)(i % partitions), value, size, &due[i]);
+    l->value = xmalloc((size_t)l->size);
+    for (int64_t i = 0; i < l->size; i++)
+        l->value[i] = (uint8_t)('a' + crc32c(0, &i, sizeof i) % 26);
+    for (; l->untimed < l->partitions; l->untimed++)
+        send_one(l, l->untimed, 0);
+    flush(l);
+    if (l->rate > 0) {
+        prctl(PR_SET_TIMERSLACK, 1);
+        rd_kafka_queue_io_event_enable(rd_kafka_queue_get_main(l->client), responses.fd, &one,
+                                       sizeof one);
     }
-    finish(r);
+    l->began_us = now_us();
+    end_us = l->began_us + (uint64_t)l->ms * 1000;
+    for (int64_t i = 0; i < l->records || now_us() < end_us; i++) {
+        uint64_t stamp = (uint64_t)i;
 
-    long skip = MIN2((long)(2 * rate), r->records / 2); /* connecting takes librdkafka a second */
-    double *l = r->latency_us + skip;
-    long n = r->records - skip;
-
-    qsort(l, (size_t)n, sizeof *l, by_value);
-    printf("{\"records\": %ld, \"bytes\": %ld, \"seconds\": %.6f, \"p50\": %.0f, \"p99\": %.0f, "
-           "\"p99.9\": %.0f, \"max\": %.0f}\n",
-           r->records, r->records * (long)size, now_s() - start, l[n / 2], l[n * 99 / 100],
-           l[n * 999 / 1000], l[n - 1]);
+        if (l->rate > 0) {
+            stamp = l->began_us + (uint64_t)(i * 1000000 / l->rate);
+            take_responses_until(l, &responses, stamp);
+        } else if (i % POLL_RECORDS == 0) {
+            rd_kafka_poll(l->client, 0);
+        }
+        send_one(l, i / l->run % l->partitions, stamp);
+    }
+    flush(l);
 }
 
-static void consume(const char *bootstrap, const char *topic, int partitions, long records,
-                    char **settings)
+static void consume(struct load *l)
 {
-    rd_kafka_conf_t *c = rd_kafka_conf_new();
-    rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(partitions);
-    char why[256];
-    long n = 0, bytes = 0;
+    static rd_kafka_message_t *batch[BATCH_RECORDS];
+    rd_kafka_queue_t *queue = rd_kafka_queue_new(l->client);
 
-    set(c, "bootstrap.servers", bootstrap);
-    set(c, "group.id", "unused"); /* demanded by the API; partitions are assigned */
-    set(c, "enable.auto.commit", "false");
-    set(c, "queued.min.messages", "1000000");
-    set_all(c, settings);
+    l->began_us = now_us();
+    for (int32_t partition = 0; partition < l->partitions; partition++)
+        if (rd_kafka_consume_start_queue(l->topic, partition, 0, queue) != 0)
+            fail("cannot consume: %s", rd_kafka_err2str(rd_kafka_last_error()));
+    while (l->done < l->records) {
+        size_t wanted = (size_t)MIN(l->records - l->done, BATCH_RECORDS);
+        ssize_t got = rd_kafka_consume_batch_queue(queue, PATIENCE_MS, batch, wanted);
 
-    rd_kafka_t *k = rd_kafka_new(RD_KAFKA_CONSUMER, c, why, sizeof why);
-
-    if (k == NULL)
-        fail("consumer", why);
-
-    rd_kafka_queue_t *q = rd_kafka_queue_get_consumer(k);
-    static rd_kafka_message_t *batch[10000];
-
-    for (int p = 0; p < partitions; p++)
-        rd_kafka_topic_partition_list_add(list, topic, p)->offset = RD_KAFKA_OFFSET_BEGINNING;
-    rd_kafka_assign(k, list);
-
-    double start = now_s(), last = start;
-
-    while (n < records) {
-        ssize_t got = rd_kafka_consume_batch_queue(q, 1000, batch, 10000);
-
-        if (got > 0)
-            last = now_s();
-        else if (now_s() - last > 30)
-            fail("consume", "nothing for 30 s");
+        if (got <= 0)
+            fail("only %" PRId64 " of %" PRId64 " records arrived", l->done, l->records);
         for (ssize_t i = 0; i < got; i++) {
-            if (!batch[i]->err) {
-                n++;
-                bytes += (long)batch[i]->len;
-            }
+            if (batch[i]->err != RD_KAFKA_RESP_ERR_NO_ERROR)
+                fail("cannot consume: %s", rd_kafka_message_errstr(batch[i]));
+            count(l, batch[i]);
             rd_kafka_message_destroy(batch[i]);
         }
     }
-    printf("{\"records\": %ld, \"bytes\": %ld, \"seconds\": %.6f}\n", n, bytes, now_s() - start);
-    fflush(stdout);
-    _Exit(0); /* closing the consumer is not what is measured */
+}
+
+static void set(rd_kafka_conf_t *conf, const char *key, const char *value)
+{
+    char why[256];
+
+    if (rd_kafka_conf_set(conf, key, value, why, sizeof why) != RD_KAFKA_CONF_OK)
+        fail("%s", why);
+}
+
+static void apply_words(struct load *l, rd_kafka_conf_t *conf, char **words)
+{
+    const struct setting settings[] = {{"partitions", &l->partitions},
+                                       {"records", &l->records},
+                                       {"ms", &l->ms},
+                                       {"size", &l->size},
+                                       {"run", &l->run},
+                                       {"rate", &l->rate},
+                                       {NULL, NULL}};
+
+    for (; *words != NULL; words++) {
+        char *equals = strchr(*words, '=');
+
+        if (equals != NULL && memchr(*words, '.', (size_t)(equals - *words)) != NULL) {
+            *equals = '\0';
+            set(conf, *words, equals + 1);
+        } else {
+            apply_setting(settings, *words);
+        }
+    }
+    if (l->partitions < 1 || l->run < 1 || l->size < 8)
+        fail("partitions and run must be at least 1, and size at least 8");
 }
 
 int main(int argc, char **argv)
 {
-    struct run r = {0};
+    static struct load l = {.partitions = 1, .size = 100, .run = 1000};
+    bool is_producer = argc > 1 && strcmp(argv[1], "produce") == 0;
+    rd_kafka_conf_t *conf = rd_kafka_conf_new();
+    const struct rd_kafka_metadata *metadata;
+    char why[256];
 
-    if (argc < 6)
-        fail("usage", "see the head of rdkafka_load.c");
-
-    int partitions = atoi(argv[4]);
-
-    r.records = atol(argv[5]);
-    if (strcmp(argv[1], "consume") == 0) {
-        consume(argv[2], argv[3], partitions, r.records, argv + 6);
-    } else if (strcmp(argv[1], "produce") == 0 && argc >= 7) {
-        r.client = producer(argv[2], &r, "5", argv + 7);
-        produce(&r, argv[3], partitions, (size_t)atol(argv[6]), 1000);
-    } else if (strcmp(argv[1], "spread") == 0 && argc >= 7) {
-        r.client = producer(argv[2], &r, "5", argv + 7);
-        produce(&r, argv[3], partitions, (size_t)atol(argv[6]), 1);
-    } else if (strcmp(argv[1], "paced") == 0 && argc >= 8) {
-        r.client = producer(argv[2], &r, "0", argv + 8);
-        paced(&r, argv[3], partitions, (size_t)atol(argv[6]), atof(argv[7]));
+    if (argc < 4 || (!is_producer && strcmp(argv[1], "consume") != 0))
+        fail("usage: rdkafka_load produce|consume BOOTSTRAP TOPIC [NAME=VALUE]...");
+    set(conf, "bootstrap.servers", argv[2]);
+    /* With its defaults, librdkafka pauses for up to a second to connect, or if a queue is full. */
+    set(conf, "enable.sparse.connections", "false");
+    if (is_producer) {
+        set(conf, "queue.buffering.max.messages", "1000000");
+        rd_kafka_conf_set_opaque(conf, &l);
+        rd_kafka_conf_set_dr_msg_cb(conf, on_delivered);
     } else {
-        fail("usage", "see the head of rdkafka_load.c");
+        set(conf, "queued.min.messages", "10000000");
+        set(conf, "queued.max.messages.kbytes", "2000000");
+        set(conf, "fetch.wait.max.ms", "10");
     }
-    return 0;
+    apply_words(&l, conf, argv + 4);
+    l.client =
+        rd_kafka_new(is_producer ? RD_KAFKA_PRODUCER : RD_KAFKA_CONSUMER, conf, why, sizeof why);
+    if (l.client == NULL)
+        fail("%s", why);
+    l.topic = rd_kafka_topic_new(l.client, argv[3], NULL);
+    if (rd_kafka_metadata(l.client, 0, l.topic, &metadata, PATIENCE_MS) !=
+        RD_KAFKA_RESP_ERR_NO_ERROR)
+        fail("no node described topic %s", argv[3]);
+    rd_kafka_metadata_destroy(metadata);
+    if (is_producer)
+        produce(&l);
+    else
+        consume(&l);
+    printf("{\"records\": %" PRId64 ", \"untimed\": %" PRId64 ", \"bytes\": %" PRIu64
+           ", \"digest\": %" PRIu64 ", \"seconds\": %.6f",
+           l.done, l.untimed, l.bytes, l.digest, (double)(now_us() - l.began_us) / 1e6);
+    latencies_finish(&l.latencies);
+    puts("}");
+    _Exit(fflush(stdout) != 0); /* Closing the client is slow, and is not measured. */
 }

@@ -28,9 +28,9 @@ from bench.profile.callgrind import THREAD, Callgrind
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import NotReady
 from tests.support.harness.cluster import Cluster
+from tests.support.harness.provision import ROOT, build, install, old_release
 from tests.support.harness.wait import patiently
 
-ROOT = Path(__file__).resolve().parent.parent
 BASELINE = ROOT / "bench/profile/check_baseline.json"
 TOLERANCE = 0.03
 ROUNDS, STEPS = 15, 20
@@ -140,7 +140,7 @@ def count_all(binary: str) -> Counts:
     counts = count(binary)
     for name, instructions in counts.items():
         if instructions == 0:
-            raise LookupError(f'Nothing was counted for "{name}". If its function was renamed, change bench/profile/check.py.')
+            raise LookupError(f'Nothing was counted for "{name}". If its function was renamed, change HOT_PATHS.')
     return counts
 
 
@@ -166,7 +166,7 @@ def read_baseline(binary: str) -> Counts:
 
 def report(counts: Counts, reference: Counts) -> int:
     if counts.keys() != reference.keys():
-        raise LookupError("The baseline lists other paths than bench/profile/check.py. Run `./dev bench check --update`.")
+        raise LookupError("The baseline lists other paths than HOT_PATHS. Run `./dev bench check --update`.")
     print(f"{'Instructions for one step':<50} {'now':>8} {'reference':>10} {'change':>8}")
     changes = {name: now / reference[name] - 1 for name, now in counts.items() if reference[name]}
     for name in counts:
@@ -183,6 +183,13 @@ def report(counts: Counts, reference: Counts) -> int:
 
 
 def run(options: argparse.Namespace) -> int:
+    install("valgrind")
+    options.fluxmq = options.fluxmq or str(build("release", "fluxmq") / "fluxmq")
+    if options.against and not Path(options.against).is_file():
+        try:
+            options.against = old_release(options.against)
+        except SystemExit as error:
+            raise LookupError(f"{options.against} is neither a file nor a revision that builds.") from error
     if options.update:
         baseline = {"tools": tools_of(options.fluxmq), "instructions": count_all(options.fluxmq)}
         BASELINE.write_text(json.dumps(baseline, indent=2) + "\n")
@@ -192,19 +199,15 @@ def run(options: argparse.Namespace) -> int:
     return report(count_all(options.fluxmq), reference)
 
 
-def main() -> int:
+def main(arguments: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="./dev bench check", description=__doc__, allow_abbrev=False,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--fluxmq", default=str(ROOT / "build/release/fluxmq"), help="the binary to check")
+    parser.add_argument("--fluxmq", help="the binary to check")
     action = parser.add_mutually_exclusive_group()
     action.add_argument("--against", metavar="REVISION", help="compare with this revision, or with this binary")
-    action.add_argument("--update", action="store_true", help="write the counts to bench/profile/check_baseline.json")
+    action.add_argument("--update", action="store_true", help="write the counts to the baseline")
     try:
-        return run(parser.parse_args())
+        return run(parser.parse_args(arguments))
     except (LookupError, OSError, NotReady, subprocess.CalledProcessError, wire.WireError, wire.KafkaError) as error:
         print(f"bench check: {error}", file=sys.stderr)
         return 2
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -10,14 +10,14 @@ import itertools
 import re
 import signal
 import subprocess
-import sys
 import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
 
-from bench.profile.standard_load import LOADS, ROOT, loaded_cluster
+from bench.profile.standard_load import LOADS, three_nodes
+from tests.support.harness.provision import ROOT, install
 
 # Brendan Gregg's flamegraph.pl, which Debian ships in libdevel-nytprof-perl.
 FLAMEGRAPH = "/usr/share/perl5/Devel/NYTProf/flamegraph.pl"
@@ -65,13 +65,12 @@ def draw(stacks: Counter[str], title: str, out: Path) -> None:
     out.write_text(svg)
 
 
-def record_standard_load(binary: str, names: list[str], seconds: float, data: Path) -> None:
-    with loaded_cluster(binary) as loaded:
+def record_standard_load(binary: str | None, names: list[str], seconds: float, data: Path) -> None:
+    with three_nodes(binary) as server:
 
         def run_each() -> None:
             for name in names:
-                with loaded.topic_for(LOADS[name]) as topic:
-                    loaded.run(LOADS[name], topic)
+                LOADS[name].run(server)
 
         def repeat() -> None:
             deadline = time.monotonic() + seconds
@@ -79,24 +78,25 @@ def record_standard_load(binary: str, names: list[str], seconds: float, data: Pa
                 run_each()
 
         run_each()  # The first use of memory is slow in a virtual machine, and would dominate the graph.
-        record(loaded.cluster.nodes[1].pid, data, repeat)
+        record(server.first.pid, data, repeat)
 
 
-def main() -> None:
+def main(arguments: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="./dev flame", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--fluxmq", default=str(ROOT / "build/release/fluxmq"), help="the binary to start")
+    parser.add_argument("--fluxmq", help="the binary to start")
     target = parser.add_mutually_exclusive_group()
     target.add_argument("--pid", type=int, help="profile this running process")
     target.add_argument("--only", nargs="+", choices=LOADS, default=list(LOADS),
                         help="; ".join(f"{name}: {load.what}" for name, load in LOADS.items()))
     parser.add_argument("--seconds", type=float, default=10, help="profile for at least this long (default: 10)")
     parser.add_argument("--out", type=Path, default=ROOT / "build/flame.svg", help="default: build/flame.svg")
-    options = parser.parse_args()
+    options = parser.parse_args(arguments)
     if not 0 < options.seconds <= 3600:
         parser.error("--seconds must be above 0 and at most 3600")
     if options.pid is not None and not Path(f"/proc/{options.pid}").exists():
         parser.error(f"there is no process {options.pid}")
+    install("linux-perf", "libdevel-nytprof-perl")
     with tempfile.TemporaryDirectory() as folder:
         data = Path(folder, "perf.data")
         if options.pid is None:
@@ -111,11 +111,4 @@ def main() -> None:
     draw(stacks, title, options.out)
     in_kernel = sum(count for stack, count in stacks.items() if stack.endswith(" [kernel]"))
     print(f"{options.out}: {stacks.total()} samples, {in_kernel / stacks.total():.0%} of them in the kernel")
-
-
-if __name__ == "__main__":
-    try:
-        main()
-    except KeyboardInterrupt:
-        print("Interrupted. No graph was drawn.", file=sys.stderr)
-        sys.exit(130)
+    return 0

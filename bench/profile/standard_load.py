@@ -1,16 +1,13 @@
 """The load of `./dev flame` and `./dev pgo`: librdkafka against three nodes with replication factor 3."""
 
-import subprocess
-import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from pathlib import Path
 
-from tests.support.harness.wire import kafka as wire
+from bench.runner.clients import Clients
+from bench.runner.servers import Server
+from tests.support.harness import provision
 from tests.support.harness.cluster import Cluster
-
-ROOT = Path(__file__).resolve().parent.parent
 
 
 @dataclass(frozen=True)
@@ -18,48 +15,32 @@ class Load:
     """Writes records with acks=all to a new topic, and then reads them all back."""
 
     what: str
-    mode: str  # of bench/load/rdkafka_load.c
     partitions: int
-    records: int
-    record_bytes: int
-    settings: tuple[str, ...] = ()
+    settings: str  # of bench/load/rdkafka_load.c
+
+    def run(self, server: Server) -> float:
+        """Returns the CPU seconds of the nodes."""
+        with server.topic(self.partitions, balanced=True) as topic, server.cost() as cost:
+            server.rdkafka("produce", topic, *self.settings.split())
+            server.rdkafka("consume", topic)
+        return cost.cpu_s
 
 
 LOADS = {
-    "large": Load("100 B records in large batches", "produce", 6, 1_000_000, 100),
-    "lz4": Load("100 B records in large lz4 batches", "produce", 6, 1_000_000, 100, ("compression.type=lz4",)),
-    "spread": Load("small batches over 100 partitions", "spread", 100, 100_000, 200,
-                   ("queue.buffering.max.messages=500",)),
-    "single": Load("one record in each request", "produce", 6, 50_000, 100, ("batch.num.messages=1", "linger.ms=0")),
+    "large": Load("100 B records in large batches", 6, "records=1000000"),
+    "lz4": Load("100 B records in large lz4 batches", 6, "records=1000000 compression.type=lz4"),
+    "spread": Load(
+        "small batches over 100 partitions", 100, "records=100000 size=200 run=1 queue.buffering.max.messages=500"
+    ),
+    "single": Load("one record in each request", 6, "records=50000 batch.num.messages=1 linger.ms=0"),
 }
 
 
-class LoadedCluster:
-    def __init__(self, cluster: Cluster, client: Path) -> None:
-        self.cluster, self.client, self.topics_made = cluster, client, 0
-
-    @contextmanager
-    def topic_for(self, load: Load) -> Iterator[str]:
-        """The topic is deleted afterwards, so that the next load reuses its memory."""
-        self.topics_made += 1
-        name = f"load-{self.topics_made}"
-        self.cluster.create(name, load.partitions)
-        yield name
-        self.cluster.ask(lambda conn: wire.delete_topics(conn, [name]))
-
-    def run(self, load: Load, topic: str) -> None:
-        where = [self.cluster.bootstrap, topic, str(load.partitions), str(load.records)]
-        # Without this setting, librdkafka waits up to a second before it connects to the leaders.
-        eager = "enable.sparse.connections=false"
-        produce = [load.mode, *where, str(load.record_bytes), eager, *load.settings]
-        for arguments in (produce, ["consume", *where, eager, "fetch.wait.max.ms=10"]):
-            subprocess.run([self.client, *arguments], stdout=subprocess.DEVNULL, check=True, timeout=300)
-
-
 @contextmanager
-def loaded_cluster(binary: str) -> Iterator[LoadedCluster]:
-    with tempfile.TemporaryDirectory() as folder, Cluster(fluxmq=binary, workers=1) as cluster:
-        client = Path(folder, "rdkafka_load")
-        subprocess.run(["cc", "-O2", "-o", client, ROOT / "bench/load/rdkafka_load.c", "-lrdkafka"], check=True)
+def three_nodes(binary: str | None) -> Iterator[Server]:
+    """Without a binary, this builds the release."""
+    provision.install("librdkafka-dev")
+    tools = provision.build("release", "rdkafka_load", *([] if binary else ["fluxmq"]))
+    with Cluster(3, {"log.segment.delete.delay.ms": 100}, fluxmq=binary or tools / "fluxmq", workers=1) as cluster:
         cluster.start()
-        yield LoadedCluster(cluster, client)
+        yield Server("fluxmq", cluster, Clients(tools, tools, None))

@@ -1,6 +1,7 @@
-"""Draws the results as SVG files."""
+"""Draws the results as SVG files. It needs matplotlib, so publish.draw() runs it as a program."""
 
 import math
+import sys
 import textwrap
 from pathlib import Path
 from typing import Any
@@ -9,9 +10,9 @@ import matplotlib  # type: ignore[import-not-found]
 from matplotlib.figure import Figure  # type: ignore[import-not-found]
 
 from bench.lines.core import LINES
-from bench.report.results import Results, title
-from bench.runner.session import FLOOR, FLUXMQ, KAFKA
-from bench.runner.targets import FIGURES, median, number, values
+from bench.report.fairness import publishable
+from bench.report.results import PUBLISHED, Results, load, title
+from bench.runner.figures import FIGURES, FLOOR, FLUXMQ, KAFKA, number, summary, values
 
 COLORS = {FLUXMQ: "#0072b2", KAFKA: "#e69f00", FLOOR: "#999999"}
 OTHER_COLOR = "#009e73"
@@ -26,16 +27,16 @@ STYLE = {
 
 
 def bars(results: Results) -> Any:
-    """For each line that compares cases, its first figure: the medians as bars and the rounds as dots."""
-    compared = {name: r for name, r in results.items() if len(r.cases) > 1}
+    """For each core line that compares cases, its first figure: the medians as bars and the rounds as dots."""
+    compared = {name: r for name, r in results.items() if name in LINES and len(r.cases) > 1}
     if not compared:
         return None
     rows = math.ceil(len(compared) / 3)
-    page = Figure(figsize=(10, 1.4 * rows), layout="constrained")
+    page = Figure(figsize=(10, 1.6 * rows), layout="constrained")
     for place, (name, r) in enumerate(compared.items(), 1):
-        axes, figure = page.add_subplot(rows, 3, place), LINES[name].figures()[0]
+        axes, figure = page.add_subplot(rows, 3, place), LINES[name].shown[0]
         for row, case in enumerate(r.cases):
-            rounds, middle = values(r.cases, case, figure), median(r.cases, case, figure)
+            rounds, middle = values(r.cases, case, figure), summary(r.cases, case, figure)
             axes.barh(row, middle, color=COLORS.get(case, OTHER_COLOR))
             axes.plot(rounds, [row] * len(rounds), "k.", markersize=3)
             axes.annotate(number(middle), (max(rounds), row), (4, 0), textcoords="offset points", va="center")
@@ -94,8 +95,13 @@ def timeline(results: Results) -> Any:
     return page
 
 
-def draw(results: Results, folder: Path, suffix: str = "svg") -> None:
+def draw(results: Results, folder: Path) -> None:
     with matplotlib.rc_context(STYLE):
         for plot in (bars, minutes, timeline):
             if page := plot(results):
-                page.savefig(folder / f"{plot.__name__}.{suffix}", metadata={"Date": None, "Creator": None})
+                page.savefig(folder / f"{plot.__name__}.svg", metadata={"Date": None, "Creator": None})
+
+
+if __name__ == "__main__":
+    source = Path(sys.argv[1])
+    draw(publishable(load(source)) if source == PUBLISHED else load(source), Path(sys.argv[2]))

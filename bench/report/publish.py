@@ -1,44 +1,59 @@
 """./dev bench publish: puts results of the suite into the docs.
 
-It merges the lines of a run into docs/concepts/performance/results.json. From that file it draws the plots, and
-rewrites the blocks between <!-- bench:NAME --> and <!-- /bench --> in docs/concepts/performance.md and README.md.
+It replaces those lines of bench/results.json that the run has measured. From that file it draws the plots, and
+rewrites the blocks between <!-- bench:NAME... --> and <!-- /bench --> in docs/concepts/performance.md and README.md.
 Kafka's figures appear only where Kafka was warm, kept up with the load, and ran as many rounds as fluxmq.
 """
 
 import argparse
 import re
-import sys
+from dataclasses import replace
 from pathlib import Path
 
-from bench.suite import report, results
-from bench.report.fairness import publishable
-from bench.runner.machine import ROOT
+from bench.report import results, tables
+from bench.runner.figures import FLUXMQ
+from tests.support.harness import provision
 
-PUBLISHED = ROOT / "docs" / "concepts" / "performance" / "results.json"
-PAGES = [ROOT / "docs" / "concepts" / "performance.md", ROOT / "README.md"]
-BLOCK = re.compile(r"<!-- bench:([\w-]+) -->\n.*?<!-- /bench -->", re.DOTALL)
+PLOTS = provision.ROOT / "docs/concepts/performance"
+PAGES = [PLOTS.with_suffix(".md"), provision.ROOT / "README.md"]
+BLOCK = re.compile(r"<!-- bench:([\w -]+) -->\n.*?<!-- /bench -->", re.DOTALL)
 
 
 def rendered(page: str, published: results.Results) -> str:
-    return BLOCK.sub(lambda m: f"<!-- bench:{m[1]} -->\n{report.BLOCKS[m[1]](published)}\n\n<!-- /bench -->", page)
+    return BLOCK.sub(lambda m: f"<!-- bench:{m[1]} -->\n{tables.block(m[1], published)}\n\n<!-- /bench -->", page)
 
 
-def main() -> int:
+def draw(source: Path, folder: Path) -> None:
+    python = provision.venv("bench", "bench/report/requirements.txt") / "python"
+    provision.run(python, "-m", "bench.report.plots", source.resolve(), folder.resolve())
+
+
+def worth_keeping(run: results.Results) -> results.Results:
+    """The lines that have true figures of fluxmq, without their samples over time."""
+    return {
+        name: replace(r, timeline={}, command=r.command or f"./dev bench {name}")
+        for name, r in run.items()
+        if any(case.startswith(FLUXMQ) for case in r.cases) and not r.options.get("plant")
+    }
+
+
+def main(arguments: list[str]) -> int:
     p = argparse.ArgumentParser(
         "./dev bench publish", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     p.add_argument("file", nargs="?", type=Path, help="the results of a run (build/bench/results.json, if it exists)")
-    o = p.parse_args()
+    o = p.parse_args(arguments)
     if o.file and not o.file.is_file():
         p.error(f"{o.file} is not a file")
     try:
-        new = results.load(o.file or results.OF_LAST_RUN)
+        run = results.load(o.file or results.OF_LAST_RUN)
     except (OSError, ValueError, TypeError) as error:
         p.error(f"{o.file or results.OF_LAST_RUN} is not a file of results: {error}")
-    from bench.report import plots  # The test imports this module without matplotlib.
-
-    published = results.merge_into(PUBLISHED, new)
-    plots.draw(publishable(published), PUBLISHED.parent)
+    new = worth_keeping(run)
+    for name in run.keys() - new.keys():
+        print(f"The line {name} has no valid figures of fluxmq in this run, so it keeps its published result.")
+    published = results.merge_into(results.PUBLISHED, new)
+    draw(results.PUBLISHED, PLOTS)
     for page in PAGES:
         page.write_text(rendered(page.read_text(), published))
     if new:
@@ -47,7 +62,3 @@ def main() -> int:
         print(f"There are no results in {o.file or results.OF_LAST_RUN}. Run ./dev bench to measure some.")
         print("The docs were rewritten from the results that were published before.")
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

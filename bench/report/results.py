@@ -4,12 +4,14 @@ import json
 import re
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
+from typing import Any
 
-from bench.lines.core import LINES
+from bench.lines.catalog import LINES
+from bench.runner.figures import Cases
 from bench.runner.machine import ROOT
-from bench.runner.session import Cases
 from bench.runner.timeline import Timeline
 
+PUBLISHED = ROOT / "bench" / "results.json"
 OF_LAST_RUN = ROOT / "build" / "bench" / "results.json"
 
 
@@ -18,7 +20,9 @@ class Result:
     version: str
     machine: str
     date: str
-    options: dict[str, float]
+    options: dict[str, Any]
+    command: str = ""
+    method: str = ""
     took_s: float = 0
     stolen_cores: float = 0
     error: str | None = None

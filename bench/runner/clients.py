@@ -1,6 +1,7 @@
 """Starts the load generators of bench/load/ and reads their reports."""
 
 import json
+import re
 import select
 import subprocess
 from collections.abc import Iterator, Sequence
@@ -52,8 +53,16 @@ def started(*command: object) -> Iterator[Client]:
             process.kill()
 
 
+def output_of(*command: object) -> str:
+    words = [str(word) for word in command]
+    done = subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=900, check=False)
+    if done.returncode:
+        raise Failed(f"{Path(words[0]).name} ended with {done.returncode}: {done.stderr[-2000:]}")
+    return done.stdout
+
+
 class Clients:
-    """tools: the build folder with produce_load and fetch_load. work: a folder for what is compiled here."""
+    """tools: the build folder with the load generators. work: a folder for Java's classes and other files."""
 
     def __init__(self, tools: Path, work: Path, jars: str | None) -> None:
         self.tools, self.work, self.jars = tools, work, jars
@@ -74,25 +83,22 @@ class Clients:
             client.read_line()
             yield client
 
-    def spread(self, bootstrap: str, topic: str, partitions: int, seconds: float) -> Report:
-        program = self.work / "spread_load"
-        if not program.exists():  # CMake does not build it, because a release build does not need librdkafka.
-            libraries = [self.tools / f"libfluxmq_{name}.a" for name in ("protocol", "generated")]
-            flags = ["-O2", "-D_GNU_SOURCE", f"-I{ROOT}", f"-I{self.tools}/generated", "-o", str(program)]
-            sources = [LOAD / "spread_load.c", LOAD / "raw_client.c"]
-            subprocess.run(["cc", *flags, *sources, *libraries, "-lrdkafka"], check=True)
-        with started(program, bootstrap, topic, partitions, round(seconds * 1000)) as client:
-            return client.report(seconds)
+    def run(self, tool: str, *arguments: object) -> Report:
+        return dict(json.loads(output_of(self.tools / tool, *arguments) or "{}"))
 
-    @contextmanager
-    def java_producers(self) -> Iterator[Client]:
+    def java(self, main: str, *flags: str) -> list[str]:
+        """The command that runs a class of Kafka's or of bench/load/."""
         if self.jars is None:
-            raise Failed("the Java producers need Apache Kafka's jars (--kafka)")
-        path = f"{self.jars}/*:{self.work}"
-        if not (self.work / "FourProducers.class").exists():
-            subprocess.run(
-                ["javac", "-proc:none", "-cp", path, "-d", self.work, LOAD / "FourProducers.java"], check=True
-            )
-        memory = ["-Xms1g", "-Xmx1g", "-XX:+UseParallelGC", "-XX:+AlwaysPreTouch"]
-        with started("java", *memory, "-cp", path, "FourProducers") as client:
-            yield client
+            raise Failed("the Java clients need Apache Kafka's jars (--kafka)")
+        path, source = f"{self.jars}/*:{self.work}", LOAD / f"{main}.java"
+        if source.exists() and not (self.work / f"{main}.class").exists():
+            output_of("javac", "-proc:none", "-cp", path, "-d", self.work, source)
+        return ["java", "-Xmx1g", *flags, "-cp", path, main]
+
+    def perf_producer(self, bootstrap: str, topic: str, records: int, size: int, *settings: str) -> Report:
+        """Kafka's own load generator. Its report has no digest."""
+        load = f"--topic {topic} --num-records {records} --record-size {size} --throughput -1 --producer-props"
+        java = self.java("org.apache.kafka.tools.ProducerPerformance")
+        text = output_of(*java, *load.split(), f"bootstrap.servers={bootstrap}", *settings)
+        rate = float(re.findall(r"([\d.]+) records/sec", text)[-1])
+        return {"records": records, "bytes": records * size, "seconds": records / rate}

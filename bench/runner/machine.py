@@ -59,8 +59,9 @@ def _number(path: str, name: str) -> int:
     return int(found.group(1)) if found else 0
 
 
-def rss_mb(pid: int) -> float:
-    return _number(f"/proc/{pid}/status", "VmRSS") * 1024 / 1e6
+def rss_mb(pid: int, kind: str = "VmRSS") -> float:
+    """The kind VmHWM is the peak, and RssAnon leaves out mapped files."""
+    return _number(f"/proc/{pid}/status", kind) * 1024 / 1e6
 
 
 def device_written() -> int:
@@ -100,6 +101,7 @@ def warm_memory(size: int) -> Iterator[None]:
     the page cache takes large blocks, and does not get them from small pages that were just freed.
     """
     step = 16 << 20
+    size = min(size, _number("/proc/meminfo", "MemAvailable") * 1024 // 2)
     size += 4 * step - size % step
     done, cached_kb = threading.Event(), _number("/proc/meminfo", "Cached")
 

@@ -15,6 +15,8 @@ from tests.support.harness.wait import patiently
 
 TOPIC_PARTITIONS = 500  # of each topic that create_many() makes
 
+Settings = Mapping[str, object]
+
 
 class FloorBroker(Broker):
     def _command(self) -> list[str]:
@@ -47,6 +49,7 @@ class Total:
 @dataclass
 class Topic:
     name: str
+    partitions: int = 1
     size: int = 0
     acknowledged: Total = field(default_factory=Total)
     read_back: Total = field(default_factory=Total)
@@ -65,10 +68,15 @@ class Cost:
     compiler_s: float = 0
     device_written: int = 0
     device_read: int = 0
+    is_of_jvm: bool = False
+
+    def warmth(self) -> dict[str, float]:
+        """Kafka's figures are published only together with this one."""
+        return {"compiler_share": self.compiler_s / (self.cpu_s + self.compiler_s)} if self.is_of_jvm else {}
 
 
 class Server:
-    """One node or one cluster: fluxmq, Apache Kafka or the floor. Node 1 leads the topics of topic()."""
+    """One node or one cluster: fluxmq, Apache Kafka or the floor."""
 
     def __init__(self, name: str, cluster: Cluster, clients: Clients) -> None:
         self.name, self.cluster, self.clients = name, cluster, clients
@@ -82,7 +90,7 @@ class Server:
 
     @property
     def pids(self) -> list[int]:
-        return [node.pid for node in self.cluster.nodes.values() if node.pid]
+        return [process.pid for node in self.cluster.nodes.values() if (process := node.process)]
 
     def cpu_s(self) -> float:
         return sum(machine.cpu_s(pid) for pid in self.pids)
@@ -105,7 +113,7 @@ class Server:
     @contextmanager
     def cost(self) -> Iterator[Cost]:
         """The cost is known after the block. It includes work that the server does just after the load."""
-        cost = Cost()
+        cost = Cost(is_of_jvm=self.is_kafka)
         compiler, written, read = self.compiler_s(), machine.device_written(), machine.device_read()
         cpu = self.cpu_s()
         yield cost
@@ -117,6 +125,15 @@ class Server:
 
     def produce(self, topic: Topic, seconds: float, **settings: int) -> Report:
         return topic.add(self.clients.produce(self.first.port, topic.name, seconds, **settings))
+
+    def rdkafka(self, mode: str, topic: Topic, *settings: str) -> Report:
+        """Runs bench/load/rdkafka_load.c. The consumer reads the whole topic, and checks it."""
+        words = [mode, self.cluster.bootstrap, topic.name, f"partitions={topic.partitions}", *settings]
+        if mode == "produce":
+            return topic.add(self.clients.run("rdkafka_load", *words))
+        report = self.clients.run("rdkafka_load", *words, f"records={topic.acknowledged.records}")
+        self.check(topic, report)
+        return report
 
     def read(self, topic: Topic) -> Report:
         """Reads the topic from its leaders, and checks it. Returns the report of node 1."""
@@ -136,12 +153,9 @@ class Server:
         topic.read_back = found
 
     @contextmanager
-    def topic(self, partitions: int = 1, configs: Mapping[str, int] | None = None) -> Iterator[Topic]:
-        """A new topic with a replica on every node. After the block it is read back, checked and deleted."""
-        self.topics_made += 1
-        topic = Topic(f"bench{self.topics_made}")
-        self.cluster.create(topic.name, replicas=[list(self.cluster.nodes)] * partitions, configs=configs)
-        self._wait_until_served(topic, partitions)
+    def topic(self, partitions: int = 1, configs: Settings | None = None, balanced: bool = False) -> Iterator[Topic]:
+        """A topic of create(). After the block it is read back, checked and deleted."""
+        topic = self.create(partitions, configs, balanced)
         yield topic
         if topic.read_back != topic.acknowledged:
             self.read(topic)
@@ -154,23 +168,30 @@ class Server:
         if topic.size > 100e6:  # Freeing its pages would disturb the next turn.
             patiently(is_gone, 60)
 
-    def _wait_until_served(self, topic: Topic, partitions: int) -> None:
+    def create(self, partitions: int = 1, configs: Settings | None = None, balanced: bool = False) -> Topic:
+        """A new topic with a replica on every node. Unless it is balanced, node 1 leads all of its partitions."""
+        self.topics_made += 1
+        topic, ids = Topic(f"bench{self.topics_made}", partitions), list(self.cluster.nodes)
+        shifts = [p % len(ids) if balanced else 0 for p in range(partitions)]
+        self.cluster.create(topic.name, replicas=[ids[shift:] + ids[:shift] for shift in shifts], configs=configs)
+        for shift in set(shifts):
+            self._wait_until_served(ids[shift], topic, [p for p in range(partitions) if shifts[p] == shift])
+        return topic
+
+    def _wait_until_served(self, leader: int, topic: Topic, partitions: list[int]) -> None:
         """Kafka names a partition's leader before that node serves it."""
-        with self.first.connect() as conn:
+        wanted = [(topic.name, [(p, 0) for p in partitions])]
+        with self.cluster.nodes[leader].connect() as conn:
+            patiently(lambda: not any(p.error for p in wire.fetch(conn, wanted)), what="a Fetch of the new topic")
 
-            def is_served() -> bool:
-                """a Fetch of the new topic without an error"""
-                return not any(p.error for p in wire.fetch(conn, [(topic.name, [(p, 0) for p in range(partitions)])]))
-
-            patiently(is_served, 60)
-
-    def create_many(self, partitions: int) -> list[str]:
-        """Creates that many partitions with a replica on every node. Returns the names of their topics."""
-        names = [f"many{i}" for i in range(partitions // TOPIC_PARTITIONS)]
-        self.has_many_partitions = bool(names)
-        for name in names:
-            self.cluster.create(name, TOPIC_PARTITIONS, len(self.cluster.nodes))
-        return names
+    def create_many(self, partitions: int) -> list[Topic]:
+        """Creates that many partitions with a replica on every node."""
+        firsts = range(0, partitions, TOPIC_PARTITIONS)
+        topics = [Topic(f"many{i}", min(TOPIC_PARTITIONS, partitions - first)) for i, first in enumerate(firsts)]
+        self.has_many_partitions = bool(topics)
+        for topic in topics:
+            self.cluster.create(topic.name, topic.partitions, len(self.cluster.nodes))
+        return topics
 
     def files(self, topic: Topic) -> list[str]:
         if isinstance(self.first, FloorBroker):

@@ -3,45 +3,29 @@
 import shutil
 import statistics
 import time
+from argparse import Namespace
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from bench.runner import machine
-from bench.runner.clients import Client, Clients, Report
-from bench.runner.servers import Cost, FloorCluster, Server
+from bench.runner.clients import Client, Clients, Report, started
+from bench.runner.figures import BASELINE, FLOOR, FLUXMQ, KAFKA, Cases, Figures, case_name
+from bench.runner.servers import Cost, FloorCluster, Server, Settings
 from tests.support.harness.cluster import Cluster
 
-FLUXMQ, KAFKA, FLOOR, RELEASE = "fluxmq", "Kafka", "floor", "cde9b62"
-
-Figures = dict[str, float]
-Cases = dict[str, list[Figures]]  # the figures of each round, for each case of a line
+Turns = Mapping[str, Callable[[float], Figures]]  # for each case, a function that gets the length of a turn
 
 # With these, the files of a deleted topic and those past retention go at once, so logs stay bounded.
 PROMPT_DELETION = {"log.segment.delete.delay.ms": 100, "log.retention.check.interval.ms": 1000}
 
 
-@dataclass
-class Options:
-    fluxmq: str
-    tools: Path
-    kafka: str | None
-    baseline: str | None
-    rounds: int
-    seconds: float
-    warm: float
-    sustain: int
-    idle: int
-    spread: int
-    many: int
-
-
 class Session:
-    def __init__(self, options: Options, work: Path) -> None:
-        self.options = options
+    def __init__(self, options: Namespace, work: Path) -> None:
+        self.options = options  # those of the current line
         self.clients = Clients(options.tools, work, options.kafka)
         self.servers: list[Server] = []
         self.shared: list[Server] = []
@@ -50,18 +34,35 @@ class Session:
         self.left_to_remove: list[Server] = []  # Removing many directories is slow, so the results come first.
         self.per_second: list[int] = []  # records in each second, if the current line counts them
 
-    def start(self, kind: str, nodes: int = 1, name: str = "", properties: Mapping[str, int] | None = None) -> Server:
-        """Starts a server that runs until the line ends. Every server has its default number of threads."""
+    def add(self, kind: str, nodes: int = 1, name: str = "", properties: Settings | None = None, **more: Any) -> Server:
+        """A server that has not started yet, and ends with the line. It has its default number of threads."""
         o, settings = self.options, dict(PROMPT_DELETION if properties is None else properties)
         if kind == FLOOR:
             cluster: Cluster = FloorCluster(1, fluxmq=o.tools / "floor")
         elif kind == KAFKA:
-            cluster = Cluster(nodes, settings | {"log.initial.task.delay.ms": 100}, kafka=o.kafka, heap="1g")
+            settings |= {
+                "log.initial.task.delay.ms": 100,
+                "offsets.topic.replication.factor": nodes,
+                "transaction.state.log.replication.factor": nodes,
+                "transaction.state.log.min.isr": min(nodes, 2),
+            }
+            cluster = Cluster(nodes, settings, kafka=o.kafka, heap="1g", **more)
         else:
-            cluster = Cluster(nodes, settings, fluxmq=o.baseline if kind == RELEASE else o.fluxmq, workers=0)
-        server = Server(name or kind, cluster, self.clients)
-        self.servers.append(server)
-        cluster.start()
+            cluster = Cluster(nodes, settings, fluxmq=o.baseline if kind == BASELINE else o.fluxmq, workers=0, **more)
+        self.servers.append(Server(name or kind, cluster, self.clients))
+        return self.servers[-1]
+
+    def start(self, kind: str, nodes: int = 1, name: str = "", properties: Settings | None = None) -> Server:
+        server = self.add(kind, nodes, name, properties)
+        server.cluster.start()
+        return server
+
+    def start_both(self, nodes: int = 1, properties: Settings | None = None) -> list[Server]:
+        """Starts fluxmq, and Kafka if this run has it."""
+        return [self.start(kind, nodes, properties=properties) for kind in self.kinds(FLUXMQ, KAFKA)]
+
+    def start_warm(self, kind: str, nodes: int = 1) -> Server:
+        server = self.start(kind, nodes)
         if kind == KAFKA:
             self._warm_jvm(server)
         return server
@@ -78,20 +79,21 @@ class Session:
 
     def kinds(self, *wanted: str) -> list[str]:
         """Those of the wanted kinds for which this run has a program."""
-        missing = {KAFKA: self.options.kafka is None, RELEASE: self.options.baseline is None}
+        missing = {KAFKA: self.options.alone or self.options.kafka is None, BASELINE: self.options.baseline is None}
         return [kind for kind in wanted if not missing.get(kind)]
 
     def single_nodes(self, *wanted: str) -> list[Server]:
         """Servers of one node that stay for the next line, so that Kafka's JVM stays warm."""
         for kind in self.kinds(*wanted):
             if not any(server.name == kind for server in self.shared):
-                self.shared.append(self.start(kind))
+                self.shared.append(self.start_warm(kind))
         return [server for kind in wanted for server in self.shared if server.name == kind]
 
     def java_producers(self) -> Client:
         """Their JVM stays for the next line too."""
         if self.jvm is None:
-            self.jvm = self.jvm_stack.enter_context(self.clients.java_producers())
+            command = self.clients.java("FourProducers", "-Xms1g", "-XX:+UseParallelGC", "-XX:+AlwaysPreTouch")
+            self.jvm = self.jvm_stack.enter_context(started(*command))
         return self.jvm
 
     def stop_shared(self) -> None:
@@ -123,9 +125,7 @@ class Session:
                     list(pool.map(partial(shutil.rmtree, ignore_errors=True), Path(node.log_dirs[0]).iterdir()))
             server.cluster.remove()
 
-    def in_turns(
-        self, cases: Mapping[str, Callable[[float], Figures]], warm_up: bool = True, stretch: float = 1
-    ) -> Cases:
+    def in_turns(self, cases: Turns, warm_up: bool = True, stretch: float = 1) -> Cases:
         """Runs each case once in each round, for `stretch` times --seconds. Each round begins with another case."""
         o, names = self.options, list(cases)
         if warm_up:
@@ -139,16 +139,23 @@ class Session:
                 results[name].append(cases[name](stretch * o.seconds))
         return results
 
-    def _warm_up(self, cases: Mapping[str, Callable[[float], Figures]]) -> None:
-        o = self.options
+    def _warm_up(self, cases: Turns) -> None:
+        """Each case runs at least once, and Kafka's cases share the time of --warm."""
+        o, of_kafka = self.options, [name for name in cases if name.startswith(KAFKA)]
         with machine.compilers_first([pid for server in self.servers if server.is_kafka for pid in server.pids]):
             for name, case in cases.items():
-                deadline = time.monotonic() + (o.warm if name == KAFKA else 0)
-                case(o.warm if name == KAFKA else min(o.seconds, 0.5))
+                warm_s = o.warm / len(of_kafka) if name in of_kafka else 0
+                deadline = time.monotonic() + warm_s
+                case(warm_s or min(o.seconds, 0.5))
                 while (left := deadline - time.monotonic()) > 0.5:
                     case(left)
         for server in self.servers:
-            server.wait_until_calm(o.warm)
+            server.wait_until_calm(min(o.warm, 5))
+
+
+def turns_of(servers: list[Server], variants: Mapping[str, Any], case: Callable[..., Figures]) -> Turns:
+    """A case for each server and each variant of a load. It calls case(server, variant, seconds)."""
+    return {case_name(s.name, name): partial(case, s, variant) for name, variant in variants.items() for s in servers}
 
 
 def figures_of(report: Report, cost: Cost) -> Figures:
@@ -157,11 +164,11 @@ def figures_of(report: Report, cost: Cost) -> Figures:
         "mb_per_s": report["bytes"] / 1e6 / report["seconds"],
         "cpu_per_gb": cost.cpu_s / (report["bytes"] / 1e9),
         "cpu_per_record": cost.cpu_s * 1e6 / report["records"],
-    } | ({"compiler_share": cost.compiler_s / (cost.cpu_s + cost.compiler_s)} if cost.compiler_s else {})
+    } | cost.warmth()
 
 
 def latency_of(report: Report) -> Figures:
-    return {"p50": report["p50_us"] / 1000, "p99": report["p99_us"] / 1000}
+    return {name: report[f"{name}_us"] / 1000 for name in ("p50", "p99", "p999")}
 
 
 def mean_of(parts: list[Figures]) -> Figures:

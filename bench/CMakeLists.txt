@@ -1,0 +1,23 @@
+# The programs of the benchmarks. They are built beside the fluxmq binary.
+set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+
+add_library(bench_client STATIC load/measure.c load/raw_client.c)
+target_link_libraries(bench_client PUBLIC fluxmq_warnings fluxmq_protocol)
+
+foreach(load commit_load fetch_load group_load keyed_load produce_load txn_load)
+    add_executable(${load} load/${load}.c)
+    target_link_libraries(${load} PRIVATE bench_client)
+endforeach()
+
+add_executable(floor floor/floor.c floor/floor_log.c floor/floor_requests.c)
+target_link_libraries(floor PRIVATE bench_client)
+
+# This one is built only on request, so that a plain build does not need librdkafka.
+add_executable(rdkafka_load EXCLUDE_FROM_ALL load/rdkafka_load.c)
+target_link_libraries(rdkafka_load PRIVATE bench_client rdkafka)
+
+if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+    file(GLOB VECTOR_BENCH CONFIGURE_DEPENDS micro/vector/*.c)
+    add_executable(vector_bench EXCLUDE_FROM_ALL ${VECTOR_BENCH})
+    target_link_libraries(vector_bench PRIVATE fluxmq_warnings fluxmq_broker)
+endif()

@@ -1,0 +1,25 @@
+"""All lines in the order in which they run, and the names that select several of them."""
+
+from bench.lines import clients, commands, commits, compaction, core, failover, groups, partitions, quotas, scale
+from bench.lines import security, transactions
+
+SETS = {
+    "core": core.LINES,
+    "single": clients.SINGLE,
+    "cluster": clients.CLUSTER,
+    "commands": commands.LINES,
+    "failover": failover.LINES,
+    "groups": groups.LINES,
+    "commits": commits.LINES,
+    "transactions": transactions.LINES,
+    "compaction": compaction.LINES,
+    "security": security.LINES,
+    "quotas": quotas.LINES,
+    "scale": scale.LINES,
+    "partitions": partitions.LINES,
+}
+LINES = {name: line for lines in SETS.values() for name, line in lines.items()}
+SHAPES = ["flush-one", "idle", "consumer", "spread", "many"]
+NAMES = {name: [name] for name in LINES} | {name: list(lines) for name, lines in SETS.items()}
+NAMES |= {"shapes": SHAPES, "all": list(LINES)}
+NEED_JAVA = ["java", "java-lz4", "minute", "minute-lz4", "single-java", "quotas"]

@@ -1,0 +1,100 @@
+"""The lines on transactions on three nodes. Their load is bench/load/txn_load.c."""
+
+import math
+import re
+from functools import partial
+
+from bench.lines.clients import transfer
+from bench.runner import machine
+from bench.runner.clients import Report, output_of
+from bench.runner.figures import BASELINE, FLUXMQ, KAFKA, Cases, Figures, case_name
+from bench.runner.line import Line
+from bench.runner.servers import Server
+from bench.runner.session import Session, turns_of
+from bench.runner.targets import Target
+
+KINDS = {"records": "", "offsets": ", with an offset commit"}
+
+
+def load(session: Session, server: Server, kind: str, threads: int, amount: float) -> Report:
+    where = [server.first.bootstrap, "transactions", session.options.protocol]
+    return session.clients.run("txn_load", *where, kind, threads, max(1, math.ceil(amount)))
+
+
+def warm_clusters(session: Session) -> list[Server]:
+    servers = session.start_both(3)
+    for server in servers:
+        server.cluster.create("transactions", replicas=[[1, 2, 3], [2, 3, 1], [3, 1, 2]] * 2)
+        server.cluster.wait_in_sync()
+        with machine.compilers_first(server.pids):
+            load(session, server, "offsets", 64, session.options.warm if server.is_kafka else 1)
+    return servers
+
+
+def back_to_back(session: Session) -> Cases:
+    def case(server: Server, variant: tuple[str, int], seconds: float) -> Figures:
+        with server.cost() as cost:
+            report = load(session, server, *variant, seconds)
+        cpu_us = 1e6 * cost.cpu_s / report["transactions"]
+        return {"transaction_rate": report["rate"], "cpu_per_transaction": cpu_us} | cost.warmth()
+
+    counts = session.options.producers
+    variants = {f"{n} producer{'s' * (n > 1)}{more}": (kind, n) for kind, more in KINDS.items() for n in counts}
+    return session.in_turns(turns_of(warm_clusters(session), variants, case), warm_up=False)
+
+
+def one_commit(session: Session) -> Cases:
+    def case(server: Server) -> Figures:
+        with server.cost() as cost:
+            report = load(session, server, "latency", 1, session.options.commits)
+        return {name.removeprefix("commit_"): us / 1000 for name, us in report.items()} | cost.warmth()
+
+    return {server.name: [case(server)] for server in warm_clusters(session)}
+
+
+def live_heap_mb(pid: int) -> float:
+    return int(re.findall(r"(?m)^Total +\d+ +(\d+)", output_of("jcmd", pid, "GC.class_histogram"))[0]) / 1e6
+
+
+def idle_ids(session: Session) -> Cases:
+    """Every fluxmq node holds all ids, and a Kafka node a third."""
+
+    def case(server: Server) -> Figures:
+        def memory_mb(pid: int) -> float:
+            return live_heap_mb(pid) if server.is_kafka else machine.rss_mb(pid)
+
+        before = {pid: memory_mb(pid) for pid in server.pids}
+        load(session, server, "idle", 128, session.options.ids)
+        return {"added_mb": max(memory_mb(pid) - mb for pid, mb in before.items())}
+
+    return {case_name(s.name, f"{session.options.ids:,} ids"): [case(s)] for s in warm_clusters(session)}
+
+
+def plain(session: Session) -> Cases:
+    def case(server: Server, _seconds: float) -> Figures:
+        return transfer(server, session.options.records, 100)
+
+    servers = [session.start(kind, 3) for kind in session.kinds(FLUXMQ, KAFKA, BASELINE)]
+    return session.in_turns({server.name: partial(case, server) for server in servers})
+
+
+COMMON = {"warm": 60, "protocol": "v2"}
+LINES = {
+    "transactions-rate": Line(
+        "Transactions back to back",
+        "A transaction writes ten records of 100 B to each of two partitions with three replicas.",
+        back_to_back, COMMON | {"rounds": 3, "seconds": 2, "producers": [1, 16, 64]},
+        ["transaction_rate", "cpu_per_transaction"],
+        [Target("transaction_rate", KAFKA, 1.5, is_minimum=True), Target("cpu_per_transaction", KAFKA, 0.5)]),
+    # fluxmq syncs each decision and Kafka does not, so this line has no target.
+    "transactions-commit": Line(
+        "{commits} single commits", "A commit lasts from EndTxn to its response, or to a `read_committed` consumer.",
+        one_commit, COMMON | {"commits": 200}, ["p50", "p99", "visible_p50", "visible_p99"]),
+    "transactions-idle": Line(
+        "Idle transactional ids", "The added memory is that of the largest node.",
+        idle_ids, COMMON | {"ids": 100_000}, ["added_mb"], [Target("added_mb", None, 50, variant="100,000 ids")]),
+    "transactions-plain": Line(
+        "No transactions, beside --baseline", "librdkafka writes and reads {records:,} records with three replicas.",
+        plain, {"rounds": 3, "warm": 60, "records": 1_000_000}, [],
+        [Target("cpu_per_record", BASELINE, 1.1), Target("consume_cpu_per_record", BASELINE, 1.1)]),
+}

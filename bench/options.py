@@ -1,0 +1,168 @@
+"""./dev bench: measures fluxmq beside Apache Kafka, and judges each figure by its target.
+
+A NAME is a line or a set of lines. Without one, the set `core` runs. It takes about 20 minutes, and needs an idle
+machine, 12 GB of free memory and 15 GB of disk in $TMPDIR. `./dev bench NAME --help` shows the methods and the
+defaults of those lines. bench/README.md describes the suite.
+
+The exit code is 1 if a target is missed or a line failed, and 2 if a line of `core` failed.
+
+other commands:
+  ./dev bench publish    puts the results into bench/results.json and the docs
+  ./dev bench check      finds regressions by instruction counts
+  ./dev bench vector     times the log's loops in scalar and in AVX2 form
+  ./dev flame            draws a flame graph
+  ./dev pgo              builds with a profile, and measures the gain
+"""
+
+import argparse
+import math
+import os
+import textwrap
+from pathlib import Path
+from typing import Any
+
+from bench.lines import failover
+from bench.lines.catalog import LINES, NAMES, NEED_JAVA, SETS, SHAPES
+from bench.lines.core import TURNS
+from bench.report import results
+from bench.runner.servers import TOPIC_PARTITIONS
+
+COUNTS = {
+    "rounds": "turns of each case in a line",
+    "sustain": "seconds of the lines minute and minute-lz4",
+    "idle": "idle partitions",
+    "spread": "partitions of the line spread",
+    "many": "partitions of the line many, and groups of commits-many",
+    "partitions": "partitions",
+    "records": "records in a turn; single and cluster send a quarter as many of 1 KB",
+    "requests": "requests of one record in a turn",
+    "paced": "records in a turn at 1,000 per second",
+    "megabytes": "MB in a turn; compaction-latency takes four times as many",
+    "trials": "trials of each fault with each client",
+    "members": "members of the group",
+    "groups": "groups that commit offsets",
+    "commits": "single commits of transactions",
+    "ids": "idle transactional ids",
+    "keys": "keys to compact",
+    "acls": "ACLs",
+}
+
+
+def count(text: str) -> int:
+    if int(text) < 1:
+        raise argparse.ArgumentTypeError("must be positive")
+    return int(text)
+
+
+def seconds(text: str) -> float:
+    if not 0 <= float(text) < math.inf:
+        raise argparse.ArgumentTypeError("must be finite and not negative")
+    return max(float(text), 0.05)
+
+
+def program(text: str) -> str:
+    if not (os.path.isfile(text) and os.access(text, os.X_OK)):
+        raise argparse.ArgumentTypeError(f"{text} is not a program")
+    return os.path.abspath(text)
+
+
+def parser() -> argparse.ArgumentParser:
+    p = argparse.ArgumentParser("./dev bench", "%(prog)s [NAME]... [OPTION]...", __doc__, add_help=False,
+                                formatter_class=argparse.RawTextHelpFormatter)
+    add = p.add_argument
+    add("names", nargs="*", help=argparse.SUPPRESS)
+    add("-h", "--help", action="store_true", help="show this help")
+    add("--only", nargs="+", metavar="LINE", help="only these lines; after a set's name, its prefix may be left out")
+    add("--shapes", action="store_true", help="the same as the name shapes")
+    add("--faults", nargs="+", choices=failover.FAULTS, metavar="FAULT", help="only these of failover: %(choices)s")
+    add("--resume", action="store_true", help="skip the lines that have a result in --out")
+    add("--alone", action="store_true", help="start no Kafka broker")
+    add("--fluxmq", metavar="BIN", type=program, help="the binary to measure (the release build)")
+    add("--baseline", "--old", metavar="BIN", type=program, help="an older binary (for spread, the release of level 6)")
+    add("--kafka", metavar="DIR", help="Apache Kafka's jars; with '' Kafka and the Java lines are left out")
+    add("--tools", metavar="DIR", type=Path, help="has floor and the load generators (the release build)")
+    add("--out", metavar="FILE", type=Path, default=results.OF_LAST_RUN, help="(build/bench/results.json)")
+    add = p.add_argument_group("options of the lines", argument_default=argparse.SUPPRESS).add_argument
+    add("--seconds", type=seconds, metavar="S", help="length of a turn")
+    add("--warm", type=seconds, metavar="S", help="Kafka's warm-up before a line; for groups, a number of groups")
+    for name, text in COUNTS.items():
+        add(f"--{name}", type=count, metavar="N", help=text)
+    add("--connections", type=count, nargs="+", metavar="N", help="commits takes two, for the rate and the latency")
+    add("--producers", type=count, nargs="+", metavar="N", help="transactional producers")
+    add("--protocol", choices=("v1", "v2"), help="of transactions; v2 is KIP-890 part 2")
+    add("--kafka-broker", metavar="DIR", help="measure Apache Kafka from these jars instead of fluxmq")
+    add("--beside", type=int, metavar="N", help="trials of each fault with Apache Kafka too")
+    add("--clients", nargs="+", choices=failover.CLIENTS, metavar="CLIENT", help="of failover: %(choices)s")
+    add("--librdkafka", choices=("newest", "system"), help="of failover; Debian 12's does not know KIP-951")
+    add("--seed", type=int, metavar="N", help="chooses the victims of failover")
+    add("--plant", choices=("gap", "error", "offset", "replica"), help="falsify one thing, so that failover must fail")
+    add("--logs", action="store_true", help="show the nodes' logs after a bad trial of failover")
+    return p
+
+
+def as_flags(options: dict[str, Any]) -> list[str]:
+    words = []
+    for name, value in options.items():
+        if value is not None and value is not False:
+            values = [] if value is True else value if isinstance(value, list) else [value]
+            words += [f"--{name.replace('_', '-')}", *(str(v).removesuffix(".0") for v in values)]
+    return words
+
+
+def listing(o: argparse.Namespace) -> str:
+    rows = {name: " ".join(NAMES[name]) for name in [*SETS, "shapes"]} | {"all": "every line (hours; needs root)"}
+    if o.names or o.only:
+        rows = {name: f"{line.title}. {line.method} ".format(**line.options) + " ".join(as_flags({**line.options}))
+                for name, line in LINES.items() if name in o.lines}
+    return "names:\n" + "\n".join(
+        textwrap.fill(f"  {name:22}{text}", 120, subsequent_indent=" " * 24, break_on_hyphens=False)
+        for name, text in rows.items())
+
+
+def selected(o: argparse.Namespace) -> list[str]:
+    """Raises KeyError for an unknown name."""
+    wanted = {line for name in o.names or (SHAPES if o.shapes else ["core"]) for line in NAMES[name]}
+    if o.only:
+        short = {line.removeprefix(f"{name}-"): [line] for name in o.names for line in NAMES[name]}
+        wanted = {line for name in o.only for line in (NAMES | short)[name]}
+    unwanted = {f"failover-{fault}" for fault in failover.FAULTS if o.faults and fault not in o.faults}
+    unwanted |= set(NEED_JAVA if o.kafka == "" else []) | set([] if o.baseline else ["security-plaintext"])
+    unwanted |= {"commits-many"} if "kafka_broker" in o else set()
+    return [name for name in LINES if name in wanted and (name not in unwanted or name in (o.only or o.names))]
+
+
+def parse(arguments: list[str]) -> argparse.Namespace:
+    """The result has an option of the lines only if it was given. `lines` has the names of the selected lines."""
+    p = parser()
+    o = p.parse_intermixed_args(arguments)
+    given = vars(o).keys() - vars(p.parse_args([])).keys()
+    try:
+        o.lines = selected(o)
+    except KeyError as error:
+        p.error(f"no such benchmark: {error} (see ./dev bench --help)")
+    if o.help:
+        print(p.format_help(), listing(o), sep="\n")
+        p.exit()
+    related = [line for lines in SETS.values() if lines.keys() & o.lines for line in lines.values()]
+    for name in given.difference(*(line.options for line in related)):
+        p.error(f"none of these lines takes --{name.replace('_', '-')}")
+    if SETS["commits"].keys() & o.lines and "connections" in o and len(o.connections) != 2:
+        p.error("the lines of commits need two numbers after --connections")
+    if "spread" in o and o.spread < TOPIC_PARTITIONS:
+        p.error(f"--spread must be at least {TOPIC_PARTITIONS}")
+    try:
+        o.earlier = results.load(o.out)
+    except (OSError, ValueError, TypeError) as error:
+        p.error(f"{o.out} is not a file of results: {error}")
+    return o
+
+
+def of_line(o: argparse.Namespace, name: str) -> argparse.Namespace:
+    own = {key: getattr(o, key, default) for key, default in LINES[name].options.items()}
+    return argparse.Namespace(**vars(o) | TURNS | own)
+
+
+def command_of(o: argparse.Namespace, name: str) -> str:
+    """The command that repeats a line."""
+    changed = {key: getattr(o, key) for key, usual in LINES[name].options.items() if getattr(o, key, usual) != usual}
+    return " ".join(["./dev bench", name, *as_flags(changed | {"alone": o.alone or not o.kafka})])

@@ -1,0 +1,103 @@
+"""The figures that a line can have, and the names of its cases."""
+
+import statistics
+
+FLUXMQ, KAFKA, FLOOR, BASELINE = "fluxmq", "Kafka", "floor", "baseline"
+ALONE, TENTH = "fluxmq alone", "a tenth"
+
+Figures = dict[str, float]
+Cases = dict[str, list[Figures]]  # the figures of each round, for each case of a line
+
+FIGURES = {
+    "rate": "records/s",
+    "slowest_second": "records in the slowest second",
+    "mb_per_s": "MB/s",
+    "cpu_per_gb": "CPU s per GB",
+    "cpu_per_record": "CPU µs per record",
+    "client_cpu_per_record": "producers' CPU µs per record",
+    "p50": "p50 in ms",
+    "p99": "p99 in ms",
+    "rss_mb": "resident MB",
+    "device_kb": "KB to the device per record",
+    "device_mb_per_s": "MB/s to the device",
+    "from_disk": "% read from the disk",
+    "reader_mb_per_s": "cold reader's MB/s",
+    "start_s": "start in s",
+    "start_cpu_s": "CPU s of the start",
+    "stop_s": "clean stop in s",
+    "client_cores": "cores of the producers",
+    "broker_cores": "cores of the broker",
+    "consumer_cores": "cores of the checking consumer",
+    "idle_cores": "idle cores",
+    "p999": "p99.9 in ms",
+    "replication_ms": "ms that acks=all adds to p50",
+    "consume_rate": "records/s read",
+    "consume_cpu_per_gb": "CPU s per GB read",
+    "consume_cpu_per_record": "CPU µs per record read",
+    "leader_s": "s until leaders are named",
+    "acknowledged_s": "s until all acknowledge",
+    "rejoin_s": "s to rejoin the ISRs",
+    "crash_start_s": "start after kill -9 in s",
+    "added_mb": "added MB",
+    "kept_mb": "MB kept afterwards",
+    "peak_mb": "peak MB",
+    "consume_peak_mb": "reader's peak MB",
+    "connection_kb": "KB per connection",
+    "descriptors": "file descriptors",
+    "maps": "memory maps",
+    "map_bytes": "bytes of the idle key map",
+    "gap_ms": "pause in ms",
+    "usual_gap_ms": "pause before the fault in ms",
+    "all_start_s": "s when all start",
+    "all_start_own_ms": "the broker's ms of a start",
+    "join_s": "s when one joins",
+    "join_own_ms": "the broker's ms of a join",
+    "crash_s": "s when one crashes",
+    "crash_own_ms": "the broker's ms of a crash",
+    "commit_rate": "offsets/s",
+    "turn_ms": "longest turn of a worker in ms",
+    "transaction_rate": "transactions/s",
+    "cpu_per_transaction": "CPU µs per transaction",
+    "visible_p50": "p50 to a consumer in ms",
+    "visible_p99": "p99 to a consumer in ms",
+    "cleaning_rate": "MB per CPU second",
+    "compiler_share": "share of the JIT compiler",
+    "cpu_s": "CPU s",
+    "quota_share": "rate over quota",
+}
+FIGURES |= {f"max_{name}": f"{text}, worst" for name, text in FIGURES.items()}
+
+
+def case_name(server: str, variant: str) -> str:
+    return f"{server}: {variant}" if variant else server
+
+
+def by_variant(cases: Cases) -> dict[str, Cases]:
+    """A line may run several variants of its load. Only cases of the same variant are compared."""
+    variants: dict[str, Cases] = {}
+    for name, rounds in cases.items():
+        server, _, variant = name.partition(": ")
+        variants.setdefault(variant, {})[server] = rounds
+    return variants
+
+
+def values(cases: Cases, case: str, figure: str) -> list[float]:
+    name = figure.removeprefix("max_")
+    return [figures[name] for figures in cases.get(case, []) if name in figures]
+
+
+def summary(cases: Cases, case: str, figure: str) -> float | None:
+    """The median of the rounds, or their maximum if the figure's name begins with max_."""
+    if not (found := values(cases, case, figure)):
+        return None
+    return max(found) if figure.startswith("max_") else statistics.median(found)
+
+
+def number(value: float | None) -> str:
+    """Three significant digits."""
+    if value is None:
+        return ""
+    rounded = float(f"{value:.3g}")
+    if rounded >= 100 or rounded == 0:
+        return f"{rounded:,.0f}"
+    return f"{rounded:#.3g}" if rounded >= 0.1 else f"{rounded:.3f}"
