@@ -52,7 +52,8 @@ def measure(session: Session) -> Cases:
         server.records_checked += records
         return written | {f"consume_{name}": value for name, value in read.items()}
 
-    o, work, server, cases = session.options, session.clients.work, session.start(FLUXMQ), {}
+    o, work, server = session.options, session.clients.work, session.start(FLUXMQ)
+    cases: Cases = {}
     for variant, size in {"lines of 100 B": 100, "lines of 1 KB": 1024}.items():
         turns = {}
         for tools, divisor in (((FLUXMQ, KCAT), 1), ((TENTH,), 10)):
@@ -60,7 +61,8 @@ def measure(session: Session) -> Cases:
             with source.open("wb") as f:
                 f.writelines(b"%0*d\n" % (size, n) for n in range(records))
             expected = digest(source)
-            turns |= {case_name(tool, variant): partial(case, tool, source, records, expected) for tool in tools}
+            for tool in tools:
+                turns[case_name(tool, variant)] = partial(case, tool, source, records, expected)
         cases |= session.in_turns(turns, warm_up=False)
     for source in work.glob("input*"):
         source.unlink()

@@ -20,7 +20,7 @@ from tests.support.harness.wire import kafka as wire
 PROPERTIES = PROMPT_DELETION | {"log.cleaner.backoff.ms": 100}
 TOPIC = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 1, "segment.bytes": 128 << 20,
          "file.delete.delay.ms": 0}
-VALUES = {"100 B": (100, "none"), "100 B with lz4": (100, "lz4"), "1 KB": (1000, "none"), "1 KB with lz4": (1000, "lz4")}
+VALUES = {"100 B": (100, "none"), "100 B, lz4": (100, "lz4"), "1 KB": (1000, "none"), "1 KB, lz4": (1000, "lz4")}
 RECORD_OVERHEAD = 25  # the key, the lengths and the deltas
 PATIENCE_S = 300
 
@@ -90,7 +90,8 @@ def with_keys(server: Server, keys: int) -> Figures:
 
 
 def many_keys(session: Session) -> Cases:
-    keys, cases = session.options.keys, {}
+    keys = session.options.keys
+    cases: Cases = {}
     for server in session.start_both(1, PROPERTIES):
         _warm_up, tenth, whole = (with_keys(server, count) for count in (keys // 10, keys // 10, keys))
         cases |= {server.name: [whole], f"{KAFKA}, {TENTH}" if server.is_kafka else TENTH: [tenth]}
@@ -115,7 +116,8 @@ def latency(session: Session) -> Cases:
 
     records, turns = 4 * session.options.megabytes * 1_000_000 // (100 + RECORD_OVERHEAD), {}
     for server in session.start_both(1, PROPERTIES):
-        turns |= {server.name: partial(case, server, True), f"{server.name} alone": partial(case, server, False)}
+        turns[server.name] = partial(case, server, True)
+        turns[f"{server.name} alone"] = partial(case, server, False)
     return session.in_turns(turns)
 
 

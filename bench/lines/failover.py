@@ -137,7 +137,8 @@ class Trials:
 
 def measure(session: Session, fault: str) -> Cases:
     """Kafka's nodes restart between the trials, so they never count as warm."""
-    o, cases = session.options, {}
+    o = session.options
+    cases: Cases = {}
     clients = [client for client in o.clients if client != "ordinary" or fault in ("kill", "raft")]
     programs = {CLIENTS[client][1] for client in clients}
     library = newest_librdkafka(Cache()) if "librdkafka" in programs and o.librdkafka == "newest" else None

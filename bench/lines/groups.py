@@ -24,7 +24,8 @@ STARTS = 10  # Without delays, a classic start waits for no heartbeat. It is sho
 
 def new_group(server: Server, members: int, events: str, protocol: str) -> Figures:
     """The broker's own time is what follows the last heartbeat that was told something new."""
-    figures, program = {}, server.clients.tools / "group_load"
+    figures: Figures = {}
+    program = server.clients.tools / "group_load"
     text = output_of(program, server.cluster.bootstrap, "groups", uuid.uuid4(), protocol, members, events)
     for event, ms, told_ms in map(str.split, text.splitlines()):
         figures |= {f"{EVENTS[event]}_s": float(ms) / 1000, f"{EVENTS[event]}_own_ms": float(ms) - float(told_ms)}

@@ -30,6 +30,7 @@ from tests.support.harness.broker import NotReady
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.provision import ROOT, build, install, old_release
 from tests.support.harness.wait import patiently
+from tests.support.harness.wire.primitives import WireError
 
 BASELINE = ROOT / "bench/profile/check_baseline.json"
 TOLERANCE = 0.03
@@ -77,7 +78,7 @@ def fetching(batches: int, records: int) -> Callable[[Cluster, str], Step]:
         def step() -> None:
             (partition,) = wire.fetch(conn, [(topic, [(0, next(offsets))])], partition_bytes=len(batch))
             if len(partition.records) != len(batch):
-                raise wire.WireError(f"a Fetch from {topic} did not return one batch")
+                raise WireError(f"a Fetch from {topic} did not return one batch")
 
         return step
 
@@ -208,6 +209,6 @@ def main(arguments: list[str]) -> int:
     action.add_argument("--update", action="store_true", help="write the counts to the baseline")
     try:
         return run(parser.parse_args(arguments))
-    except (LookupError, OSError, NotReady, subprocess.CalledProcessError, wire.WireError, wire.KafkaError) as error:
+    except (LookupError, OSError, NotReady, subprocess.CalledProcessError, WireError, wire.KafkaError) as error:
         print(f"bench check: {error}", file=sys.stderr)
         return 2

@@ -1,21 +1,51 @@
 """The benchmark suite notices lost and changed records, judges targets correctly, and agrees with the docs.
 
-No speed is measured here. The floor and the load generators must have been built beside --fluxmq.
+No speed is measured here.
 """
 
-import argparse
-import sys
-import tempfile
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
-from bench.suite import publish, report, results
-from bench.suite.clients import Failed
-from bench.suite.lines import LINES
-from bench.suite.session import FLOOR, FLUXMQ, KAFKA, Options, Session
-from bench.suite.targets import BOUND_BY_CLIENT, MET, MISSED, UNKNOWN, Target
+import pytest
+
+from bench import options as command_line
+from bench.lines.catalog import LINES, NAMES
+from bench.report import publish, results, tables
+from bench.runner.clients import Failed
+from bench.runner.figures import FLOOR, FLUXMQ, KAFKA
+from bench.runner.session import Session
+from bench.runner.targets import BOUND_BY_CLIENT, MET, MISSED, UNKNOWN, Target
 from tests.support.harness import checks
+
+FLAGS_OF_SETS = {
+    "single": "--rounds 1 --warm 0 --records 9 --paced 9",
+    "cluster": "--rounds 1 --warm 0 --records 9 --paced 9",
+    "scale": "--rounds 1 --connections 9 --partitions 20",
+    "partitions": "--partitions 20 --rounds 1 --kafka-broker jars",
+    "failover": "--beside 1 --trials 1 --clients raw java --librdkafka system --seed 2 --plant gap --logs",
+    "groups": "--members 2 --partitions 4 --rounds 1 --warm 1",
+    "commits": "--groups 9 --many 99 --connections 3 3 --seconds 1 --rounds 1",
+    "commands": "--megabytes 1 --partitions 1 --rounds 1",
+    "transactions": "--baseline /bin/true --protocol v1 --producers 1 2 --seconds 1 --commits 9 --ids 9 --records 9",
+    "compaction": "--megabytes 1 --rounds 1 --keys 99",
+    "security": "--old /bin/true --rounds 1 --warm 0.5 --records 9 --requests 9 --acls 9 --connections 9",
+    "quotas": "--seconds 1",
+    "shapes": "--idle 500 --spread 500 --many 5000 --sustain 1 --resume",
+}
+
+
+@pytest.fixture
+def parse(tmp_path):
+    return lambda text: command_line.parse([*text.split(), "--out", str(tmp_path / "results.json")])
+
+
+@pytest.fixture
+def session(fluxmq, parse, tmp_path):
+    given = parse("--alone")
+    given.fluxmq, given.tools = fluxmq, Path(__file__).parents[2] / "build/release"
+    with closing(Session(given, tmp_path)) as made:
+        yield made
 
 
 def fails_read_back(server, fault):
@@ -49,7 +79,8 @@ def damage_files(server, topic):
             f.write(b"not what was sent")
 
 
-def check_read_back(session):
+@pytest.mark.build("release", "floor", "fetch_load", "produce_load")
+def test_read_back(session):
     for server in session.single_nodes(FLUXMQ, FLOOR):
         is_intact = not fails_read_back(server, lambda *_: None)
         checks.check(is_intact and server.records_checked == 1000, f"all records of {server.name} are read back")
@@ -63,7 +94,7 @@ def check_read_back(session):
         checks.check(fails_read_back(floor, fault), f"the read-back notices {what}")
 
 
-def check_verdicts():
+def test_verdicts():
     cases = {name: [{"rate": rate}, {"rate": rate}, {"rate": 1}] for name, rate in ((FLUXMQ, 120), (KAFKA, 100))}
     faster = Target("rate", KAFKA, 1.5, is_minimum=True, or_client_bound=True)
     for target, floor_rate, verdict in (
@@ -71,6 +102,8 @@ def check_verdicts():
         (Target("rate", KAFKA, 1.1), 200, MISSED),
         (Target("rate", None, 121), 200, MET),
         (Target("rate", "an absent case", 1), 200, UNKNOWN),
+        (Target("rate", KAFKA, 1, tie=(0.25, Target("rate", FLOOR, 1))), 200, MET),
+        (Target("rate", KAFKA, 1, tie=(0.1, Target("rate", FLOOR, 1))), 200, MISSED),
         (faster, 125, BOUND_BY_CLIENT),
         (faster, 130, MISSED),
     ):
@@ -78,44 +111,54 @@ def check_verdicts():
         checks.check(found == verdict, f"120 beside Kafka's 100 and the floor's {floor_rate}, {target.text()}", found)
 
 
-def check_fairness():
-    tail = results.load(publish.PUBLISHED)["tail"]
+def test_fairness():
+    tail = results.load(results.PUBLISHED)["tail"]
     for what, rounds, is_shown in (
         ("is warm and keeps up", [{"p50": 7.77, "compiler_share": 0.05}] * 3, True),
         ("still compiles", [{"p50": 7.77, "compiler_share": 0.2}] * 3, False),
-        ("queues requests", [{"p50": 777}] * 3, False),
-        ("ran fewer rounds", [{"p50": 7.77}], False),
+        ("queues requests", [{"p50": 777, "compiler_share": 0}] * 3, False),
+        ("ran fewer rounds", [{"p50": 7.77, "compiler_share": 0}], False),
+        ("may not be warm", [{"p50": 7.77}] * 3, False),
     ):
         run = {"tail": replace(tail, cases={FLUXMQ: [{"p50": 1.11}] * 3, KAFKA: rounds})}
-        for block in ("headline", "latency"):
-            text = report.BLOCKS[block](run)
+        for block in ("headline", "tail"):
+            text = tables.block(block, run)
             is_right = "1.11" in text and ("77" in text) == is_shown
             checks.check(is_right, f"the {block} table {'shows' if is_shown else 'omits'} a Kafka that {what}", text)
 
 
-def check_docs():
-    shown = {load.line for load in report.BY_BYTES + report.BY_RECORDS + report.PACED + report.STARTS}
-    checks.check(shown == set(LINES), "every line has a row in the docs", shown ^ set(LINES))
-    published = results.load(publish.PUBLISHED)
+def test_docs():
+    shown = " ".join(publish.BLOCK.findall(publish.PAGES[0].read_text())).split()
+    wrong = [name for name, line in LINES.items() if shown.count(name) != bool(line.shown)]
+    checks.check(not wrong, "every line has a row in the docs", wrong)
+    published = results.load(results.PUBLISHED)
     for page in publish.PAGES:
         text = page.read_text()
-        is_current = publish.rendered(text, published) == text != publish.rendered(text, {})
+        is_current = publish.rendered(text, published) == text != publish.rendered(text, {"tail": published["tail"]})
         checks.check(is_current, f"{page.name} has the published results", "run ./dev bench publish")
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--fluxmq", required=True, type=Path)
-    binary = parser.parse_args().fluxmq.resolve()
-    sizes = dict.fromkeys(("rounds", "seconds", "warm", "sustain", "idle", "spread", "many"), 1)
-    options = Options(str(binary), binary.parent, kafka=None, baseline=None, **sizes)
-    with tempfile.TemporaryDirectory() as work, closing(Session(options, Path(work))) as session:
-        check_read_back(session)
-    check_verdicts()
-    check_fairness()
-    check_docs()
-    return checks.finish()
+def test_a_partial_run_replaces_only_its_valid_lines(tmp_path):
+    before = results.merge_into(tmp_path / "results.json", results.load(results.PUBLISHED))
+    newer = replace(before["tail"], version="fluxmq 9.9.9 (commit abc)", machine="another machine")
+    run = {"tail": newer, "small": replace(before["small"], cases={}, error="records were lost")}
+    after = results.merge_into(tmp_path / "results.json", publish.worth_keeping(run))
+    assert after == before | {"tail": newer}
+    assert "(version 9.9.9)" in tables.block("tail", after)
+    assert "another machine" in " ".join(tables.block("setup", after).split())
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+def test_a_name_selects_its_lines_and_takes_their_flags(parse):
+    for name, flags in FLAGS_OF_SETS.items():
+        given = parse(f"{name} {flags}")
+        assert given.lines == NAMES[name]
+        for line in given.lines:
+            again = parse(command_line.command_of(given, line).removeprefix("./dev bench"))
+            first, second = (vars(command_line.of_line(o, line)) for o in (given, again))
+            assert again.lines == [line] and all(first[key] == second[key] for key in LINES[line].options)
+    assert parse("scale --only idle").lines == ["scale-idle"]
+    assert parse("--only idle 16k").lines == ["16k", "idle"]
+    assert parse("failover --faults stop").lines == ["failover-stop"]
+    for wrong in ("nothing", "quotas --keys 5", "--rounds 0", "commits --connections 5"):
+        with pytest.raises(SystemExit, match="2"):
+            parse(wrong)
