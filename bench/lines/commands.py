@@ -1,10 +1,12 @@
 """The line on `fluxmq produce` and `fluxmq consume`, beside kcat."""
 
+import os
 import subprocess
 import time
 from functools import partial
 from pathlib import Path
 
+from bench.runner import machine
 from bench.runner.clients import Failed
 from bench.runner.figures import FLUXMQ, TENTH, Cases, Figures, case_name
 from bench.runner.line import Line
@@ -44,8 +46,9 @@ def measure(session: Session) -> Cases:
             else:
                 where = [topic.name, "--bootstrap", server.cluster.bootstrap]
                 commands = [o.fluxmq, "produce", *where], [o.fluxmq, "consume", *where, "--until-end"]
-            written, read = (timed(command, source, work / "output", records) for command in commands)
             topic.size = source.stat().st_size
+            with machine.warm_memory(int(2.2 * topic.size)):  # for the log and the output
+                written, read = (timed(command, source, work / "output", records) for command in commands)
         if digest(work / "output") != expected:
             raise Failed(f"{commands[1][0]} has not read back the lines that it wrote")
         (work / "output").unlink()
@@ -63,6 +66,7 @@ def measure(session: Session) -> Cases:
             expected = digest(source)
             for tool in tools:
                 turns[case_name(tool, variant)] = partial(case, tool, source, records, expected)
+        os.sync()
         cases |= session.in_turns(turns, warm_up=False)
     for source in work.glob("input*"):
         source.unlink()
