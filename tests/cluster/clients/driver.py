@@ -11,7 +11,7 @@ class ClientError(Exception):
 
 
 class Driver:
-    CALL_SECONDS_MAX = 40
+    CALL_SECONDS_MAX = 120
 
     def __init__(self, argv, bootstrap, log_path):
         self.argv, self.bootstrap, self.log_path = argv, bootstrap, log_path

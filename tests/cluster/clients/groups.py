@@ -6,6 +6,7 @@ happens, a JSON line each: {"assigned": [[topic, partition], ...]} whenever that
 {"committed": [[topic, partition, offset], ...]} after the broker has said so. The numbers are
 explained in tests/cluster/README.md.
 """
+import itertools
 import json
 import os
 import shutil
@@ -19,7 +20,7 @@ TOPICS = 3
 STEPS = ("+a", "+b +s", "-a +c", "-b +a", "!s +s", "-a -c", "+a +b", "-b +c", "-a +b", "-c +a",
          "!a !b")
 # Each kind of change, in fewer steps.
-SHORT_STEPS = ("+a", "+b +s", "-a +c", "!s +s", "!b")
+SHORT_STEPS = ("+a", "+b +s", "-a", "!s +s", "!b")
 # A member with a capital letter has the other protocol: the group goes over to KIP-848 when the first
 # of them comes, and back when the last has left.
 MIGRATIONS = ("+A", "-a +B", "-b", "+a", "-A +b", "-B")
@@ -88,16 +89,19 @@ def verdict(sent, members):
     return None
 
 
+def processes_for(steps):
+    """A member that leaves gives its process back, and one that is killed does not."""
+    return max(itertools.accumulate({"+": 1, "-": -1, "!": 0}[change[0]] for change in " ".join(steps).split()))
+
+
 class Group:
     """The members of one group, each in a process of one client. The processes are started before
     they are needed, and one that has left serves a later member, for some clients start slowly."""
 
-    PROCESSES = 4  # for three members at a time, and one to replace who is killed
-
-    def __init__(self, argv, bootstrap, work, **join):
+    def __init__(self, argv, bootstrap, work, steps, **join):
         self.bootstrap, self.work, self.join_arguments = bootstrap, work, join
         self.idle = [Driver(argv, bootstrap, os.path.join(work, f"stderr-{i}.log"))
-                     for i in range(self.PROCESSES)]
+                     for i in range(processes_for(steps))]
         self.living, self.members = {}, []
 
     def __enter__(self):

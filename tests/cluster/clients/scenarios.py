@@ -398,7 +398,7 @@ def group(c, protocol, steps=groups.STEPS, ahead=0, rested=None):
     topics = [c.create(f"group-{protocol}-{i}") for i in range(groups.TOPICS)]
     partitions = [(topic, p) for topic in topics for p in range(PARTITIONS)]
     name = f"{c.run.prefix}-{c.name}-{protocol}"
-    with groups.Group(c.driver.argv, c.run.bootstrap, os.path.join(c.work, f"group-{protocol}"),
+    with groups.Group(c.driver.argv, c.run.bootstrap, os.path.join(c.work, f"group-{protocol}"), steps,
                       group=name, topics=topics, protocol=protocol, ahead=ahead) as members:
         with Feed(c, topics) as feed:
             for step in steps:

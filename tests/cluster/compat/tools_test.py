@@ -322,7 +322,7 @@ CASES = [
          "--command-config {dir}/impatient.properties"),
     case("delete-records all", "delete-records", "--offset-json-file {dir}/delete-all.json"),
     case("get-offsets after delete", "get-offsets", "--topic alpha --time -2"),
-    case("console-consumer deleted offset", "console-consumer", "--timeout-ms 2500 --topic alpha "
+    case("console-consumer deleted offset", "console-consumer", READ + "--topic alpha "
          "--partition 0 --offset 0 --max-messages 1 --command-property auto.offset.reset=earliest"),
     # log dirs, quorum, cluster
     case("log-dirs", "log-dirs", "--describe"),
@@ -625,6 +625,7 @@ def run_cases(cluster, suite, jars, only, golden, seconds):
             if (not c.eventually or golden is None or out[c.name] == golden.get(c.name)
                     or time.monotonic() > began + 2):
                 break
+            time.sleep(0.2)
         seconds[c.name] = time.monotonic() - began
     runner.close()
     return out
