@@ -125,7 +125,7 @@ class QuietGroup(Bystander):
             print(*(f"--- node {i}\n{text()[:6000]}" for i, text in self.logs.items()), sep="\n", flush=True)
         self.describe(f"While node {self.victim} was away")
         if self.options.plant == "stale":
-            self.raw.floor += 1000
+            self.raw.planted = 10**6
 
     def after_fault(self, strike: Strike) -> None:
         self.raw.end()
@@ -135,6 +135,8 @@ class QuietGroup(Bystander):
         self.describe(f"When node {self.victim} was back")
         for event in self.group.disturbed(self.mark):
             self.recorder.observe("member-disturbed", value=f"In {self.group.name}: member {' '.join(map(str, event))}")
+        if not self.raw.reads:
+            self.recorder.observe("incomplete", value="No node returned the raw member's offset.")
         if strike.step.kind == "pause" and self.raw.late < LATE_MIN:
             self.recorder.observe("incomplete", value=f"Only {self.raw.late} requests waited in the paused node.")
 

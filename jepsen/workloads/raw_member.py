@@ -28,7 +28,8 @@ class RawMember:
         self.owned: dict[bytes, list[int]] = {}
         self.floor, self.number = -1, 0  # the newest commit that was acknowledged, and that was tried
         self.acks: list[float] = []
-        self.late = 0  # responses that took longer than LATE_S
+        self.reads = self.late = 0  # responses that had an offset, and that took longer than LATE_S
+        self.planted = 0  # the readers expect so much more than was acknowledged
         self.threads = [threading.Thread(target=self._live, daemon=True)] + [
             threading.Thread(target=self._read_from, args=(i, b), daemon=True)
             for i, b in self.cluster.nodes.items()]
@@ -120,7 +121,7 @@ class RawMember:
         body = groups.fetch_body(self.name, [(TOPIC, 0)])
         while floors or not self.over:
             if len(floors) < UNREAD_MAX and not self.over:
-                floor = self.floor
+                floor = self.floor + self.planted
                 floors[conn.send(groups.OFFSET_FETCH, 9, body)] = (floor, now())
             due = now() + 0.01
             while (left := due - now()) > 0:
@@ -141,6 +142,7 @@ class RawMember:
         if error in groups.COORDINATOR_ELSEWHERE:
             return
         error, offset = (error, -1) if error else offsets[TOPIC, 0]
+        self.reads += not error
         if error:
             self.observe("client-error", value=f"OffsetFetch got {wire.error_name(error)} from node {i}.")
         elif offset < floor:

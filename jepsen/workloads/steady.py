@@ -15,6 +15,7 @@ from jepsen.runner.interface import Strike
 from jepsen.runner.plan import Profile
 from jepsen.workloads.load import Bystander, Load
 from tests.support.harness import provision, toolchains
+from tests.support.harness.broker import NotReady
 from tests.support.harness.load import noted
 from tests.support.harness.wait import patiently
 
@@ -83,7 +84,10 @@ class Producers(Bystander):
         for producer in self.producers:
             producer.end()
         self.reader.end()
-        cluster.wait_in_sync()
+        try:
+            cluster.wait_in_sync()
+        except NotReady as e:
+            observe("stalled", value=f"At the end: {e}")
         noted.plant(self.options.plant, cluster, self.producers[0], self.reader)
         for producer in self.producers:
             self.observe_waits(producer)
