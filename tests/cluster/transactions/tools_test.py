@@ -36,7 +36,8 @@ def raise_level(tools):
     with tools.broker.connect() as conn:
         check(txn.find_coordinator(conn, "id")[0] == AUTHORIZATION_FAILED, "below level 9, producers are refused")
         check("transaction.version" not in wire.api_versions_full(conn, 4)[2], "and the feature is not finalized")
-    expect_soon("the log says what to do", True, lambda: "fluxmq.version=9" in tools.broker.log_since_start())
+    advice = "transactions need fluxmq.version 9; when all nodes run this release, run `fluxmq feature upgrade`"
+    expect_soon("the log says what to do", True, lambda: advice in tools.broker.log_since_start())
     tools.features("upgrade --feature fluxmq.version=9", "was upgraded to 9")
 
 
