@@ -80,7 +80,7 @@ static void send_message(struct request *r, bool is_bare, struct str text, int64
 
     struct sasl_authenticate_response *out = request_response(r);
 
-    out->error_message = STR_NULL;
+    out->error_message = STR_EMPTY; /* as in Kafka, although the field may be null */
     out->auth_bytes = message;
     out->session_lifetime_ms = session_ms;
     request_send(r);
