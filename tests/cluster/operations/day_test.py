@@ -12,71 +12,24 @@ No acknowledged record may be lost. The times of the commands that only read are
 import json
 import os
 import resource
-import signal
 import statistics
-import subprocess
 import tarfile
-import threading
 import time
 
 import pytest
 
-from tests.cluster.operations.secured_site import PATIENCE, SecuredSite
+from tests.cluster.operations.secured_site import SecuredSite
 from tests.runner.options import Option
 from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import SECRET, Cluster
-from tests.support.harness.wait import patiently
+from tests.support.harness.load.command import TOPIC, Load, numbers_in
 
 OPTIONS = {"plant": Option(False, "expect one record too many; the test must fail")}
-TOPIC, GROUP = "orders", "billing"
+GROUP = "billing"
 RACKS = {1: "a", 2: "b", 3: "c"}
-CHUNK, KEYS, PADDING = 200, 50, "." * 200
 READS = ["status", "topic list", f"topic describe {TOPIC}", "group list", f"group describe {GROUP}", "acl list",
          "user list", "quorum describe", "node list", "cluster rebalance --dry-run", "feature describe",
          "partition moves"]
-
-
-class Load:
-    """One `fluxmq produce` after the other, each with the next numbers, and one `fluxmq consume` in a group."""
-
-    def __init__(self, day):
-        self.day, self.acknowledged, self.failures = day, 0, []
-        self.stopping = threading.Event()
-        self.output = day.directory / "consumed"
-        with open(self.output, "w") as out:
-            self.consumer = subprocess.Popen(day.words("billing", f"consume {TOPIC} --group live --from-beginning"),
-                                             stdout=out)
-        self.thread = threading.Thread(target=self._produce, daemon=True)
-        self.thread.start()
-
-    def _produce(self):
-        while not self.stopping.wait(0.05) and not self.failures:
-            numbers = range(self.acknowledged, self.acknowledged + CHUNK)
-            done = self.day.attempt("shop", f"produce {TOPIC} --key-separator :",
-                                    "".join(f"{n % KEYS}:{n} {PADDING}\n" for n in numbers))
-            if done.returncode:
-                self.failures.append(done.stderr)
-            else:
-                self.acknowledged += CHUNK
-
-    def wait_for(self, chunks):
-        goal = self.acknowledged + chunks * CHUNK
-        patiently(lambda: self.acknowledged >= goal or self.failures, PATIENCE)
-
-    def consumed(self):
-        text = self.output.read_text()
-        return set(numbers_in(text[:text.rfind("\n") + 1]))
-
-    def end(self):
-        self.stopping.set()
-        self.thread.join()
-        patiently(lambda: len(self.consumed()) >= self.acknowledged or self.consumer.poll() is not None, PATIENCE, 0.2)
-        self.consumer.send_signal(signal.SIGINT)
-        self.consumer.wait(PATIENCE)
-
-
-def numbers_in(text):
-    return [int(line.split()[0]) for line in text.splitlines()]
 
 
 def create_and_grant(day):
@@ -94,6 +47,7 @@ def create_and_grant(day):
     day.wait_everywhere("operator", "node list")
     hidden = day.attempt("operator", "cluster rebalance --dry-run")
     check(hidden.returncode == 1 and TOPIC in hidden.stderr, "no plan is made while a topic is hidden", hidden)
+    day.run("admin", "acl create --allow-principal operator --operation Describe --transactional-id *")
     day.run("admin", f"{rights} --topic *")
     day.wait_everywhere("operator", f"topic describe {TOPIC}")
 
@@ -106,10 +60,11 @@ def upgrade(day, load):
     before = version()["level"]
     waiting = list(day.cluster.nodes)
     while waiting:
-        node = day.cluster.nodes[waiting[0]]
-        check(day.cluster.stop(waiting.pop(0)) == 0, "a node with the older binary stops")
+        i = waiting.pop(0)
+        node = day.cluster.nodes[i]
+        check(day.cluster.stop(i) == 0, "a node with the older binary stops")
         if not waiting:
-            check(version()["held_back_by"] == [node.node_id], "a stopped node still holds the level back")
+            check(version()["held_back_by"] == [i], "a stopped node still holds the level back")
         node.binary = day.binary
         node.start(wait=False)
         day.wait_well(3)
@@ -193,11 +148,9 @@ def replace_leader(day, load):
 
 def check_records(day, load, plant):
     check(not load.failures, "every produce has succeeded", load.failures)
-    stored = numbers_in(day.run("billing", f"consume {TOPIC} --until-end"))
-    wanted = list(range(load.acknowledged + plant))
-    check(sorted(stored) == wanted, f"all {len(wanted)} acknowledged records are stored once", len(stored))
-    by_key = [[n for n in stored if n % KEYS == key] for key in range(KEYS)]
-    check(all(numbers == sorted(numbers) for numbers in by_key), "the records of each key are in order")
+    wrong = load.anomalies(day.run("billing", f"consume {TOPIC} --until-end"), plant)
+    wanted = range(load.acknowledged + plant)
+    check(not wrong, f"all {len(wanted)} acknowledged records are stored once, and in the order of each key", wrong[:5])
     check(load.consumed() == set(wanted), "the running consumer has read them all", len(load.consumed()))
 
 
