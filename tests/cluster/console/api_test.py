@@ -20,6 +20,8 @@ from tests.support.harness.cluster import PATIENCE
 from tests.support.harness.wait import patiently
 from tests.support.harness.oauth_provider import Provider
 
+pytestmark = pytest.mark.light
+
 
 def threads(b):
     return [path.read_text().strip() for path in Path(f"/proc/{b.pid}/task").glob("*/comm")]

@@ -313,6 +313,7 @@ def own_node_dies(t, c):
 
 
 @pytest.mark.slow
+@pytest.mark.namespaces("net")  # Chromium can then reach nothing but the nodes.
 @pytest.mark.packages("chromium")
 @pytest.mark.requirements("tests/cluster/console/requirements.txt")
 def test_in_chromium(options):

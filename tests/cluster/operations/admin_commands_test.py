@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.operations.tool import PATIENCE, Tool, numbered
+from tests.cluster.operations.tool import PATIENCE, Tool, ToolForKafka, numbered
 from tests.support.harness.wire import groups as group_wire
 from tests.support.harness.wire import txn as txn_wire
 from tests.support.harness.broker import Broker, free_ports
@@ -249,7 +249,7 @@ def one_node(binary, jars):
             "group.initial.rebalance.delay.ms": 0, "offsets.topic.num.partitions": 1,
             "transaction.state.log.num.partitions": 1}
         b.start(timeout=2 * PATIENCE)
-        t = Tool(binary, b.bootstrap)
+        t = (ToolForKafka if jars else Tool)(binary, b.bootstrap)
         topics(t)
         groups(t, b, records(t, b))
         damaged_batch(t, b)

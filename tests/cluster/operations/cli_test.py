@@ -20,6 +20,8 @@ from tests.support.harness.broker import Broker, free_ports
 from tests.support.harness.checks import check
 from tests.support.harness.wait import patiently
 
+pytestmark = pytest.mark.light
+
 PATIENCE = 60
 STOCK = """process.roles=broker,controller
 node.id=1

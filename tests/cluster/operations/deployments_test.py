@@ -12,6 +12,8 @@ from tests.support.harness.broker import CLUSTER_ID, Broker
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster
 
+pytestmark = pytest.mark.light
+
 SECRET = "hunter2-and-long-enough-for-a-cluster"
 WITHOUT_AIO = os.path.join(os.path.dirname(__file__), "without_aio.py")
 

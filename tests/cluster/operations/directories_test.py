@@ -22,6 +22,8 @@ from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
 
+pytestmark = pytest.mark.light
+
 PATIENCE = 30
 TOPIC_CONFIG = {"segment.bytes": str(1 << 20)}
 PROPERTIES = {"log.segment.delete.delay.ms": 0}

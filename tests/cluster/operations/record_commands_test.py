@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.operations.tool import PATIENCE, Tool, numbered
+from tests.cluster.operations.tool import PATIENCE, Tool, ToolForKafka, numbered
 from tests.support.harness.wire import groups as group_wire
 from tests.support.harness.wire import txn as txn_wire
 from tests.support.harness.broker import Broker
@@ -256,7 +256,7 @@ PROPERTIES = {"group.initial.rebalance.delay.ms": 0, "offsets.topic.num.partitio
 
 def play(name, fluxmq, broker):
     scenario, *arguments = SCENARIOS[name]
-    scenario(Tool(fluxmq, broker.bootstrap), broker, *arguments)
+    scenario((ToolForKafka if broker.jars else Tool)(fluxmq, broker.bootstrap), broker, *arguments)
 
 
 @pytest.mark.light

@@ -24,12 +24,16 @@ import subprocess
 import time
 import urllib.request
 
+import pytest
+
 from tests.support.harness.wire import groups
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import NotReady
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
+
+pytestmark = pytest.mark.light
 
 TOPIC = "orders"
 SEGMENT = 1 << 20

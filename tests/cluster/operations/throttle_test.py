@@ -26,7 +26,7 @@ from tests.support.harness import broker as brokers
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import Cluster
-from tests.support.harness.wait import patiently
+from tests.support.harness.wait import eventually, patiently
 from tests.support.harness.stock_tools import TOOLS, ToolRunner
 
 OPTIONS = {"plant": Option(False, "leave the throttle out; the test must fail"), "kafka_broker": KAFKA_BROKER}
@@ -34,6 +34,7 @@ MB = 1000000
 MOVING = 60 * MB
 BESIDE = 30 * MB
 THROTTLE = 5 * MB
+UNLIMITED = 1000 * MB
 NOT_LEADER_OR_FOLLOWER = 6
 BOUNDS = 0.5, 1.3  # of what is asked for
 
@@ -169,11 +170,11 @@ def halted(c, mover, plant):
     """At this throttle, the move would take minutes."""
     mover.begin(*([] if plant else ["--throttle", "1000"]))
     write(c, "beside", BESIDE)
-    check(not mover.is_over(), "no other partition waits for the throttle")
+    check(not eventually(mover.is_over, 1), "no other partition waits for the throttle")
     write(c, "moving", 2 * MB)
-    check(not mover.is_over(), "no write to the moving partition waits for the throttle")
+    check(not eventually(mover.is_over, 1), "no write to the moving partition waits for the throttle")
     mover.tool("reassign", "--execute", "--additional", "--reassignment-json-file", mover.plan,
-               "--throttle", str(1000 * MB))
+               "--throttle", str(UNLIMITED))
     mover.end()
 
 
@@ -191,7 +192,7 @@ def mover(options):
 @pytest.mark.kafka
 def test_untimed(options, mover):
     for side in ("leader", "follower"):
-        took = one_side(mover, side, 2 * THROTTLE)
+        took = one_side(mover, side, UNLIMITED if options.plant else 2 * THROTTLE)
         check(MOVING / took < BOUNDS[1] * 2 * THROTTLE, "the throttle of the %s holds by itself" % side, took)
         verified(mover)
     mover.begin()  # back to the node that leads the other partition

@@ -1,12 +1,14 @@
 """Runs the admin and record commands of the binary, and checks their refusals."""
 
 import contextlib
+import itertools
 import json
 import os
 import pty
 import subprocess
 
 from tests.support.harness.checks import check
+from tests.support.harness.wait import patiently
 
 PATIENCE = 120
 
@@ -52,6 +54,19 @@ class Tool:
                     shown += piece
         os.close(ours)
         return process.returncode, shown
+
+
+class ToolForKafka(Tool):
+    """Apache Kafka acknowledges a new or deleted topic before its broker knows of the change."""
+
+    def out(self, *words, given=b""):
+        printed = super().out(*words, given=given)
+        creates = words[:2] == ("topic", "create")
+        if creates or (words[:2] == ("topic", "delete") and "--yes" in words):
+            for topic in itertools.takewhile(lambda word: not word.startswith("-"), words[2:]):
+                patiently(lambda topic=topic: (self.run("consume", topic, "--until-end").returncode == 0) == creates,
+                          PATIENCE, 0.2, f"the broker knows of the change to {topic}")
+        return printed
 
 
 def numbered(first, last):
