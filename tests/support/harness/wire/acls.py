@@ -7,6 +7,7 @@ import time
 from collections import namedtuple
 
 from tests.support.harness import broker as brokers
+from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire.schema import call
 
@@ -62,7 +63,7 @@ def create_acls(conn, acls):
     for result in call(conn, "CreateAcls", 3, {"Creations": [acl.creation() for acl in acls]})["Results"]:
         if result["ErrorCode"]:
             raise wire.KafkaError(result["ErrorCode"], f"CreateAcls: {result['ErrorMessage']}")
-    eventually("the ACL is visible", lambda: count_acls(conn, acls[-1]))
+    patiently(lambda: count_acls(conn, acls[-1]), pause=0.02, what="the ACL is visible")
 
 
 def delete_acls(conn, filters):
