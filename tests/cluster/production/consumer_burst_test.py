@@ -17,12 +17,14 @@ from pathlib import Path
 
 import pytest
 
+from tests.runner.options import Option
 from tests.support.harness import checks
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.certificates import Authority
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster
 
+OPTIONS = {"plaintext": Option(False, "without TLS; the bound is then only a few ticks of the CPU clock")}
 BATCH = wire.encode_batch([(None, os.urandom(100000), ())])
 SMALL_BATCH = wire.encode_batch([(None, b"x" * 1000, ())])
 CONSUMERS = 1500
@@ -105,19 +107,18 @@ def write_beside_burst(leader, count):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("plaintext", [False, True], ids=["tls", "plaintext"])
-def test_writes_go_on(fluxmq, plaintext):
+def test_writes_go_on(options):
     _, descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))
     with tempfile.TemporaryDirectory() as directory:
         ca = Authority(directory)
-        properties = {} if plaintext else {
+        properties = {} if options.plaintext else {
             **ca.issue("/CN=node", ["127.0.0.1"]).properties(),
             "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:SSL",
         }
-        with Cluster(3, properties, fluxmq=fluxmq, workers=2) as cluster:
+        with Cluster(3, properties, fluxmq=options.fluxmq, workers=2) as cluster:
             for node in cluster.nodes.values():
-                node.tls = None if plaintext else ca.client()
+                node.tls = None if options.plaintext else ca.client()
             cluster.start()
             cluster.create("old", replicas=[[1]])
             cluster.create("new", replicas=[[1, 2, 3]], configs={"min.insync.replicas": "3"})

@@ -4,8 +4,8 @@ Three voters on modelled disks of 125 MB/s store 200 MB of committed offsets. On
 leader's log, and catches up by InstallSnapshot over a round trip of 30 ms, while commits go on. Then all
 offsets are committed again.
 
-The stored size is that of the snapshot. Offsets without metadata are small, and take about four times as much in
-memory as in a snapshot.
+The stored size is that of the snapshot. With --metadata-bytes 0 the offsets are small, and take about four times
+as much in memory as in a snapshot. Give --memory-ratio for such a run.
 """
 
 import itertools
@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.production.commits import MB, PARTITIONS, Commits
-from tests.runner.options import Option, sizes
+from tests.runner.options import Option
 from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
@@ -133,7 +133,6 @@ def run(cluster, options):
 
 
 @pytest.mark.slow
-@sizes(large_offsets={}, small_offsets={"mb": 20, "metadata_bytes": 0, "memory_ratio": 4 * 2.5})
 def test_costs_stay_bounded(options):
     with Cluster(fluxmq=options.fluxmq) as cluster:
         run(cluster, options)
