@@ -101,7 +101,7 @@ TURNS = {"rounds": 5, "warm": 60}
 RATES, PERCENTILES = ["rate", "cpu_per_record", "consume_rate", "consume_cpu_per_record"], ["p50", "p99"]
 AHEAD = [*ahead(""), *ahead("consume_"), Target("rss_mb", KAFKA, 1)]
 SOONER = [Target(name, KAFKA, 1) for name in ("p50", "p99", "p999")]
-FILLS = "A new client fills a topic and another reads it. It has four partitions on one node, and six on three."
+FILLS = "A newly started client fills or reads a topic with four partitions, or with six on three nodes."
 PACES = "librdkafka sends 1,000 records of 100 B per second with `linger.ms=0`, and times each acknowledgement."
 
 SINGLE = {

@@ -57,7 +57,7 @@ def measure(session: Session) -> Cases:
 
     o, work, server = session.options, session.clients.work, session.start(FLUXMQ)
     cases: Cases = {}
-    for variant, size in {"lines of 100 B": 100, "lines of 1 KB": 1024}.items():
+    for variant, size in {"Lines of 100 B": 100, "Lines of 1 KB": 1024}.items():
         turns = {}
         for tools, divisor in (((FLUXMQ, KCAT), 1), ((TENTH,), 10)):
             source, records = work / f"input{divisor}", o.megabytes * 1_000_000 // size // divisor

@@ -20,7 +20,8 @@ from tests.support.harness.wire import kafka as wire
 PROPERTIES = PROMPT_DELETION | {"log.cleaner.backoff.ms": 100}
 TOPIC = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 1, "segment.bytes": 128 << 20,
          "file.delete.delay.ms": 0}
-VALUES = {"100 B": (100, "none"), "100 B, lz4": (100, "lz4"), "1 KB": (1000, "none"), "1 KB, lz4": (1000, "lz4")}
+VALUES = {f"{name} records{suffix}": (size, codec)
+          for name, size in (("100 B", 100), ("1 KB", 1000)) for suffix, codec in (("", "none"), (" with lz4", "lz4"))}
 RECORD_OVERHEAD = 25  # the key, the lengths and the deltas
 PATIENCE_S = 300
 
@@ -124,11 +125,11 @@ def latency(session: Session) -> Cases:
 OPTIONS = {"rounds": 3, "warm": 20, "megabytes": 128}
 LINES = {
     "compaction-rate": Line(
-        "{megabytes} MB of records",
+        "Cleaning {megabytes} MB",
         "The cleaner keeps a quarter of a partition's records, and its rate counts the bytes on the disk.",
         rates, OPTIONS, ["cleaning_rate"], [Target("cleaning_rate", KAFKA, 2, is_minimum=True)]),
     "compaction-keys": Line(
-        "{keys:,} keys", "The row with many keys has 1.5 records of 100 B for each.",
+        "Cleaning {keys:,} keys", "The row with many keys has 1.5 records of 100 B for each.",
         many_keys, {"keys": 2_000_000}, ["cleaning_rate", "added_mb"],
         [Target("cpu_s", TENTH, 13), Target("kept_mb", None, 2), Target("map_bytes", None, 0)]),
     "compaction-latency": Line(

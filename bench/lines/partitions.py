@@ -16,7 +16,7 @@ from bench.runner.targets import Target
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import kafka as wire
 
-STARTED, KILLED = "all start", "one node is killed"
+STARTED, KILLED = "All start", "One node is killed"
 
 
 def time_when(server: Server, topics: list[Topic], is_good: Callable[[Any], bool]) -> float:

@@ -91,7 +91,7 @@ LINES = {
         "{commits} single commits", "A commit lasts from EndTxn to its response, or to a `read_committed` consumer.",
         one_commit, COMMON | {"commits": 200}, ["p50", "p99", "visible_p50", "visible_p99"]),
     "transactions-idle": Line(
-        "Idle transactional ids", "The added memory is that of the largest node.",
+        "Idle producers", "The added memory is that of the largest node.",
         idle_ids, COMMON | {"ids": 100_000}, ["added_mb"], [Target("added_mb", None, 50, variant="100,000 ids")]),
     "transactions-plain": Line(
         "No transactions, beside --baseline", "librdkafka writes and reads {records:,} records with three replicas.",
