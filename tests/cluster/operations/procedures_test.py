@@ -158,11 +158,16 @@ def elections(s):
     def partition():
         return described(s, "pair")["pair", 0]
 
+    def stop(i):
+        """Metadata lists a stopped node until it is fenced."""
+        s.c.stop(i)
+        patiently(lambda: i not in s.registered(fenced=False), s.c.patience)
+
     s.c.create("pair", replicas=[[4, 5]], configs={"min.insync.replicas": "1"})
     unclean = ("partition", "elect", "pair", "--unclean")
     s.refuses(2, "or give --all", "partition", "elect", "--yes")
     check(not s.succeeds("no election is needed", *unclean)["partitions"], "which is no error")
-    s.c.stop(4)
+    stop(4)
     patiently(lambda: list(partition().isr) == [5], s.c.patience)
     s.refuses(1, "pair-0: its preferred replica is down", "partition", "elect", "pair", "--yes")
     s.c.start([4])
@@ -171,10 +176,10 @@ def elections(s):
     check(all(p.leader == p.replicas[0] for p in s.partitions()), "every first replica leads")
 
     write(s, "pair", 0, 2)
-    s.c.stop(5)
+    stop(5)
     patiently(lambda: list(partition().isr) == [4], s.c.patience)
     write(s, "pair", 0, 3)
-    s.c.stop(4)
+    stop(4)
     patiently(lambda: partition().leader < 0, s.c.patience)
     s.refuses(1, "none of its replicas can lead", *unclean, "--yes")
     s.c.start([5])
