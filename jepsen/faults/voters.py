@@ -5,6 +5,7 @@ from typing import Any
 from jepsen.faults.fault import Aim, Fault, Probe, eventually
 from jepsen.runner.nodes import Nodes
 from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire.primitives import Writer
 
 ADD_RAFT_VOTER = 80
 
@@ -26,7 +27,7 @@ def await_replacement(nodes: Nodes, i: int, old: dict[int, bytes]) -> None:
 
 
 def add_voter(connection: Any, i: int, directory: bytes, node: Any) -> None:
-    request = wire.Writer(True).string(None).i32(3000).i32(i).raw(directory)
+    request = Writer(True).string(None).i32(3000).i32(i).raw(directory)
     request.count(1).string("CONTROLLER").string(node.host).raw(node.controller_port.to_bytes(2)).tags().tags()
     connection.call(ADD_RAFT_VOTER, 0, request.bytes())
 

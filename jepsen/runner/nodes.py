@@ -19,12 +19,13 @@ from tests.support.harness.certificates import Authority
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.disk_model import ModelledDisk
 from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire.primitives import WireError
 
 T = TypeVar("T")
 
 DISK_MEGABYTES = 512
 AGREED = "all nodes showed the same leaders, epochs and full ISRs for all topics"
-NO_ANSWER = (OSError, NotReady, wire.WireError, wire.KafkaError)
+NO_ANSWER = (OSError, NotReady, WireError, wire.KafkaError)
 
 # The timeouts are short enough for a fault of a few seconds to outlast them.
 SETTINGS = {

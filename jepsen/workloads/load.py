@@ -10,6 +10,7 @@ from jepsen.clients.agents import LIBRDKAFKA, Agent, ClientError, Connection
 from jepsen.runner.interface import Context, Witness
 from jepsen.runner.recorder import Recorder
 from tests.support.harness.wire import kafka as wire
+from tests.support.harness.wire.primitives import WireError
 
 PREFIX = "jepsen-"  # of all topics, groups and transactional ids that the clients may use
 PARTITIONS = 3
@@ -19,7 +20,7 @@ KEYS = [(topic, partition) for topic in TOPICS for partition in range(PARTITIONS
 KEY_OF = {place: key for key, place in enumerate(KEYS)}
 
 BACKOFF_S = 0.2
-WIRE_ERRORS = (OSError, wire.WireError, wire.KafkaError)
+WIRE_ERRORS = (OSError, WireError, wire.KafkaError)
 
 
 def as_rows(offsets: Mapping[int, int]) -> list[list[Any]]:
