@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs clang-tidy, ruff, mypy and shellcheck on every source file that exempt.txt does not list.
 
 mypy runs only on Python outside tests/. tsc and ESLint check the web console's scripts.
@@ -14,9 +13,9 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from tests.support.harness.provision import CACHE, ROOT, install, venv
+
 HERE = Path(__file__).resolve().parent
-ROOT = HERE.parent.parent
-CACHE = Path(os.environ.get("FLUXMQ_CACHE") or Path.home() / ".cache/fluxmq")
 WEB = "broker/console/web/"
 PACKAGES = ("clang-tidy-14", "shellcheck", "python3-venv", "nodejs", "npm")
 
@@ -48,17 +47,6 @@ def language(name):
     return None
 
 
-def python_tools():
-    """The folder with the pinned ruff and mypy. They are installed on first use."""
-    venv = CACHE / "lint"
-    wanted, installed = HERE / "requirements.txt", venv / "requirements.txt"
-    if not installed.exists() or installed.read_text() != wanted.read_text():
-        subprocess.run([sys.executable, "-m", "venv", "--clear", venv], check=True)
-        subprocess.run([venv / "bin/pip", "install", "-q", "--disable-pip-version-check", "-r", wanted], check=True)
-        installed.write_text(wanted.read_text())
-    return venv / "bin"
-
-
 def web_commands():
     """The pinned tsc and ESLint are installed on first use. They always check all scripts."""
     wanted, folder = HERE / "web", CACHE / "lint-web"
@@ -74,7 +62,7 @@ def web_commands():
 def commands(files, build):
     of = {kind: [n for n in files if language(n) == kind] for kind in ("c", "header", "python", "shell")}
     typed = [n for n in of["python"] if not n.startswith("tests/")]
-    tools = python_tools()
+    tools = venv("lint", HERE / "requirements.txt")
     only_new = json.dumps([{"name": "/" + n} for n in of["c"] + of["header"]])
     if of["python"]:
         yield [tools / "ruff", "check", "--quiet", "--no-cache", "--output-format=concise", *of["python"]]
@@ -104,6 +92,7 @@ def main():
     parser.add_argument("--build", type=Path, default=ROOT / "build/dev", help="has compile_commands.json")
     parser.add_argument("files", nargs="*", help="only these files")
     options = parser.parse_args()
+    install(*PACKAGES)
     present, exempt = all_files(), exempt_files()
     gone = sorted(exempt - set(present))
     for name in gone:
