@@ -4,6 +4,7 @@ from jepsen.clients import settings
 from jepsen.clients.agents import ClientError
 from jepsen.runner.interface import CLIENT_PRINCIPAL
 from jepsen.workloads.load import PARTITIONS, PREFIX, Actor, Load
+from tests.support.harness.wait import patiently
 from tests.support.harness.wire import acls as acl_wire
 
 # A prefixed ACL allows writes to this topic, and a literal one denies them. So a node that has lost only the second
@@ -25,7 +26,7 @@ class ForbiddenWriter(Actor):
         cluster = load.context.cluster
         cluster.ask(lambda connection: acl_wire.create_acls(connection, ACLS))
         for node in cluster.running():
-            cluster.ask(lambda c: acl_wire.eventually("all ACLs", lambda: acl_wire.count_acls(c) >= len(ACLS)), [node])
+            cluster.ask(lambda c: patiently(lambda: acl_wire.count_acls(c) >= len(ACLS), what="all ACLs"), [node])
 
     def open(self) -> None:
         self.call("open_producer", settings.producer(self.context, self.library) | {"enable.idempotence": "false"})

@@ -1,6 +1,6 @@
 """A machine for each node, as far as the network can tell: namespaces on a bridge of their own.
 
-    netns.enter()                       # the script itself moves into a new namespace (root)
+    netns.unshare()                     # the script itself moves into a new namespace (root)
     net = netns.Network(3)
     c = Cluster(fluxmq=..., place=net.place)
     net.cut(1, 2); net.cut(1, netns.CLIENTS, both=False); ...; net.heal()
@@ -16,21 +16,11 @@ import ctypes
 import os
 import socket
 import subprocess
-import sys
 import threading
 
 CLIENTS = 0
 CLONE_NEWNET = 0x40000000
 NOWHERE = "02:00:00:00:00:fe"
-ENTERED = "FLUXMQ_TEST_NETNS"
-
-
-def enter():
-    """Starts this script anew in a network namespace of its own, unless it is there already."""
-    if os.environ.get(ENTERED) == str(os.getpid()):
-        return
-    os.environ[ENTERED] = str(os.getpid())  # exec keeps it
-    os.execvp("unshare", ["unshare", "--net", sys.executable] + sys.orig_argv[1:])
 
 
 def unshare():

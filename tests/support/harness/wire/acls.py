@@ -3,7 +3,6 @@
 The broker's PLAINTEXT listener is the administrator's, because User:ANONYMOUS is the super user.
 """
 
-import time
 from collections import namedtuple
 
 from tests.support.harness import broker as brokers
@@ -39,16 +38,6 @@ class Acl(namedtuple("Acl", "user operation resource name pattern permission hos
 
 
 EVERY_ACL = Acl(None, "Any", "Any", None, "Any", "Any", None)
-
-
-def eventually(what, attempt, seconds=60):
-    """Returns the first true result of attempt()."""
-    deadline = time.monotonic() + seconds
-    while not (result := attempt()):
-        if time.monotonic() > deadline:
-            raise AssertionError(f"{what}: not within {seconds} s")
-        time.sleep(0.02)
-    return result
 
 
 def count_acls(conn, acl_filter=EVERY_ACL):
