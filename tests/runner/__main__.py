@@ -11,10 +11,9 @@ from tests.support.harness import provision
 
 def main(words):
     request = command_line.parse(words)
-    if request.help:
+    if request.help and not request.names:
         command_line.parser.print_help()
-        if not request.names:
-            return 0
+        return 0
     tools = provision.venv("tests", "tests/runner/requirements.txt")
     if Path(sys.prefix).resolve() != tools.parent.resolve():
         os.execv(tools / "python", [tools / "python", "-m", "tests.runner", *words])

@@ -1,7 +1,7 @@
 """Runs the tests that must pass before a merge, or the named ones.
 
 A NAME is a file without its ending (hostile), a folder (security), both (faults/groups), one test as --list prints it,
-or a C test (partition_test, codec_fuzz). With a NAME, --help also describes those tests and their options.
+or a C test (partition_test, codec_fuzz). With a NAME, --help describes those tests and their options.
 """
 
 import argparse

@@ -10,8 +10,8 @@ EXCERPT_LINES = 20
 
 
 def excerpt(log):
-    """Returns the first failed checks of a log, and its end."""
-    lines = log.read_text(errors="replace").splitlines()
+    """Returns the first failed checks of a log, and its end without the checks that passed."""
+    lines = [line for line in log.read_text(errors="replace").strip().splitlines() if not line.startswith("ok ")]
     failures = [line for line in lines[:-EXCERPT_LINES] if line.startswith("FAIL")]
     return [line[:300] for line in failures[:5] + lines[-EXCERPT_LINES:]]
 

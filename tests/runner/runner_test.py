@@ -12,6 +12,7 @@ from types import SimpleNamespace
 import pytest
 
 from tests.runner.schedule import may_start
+from tests.runner.shortcuts import SHORTCUTS, translate
 from tests.support.harness.provision import ROOT
 from tests.support.harness.wait import patiently
 
@@ -119,3 +120,9 @@ def test_an_interrupted_run_leaves_no_process(sample):
 def test_schedule(new, running, allowed):
     job, *others = (SimpleNamespace(marks={mark}, needs=[]) for mark in [new, *running.split()])
     assert may_start(job, others, 4) == allowed
+
+
+def test_every_shortcut_names_tests_that_exist():
+    calls = [*SHORTCUTS, "sites stretched failover migration", "containers image", "arm --tree", "verify-mutate --list"]
+    words = [word for call in calls for word in translate(call.split()[0], call.split()[1:])]
+    assert subprocess.call(["./dev", "test", "--list", *words, *translate("kill9", ["3"])]) == 0
