@@ -68,6 +68,7 @@ class Job:
                 os.dup2(file.fileno(), fd)
         sys.stdout.reconfigure(line_buffering=True)
         os.environ["TMPDIR"] = tempfile.tempdir = str(self.folder)
+        os.environ["FLUXMQ_KEEP_LOGS"] = "1"
         if idle:
             os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
         self.prepare()
@@ -92,5 +93,17 @@ class Job:
         except (OSError, ValueError):
             late = self.wall_s >= self.timeout_s
             self.result = Result(FAILED, reason=f"did not end within {self.timeout_s} s" if late else "")
+        self._save_node_logs()
         if str(self.folder) not in Path("/proc/self/mountinfo").read_text():  # Never delete through a mount.
             shutil.rmtree(self.folder, ignore_errors=True)
+
+    @property
+    def node_logs(self):
+        return self.log.with_suffix(".nodes")
+
+    def _save_node_logs(self):
+        shutil.rmtree(self.node_logs, ignore_errors=True)
+        if self.result.outcome == FAILED:
+            for log in [*self.folder.glob("broker-*.log"), *self.folder.glob("broker-*/broker.log")]:
+                self.node_logs.mkdir(exist_ok=True)
+                shutil.copy(log, self.node_logs / "-".join(log.relative_to(self.folder).parts))

@@ -18,6 +18,7 @@ class Option:
         if default is False:
             self.keywords.setdefault("action", "store_true")
         elif type(default) in (int, float):
+            self.keywords["help"] += "" if "default" in description else f" (default: {default})"
             self.keywords.setdefault("type", type(default))
 
 
@@ -57,5 +58,6 @@ def given_options(modules, words):
         given[module] = vars(values)
         unknown = [word for word in unknown if word in rest]
     if unknown:
-        raise pytest.UsageError(f"no selected test takes {unknown[0]}; add --help to list their options")
+        raise pytest.UsageError(f"no selected test takes {unknown[0]}. Tests are selected by name, and "
+                                "`./dev test NAME --help` lists their options.")
     return given

@@ -69,6 +69,7 @@ class Runner:
         if self.request.help:
             for module in self.given:
                 print(f"\n{os.path.relpath(module.__file__)}\n\n{options.parser_of(module).format_help()}", end="")
+            print("\n`./dev test --help` lists the options of the runner.")
         elif self.request.list:
             for item in session.items:
                 marks = sorted({mark.name for mark in item.iter_markers()} - UNLISTED_MARKS)
@@ -88,7 +89,10 @@ class Runner:
         jobs = [*builds.values(), *(self.test_job(item, builds, logs) for item in items)]
         report = Report(jobs, each_test=bool(self.request.names))
         print(f"Running {len(items)} tests and {len(builds)} builds. Their output goes to {os.path.relpath(logs)}.")
-        schedule.run_all(jobs, self.request.parallel, report.on_end)
+        try:
+            schedule.run_all(jobs, self.request.parallel, report.on_end)
+        except KeyboardInterrupt:
+            pytest.exit(f"interrupted after {sum(job.wall_s > 0 for job in jobs)} of {len(jobs)} jobs had started", 130)
         return report.summarize(logs)
 
     def provide(self, items):
@@ -128,6 +132,7 @@ class Runner:
         binaries = [f"--{key}={path}" for key in ("fluxmq", "old", "kafka") if (path := getattr(self.request, key))]
         foreign = options.parser_of(item.module).parse_known_args(self.request.test_words)[1]
         words = [word for word in self.request.test_words if word not in foreign]
+        words += ["--no-build"] if self.request.no_build else []
         log = logs / file / (re.sub(r"[^\w.]+", "-", test).strip("-")[:200] + ".log")
         return Job(name, partial(self.run_test, item), log, shlex.join(["./dev", "test", name, *words, *binaries]),
                    marks, timeouts[0], [builds[b[0]] for b in builds_of(item) if builds], partial(enter_sandbox, item))

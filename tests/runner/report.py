@@ -35,6 +35,8 @@ class Report:
             print(f"{job.result.outcome.upper()} {job.name} {job.result.reason}")
         if job.result.outcome == FAILED:
             print(*(f"    | {line}" for line in excerpt(job.log)), sep="\n")
+            if job.node_logs.exists():
+                print(f"    nodes:  {os.path.relpath(job.node_logs)}")
             print(f"    log:    {os.path.relpath(job.log)}\n    repeat: {job.command}")
         step = self.steps[self.step_of(job)]
         if all(j.result for j in step):

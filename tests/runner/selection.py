@@ -48,7 +48,8 @@ def selects_file(name, path):
 def files_named(names, paths):
     for name in names:
         if not any(selects_file(name, path) for path in paths):
-            raise unknown(name, {*c_programs(), *(part for path in paths for part in file_name(path).split("/"))})
+            files = [file_name(path) for path in paths]
+            raise unknown(name, {*c_programs(), *files, *(part for file in files for part in file.split("/"))})
     return [path for path in paths if any(selects_file(name, path) for name in names)]
 
 

@@ -243,6 +243,8 @@ class Broker:
 
     def remove(self):
         self.kill()
+        if "FLUXMQ_KEEP_LOGS" in os.environ and os.path.exists(self.log_path):
+            shutil.move(self.log_path, self.dir + ".log")  # The runner saves it if the test fails.
         shutil.rmtree(self.dir, ignore_errors=True)
 
     def log_tail(self, lines=30):
