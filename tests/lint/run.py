@@ -1,16 +1,19 @@
 """Runs clang-tidy, ruff, mypy and shellcheck on every source file that exempt.txt does not list.
 
 mypy runs only on Python outside tests/. tsc and ESLint check the web console's scripts.
+clang-tidy skips a file that has passed, unless that file, any header or a setting has changed since.
 Exits 1 if a tool has a finding.
 """
 
 import argparse
+import hashlib
 import json
 import os
 import shutil
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 from tests.support.harness.provision import CACHE, ROOT, install, venv
@@ -87,6 +90,29 @@ def passes(command):
     return done.returncode == 0
 
 
+def tidy_inputs(present, build):
+    """Returns a hash of what clang-tidy's verdict depends on, apart from its command and the file itself."""
+    digest = hashlib.sha256(subprocess.check_output(["dpkg-query", "-W"]))  # the tool and the system's headers
+    included = subprocess.run(["git", "grep", "--untracked", "-hoP", r'#include "\K[^"]+'], cwd=ROOT, text=True,
+                              stdout=subprocess.PIPE, check=True).stdout.split()
+    names = sorted({".clang-tidy", *(n for n in present if n.endswith(".h")), *set(included) & set(present)})
+    generated = [*build.glob("compile_commands.json"), *sorted(build.glob("generated/*.h"))]
+    for path in [*(ROOT / n for n in names), *generated]:
+        if path.name != "commit.h":  # It only names the commit.
+            digest.update(path.read_bytes())
+    return digest.digest()
+
+
+def passes_or_has_passed(command, inputs, stamps):
+    if command[0] != "clang-tidy-14":
+        return passes(command)
+    stamp = stamps / hashlib.sha256(inputs + repr(command).encode() + (ROOT / command[-1]).read_bytes()).hexdigest()
+    if not stamp.exists() and passes(command):
+        stamps.mkdir(exist_ok=True)
+        stamp.touch()
+    return stamp.exists()
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--build", type=Path, default=ROOT / "build/dev", help="has compile_commands.json")
@@ -98,8 +124,10 @@ def main():
     for name in gone:
         print(f"tests/lint/exempt.txt lists {name}, which does not exist")
     files = [n for n in options.files or present if n not in exempt and language(n)]
+    build = options.build.resolve()
+    check = partial(passes_or_has_passed, inputs=tidy_inputs(present, build), stamps=build / "linted")
     with ThreadPoolExecutor(os.cpu_count()) as pool:
-        failed = list(pool.map(passes, commands(files, options.build.resolve()))).count(False) + len(gone)
+        failed = list(pool.map(check, commands(files, build))).count(False) + len(gone)
     print(f"lint: {len(files)} files, {failed} checks failed")
     return 1 if failed else 0
 
