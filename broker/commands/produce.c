@@ -1,6 +1,7 @@
 /* broker/commands/produce.c -- `fluxmq produce`: turns lines, or whole files, into records.
  */
 #include <errno.h>
+#include <malloc.h>
 #include <stdlib.h>
 #include <strings.h>
 
@@ -19,6 +20,7 @@
 /* A node closes the connection at a request above socket.request.max.bytes, 100 MiB by default. */
 #define LINE_BYTES_MAX ((size_t)96 << 20)
 #define READ_BYTES     ((size_t)256 << 10)
+#define KEPT_BYTES     (16 << 20)
 #define LINGER_MS      5
 #define QUEUED_MS_MAX  100
 #define IDLE_MS        1000
@@ -353,6 +355,14 @@ static int codec_of(const char *name)
     return COMPRESSION_NONE;
 }
 
+/* Each request frees a few MB. By default, malloc returns them to the kernel, and the next request
+ * pays a page fault for each page. */
+static void keep_freed_memory(void)
+{
+    mallopt(M_TRIM_THRESHOLD, KEPT_BYTES);
+    mallopt(M_MMAP_THRESHOLD, KEPT_BYTES / 4);
+}
+
 static int run(struct cli *cli)
 {
     struct str topic = cli_operand(cli, 0);
@@ -364,6 +374,7 @@ static int run(struct cli *cli)
                                codec_of(cli_flag(cli, "--compression")), unit_of(&in));
     if (in.producer == NULL)
         return cli->admin->failure;
+    keep_freed_memory();
     arena_init(&in.scratch, ADMIN_ARENA_BYTES_MAX);
     if (in.file_count == 0)
         interrupt_catch();
