@@ -115,7 +115,8 @@ def test_an_interrupted_run_leaves_no_process(sample):
 
 @pytest.mark.parametrize("new, running, allowed", [
     ("plain", "plain plain plain computation", True), ("light", "plain plain plain plain", False),
-    ("light", "plain plain plain light light", True), ("heavy", "heavy", False), ("computation", "compiler", False),
+    ("light", "plain plain plain light light", True), ("heavy", "heavy", False), ("computation", "compiler", True),
+    ("computation", "compiler computation", False),
     ("alone", "computation", False), ("computation", "alone", False), ("alone", "", True)])
 def test_schedule(new, running, allowed):
     job, *others = (SimpleNamespace(marks={mark}, needs=[]) for mark in [new, *running.split()])

@@ -27,8 +27,8 @@ def may_start(job, running, slots):
     if any("alone" in other.marks for other in (job, *running)):
         return not running
     peers = [other for other in running if is_background(other) == is_background(job)]
-    if is_background(job):  # Each of these uses all cores by itself.
-        return not peers
+    if is_background(job):  # Most of these use all cores. The second fills the time in which the first uses one.
+        return len(peers) < 2
     if "heavy" in job.marks and sum("heavy" in other.marks for other in peers) >= max(1, slots // 4):
         return False
     return sum(map(weight, (job, *peers))) <= slots * SLOT
