@@ -68,7 +68,7 @@ def test_both_codecs_agree(own_options, rounds):
             print(f"{args.sample}: {len(text)} bytes of text in {args.sample.stat().st_size}")
             return
 
-        program = REPOSITORY / "build/asan/conformance"
+        program = REPOSITORY / "build/asan/tests/wire/conformance"
         print(f"wire: seed {args.seed}, {args.rounds} messages of each schema and version, each way")
         passed = failed = 0
         for writer, reader in (

@@ -1,6 +1,6 @@
 /* D7: partition directories that were changed by hand while the node was stopped. These tests check
- * what the log directory tells the cluster; tests/cluster/operations/directories_test.py checks what
- * clients see.
+ * what the log directory tells the cluster; tests/cluster/operations/directories_test.py checks
+ * what clients see.
  */
 #include <fcntl.h>
 #include <setjmp.h>
