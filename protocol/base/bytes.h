@@ -145,7 +145,7 @@ struct byte_reader {
 
 static inline struct byte_reader reader_of(struct bytes b) /* null is empty */
 {
-    return (struct byte_reader){.ptr = b.ptr, .end = b.len > 0 ? b.ptr + b.len : b.ptr};
+    return (struct byte_reader){b.ptr, b.len > 0 ? b.ptr + b.len : b.ptr, false};
 }
 /* The next `size` bytes; NULL when they are not there. */
 const uint8_t *take_span(struct byte_reader *r, size_t size);

@@ -48,7 +48,7 @@
     ((type *)(void *)((char *)(ptr) - __builtin_offsetof(type, member)))
 
 /* Prints "file:line: CHECK failed: what" with a backtrace to standard error and aborts. */
-_Noreturn void check_failed(const char *file, int line, const char *what);
+__attribute__((noreturn)) void check_failed(const char *file, int line, const char *what);
 
 #define CHECK(cond)                                                                                \
     do {                                                                                           \
