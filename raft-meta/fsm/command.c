@@ -150,6 +150,8 @@ int16_t command_level(const MetaCommand *c)
     case META_COMMAND__BODY_CREATE_ACLS:
     case META_COMMAND__BODY_DELETE_ACLS:
         return SECURITY_LEVEL;
+    case META_COMMAND__BODY_CHANGE_SUBJECT:
+        return SCHEMAS_LEVEL;
     default:
         return FIRST_LEVEL;
     }
@@ -194,6 +196,8 @@ const char *command_name(uint32_t type)
         return "ElectLeaders";
     case META_COMMAND__BODY_ALTER_USERS:
         return "AlterUsers";
+    case META_COMMAND__BODY_CHANGE_SUBJECT:
+        return "ChangeSubject";
     case META_COMMAND__BODY_NO_OP:
         return "NoOp";
     case META_COMMAND__BODY_REPLICA_ENDS:

@@ -105,4 +105,10 @@
 /* The image holds the nodes in maintenance (raft-meta/fsm/maintenance.h). */
 #define MAINTENANCE_LEVEL 11
 
+/* ---- level 12 ---- */
+
+/* The image holds the schema registry (raft-meta/image/schema_table.h), and topics may have their
+ * records validated. Snapshots have format 5. */
+#define SCHEMAS_LEVEL 12
+
 #endif

@@ -6,6 +6,7 @@
 
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_acl.h"
+#include "raft-meta/fsm/fsm_schema.h"
 #include "raft-meta/fsm/fsm_txn.h"
 
 static MetaOutcome *dispatch(struct fsm_step *s, const MetaCommand *c)
@@ -75,6 +76,8 @@ static MetaOutcome *dispatch(struct fsm_step *s, const MetaCommand *c)
         return fsm_create_acls(s, c->create_acls);
     case META_COMMAND__BODY_DELETE_ACLS:
         return fsm_delete_acls(s, c->delete_acls);
+    case META_COMMAND__BODY_CHANGE_SUBJECT:
+        return fsm_change_subject(s, c->change_subject);
     case META_COMMAND__BODY_NO_OP:
         return outcome_new(ERR_NONE, NULL);
     default:

@@ -4,6 +4,7 @@
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/fsm_txn.h"
 #include "raft-meta/groups/group_reset.h"
+#include "raft-meta/image/schema_table.h"
 #include "raft-meta/image/txn_table.h"
 
 #define CLOCK_START_MS   INT64_C(1767225600000) /* 2026-01-01 */
@@ -234,6 +235,24 @@ static void replace_producers(struct recovering *r, struct fsm_step *s)
     }
 }
 
+/* ---- schemas ---- */
+
+/* Records may name ids that only the lost voters knew. An import can have left a counter too high
+ * to jump. That must not prevent the recovery, so such a context then assigns no more ids. */
+static void raise_schema_ids(struct recovering *r)
+{
+    const struct schema_table *before = image_schemas(r->base);
+
+    for (const struct schema_context *c = NULL;
+         (c = schema_table_next_context(before, c)) != NULL;) {
+        int32_t last_id =
+            c->last_id > EPOCH_MAX - RECOVERY_EPOCH_JUMP ? INT32_MAX : jump_epoch(r, c->last_id);
+
+        schema_table_put_context(image_edit_schemas(r->image),
+                                 &(struct schema_context){c->name, last_id});
+    }
+}
+
 /* ---- the whole image ---- */
 
 static enum err check_base(const struct image *base, struct errmsg *why)
@@ -274,6 +293,7 @@ enum err recovery_make(const struct image *base, const struct recovery_options *
     reset_groups(&r);
     reset_partitions(&r);
     replace_producers(&r, s);
+    raise_schema_ids(&r);
     if (o->pauses_cleanup)
         image_put_config(r.image, CONFIG_BROKER, STR_EMPTY, STR_LIT("log.cleanup.paused"),
                          STR_LIT("true"));

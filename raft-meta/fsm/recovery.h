@@ -4,9 +4,9 @@
  * The base image may be older than what the lost voters had committed. Three rules follow (Q37).
  *
  *  1. Every counter jumps over the values that the lost voters may have handed out: the Raft index
- *     (and so the broker epochs), the term, raft ids, producer ids, and the leader, partition and
- *     coordinator epochs. A producer epoch has only 15 bits and cannot jump, so every transactional
- *     id gets a new producer id instead.
+ *     (and so the broker epochs), the term, raft ids, producer ids, schema ids, and the leader,
+ * partition and coordinator epochs. A producer epoch has only 15 bits and cannot jump, so every
+ * transactional id gets a new producer id instead.
  *  2. No ISR or ELR is believed. Each partition waits until its replicas have reported their log
  *     end offsets, and the controller then elects the longest log.
  *  3. The raft ids carry the *generation*, which is 0 until the first recovery and grows with each.

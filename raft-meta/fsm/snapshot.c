@@ -7,9 +7,11 @@
 #include "meta_snapshot.pb-c.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm.h"
+#include "raft-meta/fsm/snapshot_schemas.h"
 #include "raft-meta/fsm/snapshot_security.h"
 #include "raft-meta/fsm/snapshot_txn.h"
 #include "raft-meta/image/image_edit.h"
+#include "raft-meta/image/schema_table.h"
 
 #define PARTITIONS_PER_RECORD 64
 /* A last_known_end is written as the numbers that it consists of. */
@@ -72,6 +74,7 @@ static void put_cluster(struct encoder *e, const struct image *i)
     c.next_producer_id = image_next_producer_id(i);
     c.unclean_elections = image_unclean_elections(i);
     c.next_raft_id = image_next_raft_id(i);
+    c.schemas_revision = image_schemas(i)->revision;
     r.body_case = META_SNAPSHOT_RECORD__BODY_CLUSTER;
     r.cluster = &c;
     put_record(e, &r);
@@ -462,6 +465,8 @@ static void put_offsets(struct encoder *e, const struct group_image *g)
  * on, groups from 3. */
 uint16_t snapshot_format_of(const struct image *i)
 {
+    if (image_feature(i, "fluxmq.version") >= SCHEMAS_LEVEL)
+        return 5;
     if (image_feature(i, "fluxmq.version") >= COMPACTION_LEVEL)
         return 4;
     if (has_coordinators(i))
@@ -485,6 +490,7 @@ static void put_before_groups(struct encoder *e, const struct image *i)
     put_topics(e, i);
     put_configs(e, i);
     snapshot_security_put(i, put_for_module, e);
+    snapshot_schemas_put(i, put_for_module, e);
     put_lanes(e, i);
     put_coordinators(e, i);
 }
@@ -521,6 +527,7 @@ static bool take_cluster(struct snapshot_records *d, const MetaSnapshotCluster *
 {
     if (c->next_producer_id < 0 || c->unclean_elections < 0)
         return bad(d, "a counter is negative");
+    image_edit_schemas(d->image)->revision = c->schemas_revision;
     image_set_next_raft_id(d->image, c->next_raft_id);
     image_set_features_epoch(d->image, c->features_epoch);
     image_set_next_producer_id(d->image, c->next_producer_id);
@@ -803,6 +810,12 @@ static bool take_record(struct snapshot_records *d, const uint8_t *bytes, size_t
     case META_SNAPSHOT_RECORD__BODY_USER:
     case META_SNAPSHOT_RECORD__BODY_ACL:
         d->problem = snapshot_security_take(d->image, r);
+        ok = d->problem == NULL;
+        break;
+    case META_SNAPSHOT_RECORD__BODY_SCHEMA_CONTEXT:
+    case META_SNAPSHOT_RECORD__BODY_SCHEMA:
+    case META_SNAPSHOT_RECORD__BODY_SUBJECT:
+        d->problem = snapshot_schemas_take(d->image, r);
         ok = d->problem == NULL;
         break;
     case META_SNAPSHOT_RECORD__BODY_LANE:

@@ -14,6 +14,7 @@
 #include "raft-meta/image/image_usage.h"
 #include "raft-meta/image/pmap.h"
 #include "raft-meta/image/txn_table.h"
+#include "raft-meta/image/schema_table.h"
 #include "raft-meta/image/user_table.h"
 
 #define PARTITIONS_PER_CHUNK 64
@@ -42,6 +43,7 @@ struct image {
     struct pmap lanes; /* node, lane, big endian */
     struct group_table groups;
     struct user_table users;
+    struct schema_table schemas;
     struct acl_table acls;
     struct txn_table txns;
     struct pmap features; /* name; flattened for image_features() */
@@ -1053,6 +1055,7 @@ struct image *image_edit(const struct image *base)
         .lanes = pmap_share(&base->lanes),
         .groups = group_table_share(&base->groups),
         .users = user_table_share(&base->users),
+        .schemas = schema_table_share(&base->schemas),
         .acls = acl_table_share(&base->acls),
         .txns = txn_table_share(&base->txns),
         .features = pmap_share(&base->features),
@@ -1070,6 +1073,7 @@ struct image_usage image_usage(const struct image *i)
 
     u.client_bytes += i->groups.bytes + i->groups.framing_bytes + i->txns.bytes + i->users.bytes +
                       i->acls.text_bytes + (int64_t)ACL_BYTES * acl_table_count(&i->acls);
+    u.client_bytes += i->schemas.bytes;
     u.node_bytes += FIXED_BYTES;
     return u;
 }
@@ -1093,11 +1097,22 @@ void image_unref(struct image *i)
     pmap_drop(&i->lanes);
     group_table_drop(&i->groups);
     user_table_drop(&i->users);
+    schema_table_drop(&i->schemas);
     acl_table_drop(&i->acls);
     txn_table_drop(&i->txns);
     pmap_drop(&i->features);
     free(i->feature_list);
     free(i);
+}
+
+const struct schema_table *image_schemas(const struct image *i)
+{
+    return &i->schemas;
+}
+
+struct schema_table *image_edit_schemas(struct image *i)
+{
+    return &i->schemas;
 }
 
 const struct user_table *image_users(const struct image *i)

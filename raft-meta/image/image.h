@@ -235,6 +235,11 @@ const struct acl_table *image_acls(const struct image *i);
 struct user_table; /* user_table.h */
 const struct user_table *image_users(const struct image *i);
 
+/* ---- schemas ---- */
+
+struct schema_table; /* schema_table.h */
+const struct schema_table *image_schemas(const struct image *i);
+
 /* ---- features, producer ids ---- */
 
 struct feature_image {

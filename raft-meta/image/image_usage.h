@@ -12,7 +12,8 @@
 #include "raft-meta/image/image.h"
 
 struct image_usage {
-    /* Groups, offsets, transactions, users, ACLs, quotas, and configs of groups and clients. */
+    /* Groups, offsets, transactions, users, ACLs, quotas, schemas, and configs of groups and
+     * clients. */
     int64_t client_bytes;
     /* Topics, partitions, and configs of topics and brokers. */
     int64_t topic_bytes;

@@ -254,6 +254,22 @@ struct pmap_item *pmap_next(const struct pmap *m, struct bytes after, bool or_eq
     return best;
 }
 
+struct pmap_item *pmap_previous(const struct pmap *m, struct bytes before)
+{
+    struct pmap_item *best = NULL;
+    uint64_t prefix = prefix_of(before);
+
+    for (struct pmap_node *n = m->root; n != NULL;) {
+        if (compare_at(before, prefix, n) > 0) {
+            best = n->item;
+            n = n->right;
+        } else {
+            n = n->left;
+        }
+    }
+    return best;
+}
+
 struct pmap_item *pmap_at(const struct pmap *m, int32_t rank)
 {
     const struct pmap_node *n = m->root;

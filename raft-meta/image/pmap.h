@@ -53,6 +53,8 @@ int32_t pmap_count(const struct pmap *m);
 struct pmap_item *pmap_find(const struct pmap *m, struct bytes key);
 /* The item with the least key greater than `after` (or not less, with `or_equal`); NULL ends. */
 struct pmap_item *pmap_next(const struct pmap *m, struct bytes after, bool or_equal);
+/* The item with the greatest key less than `before`, or NULL. */
+struct pmap_item *pmap_previous(const struct pmap *m, struct bytes before);
 /* The item with `rank` lesser keys before it. `rank` must be below the count. */
 struct pmap_item *pmap_at(const struct pmap *m, int32_t rank);
 

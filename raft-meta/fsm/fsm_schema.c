@@ -1,0 +1,327 @@
+#include "raft-meta/fsm/fsm_schema.h"
+
+#include <stdlib.h>
+
+#include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/fsm/recovery.h"
+
+/* ---- schemas as messages ---- */
+
+struct schema_reference *stored_schema_from_message(const MetaSchema *m, struct str context,
+                                                    struct stored_schema *out)
+{
+    struct schema_reference *references = xcalloc(m->n_references + 1, sizeof *references);
+
+    for (size_t i = 0; i < m->n_references; i++)
+        references[i] = (struct schema_reference){proto_view(m->references[i]->name),
+                                                  proto_view(m->references[i]->subject),
+                                                  m->references[i]->version};
+    *out = (struct stored_schema){.context = context,
+                                  .format = m->format,
+                                  .text = {m->text.data, (int32_t)m->text.len},
+                                  .text_size = m->text_size,
+                                  .metadata = proto_view(m->metadata),
+                                  .rule_set = proto_view(m->rule_set),
+                                  .references = references,
+                                  .reference_count = (int32_t)m->n_references};
+    if (!proto_uuid(&m->guid, &out->guid) || m->hash.len != sizeof out->hash ||
+        !stored_schema_is_valid(out)) {
+        free(references);
+        return NULL;
+    }
+    memcpy(out->hash, m->hash.data, sizeof out->hash);
+    return references;
+}
+
+MetaSchema *stored_schema_to_message(const struct stored_schema *s)
+{
+    MetaSchema *m = xmalloc(sizeof *m);
+
+    meta_schema__init(m);
+    m->format = s->format;
+    m->text_size = s->text_size;
+    proto_set_bytes(&m->guid, s->guid.b, sizeof s->guid.b);
+    proto_set_bytes(&m->hash, s->hash, sizeof s->hash);
+    proto_set_bytes(&m->text, s->text.ptr, (size_t)s->text.len);
+    m->metadata = proto_str(s->metadata);
+    m->rule_set = proto_str(s->rule_set);
+    m->n_references = (size_t)s->reference_count;
+    m->references = xcalloc(m->n_references + 1, sizeof(void *));
+    for (size_t i = 0; i < m->n_references; i++) {
+        MetaSchema__Reference *r = m->references[i] = xmalloc(sizeof *r);
+
+        meta_schema__reference__init(r);
+        r->name = proto_str(s->references[i].name);
+        r->subject = proto_str(s->references[i].subject);
+        r->version = s->references[i].version;
+    }
+    return m;
+}
+
+/* ---- registering ---- */
+
+static MetaOutcome *stale(void)
+{
+    return outcome_new(SCHEMA_CHANGE_STALE, "The registry has changed since the check.");
+}
+
+/* Returns NULL if the table may grow by that much. */
+static MetaOutcome *check_space(const struct image *i, int64_t bytes, int64_t text_bytes)
+{
+    const struct schema_table *t = image_schemas(i);
+
+    if (t->bytes + bytes > SCHEMA_TABLE_BYTES_MAX ||
+        t->text_bytes + text_bytes > SCHEMA_TABLE_TEXT_BYTES_MAX)
+        return outcome_new(ERR_POLICY_VIOLATION,
+                           "The schema registry is full. Delete unused subjects permanently.");
+    if (!budget_allows(i, BUDGET_NEW_CLIENT_STATE, bytes))
+        return outcome_new(ERR_POLICY_VIOLATION, BUDGET_REFUSAL);
+    return NULL;
+}
+
+/* A recovery raises the counters of the contexts that it knows. The lost voters may have had
+ * others, so a context that is new since then starts at the generation, which grows with the clock
+ * (SR1). */
+static int32_t last_id_of(const struct image *i, struct str context)
+{
+    const struct schema_context *c = schema_table_context(image_schemas(i), context);
+    uint64_t generation = raft_id_generation(image_next_raft_id(i));
+
+    if (c != NULL)
+        return c->last_id;
+    return generation > 0 ? (int32_t)MIN(generation + RECOVERY_EPOCH_JUMP, (uint64_t)INT32_MAX) : 0;
+}
+
+static bool is_same_schema(const struct stored_schema *a, const struct stored_schema *b)
+{
+    return memcmp(a->hash, b->hash, sizeof a->hash) == 0;
+}
+
+/* Sets `s->id` if it is 0. Returns NULL unless the schema is refused. */
+static MetaOutcome *choose_id(const struct image *i, struct stored_schema *s)
+{
+    const struct schema_table *t = image_schemas(i);
+    const struct stored_schema *twin = schema_table_next_with_guid(t, &s->guid, STR_NULL, NULL);
+    const struct stored_schema *holder = schema_table_schema(t, s->context, s->id);
+
+    /* A record may name its schema by the GUID alone, and MD5 has known collisions. */
+    if (twin != NULL && !is_same_schema(twin, s))
+        return outcome_new(SCHEMA_CHANGE_TAKEN, "Another schema has the same GUID.");
+    if (holder != NULL && !is_same_schema(holder, s))
+        return outcome_new(SCHEMA_CHANGE_TAKEN, "Overwrite new schema with id %d is not permitted.",
+                           s->id);
+    if (s->id != 0)
+        return NULL;
+    twin = schema_table_next_with_guid(t, &s->guid, s->context, NULL);
+    if (twin == NULL && last_id_of(i, s->context) == INT32_MAX)
+        return outcome_new(ERR_POLICY_VIOLATION, "The context has used up its schema ids.");
+    s->id = twin != NULL ? twin->id : last_id_of(i, s->context) + 1;
+    return NULL;
+}
+
+/* Sets `v->version` if it is 0. Returns NULL unless the version is refused. */
+static MetaOutcome *choose_version(const struct schema_table *t, struct subject_version *v)
+{
+    const struct subject_version *last = schema_table_version_before(t, v->subject, INT64_MAX);
+    const struct subject_version *holder = schema_table_version(t, v->subject, v->version);
+
+    if (holder != NULL && holder->id != v->id)
+        return outcome_new(SCHEMA_CHANGE_TAKEN, "Version %d of the subject has the schema id %d.",
+                           v->version, holder->id);
+    if (v->version == 0 && last != NULL && last->version == INT32_MAX)
+        return outcome_new(ERR_POLICY_VIOLATION, "The subject has used up its version numbers.");
+    if (v->version == 0)
+        v->version = last != NULL ? last->version + 1 : 1;
+    return NULL;
+}
+
+static bool references_exist(const struct schema_table *t, const struct stored_schema *s)
+{
+    for (int32_t i = 0; i < s->reference_count; i++) {
+        if (schema_table_referenced(t, s->context, &s->references[i]) == NULL)
+            return false;
+    }
+    return true;
+}
+
+static MetaOutcome *add_version(struct image *i, struct stored_schema *s, struct subject_version *v)
+{
+    struct schema_table *t = image_edit_schemas(i);
+    MetaOutcome *refusal = references_exist(t, s) ? choose_id(i, s) : stale();
+    bool is_new = schema_table_schema(t, s->context, s->id) == NULL;
+
+    v->id = s->id;
+    if (refusal == NULL)
+        refusal = choose_version(t, v);
+    if (refusal == NULL)
+        refusal = check_space(i, is_new ? stored_schema_bytes(s) : 0, is_new ? s->text.len : 0);
+    if (refusal != NULL)
+        return refusal;
+    s->serial = ++t->revision;
+    if (is_new) {
+        int32_t last_id = MAX(last_id_of(i, s->context), s->id);
+
+        schema_table_put_context(t, &(struct schema_context){s->context, last_id});
+        schema_table_put_schema(t, s);
+    }
+    schema_table_put_version(t, v);
+
+    MetaOutcome *o = outcome_new(ERR_NONE, NULL);
+
+    o->value = v->id;
+    o->count = v->version;
+    return o;
+}
+
+static MetaOutcome *register_version(struct image *i, struct str subject,
+                                     const MetaChangeSubject__Register *c)
+{
+    struct stored_schema s;
+    struct schema_reference *references =
+        c->schema != NULL ? stored_schema_from_message(c->schema, subject_key_context(subject), &s)
+                          : NULL;
+    struct subject_version v = {
+        .subject = subject, .version = c->version, .time_ms = image_time_ms(i)};
+    MetaOutcome *o;
+
+    s.id = c->id;
+    if (references == NULL || c->id < 0 || c->version < 0 || subject_key_name(subject).len == 0)
+        o = outcome_new(ERR_INVALID_REQUEST, "The schema is malformed.");
+    else
+        o = add_version(i, &s, &v);
+    free(references);
+    return o;
+}
+
+/* ---- deleting ---- */
+
+struct deletion {
+    struct str subject;
+    int32_t first, last; /* the versions */
+    bool is_permanent;
+};
+
+static const struct subject_version *next_to_delete(const struct schema_table *t,
+                                                    const struct deletion *d, int32_t after)
+{
+    const struct subject_version *v =
+        schema_table_version_after(t, d->subject, MAX(after, d->first - 1));
+
+    return v != NULL && v->version <= d->last ? v : NULL;
+}
+
+/* SR6. A soft-deleted version still reads by its id, so it prevents a permanent deletion. Returns a
+ * version that prevents the deletion of `v`, or NULL. */
+static const struct subject_version *find_referrer(const struct schema_table *t,
+                                                   const struct deletion *d,
+                                                   const struct subject_version *v)
+{
+    for (const struct stored_schema *s = schema_table_next_referrer(t, v, NULL); s != NULL;
+         s = schema_table_next_referrer(t, v, s)) {
+        for (const struct subject_version *use = schema_table_next_use(t, s, NULL); use != NULL;
+             use = schema_table_next_use(t, s, use)) {
+            bool goes_too = str_eq(use->subject, d->subject) && use->version >= d->first &&
+                            use->version <= d->last;
+
+            if (!goes_too && (d->is_permanent || !use->is_deleted))
+                return use;
+        }
+    }
+    return NULL;
+}
+
+static MetaOutcome *delete_versions(struct schema_table *t, struct str subject,
+                                    const MetaChangeSubject__Delete *c)
+{
+    const struct deletion d = {.subject = subject,
+                               .first = MAX(c->version, 1),
+                               .last = c->version == 0 ? INT32_MAX : c->version,
+                               .is_permanent = c->permanent};
+    const struct subject_version *v = next_to_delete(t, &d, 0);
+
+    if (v == NULL)
+        return stale();
+    for (; v != NULL; v = next_to_delete(t, &d, v->version)) {
+        const struct subject_version *referrer = find_referrer(t, &d, v);
+
+        if (referrer != NULL)
+            return outcome_new(SCHEMA_CHANGE_REFERENCED,
+                               "One or more references exist to version %d, such as the one from "
+                               "%sversion %d of the subject '%.*s'.",
+                               v->version, referrer->is_deleted ? "the soft-deleted " : "",
+                               referrer->version, STR_ARG(subject_key_shown(referrer->subject)));
+    }
+    t->revision++;
+    for (int32_t after = 0; (v = next_to_delete(t, &d, after)) != NULL;) {
+        after = v->version;
+        if (d.is_permanent)
+            schema_table_remove_version(t, subject, after);
+        else if (!v->is_deleted)
+            schema_table_put_version(
+                t, &(struct subject_version){subject, after, v->id, true, v->time_ms});
+    }
+
+    const struct subject *left = schema_table_subject(t, subject);
+
+    /* As in Confluent's registry, a subject's config and mode go with its last live version. */
+    if (left != NULL && left->live_count == 0 && !c->keeps_settings)
+        schema_table_put_settings(t, subject, STR_EMPTY, SUBJECT_MODE_NONE);
+    return outcome_new(ERR_NONE, NULL);
+}
+
+/* ---- configs and modes ---- */
+
+static MetaOutcome *put_settings(struct image *i, struct str subject,
+                                 const MetaChangeSubject__Settings *c)
+{
+    struct schema_table *t = image_edit_schemas(i);
+    const struct subject *old = schema_table_subject(t, subject);
+    struct str config = proto_view(c->config);
+    MetaOutcome *refusal = NULL;
+
+    if (config.len > SUBJECT_CONFIG_BYTES_MAX || c->mode < 0 || c->mode >= SUBJECT_MODES)
+        return outcome_new(ERR_INVALID_REQUEST, "The settings are malformed.");
+    /* An operator must be able to make a full registry writable, in order to delete from it. */
+    if (old != NULL ? config.len > old->config.len : !str_eq(subject, SUBJECT_KEY_GLOBAL))
+        refusal = check_space(i, config.len, 0);
+    if (refusal != NULL)
+        return refusal;
+    t->revision++;
+    schema_table_put_settings(t, subject, config, (enum subject_mode)c->mode);
+    return outcome_new(ERR_NONE, NULL);
+}
+
+/* SR3 */
+static bool reads_are_current(const struct schema_table *t, const MetaChangeSubject *c)
+{
+    for (size_t i = 0; i < c->n_reads; i++) {
+        const struct subject *s = schema_table_subject(t, proto_view(c->reads[i]->subject));
+
+        if ((s != NULL ? s->revision : 0) != c->reads[i]->revision)
+            return false;
+    }
+    return true;
+}
+
+MetaOutcome *fsm_change_subject(struct fsm_step *s, const MetaChangeSubject *c)
+{
+    struct str subject = proto_view(c->subject);
+
+    if (image_feature(s->after, "fluxmq.version") < SCHEMAS_LEVEL)
+        return outcome_new(ERR_UNSUPPORTED_VERSION, "Schemas need fluxmq.version %d.",
+                           SCHEMAS_LEVEL);
+    if (!subject_key_is_valid(subject))
+        return outcome_new(ERR_INVALID_REQUEST, "The subject is malformed.");
+    if (!reads_are_current(image_schemas(s->after), c))
+        return stale();
+    switch (c->change_case) {
+    case META_CHANGE_SUBJECT__CHANGE_REGISTER_VERSION:
+        return register_version(s->after, subject, c->register_version);
+    case META_CHANGE_SUBJECT__CHANGE_DELETE_VERSIONS:
+        return delete_versions(image_edit_schemas(s->after), subject, c->delete_versions);
+    case META_CHANGE_SUBJECT__CHANGE_SETTINGS:
+        return put_settings(s->after, subject, c->settings);
+    default:
+        return outcome_new(ERR_INVALID_REQUEST, "The command names no change.");
+    }
+}
