@@ -127,7 +127,7 @@ foreach(proto ${PROTOS})
     add_custom_command(
         OUTPUT ${GENERATED}/${name}.pb-c.c ${GENERATED}/${name}.pb-c.h
         COMMAND ${PROTOC_C} --c_out=${GENERATED} -I ${CMAKE_SOURCE_DIR}/proto ${proto}
-        DEPENDS ${proto}
+        DEPENDS ${PROTOS}
         COMMENT "${name}.pb-c.c")
     list(APPEND PROTO_SOURCES ${GENERATED}/${name}.pb-c.c)
 endforeach()
@@ -164,6 +164,9 @@ room(broker fluxmq_replication fluxmq_raft_meta dep_uv dep_event dep_ssl dep_jan
 if(FLUXMQ_SANITIZE AND NOT FLUXMQ_FUZZ)
     target_compile_options(fluxmq_broker PRIVATE -O0)
 endif()
+
+include(broker/schemas/jsoncons.cmake)
+include(broker/schemas/protobuf.cmake)
 
 file(GLOB CONSOLE_FILES CONFIGURE_DEPENDS broker/console/web/*.html broker/console/web/*.css
     broker/console/web/*.js broker/console/web/*.svg)

@@ -24,6 +24,7 @@ enum node_lane {
     NODE_LANE_MARKERS = 4,  /* markers that are written or can be retired */
     NODE_LANE_REMOVAL = 8,  /* removal offsets of compacted partitions */
     NODE_LANE_EXPORT = 9,   /* creation of offsets.export.topic */
+    NODE_LANE_SCHEMAS = 10, /* changes of the schema registry */
     NODE_LANE_WORKER_0 = 16,
 };
 #define NODE_LANE_WORKER(i) ((uint32_t)(NODE_LANE_WORKER_0 + (i)))
@@ -32,8 +33,10 @@ struct audit;
 struct fetchers;
 struct node_private;
 struct quota_buckets;
+struct registry;
 struct sasl_listener;
 struct sasl_login;
+struct schema_cache;
 struct scrubber;
 struct stream_layer;
 struct supported_feature;
@@ -57,6 +60,8 @@ struct node {
     struct image_slot images;
     struct commit_history *commit_history;
     struct backup_slot *backup_slot;
+    struct registry *registry;
+    struct schema_cache *schemas;
     struct connection_limits connections;
     struct quota_buckets *quota_buckets;
     struct tls_listeners *tls; /* NULL: no listener uses TLS */

@@ -23,6 +23,8 @@ static const struct pool_kind KINDS[JOB_CLASSES] = {
     [JOB_CATCH_UP] = {.name = "fluxmq-catchup", .extra_threads = 2, .serves_clients = true},
     [JOB_REQUEST] = {.name = "fluxmq-request", .serves_clients = true},
     [JOB_VALIDATE] = {.name = "fluxmq-validate", .serves_clients = true},
+    /* With extra threads, a few large schemas leave a thread for the small ones. */
+    [JOB_SCHEMA] = {.name = "fluxmq-schema", .extra_threads = 2, .nice = 5, .serves_clients = true},
     [JOB_SHORT] = {.name = "fluxmq-pool"},
 };
 

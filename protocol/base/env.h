@@ -132,11 +132,12 @@ struct job {
 enum job_class {
     JOB_SYNC,
     JOB_LONG, /* recovery, retention, compaction and deletion */
-    /* These four serve clients. */
+    /* These five serve clients. */
     JOB_READ,     /* cold reads for consumers, and searches by timestamp */
     JOB_CATCH_UP, /* cold reads for followers */
     JOB_REQUEST,  /* large requests and responses */
     JOB_VALIDATE, /* large record batches, and the tokens of logins */
+    JOB_SCHEMA,   /* the routes of the schema registry */
     /* What appends and leadership changes wait for: preallocation, rolls and image deltas. */
     JOB_SHORT,
     JOB_CLASSES

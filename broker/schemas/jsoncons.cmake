@@ -1,0 +1,1 @@
+# jsoncons, for JSON documents and JSON Schema.
