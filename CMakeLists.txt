@@ -221,6 +221,9 @@ if(FLUXMQ_TESTS)
 
     target_link_options(raft_guard_test PRIVATE -Wl,--wrap=raft_barrier)
 
+    add_executable(schema_driver tests/support/schema_driver.c)
+    target_link_libraries(schema_driver PRIVATE fluxmq_warnings fluxmq_broker)
+
     file(GLOB FUZZ CONFIGURE_DEPENDS tests/fuzz/*_fuzz.c)
     foreach(source ${FUZZ})
         get_filename_component(name ${source} NAME_WE)
