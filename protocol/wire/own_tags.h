@@ -27,9 +27,10 @@ enum own_tag {
      * the cluster does not store maintenance. */
     OWN_TAG_MAINTENANCE = 28018,
     OWN_TAG_MEMBERS = 28020,
-    OWN_TAG_TRAFFIC = 28021, /* DescribeCluster: broker/handlers/cluster/traffic.h */
-    OWN_TAG_METRICS = 28022, /* DescribeCluster: broker/handlers/cluster/scrape.h */
-    OWN_TAG_BACKUP = 28023,  /* DescribeCluster: broker/handlers/cluster/backup.h */
+    OWN_TAG_TRAFFIC = 28021,  /* DescribeCluster: broker/handlers/cluster/traffic.h */
+    OWN_TAG_METRICS = 28022,  /* DescribeCluster: broker/handlers/cluster/scrape.h */
+    OWN_TAG_BACKUP = 28023,   /* DescribeCluster: broker/handlers/cluster/backup.h */
+    OWN_TAG_REGISTRY = 28024, /* DescribeCluster: broker/handlers/cluster/registry_relay.h */
 };
 
 /* Bytes as a tag, in the order of their numbers. False without memory. */

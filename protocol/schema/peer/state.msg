@@ -67,3 +67,14 @@ data PeerSum 0 flexible 0+
 # before it; in the answer, of when they are, and -1 where it remembers none.
 data PeerAsOf 0 flexible 0+
     TimeMs  int64  0+  = -1
+
+# In DescribeCluster: one call of the schema registry's REST API.
+data PeerRegistryCall 0 flexible 0+
+    Method  string  0+    # GET, POST, PUT or DELETE
+    Target  bytes   0+    # the path and the query, percent-encoded
+    Body    bytes   0+
+
+# In the response, under the same tag.
+data PeerRegistryResult 0 flexible 0+
+    Status  int16  0+     # as in HTTP
+    Body    bytes  0+
