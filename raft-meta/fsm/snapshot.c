@@ -527,6 +527,8 @@ static bool take_cluster(struct snapshot_records *d, const MetaSnapshotCluster *
 {
     if (c->next_producer_id < 0 || c->unclean_elections < 0)
         return bad(d, "a counter is negative");
+    if (c->schemas_revision < image_schemas(d->image)->revision)
+        return bad(d, "the revision of the schemas goes back");
     image_edit_schemas(d->image)->revision = c->schemas_revision;
     image_set_next_raft_id(d->image, c->next_raft_id);
     image_set_features_epoch(d->image, c->features_epoch);
@@ -872,5 +874,8 @@ bool snapshot_records_end(struct snapshot_records *d)
         if (t->partition_count == 0)
             return bad(d, "a topic has no partitions");
     }
-    return true;
+
+    const char *problem = snapshot_schemas_end(d->image);
+
+    return problem == NULL || bad(d, problem);
 }

@@ -170,3 +170,23 @@ const char *snapshot_schemas_take(struct image *i, const MetaSnapshotRecord *r)
         return take_schema(t, r->schema);
     return take_subject(t, r->subject);
 }
+
+/* A schema references only older ones, so references form no loop. A schema that no version names
+ * would not keep its references from being deleted (SR6). */
+const char *snapshot_schemas_end(const struct image *i)
+{
+    const struct schema_table *t = image_schemas(i);
+
+    for (const struct stored_schema *s = NULL; (s = schema_table_next_schema(t, s)) != NULL;) {
+        if (s->reference_count > 0 && schema_table_next_use(t, s, NULL) == NULL)
+            return "a schema belongs to no subject";
+        for (int32_t k = 0; k < s->reference_count; k++) {
+            const struct subject_version *v =
+                schema_table_referenced(t, s->context, &s->references[k]);
+
+            if (v == NULL || schema_table_schema_of(t, v)->serial >= s->serial)
+                return "a schema references a version that is missing or newer";
+        }
+    }
+    return NULL;
+}
