@@ -3,7 +3,8 @@
  * The first byte chooses: an entry as it is in the log; one command without its frame; the same,
  * completed by the controller. Whatever decodes is applied twice, to equal images: the state
  * machine answers every command, never stops, gives equal digests, and what it made survives a
- * snapshot. If the byte's highest bit is set, the cluster has transactions.
+ * snapshot. If the byte's highest bit is set, the cluster has transactions. If the next bit is set
+ * too, it also has schemas.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +14,7 @@
 #include "raft-meta/fsm/fsm.h"
 #include "raft-meta/image/image_edit.h"
 #include "raft-meta/fsm/snapshot.h"
+#include "raft-meta/image/schema_table.h"
 #include "raft-meta/image/txn_table.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -76,6 +78,29 @@ static void add_transactions(struct image *i)
     txn_table_enrol_partition(t, txn_table_modify(t, x.id), &first);
 }
 
+/* Version 1 of the subject "b" references version 1 of "a". */
+static void add_schemas(struct image *i)
+{
+    struct schema_table *t = image_edit_schemas(i);
+    const struct schema_reference reference = {STR_LIT("name"), STR_LIT("a"), 1};
+    const struct str subjects[] = {STR_LIT(":.:a"), STR_LIT(":.:b")};
+
+    image_put_feature(i, STR_LIT("fluxmq.version"), SCHEMAS_LEVEL);
+    schema_table_put_context(t, &(struct schema_context){SCHEMA_CONTEXT_DEFAULT, 2});
+    for (int32_t id = 1; id <= 2; id++) {
+        schema_table_put_schema(t, &(struct stored_schema){.context = SCHEMA_CONTEXT_DEFAULT,
+                                                           .id = id,
+                                                           .serial = ++t->revision,
+                                                           .guid = {{(uint8_t)id}},
+                                                           .text = {(const uint8_t *)"x", 1},
+                                                           .metadata = STR_EMPTY,
+                                                           .rule_set = STR_EMPTY,
+                                                           .references = &reference,
+                                                           .reference_count = id - 1});
+        schema_table_put_version(t, &(struct subject_version){subjects[id - 1], 1, id, false, 0});
+    }
+}
+
 static void check_decodes(const struct snapshot *s, uint64_t digest)
 {
     uint8_t *bytes = xmalloc(s->bytes_total);
@@ -135,6 +160,8 @@ static uint64_t run(uint8_t choice, const uint8_t *data, size_t size)
 
     if (choice >= 0x80)
         add_transactions(base);
+    if (choice >= 0xc0)
+        add_schemas(base);
 
     struct fsm_step *s = fsm_begin(base, 11);
     uint8_t dice = 0;
