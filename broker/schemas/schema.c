@@ -9,7 +9,6 @@
 #include "protocol/base/utf8.h"
 
 /* UNTIL-FORMATS-LAND */
-#pragma weak avro_ops
 #pragma weak protobuf_ops
 #pragma weak json_schema_ops
 
@@ -110,6 +109,11 @@ enum schema_format schema_format_of(const struct schema *s)
 size_t schema_bytes(const struct schema *s)
 {
     return s->bytes;
+}
+
+const char *schema_flaw(const struct schema *s)
+{
+    return s->flaw;
 }
 
 void schema_print(const struct schema *s, enum schema_form form, struct buffer *out)

@@ -51,6 +51,9 @@ void schema_unref(struct schema *s); /* `s` may be NULL */
 enum schema_format schema_format_of(const struct schema *s);
 /* About how much memory the schema holds. */
 size_t schema_bytes(const struct schema *s);
+/* Returns NULL, or a sentence about a rule that only new schemas must follow, such as a valid
+ * default in Avro. A schema with a flaw may be imported, looked up and used, but not registered. */
+const char *schema_flaw(const struct schema *s);
 
 /* ---- printing ---- */
 

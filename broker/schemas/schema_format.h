@@ -8,11 +8,13 @@
 
 #include "broker/schemas/schema.h"
 
-/* The first member of each format's own struct. parse() sets `bytes`, and schema.c the rest. */
+/* The first member of each format's own struct. parse() sets `bytes` and `flaw`, and schema.c the
+ * rest. */
 struct schema {
     enum schema_format format;
     int references; /* changed atomically */
     size_t bytes;
+    const char *flaw;
 };
 
 struct schema_format_ops {

@@ -5,7 +5,7 @@
  * {"format": "AVRO", "text": "...", "imports": [{"name": "...", "text": "..."}]}. Payloads are hex.
  *
  *   op           members of the request             members of the response
- *   print        schema, form                       text
+ *   print        schema, form                       text, flaw
  *   compare      schema, writer, lenient            compatible, findings, steps
  *   validate     schema, payload
  *   decode       schema, payload                    text
@@ -74,6 +74,8 @@ static enum err print(struct call *c)
     while (!str_eq_lit(text_of(c->request, "form"), forms[form]))
         CHECK(++form < ARRAY_COUNT(forms));
     schema_print(c->schema, form, &c->out);
+    if (schema_flaw(c->schema) != NULL)
+        set_text(c->response, "flaw", str_from(schema_flaw(c->schema)));
     return ERR_NONE;
 }
 

@@ -80,6 +80,10 @@ class Driver:
         """The other forms are normal, lookup, serialized and resolved."""
         return str(self.call("print", schema, form=form)["text"])
 
+    def flaw(self, schema: Source) -> str | None:
+        """The reason why the schema may be imported but not registered."""
+        return self.call("print", schema, form="stored").get("flaw")
+
     def compare(self, reader: Source, writer: Source, lenient: bool = False) -> Comparison:
         """The descriptions call the reader the new schema."""
         response = self.call("compare", reader, writer=writer.as_json(), lenient=lenient)
