@@ -27,6 +27,8 @@
 #include "broker/cluster/offset_export.h"
 #include "broker/cluster/unknown_txns.h"
 #include "broker/cluster/quorum_setup.h"
+#include "broker/registry/registry.h"
+#include "broker/registry/schema_cache.h"
 #include "broker/replicas/partition_metrics.h"
 #include "broker/replicas/scrubber.h"
 #include "broker/replicas/transitions.h"
@@ -71,7 +73,7 @@ struct node_private {
     uint64_t overrides_again_ns; /* a host had no address; 0: all had */
     struct loop_timer tick;
     /* stop */
-    struct message export_over;
+    struct message export_over, registry_over;
     struct message scrubber_over, fetchers_over, raft_closed, workers_quiet, transitions_over;
     _Atomic int quiet_workers;
     struct job close_logs;
@@ -605,6 +607,8 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
     audit_register_metrics(n->audit, n->metrics);
     n->quota_buckets = quota_buckets_new(n->env);
     quota_buckets_register_metrics(n->quota_buckets, n->metrics);
+    n->schemas = schema_cache_new(n->env, SCHEMA_CACHE_BYTES);
+    n->registry = registry_new(n, o->authorizer);
     p->raft_ready.run = on_raft_ready;
     p->logs_ready.run = on_logs_ready;
     p->listening.run = on_listening;
@@ -714,14 +718,22 @@ static void on_transitions_over(struct message *m)
     env_pool_submit(p->node->env, JOB_LONG, &p->close_logs);
 }
 
+static void on_registry_over(struct message *m)
+{
+    struct node_private *p = CONTAINER_OF(m, struct node_private, registry_over);
+
+    p->transitions_over.run = on_transitions_over;
+    transitions_end(p->node->transitions, p->node->meta_loop, &p->transitions_over);
+}
+
 /* The workers have no connection and no request any more; what they had proposed may still be
  * committed. */
 static void on_workers_quiet(struct message *m)
 {
     struct node_private *p = CONTAINER_OF(m, struct node_private, workers_quiet);
 
-    p->transitions_over.run = on_transitions_over;
-    transitions_end(p->node->transitions, p->node->meta_loop, &p->transitions_over);
+    p->registry_over.run = on_registry_over;
+    registry_end(p->node->registry, &p->registry_over);
 }
 
 static void on_worker_quiet(struct node *n)
@@ -819,6 +831,8 @@ void node_free(struct node *n)
     cluster_metrics_free(p->cluster_metrics);
     partition_metrics_free(p->partition_metrics);
     free(p->load_metrics);
+    registry_free(n->registry);
+    schema_cache_free(n->schemas);
     commit_history_free(n->commit_history);
     backup_slot_free(n->backup_slot);
     image_slot_deinit(&n->images);

@@ -29,8 +29,7 @@ void buffer_truncate(struct buffer *b, size_t size)
         b->ptr[size] = '\0';
 }
 
-/* Returns where the next `size` bytes go, or NULL if they do not fit. */
-static char *extend(struct buffer *b, size_t size)
+char *buffer_extend(struct buffer *b, size_t size)
 {
     if (b->overflowed || size > b->size_max - b->size) {
         b->overflowed = true;
@@ -49,7 +48,7 @@ static char *extend(struct buffer *b, size_t size)
 
 void buffer_add(struct buffer *b, const void *bytes, size_t size)
 {
-    char *at = extend(b, size);
+    char *at = buffer_extend(b, size);
 
     if (at != NULL && size > 0)
         memcpy(at, bytes, size);
@@ -79,7 +78,7 @@ void buffer_printf(struct buffer *b, const char *fmt, ...)
     va_end(args);
     CHECK(size >= 0);
 
-    char *at = extend(b, (size_t)size);
+    char *at = buffer_extend(b, (size_t)size);
 
     if (at == NULL)
         return;

@@ -22,6 +22,8 @@ void buffer_deinit(struct buffer *b);
 /* Keeps the first `size` bytes, and clears `overflowed`. */
 void buffer_truncate(struct buffer *b, size_t size);
 
+/* Adds `size` bytes that the caller fills. Returns NULL if they do not fit. */
+MUST_USE char *buffer_extend(struct buffer *b, size_t size);
 void buffer_add(struct buffer *b, const void *bytes, size_t size);
 void buffer_add_char(struct buffer *b, char c);
 void buffer_add_str(struct buffer *b, struct str s);

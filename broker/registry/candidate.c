@@ -1,0 +1,363 @@
+#include "broker/registry/candidate.h"
+
+#include <stdlib.h>
+
+#include "broker/registry/route_access.h"
+#include "broker/registry/settings.h"
+#include "broker/registry/stored_text.h"
+
+#define REFERENCE_NAME_BYTES_MAX 1024
+/* If no version has the candidate's very text, this many of the newest are compared with it. The
+ * bounds keep the cost of a registration from growing with the subject's history. */
+#define SIMILAR_VERSIONS_TO_REGISTER 100
+#define SIMILAR_VERSIONS_TO_LOOK_UP  1000
+#define SIMILAR_TEXT_BYTES_MAX       (8 << 20)
+
+/* ---- reading ---- */
+
+/* A client writes 0 or -1 for a number that it leaves to the registry. Both give 0. */
+static bool read_number(const struct json_node *n, int32_t *out)
+{
+    int64_t value = 0;
+
+    if (n != NULL &&
+        !(n->kind == JSON_NODE_STRING ? parse_int64(n->text, &value) : json_node_int64(n, &value)))
+        return false;
+    *out = (int32_t)MAX(value, (int64_t)0);
+    return value >= -1 && value <= INT32_MAX;
+}
+
+static bool fail_reference(struct route *r, const struct schema_reference *reference)
+{
+    (void)route_fail(
+        r, API_INVALID_SCHEMA,
+        "Invalid schema: No schema reference found for subject \"%.*s\" and version %d.",
+        STR_ARG(reference->subject), reference->version > 0 ? reference->version : -1);
+    r->result = ROUTE_MISS;
+    return false;
+}
+
+/* The version -1 stands for the subject's latest one, and is stored as that number. */
+static bool read_reference(struct route *r, const struct json_node *n, struct schema_reference *out)
+{
+    const struct json_node *version = route_member(n, "version");
+    const struct subject_version *latest = NULL;
+    struct str key;
+
+    out->name = settings_text(n, "name");
+    out->subject = settings_text(n, "subject");
+    if (out->name.len <= 0 || out->name.len > REFERENCE_NAME_BYTES_MAX ||
+        memchr(out->name.ptr, '\0', (size_t)out->name.len) != NULL || out->subject.len <= 0 ||
+        version == NULL || !read_number(version, &out->version))
+        return route_fail(r, API_INVALID_SCHEMA,
+                          "Invalid schema: A reference needs a name of at most %d bytes, a subject "
+                          "and a version.",
+                          REFERENCE_NAME_BYTES_MAX);
+    if (!route_spend(r, 8 * (int64_t)ROUTE_ITEM_COST) ||
+        !route_key(r, subject_key_context(r->subject), out->subject, &key) ||
+        !route_authorize(r, ACL_DESCRIBE, key) ||
+        (out->version == 0 && !route_latest(r, key, false, &latest)))
+        return false;
+    if (latest != NULL)
+        out->version = latest->version;
+    return schema_table_version(r->table, key, out->version) != NULL || fail_reference(r, out);
+}
+
+static bool read_references(struct route *r, const struct json_node *list, struct stored_schema *s)
+{
+    if (list == NULL)
+        return true;
+    if (list->kind != JSON_NODE_ARRAY || list->count > SCHEMA_IMPORTS_MAX)
+        return route_fail(r, API_INVALID_SCHEMA,
+                          "Invalid schema: `references` must be an array of at most %d references.",
+                          SCHEMA_IMPORTS_MAX);
+
+    struct schema_reference *references = route_alloc(r, (size_t)list->count, sizeof *references);
+
+    for (int32_t i = 0; references != NULL && i < list->count; i++) {
+        if (!read_reference(r, &list->children[i], &references[i]))
+            return false;
+    }
+    s->references = references;
+    s->reference_count = list->count;
+    return references != NULL;
+}
+
+/* A body with only metadata or rules makes a new version of the subject's last schema. */
+static bool take_last_schema(struct route *r, struct candidate *c)
+{
+    const struct subject_version *v = NULL;
+    struct errmsg why;
+
+    if (!route_latest(r, r->subject, false, &v))
+        return false;
+    if (v == NULL || !(c->has_metadata || c->has_rule_set))
+        return route_fail(r, API_INVALID_SCHEMA, "Invalid schema: Empty schema");
+
+    const struct stored_schema *last = schema_table_schema_of(r->table, v);
+
+    c->stored.format = last->format;
+    c->stored.references = last->references;
+    c->stored.reference_count = last->reference_count;
+    if (stored_text_get(last, &r->text, &why) != ERR_NONE)
+        return route_fail(r, API_STORE_ERROR, "%s", why.text);
+    return route_keep(r, buffer_str(&r->text), &c->text);
+}
+
+static bool read_schema(struct route *r, const struct json_node *body, struct candidate *c)
+{
+    const struct json_node *text = route_member(body, "schema");
+    const struct json_node *type = route_member(body, "schemaType");
+    enum schema_format format = SCHEMA_AVRO;
+
+    if (text != NULL && text->kind != JSON_NODE_STRING)
+        return route_fail(
+            r, API_INVALID_SCHEMA,
+            "Invalid schema: `schema` must be a string that holds the schema's text.");
+    if (text == NULL || text->text.len == 0)
+        return take_last_schema(r, c);
+    if (type != NULL && (type->kind != JSON_NODE_STRING ||
+                         (type->text.len > 0 && !schema_format_parse(type->text, &format))))
+        return route_fail(r, API_INVALID_SCHEMA,
+                          "Invalid schema type. Valid values are AVRO, PROTOBUF and JSON.");
+    if (text->text.len > SCHEMA_TEXT_BYTES_MAX)
+        return route_fail(r, API_TOO_LARGE, "The schema has %d bytes, and the limit is %d.",
+                          text->text.len, SCHEMA_TEXT_BYTES_MAX);
+    c->text = text->text;
+    c->stored.format = (int32_t)format;
+    return read_references(r, route_member(body, "references"), &c->stored);
+}
+
+bool candidate_read(struct route *r, struct candidate *c)
+{
+    const struct json_node *body = NULL;
+
+    *c = (struct candidate){.stored.context = subject_key_context(r->subject)};
+    if (!route_body(r, &body) || !settings_config(r, &c->config))
+        return false;
+
+    const struct json_node *metadata = route_member(body, "metadata");
+    const struct json_node *rule_set = route_member(body, "ruleSet");
+    const struct json_node *normalize = json_node_get(c->config, "normalize");
+
+    c->normalizes =
+        route_flag(r, "normalize") || (normalize != NULL && normalize->kind == JSON_NODE_TRUE);
+    c->guid = settings_text(body, "guid");
+    c->has_metadata = metadata != NULL;
+    c->has_rule_set = rule_set != NULL;
+    if (!read_number(route_member(body, "id"), &c->stored.id) ||
+        !read_number(route_member(body, "version"), &c->version))
+        return route_fail(r, API_INVALID_SCHEMA,
+                          "Invalid schema: `id` and `version` must be between 1 and 2^31-1.");
+    return (metadata == NULL || settings_metadata(r, metadata, &c->metadata)) &&
+           (rule_set == NULL || settings_rule_set(r, rule_set, &c->rule_set)) &&
+           read_schema(r, body, c);
+}
+
+/* ---- parsing ---- */
+
+static void release_schema(void *schema)
+{
+    schema_unref(schema);
+}
+
+bool candidate_parse(struct route *r, struct candidate *c)
+{
+    enum schema_format format = (enum schema_format)c->stored.format;
+    struct stored_imports *imports = route_alloc(r, 1, sizeof *imports);
+    struct schema *parsed = NULL;
+    struct errmsg why;
+
+    if (imports == NULL)
+        return false;
+
+    enum err e = stored_imports_find(r->table, &c->stored, imports, &why);
+
+    if (!route_spend(r, 8 * (c->text.len + imports->text_bytes + ROUTE_ITEM_COST * imports->count)))
+        return false;
+    if (e == ERR_NONE)
+        e = stored_imports_parse(imports, format, c->text, &parsed, &why);
+    if (e != ERR_NONE)
+        return route_fail(r, API_INVALID_SCHEMA, "Invalid schema of type %s: %s",
+                          schema_format_name(format), why.text);
+    arena_hold(&r->arena, parsed, release_schema);
+    c->parsed = parsed;
+    c->import_bytes = imports->text_bytes;
+    buffer_truncate(&r->text, 0);
+    schema_print(parsed, c->normalizes ? SCHEMA_FORM_NORMAL : SCHEMA_FORM_STORED, &r->text);
+    if (r->text.overflowed || r->text.size > SCHEMA_TEXT_BYTES_MAX)
+        return route_fail(r, API_TOO_LARGE, "In its stored form, the schema exceeds %d bytes.",
+                          SCHEMA_TEXT_BYTES_MAX);
+    return route_keep(r, buffer_str(&r->text), &c->text);
+}
+
+/* The config's default lies under what the client has sent, and its override lies over that. */
+static bool inherit(struct route *r, bool was_sent, struct str previous,
+                    const struct json_node *by_default, const struct json_node *override,
+                    const struct json_node **value)
+{
+    return (was_sent || route_stored_json(r, previous, value)) &&
+           settings_merge(r, by_default, *value, true, value) &&
+           settings_merge(r, *value, override, true, value);
+}
+
+bool candidate_inherit(struct route *r, struct candidate *c)
+{
+    const struct subject_version *v = NULL;
+
+    if (!route_latest(r, r->subject, false, &v))
+        return false;
+
+    const struct stored_schema *last = v != NULL ? schema_table_schema_of(r->table, v) : NULL;
+
+    return inherit(r, c->has_metadata, last != NULL ? last->metadata : STR_EMPTY,
+                   route_member(c->config, "defaultMetadata"),
+                   route_member(c->config, "overrideMetadata"), &c->metadata) &&
+           inherit(r, c->has_rule_set, last != NULL ? last->rule_set : STR_EMPTY,
+                   route_member(c->config, "defaultRuleSet"),
+                   route_member(c->config, "overrideRuleSet"), &c->rule_set) &&
+           (c->metadata == NULL || settings_metadata(r, c->metadata, &c->metadata)) &&
+           (c->rule_set == NULL || settings_rule_set(r, c->rule_set, &c->rule_set));
+}
+
+bool candidate_seal(struct route *r, struct candidate *c)
+{
+    if (!route_json_text(r, c->metadata, &c->stored.metadata) ||
+        !route_json_text(r, c->rule_set, &c->stored.rule_set))
+        return false;
+    if (!stored_text_set(&c->stored, c->text, &r->arena))
+        return route_give_up(r);
+    return stored_schema_is_valid(&c->stored) ||
+           route_fail(r, API_TOO_LARGE,
+                      "The compressed schema, its references and its metadata exceed %d bytes.",
+                      STORED_SCHEMA_BYTES_MAX);
+}
+
+/* ---- finding ---- */
+
+static const struct subject_version *find_identical(const struct route *r,
+                                                    const struct candidate *c, bool deleted)
+{
+    const struct subject_version *best = NULL;
+
+    for (const struct stored_schema *s = NULL;
+         (s = schema_table_next_with_guid(r->table, &c->stored.guid, c->stored.context, s));) {
+        const struct subject_version *v = schema_table_use_in(r->table, s, r->subject);
+
+        if (v != NULL && (deleted || !v->is_deleted) &&
+            memcmp(s->hash, c->stored.hash, sizeof s->hash) == 0 &&
+            (best == NULL || best->is_deleted || (!v->is_deleted && v->version > best->version)))
+            best = v;
+    }
+    return best;
+}
+
+/* Clients list the same references in different orders, and with or without the context. */
+static bool has_reference(const struct route *r, const struct stored_schema *s,
+                          const struct schema_reference *wanted)
+{
+    for (int32_t i = 0; i < s->reference_count; i++) {
+        if (str_eq(s->references[i].name, wanted->name))
+            return schema_table_referenced(r->table, s->context, &s->references[i]) ==
+                   schema_table_referenced(r->table, s->context, wanted);
+    }
+    return false;
+}
+
+/* Confluent's Protobuf serializers may list the well-known files, which a schema need not name. */
+static bool is_built_in(const struct stored_schema *s, const struct schema_reference *reference)
+{
+    static const char *const folders[] = {"google/protobuf/", "google/type/", "confluent/"};
+
+    for (size_t i = 0; s->format == SCHEMA_PROTOBUF && i < ARRAY_COUNT(folders); i++) {
+        if ((size_t)reference->name.len > strlen(folders[i]) &&
+            memcmp(reference->name.ptr, folders[i], strlen(folders[i])) == 0)
+            return true;
+    }
+    return false;
+}
+
+static bool has_references_of(const struct route *r, const struct stored_schema *s,
+                              const struct stored_schema *other)
+{
+    for (int32_t i = 0; i < other->reference_count; i++) {
+        if (!is_built_in(other, &other->references[i]) &&
+            !has_reference(r, s, &other->references[i]))
+            return false;
+    }
+    return true;
+}
+
+/* Metadata and rules count only if the client has sent them. */
+static bool differs_only_in_text(const struct route *r, const struct candidate *c,
+                                 const struct stored_schema *s)
+{
+    return s->format == c->stored.format &&
+           (!c->has_metadata || str_eq(s->metadata, c->stored.metadata)) &&
+           (!c->has_rule_set || str_eq(s->rule_set, c->stored.rule_set)) &&
+           has_references_of(r, s, &c->stored) && has_references_of(r, &c->stored, s);
+}
+
+static bool prints_as(struct route *r, const struct stored_schema *s, enum schema_form form,
+                      struct str wanted, bool *does)
+{
+    struct schema *parsed = NULL;
+    struct errmsg why;
+
+    if (!route_spend(r, 2 * (int64_t)s->text_size) || !route_parse(r, s, &parsed, &why))
+        return false;
+    buffer_truncate(&r->text, 0);
+    if (parsed != NULL)
+        schema_print(parsed, form, &r->text);
+    *does = parsed != NULL && !r->text.overflowed && str_eq(buffer_str(&r->text), wanted);
+    schema_unref(parsed);
+    return true;
+}
+
+/* An imported text is as another registry printed it, and a Protobuf client may send the descriptor
+ * of a registered file. Neither has the candidate's hash. */
+static bool find_similar(struct route *r, const struct candidate *c, enum schema_form form,
+                         int versions_left, bool deleted, const struct subject_version **out)
+{
+    int64_t bytes_left = SIMILAR_TEXT_BYTES_MAX;
+    struct str wanted;
+    bool is_found = false;
+
+    buffer_truncate(&r->text, 0);
+    schema_print(c->parsed, form, &r->text);
+    if (!route_keep(r, buffer_str(&r->text), &wanted))
+        return false;
+    for (const struct subject_version *v =
+             schema_table_version_before(r->table, r->subject, INT64_MAX);
+         v != NULL && versions_left-- > 0 && bytes_left > 0 && !is_found;
+         v = schema_table_version_before(r->table, r->subject, v->version)) {
+        const struct stored_schema *s = schema_table_schema_of(r->table, v);
+        int64_t pairs = (int64_t)s->reference_count * c->stored.reference_count;
+
+        bytes_left -= pairs;
+        if (!route_spend(r, ROUTE_ITEM_COST + pairs))
+            return false;
+        if ((v->is_deleted && !deleted) || !differs_only_in_text(r, c, s))
+            continue;
+        bytes_left -= s->text_size + c->import_bytes;
+        if (!prints_as(r, s, form, wanted, &is_found))
+            return false;
+        *out = is_found ? v : NULL;
+    }
+    return true;
+}
+
+bool candidate_find(struct route *r, const struct candidate *c, enum candidate_search search,
+                    bool deleted, const struct subject_version **out)
+{
+    bool looks_up = search == CANDIDATE_TO_LOOK_UP;
+    enum schema_form form = c->normalizes ? SCHEMA_FORM_NORMAL : SCHEMA_FORM_STORED;
+
+    *out = find_identical(r, c, deleted);
+    if (looks_up || c->stored.format == SCHEMA_PROTOBUF)
+        form = SCHEMA_FORM_LOOKUP;
+    return *out != NULL ||
+           find_similar(r, c, form,
+                        looks_up ? SIMILAR_VERSIONS_TO_LOOK_UP : SIMILAR_VERSIONS_TO_REGISTER,
+                        deleted, out);
+}
