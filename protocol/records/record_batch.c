@@ -162,6 +162,7 @@ enum err record_iterator_init(struct record_iterator *it, const struct record_ba
     it->last_delta = -1;
     it->record_bytes_max = SIZE_MAX;
     it->any_deltas = false;
+    it->filter = NULL;
     it->failed = ERR_NONE;
     it->at = it->end = 0;
     it->base = 0;
@@ -530,6 +531,9 @@ struct record_run record_iterator_peek_run(const struct record_iterator *it)
     if (it->failed != ERR_NONE || it->last_delta >= it->index ||
         b->record_count > (int64_t)b->last_offset_delta + 1)
         size = 0;
+    if (it->filter != NULL)
+        return record_run_take_filtered(it->ptr + it->at, size, it->index, b->record_count,
+                                        it->filter);
     return record_run_take(it->ptr + it->at, size, it->index, b->record_count);
 }
 

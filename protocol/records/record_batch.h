@@ -37,6 +37,7 @@
 #include "protocol/base/err.h"
 #include "protocol/base/iobuf.h"
 #include "protocol/records/compress.h"
+#include "protocol/records/record_marks.h"
 #include "protocol/records/record_run.h"
 
 #define RECORD_BATCH_MAGIC       2
@@ -173,6 +174,8 @@ struct record_iterator {
     /* Of one record of a compressed batch; no limit unless set after init. */
     size_t record_bytes_max;
     bool any_deltas; /* offset deltas need not grow; false unless set after init */
+    /* A run holds only records that it accepts. NULL unless set after init. */
+    const struct record_filter *filter;
     enum err failed;
 
     /* A window of the record bytes: ptr[at..end) are there, and ptr[0] is byte `base` of all. An
@@ -240,6 +243,9 @@ struct record_validation {
     /* Give up with ERR_AGAIN, which says nothing about the batch, once more than this would have
      * to be decompressed: the caller then validates where it may take longer. 0: no such end. */
     size_t patience_bytes;
+    /* May be NULL. It refuses nothing, and only decides the verdict's `is_accepted_by_filter`. With
+     * it, a record of a compressed batch is held in memory as a whole. */
+    const struct record_filter *filter;
 };
 
 /* What must change before the batch is stored. */
@@ -266,6 +272,7 @@ struct record_verdict {
     enum record_rewrite rewrite;
     int64_t max_timestamp; /* of the records as they will be stored; -1: none has one */
     int32_t max_timestamp_offset_delta;
+    bool is_accepted_by_filter; /* the rules have a filter, and it accepts every record */
     const char *reason; /* why it was refused, a constant for the answer and the log; else NULL */
     int32_t record_error_count;
     struct record_error record_errors[RECORD_ERRORS_MAX];

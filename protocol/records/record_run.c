@@ -1,6 +1,7 @@
 #include "protocol/records/record_run.h"
 
 #include "protocol/base/check.h"
+#include "protocol/records/record_marks.h"
 #include "protocol/records/record_run_avx2.h"
 
 #define VARINT_BYTES 3
@@ -52,8 +53,28 @@ INLINE bool skip_field(const uint8_t **at, const uint8_t *stop, const uint8_t *e
            skip_bytes(at, *zigzag, stop);
 }
 
+/* The field that has just been skipped, and so ends at `at`. */
+INLINE struct bytes field_before(const uint8_t *at, size_t zigzag)
+{
+    return zigzag & 1 ? BYTES_NULL : (struct bytes){at - zigzag / 2, (int32_t)(zigzag / 2)};
+}
+
+/* What a filter looks at in one record. */
+struct marked_parts {
+    struct bytes key, value, key_header, value_header;
+};
+
+INLINE void note_header(const struct record_marks *m, struct bytes name, struct bytes value,
+                        struct bytes *header)
+{
+    if (name.len == m->header.len && name.len > 0 &&
+        memcmp(name.ptr, m->header.ptr, (size_t)name.len) == 0)
+        *header = value;
+}
+
 /* Whether [p, stop) is exactly a count of headers and those headers. */
-INLINE bool are_headers(const uint8_t *p, const uint8_t *stop, const uint8_t *end)
+INLINE bool are_headers(const uint8_t *p, const uint8_t *stop, const uint8_t *end,
+                        const struct record_filter *filter, struct marked_parts *parts)
 {
     size_t count, key, value;
 
@@ -62,15 +83,42 @@ INLINE bool are_headers(const uint8_t *p, const uint8_t *stop, const uint8_t *en
     if (end - p < VARINT_BYTES || !take_zigzag(&p, &count) || (count & 1))
         return false;
     for (; count > 0 && p < stop; count -= 2) {
-        if (!skip_field(&p, stop, end, &key) || (key & 1) || !skip_field(&p, stop, end, &value))
+        if (!skip_field(&p, stop, end, &key) || (key & 1))
             return false;
+
+        struct bytes name = field_before(p, key);
+
+        if (!skip_field(&p, stop, end, &value))
+            return false;
+        if (filter != NULL) {
+            note_header(&filter->key, name, field_before(p, value), &parts->key_header);
+            note_header(&filter->value, name, field_before(p, value), &parts->value_header);
+        }
     }
     return count == 0 && p == stop;
 }
 
-/* Adds the records that follow the run, which starts at `start` with the index `first`. */
+/* Whether [at, stop) is exactly a value and headers, and the filter accepts the record. Its key
+ * ends at `at`. */
+INLINE bool is_rest_of_record(const uint8_t *at, const uint8_t *stop, const uint8_t *end,
+                              size_t key, const struct record_filter *filter)
+{
+    struct marked_parts parts = {field_before(at, key), BYTES_NULL, BYTES_NULL, BYTES_NULL};
+    size_t value;
+
+    if (!skip_field(&at, stop, end, &value))
+        return false;
+    parts.value = field_before(at, value);
+    return are_headers(at, stop, end, filter, &parts) &&
+           (filter == NULL ||
+            (record_marks_accept(&filter->key, parts.key_header, parts.key) &&
+             record_marks_accept(&filter->value, parts.value_header, parts.value)));
+}
+
+/* Adds the records that follow the run, which starts at `start` with the index `first`. Without a
+ * filter, `filter` is the constant NULL, so that the compiler leaves its code out. */
 INLINE void extend(struct record_run *run, const uint8_t *start, size_t size, int32_t first,
-                   int32_t index_end)
+                   int32_t index_end, const struct record_filter *filter)
 {
     const uint8_t *p = start + run->size_bytes, *const end = start + size;
     int32_t index = first + run->count, max_index = run->timestamp_max_index;
@@ -81,7 +129,7 @@ INLINE void extend(struct record_run *run, const uint8_t *start, size_t size, in
      * and are_headers() then refuses the record. */
     for (; index < index_end && end - p >= RECORD_RUN_HEAD_BYTES; index++) {
         const uint8_t *at = p;
-        size_t length, time, offset, key, value;
+        size_t length, time, offset, key;
 
         if (UNLIKELY(!take_zigzag(&at, &length) || (length & 1) || length / 2 > (size_t)(end - at)))
             break;
@@ -91,8 +139,7 @@ INLINE void extend(struct record_run *run, const uint8_t *start, size_t size, in
         at++; /* the attributes */
         if (UNLIKELY(!take_zigzag(&at, &time) || !take_zigzag(&at, &offset) ||
                      offset != 2 * (size_t)index || !take_zigzag(&at, &key) ||
-                     !skip_bytes(&at, key, stop) || !skip_field(&at, stop, end, &value) ||
-                     !are_headers(at, stop, end)))
+                     !skip_bytes(&at, key, stop) || !is_rest_of_record(at, stop, end, key, filter)))
             break;
 
         int32_t delta = (int32_t)(time >> 1) ^ -(int32_t)(time & 1);
@@ -123,7 +170,7 @@ struct record_run record_run_take_scalar(const uint8_t *p, size_t size, int32_t 
 {
     struct record_run run = EMPTY_RUN;
 
-    extend(&run, p, size, index, index_end);
+    extend(&run, p, size, index, index_end, NULL);
     return run;
 }
 
@@ -138,10 +185,35 @@ struct record_run record_run_take(const uint8_t *p, size_t size, int32_t index, 
             return run;
         if (run.size_bytes <= AVX2_RECORD_BYTES_MAX) {
             record_run_extend_avx2(&run, p, size, index, index_end);
-            extend(&run, p, size, index, index_end);
+            extend(&run, p, size, index, index_end, NULL);
             return run;
         }
     }
 #endif
     return record_run_take_scalar(p, size, index, index_end);
+}
+
+__attribute__((nonnull)) static void extend_filtered(struct record_run *run, const uint8_t *start,
+                                                     size_t size, int32_t first, int32_t index_end,
+                                                     const struct record_filter *filter)
+{
+    extend(run, start, size, first, index_end, filter);
+}
+
+struct record_run record_run_take_filtered(const uint8_t *p, size_t size, int32_t index,
+                                           int32_t index_end, const struct record_filter *filter)
+{
+    struct record_run run = EMPTY_RUN;
+
+#if defined(__x86_64__)
+    if ((int64_t)index_end - index >= AVX2_RECORDS_MIN && __builtin_cpu_supports("avx2")) {
+        extend_filtered(&run, p, size, index, index + 1, filter);
+        if (run.count == 0)
+            return run;
+        if (run.size_bytes <= AVX2_RECORD_BYTES_MAX)
+            record_run_extend_filtered_avx2(&run, p, size, index, index_end, filter);
+    }
+#endif
+    extend_filtered(&run, p, size, index, index_end, filter);
+    return run;
 }

@@ -13,6 +13,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct record_filter;
+
 struct record_run {
     int32_t count;
     size_t size_bytes;
@@ -27,7 +29,12 @@ struct record_run {
  * The run may also end early at a record that has a varint in the last bytes of the range. */
 struct record_run record_run_take(const uint8_t *p, size_t size, int32_t index, int32_t index_end);
 
-/* The same without vector instructions, for tests and benchmarks. It gives the same result. */
+/* The same, but the run also ends before the first record that the filter does not accept. */
+struct record_run record_run_take_filtered(const uint8_t *p, size_t size, int32_t index,
+                                           int32_t index_end, const struct record_filter *filter);
+
+/* record_run_take() without vector instructions, for tests and benchmarks. It gives the same
+ * result. */
 struct record_run record_run_take_scalar(const uint8_t *p, size_t size, int32_t index,
                                          int32_t index_end);
 

@@ -13,5 +13,9 @@
  * of them too. The processor must have AVX2. */
 void record_run_extend_avx2(struct record_run *run, const uint8_t *p, size_t size, int32_t first,
                             int32_t index_end);
+/* The same for records that the filter accepts by a mark of five bytes in the key or value. */
+void record_run_extend_filtered_avx2(struct record_run *run, const uint8_t *p, size_t size,
+                                     int32_t first, int32_t index_end,
+                                     const struct record_filter *filter);
 
 #endif

@@ -171,8 +171,11 @@ static bool records_are_plainly_right(const struct record_validation *rules,
     if (record_batch_codec(b) != COMPRESSION_NONE)
         return false;
 
+    const uint8_t *p = b->ptr + RECORD_BATCH_HEADER_SIZE;
     struct record_run run =
-        record_run_take(b->ptr + RECORD_BATCH_HEADER_SIZE, size, 0, b->record_count);
+        rules->filter == NULL
+            ? record_run_take(p, size, 0, b->record_count)
+            : record_run_take_filtered(p, size, 0, b->record_count, rules->filter);
 
     return run.count == b->record_count && run.size_bytes == size && look_at_run(&run, rules, v);
 }
@@ -201,6 +204,10 @@ static enum err look_at_records(struct record_iterator *it, const struct record_
         if (err != ERR_NONE)
             return err;
         look_at_record(&r, rules, index, late, v);
+        if (it->filter != NULL && !record_filter_accepts(it->filter, &r)) {
+            v->is_accepted_by_filter = false;
+            it->filter = NULL;
+        }
     }
 }
 
@@ -212,13 +219,15 @@ static enum err check_records(const struct record_validation *rules, struct reco
     struct record_iterator it;
     size_t limit = decompressed_max(&v->batch);
     bool late = false, hasty = rules->patience_bytes > 0 && rules->patience_bytes < limit;
-    enum err err = record_iterator_init(&it, &v->batch, RECORDS_SKIP, rules->scratch,
-                                        hasty ? rules->patience_bytes : limit);
+    enum err err =
+        record_iterator_init(&it, &v->batch, rules->filter != NULL ? RECORDS_WHOLE : RECORDS_SKIP,
+                             rules->scratch, hasty ? rules->patience_bytes : limit);
 
     if (err != ERR_NONE)
         return refuse(v, err, "the compression codec is unknown");
     it.record_bytes_max = rules->decompressed_bytes_max;
     it.any_deltas = true;
+    it.filter = rules->filter;
     err = look_at_records(&it, rules, &late, v);
     /* Only what every consumer can decompress is stored. */
     if (it.decompressor != NULL && it.decompressor->irregular)
@@ -266,6 +275,7 @@ enum err record_batch_validate(const uint8_t *p, size_t n, const struct record_v
     out->rewrite = RECORD_REWRITE_NONE;
     out->max_timestamp = RECORD_NO_TIMESTAMP;
     out->max_timestamp_offset_delta = 0;
+    out->is_accepted_by_filter = rules->filter != NULL;
     out->reason = NULL;
     out->record_error_count = 0;
 

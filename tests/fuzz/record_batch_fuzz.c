@@ -89,6 +89,18 @@ static void check_rewrite(const struct record_verdict *accepted,
 }
 
 /* First byte: bit 0 corrects the CRC of the first batch, so that mutations get beyond it. */
+/* Accepts keys or values that start with zeros, or have a header "h" that does. */
+static struct record_filter zeros_filter(uint8_t choice)
+{
+    static const uint8_t zeros[RECORD_MARK_BYTES_MIN + 1];
+    struct record_marks marks = {.header = STR_LIT("h")}, none = {.header = STR_EMPTY};
+
+    record_marks_add(&marks, false, (struct bytes){zeros, RECORD_MARK_BYTES_MIN});
+    record_marks_add(&marks, true, (struct bytes){zeros, sizeof zeros});
+    return (struct record_filter){(choice & 4) != 0 ? marks : none,
+                                  (choice & 8) != 0 ? marks : none};
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct decompressor scratch;
@@ -110,7 +122,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     while (record_batch_next(&it, &b) == ERR_NONE)
         check_batch(&b, &scratch);
 
+    const struct record_filter filter = zeros_filter(data[0]);
     const struct record_validation rules = {
+        .filter = (data[0] & 12) != 0 ? &filter : NULL,
         .produce_version = 12,
         .max_message_bytes = 16 << 20,
         .now_unix_ms = NOW,

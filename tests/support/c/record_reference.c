@@ -84,13 +84,14 @@ void check_verdict_against_iterator(enum err err, const struct record_verdict *v
 {
     int64_t max = RECORD_NO_TIMESTAMP;
     int32_t max_index = 0, refused = 0;
-    bool late = false, renumbered = false;
+    bool late = false, renumbered = false, accepted = rules->filter != NULL;
     struct record_iterator it;
     struct record r;
     enum err end;
 
     CHECK(!rules->log_append_time);
-    CHECK(record_iterator_init(&it, &v->batch, RECORDS_SKIP, NULL, SIZE_MAX) == ERR_NONE);
+    CHECK(record_iterator_init(&it, &v->batch, accepted ? RECORDS_WHOLE : RECORDS_SKIP, NULL,
+                               SIZE_MAX) == ERR_NONE);
     it.record_bytes_max = rules->decompressed_bytes_max;
     it.any_deltas = true;
     for (int32_t i = 0; (end = record_iterator_next(&it, &r)) == ERR_NONE; i++) {
@@ -105,6 +106,7 @@ void check_verdict_against_iterator(enum err err, const struct record_verdict *v
         max_index = r.timestamp > max ? i : max_index;
         max = MAX(max, r.timestamp);
         renumbered |= r.offset_delta != i;
+        accepted = accepted && record_filter_accepts(rules->filter, &r);
     }
     record_iterator_deinit(&it);
     CHECK(v->record_error_count == refused);
@@ -112,7 +114,7 @@ void check_verdict_against_iterator(enum err err, const struct record_verdict *v
         CHECK(err == (end == ERR_NOT_FOUND && late ? ERR_INVALID_TIMESTAMP : ERR_INVALID_RECORD));
         return;
     }
-    CHECK(err == ERR_NONE);
+    CHECK(err == ERR_NONE && v->is_accepted_by_filter == accepted);
     CHECK(v->max_timestamp == max && v->max_timestamp_offset_delta == max_index);
     CHECK(!renumbered || v->rewrite == RECORD_REWRITE_ALL);
 }

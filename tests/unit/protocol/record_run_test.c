@@ -77,7 +77,10 @@ static uint8_t *at_the_edge(const uint8_t *p, size_t size)
 /* Corrects the length and the CRC, so that the records decide. */
 static enum err validate_at(uint8_t *p, size_t size, int64_t now)
 {
+    const struct record_marks marks = {STR_LIT("name"), 1, {{.size = RECORD_MARK_BYTES_MIN}}};
+    const struct record_filter filter = {marks, marks};
     const struct record_validation rules = {
+        .filter = size % 4 == 0 ? &filter : NULL,
         .produce_version = 12,
         .max_message_bytes = INT32_MAX,
         .now_unix_ms = now,
