@@ -30,6 +30,15 @@ static uint64_t env_uv_now_ns(struct env *env)
     return monotonic_ns();
 }
 
+static uint64_t env_uv_thread_cpu_ns(struct env *env)
+{
+    struct timespec t;
+
+    (void)env;
+    CHECK(clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t) == 0);
+    return (uint64_t)t.tv_sec * 1000000000u + (uint64_t)t.tv_nsec;
+}
+
 static int64_t env_uv_unix_ms(struct env *env)
 {
     struct timespec t;
@@ -431,6 +440,7 @@ struct uv_loop_s *env_uv_loop(struct loop *loop)
 static const struct env_ops env_uv_ops = {
     .now_ns = env_uv_now_ns,
     .unix_ms = env_uv_unix_ms,
+    .thread_cpu_ns = env_uv_thread_cpu_ns,
     .random = env_uv_random,
     .mutex_init = env_uv_mutex_init,
     .mutex_deinit = env_uv_mutex_deinit,

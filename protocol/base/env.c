@@ -11,6 +11,11 @@ uint64_t env_now_ns(struct env *env)
     return env->ops->now_ns(env);
 }
 
+uint64_t env_thread_cpu_ns(struct env *env)
+{
+    return env->ops->thread_cpu_ns != NULL ? env->ops->thread_cpu_ns(env) : env_now_ns(env);
+}
+
 int64_t env_unix_ms(struct env *env)
 {
     return env->ops->unix_ms(env);

@@ -42,6 +42,8 @@ struct env {
 
 uint64_t env_now_ns(struct env *env);
 int64_t env_unix_ms(struct env *env);
+/* The CPU time that the calling thread has used. Without such a clock, it is env_now_ns(). */
+uint64_t env_thread_cpu_ns(struct env *env);
 /* Milliseconds as operators and clients say them: none below 0, and never so many (Long.MAX is
  * their "for ever") that a clock would go around with them. */
 static inline uint64_t ns_of_ms(int64_t ms)
@@ -137,7 +139,7 @@ enum job_class {
     JOB_CATCH_UP, /* cold reads for followers */
     JOB_REQUEST,  /* large requests and responses */
     JOB_VALIDATE, /* large record batches, and the tokens of logins */
-    JOB_SCHEMA,   /* the routes of the schema registry */
+    JOB_SCHEMA,   /* the routes of the schema registry, and validation by schemas */
     /* What appends and leadership changes wait for: preallocation, rolls and image deltas. */
     JOB_SHORT,
     JOB_CLASSES
@@ -373,6 +375,7 @@ MUST_USE enum err disk_lock(struct env *env, const char *path, struct file **out
 struct env_ops {
     uint64_t (*now_ns)(struct env *env);
     int64_t (*unix_ms)(struct env *env);
+    uint64_t (*thread_cpu_ns)(struct env *env); /* may be NULL */
     void (*random)(struct env *env, void *out, size_t size);
     void (*mutex_init)(struct mutex *m);
     void (*mutex_deinit)(struct mutex *m);
