@@ -119,6 +119,8 @@ struct replica_append {
     int64_t now_unix_ms;
     int32_t leader_epoch;          /* that the request was built for; -1: not checked */
     const struct replica_txn *txn; /* of a transactional batch, else NULL; see replica_txn.h */
+    /* If the log does not have the batch, it is refused with ERR_NOT_ENOUGH_REPLICAS. */
+    bool must_be_duplicate;
 };
 struct replica_append_result {
     struct log_append_result log;

@@ -194,8 +194,8 @@ MUST_USE enum err config_check(const struct config_key *k, struct str value, str
 struct str config_canonical(enum config_resource type, struct str key, struct str value);
 /* All topic-level rules together for a topic about to have these entries (min.compaction.lag <=
  * max.compaction.lag, unknown keys, ...). ERR_INVALID_CONFIG. */
-MUST_USE enum err config_check_topic(const struct config_entry *entries, int32_t count,
-                                     struct errmsg *why);
+MUST_USE enum err config_check_topic(const struct image *i, const struct config_entry *entries,
+                                     int32_t count, struct errmsg *why);
 /* Which broker keys may be changed dynamically and to what; also cluster-wide only ones.
  * ERR_INVALID_REQUEST (as Kafka answers) or ERR_INVALID_CONFIG. */
 MUST_USE enum err config_check_broker(const struct config *c, const struct image *i,
@@ -249,6 +249,7 @@ struct topic_settings {
     bool compacted; /* cleanup.policy contains compact: null keys are refused [H26] */
     int16_t min_insync_replicas;
     bool unclean_leader_election;
+    bool validates_schemas;         /* config_schemas.h has the rules */
     int64_t max_decompressed_bytes; /* max.decompressed.message.bytes */
 };
 void config_topic_settings(const struct config *c, const struct image *i, struct str topic,
@@ -274,6 +275,7 @@ struct config_described {
     enum config_source source;
     enum config_type type;
     bool read_only, sensitive, is_default;
+    bool is_unlisted; /* it is shown only if it is asked for by name */
     struct config_synonym *synonyms;
     int32_t synonym_count;
 };

@@ -201,7 +201,7 @@ static enum err judge(const struct config *c, const struct image *i, enum config
 {
     switch (type) {
     case CONFIG_TOPIC:
-        return config_check_topic(o->entries, o->count, why);
+        return config_check_topic(i, o->entries, o->count, why);
     case CONFIG_GROUP:
         return config_check_group(c, i, o->entries, o->count, why);
     case CONFIG_CLIENT_METRICS:

@@ -14,6 +14,7 @@
 
 #include "broker/config/config_dynamic.h"
 #include "broker/config/config_listener_keys.h"
+#include "broker/config/config_schemas.h"
 #include "broker/config/config_tls.h"
 
 static struct str node_name(const struct config *c, char out[16])
@@ -227,6 +228,7 @@ void config_topic_settings(const struct config *c, const struct image *i, struct
 {
     struct topic_reader r = {.c = c, .i = i, .topic = topic};
     struct str policy = read_text(&r, "cleanup.policy");
+    struct schema_validation schemas;
 
     *out = (struct topic_settings){
         .log =
@@ -262,6 +264,9 @@ void config_topic_settings(const struct config *c, const struct image *i, struct
     out->compacted = out->log.cleanup_compact;
     out->log_append_time = str_eq_lit(read_text(&r, "message.timestamp.type"), "LogAppendTime");
     read_compression(&r, out);
+    config_schema_validation(i, topic, &schemas);
+    out->validates_schemas =
+        schemas.key.mode != VALIDATION_OFF || schemas.value.mode != VALIDATION_OFF;
 }
 
 void config_cleaner(const struct config *c, const struct image *i, struct cleaner_config *out)
@@ -419,6 +424,7 @@ static enum err describe_plain_topic(struct describer *d, struct config_describe
             add_broker_synonyms(d, s->broker[0]);
         if (!finish_entry(d, k, inherited_by_topic(d->c, d->i, k, number), &out[n]))
             return ERR_TOO_LARGE;
+        out[n].is_unlisted = k->unlisted;
     }
     return ERR_NONE;
 }

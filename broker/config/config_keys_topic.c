@@ -2,6 +2,12 @@
  * by name; which broker keys are the default of which topic key; finding a key.
  */
 #include "broker/config/config_keys.h"
+#include "broker/config/config_schemas.h"
+
+/* Kafka has none of the keys for schemas, so DescribeConfigs lists them only where they are set. */
+#define OF_SCHEMAS     (DYNAMIC | OURS | UNLISTED)
+#define STRATEGY(name) SUBJECT_STRATEGY_PACKAGE name "NameStrategy"
+#define STRATEGIES     "in:" STRATEGY("Topic") "|" STRATEGY("Record") "|" STRATEGY("TopicRecord")
 
 const struct config_key config_topic_keys[] = {
     WORKS("cleanup.policy", LIST, "delete", "list:compact|delete", NULL, DYNAMIC,
@@ -18,6 +24,21 @@ const struct config_key config_topic_keys[] = {
           "uncompressed, the broker rewrites batches that use another codec."),
     WORKS("compression.zstd.level", INT, "3", "[-131072,22]", NULL, DYNAMIC,
           "Level of zstd when compression.type makes the broker compress with it."),
+    WORKS("confluent.key.schema.validation", BOOLEAN, "false", "", NULL, OF_SCHEMAS,
+          "Whether each key must have the id of a schema that is registered for the topic."),
+    WORKS("confluent.key.subject.name.strategy", STRING, STRATEGY("Topic"), STRATEGIES, NULL,
+          OF_SCHEMAS,
+          "The subject that must have a key's schema. The other classes of that package are "
+          "RecordNameStrategy and TopicRecordNameStrategy."),
+    WORKS("confluent.schema.validation.context.name", STRING, "default", "", NULL, OF_SCHEMAS,
+          "The context of the schema registry in which ids and subjects are looked up, such as "
+          ".staging."),
+    WORKS("confluent.value.schema.validation", BOOLEAN, "false", "", NULL, OF_SCHEMAS,
+          "Whether each value must have the id of a schema that is registered for the topic."),
+    WORKS("confluent.value.subject.name.strategy", STRING, STRATEGY("Topic"), STRATEGIES, NULL,
+          OF_SCHEMAS,
+          "The subject that must have a value's schema. The other classes of that package are "
+          "RecordNameStrategy and TopicRecordNameStrategy."),
     WORKS("delete.retention.ms", LONG, "86400000", "[0,]", NULL, DYNAMIC,
           "The minimum time for which compaction keeps a tombstone or a transaction marker."),
     ACCEPTED("errors.deadletterqueue.group.enable", BOOLEAN, "false", "", NULL, DYNAMIC,
@@ -33,6 +54,10 @@ const struct config_key config_topic_keys[] = {
           "The replicas that are throttled as followers, each as partition:broker, or * for all."),
     WORKS("index.interval.bytes", INT, "4096", "[0,]", NULL, DYNAMIC,
           "The number of bytes of records between two index entries."),
+    WORKS(
+        "key.schema.validation.mode", STRING, NULL, "in:id|full", NULL, OF_SCHEMAS,
+        "If this is set, keys are validated. With id, only the schema's id is checked. With full, "
+        "each key is also decoded."),
     WORKS("leader.replication.throttled.replicas", LIST, "", "throttled", NULL, DYNAMIC,
           "The replicas that are throttled as leaders, each as partition:broker, or * for all."),
     ACCEPTED("local.retention.bytes", LONG, "-2", "[-2,]", NULL, DYNAMIC,
@@ -89,6 +114,10 @@ const struct config_key config_topic_keys[] = {
           "Age at which a new segment begins."),
     WORKS("unclean.leader.election.enable", BOOLEAN, "false", "", NULL, DYNAMIC,
           "Whether a replica that may lack acknowledged records may lead when no other is left."),
+    WORKS("value.schema.validation.mode", STRING, NULL, "in:id|full", NULL, OF_SCHEMAS,
+          "If this is set, values are validated. With id, only the schema's id is checked. With "
+          "full, "
+          "each value is also decoded."),
 };
 
 const int config_topic_key_count = (int)ARRAY_COUNT(config_topic_keys);

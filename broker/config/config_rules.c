@@ -2,6 +2,7 @@
 #include "broker/config/config_keys.h"
 #include "broker/config/config_dynamic.h"
 #include "broker/config/config_listener_keys.h"
+#include "broker/config/config_schemas.h"
 #include "broker/config/config_tls.h"
 
 #include <stdio.h>
@@ -46,7 +47,8 @@ static int64_t topic_number(const struct config_entry *entries, int32_t count, c
     return v;
 }
 
-enum err config_check_topic(const struct config_entry *entries, int32_t count, struct errmsg *why)
+enum err config_check_topic(const struct image *i, const struct config_entry *entries,
+                            int32_t count, struct errmsg *why)
 {
     enum err err = check_entries(CONFIG_TOPIC, "topic", entries, count, why);
 
@@ -71,7 +73,7 @@ enum err config_check_topic(const struct config_entry *entries, int32_t count, s
                    (long long)lag_min, (long long)lag_max);
         return ERR_INVALID_CONFIG;
     }
-    return ERR_NONE;
+    return config_check_schema_validation(i, entries, count, why);
 }
 
 bool config_admits_nobody(struct str per_ip, struct str overrides)

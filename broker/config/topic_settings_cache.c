@@ -9,6 +9,7 @@ struct entry {
     struct uuid topic_id;
     uint64_t configs_index; /* 0: none */
     struct topic_settings settings;
+    void *notes;
 };
 
 struct topic_settings_cache {
@@ -29,8 +30,12 @@ static void forget_all(struct topic_settings_cache *c)
 {
     struct hmap_node *n;
 
-    while ((n = hmap_pop(&c->entries)) != NULL)
-        free(CONTAINER_OF(n, struct entry, node));
+    while ((n = hmap_pop(&c->entries)) != NULL) {
+        struct entry *e = CONTAINER_OF(n, struct entry, node);
+
+        free(e->notes);
+        free(e);
+    }
 }
 
 void topic_settings_cache_free(struct topic_settings_cache *c)
@@ -78,6 +83,18 @@ const struct topic_settings *topic_settings_cache_get(struct topic_settings_cach
     if (e->configs_index == 0 || e->configs_index != image_configs_index(i)) {
         config_topic_settings(c->config, i, t->name, &e->settings);
         e->configs_index = image_configs_index(i);
+        free(e->notes);
+        e->notes = NULL;
     }
     return &e->settings;
+}
+
+void *topic_settings_cache_notes(const struct topic_settings *s, size_t size, bool *is_new)
+{
+    struct entry *e = CONTAINER_OF((struct topic_settings *)(uintptr_t)s, struct entry, settings);
+
+    *is_new = e->notes == NULL;
+    if (*is_new)
+        e->notes = xcalloc(1, size);
+    return e->notes;
 }

@@ -24,5 +24,9 @@ size_t topic_settings_cache_count(const struct topic_settings_cache *c);
 const struct topic_settings *topic_settings_cache_get(struct topic_settings_cache *c,
                                                       const struct image *i,
                                                       const struct topic_image *t);
+/* Memory for what the cache's owner derives from the settings `s`, which the cache has just
+ * returned. It is dropped when a config changes. New memory is zeroed, and sets *is_new. Every call
+ * must give the same size. */
+void *topic_settings_cache_notes(const struct topic_settings *s, size_t size, bool *is_new);
 
 #endif

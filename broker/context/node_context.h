@@ -81,6 +81,9 @@ struct node {
     _Atomic bool ready;                      /* written by node.c */
     _Atomic int64_t broker_epoch;            /* written by membership.c */
     _Atomic int ports[CONFIG_LISTENERS_MAX]; /* written when the listeners are opened */
+    /* When the next barrier for schema validation begins, and when the last successful one began.
+     * All workers write them (produce_schema.c). */
+    _Atomic uint64_t schema_barrier_planned_ns, schema_barrier_passed_ns;
     struct node_private *private;
 };
 

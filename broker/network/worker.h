@@ -41,6 +41,7 @@ struct worker_metrics {
     struct counter requests[128], errors[128]; /* by API key */
     struct histogram latency[128];             /* by API key */
     struct counter duplicate_batches;
+    struct counter schema_refused_records;
     _Atomic int connections[CONFIG_LISTENERS_MAX]; /* open ones, by listener */
     struct histogram rebalances; /* of groups, from the first change to the last member's share */
     struct histogram turns;      /* of its loop, in which nobody else is served */

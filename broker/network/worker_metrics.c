@@ -45,6 +45,8 @@ void worker_register_metrics(struct worker *w)
           "Connections closed because of an invalid request; the log has the reasons");
     COUNT(duplicate_batches, "fluxmq_duplicate_batches_total",
           "Retried batches of idempotent producers that were already stored");
+    COUNT(schema_refused_records, "fluxmq_schema_refused_records_total",
+          "Records in the batches that schema validation refused");
 #undef COUNT
     metrics_add_histogram(
         m, "fluxmq_group_rebalance_duration_seconds", "",

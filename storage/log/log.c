@@ -374,6 +374,18 @@ bool log_cannot_check_sequence(struct log *l, const struct record_batch *b, int6
     return cannot;
 }
 
+bool log_has_batch(struct log *l, const struct record_batch *b)
+{
+    struct producer_verdict verdict;
+
+    mutex_lock(&l->lock);
+
+    enum err e = producer_state_check(&l->producers, b, APPEND_CLIENT, &verdict);
+
+    mutex_unlock(&l->lock);
+    return e == ERR_NONE && verdict.duplicate;
+}
+
 /* The bytes are in place: everything that follows from them, and then the new end (S4). */
 static enum err publish(struct log *l, const struct record_batch *b, struct errmsg *why)
     REQUIRES(l->lock)

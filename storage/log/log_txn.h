@@ -30,6 +30,8 @@ struct producer_view log_producer(struct log *l, int64_t producer_id);
 /* Whether log_append() would take the batch without knowing that it continues its producer's last
  * one (S17). */
 bool log_cannot_check_sequence(struct log *l, const struct record_batch *b, int64_t now_unix_ms);
+/* Whether log_append() would acknowledge the batch as a duplicate (P5). */
+bool log_has_batch(struct log *l, const struct record_batch *b);
 /* The producer of the open transaction that began first. False: none is open. */
 bool log_oldest_open(struct log *l, struct producer_view *out);
 

@@ -42,7 +42,7 @@ static int by_name(const void *key, const void *described)
     return str_cmp(*(const struct str *)key, ((const struct config_described *)described)->name);
 }
 
-/* Which of `all` (sorted) are asked for: without names, every key. */
+/* Which of `all` (sorted) are asked for: without names, every listed key. */
 static bool *mark_wanted(const struct describe_configs_request_describe_configs_resource *in,
                          const struct config_described *all, int32_t count, struct arena *scratch)
 {
@@ -50,8 +50,8 @@ static bool *mark_wanted(const struct describe_configs_request_describe_configs_
 
     if (wanted == NULL)
         return NULL;
-    if (in->configuration_keys.n <= 0)
-        memset(wanted, true, (size_t)count);
+    for (int32_t i = 0; in->configuration_keys.n <= 0 && i < count; i++)
+        wanted[i] = !all[i].is_unlisted;
     for (int32_t i = 0; i < in->configuration_keys.n; i++) {
         const struct config_described *d =
             bsearch(&in->configuration_keys.v[i], all, (size_t)count, sizeof *all, by_name);

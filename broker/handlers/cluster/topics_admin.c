@@ -119,7 +119,7 @@ static enum err check_configs(struct request *r,
             return ERR_INVALID_CONFIG;
         }
     }
-    return config_check_topic(entries, in->configs.n, why);
+    return config_check_topic(request_image(r), entries, in->configs.n, why);
 }
 
 bool admin_topic_is_reserved(struct str name)
@@ -273,12 +273,19 @@ static bool describe_created(struct request *r,
         return false;
     if (all == plain->lines)
         plain->response = out;
+    out->configs.n = 0;
     for (int32_t i = 0; i < plain->count; i++) {
-        out->configs.v[i].name = all[i].name;
-        out->configs.v[i].value = all[i].value;
-        out->configs.v[i].read_only = all[i].read_only;
-        out->configs.v[i].config_source = (int8_t)all[i].source;
-        out->configs.v[i].is_sensitive = all[i].sensitive;
+        if (all[i].is_unlisted)
+            continue;
+
+        struct create_topics_response_creatable_topic_configs *c =
+            &out->configs.v[out->configs.n++];
+
+        c->name = all[i].name;
+        c->value = all[i].value;
+        c->read_only = all[i].read_only;
+        c->config_source = (int8_t)all[i].source;
+        c->is_sensitive = all[i].sensitive;
     }
     return true;
 }

@@ -6,13 +6,15 @@
  * appends of one connection to one partition happen in request order [H11]. Then the request waits,
  * if its acks ask for it, until every partition is acknowledged or the timeout is over.
  *
- * A transactional batch is verified right before each attempt to append it (produce_txn.h).
+ * A transactional batch is verified right before each attempt to append it (produce_txn.h). If the
+ * topic validates schemas, that comes after the other checks of the batch (produce_schema.h).
  *
  * Errors are Kafka's, partition by partition; a request whose acks are none of 0, 1 and -1, or
  * whose batches are transactional while it names no transactional id, is refused for all of them.
  */
 #include "broker/context/node_context.h"
 #include "broker/handlers/handlers.h"
+#include "broker/handlers/partitions/produce_schema.h"
 #include "broker/handlers/partitions/produce_txn.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/handlers/partitions/waiter.h"
@@ -48,7 +50,7 @@ struct append {
     enum err err;
     struct uuid topic_id; /* of the image's topic; zero: there is none */
     struct replica *replica;
-    const struct record_validation *rules;
+    struct record_validation *rules;
     struct record_verdict *verdict;
     uint8_t *bytes; /* what will be appended */
     struct iobuf *rewritten;
@@ -56,6 +58,8 @@ struct append {
     int32_t leader_epoch;
     struct log_room_waiter room;
     struct produce *room_for; /* NULL: it has not had to wait yet */
+    bool needs_schema_check;
+    bool is_stored; /* it has skipped that check, because the log has it already */
 };
 
 struct produce {
@@ -68,7 +72,8 @@ struct produce {
     atomic_int rooms_awaited;
     struct request *request;
     bool failed;
-    struct produce_txn *txn; /* NULL: no batch is transactional */
+    struct produce_txn *txn;       /* NULL: no batch is transactional */
+    struct produce_schema *schema; /* NULL until a batch needs it */
 };
 
 static struct produce *produce_of(struct request *r)
@@ -79,6 +84,11 @@ static struct produce *produce_of(struct request *r)
 struct produce_txn *produce_txn_of(struct request *r)
 {
     return produce_of(r)->txn;
+}
+
+struct produce_schema **produce_schema_of(struct request *r)
+{
+    return &produce_of(r)->schema;
 }
 
 static bool by_topic_id(const struct request *r)
@@ -108,6 +118,8 @@ static void answer_faults(struct request *r, struct append *a)
 
     if (v->reason != NULL)
         a->out->error_message = str_from(v->reason);
+    if (shown == 0) /* the check of schemas has named its records itself */
+        return;
     if (!CODEC_ARRAY(&r->arena, a->out->record_errors, shown,
                      produce_response_batch_index_and_error_message))
         return; /* the error code says enough */
@@ -336,7 +348,8 @@ static enum err find_replica(struct request *r, struct append *a,
     return told(r, a, replica_end_offset(a->replica, -1, REPLICA_END_LOG, false, &end, &epoch));
 }
 
-static const struct record_validation *make_rules(struct request *r, const struct topic_settings *s)
+static struct record_validation *make_rules(struct request *r, const struct topic_image *t,
+                                            const struct topic_settings *s)
 {
     struct record_validation *rules = arena_alloc(&r->arena, sizeof *rules);
 
@@ -353,6 +366,8 @@ static const struct record_validation *make_rules(struct request *r, const struc
             .compression_level = s->compression_level,
             .decompressed_bytes_max = (size_t)s->max_decompressed_bytes,
         };
+    if (rules != NULL && s->validates_schemas)
+        produce_schema_add_rules(r, t, s, rules);
     return rules;
 }
 
@@ -472,6 +487,7 @@ static bool append(struct request *r, struct produce *s, struct append *a,
                                     .now_unix_ms = a->rules->now_unix_ms,
                                     .leader_epoch = -1,
                                     .txn = txn,
+                                    .must_be_duplicate = a->is_stored,
                                 },
                                 &result);
 
@@ -511,8 +527,11 @@ static bool prepare(struct request *r, struct produce *s, struct append *a)
     enum err e = find_replica(r, a, &t);
 
     if (e == ERR_NONE) {
-        a->rules =
-            make_rules(r, topic_settings_cache_get(r->worker->topic_settings, request_image(r), t));
+        const struct topic_settings *settings =
+            topic_settings_cache_get(r->worker->topic_settings, request_image(r), t);
+
+        a->needs_schema_check = settings->validates_schemas;
+        a->rules = make_rules(r, t, settings);
         a->verdict = arena_alloc(&r->arena, sizeof *a->verdict);
         if (a->rules == NULL || a->verdict == NULL) {
             e = ERR_MESSAGE_TOO_LARGE;
@@ -534,8 +553,24 @@ static bool prepare(struct request *r, struct produce *s, struct append *a)
         if (a->err != ERR_AGAIN)
             return true;
     }
+    if (a->rules->filter != NULL)
+        produce_schema_keep_filter(r, a->rules);
     request_on_pool(r, JOB_VALIDATE, validate_on_pool, walk);
     return false;
+}
+
+/* False: the request goes on later. */
+static bool check_schemas(struct request *r, struct append *a)
+{
+    a->needs_schema_check = false;
+    return a->err != ERR_NONE || a->verdict->is_accepted_by_filter ||
+           !produce_schema_check(r,
+                                 &(struct schema_batch){.batch = &a->verdict->batch,
+                                                        .replica = a->replica,
+                                                        .out = a->out,
+                                                        .err = &a->err,
+                                                        .is_stored = &a->is_stored},
+                                 walk);
 }
 
 static void judge(struct request *r, struct append *a)
@@ -625,6 +660,8 @@ static void walk(struct request *r)
         struct replica_txn verified, *txn = NULL;
 
         if (a->state == APPEND_NEW && !prepare(r, s, a))
+            return;
+        if (a->needs_schema_check && !check_schemas(r, a))
             return;
         if (a->state == APPEND_VALIDATED)
             judge(r, a);

@@ -189,6 +189,12 @@ bool log_cannot_check_sequence(struct log *l, const struct record_batch *b, int6
     return true;
 }
 
+bool log_has_batch(struct log *l, const struct record_batch *b)
+{
+    (void)b;
+    return l->duplicate;
+}
+
 struct producer_view log_producer(struct log *l, int64_t producer_id)
 {
     return producer_id == l->producer.producer_id

@@ -11,6 +11,7 @@
 #define FLUXMQ_TESTS_HANDLER_FIXTURE_H
 
 #include "broker/config/config.h"
+#include "broker/config/config_schemas.h"
 #include "broker/handlers/handlers.h"
 #include "broker/network/worker.h"
 #include "broker/node.h"
@@ -19,6 +20,7 @@
 #include "broker/replicas/scrubber.h"
 #include "broker/config/topic_settings_cache.h"
 #include "protocol/records/compress.h"
+#include "raft-meta/image/schema_table.h"
 #include "raft-meta/image/txn_table.h"
 #include "tests/support/c/test_env.h"
 #include "tests/support/c/fake_log.h"
@@ -33,7 +35,9 @@ struct image {
     struct broker_image brokers[2];
     struct endpoint_image endpoints[2];
     struct txn_table txns;
-    int16_t level; /* of every feature */
+    struct schema_table schemas;
+    struct schema_validation validation; /* of every topic */
+    int16_t level;                       /* of every feature */
 };
 
 struct fixture {
@@ -132,6 +136,11 @@ bool worker_first_offence(struct worker *w, const char *host, const char *reason
     return false;
 }
 
+struct image *worker_image(struct worker *w)
+{
+    return &CONTAINER_OF(w, struct fixture, worker)->image;
+}
+
 bool worker_turn_is_long(const struct worker *w)
 {
     return CONTAINER_OF((struct worker *)(uintptr_t)w, struct fixture, worker)->turns_are_long;
@@ -180,6 +189,18 @@ bool txn_enrol_partitions(struct request *r, const struct txn_producer *producer
 const struct txn_table *image_txns(const struct image *i)
 {
     return &i->txns;
+}
+
+const struct schema_table *image_schemas(const struct image *i)
+{
+    return &i->schemas;
+}
+
+void config_schema_validation(const struct image *i, struct str topic,
+                              struct schema_validation *out)
+{
+    (void)topic;
+    *out = i->validation;
 }
 
 int16_t image_feature(const struct image *i, const char *name)

@@ -54,9 +54,10 @@ bool fetchers_finding(struct fetchers *f, const struct log_identity *id,
     return false;
 }
 
-enum err config_check_topic(const struct config_entry *entries, int32_t count, struct errmsg *why)
+enum err config_check_topic(const struct image *i, const struct config_entry *entries,
+                            int32_t count, struct errmsg *why)
 {
-    (void)why;
+    (void)i, (void)why;
     return count > 0 && str_eq_lit(entries[0].value, "?") ? ERR_INVALID_CONFIG : ERR_NONE;
 }
 

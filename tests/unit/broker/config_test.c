@@ -15,7 +15,9 @@
 #include "broker/config/config_listener_keys.h"
 #include "broker/context/connection_limits.h"
 #include "broker/config/properties.h"
+#include "broker/config/config_schemas.h"
 #include "broker/config/topic_settings_cache.h"
+#include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/image/image_edit.h"
 #include "tests/support/c/config_docs.h"
 #include "tests/support/c/test_env.h"
@@ -313,7 +315,10 @@ static void every_key_of_kafka_is_there_with_its_default(void **state)
         listed += !config_broker_keys[i].ours && !config_broker_keys[i].unlisted;
     assert_int_equal(brokers, 349);
     assert_int_equal(listed, brokers);
-    assert_int_equal(topics, config_topic_key_count);
+    listed = 0;
+    for (int i = 0; i < config_topic_key_count; i++)
+        listed += !config_topic_keys[i].ours || !config_topic_keys[i].unlisted;
+    assert_int_equal(listed, topics);
     assert_int_equal(groups, config_group_key_count);
 }
 
@@ -1527,6 +1532,75 @@ static void a_groups_session_outlasts_its_heartbeats(void **state)
 
 /* ---- what is in force ---- */
 
+static enum err check_schema_keys(const struct image *i, const char *key, const char *value,
+                                  const char *other_key, const char *other_value)
+{
+    const struct config_entry entries[] = {{str_from(key), str_from(value)},
+                                           {str_from(other_key), str_from(other_value)}};
+    struct errmsg why;
+
+    return config_check_topic(i, entries, other_key != NULL ? 2 : 1, &why);
+}
+
+/* Below the level, a node of an older release may lead the topic, and would not validate. */
+static void keys_for_schemas_need_their_level_and_must_agree(void **state)
+{
+    const char *is_on = "confluent.value.schema.validation", *mode = "value.schema.validation.mode";
+    const char *context = "confluent.schema.validation.context.name";
+    struct image *i = image_new();
+
+    (void)state;
+    for (int16_t level = SCHEMAS_LEVEL - 1; level <= SCHEMAS_LEVEL; level++) {
+        image_put_feature(i, STR_LIT("fluxmq.version"), level);
+        for (const struct config_key *k = config_topic_keys;
+             k < config_topic_keys + config_topic_key_count; k++) {
+            const char *value = k->default_value != NULL ? k->default_value : "full";
+
+            assert_int_equal(check_schema_keys(i, k->name, value, NULL, NULL),
+                             k->ours && level < SCHEMAS_LEVEL ? ERR_INVALID_CONFIG : ERR_NONE);
+        }
+    }
+    assert_int_equal(check_schema_keys(i, mode, "full", is_on, "true"), ERR_NONE);
+    assert_int_equal(check_schema_keys(i, mode, "full", is_on, "False"), ERR_INVALID_CONFIG);
+    assert_int_equal(check_schema_keys(i, "key.schema.validation.mode", "id", is_on, "false"),
+                     ERR_NONE);
+    assert_int_equal(check_schema_keys(i, mode, "all", NULL, NULL), ERR_INVALID_CONFIG);
+    assert_int_equal(check_schema_keys(i, context, ".staging", NULL, NULL), ERR_NONE);
+    assert_int_equal(check_schema_keys(i, context, "staging", NULL, NULL), ERR_INVALID_CONFIG);
+    assert_int_equal(check_schema_keys(i, context, ".a:b", NULL, NULL), ERR_INVALID_CONFIG);
+    image_unref(i);
+}
+
+static void a_mode_alone_turns_validation_on(void **state)
+{
+    struct config *c = load_ok("");
+    struct image *i = image_new();
+    struct schema_validation v;
+    struct topic_settings s;
+
+    (void)state;
+    put_topic(i, "t");
+    put(i, CONFIG_TOPIC, "t", "confluent.key.subject.name.strategy",
+        SUBJECT_STRATEGY_PACKAGE "TopicRecordNameStrategy");
+    config_topic_settings(c, i, STR_LIT("t"), &s);
+    assert_false(s.validates_schemas);
+    put(i, CONFIG_TOPIC, "t", "value.schema.validation.mode", " full");
+    config_topic_settings(c, i, STR_LIT("t"), &s);
+    assert_true(s.validates_schemas);
+    config_schema_validation(i, STR_LIT("t"), &v);
+    assert_true(v.key.mode == VALIDATION_OFF && v.value.mode == VALIDATION_FULL);
+    assert_true(v.key.strategy == SUBJECT_OF_TOPIC_AND_RECORD &&
+                v.value.strategy == SUBJECT_OF_TOPIC);
+    assert_string_equal(v.context, ".");
+    put(i, CONFIG_TOPIC, "t", "confluent.key.schema.validation", "true");
+    put(i, CONFIG_TOPIC, "t", "confluent.schema.validation.context.name", ".staging");
+    config_schema_validation(i, STR_LIT("t"), &v);
+    assert_int_equal(v.key.mode, VALIDATION_BY_ID);
+    assert_string_equal(v.context, ".staging");
+    image_unref(i);
+    config_free(c);
+}
+
 /* Topic, then this broker's dynamic value, then the cluster's, then the file, then the default. */
 static void topic_settings_come_from_the_nearest_level(void **state)
 {
@@ -1713,9 +1787,12 @@ static void assert_entry(const struct description *d, const char *name, const ch
 static void topics_are_described_as_kafka_does(void **state)
 {
     struct description *d = *state;
+    int32_t listed = 0;
 
     assert_int_equal(describe(d, CONFIG_TOPIC, "plain"), ERR_NONE);
-    assert_int_equal(d->count, 37);
+    for (int32_t i = 0; i < d->count; i++)
+        listed += !d->all[i].is_unlisted;
+    assert_int_equal(listed, 37);
     for (int32_t i = 1; i < d->count; i++)
         assert_true(str_cmp(d->all[i - 1].name, d->all[i].name) < 0);
     assert_entry(d, "compression.type", "producer 5 [compression.type=producer@5]");
@@ -1963,6 +2040,8 @@ int main(int argc, char **argv)
         cmocka_unit_test_setup_teardown(lists_grow_and_shrink, alter_setup, alter_teardown),
         cmocka_unit_test_setup_teardown(a_groups_session_outlasts_its_heartbeats, alter_setup,
                                         alter_teardown),
+        cmocka_unit_test(keys_for_schemas_need_their_level_and_must_agree),
+        cmocka_unit_test(a_mode_alone_turns_validation_on),
         cmocka_unit_test(topic_settings_come_from_the_nearest_level),
         cmocka_unit_test(throttled_replicas_are_those_of_this_node),
         cmocka_unit_test(retention_units),
