@@ -287,6 +287,8 @@ void route_delete_subject(struct route *r)
 
     if (!may_delete_subject(r, permanent) || !route_list_begin(r))
         return;
+    r->to_skip = 0; /* the response names every version that is deleted */
+    r->to_list = INT64_MAX;
     list_version_numbers(r, (struct deleted_filter){.live = !permanent, .deleted = permanent});
     if (r->result == ROUTE_FOUND)
         propose_deletion(r, 0, permanent);
