@@ -251,6 +251,9 @@ static void raise_schema_ids(struct recovering *r)
         schema_table_put_context(image_edit_schemas(r->image),
                                  &(struct schema_context){c->name, last_id});
     }
+    /* A broker that kept running has cached lost schemas by their serials, which are revisions. */
+    if (image_feature(r->base, "fluxmq.version") >= SCHEMAS_LEVEL)
+        image_edit_schemas(r->image)->revision = jump_counter(r, before->revision);
 }
 
 /* ---- the whole image ---- */

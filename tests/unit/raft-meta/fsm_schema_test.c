@@ -548,7 +548,11 @@ static void a_recovery_skips_the_ids_that_may_be_lost(void **state)
 
     struct image *backup = image_ref(m->image);
 
+    int64_t lost_id = new_id(m, ":.:lost");
+    uint64_t lost_serial = schema_at(m, (int32_t)lost_id)->serial;
+
     recover_from(m, backup, 0); /* the clock is wrong */
+    assert_true(table_of(m)->revision >= lost_serial);
     assert_memory_equal(schema_at(m, 5)->text.ptr, "one", 3);
     assert_true(new_id(m, ":.:a") > 5 + RECOVERY_EPOCH_JUMP);
     assert_true(new_id(m, ":.lost:a") > RECOVERY_EPOCH_JUMP);
