@@ -171,6 +171,7 @@ static bool try_all_addresses(struct attempt *a)
          to = to->ai_next) {
         http_reader_deinit(&a->reader);
         http_reader_init(&a->reader);
+        a->reader.body_bytes_max = MAX(a->call->body_bytes_max, HTTP_CLIENT_BODY_BYTES_MAX);
         try_address(a, to);
         is_answered = a->reader.stage == HTTP_READER_DONE;
     }

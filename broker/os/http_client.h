@@ -24,6 +24,7 @@ struct http_call {
     int64_t timeout_ms;           /* of the whole call, without the first lookup of a host */
     const atomic_bool *cancelled; /* may be NULL */
     bool follows_redirects;
+    size_t body_bytes_max; /* if it is above HTTP_CLIENT_BODY_BYTES_MAX */
     /* For https: a new TLS connection that verifies `host`. The call frees it. */
     struct ssl_st *(*open_tls)(void *ctx, const char *host);
     void *ctx;

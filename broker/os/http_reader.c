@@ -13,7 +13,7 @@ enum { HTTP_OK = 200, HTTP_NO_CONTENT = 204, HTTP_NOT_MODIFIED = 304 };
 
 void http_reader_init(struct http_reader *r)
 {
-    *r = (struct http_reader){.body = evbuffer_new()};
+    *r = (struct http_reader){.body = evbuffer_new(), .body_bytes_max = HTTP_READER_BODY_BYTES_MAX};
     CHECK(r->body != NULL);
 }
 
@@ -27,6 +27,12 @@ static void fail(struct http_reader *r, const char *failure)
 {
     r->stage = HTTP_READER_FAILED;
     r->failure = failure;
+}
+
+static void fail_as_too_long(struct http_reader *r)
+{
+    fail(r,
+         r->body_bytes_max == HTTP_READER_BODY_BYTES_MAX ? TOO_LONG : "the response is too long");
 }
 
 /* ---- the head ---- */
@@ -77,8 +83,8 @@ static void read_header(struct http_reader *r, const char *line)
 
 static void begin_content(struct http_reader *r)
 {
-    if (r->bytes_left > (int64_t)(HTTP_READER_BODY_BYTES_MAX - evbuffer_get_length(r->body)))
-        fail(r, TOO_LONG);
+    if (r->bytes_left > (int64_t)(r->body_bytes_max - evbuffer_get_length(r->body)))
+        fail_as_too_long(r);
     else /* The trailers after the last chunk are of no use, so they are not awaited. */
         r->stage = r->bytes_left == 0 ? HTTP_READER_DONE : HTTP_READER_CONTENT;
 }
@@ -118,8 +124,8 @@ static void read_content(struct http_reader *r, struct evbuffer *in)
         size = MIN(size, (size_t)r->bytes_left);
         r->bytes_left -= (int64_t)size;
     }
-    if (evbuffer_get_length(r->body) + size > HTTP_READER_BODY_BYTES_MAX) {
-        fail(r, TOO_LONG);
+    if (evbuffer_get_length(r->body) + size > r->body_bytes_max) {
+        fail_as_too_long(r);
         return;
     }
     /* A copy, because moving the input's buffers would keep one for each small chunk. */

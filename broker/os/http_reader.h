@@ -33,6 +33,7 @@ struct http_reader {
     int status;
     char *location; /* the header's value; NULL: none */
     struct evbuffer *body;
+    size_t body_bytes_max; /* HTTP_READER_BODY_BYTES_MAX, unless the caller raises it */
     bool is_chunked;
     int64_t bytes_left; /* of the content; -1: it ends with the connection */
     size_t head_bytes;
