@@ -208,6 +208,20 @@ static void on_stored(struct producer *p, struct partition_queue *q)
     drop_batch(q);
 }
 
+/* The line of the first record that the leader has named as invalid, or 0. */
+static int64_t refused_line(const struct partition_queue *q,
+                            const struct produce_response_partition_produce_response *r)
+{
+    const struct queued *x = q->head;
+    int32_t index = r->record_errors.n > 0 ? r->record_errors.v[0].batch_index : -1;
+
+    if (index < 0 || index >= q->batch_count)
+        return 0;
+    while (x != NULL && index-- > 0)
+        x = x->next;
+    return x != NULL ? x->line : 0;
+}
+
 enum step { STEP_PROGRESS, STEP_RETRY, STEP_FAILED }; /* the worst one counts */
 
 static enum step on_response(struct producer *p, struct partition_queue *q, bool was_in_doubt,
@@ -223,7 +237,12 @@ static enum step on_response(struct producer *p, struct partition_queue *q, bool
         on_stored(p, q);
         return STEP_PROGRESS;
     }
-    admin_refused(p->a, r->error_code, message, "write to %.*s-%d", STR_ARG(p->topic), r->index);
+    if (refused_line(q, r) > 0)
+        admin_refused(p->a, r->error_code, message, "write %s %lld to %.*s-%d", p->unit,
+                      (long long)refused_line(q, r), STR_ARG(p->topic), r->index);
+    else
+        admin_refused(p->a, r->error_code, message, "write to %.*s-%d", STR_ARG(p->topic),
+                      r->index);
     if (admin_is_leader_error(r->error_code) ||
         r->error_code == ERR_NOT_ENOUGH_REPLICAS_AFTER_APPEND)
         return STEP_RETRY;
