@@ -70,13 +70,10 @@ void cli_print_warning(void *ctx, const char *text)
 /* ---- JSON ---- */
 
 /* jansson escapes only the control characters below the space. */
-void cli_write_json(FILE *out, const json_t *value, bool indents)
+void cli_write_json_text(FILE *out, const char *text)
 {
-    char *text = json_dumps(value, (indents ? JSON_INDENT(2) : JSON_COMPACT) | JSON_ENCODE_ANY |
-                                       JSON_REAL_PRECISION(15));
     char buffer[UTF8_ESCAPE_SIZE];
 
-    CHECK(text != NULL);
     for (const char *at = text; *at != '\0';) {
         size_t plain = 0;
 
@@ -92,6 +89,15 @@ void cli_write_json(FILE *out, const json_t *value, bool indents)
             at = rest.ptr;
         }
     }
+}
+
+void cli_write_json(FILE *out, const json_t *value, bool indents)
+{
+    char *text = json_dumps(value, (indents ? JSON_INDENT(2) : JSON_COMPACT) | JSON_ENCODE_ANY |
+                                       JSON_REAL_PRECISION(15));
+
+    CHECK(text != NULL);
+    cli_write_json_text(out, text);
     fputc('\n', out);
     free(text);
 }

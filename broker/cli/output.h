@@ -26,6 +26,8 @@ void cli_print_fields(const struct cli *cli, const json_t *object, const char *c
 
 /* Writes the printable form of a text (protocol/base/utf8.h). */
 void cli_write_text(FILE *out, struct str text);
+/* Writes JSON, or a part of it, with escapes for the control characters in its strings. */
+void cli_write_json_text(FILE *out, const char *text);
 /* Writes a value and a newline. */
 void cli_write_json(FILE *out, const json_t *value, bool indents);
 

@@ -5,6 +5,7 @@
 
 #include "broker/cli/terminal.h"
 #include "broker/commands/commands.h"
+#include "broker/commands/record_decoder.h"
 #include "broker/commands/record_queue.h"
 #include "broker/commands/record_text.h"
 #include "broker/os/clock.h"
@@ -196,6 +197,27 @@ static void note_unused_settings(struct cli *cli, const struct consumer_options 
         note_unused(cli, "isolation.level", "--isolation-level");
 }
 
+/* Whether the format has one of these fields. */
+static bool prints_field(const char *format, const char *letters)
+{
+    for (const char *at = format; at != NULL && (at = strpbrk(at, "%\\")) != NULL; at += 2)
+        if (*at == '%' && strchr(letters, at[1]) != NULL)
+            return true;
+    return format == NULL;
+}
+
+/* Returns NULL if nothing is to be decoded. */
+static struct record_decoder *new_decoder(struct cli *cli, const char *format)
+{
+    const char *only = cli_flag(cli, "--decode-only");
+
+    if (only == NULL && !cli_has(cli, "--decode"))
+        return NULL;
+    return record_decoder_new(
+        cli->admin, prints_field(format, "k") && (only == NULL || strcmp(only, "key") == 0),
+        prints_field(format, "vs") && (only == NULL || strcmp(only, "value") == 0));
+}
+
 static int run(struct cli *cli)
 {
     const char *isolation = cli_flag(cli, "--isolation-level");
@@ -216,7 +238,9 @@ static int run(struct cli *cli)
         interrupt_catch_briefly();
     terminal_ignore_closed_pipes();
 
-    struct record_queue *queue = record_queue_new(printer.format, printer.escapes, o.group.len > 0);
+    struct record_decoder *decoder = new_decoder(cli, printer.format);
+    struct record_queue *queue =
+        record_queue_new(printer.format, printer.escapes, o.group.len > 0, decoder);
 
     o.sink = record_queue_sink(queue);
 
@@ -224,6 +248,7 @@ static int run(struct cli *cli)
     int error = record_queue_error(queue);
 
     record_queue_free(queue);
+    record_decoder_free(decoder);
     if (o.subscription.pattern != NULL)
         regex_free(o.subscription.pattern);
     if (error != 0 && error != EPIPE)
@@ -262,6 +287,8 @@ static const struct cli_flag flags[] = {
      "print this for each record, with %t topic, %p partition, %o offset, %T time, %d time in "
      "milliseconds, %k key, %v value, %h headers, \\t, \\n and \\xNN for any byte",
      .aliases = "-f"},
+    {"--decode", NULL, .help = "print keys and values that name a schema as JSON"},
+    {"--decode-only", "PART", "decode only the keys, or only the values", .choices = "key value"},
     {"--raw", NULL, .help = "print bytes unchanged, even on a terminal"},
     {"--escape", NULL, .help = "print control characters as \\xNN, even into a pipe or a file"},
     {"--property", "KEY=VALUE", "print.key and the like, as for kafka-console-consumer.sh",
@@ -276,12 +303,15 @@ static const struct cli_action actions[] = {
      "the committed offsets, and the options apply to partitions that have none.\n"
      "On a terminal, control characters and bytes that are not UTF-8 are printed as \\xNN. A pipe "
      "or a file gets the bytes unchanged. With --json, each record is one object on a line, and "
-     "binary data is base64.",
+     "binary data is base64.\n"
+     "With --decode, it gets each record's schema from the cluster's registry. If a key or a value "
+     "cannot be decoded, it prints the bytes and the reason, and goes on.",
      "fluxmq consume orders --from-beginning --until-end\n"
      "fluxmq consume orders --offset -10 --format '%p %o %T %k %v\\n'\n"
      "fluxmq consume orders --partition 0 --offset 100:200\n"
      "fluxmq consume --pattern 'orders-.*' --format '%t %v\\n'\n"
      "fluxmq consume orders --from-time 2h --until-time 1h --json\n"
+     "fluxmq consume orders --until-end --decode --print-key\n"
      "fluxmq consume orders --group billing --max-messages 100\n",
      flags, .run = run},
     {0},

@@ -10,7 +10,9 @@
 #include "broker/client/producer.h"
 #include "broker/commands/commands.h"
 #include "broker/commands/lines.h"
+#include "broker/commands/record_encoder.h"
 #include "broker/commands/record_text.h"
+#include "broker/commands/schema_call.h"
 #include "broker/os/cli_machine.h"
 #include "broker/os/clock.h"
 #include "broker/os/interrupt.h"
@@ -28,6 +30,8 @@
 struct input {
     struct cli *cli;
     struct producer *producer;
+    struct record_encoder *encoder;
+    struct record_schema_choice key_schema, value_schema;
     struct lines lines;
     const char **files; /* each is one record, and counts as a line; none: standard input */
     int file_count;
@@ -113,6 +117,44 @@ static bool list_files(struct cli *cli, struct input *in)
     return inputs <= 1;
 }
 
+/* The flags of the values are --encode, --subject and so on. Those of the keys have "key" in them.
+ */
+static bool read_schema_choice(struct cli *cli, bool is_key, struct record_schema_choice *out)
+{
+    const char *subject = is_key ? "--key-subject" : "--subject";
+    const char *version = is_key ? "--key-schema-version" : "--schema-version";
+    const char *id = is_key ? "--key-schema-id" : "--schema-id";
+    const char *message = is_key ? "--key-message" : "--message";
+
+    *out = (struct record_schema_choice){
+        .is_given = cli_has(cli, is_key ? "--encode-key" : "--encode") || cli_has(cli, subject) ||
+                    cli_has(cli, version) || cli_has(cli, id) || cli_has(cli, message),
+        .subject = cli_has(cli, subject)
+                       ? str_from(cli_flag(cli, subject))
+                       : admin_printf(cli->admin, "%s-%s", cli_operand(cli, 0).ptr,
+                                      is_key ? "key" : "value"),
+        .id = (int32_t)cli_number(cli, id, -1),
+        .message = str_from(cli_flag(cli, message))};
+    return cli_at_most_one(cli, admin_printf(cli->admin, "%s %s", subject, id).ptr) &&
+           cli_at_most_one(cli, admin_printf(cli->admin, "%s %s", version, id).ptr) &&
+           schema_call_version_flag(cli, version, &out->version);
+}
+
+static bool choose_schema(struct input *in, bool is_key)
+{
+    const struct record_schema_choice *c = is_key ? &in->key_schema : &in->value_schema;
+    struct admin *a = in->cli->admin;
+    struct errmsg why;
+    enum err e = c->is_given ? record_encoder_choose(in->encoder, is_key, c, &why) : ERR_NONE;
+
+    return e == ERR_NONE ||
+           schema_call_fail(a, e, &why,
+                            admin_printf(a, "encode the %s%s%.*s", is_key ? "keys" : "values",
+                                         c->id < 0 ? " by subject " : "",
+                                         c->id < 0 ? MIN(c->subject.len, 200) : 0, c->subject.ptr)
+                                .ptr);
+}
+
 static bool read_options(struct cli *cli, struct input *in)
 {
     const char *format = cli_flag(cli, "--input"), *parse_key = cli_property(cli, "parse.key");
@@ -122,7 +164,8 @@ static bool read_options(struct cli *cli, struct input *in)
         !cli_at_most_one(cli, "--file --key-separator") ||
         !cli_at_most_one(cli, "--file --null-marker") ||
         !cli_at_most_one(cli, "--file --property") || !read_headers(cli, &in->common) ||
-        !list_files(cli, in))
+        !list_files(cli, in) || !read_schema_choice(cli, true, &in->key_schema) ||
+        !read_schema_choice(cli, false, &in->value_schema))
         return false;
     in->is_json = format != NULL && strcmp(format, "json") == 0;
     in->lines = (struct lines){.is_raw = format != NULL && strcmp(format, "raw") == 0,
@@ -154,6 +197,11 @@ static bool read_options(struct cli *cli, struct input *in)
                              in->common.header_count > 0 || in->null_marker.len >= 0))
         admin_fail(cli->admin, EXIT_USAGE,
                    "with --input json, keys and headers come from the JSON only");
+    else if (in->key_schema.is_given && !in->is_json && in->separator.len < 0 &&
+             in->common.key.len < 0)
+        admin_fail(
+            cli->admin, EXIT_USAGE,
+            "the records have no keys to encode; give --key, --key-separator or --input json");
     return cli->admin->failure == EXIT_OK;
 }
 
@@ -169,10 +217,13 @@ static bool split_line(const struct input *in, struct str line, struct outgoing_
     *out = in->common;
     if (in->separator.len > 0) {
         const char *at =
-            memmem(line.ptr, (size_t)line.len, in->separator.ptr, (size_t)in->separator.len);
+            in->key_schema.is_given
+                ? record_encoder_find_separator(line, in->separator)
+                : memmem(line.ptr, (size_t)line.len, in->separator.ptr, (size_t)in->separator.len);
 
         if (at == NULL) {
-            errmsg_set(why, "it has no key separator \"%.*s\"", STR_ARG(in->separator));
+            errmsg_set(why, "it has no key separator \"%.*s\"%s", STR_ARG(in->separator),
+                       in->key_schema.is_given ? " after a complete JSON key" : "");
             return false;
         }
 
@@ -189,8 +240,8 @@ static bool split_line(const struct input *in, struct str line, struct outgoing_
 static bool refuse_line(struct input *in, const char *cause)
 {
     if (producer_flush(in->producer))
-        admin_fail(in->cli->admin, EXIT_FINDING, "cannot use line %lld: %s",
-                   (long long)in->line + 1, cause);
+        admin_fail(in->cli->admin, EXIT_FINDING, "cannot use %s %lld: %s",
+                   in->file_count > 0 ? "file" : "line", (long long)in->line + 1, cause);
     return false;
 }
 
@@ -200,7 +251,7 @@ static bool take_line(struct input *in, struct str line)
     struct errmsg why;
 
     /* An empty line can be neither JSON nor a key with a value, and files often end with one. */
-    if (line.len == 0 && (in->is_json || in->separator.len > 0)) {
+    if (line.len == 0 && (in->is_json || in->separator.len > 0 || in->value_schema.is_given)) {
         in->line++;
         in->skipped++;
         return true;
@@ -208,10 +259,11 @@ static bool take_line(struct input *in, struct str line)
     if (in->marked_line == 0 && !in->lines.is_raw && line.len >= 3 &&
         memcmp(line.ptr, "\xef\xbb\xbf", 3) == 0)
         in->marked_line = in->line + 1;
-    if (in->is_json)
+    if (in->scratch.bytes_used > 0)
         arena_reset(&in->scratch);
-    if (in->is_json ? !record_text_read_json(line, &in->scratch, &record, &why)
-                    : !split_line(in, line, &record, &why))
+    if (in->is_json ? !record_encoder_read_json(in->encoder, line, &in->scratch, &record, &why)
+                    : !split_line(in, line, &record, &why) ||
+                          !record_encoder_encode(in->encoder, &in->scratch, &record, &why))
         return refuse_line(in, why.text);
     if (!producer_add(in->producer, &record, in->line + 1))
         return false;
@@ -286,9 +338,13 @@ static bool take_file(struct input *in, const char *file)
         e = ERR_TOO_LARGE;
     record.value = (struct bytes){(const uint8_t *)bytes, (int32_t)size};
 
-    bool ok = e == ERR_NONE
-                  ? producer_add(in->producer, &record, in->line + 1)
-                  : producer_flush(in->producer) && refuse_file(in->cli->admin, file, e, &why);
+    arena_reset(&in->scratch);
+
+    bool ok = e != ERR_NONE
+                  ? producer_flush(in->producer) && refuse_file(in->cli->admin, file, e, &why)
+              : !record_encoder_encode(in->encoder, &in->scratch, &record, &why)
+                  ? refuse_line(in, why.text)
+                  : producer_add(in->producer, &record, in->line + 1);
 
     in->line += ok;
     free(bytes);
@@ -370,10 +426,14 @@ static int run(struct cli *cli)
 
     if (!read_options(cli, &in))
         return cli->admin->failure;
-    in.producer = producer_new(cli->admin, topic, (int32_t)cli_number(cli, "--partition", -1),
-                               codec_of(cli_flag(cli, "--compression")), unit_of(&in));
-    if (in.producer == NULL)
+    in.encoder = record_encoder_new(schema_call_client(cli->admin), topic);
+    if (choose_schema(&in, true) && choose_schema(&in, false))
+        in.producer = producer_new(cli->admin, topic, (int32_t)cli_number(cli, "--partition", -1),
+                                   codec_of(cli_flag(cli, "--compression")), unit_of(&in));
+    if (in.producer == NULL) {
+        record_encoder_free(in.encoder);
         return cli->admin->failure;
+    }
     keep_freed_memory();
     arena_init(&in.scratch, ADMIN_ARENA_BYTES_MAX);
     if (in.file_count == 0)
@@ -395,6 +455,7 @@ static int run(struct cli *cli)
         cli_say(cli, "Produced %lld record%s to topic %.*s.", (long long)progress.stored,
                 words_plural(progress.stored), STR_ARG(topic));
     producer_free(in.producer);
+    record_encoder_free(in.encoder);
     lines_deinit(&in.lines);
     arena_deinit(&in.scratch);
     return ok ? EXIT_OK : cli->admin->failure;
@@ -415,6 +476,19 @@ static const struct cli_flag flags[] = {
     {"--input", "FORMAT",
      "raw splits at LF and keeps all other bytes; json reads what `consume --json` prints",
      .choices = "text raw json"},
+    {"--encode", NULL, .help = "each value is JSON; encode it by the latest schema of TOPIC-value"},
+    {"--subject", "SUBJECT", "encode the values by this subject", .aliases = "--value-subject"},
+    {"--schema-version", "N", "encode the values by this version of the subject",
+     .aliases = "--value-schema-version"},
+    {"--schema-id", "N", "encode the values by the schema with this id", "--value-schema-id",
+     .max = INT32_MAX},
+    {"--message", "NAME", "encode the values as this Protobuf message (default: the first)",
+     .aliases = "--value-message"},
+    {"--encode-key", NULL, .help = "each key is JSON; encode it by the latest schema of TOPIC-key"},
+    {"--key-subject", "SUBJECT", .help = "encode the keys by this subject"},
+    {"--key-schema-version", "N", .help = "encode the keys by this version of the subject"},
+    {"--key-schema-id", "N", "encode the keys by the schema with this id", .max = INT32_MAX},
+    {"--key-message", "NAME", .help = "encode the keys as this Protobuf message"},
     {"--property", "KEY=VALUE",
      "parse.key, key.separator or null.marker, as for kafka-console-producer.sh",
      "--reader-property", .repeats = true},
@@ -427,9 +501,12 @@ static const struct cli_action actions[] = {
      "with LF, CRLF or CR, the last line needs no line end, and a byte order mark is dropped.\n"
      "Each record is stored once, with acks=all, even if a leader changes. If the command fails, "
      "it says which lines were written. A record with a key goes to the same partition as with "
-     "Kafka's Java producer.",
+     "Kafka's Java producer.\n"
+     "With --encode or another option that names a schema, the input is JSON, and the records are "
+     "in Confluent's wire format. --input json also reads what `consume --decode --json` prints.",
      "echo hello | fluxmq produce greetings\n"
      "fluxmq produce prices --key-separator : -H source=import < prices.txt\n"
+     "fluxmq produce orders --encode < orders.jsonl\n"
      "fluxmq produce images --file front.png back.png\n"
      "fluxmq consume orders --until-end --json | fluxmq produce copy --input json\n",
      flags, .run = run},

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "broker/cli/terminal.h"
-#include "broker/commands/record_text.h"
+#include "broker/commands/record_decoder.h"
 
 #define QUEUED_BYTES_MAX   ((size_t)64 << 10)
 #define QUEUED_RECORDS_MAX 4096
@@ -15,6 +15,7 @@
 struct record_queue {
     const char *format;
     bool escapes;
+    struct record_decoder *decoder;
     int wait_ms, error;
     size_t piece_bytes_max;
     FILE *stream; /* it appends to `text` */
@@ -27,13 +28,15 @@ struct record_queue {
     } records[QUEUED_RECORDS_MAX];
 };
 
-struct record_queue *record_queue_new(const char *format, bool escapes, bool is_careful)
+struct record_queue *record_queue_new(const char *format, bool escapes, bool is_careful,
+                                      struct record_decoder *decoder)
 {
     struct record_queue *q = xcalloc(1, sizeof *q);
     bool may_block = is_careful && !terminal_is_file(stdout);
 
     q->format = format;
     q->escapes = escapes;
+    q->decoder = decoder;
     q->wait_ms = may_block ? WRITE_WAIT_MS : -1;
     q->piece_bytes_max = may_block ? PIPE_BUF : SIZE_MAX;
     q->stream = open_memstream(&q->text, &q->size);
@@ -55,7 +58,9 @@ static bool add(void *ctx, struct str topic, int32_t partition, const struct rec
 
     q->records[q->count].offset = r->offset;
     q->records[q->count].start = q->size;
-    if (q->format == NULL)
+    if (q->decoder != NULL)
+        record_decoder_write(q->decoder, q->stream, q->format, q->escapes, topic, partition, r);
+    else if (q->format == NULL)
         record_text_write_json(q->stream, topic, partition, r);
     else
         record_text_write(q->stream, q->format, q->escapes, topic, partition, r);

@@ -12,10 +12,12 @@
 
 #include "broker/client/consumer.h"
 
+struct record_decoder;
 struct record_queue;
 
-/* `format` is one of record_text.h, or NULL for JSON. */
-struct record_queue *record_queue_new(const char *format, bool escapes, bool is_careful);
+/* `format` is one of record_text.h, or NULL for JSON. `decoder` is borrowed, and may be NULL. */
+struct record_queue *record_queue_new(const char *format, bool escapes, bool is_careful,
+                                      struct record_decoder *decoder);
 void record_queue_free(struct record_queue *q);
 struct consumer_sink record_queue_sink(struct record_queue *q);
 /* The errno of the write that failed, or 0. */

@@ -154,7 +154,7 @@ static void set_bytes(json_t *object, const char *name, struct str bytes)
     free(encoded);
 }
 
-void record_text_write_json(FILE *out, struct str topic, int32_t partition, const struct record *r)
+json_t *record_text_json(struct str topic, int32_t partition, const struct record *r)
 {
     json_t *object =
         json_pack("{so si sI sI}", "topic", json_of_text(topic), "partition", partition, "offset",
@@ -172,6 +172,13 @@ void record_text_write_json(FILE *out, struct str topic, int32_t partition, cons
         set_bytes(header, "value", as_text(value));
     }
     json_object_set_new(object, "headers", headers);
+    return object;
+}
+
+void record_text_write_json(FILE *out, struct str topic, int32_t partition, const struct record *r)
+{
+    json_t *object = record_text_json(topic, partition, r);
+
     cli_write_json(out, object, false);
     json_decref(object);
 }

@@ -8,6 +8,7 @@
 #ifndef FLUXMQ_BROKER_COMMANDS_RECORD_TEXT_H
 #define FLUXMQ_BROKER_COMMANDS_RECORD_TEXT_H
 
+#include <jansson.h>
 #include <stdio.h>
 
 #include "broker/client/producer.h"
@@ -17,7 +18,9 @@
 /* Reads one JSON object. The record's bytes are put into the arena. */
 MUST_USE bool record_text_read_json(struct str line, struct arena *arena,
                                     struct outgoing_record *out, struct errmsg *why);
-/* Writes one JSON object and a newline. */
+/* A new JSON object. */
+json_t *record_text_json(struct str topic, int32_t partition, const struct record *r);
+/* Writes that object and a newline. */
 void record_text_write_json(FILE *out, struct str topic, int32_t partition, const struct record *r);
 
 /* A format has %t (topic), %p (partition), %o (offset), %T (time), %d (time in milliseconds), %k

@@ -1,0 +1,51 @@
+/* broker/commands/import_plan.h -- what `fluxmq schema import` must change so that this registry
+ * has all that the source has, and what prevents that.
+ *
+ * I1  If an id, a GUID or a version would name two schemas, the plan has a conflict.
+ * I2  A version comes after the versions that it references. Deletions run in the reverse order.
+ * I3  Nothing is deleted permanently, and a subject that the source lacks is left alone.
+ * I4  After a plan has been carried out, the next one is empty. That is the verification.
+ *
+ * Thread:    any; no I/O.
+ * Ownership: a plan borrows from both copies.
+ */
+#ifndef FLUXMQ_BROKER_COMMANDS_IMPORT_PLAN_H
+#define FLUXMQ_BROKER_COMMANDS_IMPORT_PLAN_H
+
+#include "broker/commands/registry_copy.h"
+
+#define IMPORT_FINDINGS_MAX 20
+
+/* Counts all findings, and keeps the first ones. */
+struct import_findings {
+    int32_t count;
+    struct errmsg kept[IMPORT_FINDINGS_MAX];
+};
+
+struct import_step {
+    const struct copied_version *version; /* of the source */
+    bool adds, deletes;
+};
+
+struct import_scope {
+    struct copied_scope now, wanted;
+    bool sets_config, sets_mode;
+};
+
+struct import_plan {
+    struct import_step *steps;   /* one for each version of the source, in the order of I2 */
+    struct import_scope *scopes; /* one for each scope of the source, in the same order */
+    int32_t step_count, scope_count;
+    int32_t additions, deletions, configs, modes;
+    int32_t skipped;   /* soft-deleted versions whose references the source has lost */
+    int32_t only_here; /* versions that the source lacks */
+    struct import_findings conflicts, notes;
+};
+
+/* `here` must have been read with `source` as its other copy. */
+void import_plan_init(struct import_plan *p, const struct registry_copy *source,
+                      const struct registry_copy *here, bool keeps_global_mode);
+void import_plan_deinit(struct import_plan *p); /* it may be zeroed */
+bool import_plan_is_empty(const struct import_plan *p);
+
+#endif

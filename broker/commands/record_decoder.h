@@ -1,0 +1,23 @@
+/* broker/commands/record_decoder.h -- turns keys and values into JSON by their schemas, for
+ * `fluxmq consume --decode`.
+ *
+ * Thread: one. A call blocks while it asks the registry.
+ */
+#ifndef FLUXMQ_BROKER_COMMANDS_RECORD_DECODER_H
+#define FLUXMQ_BROKER_COMMANDS_RECORD_DECODER_H
+
+#include "broker/commands/record_text.h"
+
+#define RECORD_DECODER_JSON_BYTES_MAX ((size_t)96 << 20) /* the longest line of `produce` */
+
+struct record_decoder;
+
+struct record_decoder *record_decoder_new(struct admin *a, bool decodes_keys, bool decodes_values);
+void record_decoder_free(struct record_decoder *d); /* `d` may be NULL */
+
+/* Writes a record as record_text.h does. `format` is NULL for JSON. If a key or a value cannot be
+ * decoded, it writes the bytes. The reason is then in the JSON, or else it is a warning. */
+void record_decoder_write(struct record_decoder *d, FILE *out, const char *format, bool escapes,
+                          struct str topic, int32_t partition, const struct record *r);
+
+#endif

@@ -1,0 +1,396 @@
+#include "broker/commands/schema_import.h"
+
+#include <stdlib.h>
+
+#include "broker/cli/output.h"
+#include "broker/commands/import_plan.h"
+#include "broker/commands/import_source.h"
+#include "broker/commands/schema_call.h"
+#include "broker/os/interrupt.h"
+#include "broker/text/rows.h"
+#include "broker/text/words.h"
+
+#define BODY_BYTES_MAX ((size_t)64 << 20)
+#define HTTP_NOT_FOUND 404
+
+struct import {
+    struct cli *cli;
+    struct admin *admin;
+    struct import_source source;
+    struct registry_copy theirs, ours;
+    struct import_plan plan;
+    bool *is_open;        /* for each scope: this run may have put it into IMPORT mode */
+    struct arena scratch; /* of one call */
+    struct buffer body;
+};
+
+static const char *name_of(struct admin *a, const struct copied_scope *s)
+{
+    return s->name.len == 0
+               ? "the registry"
+               : admin_printf(a, "%s %.*s", copied_scope_is_subject(s) ? "subject" : "context",
+                              MIN(s->name.len, 150), s->name.ptr)
+                     .ptr;
+}
+
+/* ---- planning ---- */
+
+static bool read_source(struct import *im)
+{
+    struct registry_client client = import_source_client(&im->source);
+    struct errmsg why;
+    enum err e = registry_copy_read(&client, NULL, &im->theirs, &why);
+
+    if (e != ERR_NONE)
+        admin_fail(im->admin, im->source.has_responded ? EXIT_FINDING : EXIT_UNREACHABLE,
+                   "cannot read the registry at %.*s: %s", MIN(im->source.url.len, 100),
+                   im->source.url.ptr, why.text);
+    return e == ERR_NONE;
+}
+
+static bool make_plan(struct import *im)
+{
+    struct registry_client client = schema_call_client(im->admin);
+    struct errmsg why;
+
+    import_plan_deinit(&im->plan);
+    registry_copy_deinit(&im->ours);
+
+    enum err e = registry_copy_read(&client, &im->theirs, &im->ours, &why);
+
+    if (e != ERR_NONE)
+        return schema_call_fail(im->admin, e, &why, "read the cluster's registry");
+    import_plan_init(&im->plan, &im->theirs, &im->ours, cli_has(im->cli, "--keep-global-mode"));
+    return true;
+}
+
+static json_t *report_findings(struct import *im, const char *label,
+                               const struct import_findings *f)
+{
+    json_t *texts = json_array();
+
+    for (int32_t i = 0; i < MIN(f->count, IMPORT_FINDINGS_MAX); i++) {
+        json_array_append_new(texts, json_of_text(str_from(f->kept[i].text)));
+        admin_warn(im->admin, "%s: %s", label, f->kept[i].text);
+    }
+    if (f->count > IMPORT_FINDINGS_MAX)
+        admin_warn(im->admin, "%s: %d more are not shown", label, f->count - IMPORT_FINDINGS_MAX);
+    return texts;
+}
+
+static void report_plan(struct import *im)
+{
+    const struct import_plan *p = &im->plan;
+    struct cli *cli = im->cli;
+    int32_t subjects = 0;
+
+    for (int32_t i = 0; i < p->scope_count; i++)
+        subjects += copied_scope_is_subject(&p->scopes[i].wanted);
+    cli->result = json_pack(
+        "{so si si si si si si si si so sb sb}", "source", json_of_text(im->source.url), "subjects",
+        subjects, "versions", p->step_count, "versions_to_add", p->additions,
+        "versions_to_soft_delete", p->deletions, "versions_skipped", p->skipped,
+        "versions_only_here", p->only_here, "configs_to_set", p->configs, "modes_to_set", p->modes,
+        "global_mode", json_of_text(p->scopes[0].wanted.mode), "applied", false, "verified", false);
+    cli_print_fields(cli, cli->result,
+                     "source subjects versions versions_to_add versions_to_soft_delete "
+                     "versions_skipped versions_only_here configs_to_set modes_to_set global_mode");
+    json_object_set_new(cli->result, "notes", report_findings(im, "note", &p->notes));
+    json_object_set_new(cli->result, "conflicts", report_findings(im, "conflict", &p->conflicts));
+}
+
+/* ---- changing ---- */
+
+/* Each change begins with this. */
+static bool may_go_on(struct import *im)
+{
+    arena_reset(&im->scratch);
+    if (interrupt_is_pending())
+        admin_fail(im->admin, EXIT_FINDING, "the command was interrupted");
+    return !interrupt_is_pending();
+}
+
+/* A null mode removes the scope's own one. */
+static bool put_mode(struct admin *a, const struct copied_scope *s, struct str mode)
+{
+    struct registry_request q = {"DELETE", schema_call_setting(a, "/mode", s->name), STR_NULL};
+    struct registry_reply reply;
+
+    if (!str_is_null(mode))
+        q = (struct registry_request){"PUT", admin_printf(a, "%s?force=true", q.target.ptr),
+                                      admin_printf(a, "{\"mode\":\"%.*s\"}", STR_ARG(mode))};
+    return schema_call(a, q, &reply, "set the mode of %s", name_of(a, s)) ||
+           (str_is_null(mode) && reply.status == HTTP_NOT_FOUND);
+}
+
+static bool open_scope(struct import *im, int32_t index)
+{
+    if (im->is_open[index])
+        return true;
+    im->is_open[index] = true; /* even a call that fails may take effect */
+    return put_mode(im->admin, &im->plan.scopes[index].wanted, STR_LIT("IMPORT"));
+}
+
+static bool open_subject(struct import *im, struct str subject)
+{
+    return open_scope(im, (int32_t)(registry_copy_scope(&im->theirs, subject) - im->theirs.scopes));
+}
+
+/* READONLY_OVERRIDE of a context or of the registry would win over a subject's IMPORT. */
+static bool lift_overrides(struct import *im)
+{
+    const struct import_plan *p = &im->plan;
+
+    for (int32_t i = 0; i < p->scope_count && p->additions + p->deletions + p->configs > 0; i++)
+        if (!copied_scope_is_subject(&p->scopes[i].now) &&
+            str_eq_lit(p->scopes[i].now.mode, "READONLY_OVERRIDE") &&
+            !(may_go_on(im) && open_scope(im, i)))
+            return false;
+    return true;
+}
+
+static void add_member(struct buffer *body, const char *key, struct str json)
+{
+    if (str_is_null(json))
+        return;
+    buffer_printf(body, ",\"%s\":", key);
+    buffer_add_str(body, json);
+}
+
+static bool add_version(struct import *im, const struct copied_version *v)
+{
+    const struct registry_schema *s = &v->schema;
+    struct admin *a = im->admin;
+    struct registry_reply reply;
+
+    buffer_truncate(&im->body, 0);
+    schema_call_begin_body(s, &im->body);
+    buffer_printf(&im->body, ",\"id\":%d,\"version\":%d", s->id, s->version);
+    if (!str_is_null(s->guid)) /* the plan has checked its characters */
+        buffer_printf(&im->body, ",\"guid\":\"%.*s\"", STR_ARG(s->guid));
+    add_member(&im->body, "metadata", v->metadata);
+    add_member(&im->body, "ruleSet", v->rule_set);
+    buffer_add_char(&im->body, '}');
+
+    struct registry_request q = {
+        "POST", admin_printf(a, "/subjects/%s/versions", schema_call_escape(a, s->subject)),
+        buffer_str(&im->body)};
+
+    return schema_call(a, q, &reply, "add version %d of subject %.*s", s->version,
+                       STR_ARG(s->subject));
+}
+
+static bool delete_version(struct admin *a, const struct registry_schema *s)
+{
+    struct registry_request q = {.method = "DELETE",
+                                 .target =
+                                     admin_printf(a, "/subjects/%s/versions/%d",
+                                                  schema_call_escape(a, s->subject), s->version)};
+    struct registry_reply reply;
+
+    /* After a broken connection, the call's first copy may have deleted it. */
+    return schema_call(a, q, &reply, "soft-delete version %d of subject %.*s", s->version,
+                       STR_ARG(s->subject)) ||
+           reply.status == HTTP_NOT_FOUND;
+}
+
+static bool change_versions(struct import *im)
+{
+    const struct import_plan *p = &im->plan;
+
+    for (int32_t i = 0; i < p->step_count; i++) {
+        const struct copied_version *v = p->steps[i].version;
+
+        if (p->steps[i].adds &&
+            !(may_go_on(im) && open_subject(im, v->schema.subject) && add_version(im, v)))
+            return false;
+    }
+    for (int32_t i = p->step_count - 1; i >= 0; i--) {
+        const struct registry_schema *s = &p->steps[i].version->schema;
+
+        if (p->steps[i].deletes &&
+            !(may_go_on(im) && open_subject(im, s->subject) && delete_version(im->admin, s)))
+            return false;
+    }
+    return true;
+}
+
+/* A PUT keeps the members that it does not name, so the old config is removed first. */
+static bool put_config(struct admin *a, const struct import_scope *s)
+{
+    struct registry_request q = {"DELETE", schema_call_setting(a, "/config", s->now.name),
+                                 STR_NULL};
+    struct registry_reply reply;
+
+    if (!str_is_null(s->now.config) &&
+        !schema_call(a, q, &reply, "replace the config of %s", name_of(a, &s->now)) &&
+        reply.status != HTTP_NOT_FOUND)
+        return false;
+    q = (struct registry_request){"PUT", q.target, s->wanted.config};
+    return str_is_null(q.body) ||
+           schema_call(a, q, &reply, "set the config of %s", name_of(a, &s->now));
+}
+
+/* A context or the registry is opened only if it is read-only, so that other clients can go on. */
+static bool needs_opening(const struct import_plan *p, const struct import_scope *s)
+{
+    struct str mode = str_is_null(s->now.mode) ? p->scopes[0].now.mode : s->now.mode;
+
+    return copied_scope_is_subject(&s->now) || words_have("READONLY READONLY_OVERRIDE", mode);
+}
+
+static bool change_configs(struct import *im)
+{
+    for (int32_t i = 0; i < im->plan.scope_count; i++) {
+        const struct import_scope *s = &im->plan.scopes[i];
+
+        if (s->sets_config &&
+            !(may_go_on(im) && (!needs_opening(&im->plan, s) || open_scope(im, i)) &&
+              put_config(im->admin, s)))
+            return false;
+    }
+    return true;
+}
+
+/* After a failure, an opened scope gets its previous mode back, unless that was an IMPORT which an
+ * earlier run left behind. Returns the number of scopes whose mode could not be set. */
+static int32_t settle_modes(struct import *im, bool has_failed)
+{
+    bool is_reachable = true;
+    int32_t unsettled = 0;
+
+    for (int32_t i = im->plan.scope_count - 1; i >= 0; i--) {
+        const struct import_scope *s = &im->plan.scopes[i];
+        bool goes_back = has_failed && !str_eq_lit(s->now.mode, "IMPORT");
+
+        if (!im->is_open[i] && (has_failed || !s->sets_mode))
+            continue;
+        arena_reset(&im->scratch);
+        if (is_reachable && put_mode(im->admin, &s->now, goes_back ? s->now.mode : s->wanted.mode))
+            continue;
+        unsettled++;
+        is_reachable = is_reachable && !schema_call_was_unavailable(im->admin);
+    }
+    return unsettled;
+}
+
+static bool carry_out(struct import *im)
+{
+    struct admin *a = im->admin;
+    struct arena *outer = a->arena;
+
+    im->is_open = admin_alloc(a, (size_t)im->plan.scope_count, sizeof *im->is_open);
+    a->arena = &im->scratch;
+    interrupt_catch();
+
+    bool ok = lift_overrides(im) && change_versions(im) && change_configs(im);
+    struct errmsg cause = a->why;
+    int failure = a->failure;
+    int32_t unsettled = settle_modes(im, !ok);
+
+    if (!ok)
+        admin_fail(a, failure, "%s", cause.text);
+    if (unsettled > 0)
+        admin_fail(a, a->failure,
+                   "%.350s; %d mode%s could not be set and may still be IMPORT, so run the command "
+                   "again",
+                   a->why.text, unsettled, words_plural(unsettled));
+    else if (!ok)
+        admin_fail(a, a->failure, "%.400s; what was copied stays, and the next run goes on",
+                   a->why.text);
+    a->arena = outer;
+    return ok && unsettled == 0;
+}
+
+/* ---- verifying ---- */
+
+static const char *first_difference(struct import *im)
+{
+    const struct import_plan *p = &im->plan;
+    struct admin *a = im->admin;
+
+    if (p->conflicts.count > 0)
+        return p->conflicts.kept[0].text;
+    for (const struct import_step *s = p->steps; s < p->steps + p->step_count; s++)
+        if (s->adds || s->deletes)
+            return admin_printf(a, "version %d of subject %.*s is %s", s->version->schema.version,
+                                STR_ARG(s->version->schema.subject),
+                                s->adds ? "missing" : "not deleted")
+                .ptr;
+    for (const struct import_scope *s = p->scopes; s < p->scopes + p->scope_count; s++)
+        if (s->sets_config || s->sets_mode)
+            return admin_printf(a, "the %s of %s is %.*s instead of %.*s",
+                                s->sets_config ? "config" : "mode", name_of(a, &s->now),
+                                STR_ARG(s->sets_config ? s->now.config : s->now.mode),
+                                STR_ARG(s->sets_config ? s->wanted.config : s->wanted.mode))
+                .ptr;
+    return NULL;
+}
+
+static int import(struct import *im)
+{
+    struct cli *cli = im->cli;
+
+    if (!import_source_init(&im->source, cli) || !read_source(im) || !make_plan(im))
+        return im->admin->failure;
+    report_plan(im);
+    if (im->plan.conflicts.count > 0)
+        return admin_fail(im->admin, EXIT_FINDING,
+                          "nothing has been changed, because of %d conflict%s",
+                          im->plan.conflicts.count, words_plural(im->plan.conflicts.count));
+    if (!import_plan_is_empty(&im->plan)) {
+        if (!cli_confirm(cli, "import these schemas and settings") || !carry_out(im))
+            return im->admin->failure;
+        json_object_set_new(cli->result, "applied", json_true());
+        if (!make_plan(im))
+            return im->admin->failure;
+    }
+    if (!import_plan_is_empty(&im->plan))
+        return admin_fail(im->admin, EXIT_FINDING, "the copy differs from the source: %s",
+                          first_difference(im));
+    json_object_set_new(cli->result, "verified", json_true());
+    cli_say(cli, "Verified: the cluster has the source's %d version%s, and its configs and modes.",
+            im->plan.step_count - im->plan.skipped,
+            words_plural(im->plan.step_count - im->plan.skipped));
+    if (!str_eq_lit(im->plan.scopes[0].now.mode, "READWRITE"))
+        cli_say(cli,
+                "The global mode is %.*s. To accept new schemas, run `fluxmq schema mode --set "
+                "READWRITE`.",
+                STR_ARG(im->plan.scopes[0].now.mode));
+    return EXIT_OK;
+}
+
+int schema_import_run(struct cli *cli)
+{
+    struct import *im = xcalloc(1, sizeof *im);
+
+    im->cli = cli;
+    im->admin = cli->admin;
+    arena_init(&im->scratch, ADMIN_ARENA_BYTES_MAX);
+    buffer_init(&im->body, BODY_BYTES_MAX);
+
+    int code = import(im);
+
+    buffer_deinit(&im->body);
+    arena_deinit(&im->scratch);
+    import_plan_deinit(&im->plan);
+    registry_copy_deinit(&im->ours);
+    registry_copy_deinit(&im->theirs);
+    import_source_deinit(&im->source);
+    free(im);
+    return code;
+}
+
+const struct cli_flag schema_import_flags[] = {
+    {"--from", "URL", .help = "the source, such as https://registry:8081"},
+    {"--from-user", "USER",
+     .help = "log in there with Basic authentication; on a terminal, it asks for the password"},
+    {"--from-password-file", "FILE",
+     .help = "read that password from the first line; - is standard input"},
+    {"--from-token-file", "FILE", .help = "log in there with the Bearer token in the first line"},
+    {"--from-ca", "FILE", .help = "trust these certificates (PEM) instead of the system's"},
+    {"--from-cert", "FILE", .help = "show this client certificate (PEM)"},
+    {"--from-key", "FILE", .help = "the private key of that certificate (PEM)"},
+    {"--keep-global-mode", NULL, .help = "do not copy the source's global mode"},
+    {0},
+};

@@ -1,0 +1,142 @@
+#include "broker/commands/schema_settings.h"
+
+#include "broker/cli/output.h"
+#include "broker/commands/schema_call.h"
+#include "broker/text/rows.h"
+#include "broker/text/words.h"
+
+#define HTTP_NOT_FOUND 404
+#define LEVELS         "BACKWARD BACKWARD_TRANSITIVE FORWARD FORWARD_TRANSITIVE FULL FULL_TRANSITIVE NONE"
+#define MODES          "READWRITE READONLY READONLY_OVERRIDE IMPORT"
+
+struct setting {
+    const char *route, *noun, *values;
+};
+
+static struct str text_of(const struct json_node *object, const char *key)
+{
+    const struct json_node *n = json_node_get(object, key);
+
+    return n != NULL && n->kind == JSON_NODE_STRING ? n->text : STR_NULL;
+}
+
+/* Without this check, `schema mode READONLY` would show the mode of a subject of that name. */
+static bool check_subject(struct cli *cli, const struct setting *s)
+{
+    struct str subject = cli_operand(cli, 0);
+
+    if (subject.len == 0)
+        admin_fail(cli->admin, EXIT_USAGE, "the subject is empty; omit it for the global %s",
+                   s->noun);
+    else if (words_have(s->values, subject))
+        admin_fail(cli->admin, EXIT_USAGE,
+                   "%s is a %s; write --set %s, or :.:%s for a subject of that name", subject.ptr,
+                   s->noun, subject.ptr, subject.ptr);
+    return cli->admin->failure == EXIT_OK;
+}
+
+/* `body` is null if the setting is only shown or unset. */
+static bool change(struct cli *cli, const struct setting *s, struct str body)
+{
+    struct admin *a = cli->admin;
+    struct str target = schema_call_setting(a, s->route, cli_operand(cli, 0));
+    struct registry_reply reply;
+
+    if (cli_has(cli, "--unset"))
+        return schema_call(a, (struct registry_request){.method = "DELETE", .target = target},
+                           &reply, "unset the %s", s->noun) ||
+               reply.status == HTTP_NOT_FOUND;
+    if (cli_has(cli, "--force"))
+        target = admin_printf(a, "%s?force=true", target.ptr);
+    return str_is_null(body) || schema_call(a, (struct registry_request){"PUT", target, body},
+                                            &reply, "set the %s", s->noun);
+}
+
+/* Changes the setting if that is asked for, begins the result, and returns what applies now. */
+static const struct json_node *change_and_get(struct cli *cli, const struct setting *s,
+                                              struct str body)
+{
+    struct admin *a = cli->admin;
+    struct str subject = cli_operand(cli, 0);
+    struct registry_request q = {.method = "GET",
+                                 .target = schema_call_setting(a, s->route, subject)};
+    struct registry_reply reply;
+
+    if (!cli_at_most_one(cli, "--set --unset") || !check_subject(cli, s) || !change(cli, s, body))
+        return NULL;
+
+    bool is_own = schema_call(a, q, &reply, "get the %s", s->noun);
+
+    if (!is_own && reply.status != HTTP_NOT_FOUND)
+        return NULL;
+    q.target = admin_printf(a, "%s?defaultToGlobal=true", q.target.ptr);
+    if (!schema_call(a, q, &reply, "get the %s", s->noun))
+        return NULL;
+    cli->result = json_pack("{so sb}", "subject", json_of_text(subject), "inherited", !is_own);
+    return reply.json;
+}
+
+static struct str config_body(struct cli *cli)
+{
+    const char *level = cli_flag(cli, "--set"), *policy = cli_flag(cli, "--policy");
+
+    if (level != NULL && policy != NULL)
+        return admin_printf(cli->admin, "{\"compatibility\":\"%s\",\"compatibilityPolicy\":\"%s\"}",
+                            level, policy);
+    if (level != NULL)
+        return admin_printf(cli->admin, "{\"compatibility\":\"%s\"}", level);
+    return policy != NULL ? admin_printf(cli->admin, "{\"compatibilityPolicy\":\"%s\"}", policy)
+                          : STR_NULL;
+}
+
+int schema_compatibility_run(struct cli *cli)
+{
+    static const struct setting CONFIG = {"/config", "compatibility level", LEVELS};
+    const struct json_node *now = cli_at_most_one(cli, "--policy --unset")
+                                      ? change_and_get(cli, &CONFIG, config_body(cli))
+                                      : NULL;
+
+    if (now == NULL)
+        return cli->admin->failure;
+
+    struct str policy = text_of(now, "compatibilityPolicy");
+
+    json_object_set_new(cli->result, "compatibility",
+                        json_of_text(text_of(now, "compatibilityLevel")));
+    json_object_set_new(cli->result, "policy",
+                        json_of_text(str_is_null(policy) ? STR_LIT("STRICT") : policy));
+    cli_print_fields(cli, cli->result,
+                     cli->options.operand_count > 0 ? "subject compatibility policy inherited"
+                                                    : "compatibility policy");
+    return EXIT_OK;
+}
+
+int schema_mode_run(struct cli *cli)
+{
+    static const struct setting MODE = {"/mode", "mode", MODES};
+    const char *mode = cli_flag(cli, "--set");
+    const struct json_node *now = change_and_get(
+        cli, &MODE, mode != NULL ? admin_printf(cli->admin, "{\"mode\":\"%s\"}", mode) : STR_NULL);
+
+    if (now == NULL)
+        return cli->admin->failure;
+    json_object_set_new(cli->result, "mode", json_of_text(text_of(now, "mode")));
+    cli_print_fields(cli, cli->result,
+                     cli->options.operand_count > 0 ? "subject mode inherited" : "mode");
+    return EXIT_OK;
+}
+
+const struct cli_flag schema_compatibility_flags[] = {
+    {"--set", "LEVEL", "set the level", "--level", .choices = LEVELS},
+    {"--policy", "POLICY", "set how strictly JSON schemas are compared",
+     .choices = "STRICT LENIENT"},
+    {"--unset", NULL, .help = "remove the whole config, so that the inherited one applies"},
+    {0},
+};
+
+const struct cli_flag schema_mode_flags[] = {
+    {"--set", "MODE", "set the mode", "--mode", .choices = MODES},
+    {"--force", NULL, .help = "set IMPORT even if schemas exist"},
+    {"--unset", NULL, .help = "remove the mode, so that the inherited one applies"},
+    {0},
+};
