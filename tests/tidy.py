@@ -35,7 +35,7 @@ PROTO_ROOMS = {"raft-meta", "broker"}
 
 # The doors to the system. Everything else goes through protocol/base/env.h.
 SYSTEM_FILES = {
-    "broker/os/env_uv.c", "broker/os/env_uv.h", "broker/commands/server_process.c", "broker/http/http.c",
+    "broker/os/env_uv.c", "broker/os/env_uv.h", "broker/commands/server_process.c",
     "broker/http/http_connections.c", "broker/os/http_client.c", "broker/os/audit_file.c",
     "broker/security/ip_address.c", "broker/os/process_metrics.c", "broker/cli/terminal.c", "broker/text/units.c",
     "broker/os/clock.c", "broker/os/interrupt.c", "broker/client/connection.c", "broker/client/security.c",
@@ -45,7 +45,8 @@ SYSTEM_FILES = {
     "broker/commands/files.c", "broker/commands/format.c",
     "broker/commands/health.c", "broker/commands/predecessor.c", "broker/commands/recover.c",
     "broker/commands/repair.c", "broker/commands/verify.c",
-    "broker/http/http_jobs.c", "broker/console/console_hosts.c",
+    "broker/http/http_jobs.c", "broker/http/http_listener.c", "broker/http/http_listener.h",
+    "broker/console/console_hosts.c",
     "storage/os/disk_posix.c", "storage/os/disk_posix.h", "storage/os/disk_pages.c",
     "raft-meta/libraft/raft_aio.c", "raft-meta/libraft/raft_disk_uv.c", "raft-meta/libraft/raft_disk_uv.h",
     "raft-meta/libraft/raft_descriptors.c",

@@ -14,6 +14,7 @@
 #include <strings.h>
 
 #include "broker/os/cli_machine.h"
+#include "broker/config/config_registry.h"
 #include "broker/config/config_tls.h"
 #include "broker/config/properties.h"
 #include "raft-meta/fsm/fsm.h"
@@ -481,7 +482,7 @@ static enum err resolve(struct config *c, const struct config_arguments *a, stru
     if (config_bitnami_secure(c, a, why) != ERR_NONE ||
         config_check_mounted_file(c, a, why) != ERR_NONE ||
         config_refuse_misspelt_protection(c, why) != ERR_NONE ||
-        config_resolve_tls(c, why) != ERR_NONE)
+        config_resolve_registry(c, why) != ERR_NONE || config_resolve_tls(c, why) != ERR_NONE)
         return ERR_CONFIG;
     if (config_resolve_sasl_controller(c, a, why) != ERR_NONE ||
         config_resolve_voters(c, why) != ERR_NONE)

@@ -97,6 +97,16 @@ struct listener_config {
 #define CONFIG_VOTER_ANY     (-1) /* whoever answers at that address */
 
 /* The values that code reads by name; the rest is looked up by key. */
+/* The HTTP listener of the schema registry (config_registry.h). */
+struct registry_config {
+    bool is_on;
+    char host[256];
+    int port;
+    int security_protocol; /* PLAINTEXT if it is off */
+    /* The listener whose users may log in. NULL: the users that have SCRAM credentials. */
+    const struct listener_config *sasl_listener;
+};
+
 struct config {
     int32_t node_id;
     int workers; /* at least 1 */
@@ -141,7 +151,8 @@ struct config {
     char metrics_host[256];
     int metrics_port;           /* -1: off */
     bool metrics_is_configured; /* false: the default address, which another node may have taken */
-    const char *cluster_id;     /* CLUSTER_ID, for directories that have no id yet; NULL: none */
+    struct registry_config registry;
+    const char *cluster_id; /* CLUSTER_ID, for directories that have no id yet; NULL: none */
     enum log_level log_level;
     bool log_json;
     bool rack_aware_readers; /* replica.selector.class is Kafka's RackAwareReplicaSelector */

@@ -785,6 +785,16 @@ const struct config_key config_broker_keys[] = {
           "behaviour is built in are allowed."),
     WORKS("sasl.server.max.receive.size", INT, "524288", "", NULL, 0,
           "Longest frame that a client may send before it has authenticated."),
+    WORKS("schema.registry.listener", STRING, "none", "", NULL, OURS | UNLISTED,
+          "The host:port on which this node serves the REST API of the schema registry, or none."),
+    WORKS("schema.registry.sasl.listener.name", STRING, "", "", NULL, OURS | UNLISTED,
+          "The SASL listener whose users may log in to the schema registry. If it is empty, the "
+          "registry takes the first one, and prefers one that is not the inter-broker listener."),
+    WORKS("schema.registry.security.protocol", STRING, NULL,
+          "in:PLAINTEXT|SSL|SASL_PLAINTEXT|SASL_SSL", NULL, OURS | UNLISTED,
+          "With SSL the schema registry serves HTTPS, and with SASL it demands a password or a "
+          "token. The key may be left out only on a broker whose listeners all use PLAINTEXT. TLS "
+          "keys with the prefix listener.name.registry. apply to the registry alone."),
     WORKS("security.inter.broker.protocol", STRING, "PLAINTEXT",
           "in:PLAINTEXT|SSL|SASL_PLAINTEXT|SASL_SSL", NULL, 0,
           "If inter.broker.listener.name is not set, brokers replicate over the listener that has "

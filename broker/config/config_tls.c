@@ -2,6 +2,7 @@
 
 #include "broker/config/config_keys.h"
 #include "broker/config/config_listener_keys.h"
+#include "broker/config/config_registry.h"
 
 enum controller_plaintext config_controller_plaintext(const struct config *c)
 {
@@ -146,6 +147,9 @@ enum err config_resolve_tls(const struct config *c, struct errmsg *why)
 
     if (any && !has_key(c, CONFIG_METRICS_LISTENER, why))
         return ERR_CONFIG;
+    if (config_registry_uses_tls(c) && !has_key(c, CONFIG_REGISTRY_LISTENER, why))
+        return ERR_CONFIG;
+    any |= config_registry_uses_tls(c);
     any |= security_protocol_has_tls(config_controller_protocol(c));
     for (int i = 0; i < c->listener_count; i++) {
         const struct listener_config *l = &c->listeners[i];

@@ -11,12 +11,14 @@
 
 #include "broker/config/config_authorizer.h"
 #include "broker/config/config_listener_keys.h"
+#include "broker/config/config_registry.h"
 #include "broker/config/config_tls.h"
 #include "broker/config/jaas_lookup.h"
 
-#define SEE_MAP      "; see listener.security.protocol.map"
-#define NO_MECHANISM SASL_MECHANISM_COUNT
-#define METRICS_PORT (-1) /* tells the metrics listener from a client listener of the same name */
+#define SEE_MAP       "; see listener.security.protocol.map"
+#define NO_MECHANISM  SASL_MECHANISM_COUNT
+#define METRICS_PORT  (-1) /* tells the metrics listener from a client listener of the same name */
+#define REGISTRY_PORT (-2)
 
 static bool starts_with(const char *text, const char *start)
 {
@@ -45,7 +47,8 @@ static bool any_protocol(const struct config *c, bool (*has)(int protocol))
 
 bool config_uses_tls(const struct config *c)
 {
-    return any_protocol(c, security_protocol_has_tls) || config_metrics_uses_tls(c);
+    return any_protocol(c, security_protocol_has_tls) || config_metrics_uses_tls(c) ||
+           config_registry_uses_tls(c);
 }
 
 bool config_uses_sasl(const struct config *c)
@@ -64,8 +67,8 @@ bool config_listener_has_mechanism(const struct config *c, const struct listener
                            sasl_mechanism_name(m));
 }
 
-/* The node's listeners, then the one by which it reaches the controllers, then that of the metrics.
- */
+/* The node's listeners, then the one by which it reaches the controllers, then those of the metrics
+ * and of the schema registry. */
 static bool listener_at(const struct config *c, int i, struct listener_config *out)
 {
     *out = (struct listener_config){.controller = i == c->listener_count};
@@ -74,12 +77,16 @@ static bool listener_at(const struct config *c, int i, struct listener_config *o
     } else if (out->controller) {
         (void)snprintf(out->name, sizeof out->name, "%s", config_controller_name(c));
         out->security_protocol = (int16_t)config_controller_protocol(c);
+    } else if (i == c->listener_count + 2) {
+        (void)snprintf(out->name, sizeof out->name, CONFIG_REGISTRY_LISTENER);
+        out->port = REGISTRY_PORT;
+        out->security_protocol = (int16_t)c->registry.security_protocol;
     } else {
         (void)snprintf(out->name, sizeof out->name, CONFIG_METRICS_LISTENER);
         out->port = METRICS_PORT;
         out->security_protocol = config_metrics_uses_tls(c) ? SECURITY_SSL : SECURITY_PLAINTEXT;
     }
-    return i <= c->listener_count + 1;
+    return i <= c->listener_count + (c->registry.is_on ? 2 : 1);
 }
 
 /* Whether the listener uses ssl.client.auth also without its prefix. */
@@ -104,6 +111,9 @@ static const char *why_listener_ignores(const struct config *c, const struct lis
 
     if (starts_with(k->name, "ssl.") && !security_protocol_has_tls(l->security_protocol))
         return "that listener does not use TLS" SEE_MAP;
+    if (is_sasl_key(k) && l->port == REGISTRY_PORT)
+        return "the schema registry has no SASL settings of its own; see "
+               "schema.registry.sasl.listener.name";
     if (is_sasl_key(k) && !security_protocol_has_sasl(l->security_protocol))
         return "that listener does not use SASL, so its clients need no password" SEE_MAP;
     if (is_key(k, "ssl.principal.mapping.rules") &&
@@ -204,7 +214,7 @@ static const char *why_unused_without_prefix(const struct config *c, const struc
         return "a broker reads listener.name.LISTENER.MECHANISM.sasl.jaas.config";
     for (int i = 0; listener_at(c, i, &l); i++) {
         if (is_tls ? !security_protocol_has_tls(l.security_protocol)
-                   : !security_protocol_has_sasl(l.security_protocol))
+                   : !security_protocol_has_sasl(l.security_protocol) || l.port == REGISTRY_PORT)
             continue;
         reason = is_key(k, "ssl.client.auth") && !inherits_client_auth(&l)
                      ? "a SASL_SSL listener and the metrics listener use it only with their prefix"

@@ -187,9 +187,20 @@ bool connection_limits_spare(const struct config *c, const struct listener_confi
     return listener->inter_broker && has_several_listeners(c);
 }
 
+int connection_limits_for_registry(const struct config *c, int64_t descriptors)
+{
+    int64_t all =
+        descriptors > 0 ? descriptors_for_connections(descriptors, c->workers) : INT64_MAX;
+
+    return c->registry.is_on ? (int)MIN(MAX(all / 4, 1), REGISTRY_CONNECTIONS_MAX) : 0;
+}
+
 static int64_t descriptor_share(const struct config *c, int64_t descriptors)
 {
-    return descriptors > 0 ? descriptors_for_connections(descriptors, c->workers) : INT64_MAX;
+    if (descriptors <= 0)
+        return INT64_MAX;
+    return descriptors_for_connections(descriptors, c->workers) -
+           connection_limits_for_registry(c, descriptors);
 }
 
 int64_t connection_limits_max(const struct config *c, const struct image *i,

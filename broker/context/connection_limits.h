@@ -10,6 +10,8 @@
 #include "protocol/base/env.h"
 #include "protocol/base/hmap.h"
 
+#define REGISTRY_CONNECTIONS_MAX 2048
+
 struct connection_limits {
     struct mutex lock;
     struct hmap hosts GUARDED_BY(lock);
@@ -31,6 +33,9 @@ int64_t connection_limits_max(const struct config *c, const struct image *i,
 int64_t connection_limits_max_for_nodes(const struct config *c, const struct image *i,
                                         const struct listener_config *listener,
                                         int64_t descriptors);
+/* How many connections the schema registry's listener may have. They take at most a quarter of the
+ * descriptors for connections, and the other listeners get the rest. */
+int connection_limits_for_registry(const struct config *c, int64_t descriptors);
 /* Brings max.connections.per.ip.overrides into force, a value that its check has let through and
  * that stays as it is until done(). Hosts are looked up on `loop`, whose thread this is; done()
  * runs, maybe inside the call, with one that has no address, or "". */

@@ -3,11 +3,10 @@
 #include <event2/buffer.h>
 #include <event2/event.h>
 #include <event2/http.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "broker/http/http_jobs.h"
-#include "broker/security/ip_address.h"
+#include "broker/http/http_listener.h"
 
 #define EXPIRY_INTERVAL_S 10
 #define NICENESS          5 /* the data path goes first */
@@ -26,29 +25,14 @@ struct call_job {
     uint64_t ticket;
 };
 
-static void on_body_sent(const void *body, size_t size, void *to_free)
-{
-    (void)body;
-    (void)size;
-    free(to_free);
-}
-
 static void respond(struct evhttp_request *r, const struct console_response *response)
 {
     struct evkeyvalq *headers = evhttp_request_get_output_headers(r);
-    char length[24];
 
-    (void)snprintf(length, sizeof length, "%zu", response->size);
-    (void)evhttp_add_header(headers, "Content-Type", response->content_type);
-    (void)evhttp_add_header(headers, "Content-Length", length);
     for (size_t i = 0; console_headers[i][0] != NULL; i++)
         (void)evhttp_add_header(headers, console_headers[i][0], console_headers[i][1]);
-    if (evhttp_request_get_command(r) == EVHTTP_REQ_HEAD)
-        free(response->to_free);
-    else
-        CHECK(evbuffer_add_reference(evhttp_request_get_output_buffer(r), response->body,
-                                     response->size, on_body_sent, response->to_free) == 0);
-    evhttp_send_reply(r, response->status, NULL, NULL);
+    http_respond(r, response->status, response->content_type, response->body, response->size,
+                 response->to_free);
 }
 
 static void schedule_expiry(struct http_console *h)
@@ -89,19 +73,6 @@ static void on_call_done(struct http_job *j)
     free(c);
 }
 
-static const char *peer_of(struct evhttp_request *r, char out[IP_ADDRESS_SIZE])
-{
-    char *text = NULL;
-    ev_uint16_t port = 0;
-
-    evhttp_connection_get_peer(evhttp_request_get_connection(r), &text, &port);
-    if (text == NULL) /* an IPv6 address may end with its interface */
-        return "";
-    return str_is_null(ip_address_canonical((struct str){text, (int32_t)strcspn(text, "%")}, out))
-               ? ""
-               : out;
-}
-
 void http_console_serve(struct http_console *h, struct evhttp_request *r, const char *path)
 {
     const struct evkeyvalq *headers = evhttp_request_get_input_headers(r);
@@ -115,7 +86,7 @@ void http_console_serve(struct http_console *h, struct evhttp_request *r, const 
         .authorization = evhttp_find_header(headers, "Authorization"),
         .content_type = evhttp_find_header(headers, "Content-Type"),
         .fetch_site = evhttp_find_header(headers, "Sec-Fetch-Site"),
-        .peer = peer_of(r, peer),
+        .peer = http_peer_host(evhttp_request_get_connection(r), peer),
         .body = {size > 0 ? (const char *)evbuffer_pullup(body, -1) : "", size},
     };
     struct console_response response;

@@ -31,6 +31,14 @@ static struct http_job *take(struct list *jobs)
     return first != NULL ? CONTAINER_OF(first, struct http_job, node) : NULL;
 }
 
+void http_jobs_finish(struct http_jobs *pool, struct http_job *j)
+{
+    (void)pthread_mutex_lock(&pool->lock);
+    list_push_back(&pool->finished, &j->node);
+    (void)pthread_mutex_unlock(&pool->lock);
+    CHECK(eventfd_write(pool->done_fd, 1) == 0);
+}
+
 static void *work(void *ctx)
 {
     struct http_jobs *pool = ctx;
@@ -48,10 +56,7 @@ static void *work(void *ctx)
         }
         (void)pthread_mutex_unlock(&pool->lock);
         j->run(j);
-        (void)pthread_mutex_lock(&pool->lock);
-        list_push_back(&pool->finished, &j->node);
-        (void)pthread_mutex_unlock(&pool->lock);
-        CHECK(eventfd_write(pool->done_fd, 1) == 0);
+        http_jobs_finish(pool, j);
         (void)pthread_mutex_lock(&pool->lock);
     }
     (void)pthread_mutex_unlock(&pool->lock);
@@ -83,17 +88,31 @@ static void on_done(evutil_socket_t fd, short events, void *ctx)
     finish_all(pool, &pool->finished);
 }
 
+static bool open_done_fd(struct http_jobs *pool)
+{
+    if (pool->on_done != NULL)
+        return true;
+    pool->done_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (pool->done_fd < 0)
+        return false;
+    pool->on_done = event_new(pool->base, pool->done_fd, EV_READ | EV_PERSIST, on_done, pool);
+    CHECK(pool->on_done != NULL && event_add(pool->on_done, NULL) == 0);
+    return true;
+}
+
 static void start_thread(struct http_jobs *pool)
 {
-    if (pool->on_done == NULL) {
-        pool->done_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-        if (pool->done_fd < 0)
-            return;
-        pool->on_done = event_new(pool->base, pool->done_fd, EV_READ | EV_PERSIST, on_done, pool);
-        CHECK(pool->on_done != NULL && event_add(pool->on_done, NULL) == 0);
-    }
-    if (pthread_create(&pool->threads[pool->thread_count], NULL, work, pool) == 0)
+    if (open_done_fd(pool) &&
+        pthread_create(&pool->threads[pool->thread_count], NULL, work, pool) == 0)
         pool->thread_count++;
+}
+
+bool http_jobs_expect(struct http_jobs *pool)
+{
+    if (!open_done_fd(pool))
+        return false;
+    pool->job_count++;
+    return true;
 }
 
 void http_jobs_add(struct http_jobs *pool, struct http_job *j)

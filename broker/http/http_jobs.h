@@ -33,4 +33,10 @@ void http_jobs_free(struct http_jobs *pool);
 /* If there is no thread and none can be started, it calls done() at once. */
 void http_jobs_add(struct http_jobs *pool, struct http_job *j);
 
+/* For a job that a thread outside the pool runs. Returns false if no descriptor is free. Otherwise
+ * that thread must call http_jobs_finish() once, and return from it before http_jobs_free(). */
+MUST_USE bool http_jobs_expect(struct http_jobs *pool);
+/* Has the HTTP thread call done(). Any thread may call it. */
+void http_jobs_finish(struct http_jobs *pool, struct http_job *j);
+
 #endif

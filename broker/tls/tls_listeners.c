@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "broker/config/config_listener_keys.h"
+#include "broker/config/config_registry.h"
 #include "broker/config/config_tls.h"
 #include "broker/network/conn.h"
 #include "broker/security/audit.h"
@@ -16,6 +17,11 @@ struct tls_context *tls_listener_context(struct tls_listener *l)
 
     mutex_unlock(&l->all->lock);
     return c;
+}
+
+bool tls_listener_serves_http(const struct tls_listener *l)
+{
+    return l->use == FOR_METRICS || l->use == FOR_REGISTRY;
 }
 
 bool tls_listener_is_for_peers(const struct tls_listener *l)
@@ -74,30 +80,35 @@ static bool admit(struct tls_owner *o, struct stream *s, const char *user,
     return false;
 }
 
-static void on_failure(struct tls_owner *o, const struct stream *s, const char *dialed_host,
-                       const struct tls_failure *failure)
+static void report_failure(struct tls_listener *l, const char *peer, const char *host,
+                           const char *dialed_host, const struct tls_failure *failure)
 {
-    struct tls_listener *l = CONTAINER_OF(o, struct tls_listener, owner);
     struct node *n = l->all->node;
     char text[sizeof failure->subject + 80];
 
     atomic_fetch_add(&l->failures, 1);
     (void)snprintf(text, sizeof text, "%s %s %.30s", dialed_host != NULL ? "to" : "from", l->name,
                    failure->kind);
-    if (offences_first(&n->offences, stream_peer_host(s), text))
+    if (offences_first(&n->offences, host, text))
         log_warn(n->logger, "tls",
-                 "%s: closing the connection %s listener %s%s%s: %s (logged once per peer)",
-                 stream_peer(s), dialed_host != NULL ? "to" : "on", l->name,
-                 dialed_host != NULL ? " of " : "", dialed_host != NULL ? dialed_host : "",
-                 failure->why.text);
+                 "%s: closing the connection %s listener %s%s%s: %s (logged once per peer)", peer,
+                 dialed_host != NULL ? "to" : "on", l->name, dialed_host != NULL ? " of " : "",
+                 dialed_host != NULL ? dialed_host : "", failure->why.text);
     (void)snprintf(text, sizeof text, "User:%s", failure->subject);
     audit_record(n->audit, &(struct audit_event){
                                .kind = AUDIT_AUTHENTICATION_FAILED,
                                .principal = failure->subject[0] != '\0' ? str_from(text) : STR_NULL,
-                               .address = stream_peer_host(s),
+                               .address = host,
                                .listener = l->name,
                                .api = "TLS",
                                .detail = failure->why.text});
+}
+
+static void on_failure(struct tls_owner *o, const struct stream *s, const char *dialed_host,
+                       const struct tls_failure *failure)
+{
+    report_failure(CONTAINER_OF(o, struct tls_listener, owner), stream_peer(s), stream_peer_host(s),
+                   dialed_host, failure);
 }
 
 /* ---- what others read ---- */
@@ -116,11 +127,29 @@ bool tls_listeners_state(struct tls_listeners *all, int index, struct tls_listen
     return true;
 }
 
-struct tls_context *tls_listeners_metrics_context(struct tls_listeners *all)
+static struct tls_listener *find_http(struct tls_listeners *all, const char *name)
 {
-    struct tls_listener *last = all != NULL ? &all->listeners[all->count - 1] : NULL;
+    for (int i = 0; all != NULL && i < all->count; i++)
+        if (tls_listener_serves_http(&all->listeners[i]) &&
+            strcmp(all->listeners[i].name, name) == 0)
+            return &all->listeners[i];
+    return NULL;
+}
 
-    return last != NULL && last->use == FOR_METRICS ? tls_listener_context(last) : NULL;
+struct tls_context *tls_listeners_http_context(struct tls_listeners *all, const char *name)
+{
+    struct tls_listener *l = find_http(all, name);
+
+    return l != NULL ? tls_listener_context(l) : NULL;
+}
+
+void tls_listeners_http_failed(struct tls_listeners *all, const char *name, const char *host,
+                               const struct tls_failure *failure)
+{
+    struct tls_listener *l = find_http(all, name);
+
+    if (l != NULL)
+        report_failure(l, host, host, NULL, failure);
 }
 
 struct tls_context *tls_listeners_context(struct tls_listeners *all,
@@ -224,6 +253,7 @@ static void add_all(struct tls_listeners *all, struct node *n)
                               FOR_CONTROLLERS, config_controller_listener(c));
     if (config_metrics_uses_tls(c))
         (void)add(all, CONFIG_METRICS_LISTENER, SECURITY_SSL, FOR_METRICS, NULL);
+    (void)add(all, CONFIG_REGISTRY_LISTENER, c->registry.security_protocol, FOR_REGISTRY, NULL);
 }
 
 static void on_disk_start(struct loop *loop, void *ctx)

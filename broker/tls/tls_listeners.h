@@ -19,7 +19,9 @@
 #include "broker/context/node_context.h"
 #include "broker/tls/tls_expiry.h"
 
-#define TLS_LISTENERS_MAX      (CONFIG_LISTENERS_MAX + 2) /* plus controllers and metrics */
+struct tls_failure;
+
+#define TLS_LISTENERS_MAX      (CONFIG_LISTENERS_MAX + 3) /* controllers, metrics, registry */
 #define TLS_RELOAD_INTERVAL_NS UINT64_C(1000000000)
 
 /* Loads the certificates, and sets n->tls and the node's layers if a listener uses TLS. Returns
@@ -45,8 +47,11 @@ void tls_listeners_after_reload(struct tls_listeners *all, struct loop *loop, st
  * Kafka's rules. It waits for the disk. Returns ERR_INVALID_REQUEST if not. */
 MUST_USE enum err tls_listeners_check_change(struct tls_listeners *all, const struct config_op *ops,
                                              int32_t count, bool replace_all, struct errmsg *why);
-/* A reference to the context of the metrics listener, or NULL if that does not use TLS. */
-struct tls_context *tls_listeners_metrics_context(struct tls_listeners *all);
+/* A reference to the context of the HTTP listener of that name, or NULL if it does not use TLS. */
+struct tls_context *tls_listeners_http_context(struct tls_listeners *all, const char *name);
+/* Logs, counts and audits that TLS has failed for a client of such a listener. */
+void tls_listeners_http_failed(struct tls_listeners *all, const char *name, const char *host,
+                               const struct tls_failure *failure);
 /* A reference to the context of a listener for clients, or NULL if that does not use TLS. */
 struct tls_context *tls_listeners_context(struct tls_listeners *all,
                                           const struct listener_config *listener);

@@ -8,7 +8,7 @@
 #include "protocol/base/stream_layer.h"
 #include "raft-meta/quorum/raft_node.h"
 
-enum listener_use { FOR_CLIENTS, FOR_CONTROLLERS, FOR_METRICS };
+enum listener_use { FOR_CLIENTS, FOR_CONTROLLERS, FOR_METRICS, FOR_REGISTRY };
 
 struct tls_listener {
     struct stream_layer layer;
@@ -59,6 +59,7 @@ struct tls_listeners {
 
 /* A reference to the current context. */
 struct tls_context *tls_listener_context(struct tls_listener *l);
+bool tls_listener_serves_http(const struct tls_listener *l);
 /* Whether nodes connect to each other with this listener. */
 bool tls_listener_is_for_peers(const struct tls_listener *l);
 

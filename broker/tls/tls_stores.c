@@ -501,7 +501,7 @@ enum err tls_stores_load_at_start(struct tls_listener *l, struct errmsg *why)
     struct str client_auth = value_of(&from, "ssl.client.auth");
 
     /* HTTP serves before the node has the metadata. When trust is unknown, it refuses. */
-    l->trusts_nothing = l->use == FOR_METRICS && l->all->saved.text == NULL &&
+    l->trusts_nothing = tls_listener_serves_http(l) && l->all->saved.text == NULL &&
                         client_auth.len > 0 && !str_eq_nocase(client_auth, "none");
     return load(l, from, why);
 }
@@ -511,7 +511,7 @@ static enum err settle(struct tls_listener *l, const struct image *image, struct
 {
     const struct source from = {.listener = l, .image = image};
     bool was_open =
-        l->use == FOR_CONTROLLERS || (l->use == FOR_METRICS && !l->trusts_nothing &&
+        l->use == FOR_CONTROLLERS || (tls_listener_serves_http(l) && !l->trusts_nothing &&
                                       SSL_CTX_get_verify_mode(l->context->ssl) != SSL_VERIFY_NONE);
 
     if (!l->trusts_nothing && !differ(from, saved_source(l)))
