@@ -63,6 +63,16 @@ static const char *password_of(const struct jaas_option *users, struct str user)
     return password;
 }
 
+bool sasl_plain_password_is_right(const struct jaas_option *users, struct str user,
+                                  struct str password, bool *user_exists)
+{
+    const char *expected = password_of(users, user);
+
+    *user_exists = expected != NULL;
+    return passwords_are_equal(password, str_from(expected != NULL ? expected : "")) &&
+           *user_exists;
+}
+
 static struct sasl_step step_plain(struct sasl_server *s, const struct jaas_option *users,
                                    struct str message)
 {
@@ -78,13 +88,11 @@ static struct sasl_step step_plain(struct sasl_server *s, const struct jaas_opti
     if (user.len > SASL_USER_BYTES_MAX || !arena_str(&s->arena, user, &s->user))
         return reject("the user name is too long", FAILED "Invalid username or password");
 
-    const char *expected = password_of(users, user);
-    bool is_right = passwords_are_equal(password, str_from(expected != NULL ? expected : ""));
+    bool is_right = sasl_plain_password_is_right(users, user, password, &s->user_exists);
 
-    s->user_exists = expected != NULL;
     if (password.len == 0)
         return reject("the password is empty", FAILED "password not specified");
-    if (!s->user_exists || !is_right)
+    if (!is_right)
         return reject(s->user_exists ? "the password is wrong"
                                      : "the listener's JAAS entry does not have this user",
                       FAILED "Invalid username or password");

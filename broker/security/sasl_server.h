@@ -48,5 +48,8 @@ void sasl_server_free(struct sasl_server *s);
 struct sasl_step sasl_server_step(struct sasl_server *s, const struct jaas_option *plain_users,
                                   const struct user_table *scram_users,
                                   const uint8_t entropy[SCRAM_RANDOM_BYTES], struct str message);
+/* The check of PLAIN, for a name and a password that have come by another protocol. */
+bool sasl_plain_password_is_right(const struct jaas_option *users, struct str user,
+                                  struct str password, bool *user_exists);
 
 #endif

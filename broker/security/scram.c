@@ -139,6 +139,25 @@ static struct scram_credential decoy(const struct scram *s, const struct user_ta
     return c;
 }
 
+bool scram_password_is_right(const struct user_table *users, int32_t mechanism, struct str user,
+                             struct str password)
+{
+    struct scram s = {.mechanism = mechanism, .user = user};
+    uint8_t decoy_salt[SCRAM_SALT_BYTES_MAX];
+    struct scram_credential c = decoy(&s, users, decoy_salt);
+    const struct scram_credential *real = user_table_find(users, mechanism, user);
+
+    if (real != NULL)
+        c = *real;
+    scram_keys_of_password(mechanism, password, c.salt, c.iterations, &s.keys);
+
+    bool is_right = real != NULL &&
+                    CRYPTO_memcmp(s.keys.stored, c.stored_key.ptr, (size_t)c.stored_key.len) == 0;
+
+    OPENSSL_cleanse(&s.keys, sizeof s.keys);
+    return is_right;
+}
+
 /* ---- what both sides share ---- */
 
 static bool is_message(struct str text)

@@ -32,6 +32,11 @@ void scram_keys_of_salted_password(int32_t mechanism, struct bytes salted, struc
 /* A salt as Kafka's tools make it: 130 bits as a number in base 36. It points into `out`. */
 struct bytes scram_salt(const uint8_t entropy[SCRAM_RANDOM_BYTES], char out[SCRAM_SALT_TEXT_SIZE]);
 
+/* For a client that sends the password itself. It runs PBKDF2, also for a user that does not exist.
+ */
+bool scram_password_is_right(const struct user_table *users, int32_t mechanism, struct str user,
+                             struct str password);
+
 /* ---- an exchange ---- */
 
 struct scram {

@@ -88,10 +88,12 @@ class Broker:
     workers:  of fluxmq; 0: as many as it chooses itself.
     wrapper:  command words before the broker's, e.g. ["unshare", "-m", ...]; must exec it.
     host:     the address that it listens on.
+    registry: whether fluxmq serves the schema registry, on `registry_port` (see registry.py).
     """
 
     def __init__(self, fluxmq=None, kafka=None, properties=None, log_dirs=None, workers=2,
-                 wrapper=None, environment=None, heap="512m", log_level="WARN", host="127.0.0.1"):
+                 wrapper=None, environment=None, heap="512m", log_level="WARN", host="127.0.0.1",
+                 registry=False):
         if bool(fluxmq) == bool(kafka):
             raise ValueError("one of fluxmq and kafka")
         self.binary = os.path.abspath(fluxmq) if fluxmq else None
@@ -99,6 +101,7 @@ class Broker:
         self.dir = tempfile.mkdtemp(prefix="broker-")
         self.host = host
         self.port, self.controller_port, self.metrics_port = free_ports(3)
+        self.registry_port = free_ports(1)[0] if registry else None
         self.log_dirs = log_dirs or [os.path.join(self.dir, "data")]
         self.properties = properties or {}
         self.workers = workers
@@ -127,6 +130,11 @@ class Broker:
         return "%s:%d" % (self.host, self.port)
 
     @property
+    def registry_url(self):
+        uses_tls = self.properties.get("schema.registry.security.protocol", "").endswith("SSL")
+        return "%s://%s:%d" % ("https" if uses_tls else "http", self.host, self.registry_port)
+
+    @property
     def pid(self):
         return self.process.pid if self.process else None
 
@@ -149,6 +157,9 @@ class Broker:
         }
         if self.binary:
             p["workers"] = self.workers
+        if self.registry_port:
+            p["schema.registry.listener"] = "%s:%d" % (self.host, self.registry_port)
+            p["schema.registry.security.protocol"] = "PLAINTEXT"
         p.update(self.properties)
         for d in self.log_dirs:
             os.makedirs(d, exist_ok=True)

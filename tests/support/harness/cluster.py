@@ -25,7 +25,7 @@ CREATE_AGAIN = {7, 14, 41}  # REQUEST_TIMED_OUT, COORDINATOR_LOAD_IN_PROGRESS, N
 
 class Cluster:
     """nodes:   how many; their ids are 1, 2, ...
-    options: what each Broker gets (fluxmq=, kafka=, workers=, heap=, ...).
+    options: what each Broker gets (fluxmq=, kafka=, workers=, heap=, registry=, ...).
     place:   node id -> further options of its Broker (host=, wrapper=): network namespaces."""
 
     def __init__(self, nodes=3, properties=None, place=None, **options):
