@@ -24,6 +24,7 @@
 #include "broker/config/config_keys.h"
 #include "broker/config/config_tls.h"
 #include "broker/http/http.h"
+#include "broker/http/http_registry.h"
 #include "broker/node.h"
 #include "broker/os/cli_machine.h"
 #include "broker/os/env_uv.h"
@@ -45,6 +46,7 @@ struct process {
     struct security_setup security;
     struct node *node;
     struct http_server *http;
+    struct http_registry *registry; /* NULL: the node has no schema.registry.listener */
     sem_t stopped;
     uint64_t started_ns;
     char software[128]; /* the version and the commit */
@@ -309,6 +311,8 @@ static int run(struct process *p, const struct config_arguments *a)
         e = node_start(&o, &p->node, &why);
     if (e == ERR_NONE && p->config->metrics_port >= 0)
         e = start_metrics(p, &why);
+    if (e == ERR_NONE && p->config->registry.is_on)
+        e = http_registry_start(p->node, o.descriptors, &p->registry, &why);
     if (e != ERR_NONE) {
         log_error(&p->logger, "main", "%s", why.text);
         return e == ERR_CONFIG ? EXIT_USAGE : EXIT_FINDING;
@@ -324,10 +328,12 @@ static int run(struct process *p, const struct config_arguments *a)
         _exit(EXIT_OK); /* still starting: a stop is then a crash, and recovery knows crashes */
     if (p->http != NULL)
         http_server_stop(p->http); /* a scrape reads what the stop takes apart */
+    http_registry_stop(p->registry);
     node_stop(p->node);
     while (sem_wait(&p->stopped) != 0)
         ;
     node_free(p->node);
+    http_registry_free(p->registry);
     audit_free(p->security.audit);
     env_uv_free(p->env);
     return EXIT_OK;
