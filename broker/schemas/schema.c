@@ -9,7 +9,6 @@
 #include "protocol/base/utf8.h"
 
 /* UNTIL-FORMATS-LAND */
-#pragma weak protobuf_ops
 #pragma weak json_schema_ops
 
 static const struct {
