@@ -8,9 +8,6 @@
 #include "broker/schemas/schema_format.h"
 #include "protocol/base/utf8.h"
 
-/* UNTIL-FORMATS-LAND */
-#pragma weak json_schema_ops
-
 static const struct {
     const char *name;
     const struct schema_format_ops *ops;
