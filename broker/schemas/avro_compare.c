@@ -13,7 +13,7 @@
 
 #include "broker/schemas/avro_type.h"
 
-#define LOOKUP_STEPS 4  /* a binary search */
+#define LOOKUP_STEPS 2  /* a binary search */
 #define PAIR_STEPS   24 /* making a pair, which also bounds their memory */
 
 struct types {
@@ -52,7 +52,7 @@ struct comparer {
     struct schema_findings *findings; /* NULL in the first pass */
 };
 
-static void compare_kinds(struct comparer *c, struct pair *p);
+static void examine(struct comparer *c, struct pair *p);
 
 static bool spend(struct comparer *c, int64_t steps)
 {
@@ -131,11 +131,19 @@ static void add_dependent(struct comparer *c, struct pair *child, struct pair *p
     }
 }
 
-/* Such a pair depends on no other. It may occur in many fields, and is described for each. */
+/* Most fields are primitives or optional primitives. Their pairs cannot be recursive, so they are
+ * examined at once and are not remembered. Each field thus gets its own finding. */
 static bool is_leaf(struct types t)
 {
-    return t.reader->kind != AVRO_UNION && t.writer->kind != AVRO_UNION &&
-           (t.reader->kind <= AVRO_STRING || t.writer->kind <= AVRO_STRING);
+    const struct avro_type *w = t.writer;
+
+    if (w->kind != AVRO_UNION)
+        return w->kind <= AVRO_STRING || t.reader->kind <= AVRO_STRING;
+    for (int32_t i = 0; i < w->count; i++) {
+        if (w->branches[i]->kind > AVRO_STRING)
+            return false;
+    }
+    return true;
 }
 
 static bool examine_leaf(struct comparer *c, struct types types, const struct pair *parent,
@@ -143,8 +151,8 @@ static bool examine_leaf(struct comparer *c, struct types types, const struct pa
 {
     struct pair leaf = {.types = types, .is_queued = true, .parent = parent, .field = field};
 
-    if (spend(c, 2))
-        compare_kinds(c, &leaf);
+    if (spend(c, 1))
+        examine(c, &leaf);
     return !leaf.has_failed;
 }
 
@@ -435,18 +443,34 @@ static void choose_branch(struct comparer *c, struct pair *p)
         add_dependent(c, p->choice, p);
 }
 
+static void report_missing_branch(struct comparer *c, struct pair *p)
+{
+    report(
+        c, p, FAULT("MISSING_UNION_BRANCH"),
+        "may be %.*s in the %s schema, and no branch of its union in the %s schema can read that",
+        AVRO_SHOWN(p->types.writer->full_name), c->writer, c->reader);
+}
+
 /* Java reports only the union. We add why its closest branch failed. */
 static void describe_choice(struct comparer *c, struct pair *p)
 {
     struct pair *branch = p->has_failed ? p->first_choice : p->choice;
 
     if (p->has_failed)
-        report(c, p, FAULT("MISSING_UNION_BRANCH"),
-               "may be %.*s in the %s schema, and no branch of its union in the %s schema can read "
-               "that",
-               AVRO_SHOWN(p->types.writer->full_name), c->writer, c->reader);
+        report_missing_branch(c, p);
     if (branch != NULL)
         describe(c, branch->types, p, NULL);
+}
+
+/* The closest branch can always read a primitive, so no other needs to be tried. */
+static void choose_for_primitive(struct comparer *c, struct pair *p)
+{
+    const struct avro_type *branch = closest_branch(p->types.reader, p->types.writer);
+
+    if (spend(c, LOOKUP_STEPS) && branch == NULL)
+        report_missing_branch(c, p);
+    if (branch != NULL && c->findings != NULL)
+        describe(c, (struct types){branch, p->types.writer}, p, NULL);
 }
 
 static void compare_same_kind(struct comparer *c, struct pair *p)
@@ -505,6 +529,8 @@ static void examine(struct comparer *c, struct pair *p)
     if (w->kind == AVRO_UNION) {
         for (int32_t i = 0; i < w->count && *c->steps_left >= 0; i++)
             require(c, p, (struct types){r, w->branches[i]}, NULL);
+    } else if (r->kind == AVRO_UNION && w->kind <= AVRO_STRING) {
+        choose_for_primitive(c, p);
     } else if (r->kind == AVRO_UNION) {
         (c->findings == NULL ? choose_branch : describe_choice)(c, p);
     } else {

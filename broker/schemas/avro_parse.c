@@ -24,6 +24,7 @@ struct parser {
     struct scope scope;
     bool is_import;
     struct avro_named *newest;
+    size_t reference_bytes; /* of all uses of named types, with their namespaces */
     const struct avro_type *primitives[AVRO_STRING + 1]; /* those without properties are shared */
     enum err error;
     struct errmsg *why, flaw;
@@ -212,6 +213,14 @@ static const struct avro_type *parse_reference(struct parser *p, struct str name
 
     bool is_full = name.len > 0 && memchr(name.ptr, '.', (size_t)name.len) != NULL;
     struct str space = is_full ? STR_EMPTY : p->scope.space;
+
+    /* A short name in a long namespace costs far more time than its text suggests. */
+    p->reference_bytes += (size_t)(space.len + name.len);
+    if (p->reference_bytes > AVRO_MEMORY_BYTES_MAX) {
+        fail_memory(p);
+        return NULL;
+    }
+
     const struct avro_named *named = avro_find_named(p->schema, space, name);
 
     if (named == NULL || named->type.kind == AVRO_UNDEFINED)
@@ -271,8 +280,9 @@ static bool keep_type_alias(struct parser *p, struct str name, struct str *out)
     struct str space = STR_EMPTY;
 
     split_name(&space, &name);
-    return check_name(p, name) &&
-           keep_full_name(p, space.len > 0 ? space : p->scope.space, name, out);
+    if (!is_identifier(name, false))
+        note_flaw(p, "The alias", name);
+    return keep_full_name(p, space.len > 0 ? space : p->scope.space, name, out);
 }
 
 /* A repeated alias is dropped. */
@@ -449,36 +459,6 @@ static bool parse_size(struct parser *p, const struct json_node *n, struct avro_
     return true;
 }
 
-static bool same_definition(const struct avro_type *a, const struct avro_type *b);
-
-static bool same_type(const struct avro_type *a, const struct avro_type *b)
-{
-    return a == b || (!avro_is_named(a) && same_definition(a, b));
-}
-
-static bool same_field(const struct avro_field *a, const struct avro_field *b)
-{
-    return str_eq(a->name, b->name) && a->order == b->order && same_type(a->type, b->type) &&
-           avro_value_eq(a->default_value, b->default_value) &&
-           avro_value_eq(a->properties, b->properties);
-}
-
-/* As in Java, docs and aliases do not count. */
-static bool same_definition(const struct avro_type *a, const struct avro_type *b)
-{
-    if (a->kind != b->kind || a->count != b->count || !avro_value_eq(a->properties, b->properties))
-        return false;
-    if (a->kind == AVRO_ARRAY || a->kind == AVRO_MAP)
-        return same_type(a->element, b->element);
-    for (int32_t i = 0; a->kind != AVRO_FIXED && i < a->count; i++) {
-        if ((a->kind == AVRO_RECORD && !same_field(&a->fields[i], &b->fields[i])) ||
-            (a->kind == AVRO_ENUM && !str_eq(a->symbols[i], b->symbols[i])) ||
-            (a->kind == AVRO_UNION && !same_type(a->branches[i], b->branches[i])))
-            return false;
-    }
-    return true;
-}
-
 static struct avro_type *parse_name(struct parser *p, const struct json_node *n,
                                     enum avro_kind kind)
 {
@@ -530,7 +510,7 @@ static const struct avro_type *parse_named(struct parser *p, const struct json_n
     p->scope = outer;
     if (known->kind == AVRO_UNDEFINED)
         *known = t;
-    else if (!same_definition(known, &t))
+    else if (!avro_same_definition(known, &t))
         fail(p, ERR_MALFORMED, "The type %.*s has two different definitions",
              AVRO_SHOWN(t.full_name));
     return p->error == ERR_NONE ? known : NULL;

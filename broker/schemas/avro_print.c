@@ -150,7 +150,7 @@ static struct str relative_name(struct str full_name, struct str space)
 {
     int32_t start = space.len + 1;
 
-    if (space.len == 0 || full_name.len <= start || full_name.ptr[space.len] != '.' ||
+    if (space.len == 0 || full_name.len < start || full_name.ptr[space.len] != '.' ||
         memcmp(full_name.ptr, space.ptr, (size_t)space.len) != 0)
         return full_name;
 
@@ -293,9 +293,14 @@ static void print_type(struct printer *p, const struct avro_type *t, struct str 
     } else if (p->depth + nests > SCHEMA_DEPTH_MAX) {
         p->is_too_deep = true;
     } else {
+        bool is_normal = p->is_normal;
+
+        /* A copy of a type from inside a reference must stay equal to the original. */
+        p->is_normal &= !t->is_imported;
         p->depth += nests;
         print_object(p, t, space);
         p->depth -= nests;
+        p->is_normal = is_normal;
     }
 }
 

@@ -116,6 +116,35 @@ void avro_set_logical(struct avro_type *t)
     }
 }
 
+/* ---- equality ---- */
+
+static bool same_type(const struct avro_type *a, const struct avro_type *b)
+{
+    return a == b || (!avro_is_named(a) && avro_same_definition(a, b));
+}
+
+static bool same_field(const struct avro_field *a, const struct avro_field *b)
+{
+    return str_eq(a->name, b->name) && a->order == b->order && same_type(a->type, b->type) &&
+           avro_value_eq(a->default_value, b->default_value) &&
+           avro_value_eq(a->properties, b->properties);
+}
+
+bool avro_same_definition(const struct avro_type *a, const struct avro_type *b)
+{
+    if (a->kind != b->kind || a->count != b->count || !avro_value_eq(a->properties, b->properties))
+        return false;
+    if (a->kind == AVRO_ARRAY || a->kind == AVRO_MAP)
+        return same_type(a->element, b->element);
+    for (int32_t i = 0; a->kind != AVRO_FIXED && i < a->count; i++) {
+        if ((a->kind == AVRO_RECORD && !same_field(&a->fields[i], &b->fields[i])) ||
+            (a->kind == AVRO_ENUM && !str_eq(a->symbols[i], b->symbols[i])) ||
+            (a->kind == AVRO_UNION && !same_type(a->branches[i], b->branches[i])))
+            return false;
+    }
+    return true;
+}
+
 /* ---- indexes ---- */
 
 static int compare_entries(const void *left, const void *right)

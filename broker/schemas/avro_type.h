@@ -129,6 +129,8 @@ struct str avro_join(struct str space, struct str name, char out[AVRO_NAME_BYTES
 struct avro_named *avro_find_named(const struct avro_schema *s, struct str space, struct str name);
 /* Sets `logical`, `precision` and `scale` from the properties. An invalid one is ignored. */
 void avro_set_logical(struct avro_type *t);
+/* Compares two definitions of one name in one schema. As in Java, docs and aliases do not count. */
+bool avro_same_definition(const struct avro_type *a, const struct avro_type *b);
 
 void avro_index_sort(struct avro_index *index);
 /* Returns the first entry with the name, or the first with a greater one, or `count`. */
