@@ -11,6 +11,7 @@
 #include "broker/schemas/avro_type.h"
 
 #define FIXED_BYTES_MAX (INT32_MAX - 8) /* as in Java */
+#define REFERENCE_BYTES 128             /* what each use of a named type counts, besides its name */
 
 /* Where the parser is. */
 struct scope {
@@ -215,7 +216,7 @@ static const struct avro_type *parse_reference(struct parser *p, struct str name
     struct str space = is_full ? STR_EMPTY : p->scope.space;
 
     /* A short name in a long namespace costs far more time than its text suggests. */
-    p->reference_bytes += (size_t)(space.len + name.len);
+    p->reference_bytes += REFERENCE_BYTES + (size_t)(space.len + name.len);
     if (p->reference_bytes > AVRO_MEMORY_BYTES_MAX) {
         fail_memory(p);
         return NULL;
