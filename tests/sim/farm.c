@@ -351,7 +351,9 @@ void plan_format(const struct plan *p, char out[96])
 static void limit_clients(struct plan *p, int most)
 {
     for (int i = 0; i < WORKLOAD_COUNT; i++) {
-        int wanted = MAX(p->clients[i], i == WORKLOAD_TRANSACTIONS ? 2 : 1);
+        int wanted = MAX(p->clients[i], i == WORKLOAD_TRANSACTIONS ? 2
+                                        : i == WORKLOAD_SCHEMAS    ? SCHEMA_CLIENTS
+                                                                   : 1);
 
         p->clients[i] = (p->workloads & (1u << i)) != 0 ? MIN(wanted, MAX(most, 1)) : 0;
     }

@@ -115,6 +115,15 @@ static const char *const expected_later[] = {
     "leader lost before a retirement",
     "leader lost right after a retirement",
     "replica away around a tombstone's removal",
+    "schema registered",
+    "schema imported",
+    "schema refused as incompatible",
+    "schema version deleted permanently",
+    "schema deletion refused for a reference",
+    "schema command checked again",
+    "schema write with an unknown outcome",
+    "schema read without a barrier",
+    "schema call during a stop",
 };
 
 /* An invariant that was never compared with anything proves nothing, either. */
@@ -125,9 +134,9 @@ static const char *const checked_of_clusters[] = {
     "H40",  "H48a", "H48b", "H48c", "H48d", "H48i", "H48j",
     "H48k", "H48m", "H48p", "P3",   "Q31",  "R2",   "R6",
 };
-static const char *const checked_later[] = {"A1",  "A2",  "A3",  "B1",  "B2",  "G1", "G2", "G3",
-                                            "KV2", "KV3", "KV5", "KV6", "KV7", "P6", "P7", "R15",
-                                            "T1",  "T2",  "T3",  "T4",  "T5",  "T6"};
+static const char *const checked_later[] = {
+    "A1", "A2",  "A3", "B1", "B2", "G1", "G2", "G3", "KV2", "KV3", "KV5", "KV6", "KV7", "P6",
+    "P7", "R15", "T1", "T2", "T3", "T4", "T5", "T6", "SR1", "SR3", "SR4", "SR5", "SR6"};
 
 struct total {
     char what[72];

@@ -5,6 +5,7 @@
 
 #include "tests/sim/workloads/client.h"
 #include "tests/sim/workloads/keyed.h"
+#include "tests/sim/workloads/workload_schemas.h"
 #include "tests/sim/workloads/workload_txn.h"
 #include "tests/sim/copies.h"
 #include "tests/sim/drills.h"
@@ -12,6 +13,7 @@
 #include "tests/sim/retirement.h"
 #include "tests/sim/checkers/availability.h"
 #include "tests/sim/checkers/oracle_txn.h"
+#include "tests/sim/checkers/schema_history.h"
 #include "tests/sim/world/raft_disk_sim.h"
 #include "tests/sim/checkers/watch.h"
 #include "tests/sim/checkers/watch_txn.h"
@@ -165,6 +167,8 @@ static void draw_latest(struct plan *p)
         p->clients[i] = i == WORKLOAD_STATIC ? 1 + (int)draw_below(&x, 2) : 1;
         if (i == WORKLOAD_TRANSACTIONS)
             p->clients[i] = 2 + (int)draw_below(&x, 2);
+        if (i == WORKLOAD_SCHEMAS)
+            p->clients[i] = SCHEMA_CLIENTS;
     }
     for (int i = FAULT_LATEST; i < FAULT_COUNT; i++) {
         uint64_t x = p->seed * UINT64_C(0xdb4f0b9175ae2165) + 6 + (uint64_t)i;
@@ -494,6 +498,7 @@ static void start_clients(struct run *r, uint32_t kinds)
         [WORKLOAD_STATIC] = workload_static,
         [WORKLOAD_KEYED] = keyed_writer,
         [WORKLOAD_TRANSACTIONS] = workload_transactions,
+        [WORKLOAD_SCHEMAS] = workload_schemas,
     };
 
     for (int w = 0; w < WORKLOAD_COUNT; w++)
@@ -506,6 +511,8 @@ static void start_clients(struct run *r, uint32_t kinds)
     }
     if (r->txns != NULL && (kinds & 1u << WORKLOAD_TRANSACTIONS) != 0)
         start_client(r, WORKLOAD_TRANSACTIONS, workload_committed_reader);
+    if (r->schemas != NULL && (kinds & 1u << WORKLOAD_SCHEMAS) != 0)
+        start_client(r, WORKLOAD_SCHEMAS, workload_schemas_at_stops);
 }
 
 bool run_was_quiet(const struct run *r, uint64_t since_ns)
@@ -734,6 +741,8 @@ static void drive(void *arg)
     keyed_finish(&c);
     if (r->txns != NULL)
         txn_read_everything(&c);
+    if (r->schemas != NULL)
+        schemas_finish(&c);
     if (r->watch != NULL)
         watch_compare_producers(r->watch);
     client_deinit(&c);
@@ -761,6 +770,8 @@ void run_seed(struct run *r, const struct plan *p, const struct sim_options *o)
     r->groups = group_oracle_new(r->sim, run_has(r, EXTRA_TIMERS));
     if (run_has_workload(r, WORKLOAD_TRANSACTIONS))
         r->txns = txn_oracle_new(r->sim, r->oracle, r->groups);
+    if (run_has_workload(r, WORKLOAD_SCHEMAS))
+        r->schemas = schema_history_new(r->sim, r->node_count);
     r->faults = faults_new(r);
     r->driver = process_new(r->sim, DRIVER_MACHINE, "driver");
     (void)fiber_spawn(r->driver, "driver", drive, r);

@@ -40,7 +40,8 @@
     X(GROUP_ADMIN, "groups deleted")                                                               \
     X(STATIC, "static members of groups")                                                          \
     X(KEYED, "keys and tombstones in a compacted topic")                                           \
-    X(TRANSACTIONS, "transactions")
+    X(TRANSACTIONS, "transactions")                                                                \
+    X(SCHEMAS, "schema registry")
 
 enum workload {
 #define WORKLOAD_ENUM_(name, text) WORKLOAD_##name,
@@ -121,6 +122,8 @@ enum extra {
 };
 const char *extra_name(enum extra e);
 
+#define SCHEMA_CLIENTS 4
+
 #define NODES_MAX ORACLE_NODES_MAX
 /* group.consumer.session.timeout.ms: the node says how long members of such groups may be silent.
  */
@@ -160,6 +163,7 @@ struct availability;
 struct faults;
 struct group_oracle;
 struct keyed;
+struct schema_history;
 struct txn_oracle;
 struct watch;
 
@@ -170,6 +174,7 @@ struct run {
     struct group_oracle *groups;
     struct keyed *keyed;                 /* NULL without WORKLOAD_KEYED */
     struct txn_oracle *txns;             /* NULL without WORKLOAD_TRANSACTIONS */
+    struct schema_history *schemas;      /* NULL without WORKLOAD_SCHEMAS */
     struct machine *machines[NODES_MAX]; /* [i]: node i + 1 */
     int node_count;
     struct faults *faults;

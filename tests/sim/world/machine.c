@@ -33,6 +33,7 @@ struct incarnation {
     struct fiber *main;
     const struct supported_feature *features; /* NULL: this software's */
     bool ready, stop_asked, stopped;
+    int visits; /* that are under way */
     uint64_t started;
 };
 
@@ -55,6 +56,7 @@ struct machine {
     uint64_t exit_ns;
     char exit_reason[512];
     int quorum_shortages;
+    struct fiber *stop_watcher;
 };
 
 /* What software says that does not know the newest level yet. */
@@ -168,7 +170,7 @@ static void stop_cleanly(struct incarnation *i)
     struct node *n = i->node;
 
     node_stop(n);
-    while (!i->stopped)
+    while (!i->stopped || i->visits > 0)
         (void)fiber_sleep_until(i->machine->sim, UINT64_MAX);
     i->node = NULL; /* no oracle looks at what is being freed */
     node_free(n);
@@ -431,6 +433,29 @@ void machine_stop(struct machine *m)
     sim_count(m->sim, "node: clean stop");
     m->now->stop_asked = true;
     fiber_wake(m->now->main);
+    if (m->stop_watcher != NULL)
+        fiber_wake(m->stop_watcher);
+}
+
+void machine_wake_at_stop(struct machine *m, struct fiber *f)
+{
+    m->stop_watcher = f;
+}
+
+bool machine_takes_visits(const struct machine *m)
+{
+    return m->now != NULL && m->now->ready && !m->now->stopped;
+}
+
+void machine_visit(struct machine *m, void (*fn)(struct node *n, void *arg), void *arg)
+{
+    struct incarnation *i = m->now;
+
+    CHECK(machine_takes_visits(m) && env_sim_is_inside(i->env));
+    i->visits++;
+    fn(i->node, arg);
+    if (--i->visits == 0 && i->stopped)
+        fiber_wake(i->main);
 }
 
 int machine_exit_code(const struct machine *m)

@@ -65,6 +65,12 @@ enum crash_kind {
 void machine_crash(struct machine *m, enum crash_kind kind);
 /* SIGTERM: a clean stop; machine_node() is NULL when it has ended. */
 void machine_stop(struct machine *m);
+/* machine_stop() wakes this fiber, which may be NULL. */
+void machine_wake_at_stop(struct machine *m, struct fiber *f);
+/* A fiber of the node's process may call into the node, as the HTTP thread does, from when it is
+ * ready until it has stopped. The node is not freed during the visit. */
+bool machine_takes_visits(const struct machine *m);
+void machine_visit(struct machine *m, void (*fn)(struct node *n, void *arg), void *arg);
 /* From its next start on it runs this software. */
 void machine_upgrade(struct machine *m);
 bool machine_is_outdated(const struct machine *m); /* as it runs now */

@@ -125,8 +125,7 @@ static enum err model_refusal(const struct model *o, struct place chosen, bool i
 {
     enum err e = SCHEMA_CHANGE_STALE;
 
-    EACH_PLACE(p)
-    {
+    EACH_PLACE (p) {
         int word = o->word_of[context_of(p.subject)][id_at(o, p)];
 
         if (is_chosen(o, p, chosen))
@@ -147,8 +146,7 @@ static enum err delete_some(struct model *o, int subject)
 
     assert_int_equal(
         meta_do(o->meta, delete_version(subjects[subject], chosen.version, is_permanent)), e);
-    EACH_PLACE(p)
-    {
+    EACH_PLACE (p) {
         if (e == ERR_NONE && is_chosen(o, p, chosen)) {
             o->is_deleted[p.subject][p.version] = true;
             o->id_of[p.subject][p.version] = is_permanent ? 0 : id_at(o, p);
@@ -219,8 +217,7 @@ static void compare_uses(const struct model *o, int context, const struct stored
 {
     const struct subject_version *v = NULL, *best[SUBJECTS] = {NULL};
 
-    EACH_PLACE(p)
-    {
+    EACH_PLACE (p) {
         if (context_of(p.subject) != context || id_at(o, p) != s->id)
             continue;
         v = schema_table_next_use(table_of(o->meta), s, v);
