@@ -16,6 +16,7 @@
 #include "protocol/base/fair_queue.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/metric_set.h"
+#include "protocol/base/mutant.h"
 
 #define CALLS_MAX            4096
 #define CALL_BODY_BYTES_MAX  ((int64_t)128 << 20) /* of all calls together */
@@ -248,7 +249,7 @@ static void on_barrier(struct barrier_wait *w)
 
     p->is_current = w->err == ERR_NONE;
     p->has_missed_quorum = !p->is_current;
-    if (!p->is_current && p->route.result == ROUTE_MISS)
+    if (!p->is_current && p->route.result == ROUTE_MISS && !MUTANT(193))
         refuse(
             p, API_UNAVAILABLE,
             "This node cannot reach the quorum, so it may not know the newest schemas. Try again, "
@@ -265,7 +266,7 @@ static void confirm(struct pending *p)
     bool is_miss = p->route.result == ROUTE_MISS;
 
     leave_turn(p);
-    if (p->is_current || (p->has_missed_quorum && !is_miss)) {
+    if (p->is_current || ((p->has_missed_quorum || MUTANT(93)) && !is_miss)) {
         respond(p);
         return;
     }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "broker/registry/stored_text.h"
+#include "protocol/base/mutant.h"
 #include "protocol/base/utf8.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm_schema.h"
@@ -277,8 +278,10 @@ MetaChangeSubject *route_change(struct route *r, const char *fmt, ...)
     meta_change_subject__init(r->change);
     r->change->subject = proto_str(r->subject);
     route_change_reads(r, r->subject);
-    route_change_reads(r, subject_key_of_context(r->subject));
-    route_change_reads(r, SUBJECT_KEY_GLOBAL);
+    if (!MUTANT(192)) {
+        route_change_reads(r, subject_key_of_context(r->subject));
+        route_change_reads(r, SUBJECT_KEY_GLOBAL);
+    }
     if (!str_is_null(r->alias))
         route_change_reads(r, r->alias);
 

@@ -7,6 +7,7 @@
 #include "broker/registry/settings.h"
 #include "broker/registry/verdict.h"
 #include "broker/schemas/schema_frame.h"
+#include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_schema.h"
 
 /* route_finish() puts the id and the version before this response. */
@@ -23,7 +24,7 @@ static void propose(struct route *r, const struct candidate *c)
     change->register_version->schema = stored_schema_to_message(s);
     change->register_version->id = s->id;
     change->register_version->version = c->version;
-    for (int32_t i = 0; i < s->reference_count; i++)
+    for (int32_t i = 0; i < s->reference_count && !MUTANT(194); i++)
         route_change_reads(
             r, schema_table_referenced(r->table, s->context, &s->references[i])->subject);
     route_put_schema_members(r, s, c->text);

@@ -85,7 +85,15 @@
     X(90, "n=3,w=40004,f=180010", "a partition is enrolled before its last marker is written")     \
     X(95, "n=1,w=40004,f=1", "a batch overtakes its producer's due marker")                        \
     X(111, "n=1,w=40004,f=4", "a producer snapshot relies on an unsynced index")                   \
-    X(140, "n=3,w=2001,f=0", "a group's state carries the time of the last command")
+    X(140, "n=3,w=2001,f=0", "a group's state carries the time of the last command")               \
+    X(91, "n=1,w=80001,f=1", "the id of a deleted schema is assigned again")                       \
+    X(92, "n=3,w=80001,f=1", "a schema is added although its subject has changed")                 \
+    X(192, "n=3,w=80001,f=1", "a schema is added although the global config has changed")          \
+    X(93, "n=3,w=80001,f=180010", "a read that finds a version takes no barrier")                  \
+    X(193, "n=3,w=80001,f=180010", "a node without a quorum answers a miss with 404")              \
+    X(94, "n=1,w=80001,f=1", "a soft-deleted version does not protect its references")             \
+    X(194, "n=3,w=80001,f=1", "a schema is added although its reference was deleted")              \
+    X(96, "n=3,w=80001,f=1000001", "a snapshot forgets that a version is soft-deleted")
 
 #ifdef FLUXMQ_MUTANTS
 /* 0: none. Set once, before the first thread; the one mutable datum that all nodes of a process

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/recovery.h"
 
@@ -116,6 +117,8 @@ static MetaOutcome *choose_id(const struct image *i, struct stored_schema *s)
     if (twin == NULL && last_id_of(i, s->context) == INT32_MAX)
         return outcome_new(ERR_POLICY_VIOLATION, "The context has used up its schema ids.");
     s->id = twin != NULL ? twin->id : last_id_of(i, s->context) + 1;
+    if (MUTANT(91) && twin == NULL && s->id > 1 && !schema_table_schema(t, s->context, s->id - 1))
+        s->id--;
     return NULL;
 }
 
@@ -223,7 +226,7 @@ static const struct subject_version *find_referrer(const struct schema_table *t,
             bool goes_too = str_eq(use->subject, d->subject) && use->version >= d->first &&
                             use->version <= d->last;
 
-            if (!goes_too && (d->is_permanent || !use->is_deleted))
+            if (!goes_too && ((d->is_permanent && !MUTANT(94)) || !use->is_deleted))
                 return use;
         }
     }
@@ -312,7 +315,7 @@ MetaOutcome *fsm_change_subject(struct fsm_step *s, const MetaChangeSubject *c)
                            SCHEMAS_LEVEL);
     if (!subject_key_is_valid(subject))
         return outcome_new(ERR_INVALID_REQUEST, "The subject is malformed.");
-    if (!reads_are_current(image_schemas(s->after), c))
+    if (!reads_are_current(image_schemas(s->after), c) && !MUTANT(92))
         return stale();
     switch (c->change_case) {
     case META_CHANGE_SUBJECT__CHANGE_REGISTER_VERSION:

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "protocol/base/mutant.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm_schema.h"
 #include "raft-meta/image/image_edit.h"
@@ -65,7 +66,7 @@ static void put_subject(const struct sink *to, const struct schema_table *t,
             meta_snapshot_subject__version__init(next);
             next->version = v->version;
             next->id = v->id;
-            next->deleted = v->is_deleted;
+            next->deleted = v->is_deleted && !MUTANT(96);
             next->time_ms = v->time_ms;
             v = schema_table_version_after(t, s->key, v->version);
         }
