@@ -7,13 +7,16 @@
 #include "broker/schemas/json_schema_validator.h"
 #include "protocol/base/utf8.h"
 
+#define SCHEMA_MEMORY_MAX ((size_t)32 << 20) /* for the graph, and the trees of all documents */
+#define RECORD_MEMORY_MAX ((size_t)64 << 20)
+
 /* The budget of a record grows with its size and with the schema's, up to about half a second. */
 #define STEPS_BASE             20000
 #define STEPS_PER_SUBSCHEMA    32
 #define STEPS_PER_BYTE         256
 #define STEPS_MAX              6000000
 #define PATTERN_STEPS_PER_BYTE 10000
-#define PATTERN_STEPS_MAX      50000000
+#define PATTERN_STEPS_MAX      32000000
 
 static const struct json_schema *json_schema_of(const struct schema *s)
 {
@@ -34,7 +37,7 @@ static enum err parse(const struct schema_source *source, struct schema **out, s
 {
     struct json_schema *s = xcalloc(1, sizeof *s);
 
-    arena_init(&s->arena, JSON_SCHEMA_TREE_BYTES_MAX);
+    arena_init(&s->arena, SCHEMA_MEMORY_MAX);
     s->patterns = json_patterns_new();
 
     enum err e = json_schema_parse(s, source, why);
@@ -174,7 +177,7 @@ static enum err read_record(const struct json_schema *s, struct str text, struct
         errmsg_set(why, "The schema cannot check records, because %.*s.", STR_ARG(s->unusable));
         return ERR_UNSUPPORTED_VERSION;
     }
-    arena_init(&arena, JSON_SCHEMA_TREE_BYTES_MAX);
+    arena_init(&arena, RECORD_MEMORY_MAX);
 
     enum err e = json_node_parse(&arena, text, 0, &record, why);
 

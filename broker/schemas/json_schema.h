@@ -13,8 +13,6 @@
 #include "broker/schemas/schema_format.h"
 
 #define JSON_SCHEMA_SUBSCHEMAS_MAX 50000
-/* For the trees of a schema and its imports, and also for the tree of one record. */
-#define JSON_SCHEMA_TREE_BYTES_MAX ((size_t)64 << 20)
 
 enum json_draft { JSON_DRAFT_4, JSON_DRAFT_6, JSON_DRAFT_7, JSON_DRAFT_2019, JSON_DRAFT_2020 };
 

@@ -7,7 +7,7 @@
 
 #define NUMBERS (JSON_TYPE_INTEGER | JSON_TYPE_NUMBER)
 /* For sorting the values of `enum` and `required`. */
-#define SORT_STEPS_MAX 10000000
+#define SORT_STEPS_MAX 5000000
 
 /* What the value of a keyword must be. */
 enum syntax {

@@ -12,6 +12,7 @@ extern "C" {
 
 struct json_pattern {
     std::unique_ptr<RE2> re2;
+    int32_t size = 0;
     enum err error = ERR_UNSUPPORTED_VERSION;
     const char *reason = "is too large, alone or together with the schema's other patterns";
 };
@@ -26,8 +27,9 @@ namespace
 {
 
 constexpr size_t MEMORY_FIRST = 32 << 10, MEMORY_LAST = 2 << 20;
-/* RE2's limit does not cover the parsed form, in which a Unicode class has hundreds of ranges. */
-constexpr size_t MEMORY_OF_BYTE = 64, MEMORY_OF_CLASS = 8 << 10;
+/* RE2's limit does not cover the parsed form, in which a Unicode class has hundreds of ranges, and
+ * in which a{1000} is written out. */
+constexpr size_t MEMORY_OF_BYTE = 64, MEMORY_OF_CLASS = 8 << 10, MEMORY_OF_REPETITION = 64;
 
 /* Returns -1 unless `s` starts with an escape of the form \u0041. */
 long unicode_escape(std::string_view s)
@@ -80,11 +82,26 @@ std::string in_re2_syntax(std::string_view s)
     return out;
 }
 
+/* The number that ends `s`, up to the 1000 that RE2 allows in a repetition. */
+size_t count_at_end(std::string_view s)
+{
+    size_t count = 0;
+
+    if (!s.empty() && s.back() == ',')
+        s.remove_suffix(1);
+    for (size_t unit = 1; unit <= 1000 && !s.empty() && s.back() >= '0' && s.back() <= '9';
+         unit *= 10, s.remove_suffix(1))
+        count += unit * static_cast<size_t>(s.back() - '0');
+    return std::min<size_t>(count, 1000);
+}
+
 size_t memory_of_parsing(std::string_view s)
 {
     size_t bytes = s.size() * MEMORY_OF_BYTE;
     bool may_fold_case = false;
 
+    for (size_t i = s.find('}'); i != std::string_view::npos; i = s.find('}', i + 1))
+        bytes += MEMORY_OF_REPETITION * count_at_end(s.substr(0, i));
     for (size_t i = 0; i + 2 < s.size(); i++) {
         may_fold_case |= s[i] == '(' && s[i + 1] == '?' && s[i + 2] != ':' && s[i + 2] != 'P';
         if (s[i] == '\\' && (s[i + 1] == 'p' || s[i + 1] == 'P'))
@@ -108,6 +125,31 @@ void explain(RE2::ErrorCode code, json_pattern &p)
     }
 }
 
+/* A Unicode class compiles to over a thousand instructions, but a byte meets only a few dozen of
+ * them. So the size is also measured with a small class in its place. */
+int32_t size_of(const RE2 &re2)
+{
+    std::string_view s = re2.pattern();
+    std::string simple;
+
+    for (size_t length = 0; !s.empty(); s.remove_prefix(std::min(length, s.size()))) {
+        length = s[0] == '\\' ? 2 : 1;
+        if (s.size() > 2 && s[0] == '\\' && (s[1] == 'p' || s[1] == 'P')) {
+            length = s[2] == '{' ? std::min(s.find('}'), s.size()) + 1 : 3;
+            simple += "\\W";
+        } else {
+            simple += s.substr(0, length);
+        }
+    }
+    if (simple == re2.pattern())
+        return re2.ProgramSize();
+
+    RE2 measured(simple, re2.options());
+
+    return measured.ok() ? std::min(re2.ProgramSize(), 8 * measured.ProgramSize())
+                         : re2.ProgramSize();
+}
+
 /* Each pattern gets the smallest limit that it fits into, so that a schema can have many. */
 void compile(json_patterns &set, const std::string &text, json_pattern &p)
 {
@@ -126,6 +168,7 @@ void compile(json_patterns &set, const std::string &text, json_pattern &p)
 
         if (re2->ok()) {
             set.bytes += parsing + memory;
+            p.size = size_of(*re2);
             p.re2 = std::move(re2);
             p.error = ERR_NONE;
             return;
@@ -170,7 +213,7 @@ enum err json_patterns_add(json_patterns *set, str text, const json_pattern **ou
 
 int32_t json_pattern_size(const json_pattern *p)
 {
-    return p->re2->ProgramSize();
+    return p->size;
 }
 
 bool json_pattern_is_found(const json_pattern *p, str text)

@@ -25,7 +25,7 @@ size_t json_patterns_bytes(const struct json_patterns *set);
 MUST_USE enum err json_patterns_add(struct json_patterns *set, struct str text,
                                     const struct json_pattern **out, const char **reason);
 
-/* The size of the pattern's program. At worst, a search runs all of it for each byte. */
+/* About how many instructions a search runs for each byte, at worst. */
 int32_t json_pattern_size(const struct json_pattern *p);
 /* Returns whether the pattern matches anywhere in the text. */
 bool json_pattern_is_found(const struct json_pattern *p, struct str text);

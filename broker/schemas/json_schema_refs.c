@@ -7,6 +7,8 @@
 #include "protocol/base/utf8.h"
 
 #define SCRATCH_BYTES_MAX ((size_t)32 << 20)
+/* A long base URI is copied for each id and reference below it. */
+#define URI_BYTES_MAX (8 << 20)
 
 /* The key is a URI, the address of a node, or the address of a resource and an anchor's name. */
 struct entry {
@@ -165,18 +167,19 @@ static struct str resolve_uri(struct json_refs *r, struct arena *a, struct str b
                               const struct json_node *at)
 {
     struct buffer joined;
-    char *copy = NULL;
 
+    r->uri_bytes += base.len + ref.len;
+    if (r->uri_bytes > URI_BYTES_MAX) {
+        json_refs_fail(r, ERR_TOO_LARGE, at, "The schema's URIs have more than %d bytes in all.",
+                       URI_BYTES_MAX);
+        return STR_NULL;
+    }
     buffer_init(&joined, INT32_MAX);
     join_uris(base, without_fragment(ref), &joined);
 
     int32_t size = (int32_t)joined.size;
+    char *copy = json_refs_alloc(r, a, size, 1);
 
-    if (size > JSON_REFS_URI_BYTES_MAX)
-        json_refs_fail(r, ERR_TOO_LARGE, at, "The URI has more than %d bytes.",
-                       JSON_REFS_URI_BYTES_MAX);
-    else /* The length of the base counts too, so that the arena also bounds the time. */
-        copy = json_refs_alloc(r, a, MAX(size, base.len), 1);
     if (copy != NULL && size > 0)
         memcpy(copy, joined.ptr, joined.size);
     buffer_deinit(&joined);

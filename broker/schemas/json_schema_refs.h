@@ -9,8 +9,6 @@
 #include "broker/schemas/json_schema.h"
 #include "protocol/base/hmap.h"
 
-#define JSON_REFS_URI_BYTES_MAX 2048
-
 struct json_document {
     struct str name; /* empty for the root */
     const struct json_node *json;
@@ -22,7 +20,8 @@ struct json_refs {
     struct hmap by_uri, by_json, anchors;
     struct json_document *documents; /* the root is the first */
     int32_t document_count;
-    enum err error; /* the first one */
+    int64_t uri_bytes; /* of all URIs that were joined */
+    enum err error;    /* the first one */
     struct errmsg *why;
 };
 

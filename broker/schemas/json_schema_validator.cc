@@ -262,7 +262,7 @@ class run : public json
                 return fail(value, c.keyword);
         }
         if (outer_flags != evaluation_flags{}) {
-            spend(2 * cost_of_keys(value.node) +
+            spend(4 * cost_of_keys(value.node) +
                   static_cast<int64_t>(evaluated.evaluated_items.size()));
             outer->merge(evaluated);
         }
@@ -292,9 +292,9 @@ class run : public json
         const json_keyword *patterns = json_schema_keyword(&s, JSON_KEYWORD_PATTERN_PROPERTIES);
         bool has_members = id >= JSON_KEYWORD_PROPERTIES && id <= JSON_KEYWORD_PROPERTY_NAMES;
 
-        spend(c.steps);
+        spend(c.steps * (value.size() > 256 ? 3 : 1)); /* a binary search for each name */
         if (id == JSON_KEYWORD_MIN_LENGTH || id == JSON_KEYWORD_MAX_LENGTH)
-            spend(value.node.text.len / JSON_VALUE_BYTES_PER_STEP);
+            spend(value.node.text.len / 8); /* for counting the characters */
         if (has_members || id == JSON_KEYWORD_UNEVALUATED_PROPERTIES)
             spend(4 * cost_of_keys(value.node));
         if (id == JSON_KEYWORD_UNEVALUATED_ITEMS) /* each item is looked up among all ranges */

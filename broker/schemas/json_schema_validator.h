@@ -7,7 +7,7 @@
 
 #include "broker/schemas/json_schema.h"
 
-/* Subschemas that are being applied at the same time. Each takes about 1 KiB of the stack. */
+/* Subschemas that are being applied at the same time. Each takes up to 2 KiB of the stack. */
 #define JSON_VALIDATOR_DEPTH_MAX 500
 #define JSON_VALIDATOR_BYTES_MAX ((size_t)64 << 20)
 
