@@ -13,6 +13,11 @@
 #include "broker/client/admin.h"
 #include "broker/schemas/json_node.h"
 
+/* The compatibility levels and the modes, as lists for words_have(). */
+#define REGISTRY_LEVELS                                                                            \
+    "BACKWARD BACKWARD_TRANSITIVE FORWARD FORWARD_TRANSITIVE FULL FULL_TRANSITIVE NONE"
+#define REGISTRY_MODES "READWRITE READONLY READONLY_OVERRIDE IMPORT"
+
 struct registry_request {
     const char *method; /* "GET", "POST", "PUT" or "DELETE" */
     struct str target;  /* the path and the query, percent-encoded */

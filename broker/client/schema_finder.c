@@ -87,16 +87,10 @@ static enum err get_by_id(const struct registry_client *c, const struct schema_w
                           struct arena *a, struct registry_schema *out, struct errmsg *why)
 {
     struct str topic = registry_client_escape(a, w->topic);
-    enum err e =
-        registry_schema_get(c,
-                            arena_printf(a, "/schemas/ids/%d?subject=%.*s-%s", w->frame->id,
-                                         STR_ARG(topic), w->is_key ? "key" : "value"),
-                            a, out, why);
+    struct str target = arena_printf(a, "/schemas/ids/%d?subject=%.*s-%s", w->frame->id,
+                                     STR_ARG(topic), w->is_key ? "key" : "value");
 
-    /* With another subject name strategy, the schema is not in the topic's subject. */
-    if (e == ERR_NOT_FOUND)
-        e = registry_schema_get(c, arena_printf(a, "/schemas/ids/%d", w->frame->id), a, out, why);
-    return e;
+    return registry_schema_get(c, target, a, out, why);
 }
 
 static enum err look_up(const struct registry_client *c, const struct schema_wanted *w,

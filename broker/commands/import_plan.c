@@ -7,8 +7,6 @@
 #include "broker/text/words.h"
 #include "raft-meta/image/subject_key.h"
 
-#define MODES "READWRITE READONLY READONLY_OVERRIDE IMPORT"
-
 /* For "version %d of subject %.*s". */
 #define VERSION_ARG(v)                                                                             \
     (v)->schema.version, MIN((v)->schema.subject.len, 150), (v)->schema.subject.ptr
@@ -296,34 +294,83 @@ static bool echoes_global_mode(const struct registry_copy *c)
     return true;
 }
 
+/* Under READONLY_OVERRIDE, a registry shows that mode in place of a scope's own one. */
+static bool is_mode_hidden(const struct registry_copy *c, struct str global_mode, struct str name)
+{
+    const struct copied_scope *context = registry_copy_scope(c, registry_subject_context(name));
+
+    return name.len > 0 &&
+           (str_eq_lit(global_mode, "READONLY_OVERRIDE") ||
+            (context != NULL && context->name.len > 0 && context->name.len < name.len &&
+             str_eq_lit(context->mode, "READONLY_OVERRIDE")));
+}
+
+static const char *scope_name(const struct copied_scope *s, char out[200])
+{
+    (void)snprintf(out, 200, "%.*s", STR_ARG(s->name.len > 0 ? s->name : STR_LIT("the registry")));
+    return out;
+}
+
+static void plan_mode(struct planner *p, struct import_scope *s, bool drops_mode)
+{
+    struct copied_scope *wanted = &s->wanted;
+    bool is_hidden_here = is_mode_hidden(p->here, p->here->scopes[0].mode, wanted->name);
+    char name[200];
+
+    if (is_mode_hidden(p->source, p->source->scopes[0].mode, wanted->name) || drops_mode)
+        wanted->mode = STR_NULL;
+    if (!str_is_null(wanted->mode) && !words_have(REGISTRY_MODES, wanted->mode)) {
+        find(&p->plan->notes, "the mode %.*s of %s does not exist here, and is left out",
+             MIN(wanted->mode.len, 50), wanted->mode.ptr, scope_name(wanted, name));
+        wanted->mode = STR_NULL;
+    }
+    if (wanted->name.len == 0 && str_is_null(wanted->mode))
+        wanted->mode = STR_LIT("READWRITE");
+    /* A mode that is hidden here is set unseen, unless it stays hidden and cannot be verified. */
+    s->sets_mode = is_hidden_here
+                       ? !is_mode_hidden(p->source, p->plan->scopes[0].wanted.mode, wanted->name)
+                       : !str_eq(s->now.mode, wanted->mode);
+    if (is_hidden_here)
+        s->now.mode = wanted->mode;
+}
+
+static void plan_config(struct planner *p, struct import_scope *s)
+{
+    struct copied_scope *wanted = &s->wanted;
+    bool has_config = !str_is_null(wanted->level) || !str_is_null(wanted->config);
+    char name[200];
+
+    if (!str_is_null(wanted->unknown_key))
+        find(&p->plan->notes, "the config key %.*s of %s does not exist here, and is left out",
+             MIN(wanted->unknown_key.len, 100), wanted->unknown_key.ptr, scope_name(wanted, name));
+    /* This registry shows the inherited level in a config that has none. */
+    s->sets_config = !str_eq(s->now.config, wanted->config) ||
+                     (!str_eq(s->now.level, wanted->level) &&
+                      (!str_is_null(wanted->level) || (!has_config && wanted->name.len > 0)));
+}
+
 static void plan_scopes(struct planner *p, bool keeps_global_mode)
 {
     struct import_plan *plan = p->plan;
-    bool drops_modes = echoes_global_mode(p->source);
+    bool drops_modes = echoes_global_mode(p->source), has_override = false;
 
     for (int32_t i = 0; i < p->source->scope_count; i++) {
         struct import_scope *s = &plan->scopes[plan->scope_count++];
-        struct copied_scope *wanted = &s->wanted;
 
-        *wanted = p->source->scopes[i];
-        s->now = *registry_copy_scope(p->here, wanted->name);
-        if (wanted->name.len > 0 && drops_modes)
-            wanted->mode = STR_NULL;
-        if (!str_is_null(wanted->mode) && !words_have(MODES, wanted->mode)) {
-            find(&plan->notes, "the mode %.*s%s%.*s does not exist here, and is left out",
-                 MIN(wanted->mode.len, 50), wanted->mode.ptr, i > 0 ? " of " : "",
-                 MIN(wanted->name.len, 150), wanted->name.ptr);
-            wanted->mode = STR_NULL;
-        }
-        if (wanted->name.len == 0 && (keeps_global_mode || str_is_null(wanted->mode)))
-            wanted->mode = keeps_global_mode ? s->now.mode : STR_LIT("READWRITE");
-        if (wanted->name.len == 0 && str_is_null(wanted->config))
-            wanted->config = s->now.config;
-        s->sets_config = !str_eq(s->now.config, wanted->config);
-        s->sets_mode = !str_eq(s->now.mode, wanted->mode);
+        s->wanted = p->source->scopes[i];
+        s->now = *registry_copy_scope(p->here, s->wanted.name);
+        has_override |= is_mode_hidden(p->source, p->source->scopes[0].mode, s->wanted.name) ||
+                        is_mode_hidden(p->here, p->here->scopes[0].mode, s->wanted.name);
+        if (i == 0 && keeps_global_mode)
+            s->wanted.mode = s->now.mode;
+        plan_mode(p, s, i > 0 && drops_modes);
+        plan_config(p, s);
         plan->configs += s->sets_config;
         plan->modes += s->sets_mode;
     }
+    if (has_override)
+        find(&plan->notes, "READONLY_OVERRIDE hides the modes of single subjects, so these may not "
+                           "be copied; use READONLY instead");
 }
 
 void import_plan_init(struct import_plan *p, const struct registry_copy *source,

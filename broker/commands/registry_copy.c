@@ -3,11 +3,15 @@
 #include <openssl/evp.h>
 #include <stdlib.h>
 
+#include "broker/text/words.h"
 #include "raft-meta/image/subject_key.h"
 
 #define REPLY_BYTES_MAX   ((size_t)512 << 20) /* with its JSON tree */
 #define SETTING_BYTES_MAX ((size_t)1 << 20)   /* of a config, metadata or a rule set */
 #define PAGES_MAX         1000
+#define CONFIG_KEYS                                                                                \
+    "compatibilityPolicy compatibilityGroup alias normalize validateFields validateRules "         \
+    "defaultMetadata overrideMetadata defaultRuleSet overrideRuleSet"
 
 struct reader {
     const struct registry_client *client;
@@ -129,7 +133,8 @@ static enum err add_scope(struct reader *r, struct str name)
         r->scope_capacity = 2 * r->scope_capacity + 16;
         c->scopes = xrealloc(c->scopes, r->scope_capacity * sizeof *c->scopes);
     }
-    c->scopes[c->scope_count++] = (struct copied_scope){name, STR_NULL, STR_NULL};
+    c->scopes[c->scope_count++] =
+        (struct copied_scope){name, STR_NULL, STR_NULL, STR_NULL, STR_NULL};
     return ERR_NONE;
 }
 
@@ -224,20 +229,44 @@ static struct str setting_target(struct reader *r, const char *route, struct str
                         registry_client_escape(&r->reply, name).ptr);
 }
 
+static enum err read_config(struct reader *r, struct copied_scope *s)
+{
+    struct str target = setting_target(r, "/config", s->name);
+    const struct json_node *reply;
+    enum err e = get(r, &r->reply, target, JSON_NODE_OBJECT, &reply);
+
+    if (e != ERR_NONE || reply == NULL)
+        return e;
+
+    struct json_node rest = {.kind = JSON_NODE_OBJECT, .children = reply->children};
+
+    for (int32_t i = 0; i < reply->count; i++) {
+        const struct json_node n = reply->children[i];
+
+        if (is_empty(&n))
+            continue;
+        if (!words_have("compatibilityLevel compatibility " CONFIG_KEYS, n.key))
+            s->unknown_key = n.key;
+        else if (words_have(CONFIG_KEYS, n.key))
+            rest.children[rest.count++] = n;
+        else if (n.kind == JSON_NODE_STRING && words_have(REGISTRY_LEVELS, n.text))
+            s->level = n.text;
+        else
+            return malformed(r, target, "the compatibility level is none of the seven");
+    }
+    return keep(r, &s->level) && keep(r, &s->unknown_key) ? keep_json(r, &rest, &s->config)
+                                                          : too_large(r);
+}
+
 static enum err read_settings(struct reader *r, struct copied_scope *s)
 {
-    const struct json_node *config, *reply = NULL;
+    const struct json_node *reply = NULL;
 
     arena_reset(&r->reply);
 
     struct str target = setting_target(r, "/mode", s->name);
-    enum err e =
-        get(r, &r->reply, setting_target(r, "/config", s->name), JSON_NODE_OBJECT, &config);
+    enum err e = read_config(r, s);
 
-    for (int32_t i = 0; e == ERR_NONE && config != NULL && i < config->count; i++)
-        if (str_eq_lit(config->children[i].key, "compatibilityLevel"))
-            config->children[i].key = STR_LIT("compatibility");
-    e = e != ERR_NONE ? e : keep_json(r, config, &s->config);
     e = e != ERR_NONE ? e : get(r, &r->reply, target, JSON_NODE_OBJECT, &reply);
     if (e != ERR_NONE || reply == NULL)
         return e;

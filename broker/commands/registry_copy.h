@@ -25,8 +25,10 @@ struct copied_version {
 /* A subject, a context (":.name:") or the whole registry (an empty name). */
 struct copied_scope {
     struct str name;
-    /* Its own settings, or null. The config is the body of a PUT, with sorted members. */
-    struct str config, mode;
+    /* Its own settings; each may be null. */
+    struct str level, mode;
+    struct str config;      /* the other members of its config, as a sorted JSON object */
+    struct str unknown_key; /* of a member that fluxmq does not have, and that is left out */
 };
 
 struct registry_copy {

@@ -215,18 +215,28 @@ static bool change_versions(struct import *im)
     return true;
 }
 
-/* A PUT keeps the members that it does not name, so the old config is removed first. */
+/* The body of a PUT. It is null if the scope has no config. */
+static struct str config_of(struct admin *a, const struct copied_scope *s)
+{
+    if (str_is_null(s->level))
+        return s->config;
+    return admin_printf(a, "{\"compatibility\":\"%.*s\"%s%.*s", STR_ARG(s->level),
+                        str_is_null(s->config) ? "}" : ",", MAX(s->config.len - 1, 0),
+                        str_is_null(s->config) ? "" : s->config.ptr + 1);
+}
+
+/* A PUT keeps the members that it does not name, so such a config is removed first. */
 static bool put_config(struct admin *a, const struct import_scope *s)
 {
     struct registry_request q = {"DELETE", schema_call_setting(a, "/config", s->now.name),
                                  STR_NULL};
     struct registry_reply reply;
 
-    if (!str_is_null(s->now.config) &&
+    if ((!str_is_null(s->now.config) || str_is_null(s->wanted.level)) &&
         !schema_call(a, q, &reply, "replace the config of %s", name_of(a, &s->now)) &&
         reply.status != HTTP_NOT_FOUND)
         return false;
-    q = (struct registry_request){"PUT", q.target, s->wanted.config};
+    q = (struct registry_request){"PUT", q.target, config_of(a, &s->wanted)};
     return str_is_null(q.body) ||
            schema_call(a, q, &reply, "set the config of %s", name_of(a, &s->now));
 }
@@ -321,8 +331,8 @@ static const char *first_difference(struct import *im)
         if (s->sets_config || s->sets_mode)
             return admin_printf(a, "the %s of %s is %.*s instead of %.*s",
                                 s->sets_config ? "config" : "mode", name_of(a, &s->now),
-                                STR_ARG(s->sets_config ? s->now.config : s->now.mode),
-                                STR_ARG(s->sets_config ? s->wanted.config : s->wanted.mode))
+                                STR_ARG(s->sets_config ? config_of(a, &s->now) : s->now.mode),
+                                STR_ARG(s->sets_config ? config_of(a, &s->wanted) : s->wanted.mode))
                 .ptr;
     return NULL;
 }

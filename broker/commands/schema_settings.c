@@ -6,8 +6,6 @@
 #include "broker/text/words.h"
 
 #define HTTP_NOT_FOUND 404
-#define LEVELS         "BACKWARD BACKWARD_TRANSITIVE FORWARD FORWARD_TRANSITIVE FULL FULL_TRANSITIVE NONE"
-#define MODES          "READWRITE READONLY READONLY_OVERRIDE IMPORT"
 
 struct setting {
     const char *route, *noun, *values;
@@ -91,7 +89,7 @@ static struct str config_body(struct cli *cli)
 
 int schema_compatibility_run(struct cli *cli)
 {
-    static const struct setting CONFIG = {"/config", "compatibility level", LEVELS};
+    static const struct setting CONFIG = {"/config", "compatibility level", REGISTRY_LEVELS};
     const struct json_node *now = cli_at_most_one(cli, "--policy --unset")
                                       ? change_and_get(cli, &CONFIG, config_body(cli))
                                       : NULL;
@@ -113,7 +111,7 @@ int schema_compatibility_run(struct cli *cli)
 
 int schema_mode_run(struct cli *cli)
 {
-    static const struct setting MODE = {"/mode", "mode", MODES};
+    static const struct setting MODE = {"/mode", "mode", REGISTRY_MODES};
     const char *mode = cli_flag(cli, "--set");
     const struct json_node *now = change_and_get(
         cli, &MODE, mode != NULL ? admin_printf(cli->admin, "{\"mode\":\"%s\"}", mode) : STR_NULL);
@@ -127,7 +125,7 @@ int schema_mode_run(struct cli *cli)
 }
 
 const struct cli_flag schema_compatibility_flags[] = {
-    {"--set", "LEVEL", "set the level", "--level", .choices = LEVELS},
+    {"--set", "LEVEL", "set the level", "--level", .choices = REGISTRY_LEVELS},
     {"--policy", "POLICY", "set how strictly JSON schemas are compared",
      .choices = "STRICT LENIENT"},
     {"--unset", NULL, .help = "remove the whole config, so that the inherited one applies"},
@@ -135,7 +133,7 @@ const struct cli_flag schema_compatibility_flags[] = {
 };
 
 const struct cli_flag schema_mode_flags[] = {
-    {"--set", "MODE", "set the mode", "--mode", .choices = MODES},
+    {"--set", "MODE", "set the mode", "--mode", .choices = REGISTRY_MODES},
     {"--force", NULL, .help = "set IMPORT even if schemas exist"},
     {"--unset", NULL, .help = "remove the mode, so that the inherited one applies"},
     {0},
