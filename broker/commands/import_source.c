@@ -185,8 +185,9 @@ static enum err get(struct import_source *s, const char *url, struct http_result
     for (;;) {
         enum err e = http_client_call(&call, out, why);
 
-        s->has_responded |= e == ERR_NONE;
-        if (!(e == ERR_NONE ? is_busy(out->status) : s->has_responded) || !admin_retry(&retry))
+        s->has_responded |= e == ERR_NONE || out->is_malformed;
+        if (!(e == ERR_NONE ? is_busy(out->status) : s->has_responded && !out->is_malformed) ||
+            !admin_retry(&retry))
             return e;
         free(out->body);
     }

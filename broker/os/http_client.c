@@ -287,6 +287,7 @@ enum err http_client_call(const struct http_call *call, struct http_result *out,
         out->body = xcalloc(1, out->size + 1);
         (void)evbuffer_remove(a.reader.body, out->body, out->size);
     }
+    out->is_malformed = a.reader.stage == HTTP_READER_FAILED;
     http_reader_deinit(&a.reader);
     if (a.base != NULL)
         event_base_free(a.base);

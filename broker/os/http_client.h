@@ -34,6 +34,7 @@ struct http_result {
     int status;
     char *body; /* terminated; the caller frees it */
     size_t size;
+    bool is_malformed; /* after ERR_IO: the response was not HTTP, too long or cut short */
 };
 
 /* Returns ERR_NONE for a response of any status, and otherwise ERR_IO. */
