@@ -125,6 +125,17 @@ static bool version_is_next(struct route *r, const struct candidate *c)
     return false;
 }
 
+static bool may_be_new(struct route *r, const struct candidate *c)
+{
+    const struct json_node *validates = json_node_get(c->config, "validateNewSchemas");
+    const char *flaw = schema_flaw(c->parsed);
+
+    return flaw == NULL || (validates != NULL && validates->kind == JSON_NODE_FALSE) ||
+           route_fail(r, API_INVALID_SCHEMA,
+                      "Invalid schema: %s The setting validateNewSchemas=false would allow it.",
+                      flaw);
+}
+
 static void add_version(struct route *r, const struct candidate *c)
 {
     struct verdict *verdict = NULL;
@@ -133,7 +144,7 @@ static void add_version(struct route *r, const struct candidate *c)
         (void)fail_mode(r, "import");
     else if (settings_mode(r, r->subject) != SUBJECT_MODE_READWRITE)
         (void)fail_mode(r, "read-write");
-    else if (!references_are_live(r, &c->stored) || !version_is_next(r, c) ||
+    else if (!may_be_new(r, c) || !references_are_live(r, &c->stored) || !version_is_next(r, c) ||
              !verdict_reach(r, c, NULL, &verdict))
         return;
     else if (verdict->old_version > 0)
@@ -198,8 +209,8 @@ static void check(struct route *r, const struct subject_version *only)
     struct candidate c;
     struct verdict *verdict = NULL;
 
-    if (!candidate_read(r, &c) || !candidate_parse(r, &c) || !candidate_inherit(r, &c) ||
-        !verdict_reach(r, &c, only, &verdict))
+    if (!candidate_read(r, &c) || !candidate_parse(r, &c) || !may_be_new(r, &c) ||
+        !candidate_inherit(r, &c) || !verdict_reach(r, &c, only, &verdict))
         return;
     r->result = ROUTE_MISS;
     verdict_put(r, verdict);

@@ -51,6 +51,7 @@ static const struct setting_key {
     {"alias", ALIAS},
     {"normalize", BOOLEAN},
     {"validateFields", BOOLEAN},
+    {"validateNewSchemas", BOOLEAN},
     {"validateRules", BOOLEAN},
     {"defaultMetadata", METADATA},
     {"overrideMetadata", METADATA},
