@@ -9,6 +9,15 @@ export const BROKER = 4;
 const DEFAULT = 5;
 const SOURCES = ["unknown", "topic", "node, dynamic", "cluster, dynamic", "node's file", "default"];
 
+/** @param {number} resourceType @param {string} resourceName */
+export async function readConfigs(resourceType, resourceName) {
+  const node = resourceType === BROKER ? Number(resourceName) : undefined;
+  const request = {resources: [{resourceType, resourceName, configurationKeys: null}]};
+  const [result] = (await kafka("DescribeConfigs", request, node)).results;
+  check(result.errorCode, "describe the configs");
+  return result.configs;
+}
+
 /**
  * @param {number} resourceType
  * @param {string} resourceName
@@ -26,11 +35,7 @@ export function configs(resourceType, resourceName) {
   return {
     parts: [table.element],
     async load() {
-      const node = resourceType === BROKER ? Number(resourceName) : undefined;
-      const request = {resources: [{resourceType, resourceName, configurationKeys: null}]};
-      const [result] = (await kafka("DescribeConfigs", request, node)).results;
-      check(result.errorCode, "describe the configs");
-      table.show(result.configs);
+      table.show(await readConfigs(resourceType, resourceName));
     },
   };
 }

@@ -42,6 +42,9 @@ export function sum(parts) {
   return parts.includes(undefined) ? undefined : parts.reduce((a, b) => (a ?? 0) + (b ?? 0), 0);
 }
 
+/** The registry may leave out the type of an Avro schema. @param {string} type */
+export const formatName = (type = "AVRO") => ({AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema"})[type] ?? type;
+
 /** @param {string} base64 */
 export const decodeBase64 = (base64) => Uint8Array.from(atob(base64), (c) => c.charCodeAt(0));
 

@@ -8,6 +8,8 @@ import {groupPage, groupsPage} from "./page_groups.js";
 import {nodePage, nodesPage} from "./page_nodes.js";
 import {overviewPage} from "./page_overview.js";
 import {recordsPage} from "./page_records.js";
+import {subjectsPage, topicSchemasPage} from "./page_schemas.js";
+import {differencePage, guidPage, idPage, subjectPage} from "./page_subject.js";
 import {partitionsPage, topicConfigsPage, topicsPage} from "./page_topics.js";
 import {transactionsPage} from "./page_transactions.js";
 
@@ -22,6 +24,15 @@ const main = find("main"), nav = find("header nav"), account = find("#account");
 /** Identifies what is shown. A page stops loading when this changes. */
 let visit = 0;
 
+/** @param {string[]} path what follows "schemas" @returns {Page | undefined} */
+function schemasPageAt([kind, name, first, second]) {
+  if (name === undefined) return subjectsPage();
+  if (kind === "ids") return idPage(name, first);
+  if (kind === "guids") return guidPage(name);
+  if (kind !== "subjects") return undefined;
+  return second === undefined ? subjectPage(name, first) : differencePage(name, first, second);
+}
+
 /** @param {string[]} path @returns {Page | undefined} */
 function pageAt([section = "", name, tab, ...rest]) {
   switch (section) {
@@ -33,7 +44,10 @@ function pageAt([section = "", name, tab, ...rest]) {
   case "topics":
     if (name === undefined) return topicsPage();
     if (tab === "records") return recordsPage(name, ...rest);
+    if (tab === "schemas") return topicSchemasPage(name);
     return tab === "configs" ? topicConfigsPage(name) : partitionsPage(name);
+  case "schemas":
+    return schemasPageAt([name, tab, ...rest]);
   case "groups":
     return name === undefined ? groupsPage() : groupPage(name);
   case "transactions":

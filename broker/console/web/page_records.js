@@ -5,7 +5,7 @@ import {EARLIEST, LATEST, oneTopic} from "./cluster.js";
 import {address, badge, button, fill, h, muted, stack} from "./dom.js";
 import {count, time} from "./format.js";
 import {topicTabs} from "./page_topics.js";
-import {payload, preview} from "./payload.js";
+import {decodedPayload, payload, preview} from "./payload.js";
 
 const PAGE_RECORDS = 50;
 const FETCHES_MAX = 8;
@@ -14,27 +14,27 @@ const MODES = {newest: "Newest", oldest: "Oldest", offset: "Offset", time: "Time
 /** @type {Record<string, import("./dom.js").Tone>} */
 const TONES = {committed: "good", aborted: "bad", unstable: "warn"};
 
-/** @param {KafkaRecord} r */
-function details(r) {
+/** @param {string} topic @param {KafkaRecord} r */
+function details(topic, r) {
   return stack(
     muted(`Timestamp ${r.timestamp}, compression ${r.compression}` +
       `${r.producerId < 0 ? "" : `, producer ${r.producerId}`}`),
-    payload(["Key"], r.key),
-    payload(["Value"], r.value),
+    decodedPayload("Key", r.key, `${topic}-key`),
+    decodedPayload("Value", r.value, `${topic}-value`),
     r.headers.flatMap((header) => payload(["Header ", preview(header.key)], header.value)),
     r.headerCount > r.headers.length &&
       muted(`${count(r.headerCount - r.headers.length)} more headers are not shown.`));
 }
 
-/** @param {KafkaRecord} r */
-function recordElement(r) {
+/** @param {string} topic @param {KafkaRecord} r */
+function recordElement(topic, r) {
   if (r.unreadable !== undefined) return h("p", {class: "empty"}, `Offset ${r.offset}: ${r.unreadable}`);
   const isMarker = r.transaction?.endsWith("marker");
   const element = h("details", {class: "record"}, h("summary", {},
     h("span", {class: "offset"}, r.offset), muted(time(r.timestamp)), isMarker ? muted("") : preview(r.key),
     h("span", {}, r.transaction !== null && badge(r.transaction, TONES[r.transaction]),
       !isMarker && preview(r.value))));
-  element.addEventListener("toggle", () => element.append(details(r)), {once: true});
+  element.addEventListener("toggle", () => element.append(details(topic, r)), {once: true});
   return element;
 }
 
@@ -113,7 +113,7 @@ export function recordsPage(name, partitionText = "0", modeText = "newest", atTe
       const wanted = mode === "time" ? await offsetAt(name, partition, node, at)
         : mode === "offset" ? at : mode === "oldest" ? start : Math.max(start, end - PAGE_RECORDS);
       let first = wanted < 0 ? end : Math.max(start, Math.min(wanted, end));
-      const place = {node, topic: name, partition};
+      const place = {node, topic: name, partition, decode: true};
       let {records, next} = await readPage(place, first, end);
       if (mode === "newest" && next < end) { // the records are large, so fewer fit on a page
         first = end - Math.max(1, next - first);
@@ -128,7 +128,8 @@ export function recordsPage(name, partitionText = "0", modeText = "newest", atTe
           partitions.length > 1 && ` The topic has ${count(partitions.length)} partitions.`),
           step("Older", Math.max(start, first - stride), first > start), step("Newer", next, next < end)),
         h("div", {class: "columns"}, ["Offset", "Time", "Key", "Value"].map((title) => h("span", {}, title))),
-        records.length > 0 ? records.map(recordElement) : h("p", {class: "empty"}, "There is no record from here on."));
+        records.length > 0 ? records.map((r) => recordElement(name, r))
+          : h("p", {class: "empty"}, "There is no record from here on."));
     },
   };
 }

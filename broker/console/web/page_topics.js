@@ -27,9 +27,9 @@ const STATE = {title: "State", value: (row) => `${row.state.rank} ${row.state.te
 /** @param {Set<string>} problems */
 const loadSizes = async (problems) => sizesOf(await logDirs(problems, await describeCluster()));
 
-/** @param {string} name @param {"partitions" | "records" | "configs"} current */
+/** @param {string} name @param {"partitions" | "records" | "schemas" | "configs"} current */
 export function topicTabs(name, current) {
-  return h("nav", {"aria-label": "Topic"}, ["Partitions", "Records", "Configs"].map((tab) => h("a", {
+  return h("nav", {"aria-label": "Topic"}, ["Partitions", "Records", "Schemas", "Configs"].map((tab) => h("a", {
     href: address("topics", name, tab.toLowerCase()),
     ...tab.toLowerCase() === current ? {"aria-current": "page"} : {},
   }, tab)));

@@ -1,11 +1,10 @@
-// Shows the bytes of a key, a value or a header as JSON, as text or as a hex dump.
+// Shows the bytes of a key, a value or a header as JSON, as text or as a hex dump, and what they decode to.
 
-import {h, muted} from "./dom.js";
-import {count, decodeBase64} from "./format.js";
+import {h, link, muted} from "./dom.js";
+import {count, decodeBase64, formatName} from "./format.js";
+import {coloured, indentedLines, isJson} from "./json_text.js";
 
 const PREVIEW_CHARACTERS = 200;
-const INDENT_MAX = 32; // deep nesting must not multiply the size
-const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s"{}[\],:]+/g;
 
 /** Undefined if the bytes are not text. @param {Uint8Array} data @param {boolean} isTruncated */
 function textOf(data, isTruncated) {
@@ -15,35 +14,6 @@ function textOf(data, isTruncated) {
   } catch {
     return undefined;
   }
-}
-
-/** @param {string} text */
-function isJson(text) {
-  try {
-    JSON.parse(text);
-    return /^\s*[{[]/.test(text);
-  } catch {
-    return false;
-  }
-}
-
-/** Indents the tokens as they are. Parsing would round large numbers and drop repeated keys. @param {string} text */
-function indented(text) {
-  const tokens = text.match(JSON_TOKEN) ?? [];
-  let depth = 0;
-  const newline = () => "\n" + "  ".repeat(Math.min(depth, INDENT_MAX));
-  return tokens.map((token, i) => {
-    if (token.startsWith('"')) return h("span", {class: tokens[i + 1] === ":" ? "json-key" : "json-string"}, token);
-    if ("{[".includes(token)) {
-      depth++;
-      return "}]".includes(tokens[i + 1]) ? token : token + newline();
-    }
-    if ("}]".includes(token)) {
-      depth--;
-      return "{[".includes(tokens[i - 1]) ? token : newline() + token;
-    }
-    return token === "," ? token + newline() : token === ":" ? ": " : token;
-  });
 }
 
 /** @param {Uint8Array} data */
@@ -60,8 +30,12 @@ function hexDump(data) {
   return lines.join("\n");
 }
 
+/** @param {string} json */
+const indented = (json) => coloured(indentedLines(json).join("\n"));
+
 /** One line. @param {Field | null} field */
 export function preview(field) {
+  if (field?.schema?.json !== undefined) return h("code", {}, field.schema.json.slice(0, PREVIEW_CHARACTERS));
   if (field === null || field.size === 0) return muted(field === null ? "null" : "empty");
   const data = decodeBase64(field.base64.slice(0, 4 * PREVIEW_CHARACTERS));
   const text = textOf(data, data.length < field.size);
@@ -86,4 +60,25 @@ export function payload(title, field) {
     h("pre", {class: text === undefined ? "hex" : ""},
       text === undefined ? hexDump(data) : kind === "JSON" ? indented(text) : text),
   ];
+}
+
+/**
+ * Like payload(), but a key or value that names a schema is shown decoded, or with the reason why it is not.
+ * @param {string} title
+ * @param {Field | null} field
+ * @param {string} subject the topic's subject for this field, by which the node has looked for the id's context
+ */
+export function decodedPayload(title, field, subject) {
+  if (!field?.schema) return payload([title], field);
+  const {id, guid, format, json, error} = field.schema;
+  const schema = guid === undefined ? link(`schema ${id}`, "schemas", "ids", id ?? "", subject)
+    : link(`schema ${guid}`, "schemas", "guids", guid);
+  if (json === undefined) {
+    const [heading, ...bytes] = payload([title], field);
+    return [heading, h("p", {class: "reason"}, "Not decoded with ", schema, `: ${error}`), ...bytes];
+  }
+  const raw = h("details", {class: "raw"}, h("summary", {}, "Raw bytes"));
+  raw.addEventListener("toggle", () => raw.append(...payload(["Stored"], field)), {once: true});
+  return [h("h3", {}, title, " ", h("span", {class: "muted"}, `${formatName(format)}, `, schema)),
+    h("pre", {}, indented(json)), raw];
 }

@@ -10,7 +10,7 @@ const COLLATOR = new Intl.Collator("en", {numeric: true});
  * @template R
  * @typedef {object} Column
  * @property {string} title
- * @property {(row: R) => string | number | undefined} value what is sorted, and filtered if it is text
+ * @property {(row: R) => string | number | undefined} [value] what is sorted, and filtered if it is text
  * @property {(row: R) => import("./dom.js").Child | import("./dom.js").Child[]} [show] the default is the value
  * @property {"number" | "wrap"} [style]
  */
@@ -35,8 +35,10 @@ function compare(a, b) {
 /** @template R */
 export class Table {
   /** @type {R[]} */ #rows = [];
+  /** The rows of the current page. @type {R[]} */ shown = [];
+  /** Runs when `shown` has changed. */ onTurn = () => {};
   #sorted = 0;
-  #descending = false;
+  #descending;
   #page = 0;
   #columns;
   #emptyText;
@@ -50,13 +52,15 @@ export class Table {
   #pager = h("div", {class: "bar pager", hidden: ""}, this.#position, this.#previous, this.#next);
 
   /** @param {string} title @param {string} emptyText @param {Column<R>[]} columns */
-  constructor(title, emptyText, columns) {
+  constructor(title, emptyText, columns, {descending = false} = {}) {
+    this.#descending = descending;
     this.#columns = columns;
     this.#emptyText = emptyText;
     this.#filter = h("input", {type: "search", placeholder: "Filter", "aria-label": `Filter: ${title}`, hidden: ""});
     this.#filter.addEventListener("input", () => this.#turnTo(0));
     this.#heads = columns.map((column, i) =>
-      h("th", {scope: "col", class: column.style ?? ""}, button(column.title, () => this.#sortBy(i))));
+      h("th", {scope: "col", class: column.style ?? ""},
+        column.value ? button(column.title, () => this.#sortBy(i)) : column.title));
     this.element = h("section", {class: "card", "aria-label": title},
       h("div", {class: "bar"}, h("h2", {}, title), this.#filter),
       h("div", {class: "scroll"}, h("table", {}, h("thead", {}, h("tr", {}, this.#heads)), this.#body)),
@@ -75,6 +79,12 @@ export class Table {
     if (this.#rows.length === 0) this.show(rows());
   }
 
+  /** Draws the rows of the current page again. */
+  draw() {
+    update(this.#body, this.shown.map((row) => h("tr", {}, this.#columns.map((column) =>
+      h("td", {class: column.style ?? "", "data-title": column.title}, (column.show ?? column.value)?.(row))))));
+  }
+
   /** @param {number} column */
   #sortBy(column) {
     this.#descending = column === this.#sorted ? !this.#descending : this.#columns[column].style === "number";
@@ -87,9 +97,9 @@ export class Table {
     const key = this.#columns[this.#sorted].value;
     /** @param {R} row */
     const matches = (row) => this.#columns.some((column) =>
-      column.style !== "number" && String(column.value(row) ?? "").toLowerCase().includes(wanted));
+      column.style !== "number" && String(column.value?.(row) ?? "").toLowerCase().includes(wanted));
     return this.#rows.filter((row) => wanted === "" || matches(row))
-      .map((row) => ({row, key: key(row)}))
+      .map((row) => ({row, key: key?.(row)}))
       .sort((a, b) => compare(a.key, b.key) * (this.#descending ? -1 : 1))
       .map(({row}) => row);
   }
@@ -100,15 +110,15 @@ export class Table {
     const last = Math.max(0, Math.ceil(rows.length / PAGE_ROWS) - 1);
     this.#page = Math.max(0, Math.min(page, last));
     const from = this.#page * PAGE_ROWS;
-    const shown = rows.slice(from, from + PAGE_ROWS);
-    update(this.#body, shown.map((row) => h("tr", {}, this.#columns.map((column) =>
-      h("td", {class: column.style ?? "", "data-title": column.title}, (column.show ?? column.value)(row))))));
+    this.shown = rows.slice(from, from + PAGE_ROWS);
+    this.draw();
+    this.onTurn();
     this.#heads.forEach((head, i) =>
       head.setAttribute("aria-sort", i !== this.#sorted ? "none" : this.#descending ? "descending" : "ascending"));
     this.#empty.hidden = rows.length > 0;
     this.#empty.textContent = this.#rows.length > 0 ? "Nothing matches the filter." : this.#emptyText;
     this.#pager.hidden = last === 0;
-    this.#position.textContent = `${count(from + 1)}–${count(from + shown.length)} of ${count(rows.length)}`;
+    this.#position.textContent = `${count(from + 1)}–${count(from + this.shown.length)} of ${count(rows.length)}`;
     // A disabled button would lose the keyboard's focus.
     this.#previous.setAttribute("aria-disabled", String(this.#page === 0));
     this.#next.setAttribute("aria-disabled", String(this.#page === last));

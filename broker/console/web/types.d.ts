@@ -29,13 +29,26 @@ interface Status {
   certificates: { node: number; listener: string; expires_in_s: number; reload_failed: boolean }[];
 }
 
-interface Field { size: number; base64: string }
+interface Field {
+  size: number; base64: string;
+  /** It has either `id` or `guid`, and either `json` or `error`. */
+  schema?: { id?: number; guid?: string; format?: string; json?: string; error?: string };
+}
 interface KafkaRecord {
   offset: number; timestamp: number; compression: string; producerId: number; transaction: string | null;
   key: Field | null; value: Field | null; headers: { key: Field; value: Field | null }[]; headerCount: number;
   unreadable?: string;
 }
 interface Records { errorCode: number; nextOffset: number; highWatermark: number; records: KafkaRecord[] }
+
+interface Subject { subject: string; context: string; name: string; isDeleted: boolean }
+interface SubjectVersion { subject: string; version: number }
+interface SchemaReference extends SubjectVersion { name: string }
+interface Schema {
+  schema: string; schemaType?: string; guid?: string; references?: SchemaReference[]; metadata?: object; ruleSet?: object;
+}
+interface VersionSummary { version: number; id: number; guid?: string; schemaType?: string; ts?: number }
+interface SchemaVersion extends Schema, VersionSummary {}
 
 interface Broker { brokerId: number; host: string; port: number; rack: string | null; isFenced: boolean }
 interface Partition {
@@ -61,6 +74,7 @@ interface AclResource { resourceType: number; resourceName: string; patternType:
 
 /** The responses of Kafka's APIs, with the fields that the pages use. */
 interface Responses {
+  ApiVersions: { finalizedFeatures?: { name: string; maxVersionLevel: number }[] };
   DescribeCluster: { clusterId: string; brokers: Broker[]; clusterAuthorizedOperations: number };
   Metadata: { topics: Topic[] };
   DescribeLogDirs: { errorCode: number; results: LogDir[] };
