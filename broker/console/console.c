@@ -57,6 +57,7 @@ static const struct route {
     {"/api/status", console_call_status, STATUS_COST, true},
     {"/api/kafka", console_call_kafka, CALL_COST, false},
     {"/api/records", console_call_records, CALL_COST, false},
+    {"/api/registry", console_call_registry, CALL_COST, false},
     {"/api/traffic", console_call_traffic, CALL_COST, false},
 };
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "broker/client/registry_client.h"
 #include "broker/console/console_hosts.h"
 #include "broker/console/console_records.h"
 #include "broker/console/console_relay.h"
@@ -191,10 +192,27 @@ static struct fetch_response_partition_data *fetch(struct console_call *call, st
     return NULL;
 }
 
+static json_t *decoded_records(struct console_call *call, struct str topic,
+                               struct fetch_response_partition_data *p, int64_t offset, int limit)
+{
+    struct console_link *l = call->link;
+    struct console_decoder *d = console_decoder_new(
+        call->options->node->env, registry_client_of_connection(l->client), topic);
+    json_t *page = console_records_json(p, offset, limit, d);
+
+    if (console_decoder_lost_connection(d)) {
+        connection_close(l->client);
+        l->client = NULL;
+    }
+    console_decoder_free(d);
+    return page;
+}
+
 void console_call_records(struct console_call *call)
 {
     json_int_t partition = 0, offset = 0, limit = CONSOLE_RECORDS_MAX;
     const char *topic = NULL;
+    bool decodes = json_is_true(json_object_get(call->arguments, "decode"));
 
     if (json_unpack(call->arguments, "{s:s,s:I,s:I,s?I}", "topic", &topic, "partition", &partition,
                     "offset", &offset, "limit", &limit) != 0 ||
@@ -218,7 +236,52 @@ void console_call_records(struct console_call *call)
             p->last_stable_offset = MIN(stable, offset);
     }
     if (p != NULL)
-        call->response = console_json(CONSOLE_OK, console_records_json(p, offset, (int)limit));
+        call->response = console_json(
+            CONSOLE_OK, decodes ? decoded_records(call, str_from(topic), p, offset, (int)limit)
+                                : console_records_json(p, offset, (int)limit, NULL));
+}
+
+/* The body stays a string, because some routes of the registry do not respond with JSON. */
+static struct console_response response_of_reply(const struct registry_reply *reply)
+{
+    struct buffer json;
+
+    buffer_init(&json, CONSOLE_RESPONSE_BYTES_MAX);
+    buffer_printf(&json, "{\"status\":%d,\"body\":", reply->status);
+    buffer_add_json_string(&json, reply->body);
+    buffer_add_char(&json, '}');
+    if (!json.overflowed)
+        return response_of(CONSOLE_OK, json.ptr, json.size);
+    buffer_deinit(&json);
+    return console_error(
+        CONSOLE_NODE_FAILED,
+        "The registry's response is larger than the %zu MiB that the console sends.",
+        CONSOLE_RESPONSE_BYTES_MAX >> 20);
+}
+
+void console_call_registry(struct console_call *call)
+{
+    const char *target = json_string_value(json_object_get(call->arguments, "target"));
+    struct describe_cluster_request q;
+    struct registry_reply reply;
+    struct errmsg why;
+
+    if (target == NULL || target[0] != '/') {
+        call->response = console_error(CONSOLE_BAD_REQUEST,
+                                       "Give a target of the schema registry, such as /subjects.");
+        return;
+    }
+
+    const struct registry_request get = {.method = "GET", .target = str_from(target)}; /* C2 */
+
+    CHECK(registry_client_wrap(&get, &call->arena, &q)); /* a body is far smaller than the arena */
+
+    const struct describe_cluster_response *r = ask(call, API_DESCRIBE_CLUSTER, INT16_MAX, &q);
+
+    if (r != NULL && registry_client_unwrap(r, &call->arena, &reply, &why) == ERR_NONE)
+        call->response = response_of_reply(&reply);
+    else if (r != NULL)
+        fail(call, CLIENT_FAILED, &why);
 }
 
 void console_call_traffic(struct console_call *call)

@@ -37,7 +37,7 @@ struct console_call {
 };
 
 console_action console_call_login, console_call_status, console_call_kafka, console_call_records,
-    console_call_traffic;
+    console_call_registry, console_call_traffic;
 
 /* Takes the reference to `body`. */
 struct console_response console_json(int status, json_t *body);

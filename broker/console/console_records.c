@@ -9,6 +9,7 @@
 
 struct page {
     struct fetch_response_partition_data *fetched;
+    struct console_decoder *decoder; /* may be NULL */
     json_t *records;
     int64_t next_offset;
     size_t limit, bytes;
@@ -33,6 +34,20 @@ static json_t *field_json(struct page *p, struct bytes b)
 
     p->bytes += (size_t)shown;
     free(text);
+    return j;
+}
+
+static json_t *key_or_value_json(struct page *p, const struct record_batch *b,
+                                 const struct record *r, bool is_key)
+{
+    json_t *j = field_json(p, is_key ? r->key : r->value);
+    /* The value of a transaction marker looks like a frame. */
+    json_t *schema = p->decoder != NULL && !record_batch_is_control(b)
+                         ? console_decoder_json(p->decoder, r, is_key)
+                         : NULL;
+
+    if (schema != NULL)
+        (void)json_object_set_new(j, "schema", schema);
     return j;
 }
 
@@ -71,8 +86,8 @@ static void add_record(struct page *p, const struct record_batch *b, const struc
                   "producerId", (json_int_t)b->producer_id, "transaction", transaction_of(p, b, r),
                   "headerCount", r->header_count);
 
-    (void)json_object_set_new(j, "key", field_json(p, r->key));
-    (void)json_object_set_new(j, "value", field_json(p, r->value));
+    (void)json_object_set_new(j, "key", key_or_value_json(p, b, r, true));
+    (void)json_object_set_new(j, "value", key_or_value_json(p, b, r, false));
     (void)json_object_set_new(j, "headers", headers_json(p, r->headers));
     (void)json_array_append_new(p->records, j);
 }
@@ -97,10 +112,12 @@ static enum err add_batch(struct page *p, const struct record_batch *b)
     return e;
 }
 
-json_t *console_records_json(struct fetch_response_partition_data *p, int64_t offset, int limit)
+json_t *console_records_json(struct fetch_response_partition_data *p, int64_t offset, int limit,
+                             struct console_decoder *decoder)
 {
     struct record_batch_iterator batches = {p->records.ptr, (size_t)MAX(p->records.len, 0)};
     struct page page = {.fetched = p,
+                        .decoder = decoder,
                         .records = json_array(),
                         .next_offset = offset,
                         .limit = (size_t)MIN(limit, CONSOLE_RECORDS_MAX)};

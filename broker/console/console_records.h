@@ -9,6 +9,7 @@
 
 #include <jansson.h>
 
+#include "broker/console/console_decoder.h"
 #include "protocol/wire/api.h"
 
 #define CONSOLE_RECORDS_MAX            200
@@ -20,7 +21,9 @@
 
 /* Returns {"records", "nextOffset", "highWatermark", ...} with at most `limit` records from
  * `offset` on. A batch that cannot be read becomes one entry with the field "unreadable". It
- * changes the list of aborted transactions in `p`. */
-json_t *console_records_json(struct fetch_response_partition_data *p, int64_t offset, int limit);
+ * changes the list of aborted transactions in `p`. If `decoder` is not NULL, a key or value that
+ * names a schema gets the field "schema". */
+json_t *console_records_json(struct fetch_response_partition_data *p, int64_t offset, int limit,
+                             struct console_decoder *decoder);
 
 #endif

@@ -18,6 +18,7 @@ static const struct {
     {API_LIST_TRANSACTIONS, 1},
     {API_DESCRIBE_TRANSACTIONS, 0},
     {API_DESCRIBE_ACLS, 3},
+    {API_API_VERSIONS, 3},
 };
 
 /* The layout of every array field. */

@@ -55,7 +55,7 @@ static void as_records(const uint8_t *data, size_t size)
     struct fetch_response_partition_data p = {.records = {data, (int32_t)size, NULL},
                                               .aborted_transactions = {&aborted, 1},
                                               .last_stable_offset = 3};
-    json_t *page = console_records_json(&p, 0, LIMIT);
+    json_t *page = console_records_json(&p, 0, LIMIT, NULL);
 
     CHECK(page != NULL && json_array_size(json_object_get(page, "records")) <= LIMIT);
     json_decref(page);
