@@ -1,8 +1,8 @@
 /* tests/fuzz/console_fuzz.c -- any bytes as a Host header, as a browser's Kafka request, and as the
- * records of a Fetch response.
+ * records of a Fetch response, which are decoded by an Avro schema.
  *
  * A refused request has a message. An accepted one can be encoded, and creates no topic. A page of
- * records keeps to its limit.
+ * records keeps to its limit. A field that names a schema has either its JSON or a reason.
  */
 #include <stdlib.h>
 
@@ -49,16 +49,53 @@ static void as_request(const uint8_t *data, size_t size)
     json_decref(j);
 }
 
+static uint64_t stopped_clock(struct env *env)
+{
+    (void)env;
+    return 0;
+}
+
+static enum err serve_schema(void *ctx, const struct registry_request *q, struct arena *a,
+                             struct registry_reply *out, struct errmsg *why)
+{
+    (void)ctx, (void)q, (void)a, (void)why;
+    *out = (struct registry_reply){
+        .status = 200,
+        .body =
+            STR_LIT("{\"schema\":\"{\\\"type\\\":\\\"map\\\",\\\"values\\\":\\\"string\\\"}\"}")};
+    return ERR_NONE;
+}
+
+/* The first byte divides the rest into the value and the encoded headers. */
+static void as_value_and_headers(struct console_decoder *d, const uint8_t *data, size_t size)
+{
+    if (size == 0 || data[0] >= size)
+        return;
+
+    const struct record r = {.value = {data + 1, data[0]},
+                             .headers = {data + 1 + data[0], (int32_t)size - 1 - data[0]}};
+    json_t *j = console_decoder_json(d, &r, false);
+
+    CHECK(j == NULL ||
+          (json_object_get(j, "json") == NULL) != (json_object_get(j, "error") == NULL));
+    json_decref(j);
+}
+
 static void as_records(const uint8_t *data, size_t size)
 {
     struct fetch_response_aborted_transaction aborted = {0};
     struct fetch_response_partition_data p = {.records = {data, (int32_t)size, NULL},
                                               .aborted_transactions = {&aborted, 1},
                                               .last_stable_offset = 3};
-    json_t *page = console_records_json(&p, 0, LIMIT, NULL);
+    struct env env = {.ops = &(const struct env_ops){.now_ns = stopped_clock}};
+    struct console_decoder *d =
+        console_decoder_new(&env, (struct registry_client){serve_schema, NULL}, STR_LIT("t"));
+    json_t *page = console_records_json(&p, 0, LIMIT, d);
 
     CHECK(page != NULL && json_array_size(json_object_get(page, "records")) <= LIMIT);
     json_decref(page);
+    as_value_and_headers(d, data, size);
+    console_decoder_free(d);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -3,10 +3,10 @@
 import {optional} from "./api.js";
 import {oneTopic} from "./cluster.js";
 import {readConfigs, TOPIC} from "./configs.js";
-import {address, badge, h, link, muted, notice, stack, tiles, update} from "./dom.js";
+import {address, badge, h, link, muted, stack, tiles, update} from "./dom.js";
 import {count, formatName} from "./format.js";
 import {topicTabs} from "./page_topics.js";
-import {listSubjects, readVersion, summaryOf, whyNoRegistry} from "./registry.js";
+import {listSubjects, readVersion, registryPage, summaryOf} from "./registry.js";
 import {Table} from "./table.js";
 import {detail, withDetails} from "./table_details.js";
 
@@ -44,23 +44,13 @@ function findForm() {
   return form;
 }
 
-/** Shows a sentence in place of a page's parts if the cluster has no registry yet. @param {HTMLElement} body */
-async function lacksRegistry(body) {
-  const why = await whyNoRegistry();
-  if (why !== undefined) update(body, notice("", why));
-  return why !== undefined;
-}
-
 /** @returns {Page} */
 export function subjectsPage() {
   const figures = stack(), table = subjectsTable("All subjects", "There is no subject that you may describe.");
-  const body = stack(figures, table.element);
-  return {
+  return registryPage({
     title: "Schemas",
-    parts: [body],
-    refreshMs: 0,
+    parts: [figures, table.element],
     async load(problems) {
-      if (await lacksRegistry(body)) return;
       const rows = await listSubjects(problems, ""), deleted = rows.filter((s) => s.isDeleted).length;
       update(figures, rows.length > 0 && [tiles([
         ["Live subjects", count(rows.length - deleted)],
@@ -69,7 +59,7 @@ export function subjectsPage() {
       ]), findForm()]);
       await table.show(rows);
     },
-  };
+  });
 }
 
 /** @param {Config[]} configs @param {"key" | "value"} part */
@@ -98,14 +88,11 @@ function validationRow(topic, {part, isOn, isFull, strategy}) {
 export function topicSchemasPage(name) {
   const validation = stack();
   const table = subjectsTable("Subjects", "No subject that you may describe is named after this topic.");
-  const body = stack(validation, table.element);
-  return {
+  const page = registryPage({
     title: name,
-    parts: [topicTabs(name, "schemas"), body],
-    refreshMs: 0,
+    parts: [validation, table.element],
     async load(problems) {
       await oneTopic(name);
-      if (await lacksRegistry(body)) return;
       const [configs, subjects] = await Promise.all([
         optional(problems, readConfigs(TOPIC, name)), listSubjects(problems, `${name}-`)]);
       const parts = configs ? [validationOf(configs, "key"), validationOf(configs, "value")] : [];
@@ -116,5 +103,6 @@ export function topicSchemasPage(name) {
       // Without that strategy, "orders-eu-value" belongs to the topic "orders-eu", and "orders-shop.Order" to "orders".
       await table.show(subjects.filter((s) => hasRecordNames || !s.name.slice(name.length + 1).includes("-")));
     },
-  };
+  });
+  return {...page, parts: [topicTabs(name, "schemas"), ...page.parts]};
 }

@@ -5,7 +5,7 @@ import {address, badge, fill, h, link, notice, stack, tiles, update} from "./dom
 import {count, formatName, time} from "./format.js";
 import {indentedLines, isJson} from "./json_text.js";
 import {differenceCard, textListing} from "./listing.js";
-import {inContext, readVersion, registry, splitSubject, summaryOf, unless, wholeList} from "./registry.js";
+import {inContext, readVersion, registry, registryPage, splitSubject, summaryOf, unless, wholeList} from "./registry.js";
 import {Table} from "./table.js";
 import {detail, withDetails} from "./table_details.js";
 
@@ -124,10 +124,9 @@ function compareForm(subject, from, to) {
 export function subjectPage(subject, wanted) {
   const {context} = splitSubject(subject);
   const figures = stack(), cards = stack(), referrers = referrersTable(context), versions = versionsTable(subject);
-  return {
+  return registryPage({
     title: subject,
     parts: [figures, cards, referrers.element, versions.element],
-    refreshMs: 0,
     async load(problems) {
       const rows = await listVersions(problems, subject), live = rows.filter((v) => !v.isDeleted);
       const latest = (live.at(-1) ?? rows.at(-1))?.version ?? "latest";
@@ -155,7 +154,7 @@ export function subjectPage(subject, wanted) {
       referrers.element.hidden = !ids?.length;
       await Promise.all([referrers.show(ids?.map((id) => ({id})) ?? []), versions.show(rows)]);
     },
-  };
+  });
 }
 
 /** @param {Schema} s @returns {import("./listing.js").Text} */
@@ -168,10 +167,9 @@ export function differencePage(subject, from, to) {
   /** @param {SchemaVersion} v */
   const side = (v) => [link(`version ${v.version}`, "schemas", "subjects", subject, v.version),
     ` (${formatName(v.schemaType)}, id ${v.id})`];
-  return {
+  return registryPage({
     title: subject,
     parts: [h("div", {class: "card bar"}, sides, compareForm(subject, from, to)), cards],
-    refreshMs: 0,
     async load() {
       const [a, b] = await Promise.all([readVersion(subject, from), readVersion(subject, to)]);
       const changes = [
@@ -183,7 +181,7 @@ export function differencePage(subject, from, to) {
       fill(cards, changes.some(Boolean) ? changes : notice("", a.schema === b.schema
         ? "These versions have the same text." : "The texts of these versions differ only in white space."));
     },
-  };
+  });
 }
 
 /** @param {string} id @param {string} [subject] an id is looked up in the context of this subject @returns {Page} */
@@ -193,10 +191,9 @@ export function idPage(id, subject) {
   const users = new Table("Subjects", "No subject that you may describe has this schema.", [
     {title: "Version", value: (v) => `${v.subject}, version ${v.version}`, show: versionLink, style: "wrap"},
   ]);
-  return {
+  return registryPage({
     title: `Schema ${id}`,
     parts: [cards, users.element],
-    refreshMs: 0,
     async load(problems) {
       /** @type {Schema} */
       const s = await registry("read the schema", ["schemas", "ids", id], {subject});
@@ -208,16 +205,15 @@ export function idPage(id, subject) {
         [["GUID", s.guid && h("code", {}, s.guid)], ["Context", context === "." ? "default" : context]]));
       users.show(all);
     },
-  };
+  });
 }
 
 /** @param {string} guid @returns {Page} */
 export function guidPage(guid) {
   const cards = stack();
-  return {
+  return registryPage({
     title: `Schema ${guid}`,
     parts: [cards],
-    refreshMs: 0,
     async load(problems) {
       /** @type {[Schema, {context: string, id: number}[] | undefined]} */
       const [s, ids = []] = await Promise.all([registry("read the schema", ["schemas", "guids", guid]),
@@ -226,5 +222,5 @@ export function guidPage(guid) {
         ids.map(({context, id}) =>
           ["Id", h("span", {}, idLink(context, id), context !== "." && ` in the context ${context}`)])));
     },
-  };
+  });
 }

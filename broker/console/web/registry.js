@@ -1,12 +1,13 @@
 // What the pages ask of the schema registry.
 
 import {call, kafka} from "./api.js";
+import {fill, notice, stack} from "./dom.js";
 
 const SCHEMAS_LEVEL = 12;
 const LIST_LIMIT = 10000; // 10,000 of the longest names fit into a response
 const LISTED_MAX = 200000;
 
-export class RegistryError extends Error {
+class RegistryError extends Error {
   /** @param {number} status @param {string} message */
   constructor(status, message) {
     super(message);
@@ -102,10 +103,29 @@ export const readVersion = (subject, version, deleted = true) =>
 export const summaryOf = ({version, id, guid, schemaType, ts}) => ({version, id, guid, schemaType, ts});
 
 /** A sentence if the cluster cannot have schemas yet. */
-export async function whyNoRegistry() {
+async function whyNoRegistry() {
   const r = await kafka("ApiVersions", {clientSoftwareName: "fluxmq", clientSoftwareVersion: "console"});
   const level = r.finalizedFeatures?.find((f) => f.name === "fluxmq.version")?.maxVersionLevel ?? 0;
   return level >= SCHEMAS_LEVEL ? undefined
     : `The schema registry needs feature level ${SCHEMAS_LEVEL}, and this cluster is at level ${level}. ` +
       "Upgrade all nodes, and then raise the level.";
+}
+
+/**
+ * Makes a page that loads once. If the cluster has no registry yet, a sentence takes the place of its parts.
+ * @param {Pick<Page, "title" | "parts" | "load">} page
+ * @returns {Page}
+ */
+export function registryPage({title, parts, load}) {
+  const body = stack(parts);
+  return {
+    title,
+    parts: [body],
+    refreshMs: 0,
+    async load(problems) {
+      const why = await whyNoRegistry();
+      if (why === undefined) await load(problems);
+      else fill(body, notice("", why));
+    },
+  };
 }

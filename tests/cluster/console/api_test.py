@@ -9,14 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.console import fixture
+from tests.cluster.console import fixture, schemas
 from tests.cluster.console.fixture import Client
 from tests.support.harness.wire import acls as acl_wire
 from tests.support.harness.wire import sasl as sasl_wire
 from tests.support.harness.broker import Broker, free_ports
 from tests.support.harness.certificates import Authority
 from tests.support.harness.checks import check
-from tests.support.harness.cluster import PATIENCE
+from tests.support.harness.cluster import PATIENCE, Cluster
 from tests.support.harness.wait import patiently
 from tests.support.harness.oauth_provider import Provider
 
@@ -29,6 +29,12 @@ def threads(b):
 
 def data(field):
     return field and base64.b64decode(field["base64"])
+
+
+def registry(web, target, **more):
+    """-> (the registry's status, its JSON)"""
+    reply = patiently(lambda: (r := web.get("registry", target=target, **more))["status"] != 503 and r, PATIENCE)
+    return reply["status"], json.loads(reply["body"])
 
 
 def raw_post(route, token=None, **body):
@@ -72,6 +78,10 @@ def test_without_login(fluxmq):
             check(web.post("kafka", api=api)[0] == 400, f"{api} is not sent")
         (topic,) = web.kafka("Metadata", topics=[{"name": "new"}], allowAutoTopicCreation=True)["topics"]
         check(topic["errorCode"] == 3 and not web.kafka("Metadata", topics=None)["topics"], "Metadata creates no topic")
+        check(registry(web, "/subjects") == (200, []), "a node without the registry's listener has an empty registry")
+        got = [web.settle("registry", **body)[0] for body in ({}, {"target": 1}, {"target": "subjects"})]
+        check(got == [400] * 3, "a call of the registry needs a path", got)
+        check(web.get("registry", target="/" + "x" * 9000)["status"] == 414, "a long target gets the registry's error")
         check(web.post("kafka", api="Metadata", node=7)[0] == 502, "a node that does not exist is an error")
         with connect(b) as s, s.makefile("rb") as f:
             s.sendall(raw_post("traffic") + b"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n" + raw_post("traffic")
@@ -155,7 +165,8 @@ def logins(c):
     web = Client(c.nodes[1], source="127.0.0.2")
     for token in (None, "0" * 64):
         web.token = token
-        got = {web.post(route, api="Metadata")[0] for route in ("status", "kafka", "records", "traffic")}
+        got = {web.post(route, api="Metadata")[0] for route in ("status", "kafka", "records", "registry",
+                                                                  "traffic")}
         check(got == {401}, f"with the token {token and 'of no session'}, no route has data", got)
     check(web.post("session")[1] == {"needsLogin": True, "mechanisms": ["PLAIN"]}, "the login page learns nothing more")
     check(web.settle("login", user="admin", password="x") == web.settle("login", user="unknown", password="x")
@@ -213,6 +224,55 @@ def few_rights(c):
           "an ACL for the node's address does not serve a browser at another address")
 
 
+def decoded(web, c):
+    """The records of schemas.produce(). A busy machine may use up a page's time, so the page is read again."""
+    def attempt():
+        page = web.get("records", node=c.leader("orders", 1), topic="orders", partition=1, offset=0, decode=True)
+        return len(page["records"]) == 8 and "s for decoding" not in json.dumps(page) and page["records"]
+    return patiently(attempt, PATIENCE, pause=0.1)
+
+
+def schema_registry(c):
+    ids = schemas.register(c)
+    schemas.produce(c, ids)
+    admin, alice = Client(c.nodes[2]).log_in("admin"), Client(c.nodes[2]).log_in("alice")
+    subjects = "/subjects?subjectPrefix=%3A*%3A&deleted=true"
+    everything = registry(admin, subjects)
+    check({schemas.HOSTILE_SUBJECT, ":.staging:orders-value", "retired", "secret-value"} <= set(everything[1]),
+          "the registry lists the subjects of all contexts", everything)
+    check(registry(admin, "/subjects/none/versions")[1]["error_code"] == 40401, "its errors are passed on")
+    got = registry(admin, "/subjects/money/versions/1", method="DELETE", body="{}")
+    check(got[1]["id"] == ids.money and registry(admin, subjects) == everything, "each call is a GET", got)
+    check(admin.get("registry", target=f"/schemas/ids/{ids.click}/schema")["body"].startswith("syntax"),
+          "a body that is not JSON is passed on too")
+    got = registry(alice, "/subjects")
+    check(got == (200, ["orders-key", "orders-value", "payloads-value"]), "a user sees her topics' subjects", got)
+    got = [registry(alice, t)[0] for t in ("/subjects/secret-value/versions/1", f"/schemas/ids/{ids.secret}")]
+    check(set(got) <= {403, 404}, "she gets no other schema, by subject or by id", got)
+
+    avro, protobuf, header, profile, truncated, unknown, secret, plain = decoded(admin, c)
+    check(avro["key"]["schema"] == {"id": ids.key, "format": "AVRO", "json": '"order-1"'}, "a key is decoded", avro)
+    for what, record, expected in [
+        ("Avro with a reference", avro, {"id": schemas.BIG, "note": fixture.MARKUP, "total": {"cents": 1250}}),
+        ("Protobuf", protobuf, {"page": "/cart", "count": 3}),
+        ("Protobuf with a GUID in a header", header, {"page": "/cart", "count": 3}),
+        ("JSON", profile, {"9": "nine", "1": 2**64 - 1}),
+        ("another topic's schema", secret, {"codeword": "swordfish"}),
+    ]:
+        check(json.loads(record["value"]["schema"].get("json", "null")) == expected, f"{what} is decoded", record)
+    check(header["value"]["schema"]["guid"] == ids.click_guid and "schema" not in plain["value"],
+          "a field names the schema of its frame, if it has one")
+    check("note" in truncated["value"]["schema"]["error"] and "no schema 999999" in unknown["value"]["schema"]["error"]
+          and data(unknown["value"]).endswith(b"abc"), "a failure has the bytes and the reason", (truncated, unknown))
+    page = admin.get("records", node=c.leader("orders", 1), topic="orders", partition=1, offset=0)
+    check(page["records"][0]["value"] == {k: avro["value"][k] for k in ("size", "base64")}, "decoding is optional")
+    check(not any("schema" in r["value"] for r in read(admin, c, "ledger", decode=True)["records"]),
+          "a transaction marker is not taken for a frame")
+    hers = decoded(alice, c)
+    check(hers[3] == profile and "error" in hers[6]["value"]["schema"] and "codeword" not in json.dumps(hers),
+          "a user's records are decoded only with the schemas that she may read", hers)
+
+
 def hanging_node(c):
     """All threads of the console wait for a node that hangs. Then their clients go, and the node stops."""
     b, web = c.nodes[1], Client(c.nodes[1]).log_in("admin")
@@ -239,5 +299,21 @@ def test_three_nodes(fluxmq):
         c.start()
         fixture.create_topics(c)
         fixture.fill(c)
-        for test in (logins, records, few_rights, hanging_node):
+        for test in (logins, records, few_rights, schema_registry, hanging_node):
             test(c)
+
+
+@pytest.mark.slow
+@pytest.mark.old_release
+def test_beside_an_older_node(options):
+    with Cluster(fluxmq=options.old) as c:
+        c.start()
+        c.create("orders", replicas=[[2]])
+        fixture.produce(c, "orders", 0, [(None, schemas.frame(1) + b"abc", [])])
+        fixture.upgrade(c, 1, options.fluxmq)
+        web = Client(c.nodes[1])
+        status, result = web.post("registry", target="/subjects", node=2)
+        check(status == 502 and "older release" in result["error"], "an older node has no registry", result)
+        (record,) = read(web, c, "orders", decode=True)["records"]
+        check("older release" in record["value"]["schema"]["error"] and data(record["value"]).endswith(b"abc"),
+              "its records keep their bytes, and get that reason", record)

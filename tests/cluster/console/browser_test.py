@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.console import fixture
+from tests.cluster.console import fixture, schema_pages, schemas
 from tests.cluster.console.fixture import MARKUP
 from tests.runner.options import Option
 from tests.support.harness import checks
@@ -21,6 +21,7 @@ from tests.support.harness.wire import groups as group_wire
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire.acls import PASSWORD
 from tests.support.harness.checks import check
+from tests.support.harness.cluster import Cluster
 
 OPTIONS = {"chromium": Option(None, "the browser's binary", metavar="BIN"),
            "screenshots": Option(None, "a folder for a picture of each page", type=Path, metavar="DIR")}
@@ -28,7 +29,9 @@ FLAGS = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-backgro
          "--disable-component-update", "--disable-sync"]
 DESKTOP, PHONE = {"width": 1200, "height": 790}, {"width": 375, "height": 740}
 PAGES = ["", "nodes", "nodes/2", "topics", "topics/orders", "topics/orders/configs", "topics/orders/records",
-         "topics/payloads/records/0/oldest", "groups", "groups/billing", "transactions", "acls"]
+         "topics/payloads/records/0/oldest", "groups", "groups/billing", "transactions", "acls", "schemas",
+         "schemas/subjects/orders-value", "schemas/subjects/orders-value/2/4", "schemas/subjects/orders-shop.Click",
+         "schemas/subjects/money", "schemas/ids/2", "topics/orders/schemas", "topics/orders/records/1/oldest"]
 PATIENCE_MS = 90000
 MANY = 10000
 
@@ -78,9 +81,9 @@ class Tab:
             return check(False, what, self.main.inner_text()[:1500])
         return check(True, what)
 
-    def shoot(self, name):
+    def shoot(self, name, full_page=False):
         if self.screenshots:
-            self.page.screenshot(path=self.screenshots / f"{name.replace('/', '-')}.png")
+            self.page.screenshot(path=self.screenshots / f"{name.replace('/', '-')}.png", full_page=full_page)
 
     def close(self):
         check(not self.faults, "no script failed, no policy was violated, and nothing came from elsewhere", self.faults)
@@ -242,7 +245,7 @@ def widths(t):
         too_wide = []
         for path in PAGES:
             t.open(path)
-            t.shoot(f"{name}-{path or 'overview'}")
+            t.shoot(f"{name}-{path or 'overview'}", full_page=True)
             if t.page.evaluate("document.documentElement.scrollWidth > innerWidth"):
                 too_wide.append(path)
         check(not too_wide, f"every page fits a {name}", too_wide)
@@ -261,11 +264,14 @@ def few_rights(t):
     for path in ("topics/payloads/records", "topics/orders/configs", "groups/shipping", "acls", "nodes/1"):
         t.open(path)
         t.shows(f"she is refused {path}", "you have no right")
+    schema_pages.few_rights(t)
     for path in ("nodes", "transactions", "groups", "groups/billing"):
         t.open(path)
     t.shows("her group's lag covers only her topics", words("Lag", "20"))
     text = "".join(r.text() for r in seen)
-    leaked = [name for name in ('"secret"', '"ledger"', '"analytics"', "onerror", '"settled"') if name in text]
+    leaked = [name for name in ('"secret"', '"ledger"', '"analytics"', '"settled"', "secret-value", "codeword")
+              if name in text]
+    leaked += [r.url for r in seen if "onerror" in r.text() and r.url.endswith("kafka")]
     check('"billing"' in text and not leaked, "no response had a name that is hidden from her", leaked)
     t.page.get_by_role("button", name="Log out").click()
     t.shows("after the logout, the form is back", "Log in")
@@ -312,27 +318,59 @@ def own_node_dies(t, c):
     t.shows("if its own node dies, the page says that it is out of date", re.compile("not respond.*out of date"))
 
 
+def launch(playwright, options):
+    sync_api().expect.set_options(timeout=PATIENCE_MS)
+    return playwright.chromium.launch(executable_path=options.chromium or shutil.which("chromium"), args=FLAGS)
+
+
 @pytest.mark.slow
 @pytest.mark.namespaces("net")  # Chromium can then reach nothing but the nodes.
 @pytest.mark.packages("chromium")
 @pytest.mark.requirements("tests/cluster/console/requirements.txt")
 def test_in_chromium(options):
-    sync_api().expect.set_options(timeout=PATIENCE_MS)
     properties = {"group.consumer.session.timeout.ms": 1800000, "group.consumer.max.session.timeout.ms": 1800000}
     with fixture.secured_cluster(options.fluxmq, properties) as c, sync_api().sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=options.chromium or shutil.which("chromium"), args=FLAGS)
+        browser = launch(playwright, options)
         c.start()
         fixture.create_topics(c)
         c.create("clicks", replicas=[[1, 2, 3], [2, 3, 1], [3, 1, 2]])
         admin = Tab(browser, c.nodes[1], options.screenshots)
         overview(admin, c)
+        admin.open("schemas")
+        admin.shows("a cluster without schemas gets a sentence", "There is no subject")
         fixture.fill(c)
         join_groups(c)
+        ids = schemas.register(c)
+        schemas.produce(c, ids)
+        schema_pages.browse(admin, c, ids)
         for test in (pages, record_browser, hostile_text, keyboard, widths):
             test(admin)
         alice = Tab(browser, c.nodes[2], options.screenshots)
         few_rights(alice)
         alice.close()
-        for test in (dying_node, many_partitions, own_node_dies):
+        for test in (schema_pages.large_texts, schema_pages.many_subjects, dying_node, many_partitions,
+                     own_node_dies):
             test(admin, c)
         admin.close()
+
+
+@pytest.mark.slow
+@pytest.mark.old_release
+@pytest.mark.namespaces("net")
+@pytest.mark.packages("chromium")
+@pytest.mark.requirements("tests/cluster/console/requirements.txt")
+def test_during_an_upgrade(options):
+    with Cluster(fluxmq=options.old) as c, sync_api().sync_playwright() as playwright:
+        c.start()
+        c.create("orders", replicas=[[2]])
+        fixture.produce(c, "orders", 0, [(None, schemas.frame(1) + b"abc", [])])
+        fixture.upgrade(c, 1, options.fluxmq)
+        t = Tab(launch(playwright, options), fixture.Client(c.nodes[1]).node, options.screenshots)
+        for path in ("schemas", "schemas/subjects/orders-value", "schemas/ids/1", "topics/orders/schemas"):
+            t.open(path)
+            t.shows(f"#/{path} names the missing level", "needs feature level 12")
+        t.shoot("below-the-level")
+        t.open("topics/orders/records")
+        t.page.locator(".record summary").click()
+        t.shows("a record of an older leader has its bytes and a reason", re.compile("older release.*61 62 63", re.S))
+        t.close()

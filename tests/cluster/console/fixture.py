@@ -6,6 +6,7 @@ The PLAINTEXT listener is the test's own. The console must choose the SASL liste
 import gzip
 import http.client
 import json
+import os
 
 from tests.support.harness.wire import acls as acl_wire
 from tests.support.harness.wire import groups as group_wire
@@ -75,7 +76,7 @@ class Client:
 
 
 def secured_cluster(fluxmq, properties=None):
-    c = Cluster(fluxmq=fluxmq, properties={
+    c = Cluster(fluxmq=fluxmq, registry=True, properties={
         **acl_wire.security_properties(USERS), "super.users": "User:ANONYMOUS;User:admin",
         "group.initial.rebalance.delay.ms": 0, **(properties or {})})
     for i, b in c.nodes.items():
@@ -83,6 +84,12 @@ def secured_cluster(fluxmq, properties=None):
         b.properties.update({"listeners": f"{clients},CONTROLLER://{b.host}:{b.controller_port}",
                              "advertised.listeners": clients, "broker.rack": f"zone-{'abc'[i - 1]}"})
     return c
+
+
+def upgrade(c, i, fluxmq):
+    c.stop(i)
+    c.nodes[i].binary = os.path.abspath(fluxmq)
+    c.start([i])
 
 
 def succeed(c, attempt):
