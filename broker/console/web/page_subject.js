@@ -5,7 +5,8 @@ import {address, badge, fill, h, link, notice, stack, tiles, update} from "./dom
 import {count, formatName, time} from "./format.js";
 import {indentedLines, isJson} from "./json_text.js";
 import {differenceCard, textListing} from "./listing.js";
-import {inContext, readVersion, registry, registryPage, splitSubject, summaryOf, unless, wholeList} from "./registry.js";
+import {inContext, readVersion, registry, registryPage, splitSubject, summaryOf, unless, wholeList}
+  from "./registry.js";
 import {Table} from "./table.js";
 import {detail, withDetails} from "./table_details.js";
 

@@ -264,15 +264,16 @@ def few_rights(t):
     for path in ("topics/payloads/records", "topics/orders/configs", "groups/shipping", "acls", "nodes/1"):
         t.open(path)
         t.shows(f"she is refused {path}", "you have no right")
-    schema_pages.few_rights(t)
     for path in ("nodes", "transactions", "groups", "groups/billing"):
         t.open(path)
     t.shows("her group's lag covers only her topics", words("Lag", "20"))
     text = "".join(r.text() for r in seen)
-    leaked = [name for name in ('"secret"', '"ledger"', '"analytics"', '"settled"', "secret-value", "codeword")
-              if name in text]
-    leaked += [r.url for r in seen if "onerror" in r.text() and r.url.endswith("kafka")]
+    leaked = [name for name in ('"secret"', '"ledger"', '"analytics"', "onerror", '"settled"') if name in text]
     check('"billing"' in text and not leaked, "no response had a name that is hidden from her", leaked)
+    schema_pages.few_rights(t)
+    text = "".join(r.text() for r in seen)
+    check("payloads-value" in text and "secret-value" not in text and "codeword" not in text,
+          "nor a subject or a schema that is hidden from her")
     t.page.get_by_role("button", name="Log out").click()
     t.shows("after the logout, the form is back", "Log in")
 

@@ -32,7 +32,8 @@ CHECK_DIFFERENCES = """async () => {
         const {parts, isCoarse} = difference(a, b);
         const patched = parts.flatMap((p, i) => a.slice(parts[i - 1]?.[1] ?? 0, p[0]).concat(b.slice(p[2], p[3])))
             .concat(a.slice(parts.at(-1)?.[1] ?? 0));
-        return patched.join() === b.join() && {isCoarse, count: parts.reduce((n, p) => n + p[1] - p[0] + p[3] - p[2], 0)};
+        const count = parts.reduce((n, p) => n + p[1] - p[0] + p[3] - p[2], 0);
+        return patched.join() === b.join() && {isCoarse, count};
     }
     for (let i = 0; i < 5000; i++) {
         const a = list(random(25), 1 + random(6)), b = list(random(25), 1 + random(6));
@@ -208,7 +209,8 @@ def many_subjects(t, c):
     timed_open(t, f"with {SUBJECTS} subjects", "schemas")
     t.shows("10,000 subjects are paged", re.compile(r"1–50 of 10,0\d\d"))
     t.page.get_by_label("Filter: All subjects").fill("ice-9999")
-    t.shows("the last one is found, with its details", [words("live", "Avro", str(VERSIONS + 1))], t.rows("All subjects"))
+    t.shows("the last one is found, with its details", [words("live", "Avro", str(VERSIONS + 1))],
+            t.rows("All subjects"))
     t.page.get_by_role("link", name="service-9999-value").click()
     region(t, "Versions").get_by_role("button", name="Next").click()
     t.shows("the next page of versions gets its details", words(str(VERSIONS - 49), "live", "Avro"),
