@@ -192,12 +192,24 @@ static struct fetch_response_partition_data *fetch(struct console_call *call, st
     return NULL;
 }
 
-static json_t *decoded_records(struct console_call *call, struct str topic,
+/* A context before the topic makes it the context of the topic's subjects. */
+static struct str topic_in_context(struct console_call *call, const char *topic)
+{
+    const char *context = json_string_value(json_object_get(call->arguments, "context"));
+    struct str qualified = context != NULL && context[0] == '.' && context[1] != '\0'
+                               ? arena_printf(&call->arena, ":%s:%s", context, topic)
+                               : STR_NULL;
+
+    return str_is_null(qualified) ? str_from(topic) : qualified;
+}
+
+static json_t *decoded_records(struct console_call *call, const char *topic,
                                struct fetch_response_partition_data *p, int64_t offset, int limit)
 {
     struct console_link *l = call->link;
-    struct console_decoder *d = console_decoder_new(
-        call->options->node->env, registry_client_of_connection(l->client), topic);
+    struct console_decoder *d =
+        console_decoder_new(call->options->node->env, registry_client_of_connection(l->client),
+                            topic_in_context(call, topic));
     json_t *page = console_records_json(p, offset, limit, d);
 
     if (console_decoder_lost_connection(d)) {
@@ -236,9 +248,9 @@ void console_call_records(struct console_call *call)
             p->last_stable_offset = MIN(stable, offset);
     }
     if (p != NULL)
-        call->response = console_json(
-            CONSOLE_OK, decodes ? decoded_records(call, str_from(topic), p, offset, (int)limit)
-                                : console_records_json(p, offset, (int)limit, NULL));
+        call->response =
+            console_json(CONSOLE_OK, decodes ? decoded_records(call, topic, p, offset, (int)limit)
+                                             : console_records_json(p, offset, (int)limit, NULL));
 }
 
 /* The body stays a string, because some routes of the registry do not respond with JSON. */

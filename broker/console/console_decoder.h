@@ -22,7 +22,7 @@
 
 struct console_decoder;
 
-/* It borrows `topic`. */
+/* It borrows `topic`, which may start with a context, as in ":.staging:orders". */
 struct console_decoder *console_decoder_new(struct env *env, struct registry_client client,
                                             struct str topic);
 void console_decoder_free(struct console_decoder *d);

@@ -28,7 +28,7 @@ export const allTopics = async () => (await kafka("Metadata", {topics: null})).t
 
 /** @param {string} name */
 export async function oneTopic(name) {
-  const [topic] = (await kafka("Metadata", {topics: [{name}]})).topics;
+  const [topic] = (await kafka("Metadata", {topics: [{name}], includeTopicAuthorizedOperations: true})).topics;
   check(topic.errorCode, "describe the topic");
   return topic;
 }

@@ -2,19 +2,22 @@
 
 import {call, check, kafka} from "./api.js";
 import {EARLIEST, LATEST, oneTopic} from "./cluster.js";
+import {readConfigs, TOPIC} from "./configs.js";
 import {address, badge, button, fill, h, muted, stack} from "./dom.js";
 import {count, time} from "./format.js";
 import {topicTabs} from "./page_topics.js";
 import {decodedPayload, payload, preview} from "./payload.js";
+import {contextOf, inContext} from "./registry.js";
 
 const PAGE_RECORDS = 50;
 const FETCHES_MAX = 8;
+const DESCRIBE_CONFIGS = 1 << 10;
 const MODES = {newest: "Newest", oldest: "Oldest", offset: "Offset", time: "Time"};
 
 /** @type {Record<string, import("./dom.js").Tone>} */
 const TONES = {committed: "good", aborted: "bad", unstable: "warn"};
 
-/** @param {string} topic @param {KafkaRecord} r */
+/** @param {string} topic with its context @param {KafkaRecord} r */
 function details(topic, r) {
   return stack(
     muted(`Timestamp ${r.timestamp}, compression ${r.compression}` +
@@ -26,7 +29,7 @@ function details(topic, r) {
       muted(`${count(r.headerCount - r.headers.length)} more headers are not shown.`));
 }
 
-/** @param {string} topic @param {KafkaRecord} r */
+/** @param {string} topic with its context @param {KafkaRecord} r */
 function recordElement(topic, r) {
   if (r.unreadable !== undefined) return h("p", {class: "empty"}, `Offset ${r.offset}: ${r.unreadable}`);
   const isMarker = r.transaction?.endsWith("marker");
@@ -105,7 +108,8 @@ export function recordsPage(name, partitionText = "0", modeText = "newest", atTe
       h("section", {class: "card", "aria-label": "Records"}, seekForm(name, partitionText, mode, at), list)],
     refreshMs: 0,
     async load() {
-      const {partitions} = await oneTopic(name);
+      const {partitions, topicAuthorizedOperations} = await oneTopic(name);
+      const context = contextOf(topicAuthorizedOperations & DESCRIBE_CONFIGS ? await readConfigs(TOPIC, name) : []);
       const node = partitions.find((p) => p.partitionIndex === partition)?.leaderId;
       if (node === undefined) throw new Error(`The topic has only the partitions 0 to ${partitions.length - 1}.`);
       if (node < 0) throw new Error(`Partition ${partition} has no leader.`);
@@ -113,7 +117,7 @@ export function recordsPage(name, partitionText = "0", modeText = "newest", atTe
       const wanted = mode === "time" ? await offsetAt(name, partition, node, at)
         : mode === "offset" ? at : mode === "oldest" ? start : Math.max(start, end - PAGE_RECORDS);
       let first = wanted < 0 ? end : Math.max(start, Math.min(wanted, end));
-      const place = {node, topic: name, partition, decode: true};
+      const place = {node, topic: name, partition, decode: true, context};
       let {records, next} = await readPage(place, first, end);
       if (mode === "newest" && next < end) { // the records are large, so fewer fit on a page
         first = end - Math.max(1, next - first);
@@ -128,7 +132,7 @@ export function recordsPage(name, partitionText = "0", modeText = "newest", atTe
           partitions.length > 1 && ` The topic has ${count(partitions.length)} partitions.`),
           step("Older", Math.max(start, first - stride), first > start), step("Newer", next, next < end)),
         h("div", {class: "columns"}, ["Offset", "Time", "Key", "Value"].map((title) => h("span", {}, title))),
-        records.length > 0 ? records.map((r) => recordElement(name, r))
+        records.length > 0 ? records.map((r) => recordElement(inContext(context, name), r))
           : h("p", {class: "empty"}, "There is no record from here on."));
     },
   };

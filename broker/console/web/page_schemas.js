@@ -6,7 +6,7 @@ import {readConfigs, TOPIC} from "./configs.js";
 import {address, badge, h, link, muted, stack, tiles, update} from "./dom.js";
 import {count, formatName} from "./format.js";
 import {topicTabs} from "./page_topics.js";
-import {listSubjects, readVersion, registryPage, summaryOf} from "./registry.js";
+import {contextOf, listSubjects, readVersion, registryPage, summaryOf} from "./registry.js";
 import {Table} from "./table.js";
 import {detail, withDetails} from "./table_details.js";
 
@@ -66,20 +66,21 @@ export function subjectsPage() {
 function validationOf(configs, part) {
   /** @param {string} name */
   const valueOf = (name) => configs.find((c) => c.name === name)?.value?.trim();
-  const isOn = valueOf(`confluent.${part}.schema.validation`)?.toLowerCase() === "true";
-  const isFull = valueOf(`${part}.schema.validation.mode`)?.toLowerCase() === "full";
+  const mode = valueOf(`${part}.schema.validation.mode`);
+  const isOn = mode !== undefined || valueOf(`confluent.${part}.schema.validation`)?.toLowerCase() === "true";
   const strategy = valueOf(`confluent.${part}.subject.name.strategy`)?.split(".").at(-1) ?? "TopicNameStrategy";
-  return {part, isOn, isFull, strategy};
+  return {part, isOn, isFull: mode === "full", strategy, context: contextOf(configs)};
 }
 
 /** @param {string} topic @param {ReturnType<typeof validationOf>} v */
-function validationRow(topic, {part, isOn, isFull, strategy}) {
+function validationRow(topic, {part, isOn, isFull, strategy, context}) {
   const subject = strategy === "TopicNameStrategy" ? `the subject ${topic}-${part}`
     : `the subject of its record name${strategy === "TopicRecordNameStrategy" ? `, after "${topic}-"` : ""}`;
+  const where = context === "." ? subject : `${subject} in the context ${context}`;
   return [
     h("dt", {}, part === "key" ? "Keys" : "Values"),
     h("dd", {}, isOn ? badge(isFull ? "full" : "by id", "good") : badge("off"), " ",
-      isOn ? `Each ${part} must name a schema of ${subject}${isFull ? ", and must be valid by that schema" : ""}.`
+      isOn ? `Each ${part} must name a schema of ${where}${isFull ? ", and must be valid by that schema" : ""}.`
         : `The broker accepts any ${part}.`),
   ];
 }

@@ -201,7 +201,7 @@ export function idPage(id, subject) {
       /** @type {SubjectVersion[]} */
       const all = await wholeList(problems, "list its subjects", ["schemas", "ids", id, "versions"],
         {subject, deleted: true});
-      const {context} = splitSubject(all[0]?.subject ?? subject ?? "");
+      const {context} = splitSubject(s.subject);
       fill(cards, schemaCards([h("h2", {}, formatName(s.schemaType))], s, context,
         [["GUID", s.guid && h("code", {}, s.guid)], ["Context", context === "." ? "default" : context]]));
       users.show(all);
@@ -219,7 +219,7 @@ export function guidPage(guid) {
       /** @type {[Schema, {context: string, id: number}[] | undefined]} */
       const [s, ids = []] = await Promise.all([registry("read the schema", ["schemas", "guids", guid]),
         optional(problems, registry("list its ids", ["schemas", "guids", guid, "ids"]))]);
-      fill(cards, schemaCards([h("h2", {}, formatName(s.schemaType))], s, ids[0]?.context ?? ".",
+      fill(cards, schemaCards([h("h2", {}, formatName(s.schemaType))], s, splitSubject(s.subject).context,
         ids.map(({context, id}) =>
           ["Id", h("span", {}, idLink(context, id), context !== "." && ` in the context ${context}`)])));
     },

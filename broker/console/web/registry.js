@@ -80,6 +80,12 @@ export function splitSubject(subject) {
 export const inContext = (context, subject) =>
   context === "." || subject.startsWith(":.") ? subject : `:${context}:${subject}`;
 
+/** The context in which the broker looks up the ids of a topic. @param {Config[]} configs */
+export function contextOf(configs) {
+  const name = configs.find((c) => c.name === "confluent.schema.validation.context.name")?.value?.trim();
+  return name?.startsWith(".") ? name : ".";
+}
+
 /**
  * The subjects of all contexts whose names start with a prefix, with the soft-deleted ones.
  * @param {Set<string>} problems

@@ -45,7 +45,8 @@ interface Subject { subject: string; context: string; name: string; isDeleted: b
 interface SubjectVersion { subject: string; version: number }
 interface SchemaReference extends SubjectVersion { name: string }
 interface Schema {
-  schema: string; schemaType?: string; guid?: string; references?: SchemaReference[]; metadata?: object; ruleSet?: object;
+  subject: string; schema: string; schemaType?: string; guid?: string; references?: SchemaReference[];
+  metadata?: object; ruleSet?: object;
 }
 interface VersionSummary { version: number; id: number; guid?: string; schemaType?: string; ts?: number }
 interface SchemaVersion extends Schema, VersionSummary {}
@@ -54,7 +55,9 @@ interface Broker { brokerId: number; host: string; port: number; rack: string | 
 interface Partition {
   partitionIndex: number; leaderId: number; replicaNodes: number[]; isrNodes: number[]; offlineReplicas: number[];
 }
-interface Topic { errorCode: number; name: string; isInternal: boolean; partitions: Partition[] }
+interface Topic {
+  errorCode: number; name: string; isInternal: boolean; partitions: Partition[]; topicAuthorizedOperations: number;
+}
 interface LogDir {
   errorCode: number; logDir: string; totalBytes: number; usableBytes: number;
   topics: { name: string; partitions: { partitionIndex: number; partitionSize: number }[] }[];

@@ -268,6 +268,9 @@ def schema_registry(c):
     check(page["records"][0]["value"] == {k: avro["value"][k] for k in ("size", "base64")}, "decoding is optional")
     check(not any("schema" in r["value"] for r in read(admin, c, "ledger", decode=True)["records"]),
           "a transaction marker is not taken for a frame")
+    page = admin.get("records", node=c.leader("orders", 1), topic="orders", partition=1, offset=0, limit=1,
+                     decode=True, context=".staging")
+    check(page["records"][0]["key"]["schema"].get("json") != '"order-1"', "another context has other ids", page)
     hers = decoded(alice, c)
     check(hers[3] == profile and "error" in hers[6]["value"]["schema"] and "codeword" not in json.dumps(hers),
           "a user's records are decoded only with the schemas that she may read", hers)

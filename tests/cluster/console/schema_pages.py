@@ -5,7 +5,7 @@ import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from tests.cluster.console import schemas
+from tests.cluster.console import fixture, schemas
 from tests.cluster.console.fixture import MARKUP
 from tests.support.harness import checks
 from tests.support.harness.checks import check
@@ -66,7 +66,7 @@ def subjects(t, ids):
     t.shows("a subject has its context", words("orders-value", r"\.staging", "live", "Avro"))
     t.shows("a soft-deleted subject is listed", words("retired", "default", "soft-deleted", "Avro"))
     t.page.get_by_role("link", name="<img").click()
-    t.shows("a hostile subject leads to its page", '"boolean"', region(t, "Schema"))
+    t.shows("a hostile subject leads to its page", '"float"', region(t, "Schema"))
     t.shows("its name is text", MARKUP + "/../?#%zz+\\u202e", t.page.locator("h1"))
     has_no_markup(t, "a subject")
     for name in (str(ids.click), ids.click_guid):
@@ -81,7 +81,7 @@ def subjects(t, ids):
     t.shows("a soft-deleted subject has its text", re.compile('is soft-deleted.*"double"', re.S))
     t.open("schemas/subjects/%3A.staging%3Aorders-value")
     region(t, "Schema").get_by_role("link", name="1", exact=True).click()
-    t.shows("an id is read in its context", re.compile(r'Schema 1.*\.staging.*"bytes"', re.S))
+    t.shows("an id is read in its context", re.compile(r'Schema 1.*\.staging.*"boolean"', re.S))
 
 
 def one_subject(t, ids):
@@ -124,11 +124,20 @@ def topics(t, c):
     t.shows("a topic without validation says so", words("Values", "off", "The broker accepts any value"))
     names = t.rows("Subjects").get_by_role("link").all_inner_texts()
     check(names == ["orders-key", "orders-shop.Click", "orders-value", "orders-value"], "it has its subjects", names)
-    c.create("checked", configs={"confluent.key.schema.validation": "true", "confluent.value.schema.validation": "true",
-                                 "value.schema.validation.mode": "full"})
+    c.create("checked", configs={"confluent.key.schema.validation": "true", "value.schema.validation.mode": "full",
+                                 "confluent.schema.validation.context.name": ".staging"})
     t.open("topics/checked/schemas")
-    t.shows("a topic shows its validation", re.compile(r"by id.*checked-key.*full.*checked-value", re.S))
+    t.shows("a topic shows its validation", re.compile(r"by id.*checked-key in the context .staging.*full.*checked-value", re.S))
     t.shoot("validation")
+    with Registry(c.nodes[1]) as r:
+        value = schemas.frame(r.register(":.staging:checked-value", '"boolean"')) + b"\1"
+        check(value[:5] == schemas.frame(r.register("checked-value", '"string"')), "two contexts have the same id")
+    fixture.produce(c, "checked", 0, [(None, value, [])])
+    t.open("topics/checked/records")
+    t.shows("a record is decoded in its topic's context", "true", t.page.locator(".record > summary"))
+    t.page.locator(".record > summary").click()
+    t.page.get_by_role("link", name="schema 1").click()
+    t.shows("its link leads to that context", '"boolean"', region(t, "Schema"))
 
 
 def records(t, ids):

@@ -70,8 +70,8 @@ def register(c):
         ids.profile = r.register("payloads-value", PROFILE, "JSON")
         ids.secret = r.register("secret-value", SECRET)
         r.register("orders-eu-value", '"int"')
-        r.register(":.staging:orders-value", '"bytes"')
-        r.register(HOSTILE_SUBJECT, '"boolean"')
+        r.register(":.staging:orders-value", '"boolean"')
+        r.register(HOSTILE_SUBJECT, '"float"')
         r.register("retired", '"double"')
         r.delete("/subjects/retired")
         ids.click_guid = r.get("/subjects/orders-shop.Click/versions/1")["guid"]
