@@ -28,6 +28,8 @@ export function isJson(text) {
  * @param {number} width
  */
 function oneLine(tokens, first, width) {
+  // A list of objects, such as a record's fields, always has one on a line, so that a difference names only that one.
+  if (tokens[first + (tokens[first] === "[" ? 1 : 3)] === "{" && !closes(tokens[first + 1])) return undefined;
   let text = "";
   for (let i = first, depth = 0; i < tokens.length; i++) {
     if (i > first + 1 && text.length + tokens[i].length > width) break;

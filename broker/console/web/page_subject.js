@@ -124,7 +124,8 @@ function compareForm(subject, from, to) {
 /** @param {string} subject @param {string} [wanted] the default is the latest version @returns {Page} */
 export function subjectPage(subject, wanted) {
   const {context} = splitSubject(subject);
-  const figures = stack(), cards = stack(), referrers = referrersTable(context), versions = versionsTable(subject);
+  const figures = h("div", {class: "stack settings"}), cards = stack();
+  const referrers = referrersTable(context), versions = versionsTable(subject);
   return registryPage({
     title: subject,
     parts: [figures, cards, referrers.element, versions.element],
@@ -139,8 +140,8 @@ export function subjectPage(subject, wanted) {
         tiles([
           ["Format", formatName(v.schemaType)],
           ["Live versions", count(live.length)],
-          ["Compatibility", config?.compatibilityLevel?.replace("_", " ") ?? "–"],
-          ["Mode", mode?.mode?.replace("_", " ") ?? "–"],
+          ["Compatibility", config?.compatibilityLevel ?? "–"],
+          ["Mode", mode?.mode ?? "–"],
         ]));
       fill(cards, schemaCards([
         h("h2", {}, `Version ${v.version} `,

@@ -79,10 +79,10 @@ export class Table {
     if (this.#rows.length === 0) this.show(rows());
   }
 
-  /** Draws the rows of the current page again. */
-  draw() {
-    update(this.#body, this.shown.map((row) => h("tr", {}, this.#columns.map((column) =>
-      h("td", {class: column.style ?? "", "data-title": column.title}, (column.show ?? column.value)?.(row))))));
+  /** Replaces only the cells that have changed, so that a click on another cell is not lost. @param {R} row */
+  redraw(row) {
+    const cells = [...this.#body.rows[this.shown.indexOf(row)]?.cells ?? []];
+    cells.forEach((cell, i) => update(cell, (this.#columns[i].show ?? this.#columns[i].value)?.(row)));
   }
 
   /** @param {number} column */
@@ -111,7 +111,8 @@ export class Table {
     this.#page = Math.max(0, Math.min(page, last));
     const from = this.#page * PAGE_ROWS;
     this.shown = rows.slice(from, from + PAGE_ROWS);
-    this.draw();
+    update(this.#body, this.shown.map((row) => h("tr", {}, this.#columns.map((column) =>
+      h("td", {class: column.style ?? "", "data-title": column.title}, (column.show ?? column.value)?.(row))))));
     this.onTurn();
     this.#heads.forEach((head, i) =>
       head.setAttribute("aria-sort", i !== this.#sorted ? "none" : this.#descending ? "descending" : "ascending"));

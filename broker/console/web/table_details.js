@@ -36,7 +36,7 @@ export function withDetails(table, read) {
       loading.add(row);
       row.details = await read(row).catch(() => null);
       loading.delete(row);
-      table.draw();
+      table.redraw(row);
     }
   }
   const load = () => Promise.all(Array.from({length: ROW_LOADERS}, loader));

@@ -246,7 +246,8 @@ def schema_registry(c):
     check(admin.get("registry", target=f"/schemas/ids/{ids.click}/schema")["body"].startswith("syntax"),
           "a body that is not JSON is passed on too")
     got = registry(alice, "/subjects")
-    check(got == (200, ["orders-key", "orders-value", "payloads-value"]), "a user sees her topics' subjects", got)
+    check(got == (200, ["orders-key", "orders-value", "payloads-value", ":.staging:orders-value"]),
+          "a user sees only the subjects of her topics", got)
     got = [registry(alice, t)[0] for t in ("/subjects/secret-value/versions/1", f"/schemas/ids/{ids.secret}")]
     check(set(got) <= {403, 404}, "she gets no other schema, by subject or by id", got)
 

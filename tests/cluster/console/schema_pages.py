@@ -2,7 +2,6 @@
 
 import json
 import re
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 from tests.cluster.console import fixture, schemas
@@ -88,7 +87,7 @@ def one_subject(t, ids):
     t.open("schemas/subjects/payloads-value")
     t.shows("JSON keeps its order and its numbers", re.compile('"9".*"1".*"maximum": 18446744073709551615', re.S))
     t.open("schemas/subjects/orders-value")
-    t.shows("a subject has its settings", words("Compatibility", "FULL TRANSITIVE", "Mode", "READWRITE"))
+    t.shows("a subject has its settings", words("Compatibility", "FULL_TRANSITIVE", "Mode", "READWRITE"))
     t.shows("its latest version is shown", re.compile(f"Version 4.*{schemas.BIG}.*onerror", re.S), region(t, "Schema"))
     has_no_markup(t, "a doc")
     t.shows("its versions have ids and GUIDs", [words("4", "live"), words("3", "live", "Avro", str(ids.order),
@@ -182,10 +181,13 @@ def few_rights(t):
 
 def timed_open(t, what, path):
     t.open("acls")
-    began = time.monotonic()
+    devtools = t.page.context.new_cdp_session(t.page)
+    devtools.send("Performance.enable", {"timeDomain": "threadTicks"})
     t.open(path)
     t.page.evaluate("new Promise(done => requestAnimationFrame(() => setTimeout(done)))")
-    checks.say(f"{what}, #/{path} loads in {time.monotonic() - began:.2f} s")
+    metrics = {m["name"]: m["value"] for m in devtools.send("Performance.getMetrics")["metrics"]}
+    devtools.detach()
+    checks.say(f"{what}, #/{path} takes {metrics['TaskDuration']:.2f} s of CPU time in the page")
 
 
 def large_texts(t, c):
