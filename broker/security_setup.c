@@ -13,7 +13,7 @@ static bool is_secured(const struct config *c)
     for (int i = 0; i < c->listener_count; i++)
         if (c->listeners[i].security_protocol != 0)
             return true;
-    return config_has_authorizer(c);
+    return config_has_authorizer(c) || c->registry.security_protocol != 0;
 }
 
 enum err security_start_audit(struct security_setup *s, const struct config *c, struct env *env,

@@ -481,8 +481,9 @@ static enum err resolve(struct config *c, const struct config_arguments *a, stru
         return err;
     if (config_bitnami_secure(c, a, why) != ERR_NONE ||
         config_check_mounted_file(c, a, why) != ERR_NONE ||
+        config_resolve_registry(c, why) != ERR_NONE ||
         config_refuse_misspelt_protection(c, why) != ERR_NONE ||
-        config_resolve_registry(c, why) != ERR_NONE || config_resolve_tls(c, why) != ERR_NONE)
+        config_resolve_tls(c, why) != ERR_NONE)
         return ERR_CONFIG;
     if (config_resolve_sasl_controller(c, a, why) != ERR_NONE ||
         config_resolve_voters(c, why) != ERR_NONE)

@@ -357,11 +357,16 @@ enum err config_refuse_misspelt_protection(const struct config *c, struct errmsg
 {
     /* Without one of these keys, a node starts and lets more clients do more. */
     static const char *const protections[] = {
-        "authorizer.class.name",   "acl.config.file",       "ssl.client.auth",
-        "ssl.truststore.location", "ssl.enabled.protocols", "ssl.cipher.suites",
+        "authorizer.class.name",
+        "acl.config.file",
+        "ssl.client.auth",
+        "ssl.truststore.location",
+        "ssl.enabled.protocols",
+        "ssl.cipher.suites",
+        "schema.registry.security.protocol",
     };
 
-    if (!has_secured_listener(c))
+    if (!has_secured_listener(c) && !c->registry.is_on)
         return ERR_NONE;
     for (const struct config_unknown *u = c->store->unknown_lines; u != NULL; u = u->next) {
         char buffer[KEY_BYTES_MAX] = "", source[256];
@@ -376,6 +381,9 @@ enum err config_refuse_misspelt_protection(const struct config *c, struct errmsg
         for (size_t i = 0; i < ARRAY_COUNT(protections); i++) {
             bool of_listener = has_wrong_listener_prefix(key, protections[i]);
 
+            /* Confluent's brokers have keys for their own client of a registry. */
+            if (!c->registry.is_on && strncmp(protections[i], "schema.", 7) == 0)
+                continue;
             if (!of_listener &&
                 (!resembles(key, protections[i]) || config_is_set(c, protections[i])))
                 continue;

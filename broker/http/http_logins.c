@@ -357,7 +357,7 @@ struct http_logins *http_logins_new(struct node *n, struct http_listener *l, htt
     return all;
 }
 
-void http_logins_free(struct http_logins *all)
+void http_logins_stop(struct http_logins *all)
 {
     if (all == NULL)
         return;
@@ -367,6 +367,12 @@ void http_logins_free(struct http_logins *all)
 
         finish(l, l->is_verified ? HTTP_LOGIN_REFUSED : HTTP_LOGIN_BUSY);
     }
+}
+
+void http_logins_free(struct http_logins *all)
+{
+    if (all == NULL)
+        return;
     list_for_each_safe (n, &all->remembered)
         forget(all, list_entry(n, struct login, node));
     hmap_deinit(&all->by_digest);

@@ -36,6 +36,8 @@ typedef void http_login_fn(struct evhttp_request *r, enum http_login_result resu
 struct http_logins *http_logins_new(struct node *n, struct http_listener *l, http_login_fn *done,
                                     void *ctx);
 /* The listener must be closed, and the node must still exist. `all` may be NULL. */
+void http_logins_stop(struct http_logins *all);
+/* After the node has ended, because its metrics read the counters. `all` may be NULL. */
 void http_logins_free(struct http_logins *all);
 /* Calls done() now or later, unless the connection closes first. */
 void http_logins_check(struct http_logins *all, struct evhttp_request *r, const char *header);

@@ -293,13 +293,14 @@ void http_registry_stop(struct http_registry *h)
         return;
     http_listener_stop(&h->listener);
     http_listener_close(&h->listener);
-    http_logins_free(h->logins);
+    http_logins_stop(h->logins);
 }
 
 void http_registry_free(struct http_registry *h)
 {
     if (h == NULL)
         return;
+    http_logins_free(h->logins);
     http_jobs_free(h->results);
     CHECK(h->call_count == 0);
     http_listener_deinit(&h->listener);

@@ -17,7 +17,7 @@ struct http_registry;
 MUST_USE enum err http_registry_start(struct node *n, int64_t descriptors,
                                       struct http_registry **out, struct errmsg *why);
 /* Gives the calls in flight a moment to end, and closes the port and all connections. Call it
- * before node_stop(), when no scrape can run any more. `h` may be NULL. */
+ * before node_stop(). `h` may be NULL. */
 void http_registry_stop(struct http_registry *h);
 /* Call it after node_free(), when the registry has finished every call. `h` may be NULL. */
 void http_registry_free(struct http_registry *h);
