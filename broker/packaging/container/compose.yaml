@@ -4,6 +4,7 @@
 #
 # Clients on this machine use 127.0.0.1:19092,127.0.0.1:29092,127.0.0.1:39092.
 # Clients in the project's network use fluxmq-1:9092,fluxmq-2:9092,fluxmq-3:9092.
+# The schema registry is on http://127.0.0.1:18081, 28081 and 38081, and on port 8081 in that network.
 name: fluxmq
 
 x-node: &node
@@ -30,6 +31,7 @@ x-environment: &environment
   KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT,HOST:PLAINTEXT
   KAFKA_LOG_DIRS: /var/lib/fluxmq/data
   KAFKA_METRICS_LISTENER: 0.0.0.0:9644
+  KAFKA_SCHEMA_REGISTRY_LISTENER: 0.0.0.0:8081
   # The controller port is not published. If the network is shared, set KAFKA_CLUSTER_SECRET instead.
   KAFKA_ALLOW_INSECURE_PEERS: "true"
   KAFKA_CONSOLE_ENABLE: "true"
@@ -38,7 +40,7 @@ services:
   fluxmq-1:
     <<: *node
     hostname: fluxmq-1
-    ports: ["127.0.0.1:19092:9094", "127.0.0.1:19644:9644"]
+    ports: ["127.0.0.1:19092:9094", "127.0.0.1:19644:9644", "127.0.0.1:18081:8081"]
     volumes: ["data-1:/var/lib/fluxmq"]
     environment:
       <<: *environment
@@ -48,7 +50,7 @@ services:
   fluxmq-2:
     <<: *node
     hostname: fluxmq-2
-    ports: ["127.0.0.1:29092:9094", "127.0.0.1:29644:9644"]
+    ports: ["127.0.0.1:29092:9094", "127.0.0.1:29644:9644", "127.0.0.1:28081:8081"]
     volumes: ["data-2:/var/lib/fluxmq"]
     environment:
       <<: *environment
@@ -58,7 +60,7 @@ services:
   fluxmq-3:
     <<: *node
     hostname: fluxmq-3
-    ports: ["127.0.0.1:39092:9094", "127.0.0.1:39644:9644"]
+    ports: ["127.0.0.1:39092:9094", "127.0.0.1:39644:9644", "127.0.0.1:38081:8081"]
     volumes: ["data-3:/var/lib/fluxmq"]
     environment:
       <<: *environment

@@ -36,6 +36,10 @@ sasl:
   enabled: false
   superUsers: []  # Further ones, such as User:alice.
 
+# The REST API of the schema registry, on port 8081 of the Service. It has the TLS and the users of the client listener.
+schemaRegistry:
+  enabled: false
+
 # A listener for clients outside Kubernetes, with one Service for each pod and one for bootstrapping.
 external:
   enabled: false

@@ -32,7 +32,7 @@ EVERY_OPTION = {
     "replicas": 7, "voters": 5, "antiAffinity": "preferred", "updateStrategy": "OnDelete",
     "config": {"log.retention.bytes": 10 ** 12, "log": {"cleanup": {"policy": ["compact", "delete"]}}},
     "persistence": {"storageClass": "fast"}, "tls": {"enabled": True},
-    "sasl": {"enabled": True, "superUsers": ["User:alice"]},
+    "sasl": {"enabled": True, "superUsers": ["User:alice"]}, "schemaRegistry": {"enabled": True},
     "external": {"enabled": True, "host": "10.0.0.1{id}", "sourceRanges": ["10.0.0.0/8"],
                  "annotations": {"example.com/name": "kafka-{id}"}},
     "resources": {"limits": {"cpu": 2, "memory": "4Gi"}}, "podSecurityContext": {"runAsUser": None},

@@ -104,6 +104,9 @@ spec:
     - {name: external, containerPort: 9094}
     {{- end }}
     - {name: http, containerPort: 9644}
+    {{- if (.Values.schemaRegistry).enabled }}
+    - {name: registry, containerPort: 8081}
+    {{- end }}
     # /live does not depend on other nodes, so a node that waits for its quorum is not killed.
     startupProbe:
       httpGet: {path: /live, port: http}

@@ -14,6 +14,10 @@ listeners=INTERNAL://:9092,CONTROLLER://:9093{{ if .Values.external.enabled }},E
 listener.security.protocol.map=INTERNAL:{{ $protocol }},CONTROLLER:{{ trimPrefix "SASL_" $protocol }}
 {{- if .Values.external.enabled }},EXTERNAL:{{ $protocol }}{{ end }}
 metrics.listener=0.0.0.0:9644
+{{- if (.Values.schemaRegistry).enabled }}
+schema.registry.listener=0.0.0.0:8081
+schema.registry.security.protocol={{ $protocol }}
+{{- end }}
 log.dirs=/var/lib/fluxmq/data
 config.providers=dir,env
 config.providers.dir.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider

@@ -7,6 +7,9 @@ spec:
   selector: {{ include "fluxmq.selector" . | nindent 4 }}
   ports:
   - {name: internal, port: 9092, targetPort: internal}
+  {{- if (.Values.schemaRegistry).enabled }}
+  - {name: registry, port: 8081, targetPort: registry}
+  {{- end }}
 ---
 apiVersion: v1
 kind: Service
