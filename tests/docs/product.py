@@ -53,10 +53,11 @@ def oauth_listener(broker):
 
 def ask(binary):
     """Starts one node with TLS and SASL. Its scrape describes every metric, also those that have no series yet."""
-    with Broker(fluxmq=binary) as broker:
+    with Broker(fluxmq=binary, registry=True) as broker:
         authority = Authority(broker.dir)
         broker.properties = {"tls.enable": "true", **authority.issue("/CN=node", [broker.host]).properties()}
         broker.properties.update(oauth_listener(broker))
+        broker.properties["schema.registry.security.protocol"] = "SASL_SSL"
         broker.tls = authority.client()
         broker.start()
         with broker.connect() as connection:
