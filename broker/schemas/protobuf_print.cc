@@ -357,16 +357,21 @@ class Printer
     }
 
     /* Each group gets an `extend` of its own, so that a message can be printed between two. */
-    void add_extends(const Scope &scope, std::vector<Block> &blocks) const
+    static void add_extends(const Scope &scope, std::vector<Block> &blocks)
     {
-        const Field *previous = nullptr;
+        const Symbol *extendee = nullptr;
 
         for (const Field &f : scope.extensions) {
-            if (previous == nullptr || previous->extendee.symbol != f.extendee.symbol ||
-                previous->type == Type::GROUP || f.type == Type::GROUP)
+            if (f.type == Type::GROUP)
+                continue;
+            if (f.extendee.symbol != extendee)
                 blocks.push_back({Block::EXTEND, {}});
             blocks.back().fields.push_back(&f);
-            previous = &f;
+            extendee = f.extendee.symbol;
+        }
+        for (const Field &f : scope.extensions) {
+            if (f.type == Type::GROUP)
+                blocks.push_back({Block::EXTEND, {&f}});
         }
     }
 
@@ -383,19 +388,12 @@ class Printer
     /* Maps may trade their indexes, since no record has an entry as its type. Groups may not. */
     void restore_order_of_types(std::vector<Block> &blocks) const
     {
-        std::map<int32_t, Block> declaring;
+        std::vector<Block> ordered;
 
-        for (const Block &block : blocks) {
-            if (first_index(block) >= 0)
-                declaring.emplace(first_index(block), block);
-        }
-
-        auto next = declaring.begin();
-
-        for (Block &block : blocks) {
-            if (first_index(block) >= 0)
-                block = (next++)->second;
-        }
+        for (size_t i : order_by(blocks.size(), true,
+                                 [&](size_t each) { return (int64_t)first_index(blocks[each]); }))
+            ordered.push_back(std::move(blocks[i]));
+        blocks = std::move(ordered);
     }
 
     void print_block(const Block &block, const Scope &scope)
