@@ -213,7 +213,8 @@ class Decoder
 
         auto of_day = (int)((seconds - TIMESTAMP_MIN) % 86400);
         int64_t days = (seconds - of_day) / 86400;
-        int year = 1 + (int)((seconds - TIMESTAMP_MIN) / 86400 / 366), month = 1;
+        /* 400 years have 146097 days. The estimate is never too high. */
+        int year = (int)((seconds - TIMESTAMP_MIN) / 86400 * 400 / 146097), month = 1;
 
         while (days_before(year + 1, 1) <= days)
             year++;

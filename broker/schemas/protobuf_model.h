@@ -27,7 +27,7 @@ namespace protobuf
 
 constexpr size_t NAME_BYTES_MAX = 512; /* of a full name */
 constexpr int32_t FIELD_NUMBER_MAX = (1 << 29) - 1;
-/* The tokens of a schema and its imports. In a descriptor, each value counts as a token. */
+/* The tokens of a schema and its imports. In a descriptor, each value counts as one. */
 constexpr int64_t TOKENS_MAX = 500000;
 
 struct Failure {
@@ -298,7 +298,8 @@ void compare(const struct schema_comparison &c, Budget &steps, struct schema_fin
 
 /* ---- protobuf_wire.cc, protobuf_decode.cc and protobuf_encode.cc ---- */
 
-/* Returns how many fields the message and the messages in it have. */
+/* Returns a measure of the memory that libprotobuf would need: 1 for each value, and 2 more for
+ * each message. */
 size_t validate(const Message &type, std::string_view data, int depth_max);
 bool is_valid(const Message &type, std::string_view data, int depth_max);
 /* `data` must be valid. */

@@ -104,9 +104,10 @@ class Guard
             in.refuse(ERR_MALFORMED, "Editions are not supported. Use proto2 or proto3.");
         do {
             in.error.check();
-            /* The parser notes the path of each token, and copies the options of `extensions` to
-             * each of its ranges. */
-            budget.take((1 + optional_names.size() / 16) * copies);
+            /* The parser notes the path of each token, needs three times the memory for a token of
+             * an option, and copies the options of `extensions` to each of its ranges. */
+            budget.take((1 + optional_names.size() / 12) * copies *
+                        (keyword == "option" || brackets > 0 ? 3 : 1));
             count_name();
             count_statement();
         } while (in.tokenizer.Next());
@@ -136,6 +137,8 @@ class Guard
             commas = 0;
         }
         commas += text == ",";
+        brackets += text == "[";
+        brackets -= text == "]" && brackets > 0;
         if (text == "[" && keyword == "extensions" && copies == 1) {
             copies = commas + 1;
             copies_depth = optional_names.size();
@@ -162,7 +165,7 @@ class Guard
     Budget &budget;
     std::vector<std::set<std::string>> optional_names{1}; /* one set for each open brace */
     std::string keyword;                                  /* the first token of the statement */
-    size_t name_bytes = 0, commas = 0, copies = 1, copies_depth = 0;
+    size_t name_bytes = 0, commas = 0, brackets = 0, copies = 1, copies_depth = 0;
     bool follows_dot = false;
 };
 

@@ -177,7 +177,7 @@ void check_packed(const Frame &frame, std::string_view data)
 size_t check_message(const Frame *parent, const Message &type, Reader &r, uint64_t end_tag,
                      int depth_left);
 
-/* Returns the number of fields inside the value. It clears `is_set` for a dropped enum number. */
+/* Returns the count of validate() for the value. It clears `is_set` for a dropped enum number. */
 size_t check_field(const Frame &frame, Reader &r, uint64_t tag, int depth_left, bool &is_set)
 {
     const Field &field = *frame.field;
@@ -212,7 +212,7 @@ size_t check_message(const Frame *parent, const Message &type, Reader &r, uint64
 {
     Frame frame{parent, type, r.at};
     std::string seen(type.required.size(), 0);
-    size_t count = 0;
+    size_t count = 2;
 
     if (depth_left <= 0)
         refuse(frame, "is nested too deeply", ERR_TOO_LARGE);
