@@ -77,8 +77,8 @@ def commands(files, build):
         yield from web_commands()
     for name in of["c"]:
         yield ["clang-tidy-14", "--quiet", "-p", build, "--header-filter=.*", "--line-filter", only_new, name]
-    for name in of["header"]:  # Its own .c file covers a header. The others may hold inline functions.
-        if name[:-1] + "c" not in of["c"]:
+    for name in of["header"]:  # Source files cover their own headers and C++ headers. Others may hold inline code.
+        if name[:-1] + "c" not in of["c"] and "\nnamespace " not in (ROOT / name).read_text():
             yield ["clang-tidy-14", "--quiet", "-p", build, "--extra-arg-before=-xc-header",
                    "--extra-arg=-Wno-unused-function", name]
 
