@@ -244,12 +244,15 @@ struct File : Scope {
 struct Schema : schema {
     std::vector<File> files;   /* each after its imports, so the schema's own file is the last */
     std::list<Symbol> symbols; /* the root is the first */
-    std::string clash;         /* if it is not empty, records cannot be used, and it says why */
+    int64_t import_tokens = 0;
+    std::string clash; /* if it is not empty, records cannot be used, and it says why */
 };
 
 /* ---- protobuf_parse.cc and protobuf_builtin.cc ---- */
 
 void parse(const struct schema_source &source, Schema &out);
+/* Fails if a text that was printed from `s` is too large to be parsed with the same imports. */
+void check_limits(const Schema &s, std::string_view text);
 /* descriptor.proto, and as extensions of it the standard options that are newer than it. */
 const Schema &standard_schema();
 /* The text of a file of google/type/ or confluent/, or an empty string. */

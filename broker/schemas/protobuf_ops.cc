@@ -179,12 +179,16 @@ void free_schema(struct schema *s)
 
 void print_schema(const struct schema *s, enum schema_form form, struct buffer *out)
 {
+    size_t start = out->size;
     struct errmsg why;
     enum err e = guarded(&why, [&] {
         if (form == SCHEMA_FORM_SERIALIZED)
             print_descriptor(own(s), out);
         else
             print_text(own(s), form == SCHEMA_FORM_RESOLVED ? SCHEMA_FORM_STORED : form, out);
+        /* A text that is stored must parse, and it can have more tokens than its source. */
+        if (form == SCHEMA_FORM_STORED || form == SCHEMA_FORM_NORMAL)
+            check_limits(own(s), view_of(buffer_str(out)).substr(start));
     });
 
     /* Printing fails only at a limit. */

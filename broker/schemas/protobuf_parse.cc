@@ -108,6 +108,8 @@ class Guard
              * an option, and copies the options of `extensions` to each of its ranges. */
             budget.take((1 + optional_names.size() / 12) * copies *
                         (keyword == "option" || brackets > 0 ? 3 : 1));
+            /* A message needs more memory than a field, and a map declares a message too. */
+            budget.take(in.text() == "{" || in.text() == "<" ? 4 : 0);
             count_name();
             count_statement();
         } while (in.tokenizer.Next());
@@ -420,8 +422,6 @@ struct Converter {
 
     void message(pb::DescriptorProto &from, Message &to)
     {
-        /* A message needs more memory than a field. */
-        tokens.take(4);
         to.name = checked_name(from.name());
         members(from, to);
         scope(from, *from.mutable_nested_type(), to);
@@ -589,7 +589,7 @@ bool read_import(const struct schema_source &source, const std::string &name, Bu
 }
 
 /* Returns each file after its imports. It does not recurse, since a chain can have 1000 files. */
-std::vector<File> read_files(const struct schema_source &source, Budget &tokens)
+std::vector<File> read_files(const struct schema_source &source, File own, Budget &tokens)
 {
     constexpr int32_t MISSING = -1, UNFINISHED = -2;
     struct Unfinished {
@@ -602,7 +602,7 @@ std::vector<File> read_files(const struct schema_source &source, Budget &tokens)
     std::vector<File> files;
     int32_t own_index = 0;
 
-    stack.push_back({read_file(view_of(source.text), tokens), &own_index, 0});
+    stack.push_back({std::move(own), &own_index, 0});
     while (!stack.empty()) {
         Unfinished &top = stack.back();
 
@@ -664,12 +664,24 @@ const Schema &standard_schema()
     return library().standard;
 }
 
+void check_limits(const Schema &s, std::string_view text)
+{
+    Budget tokens{TOKENS_MAX - s.import_tokens, TOO_MANY_TOKENS};
+
+    Guard(text, tokens).run();
+}
+
 void parse(const struct schema_source &source, Schema &out)
 {
     Budget tokens{TOKENS_MAX, TOO_MANY_TOKENS};
 
     library();
-    out.files = read_files(source, tokens);
+
+    File own = read_file(view_of(source.text), tokens);
+    int64_t left_for_imports = tokens.left;
+
+    out.files = read_files(source, std::move(own), tokens);
+    out.import_tokens = left_for_imports - tokens.left;
     if (out.files.back().is_descriptor)
         out.files.back() = as_stored(out.files, tokens);
     link(out);

@@ -173,7 +173,8 @@ def fill_well_known(rng, message, depth):
     elif name == "Any" and depth < 4:
         pool = message.DESCRIPTOR.file.pool
         types = [pool.FindMessageTypeByName(f"google.protobuf.{each}") for each in ("Duration", "Any", "Value")]
-        content = GetMessageClass(rng.choice([*types, *pool.FindFileByName("m.proto").message_types_by_name.values()]))()
+        types += pool.FindFileByName("m.proto").message_types_by_name.values()
+        content = GetMessageClass(rng.choice(types))()
         fill(rng, content, depth + 1)
         message.type_url = f"type.googleapis.com/{content.DESCRIPTOR.full_name}"
         message.value = content.SerializeToString(deterministic=True)
@@ -185,7 +186,8 @@ def fill(rng, message, depth=0):
     if fill_well_known(rng, message, depth):
         return
     descriptor = message.DESCRIPTOR
-    for field in [*descriptor.fields, *sorted(descriptor.file.pool.FindAllExtensions(descriptor), key=lambda f: f.number)]:
+    extensions = sorted(descriptor.file.pool.FindAllExtensions(descriptor), key=lambda f: f.number)
+    for field in [*descriptor.fields, *extensions]:
         if not field.is_required and (rng.random() < 0.3 or depth > 3):
             continue
         value = message.Extensions[field] if field.is_extension else getattr(message, field.name)

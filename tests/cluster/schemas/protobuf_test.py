@@ -180,4 +180,5 @@ def test_records_agree_with_python(driver, own_options, tmp_path, count):
                 again = json_format.MessageToDict(kind.FromString(encoded[len(indexes):]), descriptor_pool=pool)
                 assert again == expected, (text, form)
             for at in rng.sample(range(len(data)), min(len(data), 3)):
-                check_damaged(driver, schema, kind, indexes, data[:at] + rng.randbytes(rng.randint(0, 1)) + data[at + 1:])
+                damaged = data[:at] + rng.randbytes(rng.randint(0, 1)) + data[at + 1:]
+                check_damaged(driver, schema, kind, indexes, damaged)

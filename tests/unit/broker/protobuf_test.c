@@ -315,6 +315,27 @@ static void deepest_schema_has_all_forms(void **state)
     buffer_deinit(&text);
 }
 
+static void form_that_would_not_parse_is_not_printed(void **state)
+{
+    struct buffer text = new_buffer(), out = new_buffer();
+
+    buffer_add_text(&text, P3 "package ");
+    repeat(&text, "p.", 200);
+    buffer_add_text(&text, "p; message M {");
+    repeat(&text, "M a# = #;", 1300);
+    buffer_add_text(&text, "}");
+
+    struct schema *s = parse(text.ptr);
+
+    schema_print(s, SCHEMA_FORM_STORED, &out);
+    assert_false(out.overflowed);
+    schema_print(s, SCHEMA_FORM_NORMAL, &out);
+    assert_true(out.overflowed && out.size < SCHEMA_TEXT_BYTES_MAX);
+    schema_unref(s);
+    buffer_deinit(&out);
+    buffer_deinit(&text);
+}
+
 static void assert_descriptor_refused(struct buffer *descriptor, enum err expected,
                                       const char *part)
 {
@@ -712,6 +733,7 @@ int main(void)
         cmocka_unit_test(errors_name_the_place),
         cmocka_unit_test(hostile_texts_meet_a_limit),
         cmocka_unit_test(deepest_schema_has_all_forms),
+        cmocka_unit_test(form_that_would_not_parse_is_not_printed),
         cmocka_unit_test(hostile_descriptors_meet_a_limit),
         cmocka_unit_test(changes_of_fields_get_confluents_verdicts),
         cmocka_unit_test(packages_and_imported_types_are_compared),
