@@ -60,7 +60,7 @@ using jsoncons::jsonpointer::json_pointer;
 constexpr int64_t STEPS_OF_FAILURE = 8;
 constexpr int64_t STEPS_OF_LINK = 2;
 /* About what a validator or a link holds, for json_validator_bytes(). */
-constexpr size_t BYTES_OF_KEYWORD = 320, BYTES_OF_ENTRY = 128;
+constexpr size_t BYTES_OF_KEYWORD = 320, BYTES_OF_ENTRY = 128, BYTES_OF_VECTOR = 40;
 
 std::string string_of(str s)
 {
@@ -632,7 +632,7 @@ json_validator *json_validator_new(const json_schema *schema)
 
     v->schema = schema;
     v->checks.resize(static_cast<size_t>(schema->subschema_count));
-    v->bytes = sizeof *v + v->checks.size() * sizeof v->checks[0];
+    v->bytes = sizeof *v + v->checks.size() * BYTES_OF_VECTOR;
     for (size_t i = 0; i < v->checks.size(); i++) {
         v->checks[i] = builder(*schema->subschemas[i], v->bytes).checks();
         if (v->bytes > JSON_VALIDATOR_BYTES_MAX) {

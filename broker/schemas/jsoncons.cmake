@@ -17,3 +17,11 @@ if(NOT JSONCONS_INCLUDE)
     message(FATAL_ERROR "fluxmq needs jsoncons 1.3.2 exactly, so run `./dev build`, which fetches that version.")
 endif()
 target_include_directories(fluxmq_broker SYSTEM PRIVATE ${JSONCONS_INCLUDE})
+
+# Its templates are slow to compile, so these files get only the debug information for stack traces.
+# For the same reason the validator has sanitizers only in the preset `fuzz`.
+set(with_jsoncons broker/schemas/json_node_parse.cc broker/schemas/json_schema_validator.cc)
+set_property(SOURCE ${with_jsoncons} APPEND PROPERTY COMPILE_OPTIONS -g1 $<$<CONFIG:Release>:-O2>)
+if(FLUXMQ_SANITIZE AND NOT FLUXMQ_FUZZ)
+    set_property(SOURCE broker/schemas/json_schema_validator.cc APPEND PROPERTY COMPILE_OPTIONS -fno-sanitize=all)
+endif()
