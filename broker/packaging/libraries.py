@@ -46,6 +46,14 @@ def package_and_version(file: Path, package: str | None) -> list[str]:
     return ["-", output("pkg-config", "--modversion", str(description)).strip()]
 
 
+def jsoncons_row(build: Path) -> list[str]:
+    """jsoncons_fetch.sh leaves these headers outside of any package, so the version comes from one of them."""
+    folder = Path(re.findall(r"(?m)^JSONCONS_INCLUDE:\w+=(.*)$", (build / "CMakeCache.txt").read_text())[0])
+    header = folder / "jsoncons/config/version.hpp"
+    numbers = re.findall(r"(?m)^#define JSONCONS_VERSION_(?:MAJOR|MINOR|PATCH) (\d+)", header.read_text())
+    return ["jsoncons", "header", owners([header]).get(header, "-"), ".".join(numbers)]
+
+
 def main() -> None:
     if len(sys.argv) != 3:
         sys.exit(__doc__)
@@ -57,6 +65,7 @@ def main() -> None:
     rows = [["LIBRARY", "LINKED", "PACKAGE", "VERSION"]]
     rows += [[file.name, how, *package_and_version(file, packages.get(file))]
              for how, files in linked.items() for file in files]
+    rows.append(jsoncons_row(link_map.parent))
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     print(output(binary, "--version"))
     for row in rows:

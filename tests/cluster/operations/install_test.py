@@ -49,8 +49,10 @@ def manual(folder):
 def libraries(built, licenses):
     listed = output(sys.executable, ROOT / "broker/packaging/libraries.py", built, f"{built}.map")
     rows = re.findall(r"(?m)^(\S+) +(static|header|shared) +(\S+) +\d\S*$", listed)
-    check({("libssl.a", "static"), ("libraft.a", "static"), ("xxhash.h", "header"), ("libc.so.6", "shared")}
+    check({("libssl.a", "static"), ("libraft.a", "static"), ("xxhash.h", "header"), ("libc.so.6", "shared"),
+           ("jsoncons", "header")}
           <= {(name, how) for name, how, _ in rows}, "the linked libraries are listed with their versions", listed)
+    check((licenses / "libjsoncons-dev").exists(), "the notice of jsoncons is installed")
     # The notice of libstdc++ covers libgcc too, and libc6-dev adds only stubs that call the shared C library.
     missing = {package for _, how, package in rows if how != "shared" and not (licenses / package).exists()
                and not re.fullmatch(r"-|libc6-dev|libgcc-\d+-dev", package)}
