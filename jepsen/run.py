@@ -166,6 +166,8 @@ def make_plan(options: argparse.Namespace) -> Plan:
     if plan.nodes < 5 and any(c == Choice(c.kind, targets.LAST_ISR) and catalogue.KINDS[c.kind].loss is Loss.DISK
                               for c in plan.faults):
         raise ValueError("wipe:last-isr needs --nodes 5, because the quorum must keep a majority of its disks")
+    if plan.workload == "schemas" and (options.broker == "kafka" or plan.old):
+        raise ValueError("the workload schemas needs a schema registry, so it excludes --broker kafka and --old")
     if options.broker == "kafka":
         plan.kafka = Path(subprocess.check_output([ROOT / "tests/support/kafka-control/setup"], text=True).strip())
     if plan.old and all(choice.kind != "upgrade" for choice in plan.faults):

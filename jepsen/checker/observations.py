@@ -14,6 +14,7 @@ from jepsen.checker.availability import OBSERVATIONS, Availability
 from jepsen.checker.findings import Findings
 from jepsen.checker.history import Malformed, integer, read_events
 from jepsen.checker.leveling import Leveling
+from jepsen.checker.schemas import Schemas
 from jepsen.checker.service import Service
 
 Event = dict[str, Any]
@@ -65,11 +66,14 @@ class Observations:
 
     def __post_init__(self) -> None:
         self.service, self.leveling = Service(self.findings), Leveling(self.findings, self.incomplete)
+        self.schemas = Schemas(self.findings, self.incomplete)
         self.handlers: dict[str, Callable[[Event], None]] = {
             "commit": self.commit, "committed": self.committed, "owns": self.owns,
             "keyed-write": self.keyed_write, "keyed-read": self.keyed_read,
             "recovery": self.recovery, "run": self.run.update, "log-end": self.log_end,
             "wait": self.service.wait, "group": self.service.group, "visits": self.service.visits,
+            "schema-write": self.schemas.write, "schema-lookup": self.schemas.lookup,
+            "schema-read": self.schemas.read, "schema-versions": self.schemas.versions,
             "leveling": self.leveling.expect, "usage": self.leveling.usage}
 
     def add(self, event: Event) -> None:
@@ -166,4 +170,5 @@ def check(lines: Iterable[bytes], findings: Findings) -> Observations:
     observations.availability.finish()
     observations.service.finish()
     observations.leveling.finish()
+    observations.schemas.finish()
     return observations

@@ -44,7 +44,7 @@ class Verdict:
         return 1 if 1 in codes else max(codes)
 
     def measurements(self) -> list[str]:
-        return [*self.observed.service.lines, *self.observed.leveling.lines]
+        return [*self.observed.service.lines, *self.observed.leveling.lines, *self.observed.schemas.lines]
 
     def summary(self) -> list[str]:
         lines = self.measurements()

@@ -154,7 +154,7 @@ class Nodes(Cluster):
     def place(self, i: int) -> dict[str, Any]:
         machine = self.machines[i]
         environment = machine.environment(self.libraries)
-        options = {"log_dirs": [str(machine.data)],
+        options = {"log_dirs": [str(machine.data)], "registry": self.plan.workload == "schemas",
                    "environment": machine.model.environment(environment) if machine.model else environment}
         if self.net:
             return {**options, "host": self.net.address(i), "wrapper": self.net.wrapper(i) + machine.boot.wrapper}

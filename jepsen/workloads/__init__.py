@@ -11,6 +11,7 @@ from jepsen.workloads.churn import Mover, TopicChurn
 from jepsen.workloads.load import PREFIX, TOPICS, Actor
 from jepsen.workloads.pipeline import Pipeline
 from jepsen.workloads.processes import Member, OffsetReader, Process, Sender, Transactor, Transformer
+from jepsen.workloads.schemas import Registrar, SchemaReader
 from jepsen.workloads.workload import Workload
 
 GROUPS = [Group(f"{PREFIX}classic", "classic", TOPICS[0]), Group(f"{PREFIX}consumer", "consumer", TOPICS[1])]
@@ -36,4 +37,5 @@ WORKLOADS: dict[str, Callable[[], interface.Workload]] = {
     "admin": lambda: Workload([*several(5, Process), Transactor(), TopicChurn(), Mover()]),
     "secure": lambda: Workload([ForbiddenWriter(), *in_both_groups(Transformer, (LIBRDKAFKA,)), *several(4, Process)],
                                secure=True),
+    "schemas": lambda: Workload([*several(3, Process), *several(5, Registrar), SchemaReader()]),
 }
