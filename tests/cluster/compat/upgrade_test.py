@@ -5,6 +5,7 @@ back, and get it again, and the feature level is raised. Two transactions span e
 and one is aborted. Two more span all of them. Meanwhile librdkafka produces to another topic.
 
 No acknowledged record may be lost, no deleted key or aborted record may appear, and kcat must read every topic.
+The schema registry refuses writes until the level is raised, and its schemas then survive the restarts.
 
     ./dev test compat/upgrade [--old OLD_BINARY]
 """
@@ -22,6 +23,7 @@ from tests.support.harness.wire import txn
 from tests.support.harness.certificates import Authority
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import PATIENCE, Cluster
+from tests.support.harness.registry import Registry
 from tests.support.harness.wait import patiently
 from tests.support.harness.load.noted import NotedLoad, Tools, check_logs
 
@@ -143,10 +145,35 @@ class Upgrade:
         check([(b.last_offset, b.count) for b in batches] == [(self.quiet.written - 1, 1)],
               f"{what}: a consumer gets a marker in the place of the removed last tombstone", batches)
 
+    def check_registry_refuses(self):
+        for i, node in self.cluster.nodes.items():
+            with Registry(node).wait_ready() as registry:
+                for method, path, body in (("POST", "/subjects/early/versions", {"schema": '"int"'}),
+                                           ("PUT", "/config", {"compatibility": "FULL"})):
+                    status, error = registry.call(method, path, body)
+                    check(status >= 400 and "fluxmq feature upgrade" in error["message"],
+                          f"below its level, node {i} refuses {method} {path} and names the remedy", error)
+                check(registry.get("/subjects") == [], "the registry is empty")
+
+    def register_schemas(self):
+        """Returns the schemas by their ids."""
+        schemas = {}
+        for node, schema in zip(self.cluster.nodes.values(), ('"int"', '"long"', '"double"'), strict=True):
+            with Registry(node).wait_ready() as registry:
+                schemas[registry.register("late", schema)] = schema
+        return schemas
+
+    def check_schemas(self, schemas):
+        for i, node in self.cluster.nodes.items():
+            with Registry(node).wait_ready() as registry:
+                versions = [registry.get(f"/subjects/late/versions/{version}") for version in (1, 2, 3)]
+            check({v["id"]: v["schema"] for v in versions} == schemas, f"node {i} has all schemas", versions)
+
     def run(self):
         new, old = self.options.fluxmq, self.options.old
         pair = [Transaction(self.cluster, f"long-{n}", LONG) for n in range(2)]
         self.roll(new, "upgrade")
+        self.check_registry_refuses()
         self.roll(old, "rollback")
         self.roll(new, "second upgrade")
 
@@ -156,7 +183,9 @@ class Upgrade:
         patiently(raised, PATIENCE, 0.1)
         self.committed[LONG] |= pair[0].end(True) | pair[1].end(False)
         self.check_topics("at the highest level")
+        schemas = self.register_schemas()
         self.roll(new, "restart")
+        self.check_schemas(schemas)
         self.check_topics("after another restart")
 
 
@@ -164,7 +193,7 @@ class Upgrade:
 @pytest.mark.old_release
 def test_upgrade_and_rollback(options):
     with (tempfile.TemporaryDirectory() as directory,
-          Cluster(fluxmq=options.old, properties=keyed.EAGER_BROKER) as cluster):
+          Cluster(fluxmq=options.old, properties=keyed.EAGER_BROKER, registry=True) as cluster):
         upgrade = Upgrade(options, cluster, directory)
         cluster.start()
         upgrade.prepare()
