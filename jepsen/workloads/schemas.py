@@ -61,7 +61,7 @@ class Registrar(Actor):
     interval_s = 0.1
 
     def any_node(self) -> int:
-        return self.rng.choice(list(self.context.cluster.nodes))
+        return int(self.rng.choice(list(self.context.cluster.nodes)))
 
     def step(self) -> None:
         now_s = self.recorder.now_ns() / 1e9

@@ -53,7 +53,8 @@ def judge(*events, acknowledged=ROWS):
     ("stale-schema-read", [read(404), versions(ROWS)]),
     ("schema-unavailable", [read(503, miss=503), versions(ROWS)]),
     ("schema-unavailable", [read(None, miss=503), versions(ROWS)]),
-    ("incompatible-schema", [write("ok", 1, 11), write("ok", NEXT, 12), versions([*ROWS, [11, 11, 1], [12, 12, NEXT]])]),
+    ("incompatible-schema", [write("ok", 1, 11), write("ok", NEXT, 12),
+                             versions([*ROWS, [11, 11, 1], [12, 12, NEXT]])]),
 ])
 def test_verdict(expected, events):
     assert judge(*events) == expected
