@@ -54,10 +54,10 @@ bool model_is_referenced(const struct schema_table *t, struct str key, int32_t v
                          bool with_deleted);
 
 #define EACH_SUBJECT(s, t)                                                                         \
-    for (const struct subject *s = NULL;                                                           \
+    for (const struct subject *(s) = NULL;                                                         \
          ((s) = schema_table_next_subject(t, STR_EMPTY, s)) != NULL;)
 #define EACH_VERSION(v, t, key)                                                                    \
-    for (const struct subject_version *v = schema_table_version_after(t, key, 0); (v) != NULL;     \
+    for (const struct subject_version *(v) = schema_table_version_after(t, key, 0); (v) != NULL;   \
          (v) = schema_table_version_after(t, key, (v)->version))
 
 #endif
