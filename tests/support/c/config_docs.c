@@ -79,6 +79,7 @@ static const struct subject working_subjects[] = {
      "See [Authorization](../security/authorization.md), [Quotas](../security/quotas.md) and\n"
      "[the audit log](../security/audit-log.md).",
      "acl.*,authorizer.*,allow.everyone.*,super.users,quota.*,controller.quota.*,audit.*"},
+    {"The schema registry", "See [its listener](../schemas/listener.md).", "schema.registry.*"},
     {"Logging, metrics and the console",
      "See [Monitoring](../operate/monitoring.md) and [the web console](../operate/console.md).",
      "log.level,log.format,metrics.*,console.*"},
