@@ -2,6 +2,8 @@
 
 #include <errno.h>
 #include <event2/buffer.h>
+#include <event2/bufferevent.h>
+#include <event2/bufferevent_ssl.h>
 #include <event2/event.h>
 #include <event2/http.h>
 #include <event2/listener.h>
@@ -15,9 +17,10 @@
 
 #include "protocol/base/check.h"
 
-#define BACKLOG         1024
-#define ACCEPT_RETRY_US 100000
-#define DRAIN_STEP_MS   10
+#define BACKLOG          1024
+#define ACCEPT_RETRY_US  100000
+#define JOINED_BYTES_MAX 8192
+#define DRAIN_STEP_MS    10
 
 /* ---- responses ---- */
 
@@ -32,6 +35,8 @@ void http_respond(struct evhttp_request *r, int status, const char *content_type
                   size_t size, void *to_free)
 {
     struct evkeyvalq *headers = evhttp_request_get_output_headers(r);
+    struct bufferevent *buffers =
+        evhttp_connection_get_bufferevent(evhttp_request_get_connection(r));
     char length[24];
 
     (void)snprintf(length, sizeof length, "%zu", size);
@@ -43,6 +48,9 @@ void http_respond(struct evhttp_request *r, int status, const char *content_type
         CHECK(evbuffer_add_reference(evhttp_request_get_output_buffer(r), body, size, on_body_sent,
                                      to_free) == 0);
     evhttp_send_reply(r, status, NULL, NULL);
+    /* With TLS, the headers and the body would each take a record and a system call. */
+    if (bufferevent_openssl_get_ssl(buffers) != NULL && size <= JOINED_BYTES_MAX)
+        (void)evbuffer_pullup(bufferevent_get_output(buffers), -1);
 }
 
 /* ---- the port ---- */
@@ -174,6 +182,21 @@ static void set_up(struct http_listener *l, struct evconnlistener *listener)
     l->connections = http_connections_new(l->base, l->http, &o->connections);
 }
 
+/* libevent changes a socket's events several times for each request. With the changelist, only the
+ * result reaches the kernel. That is safe because no descriptor is duplicated. */
+static struct event_base *base_new(void)
+{
+    struct event_config *config = event_config_new();
+
+    CHECK(config != NULL &&
+          event_config_set_flag(config, EVENT_BASE_FLAG_EPOLL_USE_CHANGELIST) == 0);
+
+    struct event_base *base = event_base_new_with_config(config);
+
+    event_config_free(config);
+    return base;
+}
+
 enum err http_listener_init(struct http_listener *l, const struct http_listener_options *o,
                             struct errmsg *why)
 {
@@ -181,7 +204,7 @@ enum err http_listener_init(struct http_listener *l, const struct http_listener_
 
     event_set_log_callback(drop_log_line);
     *l = (struct http_listener){.options = *o, .stop_fd = eventfd(0, EFD_CLOEXEC)};
-    l->base = l->stop_fd >= 0 ? event_base_new() : NULL;
+    l->base = l->stop_fd >= 0 ? base_new() : NULL;
     if (l->base == NULL)
         (void)fail(l, strerror(errno), why);
     else
