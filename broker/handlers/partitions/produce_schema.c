@@ -11,6 +11,9 @@
 /* A barrier may take as long as the request's timeout, within these bounds. */
 #define BARRIER_TIMEOUT_MS_MIN 1000
 #define BARRIER_TIMEOUT_MS_MAX 5000
+/* If parsing took more of the budget than this, a retry may pass, because it finds the cache warm.
+ */
+#define PARSING_NS_NOTABLE (SCHEMA_BATCH_CPU_NS_MAX / 10)
 
 /* A request checks one batch at a time, so all of its batches share this. */
 struct produce_schema {
@@ -21,7 +24,8 @@ struct produce_schema {
     struct topic_schemas schemas; /* the pool's copy of what the worker keeps */
     struct schema_check check;
     enum schema_check_progress progress;
-    uint64_t cpu_ns; /* that the batch has taken */
+    uint64_t cpu_ns;     /* that the batch has taken */
+    uint64_t parsing_ns; /* the part of it in turns that parsed a schema */
     struct barrier_wait barrier;
     uint64_t barrier_began_ns; /* or will begin */
     bool has_taken_barrier;    /* and then `barrier.err` is its result */
@@ -103,7 +107,7 @@ static struct str printable(struct request *r, const struct errmsg *why)
     return request_text(r, "%s", text);
 }
 
-/* Java and librdkafka show each record's own message (KIP-467). Other clients show only the
+/* Java and librdkafka pass each record's own message on (KIP-467). Some clients show only the
  * batch's message, so it repeats the first one. */
 static void describe_refusals(struct request *r, const struct produce_schema *s)
 {
@@ -114,6 +118,8 @@ static void describe_refusals(struct request *r, const struct produce_schema *s)
     out->error_message = request_text(
         r, "One or more records have been rejected by schema validation. Record %d: %.*s",
         (int)refusals[0].batch_index, STR_ARG(first));
+    log_debug(r->home->logger, "conn", "%s: schema validation refused a record for %.*s: %.*s",
+              request_peer(r), STR_ARG(s->check.options.topic), STR_ARG(first));
     if (!CODEC_ARRAY(&r->arena, out->record_errors, s->check.refusal_count,
                      produce_response_batch_index_and_error_message))
         return; /* the error code says enough */
@@ -123,17 +129,18 @@ static void describe_refusals(struct request *r, const struct produce_schema *s)
     }
 }
 
-/* The reason may quote a record, so only the producer gets it. */
+/* The reason may quote a record, so it is logged only at the level debug. */
 static void note_refusal(struct request *r, const struct schema_batch *b)
 {
     const struct log_identity *id = log_identity(replica_log(b->replica));
 
     counter_add(&r->worker->metrics.schema_refused_records, (uint64_t)b->batch->record_count);
     if (r->conn != NULL && worker_first_offence(r->worker, request_peer_host(r), "schema"))
-        log_info(r->home->logger, "conn",
-                 "%s: schema validation refused a batch from client \"%.*s\" for %s-%d; the "
-                 "producer's error has the reason (logged once per peer)",
-                 request_peer(r), STR_ARG(r->client_id), id->topic, (int)id->partition);
+        log_info(
+            r->home->logger, "conn",
+            "%s: schema validation refused a batch from client \"%.*s\" for %s-%d; the "
+            "response has the reason, and so has the log at level debug (logged once per peer)",
+            request_peer(r), STR_ARG(r->client_id), id->topic, (int)id->partition);
 }
 
 /* Another connection may have stored the batch while it was checked. */
@@ -159,7 +166,7 @@ static void conclude(struct request *r, const struct produce_schema *s)
              "This node does not know the record's schema, and the metadata quorum did not answer "
              "in time. Try again.");
     } else if (s->progress == SCHEMA_CHECK_GOES_ON &&
-               (s->check.has_parsed || s->cpu_ns < SCHEMA_BATCH_CPU_NS_MAX)) {
+               (s->parsing_ns > PARSING_NS_NOTABLE || s->cpu_ns < SCHEMA_BATCH_CPU_NS_MAX)) {
         fail(r, &s->batch, ERR_NOT_ENOUGH_REPLICAS,
              "The schemas of the batch were not loaded in time. Try again.");
     } else if (s->progress == SCHEMA_CHECK_GOES_ON) {
@@ -182,11 +189,16 @@ static void check_on_pool(struct request *r)
     struct produce_schema *s = *produce_schema_of(r);
     uint64_t cpu_before_ns = env_thread_cpu_ns(r->home->env);
     uint64_t until_ns = request_now_ns(r) + REQUEST_SLICE_NS;
+    int32_t parses_before = s->check.parse_count;
 
     do
         s->progress = schema_check_step(&s->check);
     while (s->progress == SCHEMA_CHECK_GOES_ON && request_now_ns(r) < until_ns);
-    s->cpu_ns += env_thread_cpu_ns(r->home->env) - cpu_before_ns;
+
+    uint64_t cpu_ns = env_thread_cpu_ns(r->home->env) - cpu_before_ns;
+
+    s->cpu_ns += cpu_ns;
+    s->parsing_ns += s->check.parse_count > parses_before ? cpu_ns : 0;
 }
 
 static void await_barrier(struct request *r);
@@ -230,7 +242,7 @@ static bool begin_check(struct request *r, struct produce_schema *s)
         return false;
     s->image = image_ref(i);
     s->schemas = *kept;
-    s->cpu_ns = 0;
+    s->cpu_ns = s->parsing_ns = 0;
     schema_check_init(&s->check,
                       &(struct schema_check_options){
                           .batch = s->batch.batch,

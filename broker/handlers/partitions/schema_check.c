@@ -104,7 +104,7 @@ static enum err parse_schema(struct schema_check *c, struct part *p, struct errm
         return ERR_NONE;
     if (schema_cache_load(c->options.cache, c->options.table, s->stored, &s->parsed, &reason) ==
         ERR_NONE) {
-        c->has_parsed = true;
+        c->parse_count++;
         return ERR_NONE;
     }
     s->parsed = NULL;

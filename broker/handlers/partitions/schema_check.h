@@ -53,7 +53,7 @@ struct schema_check {
     struct record_iterator records;
     struct named_schema key, value;
     struct buffer payload, subject;
-    bool has_parsed; /* a schema was not in the cache */
+    int32_t parse_count; /* of schemas that were not in the cache */
     /* The check ends at the last refusal that fits here. */
     struct schema_refusal *refusals;
     int32_t refusal_count;

@@ -522,6 +522,7 @@ static void a_long_check_takes_turns_and_has_a_budget(void **state)
                      ERR_NONE);
     assert_int_equal(f->pool_jobs, 1000 * MS / REQUEST_SLICE_NS);
     formats.decoded = 0;
+    formats.are_cached = false;
     assert_int_equal(produce_as(f, (struct shape){.repeats = 9000}, VALUES(BYTES(ID("\1")))),
                      ERR_MESSAGE_TOO_LARGE);
     assert_int_equal(formats.decoded, SCHEMA_BATCH_CPU_NS_MAX / MS);
