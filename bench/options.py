@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from bench.lines import failover
-from bench.lines.catalog import LINES, NAMES, NEED_JAVA, SETS, SHAPES
+from bench.lines.catalog import LINES, NAMES, NEED_BASELINE, NEED_JAVA, SETS, SHAPES
 from bench.lines.core import TURNS
 from bench.report import results
 from bench.runner.servers import TOPIC_PARTITIONS
@@ -37,7 +37,7 @@ COUNTS = {
     "records": "records in a turn; single and cluster send a quarter as many of 1 KB",
     "requests": "requests of one record in a turn",
     "paced": "records in a turn at 1,000 per second",
-    "megabytes": "MB in a turn; compaction-latency takes four times as many",
+    "megabytes": "MB in a turn; compaction-latency takes four times as many; in schemas, MB of texts",
     "trials": "trials of each fault with each client",
     "members": "members of the group",
     "groups": "groups that commit offsets",
@@ -45,6 +45,8 @@ COUNTS = {
     "ids": "idle transactional ids",
     "keys": "keys to compact",
     "acls": "ACLs",
+    "schemas": "schemas that are looked up",
+    "versions": "versions of schemas-start",
 }
 
 
@@ -126,7 +128,7 @@ def selected(o: argparse.Namespace) -> list[str]:
         short = {line.removeprefix(f"{name}-"): [line] for name in o.names for line in NAMES[name]}
         wanted = {line for name in o.only for line in (NAMES | short)[name]}
     unwanted = {f"failover-{fault}" for fault in failover.FAULTS if o.faults and fault not in o.faults}
-    unwanted |= set(NEED_JAVA if o.kafka == "" else []) | set([] if o.baseline else ["security-plaintext"])
+    unwanted |= set(NEED_JAVA if o.kafka == "" else []) | set([] if o.baseline else NEED_BASELINE)
     unwanted |= {"commits-many"} if "kafka_broker" in o else set()
     return [name for name in LINES if name in wanted and (name not in unwanted or name in (o.only or o.names))]
 

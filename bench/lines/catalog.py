@@ -1,7 +1,7 @@
 """All lines in the order in which they run, and the names that select several of them."""
 
 from bench.lines import clients, commands, commits, compaction, core, failover, groups, partitions, quotas, scale
-from bench.lines import security, transactions
+from bench.lines import schemas, security, transactions
 
 SETS = {
     "core": core.LINES,
@@ -14,6 +14,7 @@ SETS = {
     "transactions": transactions.LINES,
     "compaction": compaction.LINES,
     "security": security.LINES,
+    "schemas": schemas.LINES,
     "quotas": quotas.LINES,
     "scale": scale.LINES,
     "partitions": partitions.LINES,
@@ -23,3 +24,4 @@ SHAPES = ["flush-one", "idle", "consumer", "spread", "many"]
 NAMES = {name: [name] for name in LINES} | {name: list(lines) for name, lines in SETS.items()}
 NAMES |= {"shapes": SHAPES, "all": list(LINES)}
 NEED_JAVA = ["java", "java-lz4", "minute", "minute-lz4", "single-java", "quotas"]
+NEED_BASELINE = ["security-plaintext", "schemas-memory"]

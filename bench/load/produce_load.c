@@ -12,8 +12,11 @@
  *                  many are in flight, and its latency counts from that time.
  *   ms=1000        stops sending after this time
  *   mb=0           stops sending after this many MB of values, if it is not 0
+ *   values=HEX,HEX...  the records take these values in turn, instead of random ones of `size`
+ *   schema_header=HEX  each record has this value in the header __value_schema_id
  *
- * The first value of each batch begins with the time at which it was due and with a serial number.
+ * Without `values`, the first value of each batch begins with the time at which it was due and with
+ * a serial number.
  * Prints one JSON object, which has the digest (digest.h) of the acknowledged records.
  */
 #include <inttypes.h>
@@ -58,7 +61,9 @@ struct connection {
 
 struct load {
     int64_t size, batch, connections, partitions, depth, acks, rate, ms, mb;
-    struct request *requests; /* one for each partition */
+    const char *values, *schema_header; /* NULL if they are not given */
+    int64_t first_size, batch_bytes;    /* of the values of a batch */
+    struct request *requests;           /* one for each partition */
     struct connection *conns;
     /* Over all records but the first: the sum of the value factors, and of factor * index. */
     uint64_t factors, indexed_factors;
@@ -67,31 +72,55 @@ struct load {
     struct arena arena;
 };
 
+/* Decodes the digits at *hex up to a comma or the end, and moves *hex over them. */
+static struct bytes take_hex(struct load *l, const char **hex)
+{
+    size_t digits = strspn(*hex, "0123456789abcdef");
+    uint8_t *bytes = arena_alloc(&l->arena, digits / 2 + 1);
+
+    if (bytes == NULL || digits % 2 != 0 || digits != strcspn(*hex, ","))
+        fail("a value is too long, or is not in lower-case hexadecimal");
+    for (size_t i = 0; i < digits / 2; i++, *hex += 2)
+        bytes[i] = (uint8_t)strtoul((char[]){(*hex)[0], (*hex)[1], '\0'}, NULL, 16);
+    return (struct bytes){bytes, (int32_t)(digits / 2)};
+}
+
 static struct iobuf *make_batch(struct load *l)
 {
     struct record_batch_builder builder;
     struct iobuf *batch = NULL;
-    uint8_t *value = xmalloc((size_t)l->size);
+    uint8_t *random = xmalloc((size_t)l->size);
+    const char *values = l->values, *header_hex = l->schema_header != NULL ? l->schema_header : "";
+    const struct record_header header = {STR_LIT("__value_schema_id"), take_hex(l, &header_hex)};
     uint64_t noise = now_us();
     int64_t now_ms = (int64_t)time(NULL) * 1000;
 
     record_batch_builder_init(&builder, 0);
     for (int64_t i = 0; i < l->batch; i++) {
+        struct bytes value = {random, (int32_t)l->size};
+
         for (int64_t k = 0; k < l->size; k++) {
             noise = noise * UINT64_C(6364136223846793005) + 1;
-            value[k] = (uint8_t)(noise >> 56);
+            random[k] = (uint8_t)(noise >> 56);
         }
-        record_batch_builder_add(&builder, now_ms, BYTES_NULL,
-                                 (struct bytes){value, (int32_t)l->size}, NULL, 0);
+        if (values != NULL) {
+            value = take_hex(l, &values);
+            values = *values == ',' ? values + 1 : l->values;
+        }
+        record_batch_builder_add(&builder, now_ms, BYTES_NULL, value, &header,
+                                 l->schema_header != NULL);
+        l->batch_bytes += value.len;
         if (i > 0) {
-            l->factors += value_factor(value, (size_t)l->size);
-            l->indexed_factors += value_factor(value, (size_t)l->size) * (uint64_t)i;
+            l->factors += value_factor(value.ptr, (size_t)value.len);
+            l->indexed_factors += value_factor(value.ptr, (size_t)value.len) * (uint64_t)i;
+        } else {
+            l->first_size = value.len;
         }
     }
     if (record_batch_builder_finish(&builder, &batch) != ERR_NONE)
         fail("cannot make a batch");
     record_batch_builder_deinit(&builder);
-    free(value);
+    free(random);
     return batch;
 }
 
@@ -146,13 +175,16 @@ static void send_one(struct load *l, struct connection *c, uint64_t due_us)
 
     if (c->sent - c->answered == IN_FLIGHT_MAX)
         fail("the broker is %d requests behind the rate", IN_FLIGHT_MAX);
-    store_be64(r->stamp, due_us);
-    store_be64(r->stamp + 8, l->sent++);
-    store_be32(
-        r->batch + RECORD_BATCH_CRC_START - 4,
-        crc32c(0, r->batch + RECORD_BATCH_CRC_START, r->batch_size - RECORD_BATCH_CRC_START));
+    if (l->values == NULL) {
+        store_be64(r->stamp, due_us);
+        store_be64(r->stamp + 8, l->sent);
+        store_be32(
+            r->batch + RECORD_BATCH_CRC_START - 4,
+            crc32c(0, r->batch + RECORD_BATCH_CRC_START, r->batch_size - RECORD_BATCH_CRC_START));
+    }
+    l->sent++;
     c->ring[c->sent++ % IN_FLIGHT_MAX] =
-        (struct in_flight){due_us, value_factor(r->stamp, (size_t)l->size)};
+        (struct in_flight){due_us, value_factor(r->stamp, (size_t)l->first_size)};
     if (send(c->fd, r->frame, r->frame_size, MSG_NOSIGNAL) != (ssize_t)r->frame_size)
         fail("cannot send a request");
 }
@@ -203,7 +235,7 @@ static uint64_t next_due_us(const struct load *l)
 static bool has_more(const struct load *l)
 {
     return next_due_us(l) < l->began_us + (uint64_t)l->ms * 1000 &&
-           (l->mb == 0 || (int64_t)l->sent * l->batch * l->size < l->mb * 1000000);
+           (l->mb == 0 || (int64_t)l->sent * l->batch_bytes < l->mb * 1000000);
 }
 
 /* Returns how long to wait for responses, in microseconds. */
@@ -262,6 +294,14 @@ static void connect_all(struct load *l, const char *port)
     }
 }
 
+static bool is_text_setting(const char *word, const char *prefix, const char **text)
+{
+    if (strncmp(word, prefix, strlen(prefix)) != 0)
+        return false;
+    *text = word + strlen(prefix);
+    return true;
+}
+
 int main(int argc, char **argv)
 {
     struct load l = {.size = 100,
@@ -286,8 +326,11 @@ int main(int argc, char **argv)
     struct iobuf *batch;
     int64_t records;
 
-    for (int i = 3; i < argc; i++)
-        apply_setting(settings, argv[i]);
+    for (int i = 3; i < argc; i++) {
+        if (!is_text_setting(argv[i], "values=", &l.values) &&
+            !is_text_setting(argv[i], "schema_header=", &l.schema_header))
+            apply_setting(settings, argv[i]);
+    }
     if (argc < 3 || l.size < STAMP_SIZE || l.batch < 1 || l.connections < 1 || l.partitions < 1 ||
         l.depth < 1 || l.acks == 0 || l.rate < 0 || l.ms < 1)
         fail("usage: produce_load PORT TOPIC [NAME=NUMBER]...; see bench/load/produce_load.c");
@@ -303,7 +346,8 @@ int main(int argc, char **argv)
     records = (int64_t)l.answered * l.batch;
     printf("{\"records\": %" PRId64 ", \"bytes\": %" PRId64 ", \"digest\": %" PRIu64
            ", \"seconds\": %.6f",
-           records, records * l.size, l.digest, (double)(now_us() - l.began_us) / 1e6);
+           records, (int64_t)l.answered * l.batch_bytes, l.digest,
+           (double)(now_us() - l.began_us) / 1e6);
     latencies_finish(&l.latencies);
     puts("}");
     return 0;

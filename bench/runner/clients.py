@@ -67,7 +67,7 @@ class Clients:
     def __init__(self, tools: Path, work: Path, jars: str | None) -> None:
         self.tools, self.work, self.jars = tools, work, jars
 
-    def produce(self, port: int, topic: str, seconds: float, **settings: int) -> Report:
+    def produce(self, port: int, topic: str, seconds: float, **settings: int | str) -> Report:
         words = [f"{name}={value}" for name, value in settings.items()]
         with started(self.tools / "produce_load", port, topic, f"ms={round(seconds * 1000)}", *words) as client:
             return client.report(seconds)

@@ -64,6 +64,14 @@ FIGURES = {
     "compiler_share": "share of the JIT compiler",
     "cpu_s": "CPU s",
     "quota_share": "rate over quota",
+    "lookups_per_cpu_s": "lookups per CPU second",
+    "lookup_rate": "lookups/s",
+    "cpu_ns_per_record": "CPU ns per record",
+    "added_s": "added s of the start",
+    "added_cpu_s": "added CPU s of the start",
+    "cpu_per_offset": "CPU µs per offset",
+    "device_per_offset": "bytes to the device per offset",
+    "snapshots": "snapshots of one node",
 }
 FIGURES |= {f"max_{name}": f"{text}, worst" for name, text in FIGURES.items()}
 

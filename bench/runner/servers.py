@@ -123,7 +123,7 @@ class Server:
         cost.cpu_s = cpu - cost.compiler_s
         cost.device_written, cost.device_read = machine.device_written() - written, machine.device_read() - read
 
-    def produce(self, topic: Topic, seconds: float, **settings: int) -> Report:
+    def produce(self, topic: Topic, seconds: float, **settings: int | str) -> Report:
         return topic.add(self.clients.produce(self.first.port, topic.name, seconds, **settings))
 
     def rdkafka(self, mode: str, topic: Topic, *settings: str) -> Report:

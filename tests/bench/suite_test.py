@@ -30,6 +30,7 @@ FLAGS_OF_SETS = {
     "transactions": "--baseline /bin/true --protocol v1 --producers 1 2 --seconds 1 --commits 9 --ids 9 --records 9",
     "compaction": "--megabytes 1 --rounds 1 --keys 99",
     "security": "--old /bin/true --rounds 1 --warm 0.5 --records 9 --requests 9 --acls 9 --connections 9",
+    "schemas": "--old /bin/true --rounds 1 --seconds 1 --schemas 9 --versions 99 --megabytes 1 --connections 3",
     "quotas": "--seconds 1",
     "shapes": "--idle 500 --spread 500 --many 5000 --sustain 1 --resume",
 }
