@@ -45,10 +45,25 @@ static inline bool record_marks_are_needed(const struct record_marks *m)
     return m->header.len > 0;
 }
 
+/* Compares a mark or a header's name. The usual sizes take two overlapping loads, because a call of
+ * memcmp() would cost as much as the rest of a record. */
+static inline __attribute__((always_inline)) bool record_marks_equal(const void *a, const void *b,
+                                                                     size_t size)
+{
+    const uint8_t *x = a, *y = b;
+
+    if (size >= 16 && size <= 32)
+        return memcmp(x, y, 16) == 0 && memcmp(x + size - 16, y + size - 16, 16) == 0;
+    if (size >= 4 && size <= 8)
+        return memcmp(x, y, 4) == 0 && memcmp(x + size - 4, y + size - 4, 4) == 0;
+    return memcmp(x, y, size) == 0;
+}
+
 /* Whether the key or value `data` is acceptable. `header` is as record_marks_header() returns it.
  */
-static inline bool record_marks_accept(const struct record_marks *m, struct bytes header,
-                                       struct bytes data)
+static inline __attribute__((always_inline)) bool record_marks_accept(const struct record_marks *m,
+                                                                      struct bytes header,
+                                                                      struct bytes data)
 {
     if (!record_marks_are_needed(m) || data.len < 0)
         return true;
@@ -58,8 +73,7 @@ static inline bool record_marks_accept(const struct record_marks *m, struct byte
 
     for (const struct record_mark *k = m->kept; k < m->kept + m->count; k++) {
         if (k->is_in_header == is_in_header && from.len >= k->size &&
-            memcmp(from.ptr, k->bytes, RECORD_MARK_BYTES_MIN) == 0 &&
-            (k->size == RECORD_MARK_BYTES_MIN || memcmp(from.ptr, k->bytes, k->size) == 0))
+            record_marks_equal(from.ptr, k->bytes, k->size))
             return true;
     }
     return false;

@@ -68,7 +68,7 @@ INLINE void note_header(const struct record_marks *m, struct bytes name, struct 
                         struct bytes *header)
 {
     if (name.len == m->header.len && name.len > 0 &&
-        memcmp(name.ptr, m->header.ptr, (size_t)name.len) == 0)
+        record_marks_equal(name.ptr, m->header.ptr, (size_t)name.len))
         *header = value;
 }
 

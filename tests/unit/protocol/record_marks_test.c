@@ -167,6 +167,19 @@ static void marked_records_are_taken_in_runs(void **state)
     iobuf_unref(batch);
 }
 
+static void marks_of_every_size_are_compared_whole(void **state)
+{
+    (void)state;
+    for (size_t size = 1; size <= 40; size++) {
+        for (size_t at = 0; at <= size; at++) {
+            uint8_t a[41] = {0}, b[41] = {0};
+
+            b[at] = 1;
+            assert_int_equal(record_marks_equal(a, b, size), at == size);
+        }
+    }
+}
+
 static void the_oldest_mark_makes_room(void **state)
 {
     struct record_marks m = {.header = STR_LIT("v")};
@@ -188,6 +201,7 @@ int main(void)
         cmocka_unit_test(the_bytes_after_a_short_field_do_not_complete_a_mark),
         cmocka_unit_test(the_last_header_wins_over_the_prefix),
         cmocka_unit_test(marked_records_are_taken_in_runs),
+        cmocka_unit_test(marks_of_every_size_are_compared_whole),
         cmocka_unit_test(the_oldest_mark_makes_room),
     };
 
