@@ -177,7 +177,7 @@ def starts(session: Session) -> Cases:
         cases = session.in_turns({server.name: partial(case, server) for server in servers}, warm_up=False)
         for name in (FLUXMQ, A_TENTH):
             for full, empty in zip(cases[name], cases[EMPTY], strict=True):
-                full |= {added: full[figure] - empty[figure] for added, figure in ADDED.items()}
+                full |= {added: max(0, full[figure] - empty[figure]) for added, figure in ADDED.items()}
         for server in servers:
             scale.timed_start(server, probes[server.name])
         return {case_name(name, variant): rounds for name, rounds in cases.items()}
