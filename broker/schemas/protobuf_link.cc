@@ -269,8 +269,11 @@ class Linker
 
     void link_message_type(const Symbol &scope, Field &f, Message &type)
     {
+        /* If two fields could declare an entry, their order must not decide which one does. */
+        const Field *rival = type.declared_by;
         bool can_declare = type.symbol->parent == &scope && type.symbol->file == file &&
-                           type.declared_by == nullptr;
+                           (rival == nullptr ||
+                            (rival->is_map && f.type != Type::GROUP && f.number < rival->number));
 
         f.is_map = f.type == Type::MESSAGE && f.label == Label::REPEATED && type.is_map_entry &&
                    f.symbol == nullptr && has_shape_of_entry(type);
