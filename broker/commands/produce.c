@@ -245,13 +245,21 @@ static bool refuse_line(struct input *in, const char *cause)
     return false;
 }
 
+/* An empty line can be neither JSON nor a key with a value, and files often end with one. */
+static bool is_skipped(const struct input *in, struct str line)
+{
+    while (in->value_schema.is_given && line.len > 0 &&
+           (line.ptr[line.len - 1] == ' ' || line.ptr[line.len - 1] == '\t'))
+        line.len--;
+    return line.len == 0 && (in->is_json || in->separator.len > 0 || in->value_schema.is_given);
+}
+
 static bool take_line(struct input *in, struct str line)
 {
     struct outgoing_record record;
     struct errmsg why;
 
-    /* An empty line can be neither JSON nor a key with a value, and files often end with one. */
-    if (line.len == 0 && (in->is_json || in->separator.len > 0 || in->value_schema.is_given)) {
+    if (is_skipped(in, line)) {
         in->line++;
         in->skipped++;
         return true;

@@ -167,6 +167,24 @@ static void add_frame(const struct schema_frame *frame, struct buffer *out)
     buffer_add(out, frame->guid.b, sizeof frame->guid.b);
 }
 
+/* The caller names the line of the input and goes on with the sentence. So this drops the "line 1"
+ * of a syntax error, and the full stop. */
+static bool fail_to_encode(const struct part *p, struct errmsg *cause, struct errmsg *why)
+{
+    static const char FIRST_LINE[] = "at line 1, column";
+    char *at = strstr(cause->text, FIRST_LINE);
+    size_t size = strlen(cause->text);
+
+    if (size > 0 && cause->text[size - 1] == '.')
+        cause->text[size - 1] = '\0';
+    if (at != NULL)
+        errmsg_set(why, "cannot encode its %s: %.*sat column%.400s", p->name,
+                   (int)(at - cause->text), cause->text, at + strlen(FIRST_LINE));
+    else
+        errmsg_set(why, "cannot encode its %s: %.470s", p->name, cause->text);
+    return false;
+}
+
 static bool encode(struct record_encoder *e, const struct part *p, struct task task,
                    struct arena *arena, struct outgoing_record *r, struct errmsg *why)
 {
@@ -187,10 +205,8 @@ static bool encode(struct record_encoder *e, const struct part *p, struct task t
     size_t framed = e->encoded.size;
 
     if (schema_encode(found.schema, is_protobuf && task.message.len > 0 ? task.message : STR_EMPTY,
-                      task.json, &e->encoded, &cause) != ERR_NONE) {
-        errmsg_set(why, "cannot encode its %s: %.470s", p->name, cause.text);
-        return false;
-    }
+                      task.json, &e->encoded, &cause) != ERR_NONE)
+        return fail_to_encode(p, &cause, why);
     if (e->encoded.overflowed || !arena_str(arena, buffer_str(&e->encoded), &copy))
         return too_large(why);
 

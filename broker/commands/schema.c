@@ -169,10 +169,38 @@ static json_t *check(struct cli *cli, struct str body)
                      texts_of(json_node_get(reply.json, "warnings")));
 }
 
+/* What `text` has between `start` and `end`, or null. */
+static struct str between(const char *text, const char *start, const char *end)
+{
+    const char *from = strstr(text, start);
+    size_t size = from != NULL ? strlen(from + strlen(start)) : 0;
+
+    if (size < strlen(end) || strcmp(from + strlen(start) + size - strlen(end), end) != 0)
+        return STR_NULL;
+    return (struct str){from + strlen(start), (int32_t)(size - strlen(end))};
+}
+
+/* The API wraps each reason in braces, as in {errorType:'TYPE', description:'SENTENCE'}. */
+static const char *sentence_of(struct admin *a, const json_t *reason)
+{
+    const char *text = json_string_value(reason);
+    struct str description = between(text, "', description:'", "'}");
+    struct str version = between(text, "{oldSchemaVersion: ", "}");
+    struct str level = between(text, "{compatibility: '", "'}");
+
+    if (!str_is_null(description))
+        return admin_printf(a, "%.*s", STR_ARG(description)).ptr;
+    if (!str_is_null(version))
+        return admin_printf(a, "The old schema is version %.*s", STR_ARG(version)).ptr;
+    if (!str_is_null(level))
+        return admin_printf(a, "The compatibility level is %.*s", STR_ARG(level)).ptr;
+    return text;
+}
+
 static void say_each(const struct cli *cli, const char *label, const json_t *texts)
 {
     for (size_t i = 0; i < json_array_size(texts); i++)
-        cli_say(cli, "%s%s", label, json_string_value(json_array_get(texts, i)));
+        cli_say(cli, "%s%s", label, sentence_of(cli->admin, json_array_get(texts, i)));
 }
 
 /* A mistyped subject has no versions, so every schema would pass. */
@@ -221,7 +249,7 @@ static int explain_conflict(struct cli *cli, struct str body)
     const json_t *reasons = json_object_get(verdict, "reasons");
 
     for (size_t i = 0; i < json_array_size(reasons); i++)
-        admin_warn(a, "%s", json_string_value(json_array_get(reasons, i)));
+        admin_warn(a, "%s", sentence_of(a, json_array_get(reasons, i)));
     if (json_array_size(reasons) > 0)
         errmsg_set(&refusal,
                    "the schema was not registered, because it is not compatible with "

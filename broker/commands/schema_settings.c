@@ -6,6 +6,7 @@
 #include "broker/text/words.h"
 
 #define HTTP_NOT_FOUND 404
+#define NOT_PERMITTED  42205 /* an error code */
 
 struct setting {
     const char *route, *noun, *values;
@@ -46,8 +47,12 @@ static bool change(struct cli *cli, const struct setting *s, struct str body)
                reply.status == HTTP_NOT_FOUND;
     if (cli_has(cli, "--force"))
         target = admin_printf(a, "%s?force=true", target.ptr);
-    return str_is_null(body) || schema_call(a, (struct registry_request){"PUT", target, body},
-                                            &reply, "set the %s", s->noun);
+    if (str_is_null(body) || schema_call(a, (struct registry_request){"PUT", target, body}, &reply,
+                                         "set the %s", s->noun))
+        return true;
+    if (reply.error_code == NOT_PERMITTED && strcmp(s->route, "/mode") == 0)
+        admin_fail(a, EXIT_FINDING, "schemas exist already; add --force to set IMPORT anyway");
+    return false;
 }
 
 /* Changes the setting if that is asked for, begins the result, and returns what applies now. */

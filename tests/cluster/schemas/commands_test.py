@@ -100,7 +100,8 @@ def test_register_show_and_check(t):
     t.refuses(1, "did you mean orders-value?", "schema", "list", "orders")
 
     breaking = t.file("breaking.avsc", order({"name": "weight", "type": "int"}))
-    t.fails(1, "weight", "schema", "check", "orders-value", breaking)
+    said = t.fails(1, "weight", "schema", "check", "orders-value", breaking).stdout
+    assert b"- The old schema is version 2\n" in said and b"errorType" not in said
     t.fails(1, "weight", "schema", "register", "orders-value", breaking)
     t.fails(0, "nothing to compare", "schema", "check", "orders-valeu", breaking)
     scales = [{"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": scale} for scale in (2, 3)]
@@ -120,6 +121,7 @@ def test_settings_and_deletion(t):
     assert t.json("schema", "compatibility", "--set", "full")["compatibility"] == "FULL"
     assert t.json("schema", "compatibility", "orders", "--unset")["compatibility"] == "FULL"
     t.refuses(2, "write --set READONLY", "schema", "mode", "READONLY")
+    t.refuses(1, "add --force", "schema", "mode", "--set", "import")
     t.out("schema", "mode", "--set", "readonly")
     t.refuses(1, "read-only", "schema", "register", "new", t.file("new.avsc", '"long"'))
     assert t.json("schema", "mode", "--unset")["mode"] == "READWRITE"
@@ -143,7 +145,7 @@ def test_avro_records(t):
     key = t.register("orders-key", MONEY)
     good, payload = b'{"id":"a","price":{"cents":3}}', b"\x02a\x06"
     t.out("produce", "orders", "--encode", "--encode-key", "-K", ":", "--null-marker", "null",
-          given=b'{"cents":1}:' + good + b'\r\n\n{"cents":2}:null')
+          given=b'{"cents":1}:' + good + b'\r\n\n  \n{"cents":2}:null')
     assert t.raw("orders") == (framed(key["id"], b"\x02|") + framed(value["id"], payload + b"|;") +
                                framed(key["id"], b"\x04|null|;"))
     text = t.out("consume", "orders", "-e", "--decode", "--print-key")
@@ -155,6 +157,8 @@ def test_avro_records(t):
     bad = good + b'\n{"id":"b","price":{"cents":"x"}}\n'
     said = t.fails(1, "line 2", "produce", "text", "--subject", "orders-value", given=bad).stderr
     assert b"cents" in said and b"only line 1 was written" in said
+    t.refuses(1, "line 2: cannot encode its value: The JSON is invalid at column", "produce", "orders", "--encode",
+              given=b'\n{"id":')
     t.refuses(1, "copy-value", "produce", "copy", "--encode", given=good)
     t.refuses(2, "no keys to encode", "produce", "orders", "--encode-key")
     t.refuses(1, "not PROTOBUF", "produce", "orders", "--message", "Order")
