@@ -215,7 +215,7 @@ static enum err collect(struct collection *c, const struct registry_schema *s, s
     c->imports = arena_array(c->arena, SCHEMA_IMPORTS_MAX, sizeof *c->imports);
     if (c->imports == NULL)
         return too_large(why);
-    while (e == ERR_NONE && (at != &root || root.next < s->reference_count)) {
+    while (e == ERR_NONE && (at->referrer != NULL || at->next < at->schema.reference_count)) {
         if (at->next < at->schema.reference_count) {
             e = descend(c, &at, why);
         } else {
