@@ -3,6 +3,7 @@
 import {h} from "./dom.js";
 
 const INDENT_MAX = 32; // deep nesting must not multiply the size
+const LINE_DEPTH_MAX = 4; // of the brackets within one line
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s"{}[\],:]+/g;
 const STRING = /("[^"\\]*(?:\\.[^"\\]*)*")/;
 
@@ -32,7 +33,7 @@ function oneLine(tokens, first, width) {
   if (tokens[first + (tokens[first] === "[" ? 1 : 3)] === "{" && !closes(tokens[first + 1])) return undefined;
   let text = "";
   for (let i = first, depth = 0; i < tokens.length; i++) {
-    if (i > first + 1 && text.length + tokens[i].length > width) break;
+    if (depth > LINE_DEPTH_MAX || (i > first + 1 && text.length + tokens[i].length > width)) break;
     text += tokens[i] === "," || tokens[i] === ":" ? tokens[i] + " " : tokens[i];
     depth += Number(opens(tokens[i])) - Number(closes(tokens[i]));
     if (depth === 0) return {text, last: i};
