@@ -126,7 +126,8 @@ def topics(t, c):
     c.create("checked", configs={"confluent.key.schema.validation": "true", "value.schema.validation.mode": "full",
                                  "confluent.schema.validation.context.name": ".staging"})
     t.open("topics/checked/schemas")
-    t.shows("a topic shows its validation", re.compile(r"by id.*checked-key in the context .staging.*full.*checked-value", re.S))
+    t.shows("a topic shows its validation",
+            re.compile(r"by id.*checked-key in the context .staging.*full.*checked-value", re.S))
     t.shoot("validation")
     with Registry(c.nodes[1]) as r:
         value = schemas.frame(r.register(":.staging:checked-value", '"boolean"')) + b"\1"
