@@ -192,6 +192,9 @@ static void the_stored_form_is_javas(UNUSED void **state)
                 "{'type':'record','name':'R','namespace':'a','doc':'','fields':[{'name':'f','type':"
                 "'float','doc':'d','default':'NaN','order':'ignore','p':0},{'name':'g','type':["
                 "'null','R']}],'z':100.0,'aliases':['Y','b.Z']}");
+    assert_form(
+        RECORD("a.R", F("s", RECORD("a.S", ""))), NULL, SCHEMA_FORM_STORED,
+        "{'type':'record','name':'R','namespace':'a','fields':[" F("s", RECORD("S", "")) "]}");
     /* A type may be used before its definition, and may be defined twice in the same way. */
     assert_form(R(F("a", "'X'") "," F("b", FIXED("1")) "," F("c", FIXED("1"))), NULL,
                 SCHEMA_FORM_STORED, R(F("a", FIXED("1")) "," F("b", "'X'") "," F("c", "'X'")));
