@@ -1,5 +1,15 @@
 # libprotobuf, for Protobuf schemas.
 debian_library(protobuf protobuf)
+# The library's static initializers would add 1.3 MB to the resident memory of every node. In a copy of the
+# archive they move to sections of their own, and protobuf_parse.cc runs them before the first schema.
+if(FLUXMQ_STATIC AND static_protobuf_protobuf)
+    set(deferred ${CMAKE_BINARY_DIR}/libprotobuf_deferred.a)
+    execute_process(COMMAND ${CMAKE_OBJCOPY} --rename-section .init_array.00101=protobuf_init_1
+        --rename-section .init_array.00102=protobuf_init_2 --rename-section .init_array=protobuf_init_3
+        ${static_protobuf_protobuf} ${deferred} COMMAND_ERROR_IS_FATAL ANY)
+    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${static_protobuf_protobuf})
+    set_property(TARGET dep_protobuf PROPERTY INTERFACE_LINK_LIBRARIES ${deferred} dep_zlib)
+endif()
 target_link_libraries(fluxmq_broker PUBLIC dep_protobuf)
 
 # Compiling the C++ files as one saves a third of the time, because the headers are read once.

@@ -14,6 +14,15 @@
 
 #include "broker/schemas/protobuf_wire.h"
 
+/* The library's static initializers, which protobuf.cmake defers. With a shared library, these are
+ * null. */
+using Initializer = void (*)();
+extern "C" {
+__attribute__((weak)) extern const Initializer __start_protobuf_init_1[], __stop_protobuf_init_1[],
+    __start_protobuf_init_2[], __stop_protobuf_init_2[], __start_protobuf_init_3[],
+    __stop_protobuf_init_3[];
+}
+
 namespace protobuf
 {
 namespace
@@ -523,6 +532,12 @@ File read_file(std::string_view text, Budget &tokens)
 
 /* ---- imports ---- */
 
+void run_initializers(const Initializer *first, const Initializer *past)
+{
+    for (; first != past; first++)
+        (*first)();
+}
+
 struct Library {
     std::map<std::string, File> files;
     Schema standard{};
@@ -531,6 +546,9 @@ struct Library {
     {
         Budget tokens{TOKENS_MAX, TOO_MANY_TOKENS};
 
+        run_initializers(__start_protobuf_init_1, __stop_protobuf_init_1);
+        run_initializers(__start_protobuf_init_2, __stop_protobuf_init_2);
+        run_initializers(__start_protobuf_init_3, __stop_protobuf_init_3);
         pb::SetLogHandler(nullptr);
         for (const pb::Descriptor *type :
              {pb::Any::descriptor(), pb::Api::descriptor(), pb::FileDescriptorProto::descriptor(),
@@ -550,12 +568,13 @@ struct Library {
     }
 };
 
-/* It is built by the first use, so a node without Protobuf schemas never holds it. */
+/* Call this before any other use of libprotobuf. A node without Protobuf schemas never does. It is
+ * never freed, because a thread may still parse while the process exits. */
 const Library &library()
 {
-    static const Library instance;
+    static const Library *const instance = new Library;
 
-    return instance;
+    return *instance;
 }
 
 /* Returns false if no file has that name. The library's files win over references, because the
