@@ -36,7 +36,8 @@ class Schemas:
         self.rng, self.draft, self.comparable = rng, draft, comparable
 
     def root(self):
-        root = {"$schema": DRAFTS[self.draft], **self.schema(3, may_refer=False)}
+        kind = self.rng.choice(["object", None])
+        root = {"$schema": DRAFTS[self.draft], **self.schema(3, may_refer=False, kind=kind)}
         return root | {"definitions": {name: self.schema(2, may_refer=False) for name in "xy"}}
 
     def child(self, depth):
@@ -148,7 +149,9 @@ class Schemas:
         """Returns a copy with one or two small changes."""
         rng, root = self.rng, copy.deepcopy(root)
         for _ in range(rng.randint(1, 2)):
-            schema, keeps_type = rng.choice(list(subschemas(root)))
+            candidates = list(subschemas(root))
+            # The root comes first. It is preferred, because few documents reach a deep subschema.
+            schema, keeps_type = candidates[0] if rng.random() < 0.5 else rng.choice(candidates)
             self.edit(schema, keeps_type)
         return root
 

@@ -11,7 +11,7 @@
 
 struct fixture {
     struct schema *schema;
-    struct schema_import imports[4];
+    struct schema_import imports[5];
     int32_t import_count;
     struct buffer text, out;
     char *texts[256];
@@ -147,6 +147,7 @@ static void imports_are_found_by_name_and_by_id(void **state)
     struct fixture *f = *state;
 
     import(f, "../types.json", "{'definitions':{'a b':{'$id':'#small','maximum':5}}}");
+    import(f, "types.json", "false");
     import(f, "odd", "{'$id':'urn:odd','not':{'multipleOf':2}}");
     import(f, "parts/item.json", "{'allOf':[{'$ref':'../../types.json#small'},{'$ref':'odd'}]}");
     for (int has_id = 0; has_id < 2; has_id++) {
