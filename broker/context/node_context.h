@@ -84,6 +84,7 @@ struct node {
     /* When the next barrier for schema validation begins, and when the last successful one began.
      * All workers write them (produce_schema.c). */
     _Atomic uint64_t schema_barrier_planned_ns, schema_barrier_passed_ns;
+    _Atomic int schema_large_checks; /* likewise; see SCHEMA_LARGE_CHECKS_MAX */
     struct node_private *private;
 };
 

@@ -26,6 +26,7 @@ struct produce_schema {
     enum schema_check_progress progress;
     uint64_t cpu_ns;     /* that the batch has taken */
     uint64_t parsing_ns; /* the part of it in turns that parsed a schema */
+    bool is_large;       /* it counts against SCHEMA_LARGE_CHECKS_MAX */
     struct barrier_wait barrier;
     uint64_t barrier_began_ns; /* or will begin */
     bool has_taken_barrier;    /* and then `barrier.err` is its result */
@@ -168,7 +169,8 @@ static void conclude(struct request *r, const struct produce_schema *s)
     } else if (s->progress == SCHEMA_CHECK_GOES_ON &&
                (s->parsing_ns > PARSING_NS_NOTABLE || s->cpu_ns < SCHEMA_BATCH_CPU_NS_MAX)) {
         fail(r, &s->batch, ERR_NOT_ENOUGH_REPLICAS,
-             "The schemas of the batch were not loaded in time. Try again.");
+             "The node is busy with parsing schemas or with validating other large batches. Try "
+             "again.");
     } else if (s->progress == SCHEMA_CHECK_GOES_ON) {
         fail(r, &s->batch, ERR_MESSAGE_TOO_LARGE,
              "Schema validation of the batch needs more than a second of CPU time. Send smaller "
@@ -182,6 +184,22 @@ static void end_check(struct produce_schema *s)
 {
     schema_check_deinit(&s->check);
     image_unref(s->image);
+    if (s->is_large)
+        atomic_fetch_sub(&s->request->home->schema_large_checks, 1);
+    s->is_large = false;
+}
+
+static bool may_take_another_turn(struct request *r, struct produce_schema *s)
+{
+    const struct produce_request *in = r->body;
+
+    /* A producer that has lost its connection sends the batch again, unless it has acks=0. */
+    if (s->cpu_ns >= SCHEMA_BATCH_CPU_NS_MAX || (r->conn == NULL && in->acks != 0))
+        return false;
+    if (s->is_large || schema_check_decompressed_bytes(&s->check) < SCHEMA_LARGE_CHECK_BYTES)
+        return true;
+    s->is_large = true;
+    return atomic_fetch_add(&r->home->schema_large_checks, 1) < SCHEMA_LARGE_CHECKS_MAX;
 }
 
 static void check_on_pool(struct request *r)
@@ -206,11 +224,8 @@ static void await_barrier(struct request *r);
 static void after_slice(struct request *r)
 {
     struct produce_schema *s = *produce_schema_of(r);
-    const struct produce_request *in = r->body;
-    /* A producer that has lost its connection sends the batch again, unless it has acks=0. */
-    bool is_wanted = r->conn != NULL || in->acks == 0;
 
-    if (s->progress == SCHEMA_CHECK_GOES_ON && s->cpu_ns < SCHEMA_BATCH_CPU_NS_MAX && is_wanted) {
+    if (s->progress == SCHEMA_CHECK_GOES_ON && may_take_another_turn(r, s)) {
         request_on_pool(r, JOB_SCHEMA, check_on_pool, after_slice);
         return;
     }

@@ -23,6 +23,10 @@
 #define SCHEMA_RECORD_BYTES_MAX    ((size_t)16 << 20)
 #define SCHEMA_BATCH_CPU_NS_MAX    UINT64_C(1000000000)
 #define SCHEMA_BARRIER_INTERVAL_NS UINT64_C(50000000)
+/* Between its turns, a check keeps the memory into which it decompresses. A small request can make
+ * that large, so only a few checks of a node may go on after decompressing this much. */
+#define SCHEMA_LARGE_CHECK_BYTES ((size_t)256 << 10)
+#define SCHEMA_LARGE_CHECKS_MAX  8
 
 struct produce_schema;
 

@@ -307,6 +307,11 @@ enum schema_check_progress schema_check_step(struct schema_check *c)
                : SCHEMA_CHECK_DONE;
 }
 
+size_t schema_check_decompressed_bytes(const struct schema_check *c)
+{
+    return c->records.decompressor != NULL ? c->records.base + c->records.end : 0;
+}
+
 void schema_check_init(struct schema_check *c, const struct schema_check_options *o)
 {
     *c = (struct schema_check){.options = *o};

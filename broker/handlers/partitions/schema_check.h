@@ -68,6 +68,7 @@ enum schema_check_progress {
 
 void schema_check_init(struct schema_check *c, const struct schema_check_options *o);
 void schema_check_deinit(struct schema_check *c);
+size_t schema_check_decompressed_bytes(const struct schema_check *c);
 /* Checks the next record. Call it again only after SCHEMA_CHECK_GOES_ON. */
 enum schema_check_progress schema_check_step(struct schema_check *c);
 

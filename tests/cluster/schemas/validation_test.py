@@ -253,9 +253,14 @@ def test_unknown_ids_do_not_flood_the_quorum(nodes):
 
 
 def test_without_a_quorum_only_known_schemas_pass(nodes):
-    nodes.create("orders", replicas=[[1]], configs=FULL)
-    with Registry(nodes.nodes[1]).wait_ready() as registry, nodes.nodes[1].connect() as conn:
+    with Registry(nodes.nodes[2]).wait_ready() as registry:
         value = framed(registry.register("orders-value", ORDER))
+    nodes.stop(1)
+    nodes.nodes[1].registry_port = None  # Validation needs no listener.
+    nodes.start([1])
+    nodes.create("orders", replicas=[[1]], configs=FULL)
+    with nodes.nodes[1].connect() as conn:
+        patiently(lambda: not wire.fetch(conn, [("orders", [(0, 0)])])[0].error, what="a leader of the new topic")
         nodes.pause(2)
         nodes.pause(3)
         assert produce(conn, "orders", batch_of(value))["ErrorCode"] == 0

@@ -539,6 +539,24 @@ static void a_slow_parse_is_not_held_against_the_batch(void **state)
     assert_int_equal(produce_as(f, s, VALUES(BYTES(ID("\1")))), ERR_NONE);
 }
 
+static void only_a_few_checks_keep_much_memory(void **state)
+{
+    static const uint8_t bytes[4096] = ID("\1");
+    const struct bytes value = {bytes, sizeof bytes};
+    const struct shape large = {.codec = COMPRESSION_ZSTD, .repeats = 200},
+                       plain = {.repeats = 200};
+    struct fixture *f = *state;
+
+    configure(f, VALIDATION_FULL, SUBJECT_OF_TOPIC);
+    formats.decode_ns = MS;
+    f->node.schema_large_checks = SCHEMA_LARGE_CHECKS_MAX - 1;
+    assert_int_equal(produce_as(f, large, &value, 1), ERR_NONE);
+    f->node.schema_large_checks++;
+    assert_int_equal(produce_as(f, large, &value, 1), ERR_NOT_ENOUGH_REPLICAS);
+    assert_int_equal(produce_as(f, plain, &value, 1), ERR_NONE);
+    assert_int_equal(f->node.schema_large_checks, SCHEMA_LARGE_CHECKS_MAX);
+}
+
 static void a_closed_connection_ends_a_long_check(void **state)
 {
     struct fixture *f = *state;
@@ -577,6 +595,7 @@ int main(void)
         test(full_mode_decodes_every_record_on_the_pool),
         test(a_long_check_takes_turns_and_has_a_budget),
         test(a_slow_parse_is_not_held_against_the_batch),
+        test(only_a_few_checks_keep_much_memory),
         test(a_closed_connection_ends_a_long_check),
     };
 
