@@ -312,7 +312,8 @@ def test_an_upgrade_turns_no_validation_on(fluxmq, old_fluxmq):
         for binary, reason in (old_fluxmq, "Unknown topic config"), (fluxmq, "needs fluxmq.version 12"):
             node.binary = str(Path(binary).resolve())
             with node.start().connect() as conn:
-                error, message, _ = wire.create_topics(conn, [wire.Topic("orders", configs=BY_ID)], check=False)["orders"]
+                topic = wire.Topic("orders", configs=BY_ID)
+                error, message, _ = wire.create_topics(conn, [topic], check=False)["orders"]
                 assert error == INVALID_CONFIG and reason in message
             node.stop()
         with node.start().connect() as conn:
