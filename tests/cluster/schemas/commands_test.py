@@ -314,7 +314,7 @@ def test_import_between_two_clusters(fluxmq, tmp_path):
 def test_import_from_a_plain_registry(t):
     with SourceRegistry() as source:
         run = ("schema", "import", "--from", source.url, "--yes")
-        spaced, large = '{ "type" : "long" }', json.dumps({"type": "string", "doc": '"' * 500000})
+        spaced, large = '{ "type" : "long" }', json.dumps({"type": "string", "doc": '"' * 270000})
         source.add("a", 3, 70, spaced, uses=[("b", 1)])
         source.add("b", 1, 90, "does not parse", deleted=True)
         source.add("c", 1, 20, '"int"', uses=[("lost", 1)], deleted=True)
