@@ -1,6 +1,5 @@
 #include "broker/commands/import_source.h"
 
-#include <signal.h>
 #include <stdlib.h>
 #include <strings.h>
 
@@ -148,7 +147,7 @@ static bool load_tls(struct import_source *s)
 bool import_source_init(struct import_source *s, struct cli *cli)
 {
     *s = (struct import_source){.cli = cli};
-    (void)signal(SIGPIPE, SIG_IGN); /* libevent writes to the socket without MSG_NOSIGNAL */
+    terminal_ignore_closed_pipes(); /* libevent writes to the socket without MSG_NOSIGNAL */
     return read_url(s) && read_credentials(s) && load_tls(s);
 }
 
