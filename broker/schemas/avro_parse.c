@@ -413,7 +413,6 @@ static bool parse_fields(struct parser *p, const struct json_node *n, struct avr
         if (!parse_field(p, &list->children[i], &fields[i]))
             return false;
         add_to_index(t, fields[i].name, i);
-        t->required_count += fields[i].default_value == NULL;
     }
     return finish_index(p, t, "field");
 }

@@ -81,7 +81,6 @@ struct avro_type {
     struct str doc, default_symbol;
     struct avro_index aliases; /* full names */
     int32_t id;                /* the position in the schema's `named` */
-    int32_t required_count;    /* of the fields without a default */
     bool is_error;             /* a record that was declared as "error" */
     bool is_imported;          /* an import defines it */
     bool is_import_root;       /* it is the top-level type of an import */

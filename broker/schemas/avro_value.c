@@ -102,39 +102,55 @@ bool avro_value_eq(const struct json_node *a, const struct json_node *b)
     return is_equal;
 }
 
-static bool fits(const struct avro_type *t, const struct json_node *n, int64_t *steps);
+struct budget {
+    int64_t steps;
+    int depth; /* its limit ends a default that contains itself */
+};
 
-/* A field that the default lacks must have a default of its own. Unknown members are ignored. */
-static bool fits_record(const struct avro_type *t, const struct json_node *n, int64_t *steps)
+static bool fits(const struct avro_type *t, const struct json_node *n, struct budget *b);
+static bool has_valid_default(const struct avro_field *f, struct budget *b);
+
+/* A field that the default lacks takes its own default. Unknown members are ignored. */
+static bool fits_record(const struct avro_type *t, const struct json_node *n, struct budget *b)
 {
-    int32_t required = 0;
+    bool *is_given = xcalloc((size_t)t->count + 1, sizeof *is_given);
+    bool is_valid = ++b->depth <= SCHEMA_DEPTH_MAX;
 
-    for (int32_t i = 0; i < n->count; i++) {
+    b->steps -= t->count;
+    for (int32_t i = 0; is_valid && i < n->count; i++) {
         int32_t at = avro_index_find(&t->index, n->children[i].key);
 
-        *steps -= 1 + n->children[i].key.len / 64;
-        if (*steps < 0 || (at >= 0 && !fits(t->fields[at].type, &n->children[i], steps)))
-            return false;
-        required += at >= 0 && t->fields[at].default_value == NULL;
+        b->steps -= 1 + n->children[i].key.len / 64;
+        is_valid = b->steps >= 0 && (at < 0 || fits(t->fields[at].type, &n->children[i], b));
+        if (at >= 0)
+            is_given[at] = true;
     }
-    return required == t->required_count;
+    for (int32_t i = 0; is_valid && i < t->count; i++) {
+        const struct avro_field *f = &t->fields[i];
+
+        is_valid = is_given[i] || (f->default_value != NULL && has_valid_default(f, b));
+    }
+    b->depth--;
+    free(is_given);
+    return is_valid;
 }
 
-static bool fits_elements(const struct avro_type *t, const struct json_node *n, int64_t *steps)
+static bool fits_elements(const struct avro_type *t, const struct json_node *n, struct budget *b)
 {
-    for (int32_t i = 0; i < n->count; i++) {
-        if (!fits(t->element, &n->children[i], steps))
-            return false;
-    }
-    return true;
+    bool is_valid = ++b->depth <= SCHEMA_DEPTH_MAX;
+
+    for (int32_t i = 0; is_valid && i < n->count; i++)
+        is_valid = fits(t->element, &n->children[i], b);
+    b->depth--;
+    return is_valid;
 }
 
 /* As in Java, a default may fit any branch of a union, and any string fits an enum or a fixed. */
-static bool fits(const struct avro_type *t, const struct json_node *n, int64_t *steps)
+static bool fits(const struct avro_type *t, const struct json_node *n, struct budget *b)
 {
     int64_t number = 0;
 
-    if (--*steps < 0)
+    if (--b->steps < 0)
         return false;
     switch (t->kind) {
     case AVRO_NULL:
@@ -149,14 +165,14 @@ static bool fits(const struct avro_type *t, const struct json_node *n, int64_t *
     case AVRO_DOUBLE:
         return n->kind == JSON_NODE_NUMBER;
     case AVRO_ARRAY:
-        return n->kind == JSON_NODE_ARRAY && fits_elements(t, n, steps);
+        return n->kind == JSON_NODE_ARRAY && fits_elements(t, n, b);
     case AVRO_MAP:
-        return n->kind == JSON_NODE_OBJECT && fits_elements(t, n, steps);
+        return n->kind == JSON_NODE_OBJECT && fits_elements(t, n, b);
     case AVRO_RECORD:
-        return n->kind == JSON_NODE_OBJECT && fits_record(t, n, steps);
+        return n->kind == JSON_NODE_OBJECT && fits_record(t, n, b);
     case AVRO_UNION:
-        for (int32_t i = 0; i < t->count && *steps >= 0; i++) {
-            if (fits(t->branches[i], n, steps))
+        for (int32_t i = 0; i < t->count && b->steps >= 0; i++) {
+            if (fits(t->branches[i], n, b))
                 return true;
         }
         return false;
@@ -165,19 +181,19 @@ static bool fits(const struct avro_type *t, const struct json_node *n, int64_t *
     }
 }
 
-static bool has_valid_default(const struct avro_field *f, int64_t *steps)
+static bool has_valid_default(const struct avro_field *f, struct budget *b)
 {
     bool is_real = f->type->kind == AVRO_FLOAT || f->type->kind == AVRO_DOUBLE;
 
     /* The parser has left a string here only for NaN and the infinities. */
     if (f->default_value == NULL || (is_real && f->default_value->kind == JSON_NODE_STRING))
         return true;
-    return fits(f->type, f->default_value, steps);
+    return fits(f->type, f->default_value, b);
 }
 
 bool avro_value_check_defaults(const struct avro_schema *s, struct errmsg *why)
 {
-    int64_t steps = DEFAULT_STEPS_MAX;
+    struct budget b = {DEFAULT_STEPS_MAX, 0};
 
     for (int32_t id = 0; id < s->named_count; id++) {
         const struct avro_type *t = s->named[id];
@@ -186,11 +202,11 @@ bool avro_value_check_defaults(const struct avro_schema *s, struct errmsg *why)
             const struct avro_field *f = &t->fields[i];
             bool needs_null = f->default_value != NULL && f->default_value->kind == JSON_NODE_NULL;
 
-            if (has_valid_default(f, &steps))
+            if (has_valid_default(f, &b))
                 continue;
             errmsg_set(why, "The default of the field %.*s of %.*s %s the type %.*s.%s",
                        AVRO_SHOWN(f->name), AVRO_SHOWN(t->full_name),
-                       steps < 0 ? "takes too many steps to compare with" : "does not fit",
+                       b.steps < 0 ? "takes too many steps to compare with" : "does not fit",
                        AVRO_SHOWN(f->type->full_name),
                        needs_null ? " To allow null, use a union with \"null\"." : "");
             return false;

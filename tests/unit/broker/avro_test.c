@@ -275,6 +275,7 @@ static void some_rules_bind_only_new_schemas(UNUSED void **state)
         {R(F("a", "'string','default':null")), "field a of R does not fit the type string"},
         {R(F("a", "'int','default':2147483648")), "does not fit"},
         {R(F("a", RECORD("S", F("b", "'int'")) ",'default':{}")), "does not fit"},
+        {R(F("self", "'R','default':{}")), "does not fit"},
         {RECORD("my-db.orders.Value", ""), "namespace 'my-db.orders'"},
         {R(F("größe", "'int'")), "only ASCII"},
         {R(F("a", "['null','string'],'default':'any branch will do'")), NULL},
