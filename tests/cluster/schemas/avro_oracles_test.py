@@ -49,9 +49,12 @@ def random_pair(rng):
     schemas = Schemas(rng)
     imports = [schemas.named(rng.choice(["record", "enum"]), 2, "") for _ in range(rng.choice([0, 0, 1, 3]))]
     first = second = schemas.named("record", 0, "") if rng.random() < 0.7 else schemas.type()
-    for _ in range(rng.randint(1, 3)):
+    for _ in range(rng.choice([1, 1, 1, 2, 3])):
         second = schemas.changed(second)
-    if rng.random() < 0.2:
+    if isinstance(first, dict) and first.get("fields") and rng.random() < 0.01:
+        field, *others = first["fields"]
+        second = first | {"fields": [field | {"aliases": [field["name"]]}, *others]}  # It matches twice.
+    elif rng.random() < 0.2:
         second = schemas.damaged(second)
     reader, writer = rng.sample([first, second], 2)
     return {"imports": [schemas.text(schema) for schema in imports], "reader": schemas.text(reader),

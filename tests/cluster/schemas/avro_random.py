@@ -144,9 +144,15 @@ class Schemas:
     def changed(self, schema: Any) -> Any:
         """Returns a copy with one change that a user might make. It may be invalid."""
         holder = [copy.deepcopy(schema)]
-        container, key = self.rng.choice(list(type_places(holder, 0)))
+        everywhere = list(type_places(holder, 0))
+        records = [outer[at] for outer, at in everywhere if kind_of(outer[at]) == "record"]
+        container, key = self.rng.choice(everywhere)
         old = container[key]
-        if kind_of(old) in NAMED and self.chance(0.85):
+        if records and self.chance(0.4):
+            fields = self.rng.choice(records)["fields"]
+            added = {"name": f"new{len(fields)}", "type": ["null", self.rng.choice(PRIMITIVES[1:])], "default": None}
+            fields.insert(self.rng.randint(0, len(fields)), added)
+        elif kind_of(old) in NAMED and self.chance(0.85):
             self.change_named(old)
         elif isinstance(old, list) and self.chance(0.85):
             self.change_list(old, self.rng.choice(PRIMITIVES))
