@@ -28,7 +28,7 @@ from tests.support.harness.wire import kafka as wire
 
 UNCHECKED, EMPTY = "fluxmq without validation", "fluxmq with an empty registry"
 A_TENTH = "fluxmq with a tenth of the versions"
-AS_LEFT, FROM_SNAPSHOT = "from the last snapshot and the log after it", "from a fresh snapshot"
+AS_LEFT, FROM_SNAPSHOT = "Start from the last snapshot and the log after it", "Start from a fresh snapshot"
 VERSIONS_PER_SUBJECT, REGISTERING_CLIENTS, LOOKUP_CONNECTIONS = 10, 16, 16
 INVALID_RECORD = 87
 
