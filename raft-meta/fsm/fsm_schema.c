@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "protocol/base/hmap.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/recovery.h"
@@ -213,24 +214,59 @@ static const struct subject_version *next_to_delete(const struct schema_table *t
     return v != NULL && v->version <= d->last ? v : NULL;
 }
 
+/* One schema may reference a thousand of the versions, and have very many versions itself. So each
+ * schema is examined once. Returns whether `s` is new to the set. */
+static bool add_to_set(struct hmap *set, const struct stored_schema *s)
+{
+    /* Serials are unique, so they serve as their own hashes. */
+    if (hmap_first_with_hash(set, s->serial) != NULL)
+        return false;
+    hmap_insert(set, xmalloc(sizeof(struct hmap_node)), s->serial);
+    return true;
+}
+
 /* SR6. A soft-deleted version still reads by its id, so it prevents a permanent deletion. Returns a
  * version that prevents the deletion of `v`, or NULL. */
 static const struct subject_version *find_referrer(const struct schema_table *t,
                                                    const struct deletion *d,
-                                                   const struct subject_version *v)
+                                                   const struct subject_version *v,
+                                                   struct hmap *examined)
 {
     for (const struct stored_schema *s = schema_table_next_referrer(t, v, NULL); s != NULL;
          s = schema_table_next_referrer(t, v, s)) {
+        if (!add_to_set(examined, s))
+            continue;
         for (const struct subject_version *use = schema_table_next_use(t, s, NULL); use != NULL;
              use = schema_table_next_use(t, s, use)) {
             bool goes_too = str_eq(use->subject, d->subject) && use->version >= d->first &&
                             use->version <= d->last;
 
-            if (!goes_too && ((d->is_permanent && !MUTANT(94)) || !use->is_deleted))
+            if (!goes_too && (d->is_permanent || !use->is_deleted))
                 return use;
         }
     }
     return NULL;
+}
+
+/* Returns NULL if no reference prevents the deletion. */
+static MetaOutcome *check_referrers(const struct schema_table *t, const struct deletion *d)
+{
+    const struct subject_version *v = next_to_delete(t, d, 0), *referrer = NULL;
+    struct hmap examined;
+
+    hmap_init(&examined, 0);
+    while (v != NULL && (referrer = find_referrer(t, d, v, &examined)) == NULL)
+        v = next_to_delete(t, d, v->version);
+    for (struct hmap_node *n; (n = hmap_pop(&examined)) != NULL;)
+        free(n);
+    hmap_deinit(&examined);
+    if (referrer == NULL)
+        return NULL;
+    return outcome_new(SCHEMA_CHANGE_REFERENCED,
+                       "One or more references exist to version %d, such as the one from %sversion "
+                       "%d of the subject '%.*s'.",
+                       v->version, referrer->is_deleted ? "the soft-deleted " : "",
+                       referrer->version, STR_ARG(subject_key_shown(referrer->subject)));
 }
 
 static MetaOutcome *delete_versions(struct schema_table *t, struct str subject,
@@ -241,19 +277,10 @@ static MetaOutcome *delete_versions(struct schema_table *t, struct str subject,
                                .last = c->version == 0 ? INT32_MAX : c->version,
                                .is_permanent = c->permanent};
     const struct subject_version *v = next_to_delete(t, &d, 0);
+    MetaOutcome *refusal = v != NULL ? check_referrers(t, &d) : stale();
 
-    if (v == NULL)
-        return stale();
-    for (; v != NULL; v = next_to_delete(t, &d, v->version)) {
-        const struct subject_version *referrer = find_referrer(t, &d, v);
-
-        if (referrer != NULL)
-            return outcome_new(SCHEMA_CHANGE_REFERENCED,
-                               "One or more references exist to version %d, such as the one from "
-                               "%sversion %d of the subject '%.*s'.",
-                               v->version, referrer->is_deleted ? "the soft-deleted " : "",
-                               referrer->version, STR_ARG(subject_key_shown(referrer->subject)));
-    }
+    if (refusal != NULL)
+        return refusal;
     t->revision++;
     for (int32_t after = 0; (v = next_to_delete(t, &d, after)) != NULL;) {
         after = v->version;
