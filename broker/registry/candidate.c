@@ -177,17 +177,23 @@ bool candidate_parse(struct route *r, struct candidate *c)
         return false;
     if (e == ERR_NONE)
         e = stored_imports_parse(imports, format, c->text, &parsed, &why);
-    if (e != ERR_NONE)
-        return route_fail(r, API_INVALID_SCHEMA, "Invalid schema of type %s: %s",
-                          schema_format_name(format), why.text);
+    if (e != ERR_NONE) {
+        (void)route_fail(r, API_INVALID_SCHEMA, "Invalid schema of type %s: %s",
+                         schema_format_name(format), why.text);
+        if (c->stored.reference_count > 0) /* a newer image may have other versions there */
+            r->result = ROUTE_MISS;
+        return false;
+    }
     arena_hold(&r->arena, parsed, release_schema);
     c->parsed = parsed;
     c->import_bytes = imports->text_bytes;
     buffer_truncate(&r->text, 0);
     schema_print(parsed, c->normalizes ? SCHEMA_FORM_NORMAL : SCHEMA_FORM_STORED, &r->text);
     if (r->text.overflowed || r->text.size > SCHEMA_TEXT_BYTES_MAX)
-        return route_fail(r, API_TOO_LARGE, "In its stored form, the schema exceeds %d bytes.",
-                          SCHEMA_TEXT_BYTES_MAX);
+        return route_fail(
+            r, API_TOO_LARGE,
+            "In its stored form, the schema exceeds %d bytes or a limit of its format.",
+            SCHEMA_TEXT_BYTES_MAX);
     return route_keep(r, buffer_str(&r->text), &c->text);
 }
 

@@ -369,6 +369,8 @@ static void only_a_schema_that_is_found_by_its_id_needs_no_barrier(void **state)
                      ROUTE_FOUND);
     assert_int_equal(result_of(f, ROUTE_LIGHT, POST, "/subjects/a/versions", INT), ROUTE_FOUND);
     assert_int_equal(result_of(f, ROUTE_LIGHT, POST, "/subjects/a/versions", STRING), ROUTE_MISS);
+    assert_int_equal(result_of(f, ROUTE_LIGHT, POST, "/subjects/b/versions", USES_FIXED("a", 1)),
+                     ROUTE_MISS);
     assert_int_equal(result_of(f, ROUTE_LIGHT, POST, "/compatibility/subjects/a/versions", LONG),
                      ROUTE_MISS);
     assert_int_equal(result_of(f, ROUTE_LIGHT, POST, "/subjects/a/versions", SCHEMA("{")),
