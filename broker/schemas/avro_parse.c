@@ -215,6 +215,9 @@ static const struct avro_type *parse_reference(struct parser *p, struct str name
     bool is_full = name.len > 0 && memchr(name.ptr, '.', (size_t)name.len) != NULL;
     struct str space = is_full ? STR_EMPTY : p->scope.space;
 
+    /* Some generators write ".X" for the X without a namespace, as a definition may. */
+    if (is_full && memrchr(name.ptr, '.', (size_t)name.len) == name.ptr)
+        split_name(&space, &name);
     /* A short name in a long namespace costs far more time than its text suggests. */
     p->reference_bytes += REFERENCE_BYTES + (size_t)(space.len + name.len);
     if (p->reference_bytes > AVRO_MEMORY_BYTES_MAX) {

@@ -234,6 +234,10 @@ static void the_stored_form_keeps_the_meaning(UNUSED void **state)
     const char *recursive = "[" FIXED("1") "," A_X(F("next", "['null','a.X']")) "]";
 
     assert_form(recursive, NULL, SCHEMA_FORM_STORED, recursive);
+    /* A leading dot names the type without a namespace. */
+    assert_form("[" FIXED("1") "," A_X(F("x", "'.X'")) "]", NULL, SCHEMA_FORM_STORED,
+                "[" FIXED("1") "," A_X(F("x", "'X'")) "]");
+    assert_refused(A_X(F("x", "'.X'")), ERR_MALFORMED, "is defined neither");
     assert_refused("[" FIXED("1") "," A_X("") "," RECORD(
                        "a.Y", F("x", "{'type':'fixed','name':'X','namespace':'','size':1}")) "]",
                    ERR_MALFORMED, "Give it a namespace");
