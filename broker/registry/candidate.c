@@ -12,6 +12,8 @@
 #define SIMILAR_VERSIONS_TO_REGISTER 100
 #define SIMILAR_VERSIONS_TO_LOOK_UP  1000
 #define SIMILAR_TEXT_BYTES_MAX       (8 << 20)
+/* The property of the metadata that holds the version's number. Kafka Connect reads it. */
+#define NUMBER_PROPERTY "confluent:version"
 
 /* ---- reading ---- */
 
@@ -128,9 +130,15 @@ static bool read_schema(struct route *r, const struct json_node *body, struct ca
     return read_references(r, route_member(body, "references"), &c->stored);
 }
 
+static struct str number_in(const struct json_node *metadata)
+{
+    return settings_property(metadata, STR_LIT(NUMBER_PROPERTY));
+}
+
 bool candidate_read(struct route *r, struct candidate *c)
 {
     const struct json_node *body = NULL;
+    int64_t number = 0;
 
     *c = (struct candidate){.stored.context = subject_key_context(r->subject)};
     if (!route_body(r, &body) || !settings_config(r, &c->config))
@@ -138,6 +146,7 @@ bool candidate_read(struct route *r, struct candidate *c)
 
     const struct json_node *metadata = route_member(body, "metadata");
     const struct json_node *rule_set = route_member(body, "ruleSet");
+    const struct json_node *version = route_member(body, "version");
     const struct json_node *normalize = json_node_get(c->config, "normalize");
 
     c->normalizes =
@@ -145,13 +154,16 @@ bool candidate_read(struct route *r, struct candidate *c)
     c->guid = settings_text(body, "guid");
     c->has_metadata = metadata != NULL;
     c->has_rule_set = rule_set != NULL;
-    if (!read_number(route_member(body, "id"), &c->stored.id) ||
-        !read_number(route_member(body, "version"), &c->version))
+    if (!read_number(route_member(body, "id"), &c->stored.id) || !read_number(version, &c->version))
         return route_fail(r, API_INVALID_SCHEMA,
                           "Invalid schema: `id` and `version` must be between 1 and 2^31-1.");
-    return (metadata == NULL || settings_metadata(r, metadata, &c->metadata)) &&
-           (rule_set == NULL || settings_rule_set(r, rule_set, &c->rule_set)) &&
-           read_schema(r, body, c);
+    if ((metadata != NULL && !settings_metadata(r, metadata, &c->metadata)) ||
+        (rule_set != NULL && !settings_rule_set(r, rule_set, &c->rule_set)))
+        return false;
+    c->must_be_latest = version != NULL && str_eq_lit(version->text, "-1");
+    c->has_number = !str_is_null(number_in(c->metadata)) &&
+                    parse_int64(number_in(c->metadata), &number) && number > 0;
+    return read_schema(r, body, c);
 }
 
 /* ---- parsing ---- */
@@ -239,6 +251,37 @@ bool candidate_seal(struct route *r, struct candidate *c)
                       STORED_SCHEMA_BYTES_MAX);
 }
 
+/* `number` must outlive the result. */
+static bool with_number(struct route *r, const struct json_node *metadata, struct str number,
+                        const struct json_node **out)
+{
+    struct json_node *n = route_alloc(r, 3, sizeof *n);
+
+    if (n == NULL)
+        return false;
+    n[0] = (struct json_node){
+        .kind = JSON_NODE_OBJECT, .count = 1, .children = &n[1], .key = STR_NULL};
+    n[1] = (struct json_node){
+        .kind = JSON_NODE_OBJECT, .count = 1, .children = &n[2], .key = STR_LIT("properties")};
+    n[2] = (struct json_node){
+        .kind = JSON_NODE_STRING, .key = STR_LIT(NUMBER_PROPERTY), .text = number};
+    return settings_merge(r, metadata, n, true, out);
+}
+
+bool candidate_number(struct route *r, struct candidate *c)
+{
+    if (c->has_number || str_is_null(number_in(c->metadata)))
+        return true;
+
+    const struct subject_version *last =
+        schema_table_version_before(r->table, r->subject, INT64_MAX);
+    struct str next = arena_printf(&r->arena, "%lld", last != NULL ? last->version + 1LL : 1LL);
+
+    if (str_is_null(next))
+        return route_give_up(r);
+    return with_number(r, c->metadata, next, &c->metadata) && candidate_seal(r, c);
+}
+
 /* ---- finding ---- */
 
 static const struct subject_version *find_identical(const struct route *r,
@@ -294,14 +337,56 @@ static bool has_references_of(const struct route *r, const struct stored_schema 
     return true;
 }
 
-/* Metadata and rules count only if the client has sent them. */
-static bool differs_only_in_text(const struct route *r, const struct candidate *c,
-                                 const struct stored_schema *s)
+/* A search among versions that do not have the candidate's hash. */
+struct search {
+    const struct candidate *candidate;
+    enum schema_form form;
+    const struct subject_version *newest;
+    int version_count;
+    bool deleted;
+};
+
+static bool may_differ_in_number(const struct candidate *c, const struct stored_schema *s)
 {
-    return s->format == c->stored.format &&
-           (!c->has_metadata || str_eq(s->metadata, c->stored.metadata)) &&
-           (!c->has_rule_set || str_eq(s->rule_set, c->stored.rule_set)) &&
-           has_references_of(r, s, &c->stored) && has_references_of(r, &c->stored, s);
+    return !c->has_number && s->metadata.len > 0 &&
+           memmem(s->metadata.ptr, (size_t)s->metadata.len, NUMBER_PROPERTY,
+                  strlen(NUMBER_PROPERTY)) != NULL;
+}
+
+/* Metadata and rules count only if the client has sent them. */
+static bool is_comparable(const struct route *r, const struct search *k,
+                          const struct stored_schema *s)
+{
+    const struct candidate *c = k->candidate;
+
+    if (s->format != c->stored.format ||
+        (c->has_metadata && !str_eq(s->metadata, c->stored.metadata) &&
+         !may_differ_in_number(c, s)) ||
+        (c->has_rule_set && !str_eq(s->rule_set, c->stored.rule_set)))
+        return false;
+    if (k->form == SCHEMA_FORM_RESOLVED_LOOKUP)
+        return s->reference_count > 0;
+    return has_references_of(r, s, &c->stored) && has_references_of(r, &c->stored, s);
+}
+
+/* Whether a comparable schema has the candidate's metadata, apart from the version's number. */
+static bool has_metadata_of(struct route *r, const struct stored_schema *s,
+                            const struct candidate *c, bool *has)
+{
+    const struct json_node *stored = NULL, *sent = NULL;
+    struct str text;
+
+    *has = !c->has_metadata || str_eq(s->metadata, c->stored.metadata);
+    if (*has)
+        return true;
+    if (!route_stored_json(r, s->metadata, &stored))
+        return false;
+    if (str_is_null(number_in(stored)))
+        return true;
+    if (!with_number(r, c->metadata, number_in(stored), &sent) || !route_json_text(r, sent, &text))
+        return false;
+    *has = str_eq(text, s->metadata);
+    return true;
 }
 
 static bool prints_as(struct route *r, const struct stored_schema *s, enum schema_form form,
@@ -310,7 +395,7 @@ static bool prints_as(struct route *r, const struct stored_schema *s, enum schem
     struct schema *parsed = NULL;
     struct errmsg why;
 
-    if (!route_spend(r, 2 * (int64_t)s->text_size) || !route_parse(r, s, &parsed, &why))
+    if (!route_parse(r, s, &parsed, &why))
         return false;
     buffer_truncate(&r->text, 0);
     if (parsed != NULL)
@@ -320,21 +405,39 @@ static bool prints_as(struct route *r, const struct stored_schema *s, enum schem
     return true;
 }
 
+/* Pays for comparing the candidate with `s`, and takes the texts of `s` off `bytes_left`. */
+static bool pay_for(struct route *r, const struct search *k, const struct stored_schema *s,
+                    int64_t *bytes_left)
+{
+    int64_t import_bytes = k->candidate->import_bytes, work = 2 * (int64_t)s->text_size;
+
+    if (k->form == SCHEMA_FORM_RESOLVED_LOOKUP) {
+        struct stored_imports *imports = xmalloc(sizeof *imports);
+        struct errmsg why;
+        enum err e = stored_imports_find(r->table, s, imports, &why);
+
+        import_bytes = e == ERR_NONE
+                           ? imports->text_bytes + (int64_t)ROUTE_ITEM_COST * imports->count
+                           : SIMILAR_TEXT_BYTES_MAX;
+        work += 2 * MIN(import_bytes, (int64_t)SCHEMA_TEXT_BYTES_MAX);
+        free(imports);
+    }
+    *bytes_left -= s->text_size + import_bytes + s->metadata.len;
+    return route_spend(r, work);
+}
+
 /* An imported text is as another registry printed it, and a Protobuf client may send the descriptor
  * of a registered file. Neither has the candidate's hash. */
-static bool find_similar(struct route *r, const struct candidate *c, enum schema_form form,
-                         int versions_left, bool deleted, const struct subject_version **out)
+static bool find_similar(struct route *r, const struct search *k,
+                         const struct subject_version **out)
 {
+    const struct candidate *c = k->candidate;
     int64_t bytes_left = SIMILAR_TEXT_BYTES_MAX;
-    struct str wanted;
+    int versions_left = k->version_count;
+    struct str wanted = STR_NULL;
     bool is_found = false;
 
-    buffer_truncate(&r->text, 0);
-    schema_print(c->parsed, form, &r->text);
-    if (!route_keep(r, buffer_str(&r->text), &wanted))
-        return false;
-    for (const struct subject_version *v =
-             schema_table_version_before(r->table, r->subject, INT64_MAX);
+    for (const struct subject_version *v = k->newest;
          v != NULL && versions_left-- > 0 && bytes_left > 0 && !is_found;
          v = schema_table_version_before(r->table, r->subject, v->version)) {
         const struct stored_schema *s = schema_table_schema_of(r->table, v);
@@ -343,10 +446,16 @@ static bool find_similar(struct route *r, const struct candidate *c, enum schema
         bytes_left -= pairs;
         if (!route_spend(r, ROUTE_ITEM_COST + pairs))
             return false;
-        if ((v->is_deleted && !deleted) || !differs_only_in_text(r, c, s))
+        if ((v->is_deleted && !k->deleted) || !is_comparable(r, k, s))
             continue;
-        bytes_left -= s->text_size + c->import_bytes;
-        if (!prints_as(r, s, form, wanted, &is_found))
+        if (str_is_null(wanted)) {
+            buffer_truncate(&r->text, 0);
+            schema_print(c->parsed, k->form, &r->text);
+            if (!route_keep(r, buffer_str(&r->text), &wanted))
+                return false;
+        }
+        if (!pay_for(r, k, s, &bytes_left) || !prints_as(r, s, k->form, wanted, &is_found) ||
+            (is_found && !has_metadata_of(r, s, c, &is_found)))
             return false;
         *out = is_found ? v : NULL;
     }
@@ -357,13 +466,27 @@ bool candidate_find(struct route *r, const struct candidate *c, enum candidate_s
                     bool deleted, const struct subject_version **out)
 {
     bool looks_up = search == CANDIDATE_TO_LOOK_UP;
-    enum schema_form form = c->normalizes ? SCHEMA_FORM_NORMAL : SCHEMA_FORM_STORED;
+    struct search k = {.candidate = c,
+                       .form = c->normalizes ? SCHEMA_FORM_NORMAL : SCHEMA_FORM_STORED,
+                       .newest = schema_table_version_before(r->table, r->subject, INT64_MAX),
+                       .version_count =
+                           looks_up ? SIMILAR_VERSIONS_TO_LOOK_UP : SIMILAR_VERSIONS_TO_REGISTER,
+                       .deleted = deleted};
 
     *out = find_identical(r, c, deleted);
+    if (c->must_be_latest && !looks_up) {
+        if (!route_latest(r, r->subject, false, &k.newest))
+            return false;
+        k.version_count = 1;
+        *out = *out == k.newest ? *out : NULL;
+    }
     if (looks_up || c->stored.format == SCHEMA_PROTOBUF)
-        form = SCHEMA_FORM_LOOKUP;
-    return *out != NULL ||
-           find_similar(r, c, form,
-                        looks_up ? SIMILAR_VERSIONS_TO_LOOK_UP : SIMILAR_VERSIONS_TO_REGISTER,
-                        deleted, out);
+        k.form = SCHEMA_FORM_LOOKUP;
+    if (*out == NULL && !find_similar(r, &k, out))
+        return false;
+    if (*out != NULL || c->stored.format != SCHEMA_AVRO || c->stored.reference_count > 0)
+        return true;
+    /* A class that is generated from Avro schemas has the types of its references written out. */
+    k.form = SCHEMA_FORM_RESOLVED_LOOKUP;
+    return find_similar(r, &k, out);
 }

@@ -12,6 +12,8 @@ struct candidate {
     struct str guid;                /* that an import asks for, or null */
     struct str text;
     bool normalizes;
+    bool must_be_latest; /* the client has sent the version -1 */
+    bool has_number;     /* the client has sent a positive "confluent:version" in the metadata */
     bool has_metadata, has_rule_set; /* the client has sent them, perhaps empty */
     const struct json_node *metadata, *rule_set;
     const struct schema *parsed; /* NULL until candidate_parse() */
@@ -27,6 +29,9 @@ MUST_USE bool candidate_parse(struct route *r, struct candidate *c);
 MUST_USE bool candidate_inherit(struct route *r, struct candidate *c);
 /* Completes `stored` from the text, the metadata and the rules. */
 MUST_USE bool candidate_seal(struct route *r, struct candidate *c);
+/* If the metadata has the property "confluent:version" and the client has not chosen its value,
+ * sets it to the subject's next version number and seals the candidate again. */
+MUST_USE bool candidate_number(struct route *r, struct candidate *c);
 
 enum candidate_search {
     CANDIDATE_TO_REGISTER, /* another text is another schema, unless it only looks different */

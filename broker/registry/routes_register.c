@@ -136,7 +136,7 @@ static bool may_be_new(struct route *r, const struct candidate *c)
                       flaw);
 }
 
-static void add_version(struct route *r, const struct candidate *c)
+static void add_version(struct route *r, struct candidate *c)
 {
     struct verdict *verdict = NULL;
 
@@ -145,7 +145,7 @@ static void add_version(struct route *r, const struct candidate *c)
     else if (settings_mode(r, r->subject) != SUBJECT_MODE_READWRITE)
         (void)fail_mode(r, "read-write");
     else if (!may_be_new(r, c) || !references_are_live(r, &c->stored) || !version_is_next(r, c) ||
-             !verdict_reach(r, c, NULL, &verdict))
+             !candidate_number(r, c) || !verdict_reach(r, c, NULL, &verdict))
         return;
     else if (verdict->old_version > 0)
         (void)verdict_fail(r, verdict);

@@ -296,7 +296,7 @@ static void print_type(struct printer *p, const struct avro_type *t, struct str 
         bool is_normal = p->is_normal;
 
         /* A copy of a type from inside a reference must stay equal to the original. */
-        p->is_normal &= !t->is_imported;
+        p->is_normal &= !t->is_imported || p->is_resolved;
         p->depth += nests;
         print_object(p, t, space);
         p->depth -= nests;
@@ -306,10 +306,12 @@ static void print_type(struct printer *p, const struct avro_type *t, struct str 
 
 static struct printer print(const struct avro_schema *s, enum schema_form form, struct buffer *out)
 {
+    bool is_both = form == SCHEMA_FORM_RESOLVED_LOOKUP;
     struct printer p = {.schema = s,
                         .out = out,
-                        .is_normal = form == SCHEMA_FORM_NORMAL || form == SCHEMA_FORM_LOOKUP,
-                        .is_resolved = form == SCHEMA_FORM_RESOLVED,
+                        .is_normal =
+                            form == SCHEMA_FORM_NORMAL || form == SCHEMA_FORM_LOOKUP || is_both,
+                        .is_resolved = form == SCHEMA_FORM_RESOLVED || is_both,
                         .progress = xcalloc((size_t)s->named_count + 1, 1)};
 
     print_type(&p, s->root, STR_EMPTY);

@@ -70,6 +70,8 @@ enum schema_form {
     SCHEMA_FORM_SERIALIZED,
     /* `format=resolved`: Avro with its references written out, and otherwise the stored form. */
     SCHEMA_FORM_RESOLVED,
+    /* Only for Avro: the lookup form with the references written out. */
+    SCHEMA_FORM_RESOLVED_LOOKUP,
 };
 
 /* The caller checks `out->overflowed`. */

@@ -316,6 +316,57 @@ static void metadata_is_inherited_and_can_divide_a_subject(void **state)
     expect(GET, "/subjects/b/versions", "", "[1,2,3,4]");
 }
 
+/* A class that is generated from Avro schemas has the types of its references written out. */
+static void a_schema_is_found_with_its_references_written_out(void **state)
+{
+    const char *const whole = SCHEMA("[`null`,{`type`:`fixed`,`name`:`F`,`size`:1,`a`:1,`b`:2}]");
+    const char *const other = SCHEMA("[`null`,{`type`:`fixed`,`name`:`F`,`size`:2,`a`:1,`b`:2}]");
+
+    expect(POST, "/subjects/f/versions", SCHEMA("{`type`:`fixed`,`name`:`F`,`size`:1,`b`:2,`a`:1}"),
+           "'id':1,");
+    expect(POST, "/subjects/u/versions", USES_FIXED("f", 1), "'id':2,");
+    expect(POST, "/subjects/u", whole, "'version':1,'id':2,");
+    expect(POST, "/subjects/u/versions", whole, "'id':2,'version':1,");
+    expect(POST, "/subjects/u/versions?normalize=true", whole, "'id':2,'version':1,");
+    expect_error(POST, "/subjects/u", other, 40403);
+    expect_error(POST, "/subjects/u/versions", other, 40901);
+    /* A client that adds references to a subject's schema wants a version that has them. */
+    expect(POST, "/subjects/w/versions", whole, "'id':3,");
+    expect(POST, "/subjects/w/versions", USES_FIXED("f", 1), "'id':2,'version':2,");
+}
+
+static void the_version_minus_one_makes_a_schema_the_latest(void **state)
+{
+    const char *const back = "{'schema':'`int`','version':-1}";
+
+    expect(POST, "/subjects/a/versions", back, "'id':1,'version':1,");
+    expect(POST, "/subjects/a/versions", LONG, "'id':2,'version':2,");
+    expect(POST, "/subjects/a", back, "'version':1,'id':1,");
+    expect_error(POST, "/subjects/a/versions", back, 40901);
+    expect(PUT, "/config/a", "{'compatibility':'NONE'}", "'NONE'");
+    expect(POST, "/subjects/a/versions", back, "'id':1,'version':3,");
+    expect(POST, "/subjects/a/versions", STRING, "'version':4,");
+    expect(DELETE, "/subjects/a/versions/4", "", "4");
+    expect(POST, "/subjects/a/versions", back, "'id':1,'version':3,");
+}
+
+static void the_number_in_the_metadata_follows_the_version(void **state)
+{
+#define WITH(type, properties) "{'schema':'`" type "`','metadata':{'properties':{" properties "}}}"
+    const char *const open = WITH("int", "'confluent:version':'0','team':'x'");
+
+    expect(POST, "/subjects/a/versions", open, "'confluent:version':'1'");
+    expect(POST, "/subjects/a/versions", LONG, "'confluent:version':'2','team':'x'");
+    expect(POST, "/subjects/a/versions", open, "'id':1,'version':1,");
+    expect(POST, "/subjects/a/versions", LONG, "'id':2,'version':2,");
+    expect(POST, "/subjects/a", WITH("int", "'team':'x'"), "'version':1,");
+    expect(POST, "/subjects/a/versions", WITH("long", "'team':'x'"), "'id':2,'version':2,");
+    expect_error(POST, "/subjects/a", WITH("int", "'team':'y'"), 40403);
+    expect_error(POST, "/subjects/a", WITH("int", "'confluent:version':'2','team':'x'"), 40403);
+    expect(POST, "/subjects/a/versions", WITH("long", "'confluent:version':'9'"),
+           "'confluent:version':'9'");
+}
+
 static void bad_requests_get_their_errors(void **state)
 {
     struct fixture *f = *state;
@@ -519,6 +570,9 @@ int main(void)
         TEST(an_import_keeps_ids_versions_and_texts),
         TEST(the_normal_form_ignores_the_order_of_properties),
         TEST(metadata_is_inherited_and_can_divide_a_subject),
+        TEST(a_schema_is_found_with_its_references_written_out),
+        TEST(the_version_minus_one_makes_a_schema_the_latest),
+        TEST(the_number_in_the_metadata_follows_the_version),
         TEST(bad_requests_get_their_errors),
         TEST(only_a_schema_that_is_found_by_its_id_needs_no_barrier),
         TEST(a_change_is_stale_if_anything_that_it_read_has_changed),
