@@ -432,16 +432,16 @@ static void only_a_schema_that_is_found_by_its_id_needs_no_barrier(void **state)
 static void a_change_is_stale_if_anything_that_it_read_has_changed(void **state)
 {
     static const struct {
+        bool matters;
         enum registry_method method;
         const char *target, *body;
-        bool matters;
     } others[] = {
-        {POST, "/subjects/:.c:other/versions", INT, false},
-        {PUT, "/config", "{'normalize':false}", true},
-        {PUT, "/config/:.c:", "{'compatibility':'NONE'}", true},
-        {PUT, "/mode/:.c:u", "{'mode':'READWRITE'}", true},
-        {POST, "/subjects/:.c:u/versions", INT, true},
-        {POST, "/subjects/:.c:f/versions", INT, true},
+        {false, POST, "/subjects/:.c:other/versions", INT},
+        {true, PUT, "/config", "{'normalize':false}"},
+        {true, PUT, "/config/:.c:", "{'compatibility':'NONE'}"},
+        {true, PUT, "/mode/:.c:u", "{'mode':'READWRITE'}"},
+        {true, POST, "/subjects/:.c:u/versions", INT},
+        {true, POST, "/subjects/:.c:f/versions", INT},
     };
     struct fixture *f = *state;
 
