@@ -94,7 +94,9 @@ static bool take_last_schema(struct route *r, struct candidate *c)
     if (!route_latest(r, r->subject, false, &v))
         return false;
     if (v == NULL || !(c->has_metadata || c->has_rule_set))
-        return route_fail(r, API_INVALID_SCHEMA, "Invalid schema: Empty schema");
+        return route_fail(r, API_INVALID_SCHEMA,
+                          "Invalid schema: Empty schema. The body needs the member `schema`, with "
+                          "the schema's text as a JSON string.");
 
     const struct stored_schema *last = schema_table_schema_of(r->table, v);
 
@@ -126,6 +128,7 @@ static bool read_schema(struct route *r, const struct json_node *body, struct ca
         return route_fail(r, API_TOO_LARGE, "The schema has %d bytes, and the limit is %d.",
                           text->text.len, SCHEMA_TEXT_BYTES_MAX);
     c->text = text->text;
+    c->lacks_type = type == NULL || type->text.len == 0;
     c->stored.format = (int32_t)format;
     return read_references(r, route_member(body, "references"), &c->stored);
 }
@@ -190,8 +193,9 @@ bool candidate_parse(struct route *r, struct candidate *c)
     if (e == ERR_NONE)
         e = stored_imports_parse(imports, format, c->text, &parsed, &why);
     if (e != ERR_NONE) {
-        (void)route_fail(r, API_INVALID_SCHEMA, "Invalid schema of type %s: %s",
-                         schema_format_name(format), why.text);
+        (void)route_fail(
+            r, API_INVALID_SCHEMA, "Invalid schema of type %s%s: %s", schema_format_name(format),
+            c->lacks_type ? " (the default, because the body has no `schemaType`)" : "", why.text);
         if (c->stored.reference_count > 0) /* a newer image may have other versions there */
             r->result = ROUTE_MISS;
         return false;

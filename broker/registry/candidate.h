@@ -12,6 +12,7 @@ struct candidate {
     struct str guid;                /* that an import asks for, or null */
     struct str text;
     bool normalizes;
+    bool lacks_type;     /* the client has sent a text without `schemaType` */
     bool must_be_latest; /* the client has sent the version -1 */
     bool has_number;     /* the client has sent a positive "confluent:version" in the metadata */
     bool has_metadata, has_rule_set; /* the client has sent them, perhaps empty */

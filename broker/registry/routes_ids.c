@@ -9,9 +9,28 @@
 #include "broker/registry/route_output.h"
 #include "broker/schemas/schema_frame.h"
 
+#define LIVE_SEARCH_USES_MAX 100
+
 static bool fail_schema(struct route *r)
 {
     return route_fail(r, API_SCHEMA_NOT_FOUND, "Schema %.*s not found", STR_ARG(r->variable));
+}
+
+/* If `*use` is deleted, replaces it by a live and visible one among the next uses. */
+static bool prefer_live_use(struct route *r, const struct stored_schema *s,
+                            const struct subject_version **use)
+{
+    const struct subject_version *v = *use;
+
+    for (int i = 0; (*use)->is_deleted && i < LIVE_SEARCH_USES_MAX &&
+                    (v = schema_table_next_use(r->table, s, v)) != NULL;
+         i++) {
+        if (!route_spend(r, ROUTE_ITEM_COST))
+            return false;
+        if (!v->is_deleted && route_may_describe(r, v->subject))
+            *use = v;
+    }
+    return true;
 }
 
 /* A version that names the schema and that the client may see. It may give NULL. */
@@ -20,7 +39,7 @@ static bool find_visible_use(struct route *r, const struct stored_schema *s,
 {
     for (*out = NULL; (*out = schema_table_next_use(r->table, s, *out)) != NULL;) {
         if (route_may_describe(r, (*out)->subject))
-            return true;
+            return prefer_live_use(r, s, out);
         if (!route_spend(r, ROUTE_ITEM_COST))
             return false;
     }
@@ -102,6 +121,7 @@ void route_get_by_id(struct route *r)
 
     if (!find_by_id(r, &v))
         return;
+    CHECK(v != NULL);
     buffer_add_char(r->out, '{');
     if (!route_put_version_members(r, v))
         return;

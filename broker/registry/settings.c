@@ -134,7 +134,8 @@ bool settings_config(struct route *r, const struct json_node **out)
     return true;
 }
 
-enum subject_mode settings_mode(const struct route *r, struct str subject)
+/* `origin` is the key of the subject, the context or the registry that has the mode. */
+static enum subject_mode find_mode(const struct route *r, struct str subject, struct str *origin)
 {
     const struct str keys[] = {SUBJECT_KEY_GLOBAL, subject_key_of_context(subject), subject};
     enum subject_mode mode = SUBJECT_MODE_READWRITE;
@@ -142,22 +143,42 @@ enum subject_mode settings_mode(const struct route *r, struct str subject)
     for (size_t i = 0; i < ARRAY_COUNT(keys) && mode != SUBJECT_MODE_READONLY_OVERRIDE; i++) {
         const struct subject *s = schema_table_subject(r->table, keys[i]);
 
-        if (s != NULL && s->mode != SUBJECT_MODE_NONE)
+        if (s != NULL && s->mode != SUBJECT_MODE_NONE) {
             mode = s->mode;
+            *origin = keys[i];
+        }
     }
     return mode;
 }
 
+enum subject_mode settings_mode(const struct route *r, struct str subject)
+{
+    struct str origin;
+
+    return find_mode(r, subject, &origin);
+}
+
 bool settings_is_writable(struct route *r)
 {
-    enum subject_mode mode = settings_mode(r, r->subject);
+    struct str origin = r->subject, shown = subject_key_shown(r->subject);
+    enum subject_mode mode = find_mode(r, r->subject, &origin);
+    const char *name = mode == SUBJECT_MODE_READONLY ? "READONLY" : "READONLY_OVERRIDE";
 
     if (mode != SUBJECT_MODE_READONLY && mode != SUBJECT_MODE_READONLY_OVERRIDE)
         return true;
     if (str_eq(r->subject, SUBJECT_KEY_GLOBAL))
         return route_fail(r, API_NOT_PERMITTED, "The registry is in read-only mode");
-    return route_fail(r, API_NOT_PERMITTED, "Subject %.*s is in read-only mode",
-                      STR_ARG(subject_key_shown(r->subject)));
+    if (str_eq(origin, r->subject))
+        return route_fail(r, API_NOT_PERMITTED, "Subject %.*s is in read-only mode",
+                          STR_ARG(shown));
+    if (str_eq(origin, SUBJECT_KEY_GLOBAL))
+        return route_fail(r, API_NOT_PERMITTED,
+                          "Subject %.*s is in read-only mode, because the global mode is %s",
+                          STR_ARG(shown), name);
+    return route_fail(
+        r, API_NOT_PERMITTED,
+        "Subject %.*s is in read-only mode, because the mode of the context %.*s is %s",
+        STR_ARG(shown), STR_ARG(origin), name);
 }
 
 bool settings_follow_alias(struct route *r)

@@ -202,6 +202,42 @@ static void a_permanent_deletion_needs_a_soft_one(void **state)
     expect(POST, "/subjects/a/versions", INT, "'id':3,'version':1,");
 }
 
+static void an_id_shows_a_live_version_before_a_deleted_one(void **state)
+{
+    expect(POST, "/subjects/a/versions", INT, "'id':1,");
+    expect(DELETE, "/subjects/a", "", "[1]");
+    expect(GET, "/schemas/ids/1", "", "'subject':'a','version':1,");
+    expect(POST, "/subjects/b/versions", INT, "'id':1,");
+    expect(GET, "/schemas/ids/1", "", "'subject':'b','version':1,");
+    expect(POST, "/subjects/a/versions", INT, "'id':1,");
+    expect(GET, "/schemas/ids/1", "", "'subject':'a','version':2,");
+    expect(GET, "/schemas/guids/ef524ea1-b91e-7317-3d93-8ade36c1db32", "", "'version':2,");
+}
+
+static bool refusal_has(void **state, const char *target, const char *body, const char *text)
+{
+    return responds(*state, POST, target, body, "'error_code'") &&
+           strstr(last_response(state), text) != NULL;
+}
+
+static void a_refusal_names_its_cause(void **state)
+{
+    const char *a = "/subjects/a/versions", *in_c = "/subjects/:.c:a/versions";
+
+    assert_true(refusal_has(state, a, "{'type':'int'}", "needs the member `schema`"));
+    assert_true(refusal_has(state, a, SCHEMA("message M {}"), "has no `schemaType`"));
+    assert_true(refusal_has(state, a, "{'schemaType':'AVRO','schema':'x'}", "of type AVRO: "));
+    expect(PUT, "/mode", "{'mode':'READONLY'}", "'READONLY'");
+    assert_true(refusal_has(state, in_c, INT,
+                            "is in read-only mode, because the global mode is READONLY\""));
+    expect(PUT, "/mode/:.c:", "{'mode':'READONLY'}", "'READONLY'");
+    assert_true(refusal_has(state, in_c, INT, "the mode of the context :.c: is READONLY\""));
+    expect(PUT, "/mode/a", "{'mode':'READONLY'}", "'READONLY'");
+    assert_true(refusal_has(state, a, INT, "Subject a is in read-only mode\""));
+    expect(PUT, "/mode", "{'mode':'READONLY_OVERRIDE'}", "'READONLY_OVERRIDE'");
+    assert_true(refusal_has(state, a, INT, "the global mode is READONLY_OVERRIDE"));
+}
+
 static void a_referenced_version_stays(void **state)
 {
     expect_error(POST, "/subjects/u/versions", USES_FIXED("f", 1), 42201);
@@ -564,6 +600,8 @@ int main(void)
         TEST(the_guid_is_the_md5_of_the_text),
         TEST(each_level_checks_its_direction_and_its_versions),
         TEST(a_permanent_deletion_needs_a_soft_one),
+        TEST(an_id_shows_a_live_version_before_a_deleted_one),
+        TEST(a_refusal_names_its_cause),
         TEST(a_referenced_version_stays),
         TEST(each_context_has_its_own_ids_and_settings),
         TEST(modes_refuse_changes_but_not_known_schemas),
