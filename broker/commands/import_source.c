@@ -170,6 +170,23 @@ static bool is_busy(int status)
     return status == 408 || status == 429 || (status >= 500 && status != 501);
 }
 
+static void add_hint(const struct import_source *s, const struct http_result *r, struct errmsg *why)
+{
+    const struct errmsg cause = *why;
+    bool has_tls = strncasecmp(s->url.ptr, "https:", 6) == 0;
+
+    if (r->is_certificate_refused)
+        errmsg_set(
+            why, "%.300s; check the URL's host, and name the certificates to trust with --from-ca",
+            cause.text);
+    else if (r->may_have_other_scheme && !s->has_responded)
+        errmsg_set(why,
+                   "the port accepts connections, but has not responded in %s; if it serves %s, "
+                   "start the URL with %s",
+                   has_tls ? "HTTPS" : "HTTP", has_tls ? "plain HTTP" : "HTTPS",
+                   has_tls ? "http://" : "https://");
+}
+
 static enum err get(struct import_source *s, const char *url, struct http_result *out,
                     struct errmsg *why)
 {
@@ -184,6 +201,8 @@ static enum err get(struct import_source *s, const char *url, struct http_result
     for (;;) {
         enum err e = http_client_call(&call, out, why);
 
+        if (e != ERR_NONE)
+            add_hint(s, out, why);
         s->has_responded |= e == ERR_NONE || out->is_malformed;
         if (!(e == ERR_NONE ? is_busy(out->status) : s->has_responded && !out->is_malformed) ||
             !admin_retry(&retry))

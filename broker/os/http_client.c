@@ -27,6 +27,7 @@ struct attempt {
     struct event_base *base;
     const char *failure;
     bool is_certificate_refused; /* then `failure` is OpenSSL's reason */
+    bool may_have_other_scheme;
     struct http_reader reader;
 };
 
@@ -68,6 +69,7 @@ static void on_event(struct bufferevent *transport, short events, void *ctx)
 {
     struct attempt *a = ctx;
 
+    a->may_have_other_scheme |= !a->has_tls && (events & BEV_EVENT_CONNECTED) != 0;
     if ((events & (BEV_EVENT_EOF | BEV_EVENT_ERROR)) == 0)
         return;
     if (http_reader_feed(&a->reader, bufferevent_get_input(transport)) &&
@@ -125,6 +127,11 @@ static void note_refused_certificate(struct attempt *a, const SSL *ssl)
     a->failure = X509_verify_cert_error_string(SSL_get_verify_result(ssl));
 }
 
+static bool is_hello_unanswered(const SSL *ssl)
+{
+    return BIO_number_written(SSL_get_wbio(ssl)) > 0 && SSL_get_peer_cert_chain(ssl) == NULL;
+}
+
 static void try_address(struct attempt *a, const struct addrinfo *to)
 {
     const struct timeval interval = {.tv_usec = TICK_US};
@@ -142,6 +149,8 @@ static void try_address(struct attempt *a, const struct addrinfo *to)
         a->failure = a->reader.failure;
     if (a->has_tls)
         note_refused_certificate(a, bufferevent_openssl_get_ssl(transport));
+    a->may_have_other_scheme |=
+        a->has_tls && is_hello_unanswered(bufferevent_openssl_get_ssl(transport));
     event_free(tick);
     bufferevent_free(transport);
     (void)event_base_loop(a->base, EVLOOP_NONBLOCK); /* the transport is freed by a callback */
@@ -288,6 +297,8 @@ enum err http_client_call(const struct http_call *call, struct http_result *out,
         (void)evbuffer_remove(a.reader.body, out->body, out->size);
     }
     out->is_malformed = a.reader.stage == HTTP_READER_FAILED;
+    out->is_certificate_refused = a.is_certificate_refused;
+    out->may_have_other_scheme = a.may_have_other_scheme && a.reader.status == 0;
     http_reader_deinit(&a.reader);
     if (a.base != NULL)
         event_base_free(a.base);

@@ -35,6 +35,8 @@ struct http_result {
     char *body; /* terminated; the caller frees it */
     size_t size;
     bool is_malformed; /* after ERR_IO: the response was not HTTP, too long or cut short */
+    bool is_certificate_refused; /* after ERR_IO */
+    bool may_have_other_scheme;  /* after ERR_IO: it connected, but got no status or certificate */
 };
 
 /* Returns ERR_NONE for a response of any status, and otherwise ERR_IO. */
