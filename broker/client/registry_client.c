@@ -60,6 +60,18 @@ static enum err call_by_connection(void *ctx, const struct registry_request *q, 
     return r != NULL ? registry_client_unwrap(r, a, out, why) : ERR_CLOSED;
 }
 
+/* The request that carries a call means nothing to the user. */
+static void rename_request(struct errmsg *why)
+{
+    const char *name = api_find(API_DESCRIBE_CLUSTER)->name;
+    const struct errmsg old = *why;
+    const char *at = strstr(old.text, name);
+
+    if (at != NULL)
+        errmsg_set(why, "%.*sa call of the schema registry%.300s", (int)(at - old.text), old.text,
+                   at + strlen(name));
+}
+
 static enum err call_by_admin(void *ctx, const struct registry_request *q, struct arena *a,
                               struct registry_reply *out, struct errmsg *why)
 {
@@ -77,6 +89,7 @@ static enum err call_by_admin(void *ctx, const struct registry_request *q, struc
     admin->arena = own;
     if (r != NULL)
         return registry_client_unwrap(r, a, out, why);
+    rename_request(&admin->why);
     *why = admin->why;
     return ERR_CLOSED;
 }

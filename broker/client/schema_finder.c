@@ -7,7 +7,7 @@
 #include "protocol/base/list.h"
 
 #define LOOKUP_BYTES_MAX ((size_t)128 << 20)
-#define TOPIC_BYTES_MAX  255
+#define TOPIC_BYTES_MAX  512 /* with its context */
 
 /* A GUID; or an id, whether it is of a key, and the topic. */
 struct key {

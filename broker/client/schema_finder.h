@@ -29,7 +29,9 @@ struct schema_finder *schema_finder_new(size_t bytes_max);
 void schema_finder_free(struct schema_finder *f); /* `f` may be NULL */
 
 struct schema_wanted {
-    struct str topic; /* TOPIC-key or TOPIC-value chooses the context of an id */
+    /* It may start with a context, as in ":.staging:orders". Otherwise the subject TOPIC-key or
+     * TOPIC-value chooses the context of an id. */
+    struct str topic;
     bool is_key;
     const struct schema_frame *frame;
     int64_t now_ms; /* monotonic */

@@ -207,14 +207,18 @@ static bool prints_field(const char *format, const char *letters)
 }
 
 /* Returns NULL if nothing is to be decoded. */
-static struct record_decoder *new_decoder(struct cli *cli, const char *format)
+static struct record_decoder *new_decoder(struct cli *cli, const char *format,
+                                          struct topic_contexts *contexts)
 {
     const char *only = cli_flag(cli, "--decode-only");
 
-    if (only == NULL && !cli_has(cli, "--decode"))
+    if (only == NULL && !cli_has(cli, "--decode")) {
+        if (cli_has(cli, "--schema-context"))
+            admin_warn(cli->admin, "--schema-context has no effect without --decode");
         return NULL;
+    }
     return record_decoder_new(
-        cli->admin, prints_field(format, "k") && (only == NULL || strcmp(only, "key") == 0),
+        contexts, prints_field(format, "k") && (only == NULL || strcmp(only, "key") == 0),
         prints_field(format, "vs") && (only == NULL || strcmp(only, "value") == 0));
 }
 
@@ -222,6 +226,7 @@ static int run(struct cli *cli)
 {
     const char *isolation = cli_flag(cli, "--isolation-level");
     struct printer printer = {0};
+    struct topic_contexts contexts;
     struct consumer_options o = {.group = str_from(cli_flag(cli, "--group")),
                                  .records_max = cli_number(cli, "--max-messages", INT64_MAX),
                                  .idle_ms = cli_number(cli, "--timeout-ms", 0),
@@ -231,14 +236,14 @@ static int run(struct cli *cli)
     if (o.group.len == 0)
         return admin_fail(cli->admin, EXIT_USAGE, "--group: the group id is empty");
     if (!read_printer(cli, &printer) || !read_range(cli, &o.range) ||
-        !read_subscription(cli, &o.subscription))
+        !topic_contexts_init(&contexts, cli) || !read_subscription(cli, &o.subscription))
         return cli->admin->failure;
     note_unused_settings(cli, &o);
     if (o.group.len > 0) /* it must commit and leave; otherwise a signal may end it at once */
         interrupt_catch_briefly();
     terminal_ignore_closed_pipes();
 
-    struct record_decoder *decoder = new_decoder(cli, printer.format);
+    struct record_decoder *decoder = new_decoder(cli, printer.format, &contexts);
     struct record_queue *queue =
         record_queue_new(printer.format, printer.escapes, o.group.len > 0, decoder);
 
@@ -249,6 +254,7 @@ static int run(struct cli *cli)
 
     record_queue_free(queue);
     record_decoder_free(decoder);
+    topic_contexts_deinit(&contexts);
     if (o.subscription.pattern != NULL)
         regex_free(o.subscription.pattern);
     if (error != 0 && error != EPIPE)
@@ -289,6 +295,7 @@ static const struct cli_flag flags[] = {
      .aliases = "-f"},
     {"--decode", NULL, .help = "print keys and values that name a schema as JSON"},
     {"--decode-only", "PART", "decode only the keys, or only the values", .choices = "key value"},
+    TOPIC_CONTEXTS_FLAG,
     {"--raw", NULL, .help = "print bytes unchanged, even on a terminal"},
     {"--escape", NULL, .help = "print control characters as \\xNN, even into a pipe or a file"},
     {"--property", "KEY=VALUE", "print.key and the like, as for kafka-console-consumer.sh",

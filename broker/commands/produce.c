@@ -147,6 +147,8 @@ static bool choose_schema(struct input *in, bool is_key)
     struct errmsg why;
     enum err e = c->is_given ? record_encoder_choose(in->encoder, is_key, c, &why) : ERR_NONE;
 
+    if (e == ERR_CLOSED && a->failure == EXIT_OK) /* the topic's config could not be read */
+        a->failure = EXIT_UNREACHABLE;
     return e == ERR_NONE ||
            schema_call_fail(a, e, &why,
                             admin_printf(a, "encode the %s%s%.*s", is_key ? "keys" : "values",
@@ -197,6 +199,10 @@ static bool read_options(struct cli *cli, struct input *in)
                              in->common.header_count > 0 || in->null_marker.len >= 0))
         admin_fail(cli->admin, EXIT_USAGE,
                    "with --input json, keys and headers come from the JSON only");
+    else if (cli_has(cli, "--schema-context") && !in->is_json && !in->key_schema.is_given &&
+             !in->value_schema.is_given)
+        admin_fail(cli->admin, EXIT_USAGE,
+                   "--schema-context needs --encode, or another option that names a schema");
     else if (in->key_schema.is_given && !in->is_json && in->separator.len < 0 &&
              in->common.key.len < 0)
         admin_fail(
@@ -431,15 +437,17 @@ static int run(struct cli *cli)
 {
     struct str topic = cli_operand(cli, 0);
     struct input in = {.cli = cli};
+    struct topic_contexts contexts;
 
-    if (!read_options(cli, &in))
+    if (!read_options(cli, &in) || !topic_contexts_init(&contexts, cli))
         return cli->admin->failure;
-    in.encoder = record_encoder_new(schema_call_client(cli->admin), topic);
+    in.encoder = record_encoder_new(schema_call_client(cli->admin), topic, &contexts);
     if (choose_schema(&in, true) && choose_schema(&in, false))
         in.producer = producer_new(cli->admin, topic, (int32_t)cli_number(cli, "--partition", -1),
                                    codec_of(cli_flag(cli, "--compression")), unit_of(&in));
     if (in.producer == NULL) {
         record_encoder_free(in.encoder);
+        topic_contexts_deinit(&contexts);
         return cli->admin->failure;
     }
     keep_freed_memory();
@@ -464,6 +472,7 @@ static int run(struct cli *cli)
                 words_plural(progress.stored), STR_ARG(topic));
     producer_free(in.producer);
     record_encoder_free(in.encoder);
+    topic_contexts_deinit(&contexts);
     lines_deinit(&in.lines);
     arena_deinit(&in.scratch);
     return ok ? EXIT_OK : cli->admin->failure;
@@ -497,6 +506,7 @@ static const struct cli_flag flags[] = {
     {"--key-schema-version", "N", .help = "encode the keys by this version of the subject"},
     {"--key-schema-id", "N", "encode the keys by the schema with this id", .max = INT32_MAX},
     {"--key-message", "NAME", .help = "encode the keys as this Protobuf message"},
+    TOPIC_CONTEXTS_FLAG,
     {"--property", "KEY=VALUE",
      "parse.key, key.separator or null.marker, as for kafka-console-producer.sh",
      "--reader-property", .repeats = true},

@@ -22,6 +22,7 @@ struct part {
 
 struct record_decoder {
     struct admin *admin;
+    struct topic_contexts *contexts;
     struct schema_finder *finder;
     struct part parts[2];
     struct buffer payload;
@@ -30,12 +31,14 @@ struct record_decoder {
     struct errmsg outage;
 };
 
-struct record_decoder *record_decoder_new(struct admin *a, bool decodes_keys, bool decodes_values)
+struct record_decoder *record_decoder_new(struct topic_contexts *contexts, bool decodes_keys,
+                                          bool decodes_values)
 {
     struct record_decoder *d = xmalloc(sizeof *d);
 
     *d = (struct record_decoder){
-        .admin = a,
+        .admin = contexts->admin,
+        .contexts = contexts,
         .finder = schema_finder_new(SCHEMA_BYTES_MAX),
         .parts = {{"key", SCHEMA_KEY_HEADER, .is_key = true, .is_wanted = decodes_keys},
                   {"value", SCHEMA_VALUE_HEADER, .is_wanted = decodes_values}}};
@@ -79,9 +82,13 @@ static const struct schema *find_schema(struct record_decoder *d, struct str top
     struct schema_wanted wanted = {topic, p->is_key, &p->frame, clock_now_ms()};
     struct found_schema found;
     int failure = d->admin->failure;
-    enum err e = schema_finder_find(d->finder, wanted.now_ms >= d->next_call_ms ? &client : NULL,
-                                    &wanted, &found, &p->why);
+    bool may_call = wanted.now_ms >= d->next_call_ms;
+    enum err e = ERR_NONE;
 
+    if (p->frame.id >= 0) /* a GUID is the same in every context */
+        e = topic_contexts_qualify(d->contexts, topic, may_call, &wanted.topic, &p->why);
+    if (e == ERR_NONE)
+        e = schema_finder_find(d->finder, may_call ? &client : NULL, &wanted, &found, &p->why);
     d->admin->failure = failure; /* the consumer has not failed */
     if (e == ERR_CLOSED) {
         d->next_call_ms = clock_now_ms() + SCHEMA_FINDER_MISS_MS;

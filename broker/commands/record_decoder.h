@@ -7,12 +7,15 @@
 #define FLUXMQ_BROKER_COMMANDS_RECORD_DECODER_H
 
 #include "broker/commands/record_text.h"
+#include "broker/commands/topic_contexts.h"
 
 #define RECORD_DECODER_JSON_BYTES_MAX ((size_t)96 << 20) /* the longest line of `produce` */
 
 struct record_decoder;
 
-struct record_decoder *record_decoder_new(struct admin *a, bool decodes_keys, bool decodes_values);
+/* It borrows `contexts`, and uses their admin client. */
+struct record_decoder *record_decoder_new(struct topic_contexts *contexts, bool decodes_keys,
+                                          bool decodes_values);
 void record_decoder_free(struct record_decoder *d); /* `d` may be NULL */
 
 /* Writes a record as record_text.h does. `format` is NULL for JSON. If a key or a value cannot be

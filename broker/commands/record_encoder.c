@@ -22,6 +22,7 @@ struct part {
 struct record_encoder {
     struct registry_client client;
     struct str topic;
+    struct topic_contexts *contexts;
     struct schema_finder *finder;
     struct part parts[2];
     struct buffer text, encoded;
@@ -33,13 +34,15 @@ struct task {
     struct schema_frame frame; /* only its id or GUID; unused if the options chose a schema */
 };
 
-struct record_encoder *record_encoder_new(struct registry_client client, struct str topic)
+struct record_encoder *record_encoder_new(struct registry_client client, struct str topic,
+                                          struct topic_contexts *contexts)
 {
     struct record_encoder *e = xmalloc(sizeof *e);
 
     *e = (struct record_encoder){
         .client = client,
         .topic = topic,
+        .contexts = contexts,
         .finder = schema_finder_new(SCHEMA_BYTES_MAX),
         .parts = {{"key", SCHEMA_KEY_HEADER, .is_key = true, .chosen_message = STR_NULL},
                   {"value", SCHEMA_VALUE_HEADER, .chosen_message = STR_NULL}}};
@@ -60,12 +63,20 @@ void record_encoder_free(struct record_encoder *e)
 
 /* ---- choosing ---- */
 
+static enum err qualify_topic(struct record_encoder *e, struct str *out, struct errmsg *why)
+{
+    *out = e->topic;
+    return e->contexts != NULL ? topic_contexts_qualify(e->contexts, e->topic, true, out, why)
+                               : ERR_NONE;
+}
+
 static enum err find(struct record_encoder *e, const struct part *p,
                      const struct schema_frame *frame, struct found_schema *out, struct errmsg *why)
 {
     struct schema_wanted wanted = {e->topic, p->is_key, frame, clock_now_ms()};
+    enum err err = qualify_topic(e, &wanted.topic, why);
 
-    return schema_finder_find(e->finder, &e->client, &wanted, out, why);
+    return err != ERR_NONE ? err : schema_finder_find(e->finder, &e->client, &wanted, out, why);
 }
 
 static enum err choose_version(struct record_encoder *e, struct part *p,
@@ -73,16 +84,21 @@ static enum err choose_version(struct record_encoder *e, struct part *p,
 {
     struct registry_schema s;
     struct arena a;
+    struct str topic;
+    enum err err = qualify_topic(e, &topic, why);
 
+    if (err != ERR_NONE)
+        return err;
     arena_init(&a, 2 * SCHEMA_BYTES_MAX);
 
-    struct str subject = registry_client_escape(&a, choice->subject);
+    struct str subject =
+        registry_client_escape(&a, registry_subject_resolve(&a, topic, choice->subject));
     struct str version =
         choice->version < 0 ? STR_LIT("latest") : arena_printf(&a, "%d", choice->version);
-    enum err err = registry_schema_get(
+
+    err = registry_schema_get(
         &e->client, arena_printf(&a, "/subjects/%.*s/versions/%s", STR_ARG(subject), version.ptr),
         &a, &s, why);
-
     if (err == ERR_NONE) {
         p->chosen_id = s.id;
         err = registry_schema_parse(&e->client, &s, &a, &p->chosen, why);

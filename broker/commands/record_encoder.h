@@ -12,6 +12,7 @@
 
 #include "broker/client/producer.h"
 #include "broker/client/registry_client.h"
+#include "broker/commands/topic_contexts.h"
 
 /* What the options say of the keys or of the values. */
 struct record_schema_choice {
@@ -24,7 +25,9 @@ struct record_schema_choice {
 
 struct record_encoder;
 
-struct record_encoder *record_encoder_new(struct registry_client client, struct str topic);
+/* It borrows `contexts`, which may be NULL. A subject without a context is in the topic's. */
+struct record_encoder *record_encoder_new(struct registry_client client, struct str topic,
+                                          struct topic_contexts *contexts);
 void record_encoder_free(struct record_encoder *e);
 /* Gets and parses the chosen schema. It has the errors of registry_schema_parse(). */
 MUST_USE enum err record_encoder_choose(struct record_encoder *e, bool is_key,

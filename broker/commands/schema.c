@@ -203,20 +203,6 @@ static void say_each(const struct cli *cli, const char *label, const json_t *tex
         cli_say(cli, "%s%s", label, sentence_of(cli->admin, json_array_get(texts, i)));
 }
 
-/* A mistyped subject has no versions, so every schema would pass. */
-static void note_new_subject(struct admin *a, struct str subject)
-{
-    struct registry_request q = {
-        .method = "GET",
-        .target = admin_printf(a, "/subjects/%s/versions", schema_call_escape(a, subject))};
-    struct registry_reply reply;
-
-    if (schema_call(a, q, &reply, "list the versions") || reply.status != HTTP_NOT_FOUND)
-        return;
-    schema_call_name_nearest(a, subject);
-    admin_warn(a, "note: there was nothing to compare, because %s", a->why.text);
-}
-
 static int run_check(struct cli *cli)
 {
     struct str subject = cli_operand(cli, 0);
@@ -233,8 +219,8 @@ static int run_check(struct cli *cli)
             STR_ARG(subject));
     say_each(cli, "- ", json_object_get(cli->result, "reasons"));
     say_each(cli, "Warning: ", json_object_get(cli->result, "warnings"));
-    if (is_compatible)
-        note_new_subject(cli->admin, subject);
+    if (is_compatible) /* a mistyped subject has no versions, so every schema would pass */
+        schema_call_note_unknown(cli->admin, subject, "there was nothing to compare");
     return admin_fail(cli->admin, is_compatible ? EXIT_OK : EXIT_FINDING, "%s", "");
 }
 
@@ -376,10 +362,18 @@ static int run_delete(struct cli *cli)
     if (is_permanent)
         cli_say(cli, "If no other version has one of these schemas, the records that name it can "
                      "no longer be decoded.");
-    if (!cli_confirm(cli, is_permanent ? "delete these versions permanently"
-                                       : "delete these versions") ||
-        !delete_planned(cli, version, is_live))
+    if (!cli_confirm(cli,
+                     is_permanent ? "delete these versions permanently" : "delete these versions"))
         return cli->admin->failure;
+    if (!delete_planned(cli, version, is_live)) {
+        if (schema_call_was_unavailable(cli->admin) &&
+            str_eq_lit(str_from(cli_flag(cli, "--version")), "latest"))
+            admin_warn(
+                cli->admin,
+                "note: repeat this with --version %d, because latest may then be another version",
+                version);
+        return cli->admin->failure;
+    }
     json_object_set_new(cli->result, "applied", json_true());
     cli_say(cli, is_permanent ? "Deleted these versions permanently."
                               : "Soft-deleted these versions. Their ids can still be read.");

@@ -10,17 +10,37 @@ static bool is_unavailable(int status)
     return status == 503;
 }
 
+struct patient_call {
+    struct admin *admin;
+    bool was_lost; /* a copy of the request was sent, and got no response */
+};
+
+static enum err call_and_track(void *ctx, const struct registry_request *q, struct arena *arena,
+                               struct registry_reply *out, struct errmsg *why)
+{
+    struct patient_call *c = ctx;
+    struct registry_client once = registry_client_of_admin(c->admin);
+    struct admin_retry retry = admin_retry_begin(c->admin);
+    enum err e;
+
+    do {
+        e = once.call(once.ctx, q, arena, out, why);
+        c->was_lost |= admin_was_resent(c->admin);
+    } while (e == ERR_NONE && is_unavailable(out->status) && admin_retry(&retry));
+    return e;
+}
+
 static enum err call_patiently(void *ctx, const struct registry_request *q, struct arena *arena,
                                struct registry_reply *out, struct errmsg *why)
 {
-    struct registry_client once = registry_client_of_admin(ctx);
-    struct admin_retry retry = admin_retry_begin(ctx);
-    enum err e;
+    return call_and_track(&(struct patient_call){.admin = ctx}, q, arena, out, why);
+}
 
-    do
-        e = once.call(ctx, q, arena, out, why);
-    while (e == ERR_NONE && is_unavailable(out->status) && admin_retry(&retry));
-    return e;
+/* Of the POST requests that the commands send, only a check changes nothing. */
+static bool is_change(const struct registry_request *q)
+{
+    return strcmp(q->method, "GET") != 0 &&
+           strncmp(q->target.ptr, "/compatibility/", strlen("/compatibility/")) != 0;
 }
 
 struct registry_client schema_call_client(struct admin *a)
@@ -45,7 +65,8 @@ bool schema_call_fail(struct admin *a, enum err e, const struct errmsg *why, con
 bool schema_call(struct admin *a, struct registry_request q, struct registry_reply *out,
                  const char *deed_fmt, ...)
 {
-    struct registry_client client = schema_call_client(a);
+    struct patient_call call = {.admin = a};
+    struct registry_client client = {call_and_track, &call};
     struct errmsg why;
     char deed[300];
     va_list arguments;
@@ -57,6 +78,11 @@ bool schema_call(struct admin *a, struct registry_request q, struct registry_rep
     (void)vsnprintf(deed, sizeof deed, deed_fmt, arguments);
     va_end(arguments);
     schema_call_fail(a, e, &why, deed);
+    if (call.was_lost && is_change(&q) && (e == ERR_CLOSED || out->status >= 500))
+        admin_fail(a, a->failure,
+                   "the request to %.150s was not confirmed; the change may still be made, and is "
+                   "safe to repeat (%.250s)",
+                   deed, why.text);
     if (out->status >= 500)
         a->error_code = ERR_REQUEST_TIMED_OUT;
     return false;
@@ -76,11 +102,31 @@ struct str schema_call_setting(struct admin *a, const char *route, struct str su
                            : str_from(route);
 }
 
+static bool list_versions(struct admin *a, struct str subject, bool has_deleted,
+                          struct registry_reply *out)
+{
+    struct registry_request q = {.method = "GET",
+                                 .target = admin_printf(a, "/subjects/%s/versions?deleted=%s",
+                                                        schema_call_escape(a, subject),
+                                                        has_deleted ? "true" : "false")};
+
+    return schema_call(a, q, out, "list the versions");
+}
+
 void schema_call_name_nearest(struct admin *a, struct str subject)
 {
     struct nearest nearest = {.typed = subject};
     struct registry_reply all;
+    int64_t last;
 
+    if (list_versions(a, subject, true, &all) && all.json->count > 0 &&
+        json_node_int64(&all.json->children[all.json->count - 1], &last)) {
+        admin_fail(a, EXIT_FINDING,
+                   "subject %.*s is soft-deleted; `fluxmq schema show` prints its last version "
+                   "with --version %lld, and `fluxmq schema list` has it with --deleted",
+                   MIN(subject.len, 200), subject.ptr, (long long)last);
+        return;
+    }
     if (schema_call(a, (struct registry_request){.method = "GET", .target = STR_LIT("/subjects")},
                     &all, "list the subjects"))
         for (int32_t i = 0; i < all.json->count; i++)
@@ -89,6 +135,17 @@ void schema_call_name_nearest(struct admin *a, struct str subject)
     admin_fail(a, EXIT_FINDING, "subject %.*s does not exist%s", MIN(subject.len, 200), subject.ptr,
                nearest.found ? nearest_hint(&nearest)
                              : "; `fluxmq schema list` shows the subjects");
+}
+
+void schema_call_note_unknown(struct admin *a, struct str subject, const char *consequence)
+{
+    struct registry_reply reply;
+
+    if (!list_versions(a, subject, false, &reply) && reply.error_code == SCHEMA_CALL_NO_SUBJECT) {
+        schema_call_name_nearest(a, subject);
+        admin_warn(a, "note: %s, because %s", consequence, a->why.text);
+    }
+    admin_fail(a, EXIT_OK, "%s", "");
 }
 
 bool schema_call_version(struct admin *a, struct str subject, int32_t version, bool takes_deleted,

@@ -19,14 +19,18 @@ struct registry_client schema_call_client(struct admin *a);
 bool schema_call_was_unavailable(const struct admin *a);
 
 /* Returns false after it has recorded "cannot DEED: cause". `out->status` is then 0 if there was no
- * reply. */
+ * reply. If a change got no response, the message says that it may still be made. */
 MUST_USE bool schema_call(struct admin *a, struct registry_request q, struct registry_reply *out,
                           const char *deed_fmt, ...) PRINTF(4, 5);
 /* Records that failure for an error of registry_client.h, and returns false. */
 bool schema_call_fail(struct admin *a, enum err e, const struct errmsg *why, const char *deed);
 
-/* Records that the subject does not exist, and names the nearest one. */
+/* For a subject without live versions. Records that it is soft-deleted, or else that it does not
+ * exist and which one is the nearest. */
 void schema_call_name_nearest(struct admin *a, struct str subject);
+/* If the subject has no live version, warns "note: CONSEQUENCE, because ...". It clears the admin
+ * client's failure. */
+void schema_call_note_unknown(struct admin *a, struct str subject, const char *consequence);
 
 /* Gets a version of a subject, or its latest one if `version` is -1. */
 MUST_USE bool schema_call_version(struct admin *a, struct str subject, int32_t version,

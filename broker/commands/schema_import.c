@@ -337,6 +337,21 @@ static const char *first_difference(struct import *im)
     return NULL;
 }
 
+static void say_verified(struct import *im)
+{
+    int32_t versions = im->plan.step_count - im->plan.skipped;
+
+    cli_say(im->cli,
+            "Verified: the cluster has %d version%s that the source shows to this user. It has the "
+            "configs and modes of the listed subjects and contexts, and the global config%s.",
+            versions, words_plural(versions),
+            cli_has(im->cli, "--keep-global-mode") ? "" : " and mode");
+    if (im->plan.notes.count > 0)
+        cli_say(im->cli, "The notes above name the exceptions.");
+    cli_say(im->cli, "Not copied: subjects that the source hides from this user, and the configs "
+                     "and modes of subjects without versions, such as aliases.");
+}
+
 static int import(struct import *im)
 {
     struct cli *cli = im->cli;
@@ -359,9 +374,7 @@ static int import(struct import *im)
         return admin_fail(im->admin, EXIT_FINDING, "the copy differs from the source: %s",
                           first_difference(im));
     json_object_set_new(cli->result, "verified", json_true());
-    cli_say(cli, "Verified: the cluster has the source's %d version%s, and its configs and modes.",
-            im->plan.step_count - im->plan.skipped,
-            words_plural(im->plan.step_count - im->plan.skipped));
+    say_verified(im);
     if (!str_eq_lit(im->plan.scopes[0].now.mode, "READWRITE"))
         cli_say(cli,
                 "The global mode is %.*s. To accept new schemas, run `fluxmq schema mode --set "

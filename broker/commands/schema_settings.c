@@ -81,21 +81,31 @@ static const struct json_node *change_and_get(struct cli *cli, const struct sett
 
 static struct str config_body(struct cli *cli)
 {
+    struct admin *a = cli->admin;
     const char *level = cli_flag(cli, "--set"), *policy = cli_flag(cli, "--policy");
+    const char *validates = cli_flag(cli, "--validate-new-schemas");
+    struct str members = admin_printf(
+        a, "%s%s%s", level != NULL ? admin_printf(a, ",\"compatibility\":\"%s\"", level).ptr : "",
+        policy != NULL ? admin_printf(a, ",\"compatibilityPolicy\":\"%s\"", policy).ptr : "",
+        validates != NULL ? admin_printf(a, ",\"validateNewSchemas\":%s", validates).ptr : "");
 
-    if (level != NULL && policy != NULL)
-        return admin_printf(cli->admin, "{\"compatibility\":\"%s\",\"compatibilityPolicy\":\"%s\"}",
-                            level, policy);
-    if (level != NULL)
-        return admin_printf(cli->admin, "{\"compatibility\":\"%s\"}", level);
-    return policy != NULL ? admin_printf(cli->admin, "{\"compatibilityPolicy\":\"%s\"}", policy)
-                          : STR_NULL;
+    return members.len > 0 ? admin_printf(a, "{%s}", members.ptr + 1) : STR_NULL;
+}
+
+/* The registry takes a config for any name, so a typing error would go unnoticed. */
+static void note_unknown_subject(struct cli *cli)
+{
+    struct str subject = cli_operand(cli, 0);
+
+    if (subject.len > registry_subject_context(subject).len && !str_eq_lit(subject, ":.:"))
+        schema_call_note_unknown(cli->admin, subject, "this config applies to no schema yet");
 }
 
 int schema_compatibility_run(struct cli *cli)
 {
     static const struct setting CONFIG = {"/config", "compatibility level", REGISTRY_LEVELS};
-    const struct json_node *now = cli_at_most_one(cli, "--policy --unset")
+    const struct json_node *now = cli_at_most_one(cli, "--policy --unset") &&
+                                          cli_at_most_one(cli, "--validate-new-schemas --unset")
                                       ? change_and_get(cli, &CONFIG, config_body(cli))
                                       : NULL;
 
@@ -103,14 +113,19 @@ int schema_compatibility_run(struct cli *cli)
         return cli->admin->failure;
 
     struct str policy = text_of(now, "compatibilityPolicy");
+    const struct json_node *validates = json_node_get(now, "validateNewSchemas");
 
     json_object_set_new(cli->result, "compatibility",
                         json_of_text(text_of(now, "compatibilityLevel")));
     json_object_set_new(cli->result, "policy",
                         json_of_text(str_is_null(policy) ? STR_LIT("STRICT") : policy));
+    json_object_set_new(cli->result, "validate_new_schemas",
+                        json_boolean(validates == NULL || validates->kind != JSON_NODE_FALSE));
     cli_print_fields(cli, cli->result,
-                     cli->options.operand_count > 0 ? "subject compatibility policy inherited"
-                                                    : "compatibility policy");
+                     cli->options.operand_count > 0
+                         ? "subject compatibility policy validate_new_schemas inherited"
+                         : "compatibility policy validate_new_schemas");
+    note_unknown_subject(cli);
     return EXIT_OK;
 }
 
@@ -133,6 +148,9 @@ const struct cli_flag schema_compatibility_flags[] = {
     {"--set", "LEVEL", "set the level", "--level", .choices = REGISTRY_LEVELS},
     {"--policy", "POLICY", "set how strictly JSON schemas are compared",
      .choices = "STRICT LENIENT"},
+    {"--validate-new-schemas", "BOOLEAN",
+     "set whether a new Avro schema must have valid defaults and namespaces",
+     .choices = "true false"},
     {"--unset", NULL, .help = "remove the whole config, so that the inherited one applies"},
     {0},
 };

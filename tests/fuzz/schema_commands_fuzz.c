@@ -76,7 +76,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct str input = {(const char *)data, (int32_t)size}, rest = input, line;
     const struct registry_client client = {reply, &input};
-    struct record_encoder *encoder = record_encoder_new(client, STR_LIT("t"));
+    struct record_encoder *encoder = record_encoder_new(client, STR_LIT("t"), NULL);
     struct outgoing_record record;
     struct errmsg why;
     struct arena arena;

@@ -12,6 +12,7 @@ from tests.cluster.schemas.source_registry import SourceRegistry
 from tests.support.harness.broker import Broker, free_ports
 from tests.support.harness.certificates import Authority
 from tests.support.harness.checks import check
+from tests.support.harness.cluster import Cluster
 from tests.support.harness.registry import Registry, basic, quote
 
 MONEY = {"type": "record", "name": "Money", "fields": [{"name": "cents", "type": "long"}]}
@@ -52,6 +53,9 @@ class Schemas(Tool):
 
     def register(self, subject, content, *words, name="schema.avsc"):
         return self.json("schema", "register", subject, self.file(name, content), *words)
+
+    def set_timeout(self, duration):
+        self.options[self.options.index("--timeout") + 1] = duration
 
     def topics(self, *names):
         self.out("topic", "create", *names, "-p", "1")
@@ -115,7 +119,8 @@ def test_settings_and_deletion(t):
     t.register("money", MONEY)
     t.register("orders", order({"name": "price", "type": "Money"}), "--reference", "Money=money:1")
     assert t.json("schema", "compatibility", "orders") == {
-        "subject": "orders", "inherited": True, "compatibility": "BACKWARD", "policy": "STRICT"}
+        "subject": "orders", "inherited": True, "compatibility": "BACKWARD", "policy": "STRICT",
+        "validate_new_schemas": True}
     assert t.json("schema", "compatibility", "orders", "--set", "none")["inherited"] is False
     assert t.register("orders", '"int"')["version"] == 2
     assert t.json("schema", "compatibility", "--set", "full")["compatibility"] == "FULL"
@@ -136,6 +141,64 @@ def test_settings_and_deletion(t):
     assert t.json("schema", "delete", "orders", "--permanent", "--yes")["versions"] == [1, 2]
     t.refuses(1, "not found", "schema", "show", "--id", "3")
     assert [row["subject"] for row in t.json("schema", "list", "--deleted")] == ["money"]
+
+
+def test_a_soft_deleted_subject_is_named(t):
+    t.register("orders", order())
+    t.out("schema", "delete", "orders", "--yes")
+    t.fails(1, "is soft-deleted; `fluxmq schema show` prints its last version with --version 1", "schema", "show",
+            "orders")
+    assert t.json("schema", "show", "orders", "--version", "1")["deleted"]
+    t.fails(1, "with --deleted", "schema", "list", "orders")
+
+
+def test_a_config_of_an_unknown_subject_gets_a_note(t):
+    t.register("orders", order())
+    t.fails(0, "subject ordres does not exist; did you mean orders?", "schema", "compatibility", "ordres", "--set",
+            "full")
+    for scope in (["orders"], [":.test:"], [":.:"], []):
+        done = t.run("schema", "compatibility", *scope, "--set", "full")
+        assert (done.returncode, done.stderr) == (0, b"")
+
+
+def test_the_validation_of_new_schemas_can_be_turned_off(t):
+    lax = order({"name": "weight", "type": "int", "default": "heavy"})
+    t.fails(1, "validateNewSchemas", "schema", "register", "orders", t.file("lax.avsc", lax))
+    assert not t.json("schema", "compatibility", "--validate-new-schemas", "FALSE")["validate_new_schemas"]
+    assert t.register("orders", lax)["version"] == 1
+
+
+def test_a_change_without_a_response_may_still_be_made(fluxmq, tmp_path):
+    with Cluster(fluxmq=fluxmq) as nodes:
+        nodes.start()
+        t = Schemas(nodes.nodes[3], tmp_path)
+        t.register("money", MONEY)
+        nodes.kill(1)
+        nodes.kill(2)
+        t.set_timeout("500ms")
+        done = t.run("schema", "register", "orders", t.file("order.avsc", order()))
+        check(done.returncode == 3 and b"may still be made, and is safe to repeat" in done.stderr, "the outcome", done)
+        assert b"DescribeCluster" not in done.stderr
+
+
+def test_records_use_the_context_of_their_topic(t):
+    t.topics("plain")
+    t.out("topic", "create", "orders", "-p", "1", "--config", "confluent.schema.validation.context.name=.shop")
+    for subject, schema in (("orders-value", '"long"'), ("plain-value", '"long"'), (":.shop:orders-value", MONEY)):
+        assert t.register(subject, schema)["id"] == 1
+    money = b'{"cents":3}\n'
+    for words in (["--encode"], ["--schema-id", "1"], ["--subject", "orders-value"]):
+        t.out("produce", "orders", *words, given=money)
+    t.out("produce", "orders", "--input", "json", given=lines({"value": {"cents": 3}, "value_schema_id": 1}))
+    t.out("produce", "orders", "--encode", "--schema-context", "default", given=b"3")
+    assert t.out("consume", "orders", "-e", "--decode") == money * 5
+    assert t.out("consume", "orders", "-e", "--decode", "--schema-context", "default") == b"3\n" * 5
+    t.out("produce", "plain", "--schema-id", "1", "--schema-context", ".shop", given=money)
+    assert t.out("consume", "plain", "-e", "--decode", "--schema-context", ".shop") == money
+    both = t.out("consume", "--pattern", "orders|plain", "-e", "--decode")
+    assert sorted(both.splitlines(keepends=True)) == [b"3\n"] + [money] * 5
+    t.refuses(2, "such as .staging", "consume", "orders", "--decode", "--schema-context", "a:b")
+    t.refuses(2, "needs --encode", "produce", "orders", "--schema-context", ".shop")
 
 
 def test_avro_records(t):
@@ -250,6 +313,10 @@ def test_rights_on_a_topic_are_enough(fluxmq, tmp_path):
         source.add("orders-key", 1, 50)
         app.fails(1, "User:app is denied", "schema", "import", "--from", source.url, "--yes")
         assert len(admin.json("schema", "list")) == 2
+        first = ("consume", "orders", "--max-messages", "1", "-e", "--decode")
+        assert b"--schema-context" not in app.run(*first).stderr
+        admin.register(":.shop:orders-value", MONEY)
+        assert app.fails(0, "give --schema-context", *first).stdout == b'{"id":"a"}\n'
 
 
 @pytest.mark.slow
@@ -297,7 +364,8 @@ def test_import_between_two_clusters(fluxmq, tmp_path):
         source.put("/mode", {"mode": "READONLY"})
         target.put("/mode/gone?force=true", {"mode": "IMPORT"})  # as a run that was killed leaves it
         target.put("/mode", {"mode": "READONLY_OVERRIDE"})
-        t.out(*run, "--yes", "--keep-global-mode")
+        said = t.out(*run, "--yes", "--keep-global-mode")
+        assert b"shows to this user" in said and b"the global config." in said and b"without versions" in said
         assert target.get("/mode") == {"mode": "READONLY_OVERRIDE"}
         t.fails(0, "The global mode is READONLY.", *run, "--yes")
         assert contents(target) == contents(source)
@@ -377,6 +445,17 @@ def test_import_from_a_faulty_source(t):
         t.register("b", '"double"')
         t.fails(1, "version 1 of subject b has the id 2 in the source, but 3 here", *run)
     t.refuses(3, "cannot read the registry", *run)
+
+
+def test_import_with_the_wrong_scheme(t, tmp_path):
+    run = ("schema", "import", "--from")
+    t.set_timeout("2s")  # An HTTP server may wait for the end of a line in the TLS handshake.
+    with SourceRegistry() as plain, SourceRegistry(Authority(tmp_path).issue("/CN=source", ["127.0.0.1"])) as secure:
+        t.refuses(3, "start the URL with http://", *run, plain.url.replace("http:", "https:"))
+        assert b"start the URL with https://" in t.run(*run, secure.url.replace("https:", "http:")).stderr
+        t.refuses(3, "with --from-ca", *run, secure.url)
+    for url in (plain.url, secure.url):
+        t.refuses(3, "the connection was refused", *run, url)
 
 
 def test_import_with_tls_and_credentials(t, tmp_path):
