@@ -11,7 +11,7 @@
 #define PAGES_MAX         1000
 #define CONFIG_KEYS                                                                                \
     "compatibilityPolicy compatibilityGroup alias normalize validateFields validateRules "         \
-    "defaultMetadata overrideMetadata defaultRuleSet overrideRuleSet"
+    "validateNewSchemas defaultMetadata overrideMetadata defaultRuleSet overrideRuleSet"
 
 struct reader {
     const struct registry_client *client;

@@ -339,7 +339,7 @@ def test_import_between_two_clusters(fluxmq, tmp_path):
         source, target = Registry(a.start()).wait_ready(), Registry(b.start()).wait_ready()
         t, run = Schemas(b, tmp_path), ("schema", "import", "--from", source.url + "/")
         priced = order({"name": "price", "type": "Money"})
-        source.put("/config", {"compatibility": "NONE", "normalize": False})
+        source.put("/config", {"compatibility": "NONE", "normalize": False, "validateNewSchemas": False})
         source.register("gone", '"float"')
         source.register("z/money", MONEY, metadata={"properties": {"owner": "billing"}},
                         ruleSet={"domainRules": [{"name": "positive", "kind": "CONDITION", "expr": "cents > 0"}]})
