@@ -104,7 +104,8 @@ static MetaOutcome *choose_id(const struct image *i, struct stored_schema *s)
 {
     const struct schema_table *t = image_schemas(i);
     const struct stored_schema *twin = schema_table_next_with_guid(t, &s->guid, STR_NULL, NULL);
-    const struct stored_schema *holder = schema_table_schema(t, s->context, s->id);
+    const struct stored_schema *holder =
+        s->id != 0 ? schema_table_schema(t, s->context, s->id) : NULL;
 
     /* A record may name its schema by the GUID alone, and MD5 has known collisions. */
     if (twin != NULL && !is_same_schema(twin, s))
@@ -114,7 +115,8 @@ static MetaOutcome *choose_id(const struct image *i, struct stored_schema *s)
                            s->id);
     if (s->id != 0)
         return NULL;
-    twin = schema_table_next_with_guid(t, &s->guid, s->context, NULL);
+    if (twin != NULL)
+        twin = schema_table_next_with_guid(t, &s->guid, s->context, NULL);
     if (twin == NULL && last_id_of(i, s->context) == INT32_MAX)
         return outcome_new(ERR_POLICY_VIOLATION, "The context has used up its schema ids.");
     s->id = twin != NULL ? twin->id : last_id_of(i, s->context) + 1;
@@ -127,7 +129,8 @@ static MetaOutcome *choose_id(const struct image *i, struct stored_schema *s)
 static MetaOutcome *choose_version(const struct schema_table *t, struct subject_version *v)
 {
     const struct subject_version *last = schema_table_version_before(t, v->subject, INT64_MAX);
-    const struct subject_version *holder = schema_table_version(t, v->subject, v->version);
+    const struct subject_version *holder =
+        v->version != 0 ? schema_table_version(t, v->subject, v->version) : NULL;
 
     if (holder != NULL && holder->id != v->id)
         return outcome_new(SCHEMA_CHANGE_TAKEN, "Version %d of the subject has the schema id %d.",

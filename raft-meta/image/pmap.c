@@ -126,25 +126,35 @@ static void recount(struct pmap_node *n)
     n->count = 1 + count_of(n->left) + count_of(n->right);
 }
 
-/* Of two nodes with equal priority the one with the lesser key is above. */
-static struct pmap_node *insert(struct pmap_node *n, struct pmap_item *item)
+struct insertion {
+    struct pmap_item *item;
+    uint64_t prefix;
+    int32_t added; /* 0 if the item has replaced another */
+};
+
+/* Of two nodes with equal priority the one with the lesser key is above. Counts are adjusted
+ * instead of recounted, because a look at each sibling on the path would double the cache misses.
+ */
+static struct pmap_node *insert(struct pmap_node *n, struct insertion *in)
 {
-    if (n == NULL)
-        return node_new(item);
+    if (n == NULL) {
+        in->added = 1;
+        return node_new(in->item);
+    }
     n = own(n);
 
-    int c = compare_at(item->key, prefix_of(item->key), n);
+    int c = compare_at(in->item->key, in->prefix, n);
 
     if (c == 0) {
         pmap_item_unref(n->item);
-        n->item = item;
+        n->item = in->item;
         return n;
     }
     if (c < 0) {
-        struct pmap_node *l = insert(n->left, item);
+        struct pmap_node *l = insert(n->left, in);
 
         n->left = l;
-        recount(n);
+        n->count += in->added;
         if (l->priority < n->priority)
             return n;
         n->left = l->right;
@@ -154,10 +164,10 @@ static struct pmap_node *insert(struct pmap_node *n, struct pmap_item *item)
         return l;
     }
 
-    struct pmap_node *r = insert(n->right, item);
+    struct pmap_node *r = insert(n->right, in);
 
     n->right = r;
-    recount(n);
+    n->count += in->added;
     if (r->priority <= n->priority)
         return n;
     n->right = r->left;
@@ -288,7 +298,7 @@ struct pmap_item *pmap_at(const struct pmap *m, int32_t rank)
 
 void pmap_put(struct pmap *m, struct pmap_item *item)
 {
-    m->root = insert(m->root, item);
+    m->root = insert(m->root, &(struct insertion){.item = item, .prefix = prefix_of(item->key)});
 }
 
 bool pmap_remove(struct pmap *m, struct bytes key)
