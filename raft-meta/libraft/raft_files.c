@@ -370,7 +370,8 @@ static enum err check_snapshot(struct checker *c, const struct snapshot_name *s,
                                enum raft_finding_kind kind, bool *sound, struct errmsg *why)
 {
     char path[PATH_BYTES_MAX], meta[NAME_BYTES_MAX + 8];
-    struct image *image;
+    struct checked_snapshot *kept = c->o->newest;
+    struct image *image = NULL;
     struct errmsg problem;
     uint8_t *p;
     size_t size;
@@ -393,7 +394,10 @@ static enum err check_snapshot(struct checker *c, const struct snapshot_name *s,
         free(p);
 
     checker_path(c, s->name, path);
-    e = snapshot_file_decode(c->o->env, path, &image, &problem);
+    if (kept != NULL && kept->image != NULL)
+        e = snapshot_file_check_hashes(c->o->env, path, &problem);
+    else
+        e = snapshot_file_decode(c->o->env, path, &image, &problem);
     if (e == ERR_UNSUPPORTED_VERSION) { /* no damage, and nothing to cut */
         errmsg_set(why, "%s: %s: run the newer software that wrote it", path, problem.text);
         return ERR_CONFIG;
@@ -406,6 +410,10 @@ static enum err check_snapshot(struct checker *c, const struct snapshot_name *s,
     if (e != ERR_NONE) {
         errmsg_set(why, "%s: %s", path, problem.text);
         return e;
+    }
+    if (whole && kept != NULL && image != NULL && !c->corrupt_snapshot) {
+        kept->image = image_ref(image);
+        (void)snprintf(kept->name, sizeof kept->name, "%s", s->name);
     }
     image_unref(image);
     *sound = whole;

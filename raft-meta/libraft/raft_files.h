@@ -38,6 +38,8 @@
 #include "protocol/base/bytes.h"
 #include "protocol/base/env.h"
 
+struct image;
+
 enum raft_finding_kind {
     RAFT_TORN, /* no loss: what a crash has left half-written, or an older snapshot */
     RAFT_CORRUPT_FILE,
@@ -71,6 +73,12 @@ struct raft_files_report {
     "it, remove meta.properties from each data directory, and start the node. It then joins them " \
     "as a new voter"
 
+/* The image of the newest snapshot, which the check has had to build. */
+struct checked_snapshot {
+    struct image *image; /* a reference; NULL if there is no sound snapshot */
+    char name[128];      /* of its file */
+};
+
 struct raft_files_options {
     struct env *env;
     const char *dir;   /* .../fluxmq-raft */
@@ -81,6 +89,9 @@ struct raft_files_options {
     /* A sync has failed, and the process with it: what the page cache still has may not be on the
      * disk, and the next sync would not say so. What is read is written again, and synced. */
     bool rewrite;
+    /* A start sets this, so that it need not decode the snapshot again. Beside a sound newest
+     * snapshot, only the hashes of older ones are then checked. It is set even after an error. */
+    struct checked_snapshot *newest;
     /* Each finding as it is made; may be NULL. */
     void (*on_finding)(void *ctx, const struct raft_finding *f);
     /* Each entry of the log that checks, for `fluxmq dump` and deep checks; may be NULL. */

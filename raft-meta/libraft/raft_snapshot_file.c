@@ -91,9 +91,10 @@ enum err snapshot_file_read(struct file *f, size_t offset, uint8_t *out, size_t 
     return ERR_IO;
 }
 
-static enum err decode(struct file *f, size_t size, struct image **out, struct errmsg *why)
+static enum err decode(struct file *f, size_t size, enum snapshot_decoding mode, struct image **out,
+                       struct errmsg *why)
 {
-    struct snapshot_decoder *d = snapshot_decoder_new(size, SNAPSHOT_BUILD_IMAGE);
+    struct snapshot_decoder *d = snapshot_decoder_new(size, mode);
     uint8_t *piece = xmalloc(MIN(size, READ_BYTES) + 1);
     enum err e = ERR_NONE;
 
@@ -111,8 +112,8 @@ static enum err decode(struct file *f, size_t size, struct image **out, struct e
     return e;
 }
 
-enum err snapshot_file_decode(struct env *env, const char *path, struct image **out,
-                              struct errmsg *why)
+static enum err decode_path(struct env *env, const char *path, enum snapshot_decoding mode,
+                            struct image **out, struct errmsg *why)
 {
     struct file *f;
     enum err e;
@@ -124,11 +125,24 @@ enum err snapshot_file_decode(struct env *env, const char *path, struct image **
     if (e != ERR_NONE)
         return e;
     if (file_size(f) <= SNAPSHOT_BYTES_MAX) {
-        e = decode(f, (size_t)file_size(f), out, why);
+        e = decode(f, (size_t)file_size(f), mode, out, why);
     } else {
         errmsg_set(why, "it is too large");
         e = ERR_TOO_LARGE;
     }
     file_unref(f);
     return e;
+}
+
+enum err snapshot_file_decode(struct env *env, const char *path, struct image **out,
+                              struct errmsg *why)
+{
+    return decode_path(env, path, SNAPSHOT_BUILD_IMAGE, out, why);
+}
+
+enum err snapshot_file_check_hashes(struct env *env, const char *path, struct errmsg *why)
+{
+    struct image *none = NULL;
+
+    return decode_path(env, path, SNAPSHOT_CHECK_HASHES, &none, why);
 }

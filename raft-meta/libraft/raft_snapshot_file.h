@@ -53,5 +53,7 @@ MUST_USE enum err snapshot_file_read(struct file *f, size_t offset, uint8_t *out
 /* Errors: those of file_open(), ERR_IO, ERR_TOO_LARGE, and those of snapshot_decode(). */
 MUST_USE enum err snapshot_file_decode(struct env *env, const char *path, struct image **out,
                                        struct errmsg *why);
+/* The same without reading the records. */
+MUST_USE enum err snapshot_file_check_hashes(struct env *env, const char *path, struct errmsg *why);
 
 #endif

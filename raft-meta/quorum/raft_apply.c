@@ -263,6 +263,18 @@ enum err node_install(struct raft_node *n, struct image *i)
     return ERR_NONE;
 }
 
+/* The start of the node has checked the files, and has kept the image of the newest snapshot. */
+static bool take_checked_image(struct raft_node *n, const char *path, struct image **out)
+{
+    const char *slash = strrchr(path, '/');
+
+    if (n->checked.image == NULL || slash == NULL || strcmp(slash + 1, n->checked.name) != 0)
+        return false;
+    *out = n->checked.image;
+    n->checked.image = NULL;
+    return true;
+}
+
 static int on_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 {
     struct raft_node *n = fsm->data;
@@ -272,7 +284,7 @@ static int on_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
     struct image *i;
 
     CHECK(file != NULL);
-    if (!snapshot_receive_take_image(n, buf, &i)) /* this is the start of the node */
+    if (!snapshot_receive_take_image(n, buf, &i) && !take_checked_image(n, file->path, &i))
         e = snapshot_file_decode(n->o.env, file->path, &i, &why);
     if (e != ERR_NONE) {
         n->is_too_old = e == ERR_UNSUPPORTED_VERSION;

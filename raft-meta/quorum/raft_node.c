@@ -388,6 +388,7 @@ static void node_free(struct raft_node *n)
         raft_space_free(n->space);
     meta_command__free_unpacked(n->form.command, NULL);
     image_unref(n->image);
+    image_unref(n->checked.image);
     mutex_deinit(&n->view_lock);
     quorum_deinit(n);
     node_sessions_free(n);
@@ -422,6 +423,8 @@ enum err raft_node_new(const struct raft_node_options *o, struct loop *ready_loo
     } else {
         e = start_begin_now(n, fresh, why);
     }
+    image_unref(n->checked.image); /* if libraft has not asked for it */
+    n->checked.image = NULL;
     if (e != ERR_NONE && n->raft_is_open) {
         /* libraft frees itself on the loop. */
         n->state = STATE_CLOSING;

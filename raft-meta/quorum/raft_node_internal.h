@@ -26,6 +26,7 @@
 #include "raft-meta/quorum/packing.h"
 #include "raft-meta/libraft/raft_change.h"
 #include "raft-meta/libraft/raft_disk_uv.h"
+#include "raft-meta/libraft/raft_files.h"
 #include "raft-meta/libraft/raft_io_guard.h"
 #include "raft-meta/quorum/raft_metrics.h"
 #include "raft-meta/quorum/raft_node.h"
@@ -145,6 +146,7 @@ struct raft_node {
     uint64_t bytes_since_snapshot, entries_since_snapshot;
     uint64_t snapshot_ns; /* when the last one was begun in this life, or 0 */
     size_t snapshot_bytes;
+    struct checked_snapshot checked;   /* only within raft_node_new() */
     _Atomic size_t snapshot_bytes_max; /* SNAPSHOT_BYTES_MAX, unless a test lowers it */
     _Atomic bool snapshot_always;      /* tests: after each entry, and nothing is kept behind it */
     uint64_t restored;                 /* snapshots of a leader's that were installed */

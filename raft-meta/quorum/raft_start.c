@@ -208,6 +208,7 @@ enum err start_look_at_files(struct raft_node *n, bool *fresh, struct errmsg *wh
                                                       .voter = n->address,
                                                       .cut_torn = true,
                                                       .rewrite = !sound,
+                                                      .newest = &n->checked,
                                                       .on_finding = log_cut,
                                                       .ctx = n},
                          &r, why);
