@@ -116,6 +116,12 @@ bool worker_turn_is_long(const struct worker *w)
     return false;
 }
 
+bool node_is_ready(const struct node *n)
+{
+    (void)n;
+    return true;
+}
+
 int64_t node_broker_epoch(const struct node *n)
 {
     return image_broker(CONTAINER_OF(n, const struct fixture, node)->m->image, 1)->epoch;
