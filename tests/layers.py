@@ -133,12 +133,18 @@ def include_findings():
                 yield f"{path}: may not include {header}"
 
 
+def unity_objects(build, path):
+    """Returns the object file in which CMake has compiled the file together with others of its folder."""
+    return [unit.with_name(unit.name + ".o") for unit in Path(build).glob("CMakeFiles/fluxmq*.dir/Unity/*.cxx")
+            if f'/{path}"' in unit.read_text()]
+
+
 def call_findings(build):
     defined_in, used = {}, []
     for path in sources():
         if path.endswith(".h"):
             continue
-        objects = sorted(Path(build).glob(f"CMakeFiles/fluxmq*.dir/{path}.o"))
+        objects = sorted(Path(build).glob(f"CMakeFiles/fluxmq*.dir/{path}.o")) or unity_objects(build, path)
         if not objects:
             yield f"{path}: {build} has no object file of it"
             continue

@@ -6,6 +6,7 @@
 
 #include "protocol/base/hmap.h"
 
+/* NOLINTNEXTLINE(misc-redundant-expression): two folders define the limit, and must agree. */
 _Static_assert(SCHEMA_TEXT_BYTES_MAX == STORED_SCHEMA_TEXT_SIZE_MAX, "the table holds every text");
 _Static_assert(SCHEMA_FORMATS == STORED_SCHEMA_FORMATS, "the table knows every format");
 

@@ -72,7 +72,8 @@ bool schema_guid_parse(struct str text, struct uuid *out)
     if (text.len != SCHEMA_GUID_TEXT_SIZE - 1)
         return false;
     for (int place = 0, digit = 0; place < text.len; place++) {
-        const char *found = memchr(HEX_DIGITS, tolower((unsigned char)text.ptr[place]), 16);
+        int c = tolower((unsigned char)text.ptr[place]);
+        const char *found = isxdigit(c) ? strchr(HEX_DIGITS, c) : NULL;
 
         if (is_hyphen_at(place) ? text.ptr[place] != '-' : found == NULL)
             return false;
