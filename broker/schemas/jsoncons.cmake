@@ -18,10 +18,7 @@ if(NOT JSONCONS_INCLUDE)
 endif()
 target_include_directories(fluxmq_broker SYSTEM PRIVATE ${JSONCONS_INCLUDE})
 
-# Its templates are slow to compile, so these files get only the debug information for stack traces.
-# For the same reason the validator has sanitizers only in the preset `fuzz`.
-set(with_jsoncons broker/schemas/json_node_parse.cc broker/schemas/json_schema_validator.cc)
-set_property(SOURCE ${with_jsoncons} APPEND PROPERTY COMPILE_OPTIONS -g1 $<$<CONFIG:Release>:-O2>)
+# Its templates are slow to compile, so the validator has sanitizers only in the preset `fuzz`.
 if(FLUXMQ_SANITIZE AND NOT FLUXMQ_FUZZ)
     set_property(SOURCE broker/schemas/json_schema_validator.cc APPEND PROPERTY COMPILE_OPTIONS -fno-sanitize=all)
 endif()

@@ -16,3 +16,6 @@ target_link_libraries(fluxmq_broker PUBLIC dep_protobuf)
 file(GLOB protobuf_sources CONFIGURE_DEPENDS broker/schemas/protobuf_*.cc)
 set_source_files_properties(${protobuf_sources} PROPERTIES UNITY_GROUP protobuf)
 set_target_properties(fluxmq_broker PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
+# With -O3 and full debug information, the folder's C++ files would compile much more slowly.
+target_compile_options(fluxmq_broker PRIVATE $<$<COMPILE_LANGUAGE:CXX>:-g1>
+    $<$<AND:$<COMPILE_LANGUAGE:CXX>,$<CONFIG:Release>>:-O2>)
