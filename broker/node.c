@@ -9,6 +9,7 @@
 #include "broker/config/config_authorizer.h"
 #include "broker/groups/group_service.h"
 #include "broker/handlers/api_table.h"
+#include "broker/links/links.h"
 #include "broker/network/acceptor.h"
 #include "broker/network/load_metrics.h"
 #include "broker/groups/coordinator.h"
@@ -73,7 +74,7 @@ struct node_private {
     uint64_t overrides_again_ns; /* a host had no address; 0: all had */
     struct loop_timer tick;
     /* stop */
-    struct message export_over, registry_over;
+    struct message export_over, links_over, registry_over;
     struct message scrubber_over, fetchers_over, raft_closed, workers_quiet, transitions_over;
     _Atomic int quiet_workers;
     struct job close_logs;
@@ -148,6 +149,7 @@ static void on_joined(void *ctx)
     report_metadata(n);
     log_manager_start(n->logs);
     marker_writer_start(p->markers);
+    links_start(n->links);
     /* The node is ready before any client gets a response, because main.c skips the clean stop if
      * a signal arrives while the node is not ready. */
     atomic_store(&n->ready, true);
@@ -310,6 +312,7 @@ static void on_delta(void *ctx, const struct image_delta *delta)
     struct node *n = ctx;
 
     transitions_push(n->transitions, delta);
+    links_on_delta(n->links, delta);
     if (delta->config_count > 0 && n->private->raft_is_ready)
         follow_overrides(n, delta->after);
     if (delta->config_count > 0)
@@ -666,6 +669,7 @@ enum err node_start(const struct node_options *o, struct node **out, struct errm
         worker_register_metrics(n->workers[i]);
     }
     start_fetchers(n);
+    n->links = links_new(n);
     log_manager_register_metrics(n->logs, n->metrics);
     replica_manager_register_metrics(n->replicas, n->metrics);
     fetch_session_cache_register_metrics(n->fetch_sessions, n->metrics);
@@ -726,14 +730,22 @@ static void on_registry_over(struct message *m)
     transitions_end(p->node->transitions, p->node->meta_loop, &p->transitions_over);
 }
 
+static void on_links_over(struct message *m)
+{
+    struct node_private *p = CONTAINER_OF(m, struct node_private, links_over);
+
+    p->registry_over.run = on_registry_over;
+    registry_end(p->node->registry, &p->registry_over);
+}
+
 /* The workers have no connection and no request any more; what they had proposed may still be
  * committed. */
 static void on_workers_quiet(struct message *m)
 {
     struct node_private *p = CONTAINER_OF(m, struct node_private, workers_quiet);
 
-    p->registry_over.run = on_registry_over;
-    registry_end(p->node->registry, &p->registry_over);
+    p->links_over.run = on_links_over;
+    links_end(p->node->links, &p->links_over);
 }
 
 static void on_worker_quiet(struct node *n)
@@ -818,6 +830,7 @@ void node_free(struct node *n)
     free(n->workers);
     env_loop_stop(n->meta_loop);
     tls_listeners_free(n->tls);
+    links_free(n->links);
     transitions_free(n->transitions);
     fetch_session_cache_free(n->fetch_sessions);
     replica_manager_free(n->replicas);

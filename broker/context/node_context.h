@@ -19,18 +19,22 @@
 
 /* Lanes of this node's proposals [H13]: one command outstanding in each. */
 enum node_lane {
-    NODE_LANE_SELF = 1,     /* registration, leaving */
-    NODE_LANE_REPLICAS = 2, /* ISR proposals, replicas gone offline; unfencing, behind them */
-    NODE_LANE_MARKERS = 4,  /* markers that are written or can be retired */
-    NODE_LANE_REMOVAL = 8,  /* removal offsets of compacted partitions */
-    NODE_LANE_EXPORT = 9,   /* creation of offsets.export.topic */
-    NODE_LANE_SCHEMAS = 10, /* changes of the schema registry */
+    NODE_LANE_SELF = 1,         /* registration, leaving */
+    NODE_LANE_REPLICAS = 2,     /* ISR proposals, replicas gone offline; unfencing, behind them */
+    NODE_LANE_MARKERS = 4,      /* markers that are written or can be retired */
+    NODE_LANE_REMOVAL = 8,      /* removal offsets of compacted partitions */
+    NODE_LANE_EXPORT = 9,       /* creation of offsets.export.topic */
+    NODE_LANE_SCHEMAS = 10,     /* changes of the schema registry */
+    NODE_LANE_LINK_ROUNDS = 11, /* the commands of the links that this node coordinates */
+    NODE_LANE_LINK_EPOCHS = 12, /* source epochs and stops of the mirrors that this node leads */
+    NODE_LANE_LINK_CUTS = 13,   /* their cuts and aborts */
     NODE_LANE_WORKER_0 = 16,
 };
 #define NODE_LANE_WORKER(i) ((uint32_t)(NODE_LANE_WORKER_0 + (i)))
 
 struct audit;
 struct fetchers;
+struct links;
 struct node_private;
 struct quota_buckets;
 struct registry;
@@ -62,6 +66,7 @@ struct node {
     struct backup_slot *backup_slot;
     struct registry *registry;
     struct schema_cache *schemas;
+    struct links *links;
     struct connection_limits connections;
     struct quota_buckets *quota_buckets;
     struct tls_listeners *tls; /* NULL: no listener uses TLS */

@@ -31,6 +31,7 @@ enum own_tag {
     OWN_TAG_METRICS = 28022,  /* DescribeCluster: broker/handlers/cluster/scrape.h */
     OWN_TAG_BACKUP = 28023,   /* DescribeCluster: broker/handlers/cluster/backup.h */
     OWN_TAG_REGISTRY = 28024, /* DescribeCluster: broker/handlers/cluster/registry_relay.h */
+    OWN_TAG_LINK = 28025,     /* DescribeCluster: broker/handlers/cluster/link_admin.h */
 };
 
 /* Bytes as a tag, in the order of their numbers. False without memory. */

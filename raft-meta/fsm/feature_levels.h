@@ -111,4 +111,9 @@
  * records validated. Snapshots have format 5. */
 #define SCHEMAS_LEVEL 12
 
+/* ---- level 13 ---- */
+
+/* The image holds cluster links and their mirrors (raft-meta/image/link_table.h). */
+#define LINKS_LEVEL 13
+
 #endif

@@ -15,7 +15,7 @@ struct fsm_step {
     struct pmap changed_topics;  /* by id */
     struct uuid last_changed;    /* of them */
     struct pmap changed_configs; /* by type and name */
-    bool brokers_changed, features_changed, coordinators_changed;
+    bool brokers_changed, features_changed, coordinators_changed, links_changed;
     struct topic_change *topic_changes;
     struct config_change *config_changes;
     struct image_delta delta;

@@ -104,6 +104,7 @@ const struct image_delta *fsm_finish(struct fsm_step *s)
     s->delta.before = s->before;
     s->delta.after = s->after;
     s->delta.brokers_changed = s->brokers_changed;
+    s->delta.links_changed = s->links_changed;
     s->delta.features_changed = s->features_changed;
     s->delta.coordinators_changed = s->coordinators_changed;
     return &s->delta;

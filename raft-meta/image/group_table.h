@@ -65,6 +65,7 @@ struct committed_offset {
     int64_t commit_ms;    /* by the time of the commands [H40] */
     int64_t expire_ms;    /* 0: by the broker's retention */
     struct str metadata;  /* may be empty, never null */
+    bool is_copied;       /* a cluster link has stored it, and may replace it (N8) */
 };
 
 bool group_image_offset(const struct group_image *g, const struct topic_partition *p,

@@ -14,6 +14,7 @@
 #include "raft-meta/image/image_usage.h"
 #include "raft-meta/image/pmap.h"
 #include "raft-meta/image/txn_table.h"
+#include "raft-meta/image/link_table.h"
 #include "raft-meta/image/schema_table.h"
 #include "raft-meta/image/user_table.h"
 
@@ -44,6 +45,7 @@ struct image {
     struct group_table groups;
     struct user_table users;
     struct schema_table schemas;
+    struct link_table links;
     struct acl_table acls;
     struct txn_table txns;
     struct pmap features; /* name; flattened for image_features() */
@@ -1056,6 +1058,7 @@ struct image *image_edit(const struct image *base)
         .groups = group_table_share(&base->groups),
         .users = user_table_share(&base->users),
         .schemas = schema_table_share(&base->schemas),
+        .links = link_table_share(&base->links),
         .acls = acl_table_share(&base->acls),
         .txns = txn_table_share(&base->txns),
         .features = pmap_share(&base->features),
@@ -1074,6 +1077,7 @@ struct image_usage image_usage(const struct image *i)
     u.client_bytes += i->groups.bytes + i->groups.framing_bytes + i->txns.bytes + i->users.bytes +
                       i->acls.text_bytes + (int64_t)ACL_BYTES * acl_table_count(&i->acls);
     u.client_bytes += i->schemas.bytes;
+    u.topic_bytes += i->links.bytes;
     u.node_bytes += FIXED_BYTES;
     return u;
 }
@@ -1098,11 +1102,22 @@ void image_unref(struct image *i)
     group_table_drop(&i->groups);
     user_table_drop(&i->users);
     schema_table_drop(&i->schemas);
+    link_table_drop(&i->links);
     acl_table_drop(&i->acls);
     txn_table_drop(&i->txns);
     pmap_drop(&i->features);
     free(i->feature_list);
     free(i);
+}
+
+const struct link_table *image_links(const struct image *i)
+{
+    return &i->links;
+}
+
+struct link_table *image_edit_links(struct image *i)
+{
+    return &i->links;
 }
 
 const struct schema_table *image_schemas(const struct image *i)

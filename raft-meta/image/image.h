@@ -240,6 +240,11 @@ const struct user_table *image_users(const struct image *i);
 struct schema_table; /* schema_table.h */
 const struct schema_table *image_schemas(const struct image *i);
 
+/* ---- cluster links ---- */
+
+struct link_table; /* link_table.h */
+const struct link_table *image_links(const struct image *i);
+
 /* ---- features, producer ids ---- */
 
 struct feature_image {
@@ -273,6 +278,8 @@ struct image_delta {
     int32_t config_count;
     bool brokers_changed, features_changed;
     bool coordinators_changed; /* of groups; what they decide makes no delta */
+    /* A link has come, gone or changed. A mirror that changes its state is among `topics`. */
+    bool links_changed;
 };
 
 /* ---- the published image ---- */

@@ -48,6 +48,7 @@ struct group_table *image_edit_groups(struct image *i);
 struct user_table *image_edit_users(struct image *i);
 struct acl_table *image_edit_acls(struct image *i);
 struct schema_table *image_edit_schemas(struct image *i);
+struct link_table *image_edit_links(struct image *i);
 struct txn_table *image_edit_txns(struct image *i);
 
 void image_put_feature(struct image *i, struct str name, int16_t level); /* 0 removes */

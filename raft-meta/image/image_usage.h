@@ -15,7 +15,7 @@ struct image_usage {
     /* Groups, offsets, transactions, users, ACLs, quotas, schemas, and configs of groups and
      * clients. */
     int64_t client_bytes;
-    /* Topics, partitions, and configs of topics and brokers. */
+    /* Topics, partitions, links, and configs of topics and brokers. */
     int64_t topic_bytes;
     /* Registrations, the last outcome of each lane, and what has a small fixed bound. */
     int64_t node_bytes;

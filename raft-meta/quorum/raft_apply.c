@@ -19,7 +19,7 @@ static const enum config_resource config_types[] = {
 static bool delta_is_empty(const struct image_delta *d)
 {
     return d->topic_count == 0 && d->config_count == 0 && !d->brokers_changed &&
-           !d->features_changed && !d->coordinators_changed;
+           !d->features_changed && !d->coordinators_changed && !d->links_changed;
 }
 
 static void show_txns(struct raft_node *n, const struct image *before)
@@ -196,7 +196,8 @@ static void show_jump(struct raft_node *n, const struct image *before)
                             .after = n->image,
                             .brokers_changed = true,
                             .features_changed = true,
-                            .coordinators_changed = true};
+                            .coordinators_changed = true,
+                            .links_changed = true};
     size_t topics = (size_t)image_topic_count(before) + (size_t)image_topic_count(n->image);
     size_t configs = (size_t)count_configs(before) + (size_t)count_configs(n->image);
     struct topic_change *topic_list = xcalloc(topics + 1, sizeof *topic_list);

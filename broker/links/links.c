@@ -1,0 +1,45 @@
+#include "broker/links/links.h"
+
+#include <stdlib.h>
+
+struct links *links_new(struct node *n)
+{
+    struct links *l = xcalloc(1, sizeof *l);
+
+    l->node = n;
+    return l;
+}
+
+void links_start(struct links *l)
+{
+    (void)l;
+}
+
+void links_on_delta(struct links *l, const struct image_delta *delta)
+{
+    (void)l;
+    (void)delta;
+}
+
+/* Each part posts `part_over` to the meta thread when it has ended. */
+static void end_next_part(struct message *part_over)
+{
+    struct links *l = CONTAINER_OF(part_over, struct links, part_over);
+
+    switch (l->parts_ended++) {
+    default:
+        loop_post(l->node->meta_loop, l->over);
+    }
+}
+
+void links_end(struct links *l, struct message *over)
+{
+    l->over = over;
+    l->part_over.run = end_next_part;
+    end_next_part(&l->part_over);
+}
+
+void links_free(struct links *l)
+{
+    free(l);
+}

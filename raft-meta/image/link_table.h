@@ -1,0 +1,150 @@
+/* raft-meta/image/link_table.h -- cluster links and their mirrors, as a part of the image.
+ *
+ * A mirror is a topic that a link fills from a topic of another cluster, the source. Its entry
+ * stays after the promotion and after the deletion of the link, because every replica needs the
+ * first writable epoch (N6). The entry goes with the topic.
+ *
+ *   PAUSED <-> MIRRORING <-> DRAINING -> SEALING -> ABORTING -> PROMOTED
+ *                 ^ |  ^                  |  ^                     |
+ *                 | v  +---- abandon -----+  |                     v
+ *               STOPPED ------ failover -----+                  FROZEN -> MIRRORING
+ *
+ * docs/internals/cluster-link.md has the invariants N1 to N11.
+ *
+ * Thread:    as the image. Ownership: what is looked up is borrowed from the table.
+ */
+#ifndef FLUXMQ_RAFT_META_LINK_TABLE_H
+#define FLUXMQ_RAFT_META_LINK_TABLE_H
+
+#include "raft-meta/image/pmap.h"
+
+#define LINKS_MAX               64
+#define LINK_NAME_BYTES_MAX     64
+#define LINK_TEXT_BYTES_MAX     16384 /* each text of the settings */
+#define MIRROR_REASON_BYTES_MAX 512
+
+/* In the table, texts are never null, and a NUL follows each. proto/meta_link.proto explains the
+ * fields. */
+struct link_settings {
+    struct str source, source_config, topics, groups, schema_source;
+    bool copies_acls, copies_schemas;
+    int64_t throttle;
+};
+
+struct link_image {
+    struct str name;
+    uint64_t id;       /* never used again, also not for the same name */
+    uint64_t revision; /* grows when the settings change */
+    struct link_settings settings;
+    struct str source_cluster_id; /* empty until the first round has reached the source */
+    bool is_paused;               /* its rounds do not run */
+};
+
+/* The numbers are stored. */
+enum mirror_state {
+    MIRROR_MIRRORING = 0,
+    MIRROR_PAUSED = 1,
+    MIRROR_STOPPED = 2,  /* copying on would be unsafe; see `reason` */
+    MIRROR_DRAINING = 3, /* it still fetches, and the coordinator waits for a quiet source */
+    MIRROR_SEALING = 4,  /* it fetches no more, and the leaders report their cuts */
+    MIRROR_ABORTING = 5, /* the cuts are final, and the leaders abort open transactions */
+    MIRROR_PROMOTED = 6, /* an ordinary topic */
+    MIRROR_FROZEN = 7,   /* `link reverse` has blocked writes, and compares the two logs */
+};
+
+struct mirror_image {
+    struct uuid topic_id;
+    struct str link; /* empty: the mirror is promoted, and its link has been deleted */
+    struct uuid source_topic_id;
+    enum mirror_state state;
+    struct str reason;   /* why it has stopped, or why its last promotion was abandoned */
+    uint64_t promotion;  /* shared by the mirrors of one `link promote`; 0: none runs */
+    int64_t deadline_ms; /* of that promotion, in cluster time */
+    bool is_failover;    /* it is or was sealed without the source's consent */
+    bool has_caught_up;  /* its first copy is over (N7) */
+    /* When it last had all records of the source. At first, this is its creation or its cut (N9).
+     */
+    int64_t caught_up_unix_ms;
+    int64_t sealed_unix_ms; /* 0: it has not been sealed */
+};
+
+struct mirror_partition {
+    /* N2: the batches from `source_epoch_offset` on have `source_epoch` at the source, and the
+     * batch before has `previous_source_epoch`. -1 means unknown. */
+    int32_t source_epoch, previous_source_epoch;
+    int64_t source_epoch_offset;
+    int64_t cut;            /* the end of the copied records, from sealing on; -1: not reported */
+    bool has_aborted;       /* while the mirror is aborting: this partition is done */
+    int32_t writable_epoch; /* N6: the leader epoch that the last promotion began; 0: none */
+    /* `link reverse --truncate`: records of leader epochs below `truncation_epoch` must not stay at
+     * or above `truncation_offset`. The epoch 0 means that there is no such order. */
+    int32_t truncation_epoch;
+    int64_t truncation_offset;
+};
+#define MIRROR_PARTITION_NEW                                                                       \
+    ((struct mirror_partition){.source_epoch = -1, .previous_source_epoch = -1, .cut = -1})
+
+bool mirror_partition_is_new(const struct mirror_partition *p);
+
+struct link_table {
+    struct pmap links;      /* by name */
+    struct pmap mirrors;    /* by topic id */
+    struct pmap partitions; /* by topic id and partition; only those that are not new */
+    int64_t bytes;          /* at least what they take in a snapshot */
+};
+
+/* N4: only the link writes to such a topic. `m` may be NULL, for a topic that is no mirror. */
+static inline bool mirror_is_read_only(const struct mirror_image *m)
+{
+    return m != NULL && m->state != MIRROR_PROMOTED;
+}
+
+/* Whether the leaders fetch from the source. `m` may be NULL. */
+static inline bool mirror_is_fetching(const struct mirror_image *m)
+{
+    return m != NULL && (m->state == MIRROR_MIRRORING || m->state == MIRROR_DRAINING);
+}
+
+/* Whether the link may still change the mirror's partitions, configs and group offsets. */
+static inline bool mirror_is_running(const struct mirror_image *m)
+{
+    return m != NULL && m->state <= MIRROR_DRAINING;
+}
+
+/* The word that users see. An aborting mirror is "sealing", and a frozen one is "reversing". */
+const char *mirror_state_name(enum mirror_state state);
+/* 1 to LINK_NAME_BYTES_MAX letters, digits, '.', '_' and '-', and no '.' or '-' at the start. The
+ * name of a file in link.config.dir follows the same rule. */
+bool link_name_is_valid(struct str name);
+
+const struct link_image *link_table_find(const struct link_table *t, struct str name);
+/* The link with the least name greater than `after`. Start with the null string. NULL ends. */
+const struct link_image *link_table_next(const struct link_table *t, struct str after);
+int32_t link_table_count(const struct link_table *t);
+
+/* NULL: the topic has never been a mirror. In a cluster without mirrors, this costs one load. */
+const struct mirror_image *link_table_mirror(const struct link_table *t,
+                                             const struct uuid *topic_id);
+/* The mirror of `link` that follows `after` in the order of topic ids. Start with NULL. With the
+ * null string as `link`, it takes all mirrors. NULL ends. */
+const struct mirror_image *link_table_mirror_next(const struct link_table *t, struct str link,
+                                                  const struct mirror_image *after);
+struct mirror_partition link_table_partition(const struct link_table *t,
+                                             const struct uuid *topic_id, int32_t partition);
+
+/* ---- the next table: for the state machine and the snapshot alone ---- */
+
+struct link_table link_table_share(const struct link_table *t);
+void link_table_drop(struct link_table *t);
+
+/* These copy their argument, which may lie in the table. They replace an earlier entry, so a
+ * pointer to that entry is no longer valid. */
+void link_table_put_link(struct link_table *t, const struct link_image *l);
+void link_table_put_mirror(struct link_table *t, const struct mirror_image *m);
+void link_table_put_partition(struct link_table *t, const struct uuid *topic_id, int32_t partition,
+                              const struct mirror_partition *p);
+void link_table_remove_link(struct link_table *t, struct str name);
+/* With its partitions. It does nothing if the topic is no mirror. */
+void link_table_remove_mirror(struct link_table *t, const struct uuid *topic_id);
+
+#endif

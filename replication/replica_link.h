@@ -1,0 +1,54 @@
+/* replication/replica_link.h -- how a cluster link writes to the leader of a mirror.
+ *
+ * The leader appends the source's batches at their own offsets, and changes only their leader epoch
+ * (N1). Followers replicate them as they do any other batch. Each call names the leader epoch in
+ * which the fetch began, so a raised epoch fences a fetch that is in flight.
+ *
+ * Thread: any, except for what is marked [pool].
+ */
+#ifndef FLUXMQ_REPLICATION_REPLICA_LINK_H
+#define FLUXMQ_REPLICATION_REPLICA_LINK_H
+
+#include "replication/replica_manager.h"
+
+struct replica_link_view {
+    int32_t leader_epoch;
+    int64_t log_start_offset, high_watermark, last_stable_offset, log_end_offset;
+    bool is_empty; /* the log holds no batch */
+    bool is_under_min_isr;
+};
+/* False unless the replica leads a mirror that is mirroring or draining, and can take records. To
+ * wait for the high watermark, use replica_wait_add(). */
+bool replica_link_view(struct replica *r, struct replica_link_view *out);
+
+struct replica_link_append {
+    int32_t leader_epoch;
+    int64_t expected_end;
+    /* Whole batches with checked CRCs and rising offsets, from `expected_end` on. Offsets may be
+     * missing between them. Their leader epochs are overwritten. */
+    uint8_t *records;
+    size_t records_size;
+    int64_t now_unix_ms;
+};
+/* `*taken` is the number of bytes that were appended, also before an error. After ERR_AGAIN, call
+ * log_wait_for_room() for `*room` bytes, and repeat with the rest. ERR_FENCED_LEADER_EPOCH: the
+ * replica does not lead a fetching mirror in that epoch. ERR_OFFSET_OUT_OF_RANGE: the log does not
+ * end there. Other errors are those of log_append_replicated(). */
+MUST_USE enum err replica_link_append(struct replica *r, const struct replica_link_append *a,
+                                      size_t *taken, size_t *room);
+
+/* N5: moves the log start offset up to `offset`, but not beyond the high watermark. */
+MUST_USE enum err replica_link_advance_start(struct replica *r, int32_t leader_epoch,
+                                             int64_t offset);
+/* [pool] N5: drops all records, and begins anew at `offset`, which is above the log's end. The
+ * followers do the same. */
+MUST_USE enum err replica_link_restart(struct replica *r, int32_t leader_epoch, int64_t offset);
+
+struct replica_link_batch {
+    int64_t base_offset, last_offset;
+    uint32_t crc;
+};
+/* [pool] N2: the last batch of the log. ERR_OFFSET_OUT_OF_RANGE: there is none. */
+MUST_USE enum err replica_link_last_batch(struct replica *r, struct replica_link_batch *out);
+
+#endif
