@@ -331,6 +331,20 @@ const struct config_key config_broker_keys[] = {
           DYNAMIC | UNLISTED,
           "Maximum bytes per second that this node sends for replicas that are throttled as "
           "leaders."),
+    WORKS("link.buffer.bytes", LONG, "268435456", "[1048576,]", NULL, OURS,
+          "Memory that this node uses for the records that it fetches from the sources of cluster "
+          "links."),
+    WORKS("link.config.dir", STRING, NULL, "", NULL, OURS,
+          "Directory with the Kafka client files of secured sources. A cluster link names one of "
+          "them with --source-config."),
+    WORKS("link.connections", INT, "4", "[1,64]", NULL, OURS,
+          "Most connections on which this node fetches from each broker of a cluster link's "
+          "source."),
+    WORKS("link.fetch.max.bytes", INT, "16777216", "[1024,1073741824]", NULL, OURS,
+          "Maximum bytes of records that a cluster link asks for in one Fetch request."),
+    WORKS("link.sync.interval.ms", INT, "5000", "[10,3600000]", NULL, OURS,
+          "How often a cluster link looks for new topics, and copies configs, group offsets, ACLs "
+          "and schemas."),
     WORKS("listener.security.protocol.map", STRING,
           "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT", "", NULL,
           0, "Which protocol each listener speaks, as NAME:PROTOCOL."),
