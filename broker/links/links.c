@@ -1,5 +1,7 @@
 #include "broker/links/links.h"
 
+#include "broker/links/mirror_fetchers.h"
+
 #include <stdlib.h>
 
 struct links *links_new(struct node *n)
@@ -7,18 +9,18 @@ struct links *links_new(struct node *n)
     struct links *l = xcalloc(1, sizeof *l);
 
     l->node = n;
+    l->fetchers = mirror_fetchers_new(n);
     return l;
 }
 
 void links_start(struct links *l)
 {
-    (void)l;
+    mirror_fetchers_start(l->fetchers);
 }
 
 void links_on_delta(struct links *l, const struct image_delta *delta)
 {
-    (void)l;
-    (void)delta;
+    mirror_fetchers_on_delta(l->fetchers, delta);
 }
 
 /* Each part posts `part_over` to the meta thread when it has ended. */
@@ -27,6 +29,9 @@ static void end_next_part(struct message *part_over)
     struct links *l = CONTAINER_OF(part_over, struct links, part_over);
 
     switch (l->parts_ended++) {
+    case 0:
+        mirror_fetchers_end(l->fetchers, part_over);
+        break;
     default:
         loop_post(l->node->meta_loop, l->over);
     }
@@ -41,5 +46,8 @@ void links_end(struct links *l, struct message *over)
 
 void links_free(struct links *l)
 {
+    if (l == NULL)
+        return;
+    mirror_fetchers_free(l->fetchers);
     free(l);
 }

@@ -10,8 +10,11 @@
 
 #include "broker/context/node_context.h"
 
+struct mirror_fetchers;
+
 struct links {
     struct node *node;
+    struct mirror_fetchers *fetchers;
 
     struct message part_over; /* links_end() ends one part after the other */
     int parts_ended;
