@@ -1,0 +1,104 @@
+# The administration of cluster links, in the tag OWN_TAG_LINK of DescribeCluster. A time is in Unix milliseconds, and 0
+# means that it is unknown. broker/handlers/cluster/link_admin.h has the rules.
+
+data PeerLinkCall 0 flexible 0+
+    Action          string    0+                 # list, describe, create, alter, delete, pause, resume, promote or failover
+    Link            string    0+                 # list and describe take all links if it is empty
+    Topics          []string  0+                 # none: all mirrors of the link to which the action applies
+    WithPartitions  bool      0+                 # describe: the partitions that the node leads, or that have no leader
+    WithGroups      bool      0+                 # describe
+    TimeoutMs       int64     0+                 # promote: the cluster abandons the promotion after this time
+    # The settings for create and alter, as in MetaLinkSettings. Null and -1 leave a setting as it is.
+    Source          string    0+  null = null
+    SourceConfig    string    0+  null = null
+    TopicPattern    string    0+  null = null
+    GroupPattern    string    0+  null = null
+    SchemaSource    string    0+  null = null
+    CopiesAcls      int8      0+  = -1
+    CopiesSchemas   int8      0+  = -1
+    Throttle        int64     0+  = -1
+
+data PeerLinkResult 0 flexible 0+
+    ErrorCode     int16     0+
+    ErrorMessage  string    0+  null = null
+    ClusterId     string    0+
+    NodeId        int32     0+
+    Index         int64     0+                   # of the node's image; a higher one is newer
+    NowMs         int64     0+                   # the node's wall clock
+    Value         int64     0+                   # create and alter: the link's id; promote: the promotion's id
+    Moved         []string  0+                   # the mirrors whose state the call has changed
+    Links  []PeerLink  0+                        # sorted by name
+        Name             string  0+
+        Id               int64   0+
+        Source           string  0+
+        SourceConfig     string  0+
+        TopicPattern     string  0+
+        GroupPattern     string  0+
+        SchemaSource     string  0+
+        CopiesAcls       bool    0+
+        CopiesSchemas    bool    0+
+        Throttle         int64   0+
+        SourceClusterId  string  0+
+        IsPaused         bool    0+
+        Coordinator      int32   0+  = -1
+        HiddenMirrors    int32   0+              # that the caller may not describe
+        Mirrors  []PeerMirror  0+                # sorted by name
+            Name            string  0+
+            TopicId         uuid    0+
+            SourceTopicId   uuid    0+
+            State           int8    0+           # enum mirror_state
+            Reason          string  0+
+            Promotion       int64   0+
+            RemainingMs     int64   0+  = -1     # until that promotion's deadline
+            IsFailover      bool    0+
+            HasCaughtUp     bool    0+
+            CaughtUpMs      int64   0+
+            SealedMs        int64   0+
+            PartitionCount  int32   0+
+            Partitions  []PeerMirrorPartition  0+
+                Index                int32   0+
+                Leader               int32   0+  = -1
+                LeaderEpoch          int32   0+  = -1
+                Cut                  int64   0+  = -1
+                SourceEpoch          int32   0+  = -1
+                SourceEpochOffset    int64   0+  = -1
+                PreviousSourceEpoch  int32   0+  = -1
+                WritableEpoch        int32   0+
+                # Only the leader knows the rest.
+                StartOffset          int64   0+  = -1
+                EndOffset            int64   0+  = -1
+                HighWatermark        int64   0+  = -1
+                LastStableOffset     int64   0+  = -1
+                OpenTransactions     int32   0+  = -1
+                SourceEndOffset      int64   0+  = -1
+                Lag                  int64   0+  = -1
+                LagMs                int64   0+  = -1
+                SkippedOffsets       int64   0+
+                Problem              string  0+
+        # Only the coordinator knows the rest. broker/links/link_rounds.h explains the fields.
+        HasRounds          bool    0+
+        Problem            string  0+
+        IsSourceReachable  bool    0+
+        GoodRoundMs        int64   0+
+        SendBufferBytes    int32   0+            # socket.send.buffer.bytes at the source; 0: unknown
+        RecordsBeyondCut   int64   0+
+        OffsetsMs          int64   0+
+        OffsetsWaitMs      int64   0+            # a time: since when the next copy of offsets waits
+        AclsMs             int64   0+
+        AclsAtSource       int32   0+
+        AclsCopied         int32   0+
+        SchemasMs          int64   0+
+        SchemasCopied      int32   0+
+        GroupTotal         int32   0+
+        Groups  []PeerLinkGroup  0+
+            Id          string  0+
+            State       string  0+
+            Reason      string  0+
+            Partitions  int32   0+
+            CopiedMs    int64   0+
+        Notes  []PeerLinkNotes  0+               # only the lists that are not empty
+            Kind   string  0+                    # the name of the list, such as not_mirrored
+            Total  int32   0+                    # with those that are left out
+            Items  []PeerLinkNote  0+
+                Name  string  0+
+                Text  string  0+
