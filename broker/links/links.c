@@ -1,5 +1,6 @@
 #include "broker/links/links.h"
 
+#include "broker/links/link_rounds.h"
 #include "broker/links/mirror_fetchers.h"
 
 #include <stdlib.h>
@@ -10,17 +11,20 @@ struct links *links_new(struct node *n)
 
     l->node = n;
     l->fetchers = mirror_fetchers_new(n);
+    l->rounds = link_rounds_new(n);
     return l;
 }
 
 void links_start(struct links *l)
 {
     mirror_fetchers_start(l->fetchers);
+    link_rounds_start(l->rounds);
 }
 
 void links_on_delta(struct links *l, const struct image_delta *delta)
 {
     mirror_fetchers_on_delta(l->fetchers, delta);
+    link_rounds_on_delta(l->rounds, delta);
 }
 
 /* Each part posts `part_over` to the meta thread when it has ended. */
@@ -31,6 +35,9 @@ static void end_next_part(struct message *part_over)
     switch (l->parts_ended++) {
     case 0:
         mirror_fetchers_end(l->fetchers, part_over);
+        break;
+    case 1:
+        link_rounds_end(l->rounds, part_over);
         break;
     default:
         loop_post(l->node->meta_loop, l->over);
@@ -49,5 +56,6 @@ void links_free(struct links *l)
     if (l == NULL)
         return;
     mirror_fetchers_free(l->fetchers);
+    link_rounds_free(l->rounds);
     free(l);
 }

@@ -10,11 +10,13 @@
 
 #include "broker/context/node_context.h"
 
+struct link_rounds;
 struct mirror_fetchers;
 
 struct links {
     struct node *node;
     struct mirror_fetchers *fetchers;
+    struct link_rounds *rounds;
 
     struct message part_over; /* links_end() ends one part after the other */
     int parts_ended;

@@ -1,0 +1,91 @@
+/* broker/links/link_rounds.h -- the links that this node coordinates.
+ *
+ * The coordinator of a link is the node that coordinates the group shard of the link's name. It
+ * runs a round every link.sync.interval.ms. A round creates mirrors, follows partitions and
+ * configs, copies group offsets and ACLs, and drives promotions. What the rounds have learnt stays
+ * in the coordinator's memory, so a new coordinator knows nothing until its first round.
+ *
+ * Thread: the meta thread, except for link_rounds_describe(). The rounds run on a worker.
+ */
+#ifndef FLUXMQ_BROKER_LINKS_LINK_ROUNDS_H
+#define FLUXMQ_BROKER_LINKS_LINK_ROUNDS_H
+
+#include "broker/context/node_context.h"
+#include "protocol/base/arena.h"
+
+#define LINK_NOTES_MAX  1000  /* in each list of a view */
+#define LINK_GROUPS_MAX 10000 /* in a view; more are copied */
+
+/* Both texts may quote the source. They are valid UTF-8 without control characters. */
+struct link_note {
+    struct str name; /* of a topic, an ACL or a principal */
+    struct str text; /* a sentence */
+};
+
+struct link_notes {
+    struct link_note *items;
+    int32_t count;
+    int32_t total; /* with those beyond LINK_NOTES_MAX */
+};
+
+enum link_group_state {
+    LINK_GROUP_WAITING, /* its offsets have not arrived yet */
+    LINK_GROUP_COPIED,  /* its offsets are those that the source had at `copied_unix_ms` */
+    LINK_GROUP_LOWERED, /* likewise, but an offset is lower, because its mirror is behind (N7) */
+    LINK_GROUP_MOVED,   /* it has committed in this cluster, and that commit stays (N8) */
+    LINK_GROUP_FAILED,  /* the source did not return its offsets */
+};
+/* "waiting", "copied", "lowered", "moved" or "failed". */
+const char *link_group_state_name(enum link_group_state state);
+
+struct link_group_view {
+    struct str id;
+    enum link_group_state state;
+    struct str reason;      /* why it has failed; otherwise empty */
+    int32_t partitions;     /* of mirrors, with an offset at the source */
+    int64_t copied_unix_ms; /* when its copied offsets were read at the source; 0: never */
+};
+
+/* A text that has nothing to say is empty. A time that is unknown is 0. */
+struct link_rounds_view {
+    struct str problem;         /* why the last round has failed, wholly or in part */
+    bool is_source_reachable;   /* the last round got the source's metadata */
+    int64_t good_round_unix_ms; /* the end of the last round without a problem */
+
+    struct link_notes not_mirrored;    /* topics that match but have no mirror */
+    struct link_notes topic_warnings;  /* mirrors with a config or a partition that is not copied */
+    struct link_notes promotion_waits; /* draining or sealing topics, and what each waits for */
+    struct link_notes beyond_cut;      /* promoted topics whose source has further records */
+    int64_t records_beyond_cut;        /* their sum, counted in offsets */
+
+    struct link_group_view *groups; /* sorted by id */
+    int32_t group_count, group_total;
+    int64_t offsets_unix_ms;            /* when the offsets of the last complete copy were read */
+    int64_t offsets_wait_unix_ms;       /* since when the next copy waits; 0: it does not wait */
+    struct link_notes offsets_waits;    /* topics that it waits for (N7) */
+    struct link_notes offsets_left_out; /* topics that it does not wait for */
+
+    int64_t acls_unix_ms;   /* when the ACLs were last in step */
+    int32_t acls_at_source; /* that concern the link's topics and groups */
+    int32_t acls_copied;    /* that the link has added, and would remove (N11) */
+    struct link_notes acls_not_copied;
+    struct link_notes missing_principals; /* users in copied ACLs without SCRAM credentials here */
+};
+
+struct link_rounds;
+
+/* Call it on the main thread, when the workers exist. */
+struct link_rounds *link_rounds_new(struct node *n);
+void link_rounds_start(struct link_rounds *r);
+void link_rounds_on_delta(struct link_rounds *r, const struct image_delta *delta);
+/* Posts `over` to the meta thread. It may come without a start. */
+void link_rounds_end(struct link_rounds *r, struct message *over);
+void link_rounds_free(struct link_rounds *r);
+
+/* Copies what this node knows as the link's coordinator into the arena. Any thread.
+ * ERR_NOT_COORDINATOR: this node does not coordinate the link, or has not begun yet.
+ * ERR_TOO_LARGE: the arena is used up. A view takes less than 16 MiB. */
+MUST_USE enum err link_rounds_describe(struct link_rounds *r, struct str link, struct arena *a,
+                                       struct link_rounds_view *out);
+
+#endif
