@@ -93,7 +93,14 @@
     X(193, "n=3,w=80001,f=180010", "a node without a quorum answers a miss with 404")              \
     X(94, "n=1,w=80001,f=1", "a soft-deleted version does not protect its references")             \
     X(194, "n=3,w=80001,f=1", "a schema is added although its reference was deleted")              \
-    X(96, "n=3,w=80001,f=1000001", "a snapshot forgets that a version is soft-deleted")
+    X(96, "n=3,w=80001,f=1000001", "a snapshot forgets that a version is soft-deleted")            \
+    X(202, "l=1,k=1001", "a mirror does not name the source's last epoch")                         \
+    X(203, "l=1,k=1001", "a mirror goes on although its source has diverged")                      \
+    X(204, "l=1,k=8003", "a mirror accepts a local write")                                         \
+    X(206, "l=1,k=283", "a promoted log remembers the source's producers")                         \
+    X(207, "l=1,k=a49", "group offsets are copied before the records")                             \
+    X(208, "l=1,k=4001", "a copied offset replaces a local commit")                                \
+    X(209, "l=1,k=846", "a compacted mirror goes on after a long outage")
 
 #ifdef FLUXMQ_MUTANTS
 /* 0: none. Set once, before the first thread; the one mutable datum that all nodes of a process
