@@ -114,6 +114,8 @@ static bool reports_replicated_markers(const MetaCommand *c)
 
 int16_t command_level(const MetaCommand *c)
 {
+    if (c->link != NULL)
+        return LINKS_LEVEL;
     if (evicts_id(c))
         return TXN_FAIRNESS_LEVEL;
     if (reports_replicated_markers(c))
@@ -152,6 +154,13 @@ int16_t command_level(const MetaCommand *c)
         return SECURITY_LEVEL;
     case META_COMMAND__BODY_CHANGE_SUBJECT:
         return SCHEMAS_LEVEL;
+    case META_COMMAND__BODY_PUT_LINK:
+    case META_COMMAND__BODY_DELETE_LINK:
+    case META_COMMAND__BODY_LINK_ROUND:
+    case META_COMMAND__BODY_LINK_OFFSETS:
+    case META_COMMAND__BODY_MOVE_MIRRORS:
+    case META_COMMAND__BODY_MIRROR_REPORTS:
+        return LINKS_LEVEL;
     default:
         return FIRST_LEVEL;
     }
@@ -198,6 +207,18 @@ const char *command_name(uint32_t type)
         return "AlterUsers";
     case META_COMMAND__BODY_CHANGE_SUBJECT:
         return "ChangeSubject";
+    case META_COMMAND__BODY_PUT_LINK:
+        return "PutLink";
+    case META_COMMAND__BODY_DELETE_LINK:
+        return "DeleteLink";
+    case META_COMMAND__BODY_LINK_ROUND:
+        return "LinkRound";
+    case META_COMMAND__BODY_LINK_OFFSETS:
+        return "LinkOffsets";
+    case META_COMMAND__BODY_MOVE_MIRRORS:
+        return "MoveMirrors";
+    case META_COMMAND__BODY_MIRROR_REPORTS:
+        return "MirrorReports";
     case META_COMMAND__BODY_NO_OP:
         return "NoOp";
     case META_COMMAND__BODY_REPLICA_ENDS:

@@ -6,10 +6,11 @@
 
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_acl.h"
+#include "raft-meta/fsm/fsm_link.h"
 #include "raft-meta/fsm/fsm_schema.h"
 #include "raft-meta/fsm/fsm_txn.h"
 
-static MetaOutcome *dispatch(struct fsm_step *s, const MetaCommand *c)
+static MetaOutcome *apply_body(struct fsm_step *s, const MetaCommand *c)
 {
     /* The first command of a cluster is FormCluster; nothing may come before it [H1]. */
     if (image_cluster_id(s->after).len == 0 && c->body_case != META_COMMAND__BODY_FORM_CLUSTER)
@@ -78,11 +79,35 @@ static MetaOutcome *dispatch(struct fsm_step *s, const MetaCommand *c)
         return fsm_delete_acls(s, c->delete_acls);
     case META_COMMAND__BODY_CHANGE_SUBJECT:
         return fsm_change_subject(s, c->change_subject);
+    case META_COMMAND__BODY_PUT_LINK:
+        return fsm_put_link(s, c->put_link);
+    case META_COMMAND__BODY_DELETE_LINK:
+        return fsm_delete_link(s, c->delete_link);
+    case META_COMMAND__BODY_LINK_ROUND:
+        return fsm_link_round(s, c->link_round);
+    case META_COMMAND__BODY_LINK_OFFSETS:
+        return fsm_link_offsets(s, c->link_offsets);
+    case META_COMMAND__BODY_MOVE_MIRRORS:
+        return fsm_move_mirrors(s, c->move_mirrors);
+    case META_COMMAND__BODY_MIRROR_REPORTS:
+        return fsm_mirror_reports(s, c->node, c->mirror_reports);
     case META_COMMAND__BODY_NO_OP:
         return outcome_new(ERR_NONE, NULL);
     default:
         return outcome_new(ERR_INVALID_REQUEST, "A command without a body.");
     }
+}
+
+static MetaOutcome *dispatch(struct fsm_step *s, const MetaCommand *c)
+{
+    MetaOutcome *o = c->link != NULL ? fsm_check_link_fence(s, c) : NULL;
+
+    if (o != NULL)
+        return o;
+    s->link = c->link;
+    o = apply_body(s, c);
+    s->link = NULL;
+    return o;
 }
 
 /* The outcome that a sequenced command has before it is even looked at; NULL: it is its turn. */

@@ -4,6 +4,7 @@
  * and SUBTRACT are resolved here, where the value they start from cannot change meanwhile.
  */
 #include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/fsm/fsm_link.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -235,7 +236,7 @@ static void set_resource(struct fsm_step *s, const MetaSetConfigs__Resource *r,
 
     item->resource_type = r->type;
     proto_set_str(&item->name, name);
-    if (!resource_exists(s, r, item))
+    if (!resource_exists(s, r, item) || !fsm_link_admits_configs(s, r, item))
         return;
     for (size_t e = 0; e < r->n_entries; e++) {
         if (!check_entry(r, r->entries[e], item))

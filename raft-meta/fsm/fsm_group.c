@@ -11,8 +11,6 @@
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_group_parts.h"
 
-#define GROUP_ID_MAX     32767
-#define METADATA_MAX     32767
 #define GROUPS_BYTES_MAX (512ll << 20) /* of group_table.bytes */
 /* More than one item of a command can add to the image's usage. */
 #define ITEM_USAGE_MAX (32 * (int64_t)COMMAND_BYTES_MAX)
@@ -170,7 +168,8 @@ static void commit_topic(struct fsm_step *s, const MetaCommitOffsets *c,
         };
 
         place.partition = t->partitions[i];
-        if (topic_partition(topic, place.partition) == NULL || o.metadata.len > METADATA_MAX ||
+        if (topic_partition(topic, place.partition) == NULL ||
+            o.metadata.len > OFFSET_METADATA_MAX ||
             (c->adopted && has_offset(groups, proto_view(c->group), &place)))
             continue;
         if (g == NULL)
@@ -228,9 +227,16 @@ static bool budget_allows_group(const struct image *i, bool is_known)
     return budget_allows(i, is_known ? BUDGET_EXISTING_CLIENT_STATE : BUDGET_NEW_CLIENT_STATE, 0);
 }
 
-enum err fsm_check_pending(const struct fsm_step *s, int32_t node, const MetaCommitOffsets *c)
+bool fsm_group_may_grow(const struct fsm_step *s, struct str group)
 {
     const struct group_table *t = image_groups(s->after);
+    bool is_known = group_table_find(t, group) != NULL;
+
+    return t->bytes < groups_bytes_max(is_known) && budget_allows_group(s->after, is_known);
+}
+
+enum err fsm_check_pending(const struct fsm_step *s, int32_t node, const MetaCommitOffsets *c)
+{
     struct str id = proto_view(c->group);
     enum err e = fsm_check_coordinator(s, node, id, c->coordinator_epoch);
 
@@ -242,12 +248,7 @@ enum err fsm_check_pending(const struct fsm_step *s, int32_t node, const MetaCom
     }
     if (c->adopted || c->retention_ms >= 0)
         return ERR_INVALID_REQUEST;
-
-    bool is_known = group_table_find(t, id) != NULL;
-
-    return t->bytes < groups_bytes_max(is_known) && budget_allows_group(s->after, is_known)
-               ? ERR_NONE
-               : ERR_GROUP_MAX_SIZE_REACHED;
+    return fsm_group_may_grow(s, id) ? ERR_NONE : ERR_GROUP_MAX_SIZE_REACHED;
 }
 
 void fsm_put_pending(struct fsm_step *s, const MetaCommitOffsets *c,

@@ -1,8 +1,11 @@
-/* raft-meta/fsm/fsm_group.h -- what transactions need of the state machine's groups. */
+/* raft-meta/fsm/fsm_group.h -- what transactions and links need of the state machine's groups. */
 #ifndef FLUXMQ_RAFT_META_FSM_GROUP_H
 #define FLUXMQ_RAFT_META_FSM_GROUP_H
 
 #include "raft-meta/fsm/fsm.h"
+
+#define GROUP_ID_MAX        32767
+#define OFFSET_METADATA_MAX 32767
 
 /* ERR_NOT_COORDINATOR unless `node` coordinates the shard of this group or transactional
  * id in this epoch. */
@@ -11,6 +14,8 @@ MUST_USE enum err fsm_check_coordinator(const struct fsm_step *s, int32_t node, 
 /* Applies a group's change or a plain commit. */
 MUST_USE enum err fsm_group_item(struct fsm_step *s, int32_t node, const MetaGroupBatch__Item *i);
 
+/* Whether the limits of the metadata allow this group one more offset. */
+bool fsm_group_may_grow(const struct fsm_step *s, struct str group);
 /* Whether the offsets may become pending, as far as their group is concerned. */
 MUST_USE enum err fsm_check_pending(const struct fsm_step *s, int32_t node,
                                     const MetaCommitOffsets *c);

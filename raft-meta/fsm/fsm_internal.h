@@ -12,6 +12,7 @@
 struct fsm_step {
     struct image *before, *after;
     uint64_t index;
+    const MetaLinkFence *link;   /* of the command that is being applied, if it holds; or NULL */
     struct pmap changed_topics;  /* by id */
     struct uuid last_changed;    /* of them */
     struct pmap changed_configs; /* by type and name */

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/fsm_link.h"
 #include "raft-meta/image/txn_table.h"
 
 #define TOPIC_NAME_MAX        249
@@ -313,7 +314,7 @@ static void create_topic(struct fsm_step *s, const MetaCreateTopics__Topic *t,
     int16_t min_isr;
 
     proto_set_str(&item->name, name);
-    if (!check_name(s, name, item))
+    if (!check_name(s, name, item) || !fsm_link_admits_topic(s, t, item))
         return;
     if (t->n_configs > CONFIGS_PER_TOPIC_MAX) {
         item_set(item, ERR_INVALID_CONFIG, "Too many configs");
@@ -344,6 +345,7 @@ static void create_topic(struct fsm_step *s, const MetaCreateTopics__Topic *t,
                       (size_t)factor, t->n_manual > 0 ? MAX(manual[p]->leader_epoch, 0) : 0,
                       min_isr, topic_is_durable(s->after, name));
     free(manual);
+    fsm_link_on_topic(s, t, &id);
     proto_set_bytes(&item->topic_id, id.b, sizeof id.b);
     item->partition_count = (int32_t)partitions;
     item->replication_factor = factor;
@@ -408,6 +410,7 @@ static void delete_topic(struct fsm_step *s, const MetaDeleteTopics__Topic *in,
     step_config_changed(s, CONFIG_TOPIC, t->name);
     if (!MUTANT(51)) /* no leader would ever retire its due markers */
         txn_table_remove_topic(image_edit_txns(s->after), &id);
+    link_table_remove_mirror(image_edit_links(s->after), &id);
     image_remove_topic(s->after, &id);
 }
 
@@ -516,7 +519,7 @@ static void create_partitions(struct fsm_step *s, const MetaCreatePartitions__To
                  "This server does not host this topic-partition.");
         return;
     }
-    if (!check_growth(t, in, item))
+    if (!fsm_link_admits_growth(s, t, item) || !check_growth(t, in, item))
         return;
     id = t->id;
     now = t->partition_count;

@@ -4,6 +4,7 @@
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_group.h"
 #include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/image/link_table.h"
 #include "raft-meta/image/txn_table.h"
 
 /* One item while it is applied. */
@@ -337,9 +338,12 @@ static enum err check_limits(const struct change *c, int64_t new_partitions, int
 static enum err check_enrolment(const struct change *c, const MetaTxnEnrol *enrol)
 {
     const struct txn_image *x = stored(c);
+    const struct link_table *links = image_links(c->step->after);
     int64_t partitions = 0, groups = 0;
 
     for (struct new_partitions at = {.txn = x}; next_new(c, enrol, &at); partitions++) {
+        if (mirror_is_read_only(link_table_mirror(links, &at.partition.topic))) /* N4 */
+            return ERR_POLICY_VIOLATION;
         if (due_markers_count(txn_table_due(c->table, &at.partition)) >= DUE_MARKERS_MAX)
             return ERR_CONCURRENT_TRANSACTIONS;
     }

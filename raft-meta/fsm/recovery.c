@@ -2,6 +2,7 @@
 #include "raft-meta/fsm/recovery.h"
 
 #include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/fsm/fsm_link.h"
 #include "raft-meta/fsm/fsm_txn.h"
 #include "raft-meta/groups/group_reset.h"
 #include "raft-meta/image/schema_table.h"
@@ -297,6 +298,7 @@ enum err recovery_make(const struct image *base, const struct recovery_options *
     reset_partitions(&r);
     replace_producers(&r, s);
     raise_schema_ids(&r);
+    fsm_stop_recovered_mirrors(s);
     if (o->pauses_cleanup)
         image_put_config(r.image, CONFIG_BROKER, STR_EMPTY, STR_LIT("log.cleanup.paused"),
                          STR_LIT("true"));

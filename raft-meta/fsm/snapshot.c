@@ -7,6 +7,7 @@
 #include "meta_snapshot.pb-c.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm.h"
+#include "raft-meta/fsm/snapshot_links.h"
 #include "raft-meta/fsm/snapshot_schemas.h"
 #include "raft-meta/fsm/snapshot_security.h"
 #include "raft-meta/fsm/snapshot_txn.h"
@@ -384,7 +385,8 @@ struct offsets_message {
     int64_t offsets[OFFSETS_PER_RECORD], commit_ms[OFFSETS_PER_RECORD],
         expire_ms[OFFSETS_PER_RECORD];
     ProtobufCBinaryData metadata[OFFSETS_PER_RECORD];
-    bool has_metadata, has_expiry;
+    protobuf_c_boolean copied[OFFSETS_PER_RECORD];
+    bool has_metadata, has_expiry, has_copied;
 };
 
 static void offsets_begin(struct offsets_message *o, const struct uuid *topic)
@@ -397,7 +399,8 @@ static void offsets_begin(struct offsets_message *o, const struct uuid *topic)
     o->m.commit_ms = o->commit_ms;
     o->m.metadata = o->metadata;
     o->m.expire_ms = o->expire_ms;
-    o->has_metadata = o->has_expiry = false;
+    o->m.copied = o->copied;
+    o->has_metadata = o->has_expiry = o->has_copied = false;
 }
 
 static void offsets_add(struct offsets_message *o, int32_t partition,
@@ -413,6 +416,8 @@ static void offsets_add(struct offsets_message *o, int32_t partition,
     o->metadata[n] = view(c->metadata.ptr, (size_t)c->metadata.len);
     o->has_metadata = o->has_metadata || c->metadata.len > 0;
     o->has_expiry = o->has_expiry || c->expire_ms != 0;
+    o->copied[n] = c->is_copied;
+    o->has_copied = o->has_copied || c->is_copied;
 }
 
 static void offsets_end(struct encoder *e, struct offsets_message *o)
@@ -425,6 +430,7 @@ static void offsets_end(struct encoder *e, struct offsets_message *o)
     o->m.n_offsets = o->m.n_leader_epochs = o->m.n_commit_ms = n;
     o->m.n_metadata = o->has_metadata ? n : 0;
     o->m.n_expire_ms = o->has_expiry ? n : 0;
+    o->m.n_copied = o->has_copied ? n : 0;
     r.body_case = META_SNAPSHOT_RECORD__BODY_OFFSETS;
     r.offsets = &o->m;
     put_record(e, &r);
@@ -491,6 +497,7 @@ static void put_before_groups(struct encoder *e, const struct image *i)
     put_configs(e, i);
     snapshot_security_put(i, put_for_module, e);
     snapshot_schemas_put(i, put_for_module, e);
+    snapshot_links_put(i, put_for_module, e);
     put_lanes(e, i);
     put_coordinators(e, i);
 }
@@ -757,7 +764,8 @@ static bool take_offsets(struct snapshot_records *d, const MetaSnapshotOffsets *
 
     if (d->group == NULL || !proto_uuid(&m->topic_id, &p.place.topic) || m->n_offsets != n ||
         m->n_leader_epochs != n || m->n_commit_ms != n ||
-        (m->n_metadata != n && m->n_metadata != 0) || (m->n_expire_ms != n && m->n_expire_ms != 0))
+        (m->n_metadata != n && m->n_metadata != 0) ||
+        (m->n_expire_ms != n && m->n_expire_ms != 0) || (m->n_copied != n && m->n_copied != 0))
         return bad(d, "a group's committed offsets are invalid");
     for (size_t k = 0; k < n; k++) {
         p.place.partition = m->partitions[k];
@@ -766,6 +774,7 @@ static bool take_offsets(struct snapshot_records *d, const MetaSnapshotOffsets *
             .leader_epoch = m->leader_epochs[k],
             .commit_ms = m->commit_ms[k],
             .expire_ms = m->n_expire_ms > 0 ? m->expire_ms[k] : 0,
+            .is_copied = m->n_copied > 0 && m->copied[k],
             .metadata = m->n_metadata > 0 ? (struct str){(const char *)m->metadata[k].data,
                                                          (int32_t)m->metadata[k].len}
                                           : STR_EMPTY,
@@ -818,6 +827,12 @@ static bool take_record(struct snapshot_records *d, const uint8_t *bytes, size_t
     case META_SNAPSHOT_RECORD__BODY_SCHEMA:
     case META_SNAPSHOT_RECORD__BODY_SUBJECT:
         d->problem = snapshot_schemas_take(d->image, r);
+        ok = d->problem == NULL;
+        break;
+    case META_SNAPSHOT_RECORD__BODY_LINK:
+    case META_SNAPSHOT_RECORD__BODY_MIRROR:
+    case META_SNAPSHOT_RECORD__BODY_MIRROR_PARTITIONS:
+        d->problem = snapshot_links_take(d->image, r);
         ok = d->problem == NULL;
         break;
     case META_SNAPSHOT_RECORD__BODY_LANE:

@@ -279,6 +279,7 @@ void group_table_clear_records(struct group_table *t, struct str id)
 /* What few commits have. */
 struct offset_extra {
     atomic_int refs;
+    bool is_copied;
     int64_t expire_ms;
     int32_t metadata_size;
     char metadata[];
@@ -287,7 +288,7 @@ struct offset_extra {
 struct offset_slot {
     int32_t partition, leader_epoch;
     int64_t offset, commit_ms;
-    struct offset_extra *extra; /* NULL: neither metadata nor an expiry of its own */
+    struct offset_extra *extra; /* NULL: no metadata, no expiry of its own, and not copied */
 };
 
 struct offset_chunk {
@@ -375,6 +376,7 @@ static void show_slot(const struct offset_slot *s, struct committed_offset *out)
     };
     if (s->extra != NULL) {
         out->expire_ms = s->extra->expire_ms;
+        out->is_copied = s->extra->is_copied;
         out->metadata = (struct str){s->extra->metadata, s->extra->metadata_size};
     }
 }
@@ -398,10 +400,11 @@ static void fill_slot(struct offset_slot *s, int32_t partition, const struct com
     size_t size = (size_t)MAX(o->metadata.len, 0);
     struct offset_extra *extra = NULL;
 
-    if (size > 0 || o->expire_ms != 0) {
+    if (size > 0 || o->expire_ms != 0 || o->is_copied) {
         extra = xcalloc(1, sizeof *extra + size);
         atomic_init(&extra->refs, 1);
         extra->expire_ms = o->expire_ms;
+        extra->is_copied = o->is_copied;
         extra->metadata_size = (int32_t)size;
         if (size > 0)
             memcpy(extra->metadata, o->metadata.ptr, size);

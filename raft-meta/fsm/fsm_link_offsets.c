@@ -1,0 +1,100 @@
+/* raft-meta/fsm/fsm_link_offsets.c -- the committed offsets that a link copies (N8). */
+#include <string.h>
+
+#include "raft-meta/fsm/fsm_group.h"
+#include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/fsm/fsm_link.h"
+
+/* Returns whether the offset was stored. */
+static bool copy_offset(struct fsm_step *s, struct str group, const struct topic_partition *place,
+                        int64_t offset, struct str metadata)
+{
+    struct group_table *t = image_edit_groups(s->after);
+    const struct group_image *g = group_table_find(t, group);
+    struct committed_offset old;
+    bool has_old = g != NULL && group_image_offset(g, place, &old);
+
+    if (has_old && !old.is_copied) /* N8: a local commit wins */
+        return false;
+    if (offset < 0) {
+        if (has_old)
+            group_table_remove_offset(t, group, place);
+        return has_old;
+    }
+    if (metadata.len > OFFSET_METADATA_MAX ||
+        ((!has_old || metadata.len > old.metadata.len) && !fsm_group_may_grow(s, group)))
+        return false;
+    /* N1: a foreign leader epoch would make consumers wait, or see a truncation. */
+    group_table_put_offset(t, group_table_make(t, group), place,
+                           &(struct committed_offset){.offset = offset,
+                                                      .leader_epoch = -1,
+                                                      .commit_ms = image_time_ms(s->after),
+                                                      .metadata = metadata,
+                                                      .is_copied = true});
+    return true;
+}
+
+static int32_t copy_topic(struct fsm_step *s, struct str group, const MetaLinkOffsets__Topic *in)
+{
+    struct topic_partition place;
+    int32_t stored = 0;
+
+    if (!proto_uuid(&in->topic_id, &place.topic) || fsm_running_mirror(s, &place.topic) == NULL ||
+        in->n_offsets != in->n_partitions ||
+        (in->n_metadata != 0 && in->n_metadata != in->n_partitions))
+        return 0;
+
+    const struct topic_image *topic = image_topic_by_id(s->after, &place.topic);
+
+    for (size_t i = 0; i < in->n_partitions; i++) {
+        place.partition = in->partitions[i];
+        if (topic_partition(topic, place.partition) != NULL &&
+            copy_offset(s, group, &place, in->offsets[i],
+                        in->n_metadata > 0 ? proto_bytes_view(&in->metadata[i]) : STR_EMPTY))
+            stored++;
+    }
+    return stored;
+}
+
+MetaOutcome *fsm_link_offsets(struct fsm_step *s, const MetaLinkOffsets *c)
+{
+    if (s->link == NULL)
+        return outcome_new(ERR_INVALID_REQUEST, "Only a link's coordinator copies offsets.");
+
+    MetaOutcome *o = outcome_new(ERR_NONE, NULL);
+
+    for (size_t g = 0; g < c->n_groups; g++) {
+        struct str id = proto_view(c->groups[g]->id);
+
+        for (size_t t = 0; id.len <= GROUP_ID_MAX && t < c->groups[g]->n_topics; t++)
+            o->count += copy_topic(s, id, c->groups[g]->topics[t]);
+    }
+    return o;
+}
+
+/* The offsets and the topics are both sorted, so each side skips what the other one lacks. */
+void fsm_change_offsets(struct fsm_step *s, const struct uuid *topics, size_t count,
+                        bool (*change)(const struct fsm_step *s, const struct topic_partition *p,
+                                       struct committed_offset *o))
+{
+    struct group_table *t = image_edit_groups(s->after);
+
+    for (const struct group_image *g = count > 0 ? group_table_next(t, STR_NULL) : NULL; g != NULL;
+         g = group_table_next(t, group_image_id(g))) {
+        struct topic_partition at = {topics[0], -1};
+        struct committed_offset o;
+
+        for (size_t k = 0; k < count && group_image_offset_next(g, &at, &o);) {
+            while (k < count && memcmp(&topics[k], &at.topic, sizeof at.topic) < 0)
+                k++;
+            if (k < count && !uuid_eq(&topics[k], &at.topic)) {
+                at = (struct topic_partition){topics[k], -1};
+            } else if (k < count && change(s, &at, &o)) {
+                struct group_image *own = group_table_make(t, group_image_id(g));
+
+                group_table_put_offset(t, own, &at, &o);
+                g = own;
+            }
+        }
+    }
+}
