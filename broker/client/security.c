@@ -73,7 +73,7 @@ static bool fetch_token(const struct client_security *s)
 {
     struct client_token *t = s->token;
     char *text = NULL;
-    enum err e = oauth_fetch_token(tls_http_call, &s->login, NULL, &text, &t->failure);
+    enum err e = oauth_fetch_token(tls_http_call, &s->login, s->cancelled, &text, &t->failure);
     int64_t now_ms = unix_ms();
 
     t->renew_unix_ms = now_ms + TOKEN_RETRY_MS;
@@ -125,14 +125,12 @@ static enum err load_sasl(struct client_security *s, struct errmsg *why)
     (void)signal(SIGPIPE, SIG_IGN); /* libevent writes to the socket without MSG_NOSIGNAL */
     s->token = arena_alloc(&s->arena, sizeof *s->token);
     CHECK(s->token != NULL);
-    if (fetch_token(s))
-        return ERR_NONE;
-    *why = s->token->failure;
-    return ERR_IO;
+    return ERR_NONE;
 }
 
-enum err client_security_load(struct client_security *s, const struct client_settings *settings,
-                              struct errmsg *why)
+enum err client_security_load_without_token(struct client_security *s,
+                                            const struct client_settings *settings,
+                                            struct errmsg *why)
 {
     struct str name = client_settings_value(settings, "security.protocol");
     int protocol = str_is_null(name) ? SECURITY_PLAINTEXT : security_protocol_find(name);
@@ -147,6 +145,17 @@ enum err client_security_load(struct client_security *s, const struct client_set
         return ERR_CONFIG;
     s->protocol = (enum security_protocol)protocol;
     return security_protocol_has_tls(protocol) ? load_tls(s, why) : ERR_NONE;
+}
+
+enum err client_security_load(struct client_security *s, const struct client_settings *settings,
+                              struct errmsg *why)
+{
+    enum err e = client_security_load_without_token(s, settings, why);
+
+    if (e != ERR_NONE || s->token == NULL || fetch_token(s))
+        return e;
+    *why = s->token->failure;
+    return ERR_CONFIG;
 }
 
 void client_security_deinit(struct client_security *s)

@@ -5,6 +5,8 @@
 #ifndef FLUXMQ_BROKER_CLIENT_SECURITY_H
 #define FLUXMQ_BROKER_CLIENT_SECURITY_H
 
+#include <stdatomic.h>
+
 #include "broker/config/config_listener_keys.h"
 #include "broker/config/sasl_settings.h"
 
@@ -37,11 +39,17 @@ struct client_security {
     struct sasl_derivation *key_cache; /* in the arena; NULL inside a node */
     struct arena arena;
     const struct client_inside *inside; /* borrowed; NULL for a command */
+    const atomic_bool *cancelled;       /* borrowed; it ends the fetch of a token; may be NULL */
 };
 
 /* Replaces what `s` holds. Returns ERR_CONFIG with the reason. */
 MUST_USE enum err client_security_load(struct client_security *s,
                                        const struct client_settings *settings, struct errmsg *why);
+/* The same, but it leaves the first fetch of a token to client_security_token(), which then returns
+ * NULL if it has failed. */
+MUST_USE enum err client_security_load_without_token(struct client_security *s,
+                                                     const struct client_settings *settings,
+                                                     struct errmsg *why);
 void client_security_deinit(struct client_security *s);
 /* The token for the next login, or NULL for another mechanism. If it is near its end, a new one is
  * fetched first. If that fails, the old one is returned, because it may still be valid. */

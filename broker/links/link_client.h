@@ -2,9 +2,13 @@
  *
  * The cluster is a link's source, or this cluster by its inter-broker listener. The client dials on
  * demand, negotiates versions, and learns the brokers from each Metadata response that passes
- * through it. For a secured source, it reads the link's file in link.config.dir on the pool before
- * each connect. It obeys the source's throttle times, and backs off after a failed connect. It
- * never repeats a request.
+ * through it. For a secured source, it reads the link's file in link.config.dir before each
+ * connect, on a helper thread. It obeys the source's throttle times. It never repeats a request,
+ * and it logs nothing.
+ *
+ * If a connection fails, all calls of its channel fail. The next call on that channel then waits
+ * for a back-off, so a caller may ask again at once. A call's timeout does not run while the call
+ * waits for a back-off, a throttle time or an earlier call.
  *
  * The source is untrusted. A response that is too large, late or malformed fails its call and
  * closes its connection.
@@ -72,7 +76,7 @@ void link_client_ask(struct link_client *c, struct link_call *call);
 /* Frees the result. The call may then be asked again. It is harmless without a result. */
 void link_call_release(struct link_call *call);
 
-/* Fails all calls with LINK_ENDED. After their done() has run and nothing is left on the pool, it
+/* Fails all calls with LINK_ENDED. After their done() has run and its helper thread has ended, it
  * frees the client and posts `over` to the loop. */
 void link_client_end(struct link_client *c, struct message *over);
 

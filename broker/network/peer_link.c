@@ -8,6 +8,7 @@
 #include "protocol/wire/frame.h"
 
 #define BUFFER_BYTES     ((size_t)64 * 1024)
+#define READ_BYTES_MAX   ((size_t)1 << 20) /* of one event, so that other streams get a turn */
 #define LOGIN_TIMEOUT_MS 10000
 #define LOGIN_POLL_MS    5  /* while the login's secret is not there yet */
 #define SESSION_PERCENT  85 /* as Kafka's clients */
@@ -68,6 +69,7 @@ static void flush(struct peer_link *l)
 static void fail_login(struct peer_link *l, const struct errmsg *why)
 {
     sasl_login_failed(l->options.login, l->peer, why->text);
+    l->failure = ERR_SASL_AUTHENTICATION_FAILED;
     lose(l);
 }
 
@@ -209,6 +211,56 @@ static void on_readable(struct peer_link *l)
     }
 }
 
+/* Returns whether the first `size` bytes at `to` are there. */
+static bool receive(struct peer_link *l, uint8_t *to, size_t size)
+{
+    size_t n = 0;
+    enum err e =
+        stream_read(l->stream, to + l->in_have, MIN(size - l->in_have, READ_BYTES_MAX), &n);
+
+    if (e == ERR_AGAIN)
+        return false;
+    if (e != ERR_NONE || n == 0) {
+        lose(l);
+        return false;
+    }
+    l->in_have += n;
+    return l->in_have == size;
+}
+
+static void receive_own_frame(struct peer_link *l)
+{
+    if (l->in == NULL) {
+        if (!receive(l, l->length, sizeof l->length))
+            return;
+
+        enum err e =
+            frame_length(l->length, sizeof l->length, l->options.answer_bytes_max, &l->in_capacity);
+
+        if (e != ERR_NONE) {
+            l->failure = e;
+            lose(l);
+            return;
+        }
+        l->in = xmalloc(l->in_capacity);
+        l->in_have = 0;
+    }
+    if (!receive(l, l->in, l->in_capacity))
+        return;
+
+    uint8_t *frame = l->in;
+    size_t size = l->in_capacity;
+
+    l->in = NULL;
+    l->in_have = l->in_capacity = 0;
+    if (is_for_login(l, frame)) {
+        take_login_response(l, frame, size);
+        free(frame);
+    } else {
+        l->options.on_own_frame(l->options.ctx, frame, size);
+    }
+}
+
 /* ---- the stream ---- */
 
 void peer_link_send(struct peer_link *l)
@@ -227,7 +279,9 @@ static void on_event(struct stream *s, unsigned events)
 {
     struct peer_link *l = s->ctx;
 
-    if (events & STREAM_READABLE)
+    if ((events & STREAM_READABLE) && l->options.on_own_frame != NULL)
+        receive_own_frame(l);
+    else if (events & STREAM_READABLE)
         on_readable(l);
     else if (events & STREAM_HANGUP)
         lose(l);
@@ -246,6 +300,7 @@ static void on_connected(struct connecting *c, enum err err, struct stream *s)
         stream_attach(s, l->options.loop, on_event, l);
         stream_want(s, STREAM_READABLE);
     } else {
+        l->failure = err;
         log_debug(l->options.logger, l->options.part, "node %d at %s:%d cannot be reached: %s",
                   l->peer, l->host, l->port, err_name(err));
     }
@@ -261,6 +316,7 @@ void peer_link_dial(struct peer_link *l, int32_t peer, const char *host, int por
     l->peer = peer;
     (void)snprintf(l->host, sizeof l->host, "%s", host);
     l->port = port;
+    l->failure = ERR_CLOSED;
     if (host[0] == '\0') {
         l->options.on_change(l->options.ctx, false);
         return;

@@ -31,6 +31,9 @@ struct peer_link_options {
     /* A frame without its length, valid during the call. An error: it makes no sense, and the
      * connection is lost. */
     enum err (*on_frame)(void *ctx, const uint8_t *frame, size_t size);
+    /* If it is set, it replaces on_frame(). Each frame is then received into memory of its own,
+     * which the callee frees. The callee may hang up. An invalid length is not logged. */
+    void (*on_own_frame)(void *ctx, uint8_t *frame, size_t size);
     void (*on_turn)(void *ctx); /* everything that came has been told */
     void *ctx;
 };
@@ -45,6 +48,11 @@ struct peer_link {
     struct ioqueue out;    /* the caller appends whole frames, and sends */
     uint8_t *in;           /* bytes received, from the beginning of a frame on */
     size_t in_have, in_capacity;
+    /* With on_own_frame(), `in` is NULL until the frame's length is complete. */
+    uint8_t length[4];
+    /* Why the connection was lost: as for struct connecting, or ERR_SASL_AUTHENTICATION_FAILED, or
+     * with on_own_frame() the error of frame_length() for `length`. */
+    enum err failure;
     struct ioqueue sending;     /* what may go to the stream */
     struct sasl_client *sasl;   /* while it logs in */
     uint64_t login_deadline_ns; /* of the first login; 0 after that */
