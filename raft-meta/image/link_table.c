@@ -210,7 +210,7 @@ void link_table_put_link(struct link_table *t, const struct link_image *l)
 void link_table_put_mirror(struct link_table *t, const struct mirror_image *m)
 {
     struct mirror_image copy = *m;
-    struct str *const texts[] = {&copy.link, &copy.reason};
+    struct str *const texts[] = {&copy.link, &copy.reason, &copy.former_link};
     size_t size = texts_size(texts, ARRAY_COUNT(texts));
     struct mirror_item *n = xcalloc(1, sizeof *n + size);
 

@@ -66,6 +66,9 @@ struct mirror_image {
      */
     int64_t caught_up_unix_ms;
     int64_t sealed_unix_ms; /* 0: it has not been sealed */
+    /* The source's `sealed_unix_ms` of the promotion that `link reverse` undid last, or 0. */
+    int64_t reversed_unix_ms;
+    struct str former_link; /* while it is frozen: its `link` before that */
 };
 
 struct mirror_partition {

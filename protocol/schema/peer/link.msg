@@ -1,5 +1,18 @@
 # The administration of cluster links, in the tag OWN_TAG_LINK of DescribeCluster. A time is in Unix milliseconds, and 0
 # means that it is unknown. broker/handlers/cluster/link_admin.h has the rules.
+#
+# Three more actions serve the way back (broker/links/link_reverse.h). Each needs Topics, and has one of Logs for each.
+#   inspect   The node describes the logs of the partitions that it leads. Link is not used.
+#   unfreeze  Makes frozen topics writable again.
+#   reverse   Takes each topic one step towards being a mirror of Link. The node asks the leaders of both clusters with
+#             `inspect`, and makes all checks. Send it to any node, again and again, and act on each topic's Verdict:
+#               waiting    Repeat the call. Reason says what it waits for.
+#               longer     The topic is frozen. Save its records from each partition's Cut to its EndOffset, and repeat
+#                          the call with those ends as the topic's Offsets. That is the consent to truncate them.
+#               mirror     The topic is a mirror of the link.
+#               refused    Reason says why. If IsFrozen is set, the topic stays frozen until `unfreeze`.
+#               unrelated  The source has not promoted this topic from this cluster. Nothing has changed.
+#               ready      Only with IsDryRun: the logs match.
 
 data PeerLinkCall 0 flexible 0+
     Action          string    0+                 # list, describe, create, alter, delete, pause, resume, promote or failover
@@ -17,6 +30,9 @@ data PeerLinkCall 0 flexible 0+
     CopiesAcls      int8      0+  = -1
     CopiesSchemas   int8      0+  = -1
     Throttle        int64     0+  = -1
+    IsDryRun        bool      0+                 # reverse: nothing is changed
+    TopicOffsets  []PeerTopicOffsets  0+         # none, or one for each of Topics
+        Offsets  []int64  0+                     # by partition. inspect: where to look; missing or -1 means at the cut
 
 data PeerLinkResult 0 flexible 0+
     ErrorCode     int16     0+
@@ -27,6 +43,36 @@ data PeerLinkResult 0 flexible 0+
     NowMs         int64     0+                   # the node's wall clock
     Value         int64     0+                   # create and alter: the link's id; promote: the promotion's id
     Moved         []string  0+                   # the mirrors whose state the call has changed
+    Logs  []PeerTopicLog  0+                     # in the order of Topics
+        ErrorCode        int16   0+              # the topic does not exist, or the caller may not describe it
+        TopicId          uuid    0+
+        PartitionCount   int32   0+
+        State            int8    0+  = -1        # enum mirror_state; -1: the topic has never been a mirror
+        Link             string  0+
+        SourceTopicId    uuid    0+
+        SealedMs         int64   0+
+        Verdict          string  0+              # reverse
+        Reason           string  0+
+        IsFrozen         bool    0+
+        Partitions  []PeerPartitionLog  0+       # reverse: this cluster's logs, with the source's Cut and OpenAtCut
+            Index             int32   0+
+            LeaderEpoch       int32   0+  = -1
+            StartOffset       int64   0+
+            LastStableOffset  int64   0+
+            HighWatermark     int64   0+
+            EndOffset         int64   0+
+            TouchedOffset     int64   0+
+            Cut               int64   0+         # 0 if the partition was added after the promotion
+            CutSourceEpoch    int32   0+  = -1   # the source's epoch of the batch before the cut
+            WritableEpoch     int32   0+
+            # The batch that holds the offset before the one that was asked for. -1: the log has none.
+            BatchBaseOffset   int64   0+  = -1
+            BatchLastOffset   int64   0+  = -1
+            BatchEpoch        int32   0+  = -1
+            BatchCrc          uint32  0+
+            OpenAtCut  []PeerOpenTransaction  0+ # the transactions that a failover has aborted
+                ProducerId   int64  0+
+                FirstOffset  int64  0+
     Links  []PeerLink  0+                        # sorted by name
         Name             string  0+
         Id               int64   0+
