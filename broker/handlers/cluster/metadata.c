@@ -11,6 +11,7 @@
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/cluster/metadata_hold.h"
 #include "broker/handlers/cluster/backup.h"
+#include "broker/handlers/cluster/link_admin.h"
 #include "broker/handlers/cluster/registry_relay.h"
 #include "broker/handlers/cluster/scrape.h"
 #include "broker/handlers/cluster/traffic.h"
@@ -807,6 +808,8 @@ void handle_describe_cluster(struct request *r)
         request_overflow(r);
     else if (registry_relay_is_requested(r))
         registry_relay_and_send(r);
+    else if (link_admin_is_requested(r))
+        link_admin_and_send(r);
     else if (backup_is_requested(r))
         backup_and_send(r);
     else

@@ -1,0 +1,359 @@
+#include "broker/handlers/cluster/link_admin.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "broker/context/node_context.h"
+#include "broker/handlers/cluster/admin.h"
+#include "broker/handlers/cluster/link_admin_describe.h"
+#include "broker/handlers/cluster/link_admin_settings.h"
+#include "broker/network/authorize.h"
+#include "broker/network/request_audit.h"
+#include "protocol/wire/own_tags.h"
+#include "raft-meta/fsm/feature_levels.h"
+
+#define PROPOSAL_MS      10000
+#define PROMOTION_MS_MAX INT64_C(86400000)
+#define RESULT_BYTES_MAX ((size_t)64 << 20)
+#define TOPIC_BYTES_MAX  249
+/* N6: a cluster that counts producer ids from 0 stays below this range, and two clusters that draw
+ * from it are very unlikely to meet. */
+#define PRODUCER_ID_FLOOR_MIN  (UINT64_C(1) << 48)
+#define PRODUCER_ID_FLOOR_SPAN (UINT64_C(1) << 60)
+
+struct link_call {
+    struct peer_link_call in;
+    struct peer_link_result out;
+    const struct change *change;   /* NULL: the call changes nothing */
+    struct link_settings settings; /* of create and alter, once they are checked */
+    bool has_settings;
+};
+
+struct change {
+    const char *action;
+    /* Returns false after refuse(), or without a refusal if the arena is used up. */
+    bool (*build)(struct request *r, struct link_call *call, MetaCommand *command);
+    MetaMoveMirrors__Step step;
+};
+
+PRINTF(3, 4) static bool refuse(struct request *r, enum err e, const char *format, ...)
+{
+    struct link_call *call = r->handler_state;
+    char text[sizeof(struct errmsg)];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    call->out.error_code = err_to_wire(e);
+    call->out.error_message = request_text(r, "%s", text);
+    return false;
+}
+
+/* ---- the result ---- */
+
+static bool put_result(struct request *r, const struct image *i)
+{
+    struct link_call *call = r->handler_state;
+    struct describe_cluster_response *out = r->response;
+
+    call->out.cluster_id = image_cluster_id(i);
+    call->out.node_id = r->home->config->node_id;
+    call->out.index = (int64_t)image_index(i);
+    call->out.now_ms = env_unix_ms(r->home->env);
+    return own_tag_put(&r->arena, &out->unknown_tags, OWN_TAG_LINK, &peer_link_result_desc,
+                       &call->out);
+}
+
+static void send_result(struct request *r)
+{
+    if (put_result(r, request_image(r)))
+        request_send(r);
+    else
+        request_overflow(r);
+}
+
+/* On the pool. */
+static bool make_description(struct request *r, const struct image *i)
+{
+    struct link_call *call = r->handler_state;
+    bool fits = link_admin_describe(r, i, &call->in, &call->out);
+
+    r->arena.bytes_max += 2 * RESULT_BYTES_MAX; /* the tag, and its copy in the encoded response */
+    if (!fits) {
+        call->out.links.n = 0;
+        (void)refuse(r, ERR_POLICY_VIOLATION,
+                     "The description needs more than 64 MiB. Name a link and some of its topics.");
+    }
+    return put_result(r, i);
+}
+
+/* ---- changes ---- */
+
+static MetaLinkSettings *settings_message(struct request *r, const struct link_settings *s)
+{
+    MetaLinkSettings *m = arena_alloc(&r->arena, sizeof *m);
+
+    if (m == NULL)
+        return NULL;
+    meta_link_settings__init(m);
+    m->source = admin_text(r, s->source);
+    m->source_config = admin_text(r, s->source_config);
+    m->topics = admin_text(r, s->topics);
+    m->groups = admin_text(r, s->groups);
+    m->schema_source = admin_text(r, s->schema_source);
+    m->copies_acls = s->copies_acls;
+    m->copies_schemas = s->copies_schemas;
+    m->throttle = s->throttle;
+    return m->source != NULL && m->source_config != NULL && m->topics != NULL &&
+                   m->groups != NULL && m->schema_source != NULL
+               ? m
+               : NULL;
+}
+
+/* `earlier` is NULL for a new link. */
+static bool build_put(struct request *r, struct link_call *call, const struct link_image *earlier,
+                      MetaCommand *command)
+{
+    MetaPutLink *put = arena_alloc(&r->arena, sizeof *put);
+    struct errmsg why;
+
+    if (earlier != NULL)
+        call->settings = earlier->settings;
+    if (!link_admin_settings_apply(&call->in, &call->settings, &why))
+        return refuse(r, ERR_INVALID_CONFIG, "%s", why.text);
+    call->has_settings = true;
+    if (put == NULL)
+        return false;
+    meta_put_link__init(put);
+    put->name = admin_text(r, call->in.link);
+    put->settings = settings_message(r, &call->settings);
+    if (earlier != NULL)
+        put->revision = earlier->revision;
+    else
+        put->producer_id_floor = (int64_t)(PRODUCER_ID_FLOOR_MIN +
+                                           env_random_u64(r->home->env) % PRODUCER_ID_FLOOR_SPAN);
+    command->body_case = META_COMMAND__BODY_PUT_LINK;
+    command->put_link = put;
+    return put->name != NULL && put->settings != NULL;
+}
+
+static bool build_create(struct request *r, struct link_call *call, MetaCommand *command)
+{
+    return build_put(r, call, NULL, command);
+}
+
+static bool build_alter(struct request *r, struct link_call *call, MetaCommand *command)
+{
+    const struct link_image *l = link_table_find(image_links(request_keep_image(r)), call->in.link);
+
+    return l != NULL ? build_put(r, call, l, command)
+                     : refuse(r, ERR_RESOURCE_NOT_FOUND, "Link %.*s does not exist.",
+                              STR_ARG(call->in.link));
+}
+
+static bool build_delete(struct request *r, struct link_call *call, MetaCommand *command)
+{
+    MetaDeleteLink *m = arena_alloc(&r->arena, sizeof *m);
+
+    if (m == NULL)
+        return false;
+    meta_delete_link__init(m);
+    m->name = admin_text(r, call->in.link);
+    command->body_case = META_COMMAND__BODY_DELETE_LINK;
+    command->delete_link = m;
+    return m->name != NULL;
+}
+
+static bool build_move(struct request *r, struct link_call *call, MetaCommand *command)
+{
+    const struct str_array *topics = &call->in.topics;
+    MetaMoveMirrors *m = arena_alloc(&r->arena, sizeof *m);
+
+    if (m == NULL)
+        return false;
+    meta_move_mirrors__init(m);
+    m->step = call->change->step;
+    if (m->step == META_MOVE_MIRRORS__STEP__DRAIN) {
+        m->timeout_ms = call->in.timeout_ms;
+        if (m->timeout_ms <= 0 || m->timeout_ms > PROMOTION_MS_MAX)
+            return refuse(r, ERR_INVALID_REQUEST,
+                          "The timeout of a promotion must be above 0, and at most one day.");
+    }
+    m->unix_ms = request_unix_ms(r);
+    m->link = admin_text(r, call->in.link);
+    m->topics = arena_array(&r->arena, (size_t)MAX(topics->n, 1), sizeof *m->topics);
+    if (m->link == NULL || m->topics == NULL)
+        return false;
+    for (int32_t n = 0; n < topics->n; n++) {
+        struct str name = topics->v[n];
+
+        if (name.len <= 0 || name.len > TOPIC_BYTES_MAX || admin_has_nul(name))
+            return refuse(r, ERR_INVALID_TOPIC_EXCEPTION, "The name of topic %d is not valid.",
+                          n + 1);
+        m->topics[m->n_topics] = admin_text(r, name);
+        if (m->topics[m->n_topics++] == NULL)
+            return false;
+    }
+    command->body_case = META_COMMAND__BODY_MOVE_MIRRORS;
+    command->move_mirrors = m;
+    return true;
+}
+
+static const struct change CHANGES[] = {
+    {"create", .build = build_create},
+    {"alter", .build = build_alter},
+    {"delete", .build = build_delete},
+    {"pause", build_move, META_MOVE_MIRRORS__STEP__PAUSE},
+    {"resume", build_move, META_MOVE_MIRRORS__STEP__RESUME},
+    {"promote", build_move, META_MOVE_MIRRORS__STEP__DRAIN},
+    {"failover", build_move, META_MOVE_MIRRORS__STEP__FAILOVER},
+};
+
+/* Settings that were refused are left out, because they may hold a password. */
+static void audit(const struct request *r, const struct link_call *call)
+{
+    const struct link_settings *s = &call->settings;
+    char detail[1024] = "";
+    size_t used = 0;
+
+    if (call->has_settings)
+        (void)snprintf(detail, sizeof detail,
+                       ": source=%.*s source-config=%.*s acls=%d schemas=%d %.*s throttle=%lld "
+                       "topics=%.*s groups=%.*s",
+                       STR_ARG(s->source), STR_ARG(s->source_config), s->copies_acls,
+                       s->copies_schemas, STR_ARG(s->schema_source), (long long)s->throttle,
+                       STR_ARG(s->topics), STR_ARG(s->groups));
+    for (int32_t n = 0; !call->has_settings && n < call->in.topics.n && used < sizeof detail; n++)
+        used += (size_t)snprintf(detail + used, sizeof detail - used, "%s %.*s", n == 0 ? ":" : "",
+                                 STR_ARG(call->in.topics.v[n]));
+    request_audit_change(r, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, call->out.error_code,
+                         "%s link %.*s%s", call->change->action, STR_ARG(call->in.link), detail);
+}
+
+static bool add_moved(struct request *r, const MetaOutcome *outcome, struct str_array *moved)
+{
+    if (!CODEC_ARRAY_PLAIN(&r->arena, *moved, (int64_t)outcome->n_items))
+        return false;
+    moved->n = 0;
+    for (size_t n = 0; n < outcome->n_items; n++) {
+        struct str name = str_from(outcome->items[n]->name);
+
+        if (authorize_allows(r, ACL_DESCRIBE, ACL_TOPIC, name))
+            moved->v[moved->n++] = name;
+    }
+    return true;
+}
+
+static void on_outcome(struct request *r)
+{
+    struct link_call *call = r->handler_state;
+    enum err e = admin_command_error(r);
+
+    call->out.error_code = err_to_wire(e);
+    audit(r, call);
+    if (e != ERR_NONE) {
+        call->out.error_message = admin_outcome_message(r, NULL);
+        send_result(r);
+    } else if (add_moved(r, r->proposal.outcome, &call->out.moved)) {
+        call->out.value = r->proposal.outcome->value;
+        send_result(r);
+    } else {
+        request_overflow(r);
+    }
+}
+
+static bool build_change(struct request *r, struct link_call *call, MetaCommand *command)
+{
+    int level = image_feature(request_image(r), "fluxmq.version");
+
+    if (level < LINKS_LEVEL)
+        return refuse(r, ERR_UNSUPPORTED_VERSION,
+                      "Cluster links need level %d of fluxmq.version, and the cluster is at level "
+                      "%d. Upgrade all nodes, and run `fluxmq feature upgrade`.",
+                      LINKS_LEVEL, level);
+    if (!link_name_is_valid(call->in.link))
+        return refuse(r, ERR_INVALID_REQUEST,
+                      "The name of a link has 1 to %d letters, digits, '.', '_' and '-', and does "
+                      "not start with '.' or '-'.",
+                      LINK_NAME_BYTES_MAX);
+    return command != NULL && call->change->build(r, call, command);
+}
+
+static void change(struct request *r, struct link_call *call)
+{
+    MetaCommand *command = admin_command(r);
+
+    if (build_change(r, call, command)) {
+        request_propose(r, command, PROPOSAL_MS, on_outcome);
+    } else if (call->out.error_code != 0) {
+        audit(r, call);
+        send_result(r);
+    } else {
+        request_overflow(r);
+    }
+}
+
+/* ---- the call ---- */
+
+static bool require(struct request *r, enum acl_operation operation)
+{
+    enum err e = authorize_cluster(r, operation);
+
+    return e == ERR_NONE ||
+           refuse(r, e, "The principal needs %s on the cluster.", acl_operation_name(operation));
+}
+
+/* Returns false after it has refused the call. */
+static bool read_call(struct request *r, struct link_call *call)
+{
+    const struct describe_cluster_request *in = r->body;
+
+    if (!own_tag_get(&r->arena, in->unknown_tags, OWN_TAG_LINK, &peer_link_call_desc, &call->in))
+        return refuse(r, ERR_INVALID_REQUEST, "The tagged field is not a call for a link.");
+    if (call->in.topics.n > ADMIN_ITEMS_MAX)
+        return refuse(r, ERR_POLICY_VIOLATION, "One call names at most %d topics.",
+                      ADMIN_ITEMS_MAX);
+    for (const struct change *c = CHANGES; c < CHANGES + ARRAY_COUNT(CHANGES); c++) {
+        if (str_eq_lit(call->in.action, c->action)) {
+            call->change = c;
+            return require(r, ACL_ALTER);
+        }
+    }
+    if (str_eq_lit(call->in.action, "list") || str_eq_lit(call->in.action, "describe"))
+        return require(r, ACL_DESCRIBE);
+    return str_eq_lit(call->in.action, "mirrors") ||
+           refuse(r, ERR_INVALID_REQUEST, "This node does not know the action. Upgrade the node.");
+}
+
+bool link_admin_is_requested(const struct request *r)
+{
+    const struct describe_cluster_request *in = r->body;
+
+    return own_tag_find(in->unknown_tags, OWN_TAG_LINK) != NULL;
+}
+
+void link_admin_and_send(struct request *r)
+{
+    struct link_call *call = r->handler_state = arena_alloc(&r->arena, sizeof *call);
+    struct describe_cluster_response *out = r->response;
+
+    if (call == NULL) {
+        request_overflow(r);
+        return;
+    }
+    /* The response outlives the image that its texts were borrowed from. */
+    out->brokers.n = 0;
+    out->cluster_id = image_cluster_id(request_keep_image(r));
+    codec_init(&peer_link_result_desc, &call->out);
+
+    bool is_allowed = read_call(r, call);
+
+    if (is_allowed && call->change != NULL) {
+        change(r, call);
+    } else if (is_allowed && link_table_count(image_links(request_image(r))) > 0) {
+        request_send_made(r, make_description);
+    } else {
+        send_result(r);
+    }
+}

@@ -1,0 +1,24 @@
+/* broker/handlers/cluster/link_admin.h -- changes and describes cluster links for the commands and
+ * the console.
+ *
+ * A DescribeCluster request has a PeerLinkCall in the tag OWN_TAG_LINK, and the response has a
+ * PeerLinkResult in the same tag (protocol/schema/peer/link.msg). Any node takes any call.
+ *
+ * - A change needs Alter on the cluster, and is written to the audit log.
+ * - `list` and `describe` need Describe on the cluster. They show only the topics and groups that
+ *   the principal may describe. Only `describe` has partitions and the results of the rounds.
+ * - `mirrors` needs no right on the cluster. It shows only the states of the mirrors that the
+ *   principal may describe, and the names of their links.
+ *
+ * Thread: the request's worker. A description is built on the pool.
+ */
+#ifndef FLUXMQ_BROKER_HANDLERS_LINK_ADMIN_H
+#define FLUXMQ_BROKER_HANDLERS_LINK_ADMIN_H
+
+#include "broker/network/request.h"
+
+bool link_admin_is_requested(const struct request *r);
+/* Adds the tag to the response, and sends that without its list of brokers. */
+void link_admin_and_send(struct request *r);
+
+#endif

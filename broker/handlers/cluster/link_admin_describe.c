@@ -1,0 +1,297 @@
+#include "broker/handlers/cluster/link_admin_describe.h"
+
+#include <stdlib.h>
+
+#include "broker/links/link_rounds.h"
+#include "broker/links/links.h"
+#include "broker/links/mirror_fetchers.h"
+#include "broker/network/authorize.h"
+#include "raft-meta/image/link_table.h"
+
+struct description {
+    struct request *request;
+    struct arena *arena;
+    const struct image *image;
+    const struct peer_link_call *call;
+    bool has_settings, has_details;
+};
+
+static bool may_describe(const struct description *d, enum acl_resource resource, struct str name)
+{
+    return authorize_allows_in(d->request, d->image, ACL_DESCRIBE, resource, name);
+}
+
+static int32_t count_open_transactions(struct replica *replica)
+{
+    struct producer_view *views = NULL;
+    size_t count = log_producers(replica_log(replica), &views);
+    int32_t open = 0;
+
+    for (size_t n = 0; n < count; n++)
+        open += views[n].current_txn_start_offset >= 0;
+    free(views);
+    return open;
+}
+
+/* Adds what only the partition's leader knows. */
+static bool add_leader_view(const struct description *d, const struct uuid *topic_id,
+                            struct peer_link_result_peer_mirror_partition *out)
+{
+    const struct node *n = d->request->home;
+    struct replica *replica = replica_manager_find(n->replicas, topic_id, out->index);
+    struct replica_view view;
+    struct mirror_lag lag;
+
+    if (replica == NULL)
+        return true;
+    replica_look(replica, &view);
+    if (view.role == PARTITION_LEADER && view.offline_reason == NULL) {
+        out->start_offset = view.log_start_offset;
+        out->end_offset = view.log_end_offset;
+        out->high_watermark = view.high_watermark;
+        out->last_stable_offset = view.last_stable_offset;
+        out->open_transactions =
+            view.last_stable_offset < view.log_end_offset ? count_open_transactions(replica) : 0;
+    }
+    replica_unref(replica);
+    if (!mirror_fetchers_lag(n->links->fetchers, topic_id, out->index, &lag))
+        return true;
+    out->source_end_offset = lag.source_end_offset;
+    out->lag = lag.records;
+    out->lag_ms = lag.ms;
+    out->skipped_offsets = lag.skipped_offsets;
+    return lag.problem[0] == '\0' || arena_str(d->arena, str_from(lag.problem), &out->problem);
+}
+
+static bool add_partitions(const struct description *d, const struct topic_image *t,
+                           struct peer_link_result_peer_mirror *out)
+{
+    if (!CODEC_ARRAY(d->arena, out->partitions, t->partition_count,
+                     peer_link_result_peer_mirror_partition))
+        return false;
+    for (int32_t index = 0; index < t->partition_count; index++) {
+        struct peer_link_result_peer_mirror_partition *p = &out->partitions.v[index];
+        const struct partition_image *state = topic_partition(t, index);
+        struct mirror_partition stored = link_table_partition(image_links(d->image), &t->id, index);
+
+        p->index = index;
+        p->leader = state->leader;
+        p->leader_epoch = state->leader_epoch;
+        p->cut = stored.cut;
+        p->source_epoch = stored.source_epoch;
+        p->source_epoch_offset = stored.source_epoch_offset;
+        p->previous_source_epoch = stored.previous_source_epoch;
+        p->writable_epoch = stored.writable_epoch;
+        if (state->leader == d->request->home->config->node_id && !add_leader_view(d, &t->id, p))
+            return false;
+    }
+    return true;
+}
+
+static bool describe_mirror(const struct description *d, const struct topic_image *t,
+                            const struct mirror_image *m, struct peer_link_result_peer_mirror *out)
+{
+    const struct node *n = d->request->home;
+
+    out->name = t->name;
+    out->topic_id = t->id;
+    out->state = (int8_t)m->state;
+    out->partition_count = t->partition_count;
+    if (!d->has_settings)
+        return true;
+    out->source_topic_id = m->source_topic_id;
+    out->reason = m->reason;
+    out->promotion = (int64_t)m->promotion;
+    if (m->promotion != 0 && !m->is_failover)
+        out->remaining_ms = MAX(
+            m->deadline_ms - cluster_time_now_ms(&n->images.time, env_now_ns(n->env)), (int64_t)0);
+    out->is_failover = m->is_failover;
+    out->has_caught_up = m->has_caught_up;
+    out->caught_up_ms = m->caught_up_unix_ms;
+    out->sealed_ms = m->sealed_unix_ms;
+    return !d->has_details || !d->call->with_partitions || add_partitions(d, t, out);
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return str_cmp(*(const struct str *)a, *(const struct str *)b);
+}
+
+/* The call's topics, or else those of all mirrors of the link, sorted. */
+static bool choose_topics(const struct description *d, struct str link, struct str_array *out)
+{
+    const struct link_table *table = image_links(d->image);
+    const struct mirror_image *m = NULL;
+
+    *out = d->call->topics;
+    if (out->n <= 0) {
+        int32_t count = 0;
+
+        while ((m = link_table_mirror_next(table, link, m)) != NULL)
+            count++;
+        if (!CODEC_ARRAY_PLAIN(d->arena, *out, count))
+            return false;
+        for (count = 0; (m = link_table_mirror_next(table, link, m)) != NULL; count++)
+            out->v[count] = image_topic_by_id(d->image, &m->topic_id)->name;
+    }
+    if (out->n > 1)
+        qsort(out->v, (size_t)out->n, sizeof *out->v, compare_names);
+    return true;
+}
+
+static bool add_mirrors(const struct description *d, struct peer_link_result_peer_link *out)
+{
+    struct str_array names;
+    int32_t count = 0;
+
+    if (!choose_topics(d, out->name, &names) ||
+        !CODEC_ARRAY(d->arena, out->mirrors, names.n, peer_link_result_peer_mirror))
+        return false;
+    for (int32_t n = 0; n < names.n; n++) {
+        const struct topic_image *t = image_topic(d->image, names.v[n]);
+        const struct mirror_image *m =
+            t != NULL ? link_table_mirror(image_links(d->image), &t->id) : NULL;
+
+        if (m == NULL || !str_eq(m->link, out->name) || (n > 0 && str_eq(names.v[n - 1], t->name)))
+            continue;
+        /* For a named topic, the count would reveal that the topic exists. */
+        if (!may_describe(d, ACL_TOPIC, t->name))
+            out->hidden_mirrors += d->has_settings && d->call->topics.n <= 0;
+        else if (!describe_mirror(d, t, m, &out->mirrors.v[count++]))
+            return false;
+    }
+    out->mirrors.n = count;
+    return true;
+}
+
+static bool add_notes(const struct description *d, const struct link_rounds_view *v,
+                      struct peer_link_result_peer_link *out)
+{
+    const struct {
+        const char *kind;
+        const struct link_notes *notes;
+        bool names_topics; /* the others are about ACLs, which Describe on the cluster shows */
+    } lists[] = {
+        {"not_mirrored", &v->not_mirrored, true},
+        {"topic_warnings", &v->topic_warnings, true},
+        {"promotion_waits", &v->promotion_waits, true},
+        {"beyond_cut", &v->beyond_cut, true},
+        {"offsets_waits", &v->offsets_waits, true},
+        {"offsets_left_out", &v->offsets_left_out, true},
+        {"acls_not_copied", &v->acls_not_copied, false},
+        {"missing_principals", &v->missing_principals, false},
+    };
+
+    if (!CODEC_ARRAY(d->arena, out->notes, ARRAY_COUNT(lists), peer_link_result_peer_link_notes))
+        return false;
+    out->notes.n = 0;
+    for (size_t k = 0; k < ARRAY_COUNT(lists); k++) {
+        const struct link_notes *all = lists[k].notes;
+        struct peer_link_result_peer_link_notes *shown = &out->notes.v[out->notes.n];
+
+        if (!CODEC_ARRAY(d->arena, shown->items, all->count, peer_link_result_peer_link_note))
+            return false;
+        shown->items.n = 0;
+        for (const struct link_note *n = all->items; n != NULL && n < all->items + all->count; n++)
+            if (!lists[k].names_topics || may_describe(d, ACL_TOPIC, n->name))
+                shown->items.v[shown->items.n++] =
+                    (struct peer_link_result_peer_link_note){.name = n->name, .text = n->text};
+        shown->kind = str_from(lists[k].kind);
+        shown->total = all->total - (all->count - shown->items.n);
+        out->notes.n += shown->total > 0;
+    }
+    return true;
+}
+
+static bool add_groups(const struct description *d, const struct link_rounds_view *v,
+                       struct peer_link_result_peer_link *out)
+{
+    out->group_total = v->group_total;
+    if (!d->call->with_groups)
+        return true;
+    if (!CODEC_ARRAY(d->arena, out->groups, v->group_count, peer_link_result_peer_link_group))
+        return false;
+    out->groups.n = 0;
+    for (int32_t n = 0; n < v->group_count; n++) {
+        const struct link_group_view *g = &v->groups[n];
+
+        if (!may_describe(d, ACL_GROUP, g->id))
+            out->group_total--;
+        else
+            out->groups.v[out->groups.n++] = (struct peer_link_result_peer_link_group){
+                .id = g->id,
+                .state = str_from(link_group_state_name(g->state)),
+                .reason = g->reason,
+                .partitions = g->partitions,
+                .copied_ms = g->copied_unix_ms};
+    }
+    return true;
+}
+
+static bool add_rounds(const struct description *d, struct peer_link_result_peer_link *out)
+{
+    struct link_rounds_view v;
+    enum err e = link_rounds_describe(d->request->home->links->rounds, out->name, d->arena, &v);
+
+    if (e != ERR_NONE)
+        return e == ERR_NOT_COORDINATOR;
+    out->has_rounds = true;
+    out->problem = v.problem;
+    out->is_source_reachable = v.is_source_reachable;
+    out->good_round_ms = v.good_round_unix_ms;
+    out->records_beyond_cut = v.records_beyond_cut;
+    out->offsets_ms = v.offsets_unix_ms;
+    out->offsets_wait_ms = v.offsets_wait_unix_ms;
+    out->acls_ms = v.acls_unix_ms;
+    out->acls_at_source = v.acls_at_source;
+    out->acls_copied = v.acls_copied;
+    return add_notes(d, &v, out) && add_groups(d, &v, out);
+}
+
+static bool describe_link(const struct description *d, const struct link_image *l,
+                          struct peer_link_result_peer_link *out)
+{
+    out->name = l->name;
+    if (d->has_settings) {
+        out->id = (int64_t)l->id;
+        out->source = l->settings.source;
+        out->source_config = l->settings.source_config;
+        out->topic_pattern = l->settings.topics;
+        out->group_pattern = l->settings.groups;
+        out->schema_source = l->settings.schema_source;
+        out->copies_acls = l->settings.copies_acls;
+        out->copies_schemas = l->settings.copies_schemas;
+        out->throttle = l->settings.throttle;
+        out->source_cluster_id = l->source_cluster_id;
+        out->is_paused = l->is_paused;
+        out->coordinator = image_groups(d->image)->shards[group_shard_of(l->name)].node;
+    }
+    return add_mirrors(d, out) && (!d->has_details || add_rounds(d, out));
+}
+
+bool link_admin_describe(struct request *r, const struct image *i,
+                         const struct peer_link_call *call, struct peer_link_result *out)
+{
+    const struct description d = {.request = r,
+                                  .arena = &r->arena,
+                                  .image = i,
+                                  .call = call,
+                                  .has_settings = !str_eq_lit(call->action, "mirrors"),
+                                  .has_details = str_eq_lit(call->action, "describe")};
+    const struct link_table *table = image_links(i);
+
+    if (!CODEC_ARRAY(&r->arena, out->links, link_table_count(table), peer_link_result_peer_link))
+        return false;
+    out->links.n = 0;
+    for (const struct link_image *l = link_table_next(table, STR_NULL); l != NULL;
+         l = link_table_next(table, l->name)) {
+        struct peer_link_result_peer_link *shown = &out->links.v[out->links.n];
+
+        if (call->link.len > 0 && !str_eq(call->link, l->name))
+            continue;
+        if (!describe_link(&d, l, shown))
+            return false;
+        out->links.n += d.has_settings || shown->mirrors.n > 0;
+    }
+    return true;
+}
