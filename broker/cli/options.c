@@ -178,6 +178,10 @@ static bool take_flag(struct parser *p, int argc, char **argv, int *i)
             errmsg_set(p->why, "%.*s takes no value", STR_ARG(name));
         return value == NULL && store_flag(p, f, "");
     }
+    if (value == NULL && f != NULL && f->optional_with != NULL &&
+        (*i + 1 == argc || argv[*i + 1][0] == '-' ||
+         strstr(argv[*i + 1], f->optional_with) == NULL))
+        value = "";
     if (value == NULL) {
         if (*i + 1 == argc || (argv[*i + 1][0] == '-' && argv[*i + 1][1] == '-' &&
                                find_flag(p, str_from(argv[*i + 1])) != NULL)) {

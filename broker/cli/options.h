@@ -24,6 +24,8 @@ struct cli_flag {
     const char *choices; /* if not NULL, the value must be one of these words, in any case */
     int64_t min, max;    /* if max is above 0, the value must be a whole number in this range */
     bool repeats;        /* otherwise a second, different value is an error */
+    /* If not NULL, the value is optional. The next word is the value only if it has this text. */
+    const char *optional_with;
 };
 
 /* A list of actions ends with a zeroed one. */

@@ -1,0 +1,28 @@
+/* broker/client/links_json.h -- a link's description as JSON, for the commands, `fluxmq status` and
+ * the console. docs/links/README.md has the fields.
+ *
+ * Thread: any; no state and no I/O. Ownership: the caller owns the results.
+ */
+#ifndef FLUXMQ_BROKER_CLIENT_LINKS_JSON_H
+#define FLUXMQ_BROKER_CLIENT_LINKS_JSON_H
+
+#include <jansson.h>
+
+#include "broker/client/links.h"
+
+/* The link's settings and state, and the sums over its mirrors. */
+json_t *links_json_summary(const struct peer_link_result *all,
+                           const struct peer_link_result_peer_link *l);
+/* The same with its topics, partitions, groups and notes. */
+json_t *links_json_whole(const struct peer_link_result *all,
+                         const struct peer_link_result_peer_link *l);
+/* One mirror with the sums over its partitions. A sum is null if one of its parts is unknown. */
+json_t *links_json_mirror(const struct peer_link_result_peer_mirror *m, bool with_partitions);
+
+/* The word for a state that a node has sent, which may be one of a newer release. */
+const char *links_json_state(const struct peer_link_result_peer_mirror *m);
+/* One of the coordinator's lists, such as "not_mirrored". It is empty if there is none. */
+struct peer_link_result_peer_link_notes links_json_notes(const struct peer_link_result_peer_link *l,
+                                                         const char *kind);
+
+#endif
