@@ -1,7 +1,7 @@
 """Packet loss and delay on the links of a netns.Network.
 
 Many kernels lack netem. So the affected links are routed through TUN devices, and a thread carries the packets
-from one device to another.
+from one device to another. The helpers for `fluxmq link` are in cluster_links.py.
 """
 
 import contextlib
