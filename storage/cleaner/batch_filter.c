@@ -142,6 +142,13 @@ static void await_expiry(struct batch_filter *f, const struct record_batch *b, s
             return;
         v->edit.attributes |= RECORD_BATCH_DELETE_HORIZON;
         v->edit.base_timestamp = f->now_unix_ms + f->delete_retention_ms;
+    } else if (f->was_mirror && last_offset >= f->cleaned_offset) { /* K22 */
+        if (f->delete_retention_ms > HORIZON_DISTANCE_MAX_MS) {
+            remove_horizon(b, v);
+            return;
+        }
+        v->edit.base_timestamp =
+            MAX(v->edit.base_timestamp, f->now_unix_ms + f->delete_retention_ms);
     }
 
     int64_t horizon_ms = MAX(v->edit.base_timestamp, (int64_t)0);

@@ -21,6 +21,8 @@
  *      clients rely on a record there.
  *  K21 After a round, no delete horizon lies more than a hundred years ahead. The timestamps of the
  *      records are relative to it, and Sarama overflows on a difference of 292 years.
+ *  K22 In a mirror, a batch's delete horizon is at least delete.retention.ms after its first round
+ *      here. The source's horizon may have passed before a consumer of the mirror could read it.
  *
  * Errors: those of struct record_stream. After an error the filter must not be used further.
  * Thread: one at a time.
@@ -42,6 +44,7 @@ struct batch_filter {
     int64_t removal_offset;
     int64_t final_offset; /* the offset that K20 keeps, or -1 */
     int64_t now_unix_ms, delete_retention_ms;
+    bool was_mirror;
 
     /* The position of the second pass. A caller that goes back must restore both. */
     uint32_t ordinal;

@@ -139,6 +139,7 @@ static void take_inputs(struct round *r, struct log *l, struct cleanable *part) 
     }
     f->cleaned_offset = l->cleaning.stored.cleaned_offset;
     f->map_end = part->limit;
+    f->was_mirror = l->link.was_mirror;
     f->final_offset = part->limit >= r->stable_offset ? part->limit - 1 : -1;
     f->removal_offset = l->cleaning.removal_offset;
     f->delete_retention_ms = MAX(l->config.delete_retention_ms, (int64_t)0);

@@ -101,7 +101,7 @@ static bool is_partition_file(const char *name)
     return (strspn(name, "0123456789") == 20 && name[20] == '.') ||
            strcmp(name, "partition.metadata") == 0 ||
            strcmp(name, "leader-epoch-checkpoint") == 0 || strcmp(name, FILE_GAPS) == 0 ||
-           strcmp(name, FILE_CLEANED) == 0;
+           strcmp(name, FILE_CLEANED) == 0 || strcmp(name, FILE_LINK) == 0;
 }
 
 /* What cannot be removed, disk_remove_tree() tells of. */

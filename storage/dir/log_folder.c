@@ -39,7 +39,7 @@ struct comparison {
     const struct log *log;
     int segments_seen; /* the listing is sorted, as the segments are */
     int indexes_seen;
-    bool has_epochs, has_cleaned_state;
+    bool has_epochs, has_cleaned_state, has_link_state;
     int64_t changed_ms; /* the latest change of the directory or of partition.metadata */
     struct errmsg difference;
 };
@@ -101,6 +101,8 @@ static void compare_entry(void *ctx, const struct dir_entry *e)
         errmsg_set(&c->difference, "compaction has left %s", e->name);
     } else if (strcmp(e->name, FILE_CLEANED) == 0) {
         c->has_cleaned_state = true;
+    } else if (strcmp(e->name, FILE_LINK) == 0) {
+        c->has_link_state = true;
     } else if (strcmp(e->name, "partition.metadata") == 0) {
         c->changed_ms = MAX(c->changed_ms, e->changed_unix_ms);
     }
@@ -135,7 +137,8 @@ bool log_matches_folder(struct log *l, int64_t folder_changed_ms, int64_t stoppe
     else if (c.changed_ms > stopped_ms) /* a copy may have the same names and sizes */
         errmsg_set(why, "the directory was copied, moved or modified");
     else
-        return !c.has_cleaned_state || log_load_cleaned(l, why) == ERR_NONE;
+        return (!c.has_cleaned_state || log_load_cleaned(l, why) == ERR_NONE) &&
+               (!c.has_link_state || log_load_link(l, why) == ERR_NONE);
     return false;
 }
 

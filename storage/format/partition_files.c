@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "storage/format/link_state.h"
 #include "storage/format/swap_files.h"
 
 static void push_offset(int64_t **v, int *count, int64_t offset)
@@ -52,6 +53,8 @@ static void sort_entry(void *ctx, const struct dir_entry *e)
         push_name(&f->cuts, &f->cut_count, e->name);
     else if (strcmp(e->name, FILE_GAPS) == 0)
         f->gaps = true;
+    else if (strcmp(e->name, FILE_LINK) == 0)
+        f->link = true;
     else if (swap_file_name(e->name))
         f->swaps = true;
     else if (ends_with(e->name, ".fluxmq-cut") || ends_with(e->name, ".deleted") ||

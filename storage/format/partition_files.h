@@ -27,6 +27,7 @@ struct folder {
     char **cuts; /* names of what an earlier recovery cut */
     int cut_count;
     bool gaps;  /* it has FILE_GAPS */
+    bool link;  /* it has FILE_LINK */
     bool swaps; /* a cleaner has left files; see swap_files.h */
     bool links; /* one of its entries is a symbolic link */
 };

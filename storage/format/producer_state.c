@@ -43,7 +43,7 @@ void producer_state_deinit(struct producer_state *s)
     s->oldest = s->newest = s->open_first = s->open_last = NULL;
     free(s->index_sums);
     s->index_sums = NULL;
-    s->index_sum_count = s->marked_count = 0;
+    s->index_sum_count = s->marked_count = s->open_count = 0;
     free(s->ended);
     s->ended = NULL;
     s->ended_count = s->ended_capacity = 0;
@@ -78,12 +78,14 @@ static void link_open(struct producer_state *s, struct producer *p)
     p->open_after = NULL;
     *(p->open_before != NULL ? &p->open_before->open_after : &s->open_first) = p;
     s->open_last = p;
+    s->open_count++;
 }
 
 static void unlink_open(struct producer_state *s, struct producer *p)
 {
     *(p->open_before != NULL ? &p->open_before->open_after : &s->open_first) = p->open_after;
     *(p->open_after != NULL ? &p->open_after->open_before : &s->open_last) = p->open_before;
+    s->open_count--;
 }
 
 static bool has_marker(const struct producer *p)
@@ -402,12 +404,46 @@ static bool end_transaction(struct producer_state *s, struct producer *p,
     return true;
 }
 
+/* An open transaction holds the last stable offset back until the leader aborts it. Its epoch is
+ * below that of any local producer, so a local transaction with the same id does not continue it.
+ */
+static void forget_source(struct producer_state *s)
+{
+    for (struct producer *p = s->oldest, *next; p != NULL; p = next) {
+        next = p->newer;
+        if (p->txn_first_offset < 0) {
+            drop(s, p);
+            continue;
+        }
+        set_serial(s, p, -1);
+        p->producer_epoch = -1;
+        p->batch_count = 0;
+        p->last_data_offset = -1;
+    }
+}
+
+/* The epoch falls if a leader that has appended nothing goes on as a follower, and copies more of
+ * the source's batches. The state then reaches the writable epoch again. */
+void producer_state_enter_epoch(struct producer_state *s, int32_t leader_epoch,
+                                int32_t writable_epoch)
+{
+    bool is_writable = writable_epoch > 0 && leader_epoch >= writable_epoch;
+
+    if (is_writable && s->leader_epoch < writable_epoch && !MUTANT(206))
+        forget_source(s);
+    if (is_writable || s->leader_epoch > 0)
+        s->leader_epoch = MAX(leader_epoch, 0);
+}
+
 bool producer_state_update(struct producer_state *s, const struct record_batch *b,
                            struct completed_transaction *ended)
 {
     bool completed = false;
 
-    if (record_batch_has_producer_id(b)) {
+    if (record_batch_is_skip(b)) { /* N5: the markers of open transactions may have been skipped */
+        producer_state_clear(s);
+        s->skip_end = record_batch_last_offset(b) + 1;
+    } else if (record_batch_has_producer_id(b)) {
         struct producer *p = find(s, b->producer_id);
 
         if (p == NULL) {
@@ -574,6 +610,15 @@ static void seal(uint8_t *snapshot, size_t size)
     store_be32(snapshot + 2, crc32c(0, snapshot + SNAPSHOT_CRC_START, size - SNAPSHOT_CRC_START));
 }
 
+uint8_t *producer_snapshot_add_epoch(uint8_t *snapshot, size_t *size, int32_t leader_epoch)
+{
+    if (leader_epoch > 0)
+        store_be32(add_section(&snapshot, size, "FMQ4", 1, sizeof leader_epoch),
+                   (uint32_t)leader_epoch);
+    seal(snapshot, *size);
+    return snapshot;
+}
+
 uint8_t *producer_state_encode(const struct producer_state *s, size_t *size)
 {
     uint8_t *out = encode(s->oldest, size);
@@ -588,8 +633,7 @@ uint8_t *producer_state_encode(const struct producer_state *s, size_t *size)
             store_be32(at + 24, (uint32_t)s->ended[i].serial_before);
         }
     }
-    seal(out, *size);
-    return out;
+    return producer_snapshot_add_epoch(out, size, s->leader_epoch);
 }
 
 uint8_t *producer_snapshot_with_sums(const uint8_t *p, size_t *size,
@@ -808,6 +852,10 @@ static bool decode_extension(struct producer_state *s, const uint8_t *at, size_t
 
     if (!decode_all_older(s, &r, take_section(&r, "FMQ1")) ||
         !decode_markers(s, &r, take_section(&r, "FMQ2")))
+        return false;
+    if (take_section(&r, "FMQ4") > 0)
+        s->leader_epoch = take_int32(&r);
+    if (r.failed || s->leader_epoch < 0)
         return false;
 
     uint32_t sums = take_section(&r, "FMQ3");

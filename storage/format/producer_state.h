@@ -16,11 +16,12 @@
  * put the older ones behind Kafka's part, inside the CRC, where its reader does not look:
  *   "FMQ1", int32 count, and for each producer with more than one batch
  *   int64 id, int8 n, and n times int32 last sequence, int64 last offset, int32 delta, int64 time.
- * Two more sections may follow, which Kafka and earlier versions of fluxmq skip:
+ * Three more sections may follow, which Kafka and earlier versions of fluxmq skip:
  *   "FMQ2", int32 count, and for each marker that may be unreplicated
  *   int64 producer id, int64 offset, int64 first offset of its transaction, int32 serial before it;
- *   "FMQ3", int32 count, and for each segment with aborted transactions
- *   int64 base offset, int32 entries of its .txnindex, uint32 CRC-32C of them.
+ *   "FMQ4", int32 1, and the int32 leader epoch at the snapshot's offset, only in a promoted
+ * mirror; "FMQ3", int32 count, and for each segment with aborted transactions int64 base offset,
+ * int32 entries of its .txnindex, uint32 CRC-32C of them.
  *
  * A marker's coordinator epoch field holds the serial of the transaction that it ends.
  *
@@ -88,6 +89,11 @@ struct producer_state {
     /* What the decoded snapshot says of the .txnindex files, by base offset. */
     struct txn_index_sum *index_sums;
     uint32_t index_sum_count;
+    uint32_t open_count;
+    /* N6: the leader epoch that the state has reached. It is 0 until a promoted mirror has reached
+     * a writable epoch, and in all other logs. */
+    int32_t leader_epoch;
+    int64_t skip_end; /* the offset after the last skip, or 0. Snapshots do not hold it. */
 };
 
 void producer_state_init(struct producer_state *s, uint64_t seed);
@@ -120,6 +126,21 @@ struct missed_batches {
  * it may have expired on a replica whose cleaner then removed its last batches. */
 bool producer_state_cannot_check(const struct producer_state *s, const struct record_batch *b,
                                  const struct missed_batches *missed);
+
+/* N6: call this with the epoch of each batch before producer_state_update(). If the state reaches
+ * `writable_epoch`, it forgets all producers. Of a producer with an open transaction, it keeps the
+ * start of that transaction. A `writable_epoch` of 0 is never reached. */
+void producer_state_enter_epoch(struct producer_state *s, int32_t leader_epoch,
+                                int32_t writable_epoch);
+
+/* The producer epoch and the control record's type of a mirror's skip (storage/log/log_link.h). */
+#define SKIP_MARK 0x464d
+/* No client can write a control batch, and a marker has a producer id. */
+static inline bool record_batch_is_skip(const struct record_batch *b)
+{
+    return record_batch_is_control(b) && b->producer_id == RECORD_NO_PRODUCER_ID &&
+           b->producer_epoch == SKIP_MARK;
+}
 
 /* The batch, with its final offsets, is in the log. True when it ended a transaction. */
 bool producer_state_update(struct producer_state *s, const struct record_batch *b,
@@ -158,6 +179,8 @@ uint8_t *producer_state_encode(const struct producer_state *s, size_t *size);
  */
 uint8_t *producer_state_encode_before(const struct producer_state *s, int64_t offset,
                                       uint32_t count_max, size_t *size);
+/* Adds the section "FMQ4" to a malloc'ed snapshot, unless `leader_epoch` is 0 or less. */
+uint8_t *producer_snapshot_add_epoch(uint8_t *snapshot, size_t *size, int32_t leader_epoch);
 /* A copy of a snapshot with the section "FMQ3" at its end; malloc'ed. */
 uint8_t *producer_snapshot_with_sums(const uint8_t *p, size_t *size,
                                      const struct txn_index_sum *sums, uint32_t count);

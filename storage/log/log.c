@@ -303,7 +303,8 @@ static bool has_room(struct log *l, const struct record_batch *b, int64_t now_un
     struct segment *s = log_active(l);
 
     if (l->room_closed || l->roll_wanted || s == NULL || s->file == NULL ||
-        log_cleaned_is_wanted(l) || log_write_back_blocks(l))
+        log_cleaned_is_wanted(l) || log_write_back_blocks(l) ||
+        l->link.stored_epoch != l->link.writable_epoch) /* N6 */
         return false;
     if (must_roll(l, s, b, now_unix_ms)) {
         l->roll_wanted = true;
@@ -397,6 +398,7 @@ static enum err publish(struct log *l, const struct record_batch *b, struct errm
         leader_epochs_assign(&l->epochs, b->partition_leader_epoch, b->base_offset);
     if (b->base_offset > atomic_load_explicit(&l->end_offset, memory_order_relaxed))
         l->rebuilt_offset = b->base_offset;
+    producer_state_enter_epoch(&l->producers, b->partition_leader_epoch, l->link.writable_epoch);
     if (producer_state_update(&l->producers, b, &ended) && ended.aborted) {
         if (s->aborted == NULL)
             s->aborted = xcalloc(1, sizeof *s->aborted);
@@ -685,6 +687,12 @@ uint8_t *log_producers_before(const struct log *l, int64_t offset, size_t *size)
     mutex_lock(&w->lock);
     uint8_t *p = producer_state_encode_before(&w->producers, offset, PRODUCERS_TOLD_MAX, size);
 
+    /* N6: if the source's batches lie ahead, the follower forgets these producers after them. */
+    if (w->producers.leader_epoch > 0 && w->epochs.count > 0) {
+        int32_t epoch = leader_epochs_at(&w->epochs, MAX(offset, w->epochs.v[0].start_offset));
+
+        p = producer_snapshot_add_epoch(p, size, MIN(epoch, w->producers.leader_epoch));
+    }
     mutex_unlock(&w->lock);
     return p;
 }

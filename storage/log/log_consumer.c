@@ -317,12 +317,14 @@ static void add_filler(const struct log_consumer_search *s, bool comes_early,
 
 /* Returns false if no cleaner can have changed the batches at the consumer's offset. Our own
  * cleaner stores the touched offset before a swap, so this is asked after the read. Kafka's cleaner
- * keeps no such offset, but it never changes the active segment. */
+ * keeps no such offset, but it never changes the active segment. A mirror has the source's cleaned
+ * batches in any segment. */
 static bool begin_search(struct log *l, const struct log_read_options *o,
                          struct log_consumer_search *s)
 {
     mutex_lock(&l->lock);
     bool may_be_cleaned = o->offset < log_touched_offset(l) ||
+                          (l->link.was_mirror && l->config.cleanup_compact) ||
                           ((l->gaps || l->config.cleanup_compact) && log_active(l) != NULL &&
                            o->offset < log_active(l)->base_offset);
     uint32_t cuts = l->cleaning.cuts;

@@ -18,6 +18,7 @@
 #include "storage/format/checkpoint.h"
 #include "storage/format/cleaned_state.h"
 #include "storage/format/leader_epoch.h"
+#include "storage/format/link_state.h"
 #include "storage/format/partition_files.h"
 #include "storage/log/log.h"
 #include "storage/log/log_cleaning.h"
@@ -98,6 +99,13 @@ struct log_cleaning {
     char *uncleanable_reason; /* NULL unless the last round failed */
 };
 
+/* See log_link.h. */
+struct log_link {
+    bool was_mirror;
+    int32_t writable_epoch; /* 0: the log has not been promoted */
+    int32_t stored_epoch;   /* what fluxmq-link holds */
+};
+
 struct log {
     atomic_int refs;
     struct env *env;
@@ -134,6 +142,7 @@ struct log {
     struct log_observer observer;
     struct log_cleaning cleaning;
     struct log_write_back write_back;
+    struct log_link link;
 
     struct list waiters; /* struct log_room_waiter */
     uint64_t room_wanted;
@@ -377,6 +386,7 @@ MUST_USE enum err log_remove_path(struct log *l, const char *path, struct errmsg
 void log_discard_stray(struct log *l, int64_t offset);
 bool log_is_synced(const struct log *l) REQUIRES(l->lock);
 void log_store_tails(struct log *l);
+void log_make_room_or_refuse(struct log *l); /* under `structure` */
 /* log_cut_files.c */
 bool log_cut_is_due(const struct log *l) REQUIRES(l->lock);
 void log_discard_cut(struct log *l);
@@ -405,6 +415,13 @@ MUST_USE enum err log_store_wanted_cleaned(struct log *l, struct errmsg *why);
 MUST_USE enum err log_lower_cleaned(struct log *l, int64_t offset, struct errmsg *why);
 /* For a log whose records are all durably gone. */
 MUST_USE enum err log_reset_cleaned(struct log *l, struct errmsg *why);
+
+/* ---- log_link.c: [pool], without `lock` ---- */
+
+/* Reads fluxmq-link. Returns ERR_CORRUPT if the file is damaged. */
+MUST_USE enum err log_load_link(struct log *l, struct errmsg *why);
+/* Under `structure`. */
+MUST_USE enum err log_store_wanted_link(struct log *l, struct errmsg *why);
 
 /* ---- log_check.c: all [pool], without `lock`. ERR_AGAIN: there are new indexes, so take another
  * view; ERR_CORRUPT: log_failed() must follow. ---- */

@@ -613,6 +613,8 @@ static bool make_room(struct log *l, bool may_refuse)
         if (e == ERR_NONE)
             e = log_store_wanted_cleaned(l, &why);
         if (e == ERR_NONE)
+            e = log_store_wanted_link(l, &why);
+        if (e == ERR_NONE)
             e = roll ? log_roll(l, want, &why) : grow(l, s, want, &why);
         log_dir_io_end(l->dir, slot);
         if (e != ERR_NONE)
@@ -643,7 +645,7 @@ static bool make_room(struct log *l, bool may_refuse)
     return true;
 }
 
-static void make_room_or_refuse(struct log *l)
+void log_make_room_or_refuse(struct log *l)
 {
     (void)make_room(l, true);
 }
@@ -865,7 +867,7 @@ void log_work(struct job *j)
         do_upkeep(l, work);
         mutex_unlock(&l->structure);
         if (lacks_space) /* it takes the `structure` of other logs, so ours must be free */
-            log_space_reclaim(l, give_back_if_in_use, make_room_or_refuse);
+            log_space_reclaim(l, give_back_if_in_use, log_make_room_or_refuse);
     }
     log_unref(l);
 }

@@ -1011,6 +1011,21 @@ static enum err recover_cleaned(struct recovery *r, const struct folder *f, int6
     return log_lower_cleaned(l, l->dir->marker == MARKER_KAFKA ? 0 : log_end_offset(l), &r->why);
 }
 
+/* The image brings the epoch again, and the next append replaces a damaged file. */
+static enum err recover_link(struct recovery *r)
+{
+    enum err e = log_load_link(r->l, &r->why);
+
+    if (e != ERR_CORRUPT)
+        return e;
+    log_warn(r->l->logger, "storage",
+             "%s; the log may remember producers of the cluster that it was copied from. If the "
+             "partition has another replica in sync, stop the node and remove this directory",
+             r->why.text);
+    r->why.text[0] = '\0';
+    return ERR_NONE;
+}
+
 void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
 {
     struct recovery r = {.l = l, .epoch = INT32_MIN, .recovery_point = recovery_point};
@@ -1030,7 +1045,9 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
         if (f.links)
             atomic_store(&l->dir->shared->spans_file_systems, true);
         remove_leftovers(l, &f);
-        e = recover_cleaned(&r, &f, start_offset);
+        e = f.link ? recover_link(&r) : ERR_NONE;
+        if (e == ERR_NONE)
+            e = recover_cleaned(&r, &f, start_offset);
         if (e == ERR_NONE && r.gaps && l->dir->marker == MARKER_KAFKA) /* no later start knows */
             e = log_note_gaps(l, &r.why);
         free(r.buffer);

@@ -26,12 +26,17 @@ static enum err replay_segment(struct replay *p, struct segment *s, struct errms
     bool known = p->producers == NULL || checked_covers(&s->checked, at.position, v.size_bytes);
     uint8_t *buffer = xmalloc(BATCH_READER_LARGE);
 
+    mutex_lock(&p->l->lock);
+    int32_t writable_epoch = p->l->link.writable_epoch;
+
+    mutex_unlock(&p->l->lock);
     batch_reader_init(&reader, v.file, at.position, v.size_bytes, buffer, BATCH_READER_LARGE);
     while (e == ERR_NONE && (e = batch_reader_next(&reader, !known, &b, why)) == ERR_NONE) {
         if (p->epochs && b.partition_leader_epoch > leader_epochs_latest(&p->found))
             leader_epochs_assign(&p->found, b.partition_leader_epoch, b.base_offset);
         if (p->producers == NULL || b.base_offset < p->from || MUTANT(112))
             continue;
+        producer_state_enter_epoch(p->producers, b.partition_leader_epoch, writable_epoch);
         if (!producer_state_update(p->producers, &b, &ended) || !ended.aborted || !p->aborted)
             continue;
         mutex_lock(&p->l->lock);

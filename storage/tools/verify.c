@@ -1,6 +1,7 @@
 /* storage/tools/verify.c -- one partition's folder: which files there are, the walk over them, its
  * end.
  */
+#include "storage/format/link_state.h"
 #include "storage/tools/verify.h"
 
 #include <inttypes.h>
@@ -109,6 +110,19 @@ static void read_cleaned_state(struct walk *w)
     w->cleaned.touched_offset = INT64_MAX; /* no gap is taken for damage, as at a start */
 }
 
+static void check_link_state(struct walk *w)
+{
+    struct errmsg why = {""};
+    char path[VERIFY_PATH_MAX];
+    int32_t writable_epoch;
+    enum err e = link_state_read(w->env, w->folder, &writable_epoch, &why);
+
+    folder_file(w, FILE_LINK, path);
+    if (e != ERR_NONE)
+        verify_report_add(w->report, FINDING_IO, FINDING_DAMAGE, path, 0, -1, -1, "%s",
+                          e == ERR_CORRUPT ? "the file does not match its CRC" : why.text);
+}
+
 /* ---- which files there are ---- */
 
 struct listing {
@@ -193,6 +207,10 @@ static void list_file(void *ctx, const struct dir_entry *e)
     }
     if (strcmp(e->name, FILE_GAPS) == 0) {
         l->w->gaps = true;
+        return;
+    }
+    if (strcmp(e->name, FILE_LINK) == 0) {
+        check_link_state(l->w);
         return;
     }
     if (strcmp(e->name, "leader-epoch-checkpoint") == 0 ||

@@ -1,0 +1,198 @@
+#include "storage/log/log_link.h"
+
+#include "protocol/records/crc32c.h"
+#include "storage/format/link_state.h"
+#include "storage/log/log_internal.h"
+
+/* The fields of a batch's header that an epoch start changes; see record_batch.h. */
+enum { AT_CRC = 17, AT_RECORD_COUNT = 57 };
+
+/* ---- the first writable epoch (N6) ---- */
+
+void log_link_set(struct log *l, int32_t writable_epoch)
+{
+    mutex_lock(&l->lock);
+    l->link.was_mirror = true;
+    l->link.writable_epoch = MAX(l->link.writable_epoch, writable_epoch);
+    mutex_unlock(&l->lock);
+}
+
+bool log_link_enter_epoch(struct log *l, int32_t leader_epoch)
+{
+    mutex_lock(&l->lock);
+
+    /* While appends wait, log_roll() reads the producers without the lock. */
+    bool may_change = !l->room_closed;
+
+    if (may_change)
+        producer_state_enter_epoch(&l->producers, leader_epoch, l->link.writable_epoch);
+    mutex_unlock(&l->lock);
+    return may_change;
+}
+
+enum err log_load_link(struct log *l, struct errmsg *why)
+{
+    int32_t epoch;
+    enum err e = link_state_read(l->env, l->folder, &epoch, why);
+
+    mutex_lock(&l->lock);
+    l->link.writable_epoch = l->link.stored_epoch = epoch;
+    mutex_unlock(&l->lock);
+    return e;
+}
+
+enum err log_store_wanted_link(struct log *l, struct errmsg *why)
+{
+    mutex_lock(&l->lock);
+    int32_t epoch = l->link.writable_epoch;
+    bool is_stored = epoch == l->link.stored_epoch;
+
+    mutex_unlock(&l->lock);
+    if (is_stored)
+        return ERR_NONE;
+
+    enum err e = link_state_write(l->env, l->folder, epoch, why);
+
+    mutex_lock(&l->lock);
+    if (e == ERR_NONE)
+        l->link.stored_epoch = epoch;
+    mutex_unlock(&l->lock);
+    return e;
+}
+
+/* ---- the source's batches ---- */
+
+bool log_link_admits(struct log *l, const struct record_batch *b)
+{
+    if (record_batch_last_offset(b) >= LOG_LINK_OFFSET_MAX)
+        return false;
+    if (record_batch_is_control(b)) /* a replay reads only a marker that fits into its buffer */
+        return b->size_bytes <= LOG_LINK_CONTROL_BYTES_MAX;
+    if (!record_batch_is_transactional(b))
+        return true;
+    mutex_lock(&l->lock);
+
+    const struct producer *p = producer_state_find(&l->producers, b->producer_id);
+    bool admits = l->producers.open_count < LOG_LINK_OPEN_TRANSACTIONS_MAX ||
+                  (p != NULL && p->txn_first_offset >= 0);
+
+    mutex_unlock(&l->lock);
+    return admits;
+}
+
+static enum err read_last(struct log *l, struct segment *s, struct record_batch *out)
+{
+    struct errmsg why = {""};
+    struct segment_view v;
+    struct batch_position at;
+    enum err e = log_view_segment(l, s, &v, &why);
+
+    if (e != ERR_NONE)
+        return e;
+    e = segment_locate(&v, v.next_offset - 1, 0, &at);
+    segment_view_drop(&v);
+    if (e == ERR_NONE)
+        *out = at.batch;
+    return e;
+}
+
+enum err log_link_last_batch(struct log *l, struct record_batch *out)
+{
+    struct segment *s = NULL;
+
+    mutex_lock(&l->lock);
+
+    int i = log_find_segment(l, l->end_offset - 1);
+
+    if (l->start_offset < l->end_offset && i < l->segment_count && l->segments[i]->size_bytes > 0)
+        s = segment_ref(l->segments[i]);
+    mutex_unlock(&l->lock);
+    if (s == NULL)
+        return ERR_OFFSET_OUT_OF_RANGE;
+
+    enum err e = read_last(l, s, out);
+
+    segment_unref(s);
+    if (e != ERR_NONE)
+        return e == ERR_AGAIN || e == ERR_NO_DESCRIPTORS ? ERR_AGAIN : ERR_KAFKA_STORAGE_ERROR;
+    return out->record_count == 0 || record_batch_is_skip(out) ||
+                   out->base_offset < log_touched_offset(l)
+               ? ERR_OFFSET_OUT_OF_RANGE
+               : ERR_NONE;
+}
+
+/* ---- the leader's own batches ---- */
+
+/* Clients ignore a control record of a type that they do not know. */
+static struct iobuf *build(bool is_skip)
+{
+    const uint8_t key[4] = {0, 0, SKIP_MARK >> 8, SKIP_MARK & 0xff}, value[2] = {0};
+    struct record_batch_builder builder;
+    struct iobuf *bytes;
+
+    record_batch_builder_init(&builder, 0);
+    if (is_skip) {
+        builder.attributes = RECORD_BATCH_CONTROL;
+        builder.producer_epoch = SKIP_MARK;
+    }
+    record_batch_builder_add(&builder, RECORD_NO_TIMESTAMP, (struct bytes){key, sizeof key},
+                             (struct bytes){value, sizeof value}, NULL, 0);
+    CHECK(record_batch_builder_finish(&builder, &bytes) == ERR_NONE);
+    record_batch_builder_deinit(&builder);
+    return bytes;
+}
+
+static enum err append_own(struct log *l, struct iobuf *bytes, int64_t offset, int32_t leader_epoch,
+                           int64_t now_unix_ms)
+{
+    struct record_batch b;
+
+    record_batch_patch(iobuf_bytes(bytes), offset, leader_epoch);
+    CHECK(record_batch_parse(bytes->ptr, bytes->len, &b) == ERR_NONE);
+
+    enum err e = log_append_replicated(l, &b, bytes->ptr, now_unix_ms);
+
+    iobuf_unref(bytes);
+    return e;
+}
+
+enum err log_link_append_epoch_start(struct log *l, int32_t leader_epoch, int64_t now_unix_ms)
+{
+    struct iobuf *bytes = build(false);
+    uint8_t *p = iobuf_bytes(bytes);
+
+    /* Only the header stays, as when a cleaner has removed the record. */
+    store_be32(p + RECORD_BATCH_LENGTH_AT, RECORD_BATCH_HEADER_SIZE - RECORD_BATCH_PREFIX_SIZE);
+    store_be32(p + AT_RECORD_COUNT, 0);
+    store_be32(p + AT_CRC, crc32c(0, p + RECORD_BATCH_CRC_START,
+                                  RECORD_BATCH_HEADER_SIZE - RECORD_BATCH_CRC_START));
+    return append_own(l, bytes, log_end_offset(l), leader_epoch, now_unix_ms);
+}
+
+enum err log_link_append_skip(struct log *l, int64_t end_offset, int32_t leader_epoch,
+                              int64_t now_unix_ms)
+{
+    if (end_offset <= log_end_offset(l) || end_offset > LOG_LINK_OFFSET_MAX)
+        return ERR_OFFSET_OUT_OF_RANGE;
+    return append_own(l, build(true), end_offset - 1, leader_epoch, now_unix_ms);
+}
+
+int64_t log_link_skip_end(struct log *l)
+{
+    mutex_lock(&l->lock);
+    int64_t end = l->producers.skip_end;
+
+    mutex_unlock(&l->lock);
+    return end;
+}
+
+void log_link_make_room(struct log *l)
+{
+    mutex_lock(&l->lock);
+    l->room_wanted = MAX(l->room_wanted, (uint64_t)LOG_LINK_BATCH_BYTES);
+    mutex_unlock(&l->lock);
+    mutex_lock(&l->structure);
+    log_make_room_or_refuse(l);
+    mutex_unlock(&l->structure);
+    log_kick(l);
+}
