@@ -38,6 +38,18 @@
 
 enum partition_role { PARTITION_OFFLINE, PARTITION_LEADER, PARTITION_FOLLOWER };
 
+/* What a cluster link does with the partition. The core does not look at it. */
+enum partition_link_mode {
+    PARTITION_LINK_NONE, /* it has never been a mirror */
+    PARTITION_LINK_PROMOTED,
+    /* From here on, clients cannot write (N4). */
+    PARTITION_LINK_FROZEN, /* the markers of its own transactions are still appended */
+    PARTITION_LINK_HALTED, /* paused or stopped */
+    PARTITION_LINK_FETCHING,
+    PARTITION_LINK_SEALING,
+    PARTITION_LINK_ABORTING,
+};
+
 /* What the image says of the partition; carried here by node.c (replication knows no image). */
 struct partition_state {
     int32_t leader, leader_epoch, partition_epoch;
@@ -59,6 +71,8 @@ struct partition_state {
     bool is_electable;        /* this node is in the ISR or the ELR */
     /* A disaster recovery has left fewer replicas than the min ISR, and the ELR is empty. */
     bool lacks_replicas;
+    enum partition_link_mode link_mode;
+    int32_t writable_epoch; /* N6; 0: it has not been promoted */
 };
 
 /* The log's numbers at the moment of the event. */

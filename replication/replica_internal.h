@@ -20,6 +20,14 @@ struct replica_txn_state {
     uint64_t open_since_ns;
 };
 
+/* Of replica_link.c. */
+struct replica_link_state {
+    enum partition_link_mode mode;
+    bool is_promoted;        /* at least once, so the log has a writable epoch */
+    int32_t appended_epoch;  /* the last leader epoch in which the link has appended here, or 0 */
+    int64_t epoch_start_end; /* the log's end if its last batch is an epoch start, or else 0 */
+};
+
 /* What a log changes without the replica's lock. Its observer is called only after some disk work,
  * and not at all if that fails, so the tick looks at these too (R18). */
 struct unlocked_facts {
@@ -67,6 +75,7 @@ struct replica {
     bool high_watermark_unsaved GUARDED_BY(lock);
     struct partition_state *pending GUARDED_BY(lock);
     struct replica_txn_state txn GUARDED_BY(lock);
+    struct replica_link_state link GUARDED_BY(lock);
     bool removed GUARDED_BY(lock);
     bool is_quiet GUARDED_BY(lock);       /* R20 */
     unsigned counted_in GUARDED_BY(lock); /* one bit for each enum replica_total */
@@ -123,6 +132,26 @@ void replica_tick_removal(struct replica *r);
 enum err replica_check_leader(struct replica *r, int32_t leader_epoch) REQUIRES(r->lock);
 /* The leader has appended to its log. */
 void replica_on_append(struct replica *r, struct effects *effects) REQUIRES(r->lock);
+/* What follows a leader's attempts to append. It releases the replica's lock. */
+void replica_end_appends(struct replica *r, int64_t end_before);
+/* After ERR_AGAIN from log_append_marker(). No lock is held. */
+void replica_ask_for_marker_room(struct replica *r);
+/* N4: whether clients are refused. */
+static inline bool replica_is_read_only(const struct replica *r) REQUIRES(r->lock)
+{
+    return r->link.mode >= PARTITION_LINK_FROZEN;
+}
+/* Whether the log's open transactions are the source's, which only the link may end (N4). */
+static inline bool replica_has_foreign_txns(const struct replica *r) REQUIRES(r->lock)
+{
+    return r->link.mode > PARTITION_LINK_FROZEN;
+}
+/* Of replica_link.c. The first precedes the state's effects, and the second follows each advance of
+ * a mirror's high watermark. */
+void replica_link_take_state(struct replica *r, const struct partition_state *s) REQUIRES(r->lock);
+void replica_link_follow_skip(struct replica *r) REQUIRES(r->lock);
+/* N6: precedes a leader's look at the log's producers. False stands for ERR_AGAIN. */
+MUST_USE bool replica_link_enter_epoch(struct replica *r) REQUIRES(r->lock);
 /* Of replica_txn.c: what must precede the append of a transactional batch. It may append markers,
  * also if it fails. */
 enum err replica_admit_transactional(struct replica *r, const struct replica_append *a)

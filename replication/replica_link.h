@@ -33,7 +33,12 @@ struct replica_link_append {
 /* `*taken` is the number of bytes that were appended, also before an error. After ERR_AGAIN, call
  * log_wait_for_room() for `*room` bytes, and repeat with the rest. ERR_FENCED_LEADER_EPOCH: the
  * replica does not lead a fetching mirror in that epoch. ERR_OFFSET_OUT_OF_RANGE: the log does not
- * end there. Other errors are those of log_append_replicated(). */
+ * end there. ERR_INVALID_RECORD: the batch is malformed or beyond a limit of log_link.h, so a
+ * repetition would fail too. Other errors are those of log_append_replicated().
+ *
+ * If the first batch of a leader epoch leaves a gap, the leader puts an empty batch at its log's
+ * end first. So the log may grow by one offset although `*taken` is 0. A repetition may still name
+ * the same `expected_end`. */
 MUST_USE enum err replica_link_append(struct replica *r, const struct replica_link_append *a,
                                       size_t *taken, size_t *room);
 
@@ -41,14 +46,40 @@ MUST_USE enum err replica_link_append(struct replica *r, const struct replica_li
 MUST_USE enum err replica_link_advance_start(struct replica *r, int32_t leader_epoch,
                                              int64_t offset);
 /* [pool] N5: drops all records, and begins anew at `offset`, which is above the log's end. The
- * followers do the same. */
+ * followers do the same. The view shows the new start at once, and the high watermark follows when
+ * the ISR has the skip (log_link.h). ERR_AGAIN: repeat it after a pause. */
 MUST_USE enum err replica_link_restart(struct replica *r, int32_t leader_epoch, int64_t offset);
 
 struct replica_link_batch {
     int64_t base_offset, last_offset;
     uint32_t crc;
 };
-/* [pool] N2: the last batch of the log. ERR_OFFSET_OUT_OF_RANGE: there is none. */
+/* [pool] N2: the last batch of the log. ERR_OFFSET_OUT_OF_RANGE: there is none that can be
+ * compared with the source's, for example because it was compacted here. ERR_AGAIN: repeat. */
 MUST_USE enum err replica_link_last_batch(struct replica *r, struct replica_link_batch *out);
+
+/* ---- sealing ---- */
+
+/* One call appends so many abort markers, because it holds the replica's lock. */
+#define REPLICA_LINK_ABORTS_MAX 256
+
+enum seal_wait {
+    SEAL_WAIT_NONE,      /* the whole log is replicated, and synced here */
+    SEAL_WAIT_STATE,     /* the replica does not lead a mirror in that state and epoch */
+    SEAL_WAIT_DISK,      /* the disk is full, or the replica is offline */
+    SEAL_WAIT_MARKERS,   /* a transaction is still open */
+    SEAL_WAIT_SYNC,      /* a sync has been requested */
+    SEAL_WAIT_FOLLOWERS, /* the high watermark is below the log's end */
+    SEAL_WAIT_MIN_ISR,   /* it stays there, because the ISR is too small */
+};
+
+struct replica_link_seal {
+    int32_t leader_epoch;
+    bool aborts; /* the mirror is aborting, and not sealing */
+    int64_t now_unix_ms;
+};
+/* Takes the next step that does not wait. Repeat it until it returns SEAL_WAIT_NONE. */
+enum seal_wait replica_link_seal(struct replica *r, const struct replica_link_seal *s,
+                                 int64_t *end_offset);
 
 #endif

@@ -163,11 +163,14 @@ void replica_apply(struct replica *r, const struct effects *effects)
     for (int i = 0; i < effects->count; i++) {
         const struct effect *e = &effects->list[i];
 
-        if (e->kind == EFFECT_BEGIN_EPOCH)
+        if (e->kind == EFFECT_BEGIN_EPOCH) {
             log_begin_leader_epoch(r->log, e->epoch);
-        else if (e->kind == EFFECT_FAIL_WAITERS)
+            (void)!replica_link_enter_epoch(r); /* otherwise the first append does it */
+        } else if (e->kind == EFFECT_FAIL_WAITERS) {
             replica_wake_all(r);
-        else if (e->kind == EFFECT_HW_ADVANCED) {
+        } else if (e->kind == EFFECT_HW_ADVANCED) {
+            if (r->link.mode != PARTITION_LINK_NONE)
+                replica_link_follow_skip(r);
             wake_reached(r);
             wake_followers(r);
         }
@@ -429,6 +432,7 @@ void replica_take_state(struct replica *r, const struct partition_state *s, stru
     if (s->partition_epoch >= r->partition_epoch) {
         r->durable_promised = s->durable;
         r->is_electable = s->is_electable;
+        replica_link_take_state(r, s);
     }
     r->partition_epoch = MAX(r->partition_epoch, s->partition_epoch);
     r->recovering_epoch =
@@ -613,14 +617,33 @@ void replica_on_append(struct replica *r, struct effects *effects)
     wake_followers(r);
 }
 
+void replica_end_appends(struct replica *r, int64_t end_before) NO_LOCK_CHECK
+{
+    struct effects effects;
+    bool appended = log_end_offset(r->log) > end_before;
+    bool sync = appended && replica_counts_durable(r);
+
+    effects_init(&effects);
+    if (appended)
+        replica_on_append(r, &effects);
+    mutex_unlock(&r->lock);
+    replica_tell_node(r, &effects);
+    if (sync)
+        log_request_sync(r->log);
+}
+
 static enum err append(struct replica *r, const struct replica_append *a,
                        struct replica_append_result *out, struct effects *effects) REQUIRES(r->lock)
 {
     enum err e = check_leader(r, a->leader_epoch);
 
     effects->count = 0;
+    if (e == ERR_NONE && replica_is_read_only(r) && !MUTANT(204))
+        e = ERR_POLICY_VIOLATION; /* N4 */
     if (e == ERR_NONE)
         e = partition_check_append(r->partition, a->acks == -1);
+    if (e == ERR_NONE && !replica_link_enter_epoch(r))
+        e = ERR_AGAIN;
     if (e != ERR_NONE)
         return e;
     if (a->txn != NULL)
@@ -900,7 +923,7 @@ enum err replica_delete_records(struct replica *r, int64_t offset, int64_t *requ
     int64_t high_watermark = partition_high_watermark(r->partition);
     int64_t target = offset == -1 ? high_watermark : offset;
 
-    if (e == ERR_NONE && r->compacted_only)
+    if (e == ERR_NONE && (r->compacted_only || replica_is_read_only(r))) /* N4 */
         e = ERR_POLICY_VIOLATION;
     if (e == ERR_NONE && (target < 0 || target > high_watermark))
         e = ERR_OFFSET_OUT_OF_RANGE;

@@ -23,6 +23,8 @@ static enum err append_due(struct replica *r, const struct marker_source *due, i
     int32_t leader_epoch = partition_leader_epoch(r->partition);
     struct log_marker m;
 
+    if (!replica_link_enter_epoch(r)) /* N6: a foreign coordinator epoch is no serial */
+        return ERR_AGAIN;
     if (r->txn.leader_epoch != leader_epoch) { /* the log may have been truncated since */
         r->txn.leader_epoch = leader_epoch;
         r->txn.decision = 0;
@@ -31,7 +33,10 @@ static enum err append_due(struct replica *r, const struct marker_source *due, i
         int32_t last = log_producer(r->log, m.producer_id).coordinator_epoch;
 
         /* R15: a repeated marker would end the producer's next transaction. */
-        if (txn_serial_is_after(m.serial, last) || (MUTANT(41) && m.serial == last)) {
+        bool is_missing = txn_serial_is_after(m.serial, last) || (MUTANT(41) && m.serial == last);
+
+        /* N4: a topic becomes a mirror again only when its own transactions have ended. */
+        if (is_missing && !replica_has_foreign_txns(r)) {
             enum err e = log_append_marker(r->log, &m, leader_epoch, now_unix_ms);
 
             if (e != ERR_NONE)
@@ -71,26 +76,20 @@ static void free_waiter(struct log_room_waiter *w)
     free(w);
 }
 
+void replica_ask_for_marker_room(struct replica *r)
+{
+    struct log_room_waiter *w = xcalloc(1, sizeof *w);
+
+    w->ready = free_waiter;
+    log_wait_for_room(r->log, LOG_MARKER_BYTES, w);
+}
+
 /* What follows an attempt to append markers. It releases the replica's lock. */
 static void end_appends(struct replica *r, int64_t end_before, enum err e) NO_LOCK_CHECK
 {
-    struct effects effects;
-    bool appended = log_end_offset(r->log) > end_before;
-    bool sync = appended && replica_counts_durable(r);
-
-    effects_init(&effects);
-    if (appended)
-        replica_on_append(r, &effects);
-    mutex_unlock(&r->lock);
-    replica_tell_node(r, &effects);
-    if (sync)
-        log_request_sync(r->log);
-    if (e == ERR_AGAIN) {
-        struct log_room_waiter *w = xcalloc(1, sizeof *w);
-
-        w->ready = free_waiter;
-        log_wait_for_room(r->log, LOG_MARKER_BYTES, w);
-    }
+    replica_end_appends(r, end_before);
+    if (e == ERR_AGAIN)
+        replica_ask_for_marker_room(r);
 }
 
 /* A marker is appended even under the min ISR. It has no effect until it is replicated. */
@@ -126,6 +125,8 @@ enum err replica_abort_unknown(struct replica *r, const struct marker_source *du
     int64_t end_before = log_end_offset(r->log);
     enum err e = replica_check_leader(r, -1);
 
+    if (e == ERR_NONE && replica_has_foreign_txns(r))
+        e = ERR_POLICY_VIOLATION; /* N4 */
     if (e == ERR_NONE)
         e = append_due(r, due, now_unix_ms);
 
@@ -212,7 +213,8 @@ void replica_tick_txns(struct replica *r)
     /* This also makes a follower's log forget the markers that are replicated. */
     int64_t lag = high_watermark - log_last_stable_offset(r->log, high_watermark);
     bool leads = replica_check_leader(r, -1) == ERR_NONE;
-    bool has_open = leads && log_oldest_open(r->log, &open);
+    /* N4: the quorum knows none of a mirror's transactions, and only the source can end them. */
+    bool has_open = leads && !replica_has_foreign_txns(r) && log_oldest_open(r->log, &open);
     int64_t open_offset = has_open ? open.current_txn_start_offset : -1;
 
     if (has_open && (open_offset != r->txn.open_offset || r->txn.open_since_ns == 0))

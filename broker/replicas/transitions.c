@@ -13,6 +13,7 @@
 #include "raft-meta/fsm/feature_levels.h"
 #include "raft-meta/fsm/fsm.h"
 #include "raft-meta/fsm/recovery.h"
+#include "raft-meta/image/link_table.h"
 #include "storage/log/log_cleaning.h"
 
 #define RETRY_NS 5000000000u
@@ -64,8 +65,22 @@ static int replica_index(const struct partition_image *p, int32_t node_id)
     return -1;
 }
 
+static enum partition_link_mode link_mode(const struct image *i, const struct uuid *topic_id)
+{
+    static const enum partition_link_mode modes[] = {
+        [MIRROR_MIRRORING] = PARTITION_LINK_FETCHING, [MIRROR_PAUSED] = PARTITION_LINK_HALTED,
+        [MIRROR_STOPPED] = PARTITION_LINK_HALTED,     [MIRROR_DRAINING] = PARTITION_LINK_FETCHING,
+        [MIRROR_SEALING] = PARTITION_LINK_SEALING,    [MIRROR_ABORTING] = PARTITION_LINK_ABORTING,
+        [MIRROR_PROMOTED] = PARTITION_LINK_PROMOTED,  [MIRROR_FROZEN] = PARTITION_LINK_FROZEN,
+    };
+    const struct mirror_image *m = link_table_mirror(image_links(i), topic_id);
+
+    return m != NULL ? modes[m->state] : PARTITION_LINK_NONE;
+}
+
+/* The mirror's state is a part of the partition's, so it arrives with the epoch that it raised. */
 static void fill_state(const struct image *i, const struct partition_image *p,
-                       struct partition_state *s)
+                       const struct log_identity *id, struct partition_state *s)
 {
     *s = (struct partition_state){
         .leader = p->leader,
@@ -81,7 +96,11 @@ static void fill_state(const struct image *i, const struct partition_image *p,
         .recovering_epoch = p->recovering_epoch > 0 ? p->recovering_epoch : -1,
         .removal_offset = p->removal_offset,
         .lacks_replicas = partition_lacks_replicas(i, p),
+        .link_mode = link_mode(i, &id->topic_id),
     };
+    if (s->link_mode != PARTITION_LINK_NONE)
+        s->writable_epoch =
+            link_table_partition(image_links(i), &id->topic_id, id->partition).writable_epoch;
     for (int r = 0; r < s->replica_count; r++) {
         s->replicas[r] = p->replicas[r];
         s->live_broker_epochs[r] =
@@ -122,7 +141,7 @@ static void tell_replica(struct node *n, const struct image *i, const struct par
 {
     struct partition_state state;
 
-    fill_state(i, p, &state);
+    fill_state(i, p, log_identity(replica_log(r)), &state);
     /* R1: what an earlier life led this one does not, for its log may have lost its end: the epoch
      * would begin a second time, at another offset. */
     if (state.leader == n->config->node_id && !node_is_registered(n, i))
@@ -145,6 +164,8 @@ static void read_rules(const struct node *n, const struct transition *x,
                        const struct topic_image *t, struct topic_rules *out)
 {
     out->settings = *topic_settings_cache_get(x->settings, x->after, t);
+    if (mirror_is_read_only(link_table_mirror(image_links(x->after), &t->id)))
+        out->settings.log.retention_ms = out->settings.log.retention_bytes = -1; /* N5 */
     out->leaders =
         config_throttled(n->config, x->after, t, "leader.replication.throttled.replicas");
     out->followers =
@@ -217,6 +238,11 @@ static void report_if_new(const struct node *n, const struct partition_image *p,
                                   : "If it had records, no other replica has them");
 }
 
+static bool changes_link_mode(const struct transition *x, const struct uuid *topic_id)
+{
+    return x->before != NULL && link_mode(x->before, topic_id) != link_mode(x->after, topic_id);
+}
+
 static void follow_partition(struct node *n, const struct transition *x,
                              const struct topic_image *t, int32_t partition, bool is_new,
                              const struct topic_rules *rules)
@@ -250,6 +276,8 @@ static void follow_partition(struct node *n, const struct transition *x,
         r = replica_manager_add(n->replicas, l, log_checkpointed_high_watermark(l));
         configure_replica(r, partition, rules);
         log_unref(l);
+    } else if (changes_link_mode(x, &t->id)) {
+        configure_replica(r, partition, rules);
     }
     tell_replica(n, x->after, p, r);
     replica_unref(r);
@@ -300,6 +328,7 @@ static void change_topic(struct node *n, const struct transition *x, const struc
     int32_t was = before != NULL ? before->partition_count : 0;
     int32_t is = after != NULL ? after->partition_count : 0;
     struct topic_rules rules = {.leaders = NULL};
+    bool is_new_mode = changes_link_mode(x, topic_id);
 
     if (after != NULL)
         read_rules(n, x, after, &rules);
@@ -309,7 +338,7 @@ static void change_topic(struct node *n, const struct transition *x, const struc
         int32_t me = n->config->node_id;
         bool was_here = old != NULL && replica_index(old, me) >= 0;
 
-        if (old == new)
+        if (old == new && !is_new_mode)
             continue; /* images share what did not change */
         if (new != NULL && replica_index(new, me) >= 0)
             follow_partition(n, x, after, p, x->before != NULL && !was_here, &rules);
@@ -460,7 +489,7 @@ static void resign_topic(struct node *n, const struct image *i, const struct top
 
         if (r == NULL)
             continue;
-        fill_state(i, p, &state);
+        fill_state(i, p, log_identity(replica_log(r)), &state);
         state.leader = -1; /* it begins to follow only in its turn in the queue */
         replica_set_state(r, &state);
         replica_unref(r);

@@ -1,0 +1,283 @@
+#include "replication/replica_link.h"
+
+#include "replication/replica_internal.h"
+#include "storage/log/log_link.h"
+
+/* A skip may need the file of gaps, a new segment and space in it, one after the other. */
+#define SKIP_ATTEMPTS_MAX 4
+
+/* ---- every replica of a mirror ---- */
+
+void replica_link_take_state(struct replica *r, const struct partition_state *s)
+{
+    r->link.mode = s->link_mode;
+    r->link.is_promoted = s->writable_epoch > 0;
+    if (s->link_mode != PARTITION_LINK_NONE)
+        log_link_set(r->log, s->writable_epoch);
+}
+
+void replica_link_follow_skip(struct replica *r)
+{
+    int64_t end = log_link_skip_end(r->log);
+
+    /* This fails only if the log is offline or closed, which its observer reports. */
+    if (end > log_start_offset(r->log) && end <= partition_high_watermark(r->partition))
+        (void)!log_advance_start(r->log, end);
+}
+
+bool replica_link_enter_epoch(struct replica *r)
+{
+    return !r->link.is_promoted ||
+           log_link_enter_epoch(r->log, partition_leader_epoch(r->partition));
+}
+
+static enum err check_mode(struct replica *r, int32_t leader_epoch, enum partition_link_mode mode)
+    REQUIRES(r->lock)
+{
+    enum err e = replica_check_leader(r, leader_epoch);
+
+    if (e == ERR_KAFKA_STORAGE_ERROR)
+        return e;
+    return e == ERR_NONE && r->link.mode == mode ? ERR_NONE : ERR_FENCED_LEADER_EPOCH;
+}
+
+/* ---- fetching ---- */
+
+bool replica_link_view(struct replica *r, struct replica_link_view *out)
+{
+    mutex_lock(&r->lock);
+
+    bool fetches = check_mode(r, -1, PARTITION_LINK_FETCHING) == ERR_NONE;
+    int64_t high_watermark = partition_high_watermark(r->partition);
+
+    *out = (struct replica_link_view){
+        .leader_epoch = partition_leader_epoch(r->partition),
+        .high_watermark = high_watermark,
+        .last_stable_offset = log_last_stable_offset(r->log, high_watermark),
+        .log_end_offset = log_end_offset(r->log),
+        .is_under_min_isr = partition_under_min_isr(r->partition),
+    };
+    out->log_start_offset = MAX(log_start_offset(r->log), log_link_skip_end(r->log));
+    out->is_empty = out->log_start_offset == out->log_end_offset;
+    mutex_unlock(&r->lock);
+    return fetches;
+}
+
+/* P3: a follower takes an epoch to begin at its first batch, and the leader at its log's end. */
+static enum err start_epoch(struct replica *r, const struct record_batch *b, int64_t now_unix_ms)
+    REQUIRES(r->lock)
+{
+    int32_t epoch = b->partition_leader_epoch;
+    int64_t end = log_end_offset(r->log);
+
+    if (epoch == r->link.appended_epoch || b->base_offset <= end)
+        return ERR_NONE;
+
+    enum err e = log_link_append_epoch_start(r->log, epoch, now_unix_ms);
+
+    if (e == ERR_NONE) {
+        r->link.appended_epoch = epoch;
+        r->link.epoch_start_end = end + 1;
+    }
+    return e;
+}
+
+static enum err append_batch(struct replica *r, const struct record_batch *b, int64_t now_unix_ms)
+    REQUIRES(r->lock)
+{
+    enum err e = log_link_admits(r->log, b) ? start_epoch(r, b, now_unix_ms) : ERR_INVALID_RECORD;
+
+    if (e == ERR_NONE)
+        e = log_append_replicated(r->log, b, b->ptr, now_unix_ms);
+    if (e != ERR_NONE)
+        return e;
+    r->link.appended_epoch = b->partition_leader_epoch;
+    r->link.epoch_start_end = 0;
+    replica_traffic_on_append(r, (size_t)b->size_bytes, b->record_count);
+    return ERR_NONE;
+}
+
+static enum err append(struct replica *r, const struct replica_link_append *a, size_t *taken,
+                       size_t *room) REQUIRES(r->lock)
+{
+    int64_t end = log_end_offset(r->log);
+    /* The caller repeats an append that got no further than the epoch start. */
+    bool is_repeated = end == r->link.epoch_start_end && a->expected_end == end - 1;
+
+    if (a->expected_end != end && !is_repeated)
+        return ERR_OFFSET_OUT_OF_RANGE;
+    while (*taken < a->records_size) {
+        uint8_t *bytes = a->records + *taken;
+        struct record_batch b;
+
+        if (record_batch_parse(bytes, a->records_size - *taken, &b) != ERR_NONE)
+            return ERR_INVALID_RECORD;
+        b.partition_leader_epoch = partition_leader_epoch(r->partition);
+        record_batch_patch(bytes, b.base_offset, b.partition_leader_epoch); /* N1 */
+
+        enum err e = append_batch(r, &b, a->now_unix_ms);
+
+        if (e == ERR_AGAIN)
+            *room = (size_t)b.size_bytes;
+        if (e != ERR_NONE)
+            return e;
+        *taken += (size_t)b.size_bytes;
+    }
+    return ERR_NONE;
+}
+
+enum err replica_link_append(struct replica *r, const struct replica_link_append *a, size_t *taken,
+                             size_t *room) NO_LOCK_CHECK
+{
+    *taken = *room = 0;
+    mutex_lock(&r->lock);
+
+    int64_t end_before = log_end_offset(r->log);
+    enum err e = check_mode(r, a->leader_epoch, PARTITION_LINK_FETCHING);
+
+    if (e == ERR_NONE)
+        e = append(r, a, taken, room);
+    replica_end_appends(r, end_before);
+    return e;
+}
+
+static enum err advance_start(struct replica *r, int64_t offset) REQUIRES(r->lock)
+{
+    int64_t start = MIN(offset, partition_high_watermark(r->partition));
+
+    if (start <= log_start_offset(r->log))
+        return ERR_NONE;
+
+    enum err e = log_advance_start(r->log, start);
+
+    replica_count_move(r); /* the followers' idle sessions report the new start */
+    return e;
+}
+
+enum err replica_link_advance_start(struct replica *r, int32_t leader_epoch, int64_t offset)
+{
+    mutex_lock(&r->lock);
+
+    enum err e = check_mode(r, leader_epoch, PARTITION_LINK_FETCHING);
+
+    if (e == ERR_NONE)
+        e = advance_start(r, offset);
+    mutex_unlock(&r->lock);
+    return e;
+}
+
+/* The skip ends the open transactions without a result, so their records must be deleted first. */
+static enum err skip(struct replica *r, int64_t offset, int64_t now_unix_ms) REQUIRES(r->lock)
+{
+    int32_t epoch = partition_leader_epoch(r->partition);
+    int64_t end = log_end_offset(r->log);
+    struct producer_view open;
+
+    if (offset <= end || offset > LOG_LINK_OFFSET_MAX)
+        return ERR_OFFSET_OUT_OF_RANGE;
+
+    enum err e = advance_start(r, offset);
+
+    if (e == ERR_NONE && log_start_offset(r->log) < end && log_oldest_open(r->log, &open))
+        e = ERR_AGAIN;
+    if (e == ERR_NONE)
+        e = log_link_append_skip(r->log, offset, epoch, now_unix_ms);
+    if (e == ERR_NONE)
+        r->link.appended_epoch = epoch;
+    return e;
+}
+
+enum err replica_link_restart(struct replica *r, int32_t leader_epoch, int64_t offset) NO_LOCK_CHECK
+{
+    int64_t now_unix_ms = env_unix_ms(r->manager->options.env);
+    enum err e = ERR_AGAIN;
+
+    for (int i = 0; e == ERR_AGAIN && i < SKIP_ATTEMPTS_MAX; i++) {
+        if (i > 0)
+            log_link_make_room(r->log);
+        mutex_lock(&r->lock);
+
+        int64_t end_before = log_end_offset(r->log);
+
+        e = check_mode(r, leader_epoch, PARTITION_LINK_FETCHING);
+        if (e == ERR_NONE)
+            e = skip(r, offset, now_unix_ms);
+        replica_end_appends(r, end_before);
+    }
+    return e;
+}
+
+enum err replica_link_last_batch(struct replica *r, struct replica_link_batch *out)
+{
+    struct record_batch b;
+    enum err e = log_link_last_batch(r->log, &b);
+
+    if (e == ERR_NONE)
+        *out = (struct replica_link_batch){b.base_offset, record_batch_last_offset(&b), b.crc};
+    return e;
+}
+
+/* ---- sealing ---- */
+
+static enum err abort_some(struct replica *r, int64_t now_unix_ms) REQUIRES(r->lock)
+{
+    struct producer_view open;
+    enum err e = ERR_NONE;
+
+    for (int i = 0; e == ERR_NONE && i < REPLICA_LINK_ABORTS_MAX && log_oldest_open(r->log, &open);
+         i++) {
+        const struct log_marker m = {.producer_id = open.producer_id,
+                                     .producer_epoch = (int16_t)open.producer_epoch,
+                                     .serial = MAX(open.coordinator_epoch, 0)};
+
+        e = log_append_marker(r->log, &m, partition_leader_epoch(r->partition), now_unix_ms);
+    }
+    return e;
+}
+
+static enum seal_wait seal_wait_of(struct replica *r, enum err e, bool aborts) REQUIRES(r->lock)
+{
+    int64_t end = log_end_offset(r->log);
+    struct producer_view open;
+
+    if (e == ERR_KAFKA_STORAGE_ERROR)
+        return SEAL_WAIT_DISK;
+    if (e == ERR_FENCED_LEADER_EPOCH)
+        return SEAL_WAIT_STATE;
+    if (aborts && log_oldest_open(r->log, &open))
+        return SEAL_WAIT_MARKERS;
+    if (log_durable_end_offset(r->log) < end)
+        return SEAL_WAIT_SYNC;
+    if (partition_high_watermark(r->partition) < end)
+        return partition_under_min_isr(r->partition) ? SEAL_WAIT_MIN_ISR : SEAL_WAIT_FOLLOWERS;
+    return SEAL_WAIT_NONE;
+}
+
+enum seal_wait replica_link_seal(struct replica *r, const struct replica_link_seal *s,
+                                 int64_t *end_offset) NO_LOCK_CHECK
+{
+    mutex_lock(&r->lock);
+
+    int64_t end_before = log_end_offset(r->log);
+    enum err e = check_mode(r, s->leader_epoch,
+                            s->aborts ? PARTITION_LINK_ABORTING : PARTITION_LINK_SEALING);
+
+    if (e == ERR_NONE && s->aborts)
+        e = abort_some(r, s->now_unix_ms);
+    *end_offset = log_end_offset(r->log);
+    replica_end_appends(r, end_before);
+    if (e == ERR_AGAIN)
+        replica_ask_for_marker_room(r);
+    mutex_lock(&r->lock);
+
+    /* Without the lock, the leadership may have moved, and the log may have been truncated. */
+    if (e == ERR_NONE && replica_check_leader(r, s->leader_epoch) != ERR_NONE)
+        e = ERR_FENCED_LEADER_EPOCH;
+
+    enum seal_wait wait = seal_wait_of(r, e, s->aborts);
+
+    mutex_unlock(&r->lock);
+    if (wait == SEAL_WAIT_SYNC)
+        log_request_sync(r->log);
+    return wait;
+}
