@@ -240,7 +240,8 @@ def test_a_schema_can_be_used_at_once_on_another_node(nodes):
 
 def test_unknown_ids_do_not_flood_the_quorum(nodes):
     def raft_entries():
-        return nodes.ask(wire.describe_quorum).high_watermark
+        """Another node's view of the quorum may be half a second old, so this asks the leader."""
+        return nodes.ask(wire.describe_quorum, ids=[nodes.raft_leader()]).high_watermark
 
     nodes.create("orders", replicas=[[1]], configs=BY_ID)
     began, before = time.monotonic(), raft_entries()
@@ -248,8 +249,8 @@ def test_unknown_ids_do_not_flood_the_quorum(nodes):
         conns = [stack.enter_context(nodes.nodes[1].connect()) for _ in range(2)]
         for number in range(40):  # Each batch comes after the last refusal, so no earlier barrier can serve it.
             assert refusals(produce(conns[number % 2], "orders", batch_of(framed(number + 1))))
-    entries = raft_entries() - before
-    assert 40 <= entries <= 20 * (time.monotonic() - began) + 10
+    patiently(lambda: raft_entries() - before >= 40, what="DescribeQuorum shows a barrier for each batch")
+    assert raft_entries() - before <= 20 * (time.monotonic() - began) + 10
 
 
 def test_without_a_quorum_only_known_schemas_pass(nodes):
