@@ -9,7 +9,7 @@
 #include "raft-meta/image/link_table.h"
 
 /* A floor above this would leave a disaster recovery no room for its jump. */
-#define LINK_PRODUCER_ID_FLOOR_MAX ((int64_t)1 << 60)
+#define LINK_PRODUCER_ID_FLOOR_MAX ((int64_t)1 << 52)
 #define PROMOTION_TIMEOUT_MS_MAX   ((int64_t)7 * 24 * 3600 * 1000)
 
 /* ---- fsm_link.c: links, and the link's part in the commands for topics ---- */
