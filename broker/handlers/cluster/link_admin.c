@@ -10,6 +10,7 @@
 #include "broker/network/authorize.h"
 #include "broker/network/request_audit.h"
 #include "protocol/wire/own_tags.h"
+#include "raft-meta/fsm/fsm_link.h"
 #include "raft-meta/fsm/feature_levels.h"
 
 #define PROPOSAL_MS      10000
@@ -19,7 +20,7 @@
 /* N6: a cluster that counts producer ids from 0 stays below this range, and two clusters that draw
  * from it are very unlikely to meet. */
 #define PRODUCER_ID_FLOOR_MIN  (UINT64_C(1) << 48)
-#define PRODUCER_ID_FLOOR_SPAN (UINT64_C(1) << 60)
+#define PRODUCER_ID_FLOOR_SPAN ((uint64_t)LINK_PRODUCER_ID_FLOOR_MAX - PRODUCER_ID_FLOOR_MIN)
 
 struct link_call {
     struct peer_link_call in;
