@@ -53,6 +53,8 @@ static void begin(struct request *r, struct delete_records *s, struct str topic,
     enum err e = authorize_item(r, topic);
 
     if (e == ERR_NONE)
+        e = target_check_writable(r, t, ERR_POLICY_VIOLATION, NULL);
+    if (e == ERR_NONE)
         e = target_whole_replica(r, t, d->out->partition_index, &d->replica);
     if (e == ERR_NONE) {
         arena_hold(&r->arena, d->replica, release_replica);

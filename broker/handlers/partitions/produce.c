@@ -340,7 +340,9 @@ static enum err find_replica(struct request *r, struct append *a,
         if (target_topic_is_internal(t))
             return ERR_INVALID_TOPIC_EXCEPTION;
     }
-    e = target_replica(r, t, by_id, a->in->index, &a->replica);
+    e = target_check_writable(r, t, ERR_NOT_ENOUGH_REPLICAS, &a->out->error_message);
+    if (e == ERR_NONE)
+        e = target_replica(r, t, by_id, a->in->index, &a->replica);
     if (e != ERR_NONE)
         return e;
     arena_hold(&r->arena, a->replica, release_replica);
@@ -495,6 +497,10 @@ static bool append(struct request *r, struct produce *s, struct append *a,
         return false;
     if (e == ERR_TRANSACTION_COORDINATOR_FENCED) { /* a retry sees a newer image */
         a->out->error_message = STR_LIT("The transaction ended while the batch was verified");
+        e = ERR_NOT_ENOUGH_REPLICAS;
+    }
+    if (e == ERR_POLICY_VIOLATION) { /* N4: the replica and the image differ for a moment */
+        a->out->error_message = STR_LIT("A cluster link is changing the topic's state. Try again.");
         e = ERR_NOT_ENOUGH_REPLICAS;
     }
     if (e != ERR_NONE) {

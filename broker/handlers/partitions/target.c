@@ -5,6 +5,8 @@
 #include "broker/network/worker.h"
 #include "broker/replicas/follower_token.h"
 #include "protocol/base/hmap.h"
+#include "protocol/base/mutant.h"
+#include "raft-meta/image/link_table.h"
 #include "storage/format/export_topic_id.h"
 
 const struct topic_image *target_topic(const struct request *r, struct str name,
@@ -13,6 +15,26 @@ const struct topic_image *target_topic(const struct request *r, struct str name,
     const struct image *i = request_image(r);
 
     return id != NULL ? image_topic_by_id(i, id) : image_topic(i, name);
+}
+
+enum err target_check_writable(struct request *r, const struct topic_image *t, enum err retriable,
+                               struct str *message)
+{
+    const struct mirror_image *m =
+        t != NULL ? link_table_mirror(image_links(request_image(r)), &t->id) : NULL;
+
+    if (!mirror_is_read_only(m) || MUTANT(204))
+        return ERR_NONE;
+
+    const char *advice = m->state == MIRROR_FROZEN ? "`fluxmq link reverse` has blocked writes."
+                         : m->state == MIRROR_ABORTING
+                             ? "It is being promoted, so try again."
+                             : "Write to the source cluster, or promote the mirror.";
+
+    if (message != NULL)
+        *message = request_text(r, "The topic is a read-only mirror of the cluster link '%.*s'. %s",
+                                STR_ARG(m->link), advice);
+    return m->state == MIRROR_ABORTING ? retriable : ERR_POLICY_VIOLATION;
 }
 
 enum err target_replica(const struct request *r, const struct topic_image *t, bool by_id,

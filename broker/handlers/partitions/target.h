@@ -46,6 +46,12 @@ bool target_is_internal(struct str topic);
 /* The same for a topic that exists, which may also be offsets.export.topic. */
 bool target_topic_is_internal(const struct topic_image *t);
 
+/* N4: ERR_POLICY_VIOLATION if the topic is a mirror. If its promotion is final but not complete in
+ * this node's image, the error is `retriable`, because another node may have announced it already.
+ * With an error, `*message` names the link. `t` and `message` may be NULL. */
+MUST_USE enum err target_check_writable(struct request *r, const struct topic_image *t,
+                                        enum err retriable, struct str *message);
+
 /* Whether the request comes from that node: by the inter-broker listener of either node, and with
  * the token of its registration, which only members of the cluster know. Its registration may not
  * have reached us yet. */

@@ -62,8 +62,11 @@ static enum err find_open(struct request *r, struct item *item)
     if (image_feature(request_image(r), "fluxmq.version") < TRANSACTIONS_LEVEL)
         return ERR_INVALID_TXN_STATE;
 
-    enum err e = target_named_replica(r, item->topic, item->out->partition_index, &item->replica);
+    enum err e =
+        target_check_writable(r, target_topic(r, item->topic, NULL), ERR_POLICY_VIOLATION, NULL);
 
+    if (e == ERR_NONE)
+        e = target_named_replica(r, item->topic, item->out->partition_index, &item->replica);
     if (e != ERR_NONE)
         return e;
     arena_hold(&r->arena, item->replica, release_replica);

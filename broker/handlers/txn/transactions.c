@@ -11,6 +11,7 @@
  */
 #include "broker/context/node_context.h"
 #include "broker/handlers/handlers.h"
+#include "broker/handlers/partitions/target.h"
 #include "broker/network/authorize.h"
 #include "broker/network/conn.h"
 #include "broker/txn/txn_call.h"
@@ -397,6 +398,8 @@ static bool take_partitions(
                          : refusal;
         const struct topic_image *topic = image_topic(request_image(r), from->name);
 
+        if (e == ERR_NONE)
+            e = target_check_writable(r, topic, ERR_CONCURRENT_TRANSACTIONS, NULL);
         to->name = from->name;
         if (!CODEC_ARRAY(&r->arena, to->results_by_partition, from->partitions.n,
                          add_partitions_to_txn_response_add_partitions_to_txn_partition_result))
