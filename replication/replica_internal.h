@@ -5,6 +5,7 @@
 #define FLUXMQ_REPLICATION_REPLICA_INTERNAL_H
 
 #include "protocol/base/hmap.h"
+#include "replication/replica_link.h"
 #include "replication/replica_manager.h"
 #include "replication/replica_traffic.h"
 #include "replication/replica_txn.h"
@@ -26,6 +27,7 @@ struct replica_link_state {
     bool is_promoted;        /* at least once, so the log has a writable epoch */
     int32_t appended_epoch;  /* the last leader epoch in which the link has appended here, or 0 */
     int64_t epoch_start_end; /* the log's end if its last batch is an epoch start, or else 0 */
+    enum seal_wait seal_wait;
 };
 
 /* What a log changes without the replica's lock. Its observer is called only after some disk work,

@@ -10,6 +10,8 @@
 
 void replica_link_take_state(struct replica *r, const struct partition_state *s)
 {
+    if (r->link.mode != s->link_mode || s->leader_epoch != partition_leader_epoch(r->partition))
+        r->link.seal_wait = SEAL_WAIT_NONE;
     r->link.mode = s->link_mode;
     r->link.is_promoted = s->writable_epoch > 0;
     if (s->link_mode != PARTITION_LINK_NONE)
@@ -276,8 +278,19 @@ enum seal_wait replica_link_seal(struct replica *r, const struct replica_link_se
 
     enum seal_wait wait = seal_wait_of(r, e, s->aborts);
 
+    r->link.seal_wait = wait;
     mutex_unlock(&r->lock);
     if (wait == SEAL_WAIT_SYNC)
         log_request_sync(r->log);
+    return wait;
+}
+
+enum seal_wait replica_link_seal_wait(struct replica *r)
+{
+    mutex_lock(&r->lock);
+
+    enum seal_wait wait = r->link.seal_wait;
+
+    mutex_unlock(&r->lock);
     return wait;
 }

@@ -81,5 +81,7 @@ struct replica_link_seal {
 /* Takes the next step that does not wait. Repeat it until it returns SEAL_WAIT_NONE. */
 enum seal_wait replica_link_seal(struct replica *r, const struct replica_link_seal *s,
                                  int64_t *end_offset);
+/* What the last step has returned, since the mirror's state or the leader epoch changed. */
+enum seal_wait replica_link_seal_wait(struct replica *r);
 
 #endif

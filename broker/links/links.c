@@ -2,6 +2,7 @@
 
 #include "broker/links/link_rounds.h"
 #include "broker/links/mirror_fetchers.h"
+#include "broker/links/mirror_sealer.h"
 
 #include <stdlib.h>
 
@@ -12,6 +13,7 @@ struct links *links_new(struct node *n)
     l->node = n;
     l->fetchers = mirror_fetchers_new(n);
     l->rounds = link_rounds_new(n);
+    l->sealer = mirror_sealer_new(n);
     return l;
 }
 
@@ -19,12 +21,14 @@ void links_start(struct links *l)
 {
     mirror_fetchers_start(l->fetchers);
     link_rounds_start(l->rounds);
+    mirror_sealer_start(l->sealer);
 }
 
 void links_on_delta(struct links *l, const struct image_delta *delta)
 {
     mirror_fetchers_on_delta(l->fetchers, delta);
     link_rounds_on_delta(l->rounds, delta);
+    mirror_sealer_on_delta(l->sealer, delta);
 }
 
 /* Each part posts `part_over` to the meta thread when it has ended. */
@@ -38,6 +42,9 @@ static void end_next_part(struct message *part_over)
         break;
     case 1:
         link_rounds_end(l->rounds, part_over);
+        break;
+    case 2:
+        mirror_sealer_end(l->sealer, part_over);
         break;
     default:
         loop_post(l->node->meta_loop, l->over);
@@ -57,5 +64,6 @@ void links_free(struct links *l)
         return;
     mirror_fetchers_free(l->fetchers);
     link_rounds_free(l->rounds);
+    mirror_sealer_free(l->sealer);
     free(l);
 }

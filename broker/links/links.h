@@ -12,11 +12,13 @@
 
 struct link_rounds;
 struct mirror_fetchers;
+struct mirror_sealer;
 
 struct links {
     struct node *node;
     struct mirror_fetchers *fetchers;
     struct link_rounds *rounds;
+    struct mirror_sealer *sealer;
 
     struct message part_over; /* links_end() ends one part after the other */
     int parts_ended;

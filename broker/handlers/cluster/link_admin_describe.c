@@ -5,6 +5,7 @@
 #include "broker/links/link_rounds.h"
 #include "broker/links/links.h"
 #include "broker/links/mirror_fetchers.h"
+#include "broker/links/mirror_sealer.h"
 #include "broker/network/authorize.h"
 #include "raft-meta/image/link_table.h"
 
@@ -52,6 +53,11 @@ static bool add_leader_view(const struct description *d, const struct uuid *topi
         out->last_stable_offset = view.last_stable_offset;
         out->open_transactions =
             view.last_stable_offset < view.log_end_offset ? count_open_transactions(replica) : 0;
+
+        const char *problem = mirror_sealer_problem(replica);
+
+        if (problem != NULL)
+            out->problem = str_from(problem);
     }
     replica_unref(replica);
     if (!mirror_fetchers_lag(n->links->fetchers, topic_id, out->index, &lag))
