@@ -198,6 +198,14 @@ bool links_ask(struct admin *a, const struct peer_link_call *call, struct peer_l
     return is_done;
 }
 
+struct peer_link_result links_ask_mirrors(struct admin *a)
+{
+    const struct peer_link_call call = links_call("mirrors", STR_EMPTY);
+    struct peer_link_result result;
+
+    return ask_node(a, TO_ANY_NODE, &call, &result) ? result : (struct peer_link_result){0};
+}
+
 bool links_ask_all(struct admin *a, const struct peer_link_call *call, struct links_view *out)
 {
     const int64_t own_response_ms = a->response_ms;

@@ -45,6 +45,9 @@ struct peer_link_result_peer_mirror *links_find_mirror(const struct peer_link_re
  * and `*was_resent` says so. That pointer may be NULL. */
 MUST_USE bool links_ask(struct admin *a, const struct peer_link_call *call,
                         struct peer_link_result *out, bool *was_resent);
+/* Asks any node once for the mirrors that the principal may describe. The result has no links if
+ * the cluster has none or cannot tell. */
+struct peer_link_result links_ask_mirrors(struct admin *a);
 /* Sends `list` or `describe` to all live brokers. It fails only if none gives a result. */
 MUST_USE bool links_ask_all(struct admin *a, const struct peer_link_call *call,
                             struct links_view *out);

@@ -6,12 +6,6 @@ static const char *const NOTE_KINDS[] = {"not_mirrored",    "topic_warnings",   
                                          "beyond_cut",      "offsets_waits",     "offsets_left_out",
                                          "acls_not_copied", "missing_principals"};
 
-/* -1 means unknown. */
-struct sums {
-    int64_t lag, lag_ms, open_transactions, skipped_offsets;
-    struct str problem; /* of the first partition that has one */
-};
-
 static json_t *text_or_null(struct str text)
 {
     return text.len > 0 ? json_of_text(text) : json_null();
@@ -40,13 +34,12 @@ static bool has_lag(const struct peer_link_result_peer_mirror *m)
     return m->state <= MIRROR_DRAINING;
 }
 
-/* The lag in time is the largest known one, so that a dead leader does not hide a late mirror. */
-static struct sums sums_of(const struct peer_link_result_peer_mirror *m)
+struct links_sums links_json_sums(const struct peer_link_result_peer_mirror *m)
 {
     bool is_whole = m->partitions.n == m->partition_count;
-    struct sums s = {.lag = is_whole && has_lag(m) ? 0 : -1,
-                     .lag_ms = -1,
-                     .open_transactions = is_whole ? 0 : -1};
+    struct links_sums s = {.lag = is_whole && has_lag(m) ? 0 : -1,
+                           .lag_ms = -1,
+                           .open_transactions = is_whole ? 0 : -1};
 
     for (int32_t i = 0; i < m->partitions.n; i++) {
         const struct peer_link_result_peer_mirror_partition *p = &m->partitions.v[i];
@@ -100,7 +93,7 @@ static json_t *partitions_of(const struct peer_link_result_peer_mirror *m)
 
 json_t *links_json_mirror(const struct peer_link_result_peer_mirror *m, bool with_partitions)
 {
-    const struct sums s = sums_of(m);
+    const struct links_sums s = links_json_sums(m);
     json_t *row = json_pack(
         "{so ss so so so so so so si sb so so sb so so so}", "name", json_of_text(m->name), "state",
         links_json_state(m), "reason", text_or_null(m->reason), "problem", text_or_null(s.problem),
@@ -140,7 +133,7 @@ static void add_sums(json_t *row, const struct peer_link_result_peer_link *l)
         json_object_set_new(states, state,
                             json_integer(json_integer_value(json_object_get(states, state)) + 1));
         if (has_lag(m)) {
-            const struct sums s = sums_of(m);
+            const struct links_sums s = links_json_sums(m);
 
             lag = add_known(lag, s.lag);
             lag_ms = MAX(lag_ms, s.lag_ms);
@@ -208,12 +201,12 @@ static void add_notes(json_t *row, const struct peer_link_result_peer_link *l)
 }
 
 json_t *links_json_whole(const struct peer_link_result *all,
-                         const struct peer_link_result_peer_link *l)
+                         const struct peer_link_result_peer_link *l, bool with_partitions)
 {
     json_t *row = links_json_summary(all, l), *topics = json_array(), *groups = json_array();
 
     for (int32_t i = 0; i < l->mirrors.n; i++)
-        json_array_append_new(topics, links_json_mirror(&l->mirrors.v[i], true));
+        json_array_append_new(topics, links_json_mirror(&l->mirrors.v[i], with_partitions));
     for (int32_t i = 0; i < l->groups.n; i++) {
         const struct peer_link_result_peer_link_group *g = &l->groups.v[i];
 
@@ -225,4 +218,23 @@ json_t *links_json_whole(const struct peer_link_result *all,
     json_object_set_new(row, "groups", groups);
     add_notes(row, l);
     return row;
+}
+
+json_t *links_json_marks(const struct peer_link_result *all)
+{
+    json_t *marks = json_object();
+
+    for (int32_t k = 0; k < all->links.n; k++) {
+        const struct peer_link_result_peer_link *l = &all->links.v[k];
+
+        for (int32_t i = 0; i < l->mirrors.n; i++) {
+            const struct peer_link_result_peer_mirror *m = &l->mirrors.v[i];
+
+            if (m->state != MIRROR_PROMOTED && m->name.len > 0)
+                json_object_setn_new(marks, m->name.ptr, (size_t)m->name.len,
+                                     json_pack("{so ss}", "link", json_of_text(l->name), "state",
+                                               links_json_state(m)));
+        }
+    }
+    return marks;
 }

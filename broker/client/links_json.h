@@ -13,12 +13,21 @@
 /* The link's settings and state, and the sums over its mirrors. */
 json_t *links_json_summary(const struct peer_link_result *all,
                            const struct peer_link_result_peer_link *l);
-/* The same with its topics, partitions, groups and notes. */
+/* The same with its topics, groups and notes. */
 json_t *links_json_whole(const struct peer_link_result *all,
-                         const struct peer_link_result_peer_link *l);
+                         const struct peer_link_result_peer_link *l, bool with_partitions);
 /* One mirror with the sums over its partitions. A sum is null if one of its parts is unknown. */
 json_t *links_json_mirror(const struct peer_link_result_peer_mirror *m, bool with_partitions);
+/* An object that has {"link", "state"} under the name of each read-only mirror. */
+json_t *links_json_marks(const struct peer_link_result *all);
 
+/* Over a mirror's partitions. -1 means unknown. */
+struct links_sums {
+    int64_t lag, open_transactions, skipped_offsets;
+    int64_t lag_ms; /* the largest known one, so that a dead leader does not hide a late mirror */
+    struct str problem; /* of the first partition that has one */
+};
+struct links_sums links_json_sums(const struct peer_link_result_peer_mirror *m);
 /* The word for a state that a node has sent, which may be one of a newer release. */
 const char *links_json_state(const struct peer_link_result_peer_mirror *m);
 /* One of the coordinator's lists, such as "not_mirrored". It is empty if there is none. */

@@ -112,7 +112,7 @@ static void report_first_round(struct cli *cli, int64_t index)
         cli->result = json_pack("{so}", "name", json_of_text(cli_operand(cli, 0)));
         return;
     }
-    cli->result = links_json_whole(&view.all, l);
+    cli->result = links_json_whole(&view.all, l, true);
     print_first_round(cli, l);
     if (l->problem.len > 0) {
         admin_warn(a, "%.*s", STR_ARG(l->problem));
@@ -165,7 +165,7 @@ static int run_alter(struct cli *cli)
 
     const struct peer_link_result_peer_link *l = describe_changed(cli, result.index, &view);
 
-    cli->result = l != NULL ? links_json_whole(&view.all, l)
+    cli->result = l != NULL ? links_json_whole(&view.all, l, true)
                             : json_pack("{so}", "name", json_of_text(call.link));
     return EXIT_OK;
 }

@@ -188,7 +188,7 @@ int link_describe_run(struct cli *cli)
     if (l == NULL)
         return cli->admin->failure;
     link_describe_warn_of_silence(cli, &view);
-    cli->result = links_json_whole(&view.all, l);
+    cli->result = links_json_whole(&view.all, l, true);
     if (cli->json)
         return EXIT_OK;
     print_link(cli, l);

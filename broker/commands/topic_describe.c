@@ -2,6 +2,7 @@
 
 #include "broker/cli/output.h"
 #include "broker/client/configs.h"
+#include "broker/client/links_json.h"
 #include "broker/client/partitions.h"
 #include "broker/text/rows.h"
 
@@ -34,6 +35,27 @@ static void drop_internal(struct metadata_response *m)
     m->topics.n = kept;
 }
 
+/* Gives each read-only mirror "link" and "mirror_state". Returns whether there is one. */
+static bool mark_mirrors(struct admin *a, json_t *topics)
+{
+    const struct peer_link_result mirrors = links_ask_mirrors(a);
+    json_t *marks = links_json_marks(&mirrors);
+    bool has_mirror = false;
+
+    for (size_t i = 0; i < json_array_size(topics); i++) {
+        json_t *topic = json_array_get(topics, i);
+        const json_t *mark = json_object_get(marks, row_text(topic, "topic").ptr);
+
+        if (mark == NULL)
+            continue;
+        json_object_set(topic, "link", json_object_get(mark, "link"));
+        json_object_set(topic, "mirror_state", json_object_get(mark, "state"));
+        has_mirror = true;
+    }
+    json_decref(marks);
+    return has_mirror;
+}
+
 int topic_run_list(struct cli *cli)
 {
     struct metadata_response *m = admin_metadata(cli->admin, NULL, -1);
@@ -48,10 +70,14 @@ int topic_run_list(struct cli *cli)
         if (cli_has(cli, "--names"))
             cli_say(cli, "%.*s", STR_ARG(m->topics.v[i].name));
     }
-    if (!cli_has(cli, "--names"))
-        cli_print_table(cli, cli->result,
-                        "topic PARTITIONS=partition_count REPLICAS=replication_factor "
-                        "under_replicated offline");
+    if (cli_has(cli, "--names") && !cli->json)
+        return EXIT_OK;
+    cli_print_table(cli, cli->result,
+                    admin_printf(cli->admin,
+                                 "topic PARTITIONS=partition_count REPLICAS=replication_factor "
+                                 "under_replicated offline%s",
+                                 mark_mirrors(cli->admin, cli->result) ? " link mirror_state" : "")
+                        .ptr);
     return EXIT_OK;
 }
 
@@ -226,6 +252,9 @@ static void print_topic(struct cli *cli, json_t *topic)
     cli_print_fields(
         cli, topic,
         "topic id PARTITIONS=partition_count REPLICAS=replication_factor SIZE=size_bytes");
+    if (json_object_get(topic, "link") != NULL)
+        cli_say(cli, "MIRROR      of link %.*s, read-only, %.*s", STR_ARG(row_text(topic, "link")),
+                STR_ARG(row_text(topic, "mirror_state")));
     for (void *at = json_object_iter(configs); at != NULL;
          at = json_object_iter_next(configs, at)) {
         const char *value = json_string_value(json_object_iter_value(at));
@@ -259,6 +288,7 @@ int topic_run_describe(struct cli *cli)
     if (cli->result == NULL)
         return cli->admin->failure;
     add_configs(cli->admin, m, cli->result);
+    (void)mark_mirrors(cli->admin, cli->result);
     keep_troubled(cli, cli->result);
     for (size_t i = 0; i < json_array_size(cli->result); i++) {
         if (i > 0)
