@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "broker/cli/output.h"
+#include "broker/client/links_json.h"
 #include "broker/client/router.h"
 #include "broker/commands/archive.h"
 #include "broker/config/config.h"
@@ -102,6 +103,22 @@ static void take_topic_config(
 
 /* ---- the cluster ---- */
 
+static void add_links(struct bundle *b, const struct peer_link_result *all)
+{
+    json_t *links = json_array();
+
+    for (int32_t i = 0; i < all->links.n; i++) {
+        json_t *link = links_json_whole(all, &all->links.v[i], true);
+
+        json_object_del(link, "acls_not_copied"); /* see NEVER_INCLUDED */
+        json_object_del(link, "missing_principals");
+        json_array_append_new(links, link);
+    }
+    if (all->links.n > 0)
+        add_json(b, "links.json", links);
+    json_decref(links);
+}
+
 static void add_status(struct bundle *b)
 {
     struct admin *a = b->cli->admin;
@@ -120,6 +137,7 @@ static void add_status(struct bundle *b)
 
     add_json(b, "status.json", report);
     json_decref(report);
+    add_links(b, &s->links.all);
     if (s->may_lack_transactions)
         note_missing_because(b, "a full list of open transactions",
                              "the principal lacks Describe on the transactional id '*'");
@@ -377,7 +395,8 @@ static const struct cli_flag flags[] = {
 
 static const struct cli_action actions[] = {
     {.description =
-         "Writes a .tar.gz archive with the cluster's status, its topics, and each broker's "
+         "Writes a .tar.gz archive with the cluster's status, its topics and links, and each "
+         "broker's "
          "configuration, log directories and metrics. It has no records, passwords or keys, but "
          "it names hosts, topics, groups and principals.\n\n"
          "If a part cannot be collected, for example because a node is down, the archive is "

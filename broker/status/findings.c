@@ -431,5 +431,5 @@ void status_count(const struct cluster_status *s, struct status_totals *out)
         out->well =
             out->well && !s->certificates[i].reload_failed && s->certificates[i].expires_in_s > 0;
     out->well = out->well && out->offline + out->under_replicated + out->under_min_isr == 0 &&
-                out->nodes_away + out->voters_behind == 0;
+                out->nodes_away + out->voters_behind == 0 && !s->has_link_problem;
 }

@@ -9,6 +9,7 @@
 #ifndef FLUXMQ_BROKER_STATUS_FINDINGS_H
 #define FLUXMQ_BROKER_STATUS_FINDINGS_H
 
+#include "broker/client/links.h"
 #include "protocol/wire/api.h"
 #include "protocol/wire/codec.h"
 #include "storage/format/checkpoint.h"
@@ -119,6 +120,9 @@ struct cluster_status {
     bool may_lack_transactions; /* the principal may not describe all of them */
     struct status_certificate *certificates;
     int32_t certificate_count;
+    struct links_view links;
+    struct str links_refusal; /* why a node did not describe them */
+    bool has_link_problem;    /* see links.h */
     /* Of all partitions those of which something may have to be said. */
     struct status_partition *partitions;
     int64_t partition_count, partitions_total, topics_total;

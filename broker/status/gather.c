@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "broker/client/quorum.h"
+#include "broker/status/links.h"
 #include "broker/status/rights.h"
 #include "broker/status/transactions.h"
 #include "protocol/wire/own_tags.h"
@@ -597,8 +598,10 @@ static void ask_node(struct gathering *g, struct connection *witness, struct sta
     }
     for (int32_t i = 0; r != NULL && !n->wrong_address && i < r->results.n; i++)
         take_directory(g, n->id, &r->results.v[i]);
-    if (r != NULL && !n->wrong_address)
+    if (r != NULL && !n->wrong_address) {
         status_transactions_ask(c, &g->a, &g->s);
+        status_links_ask(c, &g->a, &g->s);
+    }
     /* The node's cluster has been compared, so compare_given_addresses() can skip it. */
     connection_close(c);
     o->client = NULL;
@@ -664,6 +667,7 @@ static bool gather(struct gathering *g, struct connection *c)
         return false;
     }
     ask_nodes(g, c);
+    g->s.has_link_problem = !status_links_are_well(&g->s);
     compare_given_addresses(g, c);
     return true;
 }

@@ -1,5 +1,6 @@
 /* broker/status/print_json.c -- the report as JSON. Scripts and the console read these fields. */
 #include "broker/client/quorum.h"
+#include "broker/status/links.h"
 #include "broker/status/print.h"
 #include "broker/text/rows.h"
 
@@ -190,5 +191,6 @@ json_t *status_json(const struct cluster_status *s, int limit)
     put(report, "cleanup_paused", json_boolean(s->cleanup_is_paused));
     put(report, "certificates", certificates_json(s));
     put(report, "level", json_of_count(s->members.level > 0 ? s->members.level : -1));
+    put(report, "links", status_links_json(s, limit));
     return report;
 }

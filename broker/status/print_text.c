@@ -1,6 +1,7 @@
 /* broker/status/print_text.c -- the report as lines of text. */
 #include <inttypes.h>
 
+#include "broker/status/links.h"
 #include "broker/status/print.h"
 #include "protocol/base/utf8.h"
 #include "raft-meta/fsm/feature_levels.h"
@@ -245,6 +246,7 @@ void status_print(const struct cluster_status *s, int limit, struct text *out)
     print_cleaning(s, limit, out);
     print_transactions(s, limit, out);
     print_certificates(s, limit, out);
+    status_links_print(s, limit, out);
     if (n.well)
         text_add(out, "all is well\n");
 }
