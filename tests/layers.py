@@ -22,7 +22,7 @@ ARROWS = {
         ".": ["tls", "handlers", "links", "cluster", "txn", "groups", "registry", "replicas", *BELOW_NETWORK, "text", "os"],
         "moves": ["cli", "client", "config", "text", "os"],
         "http": ["console", "registry", "tls", *BELOW_NETWORK],
-        "console": ["status", "client", "tls", "schemas", "security", "context", "config"],
+        "console": ["status", "client", "tls", "schemas", "security", "context", "config", "text"],
         "status": ["client", "security", "context", "config", "text", "os"],
         "cli": ["client", "config", "text", "os"],
         "handlers": ["handlers/txn", "handlers/groups", "handlers/cluster", "handlers/partitions", *BELOW_NETWORK],

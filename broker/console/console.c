@@ -9,6 +9,7 @@
 #include "broker/console/console_assets.h"
 #include "broker/console/console_call.h"
 #include "broker/console/console_hosts.h"
+#include "broker/console/console_mirrors.h"
 #include "broker/security/sasl_server.h"
 
 #define CALLS_MAX             24 /* that run or wait */
@@ -59,6 +60,8 @@ static const struct route {
     {"/api/records", console_call_records, CALL_COST, false},
     {"/api/registry", console_call_registry, CALL_COST, false},
     {"/api/traffic", console_call_traffic, CALL_COST, false},
+    {"/api/links", console_mirrors_describe, STATUS_COST, false},
+    {"/api/mirrors", console_mirrors_marks, CALL_COST, false},
 };
 
 static int64_t now_ms(const struct console *c)

@@ -88,6 +88,11 @@ static void *ask(struct console_call *call, int16_t api_key, int16_t version_max
     return NULL;
 }
 
+void *console_call_ask(struct console_call *call, int16_t api_key, const void *request)
+{
+    return ask(call, api_key, INT16_MAX, request);
+}
+
 /* ---- actions ---- */
 
 void console_call_login(struct console_call *call)

@@ -5,6 +5,7 @@ import {button, fill, h, notice, stack, update, visible} from "./dom.js";
 import {loginForm} from "./login.js";
 import {aclsPage} from "./page_acls.js";
 import {groupPage, groupsPage} from "./page_groups.js";
+import {linkPage, linksPage, mirrorPage} from "./page_links.js";
 import {nodePage, nodesPage} from "./page_nodes.js";
 import {overviewPage} from "./page_overview.js";
 import {recordsPage} from "./page_records.js";
@@ -52,6 +53,9 @@ function pageAt([section = "", name, tab, ...rest]) {
     return name === undefined ? groupsPage() : groupPage(name);
   case "transactions":
     return transactionsPage();
+  case "links":
+    if (name === undefined) return linksPage();
+    return tab === undefined ? linkPage(name) : mirrorPage(name, tab);
   case "acls":
     return aclsPage();
   default:

@@ -36,6 +36,8 @@ function reasons(s) {
     s.compaction_needs_upgrade && "compacted topics are not cleaned until fluxmq.version is raised",
     s.cleanup_paused && "log.cleanup.paused is true, so retention and compaction free no disk space",
     ...s.certificates.map(certificateReason),
+    ...s.links.flatMap((l) => l.findings.map((f) =>
+      ["link ", link(l.name, "links", l.name), f.topic === null ? "" : `, topic ${f.topic}`, `: ${f.why}`])),
     ...s.open_transactions.filter((t) => t.age_ms >= LONG_TRANSACTION_MS).map((t) =>
       ["transaction ", link(t.transactional_id, "transactions"), ` has been open for ${duration(t.age_ms)}`]),
   ].filter(Boolean).map((reason) => h("li", {}, reason));

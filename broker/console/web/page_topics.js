@@ -5,6 +5,7 @@ import {allTopics, describeCluster, EARLIEST, keyOf, LATEST, listOffsets, logDir
 import {configs, TOPIC} from "./configs.js";
 import {address, badge, h, link, stack, tiles, update} from "./dom.js";
 import {bytes, count, sum} from "./format.js";
+import {loadMirrorMarks, mirrorNotice} from "./page_links.js";
 import {numbers, Table} from "./table.js";
 
 /** @typedef {{text: string, tone: import("./dom.js").Tone, rank: number}} State */
@@ -38,10 +39,11 @@ export function topicTabs(name, current) {
 /** @returns {Page} */
 export function topicsPage() {
   const figures = stack();
-  /** @type {Table<Topic & {state: State, size: number | undefined}>} */
+  /** @type {Table<Topic & {state: State, size: number | undefined, isMirror: boolean}>} */
   const table = new Table("All topics", "There is no topic that you may describe.", [
     {title: "Name", value: (t) => t.name, style: "wrap",
-      show: (t) => [link(t.name, "topics", t.name), " ", t.isInternal && badge("internal")]},
+      show: (t) => [link(t.name, "topics", t.name), " ", t.isInternal && badge("internal"),
+        t.isMirror && badge("mirror", "accent")]},
     STATE,
     numbers("Partitions", (t) => t.partitions.length),
     numbers("Replicas", (t) => t.partitions[0]?.replicaNodes.length),
@@ -51,9 +53,10 @@ export function topicsPage() {
     title: "Topics",
     parts: [figures, table.element],
     async load(problems) {
-      const [topics, sizes] = await Promise.all([allTopics(), loadSizes(problems)]);
+      const [topics, sizes, marks] = await Promise.all([allTopics(), loadSizes(problems), loadMirrorMarks(problems)]);
       const rows = topics.map((t) => ({
         ...t,
+        isMirror: marks.has(t.name),
         state: stateOf(t.partitions),
         size: sum(t.partitions.map((p) => sizes.get(keyOf(t.name, p.partitionIndex)))),
       }));
@@ -93,14 +96,14 @@ export function partitionsPage(name) {
     async load(problems) {
       const topic = await oneTopic(name);
       table.preview(() => topic.partitions.map((p) => ({...p, state: stateOf([p])})));
-      const [starts, ends, sizes] = await Promise.all([
+      const [starts, ends, sizes, marks] = await Promise.all([
         listOffsets(problems, placesOf(topic), EARLIEST), listOffsets(problems, placesOf(topic), LATEST),
-        loadSizes(problems)]);
+        loadSizes(problems), loadMirrorMarks(problems, name)]);
       const rows = topic.partitions.map((p) => {
         const key = keyOf(name, p.partitionIndex);
         return {...p, state: stateOf([p]), start: starts.get(key), end: ends.get(key), size: sizes.get(key)};
       });
-      update(figures, tiles([
+      update(figures, mirrorNotice(name, marks.get(name)), tiles([
         ["Partitions", count(rows.length)],
         ["Replicas", count(rows[0]?.replicaNodes.length)],
         ["Retained offsets", count(sum(rows.map((p) => sum([p.end, p.start === undefined ? undefined : -p.start]))))],

@@ -27,6 +27,31 @@ interface Status {
   cleanup_paused: boolean;
   open_transactions: { transactional_id: string; age_ms: number }[];
   certificates: { node: number; listener: string; expires_in_s: number; reload_failed: boolean }[];
+  links: { name: string; findings: { topic: string | null; why: string }[] }[];
+}
+
+interface Lag { lag: number | null; lag_ms: number | null }
+interface MirrorMark { link: string; state: string }
+interface MirrorPartition extends Lag {
+  partition: number; leader: number | null; end_offset: number | null; source_end_offset: number | null;
+  cut: number | null; problem: string | null;
+}
+interface Mirror extends Lag {
+  name: string; state: string; reason: string | null; problem: string | null; partition_count: number;
+  partitions?: MirrorPartition[];
+}
+interface LinkGroup {
+  name: string; state: string; reason: string | null; partition_count: number; copied_time_ms: number | null;
+}
+interface LinkNote { name: string; reason: string }
+type NoteKind = "not_mirrored" | "topic_warnings" | "promotion_waits" | "beyond_cut" | "offsets_waits"
+  | "offsets_left_out" | "acls_not_copied" | "missing_principals";
+/** The list of links has no topics, groups or notes. */
+interface ClusterLink extends Lag, Record<NoteKind, LinkNote[]> {
+  name: string; state: string; reason: string | null; source: string | null; source_config: string | null;
+  topic_pattern: string | null; group_pattern: string | null; throttle_bytes: number | null;
+  topic_count: number; topic_states: Record<string, number>; offsets_time_ms: number | null;
+  topics: Mirror[]; groups: LinkGroup[];
 }
 
 interface Field {
