@@ -1,0 +1,596 @@
+#include "broker/links/mirror_fetch.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "broker/config/topic_settings_cache.h"
+#include "broker/links/link_client.h"
+#include "broker/network/worker.h"
+#include "protocol/base/elapsed.h"
+
+#define TICK_NS    UINT64_C(1000000000)
+#define TIMEOUT_NS UINT64_C(15000000000)
+#define LOG_GAP_NS UINT64_C(60000000000)
+#define TURN_STEPS 256 /* with LINK_APPEND_BYTES_MAX, what a shard does in one turn of its worker  \
+                        */
+#define FRAME_BYTES 4096 /* an estimate of what a response takes beside its bytes and arrays */
+
+enum { CHANNEL_FETCH, CHANNEL_METADATA };
+
+struct mirror_fetch {
+    struct mirror_fetch_options options;
+    struct node *node;
+    struct loop *loop;
+    char link[LINK_NAME_BYTES_MAX + 1];
+    uint64_t link_id;
+    int64_t throttle_rate;
+    struct link_fetcher *core;
+    struct link_client *client;
+    struct list tasks;
+    struct loop_timer timer, tick;
+    struct message start, work, end, client_over, over;
+    bool work_is_posted, is_ending;
+    int holds; /* the shard is freed when none is left: its client, messages, jobs and reports */
+    uint64_t next_log_ns;
+};
+
+struct fetch_call {
+    struct link_call call;
+    struct link_request request;
+    struct link_frame frame;
+    struct mirror_fetch *shard;
+};
+
+struct shard_update {
+    struct message message;
+    struct mirror_fetch *shard;
+};
+
+static void drive(struct mirror_fetch *s);
+
+static struct link_time time_of(const struct mirror_fetch *s)
+{
+    struct link_time now = {.ns = env_now_ns(s->node->env)};
+
+    now.unix_ms = env_unix_ms(s->node->env);
+    return now;
+}
+
+static const struct image *image_of(const struct mirror_fetch *s)
+{
+    return image_cache_get(&s->options.worker->images);
+}
+
+static void release(struct mirror_fetch *s)
+{
+    if (--s->holds > 0)
+        return;
+    link_fetcher_free(s->core);
+    loop_post(s->node->meta_loop, &s->over);
+}
+
+/* ---- requests ---- */
+
+static void free_call(struct link_frame *frame)
+{
+    struct fetch_call *c = CONTAINER_OF(frame, struct fetch_call, frame);
+
+    link_call_release(&c->call);
+    free(c);
+}
+
+static enum link_request_failure failure_of(enum link_failure failure)
+{
+    if (failure == LINK_BAD_RESPONSE)
+        return LINK_REQUEST_UNREADABLE;
+    return failure == LINK_OTHER_CLUSTER ? LINK_REQUEST_OTHER_CLUSTER : LINK_REQUEST_FAILED;
+}
+
+static void on_response(struct link_call *call)
+{
+    struct fetch_call *c = CONTAINER_OF(call, struct fetch_call, call);
+    struct mirror_fetch *s = c->shard;
+    struct link_time now = time_of(s);
+
+    if (call->failure == LINK_OK && call->api_key == API_FETCH) {
+        if (s->throttle_rate > 0)
+            throttle_count(s->options.throttle, call->frame_size, now.ns);
+        c->frame.bytes = call->frame_size + call->arena.bytes_used + FRAME_BYTES;
+        c->frame.release = free_call;
+        link_fetcher_on_fetch(s->core, &c->request, call->response, &c->frame, now);
+    } else {
+        if (call->failure != LINK_OK)
+            link_fetcher_on_failure(s->core, &c->request, failure_of(call->failure), call->why.text,
+                                    now);
+        else if (call->api_key == API_METADATA)
+            link_fetcher_on_metadata(s->core, &c->request, call->response, now);
+        else
+            link_fetcher_on_list_offsets(s->core, &c->request, call->response, now);
+        free_call(&c->frame);
+    }
+    drive(s);
+}
+
+static void ask(struct mirror_fetch *s, const struct link_request *q)
+{
+    struct fetch_call *c = xcalloc(1, sizeof *c);
+
+    c->shard = s;
+    c->request = *q;
+    c->call = (struct link_call){
+        .broker = q->broker < 0 ? LINK_ANY_BROKER : q->broker,
+        .channel = q->api_key == API_METADATA ? CHANNEL_METADATA : CHANNEL_FETCH,
+        .api_key = q->api_key,
+        .version_min = q->version_min,
+        .version_max = api_find(q->api_key)->version_max_stable,
+        .request = &c->request.body,
+        .response_bytes_max = q->response_bytes_max,
+        .timeout_ns = TIMEOUT_NS,
+        .done = on_response,
+    };
+    link_client_ask(s->client, &c->call);
+}
+
+static void send_requests(struct mirror_fetch *s)
+{
+    struct link_time now = time_of(s);
+    struct link_request q;
+
+    link_fetcher_set_throttle(s->core, s->throttle_rate,
+                              s->throttle_rate > 0 ? throttle_until_ns(s->options.throttle, now.ns)
+                                                   : 0);
+    while (link_fetcher_next_request(s->core, now, &q))
+        ask(s, &q);
+
+    uint64_t due_ns = link_fetcher_due_ns(s->core);
+
+    if (due_ns != UINT64_MAX)
+        loop_timer_set(&s->timer, due_ns);
+}
+
+/* ---- what a task shows and sees ---- */
+
+static void publish(struct mirror_task *t)
+{
+    const struct link_partition *p = &t->core;
+    const char *problem = link_partition_problem(p);
+    struct mirror_status *status = &t->status;
+
+    mutex_lock(&t->shared->lock);
+    if (t->counts != NULL) {
+        t->counts->bytes += p->appended_bytes - t->counted.bytes;
+        t->counts->records += p->appended_records - t->counted.records;
+        t->counts->skipped_offsets += p->skipped_offsets - t->counted.skipped_offsets;
+    }
+    status->skipped_offsets += (int64_t)(p->skipped_offsets - t->counted.skipped_offsets);
+    if (p->source_end >= 0) {
+        status->source_end = p->source_end;
+        status->heard_ns = link_partition_heard(p).ns;
+    }
+    if (p->complete.ns != 0)
+        status->complete = p->complete;
+    if (problem == NULL || status->problem == NULL || strcmp(problem, status->problem) != 0) {
+        free(status->problem);
+        status->problem = problem != NULL ? xstrdup(problem) : NULL;
+    }
+    mutex_unlock(&t->shared->lock);
+    t->counted = (struct mirror_counts){p->appended_bytes, p->appended_records, p->skipped_offsets};
+}
+
+/* Returns `out`, or NULL if the replica cannot take records in the task's leader epoch. */
+static const struct link_log *look(struct mirror_task *t, struct link_log *out)
+{
+    if (t->replica == NULL)
+        t->replica = replica_manager_find(t->shared->node->replicas, &t->topic_id, t->partition);
+    if (t->replica == NULL || !replica_link_view(t->replica, &out->view) ||
+        out->view.leader_epoch != t->leader_epoch)
+        return NULL;
+
+    struct mirror_partition m =
+        link_table_partition(image_links(image_of(t->shard)), &t->topic_id, t->partition);
+
+    out->epoch = (struct link_epoch){.epoch = m.source_epoch,
+                                     .previous = m.previous_source_epoch,
+                                     .offset = m.source_epoch_offset};
+    return out;
+}
+
+static void tick_task(struct mirror_task *t, struct link_time now)
+{
+    struct worker *w = t->shard->options.worker;
+    const struct image *i = image_of(t->shard);
+    const struct mirror_image *m = link_table_mirror(image_links(i), &t->topic_id);
+    struct link_log log;
+
+    if (m == NULL)
+        return; /* its removal is on the way */
+
+    const struct topic_settings *settings =
+        topic_settings_cache_get(w->topic_settings, i, image_topic_by_id(i, &t->topic_id));
+    const struct link_rules rules = {.is_compacted = settings->compacted,
+                                     .has_caught_up = m->has_caught_up,
+                                     .delete_retention_ms = settings->log.delete_retention_ms,
+                                     .caught_up_unix_ms = m->caught_up_unix_ms};
+
+    link_partition_tick(&t->core, &rules, look(t, &log), now);
+    publish(t);
+}
+
+/* ---- actions ---- */
+
+void mirror_task_free(struct mirror_task *t)
+{
+    replica_unref(t->replica);
+    free(t->status.problem);
+    free(t);
+}
+
+/* A removed task only waits for this, and its shard may be gone. */
+static void end_action(struct mirror_task *t, enum err err)
+{
+    enum link_action_kind kind = t->awaited;
+
+    t->awaited = LINK_DO_NOTHING;
+    if (t->is_removed) {
+        mirror_task_free(t);
+        return;
+    }
+    link_partition_on_done(&t->core, kind, err, &t->last_batch, time_of(t->shard));
+    drive(t->shard);
+}
+
+static void on_wake(struct message *m)
+{
+    end_action(CONTAINER_OF(m, struct mirror_task, wake), ERR_NONE);
+}
+
+static void on_room(struct log_room_waiter *w)
+{
+    struct mirror_task *t = CONTAINER_OF(w, struct mirror_task, room_wait);
+
+    loop_post(t->report.loop, &t->wake);
+}
+
+static void on_replica_moved(struct replica_wait *w, enum replica_event event)
+{
+    struct mirror_task *t = CONTAINER_OF(w, struct mirror_task, replica_wait);
+
+    (void)event;
+    t->was_woken = true;
+    loop_post(t->report.loop, &t->wake);
+}
+
+/* Returns false if `wake` is already on its way. */
+static bool cancel_replica_wait(struct mirror_task *t)
+{
+    replica_wait_remove(t->replica, &t->replica_wait);
+    return !t->was_woken;
+}
+
+static void await_replicas(struct mirror_task *t, int64_t offset)
+{
+    struct link_log log;
+
+    t->was_woken = false;
+    t->replica_wait = (struct replica_wait){.offset = offset, .wake = on_replica_moved};
+    (void)replica_wait_add(t->replica, &t->replica_wait);
+    if ((look(t, &log) == NULL || log.view.high_watermark >= offset) && cancel_replica_wait(t))
+        on_replica_moved(&t->replica_wait, REPLICA_ADVANCED);
+}
+
+static void append(struct mirror_task *t, const struct link_action *a, struct link_time now)
+{
+    const struct replica_link_append what = {.leader_epoch = t->leader_epoch,
+                                             .expected_end = a->offset,
+                                             .records = a->records,
+                                             .records_size = a->records_size,
+                                             .now_unix_ms = now.unix_ms};
+    size_t taken, room;
+    enum err e = replica_link_append(t->replica, &what, &taken, &room);
+
+    link_partition_on_appended(&t->core, taken, e, now);
+    if (e == ERR_AGAIN)
+        log_wait_for_room(replica_log(t->replica), room, &t->room_wait);
+    else
+        t->awaited = LINK_DO_NOTHING;
+}
+
+static void work_job(struct job *j)
+{
+    struct mirror_task *t = CONTAINER_OF(j, struct mirror_task, job);
+
+    t->job_result = t->awaited == LINK_DO_RESTART
+                        ? replica_link_restart(t->replica, t->leader_epoch, t->job_offset)
+                        : replica_link_last_batch(t->replica, &t->last_batch);
+}
+
+static void on_job_done(struct job *j)
+{
+    struct mirror_task *t = CONTAINER_OF(j, struct mirror_task, job);
+    struct mirror_fetch *s = t->shard;
+
+    if (!t->is_removed && t->awaited == LINK_DO_RESTART && t->job_result == ERR_NONE &&
+        t->core.end > 0)
+        log_warn(s->node->logger, "link",
+                 "%s-%d: the source of link %s deleted offsets %lld to %lld before they were "
+                 "copied; the mirror now starts after them",
+                 t->topic, t->partition, s->link, (long long)t->core.end,
+                 (long long)t->job_offset - 1);
+    end_action(t, t->job_result);
+    release(s);
+}
+
+/* Only the image shows whether a report was taken. */
+static void on_reported(struct message *m)
+{
+    struct mirror_task *t = CONTAINER_OF(m, struct mirror_task, report.message);
+    struct mirror_fetch *s = t->shard;
+    struct mirror_partition now =
+        link_table_partition(image_links(image_of(s)), &t->topic_id, t->partition);
+    bool is_taken = now.source_epoch == t->report.epoch.epoch &&
+                    now.source_epoch_offset == t->report.epoch.offset;
+
+    free(t->report.reason);
+    end_action(t, is_taken ? ERR_NONE : ERR_REQUEST_TIMED_OUT);
+    release(s);
+}
+
+static void act(struct mirror_task *t, const struct link_action *a, struct link_time now)
+{
+    struct mirror_fetch *s = t->shard;
+
+    t->awaited = a->kind;
+    switch (a->kind) {
+    case LINK_DO_NOTHING:
+        break;
+    case LINK_DO_APPEND:
+        append(t, a, now);
+        break;
+    case LINK_DO_ADVANCE_START:
+        t->awaited = LINK_DO_NOTHING;
+        link_partition_on_done(&t->core, a->kind,
+                               replica_link_advance_start(t->replica, t->leader_epoch, a->offset),
+                               NULL, now);
+        break;
+    case LINK_DO_AWAIT_REPLICAS:
+        await_replicas(t, a->offset);
+        break;
+    case LINK_DO_RESTART:
+    case LINK_DO_READ_LAST_BATCH:
+        s->holds++;
+        t->job_offset = a->offset;
+        t->job = (struct job){.work = work_job, .report_to = s->loop, .done = on_job_done};
+        env_pool_submit(s->node->env, JOB_CATCH_UP, &t->job);
+        break;
+    case LINK_DO_REPORT_EPOCH:
+    case LINK_DO_STOP:
+        s->holds++;
+        t->report.epoch = a->epoch;
+        t->report.reason = a->kind == LINK_DO_STOP ? xstrdup(a->reason) : NULL;
+        t->report.message.run = t->shared->on_report;
+        loop_post(s->node->meta_loop, &t->report.message);
+        break;
+    }
+}
+
+/* ---- what drives a shard ---- */
+
+static void post_work(struct mirror_fetch *s)
+{
+    if (s->work_is_posted)
+        return;
+    s->work_is_posted = true;
+    s->holds++;
+    loop_post(s->loop, &s->work);
+}
+
+/* It stops early, so that the worker's connections get their turn. */
+static void step_partitions(struct mirror_fetch *s)
+{
+    struct link_time now = time_of(s);
+    size_t bytes = 0;
+
+    for (int steps = 0; steps < TURN_STEPS && bytes < LINK_APPEND_BYTES_MAX / 2; steps++) {
+        struct link_partition *p = link_fetcher_next_partition(s->core);
+        struct link_log log;
+
+        if (p == NULL)
+            return;
+
+        struct mirror_task *t = CONTAINER_OF(p, struct mirror_task, core);
+
+        if (t->awaited == LINK_DO_NOTHING) {
+            struct link_action a = link_partition_step(p, look(t, &log), now);
+
+            bytes += a.records_size;
+            act(t, &a, now);
+        }
+        publish(t);
+    }
+}
+
+static void on_work(struct message *m)
+{
+    struct mirror_fetch *s = CONTAINER_OF(m, struct mirror_fetch, work);
+
+    s->work_is_posted = false;
+    if (!s->is_ending) {
+        step_partitions(s);
+        drive(s);
+    }
+    release(s);
+}
+
+/* The requests leave before the records are appended, which begins in the next turn. */
+static void drive(struct mirror_fetch *s)
+{
+    if (s->is_ending)
+        return;
+    send_requests(s);
+    if (link_fetcher_has_work(s->core))
+        post_work(s);
+}
+
+static void on_timer(struct loop_timer *timer)
+{
+    drive(CONTAINER_OF(timer, struct mirror_fetch, timer));
+}
+
+static void on_tick(struct loop_timer *timer)
+{
+    struct mirror_fetch *s = CONTAINER_OF(timer, struct mirror_fetch, tick);
+    struct link_time now = time_of(s);
+
+    list_for_each (n, &s->tasks) {
+        struct mirror_task *t = list_entry(n, struct mirror_task, node);
+
+        tick_task(t, now);
+
+        const char *problem = link_partition_problem(&t->core);
+
+        if (problem != NULL && now.ns >= s->next_log_ns) {
+            s->next_log_ns = now.ns + LOG_GAP_NS;
+            log_warn(s->node->logger, "link",
+                     "%s-%d cannot fetch from the source of link %s: %s; `fluxmq link describe %s` "
+                     "shows all partitions",
+                     t->topic, t->partition, s->link, problem, s->link);
+        }
+    }
+    loop_timer_set(&s->tick, now.ns + TICK_NS);
+    drive(s);
+}
+
+/* ---- messages from the meta thread ---- */
+
+static void on_add(struct message *m)
+{
+    struct mirror_task *t = CONTAINER_OF(m, struct mirror_task, add);
+    struct mirror_fetch *s = t->shard;
+
+    t->wake.run = on_wake;
+    t->room_wait.ready = on_room;
+    t->report.done = on_reported;
+    t->report.loop = s->loop;
+    list_push_back(&s->tasks, &t->node);
+    link_fetcher_add(s->core, &t->core, str_from(t->topic), &t->source_topic_id, t->partition);
+    tick_task(t, time_of(s));
+    post_work(s);
+}
+
+static void on_remove(struct message *m)
+{
+    struct mirror_task *t = CONTAINER_OF(m, struct mirror_task, remove);
+
+    t->is_removed = true;
+    list_remove(&t->node);
+    link_fetcher_remove(&t->core);
+    post_work(t->shard);
+    if (t->awaited == LINK_DO_NOTHING ||
+        (t->awaited == LINK_DO_AWAIT_REPLICAS && cancel_replica_wait(t)))
+        mirror_task_free(t);
+}
+
+void mirror_fetch_add(struct mirror_task *t)
+{
+    t->add.run = on_add;
+    loop_post(t->shard->loop, &t->add);
+}
+
+void mirror_fetch_remove(struct mirror_task *t)
+{
+    t->remove.run = on_remove;
+    loop_post(t->shard->loop, &t->remove);
+}
+
+static void on_update(struct message *m)
+{
+    struct shard_update *u = CONTAINER_OF(m, struct shard_update, message);
+    struct mirror_fetch *s = u->shard;
+    const struct link_image *link = link_table_find(image_links(image_of(s)), str_from(s->link));
+
+    free(u);
+    if (link == NULL || link->id != s->link_id)
+        return;
+    s->throttle_rate = link->settings.throttle;
+    link_client_update(s->client, link);
+    drive(s);
+}
+
+void mirror_fetch_update(struct mirror_fetch *s)
+{
+    struct shard_update *u = xcalloc(1, sizeof *u);
+
+    u->message.run = on_update;
+    u->shard = s;
+    loop_post(s->loop, &u->message);
+}
+
+static void on_start(struct message *m)
+{
+    struct mirror_fetch *s = CONTAINER_OF(m, struct mirror_fetch, start);
+    const struct link_image *link =
+        link_table_find(image_links(s->options.image), str_from(s->link));
+    const struct config *config = s->node->config;
+
+    s->link_id = link->id;
+    s->throttle_rate = link->settings.throttle;
+    s->client = link_client_new(s->node, s->loop, link);
+    image_unref(s->options.image);
+    s->core = link_fetcher_new(&(struct link_fetcher_options){
+        .buffer = &s->options.shared->buffer,
+        .fetch_bytes_max = (size_t)config_number(config, NULL, "link.fetch.max.bytes"),
+        .batch_bytes_max = (size_t)config_number(config, NULL, "socket.request.max.bytes"),
+        .seed = s->options.worker->seed});
+    loop_timer_init(&s->timer, s->loop, on_timer);
+    loop_timer_init(&s->tick, s->loop, on_tick);
+    loop_timer_set(&s->tick, env_now_ns(s->node->env) + TICK_NS);
+}
+
+static void on_client_over(struct message *m)
+{
+    release(CONTAINER_OF(m, struct mirror_fetch, client_over));
+}
+
+static void on_end(struct message *m)
+{
+    struct mirror_fetch *s = CONTAINER_OF(m, struct mirror_fetch, end);
+
+    s->is_ending = true;
+    loop_timer_stop(&s->timer);
+    loop_timer_stop(&s->tick);
+    link_client_end(s->client, &s->client_over);
+}
+
+static void on_over(struct message *m)
+{
+    struct mirror_fetch *s = CONTAINER_OF(m, struct mirror_fetch, over);
+
+    s->options.on_end(s->options.ctx);
+    free(s);
+}
+
+struct mirror_fetch *mirror_fetch_new(const struct mirror_fetch_options *o)
+{
+    struct mirror_fetch *s = xcalloc(1, sizeof *s);
+
+    CHECK(o->link.len <= LINK_NAME_BYTES_MAX);
+    s->options = *o;
+    s->options.image = image_ref(o->image);
+    s->node = o->shared->node;
+    s->loop = o->worker->loop;
+    memcpy(s->link, o->link.ptr, (size_t)o->link.len);
+    list_init(&s->tasks);
+    s->holds = 1;
+    s->start.run = on_start;
+    s->work.run = on_work;
+    s->end.run = on_end;
+    s->client_over.run = on_client_over;
+    s->over.run = on_over;
+    loop_post(s->loop, &s->start);
+    return s;
+}
+
+void mirror_fetch_end(struct mirror_fetch *s)
+{
+    loop_post(s->loop, &s->end);
+}

@@ -1,0 +1,373 @@
+/* The state of one mirrored partition: its failures, its lag, its start offset and its next step.
+ */
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "protocol/base/mutant.h"
+#include "replication/link_fetcher_internal.h"
+
+/* A sign of loss stops the topic when it has been seen this often, with new Metadata in between. */
+#define DOUBTS_TO_STOP 3
+/* If other partitions need the buffer, records that could not be appended for this long are
+ * dropped, and are fetched again later. */
+#define STALL_NS (2000 * LINK_MS)
+
+/* ---- failures ---- */
+
+static void set_problem(struct link_partition *p, const char *fmt, va_list args) PRINTF(2, 0);
+static void set_problem(struct link_partition *p, const char *fmt, va_list args)
+{
+    char text[LINK_PROBLEM_BYTES_MAX];
+
+    (void)vsnprintf(text, sizeof text, fmt, args);
+    free(p->problem);
+    p->problem = xstrdup(text);
+}
+
+static void back_off(struct link_partition *p, uint64_t now_ns)
+{
+    if (heap_contains(&p->retry))
+        heap_remove(&p->fetcher->retries, &p->retry);
+    heap_push(&p->fetcher->retries, &p->retry, now_ns + link_backoff_ns(p->failures));
+    p->failures = MIN(p->failures + 1, 100);
+    link_partition_touch(p);
+}
+
+void link_partition_fail(struct link_partition *p, uint64_t now_ns, bool is_lasting,
+                         const char *fmt, ...)
+{
+    va_list args;
+
+    va_start(args, fmt);
+    if (p->doubt == LINK_NO_DOUBT && (is_lasting || p->failures >= LINK_QUIET_FAILURES))
+        set_problem(p, fmt, args);
+    va_end(args);
+    p->needs_metadata = true;
+    back_off(p, now_ns);
+}
+
+/* The replica has refused something. The partition looks at its log again after a pause. */
+static void close_log(struct link_partition *p, uint64_t now_ns, enum err err)
+{
+    if (err == ERR_INVALID_RECORD)
+        link_partition_fail(p, now_ns, true,
+                            "the source's batch at offset %lld is beyond this cluster's limits on "
+                            "control batches or open transactions",
+                            (long long)p->end);
+    else
+        link_partition_fail(p, now_ns, false, "the replica on this node cannot take records: %s",
+                            err_name(err));
+    p->needs_metadata = p->session == NULL;
+    p->phase = LINK_CLOSED;
+    p->restart_offset = -1;
+    p->is_resting = true;
+    link_partition_drop_chunks(p);
+}
+
+static void begin_stopping(struct link_partition *p)
+{
+    p->phase = LINK_STOPPING;
+    link_partition_drop_chunks(p);
+    link_partition_wake(p);
+}
+
+void link_partition_stop(struct link_partition *p, const char *fmt, ...)
+{
+    va_list args;
+
+    va_start(args, fmt);
+    set_problem(p, fmt, args);
+    va_end(args);
+    begin_stopping(p);
+}
+
+/* How long a sign must last. A broker that has just started may not know a topic yet, and one that
+ * is isolated keeps its old leader epochs. */
+static uint64_t grace_ns(enum link_doubt doubt)
+{
+    if (doubt == LINK_OLDER_EPOCH)
+        return 120000 * LINK_MS;
+    if (doubt == LINK_MISSING)
+        return 30000 * LINK_MS;
+    return (doubt == LINK_OTHER_ID ? 5000 : 2000) * LINK_MS;
+}
+
+/* N3. Nothing is appended on the strength of the response that raised the doubt. */
+void link_partition_doubt(struct link_partition *p, enum link_doubt doubt, uint64_t now_ns,
+                          const char *fmt, ...)
+{
+    va_list args;
+
+    if (MUTANT(203) && doubt <= LINK_TOO_SHORT) {
+        p->last_epoch = p->next_epoch = -1;
+        p->must_verify = false;
+        p->phase = LINK_COPY;
+        back_off(p, now_ns);
+        return;
+    }
+    if (p->doubt != doubt) {
+        p->doubt = doubt;
+        p->doubt_count = 0;
+        p->doubt_since_ns = now_ns;
+    }
+    va_start(args, fmt);
+    set_problem(p, fmt, args);
+    va_end(args);
+    /* If Metadata is the only sign, the known leader is tried again, and its success ends it. */
+    p->needs_metadata = doubt < LINK_OTHER_ID || p->session == NULL;
+    back_off(p, now_ns);
+    if (++p->doubt_count >= DOUBTS_TO_STOP &&
+        elapsed_ns(now_ns, p->doubt_since_ns) >= grace_ns(doubt))
+        begin_stopping(p);
+}
+
+void link_partition_recover(struct link_partition *p)
+{
+    p->failures = 0;
+    p->doubt = LINK_NO_DOUBT;
+    free(p->problem);
+    p->problem = NULL;
+}
+
+const char *link_partition_problem(const struct link_partition *p)
+{
+    if (p->problem != NULL && p->doubt != LINK_NO_DOUBT)
+        return p->problem;
+    if (p->phase != LINK_STOPPING && p->session != NULL && p->session->failures > 1)
+        return p->session->problem;
+    if (p->phase != LINK_STOPPING && p->needs_metadata && p->fetcher->metadata_failures > 1)
+        return p->fetcher->metadata_problem;
+    return p->problem;
+}
+
+/* ---- lag ---- */
+
+struct link_time link_partition_heard(const struct link_partition *p)
+{
+    return p->is_watched ? p->session->heard : p->heard;
+}
+
+/* While the source's end does not move, the goal is as new as the last response. */
+static void refresh_goal(struct link_partition *p)
+{
+    if (p->goal == p->source_end || p->goal < 0) {
+        p->goal = p->source_end;
+        p->goal_time = link_partition_heard(p);
+    }
+}
+
+void link_partition_note_source(struct link_partition *p, int64_t end, struct link_time heard)
+{
+    /* The wall time guards N9, so it stays that of the last response without the new records. */
+    if (p->is_watched && p->goal == p->source_end)
+        p->goal_time.ns = heard.ns;
+    p->source_end = end;
+    p->heard = heard;
+}
+
+static void note_high_watermark(struct link_partition *p, int64_t high_watermark)
+{
+    refresh_goal(p);
+    if (p->goal < 0 || high_watermark < p->goal)
+        return;
+    p->complete = high_watermark >= p->source_end ? link_partition_heard(p) : p->goal_time;
+    p->goal = p->source_end;
+    p->goal_time = link_partition_heard(p);
+}
+
+/* ---- the start offset (N5) ---- */
+
+void link_partition_note_start(struct link_partition *p, int64_t start, int64_t now_unix_ms)
+{
+    p->start_seen = MAX(p->start_seen, start);
+    if (p->start_waiting > p->start_due || p->start_seen <= p->start_due)
+        return;
+    p->start_waiting = p->start_seen;
+    p->start_waiting_unix_ms = now_unix_ms;
+    p->start_rounds = 0;
+}
+
+/* N7: an application may delete its input once it has committed. So records are deleted here only
+ * after a round that began later has copied the group offsets. The second round from now has begun
+ * later whatever the clocks say. */
+static void note_round(struct link_partition *p, int64_t began_unix_ms, int64_t now_unix_ms)
+{
+    if (p->start_waiting <= p->start_due ||
+        (++p->start_rounds < 2 && began_unix_ms <= p->start_waiting_unix_ms))
+        return;
+    p->start_due = p->start_waiting;
+    link_partition_note_start(p, p->start_seen, now_unix_ms);
+}
+
+static int64_t start_to_apply(const struct link_partition *p, const struct link_log *log)
+{
+    int64_t start = MIN(p->start_due, log->view.high_watermark);
+
+    return start > MAX(p->start_applied, log->view.log_start_offset) ? start : -1;
+}
+
+/* ---- steps ---- */
+
+int64_t link_partition_fetch_offset(const struct link_partition *p)
+{
+    if (p->phase == LINK_VERIFY)
+        return p->last_batch.last_offset;
+    return p->phase == LINK_PROBE ? p->probe_offset : p->next_offset;
+}
+
+void link_partition_resume(struct link_partition *p)
+{
+    p->phase = p->must_verify ? LINK_READ_LAST : LINK_COPY;
+    link_partition_touch(p);
+    link_partition_wake(p);
+}
+
+/* N2. If the image's epoch begins beyond the end, the log has become shorter. */
+static void open_log(struct link_partition *p, const struct link_log *log)
+{
+    p->end = p->next_offset = log->view.log_end_offset;
+    p->is_empty = log->view.is_empty;
+    p->last_epoch = -1;
+    if (!p->is_empty && p->end >= log->epoch.offset)
+        p->last_epoch = p->end > log->epoch.offset ? log->epoch.epoch : log->epoch.previous;
+    p->next_epoch = p->last_epoch;
+    p->must_verify = !p->is_empty && (p->must_verify || p->last_epoch < 0);
+    p->has_report = false;
+    p->unreplicated_count = 0;
+    p->start_applied = 0;
+    link_partition_resume(p);
+}
+
+static struct link_action choose_action(struct link_partition *p, const struct link_log *log,
+                                        struct link_time now)
+{
+    int64_t start = start_to_apply(p, log);
+
+    if (start >= 0) {
+        p->start_applied = start;
+        return (struct link_action){.kind = LINK_DO_ADVANCE_START, .offset = start};
+    }
+    if (p->restart_offset >= 0)
+        return (struct link_action){.kind = LINK_DO_RESTART, .offset = p->restart_offset};
+    if (p->has_report && log->epoch.epoch == p->report.epoch && log->epoch.offset <= p->end)
+        p->has_report = false;
+    if (!p->has_report && p->chunk_count > 0) {
+        struct link_action append = link_partition_next_append(p, log, now);
+
+        if (!p->has_report)
+            return append;
+    }
+    /* N2: every later leader has the records below the new epoch's offset. */
+    if (p->has_report && log->view.high_watermark < p->end)
+        return (struct link_action){.kind = LINK_DO_AWAIT_REPLICAS, .offset = p->end};
+    if (p->has_report)
+        return (struct link_action){.kind = LINK_DO_REPORT_EPOCH, .epoch = p->report};
+    return (struct link_action){.kind = p->phase == LINK_READ_LAST ? LINK_DO_READ_LAST_BATCH
+                                                                   : LINK_DO_NOTHING};
+}
+
+/* An append that waits for room may have written an epoch start (replica_link.h). */
+static bool ends_as_expected(const struct link_partition *p, const struct link_log *log)
+{
+    return log->view.log_end_offset == p->end ||
+           (log->view.log_end_offset == p->end + 1 && p->chunk_count > 0 &&
+            list_entry(p->chunks.head.next, struct link_chunk, node)->checked > 0);
+}
+
+struct link_action link_partition_step(struct link_partition *p, const struct link_log *log,
+                                       struct link_time now)
+{
+    struct link_action a = {.kind = LINK_DO_NOTHING};
+
+    if (p->is_busy || p->is_resting)
+        return a;
+    if (p->phase == LINK_STOPPING) {
+        a = (struct link_action){.kind = LINK_DO_STOP, .reason = p->problem};
+    } else if (log == NULL) {
+        close_log(p, now.ns, ERR_REPLICA_NOT_AVAILABLE);
+    } else if (p->phase != LINK_CLOSED && !ends_as_expected(p, log)) {
+        close_log(p, now.ns, ERR_OFFSET_OUT_OF_RANGE);
+    } else {
+        if (p->phase == LINK_CLOSED)
+            open_log(p, log);
+        note_high_watermark(p, log->view.high_watermark);
+        a = choose_action(p, log, now);
+    }
+    p->is_busy = a.kind != LINK_DO_NOTHING;
+    p->progress_ns = now.ns;
+    if (p->is_parked && !p->is_busy) {
+        p->is_parked = false;
+        link_partition_touch(p);
+    }
+    return a;
+}
+
+void link_partition_on_appended(struct link_partition *p, size_t taken, enum err err,
+                                struct link_time now)
+{
+    link_partition_consume(p, taken);
+    if (err != ERR_AGAIN)
+        link_partition_on_done(p, LINK_DO_APPEND, err, NULL, now);
+}
+
+static void on_last_batch(struct link_partition *p, const struct replica_link_batch *batch)
+{
+    p->must_verify = batch != NULL;
+    if (batch != NULL)
+        p->last_batch = *batch;
+    p->phase = batch != NULL ? LINK_VERIFY : LINK_COPY;
+    link_partition_touch(p);
+}
+
+void link_partition_on_done(struct link_partition *p, enum link_action_kind kind, enum err err,
+                            const struct replica_link_batch *last_batch, struct link_time now)
+{
+    p->is_busy = false;
+    link_partition_wake(p);
+    if (kind == LINK_DO_STOP || (kind == LINK_DO_REPORT_EPOCH && err != ERR_NONE)) {
+        p->is_resting = true; /* the report is repeated until the image shows it */
+        back_off(p, now.ns);
+    } else if (p->phase == LINK_STOPPING) {
+        return;
+    } else if (kind == LINK_DO_READ_LAST_BATCH &&
+               (err == ERR_NONE || err == ERR_OFFSET_OUT_OF_RANGE)) {
+        on_last_batch(p, err == ERR_NONE ? last_batch : NULL);
+    } else if (err != ERR_NONE) {
+        close_log(p, now.ns, err);
+    } else if (kind == LINK_DO_RESTART) {
+        if (p->end > 0 || p->rules.has_caught_up)
+            p->skipped_offsets += (uint64_t)(p->restart_offset - p->end);
+        p->end = p->restart_offset;
+        p->restart_offset = -1;
+        p->unreplicated_count = 0;
+        p->has_report = false;
+        link_partition_touch(p);
+    }
+}
+
+static bool holds_up_others(const struct link_partition *p)
+{
+    const struct link_chunk *c = list_entry(list_first(&p->chunks), struct link_chunk, node);
+    const struct link_session *s = c->frame->session;
+
+    return atomic_load(&p->fetcher->options.buffer->starved) != NULL ||
+           (s->is_short_of_buffer && s->wanted_count > (p->session == s && p->is_wanted));
+}
+
+void link_partition_tick(struct link_partition *p, const struct link_rules *rules,
+                         const struct link_log *log, struct link_time now)
+{
+    if (rules->caught_up_unix_ms != p->rules.caught_up_unix_ms)
+        note_round(p, rules->caught_up_unix_ms, now.unix_ms);
+    p->rules = *rules;
+    if (p->chunk_count > 0 && elapsed_ns(now.ns, p->progress_ns) > STALL_NS && holds_up_others(p)) {
+        p->is_parked = true;
+        link_partition_drop_chunks(p);
+    }
+    if (log == NULL || p->phase == LINK_CLOSED)
+        return;
+    note_high_watermark(p, log->view.high_watermark);
+    if (start_to_apply(p, log) >= 0)
+        link_partition_wake(p);
+}
