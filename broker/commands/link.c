@@ -7,6 +7,7 @@
 #include "broker/commands/commands.h"
 #include "broker/commands/link_describe.h"
 #include "broker/commands/link_promote.h"
+#include "broker/commands/link_reverse.h"
 #include "broker/os/clock.h"
 #include "broker/text/rows.h"
 
@@ -324,6 +325,17 @@ static const struct cli_action actions[] = {
      "90s), and the failover goes on after that.",
      "fluxmq link failover old --dry-run\nfluxmq link failover old --yes\n", NULL, true,
      link_promote_run_failover},
+    {"reverse", NULL, "NAME [TOPIC]...", 1, -1, NULL,
+     "make the old cluster mirror the promoted one",
+     "Run it against the old cluster, on which the link NAME leads to the promoted cluster. It "
+     "blocks writes to the named topics, or to all that the link's pattern matches, and makes them "
+     "mirrors without copying them again.\n"
+     "If a topic has records that the promoted cluster did not get, it needs --truncate and "
+     "--save. "
+     "If the command fails or is interrupted, run it again, or run it with --cancel.",
+     "fluxmq link reverse new --dry-run\nfluxmq link reverse new --truncate --save lost.json "
+     "--yes\n",
+     link_reverse_flags, true, link_reverse_run},
     {"delete", "rm", "NAME", 1, 1, NULL, "delete a link that has no mirrors left",
      "Deletes a link whose mirrors are all promoted or deleted. It deletes no topic, offset or "
      "ACL. "

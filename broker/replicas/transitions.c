@@ -7,6 +7,7 @@
 #include "broker/network/worker.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/replicas/follower_token.h"
+#include "broker/replicas/truncation_order.h"
 #include "broker/config/config_keys.h"
 #include "broker/config/topic_settings_cache.h"
 #include "protocol/base/elapsed.h"
@@ -150,6 +151,10 @@ static void tell_replica(struct node *n, const struct image *i, const struct par
     /* An image from before this registration may be older than the log, and an unclean election
      * may have reset the removal offset in between. */
     log_set_removal_offset(replica_log(r), node_is_registered(n, i) ? p->removal_offset : 0);
+    if (!truncation_order_obey(n, i, r, &state)) {
+        atomic_store(&n->transitions->incomplete, true);
+        return;
+    }
     replica_set_state(r, &state);
     log_set_in_sync(replica_log(r), in_sync(n, i, p), p->replica_count == 1);
 }

@@ -160,6 +160,7 @@ int16_t command_level(const MetaCommand *c)
     case META_COMMAND__BODY_LINK_OFFSETS:
     case META_COMMAND__BODY_MOVE_MIRRORS:
     case META_COMMAND__BODY_MIRROR_REPORTS:
+    case META_COMMAND__BODY_REVERSE_MIRRORS:
         return LINKS_LEVEL;
     default:
         return FIRST_LEVEL;
@@ -219,6 +220,8 @@ const char *command_name(uint32_t type)
         return "MoveMirrors";
     case META_COMMAND__BODY_MIRROR_REPORTS:
         return "MirrorReports";
+    case META_COMMAND__BODY_REVERSE_MIRRORS:
+        return "ReverseMirrors";
     case META_COMMAND__BODY_NO_OP:
         return "NoOp";
     case META_COMMAND__BODY_REPLICA_ENDS:

@@ -7,6 +7,7 @@
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_acl.h"
 #include "raft-meta/fsm/fsm_link.h"
+#include "raft-meta/fsm/fsm_reverse.h"
 #include "raft-meta/fsm/fsm_schema.h"
 #include "raft-meta/fsm/fsm_txn.h"
 
@@ -91,6 +92,8 @@ static MetaOutcome *apply_body(struct fsm_step *s, const MetaCommand *c)
         return fsm_move_mirrors(s, c->move_mirrors);
     case META_COMMAND__BODY_MIRROR_REPORTS:
         return fsm_mirror_reports(s, c->node, c->mirror_reports);
+    case META_COMMAND__BODY_REVERSE_MIRRORS:
+        return fsm_reverse_mirrors(s, c->reverse_mirrors);
     case META_COMMAND__BODY_NO_OP:
         return outcome_new(ERR_NONE, NULL);
     default:

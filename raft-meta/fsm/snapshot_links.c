@@ -63,6 +63,8 @@ static void put_mirror(const struct sink *to, const struct mirror_image *mirror)
     m.has_caught_up = mirror->has_caught_up;
     m.caught_up_unix_ms = mirror->caught_up_unix_ms;
     m.sealed_unix_ms = mirror->sealed_unix_ms;
+    m.reversed_unix_ms = mirror->reversed_unix_ms;
+    m.former_link = text_of(mirror->former_link);
     r.body_case = META_SNAPSHOT_RECORD__BODY_MIRROR;
     r.mirror = &m;
     to->put(to->ctx, &r);
@@ -146,7 +148,9 @@ static const char *take_mirror(struct image *i, const MetaSnapshotMirror *m)
                                   .is_failover = m->is_failover,
                                   .has_caught_up = m->has_caught_up,
                                   .caught_up_unix_ms = m->caught_up_unix_ms,
-                                  .sealed_unix_ms = m->sealed_unix_ms};
+                                  .sealed_unix_ms = m->sealed_unix_ms,
+                                  .reversed_unix_ms = m->reversed_unix_ms,
+                                  .former_link = proto_view(m->former_link)};
 
     if (!proto_uuid(&m->topic_id, &mirror.topic_id) ||
         !proto_uuid(&m->source_topic_id, &mirror.source_topic_id) || m->state < 0 ||

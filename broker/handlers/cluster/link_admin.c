@@ -7,6 +7,7 @@
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/cluster/link_admin_describe.h"
 #include "broker/handlers/cluster/link_admin_settings.h"
+#include "broker/links/link_reverse.h"
 #include "broker/network/authorize.h"
 #include "broker/network/request_audit.h"
 #include "protocol/wire/own_tags.h"
@@ -35,6 +36,9 @@ struct change {
     /* Returns false after refuse(), or without a refusal if the arena is used up. */
     bool (*build)(struct request *r, struct link_call *call, MetaCommand *command);
     MetaMoveMirrors__Step step;
+    /* If it is set, it takes the call instead. */
+    void (*run)(struct request *r, const struct peer_link_call *call, struct peer_link_result *out,
+                link_reverse_sender *send);
 };
 
 PRINTF(3, 4) static bool refuse(struct request *r, enum err e, const char *format, ...)
@@ -205,10 +209,12 @@ static const struct change CHANGES[] = {
     {"create", .build = build_create},
     {"alter", .build = build_alter},
     {"delete", .build = build_delete},
-    {"pause", build_move, META_MOVE_MIRRORS__STEP__PAUSE},
-    {"resume", build_move, META_MOVE_MIRRORS__STEP__RESUME},
-    {"promote", build_move, META_MOVE_MIRRORS__STEP__DRAIN},
-    {"failover", build_move, META_MOVE_MIRRORS__STEP__FAILOVER},
+    {"pause", build_move, .step = META_MOVE_MIRRORS__STEP__PAUSE},
+    {"resume", build_move, .step = META_MOVE_MIRRORS__STEP__RESUME},
+    {"promote", build_move, .step = META_MOVE_MIRRORS__STEP__DRAIN},
+    {"failover", build_move, .step = META_MOVE_MIRRORS__STEP__FAILOVER},
+    {"reverse", .run = link_reverse_step},
+    {"unfreeze", .run = link_reverse_unfreeze},
 };
 
 /* Settings that were refused are left out, because they may hold a password. */
@@ -295,6 +301,17 @@ static void change(struct request *r, struct link_call *call)
     }
 }
 
+/* The calls of the way back have used the handler's state meanwhile. */
+static void send_way_back(struct request *r, struct peer_link_result *out)
+{
+    struct link_call *call = r->handler_state = CONTAINER_OF(out, struct link_call, out);
+
+    if (r->proposal.command != NULL)
+        audit(r, call);
+    r->arena.bytes_max += 2 * RESULT_BYTES_MAX;
+    send_result(r);
+}
+
 /* ---- the call ---- */
 
 static bool require(struct request *r, enum acl_operation operation)
@@ -323,7 +340,7 @@ static bool read_call(struct request *r, struct link_call *call)
     }
     if (str_eq_lit(call->in.action, "list") || str_eq_lit(call->in.action, "describe"))
         return require(r, ACL_DESCRIBE);
-    return str_eq_lit(call->in.action, "mirrors") ||
+    return str_eq_lit(call->in.action, "mirrors") || str_eq_lit(call->in.action, "inspect") ||
            refuse(r, ERR_INVALID_REQUEST, "This node does not know the action. Upgrade the node.");
 }
 
@@ -350,7 +367,11 @@ void link_admin_and_send(struct request *r)
 
     bool is_allowed = read_call(r, call);
 
-    if (is_allowed && call->change != NULL) {
+    if (is_allowed && str_eq_lit(call->in.action, "inspect")) {
+        link_reverse_inspect(r, &call->in, &call->out, send_way_back);
+    } else if (is_allowed && call->change != NULL && call->change->run != NULL) {
+        call->change->run(r, &call->in, &call->out, send_way_back);
+    } else if (is_allowed && call->change != NULL) {
         change(r, call);
     } else if (is_allowed && link_table_count(image_links(request_image(r))) > 0) {
         request_send_made(r, make_description);

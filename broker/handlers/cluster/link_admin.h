@@ -9,6 +9,7 @@
  *   the principal may describe. Only `describe` has partitions and the results of the rounds.
  * - `mirrors` needs no right on the cluster. It shows only the states of the mirrors that the
  *   principal may describe, and the names of their links.
+ * - `inspect` needs Read on each topic, or ClusterAction (broker/links/link_reverse.h).
  *
  * Thread: the request's worker. A description is built on the pool.
  */

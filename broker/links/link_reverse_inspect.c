@@ -1,0 +1,248 @@
+/* broker/links/link_reverse_inspect.c -- the call `inspect`: what the leaders' logs hold at the
+ * cut.
+ */
+#include <stdlib.h>
+
+#include "broker/context/node_context.h"
+#include "broker/links/link_reverse.h"
+#include "broker/network/authorize.h"
+#include "raft-meta/image/link_table.h"
+#include "storage/log/log_cleaning.h"
+
+#define READ_ATTEMPTS 4
+
+struct inspection {
+    const struct peer_link_call *call;
+    struct peer_link_result *out;
+    link_reverse_sender *send;
+    const struct image *image;
+    int32_t topic, partition; /* the next one */
+};
+
+bool link_reverse_list_topics(struct request *r, const struct image *i,
+                              const struct peer_link_call *call, struct peer_link_result *out)
+{
+    if (call->topics.n < 1 || call->topics.n > LINK_REVERSE_TOPICS_MAX ||
+        (call->topic_offsets.n > 0 && call->topic_offsets.n != call->topics.n) ||
+        !CODEC_ARRAY(&r->arena, out->logs, call->topics.n, peer_link_result_peer_topic_log)) {
+        out->error_code = ERR_INVALID_REQUEST;
+        out->error_message =
+            request_text(r, "The call needs 1 to %d topics, and offsets for all or none of them.",
+                         LINK_REVERSE_TOPICS_MAX);
+        return false;
+    }
+    for (int32_t k = 0; k < call->topics.n; k++) {
+        struct peer_link_result_peer_topic_log *log = &out->logs.v[k];
+        const struct topic_image *t = image_topic(i, call->topics.v[k]);
+        const struct mirror_image *m = t != NULL ? link_table_mirror(image_links(i), &t->id) : NULL;
+
+        if (t == NULL) {
+            log->error_code = ERR_UNKNOWN_TOPIC_OR_PARTITION;
+            continue;
+        }
+        log->topic_id = t->id;
+        log->partition_count = t->partition_count;
+        if (m == NULL)
+            continue;
+        log->state = (int8_t)m->state;
+        log->link = m->link;
+        log->source_topic_id = m->source_topic_id;
+        log->sealed_ms = m->sealed_unix_ms;
+        log->is_frozen = m->state == MIRROR_FROZEN;
+    }
+    return true;
+}
+
+/* ---- on the pool ---- */
+
+/* After a success, drop_read() frees the result. */
+static bool read_one_batch(struct log *l, int64_t offset, struct log_read_result *out)
+{
+    struct log_read_options o = {.offset = offset,
+                                 .offset_limit = log_end_offset(l),
+                                 .bytes_max = 1,
+                                 .at_least_one = true,
+                                 .need_aborted = true};
+
+    for (int i = 0; i < READ_ATTEMPTS; i++) {
+        enum err e = log_read(l, &o, out);
+
+        if (e == ERR_NONE)
+            return true;
+        ioqueue_deinit(&out->data);
+        if (e != ERR_AGAIN || log_load(l, offset, out->load_bytes) != ERR_NONE)
+            break;
+    }
+    return false;
+}
+
+static void drop_read(struct log_read_result *read)
+{
+    ioqueue_deinit(&read->data);
+    free(read->aborted);
+}
+
+static bool copy_header(const struct ioqueue *q, uint8_t out[RECORD_BATCH_HEADER_SIZE])
+{
+    const struct ioslice *s = ioqueue_at(q, 0);
+    size_t size = RECORD_BATCH_HEADER_SIZE;
+
+    if (s->len < size)
+        return false;
+    if (s->buf->file == NULL) {
+        memcpy(out, s->buf->ptr + s->offset, size);
+        return true;
+    }
+    return file_read(s->buf->file, s->buf->file_offset + s->offset, out, size, &size) == ERR_NONE &&
+           size == RECORD_BATCH_HEADER_SIZE;
+}
+
+/* protocol/records/record_batch.h has the layout of the header. */
+static bool find_batch(struct log *l, int64_t offset, struct peer_link_result_peer_partition_log *p)
+{
+    uint8_t header[RECORD_BATCH_HEADER_SIZE];
+    struct log_read_result read;
+
+    if (offset < p->start_offset)
+        return true;
+    if (!read_one_batch(l, offset, &read))
+        return false;
+
+    bool is_there = read.bytes > 0, ok = !is_there || copy_header(&read.data, header);
+
+    p->batch_epoch = log_leader_epoch_at(l, offset);
+    if (ok && is_there && (int64_t)load_be64(header) <= offset) { /* or else it was compacted */
+        p->batch_base_offset = (int64_t)load_be64(header);
+        p->batch_crc = load_be32(header + 17);
+        p->batch_last_offset = p->batch_base_offset + load_be32(header + 23);
+    }
+    drop_read(&read);
+    return ok;
+}
+
+static bool find_open_at_cut(struct arena *a, struct log *l,
+                             struct peer_link_result_peer_partition_log *p)
+{
+    struct log_read_result read;
+
+    if (p->cut == 0 || p->cut < p->start_offset || p->cut >= p->end_offset)
+        return true;
+    if (!read_one_batch(l, p->cut, &read))
+        return false;
+
+    bool ok = CODEC_ARRAY(a, p->open_at_cut, (int64_t)read.aborted_count,
+                          peer_link_result_peer_open_transaction);
+
+    p->open_at_cut.n = 0;
+    for (size_t i = 0; ok && i < read.aborted_count; i++)
+        if (read.aborted[i].first_offset < p->cut)
+            p->open_at_cut.v[p->open_at_cut.n++] = (struct peer_link_result_peer_open_transaction){
+                .producer_id = read.aborted[i].producer_id,
+                .first_offset = read.aborted[i].first_offset};
+    drop_read(&read);
+    return ok;
+}
+
+/* N2 */
+static int32_t source_epoch_before_cut(const struct mirror_partition *m)
+{
+    if (m->cut < m->source_epoch_offset)
+        return -1;
+    return m->cut == m->source_epoch_offset ? m->previous_source_epoch : m->source_epoch;
+}
+
+/* Returns false if the replica does not lead, or cannot be read now. */
+static bool inspect_replica(struct arena *a, const struct inspection *x, struct replica *r,
+                            struct peer_link_result_peer_partition_log *p)
+{
+    struct log *l = replica_log(r);
+    struct mirror_partition m =
+        link_table_partition(image_links(x->image), &log_identity(l)->topic_id, x->partition);
+    struct int64_array asked = {0};
+    struct replica_view v;
+
+    replica_look(r, &v);
+    if (v.role != PARTITION_LEADER || v.offline_reason != NULL)
+        return false;
+    codec_init(&peer_link_result_peer_partition_log_desc, p);
+    p->index = x->partition;
+    p->leader_epoch = v.leader_epoch;
+    p->start_offset = v.log_start_offset;
+    p->last_stable_offset = v.last_stable_offset;
+    p->high_watermark = v.high_watermark;
+    p->end_offset = v.log_end_offset;
+    p->touched_offset = log_touched_offset(l);
+    p->cut = MAX(m.cut, 0);
+    p->cut_source_epoch = source_epoch_before_cut(&m);
+    p->writable_epoch = m.writable_epoch;
+    if (x->call->topic_offsets.n > 0)
+        asked = x->call->topic_offsets.v[x->topic].offsets;
+
+    int64_t offset = p->index < asked.n && asked.v[p->index] >= 0 ? asked.v[p->index] : p->cut;
+
+    return find_batch(l, MIN(offset, p->end_offset) - 1, p) && find_open_at_cut(a, l, p);
+}
+
+static void inspect_some(struct request *r)
+{
+    struct inspection *x = r->handler_state;
+    uint64_t until_ns = env_now_ns(r->home->env) + REQUEST_SLICE_NS;
+
+    for (; x->topic < x->out->logs.n; x->topic++, x->partition = 0) {
+        struct peer_link_result_peer_topic_log *t = &x->out->logs.v[x->topic];
+
+        while (x->partition < t->partition_count) {
+            struct replica *replica =
+                replica_manager_find(r->home->replicas, &t->topic_id, x->partition);
+
+            if (replica != NULL &&
+                inspect_replica(&r->arena, x, replica, &t->partitions.v[t->partitions.n]))
+                t->partitions.n++;
+            replica_unref(replica);
+            x->partition++;
+            if (env_now_ns(r->home->env) > until_ns)
+                return;
+        }
+    }
+}
+
+/* ---- on the worker ---- */
+
+static void go_on(struct request *r)
+{
+    const struct inspection *x = r->handler_state;
+
+    if (x->topic < x->out->logs.n && r->conn != NULL)
+        request_on_pool(r, JOB_READ, inspect_some, go_on);
+    else
+        x->send(r, x->out);
+}
+
+void link_reverse_inspect(struct request *r, const struct peer_link_call *call,
+                          struct peer_link_result *out, link_reverse_sender *send)
+{
+    struct inspection *x = r->handler_state = arena_alloc(&r->arena, sizeof *x);
+    bool is_broker = authorize_allows(r, ACL_CLUSTER_ACTION, ACL_CLUSTER, ACL_CLUSTER_NAME);
+
+    if (x == NULL) {
+        request_overflow(r);
+        return;
+    }
+    *x = (struct inspection){.call = call, .out = out, .send = send};
+    x->image = request_keep_image(r);
+    if (!link_reverse_list_topics(r, x->image, call, out)) {
+        send(r, out);
+        return;
+    }
+    for (int32_t k = 0; k < out->logs.n; k++) {
+        struct peer_link_result_peer_topic_log *t = &out->logs.v[k];
+
+        if (!is_broker && authorize(r, ACL_READ, ACL_TOPIC, call->topics.v[k]) != ERR_NONE) {
+            codec_init(&peer_link_result_peer_topic_log_desc, t);
+            t->error_code = ERR_TOPIC_AUTHORIZATION_FAILED;
+        }
+        REQUEST_ARRAY(r, t->partitions, t->partition_count, peer_link_result_peer_partition_log);
+        t->partitions.n = 0;
+    }
+    go_on(r);
+}
