@@ -70,6 +70,7 @@ struct link_epoch {
 struct link_rules {
     bool is_compacted, has_caught_up;
     int64_t delete_retention_ms, caught_up_unix_ms;
+    int64_t offsets_unix_ms; /* when the group offsets that were copied last were read (N7) */
 };
 
 /* The mirror's log, and its source epoch in the image. */

@@ -358,8 +358,8 @@ static bool holds_up_others(const struct link_partition *p)
 void link_partition_tick(struct link_partition *p, const struct link_rules *rules,
                          const struct link_log *log, struct link_time now)
 {
-    if (rules->caught_up_unix_ms != p->rules.caught_up_unix_ms)
-        note_round(p, rules->caught_up_unix_ms, now.unix_ms);
+    if (rules->offsets_unix_ms != p->rules.offsets_unix_ms)
+        note_round(p, rules->offsets_unix_ms, now.unix_ms);
     p->rules = *rules;
     if (p->chunk_count > 0 && elapsed_ns(now.ns, p->progress_ns) > STALL_NS && holds_up_others(p)) {
         p->is_parked = true;

@@ -210,7 +210,8 @@ static void tick_task(struct mirror_task *t, struct link_time now)
     const struct link_rules rules = {.is_compacted = settings->compacted,
                                      .has_caught_up = m->has_caught_up,
                                      .delete_retention_ms = settings->log.delete_retention_ms,
-                                     .caught_up_unix_ms = m->caught_up_unix_ms};
+                                     .caught_up_unix_ms = m->caught_up_unix_ms,
+.offsets_unix_ms = m->caught_up_unix_ms};
 
     link_partition_tick(&t->core, &rules, look(t, &log), now);
     publish(t);
