@@ -145,20 +145,22 @@ static void add_sums(json_t *row, const struct peer_link_result_peer_link *l)
                                      "lag", json_of_count(lag), "lag_ms", json_of_count(lag_ms)));
 }
 
+int64_t links_json_offsets_delay_ms(const struct peer_link_result_peer_link *l, int64_t now_ms)
+{
+    return l->offsets_wait_ms > 0 && now_ms > l->offsets_wait_ms ? now_ms - l->offsets_wait_ms : 0;
+}
+
 static void add_rounds(json_t *row, const struct peer_link_result_peer_link *l, int64_t now_ms)
 {
-    const int64_t waited_ms =
-        l->offsets_wait_ms > 0 && now_ms > l->offsets_wait_ms ? now_ms - l->offsets_wait_ms : 0;
-
     json_object_update_new(
         row,
         json_pack("{so so so so so so so so so so}", "coordinator", json_of_count(l->coordinator),
                   "last_round_time_ms", time_or_null(l->good_round_ms), "group_count",
                   json_of_count(l->has_rounds ? l->group_total : -1), "offsets_time_ms",
                   time_or_null(l->offsets_ms), "offsets_delay_ms",
-                  json_of_count(l->has_rounds ? waited_ms : -1), "records_beyond_cut",
-                  json_of_count(l->has_rounds ? l->records_beyond_cut : -1), "acls_time_ms",
-                  time_or_null(l->acls_ms), "acls_at_source",
+                  json_of_count(l->has_rounds ? links_json_offsets_delay_ms(l, now_ms) : -1),
+                  "records_beyond_cut", json_of_count(l->has_rounds ? l->records_beyond_cut : -1),
+                  "acls_time_ms", time_or_null(l->acls_ms), "acls_at_source",
                   json_of_count(l->acls_ms > 0 ? l->acls_at_source : -1), "acls_copied",
                   json_of_count(l->acls_ms > 0 ? l->acls_copied : -1), "source_send_buffer_bytes",
                   l->send_buffer_bytes != 0 ? json_integer(l->send_buffer_bytes) : json_null()));

@@ -96,13 +96,13 @@ static void add_notes(struct link_findings *f, const struct peer_link_result_pee
 
     for (int32_t i = 0; i < notes.items.n; i++)
         add(f, weight, notes.items.v[i].name, "%s: %.*s", start, STR_ARG(notes.items.v[i].text));
-    f->count += notes.total - notes.items.n;
+    f->count += MAX(notes.total, notes.items.n) - notes.items.n;
 }
 
 static void judge_offsets(struct link_findings *f, const struct peer_link_result_peer_link *l,
                           int64_t now_ms)
 {
-    const int64_t delay_ms = l->offsets_wait_ms > 0 ? now_ms - l->offsets_wait_ms : 0;
+    const int64_t delay_ms = links_json_offsets_delay_ms(l, now_ms);
     int32_t failed = 0;
 
     if (delay_ms >= OFFSETS_LATE_MS) {
