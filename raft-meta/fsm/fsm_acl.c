@@ -55,16 +55,18 @@ MetaOutcome *fsm_create_acls(struct fsm_step *s, const MetaCreateAcls *c)
         struct acl a = acl_from_proto(c->acls[i]);
         struct errmsg why;
         enum err e = acl_check(&a, &why);
+        bool is_new = e == ERR_NONE && !acl_table_has(image_acls(s->after), &a);
 
         if (e != ERR_NONE)
             item_set(o->items[i], e, "%s", why.text);
-        else if (!budget_allows(s->after, BUDGET_NEW_CLIENT_STATE, 0) &&
-                 !acl_table_has(image_acls(s->after), &a))
+        else if (!budget_allows(s->after, BUDGET_NEW_CLIENT_STATE, 0) && is_new)
             item_set(o->items[i], ERR_POLICY_VIOLATION, BUDGET_REFUSAL);
         else if (!acl_table_put(image_edit_acls(s->after), &a))
             item_set(o->items[i], ERR_POLICY_VIOLATION,
                      "A cluster holds at most %d ACLs with %d MiB of text. Delete some ACLs first.",
                      ACL_TABLE_COUNT_MAX, (int)(ACL_TABLE_TEXT_BYTES_MAX >> 20));
+        else if (s->link == NULL || is_new) /* N11: a user's creation ends a link's ownership */
+            acl_table_set_link(image_edit_acls(s->after), &a, s->link != NULL ? s->link->id : 0);
     }
     return o;
 }
@@ -74,6 +76,7 @@ MetaOutcome *fsm_create_acls(struct fsm_step *s, const MetaCreateAcls *c)
 struct deletion {
     MetaItemOutcome *item; /* of the filter that is being matched */
     int64_t count, text_bytes, looked_at;
+    const MetaLinkFence *link;
 };
 
 static bool is_within_limits(const struct deletion *d)
@@ -92,6 +95,10 @@ static bool add_match(void *ctx, const struct acl *a)
 {
     struct deletion *d = ctx;
     MetaItemOutcome *item = d->item;
+
+    if (d->link != NULL && acl_table_link(a) != d->link->id) /* N11 */
+        return true;
+
     MetaAcl *m = xmalloc(sizeof *m);
 
     acl_to_proto(a, m);
@@ -124,7 +131,7 @@ static MetaOutcome *refuse_deletion(const struct deletion *d)
 MetaOutcome *fsm_delete_acls(struct fsm_step *s, const MetaDeleteAcls *c)
 {
     MetaOutcome *o = outcome_new(ERR_NONE, NULL);
-    struct deletion d = {0};
+    struct deletion d = {.link = s->link};
 
     outcome_set_items(o, c->n_filters);
     for (size_t i = 0; i < c->n_filters; i++) {

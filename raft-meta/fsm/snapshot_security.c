@@ -52,6 +52,7 @@ static bool put_acl(void *sink, const struct acl *a)
     m.name = proto_str(a->name);
     m.principal = proto_str(a->principal);
     m.host = proto_str(a->host);
+    m.link = acl_table_link(a);
     r.body_case = META_SNAPSHOT_RECORD__BODY_ACL;
     r.acl = &m;
     to->put(to->ctx, &r);
@@ -101,7 +102,10 @@ static const char *take_acl(struct image *i, const MetaSnapshotAcl *m)
 
     if (acl_check(&a, &why) != ERR_NONE)
         return "an ACL is invalid";
-    return acl_table_put(image_edit_acls(i), &a) ? NULL : "there are too many ACLs";
+    if (!acl_table_put(image_edit_acls(i), &a))
+        return "there are too many ACLs";
+    acl_table_set_link(image_edit_acls(i), &a, m->link);
+    return NULL;
 }
 
 const char *snapshot_security_take(struct image *i, const MetaSnapshotRecord *r)

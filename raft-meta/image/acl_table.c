@@ -23,6 +23,7 @@ struct acl_item {
     struct pmap_item item;
     struct acl acl; /* its strings are in `key` */
     struct acl_network network;
+    uint64_t link_id;
     uint8_t key[];
 };
 
@@ -136,6 +137,7 @@ static struct pmap_item *item_new(const struct acl *a, const struct acl_network 
     n->acl.principal.ptr = text + at.principal;
     n->acl.host = (struct str){text + at.host, MAX(a->host.len, 0)};
     n->network = *network;
+    n->link_id = 0;
     return &n->item;
 }
 
@@ -153,6 +155,32 @@ bool acl_table_put(struct acl_table *t, const struct acl *a)
     pmap_put(&t->by_principal, item_new(a, &network, true));
     t->text_bytes += text_bytes_of(a);
     return true;
+}
+
+void acl_table_set_link(struct acl_table *t, const struct acl *a, uint64_t link_id)
+{
+    struct key k;
+
+    make_key(&k, a, false);
+
+    const struct acl_item *old =
+        CONTAINER_OF(pmap_find(&t->by_resource, key_bytes(&k)), struct acl_item, item);
+
+    if (old->link_id == link_id)
+        return;
+
+    struct pmap_item *items[] = {item_new(a, &old->network, false),
+                                 item_new(a, &old->network, true)};
+
+    for (size_t i = 0; i < ARRAY_COUNT(items); i++)
+        CONTAINER_OF(items[i], struct acl_item, item)->link_id = link_id;
+    pmap_put(&t->by_resource, items[0]);
+    pmap_put(&t->by_principal, items[1]);
+}
+
+uint64_t acl_table_link(const struct acl *a)
+{
+    return CONTAINER_OF(a, struct acl_item, acl)->link_id;
 }
 
 void acl_table_remove(struct acl_table *t, const struct acl *a)
@@ -273,6 +301,13 @@ static void visit_name(struct search *s, enum acl_resource resource)
     } else if (f->pattern != ACL_LITERAL) {
         visit_pattern(s, resource, ACL_PREFIXED, f->name);
     }
+}
+
+void acl_table_visit_by_principal(const struct acl_table *t, acl_visitor *visit, void *ctx)
+{
+    struct search s = {.table = t, .filter = &ACL_FILTER_ALL, .visit = visit, .ctx = ctx};
+
+    visit_range(&s, &t->by_principal);
 }
 
 int64_t acl_table_find(const struct acl_table *t, const struct acl *filter, acl_visitor *visit,

@@ -34,6 +34,12 @@ MUST_USE bool acl_table_put(struct acl_table *t, const struct acl *a);
 void acl_table_remove(struct acl_table *t, const struct acl *a);
 bool acl_table_has(const struct acl_table *t, const struct acl *a);
 
+/* N11: an ACL remembers the id of the cluster link that has added it, or 0. The id of a deleted
+ * link is never used again, so its ACLs stay as ordinary ones. The table must have the ACL. */
+void acl_table_set_link(struct acl_table *t, const struct acl *a, uint64_t link_id);
+/* Of an ACL that a table has lent. */
+uint64_t acl_table_link(const struct acl *a);
+
 /* Returns false to end the search. */
 typedef bool acl_visitor(void *ctx, const struct acl *a);
 
@@ -43,6 +49,9 @@ typedef bool acl_visitor(void *ctx, const struct acl *a);
  */
 int64_t acl_table_find(const struct acl_table *t, const struct acl *filter, acl_visitor *visit,
                        void *ctx);
+
+/* Calls `visit` for every ACL, in the order of the principals. */
+void acl_table_visit_by_principal(const struct acl_table *t, acl_visitor *visit, void *ctx);
 
 /* The parsed host of an ACL that a table has lent. */
 const struct acl_network *acl_table_network(const struct acl *a);
