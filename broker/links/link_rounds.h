@@ -76,16 +76,19 @@ struct link_rounds;
 
 /* Call it on the main thread, when the workers exist. */
 struct link_rounds *link_rounds_new(struct node *n);
-void link_rounds_start(struct link_rounds *r);
-void link_rounds_on_delta(struct link_rounds *r, const struct image_delta *delta);
+void link_rounds_start(struct link_rounds *s);
+void link_rounds_on_delta(struct link_rounds *s, const struct image_delta *delta);
 /* Posts `over` to the meta thread. It may come without a start. */
-void link_rounds_end(struct link_rounds *r, struct message *over);
-void link_rounds_free(struct link_rounds *r);
+void link_rounds_end(struct link_rounds *s, struct message *over);
+void link_rounds_free(struct link_rounds *s);
 
 /* Copies what this node knows as the link's coordinator into the arena. Any thread.
  * ERR_NOT_COORDINATOR: this node does not coordinate the link, or has not begun yet.
  * ERR_TOO_LARGE: the arena is used up. A view takes less than 16 MiB. */
-MUST_USE enum err link_rounds_describe(struct link_rounds *r, struct str link, struct arena *a,
+MUST_USE enum err link_rounds_describe(struct link_rounds *s, struct str link, struct arena *a,
                                        struct link_rounds_view *out);
+
+/* Whether a link would mirror a source topic with this name. Any thread. */
+bool link_rounds_claim_topic(struct link_rounds *s, const struct image *i, struct str name);
 
 #endif

@@ -32,7 +32,14 @@ enum own_tag {
     OWN_TAG_BACKUP = 28023,   /* DescribeCluster: broker/handlers/cluster/backup.h */
     OWN_TAG_REGISTRY = 28024, /* DescribeCluster: broker/handlers/cluster/registry_relay.h */
     OWN_TAG_LINK = 28025,     /* DescribeCluster: broker/handlers/cluster/link_admin.h */
+    /* Metadata, without a value. A topic of the response that is a read-only mirror then has the
+     * tag too, with the cluster id of its source. */
+    OWN_TAG_MIRROR_OF = 28030,
+    /* ListOffsets from a link's coordinator: its node id (int32), an index that the receiver's
+     * image must have reached (int64), and its token (broker/replicas/follower_token.h). */
+    OWN_TAG_NODE = 28031,
 };
+#define OWN_TAG_NODE_BYTES 28
 
 /* Bytes as a tag, in the order of their numbers. False without memory. */
 MUST_USE bool own_tag_add(struct arena *a, struct unknown_tags **tags, uint32_t tag,

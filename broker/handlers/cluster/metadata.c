@@ -16,6 +16,9 @@
 #include "broker/handlers/cluster/scrape.h"
 #include "broker/handlers/cluster/traffic.h"
 #include "broker/handlers/partitions/target.h"
+#include "broker/links/link_rounds.h"
+#include "broker/links/links.h"
+#include "raft-meta/image/link_table.h"
 #include "broker/network/authorize.h"
 #include "broker/network/client_quota.h"
 #include "broker/network/request_audit.h"
@@ -156,6 +159,18 @@ static bool fill_partition(struct request *r, const struct image *i,
            copy_offline(r, &out->offline_replicas, i, p);
 }
 
+/* A link of the mirror's source must not copy the topic back. */
+static bool tag_mirror(struct request *r, const struct image *i, const struct topic_image *t,
+                       struct metadata_response_metadata_response_topic *out)
+{
+    const struct mirror_image *m = link_table_mirror(image_links(i), &t->id);
+    const struct link_image *l =
+        mirror_is_read_only(m) ? link_table_find(image_links(i), m->link) : NULL;
+
+    return l == NULL || own_tag_add(&r->arena, &out->unknown_tags, OWN_TAG_MIRROR_OF,
+                                    l->source_cluster_id.ptr, (size_t)l->source_cluster_id.len);
+}
+
 static bool fill_topic(struct request *r, const struct image *i, const struct topic_image *t,
                        struct metadata_response_metadata_response_topic *out)
 {
@@ -164,6 +179,8 @@ static bool fill_topic(struct request *r, const struct image *i, const struct to
     out->name = t->name;
     out->topic_id = t->id;
     out->is_internal = target_topic_is_internal(t);
+    if (own_tag_find(in->unknown_tags, OWN_TAG_MIRROR_OF) != NULL && !tag_mirror(r, i, t, out))
+        return false;
     if (in->include_topic_authorized_operations)
         out->topic_authorized_operations = authorize_operations(r, i, ACL_TOPIC, t->name);
     if (!CODEC_ARRAY(&r->arena, out->partitions, t->partition_count,
@@ -375,7 +392,9 @@ static bool may_create(const struct request *r, const struct image *i,
                        const struct metadata_request_metadata_request_topic *t)
 {
     return !str_is_null(t->name) && topic_name_ok(t->name) && image_topic(i, t->name) == NULL &&
-           !admin_topic_is_reserved(t->name) && !admin_topic_is_export(r, t->name);
+           !admin_topic_is_reserved(t->name) && !admin_topic_is_export(r, t->name) &&
+           (link_table_count(image_links(i)) == 0 ||
+            !link_rounds_claim_topic(r->home->links->rounds, i, t->name));
 }
 
 /* NULL: nothing to create, or no memory for it. */

@@ -10,6 +10,7 @@
 #include "broker/handlers/partitions/target.h"
 #include "broker/network/authorize.h"
 #include "broker/network/worker.h"
+#include "protocol/wire/own_tags.h"
 
 /* Timestamps with a meaning of their own, and the first version that may ask so. */
 enum special_timestamp {
@@ -267,6 +268,22 @@ static void on_looked(struct request *r)
         send_offsets(r);
 }
 
+/* A link's coordinator asks for the ends of mirrors, and brokers have no ACLs. Returns whether the
+ * request is a node's. If so, `error` refuses it while a name may still mean an earlier topic. */
+static bool is_from_node(struct request *r, enum err *error)
+{
+    const struct list_offsets_request *in = r->body;
+    const struct bytes *tag = own_tag_find(in->unknown_tags, OWN_TAG_NODE);
+    struct uuid token;
+
+    if (tag == NULL || tag->len != OWN_TAG_NODE_BYTES)
+        return false;
+    memcpy(token.b, tag->ptr + 12, sizeof token.b);
+    if (image_index(request_image(r)) < load_be64(tag->ptr + 4))
+        *error = ERR_NOT_LEADER_OR_FOLLOWER;
+    return target_is_peer(r, (int32_t)load_be32(tag->ptr), &token);
+}
+
 void handle_list_offsets(struct request *r)
 {
     if (r->version == 0 && !list_offsets_v0_begin(r)) {
@@ -276,6 +293,8 @@ void handle_list_offsets(struct request *r)
 
     const struct list_offsets_request *in = r->body;
     struct list_offsets_response *out = r->version == 0 ? r->response : request_response(r);
+    enum err behind = ERR_NONE;
+    bool is_node = is_from_node(r, &behind);
     struct list_offsets *s = new_state(r);
 
     if (s == NULL) {
@@ -289,7 +308,7 @@ void handle_list_offsets(struct request *r)
         REQUEST_ARRAY(r, out->topics.v[t].partitions, in->topics.v[t].partitions.n,
                       list_offsets_response_list_offsets_partition_response);
 
-        int16_t denial = err_to_wire(authorize_item(r, in->topics.v[t].name));
+        int16_t denial = err_to_wire(is_node ? behind : authorize_item(r, in->topics.v[t].name));
 
         for (int32_t p = 0; p < in->topics.v[t].partitions.n; p++) {
             out->topics.v[t].partitions.v[p].partition_index =

@@ -1,0 +1,33 @@
+/* broker/links/link_patterns.h -- which names belong to a link.
+ *
+ * Thread: any.
+ */
+#ifndef FLUXMQ_BROKER_LINKS_LINK_PATTERNS_H
+#define FLUXMQ_BROKER_LINKS_LINK_PATTERNS_H
+
+#include "raft-meta/groups/regex.h"
+#include "raft-meta/image/image.h"
+#include "raft-meta/image/link_table.h"
+
+/* NULL if the text is empty or invalid. Such a pattern matches nothing. */
+struct regex *link_pattern_new(struct str text);
+bool link_pattern_matches(const struct regex *pattern, struct str name);
+/* Whether brokers, a schema registry, MirrorMaker 2 or Confluent's components keep their own state
+ * under that name. Such state describes the source, so a link never mirrors it. */
+bool link_topic_is_internal(struct str name);
+
+/* The compiled topic patterns of all links. */
+struct link_patterns {
+    struct mutex lock;
+    struct {
+        uint64_t id, revision;
+        struct regex *topics;
+    } links[LINKS_MAX] GUARDED_BY(lock);
+};
+
+void link_patterns_init(struct link_patterns *p, struct env *env);
+void link_patterns_deinit(struct link_patterns *p);
+/* Whether a link would mirror a source topic with this name. Such a name is never auto-created. */
+bool link_patterns_claim(struct link_patterns *p, const struct image *i, struct str topic);
+
+#endif

@@ -1,0 +1,462 @@
+#include "broker/links/round_offsets.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "protocol/base/mutant.h"
+
+#define GROUP_NAME_SHOWN 200
+
+/* N7 waits for a sealed mirror too, because its promotion may yet be abandoned. */
+static bool is_linked(const struct round_topic *t)
+{
+    return mirror_is_running(t->mirror) ||
+           (t->mirror != NULL && t->mirror->state == MIRROR_SEALING && !t->mirror->is_failover);
+}
+
+struct round_offsets *round_offsets_new(const struct round_topics *l, uint64_t now_ns,
+                                        int64_t unix_ms)
+{
+    struct round_offsets *c = xcalloc(1, sizeof *c);
+    bool has_running = false;
+
+    arena_init(&c->arena, ROUND_ARENA_BYTES);
+    c->read_ns = now_ns;
+    c->read_unix_ms = unix_ms;
+    c->is_listed = true;
+    c->topics = ROUND_ARRAY(&c->arena, struct source_topic, l->count);
+    for (const struct round_topic *t = l->topics; t < l->topics + l->count; t++) {
+        if (!is_linked(t))
+            continue;
+        has_running |= mirror_is_running(t->mirror);
+        c->is_stable |= t->promotion != 0 && t->memory.ready_since_ns != 0;
+        c->topics[c->topic_count++] = (struct source_topic){
+            .name = str_from(round_text(&c->arena, t->name)), .id = t->local->id, .is_exact = true};
+    }
+    if (has_running)
+        return c;
+    round_offsets_free(c);
+    return NULL;
+}
+
+void round_offsets_free(struct round_offsets *c)
+{
+    if (c == NULL)
+        return;
+    arena_deinit(&c->arena);
+    free(c->groups);
+    free(c->changes);
+    free(c);
+}
+
+void round_offsets_fail(struct round_offsets *c, const char *fmt, ...)
+{
+    va_list arguments;
+
+    if (c->problem.text[0] != '\0')
+        return;
+    va_start(arguments, fmt);
+    vsnprintf(c->problem.text, sizeof c->problem.text, fmt, arguments);
+    va_end(arguments);
+}
+
+static bool has_room(struct round_offsets *c, size_t bytes)
+{
+    if (c->arena.bytes_used + bytes <= ROUND_OFFSET_BYTES_MAX)
+        return true;
+    round_offsets_fail(c, "The groups' offsets take more than %zu MiB. Narrow the group pattern.",
+                       ROUND_OFFSET_BYTES_MAX >> 20);
+    return false;
+}
+
+/* ---- reading ---- */
+
+/* Both a group and a topic begin with their name. */
+static int compare_names(const void *a, const void *b)
+{
+    return str_cmp(*(const struct str *)a, *(const struct str *)b);
+}
+
+static int compare_places(const void *a, const void *b)
+{
+    const struct source_offset *x = a, *y = b;
+
+    return x->topic != y->topic ? x->topic - y->topic : x->partition - y->partition;
+}
+
+struct source_group *round_offsets_group(const struct round_offsets *c, struct str id)
+{
+    return c != NULL && c->group_count > 0
+               ? bsearch(&id, c->groups, (size_t)c->group_count, sizeof *c->groups, compare_names)
+               : NULL;
+}
+
+static struct source_topic *topic_named(const struct round_offsets *c, struct str name)
+{
+    return bsearch(&name, c->topics, (size_t)c->topic_count, sizeof *c->topics, compare_names);
+}
+
+static struct source_topic *topic_with_id(const struct round_offsets *c, const struct image *i,
+                                          const struct uuid *id)
+{
+    const struct topic_image *local = image_topic_by_id(i, id);
+    struct source_topic *t = local != NULL ? topic_named(c, local->name) : NULL;
+
+    return t != NULL && uuid_eq(&t->id, id) ? t : NULL;
+}
+
+static void add_group(struct round_offsets *c, struct str id)
+{
+    if (!has_room(c, (size_t)id.len)) {
+        c->is_listed = false;
+        return;
+    }
+    if (c->group_count == c->group_capacity) {
+        c->group_capacity = 2 * c->group_capacity + 16;
+        c->groups = xrealloc(c->groups, (size_t)c->group_capacity * sizeof *c->groups);
+    }
+    c->groups[c->group_count++] =
+        (struct source_group){.id = {round_text(&c->arena, id), id.len}, .coordinator = -1};
+}
+
+void round_offsets_add_group(struct round_offsets *c, struct str id)
+{
+    if (memchr(id.ptr, 0, (size_t)id.len) != NULL) {
+        round_offsets_fail(c, "The id of the group '%.*s' has a NUL, which this cluster refuses.",
+                           MIN(id.len, GROUP_NAME_SHOWN), id.ptr);
+    } else if (c->group_count >= ROUND_GROUPS_MAX) {
+        round_offsets_fail(c, "More than %d groups match the pattern.", ROUND_GROUPS_MAX);
+        c->is_listed = false;
+    } else {
+        add_group(c, id);
+    }
+}
+
+static bool has_copied_offset(const struct round_offsets *c, const struct image *i,
+                              const struct group_image *g)
+{
+    struct topic_partition at = TOPIC_PARTITION_FIRST;
+    struct committed_offset o;
+
+    while (group_image_offset_next(g, &at, &o))
+        if (o.is_copied && topic_with_id(c, i, &at.topic) != NULL)
+            return true;
+    return false;
+}
+
+void round_offsets_end_listing(struct round_offsets *c, const struct image *i,
+                               const struct regex *pattern)
+{
+    const struct group_table *local = image_groups(i);
+    int32_t kept = 0;
+
+    for (const struct group_image *g = group_table_next(local, STR_NULL); g != NULL;
+         g = group_table_next(local, group_image_id(g)))
+        if (link_pattern_matches(pattern, group_image_id(g)) && has_copied_offset(c, i, g))
+            add_group(c, group_image_id(g));
+    if (c->group_count > 1)
+        qsort(c->groups, (size_t)c->group_count, sizeof *c->groups, compare_names);
+    for (int32_t k = 0; k < c->group_count; k++)
+        if (kept == 0 || !str_eq(c->groups[kept - 1].id, c->groups[k].id))
+            c->groups[kept++] = c->groups[k];
+    c->group_count = kept;
+}
+
+static void take_topic(struct round_offsets *c, struct source_group *g, struct source_topic *t,
+                       const struct offset_fetch_response_offset_fetch_response_topics *in)
+{
+    for (int32_t k = 0; k < in->partitions.n; k++) {
+        const struct offset_fetch_response_offset_fetch_response_partitions *p =
+            &in->partitions.v[k];
+        struct source_offset o = {(int32_t)(t - c->topics), p->partition_index, -1, STR_EMPTY};
+
+        if (o.partition < 0 || (p->error_code == 0 && p->committed_offset < 0))
+            continue;
+        if (p->error_code != 0) {
+            g->error = (enum err)p->error_code;
+            t->is_exact = false;
+        } else {
+            o.offset = p->committed_offset;
+        }
+        if (p->metadata.len > 0)
+            o.metadata = (struct str){round_text(&c->arena, p->metadata), p->metadata.len};
+        g->offsets[g->count++] = o;
+    }
+}
+
+void round_offsets_take(struct round_offsets *c,
+                        const struct offset_fetch_response_offset_fetch_response_group *in)
+{
+    struct source_group *g = round_offsets_group(c, in->group_id);
+    size_t count = 0, text_bytes = 0;
+
+    if (g == NULL || g->is_read)
+        return;
+    g->error = in->error_code == ERR_GROUP_ID_NOT_FOUND ? ERR_NONE : (enum err)in->error_code;
+    for (int32_t k = 0; k < in->topics.n; k++) {
+        const struct offset_fetch_response_offset_fetch_response_topics *t = &in->topics.v[k];
+
+        if (topic_named(c, t->name) == NULL)
+            continue;
+        for (int32_t p = 0; p < t->partitions.n; p++, count++)
+            text_bytes += (size_t)MAX(t->partitions.v[p].metadata.len, 0);
+    }
+    if (g->error != ERR_NONE || !has_room(c, count * sizeof *g->offsets + text_bytes))
+        return;
+    g->is_read = true;
+    g->offsets = ROUND_ARRAY(&c->arena, struct source_offset, count);
+    for (int32_t k = 0; k < in->topics.n; k++) {
+        struct source_topic *t = topic_named(c, in->topics.v[k].name);
+
+        if (t != NULL)
+            take_topic(c, g, t, &in->topics.v[k]);
+    }
+    qsort(g->offsets, (size_t)g->count, sizeof *g->offsets, compare_places);
+}
+
+/* ---- waiting ---- */
+
+/* The round's entry for that mirror, or NULL if the link has no such mirror any more. */
+static struct round_topic *mirror_of(const struct round_topics *l, const struct source_topic *s)
+{
+    struct round_topic *t = round_topics_find(l, s->name);
+
+    return t != NULL && is_linked(t) && uuid_eq(&t->local->id, &s->id) ? t : NULL;
+}
+
+bool round_offsets_take_ends(struct round_offsets *c, const struct round_topics *l)
+{
+    for (struct source_topic *s = c->topics; s < c->topics + c->topic_count; s++) {
+        const struct round_topic *t = mirror_of(l, s);
+
+        if (t == NULL)
+            continue;
+        if (!c->has_ends)
+            s->has_offsets = round_topic_is_confirmed(t);
+        if (s->target.ends == NULL) /* A later end is at least as safe. */
+            s->target = round_topic_target(t, &c->arena);
+        for (int32_t p = 0; round_topic_is_confirmed(t) && p < MIN(s->target.count, t->count);
+             p++) {
+            int64_t end = t->partitions[p].ends[END_SOURCE];
+
+            if (end >= 0 && end < s->target.ends[p])
+                return false;
+        }
+    }
+    for (const struct source_group *g = c->groups; g != NULL && g < c->groups + c->group_count; g++)
+        if (!g->is_read)
+            round_offsets_fail(c,
+                               "The source has not returned the offsets of the group '%.*s' (%s).",
+                               MIN(g->id.len, GROUP_NAME_SHOWN), g->id.ptr,
+                               g->error != ERR_NONE ? err_name(g->error) : "no response");
+    c->has_ends = true;
+    return true;
+}
+
+/* Why N7 does not wait for the mirror, or NULL. */
+static const char *left_out_reason(const struct mirror_image *m)
+{
+    if (m->state == MIRROR_STOPPED)
+        return "It is stopped.";
+    if (m->state == MIRROR_PAUSED)
+        return "It is paused.";
+    return m->has_caught_up ? NULL : "It is in its first copy.";
+}
+
+void round_offsets_report_left_out(const struct round_topics *l, struct round_report *out)
+{
+    for (const struct round_topic *t = l->topics; t < l->topics + l->count; t++) {
+        const char *reason = is_linked(t) ? left_out_reason(t->mirror) : NULL;
+
+        if (reason != NULL)
+            round_report_note(out, &out->view.offsets_left_out, t->name, "%s", reason);
+    }
+}
+
+static bool has_reached(const struct source_topic *s, const struct round_topic *t,
+                        struct errmsg *why)
+{
+    int32_t p = round_topic_behind(t, s->target, END_LOCAL_STABLE);
+
+    if (s->target.ends == NULL)
+        errmsg_set(why, "The source has not returned its end offsets.");
+    else if (p < 0)
+        return true;
+    else if (p >= t->count || t->partitions[p].ends[END_LOCAL_STABLE] < 0)
+        errmsg_set(why, "Partition %d has no leader in this cluster that answers.", p);
+    else if (t->partitions[p].ends[END_LOCAL] >= s->target.ends[p])
+        errmsg_set(why, "Partition %d has an open transaction at offset %" PRId64 ".", p,
+                   t->partitions[p].ends[END_LOCAL_STABLE]);
+    else
+        errmsg_set(why, "Partition %d is at offset %" PRId64 ", and must reach %" PRId64 ".", p,
+                   t->partitions[p].ends[END_LOCAL_STABLE], s->target.ends[p]);
+    return false;
+}
+
+bool round_offsets_may_store(const struct round_offsets *c, const struct round_topics *l,
+                             struct round_report *report)
+{
+    bool may_store = true;
+    struct errmsg why;
+
+    for (const struct source_topic *s = c->topics; s < c->topics + c->topic_count; s++) {
+        const struct round_topic *t = mirror_of(l, s);
+
+        if (t == NULL || left_out_reason(t->mirror) != NULL || has_reached(s, t, &why) ||
+            MUTANT(207))
+            continue;
+        may_store = false; /* N7 */
+        if (report != NULL)
+            round_report_note(report, &report->view.offsets_waits, s->name, "%s", why.text);
+    }
+    return may_store;
+}
+
+/* ---- storing ---- */
+
+static void add_change(struct round_offsets *c, const struct source_group *g,
+                       struct source_offset value)
+{
+    if (c->change_count == c->change_capacity) {
+        c->change_capacity = 2 * c->change_capacity + 16;
+        c->changes = xrealloc(c->changes, (size_t)c->change_capacity * sizeof *c->changes);
+    }
+    c->changes[c->change_count++] = (struct offset_change){g, value};
+}
+
+/* Returns the state that this offset gives its group. */
+static enum link_group_state plan_offset(struct round_offsets *c, const struct source_group *g,
+                                         const struct group_image *local,
+                                         const struct round_topic *t, struct source_offset o)
+{
+    struct source_topic *s = &c->topics[o.topic];
+    struct committed_offset old;
+    bool has_old = local != NULL &&
+                   group_image_offset(local, &(struct topic_partition){s->id, o.partition}, &old);
+    int64_t stable =
+        o.partition < t->count ? t->partitions[o.partition].ends[END_LOCAL_STABLE] : -1;
+    bool is_ahead = o.offset > stable && (left_out_reason(t->mirror) != NULL || !MUTANT(207));
+
+    if (has_old && !old.is_copied) /* N8 */
+        return LINK_GROUP_MOVED;
+    if (o.offset < 0)
+        return LINK_GROUP_FAILED;
+    if (!s->has_offsets || stable < 0) {
+        s->is_exact = false;
+        return LINK_GROUP_LOWERED;
+    }
+    if (is_ahead) /* N7 */
+        o.offset = stable;
+    if (!has_old || old.offset != o.offset || !str_eq(old.metadata, o.metadata))
+        add_change(c, g, o);
+    return is_ahead ? LINK_GROUP_LOWERED : LINK_GROUP_COPIED;
+}
+
+static void plan_removals(struct round_offsets *c, const struct source_group *g,
+                          const struct group_image *local, const struct round_topics *l,
+                          const struct image *i)
+{
+    struct topic_partition at = TOPIC_PARTITION_FIRST;
+    struct committed_offset old;
+
+    while (group_image_offset_next(local, &at, &old)) {
+        const struct source_topic *s = old.is_copied ? topic_with_id(c, i, &at.topic) : NULL;
+        const struct round_topic *t = s != NULL && s->has_offsets ? mirror_of(l, s) : NULL;
+
+        if (t == NULL || !mirror_is_running(t->mirror))
+            continue;
+
+        struct source_offset o = {(int32_t)(s - c->topics), at.partition, -1, STR_EMPTY};
+
+        if (bsearch(&o, g->offsets, (size_t)g->count, sizeof o, compare_places) == NULL)
+            add_change(c, g, o);
+    }
+}
+
+void round_offsets_plan(struct round_offsets *c, const struct round_topics *l,
+                        const struct image *i)
+{
+    c->change_count = 0;
+    for (int32_t k = 0; k < c->group_count; k++) {
+        struct source_group *g = &c->groups[k];
+        const struct group_image *local = group_table_find(image_groups(i), g->id);
+
+        g->state = g->is_read ? LINK_GROUP_COPIED : LINK_GROUP_FAILED;
+        for (int32_t n = 0; n < g->count; n++) {
+            const struct round_topic *t = mirror_of(l, &c->topics[g->offsets[n].topic]);
+
+            /* The later states of the enum are the more important ones. */
+            if (t != NULL && mirror_is_running(t->mirror))
+                g->state = MAX(g->state, plan_offset(c, g, local, t, g->offsets[n]));
+        }
+        if (g->is_read && local != NULL)
+            plan_removals(c, g, local, l, i);
+    }
+}
+
+void round_offsets_on_stored(struct round_offsets *c, const struct round_offsets *previous,
+                             struct round_topics *l)
+{
+    for (int32_t k = 0; k < c->group_count; k++) {
+        struct source_group *g = &c->groups[k];
+        const struct source_group *old = round_offsets_group(previous, g->id);
+
+        if (g->state != LINK_GROUP_FAILED)
+            g->copied_unix_ms = c->read_unix_ms;
+        else if (old != NULL)
+            g->copied_unix_ms = old->copied_unix_ms;
+    }
+    for (const struct source_topic *s = c->topics; s < c->topics + c->topic_count; s++) {
+        struct round_topic *t = mirror_of(l, s);
+
+        if (t != NULL && c->is_stable && c->problem.text[0] == '\0' && s->has_offsets &&
+            s->is_exact)
+            t->memory.offsets_ns = c->read_ns;
+    }
+    free(c->changes);
+    c->changes = NULL;
+    c->change_count = c->change_capacity = 0;
+}
+
+static void report_group(const struct source_group *g, struct round_report *out)
+{
+    struct link_rounds_view *v = &out->view;
+
+    if (g->is_read && g->count == 0)
+        return;
+    v->group_total++;
+    if (v->group_count == LINK_GROUPS_MAX)
+        return;
+    v->groups[v->group_count++] = (struct link_group_view){
+        .id = round_report_text(out, g->id),
+        .state = g->state,
+        .reason = g->state != LINK_GROUP_FAILED ? STR_EMPTY
+                  : g->error != ERR_NONE        ? str_from(err_name(g->error))
+                                                : STR_LIT("no response"),
+        .partitions = g->count,
+        .copied_unix_ms = g->copied_unix_ms,
+    };
+}
+
+void round_offsets_report(const struct round_offsets *stored, const struct round_offsets *waiting,
+                          struct round_report *out)
+{
+    int32_t s = 0, s_count = stored != NULL ? stored->group_count : 0;
+    int32_t w = 0, w_count = waiting != NULL ? waiting->group_count : 0;
+
+    out->view.groups =
+        ROUND_ARRAY(&out->arena, struct link_group_view, MIN(s_count + w_count, LINK_GROUPS_MAX));
+    while (s < s_count || w < w_count) {
+        int order = s == s_count   ? 1
+                    : w == w_count ? -1
+                                   : str_cmp(stored->groups[s].id, waiting->groups[w].id);
+        bool is_new =
+            order > 0 || (order == 0 && stored->groups[s].is_read && stored->groups[s].count == 0);
+
+        report_group(is_new ? &waiting->groups[w] : &stored->groups[s], out);
+        s += order <= 0;
+        w += order >= 0;
+    }
+}

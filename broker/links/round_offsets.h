@@ -1,0 +1,98 @@
+/* broker/links/round_offsets.h -- one copy of the source's group offsets (N7, N8). This is a core.
+ *
+ * A round reads the offsets, and then the source's ends. The copy is kept, over several rounds if
+ * necessary, until the last stable offset of every mirror has reached those ends. Its ends do not
+ * move meanwhile, so it completes under a steady load.
+ *
+ * Thread: one at a time.
+ */
+#ifndef FLUXMQ_BROKER_LINKS_ROUND_OFFSETS_H
+#define FLUXMQ_BROKER_LINKS_ROUND_OFFSETS_H
+
+#include "broker/links/round_topics.h"
+
+#define ROUND_GROUPS_MAX 100000
+#define ROUND_OFFSET_BYTES_MAX                                                                     \
+    ((size_t)128 << 20) /* of one copy; an offset takes 32 and its text */
+
+struct source_offset {
+    int32_t topic, partition; /* `topic` is an index into the copy's topics */
+    int64_t offset;           /* -1: the source has returned an error for it */
+    struct str metadata;
+};
+
+struct source_group {
+    struct str id; /* a NUL follows it */
+    int32_t coordinator;
+    bool is_read;
+    enum err error; /* of the group, or of one of its offsets */
+    struct source_offset *offsets;
+    int32_t count;
+    enum link_group_state state;
+    int64_t copied_unix_ms;
+};
+
+struct source_topic {
+    struct str name;
+    struct uuid id; /* of the mirror */
+    struct round_target target;
+    bool has_offsets; /* the topic's id was confirmed after its offsets were read */
+    bool is_exact;    /* none of its offsets is missing from the copy */
+};
+
+struct offset_change {
+    const struct source_group *group;
+    struct source_offset value; /* the offset -1 removes a copied one */
+};
+
+struct round_offsets {
+    struct arena arena;
+    uint64_t read_ns; /* both are times before the first request */
+    int64_t read_unix_ms;
+    bool is_stable;              /* it was read with RequireStable, as a promotion needs it */
+    bool has_ends;               /* the round that read it has taken its targets */
+    bool is_listed;              /* every broker has listed its groups */
+    struct errmsg problem;       /* why a group is missing; empty: none is */
+    struct source_topic *topics; /* sorted by name */
+    int32_t topic_count;
+    struct source_group *groups; /* sorted by id, after round_offsets_end_listing() */
+    int32_t group_count, group_capacity;
+    struct offset_change *changes;
+    int32_t change_count, change_capacity;
+};
+
+/* NULL if no mirror could take an offset. */
+struct round_offsets *round_offsets_new(const struct round_topics *l, uint64_t now_ns,
+                                        int64_t unix_ms);
+void round_offsets_free(struct round_offsets *c); /* NULL is allowed */
+/* Keeps the first problem. */
+void round_offsets_fail(struct round_offsets *c, const char *fmt, ...) PRINTF(2, 3);
+
+void round_offsets_add_group(struct round_offsets *c, struct str id);
+/* A listing can miss a group without an error. So this adds the matching groups that have copied
+ * offsets here, and only their coordinators can say that an offset is gone. */
+void round_offsets_end_listing(struct round_offsets *c, const struct image *i,
+                               const struct regex *pattern);
+struct source_group *round_offsets_group(const struct round_offsets *c, struct str id);
+void round_offsets_take(struct round_offsets *c,
+                        const struct offset_fetch_response_offset_fetch_response_group *in);
+
+/* Call it in each round, after round_topics_confirm(). It takes the targets that are still missing.
+ * Returns false if the copy must be dropped, because the source has lost records since. */
+bool round_offsets_take_ends(struct round_offsets *c, const struct round_topics *l);
+/* N7: whether the offsets may be stored. It names the topics that it waits for in `report`,
+ * unless that is NULL. */
+bool round_offsets_may_store(const struct round_offsets *c, const struct round_topics *l,
+                             struct round_report *report);
+void round_offsets_report_left_out(const struct round_topics *l, struct round_report *out);
+/* Fills `changes` with the offsets that differ from the image, and sets the groups' states. */
+void round_offsets_plan(struct round_offsets *c, const struct round_topics *l,
+                        const struct image *i);
+/* The changes are stored. `previous` is the copy that was stored before, or NULL. */
+void round_offsets_on_stored(struct round_offsets *c, const struct round_offsets *previous,
+                             struct round_topics *l);
+/* Lists the groups of the stored and of the waiting copy. Either may be NULL. */
+void round_offsets_report(const struct round_offsets *stored, const struct round_offsets *waiting,
+                          struct round_report *out);
+
+#endif
