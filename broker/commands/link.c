@@ -5,6 +5,7 @@
 #include "broker/client/links_json.h"
 #include "broker/client/router.h"
 #include "broker/commands/commands.h"
+#include "broker/commands/link_copy_back.h"
 #include "broker/commands/link_describe.h"
 #include "broker/commands/link_promote.h"
 #include "broker/commands/link_reverse.h"
@@ -336,6 +337,15 @@ static const struct cli_action actions[] = {
      "fluxmq link reverse new --dry-run\nfluxmq link reverse new --truncate --save lost.json "
      "--yes\n",
      link_reverse_flags, true, link_reverse_run},
+    {"copy-back", NULL, "NAME [TOPIC]...", 1, -1, NULL, "return to the source of promoted topics",
+     "Produces the committed records that were written here since the promotion into the same "
+     "partitions of the link's source, which may be Apache Kafka. It then translates the offsets "
+     "of "
+     "the groups. Stop the producers and consumers first.\n"
+     "Each record arrives at least once. A second run starts at the cuts again.",
+     "fluxmq link copy-back old --to kafka:9092 --dry-run\n"
+     "fluxmq link copy-back old --to kafka:9093 --to-config old.properties --yes\n",
+     link_copy_back_flags, true, link_copy_back_run},
     {"delete", "rm", "NAME", 1, 1, NULL, "delete a link that has no mirrors left",
      "Deletes a link whose mirrors are all promoted or deleted. It deletes no topic, offset or "
      "ACL. "
