@@ -84,7 +84,7 @@ def test_reverse_there_and_back(fluxmq, tmp_path):
     saved = tmp_path / "lost.json"
     truncate = ["--truncate", "--save", str(saved), "--yes"]
     with two_clusters(fluxmq, source_nodes=3) as (a, b):
-        a.create("t", replicas=[[1, 2, 3], [1, 2, 3]])
+        a.create("t", replicas=[[1, 3, 2], [1, 3, 2]])
         a.create("local")
         produce(a, "t", [b"one", b"two"])
         torn = begin(a, "torn", "t", b"torn")
@@ -129,10 +129,12 @@ def test_reverse_there_and_back(fluxmq, tmp_path):
         a.start([3])
         a.wait_in_sync(["t"])
         assert "t-0 was truncated from offset 6 to 4" in a.nodes[3].log_since_start()
-        run(a, "partition", "elect", "t", "--partition", "0", "--to", "3", "--yes")
+        a.stop(1)
         assert eventually(lambda: a.leader("t") == 3, PATIENCE, 0.1)
         assert not to_a.differences("t")
         assert values(a, "t") == [b"one", b"two", b"three", b"new"]
+        a.start([1])
+        a.wait_in_sync(["t"])
 
         # A clean promotion needs no truncation, and the stale direction is refused.
         to_a.json("promote", "--yes")

@@ -8,18 +8,22 @@
 #define GO(name)                META_REVERSE_MIRRORS__TOPIC__STEP__##name
 #define assert_done(m, command) assert_int_equal(meta_do(m, command), ERR_NONE)
 
+static struct image *edit(struct meta *m)
+{
+    struct image *i = image_edit(m->image);
+
+    image_unref(m->image);
+    return m->image = i;
+}
+
 static int setup(void **state)
 {
-    struct meta *m = *state = link_meta_new();
+    struct meta *m = *state = meta_new(3);
 
-    for (int32_t node = 2; node <= 3; node++) {
-        MetaCommand *c = register_broker(node, 1);
-
-        for (size_t i = 0; i < c->register_broker->n_features; i++)
-            c->register_broker->features[i]->max = LINKS_LEVEL;
-        assert_done(m, c);
-        assert_done(m, unfence(m, node));
-    }
+    image_put_feature(edit(m), STR_LIT("fluxmq.version"), LINKS_LEVEL);
+    assert_done(m, fence(m, 1)); /* Unfencing assigns the coordinators. */
+    assert_done(m, unfence(m, 1));
+    assert_done(m, put_link(LINK_NAME, 0));
     assert_done(m, create_topic("t", 2, 3));
     return 0;
 }
@@ -60,14 +64,6 @@ static MetaCommand *reverse(const struct meta *m, const char *topic,
         t->offsets[p] = p == 0 ? offset : 10;
     }
     return c;
-}
-
-static struct image *edit(struct meta *m)
-{
-    struct image *i = image_edit(m->image);
-
-    image_unref(m->image);
-    return m->image = i;
 }
 
 static void unfreezing_restores_what_was_before(void **state)
