@@ -7,6 +7,7 @@
 
 #include "replication/link_fetcher_internal.h"
 
+#define SESSIONS_MAX      1000
 #define FETCH_VERSION_MIN 13 /* the first with topic ids */
 /* A partition that joins a session waits this long at most for the Fetch that is under way. */
 #define WAIT_MS_MAX 250
@@ -84,14 +85,20 @@ void link_frame_unref(struct link_fetcher *f, struct link_frame *frame)
 
 /* ---- sessions and their partitions ---- */
 
+/* NULL: the fetcher has too many sessions. */
 static struct link_session *session_of(struct link_fetcher *f, int32_t broker)
 {
+    int count = 0;
+
     list_for_each (n, &f->sessions) {
         struct link_session *s = list_entry(n, struct link_session, node);
 
         if (s->broker == broker)
             return s;
+        count++;
     }
+    if (count >= SESSIONS_MAX)
+        return NULL;
 
     struct link_session *s = xcalloc(1, sizeof *s);
 
@@ -165,16 +172,20 @@ static void leave_session(struct link_partition *p)
     p->session = NULL;
 }
 
-void link_partition_set_leader(struct link_partition *p, int32_t broker, int32_t leader_epoch)
+bool link_partition_set_leader(struct link_partition *p, int32_t broker, int32_t leader_epoch)
 {
     if (p->session == NULL || p->session->broker != broker) {
         leave_session(p);
         p->session = session_of(p->fetcher, broker);
+        if (p->session == NULL)
+            return false;
         p->session->count++;
         list_push_back(&p->session->partitions, &p->in_session);
     }
     p->leader_epoch = leader_epoch;
+    p->needs_metadata = false;
     link_partition_touch(p);
+    return true;
 }
 
 static uint64_t key_hash(const struct link_fetcher *f, const struct uuid *id, int32_t index)
@@ -442,6 +453,8 @@ bool link_fetcher_next_request(struct link_fetcher *f, struct link_time now,
             free_session(f, s);
         } else if (next_request_of(f, s, now, out)) {
             s->is_in_flight = true;
+            list_remove(n); /* the next call begins with the sessions that have no request */
+            list_push_back(&f->sessions, n);
             return true;
         }
     }

@@ -91,7 +91,8 @@ struct link_partition *link_fetcher_find(const struct link_fetcher *f, const str
 /* Call it when anything has changed that decides whether or where the partition is fetched. */
 void link_partition_touch(struct link_partition *p);
 void link_partition_wake(struct link_partition *p);
-void link_partition_set_leader(struct link_partition *p, int32_t broker, int32_t leader_epoch);
+/* False: the source names too many brokers as leaders. */
+bool link_partition_set_leader(struct link_partition *p, int32_t broker, int32_t leader_epoch);
 void link_session_fail(struct link_fetcher *f, struct link_session *s, const char *why,
                        uint64_t now_ns);
 void link_session_end_request(struct link_fetcher *f, struct link_request *q);

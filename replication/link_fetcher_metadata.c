@@ -104,8 +104,8 @@ static void take_leader(struct link_partition *p,
     if (!p->needs_metadata && p->session != NULL && p->session->broker == in->leader_id &&
         p->leader_epoch == in->leader_epoch)
         return;
-    p->needs_metadata = false;
-    link_partition_set_leader(p, in->leader_id, in->leader_epoch);
+    if (!link_partition_set_leader(p, in->leader_id, in->leader_epoch) && p->phase != LINK_STOPPING)
+        link_partition_fail(p, now_ns, true, "the source names too many brokers as leaders");
 }
 
 /* The response gave the partition no leader. `in` is NULL if it lacks the topic. */

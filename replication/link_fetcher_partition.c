@@ -153,7 +153,7 @@ static void refresh_goal(struct link_partition *p)
 {
     if (p->goal == p->source_end || p->goal < 0) {
         p->goal = p->source_end;
-        p->goal_time = link_partition_heard(p);
+        p->goal_time = p->heard;
     }
 }
 
@@ -168,12 +168,13 @@ void link_partition_note_source(struct link_partition *p, int64_t end, struct li
 
 static void note_high_watermark(struct link_partition *p, int64_t high_watermark)
 {
+    p->heard = link_partition_heard(p); /* it stays if the next response is an error */
     refresh_goal(p);
     if (p->goal < 0 || high_watermark < p->goal)
         return;
-    p->complete = high_watermark >= p->source_end ? link_partition_heard(p) : p->goal_time;
+    p->complete = high_watermark >= p->source_end ? p->heard : p->goal_time;
     p->goal = p->source_end;
-    p->goal_time = link_partition_heard(p);
+    p->goal_time = p->heard;
 }
 
 /* ---- the start offset (N5) ---- */

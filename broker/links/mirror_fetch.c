@@ -11,8 +11,9 @@
 #define TICK_NS    UINT64_C(1000000000)
 #define TIMEOUT_NS UINT64_C(15000000000)
 #define LOG_GAP_NS UINT64_C(60000000000)
-#define TURN_STEPS 256 /* with LINK_APPEND_BYTES_MAX, what a shard does in one turn of its worker  \
-                        */
+#define TURN_STEPS                                                                                 \
+    256 /* with LINK_APPEND_BYTES_MAX, what a shard does in one turn of its worker                 \
+         */
 #define FRAME_BYTES 4096 /* an estimate of what a response takes beside its bytes and arrays */
 
 enum { CHANNEL_FETCH, CHANNEL_METADATA };
@@ -211,7 +212,7 @@ static void tick_task(struct mirror_task *t, struct link_time now)
                                      .has_caught_up = m->has_caught_up,
                                      .delete_retention_ms = settings->log.delete_retention_ms,
                                      .caught_up_unix_ms = m->caught_up_unix_ms,
-.offsets_unix_ms = m->caught_up_unix_ms};
+                                     .offsets_unix_ms = m->caught_up_unix_ms};
 
     link_partition_tick(&t->core, &rules, look(t, &log), now);
     publish(t);

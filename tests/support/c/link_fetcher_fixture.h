@@ -209,7 +209,8 @@ static inline bool serve_fetch(struct world *w, struct pending *pending)
     struct link_request *q = &pending->request;
     struct source_session s = w->sessions[q->broker];
     struct fetch_response_partition_data parts[PARTS];
-    struct fetch_response_fetchable_topic_response topic = {.topic_id = w->id, .partitions.v = parts};
+    struct fetch_response_fetchable_topic_response topic = {.topic_id = w->id,
+                                                            .partitions.v = parts};
     struct model_frame *f = new_frame(w);
     size_t size = 0, room = (size_t)q->body.fetch.max_bytes;
     bool is_due = w->now.ns >= pending->sent_ns + (uint64_t)q->body.fetch.max_wait_ms * MS;
@@ -226,8 +227,9 @@ static inline bool serve_fetch(struct world *w, struct pending *pending)
         d->error_code = source_check(w, q->broker, part, s.asks[part].current_leader_epoch);
         d->records = (struct records){.ptr = f->bytes + size};
         if (d->error_code == 0)
-            d->records.len = (int32_t)source_read(&w->source[part], &s.asks[part],
-                                                  room - MIN(size, room), size == 0, d, f->bytes + size);
+            d->records.len =
+                (int32_t)source_read(&w->source[part], &s.asks[part], room - MIN(size, room),
+                                     size == 0, d, f->bytes + size);
         s.first = size == 0 && d->records.len > 0 ? part + 1 : s.first;
         size += (size_t)d->records.len;
         is_due |= size > 0 || d->high_watermark < 0;
@@ -266,14 +268,15 @@ static inline void serve_list_offsets(struct world *w, struct link_request *q)
         parts[i] = (struct list_offsets_response_list_offsets_partition_response){
             .partition_index = in->partitions.v[i].partition_index,
             .offset = w->source[in->partitions.v[i].partition_index].start};
-    link_fetcher_on_list_offsets(w->fetcher, q, &(struct list_offsets_response){.topics = {&topic, 1}},
-                                 w->now);
+    link_fetcher_on_list_offsets(w->fetcher, q,
+                                 &(struct list_offsets_response){.topics = {&topic, 1}}, w->now);
 }
 
 static inline void serve_metadata(struct world *w, struct link_request *q)
 {
     struct metadata_response_metadata_response_partition parts[PARTS];
-    struct metadata_response_metadata_response_broker brokers[BROKERS] = {{.node_id = 0}, {.node_id = 1}};
+    struct metadata_response_metadata_response_broker brokers[BROKERS] = {{.node_id = 0},
+                                                                          {.node_id = 1}};
     struct metadata_response_metadata_response_topic topic = {.error_code = w->topic_error,
                                                               .name = STR_LIT("t"),
                                                               .topic_id = w->source_id,
@@ -283,11 +286,14 @@ static inline void serve_metadata(struct world *w, struct link_request *q)
     CHECK(!q->body.metadata.allow_auto_topic_creation);
     for (int i = 0; i < PARTS; i++)
         parts[i] = (struct metadata_response_metadata_response_partition){
-            .partition_index = i, .leader_id = w->source[i].leader, .leader_epoch = w->source[i].epoch};
+            .partition_index = i,
+            .leader_id = w->source[i].leader,
+            .leader_epoch = w->source[i].epoch};
     if (w->on_metadata != NULL)
         w->on_metadata(w, &r);
     if (w->is_other_cluster)
-        link_fetcher_on_failure(w->fetcher, q, LINK_REQUEST_OTHER_CLUSTER, "another cluster", w->now);
+        link_fetcher_on_failure(w->fetcher, q, LINK_REQUEST_OTHER_CLUSTER, "another cluster",
+                                w->now);
     else
         link_fetcher_on_metadata(w->fetcher, q, &r, w->now);
 }
@@ -296,7 +302,8 @@ static inline void serve(struct world *w, struct pending *p)
 {
     p->is_used = false;
     if (w->is_down || p->request.broker >= BROKERS)
-        link_fetcher_on_failure(w->fetcher, &p->request, LINK_REQUEST_FAILED, "no connection", w->now);
+        link_fetcher_on_failure(w->fetcher, &p->request, LINK_REQUEST_FAILED, "no connection",
+                                w->now);
     else if (p->request.api_key == API_METADATA)
         serve_metadata(w, &p->request);
     else if (p->request.api_key == API_LIST_OFFSETS)
@@ -307,7 +314,8 @@ static inline void serve(struct world *w, struct pending *p)
 
 /* ---- the mirrors ---- */
 
-static inline void mirror_append(struct world *w, struct mirror_part *m, const struct link_action *a)
+static inline void mirror_append(struct world *w, struct mirror_part *m,
+                                 const struct link_action *a)
 {
     struct record_batch_iterator it = {a->records, a->records_size};
     struct record_batch b;
@@ -442,7 +450,8 @@ static inline struct world *world_new(size_t buffer_bytes, size_t fetch_bytes, s
     w->now = (struct link_time){1000000 * MS, 1700000000000};
     w->buffer.bytes_max = buffer_bytes;
     w->id = w->source_id = (struct uuid){{1}};
-    w->rules = (struct link_rules){.delete_retention_ms = 5000, .caught_up_unix_ms = w->now.unix_ms};
+    w->rules =
+        (struct link_rules){.delete_retention_ms = 5000, .caught_up_unix_ms = w->now.unix_ms};
     w->fetcher = link_fetcher_new(&(struct link_fetcher_options){
         .buffer = &w->buffer, .fetch_bytes_max = fetch_bytes, .batch_bytes_max = batch_bytes});
     for (int i = 0; i < PARTS; i++) {

@@ -223,7 +223,8 @@ static void an_old_message_format_stops_the_mirror(void **state)
     assert_stopped(w, "message format");
 }
 
-/* A new leader's high watermark may be below the mirror's end, also when the last batch is checked. */
+/* A new leader's high watermark may be below the mirror's end, also when the last batch is checked.
+ */
 static void a_lagging_leader_stops_nothing(void **state)
 {
     struct world *w = usual(state);
@@ -357,7 +358,8 @@ static void a_gap_after_a_short_outage_is_copied(void **state)
     assert_healthy(compacted_during_outage(state, 2000));
 }
 
-static void flip_last_byte(struct world *w, struct fetch_response_partition_data *d, uint8_t *records)
+static void flip_last_byte(struct world *w, struct fetch_response_partition_data *d,
+                           uint8_t *records)
 {
     (void)w;
     if (d->records.len > 0)
@@ -373,7 +375,8 @@ static void a_damaged_batch_is_fetched_again(void **state)
     source_append(w, 0, 5, 5, 1);
     world_run(w, 10000);
     assert_int_equal(end_of(w, 0), 25);
-    assert_non_null(strstr(link_partition_problem(&w->mirrors[0].core), "offset 25 has a wrong CRC"));
+    assert_non_null(
+        strstr(link_partition_problem(&w->mirrors[0].core), "offset 25 has a wrong CRC"));
     w->on_data = NULL;
     world_run(w, 1500);
     assert_healthy(w);
@@ -391,7 +394,8 @@ static void a_batch_that_is_too_large_holds_up_only_its_partition(void **state)
     assert_int_equal(end_of(w, 1), 1);
     assert_int_equal(end_of(w, 2), 0);
     assert_int_equal(end_of(w, 3), 1);
-    assert_non_null(strstr(link_partition_problem(&w->mirrors[2].core), "socket.request.max.bytes"));
+    assert_non_null(
+        strstr(link_partition_problem(&w->mirrors[2].core), "socket.request.max.bytes"));
     assert_null(link_partition_problem(&w->mirrors[3].core));
 }
 
@@ -438,6 +442,16 @@ static void the_throttle_holds_fetches_back(void **state)
     assert_int_equal(end_of(w, 0), 20);
     world_run(w, 200);
     assert_healthy(w);
+}
+
+static void an_error_does_not_set_the_time_of_completeness_back(void **state)
+{
+    struct world *w = usual(state);
+
+    world_run(w, 5000);
+    w->source[0].error = ERR_NOT_LEADER_OR_FOLLOWER;
+    world_run(w, 100);
+    assert_in_range(w->now.ns - w->mirrors[0].core.complete.ns, 0, 400 * MS);
 }
 
 static void the_time_of_completeness_stands_still_without_a_source(void **state)
@@ -493,6 +507,7 @@ int main(void)
         t(a_stalled_partition_keeps_to_the_buffer_and_starves_no_other),
         t(appends_stop_at_64_mib_above_the_high_watermark),
         t(the_throttle_holds_fetches_back),
+        t(an_error_does_not_set_the_time_of_completeness_back),
         t(the_time_of_completeness_stands_still_without_a_source),
     };
 
