@@ -68,7 +68,7 @@ struct link_epoch {
 
 /* What the image says about a partition's topic. */
 struct link_rules {
-    bool is_compacted, has_caught_up;
+    bool is_compacted, has_caught_up, copies_offsets;
     int64_t delete_retention_ms, caught_up_unix_ms;
     int64_t offsets_unix_ms; /* when the group offsets that were copied last were read (N7) */
 };

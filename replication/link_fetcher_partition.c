@@ -361,6 +361,8 @@ void link_partition_tick(struct link_partition *p, const struct link_rules *rule
 {
     if (rules->offsets_unix_ms != p->rules.offsets_unix_ms)
         note_round(p, rules->offsets_unix_ms, now.unix_ms);
+    if (!rules->copies_offsets)
+        p->start_due = MAX(p->start_due, p->start_seen);
     p->rules = *rules;
     if (p->chunk_count > 0 && elapsed_ns(now.ns, p->progress_ns) > STALL_NS && holds_up_others(p)) {
         p->is_parked = true;

@@ -201,9 +201,10 @@ static void tick_task(struct mirror_task *t, struct link_time now)
     struct worker *w = t->shard->options.worker;
     const struct image *i = image_of(t->shard);
     const struct mirror_image *m = link_table_mirror(image_links(i), &t->topic_id);
+    const struct link_image *link = m != NULL ? link_table_find(image_links(i), m->link) : NULL;
     struct link_log log;
 
-    if (m == NULL)
+    if (link == NULL)
         return; /* its removal is on the way */
 
     const struct topic_settings *settings =
@@ -212,7 +213,8 @@ static void tick_task(struct mirror_task *t, struct link_time now)
                                      .has_caught_up = m->has_caught_up,
                                      .delete_retention_ms = settings->log.delete_retention_ms,
                                      .caught_up_unix_ms = m->caught_up_unix_ms,
-                                     .offsets_unix_ms = m->caught_up_unix_ms};
+                                     .copies_offsets = link->settings.groups.len > 0,
+                                     .offsets_unix_ms = link->offsets_unix_ms};
 
     link_partition_tick(&t->core, &rules, look(t, &log), now);
     publish(t);

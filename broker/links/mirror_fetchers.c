@@ -147,7 +147,7 @@ static void on_report(struct message *m)
     if (t->report.reason != NULL) {
         char reason[MIRROR_REASON_BYTES_MAX];
 
-        (void)snprintf(reason, sizeof reason, "partition %d: %s", t->partition, t->report.reason);
+        (void)snprintf(reason, sizeof reason, "Partition %d: %s.", t->partition, t->report.reason);
         free(t->report.reason);
         t->report.reason = xstrdup(reason);
     }
@@ -160,7 +160,7 @@ static void on_report(struct message *m)
     if (t->report.reason != NULL && !topic->has_logged_stop) {
         topic->has_logged_stop = true;
         log_warn(f->shared.node->logger, "link",
-                 "link %s stops the mirror %s, which keeps all its records; %s; fail the mirror "
+                 "link %s stops the mirror %s, which keeps all its records. %s Fail the mirror "
                  "over, or delete it to copy the topic again",
                  topic->link->name, topic->name, t->report.reason);
     }

@@ -9,6 +9,7 @@
 
 #define TOPICS_PER_COMMAND    250
 #define IDS_PER_COMMAND       10000
+#define OFFSETS_NOTE_ROUNDS   6
 #define CAUGHT_UP_COMMANDS    16 /* in one round; each has one time */
 #define PROMOTION_INTERVAL_MS 500
 #define FIRST_COPY_LOOK_MS    500 /* after mirrors were created */
@@ -314,11 +315,33 @@ static void propose_caught_up(struct link_round *r, const struct catch_up *first
     round_propose(c);
 }
 
+/* N5: the leaders follow the source's start offsets when the image shows a later copy of offsets.
+ */
+static void note_offsets(struct link_round *r)
+{
+    const struct link_image *l = link_table_find(image_links(r->image), str_from(r->name));
+    int64_t period_ms =
+        OFFSETS_NOTE_ROUNDS * config_number(r->home->config, NULL, "link.sync.interval.ms");
+
+    if (r->offsets_unix_ms == 0 || llabs(r->offsets_unix_ms - l->offsets_unix_ms) < period_ms)
+        return;
+
+    struct round_command *c = round_command_new(r, "note that group offsets are stored");
+    MetaLinkRound *body = ROUND_ARRAY(&r->scratch, MetaLinkRound, 1);
+
+    meta_link_round__init(body);
+    body->offsets_unix_ms = r->offsets_unix_ms;
+    c->command.body_case = META_COMMAND__BODY_LINK_ROUND;
+    c->command.link_round = body;
+    round_propose(c);
+}
+
 void round_note_caught_up(struct link_round *r)
 {
     struct round_topics *l = r->topics;
     struct catch_up *due = ROUND_ARRAY(&r->scratch, struct catch_up, l->count);
     int32_t count = 0, commands = 0;
+    bool is_fetching = false;
 
     for (struct round_topic *t = l->topics; t < l->topics + l->count; t++) {
         if (t->mirror == NULL)
@@ -327,11 +350,14 @@ void round_note_caught_up(struct link_round *r)
         int64_t period_ms = round_topic_caught_up_period_ms(t, r->image);
         int64_t unix_ms = round_topic_caught_up(l, t, r->ends_asked_unix_ms, period_ms);
 
+        is_fetching |= mirror_is_fetching(t->mirror);
         if (mirror_is_fetching(t->mirror) && period_ms < ROUND_CAUGHT_UP_MS)
             round_hurry(r, period_ms);
         if (unix_ms != 0)
             due[count++] = (struct catch_up){unix_ms, t->local->id};
     }
+    if (is_fetching)
+        note_offsets(r);
     qsort(due, (size_t)count, sizeof *due, compare_catch_ups);
     /* Beyond the limit, mirrors share the earliest of their times, which is true of them all. */
     for (int32_t first = 0, end = 0; first < count; first = end, commands++) {

@@ -182,6 +182,12 @@ MetaOutcome *fsm_link_round(struct fsm_step *s, const MetaLinkRound *c)
         link_table_put_link(image_edit_links(s->after), &known);
         s->links_changed = true;
     }
+    if (c->offsets_unix_ms != 0) {
+        struct link_image noted = *fenced_link(s);
+
+        noted.offsets_unix_ms = c->offsets_unix_ms; /* N5 */
+        link_table_put_link(image_edit_links(s->after), &noted);
+    }
     for (size_t i = 0; i < c->n_caught_up; i++) {
         struct uuid topic;
         const struct mirror_image *m =

@@ -42,6 +42,7 @@ static void put_link(const struct sink *to, const struct link_image *l)
     m.settings = &settings;
     m.source_cluster_id = text_of(l->source_cluster_id);
     m.paused = l->is_paused;
+    m.offsets_unix_ms = l->offsets_unix_ms;
     r.body_case = META_SNAPSHOT_RECORD__BODY_LINK;
     r.link = &m;
     to->put(to->ctx, &r);
@@ -130,7 +131,8 @@ static const char *take_link(struct image *i, const MetaSnapshotLink *m)
                            .revision = m->revision,
                            .settings = link_settings_from_proto(m->settings),
                            .source_cluster_id = proto_view(m->source_cluster_id),
-                           .is_paused = m->paused};
+                           .is_paused = m->paused,
+                           .offsets_unix_ms = m->offsets_unix_ms};
 
     if (!link_name_is_valid(l.name) || link_settings_problem(&l.settings) != NULL)
         return "a cluster link is invalid";

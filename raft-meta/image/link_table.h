@@ -38,6 +38,9 @@ struct link_image {
     struct link_settings settings;
     struct str source_cluster_id; /* empty until the first round has reached the source */
     bool is_paused;               /* its rounds do not run */
+    /* The source's group offsets of this time are stored here. Mirrors delete records only if the
+     * source had deleted them before (N5). 0: none are stored yet. */
+    int64_t offsets_unix_ms;
 };
 
 /* The numbers are stored. */

@@ -111,6 +111,7 @@ static void happen(struct world *w, uint8_t event)
         w->is_down = n & 1;
         w->grants_no_session = n & 2;
         w->rules.is_compacted = n & 4;
+        w->rules.copies_offsets = n & 8;
         w->is_other_cluster = n == 255;
     }
     if (event % 16 == 10)

@@ -110,7 +110,11 @@ static void links_are_checked_and_bounded(void **state)
     assert_refused(m, put_link("a/b", 0), ERR_INVALID_REQUEST);
     assert_refused(m, put_link(LINK_NAME, 0), ERR_DUPLICATE_RESOURCE);
     assert_refused(m, put_link("missing", 1), ERR_RESOURCE_NOT_FOUND);
+    c = link_round(m, "source");
+    c->link_round->offsets_unix_ms = 77;
+    assert_done(m, c);
     assert_done(m, put_link(LINK_NAME, 1));
+    assert_int_equal(link_of(m)->offsets_unix_ms, 77);
     assert_refused(m, put_link(LINK_NAME, 1), ERR_INVALID_UPDATE_VERSION);
     assert_true(str_eq_lit(link_of(m)->source_cluster_id, "source"));
     assert_refused(m, link_round(m, "another"), ERR_INCONSISTENT_CLUSTER_ID);

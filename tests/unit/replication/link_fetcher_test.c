@@ -302,6 +302,7 @@ static void the_start_follows_after_a_later_round(void **state)
     struct world *w = usual(state);
     int64_t before_unix_ms = w->now.unix_ms;
 
+    w->rules.copies_offsets = true;
     w->source[0].start = 13;
     world_run(w, 5000);
     w->rules.offsets_unix_ms = before_unix_ms;
@@ -310,6 +311,10 @@ static void the_start_follows_after_a_later_round(void **state)
     w->rules.offsets_unix_ms = w->now.unix_ms;
     world_run(w, 100);
     assert_int_equal(w->mirrors[0].log.view.log_start_offset, 13);
+    w->rules.copies_offsets = false;
+    w->source[0].start = 20;
+    world_run(w, 500);
+    assert_int_equal(w->mirrors[0].log.view.log_start_offset, 20);
 }
 
 static void a_start_beyond_the_end_begins_anew_at_its_batch(void **state)
@@ -319,6 +324,7 @@ static void a_start_beyond_the_end_begins_anew_at_its_batch(void **state)
 
     source_append(w, 0, 10, 10, 1);
     source_append(w, 0, 10, 10, 1);
+    w->rules.copies_offsets = true; /* this start waits for no round */
     w->source[0].start = 34;
     w->source[1].start = w->source[1].end = 500; /* a new mirror of an empty source */
     world_run(w, 1000);
