@@ -1,10 +1,11 @@
-/* Any bytes as fluxmq-cleaned, and as each file of an interrupted swap. The first two bytes choose
- * which files exist. The CRCs of the batches are corrected. */
+/* Any bytes as fluxmq-cleaned or fluxmq-link, and as each file of an interrupted swap. The first
+ * two bytes choose which files exist. The CRCs of the batches are corrected. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "protocol/records/crc32c.h"
 #include "storage/format/cleaned_state.h"
+#include "storage/format/link_state.h"
 #include "storage/format/swap_files.h"
 #include "tests/support/c/memory_disk.h"
 
@@ -29,7 +30,10 @@ static void try_state(const uint8_t *data, size_t size)
 {
     struct cleaned_state state;
     struct text t = {.ptr = NULL};
+    int32_t writable_epoch;
 
+    if (link_state_parse(data, size, &writable_epoch))
+        CHECK(writable_epoch > 0);
     if (!cleaned_state_parse(data, size, &state))
         return;
     cleaned_state_format(&t, &state);

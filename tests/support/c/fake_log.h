@@ -11,6 +11,7 @@
 #include "storage/log/log_txn.h"
 #include "storage/log/log_cleaning.h"
 #include "storage/log/log_consumer.h"
+#include "storage/log/log_link.h"
 
 struct log {
     struct log_identity id;
@@ -391,6 +392,63 @@ void log_cleaning_view(struct log *l, struct log_cleaning_view *out)
 void log_settle_start(struct log *l)
 {
     (void)l;
+}
+
+/* This log is never a mirror. */
+void log_link_set(struct log *l, int32_t writable_epoch)
+{
+    (void)l;
+    (void)writable_epoch;
+}
+
+bool log_link_enter_epoch(struct log *l, int32_t leader_epoch)
+{
+    (void)l;
+    (void)leader_epoch;
+    return true;
+}
+
+bool log_link_admits(struct log *l, const struct record_batch *b)
+{
+    (void)l;
+    (void)b;
+    return false;
+}
+
+enum err log_link_append_epoch_start(struct log *l, int32_t leader_epoch, int64_t now_unix_ms)
+{
+    (void)l;
+    (void)leader_epoch;
+    (void)now_unix_ms;
+    return ERR_KAFKA_STORAGE_ERROR;
+}
+
+enum err log_link_append_skip(struct log *l, int64_t end_offset, int32_t leader_epoch,
+                              int64_t now_unix_ms)
+{
+    (void)l;
+    (void)end_offset;
+    (void)leader_epoch;
+    (void)now_unix_ms;
+    return ERR_KAFKA_STORAGE_ERROR;
+}
+
+int64_t log_link_skip_end(struct log *l)
+{
+    (void)l;
+    return 0;
+}
+
+void log_link_make_room(struct log *l)
+{
+    (void)l;
+}
+
+enum err log_link_last_batch(struct log *l, struct record_batch *out)
+{
+    (void)l;
+    (void)out;
+    return ERR_OFFSET_OUT_OF_RANGE;
 }
 
 #endif
