@@ -113,6 +113,10 @@ static void complete_report(struct link_round *r)
     v->good_round_unix_ms = r->good_round_unix_ms;
     v->offsets_unix_ms = r->offsets_unix_ms;
     v->acls_unix_ms = r->acls_unix_ms;
+    v->send_buffer_bytes = r->send_buffer_bytes;
+    for (const struct mirror_image *m = NULL;
+         (m = link_table_mirror_next(image_links(r->image), str_from(r->name), m)) != NULL;)
+        v->stopped_topics += m->state == MIRROR_STOPPED;
 }
 
 static bool has_running_mirror(const struct round_topics *l)

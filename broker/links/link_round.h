@@ -92,6 +92,8 @@ struct link_round {
     /* From round to round. */
     struct round_topics *topics;
     int32_t config_cursor;
+    bool has_send_buffer_answer;
+    int32_t send_buffer_bytes;
     uint64_t other_cluster_since_ns;
     struct round_offsets *waiting_offsets, *stored_offsets;
     int64_t good_round_unix_ms, offsets_unix_ms, acls_unix_ms;

@@ -5,7 +5,16 @@
 #include "broker/links/link_round.h"
 #include "broker/network/worker.h"
 
-enum gauge { REACHABLE, HEALTHY, ROUND_AGE, OFFSETS_AGE, NOT_MIRRORED, BEYOND_CUT, GAUGES };
+enum gauge {
+    REACHABLE,
+    HEALTHY,
+    ROUND_AGE,
+    OFFSETS_AGE,
+    NOT_MIRRORED,
+    BEYOND_CUT,
+    STOPPED,
+    GAUGES
+};
 
 struct family {
     struct link_rounds *rounds;
@@ -153,7 +162,8 @@ static void write_gauge(struct link_rounds *s, struct metric_lines *out, enum ga
                                  [ROUND_AGE] = age_seconds(r, v->good_round_unix_ms, now_ms),
                                  [OFFSETS_AGE] = age_seconds(r, v->offsets_unix_ms, now_ms),
                                  [NOT_MIRRORED] = v->not_mirrored.total,
-                                 [BEYOND_CUT] = (double)v->records_beyond_cut};
+                                 [BEYOND_CUT] = (double)v->records_beyond_cut,
+                                 [STOPPED] = v->stopped_topics};
 
         metric_line(out, values[gauge], "link=\"%s\"", r->name);
     }
@@ -183,6 +193,7 @@ static void register_metrics(struct link_rounds *s, struct metrics *m)
                           "Source topics that match the link's pattern and have no mirror."},
         [BEYOND_CUT] = {"fluxmq_link_records_beyond_cut",
                         "Offsets that the source has beyond the cuts of promoted topics."},
+        [STOPPED] = {"fluxmq_link_stopped_topics", "Mirrors of the link that have stopped."},
     };
 
     for (enum gauge g = REACHABLE; g < GAUGES; g++) {

@@ -52,6 +52,9 @@ struct link_rounds_view {
     bool is_source_reachable;   /* the last round got the source's metadata */
     int64_t good_round_unix_ms; /* the end of the last round without a problem */
 
+    int32_t stopped_topics;
+    int32_t send_buffer_bytes; /* socket.send.buffer.bytes at the source; 0: unknown or no limit */
+
     struct link_notes not_mirrored;    /* topics that match but have no mirror */
     struct link_notes topic_warnings;  /* mirrors with a config or a partition that is not copied */
     struct link_notes promotion_waits; /* draining or sealing topics, and what each waits for */

@@ -139,12 +139,45 @@ static int32_t choose_configs(struct link_round *r)
     return count;
 }
 
+static void take_send_buffer(struct link_round *r, struct round_call *c)
+{
+    const struct describe_configs_response *response = c->call.response;
+
+    r->has_send_buffer_answer = true;
+    /* A second key means that the source is fluxmq, where the first one has no effect. */
+    if (response->results.n != 1 || response->results.v[0].configs.n != 1 ||
+        !parse_int32(response->results.v[0].configs.v[0].value, &r->send_buffer_bytes) ||
+        r->send_buffer_bytes < 0)
+        r->send_buffer_bytes = 0;
+}
+
+/* Only for advice to the operator. It asks once, because the source may log each denial. */
+static void ask_send_buffer(struct link_round *r)
+{
+    if (r->has_send_buffer_answer || r->topics->broker_count == 0)
+        return;
+
+    struct describe_configs_request *q =
+        ROUND_ARRAY(&r->scratch, struct describe_configs_request, 1);
+    struct str *keys = ROUND_ARRAY(&r->scratch, struct str, 2);
+
+    keys[0] = STR_LIT("socket.send.buffer.bytes");
+    keys[1] = STR_LIT("metrics.listener");
+    CHECK(CODEC_ARRAY(&r->scratch, q->resources, 1,
+                      describe_configs_request_describe_configs_resource));
+    q->resources.v[0].resource_type = CONFIG_BROKER;
+    q->resources.v[0].resource_name = arena_printf(&r->scratch, "%d", r->topics->brokers[0]);
+    q->resources.v[0].configuration_keys = (struct str_array){keys, 2};
+    round_ask(round_call_new(r, r->topics->brokers[0], API_DESCRIBE_CONFIGS, q, take_send_buffer));
+}
+
 void round_ask_configs(struct link_round *r)
 {
     struct str_array keys = round_config_keys(&r->scratch);
     const struct round_topic *t = r->topics->topics;
 
     round_release(r);
+    ask_send_buffer(r);
     for (int32_t left = choose_configs(r); left > 0; left -= CONFIGS_PER_REQUEST) {
         struct describe_configs_request *q =
             ROUND_ARRAY(&r->scratch, struct describe_configs_request, 1);

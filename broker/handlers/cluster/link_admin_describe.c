@@ -245,6 +245,7 @@ static bool add_rounds(const struct description *d, struct peer_link_result_peer
     out->problem = v.problem;
     out->is_source_reachable = v.is_source_reachable;
     out->good_round_ms = v.good_round_unix_ms;
+    out->send_buffer_bytes = v.send_buffer_bytes;
     out->records_beyond_cut = v.records_beyond_cut;
     out->offsets_ms = v.offsets_unix_ms;
     out->offsets_wait_ms = v.offsets_wait_unix_ms;
