@@ -121,7 +121,7 @@ static void print_link(const struct cli *cli, const struct peer_link_result_peer
     struct str columns = admin_printf(
         cli->admin,
         "LINK=name state%s source source_cluster_id TOPICS=topic_pattern GROUPS=group_pattern%s "
-        "coordinator LAST_ROUND=last_round_time_ms%s%s%s",
+        "coordinator LAST_GOOD_ROUND=last_round_time_ms%s%s%s",
         l->problem.len > 0 ? " reason" : "", l->throttle > 0 ? " THROTTLE=throttle_bytes" : "",
         l->group_pattern.len > 0 ? " OFFSETS_AS_OF=offsets_time_ms" : "",
         l->copies_acls ? " acls_copied ACLS_AS_OF=acls_time_ms" : "",

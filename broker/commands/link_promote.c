@@ -127,9 +127,12 @@ static void print_promotion(const struct promotion *p, const json_t *topics)
     if (p->link.problem.len > 0)
         cli_say(cli, "The link has a problem: %.*s", STR_ARG(p->link.problem));
     cli_say(cli, "These topics become writable here when the source has stood still for five");
-    cli_say(cli, "seconds and all its records and group offsets are copied. If that takes more");
-    cli_say(cli, "than %s, they stay mirrors. Stop their producers and consumers first.",
+    cli_say(cli, "seconds and all is copied. If that takes more than %s, they stay mirrors.",
             units_format_duration(p->timeout_ms, timeout));
+    cli_say(cli, "Stop their producers and consumers first.");
+    if (p->link.group_pattern.len <= 0)
+        cli_say(cli,
+                "The link copies no group offsets. `fluxmq link alter --groups` changes that.");
 }
 
 /* When the mirror last had all records of the source, by the nodes' clocks. -1: never. */
@@ -232,6 +235,8 @@ static void print_plan(const struct promotion *p)
         print_failover(p, topics);
     else
         print_promotion(p, topics);
+    if (p->describe.topics.n == 0)
+        link_describe_print_notes(cli, &p->link, "not_mirrored");
     cli_say(cli, "%s", "");
     cli_say(cli, "The link cannot stop a producer at the source. If the source has an authorizer,");
     cli_say(cli, "this ACL does:");
