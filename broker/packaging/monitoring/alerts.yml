@@ -165,6 +165,63 @@ groups:
           summary: "{{ $labels.job }} does not update its offsets.export.topic."
           description: Tools that read the topic show old offsets. The brokers' logs give the reason.
 
+  - name: fluxmq-links
+    rules:
+      - alert: FluxmqLinkSourceUnreachable
+        expr: max by (job, link) (fluxmq_link_source_reachable) == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Link {{ $labels.link }} of {{ $labels.job }} cannot reach its source."
+          description: Its mirrors fall behind. Run fluxmq link describe, and see docs/links/README.md.
+
+      - alert: FluxmqLinkFails
+        expr: max by (job, link) (fluxmq_link_source_reachable - fluxmq_link_healthy) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The rounds of link {{ $labels.link }} of {{ $labels.job }} fail."
+          description: New topics, configs, group offsets or ACLs are not copied. Run fluxmq link describe.
+
+      - alert: FluxmqMirrorStopped
+        expr: max by (job, link) (fluxmq_link_stopped_topics) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Link {{ $labels.link }} of {{ $labels.job }} has stopped a mirror."
+          description: Run fluxmq link describe for the reason. Then fail the topic over, or delete it.
+
+      - alert: FluxmqMirrorLags
+        expr: max by (job, link) (fluxmq_link_lag_seconds) > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A mirror of link {{ $labels.link }} of {{ $labels.job }} is more than a minute behind."
+          description: A failover would lose those records. This is normal during the first copy.
+
+      - alert: FluxmqMirrorSkippedOffsets
+        expr: sum by (job, link) (increase(fluxmq_link_skipped_offsets_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The source of link {{ $labels.link }} deleted records before {{ $labels.job }} had copied them."
+          description: Raise the source's retention, or the link's throttle.
+
+      - alert: FluxmqLinkOffsetsDelayed
+        expr: max by (job, link) (fluxmq_link_offsets_age_seconds) > 300
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The group offsets of link {{ $labels.link }} of {{ $labels.job }} are more than 5 minutes old."
+          description: A mirror is behind, or a transaction hangs at the source. Run fluxmq link describe.
+
+      - alert: FluxmqRecordsBeyondCut
+        expr: max by (job, link) (fluxmq_link_records_beyond_cut) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The source of link {{ $labels.link }} has records that promoted topics of {{ $labels.job }} lack."
+          description: A producer still writes to the source, or a failover lost them. See docs/links/promote.md.
+
   - name: fluxmq-security
     rules:
       - alert: FluxmqCertificateExpires

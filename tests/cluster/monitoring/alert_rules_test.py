@@ -15,6 +15,7 @@ from tests.support.harness.provision import ROOT
 CONTROLLER = "kafka_controller_kafkacontroller_"
 REPLICAS = "kafka_server_replicamanager_"
 NODE = {"instance": "a"}
+LINK = {"link": "old"}
 FAULT_MINUTE = 80  # the faulty series are the healthy ones until then
 
 
@@ -62,6 +63,18 @@ CASES = {
     "FluxmqTransactionHoldsReaders": Case({"fluxmq_transaction_oldest_open_seconds": (299, 301)}, 1, {}),
     "FluxmqOffsetExportStalled": Case({"fluxmq_offset_export_timestamp_seconds": ((0, 60), 0),
                                        'fluxmq_offset_export_timestamp_seconds{instance="b"}': (0, 0)}, 5, {}),
+    "FluxmqLinkSourceUnreachable": Case({'fluxmq_link_source_reachable{link="old"}': (1, 0)}, 2, LINK),
+    # The link "gone" has the alert above instead.
+    "FluxmqLinkFails": Case({'fluxmq_link_source_reachable{link="old"}': (1, 1),
+                             'fluxmq_link_healthy{link="old"}': (1, 0),
+                             'fluxmq_link_source_reachable{link="gone"}': (0, 0),
+                             'fluxmq_link_healthy{link="gone"}': (0, 0)}, 5, LINK),
+    "FluxmqMirrorStopped": above_zero('fluxmq_link_stopped_topics{link="old"}', 1, LINK),
+    "FluxmqMirrorLags": Case({'fluxmq_link_lag_seconds{link="old",topic="t"}': (59, 61),
+                              'fluxmq_link_lag_seconds{link="old",topic="u"}': (59, 0)}, 5, LINK),
+    "FluxmqMirrorSkippedOffsets": Case({'fluxmq_link_skipped_offsets_total{link="old",topic="t"}': (7, 9)}, 0, LINK),
+    "FluxmqLinkOffsetsDelayed": Case({'fluxmq_link_offsets_age_seconds{link="old"}': (299, 301)}, 1, LINK),
+    "FluxmqRecordsBeyondCut": above_zero('fluxmq_link_records_beyond_cut{link="old"}', 1, LINK),
     "FluxmqCertificateExpires": Case({"fluxmq_tls_certificate_expiry_timestamp_seconds": (31 * 86400, 29 * 86400)},
                                      0, NODE),
     "FluxmqCertificateRefused": above_zero("fluxmq_tls_reload_failed", 10, NODE),

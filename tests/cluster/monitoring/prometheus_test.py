@@ -18,6 +18,7 @@ from tests.cluster.monitoring.servers import RULES
 from tests.runner.options import Option
 from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import PATIENCE, Cluster
+from tests.support.harness.cluster_links import Link
 from tests.support.harness.wait import eventually, patiently
 
 OPTIONS = {"count_panels": Option([], "also say how many panels of these dashboards of Strimzi have data", nargs="+",
@@ -140,6 +141,14 @@ def node_faults(cluster, query):
     expect(query, "both are back")
 
 
+def lost_source(link, query):
+    link.source.kill(1)
+    expect(query, "the source of a link is killed", ["LinkSourceUnreachable"], quiet=[])
+    link.json("failover", "--yes")
+    link.json("delete", "--yes")
+    expect(query, "the link is deleted")
+
+
 def full_disk(cluster, query):
     """The reserve is larger than any disk."""
     for reserve, firing in ((1 << 60, ["DiskFull"]), (-1, [])):
@@ -171,9 +180,12 @@ def slow_consumer(cluster, query):
 @pytest.mark.usefixtures("monitoring_programs")
 def test_dashboard_and_alerts(options):
     with (Cluster(fluxmq=options.fluxmq, properties={"offsets.export.topic": "offsets"}) as cluster,
-          tempfile.TemporaryDirectory() as directory):
+          Cluster(1, fluxmq=options.fluxmq) as source, tempfile.TemporaryDirectory() as directory):
         cluster.start()
         cluster.create("orders", partitions=6)
+        source.start()
+        source.create("mirrored", replication_factor=1)
+        link = Link(cluster, source).create("--topics", "mirrored", "--groups", ".*")
         targets = {broker.metrics_port: pod_labels(node) for node, broker in cluster.nodes.items()}
         with servers.prometheus(directory, targets, quick_rules()) as query:
             with load(cluster, directory):
@@ -182,5 +194,6 @@ def test_dashboard_and_alerts(options):
                     count_panels(query, path)
                 check_names(cluster)
                 expect(query, "the loaded cluster is healthy")
+            lost_source(link, query)
             for scenario in (slow_consumer, node_faults, full_disk, unclean_election):
                 scenario(cluster, query)
