@@ -22,6 +22,7 @@ from tests.support.harness.wire import kafka as wire
 from tests.support.harness.wire.acls import PASSWORD
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster
+from tests.support.harness.cluster_links import Link, produce, two_clusters
 
 OPTIONS = {"chromium": Option(None, "the browser's binary", metavar="BIN"),
            "screenshots": Option(None, "a folder for a picture of each page", type=Path, metavar="DIR")}
@@ -29,9 +30,10 @@ FLAGS = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-backgro
          "--disable-component-update", "--disable-sync"]
 DESKTOP, PHONE = {"width": 1200, "height": 790}, {"width": 375, "height": 740}
 PAGES = ["", "nodes", "nodes/2", "topics", "topics/orders", "topics/orders/configs", "topics/orders/records",
-         "topics/payloads/records/0/oldest", "groups", "groups/billing", "transactions", "acls", "schemas",
+         "topics/payloads/records/0/oldest", "groups", "groups/billing", "transactions", "links", "acls",
+         "schemas", "topics/orders/schemas",
          "schemas/subjects/orders-value", "schemas/subjects/orders-value/2/4", "schemas/subjects/orders-shop.Click",
-         "schemas/subjects/money", "schemas/ids/2", "topics/orders/schemas", "topics/orders/records/1/oldest"]
+         "schemas/subjects/money", "schemas/ids/2", "topics/orders/records/1/oldest"]
 PATIENCE_MS = 90000
 MANY = 10000
 
@@ -374,4 +376,32 @@ def test_during_an_upgrade(options):
         t.open("topics/orders/records")
         t.page.locator(".record summary").click()
         t.shows("a record of an older leader has its bytes and a reason", re.compile("older release.*61 62 63", re.S))
+        t.close()
+
+
+@pytest.mark.slow
+@pytest.mark.namespaces("net")
+@pytest.mark.packages("chromium")
+@pytest.mark.requirements("tests/cluster/console/requirements.txt")
+def test_links(options):
+    with two_clusters(options.fluxmq) as (source, target), sync_api().sync_playwright() as playwright:
+        for topic in ("orders", "payments"):
+            source.create(topic, 2, replication_factor=1)
+        target.create("payments", replication_factor=1)
+        produce(source, "orders", [b"x"] * 1234)
+        fixture.succeed(source, lambda conn: not any(group_wire.commit(conn, MARKUP, {("orders", 0): 1}).values()))
+        Link(target, source).create("--groups", ".*").wait_caught_up(["orders"])
+        t = Tab(launch(playwright, options), fixture.Client(target.nodes[1]).node, options.screenshots)
+        for path, text in {"links": words("old", "running", r"\S+", "1 mirroring", "0"),
+                           "links/old": re.compile(f"orders.*mirroring.*{re.escape(MARKUP)}.*copied.*payments", re.S),
+                           "links/old/orders": words("1,234", "1,234", "0"),
+                           "links/none": "The link does not exist.",
+                           "topics": words("orders", "mirror"),
+                           "topics/orders": "read-only mirror of link old. It is mirroring."}.items():
+            t.open(path)
+            t.shows(f"#/{path} shows the link", text)
+            t.shoot(path, full_page=True)
+        source.kill(1)
+        t.open("")
+        t.shows("the overview has the link's problem", "link old: the source is unreachable")
         t.close()
