@@ -330,7 +330,10 @@ static void check_epoch_ends(struct walk *w, int64_t start, int64_t end)
                           "epoch %d starts at offset %" PRId64
                           ", but the log ends at offset %" PRId64,
                           e->v[e->count - 1].epoch, e->v[e->count - 1].start_offset, end);
-    if (w->facts->known && start < end && e->v[0].start_offset != start &&
+    /* A follower of a mirror may have begun in a gap, and its first epoch at the batch after it. */
+    bool begins_in_gap = w->gaps && e->v[0].start_offset > start;
+
+    if (w->facts->known && start < end && e->v[0].start_offset != start && !begins_in_gap &&
         e->v[0].start_offset < end)
         verify_report_add(w->report, FINDING_EPOCH_CHECKPOINT, walk_weight(w, end), path, 0, -1, -1,
                           "the first epoch starts at offset %" PRId64

@@ -306,6 +306,8 @@ static void finish_indexes(struct walk *w, struct segment_walk *s)
                   w->next_offset);
     if (s->max_timestamp < 0)
         return; /* no record has a timestamp */
+    if (w->next_offset - 1 - s->base > INT32_MAX)
+        return; /* its only batch follows a gap so wide that no entry can name it */
     /* Both indexes get their entries together; the time index one more when it is sealed. */
     walk_path(w, s->base, ".timeindex", path);
     if (s->indexed_max >= 0 && (last_time == NULL || last_time->key < s->indexed_max))
