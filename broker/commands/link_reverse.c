@@ -187,7 +187,7 @@ static bool call_some(struct run *x, const char *action, int32_t *next)
         return true;
     call.is_dry_run = x->is_plan;
     admin_need_memory(CODEC_ARRAY_PLAIN(x->a->arena, call.topics, count));
-    ADMIN_ARRAY(x->a, call.topic_offsets, count, peer_link_call_peer_topic_offsets);
+    (void)ADMIN_ARRAY(x->a, call.topic_offsets, count, peer_link_call_peer_topic_offsets);
     for (int32_t i = 0; i < count; i++) {
         call.topics.v[i] = chosen[i]->name;
         call.topic_offsets.v[i].offsets = chosen[i]->saved_ends;
