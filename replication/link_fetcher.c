@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/mutant.h"
 #include "replication/link_fetcher_internal.h"
 
 #define SESSIONS_MAX      1000
@@ -311,7 +312,7 @@ static void name_partition(struct link_partition *p, struct fetch_request_fetch_
     out->partition = p->index;
     out->current_leader_epoch = p->leader_epoch;
     out->fetch_offset = p->asked_offset;
-    out->last_fetched_epoch = is_at_end ? p->next_epoch : -1; /* N2 */
+    out->last_fetched_epoch = is_at_end && !MUTANT(202) ? p->next_epoch : -1; /* N2 */
     out->partition_max_bytes = (int32_t)(p->phase == LINK_VERIFY ? VERIFY_BYTES : bytes);
 }
 

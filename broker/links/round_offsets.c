@@ -339,7 +339,7 @@ static enum link_group_state plan_offset(struct round_offsets *c, const struct s
         o.partition < t->count ? t->partitions[o.partition].ends[END_LOCAL_STABLE] : -1;
     bool is_ahead = o.offset > stable && (left_out_reason(t->mirror) != NULL || !MUTANT(207));
 
-    if (has_old && !old.is_copied) /* N8 */
+    if (has_old && !old.is_copied && !MUTANT(208)) /* N8 */
         return LINK_GROUP_MOVED;
     if (o.offset < 0)
         return LINK_GROUP_FAILED;

@@ -1,6 +1,7 @@
 /* raft-meta/fsm/fsm_link_offsets.c -- the committed offsets that a link copies (N8). */
 #include <string.h>
 
+#include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_group.h"
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/fsm_link.h"
@@ -14,7 +15,7 @@ static bool copy_offset(struct fsm_step *s, struct str group, const struct topic
     struct committed_offset old;
     bool has_old = g != NULL && group_image_offset(g, place, &old);
 
-    if (has_old && !old.is_copied) /* N8: a local commit wins */
+    if (has_old && !old.is_copied && !MUTANT(208)) /* N8: a local commit wins */
         return false;
     if (offset < 0) {
         if (has_old)
