@@ -22,7 +22,7 @@ bool link_state_parse(const uint8_t *p, size_t size, int32_t *writable_epoch)
     int32_t epoch;
 
     if (!text_line(&rest, &version) || !text_line(&rest, &line) || text_word(&line).len <= 0 ||
-        !parse_int32(text_word(&line), &epoch) || epoch <= 0)
+        !parse_int32(text_word(&line), &epoch) || epoch < 0)
         return false;
     /* Formatting the value again checks the version, the names and the CRC at once. */
     format(&expected, epoch);

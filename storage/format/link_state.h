@@ -1,5 +1,6 @@
 /* storage/format/link_state.h -- the file fluxmq-link, which names the first leader epoch in which
- * clients could write to a promoted mirror (N6). A log that was never promoted has no such file.
+ * clients could write to a promoted mirror (N6). Each mirror has the file before its first batch,
+ * with the epoch 0 until it is promoted. Recovery knows by it that the log is a mirror.
  *
  * The file is text, with the lines "version: 0", "writable_epoch: " and "crc: ". The last one holds
  * the CRC-32C of the lines before it.

@@ -304,7 +304,7 @@ static bool has_room(struct log *l, const struct record_batch *b, int64_t now_un
 
     if (l->room_closed || l->roll_wanted || s == NULL || s->file == NULL ||
         log_cleaned_is_wanted(l) || log_write_back_blocks(l) ||
-        l->link.stored_epoch != l->link.writable_epoch) /* N6 */
+        !log_link_is_stored(&l->link)) /* N6 */
         return false;
     if (must_roll(l, s, b, now_unix_ms)) {
         l->roll_wanted = true;

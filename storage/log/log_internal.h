@@ -102,9 +102,16 @@ struct log_cleaning {
 /* See log_link.h. */
 struct log_link {
     bool was_mirror;
+    bool has_file;          /* fluxmq-link exists and is valid */
     int32_t writable_epoch; /* 0: the log has not been promoted */
     int32_t stored_epoch;   /* what fluxmq-link holds */
 };
+
+/* Appends wait until this is true. */
+static inline bool log_link_is_stored(const struct log_link *k)
+{
+    return !k->was_mirror || (k->has_file && k->stored_epoch == k->writable_epoch);
+}
 
 struct log {
     atomic_int refs;

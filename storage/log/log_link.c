@@ -37,6 +37,7 @@ enum err log_load_link(struct log *l, struct errmsg *why)
 
     mutex_lock(&l->lock);
     l->link.writable_epoch = l->link.stored_epoch = epoch;
+    l->link.has_file = e == ERR_NONE;
     mutex_unlock(&l->lock);
     return e;
 }
@@ -45,7 +46,7 @@ enum err log_store_wanted_link(struct log *l, struct errmsg *why)
 {
     mutex_lock(&l->lock);
     int32_t epoch = l->link.writable_epoch;
-    bool is_stored = epoch == l->link.stored_epoch;
+    bool is_stored = log_link_is_stored(&l->link);
 
     mutex_unlock(&l->lock);
     if (is_stored)
@@ -54,8 +55,10 @@ enum err log_store_wanted_link(struct log *l, struct errmsg *why)
     enum err e = link_state_write(l->env, l->folder, epoch, why);
 
     mutex_lock(&l->lock);
-    if (e == ERR_NONE)
+    if (e == ERR_NONE) {
         l->link.stored_epoch = epoch;
+        l->link.has_file = true;
+    }
     mutex_unlock(&l->lock);
     return e;
 }

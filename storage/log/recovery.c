@@ -616,7 +616,11 @@ static const char *misfit(struct recovery *r, int64_t base)
         return NULL;
     if (last->next_offset > base)
         return "overlaps the previous segment";
-    return may_have_gaps(r) ? NULL : "leaves a gap after the previous segment";
+    /* A mirror's gaps lie inside its segments, because a roll begins at the log's end. So a gap
+     * before a segment means that a power failure took the end of the previous one. */
+    bool has_lost_records = r->folder->link && base > r->recovery_point;
+
+    return !has_lost_records && may_have_gaps(r) ? NULL : "leaves a gap after the previous segment";
 }
 
 /* A segment without records in the midst of others: all that its name says is said by them. */

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "storage/os/disk_posix.h"
+#include "storage/log/log_link.h"
 #include "storage/log/log_internal.h"
 #include "storage/log/recovery.h"
 #include "tests/support/c/log_fixture.h"
@@ -854,6 +855,24 @@ static void copied_gaps_are_no_damage(void **state)
     assert_int_equal(truncate(log_fixture_path(f, path, FIRST), (off_t)(size / 4 * 3)), 0);
     log_fixture_open(f);
     assert_non_null(log_offline_reason(f->log));
+}
+
+/* A power failure may keep a segment and lose the records of the one before it. */
+static void a_mirror_has_no_gap_between_segments(void **state)
+{
+    struct log_fixture *f = *state;
+    char path[1024];
+
+    f->config.segment_bytes = 100;
+    log_configure(f->log, &f->config);
+    log_link_set(f->log, 0);
+    for (int offset = 50; offset < 53; offset++)
+        copy_batch(f, offset);
+    log_fixture_crash(f);
+    assert_int_equal(truncate(log_fixture_path(f, path, "00000000000000000051.log"), 0), 0);
+    log_fixture_open(f);
+    assert_null(log_offline_reason(f->log));
+    assert_int_equal(log_end_offset(f->log), 51);
 }
 
 /* Only a log that Kafka has left is forgiven missing offsets: a marker that is not ours any more is
@@ -1841,6 +1860,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(kill_loses_nothing),
         TEST(copied_gaps_are_no_damage),
+        TEST(a_mirror_has_no_gap_between_segments),
         TEST(damaged_marker_excuses_no_gap),
         TEST(a_wide_gap_is_no_damage),
         TEST(a_follower_takes_batches_larger_than_a_segment),
