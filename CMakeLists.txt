@@ -253,7 +253,8 @@ if(FLUXMQ_TESTS)
     add_test(NAME sim.core COMMAND sim_core_check)
     set_tests_properties(sim.core PROPERTIES TIMEOUT 120 ENVIRONMENT
         "ASAN_OPTIONS=detect_leaks=0:detect_stack_use_after_return=0")
-    file(GLOB SIM CONFIGURE_DEPENDS tests/sim/*.c tests/sim/workloads/*.c tests/sim/checkers/*.c)
+    file(GLOB SIM CONFIGURE_DEPENDS tests/sim/*.c tests/sim/workloads/*.c tests/sim/checkers/*.c
+        tests/sim/links/*.c)
     list(FILTER SIM EXCLUDE REGEX "_check\\.c$")
     if(EXISTS ${CMAKE_SOURCE_DIR}/tests/sim/main.c)
         add_executable(fluxmq_sim ${SIM})

@@ -344,6 +344,11 @@ void plan_format(const struct plan *p, char out[96])
 
     for (int i = 0; i < WORKLOAD_COUNT; i++)
         clients = MAX(clients, p->clients[i]);
+    if (p->has_link) {
+        snprintf(out, 96, "l=1,n=%d,k=%x,f=%x,s=%llu", p->nodes, p->link_kinds, p->faults,
+                 (unsigned long long)(p->faults_ns / SIM_MS(1)));
+        return;
+    }
     snprintf(out, 96, "n=%d,w=%x,f=%x,s=%llu,c=%d,m=%d,e=%x", p->nodes, p->workloads, p->faults,
              (unsigned long long)(p->faults_ns / SIM_MS(1)), clients, p->min_isr_moves, p->extras);
 }
@@ -368,6 +373,7 @@ bool plan_apply(struct plan *p, const char *text)
     if (strstr(text, "f=") == NULL)
         p->faults &= (1u << FAULT_LATER) - 1;
     p->extras = 0;
+    p->has_link = false;
     while (*text != '\0') {
         char *end = NULL;
         char key = *text;
@@ -375,7 +381,7 @@ bool plan_apply(struct plan *p, const char *text)
 
         if (text[1] != '=')
             return false;
-        value = strtoull(text + 2, &end, strchr("wfe", key) != NULL ? 16 : 10);
+        value = strtoull(text + 2, &end, strchr("wfek", key) != NULL ? 16 : 10);
         if (end == text + 2 || (*end != '\0' && *end != ','))
             return false;
         if (key == 'n' && (value == 1 || value == 3 || value == 5))
@@ -392,6 +398,10 @@ bool plan_apply(struct plan *p, const char *text)
             clients = (int)MIN(value, 100ull);
         else if (key == 'm')
             p->min_isr_moves = value != 0;
+        else if (key == 'l')
+            p->has_link = value != 0;
+        else if (key == 'k')
+            p->link_kinds = (uint32_t)value;
         else
             return false;
         text = *end == ',' ? end + 1 : end;

@@ -24,9 +24,10 @@
 #include "protocol/base/mutant.h"
 #include "protocol/records/crc32c.h"
 #include "tests/sim/farm.h"
+#include "tests/sim/links/sites.h"
 
 #define CHUNK            100 /* seeds of one line in the ledger */
-#define TOTALS_MAX       384
+#define TOTALS_MAX       512
 #define SHOWN_FAILURES   5
 #define MUTANT_SEEDS     10000
 #define OUTPUT_SHOWN_MAX 60000
@@ -137,6 +138,31 @@ static const char *const checked_of_clusters[] = {
 static const char *const checked_later[] = {
     "A1", "A2",  "A3", "B1", "B2", "G1", "G2", "G3", "KV2", "KV3", "KV5", "KV6", "KV7", "P6",
     "P7", "R15", "T1", "T2", "T3", "T4", "T5", "T6", "SR1", "SR3", "SR4", "SR5", "SR6"};
+
+/* The same for the seeds with two clusters, if there are at least CHUNK of them. */
+static const char *const expected_of_links[] = {
+    "link: producer ids collide",
+    "link: caught up at the end",
+    "link: group offset caught up",
+    "link: records deleted",
+    "link: start offset followed",
+    "link: partition added",
+    "link: topic added",
+    "link: paused",
+    "link: long outage",
+    "link: stopped, diverged",
+    "link: stopped, recreated",
+    "link: stopped, behind for too long",
+    "link: promoted",
+    "link: promotion abandoned",
+    "link: forgotten producer wrote",
+    "link: failed over",
+    "link: reversed",
+    "link: reversed with a truncation",
+};
+static const char *const checked_of_links[] = {"N1",        "N2",       "N3",     "N4", "N5",
+                                               "N6",        "N7",       "N8",     "N9", "N10",
+                                               "promotion", "reversal", "hanging"};
 
 struct total {
     char what[72];
@@ -446,6 +472,19 @@ static int check_rare(struct totals *t, const char *plan)
     return rare;
 }
 
+static int check_rare_of_links(struct totals *t)
+{
+    uint64_t all = t->seeds;
+    int rare = 0;
+
+    t->seeds = total_of(t, SITES_RUN, false)->seeds;
+    if (t->seeds >= CHUNK)
+        rare = check_all(t, expected_of_links, ARRAY_COUNT(expected_of_links), false) +
+               check_all(t, checked_of_links, ARRAY_COUNT(checked_of_links), true);
+    t->seeds = all;
+    return rare;
+}
+
 static int compare_totals(const void *a, const void *b)
 {
     return strcmp(((const struct total *)a)->what, ((const struct total *)b)->what);
@@ -494,8 +533,9 @@ static int run_many(const struct arguments *a)
     print_totals(t, wall_s() - begin);
     if (skipped > 0)
         printf("%" PRIu64 " seeds more had passed before, by the ledger\n", skipped);
-    if (t->seeds >= CHUNK)
+    if (t->seeds >= CHUNK && (a->plan == NULL || strstr(a->plan, "l=1") == NULL))
         rare = check_rare(t, a->plan);
+    rare += check_rare_of_links(t);
     ledger_close(&l);
     farm_free(farm);
 
@@ -513,7 +553,8 @@ static bool draw_plan(const struct arguments *a, uint64_t seed, struct plan *p)
     if (a->plan == NULL || plan_apply(p, a->plan))
         return true;
     fprintf(stderr,
-            "--plan: expected n=NODES,w=HEX,f=HEX,s=MILLISECONDS,c=CLIENTS,m=0|1,e=HEX, found %s\n",
+            "--plan: expected n=NODES,w=HEX,f=HEX,s=MILLISECONDS,c=CLIENTS,m=0|1,e=HEX,"
+            "l=0|1,k=HEX, found %s\n",
             a->plan);
     return false;
 }
@@ -528,7 +569,10 @@ static void print_plan(const struct plan *p)
         if ((p->faults & (1u << i)) != 0)
             printf(" [%s]", fault_name((enum fault_kind)i));
     printf("; clients:");
-    for (int i = 0; i < WORKLOAD_COUNT; i++)
+    for (int i = 0; i < LINK_KIND_COUNT && p->has_link; i++)
+        if ((p->link_kinds & 1u << i) != 0)
+            printf(" [%s]", link_kind_name((enum link_kind)i));
+    for (int i = 0; i < WORKLOAD_COUNT && !p->has_link; i++)
         if (p->clients[i] > 0)
             printf(" %d [%s]", p->clients[i], workload_name((enum workload)i));
     printf("\n");
@@ -599,6 +643,7 @@ static int run_regressions(const struct arguments *a)
         plan_draw(&p, seed);
         p.nodes = 1; /* unless the line says otherwise */
         p.extras = 0;
+        p.has_link = false;
         if (fields == 2 && !plan_apply(&p, plan)) {
             fprintf(stderr, "%s: not a plan: %s\n", a->regressions, plan);
             fclose(f);

@@ -122,6 +122,34 @@ enum extra {
 };
 const char *extra_name(enum extra e);
 
+/* What a run of two linked clusters may have (tests/sim/links/sites.h). */
+#define LINK_KINDS(X)                                                                              \
+    X(WRITERS, "idempotent producers")                                                             \
+    X(TRANSACTIONS, "transactional producers")                                                     \
+    X(KEYED, "a compacted topic")                                                                  \
+    X(APPLICATION, "a read-process-write application")                                             \
+    X(TRIMMING, "DeleteRecords and retention")                                                     \
+    X(GROWTH, "new partitions, topics and configs")                                                \
+    X(PAUSES, "pauses")                                                                            \
+    X(PROMOTE, "promotions")                                                                       \
+    X(FORGOTTEN, "a forgotten producer")                                                           \
+    X(FAILOVER, "failovers")                                                                       \
+    X(REVERSE, "reversals")                                                                        \
+    X(OUTAGES, "long outages of the link")                                                         \
+    X(SOURCE_LOSS, "a source that loses records")                                                  \
+    X(RECREATE, "a recreated topic")                                                               \
+    X(LOCAL_COMMITS, "commits on both sides")                                                      \
+    X(STRAY, "writes to mirrors")                                                                  \
+    X(MIRROR_LOSS, "mirrors that lose records")
+
+enum link_kind {
+#define LINK_KIND_ENUM_(name, text) WITH_##name,
+    LINK_KINDS(LINK_KIND_ENUM_)
+#undef LINK_KIND_ENUM_
+        LINK_KIND_COUNT
+};
+const char *link_kind_name(enum link_kind k);
+
 #define SCHEMA_CLIENTS 4
 
 #define NODES_MAX ORACLE_NODES_MAX
@@ -149,6 +177,9 @@ struct plan {
     int64_t session_ms, lag_ms, fetch_wait_ms, recovery_wait_ms;
     bool min_isr_moves; /* min.insync.replicas is lowered where too few are in sync */
     bool near_readers;  /* followers serve consumers of their rack (KIP-392) */
+    /* With a link, `link_kinds` replaces the workloads and the extras. */
+    bool has_link;
+    uint32_t link_kinds;
 };
 /* The kinds from WORKLOAD_LATER and FAULT_LATER on are drawn apart, so that what older seeds and
  * plans do stays as it was: a plan that is written down has only those of them that it names. So it

@@ -44,7 +44,14 @@ static void drop_kinds(struct shrinking *s, struct plan *p)
         if (smaller.faults != p->faults)
             keep_if_fails(s, p, &smaller, fault_name((enum fault_kind)i));
     }
-    for (int i = 0; i < WORKLOAD_COUNT; i++) {
+    for (int i = 0; i < LINK_KIND_COUNT && p->has_link; i++) {
+        struct plan smaller = *p;
+
+        smaller.link_kinds &= ~(1u << i);
+        if (smaller.link_kinds != p->link_kinds)
+            keep_if_fails(s, p, &smaller, link_kind_name((enum link_kind)i));
+    }
+    for (int i = 0; i < WORKLOAD_COUNT && !p->has_link; i++) {
         struct plan smaller = *p;
 
         smaller.workloads &= ~(1u << i);
@@ -52,7 +59,7 @@ static void drop_kinds(struct shrinking *s, struct plan *p)
         if (smaller.workloads != p->workloads)
             keep_if_fails(s, p, &smaller, workload_name((enum workload)i));
     }
-    for (int i = 0; i < EXTRA_COUNT; i++) {
+    for (int i = 0; i < EXTRA_COUNT && !p->has_link; i++) {
         struct plan smaller = *p;
 
         smaller.extras &= ~(1u << i);

@@ -241,7 +241,7 @@ static int join_cluster(const struct machine *m, char own[][192])
     used = (size_t)snprintf(own[n], sizeof own[0], "controller.quorum.voters=");
     for (int i = 1; i <= voters; i++)
         used += (size_t)snprintf(own[n] + used, sizeof own[0] - used, "%s%d@m%d:%d",
-                                 i > 1 ? "," : "", i, i, QUORUM_PORT);
+                                 i > 1 ? "," : "", i, m->o.base + i, QUORUM_PORT);
     CHECK(used < sizeof own[0]);
     return n + 1;
 }
@@ -258,7 +258,7 @@ struct machine *machine_new(struct sim *s, const struct machine_options *o)
     m->second_directory = 2;
     (void)snprintf(m->log_dirs, sizeof m->log_dirs, "log.dirs=" DATA_DIR);
     (void)snprintf(m->name, sizeof m->name, "m%d", o->number);
-    (void)snprintf(m->own[n++], sizeof m->own[0], "node.id=%d", o->number);
+    (void)snprintf(m->own[n++], sizeof m->own[0], "node.id=%d", o->number - o->base);
     if (o->voters > 1)
         n += join_cluster(m, m->own + n);
     else

@@ -20,6 +20,7 @@ struct machine;
 
 struct machine_options {
     int number;           /* its node id, and "mN" in the network */
+    int base;             /* in a second cluster: node N runs on machine `base` + N */
     int voters;           /* nodes 1 to N form the quorum; 0 or 1: this one alone */
     bool founder;         /* node 1 forms it alone instead, and the others join it as voters */
     int workers;          /* of its node */
