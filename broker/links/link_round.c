@@ -3,10 +3,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define CALL_TIMEOUT_MS    15000
-#define COMMAND_TIMEOUT_MS 30000
-#define RESPONSE_BYTES_MAX ((size_t)64 << 20)
-#define PAUSE_MS_MIN       10 /* between two rounds */
+#define CALL_TIMEOUT_MS     15000
+#define COMMAND_TIMEOUT_MS  30000
+#define RESPONSE_BYTES_MAX  ((size_t)64 << 20)
+#define CALLS_IN_FLIGHT_MAX 8  /* bounds the memory of responses */
+#define PAUSE_MS_MIN        10 /* between two rounds */
 
 static void ask_local_ends_if_waiting(struct link_round *r)
 {
@@ -119,20 +120,12 @@ static void complete_report(struct link_round *r)
         v->stopped_topics += m->state == MIRROR_STOPPED;
 }
 
-static bool has_running_mirror(const struct round_topics *l)
-{
-    for (int32_t k = 0; k < l->count; k++)
-        if (mirror_is_running(l->topics[k].mirror))
-            return true;
-    return false;
-}
-
 static void show_report(struct link_round *r)
 {
     struct round_report *old = r->shown;
     struct str problem = r->report->view.problem;
     bool had_problem = old != NULL && old->view.problem.len > 0;
-    bool copies_offsets = r->group_pattern != NULL && has_running_mirror(r->topics);
+    bool copies_offsets = r->group_pattern != NULL && round_topics_has_running(r->topics);
 
     /* The text is the source's in part, and may differ in every round. */
     if (problem.len > 0 && !had_problem)
@@ -245,6 +238,7 @@ struct link_round *link_round_new(struct round_owner *o, const struct link_image
     r->topic_pattern = link_pattern_new(l->settings.topics);
     r->group_pattern = link_pattern_new(l->settings.groups);
     r->health.began_unix_ms = env_unix_ms(o->node->env);
+    list_init(&r->queued_calls);
     arena_init(&r->scratch, ROUND_ARENA_BYTES);
     loop_timer_init(&r->timer, o->loop, begin_round);
     round_deadline_init(r);
@@ -308,6 +302,33 @@ void link_round_end(struct link_round *r)
 
 /* ---- calls ---- */
 
+/* The queued calls to a broker that has just failed would only wait for the same timeout. */
+static void drop_calls_like(struct link_round *r, const struct round_call *failed)
+{
+    for (struct list_node *n = r->queued_calls.head.next, *next = NULL; n != &r->queued_calls.head;
+         n = next) {
+        const struct round_call *c = CONTAINER_OF(n, struct round_call, node);
+
+        next = n->next;
+        if (r->is_ending ||
+            (c->is_local == failed->is_local && c->call.broker == failed->call.broker)) {
+            list_remove(n);
+            r->pending--;
+        }
+    }
+}
+
+static void send_calls(struct link_round *r)
+{
+    while (r->calls_in_flight < CALLS_IN_FLIGHT_MAX && !list_empty(&r->queued_calls)) {
+        struct round_call *c =
+            CONTAINER_OF(list_pop_front(&r->queued_calls), struct round_call, node);
+
+        r->calls_in_flight++;
+        link_client_ask(c->is_local ? r->local : r->source, &c->call);
+    }
+}
+
 static void on_response(struct link_call *call)
 {
     struct round_call *c = CONTAINER_OF(call, struct round_call, call);
@@ -323,6 +344,10 @@ static void on_response(struct link_call *call)
             c->take(r, c);
         link_call_release(call);
     }
+    r->calls_in_flight--;
+    if (call->failure == LINK_UNREACHABLE || r->is_ending)
+        drop_calls_like(r, c);
+    send_calls(r);
     round_on_done(r);
 }
 
@@ -354,7 +379,8 @@ struct round_call *round_call_new(struct link_round *r, int32_t broker, int16_t 
 void round_ask(struct round_call *c)
 {
     c->round->pending++;
-    link_client_ask(c->is_local ? c->round->local : c->round->source, &c->call);
+    list_push_back(&c->round->queued_calls, &c->node);
+    send_calls(c->round);
 }
 
 void round_release(struct link_round *r)
@@ -405,6 +431,16 @@ struct round_command *round_command_new(struct link_round *r, const char *purpos
     struct round_command *c = ROUND_ARRAY(&r->scratch, struct round_command, 1);
 
     round_command_init(r, c, purpose);
+    return c;
+}
+
+struct round_command *round_note_new(struct link_round *r, const char *purpose)
+{
+    struct round_command *c = round_command_new(r, purpose);
+
+    c->command.body_case = META_COMMAND__BODY_LINK_ROUND;
+    c->command.link_round = ROUND_ARRAY(&r->scratch, MetaLinkRound, 1);
+    meta_link_round__init(c->command.link_round);
     return c;
 }
 

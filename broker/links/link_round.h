@@ -27,6 +27,7 @@ struct round_owner {
 
 struct round_call {
     struct link_call call;
+    struct list_node node; /* while it is queued */
     struct link_round *round;
     /* Runs if there is a response. Without it, the response is kept until round_release(). */
     void (*take)(struct link_round *r, struct round_call *c);
@@ -79,6 +80,8 @@ struct link_round {
     struct arena scratch;
     struct round_report *report;
     struct round_call *kept;
+    struct list queued_calls;
+    int calls_in_flight;
     bool has_proposed;
     int64_t again_ms; /* when the next round begins, after this one's end */
     uint64_t ends_asked_ns;
@@ -126,6 +129,8 @@ void round_release(struct link_round *r); /* the kept response */
 /* A fenced command without a body. */
 void round_command_init(struct link_round *r, struct round_command *c, const char *purpose);
 struct round_command *round_command_new(struct link_round *r, const char *purpose);
+/* A LinkRound command with an empty body. */
+struct round_command *round_note_new(struct link_round *r, const char *purpose);
 void round_propose(struct round_command *c);
 /* Something that link_round_end() has waited for is over. */
 void round_on_done(struct link_round *r);

@@ -3,6 +3,7 @@
 #include "broker/links/round_topics.h"
 
 #define VALUE_BYTES_MAX 64
+#define PERIOD_MS_MIN   500
 
 /* The sizes and ages of segments are here because retention and compaction act on whole segments.
  * The keys that must agree with each other come last. */
@@ -100,6 +101,6 @@ int64_t round_topic_caught_up_period_ms(const struct round_topic *t, const struc
         !str_eq_lit(policy, "delete") &&
         image_config_get(i, CONFIG_TOPIC, t->name, STR_LIT("delete.retention.ms"), &retention) &&
         parse_int64(retention, &retention_ms))
-        return MIN(MAX(retention_ms / 4, (int64_t)250), (int64_t)ROUND_CAUGHT_UP_MS);
-    return ROUND_CAUGHT_UP_MS;
+        return MAX(retention_ms / 4, (int64_t)PERIOD_MS_MIN);
+    return INT64_MAX;
 }

@@ -65,13 +65,15 @@ static void change_topics(struct link_round *r, const struct change *how)
     struct round_topic **chosen = ROUND_ARRAY(&r->scratch, struct round_topic *, l->count);
     int32_t count = 0, room = COMMAND_PARTITIONS_MAX;
 
-    for (struct round_topic *t = l->topics; t < l->topics + l->count; t++) {
-        int32_t size = how->size_of(r, t);
+    /* A change that was refused before comes last, so that it does not hold up the others. */
+    for (int32_t k = 0; k < 2 * l->count; k++) {
+        struct round_topic *t = &l->topics[k % l->count];
+        int32_t size = t->memory.was_refused == (k >= l->count) ? how->size_of(r, t) : -1;
 
-        if (size > room) {
+        if (size > room && !t->memory.was_refused) {
             t->memory.was_tried = false;
             round_hurry(r, FIRST_COPY_LOOK_MS);
-        } else if (size >= 0) {
+        } else if (size >= 0 && size <= room) {
             room -= size;
             chosen[count++] = t;
         }
@@ -90,7 +92,8 @@ static void take_items(struct link_round *r, struct round_command *c, enum err w
         const MetaItemOutcome *item =
             whole == ERR_NONE && (size_t)k < o->n_items ? o->items[k] : NULL;
 
-        if (item != NULL && item->error == 0) {
+        t->memory.was_refused = item == NULL || item->error != 0;
+        if (!t->memory.was_refused) {
             round_hurry(r, FIRST_COPY_LOOK_MS);
             if (t->local == NULL)
                 log_info(r->home->logger, "link", "%s: created the mirror %s", r->name,
@@ -302,37 +305,31 @@ static int compare_catch_ups(const void *a, const void *b)
 
 static void propose_caught_up(struct link_round *r, const struct catch_up *first, int32_t count)
 {
-    struct round_command *c = round_command_new(r, "note that mirrors have caught up");
-    MetaLinkRound *body = ROUND_ARRAY(&r->scratch, MetaLinkRound, 1);
+    struct round_command *c = round_note_new(r, "note that mirrors have caught up");
+    MetaLinkRound *body = c->command.link_round;
 
-    meta_link_round__init(body);
     body->caught_up_unix_ms = first->unix_ms;
     body->caught_up = ROUND_ARRAY(&r->scratch, ProtobufCBinaryData, count);
     for (int32_t k = 0; k < count; k++)
         body->caught_up[body->n_caught_up++] = copy_id(r, &first[k].id);
-    c->command.body_case = META_COMMAND__BODY_LINK_ROUND;
-    c->command.link_round = body;
     round_propose(c);
 }
 
 /* N5: the leaders follow the source's start offsets when the image shows a later copy of offsets.
- */
+ * A group that the link may not read must not keep every mirror from deleting records. */
 static void note_offsets(struct link_round *r)
 {
-    const struct link_image *l = link_table_find(image_links(r->image), str_from(r->name));
+    const struct round_offsets *stored = r->stored_offsets;
     int64_t period_ms =
         OFFSETS_NOTE_ROUNDS * config_number(r->home->config, NULL, "link.sync.interval.ms");
 
-    if (r->offsets_unix_ms == 0 || llabs(r->offsets_unix_ms - l->offsets_unix_ms) < period_ms)
+    if (stored == NULL || stored->has_gap ||
+        llabs(stored->read_unix_ms - r->link->offsets_unix_ms) < period_ms)
         return;
 
-    struct round_command *c = round_command_new(r, "note that group offsets are stored");
-    MetaLinkRound *body = ROUND_ARRAY(&r->scratch, MetaLinkRound, 1);
+    struct round_command *c = round_note_new(r, "note that group offsets are stored");
 
-    meta_link_round__init(body);
-    body->offsets_unix_ms = r->offsets_unix_ms;
-    c->command.body_case = META_COMMAND__BODY_LINK_ROUND;
-    c->command.link_round = body;
+    c->command.link_round->offsets_unix_ms = stored->read_unix_ms;
     round_propose(c);
 }
 
@@ -348,10 +345,11 @@ void round_note_caught_up(struct link_round *r)
             continue;
 
         int64_t period_ms = round_topic_caught_up_period_ms(t, r->image);
-        int64_t unix_ms = round_topic_caught_up(l, t, r->ends_asked_unix_ms, period_ms);
+        int64_t unix_ms = round_topic_caught_up(l, t, r->ends_asked_unix_ms,
+                                                MIN(period_ms, (int64_t)ROUND_CAUGHT_UP_MS));
 
         is_fetching |= mirror_is_fetching(t->mirror);
-        if (mirror_is_fetching(t->mirror) && period_ms < ROUND_CAUGHT_UP_MS)
+        if (mirror_is_fetching(t->mirror))
             round_hurry(r, period_ms);
         if (unix_ms != 0)
             due[count++] = (struct catch_up){unix_ms, t->local->id};

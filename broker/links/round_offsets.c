@@ -19,8 +19,10 @@ static bool is_linked(const struct round_topic *t)
 struct round_offsets *round_offsets_new(const struct round_topics *l, uint64_t now_ns,
                                         int64_t unix_ms)
 {
+    if (!round_topics_has_running(l))
+        return NULL;
+
     struct round_offsets *c = xcalloc(1, sizeof *c);
-    bool has_running = false;
 
     arena_init(&c->arena, ROUND_ARENA_BYTES);
     c->read_ns = now_ns;
@@ -30,15 +32,11 @@ struct round_offsets *round_offsets_new(const struct round_topics *l, uint64_t n
     for (const struct round_topic *t = l->topics; t < l->topics + l->count; t++) {
         if (!is_linked(t))
             continue;
-        has_running |= mirror_is_running(t->mirror);
         c->is_stable |= t->promotion != 0 && t->memory.ready_since_ns != 0;
         c->topics[c->topic_count++] = (struct source_topic){
             .name = str_from(round_text(&c->arena, t->name)), .id = t->local->id, .is_exact = true};
     }
-    if (has_running)
-        return c;
-    round_offsets_free(c);
-    return NULL;
+    return c;
 }
 
 void round_offsets_free(struct round_offsets *c)
@@ -235,6 +233,8 @@ bool round_offsets_take_ends(struct round_offsets *c, const struct round_topics 
             continue;
         if (!c->has_ends)
             s->has_offsets = round_topic_is_confirmed(t);
+        else if (!s->has_offsets && round_topic_is_confirmed(t))
+            return false;
         if (s->target.ends == NULL) /* A later end is at least as safe. */
             s->target = round_topic_target(t, &c->arena);
         for (int32_t p = 0; round_topic_is_confirmed(t) && p < MIN(s->target.count, t->count);
@@ -245,12 +245,17 @@ bool round_offsets_take_ends(struct round_offsets *c, const struct round_topics 
                 return false;
         }
     }
-    for (const struct source_group *g = c->groups; g != NULL && g < c->groups + c->group_count; g++)
-        if (!g->is_read)
-            round_offsets_fail(c,
-                               "The source has not returned the offsets of the group '%.*s' (%s).",
-                               MIN(g->id.len, GROUP_NAME_SHOWN), g->id.ptr,
-                               g->error != ERR_NONE ? err_name(g->error) : "no response");
+    c->has_gap = !c->is_listed;
+    for (int32_t k = 0; k < c->group_count; k++) {
+        const struct source_group *g = &c->groups[k];
+
+        if (g->is_read)
+            continue;
+        c->has_gap |= g->error != ERR_GROUP_AUTHORIZATION_FAILED;
+        round_offsets_fail(c, "The source has not returned the offsets of the group '%.*s' (%s).",
+                           MIN(g->id.len, GROUP_NAME_SHOWN), g->id.ptr,
+                           g->error != ERR_NONE ? err_name(g->error) : "no response");
+    }
     c->has_ends = true;
     return true;
 }
@@ -343,6 +348,8 @@ static enum link_group_state plan_offset(struct round_offsets *c, const struct s
         return LINK_GROUP_MOVED;
     if (o.offset < 0)
         return LINK_GROUP_FAILED;
+    if (s->has_offsets && o.partition >= t->count) /* The topic has no such partition. */
+        return LINK_GROUP_COPIED;
     if (!s->has_offsets || stable < 0) {
         s->is_exact = false;
         return LINK_GROUP_LOWERED;

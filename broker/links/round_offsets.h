@@ -52,6 +52,7 @@ struct round_offsets {
     bool is_stable;              /* it was read with RequireStable, as a promotion needs it */
     bool has_ends;               /* the round that read it has taken its targets */
     bool is_listed;              /* every broker has listed its groups */
+    bool has_gap;                /* a group is missing for another reason than a denial */
     struct errmsg problem;       /* why a group is missing; empty: none is */
     struct source_topic *topics; /* sorted by name */
     int32_t topic_count;
@@ -78,7 +79,8 @@ void round_offsets_take(struct round_offsets *c,
                         const struct offset_fetch_response_offset_fetch_response_group *in);
 
 /* Call it in each round, after round_topics_confirm(). It takes the targets that are still missing.
- * Returns false if the copy must be dropped, because the source has lost records since. */
+ * Returns false if the copy must be dropped, because the source has lost records since, or because
+ * it lacks the offsets of a topic that a new copy would have. */
 bool round_offsets_take_ends(struct round_offsets *c, const struct round_topics *l);
 /* N7: whether the offsets may be stored. It names the topics that it waits for in `report`,
  * unless that is NULL. */

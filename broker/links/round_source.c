@@ -33,13 +33,9 @@ void round_ask_topics(struct link_round *r)
 
 static void store_cluster_id(struct link_round *r, struct str id)
 {
-    struct round_command *c = round_command_new(r, "store the source's cluster id");
-    MetaLinkRound *body = ROUND_ARRAY(&r->scratch, MetaLinkRound, 1);
+    struct round_command *c = round_note_new(r, "store the source's cluster id");
 
-    meta_link_round__init(body);
-    body->source_cluster_id = round_text(&r->scratch, id);
-    c->command.body_case = META_COMMAND__BODY_LINK_ROUND;
-    c->command.link_round = body;
+    c->command.link_round->source_cluster_id = round_text(&r->scratch, id);
     round_propose(c);
 }
 

@@ -34,6 +34,14 @@ bool round_topics_has_broker(const struct round_topics *l, int32_t id)
            bsearch(&id, l->brokers, (size_t)l->broker_count, sizeof id, compare_ids) != NULL;
 }
 
+bool round_topics_has_running(const struct round_topics *l)
+{
+    for (int32_t k = 0; k < l->count; k++)
+        if (mirror_is_running(l->topics[k].mirror))
+            return true;
+    return false;
+}
+
 void round_topics_follow(struct round_topics *l, const struct image *i, struct str link)
 {
     for (struct round_topic *t = l->topics; t < l->topics + l->count; t++) {

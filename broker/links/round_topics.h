@@ -52,8 +52,9 @@ struct round_memory {
     struct round_target target;          /* N9 */
     int64_t target_unix_ms;
     int64_t beyond_cut;
-    bool was_tried;  /* a round has asked for its configs */
-    struct str note; /* what has failed in that attempt */
+    bool was_tried;   /* a round has asked for its configs */
+    bool was_refused; /* this cluster has refused the last change */
+    struct str note;  /* what has failed in that attempt */
 };
 
 struct round_topic {
@@ -101,6 +102,7 @@ void round_topics_free(struct round_topics *l); /* NULL is allowed */
 /* Points `local` and `mirror` into a newer image. */
 void round_topics_follow(struct round_topics *l, const struct image *i, struct str link);
 struct round_topic *round_topics_find(const struct round_topics *l, struct str name);
+bool round_topics_has_running(const struct round_topics *l); /* a running mirror */
 bool round_topics_has_broker(const struct round_topics *l, int32_t id);
 /* Takes the second Metadata response. */
 void round_topics_confirm(struct round_topics *l, const struct metadata_response *m);
@@ -150,7 +152,8 @@ struct str_array round_config_keys(struct arena *a);
 /* Keeps the values that this cluster accepts, and notes the others. */
 void round_topic_take_configs(struct round_topics *l, struct round_topic *t, const struct image *i,
                               const struct describe_configs_response_describe_configs_result *in);
-/* N9: how often the image should note that the mirror has caught up. */
+/* N9: how often the image must note that a compacted mirror has caught up. It is INT64_MAX for any
+ * other mirror. */
 int64_t round_topic_caught_up_period_ms(const struct round_topic *t, const struct image *i);
 
 #endif
