@@ -31,16 +31,22 @@ def delete_before(source, topic, before):
         assert wire.delete_records(conn, [(topic, [(0, before)])])[topic, 0] == (0, before)
 
 
-def write_transactions(conn):
+def connect_to_coordinator(source):
+    with source.nodes[1].connect() as conn:
+        node = patiently(lambda: max(txn.find_coordinator(conn, "t")[1], 0), PATIENCE, what="a coordinator")
+    return source.nodes[node].connect()
+
+
+def write_transactions(source, leader):
     """One transaction commits, one aborts, and the last stays open. Returns its producer."""
     place = ("txns", 0)
-    patiently(lambda: txn.find_coordinator(conn, "t")[0] == 0, PATIENCE, what="a coordinator")
-    _, producer = ask(txn.init, conn, "t", 10 * 60 * 1000)
-    for sequence, (value, commit) in enumerate([(b"committed", True), (b"aborted", False), (b"open", None)]):
-        assert ask(txn.add_partitions, conn, producer, [place]) == {place: 0}
-        assert ask(txn.produce, conn, producer, place, sequence, value) == 0
-        if commit is not None:
-            assert ask(txn.end, conn, producer, commit)[0] == 0
+    with connect_to_coordinator(source) as conn:
+        _, producer = ask(txn.init, conn, "t", 10 * 60 * 1000)
+        for sequence, (value, commit) in enumerate([(b"committed", True), (b"aborted", False), (b"open", None)]):
+            assert ask(txn.add_partitions, conn, producer, [place]) == {place: 0}
+            assert ask(txn.produce, leader, producer, place, sequence, value) == 0
+            if commit is not None:
+                assert ask(txn.end, conn, producer, commit)[0] == 0
     return producer
 
 
@@ -60,7 +66,7 @@ def fill(source):
             for partition in range(3):
                 records = [(b"key", rng.randbytes(300), ()) for _ in range(5)]
                 wire.produce(conn, "codecs", partition, wire.encode_batch(records, compression=codec))
-        producer = write_transactions(conn)
+        producer = write_transactions(source, conn)
         compacted = keyed.KeyedTopic("compacted")
 
         def has_gaps():
@@ -116,7 +122,7 @@ def check_deletions(link, producer):
     # The open transaction holds the group offsets back (N7), and with them the deletion.
     time.sleep(2)  # longer than the leader takes to follow a start that is due
     assert offset(target, "deleted", which=wire.EARLIEST) == 0
-    with source.nodes[1].connect() as conn:
+    with connect_to_coordinator(source) as conn:
         assert ask(txn.end, conn, producer, True)[0] == 0
     wait_start(target, "deleted", 25)
     assert_equal(link, "deleted", "skipped", "txns")
