@@ -30,7 +30,8 @@ const age = (ms) => ms === null ? undefined : Date.now() - ms;
 const STATE = {title: "State", value: (row) => row.state, show: (row) => stateBadge(row.state)};
 
 /** @type {import("./table.js").Column<Lag>[]} */
-const LAG = [numbers("Lag", (row) => row.lag ?? undefined), numbers("Behind", (row) => row.lag_ms ?? undefined, duration)];
+const LAG = [numbers("Lag", (row) => row.lag ?? undefined),
+  numbers("Behind", (row) => row.lag_ms ?? undefined, duration)];
 
 /** @param {ClusterLink} l */
 const sourceOf = (l) => l.source ?? `config ${l.source_config ?? ""}`;
@@ -110,7 +111,8 @@ export function linkPage(name) {
     parts: [settings, figures, mirrors.element, groups.element, notes.element],
     async load(problems) {
       const [l] = await loadLinks(problems, {link: name});
-      update(settings, `Source ${sourceOf(l)}, topics ${l.topic_pattern ?? "none"}, groups ${l.group_pattern ?? "none"}`);
+      update(settings,
+        `Source ${sourceOf(l)}, topics ${l.topic_pattern ?? "none"}, groups ${l.group_pattern ?? "none"}`);
       update(figures, l.reason !== null && notice("bad", l.reason), tiles([
         ["State", l.state, TONES[l.state] ?? "warn"],
         ["Topics", count(l.topic_count)],

@@ -69,8 +69,8 @@ def creating(t, link):
     check([p["end_offset"] for p in orders["partitions"]] == [1, 2, 3], "each leader adds its partition", orders)
     check((found["cluster_id"], found["source_cluster_id"]) ==
           (link.target.metadata().cluster_id, link.source.metadata().cluster_id), "it names both clusters", found)
-    check(orders["source_topic_id"] == Tool(t.binary, link.source.bootstrap).json("topic", "describe", "orders")[0]["id"],
-          "it names the source's topic id", orders)
+    (original,) = Tool(t.binary, link.source.bootstrap).json("topic", "describe", "orders")
+    check(orders["source_topic_id"] == original["id"], "it names the source's topic id", orders)
     says(link.run("describe", "orders"), 0, "SOURCE-END", "billing")
     says(t.run("link", "list"), 0, "3 mirroring")
     t.refuses(1, "still a mirror", "link", "delete", "old", "--yes")
@@ -78,7 +78,8 @@ def creating(t, link):
 
 def other_views(t, link, folder):
     marks = {topic["topic"]: topic.get("link") for topic in t.json("topic", "list")}
-    check(marks == {"local": None, "orders": "old", "payments": "old", "payouts": "old"}, "topic list marks mirrors", marks)
+    check(marks == {"local": None, "orders": "old", "payments": "old", "payouts": "old"},
+          "topic list marks mirrors", marks)
     says(t.run("topic", "describe", "orders"), 0, "of link old, read-only, mirroring")
     status_says(t, 0, "link old: running; topics: 3 mirroring; lag: 0 records and ")
     t.out("debug-bundle", "--output", str(folder / "bundle.tar.gz"))
@@ -93,7 +94,8 @@ def other_views(t, link, folder):
 
 def steering(link):
     changed = link.json("alter", "--throttle", "100MiB")
-    check((changed["throttle_bytes"], changed["group_pattern"]) == (100 << 20, ".*"), "alter changes one setting", changed)
+    check((changed["throttle_bytes"], changed["group_pattern"]) == (100 << 20, ".*"),
+          "alter changes one setting", changed)
     check(link.json("pause", "orders")["topics"] == ["orders"], "pause names what it has paused")
     link.wait_state("orders", "paused")
     says(link.run("promote", "--yes"), 1, "topic orders is paused")
@@ -105,7 +107,8 @@ def promoting(t, link):
     says(link.run("promote", "orders", "--dry-run"), 0, "--deny-principal 'User:*' --operation Write --topic orders")
     says(link.run("promote", "orders"), 1, "add --yes")
     producer = open_transaction(link.source, "payments")
-    says(link.run("promote", "payments", "--yes", "--timeout", "2s"), 1, "the promotion of topic payments was abandoned")
+    says(link.run("promote", "payments", "--yes", "--timeout", "2s"), 1,
+         "the promotion of topic payments was abandoned")
     check(link.topics()["payments"]["state"] == "mirroring", "an abandoned promotion leaves a mirror")
 
     # Node 1 is the command's only address. The transaction delays the group offsets until that node is dead.
@@ -135,7 +138,8 @@ def failing_over(t, link):
     result = link.json("failover", "--yes")
     payments = result["topics"][0]
     check(result["promoted"] and [topic["state"] for topic in result["topics"]] == ["promoted"] * 2, "failover", result)
-    check((payments["aborted_transactions"], payments["partitions"][0]["cut"]) == (1, 4), "it names the abort", payments)
+    check((payments["aborted_transactions"], payments["partitions"][0]["cut"]) == (1, 4),
+          "it names the abort", payments)
     check(payments["missing_records"] == 0 and payments["complete_time_ms"], "it says what is missing", payments)
     check(end_offsets(link.target, "payments") == [5], "the abort's marker follows the cut")
     check(not any("link" in topic for topic in t.json("topic", "list")), "a promoted topic has no mark")
@@ -183,7 +187,8 @@ def test_rights_and_secrets(fluxmq, tmp_path):
     with (SecuredBroker(["link"], fluxmq=fluxmq) as source,
           SecuredBroker(["viewer", "stranger"], properties, fluxmq=fluxmq) as target):
         theirs, admin = (Tool(fluxmq, node.start().bootstrap) for node in (source, target))
-        viewer, stranger = (Tool(fluxmq, f"{target.host}:{target.users_port}", *login(u)) for u in ("viewer", "stranger"))
+        viewer, stranger = (Tool(fluxmq, f"{target.host}:{target.users_port}", *login(user))
+                            for user in ("viewer", "stranger"))
         theirs.out("topic", "create", "shown", "hidden", "hidden-too", "-p", "1")
         admin.out("topic", "create", "hidden-too")
         with source.connect() as conn:
@@ -192,7 +197,8 @@ def test_rights_and_secrets(fluxmq, tmp_path):
                 patiently(lambda group=group: not any(groups.commit(conn, group, {("shown", 0): 0}).values()), PATIENCE)
         with target.connect() as conn:
             acls.create_acls(conn, [Acl("viewer", "Describe", "Cluster"), Acl("viewer", "Describe", "Topic", "shown"),
-                                    Acl("viewer", "Describe", "Group", "shown"), Acl("stranger", "Read", "Topic", "shown")])
+                                    Acl("viewer", "Describe", "Group", "shown"),
+                                    Acl("stranger", "Read", "Topic", "shown")])
 
         dead = f"127.0.0.1:{free_ports(1)[0]}"
         says(admin.run("link", "create", "dead", "--source", dead, "--topics", ".*"), 0, dead, "keeps trying")
@@ -206,13 +212,14 @@ def test_rights_and_secrets(fluxmq, tmp_path):
                   [g["state"] for g in d["groups"]] == ["copied"] * 2, PATIENCE, 0.1, "the link runs with these rights")
 
         seen = viewer.out("link", "describe", "old", "--json").decode()
-        check('"shown"' in seen and '"hidden"' not in seen and "hidden-too" not in seen and '"hidden_topics": 1' in seen,
-              "a description has only what the principal may describe", seen)
+        check('"shown"' in seen and '"hidden"' not in seen and "hidden-too" not in seen and
+              '"hidden_topics": 1' in seen, "a description has only what the principal may describe", seen)
         for action in (["pause"], ["resume"], ["alter", "--acls"], ["failover", "shown", "--yes", "--json"]):
             viewer.refuses(1, "CLUSTER_AUTHORIZATION_FAILED", "link", action[0], "old", *action[1:])
         viewer.refuses(1, "may not describe", "link", "promote", "old", "--yes")
         stranger.refuses(1, "CLUSTER_AUTHORIZATION_FAILED", "link", "list")
-        check([(x["topic"], x["link"]) for x in stranger.json("topic", "list")] == [("shown", "old")], "it sees the mark")
+        check([(x["topic"], x["link"]) for x in stranger.json("topic", "list")] == [("shown", "old")],
+              "the mark of a mirror needs no right on the cluster")
         admin.refuses(1, "not HOST:PORT", "link", "alter", "old", "--source", "link:hunter2@127.0.0.1:1")
         admin.out("link", "pause", "old", "shown")
         patiently(lambda: "pause link old: shown" in audit.read_text(), PATIENCE, 0.1, "the audit log has the change")
