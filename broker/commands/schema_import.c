@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "broker/cli/output.h"
-#include "broker/commands/import_plan.h"
+#include "broker/client/import_plan.h"
 #include "broker/commands/import_source.h"
 #include "broker/commands/schema_call.h"
 #include "broker/os/interrupt.h"

@@ -8,7 +8,7 @@
  */
 #include <stdlib.h>
 
-#include "broker/commands/import_plan.h"
+#include "broker/client/import_plan.h"
 #include "broker/commands/record_encoder.h"
 #include "broker/text/words.h"
 

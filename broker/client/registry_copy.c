@@ -1,4 +1,4 @@
-#include "broker/commands/registry_copy.h"
+#include "broker/client/registry_copy.h"
 
 #include <openssl/evp.h>
 #include <stdlib.h>

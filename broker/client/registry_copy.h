@@ -1,4 +1,4 @@
-/* broker/commands/registry_copy.h -- the contents of a schema registry, read through its REST API.
+/* broker/client/registry_copy.h -- the contents of a schema registry, read through its REST API.
  *
  * It walks the subjects and their versions, because not every registry has GET /schemas. A registry
  * may lack contexts and modes. Every reply is untrusted input.
@@ -6,8 +6,8 @@
  * Thread:    one. Calls block.
  * Ownership: a copy owns all that it points to.
  */
-#ifndef FLUXMQ_BROKER_COMMANDS_REGISTRY_COPY_H
-#define FLUXMQ_BROKER_COMMANDS_REGISTRY_COPY_H
+#ifndef FLUXMQ_BROKER_CLIENT_REGISTRY_COPY_H
+#define FLUXMQ_BROKER_CLIENT_REGISTRY_COPY_H
 
 #include "broker/client/registry_schema.h"
 

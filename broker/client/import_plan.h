@@ -1,4 +1,4 @@
-/* broker/commands/import_plan.h -- what `fluxmq schema import` must change so that this registry
+/* broker/client/import_plan.h -- what `fluxmq schema import` must change so that this registry
  * has all that the source has, and what prevents that.
  *
  * I1  If an id, a GUID or a version would name two schemas, the plan has a conflict.
@@ -9,10 +9,10 @@
  * Thread:    any; no I/O.
  * Ownership: a plan borrows from both copies.
  */
-#ifndef FLUXMQ_BROKER_COMMANDS_IMPORT_PLAN_H
-#define FLUXMQ_BROKER_COMMANDS_IMPORT_PLAN_H
+#ifndef FLUXMQ_BROKER_CLIENT_IMPORT_PLAN_H
+#define FLUXMQ_BROKER_CLIENT_IMPORT_PLAN_H
 
-#include "broker/commands/registry_copy.h"
+#include "broker/client/registry_copy.h"
 
 #define IMPORT_FINDINGS_MAX 20
 

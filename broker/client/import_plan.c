@@ -1,4 +1,4 @@
-#include "broker/commands/import_plan.h"
+#include "broker/client/import_plan.h"
 
 #include <stdarg.h>
 #include <stdlib.h>
