@@ -4,6 +4,7 @@
 #include <strings.h>
 
 #include "broker/cli/output.h"
+#include "broker/client/import_calls.h"
 #include "broker/commands/commands.h"
 #include "broker/commands/schema_call.h"
 #include "broker/commands/schema_import.h"
@@ -117,7 +118,7 @@ static struct str read_body(struct cli *cli)
         if (!read_reference(a, s.subject, text, &s.references[s.reference_count++]))
             return STR_NULL;
     buffer_init(&b, BODY_BYTES_MAX);
-    schema_call_begin_body(&s, &b);
+    import_calls_begin_body(&s, &b);
     buffer_add_char(&b, '}');
     admin_need_memory(!b.overflowed && arena_str(a->arena, buffer_str(&b), &body));
     buffer_deinit(&b);

@@ -181,18 +181,3 @@ bool schema_call_version_flag(struct cli *cli, const char *name, int32_t *out)
                name, text.ptr);
     return false;
 }
-
-void schema_call_begin_body(const struct registry_schema *s, struct buffer *out)
-{
-    buffer_printf(out, "{\"schemaType\":\"%s\",\"schema\":", schema_format_name(s->format));
-    buffer_add_json_string(out, s->text);
-    buffer_add_text(out, ",\"references\":[");
-    for (int32_t i = 0; i < s->reference_count; i++) {
-        buffer_add_text(out, i > 0 ? ",{\"name\":" : "{\"name\":");
-        buffer_add_json_string(out, s->references[i].name);
-        buffer_add_text(out, ",\"subject\":");
-        buffer_add_json_string(out, s->references[i].subject);
-        buffer_printf(out, ",\"version\":%d}", s->references[i].version);
-    }
-    buffer_add_char(out, ']');
-}

@@ -44,7 +44,4 @@ struct str schema_call_setting(struct admin *a, const char *route, struct str su
  * version is -1. */
 MUST_USE bool schema_call_version_flag(struct cli *cli, const char *name, int32_t *out);
 
-/* Begins the JSON object of a registration, and leaves it open for further members. */
-void schema_call_begin_body(const struct registry_schema *s, struct buffer *out);
-
 #endif

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "broker/cli/output.h"
-#include "broker/client/import_plan.h"
+#include "broker/client/import_calls.h"
 #include "broker/commands/import_source.h"
 #include "broker/commands/schema_call.h"
 #include "broker/os/interrupt.h"
@@ -16,7 +16,7 @@
 struct import {
     struct cli *cli;
     struct admin *admin;
-    struct import_source source;
+    struct registry_source source;
     struct registry_copy theirs, ours;
     struct import_plan plan;
     bool *is_open;        /* for each scope: this run may have put it into IMPORT mode */
@@ -37,7 +37,7 @@ static const char *name_of(struct admin *a, const struct copied_scope *s)
 
 static bool read_source(struct import *im)
 {
-    struct registry_client client = import_source_client(&im->source);
+    struct registry_client client = registry_source_client(&im->source);
     struct errmsg why;
     enum err e = registry_copy_read(&client, NULL, &im->theirs, &why);
 
@@ -149,32 +149,12 @@ static bool lift_overrides(struct import *im)
     return true;
 }
 
-static void add_member(struct buffer *body, const char *key, struct str json)
-{
-    if (str_is_null(json))
-        return;
-    buffer_printf(body, ",\"%s\":", key);
-    buffer_add_str(body, json);
-}
-
 static bool add_version(struct import *im, const struct copied_version *v)
 {
     const struct registry_schema *s = &v->schema;
     struct admin *a = im->admin;
+    struct registry_request q = import_calls_add(a->arena, v, &im->body);
     struct registry_reply reply;
-
-    buffer_truncate(&im->body, 0);
-    schema_call_begin_body(s, &im->body);
-    buffer_printf(&im->body, ",\"id\":%d,\"version\":%d", s->id, s->version);
-    if (!str_is_null(s->guid)) /* the plan has checked its characters */
-        buffer_printf(&im->body, ",\"guid\":\"%.*s\"", STR_ARG(s->guid));
-    add_member(&im->body, "metadata", v->metadata);
-    add_member(&im->body, "ruleSet", v->rule_set);
-    buffer_add_char(&im->body, '}');
-
-    struct registry_request q = {
-        "POST", admin_printf(a, "/subjects/%s/versions", schema_call_escape(a, s->subject)),
-        buffer_str(&im->body)};
 
     return schema_call(a, q, &reply, "add version %d of subject %.*s", s->version,
                        STR_ARG(s->subject));
@@ -182,10 +162,7 @@ static bool add_version(struct import *im, const struct copied_version *v)
 
 static bool delete_version(struct admin *a, const struct registry_schema *s)
 {
-    struct registry_request q = {.method = "DELETE",
-                                 .target =
-                                     admin_printf(a, "/subjects/%s/versions/%d",
-                                                  schema_call_escape(a, s->subject), s->version)};
+    struct registry_request q = import_calls_soft_delete(a->arena, s);
     struct registry_reply reply;
 
     /* After a broken connection, the call's first copy may have deleted it. */
@@ -215,30 +192,18 @@ static bool change_versions(struct import *im)
     return true;
 }
 
-/* The body of a PUT. It is null if the scope has no config. */
-static struct str config_of(struct admin *a, const struct copied_scope *s)
-{
-    if (str_is_null(s->level))
-        return s->config;
-    return admin_printf(a, "{\"compatibility\":\"%.*s\"%s%.*s", STR_ARG(s->level),
-                        str_is_null(s->config) ? "}" : ",", MAX(s->config.len - 1, 0),
-                        str_is_null(s->config) ? "" : s->config.ptr + 1);
-}
-
-/* A PUT keeps the members that it does not name, so such a config is removed first. */
 static bool put_config(struct admin *a, const struct import_scope *s)
 {
-    struct registry_request q = {"DELETE", schema_call_setting(a, "/config", s->now.name),
-                                 STR_NULL};
+    struct registry_request removal, put;
     struct registry_reply reply;
 
-    if ((!str_is_null(s->now.config) || str_is_null(s->wanted.level)) &&
-        !schema_call(a, q, &reply, "replace the config of %s", name_of(a, &s->now)) &&
+    import_calls_config(a->arena, s, &removal, &put);
+    if (removal.method != NULL &&
+        !schema_call(a, removal, &reply, "replace the config of %s", name_of(a, &s->now)) &&
         reply.status != HTTP_NOT_FOUND)
         return false;
-    q = (struct registry_request){"PUT", q.target, config_of(a, &s->wanted)};
-    return str_is_null(q.body) ||
-           schema_call(a, q, &reply, "set the config of %s", name_of(a, &s->now));
+    return put.method == NULL ||
+           schema_call(a, put, &reply, "set the config of %s", name_of(a, &s->now));
 }
 
 /* A context or the registry is opened only if it is read-only, so that other clients can go on. */
@@ -313,6 +278,11 @@ static bool carry_out(struct import *im)
 }
 
 /* ---- verifying ---- */
+
+static struct str config_of(struct admin *a, const struct copied_scope *s)
+{
+    return import_calls_config_body(a->arena, s);
+}
 
 static const char *first_difference(struct import *im)
 {
