@@ -43,6 +43,18 @@ static const struct copied_version *twin_in(const struct registry_copy *c,
     return registry_copy_version(c, v->schema.subject, v->schema.version);
 }
 
+static struct import_scope *scope_of(const struct planner *p, const struct copied_version *v)
+{
+    return &p->plan->scopes[registry_copy_scope(p->source, v->schema.subject) - p->source->scopes];
+}
+
+/* Marks the subject of a version of the source, and returns the list for its conflict. */
+static struct import_findings *blame(struct planner *p, const struct copied_version *v)
+{
+    scope_of(p, v)->has_conflict = true;
+    return &p->plan->conflicts;
+}
+
 /* ---- ids and GUIDs (I1) ---- */
 
 struct claim {
@@ -86,13 +98,13 @@ static bool is_same_schema(const struct claim *x, const struct claim *y)
     return memcmp(x->version->digest, y->version->digest, sizeof x->version->digest) == 0;
 }
 
-static void check_id(struct import_plan *p, const struct claim *first, const struct claim *c)
+static void check_id(struct planner *p, const struct claim *first, const struct claim *c)
 {
     bool has_other_guid =
         !uuid_is_zero(&first->guid) && !uuid_is_zero(&c->guid) && !uuid_eq(&first->guid, &c->guid);
 
     if (!is_same_schema(first, c) || has_other_guid)
-        find(&p->conflicts,
+        find(blame(p, c->version),
              "id %d is version %d of subject %.*s in the source, but %s in version %d of subject "
              "%.*s %s",
              c->version->schema.id, VERSION_ARG(c->version),
@@ -100,22 +112,23 @@ static void check_id(struct import_plan *p, const struct claim *first, const str
              VERSION_ARG(first->version), first->is_here ? "here" : "in the source");
 }
 
-static void check_guid(struct import_plan *p, const struct claim *first, const struct claim *c)
+static void check_guid(struct planner *p, const struct claim *first, const struct claim *c)
 {
     if (!uuid_is_zero(&c->guid) && !is_same_schema(first, c))
-        find(&p->conflicts,
+        find(blame(p, c->version),
              "the GUID of version %d of subject %.*s in the source names another schema in version "
              "%d of subject %.*s %s",
              VERSION_ARG(c->version), VERSION_ARG(first->version),
              first->is_here ? "here" : "in the source");
 }
 
-static struct claim claim_of(struct import_plan *p, const struct copied_version *v, bool is_here)
+static struct claim claim_of(struct planner *p, const struct copied_version *v, bool is_here)
 {
     struct claim c = {.version = v, .is_here = is_here};
 
     if (!str_is_null(v->schema.guid) && !schema_guid_parse(v->schema.guid, &c.guid))
-        find(&p->conflicts, "version %d of subject %.*s has a malformed GUID", VERSION_ARG(v));
+        find(is_here ? &p->plan->conflicts : blame(p, v),
+             "version %d of subject %.*s has a malformed GUID", VERSION_ARG(v));
     return c;
 }
 
@@ -126,22 +139,22 @@ static void check_claims(struct planner *p)
     size_t count = 0;
 
     for (int32_t i = 0; i < p->here->version_count; i++)
-        claims[count++] = claim_of(p->plan, &p->here->versions[i], true);
+        claims[count++] = claim_of(p, &p->here->versions[i], true);
     for (int32_t i = 0; i < p->source->version_count; i++)
-        claims[count++] = claim_of(p->plan, &p->source->versions[i], false);
+        claims[count++] = claim_of(p, &p->source->versions[i], false);
     qsort(claims, count, sizeof *claims, by_id);
     for (size_t first = 0, i = 1; i < count; i++) {
         if (compare_ids(&claims[first], &claims[i]) != 0)
             first = i;
         else if (!claims[i].is_here)
-            check_id(p->plan, &claims[first], &claims[i]);
+            check_id(p, &claims[first], &claims[i]);
     }
     qsort(claims, count, sizeof *claims, by_guid);
     for (size_t first = 0, i = 1; i < count; i++) {
         if (!uuid_eq(&claims[first].guid, &claims[i].guid))
             first = i;
         else if (!claims[i].is_here)
-            check_guid(p->plan, &claims[first], &claims[i]);
+            check_guid(p, &claims[first], &claims[i]);
     }
     free(claims);
 }
@@ -149,17 +162,16 @@ static void check_claims(struct planner *p)
 static void check_version(struct planner *p, const struct copied_version *v)
 {
     const struct copied_version *twin = twin_in(p->here, v);
-    struct import_findings *conflicts = &p->plan->conflicts;
 
     if (twin != NULL && twin->schema.id != v->schema.id)
-        find(conflicts, "version %d of subject %.*s has the id %d in the source, but %d here",
+        find(blame(p, v), "version %d of subject %.*s has the id %d in the source, but %d here",
              VERSION_ARG(v), v->schema.id, twin->schema.id);
     if (v->schema.id == 0)
-        find(conflicts, "version %d of subject %.*s has the id 0, but ids start at 1 here",
+        find(blame(p, v), "version %d of subject %.*s has the id 0, but ids start at 1 here",
              VERSION_ARG(v));
     if (v->schema.text.len > SCHEMA_TEXT_BYTES_MAX ||
         v->schema.reference_count > SCHEMA_IMPORTS_MAX)
-        find(conflicts,
+        find(blame(p, v),
              "version %d of subject %.*s has more than 1 MiB, or more than %d references",
              VERSION_ARG(v), SCHEMA_IMPORTS_MAX);
 }
@@ -194,7 +206,7 @@ static void lose_reference(struct planner *p, const struct copied_version *v, in
         return;
     m->is_skipped = true;
     p->plan->skipped += v->schema.is_deleted;
-    find(v->schema.is_deleted ? &p->plan->notes : &p->plan->conflicts,
+    find(v->schema.is_deleted ? &p->plan->notes : blame(p, v),
          "%sversion %d of subject %.*s references version %d of subject %.*s, which the source "
          "does not show%s",
          v->schema.is_deleted ? "the soft-deleted " : "", VERSION_ARG(v), r->version,
@@ -224,8 +236,10 @@ static struct mark *visit(struct planner *p, struct mark *m)
     if (next == NULL || next->is_skipped)
         lose_reference(p, v, m->next_reference);
     else if (next->state == MARK_VISITING)
-        find(&p->plan->conflicts, "the references of version %d of subject %.*s lead back to it",
+        find(blame(p, v), "the references of version %d of subject %.*s lead back to it",
              VERSION_ARG(v));
+    else if (scope_of(p, used)->has_conflict)
+        scope_of(p, v)->has_conflict = true;
     m->next_reference++;
     return m;
 }
@@ -265,8 +279,9 @@ static void decide_step(struct planner *p, struct import_step *step)
 
 static void plan_versions(struct planner *p)
 {
-    for (int32_t i = 0; i < p->source->version_count; i++) {
+    for (int32_t i = 0; i < p->source->version_count; i++)
         check_version(p, &p->source->versions[i]);
+    for (int32_t i = 0; i < p->source->version_count; i++) {
         for (struct mark *m = &p->marks[i]; m != NULL && m->state != MARK_ORDERED;)
             m = visit(p, m);
     }

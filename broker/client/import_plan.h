@@ -30,6 +30,8 @@ struct import_step {
 struct import_scope {
     struct copied_scope now, wanted;
     bool sets_config, sets_mode;
+    /* A version of the subject has a conflict, or references a subject that has one. */
+    bool has_conflict;
 };
 
 struct import_plan {

@@ -2,9 +2,10 @@
 
 #include "broker/text/rows.h"
 
-static const char *const NOTE_KINDS[] = {"not_mirrored",    "topic_warnings",    "promotion_waits",
-                                         "beyond_cut",      "offsets_waits",     "offsets_left_out",
-                                         "acls_not_copied", "missing_principals"};
+static const char *const NOTE_KINDS[] = {
+    "not_mirrored",       "topic_warnings",   "promotion_waits", "beyond_cut",
+    "offsets_waits",      "offsets_left_out", "acls_not_copied", "missing_principals",
+    "schemas_not_copied", "schema_notes"};
 
 static json_t *text_or_null(struct str text)
 {
@@ -164,6 +165,9 @@ static void add_rounds(json_t *row, const struct peer_link_result_peer_link *l, 
                   json_of_count(l->acls_ms > 0 ? l->acls_at_source : -1), "acls_copied",
                   json_of_count(l->acls_ms > 0 ? l->acls_copied : -1), "source_send_buffer_bytes",
                   l->send_buffer_bytes != 0 ? json_integer(l->send_buffer_bytes) : json_null()));
+    json_object_update_new(
+        row, json_pack("{so so}", "schemas_time_ms", time_or_null(l->schemas_ms), "schemas_copied",
+                       json_of_count(l->has_rounds && l->copies_schemas ? l->schemas_copied : -1)));
 }
 
 json_t *links_json_summary(const struct peer_link_result *all,

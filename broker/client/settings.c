@@ -67,6 +67,13 @@ static bool is_kept(const char *key)
     return is_known(key) || starts_with(key, "ssl.") || starts_with(key, "sasl.");
 }
 
+static bool is_for_registry(const struct client_settings *s, const char *key)
+{
+    return s->keeps_registry_keys &&
+           (starts_with(key, "schema.registry.") || starts_with(key, "basic.auth.") ||
+            starts_with(key, "bearer.auth."));
+}
+
 bool client_settings_is_public(const char *key)
 {
     const char *last = strrchr(key, '.');
@@ -197,8 +204,8 @@ static bool add_properties(struct client_settings *s, const struct properties *f
             if ((javas_name(p->key) == p->key) != is_javas)
                 continue;
             remember_unused(s, p);
-            if (!check_not_disguised(p, why) ||
-                (is_kept(p->key) && !set(s, javas_name(p->key), p->value, why)))
+            if (!check_not_disguised(p, why) || ((is_kept(p->key) || is_for_registry(s, p->key)) &&
+                                                 !set(s, javas_name(p->key), p->value, why)))
                 return false;
         }
     }
@@ -328,8 +335,8 @@ bool client_settings_resolve(struct client_settings *s, struct errmsg *why)
     for (size_t i = 0; i < s->count; i++) {
         struct property *p = &s->items[i];
 
-        if (i != first && is_known(p->key) && !is_unused(p->key, protocol_of(s)) &&
-            !starts_with(p->key, "config.providers") &&
+        if (i != first && (is_known(p->key) || is_for_registry(s, p->key)) &&
+            !is_unused(p->key, protocol_of(s)) && !starts_with(p->key, "config.providers") &&
             config_resolve_client_value(&all, p, &process, s->arena, why) != ERR_NONE)
             return false;
     }

@@ -26,6 +26,7 @@ struct client_settings {
     size_t count;
     size_t source_start; /* the first item of the source that is being read */
     struct consumer_settings unused;
+    bool keeps_registry_keys; /* schema.registry.*, basic.auth.* and bearer.auth.* */
 };
 
 /* Call this before the pairs of each source. client_settings_add_file() does it itself. */

@@ -20,6 +20,8 @@ static const struct {
     {"offsets_left_out", "The group offsets do not wait for these topics:"},
     {"acls_not_copied", "These ACLs are not copied:"},
     {"missing_principals", "Copied ACLs name these users, which this cluster lacks:"},
+    {"schemas_not_copied", "These schemas are not copied:"},
+    {"schema_notes", "The copied schemas differ from the source's:"},
 };
 
 bool link_describe_call(struct cli *cli, const char *action, struct peer_link_call *out)
@@ -125,7 +127,7 @@ static void print_link(const struct cli *cli, const struct peer_link_result_peer
         l->problem.len > 0 ? " reason" : "", l->throttle > 0 ? " THROTTLE=throttle_bytes" : "",
         l->group_pattern.len > 0 ? " OFFSETS_AS_OF=offsets_time_ms" : "",
         l->copies_acls ? " acls_copied ACLS_AS_OF=acls_time_ms" : "",
-        l->copies_schemas ? " copies_schemas schema_source" : "");
+        l->copies_schemas ? " schema_source schemas_copied SCHEMAS_AS_OF=schemas_time_ms" : "");
 
     cli_print_fields(cli, row, columns.ptr);
     json_decref(row);

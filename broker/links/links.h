@@ -11,6 +11,7 @@
 #include "broker/context/node_context.h"
 
 struct link_rounds;
+struct link_schemas;
 struct mirror_fetchers;
 struct mirror_sealer;
 
@@ -18,6 +19,7 @@ struct links {
     struct node *node;
     struct mirror_fetchers *fetchers;
     struct link_rounds *rounds;
+    struct link_schemas *schemas;
     struct mirror_sealer *sealer;
 
     struct message part_over; /* links_end() ends one part after the other */

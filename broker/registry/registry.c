@@ -76,8 +76,10 @@ static void run(struct pending *p);
 
 static struct route route_of(struct registry *r, struct registry_call *c, enum route_effort effort)
 {
-    return (struct route){
-        .call = c, .cache = r->node->schemas, .authorizer = r->authorizer, .effort = effort};
+    return (struct route){.call = c,
+                          .cache = r->node->schemas,
+                          .authorizer = c->is_from_link ? NULL : r->authorizer,
+                          .effort = effort};
 }
 
 static void count_response(struct registry *r, const struct registry_call *c)
@@ -400,6 +402,16 @@ bool registry_answer_at_once(struct registry *r, struct registry_call *c)
     else
         buffer_deinit(&c->response);
     return route.result == ROUTE_FINAL;
+}
+
+void registry_read(struct registry *r, const struct image *i, struct registry_call *c)
+{
+    struct route route = route_of(r, c, ROUTE_HEAVY);
+
+    CHECK(c->method == REGISTRY_GET);
+    buffer_init(&c->response, REGISTRY_RESPONSE_BYTES_MAX);
+    route.image = i;
+    route_run(&route);
 }
 
 /* Returns why the call is not taken, or NULL. Large bodies leave room for calls with small ones. */

@@ -21,6 +21,7 @@
 #define REGISTRY_CONTENT_TYPE       "application/vnd.schemaregistry.v1+json"
 
 struct authorizer;
+struct mirror_image;
 struct registry;
 
 enum registry_method { REGISTRY_GET, REGISTRY_POST, REGISTRY_PUT, REGISTRY_DELETE };
@@ -32,6 +33,7 @@ struct registry_call {
     struct str body;
     const struct principal *principal;
     const char *listener; /* for the audit log */
+    bool is_from_link;    /* it needs no rights, and every subject is in IMPORT mode for it */
     /* Runs once, on the meta thread, so it must only pass the call on. If the registry has ended,
      * it runs inside registry_submit(). */
     void (*done)(struct registry_call *c);
@@ -54,6 +56,13 @@ void registry_free(struct registry *r);
  * done(). */
 bool registry_answer_at_once(struct registry *r, struct registry_call *c);
 void registry_submit(struct registry *r, struct registry_call *c);
+/* Answers a GET on this thread from `i`, which may be behind the quorum. It may take long, so it is
+ * not for a worker. It never calls done(). */
+void registry_read(struct registry *r, const struct image *i, struct registry_call *c);
+
+/* The mirror after which the subject with this key is named, if its link copies schemas, or NULL.
+ */
+const struct mirror_image *registry_mirror_of(const struct image *i, struct str subject);
 
 /* Sets the result to an error that the caller has found, such as a wrong password. */
 void registry_call_refuse(struct registry_call *c, int status, int error_code, const char *message);

@@ -1,6 +1,7 @@
 #include "broker/registry/route_access.h"
 
 #include "broker/security/authorizer.h"
+#include "raft-meta/image/link_table.h"
 
 #define AUTHORIZATION_COST (4 * (int64_t)ROUTE_ITEM_COST)
 
@@ -16,6 +17,15 @@ static struct str topic_of(struct str subject)
             return (struct str){name.ptr, size};
     }
     return name;
+}
+
+const struct mirror_image *registry_mirror_of(const struct image *i, struct str subject)
+{
+    const struct topic_image *t = image_topic(i, topic_of(subject));
+    const struct mirror_image *m = t != NULL ? link_table_mirror(image_links(i), &t->id) : NULL;
+    const struct link_image *l = m != NULL ? link_table_find(image_links(i), m->link) : NULL;
+
+    return l != NULL && l->settings.copies_schemas ? m : NULL;
 }
 
 static bool is_allowed(struct route *r, enum acl_operation operation, enum acl_resource resource,

@@ -9,6 +9,7 @@
 #include "broker/schemas/schema_frame.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_schema.h"
+#include "raft-meta/image/link_table.h"
 
 /* route_finish() puts the id and the version before this response. */
 static void propose(struct route *r, const struct candidate *c)
@@ -136,6 +137,20 @@ static bool may_be_new(struct route *r, const struct candidate *c)
                       flaw);
 }
 
+/* The source may give the same version number to another schema. */
+static bool is_not_mirrored(struct route *r)
+{
+    const struct mirror_image *m = registry_mirror_of(r->image, r->subject);
+
+    if (!mirror_is_read_only(m))
+        return true;
+    (void)route_fail(r, API_NOT_PERMITTED,
+                     "Subject %.*s is in read-only mode, because its topic is a mirror of the link "
+                     "'%.*s'. Register the schema at the source, or promote the topic first.",
+                     STR_ARG(subject_key_shown(r->subject)), STR_ARG(m->link));
+    return false;
+}
+
 static void add_version(struct route *r, struct candidate *c)
 {
     struct verdict *verdict = NULL;
@@ -144,8 +159,9 @@ static void add_version(struct route *r, struct candidate *c)
         (void)fail_mode(r, "import");
     else if (settings_mode(r, r->subject) != SUBJECT_MODE_READWRITE)
         (void)fail_mode(r, "read-write");
-    else if (!may_be_new(r, c) || !references_are_live(r, &c->stored) || !version_is_next(r, c) ||
-             !candidate_number(r, c) || !verdict_reach(r, c, NULL, &verdict))
+    else if (!is_not_mirrored(r) || !may_be_new(r, c) || !references_are_live(r, &c->stored) ||
+             !version_is_next(r, c) || !candidate_number(r, c) ||
+             !verdict_reach(r, c, NULL, &verdict))
         return;
     else if (verdict->old_version > 0)
         (void)verdict_fail(r, verdict);

@@ -140,6 +140,8 @@ static enum subject_mode find_mode(const struct route *r, struct str subject, st
     const struct str keys[] = {SUBJECT_KEY_GLOBAL, subject_key_of_context(subject), subject};
     enum subject_mode mode = SUBJECT_MODE_READWRITE;
 
+    if (r->call->is_from_link)
+        return SUBJECT_MODE_IMPORT;
     for (size_t i = 0; i < ARRAY_COUNT(keys) && mode != SUBJECT_MODE_READONLY_OVERRIDE; i++) {
         const struct subject *s = schema_table_subject(r->table, keys[i]);
 

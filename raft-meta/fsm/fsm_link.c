@@ -2,6 +2,7 @@
 
 #include "raft-meta/fsm/fsm_group.h"
 #include "raft-meta/fsm/fsm_internal.h"
+#include "raft-meta/fsm/fsm_schema.h"
 
 /* ---- the fence ---- */
 
@@ -127,9 +128,14 @@ MetaOutcome *fsm_put_link(struct fsm_step *s, const MetaPutLink *c)
         return outcome_new(ERR_INVALID_CONFIG, "%s", problem);
     if (c->producer_id_floor > LINK_PRODUCER_ID_FLOOR_MAX)
         return outcome_new(ERR_INVALID_REQUEST, "The floor of the producer ids is too high.");
+
+    bool begins_schemas = settings.copies_schemas && !l.settings.copies_schemas;
+
     l.settings = settings;
     l.revision++;
     link_table_put_link(image_edit_links(s->after), &l);
+    if (begins_schemas)
+        fsm_reserve_schema_ids(s->after);
     image_set_next_producer_id(s->after, /* N6 */
                                MAX(image_next_producer_id(s->after), c->producer_id_floor));
     s->links_changed = true;

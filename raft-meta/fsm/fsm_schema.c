@@ -4,8 +4,10 @@
 
 #include "protocol/base/hmap.h"
 #include "protocol/base/mutant.h"
+#include "protocol/records/crc32c.h"
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/recovery.h"
+#include "raft-meta/image/link_table.h"
 
 /* ---- schemas as messages ---- */
 
@@ -81,6 +83,39 @@ static MetaOutcome *check_space(const struct image *i, int64_t bytes, int64_t te
     return NULL;
 }
 
+/* Returns `id` if no link copies schemas. The gap differs between clusters, because two of them may
+ * copy from each other in turn. */
+static int32_t above_source(const struct image *i, int32_t id)
+{
+    const struct link_image *l = link_table_next(image_links(i), STR_NULL);
+    struct str cluster = image_cluster_id(i);
+
+    while (l != NULL && !l->settings.copies_schemas)
+        l = link_table_next(image_links(i), l->name);
+    if (l == NULL)
+        return id;
+
+    int64_t gap =
+        SCHEMA_LINK_ID_GAP + (int64_t)(crc32c(0, cluster.ptr, (size_t)cluster.len) % 1000) * 1000;
+
+    /* A source with very high ids must not use up this cluster's. */
+    return id + 2 * gap < INT32_MAX ? (int32_t)(id + gap) : id;
+}
+
+void fsm_reserve_schema_ids(struct image *i)
+{
+    struct schema_table *t = image_edit_schemas(i);
+    char name[SCHEMA_CONTEXT_BYTES_MAX + 1];
+
+    for (const struct schema_context *c = NULL; (c = schema_table_next_context(t, c)) != NULL;) {
+        char *at = name;
+        const struct schema_context raised = {str_put(&at, c->name), above_source(i, c->last_id)};
+
+        schema_table_put_context(t, &raised);
+        c = schema_table_context(t, raised.name);
+    }
+}
+
 /* A recovery raises the counters of the contexts that it knows. The lost voters may have had
  * others, so a context that is new since then starts at the generation, which grows with the clock
  * (SR1). */
@@ -91,7 +126,9 @@ static int32_t last_id_of(const struct image *i, struct str context)
 
     if (c != NULL)
         return c->last_id;
-    return generation > 0 ? (int32_t)MIN(generation + RECOVERY_EPOCH_JUMP, (uint64_t)INT32_MAX) : 0;
+    return above_source(i, generation > 0
+                               ? (int32_t)MIN(generation + RECOVERY_EPOCH_JUMP, (uint64_t)INT32_MAX)
+                               : 0);
 }
 
 static bool is_same_schema(const struct stored_schema *a, const struct stored_schema *b)
@@ -154,6 +191,7 @@ static bool references_exist(const struct schema_table *t, const struct stored_s
 static MetaOutcome *add_version(struct image *i, struct stored_schema *s, struct subject_version *v)
 {
     struct schema_table *t = image_edit_schemas(i);
+    bool is_import = s->id != 0;
     MetaOutcome *refusal = references_exist(t, s) ? choose_id(i, s) : stale();
     bool is_new = schema_table_schema(t, s->context, s->id) == NULL;
 
@@ -166,7 +204,8 @@ static MetaOutcome *add_version(struct image *i, struct stored_schema *s, struct
         return refusal;
     s->serial = ++t->revision;
     if (is_new) {
-        int32_t last_id = MAX(last_id_of(i, s->context), s->id);
+        int32_t last_id =
+            MAX(last_id_of(i, s->context), is_import ? above_source(i, s->id) : s->id);
 
         schema_table_put_context(t, &(struct schema_context){s->context, last_id});
         schema_table_put_schema(t, s);

@@ -19,6 +19,13 @@
 /* A version that would be deleted is referenced. */
 #define SCHEMA_CHANGE_REFERENCED ERR_NON_EMPTY_GROUP
 
+/* While a link copies schemas, the ids that this cluster assigns stay at least this far above the
+ * copied ones. So they differ from ids that the source assigns later, or has not passed on. */
+#define SCHEMA_LINK_ID_GAP 1000000
+
+/* A link begins to copy schemas. It raises the counters of all contexts by the gap. */
+void fsm_reserve_schema_ids(struct image *i);
+
 MetaOutcome *fsm_change_subject(struct fsm_step *s, const MetaChangeSubject *c);
 
 /* Lets `out` borrow from the message. The caller frees what this returns after the last use of

@@ -18,6 +18,7 @@ const NOTES = [
   ["topic_warnings", "Differs from its source"], ["promotion_waits", "The promotion waits"],
   ["offsets_waits", "Delays the group offsets"], ["offsets_left_out", "The group offsets do not wait"],
   ["acls_not_copied", "ACL is not copied"], ["missing_principals", "User is missing here"],
+  ["schemas_not_copied", "Schemas are not copied"], ["schema_notes", "Schemas differ from the source's"],
 ];
 
 /** @param {string} state */

@@ -45,7 +45,7 @@ interface LinkGroup {
 }
 interface LinkNote { name: string; reason: string }
 type NoteKind = "not_mirrored" | "topic_warnings" | "promotion_waits" | "beyond_cut" | "offsets_waits"
-  | "offsets_left_out" | "acls_not_copied" | "missing_principals";
+  | "offsets_left_out" | "acls_not_copied" | "missing_principals" | "schemas_not_copied" | "schema_notes";
 /** The list of links has no topics, groups or notes. */
 interface ClusterLink extends Lag, Record<NoteKind, LinkNote[]> {
   name: string; state: string; reason: string | null; source: string | null; source_config: string | null;

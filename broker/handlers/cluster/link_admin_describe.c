@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "broker/links/link_rounds.h"
+#include "broker/links/link_schemas.h"
 #include "broker/links/links.h"
 #include "broker/links/mirror_fetchers.h"
 #include "broker/links/mirror_sealer.h"
@@ -171,6 +172,7 @@ static bool add_mirrors(const struct description *d, struct peer_link_result_pee
 }
 
 static bool add_notes(const struct description *d, const struct link_rounds_view *v,
+                      const struct link_schemas_view *schemas,
                       struct peer_link_result_peer_link *out)
 {
     const struct {
@@ -186,6 +188,8 @@ static bool add_notes(const struct description *d, const struct link_rounds_view
         {"offsets_left_out", &v->offsets_left_out, true},
         {"acls_not_copied", &v->acls_not_copied, false},
         {"missing_principals", &v->missing_principals, false},
+        {"schemas_not_copied", &schemas->not_copied, false},
+        {"schema_notes", &schemas->notes, false},
     };
 
     if (!CODEC_ARRAY(d->arena, out->notes, ARRAY_COUNT(lists), peer_link_result_peer_link_notes))
@@ -252,7 +256,14 @@ static bool add_rounds(const struct description *d, struct peer_link_result_peer
     out->acls_ms = v.acls_unix_ms;
     out->acls_at_source = v.acls_at_source;
     out->acls_copied = v.acls_copied;
-    return add_notes(d, &v, out) && add_groups(d, &v, out);
+
+    struct link_schemas_view schemas;
+
+    if (!link_schemas_describe(d->request->home->links->schemas, out->name, d->arena, &schemas))
+        return false;
+    out->schemas_ms = schemas.in_step_unix_ms;
+    out->schemas_copied = schemas.versions;
+    return add_notes(d, &v, &schemas, out) && add_groups(d, &v, out);
 }
 
 static bool describe_link(const struct description *d, const struct link_image *l,
