@@ -5,6 +5,7 @@
 #include "broker/client/links_json.h"
 #include "broker/client/router.h"
 #include "broker/commands/commands.h"
+#include "broker/commands/link_check.h"
 #include "broker/commands/link_copy_back.h"
 #include "broker/commands/link_describe.h"
 #include "broker/commands/link_promote.h"
@@ -282,6 +283,13 @@ static const struct cli_flag describe_flags[] = {
 };
 
 static const struct cli_action actions[] = {
+    {"check", NULL, NULL, 0, 0, NULL, "say what a link would not carry over",
+     "Reads the source and this cluster, and changes nothing. It prints how much data a link would "
+     "copy, and what would not carry over. If a finding would block the link, it exits with 1.",
+     "fluxmq link check --source kafka:9092\n"
+     "fluxmq link check --source-file old.properties --topics 'orders|pay.*' --groups '.*' "
+     "--acls\n",
+     link_check_flags, .run = link_check_run},
     {"create", NULL, "NAME", 1, 1, NULL, "start to mirror topics of another cluster",
      "Creates a link, which copies topics from Apache Kafka or fluxmq into read-only mirrors with "
      "the same names and offsets. The patterns are regular expressions of RE2.\n"
