@@ -175,6 +175,9 @@ static void on_lost(struct link_channel *ch)
 {
     struct errmsg cause;
 
+    /* A broker closes the connection after it has refused a login. on_login_step() has the cause. */
+    if (ch->state == LOGGING_IN && ch->login->is_away)
+        return;
     if (ch->state == READY) { /* no call has been sent */
         pause_for(ch, BACKOFF_MS_MIN);
     } else if (ch->tls_failure.text[0] != '\0') {
@@ -319,6 +322,8 @@ static void on_login_step(void *ctx)
         const struct errmsg cause = l->failure;
 
         fail(ch, LINK_REFUSED, cause.text);
+    } else if (ch->link.stream == NULL) {
+        on_lost(ch);
     } else if (!l->is_done) {
         ioqueue_splice(&ch->link.out, &l->request);
         peer_link_send(&ch->link);

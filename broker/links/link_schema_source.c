@@ -52,30 +52,25 @@ static bool check_url(struct str *url, const char *place, struct errmsg *why)
     return verdict == REGISTRY_URL_VALID;
 }
 
-static bool choose_url(struct link_schema_source *s, struct str chosen, unsigned turn,
-                       struct errmsg *why)
+static bool choose_url(struct link_schema_source *s, struct str list, const char *place,
+                       unsigned turn, struct errmsg *why)
 {
-    struct str rest = value_of(s, "url"), urls[URLS_MAX], url;
+    struct str urls[URLS_MAX], url;
     unsigned count = 0;
 
-    if (chosen.len > 0 && !check_url(&chosen, "the URL of the source's registry", why))
-        return false;
-    while (count < URLS_MAX && words_split(&rest, ',', &url)) {
+    while (count < URLS_MAX && words_split(&list, ',', &url)) {
         url = config_trim(url);
         if (url.len == 0)
             continue;
-        if (!check_url(&url, "schema.registry.url in the link's file", why))
+        if (!check_url(&url, place, why))
             return false;
-        s->is_files_url |= chosen.len <= 0 || str_eq(url, chosen);
         urls[count++] = url;
     }
-    if (chosen.len <= 0 && count == 0) {
-        errmsg_set(why, "the source's registry has no URL; give the link one, or add "
-                        "schema.registry.url to the link's file");
+    if (count == 0) {
+        errmsg_set(why, "%s is missing; add it, or run `fluxmq link alter --no-schemas`", place);
         return false;
     }
-    url = chosen.len > 0 ? chosen : urls[turn % count];
-    s->registry.url = arena_printf(&s->arena, "%.*s", STR_ARG(url));
+    s->registry.url = arena_printf(&s->arena, "%.*s", STR_ARG(urls[turn % count]));
     return true;
 }
 
@@ -126,8 +121,7 @@ static bool read_login(struct link_schema_source *s, struct errmsg *why)
 static struct str tls_value(void *ctx, const char *key)
 {
     const struct link_schema_source *s = ctx;
-    bool is_public = strncmp(key, "ssl.truststore.", strlen("ssl.truststore.")) == 0;
-    struct str value = s->is_files_url || is_public ? value_of(s, key) : STR_NULL;
+    struct str value = value_of(s, key);
 
     return str_is_null(value) ? str_from(config_key_find(str_from(key))->default_value) : value;
 }
@@ -159,10 +153,15 @@ bool link_schema_source_init(struct link_schema_source *s, struct str dir,
                                       "with basic.auth.user.info or bearer.auth.token"},
         .settings = {.arena = &s->arena, .keeps_registry_keys = true}};
     arena_init(&s->arena, ARENA_BYTES_MAX);
-    return (link->source_config.len == 0 || read_file(s, dir, link->source_config.ptr, why)) &&
-           choose_url(s, link->schema_source, turn, why) &&
-           (!s->is_files_url || read_login(s, why)) &&
-           (!registry_source_is_https(s->registry.url) || load_tls(s, why));
+
+    bool ok = link->source_config.len == 0
+                  ? choose_url(s, link->schema_source, "the URL of --schemas", turn, why)
+                  : read_file(s, dir, link->source_config.ptr, why) &&
+                        choose_url(s, value_of(s, "url"), "schema.registry.url in the link's file",
+                                   turn, why) &&
+                        read_login(s, why);
+
+    return ok && (!registry_source_is_https(s->registry.url) || load_tls(s, why));
 }
 
 void link_schema_source_deinit(struct link_schema_source *s)

@@ -1,6 +1,6 @@
 /* broker/links/link_schema_source.h -- the URL and the credentials of the source's schema registry.
  *
- * The URL is the link's `schema_source`, or else schema.registry.url in the link's file.
+ * If the link has a file, the URL is schema.registry.url in it. Otherwise it is `schema_source`.
  *
  * Invariant: the file's login and client certificate go only to a URL that the file names.
  * Thread:    one that may block.
@@ -14,7 +14,6 @@
 
 struct link_schema_source {
     struct registry_source registry;
-    bool is_files_url;
     struct client_settings settings;
     struct arena arena;
 };

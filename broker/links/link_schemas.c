@@ -330,10 +330,10 @@ bool link_schemas_are_complete(struct link_schemas *s, struct str link, uint64_t
     mutex_unlock(&s->lock);
     if (trouble != NULL)
         errmsg_set(why,
-                   "the schemas cannot all be copied: %s; correct that, or run `fluxmq link "
-                   "alter --no-schemas`",
+                   "The schemas cannot all be copied: %s. Correct that, or run `fluxmq link "
+                   "alter --no-schemas`.",
                    cause);
     else
-        errmsg_set(why, "the last schemas are being copied");
+        errmsg_set(why, "The last schemas are being copied.");
     return is_complete;
 }

@@ -3,6 +3,8 @@
 
 #include "broker/links/promotion.h"
 #include "broker/links/link_round.h"
+#include "broker/links/link_schemas.h"
+#include "broker/links/links.h"
 #include "protocol/base/elapsed.h"
 #include "protocol/base/utf8.h"
 #include "raft-meta/fsm/command.h"
@@ -407,6 +409,13 @@ static void drive(struct link_round *r, const struct promotion_input *in,
     round_hurry(r, topics[0]->memory.ready_since_ns == in->now_ns ? 0 : PROMOTION_INTERVAL_MS);
     if (step == PROMOTION_WAIT)
         return;
+    if (step == PROMOTION_SEAL && r->link->settings.copies_schemas &&
+        !link_schemas_are_complete(r->home->links->schemas, r->link->name,
+                                   topics[0]->memory.ready_since_ns, &why)) {
+        round_report_note(r->report, &r->report->view.promotion_waits, topics[0]->name, "%s",
+                          why.text);
+        return;
+    }
 
     struct round_command *c = round_command_new(r, "go on with a promotion");
     MetaMoveMirrors *move = set_move(c, ROUND_ARRAY(&r->scratch, MetaMoveMirrors, 1), moves[step]);

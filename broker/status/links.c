@@ -139,6 +139,13 @@ static struct link_findings judge(const struct peer_link_result_peer_link *l, in
         judge_mirror(&f, l, &l->mirrors.v[i]);
     add_notes(&f, l, PROBLEM, "beyond_cut", "the source has records beyond the cut");
     add_notes(&f, l, NOTE, "not_mirrored", "it is not mirrored");
+
+    const struct peer_link_result_peer_link_notes schemas =
+        links_json_notes(l, "schemas_not_copied");
+
+    if (schemas.items.n > 0)
+        add(&f, needs_source ? PROBLEM : NOTE, STR_NULL, "it cannot copy all schemas: %.*s",
+            STR_ARG(schemas.items.v[0].text));
     return f;
 }
 

@@ -178,6 +178,18 @@ def decode(name, version, r):
     return response
 
 
+def decode_request(name, version, r):
+    message = api(name).request
+    return _struct_reader(message, version, message.root)(r)
+
+
+def encode_response(name, version, response):
+    message = api(name).response
+    w = Writer(version in message.flexible)
+    _struct_writer(message, version, message.root)(w, response)
+    return w.bytes()
+
+
 def send(conn, name, version, request):
     conn.send(api(name).key, version, encode(name, version, request))
 
