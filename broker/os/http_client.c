@@ -6,6 +6,7 @@
 #include <event2/event.h>
 #include <event2/http.h>
 #include <netdb.h>
+#include <netinet/tcp.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <stdio.h>
@@ -140,6 +141,9 @@ static void try_address(struct attempt *a, const struct addrinfo *to)
 
     CHECK(transport != NULL && tick != NULL && event_add(tick, &interval) == 0);
     if (bufferevent_socket_connect(transport, to->ai_addr, (int)to->ai_addrlen) == 0) {
+        /* Otherwise the request after a TLS handshake waits 40 ms for a delayed ACK. */
+        (void)setsockopt(bufferevent_getfd(transport), IPPROTO_TCP, TCP_NODELAY, &(int){1},
+                         sizeof(int));
         bufferevent_setcb(transport, on_readable, NULL, on_event, a);
         write_request(a, bufferevent_get_output(transport));
         if (bufferevent_enable(transport, EV_READ | EV_WRITE) == 0)
