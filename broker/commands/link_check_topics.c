@@ -100,10 +100,13 @@ static bool can_be_mirrored(struct link_check *c,
 
 static void choose_topics(struct link_check *c)
 {
-    const struct peer_link_result mirrors = links_ask_mirrors(c->here);
+    const struct peer_link_call call = links_call("list", STR_EMPTY);
+    struct peer_link_result mirrors;
     json_t *taken = json_object();
     bool has_match = false;
 
+    if (!links_ask(c->here, &call, &mirrors, NULL)) /* a mirror then counts as any other topic */
+        mirrors = (struct peer_link_result){0};
     for (int32_t i = 0; i < c->ours->topics.n; i++) {
         struct str name = c->ours->topics.v[i].name;
 

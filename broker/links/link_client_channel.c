@@ -175,7 +175,8 @@ static void on_lost(struct link_channel *ch)
 {
     struct errmsg cause;
 
-    /* A broker closes the connection after it has refused a login. on_login_step() has the cause. */
+    /* A broker closes the connection after it has refused a login. on_login_step() has the cause.
+     */
     if (ch->state == LOGGING_IN && ch->login->is_away)
         return;
     if (ch->state == READY) { /* no call has been sent */

@@ -190,7 +190,7 @@ def test_a_faulty_source(fluxmq, tmp_path):
         wait_reason(link, "upgrade it to Apache Kafka 3.1")
         source.newest["Metadata"], source.answers["Metadata"] = 12, {**source.metadata, "ThrottleTimeMs": 1000}
         source.requests.clear()
-        link.json("alter", "--source", f"localhost:{source.port}")  # this makes it connect again
+        link.json("alter", "--source", f"{source.bootstrap},{source.bootstrap}")  # this makes it connect again
         patiently(lambda: sum(r[0] == "Metadata" for r in source.requests) >= 2, PATIENCE)
         first, second = [r for r in source.requests if r[0] == "Metadata"][:2]
         assert first[1] == 12 and second[2] - first[2] >= 1, "it takes the newest common version, and obeys a throttle"
