@@ -336,6 +336,13 @@ def test_schemas(fluxmq, tmp_path):
         write(tmp_path / "old", settings)
 
         resolve_conflict(s)
+
+        source.stop(1)  # the rest is cheaper without TLS
+        source.nodes[1].properties["schema.registry.security.protocol"] = "PLAINTEXT"
+        wait_schema_trouble(s.link, "cannot be read")
+        source.start()
+        s.theirs = Registry(source.nodes[1]).wait_ready()
+        write(tmp_path / "old", {"bootstrap.servers": source.bootstrap, "schema.registry.url": s.theirs.url})
         follow_changes(s)
         promote_with_schemas(s)
         assert target.stop(1) == 0
