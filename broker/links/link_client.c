@@ -116,6 +116,7 @@ void link_client_finish(struct link_client *c, struct link_call *call, enum link
 static void client_free(struct link_client *c)
 {
     link_source_unref(c->source);
+    link_frames_end(c->frames);
     free(c->brokers.v);
     free(c->addresses);
     free(c->file);
@@ -190,6 +191,7 @@ static struct link_client *client_new(struct node *n, struct loop *loop,
     c->loop = loop;
     c->is_local = is_local;
     c->deliver.run = deliver;
+    c->frames = link_frames_new(loop);
     list_init(&c->channels);
     list_init(&c->finished);
     link_client_update(c, link);

@@ -26,6 +26,7 @@
 #define LINK_ANY_BROKER (-1)
 
 struct link_client;
+struct link_frames;
 
 enum link_failure {
     LINK_OK,
@@ -60,7 +61,10 @@ struct link_call {
     size_t frame_size;
     struct arena arena; /* of the response */
 
-    struct list_node node; /* internal */
+    /* These are internal. */
+    struct list_node node;
+    struct link_frames *frames;
+    size_t frame_capacity;
 };
 
 /* A client of the source. It copies what it needs of `link`. */
@@ -73,7 +77,8 @@ struct link_client *link_client_new_local(struct node *n, struct loop *loop);
 void link_client_update(struct link_client *c, const struct link_image *link);
 
 void link_client_ask(struct link_client *c, struct link_call *call);
-/* Frees the result. The call may then be asked again. It is harmless without a result. */
+/* Frees the result. The call may then be asked again. It is harmless without a result. Call it on
+ * the loop, or after the client has ended. */
 void link_call_release(struct link_call *call);
 
 /* Fails all calls with LINK_ENDED. After their done() has run and its helper thread has ended, it

@@ -56,7 +56,7 @@ struct link_channel {
     bool has_served;        /* a call has had its response */
     int32_t correlation_id;
     uint64_t sent_ns;
-    size_t bytes_seen; /* of the response that is awaited */
+    size_t bytes_seen, frame_capacity; /* of the response that is awaited */
 };
 
 static void advance(struct link_channel *ch);
@@ -416,6 +416,8 @@ static void take_response(struct link_channel *ch, uint8_t *frame, size_t size)
     struct link_call *call = first_call(ch);
     struct errmsg cause;
 
+    call->frames = link_frames_ref(c->frames);
+    call->frame_capacity = ch->frame_capacity;
     if (!link_response_decode(call, ch->correlation_id, frame, size, &cause)) {
         fail(ch, LINK_BAD_RESPONSE, cause.text);
         return;
@@ -430,6 +432,13 @@ static void take_response(struct link_channel *ch, uint8_t *frame, size_t size)
     ch->has_served = true;
     link_client_finish(c, call, LINK_OK, NULL);
     become_ready(ch);
+}
+
+static uint8_t *new_frame(void *ctx, size_t size)
+{
+    struct link_channel *ch = ctx;
+
+    return link_frames_take(ch->client->frames, size, &ch->frame_capacity);
 }
 
 static void on_frame(void *ctx, uint8_t *frame, size_t size)
@@ -532,6 +541,7 @@ static struct link_channel *channel_new(struct link_client *c, const struct link
                                   .login = c->is_local ? c->node->sasl_login : NULL,
                                   .on_change = on_change,
                                   .on_own_frame = on_frame,
+                                  .new_frame = new_frame,
                                   .on_turn = on_turn,
                                   .ctx = ch,
                               });

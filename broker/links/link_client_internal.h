@@ -8,6 +8,7 @@
 #ifndef FLUXMQ_BROKER_LINKS_LINK_CLIENT_INTERNAL_H
 #define FLUXMQ_BROKER_LINKS_LINK_CLIENT_INTERNAL_H
 
+#include "broker/links/link_frames.h"
 #include "broker/links/link_response.h"
 #include "broker/links/link_source.h"
 
@@ -23,6 +24,7 @@ struct link_client {
     struct link_source *source;          /* NULL: local, or the file has not been read yet */
     uint64_t source_read_ns;
     struct link_brokers brokers;
+    struct link_frames *frames;
     struct list channels;
     int channel_count;
 

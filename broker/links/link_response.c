@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "broker/links/link_frames.h"
 #include "protocol/base/utf8.h"
 #include "protocol/wire/frame.h"
 
@@ -12,7 +13,8 @@
 
 void link_call_release(struct link_call *call)
 {
-    free(call->frame);
+    link_frames_return(call->frames, call->frame, call->frame_capacity);
+    call->frames = NULL;
     arena_deinit(&call->arena);
     call->arena = (struct arena){0};
     call->frame = NULL;

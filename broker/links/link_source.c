@@ -131,10 +131,11 @@ static bool load(struct link_source *s, const char *path, struct errmsg *why)
     struct str servers = client_settings_value(&s->settings, "bootstrap.servers");
 
     if (!take_addresses(s, servers)) {
-        errmsg_set(why, "%s",
-                   servers.len <= 0
-                       ? "bootstrap.servers is missing; add the addresses of the source's brokers"
-                       : "bootstrap.servers must be a list of HOST:PORT with commas");
+        errmsg_set(
+            why, "%s",
+            servers.len <= 0
+                ? "bootstrap.servers is missing; add the addresses of the source's brokers"
+                : "bootstrap.servers must be a list of HOST:PORT with commas, and without quotes");
         return false;
     }
     link_source_anchor_paths(&s->settings, path);

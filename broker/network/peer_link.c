@@ -242,7 +242,7 @@ static void receive_own_frame(struct peer_link *l)
             lose(l);
             return;
         }
-        l->in = xmalloc(l->in_capacity);
+        l->in = l->options.new_frame(l->options.ctx, l->in_capacity);
         l->in_have = 0;
     }
     if (!receive(l, l->in, l->in_capacity))

@@ -34,7 +34,8 @@ struct peer_link_options {
     /* If it is set, it replaces on_frame(). Each frame is then received into memory of its own,
      * which the callee frees. The callee may hang up. An invalid length is not logged. */
     void (*on_own_frame)(void *ctx, uint8_t *frame, size_t size);
-    void (*on_turn)(void *ctx); /* everything that came has been told */
+    uint8_t *(*new_frame)(void *ctx, size_t size); /* that memory, which free() must take */
+    void (*on_turn)(void *ctx);                    /* everything that came has been told */
     void *ctx;
 };
 
