@@ -57,6 +57,15 @@ static const struct api_versions_response *ask_versions(struct admin *a, struct 
     return admin_call(a, to, API_API_VERSIONS, &q, "ask for the versions of the APIs");
 }
 
+/* Returns 0 for a broker that is not fluxmq. */
+static int level_of(const struct api_versions_response *r)
+{
+    for (int32_t i = 0; r != NULL && i < r->finalized_features.n; i++)
+        if (str_eq_lit(r->finalized_features.v[i].name, "fluxmq.version"))
+            return r->finalized_features.v[i].max_version_level;
+    return 0;
+}
+
 static void check_source_brokers(struct link_check *c)
 {
     c->fetches_by_id = true;
@@ -68,6 +77,7 @@ static void check_source_brokers(struct link_check *c)
         for (int32_t i = 0; r != NULL && i < r->api_keys.n; i++)
             is_new |= r->api_keys.v[i].api_key == API_FETCH &&
                       r->api_keys.v[i].max_version >= FETCH_BY_ID_VERSION;
+        c->is_fluxmq |= level_of(r) > 0;
         c->fetches_by_id &= r == NULL || is_new;
         if (r == NULL)
             link_check_add(c, CHECK_BLOCKING, "source_broker", STR_NULL,
@@ -85,11 +95,8 @@ static void check_source_brokers(struct link_check *c)
 static void check_feature_level(struct link_check *c)
 {
     const struct api_versions_response *r = ask_versions(c->here, TO_ANY_NODE);
-    int level = 0;
+    int level = level_of(r);
 
-    for (int32_t i = 0; r != NULL && i < r->finalized_features.n; i++)
-        if (str_eq_lit(r->finalized_features.v[i].name, "fluxmq.version"))
-            level = r->finalized_features.v[i].max_version_level;
     if (r == NULL)
         link_check_skip(c, c->here, "the feature level");
     else if (level == 0)
@@ -133,7 +140,7 @@ static void check_broker_configs(struct link_check *c)
     c->replicas =
         MIN(number_of(ours, "default.replication.factor", -1), (int64_t)c->ours->brokers.n);
     c->transaction_ms_max = number_of(theirs, "transaction.max.timeout.ms", TRANSACTION_MS_DEFAULT);
-    if (send_buffer > 0 && send_buffer < SEND_BUFFER_ENOUGH_BYTES)
+    if (!c->is_fluxmq && send_buffer > 0 && send_buffer < SEND_BUFFER_ENOUGH_BYTES)
         link_check_add(c, CHECK_NOTE, "send_buffer", STR_NULL,
                        "The source has socket.send.buffer.bytes=%lld, which limits each connection "
                        "over a long distance. If the source is far away, set that key to -1 there.",

@@ -21,7 +21,7 @@ struct link_check {
     struct admin *here, *source; /* they share the arena */
     struct regex *topic_pattern, *group_pattern;
     const struct metadata_response *ours, *theirs;
-    bool fetches_by_id;
+    bool fetches_by_id, is_fluxmq;     /* the source */
     int64_t batch_bytes_max, replicas; /* of this cluster; -1: unknown */
     int64_t transaction_ms_max;        /* of the source */
 

@@ -240,7 +240,6 @@ def test_check(fluxmq, tmp_path):
                     ("warning", "principals"): ["User:mirror"], ("warning", "acls"): [],
                     ("note", "internal"): ["_schemas"], ("note", "groups"): ["billing"],
                     ("note", "transactional_ids"): ["writer"]}
-        found.pop(("note", "send_buffer"), None)
         assert (code, found) == (1, expected)
 
         write(tmp_path / "few", {"bootstrap.servers": f"127.0.0.1:{port}", "security.protocol": "SASL_PLAINTEXT",
