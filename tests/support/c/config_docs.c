@@ -80,6 +80,7 @@ static const struct subject working_subjects[] = {
      "[the audit log](../security/audit-log.md).",
      "acl.*,authorizer.*,allow.everyone.*,super.users,quota.*,controller.quota.*,audit.*"},
     {"The schema registry", "See [its listener](../schemas/listener.md).", "schema.registry.*"},
+    {"Cluster links", "See [Cluster links](../links/README.md).", "link.*"},
     {"Logging, metrics and the console",
      "See [Monitoring](../operate/monitoring.md) and [the web console](../operate/console.md).",
      "log.level,log.format,metrics.*,console.*"},
