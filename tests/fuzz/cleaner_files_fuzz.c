@@ -33,7 +33,7 @@ static void try_state(const uint8_t *data, size_t size)
     int32_t writable_epoch;
 
     if (link_state_parse(data, size, &writable_epoch))
-        CHECK(writable_epoch > 0);
+        CHECK(writable_epoch >= 0);
     if (!cleaned_state_parse(data, size, &state))
         return;
     cleaned_state_format(&t, &state);

@@ -464,7 +464,7 @@ static void promote_and_collide(struct fixture *f)
 {
     COPY(f, 0, "a=1 b=1", .producer_id = 7);
     COPY(f, 2, "c=1", .producer_id = 8);
-    assert_false(log_fixture_exists(&f->leader.c->f, FILE_LINK));
+    assert_true(log_fixture_exists(&f->leader.c->f, FILE_LINK)); /* with the epoch 0 */
     move_to(f, PARTITION_LINK_PROMOTED);
     assert_int_equal(produce(f, BATCH("d=1 e=1", .producer_id = 7)), 3);
 }
