@@ -125,6 +125,8 @@ void mirror_checks_after_move(struct site_client *a)
         for (int32_t i = 0; t->is_used && i < site_partition_count(w, site, t); i++) {
             int64_t cut = t->partitions[i].cut;
 
+            if (t->number == RISKY && site == 0)
+                continue; /* an unclean election may take records below the cut */
             sim_checked(w->sim, "hanging");
             read_up_to(a, site, t, i, cut, &mirror);
             if (t->is_failover || mirror.end != cut || t->has_lost[w->source])

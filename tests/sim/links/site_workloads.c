@@ -49,6 +49,8 @@ static bool step_write(struct site_client *a)
 
 static bool step_transact(struct site_client *a)
 {
+    if (!a->w->topics[ORDERS].is_used)
+        return true;
     site_begin_transaction(a);
     for (int i = site_client_below(a, 3); i >= 0; i--) {
         if (!write_to(a, 1u << ORDERS | 1u << KEYED))
