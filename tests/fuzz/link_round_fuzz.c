@@ -1,0 +1,95 @@
+/* The source's responses in one round of a link, through the cores that plan mirrors, offsets and
+ * ACLs. The input is a Metadata v12, a DescribeConfigs v4, an OffsetFetch v8 and a DescribeAcls v3
+ * response, without headers. The link has the mirror "a". */
+#include "broker/links/round_acls.h"
+#include "raft-meta/image/image_edit.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+struct responses {
+    struct metadata_response metadata;
+    struct describe_configs_response configs;
+    struct offset_fetch_response offsets;
+    struct describe_acls_response acls;
+};
+
+static bool decode(struct bytes *rest, struct arena *a, const struct codec_struct *d,
+                   int16_t version, void *out)
+{
+    size_t used = 0;
+
+    if (codec_decode(d, version, rest->ptr, (size_t)rest->len, a, out, &used) != ERR_NONE)
+        return false;
+    *rest = (struct bytes){rest->ptr + used, rest->len - (int32_t)used};
+    return true;
+}
+
+static struct image *image_with_mirror(void)
+{
+    const struct uuid id = {{1}};
+    struct image *i = image_new();
+
+    image_put_topic(i, &id, STR_LIT("a"), 1);
+    image_add_partition(i, &id, &(struct partition_image){.leader = -1});
+    link_table_put_mirror(
+        image_edit_links(i),
+        &(struct mirror_image){.topic_id = id, .link = STR_LIT("old"), .source_topic_id = id});
+    return i;
+}
+
+static void plan(const struct responses *in, const struct image *i, struct round_report *report)
+{
+    struct regex *all = link_pattern_new(STR_LIT(".*"));
+    struct round_topics *l = round_topics_new(
+        &(struct round_topics_input){&in->metadata, i, STR_LIT("old"), all, NULL}, report);
+    struct round_offsets *copy = round_offsets_new(l, 1, 1);
+    struct round_topic *mirror = round_topics_find(l, STR_LIT("a"));
+    struct round_acls acls = {0};
+
+    round_topics_confirm(l, &in->metadata);
+    if (in->configs.results.n > 0)
+        round_topic_take_configs(l, mirror, i, in->configs.results.v);
+    for (int32_t k = 0; k < in->offsets.groups.n; k++)
+        if (link_pattern_matches(all, in->offsets.groups.v[k].group_id))
+            round_offsets_add_group(copy, in->offsets.groups.v[k].group_id);
+    round_offsets_end_listing(copy, i, all);
+    for (int32_t k = 0; k < in->offsets.groups.n; k++)
+        round_offsets_take(copy, &in->offsets.groups.v[k]);
+    mirror->partitions[0].ends[END_LOCAL_STABLE] = 5;
+    CHECK(round_offsets_take_ends(copy, l) && round_offsets_may_store(copy, l, report));
+    round_offsets_plan(copy, l, i);
+    for (int32_t k = 0; k < copy->change_count; k++) /* N7 */
+        CHECK(copy->changes[k].value.partition == 0 && copy->changes[k].value.offset <= 5);
+    (void)round_acls_plan(&acls, &(struct round_acls_input){&in->acls, i, 1, l, all, all, copy},
+                          report);
+    for (int32_t k = 0; k < acls.phases[ACLS_ADD_DENIALS].count; k++)
+        CHECK(acls.phases[ACLS_ADD_DENIALS].acls[k]->resource != ACL_CLUSTER);
+    round_topics_report(l, i, report);
+    round_offsets_report(copy, NULL, report);
+    round_acls_clear(&acls);
+    round_offsets_free(copy);
+    round_topics_free(l);
+    regex_free(all);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct bytes rest = {data, (int32_t)MIN(size, (size_t)1 << 20)};
+    struct responses in;
+    struct arena a;
+
+    arena_init(&a, (size_t)1 << 20);
+    if (decode(&rest, &a, &metadata_response_desc, 12, &in.metadata) &&
+        decode(&rest, &a, &describe_configs_response_desc, 4, &in.configs) &&
+        decode(&rest, &a, &offset_fetch_response_desc, 8, &in.offsets) &&
+        decode(&rest, &a, &describe_acls_response_desc, 3, &in.acls)) {
+        struct image *i = image_with_mirror();
+        struct round_report *report = round_report_new();
+
+        plan(&in, i, report);
+        round_report_free(report);
+        image_unref(i);
+    }
+    arena_deinit(&a);
+    return 0;
+}
