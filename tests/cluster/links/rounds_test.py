@@ -130,6 +130,7 @@ def acls_follow(link, source, target):
 
 def offsets_wait_for_output(link, source, target):
     with source.broker.connect(timeout=PATIENCE) as conn:
+        patiently(lambda: txn.find_coordinator(conn, "app")[0] == 0, PATIENCE, 0.1)
         producer = patiently(lambda: (found := txn.init(conn, "app", 900000))[0] == 0 and found[1], PATIENCE, 0.1)
         assert txn.add_partitions(conn, producer, [("output", 0)]) == {("output", 0): 0}
         assert txn.produce(conn, producer, ("output", 0), 0, b"open") == 0
