@@ -11,7 +11,6 @@
  */
 #include "broker/context/node_context.h"
 #include "broker/handlers/handlers.h"
-#include "broker/handlers/partitions/target.h"
 #include "broker/network/authorize.h"
 #include "broker/network/conn.h"
 #include "broker/txn/txn_call.h"
@@ -20,6 +19,7 @@
 #include "protocol/base/utf8.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm_txn.h"
+#include "raft-meta/image/link_table.h"
 
 /* After these times the client gets CONCURRENT_TRANSACTIONS, and retries. */
 #define INIT_WAIT_MS  5000
@@ -372,6 +372,16 @@ static void on_partitions_added(struct group_ticket *t, enum err e)
     txn_wait_start(&a->call.request->worker->txns->waits, &a->wait, ENROL_WAIT_MS);
 }
 
+/* N4. If a promotion is final, another node may have announced it, so the client is to retry. */
+static enum err check_writable(const struct image *i, const struct topic_image *t)
+{
+    const struct mirror_image *m = t != NULL ? link_table_mirror(image_links(i), &t->id) : NULL;
+
+    if (!mirror_is_read_only(m))
+        return ERR_NONE;
+    return m->state == MIRROR_ABORTING ? ERR_CONCURRENT_TRANSACTIONS : ERR_POLICY_VIOLATION;
+}
+
 /* Lists the partitions in the response, and those without an error also in `a`. `refusal` is the
  * error of all of them, if any. False: the arena is used up. */
 static bool take_partitions(
@@ -399,7 +409,7 @@ static bool take_partitions(
         const struct topic_image *topic = image_topic(request_image(r), from->name);
 
         if (e == ERR_NONE)
-            e = target_check_writable(r, topic, ERR_CONCURRENT_TRANSACTIONS, NULL);
+            e = check_writable(request_image(r), topic);
         to->name = from->name;
         if (!CODEC_ARRAY(&r->arena, to->results_by_partition, from->partitions.n,
                          add_partitions_to_txn_response_add_partitions_to_txn_partition_result))

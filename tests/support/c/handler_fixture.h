@@ -20,6 +20,7 @@
 #include "broker/replicas/scrubber.h"
 #include "broker/config/topic_settings_cache.h"
 #include "protocol/records/compress.h"
+#include "raft-meta/image/link_table.h"
 #include "raft-meta/image/schema_table.h"
 #include "raft-meta/image/txn_table.h"
 #include "tests/support/c/test_env.h"
@@ -259,6 +260,14 @@ const struct partition_image *topic_partition(const struct topic_image *t, int32
     if (partition < 0 || partition >= t->partition_count)
         return NULL;
     return str_eq_lit(t->name, "elsewhere") ? &i->there : &i->here;
+}
+
+const struct link_table *image_links(const struct image *i)
+{
+    static const struct link_table none;
+
+    (void)i;
+    return &none;
 }
 
 const struct broker_image *image_broker(const struct image *i, int32_t id)
