@@ -144,12 +144,15 @@ target_compile_options(fluxmq_warnings INTERFACE
     -Wall -Wextra -Wconversion -Wshadow -Werror
     $<$<C_COMPILER_ID:Clang>:-Wthread-safety -Wno-gnu-folding-constant>)
 
-function(room name)
-    file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${name}/*.c ${name}/*.cc)
-    list(FILTER sources EXCLUDE REGEX "broker/main\\.c$")
-    string(REPLACE "-" "_" target fluxmq_${name})
+function(library target sources)
     add_library(${target} STATIC ${sources})
     target_link_libraries(${target} PRIVATE fluxmq_warnings PUBLIC fluxmq_generated Threads::Threads ${ARGN})
+endfunction()
+
+function(room name)
+    file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${name}/*.c ${name}/*.cc)
+    string(REPLACE "-" "_" target fluxmq_${name})
+    library(${target} "${sources}" ${ARGN})
 endfunction()
 
 room(protocol dep_zstd dep_lz4 dep_snappy dep_zlib)
@@ -157,11 +160,23 @@ room(storage fluxmq_protocol)
 room(replication fluxmq_storage)
 room(raft-meta fluxmq_protocol dep_raft dep_uv dep_crypto dep_re2)
 # raft-meta reaches the disk through env alone; tests of it bring storage/disk_posix themselves.
-room(broker fluxmq_replication fluxmq_raft_meta dep_uv dep_event dep_ssl dep_jansson dep_cjose
-    dep_uring)
+
+# broker/ makes two libraries, so that the simulator builds only the first. fluxmq_node has what
+# node.c can reach, and fluxmq_broker adds the folders that tests/layers.py does not let it reach.
+file(GLOB_RECURSE node_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} broker/*.c broker/*.cc)
+list(REMOVE_ITEM node_sources broker/main.c)
+set(outer_sources ${node_sources})
+set(outer_folders "^broker/(cli|client|commands|console|http|moves|status)/")
+list(FILTER node_sources EXCLUDE REGEX ${outer_folders})
+list(FILTER outer_sources INCLUDE REGEX ${outer_folders})
+library(fluxmq_node "${node_sources}" fluxmq_replication fluxmq_raft_meta dep_uv dep_event dep_ssl
+    dep_jansson dep_cjose dep_uring)
+library(fluxmq_broker "${outer_sources}" fluxmq_node)
+
 # With a sanitizer, optimizing takes two thirds of the compile time, and the tests spend little of
 # their time in this folder.
 if(FLUXMQ_SANITIZE AND NOT FLUXMQ_FUZZ)
+    target_compile_options(fluxmq_node PRIVATE -O0)
     target_compile_options(fluxmq_broker PRIVATE -O0)
 endif()
 
@@ -246,7 +261,7 @@ if(FLUXMQ_TESTS)
         list(APPEND SIM_CORE tests/sim/world/${name}.c)
     endforeach()
     add_library(fluxmq_sim_core STATIC ${SIM_CORE})
-    target_link_libraries(fluxmq_sim_core PRIVATE fluxmq_warnings PUBLIC fluxmq_broker)
+    target_link_libraries(fluxmq_sim_core PRIVATE fluxmq_warnings PUBLIC fluxmq_node)
     target_link_options(fluxmq_sim_core PUBLIC -Wl,--wrap=crc32c) # machine_force_crc32c()
     add_executable(sim_core_check tests/sim/world/core_check.c)
     target_link_libraries(sim_core_check PRIVATE fluxmq_warnings fluxmq_sim_core)

@@ -16,7 +16,7 @@ find_path(JSONCONS_INCLUDE jsoncons/config/version.hpp HINTS ${jsoncons_cache}/j
 if(NOT JSONCONS_INCLUDE)
     message(FATAL_ERROR "fluxmq needs jsoncons 1.3.2 exactly, so run `./dev build`, which fetches that version.")
 endif()
-target_include_directories(fluxmq_broker SYSTEM PRIVATE ${JSONCONS_INCLUDE})
+target_include_directories(fluxmq_node SYSTEM PRIVATE ${JSONCONS_INCLUDE})
 
 # Its templates are slow to compile, so the validator has sanitizers only in the preset `fuzz`.
 if(FLUXMQ_SANITIZE AND NOT FLUXMQ_FUZZ)

@@ -10,12 +10,12 @@ if(FLUXMQ_STATIC AND static_protobuf_protobuf)
     set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${static_protobuf_protobuf})
     set_property(TARGET dep_protobuf PROPERTY INTERFACE_LINK_LIBRARIES ${deferred} dep_zlib)
 endif()
-target_link_libraries(fluxmq_broker PUBLIC dep_protobuf)
+target_link_libraries(fluxmq_node PUBLIC dep_protobuf)
 
 # Compiling the C++ files as one saves a third of the time, because the headers are read once.
 file(GLOB protobuf_sources CONFIGURE_DEPENDS broker/schemas/protobuf_*.cc)
 set_source_files_properties(${protobuf_sources} PROPERTIES UNITY_GROUP protobuf)
-set_target_properties(fluxmq_broker PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
+set_target_properties(fluxmq_node PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
 # With -O3 and full debug information, the folder's C++ files would compile much more slowly.
-target_compile_options(fluxmq_broker PRIVATE $<$<COMPILE_LANGUAGE:CXX>:-g1>
+target_compile_options(fluxmq_node PRIVATE $<$<COMPILE_LANGUAGE:CXX>:-g1>
     $<$<AND:$<COMPILE_LANGUAGE:CXX>,$<CONFIG:Release>>:-O2>)
