@@ -140,17 +140,32 @@ def unity_objects(build, path):
             if f'/{path}"' in unit.read_text()]
 
 
+def symbols_of(objects):
+    """Returns the (name, kind) pairs of each object file. nm runs once, because it starts slowly."""
+    symbols = {str(path): [] for path in objects}
+    if symbols:
+        command = ["nm", "--extern-only", "--portability", "--print-file-name", *symbols]
+        for line in subprocess.check_output(command, text=True).splitlines():
+            path, _, entry = line.rpartition(": ")
+            symbols[path].append(entry.split()[:2])
+    return symbols
+
+
 def call_findings(build):
-    defined_in, used = {}, []
+    folders = sorted(Path(build).glob("CMakeFiles/fluxmq*.dir"))
+    object_of, defined_in, used = {}, {}, []
     for path in sources():
         if path.endswith(".h"):
             continue
-        objects = sorted(Path(build).glob(f"CMakeFiles/fluxmq*.dir/{path}.o")) or unity_objects(build, path)
-        if not objects:
+        objects = [o for folder in folders if (o := folder / f"{path}.o").exists()]
+        objects = objects or [o for o in unity_objects(build, path) if o.exists()]
+        if objects:  # If a file has moved to another library, its old object file is still there.
+            object_of[path] = str(max(objects, key=lambda o: o.stat().st_mtime))
+        else:
             yield f"{path}: {build} has no object file of it"
-            continue
-        listing = subprocess.check_output(["nm", "--extern-only", "--portability", objects[0]], text=True)
-        for symbol, kind, *_ in map(str.split, listing.splitlines()):
+    symbols = symbols_of(object_of.values())
+    for path, object_file in object_of.items():
+        for symbol, kind in symbols[object_file]:
             if kind == "U":
                 used.append((path, symbol))
             elif kind in "TDRB":

@@ -11,6 +11,7 @@
 
 Prints what it counted; exits 1 when something is found.
 """
+import functools
 import os
 import re
 import shutil
@@ -68,8 +69,13 @@ STATIC_DATA = re.compile(r"^\s*(?:static\s+)(?!.*\bconst\b|_Thread_local sigjmp_
 findings = []
 
 
+@functools.cache
+def relative(path):
+    return os.path.relpath(path, ROOT)
+
+
 def found(path, line, text):
-    findings.append("%s:%d: %s" % (os.path.relpath(path, ROOT), line, text))
+    findings.append("%s:%d: %s" % (relative(path), line, text))
 
 
 def sources():
@@ -96,7 +102,7 @@ def check_includes(room, path, number, line):
 
 
 def check_system(room, path, number, line):
-    rel = os.path.relpath(path, ROOT)
+    rel = relative(path)
     if room == "tests" or rel in SYSTEM_FILES or SYSTEM_FILES_GLOB.search(rel):
         return
     if SYSTEM_HEADERS.search(line):
