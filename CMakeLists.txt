@@ -24,7 +24,7 @@ if(FLUXMQ_SANITIZE)
     # of each hidden symbol in clang's AddressSanitizer runtime.
     find_program(LLD ld.lld-14)
     if(LLD AND CMAKE_C_COMPILER_ID STREQUAL Clang)
-        add_link_options(--ld-path=${LLD})
+        add_link_options(--ld-path=${LLD} LINKER:--threads=1) # Ninja already uses every core.
     endif()
 endif()
 if(FLUXMQ_HARDEN)
@@ -174,10 +174,13 @@ library(fluxmq_node "${node_sources}" fluxmq_replication fluxmq_raft_meta dep_uv
 library(fluxmq_broker "${outer_sources}" fluxmq_node)
 
 # With a sanitizer, optimizing takes two thirds of the compile time, and the tests spend little of
-# their time in this folder.
+# their time in these folders.
 if(FLUXMQ_SANITIZE AND NOT FLUXMQ_FUZZ)
     target_compile_options(fluxmq_node PRIVATE -O0)
     target_compile_options(fluxmq_broker PRIVATE -O0)
+    file(GLOB cold_sources CONFIGURE_DEPENDS raft-meta/groups/*.c storage/tools/*.c tests/sim/*.c
+        tests/sim/checkers/*.c tests/sim/workloads/*.c)
+    set_property(SOURCE ${cold_sources} APPEND PROPERTY COMPILE_OPTIONS -O0)
 endif()
 
 include(broker/schemas/jsoncons.cmake)
@@ -239,6 +242,8 @@ if(FLUXMQ_TESTS)
     add_executable(schema_driver tests/support/schema_driver.c)
     target_link_libraries(schema_driver PRIVATE fluxmq_warnings fluxmq_broker)
 
+    add_library(fuzz_replay OBJECT tests/fuzz/replay_main.c)
+    target_link_libraries(fuzz_replay PRIVATE fluxmq_test_support)
     file(GLOB FUZZ CONFIGURE_DEPENDS tests/fuzz/*_fuzz.c)
     foreach(source ${FUZZ})
         get_filename_component(name ${source} NAME_WE)
@@ -247,7 +252,7 @@ if(FLUXMQ_TESTS)
             add_executable(${name} ${source})
             target_link_options(${name} PRIVATE -fsanitize=fuzzer)
         else()
-            add_executable(${name} ${source} tests/fuzz/replay_main.c)
+            add_executable(${name} ${source} $<TARGET_OBJECTS:fuzz_replay>)
             add_test(NAME fuzz.${corpus} COMMAND ${name} ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/${corpus})
             set_tests_properties(fuzz.${corpus} PROPERTIES TIMEOUT 120)
         endif()
