@@ -16,6 +16,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 PASSED, FAILED, SKIPPED = "passed", "failed", "skipped"
+# The linters and the simulators need less CPU time if glibc and mimalloc ask the kernel for huge pages.
+HUGE_PAGES = {"GLIBC_TUNABLES": "glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864", "MIMALLOC_LARGE_OS_PAGES": "1"}
 
 
 @dataclass
@@ -69,6 +71,8 @@ class Job:
         sys.stdout.reconfigure(line_buffering=True)
         os.environ["TMPDIR"] = tempfile.tempdir = str(self.folder)
         os.environ["FLUXMQ_KEEP_LOGS"] = "1"
+        if "computation" in self.marks:
+            os.environ.update(HUGE_PAGES)
         if idle:
             os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
         self.prepare()
