@@ -20,6 +20,8 @@ from tests.support.harness.provision import CACHE, ROOT, install, venv
 
 HERE = Path(__file__).resolve().parent
 WEB = "broker/console/web/"
+# The static analyzer explores each function until it has used its budget of nodes, which .clang-tidy sets.
+QUICK_ANALYSIS = [f"--extra-arg={word}" for word in ("-Xclang", "-analyzer-config", "-Xclang", "max-nodes=5000")]
 PACKAGES = ("clang-tidy-14", "shellcheck", "python3-venv", "nodejs", "npm")
 
 
@@ -62,7 +64,8 @@ def web_commands():
     yield [folder / "node_modules/.bin/eslint", "--config", folder / "eslint.config.mjs", WEB]
 
 
-def commands(files, build):
+def commands(files, build, quick):
+    tidy = ["clang-tidy-14", "--quiet", "-p", build, *(QUICK_ANALYSIS if quick else [])]
     of = {kind: [n for n in files if language(n) == kind] for kind in ("c", "header", "python", "shell")}
     typed = [n for n in of["python"] if not n.startswith("tests/")]
     tools = venv("lint", HERE / "requirements.txt")
@@ -76,11 +79,10 @@ def commands(files, build):
     if any(language(n) == "web" for n in files):
         yield from web_commands()
     for name in of["c"]:
-        yield ["clang-tidy-14", "--quiet", "-p", build, "--header-filter=.*", "--line-filter", only_new, name]
+        yield [*tidy, "--header-filter=.*", "--line-filter", only_new, name]
     for name in of["header"]:  # Source files cover their own headers and C++ headers. Others may hold inline code.
         if name[:-1] + "c" not in of["c"] and "\nnamespace " not in (ROOT / name).read_text():
-            yield ["clang-tidy-14", "--quiet", "-p", build, "--extra-arg-before=-xc-header",
-                   "--extra-arg=-Wno-unused-function", name]
+            yield [*tidy, "--extra-arg-before=-xc-header", "--extra-arg=-Wno-unused-function", name]
 
 
 def passes(command):
@@ -116,6 +118,7 @@ def passes_or_has_passed(command, inputs, stamps):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--build", type=Path, default=ROOT / "build/dev", help="has compile_commands.json")
+    parser.add_argument("--quick", action="store_true", help="run all checks, but follow fewer paths through C code")
     parser.add_argument("files", nargs="*", help="only these files")
     options = parser.parse_args()
     install(*PACKAGES)
@@ -127,7 +130,7 @@ def main():
     build = options.build.resolve()
     check = partial(passes_or_has_passed, inputs=tidy_inputs(present, build), stamps=build / "linted")
     with ThreadPoolExecutor(os.cpu_count()) as pool:
-        failed = list(pool.map(check, commands(files, build))).count(False) + len(gone)
+        failed = list(pool.map(check, commands(files, build, options.quick))).count(False) + len(gone)
     print(f"lint: {len(files)} files, {failed} checks failed")
     return 1 if failed else 0
 

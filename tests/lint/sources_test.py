@@ -13,6 +13,13 @@ pytestmark = pytest.mark.computation
 @pytest.mark.packages(*PACKAGES)
 @pytest.mark.build("asan", "fluxmq_generated", "commit_header")
 def test_linters():
+    assert subprocess.call([sys.executable, "-m", "tests.lint.run", "--build", "build/asan", "--quick"]) == 0
+
+
+@pytest.mark.slow
+@pytest.mark.packages(*PACKAGES)
+@pytest.mark.build("asan", "fluxmq_generated", "commit_header")
+def test_linters_in_depth():
     assert subprocess.call([sys.executable, "-m", "tests.lint.run", "--build", "build/asan"]) == 0
 
 
