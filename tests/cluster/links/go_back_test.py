@@ -1,6 +1,7 @@
 """The two ways back from a promoted cluster: `link reverse` and `link copy-back`."""
 
 import json
+import shutil
 import signal
 import subprocess
 
@@ -9,7 +10,7 @@ import pytest
 from tests.support.harness import cluster_links as links
 from tests.support.harness.cluster_links import Link, produce, two_clusters
 from tests.support.harness.wait import eventually
-from tests.support.harness.wire import groups, txn
+from tests.support.harness.wire import acls, groups, txn
 from tests.support.harness.wire import kafka as wire
 
 POLICY_VIOLATION = 44
@@ -171,6 +172,7 @@ def copy_back(old, new):
     for group, (offset, _) in offsets.items():
         commit(new, group, "t", offset)
     commit(new, "active", "t", 8)
+    on_any(old, lambda conn: groups.find_coordinators(conn, ["active"])["active"][0] == 0)  # Kafka creates its topic.
     member = on_any(old, lambda conn: (got := groups.join(conn, "active", session_ms=600000)).error == 0 and got)
     on_any(old, lambda conn: groups.sync(conn, "active", member, {member.member_id: b""})[0] == 0)
 
@@ -249,3 +251,38 @@ def test_compaction_and_an_interrupt(fluxmq, tmp_path):
         surplus = links.offset(old, "big")
         link.json("copy-back", "big", "--surplus", "skip", *to)
         assert committed(old, "g", "big") == surplus + 100
+
+
+@pytest.mark.slow
+def test_a_shorter_log_and_missing_rights(fluxmq):
+    rules = {"authorizer.class.name": acls.AUTHORIZER, "allow.everyone.if.no.acl.found": "true"}
+    with two_clusters(fluxmq, source_properties=rules, target_properties=rules) as (a, b):
+        for topic in ("same", "other"):
+            a.create(topic, replication_factor=1)
+            produce(a, topic, [b"kept"])
+        a.stop(1)
+        node = a.nodes[1]
+        shutil.copytree(node.log_dirs[0], node.dir + "/earlier")
+        a.start()
+        for topic in ("same", "other"):
+            produce(a, topic, [b"lost", b"lost"])
+        to_b = Link(b, a).create("--topics", "same|other")
+        to_b.wait_caught_up(["same", "other"])
+        a.stop(1)
+        to_b.json("failover", "--yes")
+        shutil.rmtree(node.log_dirs[0])
+        shutil.move(node.dir + "/earlier", node.log_dirs[0])
+        a.start()
+        produce(a, "other", [b"different"])
+
+        to_a = Link(a, b, "new").create("--topics", "same|other")
+        assert "differ below the cut" in refusal(to_a, "reverse", "--yes")
+        to_a.json("reverse", "same", "--yes")
+        to_a.wait_caught_up(["same"])
+        assert not to_a.differences("same")
+
+        for cluster in (a, b):
+            run(cluster, "acl", "add", "--allow-principal", "User:ANONYMOUS", "--operation", "Describe",
+                "--topic", "other", "--cluster", "--yes")
+        assert "CLUSTER_AUTHORIZATION_FAILED" in refusal(to_a, "reverse", "other", "--yes")
+        assert "TOPIC_AUTHORIZATION_FAILED" in refusal(to_b, "copy-back", "other", "--to", a.bootstrap, "--yes")
