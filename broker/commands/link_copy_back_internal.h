@@ -22,8 +22,8 @@ struct copy_back_offset {
 
 struct copy_back_topic {
     struct str name;
-    struct link_log log;         /* here, before the copy */
-    int64_t *ends_there;         /* before the copy */
+    struct link_log log; /* here, before the copy */
+    int64_t *ends_there; /* before the copy */
     /* The two clusters show consumers the same records below these offsets. That is the cut, or the
      * start of a transaction that a failover has aborted and the old cluster may have committed. */
     int64_t *agreed_ends;

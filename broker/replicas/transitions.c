@@ -30,6 +30,7 @@ struct transition {
     bool all_configs; /* a broker-level value changed */
     bool brokers;     /* a broker came, went, or changed */
     bool everything;
+    bool truncates;           /* it is only a slice of truncation_order_obey() */
     bool again;               /* of what could not be made; its reason has been told */
     _Atomic bool *incomplete; /* set when a log cannot be made */
     struct topic_settings_cache *settings;
@@ -51,7 +52,8 @@ struct transitions {
     uint64_t pushed GUARDED_BY(lock), done GUARDED_BY(lock); /* sequence numbers */
     bool begun GUARDED_BY(lock), running GUARDED_BY(lock);
     _Atomic bool ended, incomplete;
-    uint64_t retried_ns; /* by its caller's thread */
+    bool has_truncations, is_truncation_queued; /* of the job */
+    uint64_t retried_ns;                        /* by its caller's thread */
     struct topic_settings_cache *settings;
     struct job job;
 };
@@ -151,9 +153,9 @@ static void tell_replica(struct node *n, const struct image *i, const struct par
     /* An image from before this registration may be older than the log, and an unclean election
      * may have reset the removal offset in between. */
     log_set_removal_offset(replica_log(r), node_is_registered(n, i) ? p->removal_offset : 0);
-    if (!truncation_order_obey(n, i, r, &state)) {
-        atomic_store(&n->transitions->incomplete, true);
-        return;
+    if (truncation_order_is_due(i, r)) {
+        state.leader = -1;
+        n->transitions->has_truncations = true;
     }
     replica_set_state(r, &state);
     log_set_in_sync(replica_log(r), in_sync(n, i, p), p->replica_count == 1);
@@ -538,6 +540,30 @@ static void wake_waiters(struct transitions *t) REQUIRES(t->lock)
     }
 }
 
+static void enqueue(struct transitions *t, struct transition *x) REQUIRES(t->lock);
+
+static void truncate_some(struct transitions *t, const struct transition *x)
+{
+    enum truncation_progress progress = truncation_order_obey(t->owner, x->after, tell_partition);
+
+    t->is_truncation_queued = false;
+    t->has_truncations = progress == TRUNCATIONS_LEFT;
+    if (progress == TRUNCATIONS_FAILED)
+        atomic_store(&t->incomplete, true);
+}
+
+static void queue_truncations(struct transitions *t) REQUIRES(t->lock)
+{
+    if (!t->has_truncations || t->is_truncation_queued || !t->begun)
+        return;
+
+    struct transition *x = xcalloc(1, sizeof *x);
+
+    x->after = image_slot_acquire(&t->owner->images);
+    x->truncates = t->is_truncation_queued = true;
+    enqueue(t, x);
+}
+
 static void work(struct job *j)
 {
     struct transitions *t = CONTAINER_OF(j, struct transitions, job);
@@ -547,10 +573,14 @@ static void work(struct job *j)
         struct transition *x = list_entry(list_pop_front(&t->queue), struct transition, node);
 
         mutex_unlock(&t->lock);
-        carry_out(t->owner, x);
+        if (x->truncates)
+            truncate_some(t, x);
+        else
+            carry_out(t->owner, x);
         transition_free(x);
         mutex_lock(&t->lock);
         t->done++;
+        queue_truncations(t);
         wake_waiters(t);
     }
     t->running = false;

@@ -1,5 +1,8 @@
-/* broker/replicas/truncation_order.h -- carries out the truncation that `link reverse --truncate`
+/* broker/replicas/truncation_order.h -- carries out the truncations that `link reverse --truncate`
  * has ordered in the image (V4 in broker/links/link_reverse.h).
+ *
+ * A transition only holds such a replica back. The truncations follow in slices, between the other
+ * transitions, so that thousands of them do not delay the leaders of other topics.
  *
  * Thread: the pool, in the order of the transitions.
  */
@@ -8,9 +11,15 @@
 
 #include "broker/context/node_context.h"
 
-/* Call it before the replica gets `state`, which comes from `i`. If it returns false, the replica
- * has been left without a leader and must not get the state. Call it again later. */
-MUST_USE bool truncation_order_obey(struct node *n, const struct image *i, struct replica *r,
-                                    const struct partition_state *state);
+/* Whether the replica must still be truncated. Until then, it may neither lead nor follow. */
+bool truncation_order_is_due(const struct image *i, struct replica *r);
+
+enum truncation_progress { TRUNCATIONS_DONE, TRUNCATIONS_FAILED, TRUNCATIONS_LEFT };
+/* Truncates for one slice of time. Before and after each truncation it calls `tell`, which must
+ * give the replica its state, and that without a leader while its order is due. */
+enum truncation_progress truncation_order_obey(struct node *n, const struct image *i,
+                                               void (*tell)(struct node *n, const struct image *i,
+                                                            const struct topic_image *t,
+                                                            int32_t partition));
 
 #endif

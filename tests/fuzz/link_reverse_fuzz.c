@@ -1,5 +1,6 @@
-/* Any bytes as the source's response to the call `inspect`, a PeerLinkResult. It is merged twice, as
- * if two brokers had sent it. Its first log is then compared with its second, as this cluster's. */
+/* Any bytes as the source's response to the call `inspect`, a PeerLinkResult. It is merged twice,
+ * as if two brokers had sent it. Its first log is then compared with its second, as this cluster's.
+ */
 #include "broker/links/link_reverse_match.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -15,7 +16,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     arena_init(&a, (size_t)1 << 20);
     if (codec_decode(&peer_link_result_desc, 0, data, size, &a, &result, &used) == ERR_NONE &&
         link_logs_add(&a, logs, 2, &result) && link_logs_add(&a, logs, 2, &result)) {
-        const struct peer_link_result_peer_topic_log *there = &logs[0].topic, *here = &logs[1].topic;
+        const struct peer_link_result_peer_topic_log *there = &logs[0].topic,
+                                                     *here = &logs[1].topic;
         struct reverse_facts f = {.topic_id = here->topic_id, .here = &logs[1], .there = &logs[0]};
 
         /* V3: without consent, a topic is ready only if nothing would be truncated. */

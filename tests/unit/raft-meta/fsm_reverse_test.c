@@ -184,8 +184,8 @@ static struct sides equal_sides(void)
 static enum reverse_verdict verdict_of(struct sides *s)
 {
     const struct uuid ours = {{1}};
-    struct link_log here = {
-        {.topic_id = ours, .partition_count = 1, .partitions = {&s->here, 1}}, .is_known = true};
+    struct link_log here = {{.topic_id = ours, .partition_count = 1, .partitions = {&s->here, 1}},
+                            .is_known = true};
     struct link_log there = {{.topic_id = {{2}},
                               .source_topic_id = ours,
                               .state = MIRROR_PROMOTED,
