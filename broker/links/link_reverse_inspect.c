@@ -151,6 +151,16 @@ static int32_t source_epoch_before_cut(const struct mirror_partition *m)
     return m->cut == m->source_epoch_offset ? m->previous_source_epoch : m->source_epoch;
 }
 
+static int64_t asked_offset(const struct inspection *x, int64_t cut)
+{
+    if (x->call->topic_offsets.n == 0)
+        return cut;
+
+    struct int64_array asked = x->call->topic_offsets.v[x->topic].offsets;
+
+    return x->partition < asked.n && asked.v[x->partition] >= 0 ? asked.v[x->partition] : cut;
+}
+
 /* Returns false if the replica does not lead, or cannot be read now. */
 static bool inspect_replica(struct arena *a, const struct inspection *x, struct replica *r,
                             struct peer_link_result_peer_partition_log *p)
@@ -158,7 +168,6 @@ static bool inspect_replica(struct arena *a, const struct inspection *x, struct 
     struct log *l = replica_log(r);
     struct mirror_partition m =
         link_table_partition(image_links(x->image), &log_identity(l)->topic_id, x->partition);
-    struct int64_array asked = {0};
     struct replica_view v;
 
     replica_look(r, &v);
@@ -175,12 +184,8 @@ static bool inspect_replica(struct arena *a, const struct inspection *x, struct 
     p->cut = MAX(m.cut, 0);
     p->cut_source_epoch = source_epoch_before_cut(&m);
     p->writable_epoch = m.writable_epoch;
-    if (x->call->topic_offsets.n > 0)
-        asked = x->call->topic_offsets.v[x->topic].offsets;
-
-    int64_t offset = p->index < asked.n && asked.v[p->index] >= 0 ? asked.v[p->index] : p->cut;
-
-    return find_batch(l, MIN(offset, p->end_offset) - 1, p) && find_open_at_cut(a, l, p);
+    return find_batch(l, MIN(asked_offset(x, p->cut), p->end_offset) - 1, p) &&
+           find_open_at_cut(a, l, p);
 }
 
 static void inspect_some(struct request *r)

@@ -237,7 +237,8 @@ def test_compaction_and_an_interrupt(fluxmq, tmp_path):
         assert eventually(lambda: is_compacted(old) & is_compacted(new), PATIENCE, 0.2)
         assert "a tombstone may be gone" in refusal(link, "copy-back", "keys", "--surplus", "skip", *to)
         back = Link(old, new, "new").create("--topics", "keys")
-        assert "compacted above the cut" in refusal(back, "reverse", "--truncate", "--save", str(tmp_path / "f"), "--yes")
+        truncate = ["--truncate", "--save", str(tmp_path / "lost.json"), "--yes"]
+        assert "compacted above the cut" in refusal(back, "reverse", *truncate)
 
         produce(new, "big", [bytes(1000)] * 200)
         commit(new, "g", "big", 100)
