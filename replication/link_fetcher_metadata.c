@@ -164,8 +164,6 @@ static void take_topic(struct link_fetcher *f, struct link_topic *t,
 void link_fetcher_on_metadata(struct link_fetcher *f, struct link_request *q,
                               const struct metadata_response *r, struct link_time now)
 {
-    struct list_node *n;
-
     arena_deinit(&q->arena);
     f->metadata_is_in_flight = false;
     f->metadata_failures = 0;
@@ -183,7 +181,7 @@ void link_fetcher_on_metadata(struct link_fetcher *f, struct link_request *q,
         if (t != NULL && list_linked(&t->in_queue))
             take_topic(f, t, in, now.ns);
     }
-    while ((n = list_first(&f->metadata_asked)) != NULL)
+    list_for_each_safe (n, &f->metadata_asked)
         take_topic(f, list_entry(n, struct link_topic, in_queue), NULL, now.ns);
 }
 

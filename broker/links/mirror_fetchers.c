@@ -411,9 +411,9 @@ void mirror_fetchers_on_delta(struct mirror_fetchers *f, const struct image_delt
     }
     for (int32_t c = 0; c < delta->topic_count; c++)
         follow_topic(f, i, &delta->topics[c].id);
-    end_idle_shards(f);
     if (delta->links_changed)
         follow_links(f, i);
+    end_idle_shards(f);
     image_unref(i);
 }
 

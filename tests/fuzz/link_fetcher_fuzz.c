@@ -33,7 +33,7 @@ static void falsify_data(struct world *w, struct fetch_response_partition_data *
     struct record_batch b;
 
     if (how == 1)
-        d->error_code = (int8_t)next_byte(w);
+        d->error_code = (int16_t)(next_byte(w) - 2);
     if (how == 2)
         d->high_watermark = next_number(w, d->high_watermark);
     if (how == 3)
@@ -66,17 +66,17 @@ static void falsify_metadata(struct world *w, struct metadata_response *r)
     struct metadata_response_metadata_response_partition *p = &t->partitions.v[how / 16 % PARTS];
 
     if (how % 16 == 1)
-        t->error_code = (int8_t)next_byte(w);
+        t->error_code = (int16_t)(next_byte(w) - 2);
     if (how % 16 == 2)
         t->topic_id.b[0] = next_byte(w);
     if (how % 16 == 3)
         t->name = STR_NULL;
     if (how % 16 == 4)
-        p->leader_id = (int8_t)next_byte(w);
+        p->leader_id = next_byte(w) - 2;
     if (how % 16 == 5)
         p->leader_epoch = (int32_t)next_number(w, p->leader_epoch);
     if (how % 16 == 6)
-        p->partition_index = (int8_t)next_byte(w);
+        p->partition_index = next_byte(w) - 2;
     if (how % 16 == 7)
         t->partitions.n = r->brokers.n = -1;
 }
