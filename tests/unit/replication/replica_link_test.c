@@ -363,6 +363,20 @@ static void odd_batches_and_wide_gaps_are_stored_recovered_and_cleaned(void **st
     assert_int_equal(sums[0].sum, sums[1].sum);
 }
 
+static void open_transactions_are_bounded(void **state)
+{
+    struct fixture *f = *state;
+    int64_t most = LOG_LINK_OPEN_TRANSACTIONS_MAX;
+
+    f->leader.c->f.config.segment_bytes = 1 << 30;
+    log_configure(log_of(&f->leader), &f->leader.c->f.config);
+    for (int64_t i = 0; i < most; i++)
+        COPY(f, i, "a=1", .producer_id = i + 1, .attributes = TXN);
+    assert_int_equal(copy_buf(f, most, BATCH("a=1", .producer_id = most + 1, .attributes = TXN)),
+                     ERR_INVALID_RECORD);
+    COPY(f, most, "a=1", .producer_id = 1, .sequence = 1, .attributes = TXN);
+}
+
 static void clients_cannot_write_to_a_mirror(void **state)
 {
     struct fixture *f = *state;
@@ -608,6 +622,7 @@ int main(void)
         TEST(a_batch_keeps_its_offset_and_gets_the_local_epoch),
         TEST(an_epoch_begins_at_the_same_offset_on_every_replica),
         TEST(odd_batches_and_wide_gaps_are_stored_recovered_and_cleaned),
+        TEST(open_transactions_are_bounded),
         TEST(clients_cannot_write_to_a_mirror),
         TEST(a_skip_moves_the_start_when_it_is_replicated),
         TEST(a_tombstone_outlives_the_horizon_of_the_source),
