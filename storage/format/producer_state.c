@@ -422,8 +422,8 @@ static void forget_source(struct producer_state *s)
     }
 }
 
-/* The epoch falls if a leader that has appended nothing goes on as a follower, and copies more of
- * the source's batches. The state then reaches the writable epoch again. */
+/* The epoch falls if a follower copies batches of the source after it has led without an append, or
+ * after its leader's snapshot (F10). The state then reaches the writable epoch again. */
 void producer_state_enter_epoch(struct producer_state *s, int32_t leader_epoch,
                                 int32_t writable_epoch)
 {

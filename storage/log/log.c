@@ -687,12 +687,9 @@ uint8_t *log_producers_before(const struct log *l, int64_t offset, size_t *size)
     mutex_lock(&w->lock);
     uint8_t *p = producer_state_encode_before(&w->producers, offset, PRODUCERS_TOLD_MAX, size);
 
-    /* N6: if the source's batches lie ahead, the follower forgets these producers after them. */
-    if (w->producers.leader_epoch > 0 && w->epochs.count > 0) {
-        int32_t epoch = leader_epochs_at(&w->epochs, MAX(offset, w->epochs.v[0].start_offset));
-
-        p = producer_snapshot_add_epoch(p, size, MIN(epoch, w->producers.leader_epoch));
-    }
+    /* N6. If batches of the source lie ahead, the follower's epoch falls at the first of them. */
+    if (w->producers.leader_epoch > 0)
+        p = producer_snapshot_add_epoch(p, size, w->producers.leader_epoch);
     mutex_unlock(&w->lock);
     return p;
 }
