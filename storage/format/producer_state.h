@@ -19,9 +19,9 @@
  * Three more sections may follow, which Kafka and earlier versions of fluxmq skip:
  *   "FMQ2", int32 count, and for each marker that may be unreplicated
  *   int64 producer id, int64 offset, int64 first offset of its transaction, int32 serial before it;
- *   "FMQ4", int32 1, and the int32 leader epoch at the snapshot's offset, only in a promoted
- * mirror; "FMQ3", int32 count, and for each segment with aborted transactions int64 base offset,
- * int32 entries of its .txnindex, uint32 CRC-32C of them.
+ *   "FMQ4", only in a promoted mirror: int32 1, and the int32 leader epoch that was reached (N6);
+ *   "FMQ3", int32 count, and for each segment with aborted transactions
+ *   int64 base offset, int32 entries of its .txnindex, uint32 CRC-32C of them.
  *
  * A marker's coordinator epoch field holds the serial of the transaction that it ends.
  *
