@@ -4,6 +4,7 @@ The source has an authorizer, and the link logs in with the rights that the manu
 and an authorizer without ACLs for its brokers.
 """
 
+import contextlib
 import subprocess
 
 import pytest
@@ -128,21 +129,28 @@ def acls_follow(link, source, target):
     check(has_acl(target, own), "it leaves an ACL that was here before")
 
 
-def offsets_wait_for_output(link, source, target):
+@contextlib.contextmanager
+def open_transaction(link, source, topic):
+    """It holds up the copy of offsets, and commits at the end."""
     with source.broker.connect(timeout=PATIENCE) as conn:
-        patiently(lambda: txn.find_coordinator(conn, "app")[0] == 0, PATIENCE, 0.1)
-        producer = patiently(lambda: (found := txn.init(conn, "app", 900000))[0] == 0 and found[1], PATIENCE, 0.1)
-        assert txn.add_partitions(conn, producer, [("output", 0)]) == {("output", 0): 0}
-        assert txn.produce(conn, producer, ("output", 0), 0, b"open") == 0
-        link.wait(noted("offsets_waits", "output", "open transaction"), "the copy of offsets waits")
+        patiently(lambda: txn.find_coordinator(conn, topic)[0] == 0, PATIENCE, 0.1)
+        producer = patiently(lambda: (found := txn.init(conn, topic, 900000))[0] == 0 and found[1], PATIENCE, 0.1)
+        assert txn.add_partitions(conn, producer, [(topic, 0)]) == {(topic, 0): 0}
+        assert txn.produce(conn, producer, (topic, 0), 0, b"open") == 0
+        link.wait(noted("offsets_waits", topic, "open transaction"), "the copy of offsets waits")
+        yield
+        assert txn.end(conn, producer, True)[0] == 0
+
+
+def offsets_wait_for_output(link, source, target):
+    with open_transaction(link, source, "output"):
         commit(source, "app", {("input", 0): 2})
         commit(source, "moved", {("input", 0): 1})
-        done = link.run("promote", "input", "--yes", "--timeout", "6s")
-        check(done.returncode == 1 and "output" in done.stdout + done.stderr and "open transaction" in
-              done.stdout + done.stderr, "a promotion is refused, and says what it has waited for", done)
-        link.wait_state("input", "mirroring")
+        done = link.run("promote", "output", "--yes", "--timeout", "5s")
+        check(done.returncode == 1 and "waited for 'output'" in done.stdout + done.stderr,
+              "a promotion is refused, and says what it has waited for", done)
+        link.wait_state("output", "mirroring")
         check(committed(target, "app") == {}, "an offset does not run ahead of the output (N7)")
-        assert txn.end(conn, producer, True)[0] == 0
     check_soon(lambda: committed(target, "app") == {("input", 0): 2}, "the offset follows the output", PATIENCE)
     check_soon(lambda: "app" in at_coordinator(target, "app", lambda conn: [groups.list_groups(conn)])[0],
                "the group is listed", PATIENCE)
@@ -170,11 +178,14 @@ def a_new_coordinator_promotes(link, source, target):
     check(target.nodes[first].metric('fluxmq_link_source_reachable{link="old"}') == 1 and
           target.nodes[first].metric('fluxmq_link_offsets_age_seconds{link="old"}') >= 0, "the coordinator has metrics")
     produce(source, "input", [b"last"])
-    with subprocess.Popen(link.command("promote", "input", "output", "--yes"), stdin=subprocess.DEVNULL,
-                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as promote:
-        link.wait_state("input", "draining")
-        target.kill(first)
-        commit(source, "app", {("input", 0): 4})
+    with contextlib.ExitStack() as stack:
+        with open_transaction(link, source, "later"):
+            commit(source, "app", {("input", 0): 4})
+            promote = stack.enter_context(subprocess.Popen(
+                link.command("promote", "input", "output", "--yes"), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT, text=True))
+            link.wait(noted("promotion_waits", "input", "later"), "the promotion waits for the last offsets")
+            target.kill(first)
         printed = promote.communicate(timeout=3 * PATIENCE)[0]
     check(promote.returncode == 0, "the next coordinator completes the promotion", printed)
     check(not link.differences("input") + link.differences("output"), "no record is lost")

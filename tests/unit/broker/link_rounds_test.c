@@ -131,9 +131,11 @@ static int teardown(void **state)
 static void only_new_ordinary_topics_are_candidates(void **state)
 {
     struct fixture *f = *state;
-    struct str own = image_cluster_id(f->m->image);
 
     assert_done(f, create_topic("local", 1, 1));
+
+    struct str own = image_cluster_id(f->m->image);
+
     add_source_topic(f, "new");
     add_source_topic(f, "new");
     add_source_topic(f, "local");
