@@ -30,7 +30,7 @@ ARROWS = {
         "handlers/groups": ["handlers/cluster", "handlers/partitions", "txn", "groups", *BELOW_NETWORK],
         "handlers/cluster": ["handlers/partitions", "links", "registry", "tls", "replicas", *BELOW_NETWORK],
         "handlers/partitions": ["txn", "registry", "replicas", *BELOW_NETWORK, "schemas"],
-        "links": ["cluster", "client", "registry", "replicas", "tls", *BELOW_NETWORK, "text", "os"],
+        "links": ["cluster", "client", "registry", "replicas", "tls", "schemas", *BELOW_NETWORK, "text", "os"],
         "client": ["tls", "schemas", "security", "config", "text", "os"],
         "cluster": ["replicas", *BELOW_NETWORK, "text"],
         "txn": ["groups", *BELOW_NETWORK],

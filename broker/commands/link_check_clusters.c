@@ -276,6 +276,10 @@ void link_check_groups(struct link_check *c)
 static json_t *scram_users(struct admin *a)
 {
     const struct describe_user_scram_credentials_request q = {.users.n = -1};
+
+    if (admin_supports(a, API_METADATA) && !admin_supports(a, API_DESCRIBE_USER_SCRAM_CREDENTIALS))
+        return json_object(); /* Kafka with KRaft has no SCRAM before 3.5 */
+
     const struct describe_user_scram_credentials_response *r =
         admin_call(a, TO_ANY_NODE, API_DESCRIBE_USER_SCRAM_CREDENTIALS, &q, "list the users");
     json_t *set = r != NULL ? json_object() : NULL;

@@ -1,6 +1,7 @@
 """The source of a cluster link: its TLS and SASL, its faults, `link check`, and the copy of its schemas."""
 
 import json
+import socket
 import struct
 import subprocess
 import time
@@ -17,7 +18,6 @@ from tests.support.harness.registry import Registry, RegistryError, basic
 from tests.support.harness.scripted_broker import Raw, ScriptedBroker
 from tests.support.harness.wait import patiently
 from tests.support.harness.wire import acls, groups, sasl, schema, txn
-from tests.support.harness.wire import kafka as wire
 
 PASSWORD = "s3cr3t-of-the-source"
 SCRAM = "SCRAM-SHA-512"
@@ -160,13 +160,14 @@ def test_a_secured_apache_kafka(fluxmq, kafka, tmp_path):
 # ---- a faulty source ----
 
 def test_a_faulty_source(fluxmq, tmp_path):
-    with ScriptedBroker() as source, target_of(fluxmq, tmp_path) as target:
+    with (ScriptedBroker() as source, ScriptedBroker() as silent, ScriptedBroker() as echo,
+          socket.create_server(("127.0.0.1", 0)) as mute_registry, target_of(fluxmq, tmp_path) as target):
         target.start()
         link = Link(target, source).create()
         wait_running(link)
-        silent, echo = ScriptedBroker(), ScriptedBroker()
         silent.answers["ApiVersions"] = Raw()
-        unanswered = Link(target, silent, "silent").create()
+        unanswered = Link(target, silent, "silent").create(
+            "--schemas", f"http://127.0.0.1:{mute_registry.getsockname()[1]}")
         echo.answers["SaslAuthenticate"] = {"ErrorCode": 58, "ErrorMessage": f"{PASSWORD} is wrong"}
         write(tmp_path / "echo", {"bootstrap.servers": echo.bootstrap, "security.protocol": "SASL_PLAINTEXT",
                                   **login("PLAIN")})
@@ -268,7 +269,8 @@ def check_what_only_kafka_has(target):
                 {"Name": "old", "Partitions": [{**partition, "PartitionSize": 1 << 62}]}]}]},
             "DescribeProducers": {"Topics": [{"Name": "old", "Partitions": [{**partition, "ActiveProducers": [
                 {"ProducerId": 5, "LastTimestamp": 1, "CurrentTxnStartOffset": 3}]}]}]},
-            "ListGroups": {"Groups": [{"GroupId": "s", "GroupType": "share"}, {"GroupId": "t", "GroupType": "streams"}]},
+            "ListGroups": {"Groups": [{"GroupId": "s", "GroupType": "share"},
+                                      {"GroupId": "t", "GroupType": "streams"}]},
             "DescribeDelegationToken": {"Tokens": [{"PrincipalName": "ann", "Hmac": PASSWORD.encode()}]}}
         code, result, found = check(target, "--source", source.bootstrap, "--groups", ".*")
         assert code == 1 and PASSWORD not in json.dumps(result)
@@ -319,7 +321,8 @@ def test_schemas(fluxmq, tmp_path):
         source.create("orders", replication_factor=1)
         s.ours.register("clash", record("Local"))
         s.theirs.register("clash", record("Remote"))
-        s.theirs.register("uses-clash", record("User"), references=[{"name": "Remote", "subject": "clash", "version": 1}])
+        s.theirs.register("uses-clash", record("User"),
+                          references=[{"name": "Remote", "subject": "clash", "version": 1}])
         s.theirs.register("orders-value", record("Order"))
         url = source.nodes[1].registry_url
         settings = {"bootstrap.servers": source.bootstrap, "schema.registry.url": url,
@@ -406,3 +409,21 @@ def promote_with_schemas(s):
     patiently(lambda: versions(s.ours, "late"), PATIENCE)
     assert versions(s.ours, "s1") == [1] and s.ours.get("/config/orders-value") == {"compatibilityLevel": "FULL"}
     assert "local" in s.ours.get("/subjects/orders-value/versions/3")["schema"]
+
+
+@pytest.mark.slow
+def test_schemas_outlive_their_coordinator(fluxmq, tmp_path):
+    with Cluster(1, fluxmq=fluxmq, registry=True) as source, target_of(fluxmq, tmp_path, nodes=3) as target:
+        source.start()
+        target.start()
+        theirs = Registry(source.nodes[1]).wait_ready()
+        ids = {f"s{i}": theirs.register(f"s{i}", record(f"S{i}")) for i in range(300)}
+        link = Link(target, source).create("--schemas", theirs.url)
+        first = link.wait(lambda d: d["coordinator"], "the link has a coordinator")["coordinator"]
+        target.kill(first)
+        ids["late"] = theirs.register("late", record("Late"))
+        link.wait(lambda d: d["coordinator"] != first and d["schemas_copied"] == len(ids), "another node copies")
+        ours = Registry(target.nodes[target.running()[0]])
+        assert {subject: ours.get(f"/subjects/{subject}/versions/1")["id"] for subject in ids} == ids
+        link.json("delete", "--yes")
+        assert ours.register("own", record("Own")) > ID_GAP
