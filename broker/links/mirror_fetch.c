@@ -452,7 +452,8 @@ static void on_tick(struct loop_timer *timer)
 
         const char *problem = link_partition_problem(&t->core);
 
-        if (problem != NULL && now.ns >= s->next_log_ns) {
+        /* When many mirrors are created at once, a replica may not exist for some seconds. */
+        if (problem != NULL && t->replica != NULL && now.ns >= s->next_log_ns) {
             s->next_log_ns = now.ns + LOG_GAP_NS;
             log_warn(s->node->logger, "link",
                      "%s-%d cannot fetch from the source of link %s: %s; `fluxmq link describe %s` "
