@@ -92,6 +92,22 @@ static bool fill_config(struct request *r, const struct config_described *d,
            (!in->include_synonyms || fill_synonyms(r, d, out));
 }
 
+/* A broker's keys of single listeners have names that lie in the scratch arena. */
+static bool keep_names(struct request *r,
+                       struct describe_configs_response_describe_configs_result *out)
+{
+    bool fits = true;
+
+    for (int32_t i = 0; fits && i < out->configs.n; i++) {
+        struct describe_configs_response_describe_configs_resource_result *c = &out->configs.v[i];
+
+        fits = arena_str(&r->arena, c->name, &c->name);
+        for (int32_t k = 0; fits && k < c->synonyms.n; k++)
+            fits = arena_str(&r->arena, c->synonyms.v[k].name, &c->synonyms.v[k].name);
+    }
+    return fits;
+}
+
 /* False: no memory left in the request's budget. */
 static bool fill_configs(struct request *r,
                          const struct describe_configs_request_describe_configs_resource *in,
@@ -110,7 +126,7 @@ static bool fill_configs(struct request *r,
     for (int32_t i = 0; i < count; i++)
         if (wanted[i] && !fill_config(r, &all[i], &out->configs.v[n++]))
             return false;
-    return true;
+    return in->resource_type != CONFIG_BROKER || keep_names(r, out);
 }
 
 /* ---- the logger ---- */
