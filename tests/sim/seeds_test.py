@@ -20,14 +20,25 @@ def test_seeds_1_to_100():
     assert subprocess.call([SIMULATOR, "--seeds", "100", "--first", "1"]) == 0
 
 
+def test_seeds_with_two_clusters():
+    assert subprocess.call([SIMULATOR, "--seeds", "12", "--first", "1", "--plan", "l=1"]) == 0
+
+
 @pytest.mark.build("asan", "fluxmq_sim")
-@pytest.mark.parametrize("seeds", [5, pytest.param(20, marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "seeds",
+    [
+        "5",
+        pytest.param("20", marks=pytest.mark.slow),
+        pytest.param("10 --plan l=1", marks=pytest.mark.slow, id="links"),
+    ],
+)
 def test_gcc_and_clang_give_the_same_trace(seeds):
     """The two builds also have different allocators."""
     os.environ["ASAN_OPTIONS"] = "detect_leaks=0:detect_stack_use_after_return=0"
     hashes = []
     for simulator in (SIMULATOR, "build/asan/fluxmq_sim"):
-        done = subprocess.run([simulator, "--seeds", str(seeds)], stdout=subprocess.PIPE, text=True, check=False)
+        done = subprocess.run([simulator, "--seeds", *seeds.split()], stdout=subprocess.PIPE, text=True, check=False)
         print(done.stdout)
         assert done.returncode == 0
         hashes.append(re.search(r"^trace hash.*", done.stdout, re.M)[0])

@@ -262,7 +262,7 @@ void site_faults_begin(struct sites *w)
             w->sites[site].nemesis = f;
             continue;
         }
-        n->latency_ns = SIM_MS(below(n, 2) * below(n, 50));
+        n->latency_ns = below(n, 2) == 0 ? 0 : SIM_MS(below(n, 50));
         set_links(n, 0, false, 0);
     }
 }
