@@ -201,11 +201,24 @@ static void take_confirmation(struct link_round *r, struct round_call *c)
         round_topics_confirm(r->topics, m);
 }
 
+static bool has_returned_offsets(const struct round_offsets *c, int32_t broker)
+{
+    for (int32_t k = 0; c != NULL && k < c->group_count; k++)
+        if (c->groups[k].coordinator == broker && c->groups[k].count > 0)
+            return true;
+    return false;
+}
+
+/* N7: an isolated broker still names itself as the leader, and its end lacks the new leader's
+ * records. A coordinator that has stored a later commit knows the new leader, so it is asked too.
+ */
 static void ask_confirmation(struct link_round *r, const struct metadata_request *q, bool of_all)
 {
-    for (int32_t k = 0; k < (of_all ? r->topics->broker_count : 1); k++)
-        round_ask(round_call_new(r, of_all ? r->topics->brokers[k] : LINK_ANY_BROKER, API_METADATA,
-                                 q, take_confirmation));
+    if (!of_all)
+        round_ask(round_call_new(r, LINK_ANY_BROKER, API_METADATA, q, take_confirmation));
+    for (int32_t k = 0; k < r->topics->broker_count; k++)
+        if (of_all || has_returned_offsets(r->waiting_offsets, r->topics->brokers[k]))
+            round_ask(round_call_new(r, r->topics->brokers[k], API_METADATA, q, take_confirmation));
 }
 
 static void confirm_some(struct link_round *r, bool of_all)
