@@ -9,9 +9,11 @@
 
 #define TERMS_MAX 3
 
+/* NOLINTBEGIN(bugprone-macro-parentheses): `t` is the name of a new variable. */
 #define EACH_USED_TOPIC(t, w)                                                                      \
     for (struct site_topic *t = (w)->topics; (t) < (w)->topics + SITE_TOPICS; (t)++)               \
         if ((t)->is_used)
+/* NOLINTEND(bugprone-macro-parentheses) */
 
 static void sleep_up_to(struct site_client *a, int ms)
 {
