@@ -5,6 +5,7 @@ import socket
 import struct
 import subprocess
 import time
+import urllib.request
 from types import SimpleNamespace
 
 import pytest
@@ -79,6 +80,12 @@ def secure(source, ca, provider):
     return addresses
 
 
+def reauthentications(node):
+    name = "kafka_server_socket_server_metrics_successful_reauthentication_total"
+    with urllib.request.urlopen(f"http://127.0.0.1:{node.metrics_port}/metrics") as response:
+        return sum(float(line.split()[-1]) for line in response.read().decode().splitlines() if line.startswith(name))
+
+
 def mirror_with(target, source, name):
     """Links the topic `name` by the file `name`."""
     source.create(name, replication_factor=1)
@@ -126,16 +133,15 @@ def copy_over_tls_and_sasl(source, fluxmq, tmp_path):
         for name, link in all_links.items():
             link.wait_caught_up([name])
 
-        # Only a connection that logs in again outlives its session, once the file has a wrong password.
-        write(tmp_path / "scram.properties", bad["scram"][0][0])
-        time.sleep(3)
+        time.sleep(3)  # longer than a session
+        if source.nodes[1].binary:
+            patiently(lambda: reauthentications(source.nodes[1]) > 0, PATIENCE, 0.1)
         for name, link in all_links.items():
             produce(source, name, [b"x" * 900_000])
             link.wait_caught_up([name])
             assert not link.differences(name)
         assert len(provider.issued) <= 4, "a token is kept for later logins"
 
-        write(tmp_path / "scram.properties", scram)
         source.create("unlinked", replication_factor=1)
         produce(source, "unlinked", [b"a", b"b"])
         code, result, found = check(target, "--source-file", tmp_path / "scram.properties")
