@@ -14,15 +14,18 @@ import contextlib
 import json
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from tests.support.harness.broker import NotReady
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import eventually
+from tests.support.harness.wire import groups
 from tests.support.harness.wire import kafka as wire
 
 PATIENCE = 120
 QUICK_ROUNDS = {"link.sync.interval.ms": 200}
+TRANSACTIONAL, CONTROL = 0x10, 0x20  # attributes of a batch
+COMMIT_KEY = b"\0\0\0\1"
 
 
 @contextlib.contextmanager
@@ -59,10 +62,12 @@ def _ask_leader(cluster: Cluster, topic: str, partition: int, question: Any) -> 
     return result[0]
 
 
-def offset(cluster: Cluster, topic: str, partition: int = 0, which: int = wire.LATEST) -> int:
-    """The high watermark, or the log start offset with wire.EARLIEST."""
+def offset(cluster: Cluster, topic: str, partition: int = 0, which: int = wire.LATEST,
+           read_committed: bool = False) -> int:
+    """The high watermark, the last stable offset with `read_committed`, or the log start offset with wire.EARLIEST."""
     def question(conn: Any) -> int:
-        error, _, found = wire.list_offsets(conn, [(topic, [(partition, which)])])[topic, partition]
+        error, _, found = wire.list_offsets(conn, [(topic, [(partition, which)])],
+                                            read_committed=read_committed)[topic, partition]
         if error:
             raise wire.KafkaError(error, topic)
         return int(found)
@@ -95,6 +100,46 @@ def batches(cluster: Cluster, topic: str, partition: int = 0, start: int | None 
 
     first = offset(cluster, topic, partition, wire.EARLIEST) if start is None else start
     return list(_ask_leader(cluster, topic, partition, question))
+
+
+class Record(NamedTuple):
+    offset: int
+    key: bytes | None
+    value: bytes | None
+    decided_at: int  # the offset of its transaction's marker, or else its own
+
+
+def committed_records(log: Sequence[wire.Batch]) -> list[Record]:
+    """The records that are outside a transaction or have a commit marker. It goes by the markers, not by an index."""
+    found: list[Record] = []
+    undecided: dict[int, list[Record]] = {}  # by producer id
+    for batch in log:
+        records = [Record(at, key, value, at) for at, _, key, value, _ in wire.decode_records(batch)]
+        if batch.attributes & CONTROL:
+            ended = undecided.pop(batch.producer_id, [])
+            if records and records[0].key == COMMIT_KEY:
+                found += [record._replace(decided_at=batch.base_offset) for record in ended]
+        elif batch.attributes & TRANSACTIONAL:
+            undecided.setdefault(batch.producer_id, []).extend(records)
+        else:
+            found += records
+    return sorted(found)
+
+
+def open_transactions(cluster: Cluster, topics: Sequence[str]) -> list[str]:
+    """Names the partitions whose last stable offset is below their high watermark."""
+    return [f"{topic}-{p}" for topic, p in sorted(cluster.partitions(list(topics)))
+            if offset(cluster, topic, p, read_committed=True) < offset(cluster, topic, p)]
+
+
+def group_offsets(cluster: Cluster, group: str) -> dict[tuple[str, int], int]:
+    """It waits until no transaction has offsets pending for the group."""
+    def question(conn: Any) -> dict[tuple[str, int], int]:
+        error, found = groups.fetch(conn, group, stable=True)
+        if error := error or max((code for code, _ in found.values()), default=0):
+            raise wire.KafkaError(error, group)
+        return {place: at for place, (_, at) in found.items()}
+    return dict(cluster.ask(question))
 
 
 def _without_epoch(batch: wire.Batch) -> bytes:
