@@ -14,6 +14,7 @@ Suites:
   members           two nodes join, and a voter is replaced
   mixed [REVISION]  an upgrade from an earlier release, and its reversal
   soak [MINUTES]    restarts and churn, in which nothing may grow
+  link              two clusters with a cluster link, which fail over and back twice
   peers [MINUTES]   the same as ./dev test peers --minutes MINUTES
 
 Most faults need root. COMMAND --help lists the options, and docs/operate/fault-testing.md is the manual."""
@@ -25,7 +26,8 @@ import sys
 from tests.support.harness import provision
 
 COMMANDS = ("run", "check")
-SUITES = ("quick", "full", "durability", "planted", "production", "cuts", "coordinator", "members", "mixed", "soak")
+SUITES = ("quick", "full", "durability", "planted", "production", "cuts", "coordinator", "members", "mixed", "soak",
+          "link")
 HELP = {"-h", "--help"}
 
 

@@ -12,6 +12,7 @@ from typing import Any
 
 from jepsen.checker.availability import OBSERVATIONS, Availability
 from jepsen.checker.findings import Findings
+from jepsen.checker.handovers import Handovers
 from jepsen.checker.history import Malformed, integer, read_events
 from jepsen.checker.leveling import Leveling
 from jepsen.checker.schemas import Schemas
@@ -22,7 +23,7 @@ OffsetRead = tuple[str, int, int, int, int]  # group, key, offset, the floor whe
 
 # The harness has established these by itself, and their :value says what it saw.
 ANOMALIES = ("replicas-differ", "node-crashed", "admin-change-lost", "acl-bypassed", "committed-offset-regression",
-             "wrong-log", "client-error", "member-disturbed", "stalled")
+             "wrong-log", "client-error", "member-disturbed", "stalled", "hanging-transaction", "clusters-differ")
 
 
 @dataclass
@@ -67,6 +68,7 @@ class Observations:
     def __post_init__(self) -> None:
         self.service, self.leveling = Service(self.findings), Leveling(self.findings, self.incomplete)
         self.schemas = Schemas(self.findings, self.incomplete)
+        self.handovers = Handovers(self.findings, self.incomplete)
         self.handlers: dict[str, Callable[[Event], None]] = {
             "commit": self.commit, "committed": self.committed, "owns": self.owns,
             "keyed-write": self.keyed_write, "keyed-read": self.keyed_read,
@@ -74,6 +76,7 @@ class Observations:
             "wait": self.service.wait, "group": self.service.group, "visits": self.service.visits,
             "schema-write": self.schemas.write, "schema-lookup": self.schemas.lookup,
             "schema-read": self.schemas.read, "schema-versions": self.schemas.versions,
+            "handover": self.handover, "surplus": self.handovers.surplus,
             "leveling": self.leveling.expect, "usage": self.leveling.usage}
 
     def add(self, event: Event) -> None:
@@ -112,6 +115,10 @@ class Observations:
             if owner != event["member"]:
                 self.findings.add("two-owners", f"In generation {event['generation']} of group "
                                   f"{event['group']}, {owner} and {event['member']} owned key {key}.")
+
+    def handover(self, event: Event) -> None:
+        self.owners.clear()  # each cluster counts its own generations
+        self.handovers.add(event)
 
     def keyed_write(self, event: Event) -> None:
         if event["type"] == "ok":

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from jepsen.checker import cycles, logs, observations, order
 from jepsen.checker.findings import HARMLESS, Findings
-from jepsen.checker.history import History
+from jepsen.checker.history import History, Operation
 
 # A run with less success than this says too little about the broker.
 OK_SHARE_MIN = 0.5
@@ -44,7 +44,8 @@ class Verdict:
         return 1 if 1 in codes else max(codes)
 
     def measurements(self) -> list[str]:
-        return [*self.observed.service.lines, *self.observed.leveling.lines, *self.observed.schemas.lines]
+        return [*self.observed.service.lines, *self.observed.leveling.lines, *self.observed.schemas.lines,
+                *self.observed.handovers.lines]
 
     def summary(self) -> list[str]:
         lines = self.measurements()
@@ -59,22 +60,29 @@ class Verdict:
                 *self.observed.availability.summary()]
 
 
+def check_operations(operations: list[Operation], exactly_once: bool, findings: Findings) -> logs.Logs:
+    by_key = logs.build(operations, findings)
+    logs.check_reads(operations, by_key, findings)
+    logs.check_writes(operations, by_key, findings)
+    order.check(operations, by_key, findings)
+    order.count_redeliveries(operations, exactly_once, findings)
+    cycles.check(operations, by_key, findings)
+    return by_key
+
+
 def judge(history: History, observation_lines: Iterable[bytes] = ()) -> Verdict:
     findings = Findings()
     observed = observations.check(observation_lines, findings)
-    by_key = logs.build(history.operations, findings)
-    logs.check_reads(history.operations, by_key, findings)
-    logs.check_writes(history.operations, by_key, findings)
-    order.check(history.operations, by_key, findings)
-    order.count_redeliveries(history.operations, bool(observed.run.get("exactly-once")), findings)
-    cycles.check(history.operations, by_key, findings)
+    periods = [check_operations(operations, bool(observed.run.get("exactly-once")), findings)
+               for operations in observed.handovers.periods(history.operations)]
+    observed.handovers.check(history.operations, periods)
 
     telling = [op for op in history.operations if op.is_telling]
     fault_count = sum(event.is_fault and event.in_force_ns is not None for event in history.nemesis)
     doubts = list(observed.incomplete)
     if sum(op.type == "ok" for op in telling) < OK_SHARE_MIN * len(telling):
         doubts.append(f"Less than {OK_SHARE_MIN:.0%} of the sends and polls succeeded.")
-    if sum(len(log.reader) for log in by_key.values()) < RECORDS_READ_MIN:
+    if sum(len(log.reader) for by_key in periods for log in by_key.values()) < RECORDS_READ_MIN:
         doubts.append(f"Fewer than {RECORDS_READ_MIN} records were read.")
     if fault_count == 0:
         doubts.append("No fault took effect.")

@@ -68,6 +68,7 @@ KINDS = {
     "upgrade": Kind(operations.upgrade, ANY, ("fluxmq", "old"), in_mix=False),
     "join": Kind(operations.join, ("all",), ("fluxmq", "growth"), in_mix=False),
     "retire": Kind(voters.retire, (), in_mix=False),
+    "link-outage": Kind(partitions.link_outage, (), in_mix=False),
     "lost-tails": Kind(files.lost_tails, (), in_mix=False),
 }
 OFFERED = tuple(name for name, kind in KINDS.items() if kind.targets)

@@ -83,3 +83,10 @@ def flap(aim: Aim) -> Fault:
     over.set()
     thread.join()
     net.heal()
+
+
+def link_outage(aim: Aim) -> Fault:
+    """The victims cannot reach the other cluster. The nodes must be on a SiteNetwork."""
+    net = aim.nodes.net
+    links = between(map(net.host, aim.victims), net.other_hosts())
+    return partition(aim, links, "separated from the other cluster")

@@ -228,6 +228,9 @@ class Transactor(Process):
         self.call("open_producer", settings.producer(self.context, self.library, self.transactional_id))
         self.has_producer = True
 
+    def new_transaction(self) -> list[list[Any]]:
+        return [self.new_micro() for _ in range(self.rng.randint(1, 4))]
+
     def operate(self) -> None:
         if not self.has_producer:
             try:
@@ -235,7 +238,7 @@ class Transactor(Process):
             except ClientError:
                 self.crash()
                 raise
-        op = Operation([self.new_micro() for _ in range(self.rng.randint(1, 4))])
+        op = Operation(self.new_transaction())
         self.recorder.invoke(self.process, "txn", op.micros)
         kind, error = self.transact(op)
         self.complete(op, kind, error)
