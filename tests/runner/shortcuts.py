@@ -25,7 +25,7 @@ SHORTCUTS = {
     "day": ("a day's work under load, and the upgrade guide", "operations/day docs/guides::test_guide[upgrades]"),
     "rolling": ("rolling restarts under load", "operations/rolling::test_stock_clients"),
     "production": ("busy disks, large metadata, many consumers and 24 nodes", "production --long"),
-    "sites": ("a second site or a move; PART is stretched, failover or migration", "sites"),
+    "sites": ("a second site or a move; PART is stretched, move, failover or migration", "sites"),
     "containers": ("the images, the Compose file and the Helm chart (root)", "containers/containers"),
     "hostile": ("malformed and slow connections", "faults/hostile::test_latency"),
     "groups": ("invalid group requests and floods", "faults/groups::test_timed_floods faults/groups::test_settings"),
