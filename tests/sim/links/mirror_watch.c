@@ -63,6 +63,8 @@ static bool take_images(struct sites *w, int site)
     struct site *s = &w->sites[site];
     bool has_all = true;
 
+    if (s->image != NULL && site != w->source) /* it still holds while all nodes are down */
+        note_left_out(w, s->image);
     for (int node = 1; node <= site_node_count(w, site); node++) {
         const struct machine *m = site_machine(w, site, node);
         struct image *i = machine_image(m), *older = i;
