@@ -12,6 +12,8 @@
 #define STEP(name)   META_MOVE_MIRRORS__STEP__##name
 #define REPORT(name) META_MIRROR_REPORTS__ITEM__KIND__##name
 
+#define SOURCE_EPOCH_REACHED_MAX (1 << 30) /* leaves room for elections */
+
 /* ---- sets of topics ---- */
 
 struct topic_ids {
@@ -176,17 +178,32 @@ static bool has_all_reports(const struct fsm_step *s, const struct mirror_image 
     return true;
 }
 
+/* A consumer that moves without a restart validates its position with the source's leader epoch. If
+ * that epoch is later than the leader's, the consumer resets its offset and may skip records. */
+static void reach_source_epoch(struct fsm_step *s, const struct uuid *id, int32_t partition,
+                               int32_t source_epoch)
+{
+    struct partition_image p = *topic_partition(image_topic_by_id(s->after, id), partition);
+
+    if (source_epoch <= p.leader_epoch || source_epoch > SOURCE_EPOCH_REACHED_MAX)
+        return;
+    p.leader_epoch = source_epoch;
+    partition_store(s, id, partition, &p);
+}
+
 static void promote(struct fsm_step *s, struct mirror_image *m)
 {
     CHECK(m->state == MIRROR_ABORTING);
     for (int32_t p = 0; p < partition_count_of(s, &m->topic_id); p++) {
         struct mirror_partition part = partition_of(s, &m->topic_id, p);
 
+        reach_source_epoch(s, &m->topic_id, p, part.source_epoch);
         part.writable_epoch = fsm_raise_leader_epoch(s, &m->topic_id, p); /* N6 */
         part.has_aborted = false;
         link_table_put_partition(image_edit_links(s->after), &m->topic_id, p, &part);
     }
     m->state = MIRROR_PROMOTED;
+    m->reason = STR_EMPTY;
     m->promotion = 0;
     m->deadline_ms = 0;
     fsm_store_mirror(s, m);

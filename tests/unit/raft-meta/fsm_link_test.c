@@ -208,6 +208,27 @@ static void a_promotion_is_all_or_nothing_and_has_a_deadline(void **state)
     assert_refused(m, promotion_step(m, STEP(SEAL)), ERR_INVALID_REQUEST);
 }
 
+static void a_promotion_passes_the_epoch_of_the_source_unless_it_is_huge(void **state)
+{
+    struct meta *m = *state;
+
+    for (int32_t p = 0; p < 2; p++) {
+        MetaCommand *c = mirror_report(m, "a", p, REPORT(SOURCE_EPOCH), 0);
+
+        c->mirror_reports->items[0]->source_epoch = p == 0 ? 40 : INT32_MAX;
+        assert_done(m, c);
+    }
+    assert_done(m, mirror_report(m, "a", 0, REPORT(STOP), 0));
+    assert_done(m, move_mirrors(STEP(FAILOVER), "a"));
+    for (int32_t k = 0; k < 4; k++)
+        assert_done(m, mirror_report(m, "a", k % 2, k < 2 ? REPORT(CUT) : REPORT(ABORTED), 0));
+    assert_state(m, "a", PROMOTED);
+    assert_int_equal(mirror_of(m, "a")->reason.len, 0);
+    assert_int_equal(mirror_partition_of(m, "a", 0).writable_epoch, 41);
+    assert_int_equal(partition_of(m, "a", 0)->leader_epoch, 41);
+    assert_int_equal(partition_of(m, "a", 1)->leader_epoch, 2);
+}
+
 static void a_failover_waits_for_every_leader(void **state)
 {
     struct meta *m = *state;
@@ -309,6 +330,7 @@ int main(void)
         TEST(only_the_link_changes_a_mirror_and_it_changes_no_other_topic),
         TEST(a_promotion_needs_the_cuts_to_equal_the_source),
         TEST(a_promotion_is_all_or_nothing_and_has_a_deadline),
+        TEST(a_promotion_passes_the_epoch_of_the_source_unless_it_is_huge),
         TEST(a_failover_waits_for_every_leader),
         TEST(a_local_commit_wins_and_a_promotion_lowers_offsets),
         TEST(the_writable_epoch_outlives_the_link_but_not_the_topic),
