@@ -58,6 +58,9 @@ static void close_log(struct link_partition *p, uint64_t now_ns, enum err err)
     else
         link_partition_fail(p, now_ns, false, "the replica on this node cannot take records: %s",
                             err_name(err));
+    /* N5: the group offsets wait for this mirror, which would wait for them to free its disk. */
+    if (err == ERR_KAFKA_STORAGE_ERROR)
+        p->start_due = MAX(p->start_due, p->start_seen);
     p->needs_metadata = p->session == NULL;
     p->phase = LINK_CLOSED;
     p->restart_offset = -1;

@@ -42,6 +42,7 @@ struct mirror_part {
     struct replica_link_batch last;
     struct link_action awaited;
     bool lags, lacks_room; /* its high watermark stands still; its appends get ERR_AGAIN */
+    bool is_disk_full;
     int reports, restarts;
     char stop[LINK_PROBLEM_BYTES_MAX];
 };
@@ -321,6 +322,10 @@ static inline void mirror_append(struct world *w, struct mirror_part *m,
     struct record_batch b;
 
     CHECK(a->offset == m->log.view.log_end_offset && a->records_size > 0);
+    if (m->is_disk_full) {
+        link_partition_on_appended(&m->core, 0, ERR_KAFKA_STORAGE_ERROR, w->now);
+        return;
+    }
     if (m->lacks_room) {
         record_batch_patch(a->records, (int64_t)load_be64(a->records), 999); /* as N1 does */
         m->awaited = *a;

@@ -317,6 +317,19 @@ static void the_start_follows_after_a_later_round(void **state)
     assert_int_equal(w->mirrors[0].log.view.log_start_offset, 20);
 }
 
+static void on_a_full_disk_the_start_waits_for_no_round(void **state)
+{
+    struct world *w = usual(state);
+
+    w->rules.copies_offsets = true;
+    world_run(w, 100);
+    w->mirrors[0].is_disk_full = true;
+    w->source[0].start = 13;
+    source_append(w, 0, 10, 10, 1);
+    world_run(w, 5000);
+    assert_int_equal(w->mirrors[0].log.view.log_start_offset, 13);
+}
+
 static void a_start_beyond_the_end_begins_anew_at_its_batch(void **state)
 {
     struct world *w = usual(state);
@@ -505,6 +518,7 @@ int main(void)
         t(a_shorter_log_compares_its_last_batch),
         t(a_last_batch_that_the_source_has_deleted_is_not_compared),
         t(the_start_follows_after_a_later_round),
+        t(on_a_full_disk_the_start_waits_for_no_round),
         t(a_start_beyond_the_end_begins_anew_at_its_batch),
         t(a_gap_after_a_long_outage_stops_a_compacted_mirror),
         t(a_gap_after_a_short_outage_is_copied),
