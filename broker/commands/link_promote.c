@@ -326,12 +326,11 @@ static void print_waits(const struct promotion *p, const struct peer_link_result
 
         for (int32_t k = 0; is_sealed(m) && k < m->partitions.n && shown < WAITS_SHOWN_MAX; k++) {
             const struct peer_link_result_peer_mirror_partition *part = &m->partitions.v[k];
+            struct str why = part->leader < 0 ? STR_LIT("It has no leader.") : part->problem;
 
-            if (part->leader >= 0 && (part->cut >= 0 || part->high_watermark == part->end_offset))
+            if (why.len <= 0)
                 continue;
-            cli_say(p->cli, "  %.*s-%d: %s", STR_ARG(m->name), k,
-                    part->leader < 0 ? "It has no leader."
-                                     : "Its last records are not replicated yet.");
+            cli_say(p->cli, "  %.*s-%d: %.*s", STR_ARG(m->name), k, STR_ARG(why));
             shown++;
         }
     }
