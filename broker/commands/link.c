@@ -20,6 +20,17 @@ static int8_t switch_of(const struct cli *cli, const char *on, const char *off)
     return (int8_t)(cli_has(cli, on) ? 1 : cli_has(cli, off) ? 0 : -1);
 }
 
+/* MirrorMaker takes a list here. In a pattern, a comma has a meaning only in a repetition. */
+static struct str pattern_of(struct cli *cli, const char *flag)
+{
+    const char *text = cli_flag(cli, flag);
+
+    if (text != NULL && strchr(text, ',') != NULL && strchr(text, '{') == NULL)
+        admin_warn(cli->admin, "%s is one regular expression; separate names with |, not a comma",
+                   flag);
+    return str_from(text);
+}
+
 static bool read_settings(struct cli *cli, const char *action, struct peer_link_call *call)
 {
     if (!link_describe_call(cli, action, call) ||
@@ -29,8 +40,8 @@ static bool read_settings(struct cli *cli, const char *action, struct peer_link_
         return false;
     call->source = str_from(cli_flag(cli, "--source"));
     call->source_config = str_from(cli_flag(cli, "--source-config"));
-    call->topic_pattern = str_from(cli_flag(cli, "--topics"));
-    call->group_pattern = str_from(cli_flag(cli, "--groups"));
+    call->topic_pattern = pattern_of(cli, "--topics");
+    call->group_pattern = pattern_of(cli, "--groups");
     call->schema_source = str_from(cli_flag(cli, "--schemas"));
     call->copies_acls = switch_of(cli, "--acls", "--no-acls");
     call->copies_schemas = switch_of(cli, "--schemas", "--no-schemas");
