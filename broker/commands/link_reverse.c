@@ -290,7 +290,8 @@ static bool check_states(struct run *x)
                    longer, longer == 1 ? " has" : "s have");
     else if (count_in(x, "ready longer mirror") == 0)
         admin_fail(x->a, EXIT_FINDING,
-                   "the source of link %.*s has promoted no matching topic from this cluster",
+                   "the source of link %.*s has promoted no matching topic from this cluster; run "
+                   "this command against the old cluster, with a link to the promoted one",
                    STR_ARG(x->link));
     else
         return true;
@@ -316,8 +317,12 @@ static int reverse(struct run *x)
 
     if (!plan(x))
         return fail_unfinished(x);
-    if (count_in(x, "ready longer") > 0 &&
-        !cli_confirm(x->cli, count_in(x, "longer") > 0
+    if (count_in(x, "ready longer") == 0) {
+        cli_say(x->cli, "Nothing is left to reverse. The topics are already mirrors of link %.*s.",
+                STR_ARG(x->link));
+        return EXIT_OK;
+    }
+    if (!cli_confirm(x->cli, count_in(x, "longer") > 0
                                  ? "truncate these topics and make them read-only mirrors"
                                  : "make these topics read-only mirrors"))
         return x->a->failure;

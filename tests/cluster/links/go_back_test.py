@@ -118,6 +118,9 @@ def test_reverse_there_and_back(fluxmq, tmp_path):
         a.kill(3)
         result = to_a.json("reverse", *truncate)
         assert [(t["topic"], t["state"]) for t in result["topics"]] == [("local", "unrelated"), ("t", "mirror")]
+        unused = tmp_path / "unused.json"
+        assert not to_a.json("reverse", "--truncate", "--save", str(unused), "--dry-run")["applied"]
+        assert not unused.exists()
         lines = saved.read_text().splitlines()
         assert [(r["partition"], r["offset"]) for r in map(json.loads, lines)] == [(0, 2), (0, 4), (1, 0), (1, 1)]
         run(a, "produce", "local", "--input", "json", input=lines[1])
