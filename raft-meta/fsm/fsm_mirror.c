@@ -411,6 +411,8 @@ static void move(struct fsm_step *s, const MetaMoveMirrors *c, const struct uuid
         break;
     default:
         CHECK(c->step == STEP(FAILOVER));
+        if (m.state == MIRROR_MIRRORING)
+            m.reason = STR_EMPTY; /* that of an abandoned promotion */
         if (m.state != MIRROR_SEALING)
             seal(s, &m, c->unix_ms);
         m.is_failover = true;
