@@ -84,6 +84,22 @@ static bool take_action(struct parser *p, const char *word)
     return refuse_action(p, word);
 }
 
+/* If the action has --source and --source-config, a typed --source-file means the longer one. */
+static void prefer_longer_flag(const struct cli_flag *flags, struct nearest *n)
+{
+    const int32_t stem = n->best.len + 1;
+
+    if (!n->found || n->typed.len <= stem || n->typed.ptr[stem - 1] != '-')
+        return;
+    for (const struct cli_flag *f = flags; f != NULL && f->name != NULL; f++) {
+        if (strncmp(f->name, n->typed.ptr, (size_t)stem) == 0 &&
+            strncmp(f->name, n->best.ptr, (size_t)n->best.len) == 0) {
+            n->best = str_from(f->name);
+            return;
+        }
+    }
+}
+
 /* The message never has the flag's value, which may be a password. */
 static bool refuse_flag(const struct parser *p, struct str name)
 {
@@ -98,6 +114,7 @@ static bool refuse_flag(const struct parser *p, struct str name)
     }
     if (action->operand_flag != NULL)
         nearest_offer(&nearest, str_from(action->operand_flag));
+    prefer_longer_flag(action->flags, &nearest);
     name.len = MIN(MIN(name.len, 100), (int32_t)strcspn(name.ptr, ": "));
     if (nearest.found)
         errmsg_set(p->why, "there is no option %.*s%s", STR_ARG(name), nearest_hint(&nearest));
