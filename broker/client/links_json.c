@@ -153,6 +153,10 @@ int64_t links_json_offsets_delay_ms(const struct peer_link_result_peer_link *l, 
 
 static void add_rounds(json_t *row, const struct peer_link_result_peer_link *l, int64_t now_ms)
 {
+    /* A round counts only if it reads the source. */
+    const bool has_acl_counts = l->acls_ms > 0 && !l->is_paused && l->is_source_reachable;
+    const bool has_schema_count = l->has_rounds && l->copies_schemas && !l->is_paused;
+
     json_object_update_new(
         row,
         json_pack("{so so so so so so so so so so}", "coordinator", json_of_count(l->coordinator),
@@ -162,12 +166,12 @@ static void add_rounds(json_t *row, const struct peer_link_result_peer_link *l, 
                   json_of_count(l->has_rounds ? links_json_offsets_delay_ms(l, now_ms) : -1),
                   "records_beyond_cut", json_of_count(l->has_rounds ? l->records_beyond_cut : -1),
                   "acls_time_ms", time_or_null(l->acls_ms), "acls_at_source",
-                  json_of_count(l->acls_ms > 0 ? l->acls_at_source : -1), "acls_copied",
-                  json_of_count(l->acls_ms > 0 ? l->acls_copied : -1), "source_send_buffer_bytes",
+                  json_of_count(has_acl_counts ? l->acls_at_source : -1), "acls_copied",
+                  json_of_count(has_acl_counts ? l->acls_copied : -1), "source_send_buffer_bytes",
                   l->send_buffer_bytes != 0 ? json_integer(l->send_buffer_bytes) : json_null()));
     json_object_update_new(
         row, json_pack("{so so}", "schemas_time_ms", time_or_null(l->schemas_ms), "schemas_copied",
-                       json_of_count(l->has_rounds && l->copies_schemas ? l->schemas_copied : -1)));
+                       json_of_count(has_schema_count ? l->schemas_copied : -1)));
 }
 
 json_t *links_json_summary(const struct peer_link_result *all,

@@ -87,13 +87,17 @@ static bool is_own_link(struct cli *cli, const struct peer_link_call *call, int6
 
 static void print_first_round(const struct cli *cli, const struct peer_link_result_peer_link *l)
 {
+    const bool is_empty = l->is_source_reachable && l->mirrors.n + l->hidden_mirrors == 0;
     int64_t partitions = 0;
 
     for (int32_t i = 0; i < l->mirrors.n; i++)
         partitions += l->mirrors.v[i].partition_count;
-    if (l->is_source_reachable && l->mirrors.n + l->hidden_mirrors == 0)
-        cli_say(cli, "It mirrors no topic yet. The pattern must match a whole name, and the "
-                     "link's principal must be allowed to describe the topic at the source.");
+    if (is_empty && (l->problem.len > 0 || links_json_notes(l, "not_mirrored").total > 0))
+        cli_say(cli, "It mirrors no topic yet.");
+    else if (is_empty)
+        cli_say(cli, "It mirrors no topic yet. The pattern is a regular expression, such as "
+                     "'orders|pay.*', and must match a whole name. The link's principal must be "
+                     "allowed to describe the topic at the source.");
     else if (l->is_source_reachable)
         cli_say(cli, "It mirrors %d topic%s with %lld partition%s from cluster %.*s.", l->mirrors.n,
                 words_plural(l->mirrors.n), (long long)partitions, words_plural(partitions),
@@ -176,6 +180,11 @@ static int run_alter(struct cli *cli)
         if (a->error_code != ERR_INVALID_UPDATE_VERSION || !admin_retry(&retry))
             return a->failure;
     cli_say(cli, "Changed link %.*s.", STR_ARG(call.link));
+    if (call.source.len > 0 || call.source_config.len > 0)
+        cli_say(cli,
+                "After the next round, `fluxmq link describe %.*s` shows whether it reaches "
+                "the source.",
+                STR_ARG(call.link));
 
     const struct peer_link_result_peer_link *l = describe_changed(cli, result.index, &view);
 
@@ -238,8 +247,8 @@ static int run_delete(struct cli *cli)
     for (int32_t i = 0; i < l->mirrors.n; i++)
         if (l->mirrors.v[i].state != MIRROR_PROMOTED)
             return admin_fail(a, EXIT_FINDING,
-                              "topic %.*s is still a mirror of link %.*s; promote, fail over or "
-                              "delete its mirrors first",
+                              "topic %.*s is still a mirror of link %.*s; promote or fail over its "
+                              "mirrors first, or pause the link and delete those topics",
                               STR_ARG(l->mirrors.v[i].name), STR_ARG(l->name));
     cli->result = json_pack("{so sb}", "link", json_of_text(l->name), "applied", false);
     if (l->mirrors.n > 0)

@@ -1,6 +1,7 @@
 /* broker/commands/link_check_clusters.c -- the checks of the two clusters, their groups and their
  * security. */
 #include "broker/commands/link_check_internal.h"
+#include "broker/commands/link_describe.h"
 
 #include <stdlib.h>
 
@@ -28,21 +29,10 @@ static const struct metadata_response *list_topics(struct admin *a)
     return r != NULL && r->brokers.n > 0 ? r : NULL;
 }
 
-/* The client's hints name the flags for this cluster. */
 static void fail_at_source(struct link_check *c)
 {
-    static const char *const flags[][2] = {{"--command-config", "--source-file"},
-                                           {"--bootstrap", "--source"}};
-    const char *text = c->source->why.text;
+    const char *text = link_describe_failure(c->source, "--source", "--source-file");
 
-    for (size_t i = 0; i < ARRAY_COUNT(flags); i++) {
-        const char *at = strstr(text, flags[i][0]);
-
-        if (at != NULL)
-            text = admin_printf(c->here, "%.*s%s%s", (int)(at - text), text, flags[i][1],
-                                at + strlen(flags[i][0]))
-                       .ptr;
-    }
     admin_fail(c->here, MAX(c->source->failure, (int)EXIT_FINDING), "cannot read the source: %s",
                text);
 }

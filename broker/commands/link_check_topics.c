@@ -130,7 +130,7 @@ static void choose_topics(struct link_check *c)
         link_check_add(
             c, CHECK_BLOCKING, "no_topics", STR_NULL,
             "--topics matches no topic that the source's login may describe. The pattern "
-            "must match a whole name.");
+            "is a regular expression, such as 'orders|pay.*', and must match a whole name.");
 }
 
 static void check_listing(struct link_check *c, struct checked_topic *t)

@@ -266,6 +266,8 @@ static int fail_midway(const struct copy_back *x, int32_t done)
     int64_t repeated = json_integer_value(json_object_get(t->row, "copied_records")) +
                        json_integer_value(json_object_get(t->row, "records_in_doubt"));
 
+    if (repeated == 0 && done == 0)
+        return x->here->failure;
     admin_warn(x->here,
                "a second run starts at the cuts again, so it repeats up to %lld records of topic "
                "%.*s%s",

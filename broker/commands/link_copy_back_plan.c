@@ -7,6 +7,7 @@
 #include "broker/client/groups.h"
 #include "broker/client/links.h"
 #include "broker/commands/link_copy_back_internal.h"
+#include "broker/commands/link_describe.h"
 #include "broker/os/clock.h"
 #include "broker/text/rows.h"
 
@@ -16,7 +17,8 @@
 bool copy_back_fail_there(struct copy_back *x)
 {
     admin_fail(x->here, x->there->failure != EXIT_OK ? x->there->failure : EXIT_FINDING,
-               "at %.100s: %s", cli_flag(x->cli, "--to"), x->there->why.text);
+               "at %.100s: %s", cli_flag(x->cli, "--to"),
+               link_describe_failure(x->there, "--to", "--to-config"));
     return false;
 }
 

@@ -18,7 +18,7 @@ static const struct {
     {"beyond_cut", "The source has records that these promoted topics lack:"},
     {"offsets_waits", "The group offsets wait for these topics:"},
     {"offsets_left_out", "The group offsets do not wait for these topics:"},
-    {"acls_not_copied", "These ACLs are not copied:"},
+    {"acls_not_copied", "These ACLs are not copied as they are:"},
     {"missing_principals", "Copied ACLs name these users, which this cluster lacks:"},
     {"schemas_not_copied", "These schemas are not copied:"},
     {"schema_notes", "The copied schemas differ from the source's:"},
@@ -69,6 +69,23 @@ void link_describe_print_advice(const struct cli *cli, const struct peer_link_re
             l->send_buffer_bytes);
 }
 
+const char *link_describe_failure(struct admin *other, const char *address_flag,
+                                  const char *file_flag)
+{
+    const char *const flags[][2] = {{"--command-config", file_flag}, {"--bootstrap", address_flag}};
+    const char *text = other->why.text;
+
+    for (size_t i = 0; i < ARRAY_COUNT(flags); i++) {
+        const char *at = strstr(text, flags[i][0]);
+
+        if (at != NULL)
+            text = admin_printf(other, "%.*s%s%s", (int)(at - text), text, flags[i][1],
+                                at + strlen(flags[i][0]))
+                       .ptr;
+    }
+    return text;
+}
+
 void link_describe_warn_of_silence(const struct cli *cli, const struct links_view *view)
 {
     for (int32_t i = 0; i < view->silent.n; i++)
@@ -90,6 +107,8 @@ static json_t *for_table(struct admin *a, json_t *link)
         json_object_set_new(
             row, "source",
             json_of_text(admin_printf(a, "config %.*s", STR_ARG(row_text(link, "source_config")))));
+    if (json_is_null(json_object_get(link, "schema_source"))) /* the link's file has the URL */
+        json_object_set(row, "schema_source", json_object_get(row, "source"));
     return row;
 }
 

@@ -21,4 +21,9 @@ void link_describe_print_notes(const struct cli *cli, const struct peer_link_res
 void link_describe_print_advice(const struct cli *cli, const struct peer_link_result_peer_link *l);
 void link_describe_warn_of_silence(const struct cli *cli, const struct links_view *view);
 
+/* The failure of another cluster's client, with these flags in its hints instead of --bootstrap and
+ * --command-config. */
+const char *link_describe_failure(struct admin *other, const char *address_flag,
+                                  const char *file_flag);
+
 #endif

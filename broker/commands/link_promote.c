@@ -126,6 +126,8 @@ static void print_promotion(const struct promotion *p, const json_t *topics)
     cli_say(cli, "%s", "");
     if (p->link.problem.len > 0)
         cli_say(cli, "The link has a problem: %.*s", STR_ARG(p->link.problem));
+    if (p->link.problem.len > 0 && !p->link.is_source_reachable)
+        cli_say(cli, "A promotion needs the source. If it is lost, use `fluxmq link failover`.");
     cli_say(cli, "These topics become writable here when the source has stood still for five");
     cli_say(cli, "seconds and all is copied. If that takes more than %s, they stay mirrors.",
             units_format_duration(p->timeout_ms, timeout));
@@ -189,7 +191,11 @@ static void print_failover(const struct promotion *p, const json_t *topics)
     const struct cli *cli = p->cli;
     const struct peer_link_result_peer_link *l = &p->link;
     char age[UNITS_TEXT_SIZE];
+    bool has_idle = false;
 
+    for (int32_t i = 0; i < l->mirrors.n; i++)
+        has_idle |=
+            l->mirrors.v[i].state == MIRROR_PAUSED || l->mirrors.v[i].state == MIRROR_STOPPED;
     cli_print_table(cli, topics,
                     "TOPIC=name state MISSING=missing_records COMPLETE_AS_OF=complete_time_ms "
                     "OPEN_TRANSACTIONS=aborted_transactions");
@@ -206,7 +212,10 @@ static void print_failover(const struct promotion *p, const json_t *topics)
                 units_format_duration(MAX(p->plan.all.now_ms - l->offsets_ms, (int64_t)0), age));
     else
         cli_say(cli, "- Group offsets of an unknown period. Consumers read those records again.");
-    if (l->has_rounds && l->is_source_reachable && !l->is_paused)
+    if (has_idle)
+        cli_say(cli,
+                "A paused or stopped mirror does not fetch, so it may lack more than MISSING.");
+    else if (l->has_rounds && l->is_source_reachable && !l->is_paused)
         cli_say(cli, "The source was reachable in the last round. `fluxmq link promote` would lose "
                      "nothing.");
 }
@@ -314,7 +323,7 @@ static void print_waits(const struct promotion *p, const struct peer_link_result
 
     if (now->problem.len > 0 && !p->is_failover)
         cli_say(p->cli, "  %.*s", STR_ARG(now->problem));
-    for (int32_t i = 0; i < waits.items.n && shown < WAITS_SHOWN_MAX; i++) {
+    for (int32_t i = 0; !p->is_failover && i < waits.items.n && shown < WAITS_SHOWN_MAX; i++) {
         if (links_find_mirror(&p->link, waits.items.v[i].name) == NULL)
             continue;
         cli_say(p->cli, "  %.*s: %.*s", STR_ARG(waits.items.v[i].name),
@@ -361,6 +370,9 @@ static int conclude(const struct promotion *p, const struct progress *now, bool 
 
     if (now->draining + now->sealing > 0 && !is_late)
         return -1;
+    if (now->failed != NULL && p->link.mirrors.n > 1)
+        cli_say(p->cli, "Of the %d topics, %d %s promoted.", p->link.mirrors.n, now->promoted,
+                now->promoted == 1 ? "is" : "are");
     if (now->failed != NULL)
         return admin_fail(a, EXIT_FINDING, "the %s of topic %.*s was abandoned. %.*s", what,
                           STR_ARG(now->failed->name), STR_ARG(now->cause));
@@ -468,6 +480,8 @@ static int run(struct cli *cli, bool is_failover)
         !send_change(&p))
         return a->failure;
     json_object_set_new(cli->result, "applied", json_true());
+    cli_say(cli, "The %s has begun. It goes on if you interrupt this command.",
+            is_failover ? "failover" : "promotion");
     return watch(&p);
 }
 

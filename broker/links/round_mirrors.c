@@ -508,8 +508,8 @@ static void explain_deadline(const struct link_round *r, const struct image *i, 
 
         if (m != NULL && m->promotion == promotion) {
             errmsg_set(out, "The promotion timed out while it waited for '%.*s'. %.*s%s%.*s",
-                       STR_ARG(wait->name), STR_ARG(wait->text), v->problem.len > 0 ? " " : "",
-                       STR_ARG(v->problem));
+                       STR_ARG(wait->name), STR_ARG(wait->text),
+                       v->problem.len > 0 ? " The last round failed: " : "", STR_ARG(v->problem));
             utf8_trim(out->text);
             return;
         }

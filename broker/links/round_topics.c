@@ -382,9 +382,10 @@ static void report_promoted(struct round_topic *t, const struct image *i, struct
     if (*beyond == 0)
         return;
     out->view.records_beyond_cut += *beyond;
-    round_report_note(
-        out, &out->view.beyond_cut, t->name,
-        "The source has %" PRId64 " offsets beyond the cut, which this cluster lacks.", *beyond);
+    round_report_note(out, &out->view.beyond_cut, t->name,
+                      "The source has %" PRId64
+                      " offset%s beyond the cut, which this cluster lacks.",
+                      *beyond, *beyond == 1 ? "" : "s");
 }
 
 static void report_running(const struct round_topics *l, const struct round_topic *t,

@@ -51,6 +51,8 @@ def mistakes(t, source):
     t.refuses(1, "give the URL", "link", "create", "--schemas", "old", "--source", source.bootstrap, "--topics", "a")
     t.refuses(1, "no login", *create, "--topics", "a", "--schemas", "http://user:secret@127.0.0.1:1")
     t.refuses(1, "The name of a link", "link", "create", "a/b", "--source", source.bootstrap, "--topics", "a")
+    t.refuses(2, "did you mean --source-config?", "link", "create", "old", "--source-file", "file")
+    t.refuses(2, "did you mean --source-file?", "link", "check", "--source-config", "file")
     t.refuses(2, "name a setting", "link", "alter", "old")
     for action in (["describe"], ["promote", "--yes"], ["delete"], ["alter", "--acls"]):
         t.refuses(1, "does not exist", "link", *action, "old")
@@ -99,6 +101,7 @@ def steering(link):
     check(link.json("pause", "orders")["topics"] == ["orders"], "pause names what it has paused")
     link.wait_state("orders", "paused")
     says(link.run("promote", "--yes"), 1, "topic orders is paused")
+    says(link.run("failover", "--dry-run"), 0, "may lack more than MISSING")
     check(link.json("resume")["topics"] == ["orders"], "resume names what it has resumed")
     link.wait_state("orders", "mirroring")
 
@@ -140,6 +143,7 @@ def failing_over(t, link):
     check(result["promoted"] and [topic["state"] for topic in result["topics"]] == ["promoted"] * 2, "failover", result)
     check((payments["aborted_transactions"], payments["partitions"][0]["cut"]) == (1, 4),
           "it names the abort", payments)
+    check(payments["reason"] is None, "the reason of the abandoned promotion is gone", payments)
     check(payments["missing_records"] == 0 and payments["complete_time_ms"], "it says what is missing", payments)
     check(end_offsets(link.target, "payments") == [5], "the abort's marker follows the cut")
     check(not any("link" in topic for topic in t.json("topic", "list")), "a promoted topic has no mark")
