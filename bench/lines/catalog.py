@@ -1,7 +1,7 @@
 """All lines in the order in which they run, and the names that select several of them."""
 
 from bench.lines import clients, commands, commits, compaction, core, failover, groups, partitions, quotas, scale
-from bench.lines import schemas, security, transactions
+from bench.lines import links, schemas, security, transactions
 
 SETS = {
     "core": core.LINES,
@@ -15,6 +15,7 @@ SETS = {
     "compaction": compaction.LINES,
     "security": security.LINES,
     "schemas": schemas.LINES,
+    "links": links.LINES,
     "quotas": quotas.LINES,
     "scale": scale.LINES,
     "partitions": partitions.LINES,

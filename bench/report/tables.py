@@ -8,7 +8,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from bench.lines.catalog import LINES
 from bench.report.fairness import publishable
 from bench.report.results import Result, Results, title
-from bench.runner.figures import FIGURES, FLOOR, FLUXMQ, KAFKA, Cases, by_variant, number, summary
+from bench.runner.figures import FIGURES, FLOOR, FLUXMQ, KAFKA, MIRROR_MAKER, MIRROR_MAKER_ALONE, Cases, by_variant
+from bench.runner.figures import number, summary
 
 ABSENT = "–"
 HEADLINE = [
@@ -58,7 +59,7 @@ def of_lines(names: list[str], results: Results) -> str:
     columns = [
         (case, figure)
         for figure in dict.fromkeys(figure for name in names for figure in LINES[name].shown)
-        for case in (FLUXMQ, KAFKA, "kcat", FLOOR)
+        for case in (FLUXMQ, KAFKA, "kcat", MIRROR_MAKER, MIRROR_MAKER_ALONE, FLOOR)
         if any(cell(cases, case, figure) != ABSENT for _, cases in rows) and (case != FLOOR or "cpu" in figure)
     ]
     head = ["Load", *(FIGURES[figure] if case == FLUXMQ else case for case, figure in columns)]

@@ -3,6 +3,7 @@
 import statistics
 
 FLUXMQ, KAFKA, FLOOR, BASELINE = "fluxmq", "Kafka", "floor", "baseline"
+MIRROR_MAKER, MIRROR_MAKER_ALONE = "MirrorMaker 2 and its target", "MirrorMaker 2 alone"
 ALONE, TENTH = "fluxmq alone", "a tenth"
 
 Figures = dict[str, float]
@@ -72,6 +73,8 @@ FIGURES = {
     "cpu_per_offset": "CPU µs per offset",
     "device_per_offset": "bytes to the device per offset",
     "snapshots": "snapshots of one node",
+    "partition_kb": "KB per partition afterwards",
+    "peak_partition_kb": "peak KB per partition beyond the buffer",
 }
 FIGURES |= {f"max_{name}": f"{text}, worst" for name, text in FIGURES.items()}
 

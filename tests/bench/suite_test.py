@@ -13,7 +13,7 @@ from bench import options as command_line
 from bench.lines.catalog import LINES, NAMES
 from bench.report import publish, results, tables
 from bench.runner.clients import Failed
-from bench.runner.figures import FLOOR, FLUXMQ, KAFKA
+from bench.runner.figures import FLOOR, FLUXMQ, KAFKA, MIRROR_MAKER
 from bench.runner.session import Session
 from bench.runner.targets import BOUND_BY_CLIENT, MET, MISSED, UNKNOWN, Target
 from tests.support.harness import checks
@@ -31,6 +31,7 @@ FLAGS_OF_SETS = {
     "compaction": "--megabytes 1 --rounds 1 --keys 99",
     "security": "--old /bin/true --rounds 1 --warm 0.5 --records 9 --requests 9 --acls 9 --connections 9",
     "schemas": "--old /bin/true --rounds 1 --seconds 1 --schemas 9 --versions 99 --megabytes 1 --connections 3",
+    "links": "--rounds 1 --seconds 1 --warm 1 --megabytes 1 --partitions 9",
     "quotas": "--seconds 1",
     "shapes": "--idle 500 --spread 500 --many 5000 --sustain 1 --resume",
 }
@@ -126,6 +127,14 @@ def test_fairness():
             text = tables.block(block, run)
             is_right = "1.11" in text and ("77" in text) == is_shown
             checks.check(is_right, f"the {block} table {'shows' if is_shown else 'omits'} a Kafka that {what}", text)
+
+
+def test_only_a_warm_mirror_maker_is_published():
+    line = results.load(results.PUBLISHED)["tail"]
+    for share, is_shown in ((0.05, True), (0.2, False)):
+        cases = {FLUXMQ: [{"cpu_per_gb": 1.11}], MIRROR_MAKER: [{"cpu_per_gb": 7.77, "compiler_share": share}]}
+        text = tables.block("links-cpu", {"links-cpu": replace(line, cases=cases)})
+        assert "1.11" in text and ("7.77" in text) == is_shown
 
 
 def test_docs():
