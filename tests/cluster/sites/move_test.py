@@ -29,13 +29,13 @@ from tests.support.harness.certificates import Authority
 from tests.support.harness.checks import check, say
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.wait import patiently
+from tests.support.harness.wire import groups, sasl
 from tests.support.harness.wire import kafka as wire
-from tests.support.harness.wire import sasl
 from tests.support.harness.wire.acls import AUTHORIZER, PASSWORD, Acl, create_acls
 
 pytestmark = [pytest.mark.slow, pytest.mark.heavy, pytest.mark.kafka, pytest.mark.timeout(1800)]
 
-OPTIONS = {"plant": Option(False, "link no groups, so that the applications start again; the test must fail")}
+OPTIONS = {"plant": Option(False, "rewind the groups a little after the promotion; the test must fail")}
 SCRAM = "SCRAM-SHA-512"
 PARTITIONS = range(2)
 PATIENCE = 300
@@ -336,8 +336,7 @@ def check_reader(reader, kafka, fluxmq):
 
 def copy_under_kills(options, link, kafka, fluxmq, writers):
     frameworks.write_properties(Path(options.dir, "old.properties"), kafka.settings(JAVA, "link"))
-    link.create("--source-config", "old.properties", "--acls", "--throttle", THROTTLE,
-                *(() if options.plant else ("--groups", ".*")))
+    link.create("--source-config", "old.properties", "--groups", ".*", "--acls", "--throttle", THROTTLE)
     kill_during_first_copy(link)
     link.json("alter", "--throttle", "0")
     wait_for_steps(writers)
@@ -346,6 +345,12 @@ def copy_under_kills(options, link, kafka, fluxmq, writers):
     kill_all_of_fluxmq(link)
     wait_for_steps(writers)
     wait("fluxmq has compacted the mirror", lambda: copied - set(fluxmq.records("sessions")[0]))
+
+
+def rewind(cluster, group, topic):
+    offsets = {(topic, 0): links.group_offsets(cluster, group)[topic, 0] - 1}
+    node = cluster.ask(lambda conn: groups.find_coordinator(conn, group))
+    assert cluster.ask(lambda conn: groups.commit(conn, group, offsets), ids=[node]) == {(topic, 0): 0}
 
 
 def move(options, kafka, fluxmq, writers, readers, streams):
@@ -370,6 +375,9 @@ def move(options, kafka, fluxmq, writers, readers, streams):
     check_copies(link, kafka, fluxmq)
     counted_before = sum(map(len, streams.counts().values()))
     kafka.cluster.kill(1)
+    if options.plant:
+        for group, topic in [*((reader.group, "payments") for reader in readers), ("count", "lines")]:
+            rewind(fluxmq.cluster, group, topic)
 
     for client in (*writers, *consumers):
         client.start(fluxmq)
