@@ -254,7 +254,7 @@ static int run_delete(struct cli *cli)
     if (l->mirrors.n > 0)
         cli_say(cli,
                 "The link has %d promoted topic%s. They stay, but their source is no longer "
-                "watched, and their cuts are no longer shown.",
+                "watched, and `fluxmq link copy-back` can no longer take them back.",
                 l->mirrors.n, words_plural(l->mirrors.n));
     link_describe_print_notes(cli, l, "beyond_cut");
     if (!cli_confirm_if(cli, l->mirrors.n > 0, "delete this link"))

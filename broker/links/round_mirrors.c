@@ -397,6 +397,18 @@ static void take_promotion_step(struct link_round *r, struct round_command *c, e
                  c->proposal.outcome->n_items);
 }
 
+/* A promotion freezes the copied ACLs and schemas, so they must be current. */
+static bool has_acls_and_schemas(struct link_round *r, uint64_t since_ns, struct errmsg *why)
+{
+    if (r->link->settings.copies_acls && !r->are_acls_in_step) {
+        errmsg_set(why, "The last copy of the ACLs is not complete. Solve the link's problem, or "
+                        "stop copying ACLs with `fluxmq link alter --no-acls`.");
+        return false;
+    }
+    return !r->link->settings.copies_schemas ||
+           link_schemas_are_complete(r->home->links->schemas, r->link->name, since_ns, why);
+}
+
 static void drive(struct link_round *r, const struct promotion_input *in,
                   struct round_topic **topics, int32_t count)
 {
@@ -409,9 +421,8 @@ static void drive(struct link_round *r, const struct promotion_input *in,
     round_hurry(r, topics[0]->memory.ready_since_ns == in->now_ns ? 0 : PROMOTION_INTERVAL_MS);
     if (step == PROMOTION_WAIT)
         return;
-    if (step == PROMOTION_SEAL && r->link->settings.copies_schemas &&
-        !link_schemas_are_complete(r->home->links->schemas, r->link->name,
-                                   topics[0]->memory.ready_since_ns, &why)) {
+    if (step == PROMOTION_SEAL &&
+        !has_acls_and_schemas(r, topics[0]->memory.ready_since_ns, &why)) {
         round_report_note(r->report, &r->report->view.promotion_waits, topics[0]->name, "%s",
                           why.text);
         return;

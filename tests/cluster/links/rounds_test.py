@@ -118,14 +118,19 @@ def acls_follow(link, source, target):
     check(has_acl(target, Acl("link", "Read", "Topic", "input")) and not has_acl(target, RIGHTS[0]),
           "a wildcard does not cover this cluster's own topics")
 
+    source.add_topic("spare")
+    link.wait_state("spare", "mirroring")
     source.ask(lambda conn: acls.delete_acls(conn, [RIGHTS[-1]]))
     link.wait(lambda d: "Describe on the cluster" in (d["reason"] or ""), "a missing right is reported")
     source.ask(lambda conn: acls.delete_acls(conn, [own, app]))
     commit(source, "unlisted", {("input", 0): 1})
     check_soon(lambda: committed(target, "unlisted") == {("input", 0): 1}, "the rest of a round goes on", PATIENCE)
     check(has_acl(target, app), "without a listing, no ACL is removed (N11)")
-    source.ask(lambda conn: acls.create_acls(conn, [RIGHTS[-1]]))
-    check_soon(lambda: not has_acl(target, app), "the link removes an ACL that it has added", PATIENCE)
+    with subprocess.Popen(link.command("promote", "spare", "--yes"), stdin=subprocess.DEVNULL,
+                          stdout=subprocess.DEVNULL) as promote:
+        link.wait(noted("promotion_waits", "spare", "ACLs"), "a promotion waits for the ACLs")
+        source.ask(lambda conn: acls.create_acls(conn, [RIGHTS[-1]]))
+    check(promote.returncode == 0 and not has_acl(target, app), "the link removes an ACL that it has added")
     check(has_acl(target, own), "it leaves an ACL that was here before")
 
 
