@@ -14,8 +14,10 @@ void replica_link_take_state(struct replica *r, const struct partition_state *s)
         r->link.seal_wait = SEAL_WAIT_NONE;
     r->link.mode = s->link_mode;
     r->link.is_promoted = s->writable_epoch > 0;
-    if (s->link_mode != PARTITION_LINK_NONE)
-        log_link_set(r->log, s->writable_epoch);
+    if (s->link_mode == PARTITION_LINK_NONE)
+        return;
+    log_link_set(r->log, s->writable_epoch);
+    replica_link_follow_skip(r); /* a crash may have kept the high watermark and lost the start */
 }
 
 void replica_link_follow_skip(struct replica *r)

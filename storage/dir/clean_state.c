@@ -107,7 +107,7 @@ void clean_writer_add(struct clean_writer *w, const struct log *l)
     put32(w, l->segment_count);
     for (int i = 0; i < l->segment_count; i++)
         put_segment(w, l->segments[i]);
-    if (producer_state_count(&l->producers) > 0) {
+    if (producer_state_count(&l->producers) > 0 || l->producers.skip_end > 0) {
         size_t size;
         uint8_t *p = producer_state_encode(&l->producers, &size);
 

@@ -633,6 +633,8 @@ uint8_t *producer_state_encode(const struct producer_state *s, size_t *size)
             store_be32(at + 24, (uint32_t)s->ended[i].serial_before);
         }
     }
+    if (s->skip_end > 0)
+        store_be64(add_section(&out, size, "FMQ5", 1, sizeof s->skip_end), (uint64_t)s->skip_end);
     return producer_snapshot_add_epoch(out, size, s->leader_epoch);
 }
 
@@ -853,9 +855,11 @@ static bool decode_extension(struct producer_state *s, const uint8_t *at, size_t
     if (!decode_all_older(s, &r, take_section(&r, "FMQ1")) ||
         !decode_markers(s, &r, take_section(&r, "FMQ2")))
         return false;
+    if (take_section(&r, "FMQ5") > 0)
+        s->skip_end = take_int64(&r);
     if (take_section(&r, "FMQ4") > 0)
         s->leader_epoch = take_int32(&r);
-    if (r.failed || s->leader_epoch < 0)
+    if (r.failed || s->leader_epoch < 0 || s->skip_end < 0)
         return false;
 
     uint32_t sums = take_section(&r, "FMQ3");

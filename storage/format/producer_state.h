@@ -16,9 +16,10 @@
  * put the older ones behind Kafka's part, inside the CRC, where its reader does not look:
  *   "FMQ1", int32 count, and for each producer with more than one batch
  *   int64 id, int8 n, and n times int32 last sequence, int64 last offset, int32 delta, int64 time.
- * Three more sections may follow, which Kafka and earlier versions of fluxmq skip:
+ * Four more sections may follow, which Kafka and earlier versions of fluxmq skip:
  *   "FMQ2", int32 count, and for each marker that may be unreplicated
  *   int64 producer id, int64 offset, int64 first offset of its transaction, int32 serial before it;
+ *   "FMQ5", only in a mirror with a skip: int32 1, and the int64 offset after the last one (N5);
  *   "FMQ4", only in a promoted mirror: int32 1, and the int32 leader epoch that was reached (N6);
  *   "FMQ3", int32 count, and for each segment with aborted transactions
  *   int64 base offset, int32 entries of its .txnindex, uint32 CRC-32C of them.
@@ -93,7 +94,7 @@ struct producer_state {
     /* N6: the leader epoch that the state has reached. It is 0 until a promoted mirror has reached
      * a writable epoch, and in all other logs. */
     int32_t leader_epoch;
-    int64_t skip_end; /* the offset after the last skip, or 0. Snapshots do not hold it. */
+    int64_t skip_end; /* the offset after the last skip, or 0 */
 };
 
 void producer_state_init(struct producer_state *s, uint64_t seed);

@@ -42,7 +42,7 @@ MUST_USE enum err log_link_append_epoch_start(struct log *l, int32_t leader_epoc
 /* Afterwards, the log ends at `end_offset`. */
 MUST_USE enum err log_link_append_skip(struct log *l, int64_t end_offset, int32_t leader_epoch,
                                        int64_t now_unix_ms);
-/* The offset after the last skip that this process has appended or replayed, or 0. */
+/* The offset after the last skip, or 0. */
 int64_t log_link_skip_end(struct log *l);
 /* [pool] Does at once what log_wait_for_room() asks the pool for. */
 void log_link_make_room(struct log *l);

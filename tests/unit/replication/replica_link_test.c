@@ -427,6 +427,22 @@ static void a_skip_moves_the_start_when_it_is_replicated(void **state)
 }
 
 /* K22 */
+/* A clean stop writes a producer snapshot, so the next start does not replay the skip. */
+static void a_restart_remembers_a_skip(void **state)
+{
+    struct fixture *f = *state;
+
+    f->state.isr_count = 2;
+    tell(f);
+    assert_int_equal(replica_link_restart(f->leader.r, 0, 50), ERR_NONE);
+    restart(&f->leader, true);
+    f->state.leader_epoch++;
+    tell(f);
+    assert_int_equal(look(&f->leader).log_start_offset, 0);
+    replicate(f);
+    assert_int_equal(look(&f->leader).log_start_offset, 50);
+}
+
 static void a_tombstone_outlives_the_horizon_of_the_source(void **state)
 {
     struct fixture *f = *state;
@@ -625,6 +641,7 @@ int main(void)
         TEST(open_transactions_are_bounded),
         TEST(clients_cannot_write_to_a_mirror),
         TEST(a_skip_moves_the_start_when_it_is_replicated),
+        TEST(a_restart_remembers_a_skip),
         TEST(a_tombstone_outlives_the_horizon_of_the_source),
         TEST(sealing_waits_for_the_isr_and_aborts_what_is_open),
         TEST(the_sources_producers_are_forgotten_once),
