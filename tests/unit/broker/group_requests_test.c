@@ -4,6 +4,7 @@
 #include "tests/support/c/meta_fixture.h"
 
 #include "broker/groups/coordinator.h"
+#include "broker/handlers/cluster/link_admin.h"
 #include "broker/handlers/handlers.h"
 #include "broker/node.h"
 #include "broker/groups/topic_search.h"
@@ -134,6 +135,26 @@ const struct endpoint_image *node_endpoint(const struct broker_image *b, const c
     (void)b;
     (void)listener;
     return &endpoint;
+}
+
+bool link_admin_is_requested(const struct request *r)
+{
+    (void)r;
+    return false;
+}
+
+void link_admin_and_send(struct request *r)
+{
+    (void)r;
+    fail();
+}
+
+bool link_rounds_claim_topic(struct link_rounds *r, const struct image *i, struct str name)
+{
+    (void)r;
+    (void)i;
+    (void)name;
+    return false;
 }
 
 void transitions_after(struct transitions *t, struct loop *loop, struct message *m)
