@@ -6,6 +6,7 @@
 #include "broker/groups/coordinator.h"
 #include "broker/handlers/cluster/link_admin.h"
 #include "broker/handlers/handlers.h"
+#include "broker/links/link_rounds.h"
 #include "broker/node.h"
 #include "broker/groups/topic_search.h"
 #include "broker/replicas/transitions.h"
