@@ -56,6 +56,7 @@ bool config_is_provider_key(const char *key)
 
 static struct str client_value(const struct properties *client, const char *key)
 {
+    CHECK(client != NULL);
     for (size_t i = client->count; i > 0; i--)
         if (strcmp(client->items[i - 1].key, key) == 0)
             return config_trim(str_from(client->items[i - 1].value));

@@ -62,12 +62,12 @@ struct link_round {
     struct node *home;
     char name[LINK_NAME_BYTES_MAX + 1];
     uint64_t link_id, revision;
-    int32_t coordinator_epoch;
     struct link_client *source, *local;
     struct regex *topic_pattern, *group_pattern;
     struct loop_timer timer;
     struct round_deadline deadline;
     struct message source_over, local_over;
+    int32_t coordinator_epoch;
     bool is_ending;
     bool is_woken; /* during the running round */
     int pending;   /* calls, commands and jobs of the step, and clients that are ending */
@@ -82,11 +82,10 @@ struct link_round {
     struct round_call *kept;
     struct list queued_calls;
     int calls_in_flight;
-    bool has_proposed;
+    bool has_proposed, is_reading_offsets, is_storing_offsets;
     int64_t again_ms; /* when the next round begins, after this one's end */
     uint64_t ends_asked_ns;
     int64_t ends_asked_unix_ms;
-    bool is_reading_offsets, is_storing_offsets;
     int32_t listings, offsets_stored;
     struct round_acls acls;
     enum acl_phase acl_phase;

@@ -59,7 +59,7 @@ bool have_same_name(const Symbol *a, const Symbol *b, Budget &steps)
 
 std::string type_text(const Field &f)
 {
-    if (f.is_map)
+    if (f.is_map && f.message != nullptr)
         return "map<" + type_text(f.message->fields[0]) + ", " + type_text(f.message->fields[1]) +
                ">";
     if (f.type_name.symbol == nullptr)
@@ -147,7 +147,7 @@ class Comparison
             ((reader.message != nullptr || writer.message != nullptr) &&
              reader.type != writer.type)) {
             report_type(pair, "FIELD_KIND_CHANGED");
-        } else if (reader.is_map) {
+        } else if (reader.is_map && reader.message != nullptr && writer.message != nullptr) {
             types(pair, reader.message->fields[0], writer.message->fields[0]);
             types(pair, reader.message->fields[1], writer.message->fields[1]);
         } else if (reader.message != nullptr) {
