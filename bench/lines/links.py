@@ -239,7 +239,7 @@ LINES = {
         "CPU time of a copy",
         f"The source gets {{megabytes}} MB at full speed, in {PARTITIONS} partitions and in uncompressed batches of "
         "about 64 KB. A turn ends when the target has all records.",
-        cpu_time, {"rounds": 3, "megabytes": 200, "warm": 30}, ["cpu_per_gb"],
+        cpu_time, {"rounds": 3, "megabytes": 200, "warm": 45}, ["cpu_per_gb"],
         [Target("cpu_per_gb", MIRROR_MAKER, 0.2)]),
     "links-rate": Line(
         "One partition over a round trip of 100 ms",
