@@ -102,6 +102,14 @@ static const char *cause_of(int16_t error_code)
     }
 }
 
+/* Kafka only says that the authorization has failed. Our own calls name the right. */
+static bool names_missing_right(struct str message)
+{
+    const struct str start = STR_LIT("The principal needs ");
+
+    return message.len > start.len && str_eq((struct str){message.ptr, start.len}, start);
+}
+
 int admin_refused(struct admin *a, int16_t error_code, struct str message, const char *deed_fmt,
                   ...)
 {
@@ -112,7 +120,7 @@ int admin_refused(struct admin *a, int16_t error_code, struct str message, const
     va_start(arguments, deed_fmt);
     (void)vsnprintf(deed, sizeof deed, deed_fmt, arguments);
     va_end(arguments);
-    if (cause != NULL)
+    if (cause != NULL && !names_missing_right(message))
         message = str_from(cause);
     if (message.len > 0 && message.ptr[message.len - 1] == '.')
         message.len--;

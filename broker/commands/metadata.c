@@ -93,7 +93,9 @@ static bool on_refusal(struct admin *a, struct download *d, const MetaBackupResp
     switch (m->error) {
     case ERR_CLUSTER_AUTHORIZATION_FAILED:
         admin_fail(a, EXIT_FINDING,
-                   "cannot " DEED ": the principal needs ClusterAction on the cluster");
+                   "cannot " DEED
+                   ": the principal needs ClusterAction on the cluster, from an ACL or "
+                   "from super.users. allow.everyone.if.no.acl.found does not grant it");
         return false;
     case ERR_SECURITY_DISABLED:
         admin_fail(a, EXIT_FINDING,

@@ -27,8 +27,14 @@ MUST_USE enum err authorize_cluster(struct request *r, enum acl_operation operat
 /* The same with the operation and the resource type of the API's rule. */
 MUST_USE enum err authorize_item(struct request *r, struct str name);
 
-/* The same for the configs of a resource of Kafka's type `config_type` (enum config_resource). The
- * configs of anything but a topic or a group belong to the cluster. */
+/* As authorize(), but only super.users or an ACL can give the right, and
+ * allow.everyone.if.no.acl.found cannot. Use it if a call hands out or uses something that Kafka
+ * gives to no client, because an operator who set that key for Kafka did not agree to this. */
+MUST_USE enum err authorize_explicitly(struct request *r, enum acl_operation operation,
+                                       enum acl_resource resource, struct str name);
+
+/* As authorize(), for the configs of a resource of Kafka's type `config_type` (enum
+ * config_resource). The configs of anything but a topic or a group belong to the cluster. */
 MUST_USE enum err authorize_configs(struct request *r, enum acl_operation operation,
                                     int8_t config_type, struct str name);
 

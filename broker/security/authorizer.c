@@ -122,6 +122,17 @@ uint32_t authorizer_operations(const struct authorizer *a, const struct acl_tabl
     return t.allowed & ~t.denied;
 }
 
+uint32_t authorizer_explicit_operations(const struct authorizer *a,
+                                        const struct acl_table *cluster_acls,
+                                        const struct principal *p, enum acl_resource resource,
+                                        struct str name)
+{
+    struct authorizer strict = *a;
+
+    strict.allow_if_no_acl = false;
+    return authorizer_operations(&strict, cluster_acls, p, resource, name);
+}
+
 /* ---- any resource of a type ---- */
 
 /* Of the patterns that match a name, only those that cover all of `of` count. */

@@ -9,6 +9,7 @@
  *     imply Describe, and AlterConfigs implies DescribeConfigs. A denial implies nothing.
  * A4  If no ACL of any principal matches the resource, allow.everyone.if.no.acl.found decides.
  * A5  The cluster's ACLs and those of the node's ACL file count as one set.
+ * A6  A right is explicit if A1 or A3 gives it. A4 never gives an explicit right.
  *
  * Thread: an authorizer never changes, so any thread may use it. A cache belongs to one thread.
  */
@@ -28,6 +29,11 @@ struct authorizer {
 uint32_t authorizer_operations(const struct authorizer *a, const struct acl_table *cluster_acls,
                                const struct principal *p, enum acl_resource resource,
                                struct str name);
+/* The subset of those operations for which the principal has an explicit right (A6). */
+uint32_t authorizer_explicit_operations(const struct authorizer *a,
+                                        const struct acl_table *cluster_acls,
+                                        const struct principal *p, enum acl_resource resource,
+                                        struct str name);
 /* The set of operations that the principal may perform on at least one resource of this type. */
 uint32_t authorizer_operations_on_any(const struct authorizer *a,
                                       const struct acl_table *cluster_acls,

@@ -96,7 +96,8 @@ static bool has_secrets(const struct image *i)
 }
 
 /* Kafka hands these secrets to no client. Without an authorizer, every client has ClusterAction, so
- * the node's own configuration must name the principal. */
+ * the node's own configuration must name the principal. With an authorizer, backup_and_send() has
+ * already required an explicit right. */
 static bool may_read_secrets(const struct request *r)
 {
     const struct config *c = r->home->config;
@@ -209,7 +210,7 @@ bool backup_is_requested(const struct request *r)
 void backup_and_send(struct request *r)
 {
     struct backup_call *call = r->handler_state = arena_alloc(&r->arena, sizeof *call);
-    enum err denied = authorize_cluster(r, ACL_CLUSTER_ACTION);
+    enum err denied = authorize_explicitly(r, ACL_CLUSTER_ACTION, ACL_CLUSTER, ACL_CLUSTER_NAME);
 
     if (call == NULL) {
         request_overflow(r);

@@ -3,6 +3,7 @@
  * If a DescribeCluster request has the tag OWN_TAG_BACKUP, the response has one part of a snapshot
  * of the node's image in the same tag (proto/meta_snapshot.proto). The principal needs
  * ClusterAction on the cluster, because the image holds the users' keys and all dynamic configs.
+ * The right must be explicit, and it is checked for every part.
  *
  * A transfer begins with a barrier, so it shows every change that was acknowledged before. It keeps
  * that image and encodes each part on request, so a node never holds the whole snapshot. A node

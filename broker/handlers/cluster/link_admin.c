@@ -36,6 +36,7 @@ struct change {
     /* Returns false after refuse(), or without a refusal if the arena is used up. */
     bool (*build)(struct request *r, struct link_call *call, MetaCommand *command);
     MetaMoveMirrors__Step step;
+    bool selects_data; /* it decides what the link reads from its source */
     /* If it is set, it takes the call instead. */
     void (*run)(struct request *r, const struct peer_link_call *call, struct peer_link_result *out,
                 link_reverse_sender *send);
@@ -206,14 +207,14 @@ static bool build_move(struct request *r, struct link_call *call, MetaCommand *c
 }
 
 static const struct change CHANGES[] = {
-    {"create", .build = build_create},
-    {"alter", .build = build_alter},
+    {"create", .build = build_create, .selects_data = true},
+    {"alter", .build = build_alter, .selects_data = true},
     {"delete", .build = build_delete},
     {"pause", build_move, .step = META_MOVE_MIRRORS__STEP__PAUSE},
     {"resume", build_move, .step = META_MOVE_MIRRORS__STEP__RESUME},
     {"promote", build_move, .step = META_MOVE_MIRRORS__STEP__DRAIN},
     {"failover", build_move, .step = META_MOVE_MIRRORS__STEP__FAILOVER},
-    {"reverse", .run = link_reverse_step},
+    {"reverse", .run = link_reverse_step, .selects_data = true},
     {"unfreeze", .run = link_reverse_unfreeze},
 };
 
@@ -322,6 +323,29 @@ static bool require(struct request *r, enum acl_operation operation)
            refuse(r, e, "The principal needs %s on the cluster.", acl_operation_name(operation));
 }
 
+static bool uses_stored_login(struct request *r, const struct peer_link_call *in)
+{
+    const struct link_image *l = link_table_find(image_links(request_keep_image(r)), in->link);
+
+    return in->source_config.len > 0 || (l != NULL && l->settings.source_config.len > 0);
+}
+
+static bool require_for_change(struct request *r, const struct link_call *call)
+{
+    if (!require(r, ACL_ALTER))
+        return false;
+    if (!call->change->selects_data || !uses_stored_login(r, &call->in))
+        return true;
+
+    enum err e = authorize_explicitly(r, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
+
+    return e == ERR_NONE ||
+           refuse(
+               r, e,
+               "The principal needs Alter on the cluster from an ACL or from super.users, because "
+               "of the source config. allow.everyone.if.no.acl.found does not grant it.");
+}
+
 /* Returns false after it has refused the call. */
 static bool read_call(struct request *r, struct link_call *call)
 {
@@ -335,7 +359,7 @@ static bool read_call(struct request *r, struct link_call *call)
     for (const struct change *c = CHANGES; c < CHANGES + ARRAY_COUNT(CHANGES); c++) {
         if (str_eq_lit(call->in.action, c->action)) {
             call->change = c;
-            return require(r, ACL_ALTER);
+            return require_for_change(r, call);
         }
     }
     if (str_eq_lit(call->in.action, "list") || str_eq_lit(call->in.action, "describe"))

@@ -5,6 +5,8 @@
  * PeerLinkResult in the same tag (protocol/schema/peer/link.msg). Any node takes any call.
  *
  * - A change needs Alter on the cluster, and is written to the audit log.
+ * - If a link has or gets a source config, `create`, `alter` and `reverse` need that right
+ *   explicitly, because they choose what the brokers read with a login that the client lacks.
  * - `list` and `describe` need Describe on the cluster. They show only the topics and groups that
  *   the principal may describe. Only `describe` has partitions and the results of the rounds.
  * - `mirrors` needs no right on the cluster. It shows only the states of the mirrors that the
