@@ -258,6 +258,9 @@ static void take_configuration(struct checker *c, uint64_t index, const uint8_t 
         return;
     c->configuration_index = index;
     c->configuration_read = true;
+    c->configuration = xrealloc(c->configuration, size);
+    c->configuration_size = size;
+    memcpy(c->configuration, p, size);
     c->configuration_is_ours = load_le64(p + 1) == 1 && c->o->voter != NULL &&
                                size > 17 + strlen(c->o->voter) &&
                                memcmp(p + 17, c->o->voter, strlen(c->o->voter) + 1) == 0;
@@ -988,12 +991,14 @@ enum err checker_run(struct checker *c, struct errmsg *why)
         (e = end_install(c, why)) != ERR_NONE || (e = check_segments(c, why)) != ERR_NONE)
         return e;
     c->report->votes_alone = votes_alone(c);
-    return c->cut != 0 && c->o->cut_torn && c->report->corrupt_count == 0 ? forget_cut(c, why)
-                                                                          : ERR_NONE;
+    if (!c->o->cut_torn)
+        return checker_check_member(c, why);
+    return c->cut != 0 && c->report->corrupt_count == 0 ? forget_cut(c, why) : ERR_NONE;
 }
 
 void checker_deinit(struct checker *c)
 {
+    free(c->configuration);
     free(c->segments);
     free(c->snapshots);
 }

@@ -13,6 +13,7 @@
  *   snapshot-TERM-INDEX-TIME, and .meta: u64 format 1, u64 crc, u64 configuration index, u64
  *                          size, configuration
  *   forming                ours: the first bootstrap has begun and may not have ended
+ *   member                 ours: "RAFT-ID NODE@DIRECTORY\n", without a checksum
  *   closed-INDEX           ours, empty: closed segments reach that far (raft_files_mark_end())
  *
  * All numbers are little endian; the CRC is CRC-32 with the polynomial 04C11DB7, most significant
@@ -64,6 +65,9 @@ struct raft_files_report {
     /* The newest configuration has o->voter alone, and the note of whom to dial names nobody else:
      * what it has acknowledged, nobody else relies on. */
     bool votes_alone;
+    /* What is wrong with `member`, or NULL. Only raft_notes_check() counts this as corruption,
+     * because a start judges that file itself. */
+    const char *member_problem;
 };
 
 /* What the operator does about a damaged voter among others, with the path of its raft files: with
@@ -112,7 +116,7 @@ void raft_files_mark_end(struct env *env, const char *dir);
 /* Durably, before the log is cut or replaced by a snapshot. Blocks. */
 MUST_USE enum err raft_files_unmark_end(struct env *env, const char *dir, struct errmsg *why);
 
-/* [pool] The notes: one that is damaged is found as that. */
+/* [pool] Adds damaged notes, and a damaged `member`, to the report of raft_files_check(). */
 void raft_notes_check(const struct raft_files_options *o, struct raft_files_report *report);
 
 /* `dir`: the raft files'. [pool] */

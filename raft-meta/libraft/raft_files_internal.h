@@ -41,6 +41,8 @@ struct checker {
     bool corrupt_metadata, corrupt_snapshot;
     uint64_t configuration_index;                   /* of the newest that was read */
     bool configuration_read, configuration_is_ours; /* ... which has o->voter alone */
+    uint8_t *configuration;                         /* a copy of the newest, or NULL */
+    size_t configuration_size;
 };
 
 /* ---- raft_files.c ---- */
@@ -56,6 +58,16 @@ enum err checker_cut_segment(struct checker *c, const struct segment *s, uint64_
 enum err checker_run(struct checker *c, struct errmsg *why);
 void checker_deinit(struct checker *c);
 enum err checker_remove_end_mark(const struct checker *c, struct errmsg *why);
+
+/* ---- raft_files_member.c ---- */
+
+#define MEMBER_FILE "member"
+
+/* Sets report->member_problem, after the log has been read. */
+enum err checker_check_member(struct checker *c, struct errmsg *why);
+/* The raft id of o->voter in the newest configuration. It is 0 if the voter is not in it, or has
+ * given that id up. */
+uint64_t checker_own_raft_id(const struct checker *c);
 
 /* ---- raft_notes.c ---- */
 

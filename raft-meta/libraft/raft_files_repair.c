@@ -28,6 +28,8 @@ void raft_notes_check(const struct raft_files_options *o, struct raft_files_repo
 {
     struct checker c = {.o = o, .report = report};
 
+    if (report->member_problem != NULL)
+        checker_add_finding(&c, RAFT_CORRUPT_FILE, MEMBER_FILE, 0, report->member_problem);
     for (size_t i = 0; i < ARRAY_COUNT(note_names); i++) {
         char file[64];
 
@@ -200,6 +202,23 @@ static enum err repair_notes(struct repair *r, struct errmsg *why)
     return e;
 }
 
+static enum err repair_member(struct repair *r, struct errmsg *why)
+{
+    const struct raft_files_options *o = r->c->o;
+    uint64_t id = checker_own_raft_id(r->c);
+    char path[PATH_BYTES_MAX], text[NAME_BYTES_MAX];
+
+    checker_path(r->c, MEMBER_FILE, path);
+    if (id == 0) {
+        errmsg_set(why, "%s is damaged, and its content cannot be rebuilt. " RAFT_REJOIN, path,
+                   o->dir);
+        return ERR_CONFIG;
+    }
+    say(r, "write %s again, with raft id %" PRIu64 " from the metadata log", path, id);
+    (void)snprintf(text, sizeof text, "%" PRIu64 " %s\n", id, o->voter);
+    return r->act ? file_replace(o->env, path, text, strlen(text), why) : ERR_NONE;
+}
+
 enum err raft_files_repair(const struct raft_files_options *o, bool act,
                            void (*print)(void *ctx, const char *line), struct errmsg *why)
 {
@@ -212,6 +231,8 @@ enum err raft_files_repair(const struct raft_files_options *o, bool act,
         goto done;
     if (report.corrupt_count == 0) {
         e = repair_notes(&r, why);
+        if (e == ERR_NONE && report.member_problem != NULL)
+            e = repair_member(&r, why);
         goto done;
     }
     if (!report.votes_alone) {

@@ -1188,6 +1188,43 @@ static void a_voter_among_others_is_not_repaired(void **state)
     stop(f);
 }
 
+static int count_damage(struct fixture *f)
+{
+    struct raft_files_options o = {.env = f->env, .dir = f->raft_dir};
+    struct raft_files_report r;
+
+    assert_int_equal(raft_files_check(&o, &r, &f->why), ERR_NONE);
+    raft_notes_check(&o, &r);
+    return r.corrupt_count;
+}
+
+/* The file has no checksum, but the log says what it must hold. */
+static void a_damaged_member_file_is_found_and_repaired(void **state)
+{
+    struct fixture *f = *state;
+    char path[4096];
+    uint8_t *p;
+    size_t size;
+
+    assert_int_equal(start(f), ERR_NONE);
+    stop(f);
+    (void)snprintf(path, sizeof path, "%s/member", f->raft_dir);
+    assert_int_equal(file_slurp(f->env, path, 256, &p, &size, &f->why), ERR_NONE);
+    for (size_t i = 0; i < size; i++) {
+        assert_int_equal(count_damage(f), 0);
+        p[i] ^= 2;
+        assert_int_equal(file_replace(f->env, path, p, size, &f->why), ERR_NONE);
+        p[i] ^= 2;
+        assert_int_equal(count_damage(f), 1);
+        assert_int_equal(truncate(path, (off_t)i), 0);
+        assert_int_equal(count_damage(f), 1);
+        assert_int_equal(try_repair(f, true), ERR_NONE);
+    }
+    free(p);
+    assert_int_equal(start(f), ERR_NONE);
+    stop(f);
+}
+
 /* Notes that cannot be read are out of the way; which raft id was given up cannot be derived. */
 static void damaged_notes_are_repaired(void **state)
 {
@@ -1277,6 +1314,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(corrupt_metadata_is_reported_and_repaired, setup, teardown),
         cmocka_unit_test_setup_teardown(a_voter_among_others_is_not_repaired, setup, teardown),
         cmocka_unit_test_setup_teardown(damaged_notes_are_repaired, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_damaged_member_file_is_found_and_repaired, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(snapshot_that_is_too_large_does_not_replace_the_log, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(foreign_files_are_refused, setup, teardown),
