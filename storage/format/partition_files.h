@@ -13,7 +13,7 @@ bool partition_folder_parse(const char *name, char topic[250], int32_t *partitio
  * of other names, which stay. */
 #define LOG_CUT_SUFFIX ".unsynced.cut"
 
-/* Empty. Where it is, offsets may be missing anywhere in the log without a record being lost. */
+/* If it exists, offsets may be missing in the log although no record is lost; see gaps_state.h. */
 #define FILE_GAPS "fluxmq-gaps"
 
 /* The files of a partition's folder, by kind; also for tools that look at a folder offline. */

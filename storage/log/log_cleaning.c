@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "storage/format/gaps_state.h"
 #include "storage/log/log_internal.h"
 
 int64_t log_cleaned_offset(const struct log *l)
@@ -129,9 +130,11 @@ enum err log_store_wanted_cleaned(struct log *l, struct errmsg *why)
 enum err log_lower_cleaned(struct log *l, int64_t offset, struct errmsg *why)
 {
     struct cleaned_state s = log_cleaned_state(l);
+    /* Recovery stores the gap limit itself. */
+    enum err e = l->recovering ? ERR_NONE : gaps_state_lower(l->env, l->folder, offset, why);
 
-    if (s.cleaned_offset <= offset)
-        return ERR_NONE;
+    if (e != ERR_NONE || s.cleaned_offset <= offset)
+        return e;
     s.cleaned_offset = offset;
     return log_store_cleaned(l, &s, why);
 }

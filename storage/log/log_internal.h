@@ -349,8 +349,8 @@ void log_wait_for_openers(struct log *l);
 MUST_USE enum err log_store_indexes(struct log *l, struct segment *s, struct errmsg *why);
 MUST_USE enum err log_write_snapshot(struct log *l, int64_t offset, const uint8_t *p, size_t size,
                                      struct errmsg *why);
-/* FILE_GAPS is on stable storage when it returns. */
-MUST_USE enum err log_note_gaps(struct log *l, struct errmsg *why);
+/* The gap limit (gaps_state.h) of the present segments. Under `structure`. */
+int64_t log_gap_limit(const struct log *l);
 /* Removes a file that may not be there. ERR_IO: it stays, also where it is for lack of space. */
 MUST_USE enum err log_remove_file(struct log *l, int64_t base_offset, const char *suffix,
                                   struct errmsg *why);
@@ -418,7 +418,8 @@ MUST_USE enum err log_load_cleaned(struct log *l, struct errmsg *why);
 MUST_USE enum err log_store_cleaned(struct log *l, const struct cleaned_state *s,
                                     struct errmsg *why);
 MUST_USE enum err log_store_wanted_cleaned(struct log *l, struct errmsg *why);
-/* Must succeed before the log is truncated to `offset`. */
+/* Lowers the cleaned offset and the gap limit. It must succeed before the log is truncated to
+ * `offset`. */
 MUST_USE enum err log_lower_cleaned(struct log *l, int64_t offset, struct errmsg *why);
 /* For a log whose records are all durably gone. */
 MUST_USE enum err log_reset_cleaned(struct log *l, struct errmsg *why);

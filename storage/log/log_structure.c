@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "protocol/base/elapsed.h"
+#include "storage/format/gaps_state.h"
 #include "storage/log/log_aborted.h"
 #include "storage/log/log_internal.h"
 
@@ -563,20 +564,25 @@ static enum err grow(struct log *l, struct segment *s, uint64_t want, struct err
     return e;
 }
 
-enum err log_note_gaps(struct log *l, struct errmsg *why)
+int64_t log_gap_limit(const struct log *l)
 {
-    char path[LOG_PATH_MAX];
-    struct file *f;
+    for (int i = l->segment_count - 1; i > 0; i--) {
+        if (l->segments[i - 1]->next_offset < l->segments[i]->base_offset)
+            return l->segments[i]->base_offset;
+    }
+    return 0;
+}
 
-    log_path(l, FILE_GAPS, path);
+/* FILE_GAPS is on stable storage when this returns. An existing file keeps its gap limit. */
+static enum err note_gaps(struct log *l, struct errmsg *why)
+{
+    int64_t limit;
+    enum err e = gaps_state_read(l->env, l->folder, &limit, why);
 
-    enum err e = file_open(l->env, path, FILE_CREATE, &f, why);
-
-    if (e != ERR_NONE)
-        return e;
-    file_unref(f);
-    log_path(l, "", path);
-    e = dir_sync(l->env, path, why);
+    if (e == ERR_NOT_FOUND)
+        e = gaps_state_write(l->env, l->folder, log_gap_limit(l), why);
+    else if (e == ERR_NONE)
+        e = dir_sync(l->env, l->folder, why);
     mutex_lock(&l->lock);
     l->gaps = e == ERR_NONE;
     mutex_unlock(&l->lock);
@@ -609,7 +615,7 @@ static bool make_room(struct log *l, bool may_refuse)
         int slot = log_dir_io_begin(l->dir);
 
         if (gaps)
-            e = log_note_gaps(l, &why);
+            e = note_gaps(l, &why);
         if (e == ERR_NONE)
             e = log_store_wanted_cleaned(l, &why);
         if (e == ERR_NONE)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "protocol/base/mutant.h"
+#include "storage/format/gaps_state.h"
 #include "storage/format/swap_files.h"
 #include "storage/log/log_internal.h"
 
@@ -15,6 +16,7 @@ struct recovery {
     struct folder *folder;
     int64_t recovery_point, start_offset;
     int64_t touched_offset; /* below it, our own cleaner may have left gaps inside segments */
+    int64_t gap_limit;      /* as stored; see gaps_state.h */
     bool ended;             /* the log's end was found; what follows is set aside */
     bool cut;               /* something was */
     int32_t epoch;          /* of the last batch of the tail so far, INT32_MIN: none was read */
@@ -603,6 +605,47 @@ static enum err recover_segment(struct recovery *r, int64_t base, int64_t next_b
     return ERR_NONE;
 }
 
+static bool kept_page_cache(struct log_dir *d)
+{
+    mutex_lock(&d->lock);
+    bool kept = d->doubt.text[0] == '\0';
+
+    mutex_unlock(&d->lock);
+    return kept;
+}
+
+static bool was_adopted(const struct log_dir *d)
+{
+    char path[LOG_PATH_MAX];
+    struct errmsg ignored;
+    struct file *f;
+
+    if (!log_dir_path(d, "fluxmq-adopted", path) ||
+        file_open(d->env, path, FILE_READ_ONLY, &f, &ignored) != ERR_NONE)
+        return false;
+    file_unref(f);
+    return true;
+}
+
+/* S7: our rolls begin at the log end offset, and our cleaner keeps the last batch of a segment. So
+ * if Kafka did not leave the gap between two segments, a power failure took the records there. */
+static bool is_gap_of_kafka(struct recovery *r, int64_t from, int64_t base)
+{
+    struct log_dir *d = r->l->dir;
+
+    if (!may_have_gaps(r))
+        return false;
+    if (d->marker == MARKER_KAFKA || base <= MAX(r->recovery_point, r->gap_limit) || MUTANT(235))
+        return true;
+    if (r->gap_limit != GAP_LIMIT_UNKNOWN || r->folder->link)
+        return false;
+    /* An earlier release stored no limit. The gap is Kafka's if no power failure can explain it, or
+     * if an adopted directory has no recovery point to tell Kafka's segments from ours. */
+    if (d->clean || from < r->recovery_point)
+        return true;
+    return r->folder->gaps && (kept_page_cache(d) || (r->recovery_point == 0 && was_adopted(d)));
+}
+
 /* In the tail a gap between segments is an end like any other, and so is an overlap: of two
  * segments that hold the same offsets the one that continues what lies before is the log. NULL:
  * the segment continues it, or lies below the recovery point, where nothing is cut. */
@@ -616,11 +659,8 @@ static const char *misfit(struct recovery *r, int64_t base)
         return NULL;
     if (last->next_offset > base)
         return "overlaps the previous segment";
-    /* A mirror's gaps lie inside its segments, because a roll begins at the log's end. So a gap
-     * before a segment means that a power failure took the end of the previous one. */
-    bool has_lost_records = r->folder->link && base > r->recovery_point;
-
-    return !has_lost_records && may_have_gaps(r) ? NULL : "leaves a gap after the previous segment";
+    return is_gap_of_kafka(r, last->next_offset, base) ? NULL
+                                                       : "leaves a gap after the previous segment";
 }
 
 /* A segment without records in the midst of others: all that its name says is said by them. */
@@ -1030,9 +1070,30 @@ static enum err recover_link(struct recovery *r)
     return ERR_NONE;
 }
 
+/* Later starts have no marker of Kafka, and may have no recovery point either. */
+static enum err store_gap_limit(struct recovery *r)
+{
+    struct log *l = r->l;
+    int64_t limit = log_gap_limit(l);
+    bool is_needed = l->gaps || limit > 0 || (r->gaps && l->dir->marker == MARKER_KAFKA);
+
+    if (!is_needed || (limit <= r->gap_limit && r->gap_limit <= log_end_offset(l)))
+        return ERR_NONE;
+
+    enum err e = gaps_state_write(l->env, l->folder, limit, &r->why);
+
+    if (e == ERR_NO_SPACE && l->gaps && r->gap_limit == GAP_LIMIT_UNKNOWN)
+        return ERR_NONE; /* the file of the earlier release still serves */
+    l->gaps = true;
+    return e;
+}
+
 void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
 {
-    struct recovery r = {.l = l, .epoch = INT32_MIN, .recovery_point = recovery_point};
+    struct recovery r = {.l = l,
+                         .epoch = INT32_MIN,
+                         .recovery_point = recovery_point,
+                         .gap_limit = GAP_LIMIT_UNKNOWN};
     char path[LOG_PATH_MAX];
     struct folder f;
 
@@ -1050,10 +1111,12 @@ void log_recover(struct log *l, int64_t recovery_point, int64_t start_offset)
             atomic_store(&l->dir->shared->spans_file_systems, true);
         remove_leftovers(l, &f);
         e = f.link ? recover_link(&r) : ERR_NONE;
+        if (e == ERR_NONE && f.gaps)
+            e = gaps_state_read(l->env, l->folder, &r.gap_limit, &r.why);
         if (e == ERR_NONE)
             e = recover_cleaned(&r, &f, start_offset);
-        if (e == ERR_NONE && r.gaps && l->dir->marker == MARKER_KAFKA) /* no later start knows */
-            e = log_note_gaps(l, &r.why);
+        if (e == ERR_NONE)
+            e = store_gap_limit(&r);
         free(r.buffer);
     }
     if (e != ERR_NONE) {

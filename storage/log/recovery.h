@@ -12,8 +12,8 @@
  * which names it is kept, is on stable storage before the log is used: else a power failure would
  * bring it back behind, or between, what has been appended since.
  *
- * In the log of a follower gaps are no contradiction where the leader's was compacted: FILE_GAPS
- * was there before the first of them.
+ * If a log has FILE_GAPS, a gap inside a segment is no contradiction. A gap between two unsynced
+ * segments still is, unless Kafka left it (storage/format/gaps_state.h).
  *
  * Segments that end at or below the recovery point are not read through; their indexes are checked
  * and the last piece is walked, so that a file that has become shorter is noticed.

@@ -5,6 +5,7 @@
 
 #include "protocol/records/crc32c.h"
 #include "storage/format/cleaned_state.h"
+#include "storage/format/gaps_state.h"
 #include "storage/format/link_state.h"
 #include "storage/format/swap_files.h"
 #include "tests/support/c/memory_disk.h"
@@ -32,6 +33,7 @@ static void try_state(const uint8_t *data, size_t size)
     struct text t = {.ptr = NULL};
     int32_t writable_epoch;
 
+    CHECK(gaps_state_parse(data, size) >= GAP_LIMIT_UNKNOWN);
     if (link_state_parse(data, size, &writable_epoch))
         CHECK(writable_epoch >= 0);
     if (!cleaned_state_parse(data, size, &state))

@@ -33,6 +33,7 @@ MUTANTS = {
     86: ("open transactions enter the key map", "cleaner_round", "an_open_transaction_limits_the_round"),
     87: ("a producer's last marker goes", "cleaner_round", "the_last_marker_of_a_producer_stays"),
     88: ("a swap ignores retention", "cleaner_fault", "a_round_goes_on_after_retention"),
+    235: ("a lost segment counts as a gap", "recovery_gaps", "a_copy_of_kafkas_log_ends_at_the_loss"),
 }
 
 
