@@ -160,6 +160,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static const char *const names[] = {"open-1", "0000000000000001-0000000000000002", "metadata2",
                                         "snapshot-1-1-1", "snapshot-1-1-1.meta"};
     static const uint8_t metadata[32] = {1, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 9};
+    static const uint8_t member[] = "1 1@AAAAAAAAAAAAAAAAAAAAAQ\n";
     struct memory_disk d = {.env = {.disk = &memory_ops}};
     struct raft_files_report report;
     struct errmsg why;
@@ -178,6 +179,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         fit_checksums(copy, size - 1);
     add_file(&d, "metadata1", metadata, sizeof metadata);
     add_file(&d, names[kind], copy, size - 1);
+    if (kind == 2)
+        add_file(&d, "member", copy, size - 1);
+    else /* so that a configuration in the input is searched for it */
+        add_file(&d, "member", member, sizeof member - 1);
     if (kind >= 3)
         add_file(&d, names[kind == 3 ? 4 : 3], metadata, sizeof metadata);
     e = raft_files_check(&(struct raft_files_options){.env = &d.env,

@@ -228,5 +228,6 @@ int main(void)
         TEST(an_earlier_releases_log_needs_no_recovery_point),
     };
 
+    cmocka_set_test_filter(getenv("FLUXMQ_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
