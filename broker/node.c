@@ -26,6 +26,7 @@
 #include "broker/cluster/initial_users.h"
 #include "broker/cluster/membership.h"
 #include "broker/cluster/offset_export.h"
+#include "broker/cluster/peer_names.h"
 #include "broker/cluster/unknown_txns.h"
 #include "broker/cluster/quorum_setup.h"
 #include "broker/registry/registry.h"
@@ -219,6 +220,7 @@ static void on_tick(struct loop_timer *t)
     struct image *i = image_slot_acquire(&p->node->images);
 
     follow_overrides(p->node, i);
+    peer_names_refresh(p->node, i);
     image_unref(i);
     transitions_retry(p->node->transitions, env_now_ns(p->node->env));
     membership_tick(p->membership);
@@ -313,6 +315,7 @@ static void on_delta(void *ctx, const struct image_delta *delta)
 
     transitions_push(n->transitions, delta);
     links_on_delta(n->links, delta);
+    peer_names_on_delta(n, delta);
     if (delta->config_count > 0 && n->private->raft_is_ready)
         follow_overrides(n, delta->after);
     if (delta->config_count > 0)

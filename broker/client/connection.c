@@ -1,7 +1,6 @@
 #include "broker/client/connection.h"
 
 #include <errno.h>
-#include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <openssl/err.h>
@@ -13,6 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "broker/os/env_uv_resolver.h"
 #include "broker/security/sasl_client.h"
 #include "broker/tls/tls_context.h"
 #include "protocol/wire/frame.h"
@@ -146,19 +146,21 @@ static bool wait_for(struct connection *c, short events, int64_t deadline_ms, st
     return false;
 }
 
-static bool dial(struct connection *c, const struct addrinfo *to, struct errmsg *why)
+static bool dial(struct connection *c, const char *address, int port, struct errmsg *why)
 {
+    struct sockaddr_storage to;
+    socklen_t to_size = resolver_socket_address(address, port, &to);
     socklen_t size = sizeof(int);
     int error = 0;
 
     if (c->fd >= 0) /* of the previous address */
         close(c->fd);
-    c->fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    c->fd = socket(to.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (c->fd < 0)
         return fail_with_errno(c, errno, why);
     /* Otherwise the first request after a TLS handshake waits 40 ms for a delayed ACK. */
     (void)setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, size);
-    if (connect(c->fd, to->ai_addr, to->ai_addrlen) == 0)
+    if (connect(c->fd, (const struct sockaddr *)&to, to_size) == 0)
         return true;
     if (errno != EINPROGRESS)
         return fail_with_errno(c, errno, why);
@@ -169,12 +171,17 @@ static bool dial(struct connection *c, const struct addrinfo *to, struct errmsg 
     return error == 0 || fail_with_errno(c, error, why);
 }
 
+static bool is_cancelled(const void *security)
+{
+    struct pollfd p = cancellation_of(security);
+
+    return poll(&p, 1, 0) > 0;
+}
+
 /* To the first of its addresses that answers. */
 static bool connect_to(struct connection *c, const char *host, int port, struct errmsg *why)
 {
     const struct client_inside *inside = c->security->inside;
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found = NULL;
-    char service[16];
     bool ok = false;
 
     if (inside != NULL && port == inside->advertised_port &&
@@ -182,17 +189,16 @@ static bool connect_to(struct connection *c, const char *host, int port, struct 
         host = inside->bound_host;
         port = inside->bound_port;
     }
-    (void)snprintf(service, sizeof service, "%d", port);
 
-    int e = getaddrinfo(host, service, &hints, &found);
+    struct resolver_query q = {
+        .env = c->security->env, .host = host, .is_cancelled = is_cancelled, .ctx = c->security};
+    const char *failure = resolver_find(&q);
 
-    if (e != 0) {
-        errmsg_set(why, "%s", gai_strerror(e));
-        return false;
-    }
-    for (const struct addrinfo *to = found; to != NULL && !ok; to = to->ai_next)
-        ok = dial(c, to, why);
-    freeaddrinfo(found);
+    if (failure != NULL)
+        errmsg_set(why, "%s", failure);
+    for (int i = 0; i < q.count && !ok; i++)
+        ok = dial(c, q.addresses[i].text, port, why);
+    free(q.addresses);
     return ok;
 }
 

@@ -69,6 +69,7 @@ static enum err get(struct registry_source *s, const char *url, struct http_resu
                                    .authorization = s->authorization,
                                    .timeout_ms = s->timeout_ms,
                                    .cancelled = s->cancelled,
+                                   .env = s->env,
                                    .body_bytes_max = REGISTRY_SOURCE_RESPONSE_BYTES_MAX,
                                    .open_tls = open_tls,
                                    .ctx = s};

@@ -21,6 +21,7 @@ struct registry_source {
     /* A call is repeated for this long if the source is busy, or has responded before and fails
      * now. */
     int64_t retry_ms;
+    struct env *env;              /* for the node's host cache; NULL in a command */
     const atomic_bool *cancelled; /* may be NULL */
     /* For messages: what names the trusted certificates, and what gives the credentials. */
     const char *trust_setting, *login_setting;

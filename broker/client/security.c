@@ -73,7 +73,8 @@ static bool fetch_token(const struct client_security *s)
 {
     struct client_token *t = s->token;
     char *text = NULL;
-    enum err e = oauth_fetch_token(tls_http_call, &s->login, s->cancelled, &text, &t->failure);
+    enum err e =
+        oauth_fetch_token(s->env, tls_http_call, &s->login, s->cancelled, &text, &t->failure);
     int64_t now_ms = unix_ms();
 
     t->renew_unix_ms = now_ms + TOKEN_RETRY_MS;

@@ -39,6 +39,7 @@ struct client_security {
     struct sasl_derivation *key_cache; /* in the arena; NULL inside a node */
     struct arena arena;
     const struct client_inside *inside; /* borrowed; NULL for a command */
+    struct env *env;                    /* for the node's host cache; NULL in a command */
     const atomic_bool *cancelled;       /* borrowed; it ends the fetch of a token; may be NULL */
 };
 

@@ -63,6 +63,7 @@ void console_link_prepare(struct console_link *l, const struct console_options *
                   .password = l->login.secret},
         .token = &l->token,
         .inside = &l->inside,
+        .env = o->node->env,
     };
     tls_context_unref(tls);
 }

@@ -60,30 +60,31 @@ static struct host_count *add(struct hmap *hosts, const char *host)
 
 /* ---- max.connections.per.ip.overrides ---- */
 
-/* A list on its way into force. Its hosts are looked up one after another: lookups share a few
- * threads with whoever connects, and a name server that does not answer takes its time. */
+/* A list on its way into force. Its hosts are looked up at the same time. */
 struct overrides {
-    struct lookup lookup; /* of `name` */
-    char name[256];
-    int32_t limit;
-    bool found;
-    bool looking, again; /* on_address() may run inside loop_lookup() */
+    int pending; /* lookups, and one more until all of them have begun */
     struct connection_limits *limits;
-    struct loop *loop;
-    struct str left;
     struct hmap hosts;
     char unknown[256];
     void (*done)(void *ctx, const char *unknown);
     void *ctx;
 };
 
+struct override {
+    struct overrides *all;
+    struct lookup lookup; /* of `name` */
+    char name[256];
+    int32_t limit;
+    bool found;
+};
+
 /* Where hosts share an address, the higher limit holds. */
-static void allow(struct overrides *o, const char *address)
+static void allow(struct override *o, const char *address)
 {
-    struct host_count *c = find(&o->hosts, address);
+    struct host_count *c = find(&o->all->hosts, address);
 
     if (c == NULL)
-        c = add(&o->hosts, address);
+        c = add(&o->all->hosts, address);
     if (c->count < o->limit || c->listed_as == NULL) {
         free(c->listed_as);
         c->listed_as = xstrdup(o->name);
@@ -93,9 +94,9 @@ static void allow(struct overrides *o, const char *address)
 }
 
 /* A name server that fails for a moment takes no address away that was known. */
-static void keep_known(struct overrides *o)
+static void keep_known(struct override *o)
 {
-    struct connection_limits *l = o->limits;
+    struct connection_limits *l = o->all->limits;
 
     mutex_lock(&l->lock);
     for (struct hmap_node *n = hmap_begin(&l->overrides); n != NULL;
@@ -123,31 +124,10 @@ static void come_into_force(struct overrides *o)
     free(o);
 }
 
-static void look_up(struct overrides *o)
-{
-    struct str item;
-
-    o->again = true;
-    if (o->looking)
-        return;
-    o->looking = true;
-    while (o->again) {
-        o->again = false;
-        if (o->left.len <= 0 || !config_list_next(&o->left, &item)) {
-            come_into_force(o);
-            return;
-        }
-        CHECK(config_parse_host_limit(item, o->name, &o->limit));
-        o->found = false;
-        loop_lookup(o->loop, &o->lookup);
-    }
-    o->looking = false;
-}
-
 /* All addresses of a name count, for who connects may choose. */
 static void on_address(struct lookup *lookup, const char *address)
 {
-    struct overrides *o = CONTAINER_OF(lookup, struct overrides, lookup);
+    struct override *o = CONTAINER_OF(lookup, struct override, lookup);
 
     if (address != NULL) {
         allow(o, address);
@@ -156,8 +136,10 @@ static void on_address(struct lookup *lookup, const char *address)
     if (!o->found)
         keep_known(o);
     if (!o->found)
-        (void)snprintf(o->unknown, sizeof o->unknown, "%s", o->name);
-    look_up(o);
+        (void)snprintf(o->all->unknown, sizeof o->all->unknown, "%s", o->name);
+    if (--o->all->pending == 0)
+        come_into_force(o->all);
+    free(o);
 }
 
 void connection_limits_override(struct connection_limits *l, struct loop *loop, struct str list,
@@ -165,10 +147,19 @@ void connection_limits_override(struct connection_limits *l, struct loop *loop, 
 {
     struct overrides *o = xcalloc(1, sizeof *o);
 
-    *o = (struct overrides){.limits = l, .loop = loop, .left = list, .done = done, .ctx = ctx};
-    o->lookup = (struct lookup){.host = o->name, .on_address = on_address};
+    *o = (struct overrides){.pending = 1, .limits = l, .done = done, .ctx = ctx};
     hmap_init(&o->hosts, env_random_u64(loop->env));
-    look_up(o);
+    for (struct str item; list.len > 0 && config_list_next(&list, &item);) {
+        struct override *one = xcalloc(1, sizeof *one);
+
+        CHECK(config_parse_host_limit(item, one->name, &one->limit));
+        one->all = o;
+        one->lookup = (struct lookup){.host = one->name, .on_address = on_address};
+        o->pending++;
+        loop_lookup(loop, &one->lookup);
+    }
+    if (--o->pending == 0)
+        come_into_force(o);
 }
 
 /* ---- connections ---- */

@@ -427,6 +427,9 @@ static void take_response(struct link_channel *ch, uint8_t *frame, size_t size)
         fail(ch, LINK_OTHER_CLUSTER, cause.text);
         return;
     }
+    /* Any of the source's brokers may lead next, and the name server may be down by then. */
+    for (int i = 0; call->api_key == API_METADATA && i < c->brokers.count; i++)
+        loop_lookup(c->loop, &(struct lookup){.host = c->brokers.v[i].host});
     ch->resume_ns = after_ms(now_ns(ch), link_response_throttle_ms(call));
     ch->backoff_ms = 0;
     ch->has_served = true;

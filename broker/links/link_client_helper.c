@@ -42,6 +42,7 @@ static void read_file(struct message *m)
 
     r->result = link_source_read(config_value(c->node->config, NULL, "link.config.dir"), r->name);
     r->result->security.cancelled = &c->cancelled;
+    r->result->security.env = c->node->env;
     if (r->earlier != NULL)
         link_source_inherit(r->result, r->earlier);
     m->run = on_file_read;

@@ -278,6 +278,7 @@ static bool open_source(struct link_schema_copy *c)
         return false;
     }
     c->source.registry.cancelled = c->cancelled;
+    c->source.registry.env = c->node->env;
     c->watch.source = registry_source_client(&c->source.registry);
     c->renew_ns = after_ms(now_ns, RENEW_MS);
     return true;

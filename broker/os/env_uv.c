@@ -13,6 +13,7 @@
 
 #include "broker/os/env_uv_internal.h"
 #include "broker/os/env_uv_pool.h"
+#include "broker/os/env_uv_resolver.h"
 #include "storage/os/disk_posix.h"
 
 #define MAIL_NS 10000000u /* of a turn */
@@ -20,6 +21,7 @@
 struct env_uv {
     struct env env;
     struct pools *pools;
+    struct resolver *resolver;
 };
 
 /* ---- clock, randomness, locks ---- */
@@ -339,11 +341,12 @@ static void *loop_thread(void *arg)
     return NULL;
 }
 
-void env_uv_on_stop_message(struct message *m)
+static void on_stop_message(struct message *m)
 {
     struct uv_env_loop *l = CONTAINER_OF(m, struct uv_env_loop, stop_message);
 
     l->stopping = true;
+    env_uv_end_lookups(l);
     if (l->attempts > 0)
         return;
     uv_close((uv_handle_t *)&l->wake, NULL);
@@ -352,11 +355,17 @@ void env_uv_on_stop_message(struct message *m)
     uv_close((uv_handle_t *)&l->timer, NULL);
 }
 
+void env_uv_attempt_over(struct uv_env_loop *l)
+{
+    if (--l->attempts == 0 && l->stopping)
+        on_stop_message(&l->stop_message);
+}
+
 static void uv_loop_stop(struct loop *loop)
 {
     struct uv_env_loop *l = loop_of(loop);
 
-    l->stop_message.run = env_uv_on_stop_message;
+    l->stop_message.run = on_stop_message;
     loop_post(loop, &l->stop_message);
     pthread_join(l->thread, NULL);
     CHECK(uv_loop_close(&l->uv) == 0); /* fails when a stream or timer of its own was left open */
@@ -396,6 +405,7 @@ static enum err env_uv_loop_new(struct env *env, const char *name,
     l->on_start = on_start;
     l->start_ctx = ctx;
     list_init(&l->mailbox);
+    list_init(&l->lookups);
     heap_init(&l->timers);
     CHECK(pthread_mutex_init(&l->lock, NULL) == 0);
     CHECK(uv_sem_init(&l->started, 0) == 0);
@@ -450,6 +460,12 @@ static const struct env_ops env_uv_ops = {
     .pool_submit = env_uv_pool_submit,
 };
 
+struct resolver *env_uv_resolver(struct env *env)
+{
+    return env != NULL && env->ops == &env_uv_ops ? CONTAINER_OF(env, struct env_uv, env)->resolver
+                                                  : NULL;
+}
+
 enum err env_uv_new(int pool_threads, struct env **out, struct errmsg *why)
 {
     struct env_uv *e = xcalloc(1, sizeof *e);
@@ -460,6 +476,7 @@ enum err env_uv_new(int pool_threads, struct env **out, struct errmsg *why)
         free(e);
         return ERR_IO;
     }
+    e->resolver = resolver_new(env_random_u64(&e->env));
     *out = &e->env;
     return ERR_NONE;
 }
@@ -469,5 +486,6 @@ void env_uv_free(struct env *env)
     struct env_uv *e = CONTAINER_OF(env, struct env_uv, env);
 
     pools_free(e->pools);
+    resolver_free(e->resolver);
     free(e);
 }

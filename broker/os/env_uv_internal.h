@@ -1,4 +1,4 @@
-/* broker/os/env_uv_internal.h -- what env_uv.c and env_uv_net.c share. */
+/* broker/os/env_uv_internal.h -- what the files of the real env share. */
 #ifndef FLUXMQ_BROKER_ENV_UV_INTERNAL_H
 #define FLUXMQ_BROKER_ENV_UV_INTERNAL_H
 
@@ -36,6 +36,7 @@ struct uv_env_loop {
     struct message stop_message;
     int attempts;  /* connections and lookups on their way, cancelled ones included */
     bool stopping; /* when the last of them has ended */
+    struct list lookups;
     char name[16];
 };
 
@@ -62,16 +63,32 @@ static inline void turn_enter(struct uv_env_loop *l)
     }
 }
 
-void env_uv_on_stop_message(struct message *m);
+/* Ends one of the loop's `attempts`. */
+void env_uv_attempt_over(struct uv_env_loop *l);
+/* Returns NULL if `env` is NULL or is not the real env. */
+struct resolver *env_uv_resolver(struct env *env);
 
 /* -1 if the stream is not a plain socket, as with TLS. */
 int env_uv_socket_of(const struct stream *s);
 
-/* The network operations of a loop, in env_uv_net.c. */
+/* The network operations of a loop. */
 enum err env_uv_listen(struct loop *loop, const struct listen_options *o, struct listener **out,
                        struct errmsg *why);
 void env_uv_connect(struct loop *loop, struct connecting *c);
 void env_uv_connect_cancel(struct loop *loop, struct connecting *c);
 void env_uv_lookup(struct loop *loop, struct lookup *l);
+/* Makes the loop's lookups end without waiting for the name server. */
+void env_uv_end_lookups(struct uv_env_loop *l);
+
+/* Shuts a connection down if a late answer shows that its host has moved. NULL is harmless. */
+struct address_review;
+void env_uv_review_start(struct address_review *v, struct loop *loop);
+void env_uv_review_free(struct address_review *v);
+
+/* The stream takes over the socket and the review. */
+struct stream *env_uv_dialed_stream(int fd, const struct sockaddr_storage *to,
+                                    struct address_review *review);
+/* Writes the address as stream_peer_host() gives it, and returns the port. */
+int env_uv_address_text(const struct sockaddr *at, char out[INET6_ADDRSTRLEN]);
 
 #endif

@@ -1,4 +1,4 @@
-/* broker/os/env_uv_net.c -- streams, listeners, connecting and DNS lookups on libuv. */
+/* broker/os/env_uv_net.c -- streams and listeners on libuv. */
 #include "broker/os/env_uv_internal.h"
 
 #include <arpa/inet.h>
@@ -48,7 +48,8 @@ struct uv_stream {
     struct {
         const struct file *file; /* only compared */
         uint64_t from, to, until_ns;
-    } warm; /* the range that is being loaded, or was last found in memory */
+    } warm;                        /* the range that is being loaded, or was last found in memory */
+    struct address_review *review; /* may be NULL */
     char peer[PEER_TEXT_MAX], host[INET6_ADDRSTRLEN];
 };
 
@@ -79,6 +80,7 @@ static void uv_stream_attach(struct stream *stream)
     CHECK(uv_poll_init(&loop_of(stream->loop)->uv, &s->poll, s->fd) == 0);
     s->poll.data = s;
     s->attached = true;
+    env_uv_review_start(s->review, stream->loop);
 }
 
 static void uv_stream_want(struct stream *stream, unsigned events)
@@ -110,8 +112,6 @@ static enum err uv_stream_read(struct stream *stream, void *p, size_t size, size
     *n_read = (size_t)n;
     return ERR_NONE;
 }
-
-static void attempt_over(struct uv_env_loop *l);
 
 /* How many bytes at the front of a file's slice are in memory. If none are, `warm` names the range
  * to load. */
@@ -153,7 +153,7 @@ static void on_loaded(struct job *j)
         free(s);
     else if (!uv_is_closing((uv_handle_t *)&s->poll))
         uv_stream_want(&s->stream, s->asked);
-    attempt_over(l);
+    env_uv_attempt_over(l);
 }
 
 static void begin_load(struct uv_stream *s, const struct ioslice *sl)
@@ -280,6 +280,7 @@ static void uv_stream_close(struct stream *stream)
 {
     struct uv_stream *s = stream_of(stream);
 
+    env_uv_review_free(s->review);
     if (s->attached) {
         uv_close((uv_handle_t *)&s->poll, on_stream_closed);
     } else {
@@ -341,7 +342,7 @@ static void notice_silence(int fd)
 }
 
 /* An IPv4 address is one also where IPv6 carries it. -> its port */
-static int address_text(const struct sockaddr *at, char out[INET6_ADDRSTRLEN])
+int env_uv_address_text(const struct sockaddr *at, char out[INET6_ADDRSTRLEN])
 {
     if (at->sa_family == AF_INET6) {
         const struct sockaddr_in6 *a = (const void *)at;
@@ -370,11 +371,22 @@ static struct stream *stream_new(int fd, const struct sockaddr_storage *from)
     if (is_local(fd, from))
         send_unpaced(fd);
 
-    int port = address_text((const void *)from, s->host);
+    int port = env_uv_address_text((const void *)from, s->host);
 
     (void)snprintf(s->peer, sizeof s->peer, strchr(s->host, ':') != NULL ? "[%s]:%d" : "%s:%d",
                    s->host, port);
     return &s->stream;
+}
+
+struct stream *env_uv_dialed_stream(int fd, const struct sockaddr_storage *to,
+                                    struct address_review *review)
+{
+    notice_silence(fd);
+
+    struct stream *s = stream_new(fd, to);
+
+    stream_of(s)->review = review;
+    return s;
 }
 
 /* ---- listeners ---- */
@@ -566,265 +578,4 @@ enum err env_uv_listen(struct loop *loop, const struct listen_options *o, struct
     CHECK(uv_poll_start(&l->poll, UV_READABLE, on_connection) == 0);
     *out = &l->listener;
     return ERR_NONE;
-}
-
-/* ---- connecting: the name is resolved, then each address is tried in turn ---- */
-
-struct attempt {
-    struct connecting *c; /* NULL: cancelled */
-    struct loop *loop;
-    uv_getaddrinfo_t resolve;
-    struct addrinfo *found, *next;
-    uv_poll_t poll;
-    int fd; /* being connected; -1: none */
-    uint64_t deadline_ns;
-    struct loop_timer deadline;
-    struct loop_timer step; /* begins it, or ends the time of one address */
-    bool resolving;
-    bool refused, unclear; /* some address was refused; some failed in another way */
-};
-
-static void attempt_over(struct uv_env_loop *l)
-{
-    if (--l->attempts == 0 && l->stopping)
-        env_uv_on_stop_message(&l->stop_message);
-}
-
-static void attempt_free(struct attempt *a)
-{
-    struct uv_env_loop *l = loop_of(a->loop);
-
-    if (a->found != NULL)
-        freeaddrinfo(a->found);
-    free(a);
-    attempt_over(l);
-}
-
-/* Ends it; the attempt lives on until libuv has let go of the poll. */
-static void attempt_end(struct attempt *a, enum err err, struct stream *s)
-{
-    struct connecting *c = a->c;
-
-    loop_timer_stop(&a->deadline);
-    loop_timer_stop(&a->step);
-    a->c = NULL;
-    if (c != NULL) {
-        c->attempt = NULL;
-        c->done(c, err, s);
-    } else if (s != NULL) {
-        stream_close(s);
-    }
-}
-
-/* No route for IPv6 on a machine without it says nothing about the other family. */
-static void attempt_failed(struct attempt *a, int error)
-{
-    bool no_such_family = a->next->ai_family == AF_INET6 &&
-                          (error == EADDRNOTAVAIL || error == EAFNOSUPPORT || error == ENETUNREACH);
-
-    if (error == ECONNREFUSED)
-        a->refused = true;
-    else if (!no_such_family)
-        a->unclear = true;
-}
-
-static void attempt_next(struct attempt *a);
-
-static void on_failed_poll_closed(uv_handle_t *h)
-{
-    struct attempt *a = h->data;
-
-    close(a->fd);
-    a->fd = -1;
-    turn_enter(loop_of(a->loop));
-    attempt_next(a);
-}
-
-static void on_good_poll_closed(uv_handle_t *h)
-{
-    struct attempt *a = h->data;
-    struct sockaddr_storage to = {0};
-    int fd = a->fd;
-
-    memcpy(&to, a->next->ai_addr, a->next->ai_addrlen);
-    a->fd = -1;
-    turn_enter(loop_of(a->loop));
-    if (a->c == NULL) {
-        close(fd);
-    } else {
-        notice_silence(fd);
-        attempt_end(a, ERR_NONE, stream_new(fd, &to));
-    }
-    attempt_free(a);
-}
-
-static void on_connect_poll(uv_poll_t *h, int status, int events)
-{
-    struct attempt *a = h->data;
-    int error = 0;
-    socklen_t size = sizeof error;
-
-    (void)events;
-    turn_enter(loop_of(a->loop));
-    loop_timer_stop(&a->step);
-    if (getsockopt(a->fd, SOL_SOCKET, SO_ERROR, &error, &size) != 0 || (status < 0 && error == 0))
-        error = ECONNRESET;
-    if (error != 0)
-        attempt_failed(a, error);
-    uv_close((uv_handle_t *)h, error == 0 ? on_good_poll_closed : on_failed_poll_closed);
-}
-
-/* One that is silent leaves time for those behind it. */
-static void limit_address(struct attempt *a)
-{
-    uint64_t now_ns = env_now_ns(a->loop->env), end_ns = a->deadline_ns;
-    unsigned left = 1;
-
-    for (const struct addrinfo *i = a->next->ai_next; i != NULL; i = i->ai_next)
-        left++;
-    if (left > 1 && end_ns > now_ns)
-        loop_timer_set(&a->step, now_ns + (end_ns - now_ns) / left);
-}
-
-/* Tries the address after `next`, or ends. */
-static void attempt_next(struct attempt *a)
-{
-    while (a->c != NULL && (a->next = a->next == NULL ? a->found : a->next->ai_next) != NULL) {
-        a->fd = socket(a->next->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-        if (a->fd >= 0 &&
-            (connect(a->fd, a->next->ai_addr, a->next->ai_addrlen) == 0 || errno == EINPROGRESS)) {
-            CHECK(uv_poll_init(&loop_of(a->loop)->uv, &a->poll, a->fd) == 0);
-            a->poll.data = a;
-            CHECK(uv_poll_start(&a->poll, UV_WRITABLE, on_connect_poll) == 0);
-            limit_address(a);
-            return;
-        }
-        attempt_failed(a, errno);
-        if (a->fd >= 0)
-            close(a->fd);
-        a->fd = -1;
-    }
-    attempt_end(a, a->refused && !a->unclear ? ERR_REFUSED : ERR_CLOSED, NULL);
-    attempt_free(a);
-}
-
-static void on_step(struct loop_timer *t)
-{
-    struct attempt *a = CONTAINER_OF(t, struct attempt, step);
-
-    if (a->fd < 0) {
-        attempt_next(a);
-        return;
-    }
-    a->unclear = true;
-    if (!uv_is_closing((uv_handle_t *)&a->poll))
-        uv_close((uv_handle_t *)&a->poll, on_failed_poll_closed);
-}
-
-/* Nobody asks for it any more; it ends with what is under way for it. A look-up that waits for its
- * turn must go: where the name server is silent, those of other names wait behind it. */
-static void attempt_abandon(struct attempt *a)
-{
-    loop_timer_stop(&a->step);
-    if (a->resolving)
-        (void)uv_cancel((uv_req_t *)&a->resolve);
-    else if (a->fd < 0)
-        attempt_free(a);
-    else if (!uv_is_closing((uv_handle_t *)&a->poll))
-        uv_close((uv_handle_t *)&a->poll, on_failed_poll_closed);
-}
-
-static void on_connect_deadline(struct loop_timer *t)
-{
-    struct attempt *a = CONTAINER_OF(t, struct attempt, deadline);
-
-    attempt_end(a, ERR_TIMED_OUT, NULL);
-    attempt_abandon(a);
-}
-
-static void on_resolved(uv_getaddrinfo_t *r, int status, struct addrinfo *found)
-{
-    struct attempt *a = CONTAINER_OF(r, struct attempt, resolve);
-
-    turn_enter(loop_of(a->loop));
-    a->resolving = false;
-    a->found = status == 0 ? found : NULL;
-    attempt_next(a);
-}
-
-void env_uv_connect(struct loop *loop, struct connecting *c)
-{
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
-                             .ai_flags = AI_NUMERICSERV | AI_NUMERICHOST};
-    struct attempt *a = xcalloc(1, sizeof *a);
-    char port[16];
-
-    loop_of(loop)->attempts++;
-    c->attempt = a;
-    a->c = c;
-    a->loop = loop;
-    a->fd = -1;
-    (void)snprintf(port, sizeof port, "%d", c->port);
-    loop_timer_init(&a->deadline, loop, on_connect_deadline);
-    a->deadline_ns = c->deadline_ns;
-    loop_timer_set(&a->deadline, a->deadline_ns);
-    loop_timer_init(&a->step, loop, on_step);
-    /* An address needs no look-up, which may wait for those of names. */
-    if (getaddrinfo(c->host, port, &hints, &a->found) != 0) {
-        a->found = NULL;
-        hints.ai_flags = AI_NUMERICSERV;
-        /* Not on our pool, whose threads a dead name server would hold; libuv gives names half of
-         * its own at most. */
-        a->resolving = uv_getaddrinfo(&loop_of(loop)->uv, &a->resolve, on_resolved, c->host, port,
-                                      &hints) == 0;
-    }
-    if (!a->resolving) /* its end is not said in this turn */
-        loop_timer_set(&a->step, 0);
-}
-
-void env_uv_connect_cancel(struct loop *loop, struct connecting *c)
-{
-    struct attempt *a = c->attempt;
-
-    (void)loop;
-    c->attempt = NULL;
-    a->c = NULL;
-    loop_timer_stop(&a->deadline);
-    attempt_abandon(a);
-}
-
-/* ---- looking up a host ---- */
-
-struct uv_lookup {
-    uv_getaddrinfo_t resolve;
-    struct uv_env_loop *loop;
-    struct lookup *lookup;
-};
-
-static void on_looked_up(uv_getaddrinfo_t *r, int status, struct addrinfo *found)
-{
-    struct uv_lookup *u = CONTAINER_OF(r, struct uv_lookup, resolve);
-    char text[INET6_ADDRSTRLEN];
-
-    turn_enter(u->loop);
-    for (const struct addrinfo *a = status == 0 ? found : NULL; a != NULL; a = a->ai_next) {
-        (void)address_text(a->ai_addr, text);
-        u->lookup->on_address(u->lookup, text);
-    }
-    uv_freeaddrinfo(found);
-    u->lookup->on_address(u->lookup, NULL);
-    attempt_over(u->loop);
-    free(u);
-}
-
-void env_uv_lookup(struct loop *loop, struct lookup *l)
-{
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-    struct uv_lookup *u = xcalloc(1, sizeof *u);
-
-    u->loop = loop_of(loop);
-    u->lookup = l;
-    u->loop->attempts++;
-    if (uv_getaddrinfo(&u->loop->uv, &u->resolve, on_looked_up, l->host, NULL, &hints) != 0)
-        on_looked_up(&u->resolve, -1, NULL);
 }

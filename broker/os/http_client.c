@@ -5,7 +5,7 @@
 #include <event2/bufferevent_ssl.h>
 #include <event2/event.h>
 #include <event2/http.h>
-#include <netdb.h>
+#include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -13,6 +13,8 @@
 #include <stdlib.h>
 #include <strings.h>
 #include <time.h>
+
+#include "broker/os/env_uv_resolver.h"
 
 #define TICK_US        50000 /* how often the deadline and the cancellation are checked */
 #define HOST_BYTES_MAX 256
@@ -40,9 +42,11 @@ static int64_t now_ms(void)
     return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
 }
 
-static bool is_over(const struct attempt *a)
+static bool is_over(const void *attempt)
 {
-    return now_ms() >= a->deadline_ms ||
+    const struct attempt *a = attempt;
+
+    return (a->deadline_ms != 0 && now_ms() >= a->deadline_ms) ||
            (a->call->cancelled != NULL && atomic_load(a->call->cancelled));
 }
 
@@ -133,14 +137,16 @@ static bool is_hello_unanswered(const SSL *ssl)
     return BIO_number_written(SSL_get_wbio(ssl)) > 0 && SSL_get_peer_cert_chain(ssl) == NULL;
 }
 
-static void try_address(struct attempt *a, const struct addrinfo *to)
+static void try_address(struct attempt *a, const char *address)
 {
+    struct sockaddr_storage to;
+    socklen_t size = resolver_socket_address(address, a->port, &to);
     const struct timeval interval = {.tv_usec = TICK_US};
     struct bufferevent *transport = open_transport(a);
     struct event *tick = event_new(a->base, -1, EV_PERSIST, on_tick, a);
 
     CHECK(transport != NULL && tick != NULL && event_add(tick, &interval) == 0);
-    if (bufferevent_socket_connect(transport, to->ai_addr, (int)to->ai_addrlen) == 0) {
+    if (bufferevent_socket_connect(transport, (const struct sockaddr *)&to, (int)size) == 0) {
         /* Otherwise the request after a TLS handshake waits 40 ms for a delayed ACK. */
         (void)setsockopt(bufferevent_getfd(transport), IPPROTO_TCP, TCP_NODELAY, &(int){1},
                          sizeof(int));
@@ -164,31 +170,25 @@ static void try_address(struct attempt *a, const struct addrinfo *to)
 /* Returns whether a->reader has a response. */
 static bool try_all_addresses(struct attempt *a)
 {
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found = NULL;
-    char service[16];
+    struct resolver_query q = {
+        .env = a->call->env, .host = a->host, .is_cancelled = is_over, .ctx = a};
     bool is_answered = false;
 
-    (void)snprintf(service, sizeof service, "%d", a->port);
-
-    int error = getaddrinfo(a->host, service, &hints, &found);
-
-    if (error != 0) {
-        a->failure = gai_strerror(error);
+    a->failure = resolver_find(&q);
+    if (a->failure != NULL)
         return false;
-    }
     if (a->deadline_ms == 0)
         a->deadline_ms = now_ms() + a->call->timeout_ms;
     a->failure =
         is_over(a) ? TOO_LATE : "the connection was refused, or closed before the response";
-    for (const struct addrinfo *to = found; to != NULL && !is_answered && !is_over(a);
-         to = to->ai_next) {
+    for (int i = 0; i < q.count && !is_answered && !is_over(a); i++) {
         http_reader_deinit(&a->reader);
         http_reader_init(&a->reader);
         a->reader.body_bytes_max = MAX(a->call->body_bytes_max, HTTP_CLIENT_BODY_BYTES_MAX);
-        try_address(a, to);
+        try_address(a, q.addresses[i].text);
         is_answered = a->reader.stage == HTTP_READER_DONE;
     }
-    freeaddrinfo(found);
+    free(q.addresses);
     return is_answered;
 }
 

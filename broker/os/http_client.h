@@ -15,6 +15,7 @@
 #define HTTP_CLIENT_BODY_BYTES_MAX HTTP_READER_BODY_BYTES_MAX
 #define HTTP_CLIENT_REDIRECTS_MAX  20
 
+struct env;
 struct ssl_st;
 
 struct http_call {
@@ -23,6 +24,7 @@ struct http_call {
     const char *form;             /* the body of a POST; NULL: GET */
     int64_t timeout_ms;           /* of the whole call, without the first lookup of a host */
     const atomic_bool *cancelled; /* may be NULL */
+    struct env *env;              /* for the node's host cache; NULL in a command */
     bool follows_redirects;
     size_t body_bytes_max; /* if it is above HTTP_CLIENT_BODY_BYTES_MAX */
     /* For https: a new TLS connection that verifies `host`. The call frees it. */

@@ -23,7 +23,8 @@ static bool fetch(void *ctx, const atomic_bool *cancelled, int64_t *next_ms, str
     struct key_source *s = ctx;
     struct jwt_keys *keys = NULL;
 
-    if (oauth_fetch_keys(s->transport, &s->settings->jwks, cancelled, &keys, why) != ERR_NONE)
+    if (oauth_fetch_keys(s->env, s->transport, &s->settings->jwks, cancelled, &keys, why) !=
+        ERR_NONE)
         return false;
     mutex_lock(&s->lock);
 
@@ -60,6 +61,7 @@ enum err key_source_new(struct env *env, struct logger *logger, oauth_transport 
     enum err e = ERR_CONFIG;
 
     s->settings = settings;
+    s->env = env;
     s->logger = logger;
     s->transport = transport;
     mutex_init(&s->lock, env);

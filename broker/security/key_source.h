@@ -21,6 +21,7 @@
 
 struct key_source {
     const struct sasl_server_settings *settings;
+    struct env *env;
     struct logger *logger;
     oauth_transport *transport;
     struct refresher *refresher;

@@ -81,14 +81,16 @@ static enum err call_url(oauth_transport *transport, const struct oauth_endpoint
 
 /* ---- keys ---- */
 
-enum err oauth_fetch_keys(oauth_transport *transport, const struct oauth_endpoint *e,
-                          const atomic_bool *cancelled, struct jwt_keys **out, struct errmsg *why)
+enum err oauth_fetch_keys(struct env *env, oauth_transport *transport,
+                          const struct oauth_endpoint *e, const atomic_bool *cancelled,
+                          struct jwt_keys **out, struct errmsg *why)
 {
     struct http_result r;
     struct errmsg reason;
-    enum err err = oauth_is_file(e) ? read_file(e, &r, why)
-                                    : call_url(transport, e,
-                                               (struct http_call){.cancelled = cancelled}, &r, why);
+    enum err err = oauth_is_file(e)
+                       ? read_file(e, &r, why)
+                       : call_url(transport, e,
+                                  (struct http_call){.cancelled = cancelled, .env = env}, &r, why);
 
     if (err != ERR_NONE)
         return err;
@@ -99,14 +101,14 @@ enum err oauth_fetch_keys(oauth_transport *transport, const struct oauth_endpoin
 
 /* ---- tokens ---- */
 
-static enum err request_token(oauth_transport *transport, const struct sasl_login_settings *l,
-                              const atomic_bool *cancelled, struct http_result *out,
-                              struct errmsg *why)
+static enum err request_token(struct env *env, oauth_transport *transport,
+                              const struct sasl_login_settings *l, const atomic_bool *cancelled,
+                              struct http_result *out, struct errmsg *why)
 {
     char *id = l->urlencodes_header ? http_client_escape(l->user) : xstrdup(l->user);
     char *secret = l->urlencodes_header ? http_client_escape(l->password) : xstrdup(l->password);
     char *scope = http_client_escape(l->scope != NULL ? l->scope : "");
-    struct http_call call = {.cancelled = cancelled};
+    struct http_call call = {.cancelled = cancelled, .env = env};
     struct arena a;
 
     /* The settings come from files of at most 1 MiB, so the budget is enough. */
@@ -147,13 +149,14 @@ static struct str token_in(const json_t *response)
                : config_trim(str_from(json_string_value(json_object_get(response, "id_token"))));
 }
 
-enum err oauth_fetch_token(oauth_transport *transport, const struct sasl_login_settings *login,
-                           const atomic_bool *cancelled, char **out, struct errmsg *why)
+enum err oauth_fetch_token(struct env *env, oauth_transport *transport,
+                           const struct sasl_login_settings *login, const atomic_bool *cancelled,
+                           char **out, struct errmsg *why)
 {
     bool is_file = oauth_is_file(&login->token);
     struct http_result r;
     enum err e = is_file ? read_file(&login->token, &r, why)
-                         : request_token(transport, login, cancelled, &r, why);
+                         : request_token(env, transport, login, cancelled, &r, why);
 
     if (e != ERR_NONE)
         return e;

@@ -20,12 +20,12 @@ typedef enum err oauth_transport(const struct jaas_option *options, struct http_
 
 bool oauth_is_file(const struct oauth_endpoint *e);
 
-/* `cancelled` may be NULL. */
-MUST_USE enum err oauth_fetch_keys(oauth_transport *transport, const struct oauth_endpoint *e,
-                                   const atomic_bool *cancelled, struct jwt_keys **out,
-                                   struct errmsg *why);
+/* `env` and `cancelled` may be NULL, as in struct http_call. */
+MUST_USE enum err oauth_fetch_keys(struct env *env, oauth_transport *transport,
+                                   const struct oauth_endpoint *e, const atomic_bool *cancelled,
+                                   struct jwt_keys **out, struct errmsg *why);
 /* Uses the client credentials grant (RFC 6749, 4.4), or reads the file. The caller frees *out. */
-MUST_USE enum err oauth_fetch_token(oauth_transport *transport,
+MUST_USE enum err oauth_fetch_token(struct env *env, oauth_transport *transport,
                                     const struct sasl_login_settings *login,
                                     const atomic_bool *cancelled, char **out, struct errmsg *why);
 /* The time after which a token that has just been fetched should be replaced. */

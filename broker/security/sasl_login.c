@@ -107,7 +107,7 @@ static bool fetch_token(void *ctx, const atomic_bool *cancelled, int64_t *next_m
     struct sasl_login *l = ctx;
     char *token = NULL;
 
-    if (oauth_fetch_token(l->transport, l->settings, cancelled, &token, why) != ERR_NONE)
+    if (oauth_fetch_token(l->env, l->transport, l->settings, cancelled, &token, why) != ERR_NONE)
         return false;
     *next_ms = MAX(oauth_token_renewal_ms(l->settings, token, env_unix_ms(l->env)),
                    (int64_t)TOKEN_PAUSE_MS);

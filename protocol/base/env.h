@@ -213,11 +213,11 @@ void loop_connect_cancel(struct connecting *c);
 struct lookup {
     const char *host; /* a name or an address; valid until loop_lookup() returns */
     /* Each address, as stream_peer_host() gives it, then NULL; alone when none was found. On the
-     * loop, maybe inside loop_lookup(). */
+     * loop, maybe inside loop_lookup(). If it is NULL, the host is only kept in the cache. */
     void (*on_address)(struct lookup *l, const char *address);
 };
 
-/* On the loop's own thread. It cannot be called off: a loop that is stopped waits for it. */
+/* On the loop's own thread. It cannot be cancelled, but it ends at once when the loop stops. */
 void loop_lookup(struct loop *loop, struct lookup *l);
 
 /* ---- the disk ----

@@ -25,6 +25,7 @@
 #include "tests/sim/world/disk_sim.h"
 #include "tests/sim/world/env_sim.h"
 #include "tests/sim/world/machine.h"
+#include "tests/sim/world/name_server.h"
 #include "tests/sim/world/net.h"
 #include "tests/sim/world/sim.h"
 
@@ -504,7 +505,8 @@ static void begin_calling(struct loop *loop, void *ctx)
     c->to_echo = (struct connecting){"m2", CALL_PORT, deadline, on_connected, NULL, NULL};
     c->to_nobody = (struct connecting){"m2", 1, deadline, on_refused, NULL, NULL};
     c->to_cut = (struct connecting){"10.0.0.3", 1, deadline, on_timed_out, NULL, NULL};
-    c->to_unknown = (struct connecting){"elsewhere", 1, deadline, on_unknown, NULL, NULL};
+    c->to_unknown =
+        (struct connecting){"elsewhere", 1, deadline + SIM_S(4), on_unknown, NULL, NULL};
     c->cancelled = (struct connecting){"m2", CALL_PORT, deadline, on_cancelled, NULL, NULL};
     loop_connect(loop, &c->to_echo);
     loop_connect(loop, &c->to_nobody);
@@ -532,6 +534,15 @@ static void play_calls(struct stage *s)
     fiber_sleep(s->sim, SIM_S(3));
     CHECK(c->refused == 1 && c->timed_out == 1 && c->closed == 1);
     CHECK(c->came_back == CALL_BYTES);
+    /* Another loop of the process gets the same results without the name server. */
+    for (enum name_server_state n = NAME_SERVER_SILENT; n <= NAME_SERVER_DENIES; n++) {
+        c = xcalloc(1, sizeof *c);
+        name_server_set(s->sim, n);
+        CHECK(env_loop_new(s->env, "caller", begin_calling, c, &loop, &why) == ERR_NONE);
+        fiber_sleep(s->sim, SIM_S(7));
+        CHECK(c->refused == 1 && c->timed_out == 1 && c->closed == 1);
+        CHECK(c->came_back == CALL_BYTES);
+    }
     s->result->seen = 1;
 }
 
@@ -542,6 +553,7 @@ static void call(uint64_t seed, const void *arg, struct result *r)
     (void)arg;
     set_stage(&s, &(struct sim_options){.seed = seed});
     enter(&s, "calls", play_calls);
+    sim_run(s.sim, SIM_S(30));
 }
 
 static bool check_calls(void)

@@ -6,6 +6,7 @@
 
 #include "protocol/base/heap.h"
 #include "tests/sim/world/disk_sim.h"
+#include "tests/sim/world/name_server.h"
 
 #define UNIX_MS_BEGIN     1750000000000 /* the wall clock at virtual time 0 */
 #define COST_LEAST_NS     SIM_US(2)     /* of a turn or a job */
@@ -48,6 +49,7 @@ struct env_sim {
     struct env env;
     struct env_sim_options o;
     struct sim *sim;
+    struct name_client *names;
     struct pool pools[JOB_CLASSES];
     int held;               /* locks, of all threads */
     int held_in_disk_waits; /* those of them whose threads wait for the disk */
@@ -967,20 +969,10 @@ struct attempt {
     struct message message;
     struct sim_loop *loop;
     struct connecting *c; /* NULL: cancelled */
-    struct net_attempt *net;
+    struct name_dial *net;
     enum err err;
     struct net_end *end;
 };
-
-/* "m3", or an address as stream_peer_host() gives it; 0: no such name. */
-static int machine_of_host(const char *host)
-{
-    int number = 0;
-
-    if (sscanf(host, "m%d", &number) != 1 && sscanf(host, "10.0.0.%d", &number) != 1)
-        return 0;
-    return number;
-}
 
 static void run_attempt_done(struct message *m)
 {
@@ -1012,17 +1004,13 @@ static void sim_connect(struct loop *loop, struct connecting *c)
 {
     struct sim_loop *l = loop_of(loop);
     struct attempt *a = xcalloc(1, sizeof *a);
-    int machine = machine_of_host(c->host);
 
     check_own_thread(l, "a connection");
     c->attempt = a;
     a->loop = l;
     a->c = c;
-    if (machine <= 0)
-        on_attempt_done(a, ERR_CLOSED, NULL);
-    else
-        a->net = net_attempt(l->env->o.net, l->env->o.process, machine, c->port,
-                             run_time(c->deadline_ns), on_attempt_done, a);
+    name_client_dial(l->env->names, c->host, c->port, run_time(c->deadline_ns), on_attempt_done, a,
+                     &a->net);
 }
 
 static void sim_connect_cancel(struct loop *loop, struct connecting *c)
@@ -1034,20 +1022,14 @@ static void sim_connect_cancel(struct loop *loop, struct connecting *c)
     a->c = NULL;
     if (a->net == NULL)
         return; /* its message is on the way */
-    net_attempt_cancel(a->net);
+    name_dial_cancel(a->net);
     free(a);
 }
 
 static void sim_lookup(struct loop *loop, struct lookup *l)
 {
-    int machine = machine_of_host(l->host);
-    char address[32];
-
     check_own_thread(loop_of(loop), "a lookup");
-    (void)snprintf(address, sizeof address, "10.0.0.%d", machine);
-    if (machine > 0)
-        l->on_address(l, address);
-    l->on_address(l, NULL);
+    name_client_lookup(loop_of(loop)->env->names, l);
 }
 
 static const struct loop_ops sim_loop_ops = {
@@ -1113,6 +1095,7 @@ struct env *env_sim_new(const struct env_sim_options *o)
     e->env.disk = &disk_sim_ops;
     e->o = *o;
     e->sim = process_sim(o->process);
+    e->names = name_client_new(o->net, o->process);
     pool_start(e, JOB_SYNC, "sync", o->pool_threads);
     pool_start(e, JOB_LONG, "long", o->pool_threads);
     pool_start(e, JOB_SHORT, "short", o->pool_threads);

@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/world/name_server.h"
+
 #define MACHINES_MAX      164 /* up to 64 clients, from machine 100 on */
 #define PORT_ANY_FIRST    30000
 #define LOOPBACK_NS       SIM_US(20)
@@ -93,6 +95,7 @@ struct net {
     bool refuses[MACHINES_MAX], off[MACHINES_MAX];
     struct list connections, listeners, processes;
     int connection_count, port_next;
+    struct name_server name_server;
 };
 
 struct net_socket {
@@ -117,6 +120,11 @@ struct net *net_new(struct sim *s)
     list_init(&n->processes);
     sim_set_net(s, n);
     return n;
+}
+
+struct name_server *net_name_server(struct net *n)
+{
+    return &n->name_server;
 }
 
 static uint64_t latency(struct net *n, int from, int to)

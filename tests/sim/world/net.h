@@ -21,6 +21,7 @@ struct net_socket;
 /* One for each sim; made before any process uses it. */
 struct net *net_new(struct sim *s);
 struct net *sim_net(struct sim *s);
+struct name_server *net_name_server(struct net *n); /* name_server.h */
 
 /* ---- faults ---- */
 

@@ -164,6 +164,8 @@ static void lookup(struct loop *loop, struct lookup *l)
 {
     bool is_name = strcmp(l->host, "two.hosts") == 0 || strcmp(l->host, "no.host") == 0;
 
+    if (l->on_address == NULL)
+        return;
     if (is_name && CONTAINER_OF(loop->env, struct test_env, env)->names_fail) {
         l->on_address(l, NULL);
         return;
