@@ -12,6 +12,11 @@
 #define ADDRESS_MAX   256
 #define FOLLOWERS_MAX 64
 
+/* A handover takes this many syncs in a row: the successor's term and vote, those of another voter,
+ * and the first entry of the new term. */
+#define HANDOVER_SYNCS        5
+#define HANDOVER_TIMEOUTS_MAX 4
+
 struct guard_append {
     struct raft_io_append inner;
     struct guard *guard;
@@ -21,6 +26,7 @@ struct guard_append {
     raft_index last; /* index of its last entry */
     raft_time begun;
     raft_time overtaken;       /* when another voter was seen to have stored it; 0: not yet */
+    uint64_t age_ms;           /* at the last tick */
     bool told;                 /* M18: the library believes that it is stored */
     struct guard_append *next; /* in the order of submission */
 };
@@ -88,6 +94,7 @@ struct guard {
     int follower_count;
     struct raft_transfer transfer;
     bool transferring, silent; /* [H14 b] */
+    uint64_t last_append_ms;   /* how long the last completed append took */
     raft_time clock_offset;    /* [H15] */
     raft_id led_by;            /* whose entries were delivered last, and in which term */
     raft_term led_term;
@@ -809,13 +816,27 @@ static uint64_t overtaken_for_ms(struct guard *g)
     return a->overtaken != 0 ? now - a->overtaken : 0;
 }
 
+/* What a handover would cost, given that the oldest append has been overtaken. The disks count as
+ * slow only if this voter's previous append and the other voter's copy of this one were slow. */
+static uint64_t handover_ms(const struct guard *g)
+{
+    uint64_t sync_ms = MIN(g->last_append_ms, g->appends->overtaken - g->appends->begun);
+    uint64_t most_ms = HANDOVER_TIMEOUTS_MAX * (uint64_t)g->raft->election_timeout;
+
+    return MIN(HANDOVER_SYNCS * sync_ms, most_ms);
+}
+
 /* [H14 b] Nothing is committed without the leader's own disk. If the other voters' disks are as
- * slow, a handover would only add an election to the wait. */
+ * slow, a handover would only add an election to the wait. So the leader stays until its disk has
+ * cost more time than the handover would. */
 static void check_own_disk(struct guard *g)
 {
     uint64_t age = guard_append_age_ms(g), timeout = g->raft->election_timeout;
+    uint64_t overtaken_ms = g->leads ? overtaken_for_ms(g) : 0;
 
-    if (!g->leads || overtaken_for_ms(g) < timeout || age < 2 * timeout) {
+    for (struct guard_append *a = g->appends; a != NULL; a = a->next)
+        a->age_ms = age - (a->begun - g->appends->begun);
+    if (overtaken_ms == 0 || age < 2 * timeout || overtaken_ms < MAX(timeout, handover_ms(g))) {
         g->silent = false;
         return;
     }
@@ -886,6 +907,7 @@ static void on_append(struct raft_io_append *inner, int status)
     struct guard *g = a->guard;
 
     remove_append(g, a);
+    g->last_append_ms = a->age_ms;
     if (status != 0 && status != RAFT_CANCELED)
         fail(g, "append", status);
     ask_disk(g);

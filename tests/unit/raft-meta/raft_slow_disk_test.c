@@ -199,17 +199,64 @@ static void leader_stays_while_all_disks_are_slow(void **state)
     assert_int_equal(raft_barrier(&f->raft, &entry, NULL), 0);
     pass_time(f, 5000, 1);
     assert_int_equal(guard_counts(f->guard)->transfers + guard_counts(f->guard)->silences, 0);
-    pass_time(f, 600, 2);
+    pass_time(f, 5 * SYNC_MS + 50, 2); /* what a handover takes on these disks */
     assert_int_equal(guard_counts(f->guard)->transfers, 1);
     assert_int_equal(guard_counts(f->guard)->silences, 1);
     f->append_cb(f->append, 0);
     assert_int_equal(f->raft.commit_index, 2);
 }
 
+/* [H14 b] A sync that takes four times as long as usual still ends before a handover would. */
+static void leader_outlasts_one_long_sync(void **state)
+{
+    struct fixture *f = *state;
+    struct raft_barrier entry = {0};
+
+    win_on_slow_disks(f);
+    assert_int_equal(raft_barrier(&f->raft, &entry, NULL), 0);
+    pass_time(f, SYNC_MS, 1);
+    pass_time(f, 3 * (raft_time)SYNC_MS, 2);
+    f->append_cb(f->append, 0);
+    assert_int_equal(guard_counts(f->guard)->transfers + guard_counts(f->guard)->silences, 0);
+    assert_int_equal(f->raft.commit_index, 2);
+}
+
+/* [H14 b] If another voter's disk is fast, the leader hands over after two election timeouts. */
+static void leader_yields_to_a_fast_disk(void **state)
+{
+    struct fixture *f = *state;
+    struct raft_barrier entry = {0};
+
+    win_on_slow_disks(f);
+    assert_int_equal(raft_barrier(&f->raft, &entry, NULL), 0);
+    pass_time(f, 1000, 2);
+    assert_int_equal(guard_counts(f->guard)->transfers, 1);
+    f->append_cb(f->append, 0);
+}
+
+/* [H14 b] A late response does not make disks count as slow that were fast before the stall. */
+static void stall_of_a_fast_disk_ends_early(void **state)
+{
+    struct fixture *f = *state;
+    struct raft_barrier fast = {0}, stalled = {0};
+
+    win_on_slow_disks(f);
+    assert_int_equal(raft_barrier(&f->raft, &fast, NULL), 0);
+    f->append_cb(f->append, 0);
+    assert_int_equal(raft_barrier(&f->raft, &stalled, NULL), 0);
+    pass_time(f, 5000, 2);
+    pass_time(f, 600, 3);
+    assert_int_equal(guard_counts(f->guard)->transfers, 1);
+    f->append_cb(f->append, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(slow_votes_elect_a_leader, setup, teardown),
+        cmocka_unit_test_setup_teardown(leader_outlasts_one_long_sync, setup, teardown),
+        cmocka_unit_test_setup_teardown(leader_yields_to_a_fast_disk, setup, teardown),
+        cmocka_unit_test_setup_teardown(stall_of_a_fast_disk_ends_early, setup, teardown),
         cmocka_unit_test_setup_teardown(leader_stays_while_all_disks_are_slow, setup, teardown),
     };
 
