@@ -896,7 +896,9 @@ static void check_high_watermark(struct oracle *o, const struct oracle_mark *m, 
                       "before the request",
                       topic_at(o, topic)->name, partition, (long long)high_watermark,
                       (long long)m->acked_end);
-    p->told[m->node].acked_end = MAX(p->told[m->node].acked_end, high_watermark);
+    /* A replica that has not followed a permitted loss yet will lower its high watermark (F4). */
+    if (!m->diverged)
+        p->told[m->node].acked_end = MAX(p->told[m->node].acked_end, high_watermark);
 }
 
 void oracle_fetched(struct oracle *o, const struct oracle_mark *m, const struct oracle_fetch *f)

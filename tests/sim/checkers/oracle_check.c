@@ -534,10 +534,36 @@ static void a_lost_directory_may_have_had_the_last_whole_replica(void **state)
 
 #define test(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
+static void show_high_watermark(struct fixture *f, int node, int64_t offset)
+{
+    struct oracle_mark m = oracle_mark(f->o, f->topic, 0, node);
+
+    oracle_fetched(f->o, &m, &(struct oracle_fetch){.topic = f->topic, .high_watermark = offset});
+}
+
+/* Both members of the ISR lose power. The third replica truncates its log only when it returns. */
+static void only_a_diverged_replica_may_lower_its_high_watermark(void **state)
+{
+    struct fixture *f = *state;
+    const uint32_t isr = 1u << 1 | 1u << 2;
+
+    replicate(f);
+    assert_holds(f);
+    oracle_moved(f->o, f->topic, 0, isr | 1u << 3, isr);
+    oracle_power_failed(f->o, 1);
+    oracle_power_failed(f->o, 2);
+    show_high_watermark(f, 3, 9);
+    show_high_watermark(f, 3, 5);
+    oracle_in_sync(f->o, f->topic, 0, 3);
+    show_high_watermark(f, 3, 5);
+    assert_breaks(f, "P2", show_high_watermark(f, 3, 4));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         test(a_lost_record),
+        test(only_a_diverged_replica_may_lower_its_high_watermark),
         test(a_wounded_replica_takes_nothing_from_others),
         test(a_damaged_replica_takes_nothing_from_others),
         test(a_lost_directory_may_have_had_the_last_whole_replica),

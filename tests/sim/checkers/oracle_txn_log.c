@@ -261,7 +261,8 @@ void txn_oracle_fetched(struct txn_oracle *o, const struct oracle_mark *m, int t
                       at.name, d->last_stable_offset, d->log_start_offset, d->high_watermark);
     if (read_committed)
         read_batches(o, &at, d, &sight);
-    if (m->cuts != oracle_cuts(o->records, topic, at.partition) ||
+    /* The offsets of a diverged replica describe a log that the partition has lost. */
+    if (m->diverged || m->cuts != oracle_cuts(o->records, topic, at.partition) ||
         oracle_is_at_risk(o->records, topic, at.partition))
         return;
     if (d->last_stable_offset < d->high_watermark) {

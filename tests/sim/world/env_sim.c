@@ -291,8 +291,12 @@ static void sim_mutex_lock(struct mutex *m)
         struct lock_waiter w = {.fiber = t->fiber};
 
         list_push_back(&l->waiters, &w.node);
+        /* If the owner waits for the disk, so does this thread. If it does not, its own lock still
+         * counts as a short one. */
+        e->held_in_disk_waits += t->held;
         while (list_linked(&w.node)) /* until unlock takes it out */
             (void)fiber_sleep_until(e->sim, UINT64_MAX);
+        e->held_in_disk_waits -= t->held;
     }
     l->owner = t;
     t->held++;
@@ -333,6 +337,9 @@ static void cost(struct env_sim *e)
 }
 
 /* ---- the pool ---- */
+
+/* As in broker/os/env_uv_pool.c. Without them, the syncs of two logs would stop all write-back. */
+#define EXTRA_SYNC_THREADS 2
 
 static void job_report(struct message *m)
 {
@@ -391,7 +398,8 @@ static void sim_pool_submit(struct env *env, enum job_class class, struct job *j
     list_push_back(&p->jobs, &j->node);
     if (n != NULL)
         fiber_wake(list_entry(n, struct pool_thread, node)->fiber);
-    else if (p->thread_count < of(env)->o.pool_threads)
+    else if (p->thread_count <
+             of(env)->o.pool_threads + (class == JOB_SYNC ? EXTRA_SYNC_THREADS : 0))
         pool_add_thread(of(env), p);
     yield(env);
 }

@@ -37,7 +37,8 @@ struct disk *env_sim_disk(struct env *env);
 struct loop *env_sim_current_loop(struct env *env);
 /* No fiber of the process holds a lock: others may look at what the locks guard. */
 bool env_sim_is_quiet(struct env *env);
-/* Whether each held lock belongs to a thread in env_sim_wait_for_disk(). A checker may then take
+/* Whether each held lock belongs to a thread in env_sim_wait_for_disk(), or to a thread that waits
+ * for the lock of such a thread. A checker may then take
  * the locks that workers take, but a log may be in the middle of a change. */
 bool env_sim_has_short_locks_free(struct env *env);
 void env_sim_wait_for_disk(struct env *env, uint64_t ns);
