@@ -62,7 +62,7 @@ static enum err write_start_offsets(struct log_dir *d, struct log **all, size_t 
 
     for (size_t i = 0; e == ERR_NONE && i < count; i++) {
         mutex_lock(&all[i]->lock);
-        if (all[i]->dir == d)
+        if (all[i]->dir == d && all[i]->writing_start >= 0)
             all[i]->kept_start = all[i]->writing_start;
         mutex_unlock(&all[i]->lock);
     }
@@ -82,6 +82,15 @@ static int64_t high_watermark_of(struct log *l)
 
     return o->high_watermark != NULL ? o->high_watermark(o->ctx, l)
                                      : l->checkpointed_high_watermark;
+}
+
+/* A follower that has emptied its log restarts it once more when the producer state arrives, often
+ * at a lower offset (F10). Until then the checkpoints omit its offsets, or that restart would have
+ * to rewrite them twice. The synced name of the empty segment keeps the log start offset. */
+static bool restarts_again(const struct log *l) REQUIRES(l->lock)
+{
+    return l->start_is_provisional && l->wants_producers && l->segment_count == 1 &&
+           l->segments[0]->base_offset == l->end_offset && l->kept_start == l->end_offset;
 }
 
 /* What the checkpoints are to say of a log. */
@@ -105,6 +114,10 @@ static struct written begin_writing(struct log *l)
     w.recovery_point = MIN(w.recovery_point, most);
     w.high_watermark = MIN(w.high_watermark, most);
     l->writing_start = w.start;
+    if (restarts_again(l)) {
+        w = (struct written){.high_watermark = MIN(w.high_watermark, INT64_C(0))};
+        l->writing_start = -1;
+    }
     l->writing_max = MAX(w.start, w.recovery_point);
     l->written_max = MAX(l->written_max, l->writing_max);
     l->writing_high_watermark = w.high_watermark;
@@ -215,7 +228,7 @@ static enum err write_starts(struct log_dir *d, struct errmsg *why) REQUIRES(d->
 
     for (size_t i = 0; i < count; i++) {
         mutex_lock(&all[i]->lock);
-        int64_t start = all[i]->settled_start;
+        int64_t start = restarts_again(all[i]) ? -1 : all[i]->settled_start;
 
         if (all[i]->dir == d) {
             all[i]->writing_start = start;
@@ -394,7 +407,7 @@ enum err log_dir_write_last_checkpoints(struct log_dir *d, struct errmsg *why)
     return e;
 }
 
-void log_dir_checkpoint(struct log_dir *d)
+void log_dir_checkpoint(struct log_dir *d, bool starts_only)
 {
     struct errmsg why;
 
@@ -402,7 +415,7 @@ void log_dir_checkpoint(struct log_dir *d)
         return;
     log_manager_each(d->manager, settle_start, NULL);
 
-    enum err e = log_dir_write_checkpoints(d, &why);
+    enum err e = starts_only ? save_starts(d, &why) : log_dir_write_checkpoints(d, &why);
 
     if (e == ERR_NO_SPACE)
         log_dir_no_space(d);

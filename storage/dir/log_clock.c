@@ -233,7 +233,7 @@ static uint64_t units_written_back(const struct log_manager *m)
 
 static bool checkpoint_is_due(struct log_manager *m, uint64_t now)
 {
-    return now >= m->checkpoint_due_ns || take_starts_dirty(m) ||
+    return now >= m->checkpoint_due_ns ||
            (units_written_back(m) >= m->checkpointed_units + EARLY_CHECKPOINT_UNITS &&
             now >= after_ms(m->checkpointed_ns, EARLY_CHECKPOINT_MS));
 }
@@ -254,12 +254,19 @@ static void maintain_job(struct job *j)
         m->retention_due_ns = after_ms(now, m->options.retention_check_ms);
         retain(m, env_unix_ms(m->env));
     }
-    if (!m->closing && checkpoint_is_due(m, now)) {
+
+    bool is_due = checkpoint_is_due(m, now);
+
+    if (is_due) {
         m->checkpointed_ns = now;
         m->checkpointed_units = units_written_back(m);
         m->checkpoint_due_ns = after_ms(now, m->options.checkpoint_interval_ms);
+    }
+    /* If each moved log start offset rewrote all checkpoints, a slow disk would do nothing else,
+     * and truncations would wait for it. */
+    if (!m->closing && (is_due || take_starts_dirty(m))) {
         for (int i = 0; i < m->dir_count; i++)
-            log_dir_checkpoint(&m->dirs[i]);
+            log_dir_checkpoint(&m->dirs[i], !is_due);
         log_manager_tell_starts(m);
     }
     mutex_lock(&m->lock);

@@ -135,8 +135,8 @@ MUST_USE enum err log_dir_lower_checkpoints(struct log *l, struct errmsg *why);
 /* The same at a clean stop: nobody writes them after it. */
 MUST_USE enum err log_dir_write_last_checkpoints(struct log_dir *d, struct errmsg *why);
 /* The same, by the clock: a failure that is no lack of space or descriptors takes the directory
- * offline. */
-void log_dir_checkpoint(struct log_dir *d);
+ * offline. With `starts_only`, it writes only the log start offsets, and only if one has moved. */
+void log_dir_checkpoint(struct log_dir *d, bool starts_only);
 /* Whoever waits for a start to be kept (log_keep_start()) hears of it. */
 void log_manager_tell_starts(struct log_manager *m);
 

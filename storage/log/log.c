@@ -926,6 +926,8 @@ static enum err read_planned(struct log *l, const struct log_read_options *o, st
     }
     out->cold = view->ptr == NULL && !file_resident(p->view.file, p->start, size);
     out->bytes = size;
+    if (end == p->view.size_bytes && p->limit > p->view.next_offset)
+        out->next_segment_offset = p->view.next_offset;
     ioqueue_push(&out->data, loans_lend(p->view.segment->loans, view), 0, size);
     return ERR_NONE;
 }

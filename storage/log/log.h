@@ -148,6 +148,7 @@ struct log_read_result {
     size_t bytes;
     bool more; /* the next read goes on at once: this one ends at bytes_max or with its segment */
     bool cold; /* the range is not in the page cache: log_load() it on the pool, then use it */
+    int64_t next_segment_offset; /* where to read on if only the segment ended this read, or 0 */
     size_t load_bytes; /* with ERR_AGAIN: how many log_load() must bring; 0: a position alone */
     struct aborted_transaction *aborted; /* malloc'ed, or NULL */
     size_t aborted_count;

@@ -192,11 +192,12 @@ struct log {
     int64_t written_max, writing_max;
     /* The same of the high watermark, under the directory's checkpoint_lock. */
     int64_t written_high_watermark, writing_high_watermark;
-    int64_t cut_soon;       /* log_expect_cut() */
-    bool start_awaited;     /* log_keep_start() */
-    bool wants_producers;   /* log_wants_producers() */
-    int64_t rebuilt_offset; /* below it, `producers` was loaded, or was copied across a gap */
-    int64_t stray_snapshot; /* offset of a producer snapshot that belongs to no segment, -1 */
+    int64_t cut_soon;          /* log_expect_cut() */
+    bool start_awaited;        /* log_keep_start() */
+    bool start_is_provisional; /* the last truncation was log_restart() without producers */
+    bool wants_producers;      /* log_wants_producers() */
+    int64_t rebuilt_offset;    /* below it, `producers` was loaded, or was copied across a gap */
+    int64_t stray_snapshot;    /* offset of a producer snapshot that belongs to no segment, -1 */
     int64_t checkpointed_high_watermark;
     int64_t synced_at_start; /* the recovery point that this start found */
     int64_t reached;    /* known to have been published before this start, -1: there was no log */

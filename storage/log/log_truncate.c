@@ -472,6 +472,7 @@ static void set_end(struct log *l, int64_t offset) REQUIRES(l->lock)
     if (l->recovery_point > offset)
         atomic_store_explicit(&l->recovery_point, offset, memory_order_release);
     leader_epochs_truncate_end(&l->epochs, offset);
+    l->start_is_provisional = false;
     log_write_back_recount(l);
     l->truncations++;
     l->directory_dirty = true;
@@ -737,6 +738,7 @@ enum err log_restart(struct log *l, int64_t offset, const uint8_t *producers, si
         if (e == ERR_NONE) {
             mutex_lock(&l->lock);
             l->settled_start = l->kept_start = offset; /* by the name of its segment */
+            l->start_is_provisional = producers == NULL;
             mutex_unlock(&l->lock);
         }
         end_cut(l, e, &why);

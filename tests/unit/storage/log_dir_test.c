@@ -766,6 +766,7 @@ static void new_log_begins_anew_without_a_checkpoint(void **state)
     for (int i = 0; i < 2; i++)
         assert_int_equal(log_restart(f->log, 500, NULL, 0), ERR_NONE);
     assert_int_equal(checkpoints, 0);
+    assert_int_equal(log_fixture_follow(f, 500), ERR_NONE);
     assert_int_equal(log_save_checkpoints(f->log), ERR_NONE);
     assert_int_equal(log_restart(f->log, 7, NULL, 0), ERR_NONE); /* the file says 500 */
     assert_int_equal(checkpoints, 2);
@@ -1369,11 +1370,73 @@ static void metadata_directory_is_checked(void **state)
     log_fixture_open(f);
 }
 
+/* F10: the producer state comes with a batch that may begin below the leader's log start offset. */
+static void a_second_restart_needs_no_checkpoint(void **state)
+{
+    struct log_fixture *f = *state;
+
+    assert_int_equal(log_restart(f->log, 500, NULL, 0), ERR_NONE);
+    checkpoints = 0;
+    f->t.disk.rename = count_checkpoint;
+    test_env_advance_ms(&f->t, 61000);
+    (void)test_env_run(&f->t);
+    assert_int_equal(checkpoints, 1);
+    assert_int_equal(log_kept_start_offset(f->log), 500);
+    f->high_watermark = 497;
+    assert_int_equal(log_save_checkpoints(f->log), ERR_NONE);
+    assert_int_equal(log_restart(f->log, 497, NULL, 0), ERR_NONE);
+    assert_int_equal(checkpoints, 1);
+    log_fixture_crash(f);
+    log_fixture_open(f);
+    assert_int_equal(log_start_offset(f->log), 497);
+}
+
+static void a_moved_start_rewrites_only_its_own_checkpoint(void **state)
+{
+    struct log_fixture *f = *state;
+
+    assert_int_equal(log_fixture_append(f, .records = 3), ERR_NONE);
+    checkpoints = 0;
+    f->t.disk.rename = count_checkpoint;
+    assert_int_equal(log_advance_start(f->log, 2), ERR_NONE);
+    test_env_advance_ms(&f->t, 1000);
+    (void)test_env_run(&f->t);
+    assert_int_equal(checkpoints, 0);
+    log_fixture_crash(f);
+    log_fixture_open(f);
+    assert_int_equal(log_start_offset(f->log), 2);
+}
+
+static void a_read_names_the_next_segment(void **state)
+{
+    struct log_fixture *f = *state;
+    const struct {
+        int64_t offset, limit, next;
+    } cases[] = {{0, 6, 3}, {0, 3, 0}, {3, 6, 0}};
+
+    f->config.segment_bytes = 2000;
+    log_configure(f->log, &f->config);
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(log_fixture_append(f, .records = 3, .value_bytes = 500), ERR_NONE);
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        const struct log_read_options o = {
+            .offset = cases[i].offset, .offset_limit = cases[i].limit, .bytes_max = 10000};
+        struct log_read_result out;
+
+        assert_int_equal(log_read(f->log, &o, &out), ERR_NONE);
+        assert_int_equal(out.next_segment_offset, cases[i].next);
+        ioqueue_deinit(&out.data);
+    }
+}
+
 int main(void)
 {
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(locked_directory_is_refused),
+        TEST(a_second_restart_needs_no_checkpoint),
+        TEST(a_moved_start_rewrites_only_its_own_checkpoint),
+        TEST(a_read_names_the_next_segment),
         TEST(foreign_directory_is_refused),
         TEST(kafka_data_needs_adoption),
         TEST(open_transactions_are_not_adopted),
