@@ -41,6 +41,12 @@ struct member {
      * and the mark moves on when the follower has reached it. */
     int64_t cleaned_offset, cleaned_mark;
     uint64_t cleaned_mark_ns;
+    /* No DeleteRecords has been acknowledged beyond this offset (R12). It is -1 until the follower
+     * has fetched as a live broker. */
+    int64_t required_start_offset;
+    /* When it fetched below the log start offset, or NEVER if it has restarted its log since.
+     * DeleteRecords does not pass it before spared_until_ns (R21). */
+    uint64_t overtaken_ns, spared_until_ns;
 };
 
 struct partition {
@@ -57,7 +63,8 @@ struct partition {
     bool in_flight; /* a proposal is */
     int64_t high_watermark;
     int64_t removal_offset;
-    int64_t epoch_start_offset; /* leader: where its epoch began */
+    int64_t epoch_start_offset;  /* leader: where its epoch began */
+    int64_t wanted_start_offset; /* leader: what DeleteRecords still waits for, or 0 (R21) */
     uint64_t lag_max_ns;
 };
 
@@ -335,9 +342,17 @@ static void maybe_settle_durable(struct partition *p, const struct log_view *log
     e->durable = log->durable_wanted;
 }
 
+/* A follower that had to reach the leader's current log start offset would never join while
+ * deletions come faster than it can store them (R12). */
+static bool has_deleted_enough(const struct member *m, const struct log_view *log)
+{
+    return m->log_start_offset >= log->log_start_offset ||
+           (m->required_start_offset >= 0 && m->log_start_offset >= m->required_start_offset);
+}
+
 /* A follower joins once it has all that consumers may have read and all of earlier epochs: else it
  * could lead before it holds what was committed between the leader's HW and its epoch's start. And
- * it has deleted what the leader has: that stays deleted whoever leads [H34]. None
+ * it has followed all acknowledged deletions: that stays deleted whoever leads [H34]. None
  * joins before an unclean election is settled, which is with the leader alone [H21c]. */
 static void maybe_expand_isr(struct partition *p, struct member *joins, const struct log_view *log,
                              struct effects *out)
@@ -345,8 +360,7 @@ static void maybe_expand_isr(struct partition *p, struct member *joins, const st
     int64_t end = counted_end(joins, log->durable_counts);
 
     if (p->in_flight || p->recovering || joins->in_isr || !is_eligible(joins) ||
-        end < p->high_watermark || end < p->epoch_start_offset ||
-        joins->log_start_offset < log->log_start_offset)
+        end < p->high_watermark || end < p->epoch_start_offset || !has_deleted_enough(joins, log))
         return;
     for (int i = 0; i < p->member_count; i++)
         p->members[i].proposed = p->members[i].in_isr;
@@ -414,7 +428,7 @@ void partition_on_tick(struct partition *p, const struct log_view *log, uint64_t
 bool partition_is_quiet(const struct partition *p, const struct log_view *log)
 {
     if (p->in_flight || p->recovering || log->durable_wanted != p->durable ||
-        p->high_watermark < log->log_end_offset)
+        p->high_watermark < log->log_end_offset || p->wanted_start_offset > 0)
         return false;
     for (int i = 0; i < p->member_count; i++) {
         const struct member *m = &p->members[i];
@@ -456,6 +470,7 @@ static struct member new_member(int32_t id)
         .durable_end_offset = -1,
         .log_start_offset = -1,
         .fetched_epoch = -1,
+        .required_start_offset = -1,
     };
 }
 
@@ -472,6 +487,8 @@ static void take_members(struct partition *p, const struct partition_state *s, u
 
         members[i] = old != NULL ? *old : new_member(s->replicas[i]);
         members[i].registered_epoch = registered_epoch_of(s, i, &members[i].live);
+        if (!members[i].live) /* DeleteRecords does not wait for it now (R12) */
+            members[i].required_start_offset = -1;
         if (MUTANT(7) && members[i].fetched_epoch >= 0 && members[i].registered_epoch >= 0)
             members[i].fetched_epoch = members[i].registered_epoch;
         members[i].in_isr = is_in(s->isr, s->isr_count, s->replicas[i]);
@@ -504,7 +521,8 @@ static void become_leader(struct partition *p, const struct log_view *log, uint6
         struct member *m = &p->members[i];
 
         m->log_end_offset = m->durable_end_offset = m->log_start_offset = -1;
-        m->fetched_epoch = -1;
+        m->fetched_epoch = m->required_start_offset = -1;
+        m->overtaken_ns = m->spared_until_ns = NEVER;
         m->mark_ns = m->found_ns = m->near_ns = m->cleaned_mark_ns = NEVER;
         m->caught_up_ns = m->in_isr ? moment(now_ns) : NEVER;
     }
@@ -547,6 +565,7 @@ void partition_on_state(struct partition *p, const struct partition_state *s,
     p->reassigning = s->reassigning;
     if (!led) {
         p->leads_since_epoch = s->leader_epoch;
+        p->wanted_start_offset = 0;
         clamp_high_watermark(p, log);
     }
 
@@ -633,6 +652,63 @@ int32_t partition_preferred_replica(const struct partition *p, int64_t offset,
         }
     }
     return best;
+}
+
+/* ---- DeleteRecords and slow followers (R12, R21) ---- */
+
+void partition_on_overtaken(struct partition *p, int32_t replica, uint64_t now_ns)
+{
+    struct member *m = find_member(p, replica);
+
+    if (p->role != PARTITION_LEADER || m == NULL || m->overtaken_ns != NEVER)
+        return;
+    m->overtaken_ns = moment(now_ns);
+    m->spared_until_ns = m->overtaken_ns + p->lag_max_ns;
+}
+
+/* To catch up, the follower gets as much time as another restart would take. */
+static void note_restarted(const struct partition *p, struct member *m, const struct log_view *log,
+                           uint64_t now_ns)
+{
+    if (m->overtaken_ns == NEVER || m->log_end_offset < log->log_start_offset)
+        return;
+
+    uint64_t took_ns = elapsed_ns(moment(now_ns), m->overtaken_ns);
+
+    m->spared_until_ns = moment(now_ns) + MIN(took_ns, p->lag_max_ns);
+    m->overtaken_ns = NEVER;
+}
+
+/* Any earlier deletion may have been acknowledged without this follower. While the follower is
+ * live, a later one is acknowledged only after the follower has reported it. */
+static void note_required_start(struct member *m, const struct log_view *log)
+{
+    if (m->required_start_offset >= 0)
+        m->required_start_offset = MAX(m->required_start_offset, m->log_start_offset);
+    else if (m->live)
+        m->required_start_offset = MAX(log->log_start_offset, m->log_start_offset);
+}
+
+void partition_want_start(struct partition *p, int64_t offset)
+{
+    CHECK(p->role == PARTITION_LEADER && offset <= p->high_watermark);
+    p->wanted_start_offset = MAX(p->wanted_start_offset, offset);
+}
+
+int64_t partition_take_due_start(struct partition *p, uint64_t now_ns)
+{
+    int64_t offset = p->wanted_start_offset;
+
+    if (offset == 0 || p->role != PARTITION_LEADER)
+        return 0;
+    for (int i = 0; i < p->member_count; i++) {
+        const struct member *m = &p->members[i];
+
+        if (m->live && moment(now_ns) < m->spared_until_ns && m->log_end_offset < offset)
+            return 0;
+    }
+    p->wanted_start_offset = 0;
+    return offset;
 }
 
 /* ---- the removal offset ---- */
@@ -768,6 +844,8 @@ enum err partition_on_replica_fetch(struct partition *p, const struct replica_fe
             m->caught_up_ns = NEVER;
     }
     note_fetch(m, f, log, now_ns);
+    note_restarted(p, m, log, now_ns);
+    note_required_start(m, log);
     /* First the proposal: who joins must hold the high watermark from this moment on. */
     maybe_expand_isr(p, m, log, out);
     advance_high_watermark(p, log, now_ns, out);

@@ -207,6 +207,13 @@ int32_t partition_preferred_replica(const struct partition *p, int64_t offset,
 
 /* Least log start offset of the live replicas, for DeleteRecords [H34]. */
 int64_t partition_low_watermark(const struct partition *p, const struct log_view *log);
+/* A follower has fetched below the log start offset, so it will restart its log (R21). */
+void partition_on_overtaken(struct partition *p, int32_t replica, uint64_t now_ns);
+/* DeleteRecords asks the leader for this log start offset, which is at most the high watermark. */
+void partition_want_start(struct partition *p, int64_t offset);
+/* Returns the wanted log start offset once, when no follower holds it back, and otherwise 0. Call
+ * it after partition_want_start(), after each Fetch of a follower and at each tick (R21). */
+int64_t partition_take_due_start(struct partition *p, uint64_t now_ns);
 
 /* What a leader knows about the removal offset of a compacted partition (R14). */
 struct removal_view {

@@ -170,6 +170,8 @@ bool replica_manager_keeps_producer(void *manager, int64_t producer_id);
 void replica_count_move(struct replica *r) REQUIRES(r->lock);
 /* Of replica_tick.c: the next round visits the replica. It takes the manager's lock. */
 void replica_make_due(struct replica *r) REQUIRES(r->lock);
+/* Moves the log start offset as DeleteRecords has asked, unless a follower holds it back (R21). */
+MUST_USE enum err replica_advance_due_start(struct replica *r, uint64_t now_ns) REQUIRES(r->lock);
 void replica_update_totals(struct replica *r) REQUIRES(r->lock);
 /* Of replica_watch.c: fires all watches, or those of one follower. */
 void replica_fire_watches(struct replica *r) REQUIRES(r->lock);

@@ -8,6 +8,8 @@
 #include "storage/log/log_cleaning.h"
 #include "storage/log/log_consumer.h"
 
+#define FOLLOWER_SEGMENTS_MAX 16 /* of one partition in one Fetch response */
+
 /* ---- finding ---- */
 
 static uint64_t replica_hash(const struct replica_manager *m, const struct uuid *topic_id,
@@ -781,10 +783,37 @@ static enum err begin_read(struct replica *r, const struct replica_read *q,
         *end = log_end_offset(r->log);
     else /* a leader that has not settled is read up to its high watermark all the same [H18] */
         *end = q->read_committed ? out->last_stable_offset : out->high_watermark;
+    if (e == ERR_NONE && q->replica_id >= 0 && q->log.offset < out->log_start_offset)
+        partition_on_overtaken(r->partition, q->replica_id, replica_now_ns(r));
     heed_throttle(r, q, out);
     note_cleaning(r, q, out);
     mutex_unlock(&r->lock);
     return e;
+}
+
+/* A read ends with its segment. If that were all that a follower gets in a round trip, it could not
+ * keep up with a log of small segments. The next Fetch loads cold bytes and reports errors. */
+static void read_further_segments(struct log *log, const struct log_read_options *first,
+                                  struct log_read_result *out)
+{
+    for (int i = 1; i < FOLLOWER_SEGMENTS_MAX && out->next_segment_offset > 0 && !out->cold &&
+                    out->bytes < first->bytes_max;
+         i++) {
+        const struct log_read_options options = {.offset = out->next_segment_offset,
+                                                 .offset_limit = first->offset_limit,
+                                                 .bytes_max = first->bytes_max - out->bytes};
+        struct log_read_result next = {.bytes = 0};
+
+        out->next_segment_offset = 0;
+        if (log_read(log, &options, &next) != ERR_NONE)
+            return;
+        if (!next.cold) {
+            ioqueue_splice(&out->data, &next.data);
+            out->bytes += next.bytes;
+            out->next_segment_offset = next.next_segment_offset;
+        }
+        ioqueue_deinit(&next.data);
+    }
 }
 
 enum err replica_read(struct replica *r, const struct replica_read *q,
@@ -812,6 +841,8 @@ enum err replica_read(struct replica *r, const struct replica_read *q,
                             : log_read(r->log, &options, &out->data);
     if (e != ERR_NONE)
         ioqueue_init(&out->data.data);
+    else if (q->replica_id >= 0 && !options.need_aborted)
+        read_further_segments(r->log, &options, &out->data);
     /* A round that began since begin_read() may have shaped these records already (F13). */
     note_cleaning(r, q, out);
     return e;
@@ -826,7 +857,8 @@ static enum err count_fetch(struct replica *r, const struct replica_fetch *f,
 
     struct log_view view = replica_log_view(r);
     int64_t low = partition_low_watermark(r->partition, &view);
-    enum err e = partition_on_replica_fetch(r->partition, f, &view, replica_now_ns(r), effects);
+    uint64_t now_ns = replica_now_ns(r);
+    enum err e = partition_on_replica_fetch(r->partition, f, &view, now_ns, effects);
 
     if (e != ERR_NONE)
         return e;
@@ -835,7 +867,7 @@ static enum err count_fetch(struct replica *r, const struct replica_fetch *f,
         replica_make_due(r);
     if (partition_low_watermark(r->partition, &view) > low)
         wake_reached(r); /* DeleteRecords waits for it [H34] */
-    return ERR_NONE;
+    return replica_advance_due_start(r, now_ns);
 }
 
 enum err replica_on_fetch(struct replica *r, const struct replica_fetch *f,
@@ -912,6 +944,19 @@ enum err replica_epoch_end(struct replica *r, int32_t current_leader_epoch, int3
     return e;
 }
 
+enum err replica_advance_due_start(struct replica *r, uint64_t now_ns)
+{
+    int64_t offset = partition_take_due_start(r->partition, now_ns);
+
+    if (offset <= log_start_offset(r->log) || r->removed || replica_is_read_only(r)) /* N4 */
+        return ERR_NONE;
+
+    enum err e = log_advance_start(r->log, offset);
+
+    wake_reached(r);
+    return e;
+}
+
 enum err replica_delete_records(struct replica *r, int64_t offset, int64_t *requested,
                                 int64_t *low_watermark)
 {
@@ -927,8 +972,11 @@ enum err replica_delete_records(struct replica *r, int64_t offset, int64_t *requ
         e = ERR_POLICY_VIOLATION;
     if (e == ERR_NONE && (target < 0 || target > high_watermark))
         e = ERR_OFFSET_OUT_OF_RANGE;
-    if (e == ERR_NONE && target > log_start_offset(r->log))
-        e = log_advance_start(r->log, target);
+    if (e == ERR_NONE && target > log_start_offset(r->log)) {
+        partition_want_start(r->partition, target);
+        replica_make_due(r);
+        e = replica_advance_due_start(r, replica_now_ns(r));
+    }
     if (e == ERR_NONE) {
         struct log_view view = replica_log_view(r);
 

@@ -243,7 +243,7 @@ MUST_USE enum err replica_epoch_end(struct replica *r, int32_t current_leader_ep
 /* DeleteRecords [H34]: moves the start to `offset` (-1: the high watermark) and says which offset
  * that was, and the low watermark, which the caller waits for. ERR_OFFSET_OUT_OF_RANGE (negative,
  * or above the high watermark), ERR_POLICY_VIOLATION (cleanup.policy=compact), and as
- * partition_check_leader(). */
+ * partition_check_leader(). If a follower is restarting its log, the start moves later (R21). */
 MUST_USE enum err replica_delete_records(struct replica *r, int64_t offset, int64_t *requested,
                                          int64_t *low_watermark);
 /* True when the wait is over: all live replicas have passed `requested`, or *err says why not. */

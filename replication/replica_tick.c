@@ -146,8 +146,10 @@ static void tick_one(struct replica_manager *m, struct replica *r, uint64_t lag_
         replica_count_move(r);
 
     struct log_view view = replica_log_view(r);
+    uint64_t now_ns = replica_now_ns(r);
 
-    partition_on_tick(r->partition, &view, lag_max_ns, replica_now_ns(r), &effects);
+    partition_on_tick(r->partition, &view, lag_max_ns, now_ns, &effects);
+    (void)!replica_advance_due_start(r, now_ns); /* an offline log reports itself */
 
     bool quiet = may_be_quiet(r, &view);
 

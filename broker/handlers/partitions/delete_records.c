@@ -1,8 +1,9 @@
 /* broker/handlers/partitions/delete_records.c -- DeleteRecords: the start of a partition moves up
  * [H34].
  *
- * The leader moves its own start at once; the answer waits until every live replica has moved too
- * (the low watermark), or the timeout is over, and until the new start is on stable storage.
+ * The leader moves its own start at once, unless a follower is restarting its log (R21). The answer
+ * waits until every live replica has moved too (the low watermark), or the timeout is over, and
+ * until the new start is on stable storage.
  *
  * A follower that has moved shows that we still lead. But one that is away and eligible all the
  * same (KIP-966) is not waited for, and may lead by now without our knowing: then the answer needs

@@ -18,7 +18,8 @@ struct log {
     int refs;
     int64_t start, end, durable_end, unstable;
     int32_t begun_epoch, latest_epoch;
-    int64_t epoch_end; /* of any epoch that is asked for */
+    int64_t epoch_end;       /* of any epoch that is asked for */
+    int64_t segment_records; /* 0: the log has one segment */
     int syncs, reads;
     enum err append_err;
     bool duplicate; /* of the batch that ends at `end` */
@@ -237,6 +238,10 @@ enum err log_read(struct log *l, const struct log_read_options *o, struct log_re
     }
     if (records > fit)
         records = fit == 0 && o->at_least_one ? 1 : fit;
+    if (l->segment_records > 0 && (int64_t)records > l->segment_records) {
+        records = (size_t)l->segment_records;
+        out->next_segment_offset = o->offset + l->segment_records;
+    }
     out->more = (int64_t)records < o->offset_limit - o->offset;
     out->cold = l->cold > 0;
     l->cold -= out->cold;

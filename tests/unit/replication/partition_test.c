@@ -945,10 +945,61 @@ static void a_follower_takes_the_leaders_hw(void **state)
 
 #define t(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+/* Broker 3 has all records and has stored this log start offset. */
+static bool joins_with_start(struct fixture *f, int64_t start)
+{
+    assert_int_equal(fetch(f, .replica = 3, .fetch_offset = 100, .log_start_offset = start),
+                     ERR_NONE);
+    return find_effect(f, EFFECT_ALTER_ISR) != NULL;
+}
+
+/* R12: a deletion that still waits for the follower does not keep it out of the ISR. */
+static void a_follower_joins_while_deletions_go_on(void **state)
+{
+    struct fixture *f = *state;
+
+    f->log.log_start_offset = 20;
+    assert_false(joins_with_start(f, 10));
+    f->log.log_start_offset = 30;
+    assert_true(joins_with_start(f, 20));
+}
+
+/* R12: a deletion may have been acknowledged while the follower was fenced. */
+static void a_follower_needs_the_deletions_of_its_absence(void **state)
+{
+    struct fixture *f = *state;
+
+    f->log.log_start_offset = 20;
+    assert_false(joins_with_start(f, 10));
+    f->state.live_broker_epochs[2] = -1;
+    tell_state(f);
+    assert_false(joins_with_start(f, 20));
+    f->log.log_start_offset = 30;
+    f->state.live_broker_epochs[2] = EPOCH_OF + 3;
+    tell_state(f);
+    assert_null(find_effect(f, EFFECT_ALTER_ISR));
+    assert_false(joins_with_start(f, 20));
+    assert_true(joins_with_start(f, 30));
+}
+
+/* R12: what a follower has reported once may have been acknowledged. */
+static void a_follower_needs_the_deletions_that_it_reported(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_int_equal(fetch(f, .replica = 3, .fetch_offset = 40), ERR_NONE);
+    f->log.log_start_offset = 30;
+    assert_int_equal(fetch(f, .replica = 3, .fetch_offset = 40, .log_start_offset = 30), ERR_NONE);
+    assert_false(joins_with_start(f, 28));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         t(who_is_on_the_way_in_is_not_missed),
+        t(a_follower_joins_while_deletions_go_on),
+        t(a_follower_needs_the_deletions_of_its_absence),
+        t(a_follower_needs_the_deletions_that_it_reported),
         t(who_comes_back_begins_anew),
         t(hw_is_the_lowest_end_in_the_isr),
         t(a_fetch_beyond_the_leaders_end_counts_as_nothing),

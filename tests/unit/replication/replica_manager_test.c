@@ -896,10 +896,137 @@ static void a_state_waits_for_the_cut(void **state)
     assert_int_equal(f->log.begun_epoch, 7);
 }
 
+/* ---- followers that catch up ---- */
+
+static size_t follower_reads(struct fixture *f, int64_t offset, size_t records_max,
+                             enum err expected)
+{
+    const struct replica_read q = {.log = {.offset = offset,
+                                           .bytes_max = records_max * FAKE_RECORD_BYTES,
+                                           .at_least_one = true},
+                                   .leader_epoch = 5,
+                                   .last_fetched_epoch = -1,
+                                   .replica_id = 2};
+    struct replica_read_result out;
+
+    assert_int_equal(replica_read(f->r, &q, &out), expected);
+    ioqueue_deinit(&out.data.data);
+    return out.data.bytes / FAKE_RECORD_BYTES;
+}
+
+static void a_follower_reads_several_segments_at_once(void **state)
+{
+    struct fixture *f = *state;
+
+    add_follower(f);
+    f->log.segment_records = 2;
+    assert_int_equal(follower_reads(f, 90, 1000, ERR_NONE), 10);
+    assert_int_equal(follower_reads(f, 90, 5, ERR_NONE), 5);
+    assert_int_equal(follower_reads(f, 0, 1000, ERR_NONE), 32);
+    f->log.cold = 1;
+    assert_int_equal(follower_reads(f, 0, 1000, ERR_NONE), 2);
+}
+
+/* A deletion up to offset 40 overtakes broker 2, and one up to offset 80 then waits for it. */
+static void overtake_follower(struct fixture *f)
+{
+    int64_t requested = 0, low = 0;
+
+    add_follower(f);
+    assert_int_equal(replica_delete_records(f->r, 40, &requested, &low), ERR_NONE);
+    (void)follower_reads(f, 10, 1, ERR_OFFSET_OUT_OF_RANGE);
+    assert_int_equal(replica_delete_records(f->r, 80, &requested, &low), ERR_NONE);
+    assert_true(low < requested);
+    assert_int_equal(f->log.start, 40);
+}
+
+static void follower_has_reached(struct fixture *f, int64_t offset)
+{
+    const struct replica_fetch q = {.replica = 2,
+                                    .broker_epoch = 2000,
+                                    .leader_epoch = 5,
+                                    .fetch_offset = offset,
+                                    .log_start_offset = 40};
+    struct replica_read_result out = {.diverging_epoch = -1};
+
+    assert_int_equal(replica_on_fetch(f->r, &q, -1, &out), ERR_NONE);
+}
+
+static int64_t start_after(struct fixture *f, int64_t ms)
+{
+    test_env_advance_ms(&f->t, ms);
+    replica_manager_tick(f->m, 30000000000ull);
+    return f->log.start;
+}
+
+/* R21 */
+static void a_deletion_waits_for_a_restarting_follower(void **state)
+{
+    struct fixture *f = *state;
+
+    overtake_follower(f);
+    assert_int_equal(start_after(f, 5000), 40);
+    follower_has_reached(f, 79);
+    assert_int_equal(start_after(f, 4000), 40);
+    follower_has_reached(f, 80);
+    assert_int_equal(f->log.start, 80);
+}
+
+/* R21: if catching up takes longer than the restart did, another restart is faster. */
+static void a_deletion_passes_a_follower_that_fetches_slowly(void **state)
+{
+    struct fixture *f = *state;
+
+    overtake_follower(f);
+    assert_int_equal(start_after(f, 1000), 40);
+    follower_has_reached(f, 41);
+    assert_int_equal(start_after(f, 1001), 80);
+}
+
+/* R21: further fetches below the log start offset do not extend the wait. */
+static void a_deletion_passes_a_follower_that_never_restarts(void **state)
+{
+    struct fixture *f = *state;
+
+    overtake_follower(f);
+    assert_int_equal(start_after(f, 29000), 40);
+    follower_has_reached(f, 10);
+    (void)follower_reads(f, 10, 1, ERR_OFFSET_OUT_OF_RANGE);
+    assert_int_equal(start_after(f, 1001), 80);
+}
+
+static void a_deletion_passes_a_fenced_follower(void **state)
+{
+    struct fixture *f = *state;
+
+    overtake_follower(f);
+    f->state.live_broker_epochs[1] = -1;
+    replica_set_state(f->r, &f->state);
+    assert_int_equal(start_after(f, 0), 80);
+}
+
+/* R21: under another leader, the same offsets may have come to hold other records. */
+static void a_waiting_deletion_ends_with_the_leadership(void **state)
+{
+    struct fixture *f = *state;
+
+    overtake_follower(f);
+    set_leader(f, 2);
+    assert_int_equal(start_after(f, 60000), 40);
+    set_leader(f, 1);
+    assert_int_equal(start_after(f, 60000), 40);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         t(one_replica_acknowledges_at_once),
+        t(a_follower_reads_several_segments_at_once),
+        t(a_deletion_waits_for_a_restarting_follower),
+        t(a_deletion_passes_a_follower_that_fetches_slowly),
+        t(a_deletion_passes_a_follower_that_never_restarts),
+        t(a_deletion_passes_a_fenced_follower),
+        t(a_waiting_deletion_ends_with_the_leadership),
         t(acks_all_waits_for_the_isr),
         t(a_duplicate_waits_like_the_first),
         t(durable_topics_wait_for_the_disk),
