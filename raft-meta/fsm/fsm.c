@@ -2,6 +2,7 @@
 #include "raft-meta/fsm/fsm.h"
 #include "raft-meta/fsm/fsm_internal.h"
 
+#include <limits.h>
 #include <stdlib.h>
 
 #include "protocol/base/mutant.h"
@@ -96,9 +97,11 @@ static MetaOutcome *apply_body(struct fsm_step *s, const MetaCommand *c)
         return fsm_reverse_mirrors(s, c->reverse_mirrors);
     case META_COMMAND__BODY_NO_OP:
         return outcome_new(ERR_NONE, NULL);
-    default:
-        return outcome_new(ERR_INVALID_REQUEST, "A command without a body.");
+    case META_COMMAND__BODY__NOT_SET:
+    case INT_MAX: /* protobuf-c ends each enum with it; a `default` would hide a missing case */
+        break;
     }
+    return outcome_new(ERR_INVALID_REQUEST, "A command without a body.");
 }
 
 static MetaOutcome *dispatch(struct fsm_step *s, const MetaCommand *c)

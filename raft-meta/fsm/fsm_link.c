@@ -1,5 +1,6 @@
 #include "raft-meta/fsm/fsm_link.h"
 
+#include "raft-meta/fsm/command_table.h"
 #include "raft-meta/fsm/fsm_group.h"
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/fsm_schema.h"
@@ -8,19 +9,7 @@
 
 static bool may_have_fence(const MetaCommand *c)
 {
-    switch (c->body_case) {
-    case META_COMMAND__BODY_LINK_ROUND:
-    case META_COMMAND__BODY_LINK_OFFSETS:
-    case META_COMMAND__BODY_MOVE_MIRRORS:
-    case META_COMMAND__BODY_CREATE_TOPICS:
-    case META_COMMAND__BODY_CREATE_PARTITIONS:
-    case META_COMMAND__BODY_SET_CONFIGS:
-    case META_COMMAND__BODY_CREATE_ACLS:
-    case META_COMMAND__BODY_DELETE_ACLS:
-        return true;
-    default:
-        return false;
-    }
+    return command_has_flag(c, COMMAND_LINK_MAY_SEND);
 }
 
 MetaOutcome *fsm_check_link_fence(const struct fsm_step *s, const MetaCommand *c)

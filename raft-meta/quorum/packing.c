@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raft-meta/fsm/command_table.h"
 #include "raft-meta/fsm/fsm.h"
 #include "raft-meta/fsm/fsm_txn.h"
 #include "raft-meta/image/image_edit.h"
@@ -66,9 +67,7 @@ MetaOutcome *command_refusal(const struct image *i, const MetaCommand *c)
 /* What a client may say without end, but for groups, which fsm_group.c bounds. */
 static bool makes_image_grow(const MetaCommand *c)
 {
-    if (c->body_case == META_COMMAND__BODY_CREATE_TOPICS ||
-        c->body_case == META_COMMAND__BODY_CREATE_PARTITIONS ||
-        c->body_case == META_COMMAND__BODY_CREATE_ACLS)
+    if (command_has_flag(c, COMMAND_GROWS_IMAGE))
         return true;
     for (size_t r = 0;
          c->body_case == META_COMMAND__BODY_SET_CONFIGS && r < c->set_configs->n_resources; r++) {
@@ -122,7 +121,7 @@ static bool only_sets_retention(const MetaCommand *c)
 static bool only_ends_transactions(const MetaCommand *c)
 {
     if (c->body_case != META_COMMAND__BODY_TXN_BATCH)
-        return c->body_case == META_COMMAND__BODY_RETIRE_MARKERS;
+        return false;
     for (size_t i = 0; i < c->txn_batch->n_items; i++) {
         if (!txn_item_frees(c->txn_batch->items[i]))
             return false;
@@ -133,8 +132,7 @@ static bool only_ends_transactions(const MetaCommand *c)
 static bool makes_room(const MetaCommand *c)
 {
     return command_is_control(c) || only_sets_retention(c) || only_ends_transactions(c) ||
-           c->body_case == META_COMMAND__BODY_DELETE_TOPICS ||
-           c->body_case == META_COMMAND__BODY_NO_OP;
+           command_has_flag(c, COMMAND_MAKES_ROOM);
 }
 
 struct submission *submission_new(const MetaCommand *c, struct proposal *p, int32_t origin)
@@ -234,23 +232,13 @@ static void validate(struct packing *k, struct submission *s)
 
 static bool changes_brokers(const MetaCommand *c)
 {
-    switch (c->body_case) {
-    case META_COMMAND__BODY_REGISTER_BROKER:
-    case META_COMMAND__BODY_UNFENCE_BROKER:
-    case META_COMMAND__BODY_FENCE_BROKER:
-    case META_COMMAND__BODY_CONTROLLED_SHUTDOWN:
-    case META_COMMAND__BODY_UNREGISTER_BROKER:
-        return true;
-    default:
-        return false;
-    }
+    return command_has_flag(c, COMMAND_CHANGES_BROKERS);
 }
 
 /* Which brokers live is looked at when it is completed. */
 static bool is_placed(const MetaCommand *c)
 {
-    return c->body_case == META_COMMAND__BODY_CREATE_TOPICS ||
-           c->body_case == META_COMMAND__BODY_CREATE_PARTITIONS;
+    return command_has_flag(c, COMMAND_PLACED);
 }
 
 bool packing_add(struct packing *k, struct submission *s)

@@ -1,0 +1,156 @@
+#include "raft-meta/fsm/command_table.h"
+
+#include "raft-meta/fsm/command.h"
+#include "raft-meta/fsm/maintenance.h"
+#include "raft-meta/image/image.h"
+
+/* ---- fields that are newer than their command ---- */
+
+static void need(int16_t *level, int16_t needed)
+{
+    if (*level < needed)
+        *level = needed;
+}
+
+static int16_t register_broker_level(const MetaCommand *c)
+{
+    return c->register_broker->controller_only ? DEDICATED_CONTROLLER_LEVEL : 0;
+}
+
+static int16_t create_topics_level(const MetaCommand *c)
+{
+    int16_t level = 0;
+
+    for (size_t t = 0; t < c->create_topics->n_topics; t++) {
+        const MetaCreateTopics__Topic *topic = c->create_topics->topics[t];
+
+        for (size_t m = 0; m < topic->n_manual; m++) {
+            if (topic->manual[m]->leader_epoch > 0)
+                need(&level, ADOPTION_LEVEL);
+        }
+    }
+    return level;
+}
+
+static int16_t set_configs_level(const MetaCommand *c)
+{
+    int16_t level = 0;
+
+    for (size_t i = 0; i < c->set_configs->n_resources; i++) {
+        const MetaSetConfigs__Resource *r = c->set_configs->resources[i];
+
+        if (r->type == CONFIG_QUOTA)
+            need(&level, SECURITY_LEVEL);
+        for (size_t e = 0; r->type == CONFIG_BROKER && e < r->n_entries; e++) {
+            if (r->entries[e]->op != META_SET_CONFIGS__OP__DELETE &&
+                str_eq_lit(proto_view(r->entries[e]->key), MAINTENANCE_KEY))
+                need(&level, MAINTENANCE_LEVEL);
+        }
+    }
+    return level;
+}
+
+static int16_t group_batch_level(const MetaCommand *c)
+{
+    int16_t level = 0;
+
+    for (size_t i = 0; i < c->group_batch->n_items; i++) {
+        const MetaGroupBatch__Item *item = c->group_batch->items[i];
+
+        if (item->body_case == META_GROUP_BATCH__ITEM__BODY_COMMIT && item->commit->adopted)
+            need(&level, ADOPTION_LEVEL);
+        if (item->body_case == META_GROUP_BATCH__ITEM__BODY_CHANGE && item->change->part != 0)
+            need(&level, WIDE_GROUPS_LEVEL);
+    }
+    return level;
+}
+
+static int16_t txn_batch_level(const MetaCommand *c)
+{
+    int16_t level = 0;
+
+    for (size_t i = 0; i < c->txn_batch->n_items; i++) {
+        const MetaGroupBatch__Item *item = c->txn_batch->items[i];
+
+        if (item->body_case == META_GROUP_BATCH__ITEM__BODY_TXN_EXPIRE && item->txn_expire->evicts)
+            need(&level, TXN_FAIRNESS_LEVEL);
+    }
+    return level;
+}
+
+static int16_t retire_markers_level(const MetaCommand *c)
+{
+    int16_t level = 0;
+
+    for (size_t i = 0; i < c->retire_markers->n_items; i++) {
+        if (c->retire_markers->items[i]->replicated != 0)
+            need(&level, REPLICATED_MARKERS_LEVEL);
+    }
+    return level;
+}
+
+/* ---- the table ---- */
+
+#define ROW(body, name, level, flags, field_level)                                                 \
+    [META_COMMAND__BODY_##body] = {(name), (level), (flags), (field_level)}
+
+static const struct command_kind kinds[] = {
+    ROW(FORM_CLUSTER, "FormCluster", FIRST_LEVEL, COMMAND_CONTROL, NULL),
+    ROW(REGISTER_BROKER, "RegisterBroker", FIRST_LEVEL, COMMAND_CONTROL | COMMAND_CHANGES_BROKERS,
+        register_broker_level),
+    ROW(UNFENCE_BROKER, "UnfenceBroker", FIRST_LEVEL, COMMAND_CONTROL | COMMAND_CHANGES_BROKERS,
+        NULL),
+    ROW(FENCE_BROKER, "FenceBroker", FIRST_LEVEL, COMMAND_CONTROL | COMMAND_CHANGES_BROKERS, NULL),
+    ROW(CONTROLLED_SHUTDOWN, "ControlledShutdown", FIRST_LEVEL,
+        COMMAND_CONTROL | COMMAND_CHANGES_BROKERS, NULL),
+    ROW(UNREGISTER_BROKER, "UnregisterBroker", FIRST_LEVEL, COMMAND_CHANGES_BROKERS, NULL),
+    ROW(CREATE_TOPICS, "CreateTopics", FIRST_LEVEL,
+        COMMAND_PLACED | COMMAND_LINK_MAY_SEND | COMMAND_GROWS_IMAGE, create_topics_level),
+    ROW(DELETE_TOPICS, "DeleteTopics", FIRST_LEVEL, COMMAND_MAKES_ROOM, NULL),
+    ROW(CREATE_PARTITIONS, "CreatePartitions", FIRST_LEVEL,
+        COMMAND_PLACED | COMMAND_LINK_MAY_SEND | COMMAND_GROWS_IMAGE, NULL),
+    ROW(SET_CONFIGS, "SetConfigs", FIRST_LEVEL, COMMAND_LINK_MAY_SEND, set_configs_level),
+    ROW(ALLOCATE_PRODUCER_IDS, "AllocateProducerIds", FIRST_LEVEL, 0, NULL),
+    ROW(UPDATE_FEATURES, "UpdateFeatures", FIRST_LEVEL, 0, NULL),
+    ROW(PARTITION_CHANGE, "PartitionChange", FIRST_LEVEL, COMMAND_CONTROL, NULL),
+    ROW(REPLICA_OFFLINE, "ReplicaOffline", FIRST_LEVEL, COMMAND_CONTROL, NULL),
+    ROW(REPLICA_ONLINE, "ReplicaOnline", FIRST_LEVEL, COMMAND_CONTROL, NULL),
+    ROW(ASSIGN_DIRECTORIES, "AssignDirectories", FIRST_LEVEL, 0, NULL),
+    ROW(ELECT_LEADERS, "ElectLeaders", FIRST_LEVEL, COMMAND_CONTROL, NULL),
+    ROW(NO_OP, "NoOp", FIRST_LEVEL, COMMAND_MAKES_ROOM, NULL),
+    ROW(REPLICA_ENDS, "ReplicaEnds", REPLICA_ENDS_LEVEL, COMMAND_CONTROL, NULL),
+    ROW(RAISE_REMOVAL_OFFSETS, "RaiseRemovalOffsets", COMPACTION_LEVEL, 0, NULL),
+    ROW(ALTER_REASSIGNMENTS, "AlterReassignments", REASSIGNMENT_LEVEL, 0, NULL),
+    ROW(ALTER_USERS, "AlterUsers", SECURITY_LEVEL, 0, NULL),
+    ROW(CREATE_ACLS, "CreateAcls", SECURITY_LEVEL, COMMAND_LINK_MAY_SEND | COMMAND_GROWS_IMAGE,
+        NULL),
+    ROW(DELETE_ACLS, "DeleteAcls", SECURITY_LEVEL, COMMAND_LINK_MAY_SEND, NULL),
+    ROW(GROUP_BATCH, "GroupBatch", GROUPS_LEVEL, 0, group_batch_level),
+    ROW(TXN_BATCH, "TxnBatch", TRANSACTIONS_LEVEL, 0, txn_batch_level),
+    ROW(RETIRE_MARKERS, "RetireMarkers", TRANSACTIONS_LEVEL, COMMAND_MAKES_ROOM,
+        retire_markers_level),
+    ROW(RECORD_VOTERS, "RecordVoters", VOTERS_LEVEL, COMMAND_CONTROL, NULL),
+    ROW(ADD_VOTER, "AddVoter", VOTERS_LEVEL, COMMAND_CONTROL, NULL),
+    ROW(REMOVE_VOTER, "RemoveVoter", VOTERS_LEVEL, COMMAND_CONTROL, NULL),
+    ROW(SETTLE_VOTER, "SettleVoter", VOTERS_LEVEL, COMMAND_CONTROL, NULL),
+    ROW(CHANGE_SUBJECT, "ChangeSubject", SCHEMAS_LEVEL, 0, NULL),
+    ROW(PUT_LINK, "PutLink", LINKS_LEVEL, 0, NULL),
+    ROW(DELETE_LINK, "DeleteLink", LINKS_LEVEL, 0, NULL),
+    ROW(LINK_ROUND, "LinkRound", LINKS_LEVEL, COMMAND_LINK_MAY_SEND, NULL),
+    ROW(LINK_OFFSETS, "LinkOffsets", LINKS_LEVEL, COMMAND_LINK_MAY_SEND, NULL),
+    ROW(MOVE_MIRRORS, "MoveMirrors", LINKS_LEVEL, COMMAND_LINK_MAY_SEND, NULL),
+    ROW(MIRROR_REPORTS, "MirrorReports", LINKS_LEVEL, 0, NULL),
+    ROW(REVERSE_MIRRORS, "ReverseMirrors", LINKS_LEVEL, 0, NULL),
+};
+
+const struct command_kind *command_kind(uint32_t type)
+{
+    return type < ARRAY_COUNT(kinds) && kinds[type].name != NULL ? &kinds[type] : NULL;
+}
+
+bool command_has_flag(const MetaCommand *c, enum command_flag flag)
+{
+    const struct command_kind *kind = command_kind((uint32_t)c->body_case);
+
+    return kind != NULL && (kind->flags & (unsigned)flag) != 0;
+}
