@@ -116,4 +116,9 @@
 /* The image holds cluster links and their mirrors (raft-meta/image/link_table.h). */
 #define LINKS_LEVEL 13
 
+/* ---- level 14 ---- */
+
+/* The image holds the ids of the topics that were deleted last. */
+#define DELETED_TOPICS_LEVEL 14
+
 #endif

@@ -412,6 +412,8 @@ static void delete_topic(struct fsm_step *s, const MetaDeleteTopics__Topic *in,
         txn_table_remove_topic(image_edit_txns(s->after), &id);
     link_table_remove_mirror(image_edit_links(s->after), &id);
     image_remove_topic(s->after, &id);
+    if (image_feature(s->after, "fluxmq.version") >= DELETED_TOPICS_LEVEL)
+        image_add_deleted_topic(s->after, &id);
 }
 
 MetaOutcome *fsm_delete_topics(struct fsm_step *s, const MetaDeleteTopics *c)

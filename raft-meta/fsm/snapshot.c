@@ -11,6 +11,7 @@
 #include "raft-meta/fsm/snapshot_schemas.h"
 #include "raft-meta/fsm/snapshot_security.h"
 #include "raft-meta/fsm/snapshot_txn.h"
+#include "raft-meta/image/deleted_topics.h"
 #include "raft-meta/image/image_edit.h"
 #include "raft-meta/image/schema_table.h"
 
@@ -70,7 +71,13 @@ static void put_cluster(struct encoder *e, const struct image *i)
 {
     MetaSnapshotRecord r = META_SNAPSHOT_RECORD__INIT;
     MetaSnapshotCluster c = META_SNAPSHOT_CLUSTER__INIT;
+    int32_t deleted_count = deleted_topics_count(image_deleted_topics(i));
+    struct uuid *deleted = xcalloc((size_t)deleted_count + 1, sizeof *deleted);
 
+    for (int32_t k = 0; k < deleted_count; k++)
+        deleted[k] = *deleted_topics_at(image_deleted_topics(i), k);
+    c.deleted_topics =
+        (ProtobufCBinaryData){(size_t)deleted_count * sizeof *deleted, (uint8_t *)deleted};
     c.features_epoch = image_features_epoch(i);
     c.next_producer_id = image_next_producer_id(i);
     c.unclean_elections = image_unclean_elections(i);
@@ -79,6 +86,7 @@ static void put_cluster(struct encoder *e, const struct image *i)
     r.body_case = META_SNAPSHOT_RECORD__BODY_CLUSTER;
     r.cluster = &c;
     put_record(e, &r);
+    free(deleted);
 }
 
 static void put_features(struct encoder *e, const struct image *i)
@@ -530,6 +538,19 @@ static bool bad(struct snapshot_records *d, const char *problem)
     return false;
 }
 
+static bool take_deleted_topics(struct snapshot_records *d, const ProtobufCBinaryData *ids)
+{
+    struct uuid id;
+
+    if (ids->len % sizeof id != 0 || ids->len > DELETED_TOPICS_MAX * sizeof id)
+        return bad(d, "the list of deleted topics has a wrong size");
+    for (size_t at = 0; at < ids->len; at += sizeof id) {
+        memcpy(id.b, ids->data + at, sizeof id);
+        image_add_deleted_topic(d->image, &id);
+    }
+    return true;
+}
+
 static bool take_cluster(struct snapshot_records *d, const MetaSnapshotCluster *c)
 {
     if (c->next_producer_id < 0 || c->unclean_elections < 0)
@@ -541,7 +562,7 @@ static bool take_cluster(struct snapshot_records *d, const MetaSnapshotCluster *
     image_set_features_epoch(d->image, c->features_epoch);
     image_set_next_producer_id(d->image, c->next_producer_id);
     image_set_unclean_elections(d->image, c->unclean_elections);
-    return true;
+    return take_deleted_topics(d, &c->deleted_topics);
 }
 
 static bool take_feature(struct snapshot_records *d, const MetaSnapshotFeature *f)

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raft-meta/image/deleted_topics.h"
 #include "raft-meta/image/image_usage.h"
 #include "raft-meta/image/pmap.h"
 #include "raft-meta/image/txn_table.h"
@@ -42,6 +43,7 @@ struct image {
     uint64_t configs_index;    /* see image_configs_index() */
     uint64_t topics_index;
     struct pmap lanes; /* node, lane, big endian */
+    struct deleted_topics deleted;
     struct group_table groups;
     struct user_table users;
     struct schema_table schemas;
@@ -1055,6 +1057,7 @@ struct image *image_edit(const struct image *base)
         .configs_index = base->configs_index,
         .topics_index = base->topics_index,
         .lanes = pmap_share(&base->lanes),
+        .deleted = deleted_topics_share(&base->deleted),
         .groups = group_table_share(&base->groups),
         .users = user_table_share(&base->users),
         .schemas = schema_table_share(&base->schemas),
@@ -1078,7 +1081,7 @@ struct image_usage image_usage(const struct image *i)
                       i->acls.text_bytes + (int64_t)ACL_BYTES * acl_table_count(&i->acls);
     u.client_bytes += i->schemas.bytes;
     u.topic_bytes += i->links.bytes;
-    u.node_bytes += FIXED_BYTES;
+    u.node_bytes += FIXED_BYTES + (int64_t)sizeof(struct uuid) * deleted_topics_count(&i->deleted);
     return u;
 }
 
@@ -1099,6 +1102,7 @@ void image_unref(struct image *i)
     pmap_drop(&i->topic_unified);
     pmap_drop(&i->configs);
     pmap_drop(&i->lanes);
+    deleted_topics_drop(&i->deleted);
     group_table_drop(&i->groups);
     user_table_drop(&i->users);
     schema_table_drop(&i->schemas);
@@ -1108,6 +1112,22 @@ void image_unref(struct image *i)
     pmap_drop(&i->features);
     free(i->feature_list);
     free(i);
+}
+
+bool image_topic_was_deleted(const struct image *i, const struct uuid *id)
+{
+    /* An adoption, or the offset export, can create a topic under an earlier id. */
+    return deleted_topics_has(&i->deleted, id) && image_topic_by_id(i, id) == NULL;
+}
+
+const struct deleted_topics *image_deleted_topics(const struct image *i)
+{
+    return &i->deleted;
+}
+
+void image_add_deleted_topic(struct image *i, const struct uuid *id)
+{
+    deleted_topics_add(&i->deleted, id);
 }
 
 const struct link_table *image_links(const struct image *i)

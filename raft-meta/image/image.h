@@ -177,6 +177,10 @@ const struct topic_image *image_topic_by_id(const struct image *i, const struct 
 /* The topic with the least name greater than `after`; start with the null string. */
 const struct topic_image *image_topic_next(const struct image *i, struct str after);
 int32_t image_topic_count(const struct image *i);
+/* True only for the last DELETED_TOPICS_MAX topics that were deleted from level 14 on. */
+bool image_topic_was_deleted(const struct image *i, const struct uuid *id);
+struct deleted_topics; /* deleted_topics.h */
+const struct deleted_topics *image_deleted_topics(const struct image *i);
 /* As image_configs_index(), of which topics there are and how many partitions they have. */
 uint64_t image_topics_index(const struct image *i);
 int64_t image_partition_count(const struct image *i);

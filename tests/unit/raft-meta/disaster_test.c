@@ -5,6 +5,7 @@
 #include "raft-meta/fsm/backup_file.h"
 #include "raft-meta/fsm/recovery.h"
 #include "raft-meta/groups/group.h"
+#include "raft-meta/image/deleted_topics.h"
 #include "raft-meta/image/txn_table.h"
 #include "raft-meta/libraft/raft_rebuild.h"
 #include "tests/support/c/test_env.h"
@@ -257,6 +258,43 @@ static void unusable_metadata_is_refused(void **state)
     assert_null(r.image);
 }
 
+static void set_level(struct meta *m, int16_t level)
+{
+    image_put_feature(edit(m), STR_LIT("fluxmq.version"), level);
+}
+
+static struct uuid create_and_delete(struct meta *m)
+{
+    create(m, "t", 1, 2, 3);
+
+    struct uuid id = image_topic(m->image, STR_LIT("t"))->id;
+
+    assert_int_equal(meta_do(m, delete_topic("t")), ERR_NONE);
+    return id;
+}
+
+static void the_last_deleted_topics_are_remembered(void **state)
+{
+    struct meta *m = *state;
+    struct uuid early = create_and_delete(m);
+
+    assert_false(image_topic_was_deleted(m->image, &early));
+    set_level(m, DELETED_TOPICS_LEVEL);
+
+    struct uuid first = create_and_delete(m), second = create_and_delete(m), other = {{0}};
+
+    for (uint32_t i = 2; i < DELETED_TOPICS_MAX; i++) {
+        store_be32(other.b, i);
+        image_add_deleted_topic(edit(m), &other);
+    }
+    meta_reload(m);
+    assert_true(image_topic_was_deleted(m->image, &first));
+    (void)create_and_delete(m);
+    (void)recover(m, on_node_1(0));
+    assert_false(image_topic_was_deleted(m->image, &first));
+    assert_true(image_topic_was_deleted(m->image, &second));
+}
+
 /* ---- the first elections ---- */
 
 /* The node joins, and reports its log of "t". */
@@ -483,6 +521,7 @@ int main(void)
         TEST(groups_lose_their_members_and_keep_their_type),
         TEST(a_lost_dedicated_controller_is_unregistered),
         TEST(unusable_metadata_is_refused),
+        TEST(the_last_deleted_topics_are_remembered),
         TEST(the_survivor_does_not_wait_for_lost_voters),
         TEST(a_broker_with_a_longer_log_is_awaited),
         TEST(the_survivor_leads_when_the_wait_is_over),
