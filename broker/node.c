@@ -387,8 +387,6 @@ static int64_t balance_interval_ms(const struct config *c)
 /* -1: last known members never lead. */
 static int64_t recovery_wait_ms(const struct config *c)
 {
-    if (str_eq_lit(config_value(c, NULL, "unclean.recovery.strategy"), "none"))
-        return -1;
     return MIN(config_number(c, NULL, "unclean.recovery.wait.ms"), (int64_t)INT32_MAX);
 }
 
@@ -426,6 +424,8 @@ static void fill_raft_options(struct node *n, struct raft_node_options *o)
         .vitals = vitals,
         .balance_interval_ms = balance_interval_ms(c),
         .recovery_wait_ms = recovery_wait_ms(c),
+        .recovery_is_manual =
+            str_eq_lit(config_value(c, NULL, "unclean.recovery.strategy"), "none"),
         .unclean_leader_election = defaults.unclean_leader_election,
         .disk_new = n->private->options.raft_disk_new,
         .disk_ctx = n->private->options.raft_disk_ctx,

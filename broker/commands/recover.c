@@ -218,7 +218,8 @@ static bool has_id(const int32_t *ids, int16_t count, int32_t id)
 }
 
 /* Returns NULL if a replica that the recovery waits for had all acknowledged records. */
-static const char *partition_risk(const struct partition_image *before,
+static const char *partition_risk(const struct image *recovered,
+                                  const struct partition_image *before,
                                   const struct partition_image *after)
 {
     bool is_left = false;
@@ -226,7 +227,7 @@ static const char *partition_risk(const struct partition_image *before,
     for (int16_t k = 0; k < after->last_known_elr_count; k++) {
         int32_t node = after->last_known_elr[k];
 
-        if (after->last_known_ends[k].broker_epoch == ENDS_NOT_AWAITED)
+        if (image_broker(recovered, node) == NULL || recovery_has_given_up(recovered, node))
             continue;
         if (has_id(before->isr, before->isr_count, node) ||
             has_id(before->elr, before->elr_count, node) || partition_awaits_recovery(before))
@@ -246,7 +247,8 @@ static void print_partitions_at_risk(const struct cli_recover *r, FILE *out)
         const struct topic_image *after = image_topic_by_id(r->result.image, &t->id);
 
         for (int32_t p = 0; p < t->partition_count; p++) {
-            const char *risk = partition_risk(topic_partition(t, p), topic_partition(after, p));
+            const char *risk =
+                partition_risk(r->result.image, topic_partition(t, p), topic_partition(after, p));
 
             if (risk != NULL && count++ < PARTITIONS_LISTED)
                 fprintf(out, "  %.*s-%d: %s.\n", STR_ARG(t->name), p, risk);

@@ -6,9 +6,11 @@
 #include <string.h>
 
 #include "protocol/base/hmap.h"
+#include "protocol/base/mutant.h"
 #include "raft-meta/fsm/command.h"
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/recovery.h"
+#include "raft-meta/fsm/unclean_hold.h"
 #include "raft-meta/controller/placement.h"
 
 #define PLACEMENT_SEED 0x706c6163656dull
@@ -178,7 +180,7 @@ static bool is_away(const struct image *i, struct str in_maintenance,
 
 /* Into a command of that type, which is made for the first; at most ELECTIONS_MAX. */
 static void add_election(MetaCommand **c, int32_t type, const struct topic_image *t,
-                         int32_t partition)
+                         int32_t partition, bool as_configured)
 {
     MetaElectLeaders__Item *item;
     MetaElectLeaders *e;
@@ -200,6 +202,7 @@ static void add_election(MetaCommand **c, int32_t type, const struct topic_image
     meta_elect_leaders__item__init(item);
     proto_set_bytes(&item->topic_id, t->id.b, sizeof t->id.b);
     item->partition = partition;
+    item->as_configured = as_configured;
     e->items[e->n_items++] = item;
 }
 
@@ -212,56 +215,107 @@ MetaCommand *controller_balance(const struct image *i)
          t = image_topic_next(i, t->name)) {
         for (int32_t p = 0; p < t->partition_count; p++) {
             if (is_away(i, in_maintenance, topic_partition(t, p)))
-                add_election(&c, 0, t, p);
+                add_election(&c, 0, t, p, false);
         }
     }
     return c;
 }
 
+/* ---- the replicas that an election waits for (Q43) ---- */
+
+/* Whether the longest log that was reported is empty, or ends before a record that is known. */
+static bool reports_lack_records(const struct image *i, const struct partition_image *p)
+{
+    int64_t end = 0, reached = 1;
+
+    for (int16_t k = 0; k < p->last_known_elr_count; k++) {
+        const struct last_known_end *e = last_known_told(i, p, k);
+
+        if (e != NULL) {
+            end = MAX(end, e->end_offset);
+            reached = MAX(reached, e->reached);
+        }
+    }
+    return end < reached;
+}
+
+/* A replica that had left the ISR before the others lost records may have more than they have now.
+ * A voter that the operator has declared lost is awaited only if records seem to be missing. */
+static bool is_awaited(const struct image *i, const struct partition_image *p, int16_t k)
+{
+    int32_t node = p->last_known_elr[k];
+
+    if (p->last_known_ends[k].broker_epoch != ENDS_NOT_AWAITED || replica_is_live(i, p, node))
+        return true;
+    if (recovery_has_given_up(i, node))
+        return partition_awaits_recovery(p) && reports_lack_records(i, p);
+    return image_broker(i, node) != NULL && !contains(p->offline, p->offline_count, node) &&
+           !MUTANT(221);
+}
+
+/* Whether the replica's broker was stopped cleanly, or is starting. */
+static bool is_restarting(const struct image *i, const struct partition_image *p, int32_t node)
+{
+    const struct broker_image *b = image_broker(i, node);
+
+    return b != NULL && !contains(p->offline, p->offline_count, node) && !MUTANT(221) &&
+           (b->in_controlled_shutdown || !b->fenced || str_is_null(b->fence_cause));
+}
+
 /* ---- unclean elections ---- */
 
-/* Some replica lives and none leads. Who is asked how far it goes says so at once: then the one
- * leads that has lost least. */
-static bool may_elect_any(const struct image *i, const struct partition_image *p)
+/* Whether an automatic unclean election waits for the report of last known member k. The topic
+ * prefers availability, so outside a recovery it does not wait for a broker that has failed. */
+static bool delays_unclean_election(const struct image *i, const struct partition_image *p,
+                                    int16_t k, bool waited, bool is_manual)
 {
-    bool lives = false;
+    if (last_known_told(i, p, k) != NULL)
+        return false;
+    if (replica_is_live(i, p, p->last_known_elr[k]))
+        return true;
+    if (partition_awaits_recovery(p))
+        return (is_manual || (!waited && is_awaited(i, p, k))) && !MUTANT(220);
+    return !waited && is_restarting(i, p, p->last_known_elr[k]);
+}
+
+static bool may_elect_any(const struct image *i, const struct topic_image *t, int32_t partition,
+                          const struct election_waits *w)
+{
+    const struct partition_image *p = topic_partition(t, partition);
 
     if (p->leader >= 0)
         return false;
+
+    bool waited = election_wait_is_over(w, t, partition);
+
     for (int16_t k = 0; partition_is_lost(p) && k < p->last_known_elr_count; k++) {
-        if (replica_is_live(i, p, p->last_known_elr[k]) && last_known_told(i, p, k) == NULL)
+        if (delays_unclean_election(i, p, k, waited, w->is_manual))
             return false;
     }
-    for (int16_t r = 0; r < p->replica_count; r++)
-        lives = lives || replica_is_live(i, p, p->replicas[r]);
-    return lives;
+    return partition_has_live_replica(i, p);
 }
 
-MetaCommand *controller_elect_unclean(const struct image *i, bool by_default)
+MetaCommand *controller_elect_unclean(const struct image *i, bool by_default,
+                                      const struct election_waits *w)
 {
+    bool compares = image_feature(i, "fluxmq.version") >= COMPARED_LOGS_LEVEL;
     MetaCommand *c = NULL;
 
     if (image_leaderless_partition_count(i) == 0) /* as nearly always */
         return NULL;
     for (const struct topic_image *t = image_topic_next(i, STR_NULL); t != NULL;
          t = image_topic_next(i, t->name)) {
-        if (!unclean_allowed(i, t->name, by_default))
+        if (!unclean_allowed(i, t->name, by_default) && !unclean_is_held(i, t->name))
             continue;
         for (int32_t p = 0; p < t->partition_count; p++) {
-            if (may_elect_any(i, topic_partition(t, p)))
-                add_election(&c, 1, t, p);
+            if (may_elect_any(i, t, p, w))
+                add_election(&c, 1, t, p, compares && !partition_is_lost(topic_partition(t, p)));
         }
     }
     return c;
 }
 
 /* ---- last known members ---- */
-
-static bool is_awaited(const struct image *i, const struct partition_image *p, int16_t k)
-{
-    return p->last_known_ends[k].broker_epoch != ENDS_NOT_AWAITED ||
-           replica_is_live(i, p, p->last_known_elr[k]);
-}
 
 /* The last who left. An empty log that knows of no record may lie on a disk that has replaced a
  * lost one (after a restart nothing tells), and would have the others cut all that they have: it
@@ -314,7 +368,7 @@ static int32_t emptied_beyond(const struct image *i, const struct partition_imag
  * that are awaited must report. When the wait is over, a missing replica is passed over only if a
  * replica with records has reported, and one of two conditions holds. Either too few are missing
  * to have acknowledged a record alone, or a voter's replica has records: the operator has chosen
- * that node to continue from. */
+ * that node to continue from. A voter that was declared lost does not count as missing. */
 static int32_t leader_after_disaster(const struct image *i, const struct partition_image *p,
                                      bool waited)
 {
@@ -324,8 +378,12 @@ static int32_t leader_after_disaster(const struct image *i, const struct partiti
     for (int16_t k = 0; k < p->last_known_elr_count; k++) {
         const struct last_known_end *e = last_known_told(i, p, k);
 
-        if (e == NULL && is_awaited(i, p, k))
-            missing++;
+        if (e == NULL && is_awaited(i, p, k)) {
+            if (!waited)
+                return -1;
+            if (!recovery_has_given_up(i, p->last_known_elr[k]))
+                missing++;
+        }
         if (e == NULL || e->end_offset == 0)
             continue;
         has_records = true;
@@ -336,7 +394,7 @@ static int32_t leader_after_disaster(const struct image *i, const struct partiti
     int32_t longest = last_known_longest(i, p);
     bool may_pass_over = has_records && (missing < p->effective_min_isr || voter_has_records);
 
-    return longest >= 0 && (missing == 0 || (waited && may_pass_over)) ? longest : -1;
+    return longest >= 0 && (missing == 0 || may_pass_over) ? longest : -1;
 }
 
 /* Who is to lead, -1: it is not time yet. */
@@ -375,12 +433,12 @@ static void add_recovery(MetaPartitionChange *c, const struct topic_image *t, in
     c->items[c->n_items++] = item;
 }
 
-MetaCommand *controller_recover(const struct image *i, bool waited)
+MetaCommand *controller_recover(const struct image *i, const struct election_waits *w)
 {
     MetaPartitionChange *change;
     MetaCommand *c;
 
-    if (image_lost_partition_count(i) == 0)
+    if (image_lost_partition_count(i) == 0 || w->is_manual)
         return NULL;
     change = xmalloc(sizeof *change);
     meta_partition_change__init(change);
@@ -390,6 +448,7 @@ MetaCommand *controller_recover(const struct image *i, bool waited)
          t = image_topic_next(i, t->name)) {
         for (int32_t p = 0; p < t->partition_count && change->n_items < RECOVER_MAX; p++) {
             bool lost = partition_is_lost(topic_partition(t, p));
+            bool waited = lost && election_wait_is_over(w, t, p);
             int32_t leader = lost ? recovered_leader(i, topic_partition(t, p), waited) : -1;
 
             if (leader >= 0)
@@ -419,6 +478,10 @@ void controller_complete(const struct controller *k, const struct image *i, int6
         break;
     case META_COMMAND__BODY_CREATE_PARTITIONS:
         complete_create_partitions(i, c->create_partitions);
+        break;
+    case META_COMMAND__BODY_SET_CONFIGS:
+        if (c->set_configs->ends_unclean_hold)
+            unclean_hold_recheck(i, c->set_configs);
         break;
     case META_COMMAND__BODY_REGISTER_BROKER:
         c->register_broker->old_session_over =

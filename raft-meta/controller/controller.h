@@ -12,6 +12,7 @@
 #define FLUXMQ_RAFT_META_CONTROLLER_H
 
 #include "meta_command.pb-c.h"
+#include "raft-meta/controller/election_waits.h"
 #include "raft-meta/image/image.h"
 
 struct controller {
@@ -43,15 +44,16 @@ MetaCommand *controller_balance(const struct image *i);
 /* Any live replica as the leader of partitions without, where unclean.leader.election.enable of the
  * topic, else of the cluster, else `by_default` allows it: that may have changed, and replicas may
  * have come back, since the state machine looked. For at most ELECTIONS_MAX; NULL: there are none.
- */
-MetaCommand *controller_elect_unclean(const struct image *i, bool by_default);
+ * A partition without an ISR and an ELR first waits for replicas that may have more (Q43). */
+MetaCommand *controller_elect_unclean(const struct image *i, bool by_default,
+                                      const struct election_waits *w);
 
 /* Leaders for partitions that have last known members alone [H3]: the one with the longest log (by
  * the epoch of its last record, then by its end; an emptied one by its end alone), once all of them
- * have told, or the latest of them has and the others have been `waited` for. A command for at most
+ * have told, or the latest of them has and the wait for the others is over. A command for at most
  * RECOVER_MAX of them; NULL: it is nobody's time. */
 #define RECOVER_MAX 1000
-MetaCommand *controller_recover(const struct image *i, bool waited);
+MetaCommand *controller_recover(const struct image *i, const struct election_waits *w);
 
 /* A random (version 4) id that is neither zero nor reserved, and whose text does not begin with
  * '-' (tools would take it for an option). */

@@ -50,6 +50,17 @@ static int16_t set_configs_level(const MetaCommand *c)
     return level;
 }
 
+static int16_t elect_leaders_level(const MetaCommand *c)
+{
+    int16_t level = 0;
+
+    for (size_t i = 0; i < c->elect_leaders->n_items; i++) {
+        if (c->elect_leaders->items[i]->as_configured)
+            need(&level, COMPARED_LOGS_LEVEL);
+    }
+    return level;
+}
+
 static int16_t group_batch_level(const MetaCommand *c)
 {
     int16_t level = 0;
@@ -116,7 +127,7 @@ static const struct command_kind kinds[] = {
     ROW(REPLICA_OFFLINE, "ReplicaOffline", FIRST_LEVEL, COMMAND_CONTROL, NULL),
     ROW(REPLICA_ONLINE, "ReplicaOnline", FIRST_LEVEL, COMMAND_CONTROL, NULL),
     ROW(ASSIGN_DIRECTORIES, "AssignDirectories", FIRST_LEVEL, 0, NULL),
-    ROW(ELECT_LEADERS, "ElectLeaders", FIRST_LEVEL, COMMAND_CONTROL, NULL),
+    ROW(ELECT_LEADERS, "ElectLeaders", FIRST_LEVEL, COMMAND_CONTROL, elect_leaders_level),
     ROW(NO_OP, "NoOp", FIRST_LEVEL, COMMAND_MAKES_ROOM, NULL),
     ROW(REPLICA_ENDS, "ReplicaEnds", REPLICA_ENDS_LEVEL, COMMAND_CONTROL, NULL),
     ROW(RAISE_REMOVAL_OFFSETS, "RaiseRemovalOffsets", COMPACTION_LEVEL, 0, NULL),

@@ -120,5 +120,8 @@
 
 /* The image holds the ids of the topics that were deleted last. */
 #define DELETED_TOPICS_LEVEL 14
+/* If a live replica may have lost records, unclean.leader.election.enable elects no leader before
+ * the logs have been compared (Q43). Below this level, the first live replica leads at once. */
+#define COMPARED_LOGS_LEVEL 14
 
 #endif

@@ -50,6 +50,7 @@ bool topic_is_durable(const struct image *i, struct str topic);
 
 /* Registered, unfenced and not shutting down. */
 bool broker_is_active(const struct image *i, int32_t node);
+bool partition_has_live_replica(const struct image *i, const struct partition_image *p);
 /* unclean.leader.election.enable of the topic, else of the cluster, else `by_default`. */
 bool unclean_allowed(const struct image *i, struct str topic, bool by_default);
 
@@ -68,6 +69,7 @@ struct replica_change {
     int16_t isr_count;
     bool prefer_first;           /* let the first replica lead when it may */
     bool allow_unclean;          /* any live replica may lead when no eligible one is there */
+    bool as_configured;          /* as if the topic had unclean.leader.election.enable */
     int32_t leader;              /* must lead (in the ISR and live); -1: as elected */
     int32_t last_known;          /* may lead when ISR and ELR are empty; -1: nobody */
     int8_t recovery;             /* enum leader_recovery to set; -1: as it is */

@@ -392,6 +392,14 @@ static void elect_leader(struct fsm_step *s, bool unclean, const struct topic_im
                  "The preferred leader was not available.");
 }
 
+static void elect_as_configured(struct fsm_step *s, const struct topic_image *t, int32_t partition)
+{
+    struct replica_change change = REPLICA_CHANGE_NONE;
+
+    change.as_configured = true;
+    (void)partition_apply(s, t, partition, &change);
+}
+
 static size_t count_needed(const struct image *i, bool unclean)
 {
     size_t count = 0;
@@ -450,7 +458,9 @@ MetaOutcome *fsm_elect_leaders(struct fsm_step *s, const MetaElectLeaders *c)
         const struct topic_image *t =
             find_partition(s, &c->items[i]->topic_id, partition, o->items[i]);
 
-        if (t != NULL)
+        if (t != NULL && c->items[i]->as_configured)
+            elect_as_configured(s, t, partition);
+        else if (t != NULL)
             elect_leader(s, unclean, t, partition, o->items[i]);
     }
     return o;

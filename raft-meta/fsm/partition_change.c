@@ -91,6 +91,15 @@ bool replica_is_live(const struct image *i, const struct partition_image *p, int
            (uuid_is_zero(directory) || broker_has_directory(image_broker(i, node), directory));
 }
 
+bool partition_has_live_replica(const struct image *i, const struct partition_image *p)
+{
+    for (int16_t r = 0; r < p->replica_count; r++) {
+        if (replica_is_live(i, p, p->replicas[r]))
+            return true;
+    }
+    return false;
+}
+
 const struct last_known_end *last_known_told(const struct image *i, const struct partition_image *p,
                                              int16_t k)
 {
@@ -216,9 +225,47 @@ static int32_t elect_cleanly(const struct image *i, const struct partition_image
     return may_stay ? p->leader : first_eligible(i, p, e, STR_EMPTY);
 }
 
+/* The latest stands last. */
+static void add_last_known(struct partition_edit *e, int32_t node)
+{
+    int16_t kept = 0;
+
+    for (int16_t i = 0; i < e->last_known_count; i++) {
+        if (e->last_known[i] == node)
+            continue;
+        e->last_known[kept] = e->last_known[i];
+        e->ends[kept++] = e->ends[i];
+    }
+    e->last_known[kept] = node;
+    e->ends[kept] = (struct last_known_end){.broker_epoch = -1};
+    e->last_known_count = (int16_t)(kept + 1);
+}
+
+/* Q43. If there is no clean leader, a last known member that is live has lost records, or the
+ * partition is already collecting the ends of its logs. */
+static bool must_compare_logs(const struct image *i, const struct partition_image *p,
+                              const struct partition_edit *e)
+{
+    if (e->isr_count > 0 || image_feature(i, "fluxmq.version") < COMPARED_LOGS_LEVEL || MUTANT(220))
+        return false;
+    for (int16_t k = 0; k < e->last_known_count; k++) {
+        if (replica_is_live(i, p, e->last_known[k]))
+            return true;
+    }
+    return false;
+}
+
+/* The unclean election would end the ELR anyway. Without an ELR, all replicas report their logs. */
+static void give_up_elr(struct partition_edit *e)
+{
+    for (int16_t k = 0; k < e->elr_count; k++)
+        add_last_known(e, e->elr[k]);
+    e->elr_count = 0;
+}
+
 /* Who leads after the change; *unclean: from outside ISR and ELR. */
 static int32_t elect(const struct image *i, const struct topic_image *t,
-                     const struct partition_image *p, const struct partition_edit *e,
+                     const struct partition_image *p, struct partition_edit *e,
                      const struct replica_change *c, bool *unclean)
 {
     *unclean = false;
@@ -238,7 +285,12 @@ static int32_t elect(const struct image *i, const struct topic_image *t,
     if (e->isr_count == 0 && e->elr_count == 0 && p->replica_count == 1 &&
         replica_is_live(i, p, p->replicas[0]))
         return p->replicas[0];
-    if (c->allow_unclean || unclean_allowed(i, t->name, false) || MUTANT(23)) {
+
+    bool is_configured = c->as_configured || unclean_allowed(i, t->name, false);
+
+    if (is_configured && !c->allow_unclean && must_compare_logs(i, p, e)) {
+        give_up_elr(e);
+    } else if (c->allow_unclean || is_configured || MUTANT(23)) {
         int32_t any = elect_any(i, p);
 
         if (any >= 0)
@@ -246,22 +298,6 @@ static int32_t elect(const struct image *i, const struct topic_image *t,
     }
     *unclean = false;
     return -1;
-}
-
-/* The latest stands last. */
-static void add_last_known(struct partition_edit *e, int32_t node)
-{
-    int16_t kept = 0;
-
-    for (int16_t i = 0; i < e->last_known_count; i++) {
-        if (e->last_known[i] == node)
-            continue;
-        e->last_known[kept] = e->last_known[i];
-        e->ends[kept++] = e->ends[i];
-    }
-    e->last_known[kept] = node;
-    e->ends[kept] = (struct last_known_end){.broker_epoch = -1};
-    e->last_known_count = (int16_t)(kept + 1);
 }
 
 static void target_last_known(const struct partition_image *p, const struct replica_change *c,
@@ -292,7 +328,8 @@ static void settle_last_known(const struct partition_image *p, const struct repl
 }
 
 /* When all that counted have lost records, a replica that had left before may have more than they:
- * one that stopped cleanly, say. They stand first and are heard, not waited for (ENDS_NOT_AWAITED).
+ * one that stopped cleanly, say. They stand first, and the controller waits for them only for a
+ * bounded time.
  */
 static void add_others(const struct partition_image *after, struct partition_edit *e)
 {

@@ -4,6 +4,7 @@
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/fsm_link.h"
 #include "raft-meta/fsm/fsm_txn.h"
+#include "raft-meta/fsm/unclean_hold.h"
 #include "raft-meta/groups/group_reset.h"
 #include "raft-meta/image/schema_table.h"
 #include "raft-meta/image/txn_table.h"
@@ -79,7 +80,7 @@ static bool is_former_voter(const struct recovering *r, int32_t node)
     return node != r->o->node_id && image_voter_of_node(r->base, node) != NULL;
 }
 
-static bool is_marked_lost(const struct image *i, int32_t node)
+bool recovery_has_given_up(const struct image *i, int32_t node)
 {
     const struct broker_image *b = image_broker(i, node);
 
@@ -90,7 +91,7 @@ static bool is_marked_lost(const struct image *i, int32_t node)
 static bool is_lost_voter(const struct recovering *r, int32_t node)
 {
     return (r->o->other_voters_are_lost && is_former_voter(r, node)) ||
-           (node != r->o->node_id && is_marked_lost(r->base, node));
+           (node != r->o->node_id && recovery_has_given_up(r->base, node));
 }
 
 bool partition_lacks_replicas(const struct image *i, const struct partition_image *p)
@@ -100,7 +101,7 @@ bool partition_lacks_replicas(const struct image *i, const struct partition_imag
     if (p->isr_count >= p->effective_min_isr || p->elr_count > 0)
         return false;
     for (int16_t k = 0; k < p->replica_count; k++)
-        left -= is_marked_lost(i, p->replicas[k]) ? 1 : 0;
+        left -= recovery_has_given_up(i, p->replicas[k]) ? 1 : 0;
     return left < p->effective_min_isr;
 }
 
@@ -152,6 +153,28 @@ static void reset_groups(struct recovering *r)
 
 /* ---- rule 2 ---- */
 
+/* Whether the replica had all acknowledged records, as far as the base knows. */
+static bool was_complete(const struct partition_image *p, int32_t node)
+{
+    for (int16_t k = 0; partition_is_lost(p) && k < p->last_known_elr_count; k++) {
+        if (p->last_known_elr[k] == node)
+            return p->last_known_ends[k].broker_epoch != ENDS_NOT_AWAITED;
+    }
+    return contains(p->isr, p->isr_count, node) || contains(p->elr, p->elr_count, node);
+}
+
+/* A lost voter may still have its replicas. It is awaited if it had records that all remaining
+ * replicas lack. A repeated recovery keeps what the first one has found. */
+static bool awaits_lost_voter(const struct recovering *r, const struct partition_image *p,
+                              int32_t node)
+{
+    for (int16_t k = 0; !partition_is_lost(p) && k < p->replica_count; k++) {
+        if (!is_lost_voter(r, p->replicas[k]) && was_complete(p, p->replicas[k]))
+            return false;
+    }
+    return was_complete(p, node);
+}
+
 static void reset_partition(struct recovering *r, const struct topic_image *t, int32_t index)
 {
     struct partition_image p = *topic_partition(t, index);
@@ -159,7 +182,8 @@ static void reset_partition(struct recovering *r, const struct topic_image *t, i
 
     for (int16_t k = 0; k < p.replica_count; k++) {
         bool is_awaited =
-            image_broker(r->base, p.replicas[k]) != NULL && !is_lost_voter(r, p.replicas[k]);
+            image_broker(r->base, p.replicas[k]) != NULL &&
+            (!is_lost_voter(r, p.replicas[k]) || awaits_lost_voter(r, &p, p.replicas[k]));
 
         ends[k] = (struct last_known_end){.broker_epoch = is_awaited ? -1 : ENDS_NOT_AWAITED};
     }
@@ -296,6 +320,7 @@ enum err recovery_make(const struct image *base, const struct recovery_options *
     reset_coordinators(&r);
     reset_groups(&r);
     reset_partitions(&r);
+    unclean_hold_begin(base, r.image);
     replace_producers(&r, s);
     raise_schema_ids(&r);
     fsm_stop_recovered_mirrors(s);

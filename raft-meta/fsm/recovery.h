@@ -26,7 +26,7 @@
 /* The least jump of a 32-bit epoch. A 64-bit counter jumps a million times as far. */
 #define RECOVERY_EPOCH_JUMP 1000000
 
-/* Marks the brokers whose replicas no partition waits for. */
+/* Marks the brokers that the operator has declared lost. */
 #define FENCE_CAUSE_LOST_VOTER "it was one of the lost voters when the cluster was recovered"
 
 static inline uint64_t raft_id_generation(uint64_t raft_id)
@@ -42,6 +42,8 @@ static inline bool partition_awaits_recovery(const struct partition_image *p)
            p->recovering_epoch == p->leader_epoch;
 }
 
+/* Whether the node was a lost voter, and has not registered since. */
+bool recovery_has_given_up(const struct image *i, int32_t node);
 /* Whether the partition cannot reach its min ISR until lost voters are replaced, and has no ELR. */
 bool partition_lacks_replicas(const struct image *i, const struct partition_image *p);
 

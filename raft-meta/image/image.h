@@ -120,7 +120,7 @@ uint64_t image_voters_epoch(const struct image *i); /* index of the last change 
 enum leader_recovery { LEADER_RECOVERED = 0, LEADER_RECOVERING = 1 };
 
 /* What a last known member told of its log, in its registration `broker_epoch`; -1: nothing;
- * ENDS_NOT_AWAITED: nothing, and none of those that counted, so that only a live one is waited for.
+ * ENDS_NOT_AWAITED: nothing, and it was in neither the ISR nor the ELR, or its node is lost.
  */
 #define ENDS_NOT_AWAITED (-2)
 struct last_known_end {

@@ -77,8 +77,9 @@ struct raft_node_options {
     int32_t session_timeout_ms, session_heartbeat_ms;
     void (*vitals)(void *ctx, struct node_vitals *out);
     int64_t balance_interval_ms; /* as the controller, leaders go home so often; 0: never */
-    /* As the controller, so long last known members are waited for [H3]; -1: they never lead. */
+    /* As the controller, so long last known members are waited for [H3]. */
     int64_t recovery_wait_ms;
+    bool recovery_is_manual; /* unclean.recovery.strategy is none */
     /* As the controller: unclean.leader.election.enable where neither topic nor cluster has it. */
     bool unclean_leader_election;
     int64_t ballast_bytes; /* a file that is released first when the disk is full [H8] */

@@ -192,12 +192,9 @@ struct raft_node {
     bool was_fenced, was_registered;
     uint64_t sessions_term; /* that of the controller whose sessions they are; 0: it is another */
     uint64_t balance_due_ns;
-    /* Partitions with last known members alone: how many at the last look, since when there are no
-     * more of them, and whether a command that gives leaders to partitions without is on its way.
-     */
-    int64_t lost_count;
-    uint64_t lost_since_ns;
-    bool recovering;
+    struct election_waits election_waits;
+    bool recovering;       /* a command that gives leaders to leaderless partitions is on its way */
+    bool may_hold_unclean; /* raft-meta/fsm/unclean_hold.h */
     uint64_t leaderless_due_ns; /* the next look at partitions without a leader */
 
     struct counter commands, entries, entry_bytes, refused, snapshots, applied_index;

@@ -12,9 +12,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "protocol/base/elapsed.h"
 #include "protocol/wire/api.h"
 #include "protocol/base/mutant.h"
+#include "raft-meta/fsm/recovery.h"
+#include "raft-meta/fsm/unclean_hold.h"
 #include "raft-meta/quorum/raft_node_internal.h"
 #include "raft-meta/quorum/stalled_log.h"
 
@@ -161,12 +162,8 @@ static void tell_recovery(struct raft_node *n, const MetaPartitionChange__Item *
  * clock; all else that the decision needs is in the image. */
 static void recover(struct raft_node *n, uint64_t now_ns)
 {
-    MetaCommand *c;
+    MetaCommand *c = controller_recover(n->image, &n->election_waits);
 
-    if (n->o.recovery_wait_ms < 0)
-        return;
-    c = controller_recover(n->image, elapsed_ns(now_ns, n->lost_since_ns) >=
-                                         (uint64_t)n->o.recovery_wait_ms * MS);
     if (c == NULL)
         return;
     if (c->partition_change->n_items == RECOVER_MAX) /* there are more */
@@ -180,7 +177,8 @@ static void recover(struct raft_node *n, uint64_t now_ns)
 /* Leaders from outside ISR and ELR, where that is allowed. */
 static void elect_unclean(struct raft_node *n)
 {
-    MetaCommand *c = controller_elect_unclean(n->image, n->o.unclean_leader_election);
+    MetaCommand *c =
+        controller_elect_unclean(n->image, n->o.unclean_leader_election, &n->election_waits);
 
     if (c == NULL)
         return;
@@ -192,20 +190,28 @@ static void elect_unclean(struct raft_node *n)
     decide(n, DECIDED_UNCLEAN, c);
 }
 
+static void release_unclean_holds(struct raft_node *n)
+{
+    MetaCommand *c = unclean_hold_release(n->image, &n->may_hold_unclean);
+
+    if (c == NULL)
+        return;
+    n->recovering = true;
+    decide(n, DECIDED_UNCLEAN, c);
+}
+
 /* Some may stay without a leader for ever, and each look goes through all partitions. */
 static void lead_leaderless(struct raft_node *n, uint64_t now_ns)
 {
-    int64_t count = image_lost_partition_count(n->image);
-
-    if (count > n->lost_count)
-        n->lost_since_ns = now_ns;
-    n->lost_count = count;
     if (n->recovering || now_ns < n->leaderless_due_ns)
         return;
     n->leaderless_due_ns = now_ns + LEADERLESS_LOOK_NS;
+    election_waits_update(&n->election_waits, n->image, now_ns);
     recover(n, now_ns);
     if (!n->recovering) /* recovery loses no more than it must */
         elect_unclean(n);
+    if (!n->recovering && n->may_hold_unclean)
+        release_unclean_holds(n);
 }
 
 /* As its follower this node has heard when the leader before it fell silent, however many rounds
@@ -255,7 +261,8 @@ static void look(struct raft_node *n)
         n->sessions_term = n->raft.current_term;
         n->balance_due_ns = node_now_ns(n) + (uint64_t)MAX(n->o.balance_interval_ms, 0) * MS;
         begin_sessions(n, now_ns);
-        n->lost_count = 0;
+        election_waits_clear(&n->election_waits);
+        n->may_hold_unclean = raft_id_generation(image_next_raft_id(n->image)) > 0;
         n->recovering = false;
     }
     count = sessions_decide(n->sessions, n->image, now_ns, decisions, DECISIONS_PER_LOOK);
@@ -466,6 +473,8 @@ void node_sessions_init(struct raft_node *n)
 
     loop_timer_init(&n->beat, n->o.loop, on_beat);
     n->was_fenced = true;
+    n->election_waits = (struct election_waits){.wait_ns = (uint64_t)n->o.recovery_wait_ms * MS,
+                                                .is_manual = n->o.recovery_is_manual};
     if (n->o.session_timeout_ms <= 0 || n->o.vitals == NULL || n->transport == NULL)
         return;
     n->o.session_heartbeat_ms = MAX(n->o.session_heartbeat_ms, 1);
@@ -491,6 +500,7 @@ void node_sessions_free(struct raft_node *n)
     if (n->sessions != NULL)
         sessions_free(n->sessions);
     n->sessions = NULL;
+    election_waits_clear(&n->election_waits);
 }
 
 /* ---- metrics ---- */

@@ -20,6 +20,9 @@
 #include "raft-meta/image/image_edit.h"
 #include "raft-meta/fsm/snapshot.h"
 
+/* For the controller's elections: every partition's wait is over, or none is. */
+#define WAITED(is_over) (&(struct election_waits){.wait_ns = (is_over) ? 0 : 1})
+
 struct meta {
     struct image *image;
     uint64_t index;

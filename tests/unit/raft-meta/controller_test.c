@@ -174,7 +174,7 @@ static void whoever_lives_leads_once_it_may(void **state)
     assert_int_equal(meta_do(m, c), ERR_NONE);
     assert_int_equal(meta_do(m, fence(m, 2)), ERR_NONE);
     assert_int_equal(meta_do(m, fence(m, 1)), ERR_NONE);
-    assert_null(controller_elect_unclean(m->image, true)); /* nobody lives */
+    assert_null(controller_elect_unclean(m->image, true, WAITED(false))); /* nobody lives */
     assert_int_equal(meta_do(m, unfence(m, 2)), ERR_NONE);
     assert_int_equal(partition_of(m, "t", 0)->leader, -1);
     offline = image_ref(m->image);
@@ -187,13 +187,13 @@ static void whoever_lives_leads_once_it_may(void **state)
         if (cases[i].topic != NULL)
             image_put_config(m->image, CONFIG_TOPIC, STR_LIT("t"), str_from(key),
                              str_from(cases[i].topic));
-        c = controller_elect_unclean(m->image, cases[i].by_default);
+        c = controller_elect_unclean(m->image, cases[i].by_default, WAITED(false));
         assert_int_equal(c != NULL, cases[i].elected);
         if (c == NULL)
             continue;
         assert_int_equal(meta_do(m, c), ERR_NONE);
         assert_int_equal(partition_of(m, "t", 0)->leader, 2);
-        assert_null(controller_elect_unclean(m->image, true));
+        assert_null(controller_elect_unclean(m->image, true, WAITED(false)));
     }
     image_unref(offline);
 }

@@ -324,14 +324,14 @@ static void report(struct meta *m, int32_t node, int32_t last_epoch, int64_t end
 /* The leader of "t" after the controller has looked at it. */
 static int32_t elect(struct meta *m, bool waited)
 {
-    MetaCommand *c = controller_recover(m->image, waited);
+    MetaCommand *c = controller_recover(m->image, WAITED(waited));
 
     if (c != NULL)
         assert_int_equal(meta_do(m, c), ERR_NONE);
     return partition_of(m, "t", 0)->leader;
 }
 
-/* This holds for an empty log too, and after a repeated recovery. */
+/* This also holds after a repeated recovery. */
 static void the_survivor_does_not_wait_for_lost_voters(void **state)
 {
     struct meta *m = *state;
@@ -340,7 +340,7 @@ static void the_survivor_does_not_wait_for_lost_voters(void **state)
     (void)recover(m, on_node_1(0));
     (void)recover(m, on_node_1(0));
     assert_int_equal(elect(m, true), -1);
-    report(m, 1, -1, 0);
+    report(m, 1, 0, 10);
     assert_int_equal(elect(m, false), 1);
     assert_true(partition_lacks_replicas(m->image, partition_of(m, "t", 0)));
     assert_int_equal(meta_do(m, join_again(2)), ERR_NONE);

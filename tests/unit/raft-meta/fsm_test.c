@@ -515,7 +515,7 @@ static void lose_all(struct meta *m)
     assert_int_equal(partition_of(m, "t", 0)->leader, -1);
     assert_ids(partition_of(m, "t", 0), last_known_elr, 1, 2, 3);
     assert_int_equal(image_lost_partition_count(m->image), 1);
-    assert_null(controller_recover(m->image, true)); /* nobody has told anything */
+    assert_null(controller_recover(m->image, WAITED(true))); /* nobody has told anything */
 }
 
 static void the_longest_log_leads_when_all_have_lost_something(void **state)
@@ -527,9 +527,9 @@ static void the_longest_log_leads_when_all_have_lost_something(void **state)
     lose_all(m);
     assert_int_equal(tell_end(m, 1, 7, 500), ERR_NONE);
     assert_int_equal(tell_end(m, 3, 6, 900), ERR_NONE);
-    assert_null(controller_recover(m->image, false));
+    assert_null(controller_recover(m->image, WAITED(false)));
     assert_int_equal(tell_end(m, 2, 7, 501), ERR_NONE);
-    c = controller_recover(m->image, false);
+    c = controller_recover(m->image, WAITED(false));
     assert_non_null(c);
     assert_int_equal(c->partition_change->items[0]->leader, 2);
     assert_int_equal(meta_do(m, c), ERR_NONE);
@@ -542,7 +542,7 @@ static void the_longest_log_leads_when_all_have_lost_something(void **state)
     assert_int_equal(p->recovering_epoch, p->leader_epoch);
     assert_int_equal(image_unclean_elections(m->image), 1);
     assert_int_equal(image_lost_partition_count(m->image), 0);
-    assert_null(controller_recover(m->image, true));
+    assert_null(controller_recover(m->image, WAITED(true)));
     assert_int_equal(tell_end(m, 1, 7, 500), ERR_ELECTION_NOT_NEEDED);
     /* Settled, the epoch is still known to have begun so. */
     c = partition_change(m, 2, -1, 1, 2);
@@ -578,7 +578,7 @@ static void an_emptied_log_counts_by_its_end(void **state)
         p.recovering_epoch = cases[i].recovering_epoch;
         image = image_edit(m->image);
         image_put_partition(image, &image_topic(m->image, STR_LIT("t"))->id, 0, &p);
-        c = controller_recover(image, false);
+        c = controller_recover(image, WAITED(false));
         assert_int_equal(c->partition_change->items[0]->leader, cases[i].leader);
         meta_command__free_unpacked(c, NULL);
         image_unref(image);
@@ -595,7 +595,8 @@ static void an_unclean_election_takes_the_longest_log(void **state)
     lose_all(m);
     assert_int_equal(tell_end(m, 2, 7, 500), ERR_NONE);
     assert_int_equal(tell_end(m, 3, 6, 900), ERR_NONE);
-    assert_null(controller_elect_unclean(m->image, true)); /* 1 lives, and will tell */
+    assert_null(
+        controller_elect_unclean(m->image, true, WAITED(false))); /* 1 lives, and will tell */
     lost = image_ref(m->image);
     for (int16_t level = 3; level <= 4; level++) {
         MetaCommand *c = command_new(META_COMMAND__BODY_ELECT_LEADERS);
@@ -629,20 +630,21 @@ static void who_left_in_time_may_have_the_longest_log(void **state)
     assert_int_equal(tell_end(m, 2, -1, 0), ERR_NONE);
     /* Who knows of no record may have a new disk. */
     assert_int_equal(tell_end(m, 3, -1, 0), ERR_NONE);
-    assert_null(controller_recover(m->image, true));
+    assert_null(controller_recover(m->image, WAITED(true)));
     assert_int_equal(tell_end(m, 2, 5, 10), ERR_NONE);
-    assert_null(controller_recover(m->image, false));
+    assert_null(controller_recover(m->image, WAITED(false)));
     assert_int_equal(tell_end(m, 2, -1, 0), ERR_NONE);
     assert_int_equal(tell(m, 3, -1, 0, 200), ERR_NONE);
-    /* Else it is not there, and nobody waits for it. */
-    c = controller_recover(m->image, false);
+    /* Otherwise the wait for node 1 is bounded. */
+    assert_null(controller_recover(m->image, WAITED(false)));
+    c = controller_recover(m->image, WAITED(true));
     assert_non_null(c);
     assert_int_equal(c->partition_change->items[0]->leader, 3);
     meta_command__free_unpacked(c, NULL);
     assert_int_equal(meta_do(m, unfence(m, 1)), ERR_NONE);
-    assert_null(controller_recover(m->image, false));
+    assert_null(controller_recover(m->image, WAITED(false)));
     assert_int_equal(tell_end(m, 1, 5, 113), ERR_NONE);
-    c = controller_recover(m->image, false);
+    c = controller_recover(m->image, WAITED(false));
     assert_non_null(c);
     assert_int_equal(c->partition_change->items[0]->leader, 1);
     assert_int_equal(meta_do(m, c), ERR_NONE);
@@ -658,11 +660,11 @@ static void missing_members_are_waited_for(void **state)
     lose_all(m);
     assert_int_equal(tell_end(m, 1, 7, 500), ERR_NONE);
     assert_int_equal(tell_end(m, 2, 7, 400), ERR_NONE);
-    assert_null(controller_recover(m->image, true));
+    assert_null(controller_recover(m->image, WAITED(true)));
     assert_int_equal(tell_end(m, 3, 7, 300), ERR_NONE);
     assert_int_equal(meta_do(m, fence(m, 1)), ERR_NONE); /* what it told is no help without it */
-    assert_null(controller_recover(m->image, false));
-    c = controller_recover(m->image, true);
+    assert_null(controller_recover(m->image, WAITED(false)));
+    c = controller_recover(m->image, WAITED(true));
     assert_non_null(c);
     assert_int_equal(c->partition_change->items[0]->leader, 2);
     /* Meanwhile 2 has restarted: the command comes too late. */
@@ -670,7 +672,7 @@ static void missing_members_are_waited_for(void **state)
     assert_int_equal(meta_do(m, c), ERR_INELIGIBLE_REPLICA);
     assert_int_equal(partition_of(m, "t", 0)->leader, -1);
     assert_int_equal(meta_do(m, unfence(m, 2)), ERR_NONE);
-    c = controller_recover(m->image, true); /* and it tells anew */
+    c = controller_recover(m->image, WAITED(true)); /* and it tells anew */
     assert_int_equal(c->partition_change->items[0]->leader, 3);
     assert_int_equal(meta_do(m, c), ERR_NONE);
     assert_int_equal(partition_of(m, "t", 0)->leader, 3);
@@ -695,10 +697,10 @@ static void a_replaced_disk_leads_once_it_was_told_of(void **state)
 
     lose_all_and_the_disk_of_3(m);
     assert_int_equal(tell_end(m, 3, 7, 900), ERR_NONE);
-    assert_null(controller_recover(m->image, true));
+    assert_null(controller_recover(m->image, WAITED(true)));
     assert_int_equal(meta_do(m, assign_home(m, 3, image_broker(m->image, 3)->directories)),
                      ERR_NONE);
-    c = controller_recover(m->image, true);
+    c = controller_recover(m->image, WAITED(true));
     assert_non_null(c);
     assert_int_equal(meta_do(m, c), ERR_NONE);
     assert_int_equal(partition_of(m, "t", 0)->leader, 3);
@@ -714,16 +716,16 @@ static void an_empty_disk_is_not_the_latest(void **state)
     assert_int_equal(meta_do(m, assign_home(m, 3, image_broker(m->image, 3)->directories)),
                      ERR_NONE);
     assert_int_equal(tell(m, 3, -1, 0, -1), ERR_NONE);
-    assert_null(controller_recover(m->image, true)); /* 2 was the last before it */
+    assert_null(controller_recover(m->image, WAITED(true))); /* 2 was the last before it */
     assert_int_equal(tell_end(m, 2, 7, 400), ERR_NONE);
-    c = controller_recover(m->image, true);
+    c = controller_recover(m->image, WAITED(true));
     assert_non_null(c);
     assert_int_equal(c->partition_change->items[0]->leader, 2);
     meta_command__free_unpacked(c, NULL);
     /* Where all have lost their disks nothing is left to wait for. */
     assert_int_equal(tell(m, 1, -1, 0, -1), ERR_NONE);
     assert_int_equal(tell(m, 2, -1, 0, -1), ERR_NONE);
-    c = controller_recover(m->image, false);
+    c = controller_recover(m->image, WAITED(false));
     assert_non_null(c);
     assert_int_equal(c->partition_change->items[0]->leader, 3);
     meta_command__free_unpacked(c, NULL);
