@@ -182,7 +182,7 @@ static int backup(struct cli *cli)
 
 /* ---- restore ---- */
 
-static int plan_and_apply(struct cli *cli, struct cli_recover *r)
+static int plan_and_apply(struct cli *cli, struct voter_recovery *r)
 {
     struct errmsg why = {""};
 
@@ -212,13 +212,13 @@ static int restore(struct cli *cli)
     if (!cli_backup_read(cli_operand(cli, 0).ptr, &b, &why))
         return admin_fail(cli->admin, EXIT_FINDING, "%s", why.text);
 
-    struct cli_recover r = {.env = cli_open_env(1),
-                            .directory = cli_operand(cli, 1).ptr,
-                            .backup = &b,
-                            .node_id = (int32_t)cli_number(cli, "--node-id", -1)};
+    struct voter_recovery r = {.env = cli_open_env(1),
+                               .directory = cli_operand(cli, 1).ptr,
+                               .backup = &b,
+                               .node_id = (int32_t)cli_number(cli, "--node-id", -1)};
     int code = r.env != NULL ? plan_and_apply(cli, &r) : EXIT_FINDING;
 
-    cli_recover_deinit(&r);
+    voter_recovery_deinit(&r);
     if (r.env != NULL)
         env_uv_free(r.env);
     image_unref(b.image);

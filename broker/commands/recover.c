@@ -1,4 +1,4 @@
-/* broker/commands/recover.c -- see cli_recover.h. */
+/* broker/commands/recover.c -- see recover.h. */
 #include "broker/commands/recover.h"
 
 #include <inttypes.h>
@@ -10,175 +10,23 @@
 #include "broker/client/admin.h"
 #include "broker/commands/files.h"
 #include "broker/commands/verify.h"
-#include "broker/context/features.h"
 #include "broker/os/env_uv.h"
 #include "raft-meta/image/acl_table.h"
 #include "raft-meta/image/txn_table.h"
 #include "raft-meta/image/user_table.h"
 
-#define META_BYTES_MAX    (64 << 10)
-#define NAME_BYTES_MAX    64 /* of what is appended to the directory's path */
 #define PARTITIONS_LISTED 10
 
-static void path_in(const struct cli_recover *r, const char *name, char out[PATH_MAX])
+bool cli_recover_plan(struct voter_recovery *r, struct errmsg *why)
 {
-    (void)snprintf(out, PATH_MAX, "%s/%s", r->directory, name);
-}
-
-/* ---- the plan ---- */
-
-static bool refuse_running_node(const struct cli_recover *r, struct errmsg *why)
-{
-    errmsg_set(why, "a server has %s open, so nothing was done; stop the server first",
-               r->directory);
-    return false;
-}
-
-static bool read_identity(struct cli_recover *r, struct errmsg *why)
-{
-    char path[PATH_MAX];
-    struct errmsg problem = {""};
-    uint8_t *bytes;
-    size_t size;
-
-    path_in(r, "meta.properties", path);
-
-    enum err e = file_slurp(r->env, path, META_BYTES_MAX, &bytes, &size, why);
-
-    if (e == ERR_NOT_FOUND && r->backup != NULL && r->node_id >= 0) {
-        r->meta = (struct meta_properties){.version = 1, .node_id = r->node_id};
-    } else if (e == ERR_NOT_FOUND) {
-        errmsg_set(why, "%s does not exist. %s", path,
-                   r->backup != NULL
-                       ? "To restore into an empty directory, add --node-id"
-                       : "Name the voter's metadata.log.dir, which by default is the first of its "
-                         "log.dirs");
-        return false;
-    } else if (e != ERR_NONE) {
-        return false;
-    } else {
-        e = meta_properties_parse(bytes, size, &r->meta, &problem);
-        free(bytes);
-        if (e != ERR_NONE || r->meta.node_id < 0) {
-            errmsg_set(why, "%s: %s", path, e != ERR_NONE ? problem.text : "it has no node.id");
-            return false;
-        }
-    }
-    if (r->node_id >= 0 && r->node_id != r->meta.node_id) {
-        errmsg_set(why, "%s belongs to node %d, not to node %d", r->directory, r->meta.node_id,
-                   r->node_id);
-        return false;
-    }
-    if (uuid_is_zero(&r->meta.directory_id))
-        r->meta.directory_id = cli_random_uuid(r->env);
-    return true;
-}
-
-/* A recovery from this log would replace the recovered cluster, and all that it has stored since.
- */
-static bool check_not_superseded(const struct cli_recover *r, struct errmsg *why)
-{
-    char path[PATH_MAX];
-
-    path_in(r, "fluxmq-raft." SUPERSEDED_NOTE, path);
-    if (access(path, F_OK) != 0)
-        return true;
-    errmsg_set(why,
-               "the cluster was already recovered without this voter, so its metadata log is "
-               "obsolete. Let the node rejoin (see docs/operate/disaster-recovery.md). Only if the "
-               "recovered "
-               "cluster is lost too, remove %s and repeat this command",
-               path);
-    return false;
-}
-
-static bool read_base(struct cli_recover *r, struct errmsg *why)
-{
-    struct errmsg problem = {""};
-
-    if (r->backup != NULL) {
-        r->base.image = image_ref(r->backup->image);
-        r->base.report.term = r->backup->term;
-        return true;
-    }
-    if (!check_not_superseded(r, why))
-        return false;
-
-    enum err e = raft_rebuild_replay(r->env, r->raft_dir, &r->base, &problem);
-
-    if (e != ERR_NONE)
-        errmsg_set(why, "%s%s", problem.text,
-                   e == ERR_NOT_FOUND || e == ERR_CORRUPT
-                       ? ". Use the metadata directory of another voter, or run `fluxmq metadata "
-                         "restore` with a backup"
-                       : "");
-    return e == ERR_NONE;
-}
-
-static bool check_base(struct cli_recover *r, struct errmsg *why)
-{
-    struct str cluster = image_cluster_id(r->base.image);
-
-    if (cluster.len > 0 && r->meta.cluster_id[0] != '\0' &&
-        !str_eq_lit(cluster, r->meta.cluster_id)) {
-        errmsg_set(why, "the %s is of cluster %.*s, but %s belongs to cluster %s",
-                   r->backup != NULL ? "backup" : "metadata log", STR_ARG(cluster), r->directory,
-                   r->meta.cluster_id);
-        return false;
-    }
-    for (int32_t i = 0; i < SUPPORTED_FEATURE_COUNT; i++) {
-        int16_t level = image_feature(r->base.image, supported_features[i].name);
-
-        if (level > supported_features[i].max) {
-            errmsg_set(why, "the cluster is at %s %d; run this command with a newer fluxmq",
-                       supported_features[i].name, level);
-            return false;
-        }
-    }
-    (void)snprintf(r->meta.cluster_id, sizeof r->meta.cluster_id, "%.*s", STR_ARG(cluster));
-    return true;
-}
-
-/* The new files are readable by their owner alone, so the node could not use another user's. */
-static bool check_owner(const struct cli_recover *r, struct errmsg *why)
-{
-    char path[PATH_MAX];
-    struct stat status;
-
-    path_in(r, "meta.properties", path);
-    if (stat(path, &status) != 0 || status.st_uid == geteuid())
-        return true;
-    errmsg_set(why, "%s belongs to user %u; run this command as the user that runs the node", path,
-               (unsigned)status.st_uid);
-    return false;
-}
-
-bool cli_recover_plan(struct cli_recover *r, struct errmsg *why)
-{
-    if (r->directory[0] == '\0' || strlen(r->directory) >= PATH_MAX - NAME_BYTES_MAX) {
-        errmsg_set(why, "the path of the directory is empty or too long");
-        return false;
-    }
-    path_in(r, "fluxmq-raft", r->raft_dir);
-    if (survey_is_locked(r->env, r->directory, &r->lock))
-        return refuse_running_node(r, why);
-    if (!read_identity(r, why) || !read_base(r, why) || !check_base(r, why))
-        return false;
-
-    struct recovery_options o = {.node_id = r->meta.node_id,
-                                 .directory_id = r->meta.directory_id,
-                                 .term = r->base.report.term,
-                                 .generation = raft_rebuild_noted_generation(r->env, r->raft_dir),
-                                 .unix_ms = env_unix_ms(r->env),
-                                 .other_voters_are_lost = r->backup == NULL,
-                                 .pauses_cleanup = r->backup != NULL};
-
-    return recovery_make(r->base.image, &o, &r->result, why) == ERR_NONE;
+    if (r->directory[0] != '\0' && survey_is_locked(r->env, r->directory, &r->lock))
+        return voter_recovery_refuse_running_node(r, why);
+    return voter_recovery_plan(r, why);
 }
 
 /* ---- what it prints ---- */
 
-static void print_voters(const struct cli_recover *r, FILE *out)
+static void print_voters(const struct voter_recovery *r, FILE *out)
 {
     int count = 0;
 
@@ -238,7 +86,7 @@ static const char *partition_risk(const struct image *recovered,
                    : "all its replicas were on the lost voters, so it stays offline";
 }
 
-static void print_partitions_at_risk(const struct cli_recover *r, FILE *out)
+static void print_partitions_at_risk(const struct voter_recovery *r, FILE *out)
 {
     int64_t count = 0;
 
@@ -274,7 +122,7 @@ static void print_transactions(const struct image *i, FILE *out)
                 ongoing);
 }
 
-static void print_newer_log(const struct cli_recover *r, FILE *out)
+static void print_newer_log(const struct voter_recovery *r, FILE *out)
 {
     struct raft_files_options o = {.env = r->env, .dir = r->raft_dir};
     struct raft_files_report present;
@@ -288,7 +136,7 @@ static void print_newer_log(const struct cli_recover *r, FILE *out)
                 MAX(present.last_index, present.snapshot_index));
 }
 
-void cli_recover_print_plan(const struct cli_recover *r, FILE *out)
+void cli_recover_print_plan(const struct voter_recovery *r, FILE *out)
 {
     const struct raft_files_report *report = &r->base.report;
 
@@ -320,7 +168,7 @@ void cli_recover_print_plan(const struct cli_recover *r, FILE *out)
           out);
 }
 
-void cli_recover_print_next_steps(const struct cli_recover *r, FILE *out)
+void cli_recover_print_next_steps(const struct voter_recovery *r, FILE *out)
 {
     fprintf(out,
             "Node %d is now the only voter. Start it with its controller listener, and then the "
@@ -335,59 +183,35 @@ void cli_recover_print_next_steps(const struct cli_recover *r, FILE *out)
 
 /* ---- carrying it out ---- */
 
-/* With `raft_files` set, the node refuses to start empty if the command is interrupted. */
-static enum err write_identity(struct cli_recover *r, struct errmsg *why)
+/* The new files are readable by their owner alone, so the node could not use another user's. */
+static bool check_owner(const struct voter_recovery *r, struct errmsg *why)
 {
     char path[PATH_MAX];
-    struct text t = {.ptr = NULL};
+    struct stat status;
 
-    r->meta.raft_files = true;
-    meta_properties_format(&t, &r->meta);
-    path_in(r, "meta.properties", path);
-
-    enum err e = file_replace(r->env, path, t.ptr, t.size, why);
-
-    text_deinit(&t);
-    return e;
+    (void)snprintf(path, sizeof path, "%s/meta.properties", r->directory);
+    if (stat(path, &status) != 0 || status.st_uid == geteuid())
+        return true;
+    errmsg_set(why, "%s belongs to user %u; run this command as the user that runs the node", path,
+               (unsigned)status.st_uid);
+    return false;
 }
 
-bool cli_recover_apply(struct cli_recover *r, struct errmsg *why)
+bool cli_recover_apply(struct voter_recovery *r, struct errmsg *why)
 {
-    char path[PATH_MAX];
-
-    if (!check_owner(r, why))
+    if (!check_owner(r, why) || !voter_recovery_prepare(r, why))
         return false;
 
-    enum err e = disk_mkdir(r->env, r->directory, why);
-
-    path_in(r, ".lock", path);
-    if (e == ERR_NONE && r->lock == NULL &&
-        (e = disk_lock(r->env, path, &r->lock, why)) == ERR_EXISTS)
-        return refuse_running_node(r, why);
-    if (e == ERR_NONE && !r->meta.raft_files)
-        e = write_identity(r, why);
-
     mode_t mask = umask(S_IRWXG | S_IRWXO); /* the snapshot holds the users' keys */
+    bool ok = voter_recovery_apply(r, why);
 
-    if (e == ERR_NONE)
-        e = raft_rebuild_replace(r->env, r->raft_dir, &r->result, why);
     (void)umask(mask);
-    return e == ERR_NONE;
-}
-
-void cli_recover_deinit(struct cli_recover *r)
-{
-    if (r->result.image != NULL)
-        image_unref(r->result.image);
-    if (r->base.image != NULL)
-        image_unref(r->base.image);
-    if (r->lock != NULL)
-        file_unref(r->lock);
+    return ok;
 }
 
 int cli_recover_sole_voter(const char *directory, bool yes)
 {
-    struct cli_recover r = {.env = cli_open_env(1), .directory = directory, .node_id = -1};
+    struct voter_recovery r = {.env = cli_open_env(1), .directory = directory, .node_id = -1};
     struct errmsg why = {""};
 
     if (r.env == NULL)
@@ -405,7 +229,7 @@ int cli_recover_sole_voter(const char *directory, bool yes)
         cli_recover_print_next_steps(&r, stdout);
     else
         fprintf(stderr, "fluxmq repair: %s\n", why.text);
-    cli_recover_deinit(&r);
+    voter_recovery_deinit(&r);
     env_uv_free(r.env);
     return ok ? EXIT_OK : EXIT_FINDING;
 }

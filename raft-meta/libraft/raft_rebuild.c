@@ -44,6 +44,16 @@ bool raft_rebuild_is_unfinished(struct env *env, const char *dir)
     return dir_list(env, path, count_entry, &count, &ignored) == ERR_NONE;
 }
 
+bool raft_rebuild_has_note(struct env *env, const char *dir, const char *name)
+{
+    struct errmsg ignored;
+    char *text;
+    enum err e = raft_note_read(env, dir, name, &text, &ignored);
+
+    free(text);
+    return e == ERR_NONE || e == ERR_CORRUPT;
+}
+
 uint64_t raft_rebuild_noted_generation(struct env *env, const char *dir)
 {
     struct errmsg ignored;

@@ -39,6 +39,8 @@ MUST_USE enum err raft_rebuild_replace(struct env *env, const char *dir, const s
 bool raft_rebuild_is_unfinished(struct env *env, const char *dir);
 /* Whether the directory exists and holds anything. A directory that cannot be read counts. */
 bool raft_rebuild_has_files(struct env *env, const char *dir);
+/* Whether the note exists. A damaged note counts. */
+bool raft_rebuild_has_note(struct env *env, const char *dir, const char *name);
 /* The newest generation that the node has met. It is 0 if the note is missing or damaged. */
 uint64_t raft_rebuild_noted_generation(struct env *env, const char *dir);
 MUST_USE enum err raft_rebuild_note_generation(struct env *env, const char *dir,
