@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "raft-meta/fsm/recovery.h"
+
 #define PRODUCER_IDS_SKIPPED_MAX 1000000 /* in one command */
 #define PRODUCER_IDS_AHEAD_MAX   INT64_C(1000000000)
 
@@ -41,6 +43,21 @@ static void on_adopted(struct proposal *p)
     own_free(o);
 }
 
+/* Clients and other replicas may know leader epochs in which this log got no record (Q37). */
+static void jump_leader_epochs(struct adopt_join *m)
+{
+    int32_t floor = recovery_floors_at(env_unix_ms(m->node->env)).leader_epoch;
+
+    for (size_t t = 0; t < m->adoption.count; t++) {
+        for (int32_t p = 0; p < m->adoption.v[t].partition_count; p++) {
+            int32_t *epoch = &m->adoption.v[t].leader_epochs[p];
+
+            if (*epoch < INT32_MAX / 2)
+                *epoch = MAX(*epoch + RECOVERY_EPOCH_JUMP, floor);
+        }
+    }
+}
+
 static enum err read_adoption(struct adopt_join *m, struct errmsg *why)
 {
     const struct config *c = m->node->config;
@@ -52,6 +69,10 @@ static enum err read_adoption(struct adopt_join *m, struct errmsg *why)
     e = adoption_read_configs(&m->adoption, m->node->env, c->log_dirs, c->log_dir_count, why);
     if (e != ERR_NONE && e != ERR_NOT_FOUND)
         return e;
+    if (e == ERR_NOT_FOUND) /* the logs are not Kafka's, so their metadata is lost */
+        jump_leader_epochs(m);
+    if (m->adoption.count > 0)
+        id_keeper_on_adoption(m->ids);
     return adoption_read_offsets(&m->adoption, m->node->env, c->log_dirs, c->log_dir_count, why);
 }
 
@@ -74,11 +95,9 @@ static bool adopt_some(struct adopt_join *m)
     struct image *image = image_slot_acquire(&m->node->images);
     MetaCommand *command = NULL;
     struct errmsg why = {""};
-    enum err e = m->adoption_read ? ERR_NONE : read_adoption(m, &why);
+    enum err e =
+        adopt_topics(&m->adoption, image, m->node->config->node_id, &m->adopted, &command, &why);
 
-    if (e == ERR_NONE)
-        e = adopt_topics(&m->adoption, image, m->node->config->node_id, &m->adopted, &command,
-                         &why);
     image_unref(image);
     if (e != ERR_NONE) {
         m->on_failed(m, e, why.text);
@@ -157,15 +176,51 @@ static bool skip_producer_ids(struct adopt_join *m)
     return true;
 }
 
+static bool reserve_ids(struct adopt_join *m)
+{
+    MetaReserveIds needed;
+
+    if (!id_keeper_reservation(m->ids, &needed))
+        return false;
+
+    struct own_proposal *o = own_new(m->node, m, NODE_LANE_SELF, on_ids_skipped);
+
+    o->proposal.command->body_case = META_COMMAND__BODY_RESERVE_IDS;
+    o->proposal.command->reserve_ids = own_array(o, 1, sizeof needed);
+    *o->proposal.command->reserve_ids = needed;
+    raft_node_propose(m->node->raft, &o->proposal);
+    return true;
+}
+
 bool adopt_join_step(struct adopt_join *m)
 {
-    if (m->adopting && adopt_some(m))
+    struct errmsg why = {""};
+
+    if (m->ids == NULL)
+        m->ids = id_keeper_new(m->node);
+
+    enum err e = m->adopting && !m->adoption_read ? read_adoption(m, &why) : ERR_NONE;
+
+    if (e != ERR_NONE) {
+        m->on_failed(m, e, why.text);
+        return true;
+    }
+    /* The ids come first, because the start after a crash may no longer adopt. */
+    if (reserve_ids(m) || (m->adopting && adopt_some(m)))
         return true;
     m->adopting = false;
+    adopt_join_tick(m);
     return skip_producer_ids(m);
+}
+
+void adopt_join_tick(struct adopt_join *m)
+{
+    if (m->ids != NULL)
+        id_keeper_tick(m->ids);
 }
 
 void adopt_join_deinit(struct adopt_join *m)
 {
+    id_keeper_free(m->ids);
     adoption_deinit(&m->adoption);
 }

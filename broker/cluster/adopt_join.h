@@ -2,7 +2,7 @@
  * not.
  *
  * With --adopt-log-dirs it proposes the topics and offsets of a Kafka log directory. At every start
- * it reserves the producer ids that the logs contain.
+ * it reserves the producer ids that the logs contain, and the schema ids of lost metadata.
  *
  * Thread: the meta thread.
  */
@@ -10,6 +10,7 @@
 #define FLUXMQ_BROKER_ADOPT_JOIN_H
 
 #include "broker/cluster/adopt.h"
+#include "broker/cluster/id_keeper.h"
 #include "broker/cluster/own_proposal.h"
 
 struct adopt_join {
@@ -23,6 +24,7 @@ struct adopt_join {
     size_t adopted;           /* topics of it that have been */
     size_t offsets_at, offsets_adopted;
     bool adopting, adoption_read;
+    struct id_keeper *ids; /* NULL before the first step */
     bool producer_ids_read;
     int64_t producer_ids_end;     /* a client has made up those from here on */
     int64_t greatest_producer_id; /* of the others that the logs knew at the start */
@@ -30,6 +32,8 @@ struct adopt_join {
 
 /* Proposes the next command. False: nothing is left to propose. */
 bool adopt_join_step(struct adopt_join *m);
+/* Once a second, after the last step. */
+void adopt_join_tick(struct adopt_join *m);
 void adopt_join_deinit(struct adopt_join *m);
 
 #endif

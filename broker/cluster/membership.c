@@ -373,6 +373,7 @@ void membership_tick(struct membership *m)
 {
     replica_reports_tick(&m->reports);
     removal_offsets_tick(m->removal_offsets);
+    adopt_join_tick(&m->adopt);
 }
 
 void membership_on_topics_changed(struct membership *m)

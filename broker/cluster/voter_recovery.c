@@ -145,12 +145,20 @@ bool voter_recovery_plan(struct voter_recovery *r, struct errmsg *why)
     if (!read_identity(r, why) || !read_base(r, why) || !check_base(r, why))
         return false;
 
+    int64_t unix_ms = env_unix_ms(r->env);
+    /* The cluster's time is only an estimate of the wall time, so it cannot prove the clock wrong.
+     */
+    int64_t base_unix_ms =
+        r->backup != NULL ? r->backup->unix_ms : MIN(image_time_ms(r->base.image), unix_ms);
+    uint64_t random = env_random_u64(r->env);
     struct recovery_options o = {.node_id = r->meta.node_id,
                                  .directory_id = r->meta.directory_id,
                                  .term = r->base.report.term,
                                  .generation = raft_rebuild_noted_generation(r->env, r->raft_dir),
-                                 .unix_ms = env_unix_ms(r->env),
-                                 .other_voters_are_lost = r->backup == NULL,
+                                 .unix_ms = unix_ms,
+                                 .base_unix_ms = base_unix_ms,
+                                 .random = random,
+                                 .other_voters_are_lost = r->backup == NULL && !r->is_repair,
                                  .pauses_cleanup = r->backup != NULL};
 
     return recovery_make(r->base.image, &o, &r->result, why) == ERR_NONE;

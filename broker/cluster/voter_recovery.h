@@ -20,6 +20,7 @@ struct voter_recovery {
     const char *directory;       /* the node's metadata directory */
     const struct backup *backup; /* NULL: use the directory's own metadata log */
     int32_t node_id;             /* -1: as in meta.properties */
+    bool is_repair;              /* only a part of the log is lost, and no node */
 
     char raft_dir[PATH_MAX];
     struct file *lock;

@@ -163,6 +163,11 @@ void cli_recover_print_plan(const struct voter_recovery *r, FILE *out)
     print_newer_log(r, out);
     print_partitions_at_risk(r, out);
     print_transactions(r->base.image, out);
+    if (r->result.clock_is_behind)
+        fputs("Warning: this machine's clock shows a time before the metadata was written. Correct "
+              "the "
+              "clock first,\nor brokers that have met an earlier recovery may refuse this one.\n",
+              out);
     fputs("Go on only if a majority of the old voters is lost for good, and no other node has been "
           "recovered.\nThe later of two recoveries replaces the earlier one.\n",
           out);
@@ -206,6 +211,34 @@ bool cli_recover_apply(struct voter_recovery *r, struct errmsg *why)
     bool ok = voter_recovery_apply(r, why);
 
     (void)umask(mask);
+    /* The generation counts seconds, and the next recovery must get a higher one. */
+    if (ok)
+        (void)usleep((useconds_t)(1000 - env_unix_ms(r->env) % 1000) * 1000);
+    return ok;
+}
+
+bool cli_recover_repair(struct voter_repair *r, struct errmsg *why)
+{
+    char path[PATH_MAX];
+    struct stat owner;
+    gid_t group = getegid();
+
+    (void)snprintf(path, sizeof path, "%s/meta.properties", r->directory);
+
+    bool changes_user = r->acts && geteuid() == 0 && stat(path, &owner) == 0 && owner.st_uid != 0;
+    bool ok = !changes_user || (setegid(owner.st_gid) == 0 && seteuid(owner.st_uid) == 0);
+    mode_t mask = umask(S_IRWXG | S_IRWXO); /* the snapshot holds the users' keys */
+
+    if (ok)
+        ok = voter_repair_run(r, why) == ERR_NONE;
+    else
+        errmsg_set(why, "cannot act as the owner of %s; run this command as that user", path);
+    (void)umask(mask);
+    if (changes_user) {
+        bool is_back = seteuid(0) == 0 && setegid(group) == 0;
+
+        CHECK(is_back);
+    }
     return ok;
 }
 

@@ -8,8 +8,6 @@
 #include "storage/tools/repair.h"
 #include "broker/commands/commands.h"
 
-#define RAFT_REPAIR_ROUNDS_MAX 8
-
 static bool contradicts_checkpoints(const struct verify_report *r)
 {
     for (size_t i = 0; i < r->count; i++) {
@@ -112,36 +110,29 @@ static void print_raft_plan(void *ctx, const char *line)
     printf("  %s\n", line);
 }
 
-/* What a voter cannot load keeps its node from starting. Each round may uncover the next (a bad
- * snapshot goes before the log behind it). */
+/* What a voter cannot load keeps its node from starting. */
 static int repair_raft_of(struct survey *s, const struct log_dir_facts *d, bool yes,
                           bool *was_damaged)
 {
     struct raft_look l = {.directory = ""};
-    char directory[UUID_TEXT_SIZE], voter[UUID_TEXT_SIZE + 16];
     struct raft_plan plan = {.yes = yes};
-    struct raft_files_options o = {.env = s->env, .dir = l.directory, .voter = voter, .ctx = &plan};
+    struct voter_repair r = {.env = s->env,
+                             .directory = d->path,
+                             .meta = &d->meta,
+                             .acts = yes,
+                             .print = print_raft_plan,
+                             .ctx = &plan};
     struct errmsg why = {""};
 
-    uuid_format(&d->meta.directory_id, directory);
-    (void)snprintf(voter, sizeof voter, "%d@%s", d->meta.node_id, directory);
-    for (int round = 0;; round++) {
-        if (!survey_look_at_raft(s, d->path, &l))
-            return EXIT_FINDING;
-        if (l.report.corrupt_count == 0)
-            return EXIT_OK;
-        *was_damaged = true;
-        if (round == RAFT_REPAIR_ROUNDS_MAX) {
-            fprintf(stderr, "fluxmq repair: %s: damage remains\n", l.directory);
-            return EXIT_FINDING;
-        }
-        if (raft_files_repair(&o, yes, print_raft_plan, &why) != ERR_NONE) {
-            fprintf(stderr, "fluxmq repair: stopped: %s\n", why.text);
-            return EXIT_FINDING;
-        }
-        if (!yes)
-            return EXIT_FINDING;
-    }
+    if (!survey_look_at_raft(s, d->path, &l))
+        return EXIT_FINDING;
+    if (l.report.corrupt_count == 0 && !raft_rebuild_has_note(s->env, l.directory, REPAIRING_NOTE))
+        return EXIT_OK;
+    *was_damaged = true;
+    if (cli_recover_repair(&r, &why))
+        return yes ? EXIT_OK : EXIT_FINDING;
+    fprintf(stderr, "fluxmq repair: stopped: %s\n", why.text);
+    return EXIT_FINDING;
 }
 
 static int repair_raft(struct survey *s, bool yes, bool *was_damaged)

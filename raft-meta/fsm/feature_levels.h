@@ -123,5 +123,7 @@
 /* If a live replica may have lost records, unclean.leader.election.enable elects no leader before
  * the logs have been compared (Q43). Below this level, the first live replica leads at once. */
 #define COMPARED_LOGS_LEVEL 14
+/* Nodes reserve the ids that lost metadata may have assigned (docs/internals/recovery.md). */
+#define RESERVED_IDS_LEVEL 14
 
 #endif

@@ -41,6 +41,8 @@ static MetaOutcome *apply_body(struct fsm_step *s, const MetaCommand *c)
         return fsm_set_configs(s, c->set_configs);
     case META_COMMAND__BODY_ALLOCATE_PRODUCER_IDS:
         return fsm_allocate_producer_ids(s, c->allocate_producer_ids);
+    case META_COMMAND__BODY_RESERVE_IDS:
+        return fsm_reserve_ids(s, c->reserve_ids);
     case META_COMMAND__BODY_UPDATE_FEATURES:
         return fsm_update_features(s, c->node, c->update_features);
     case META_COMMAND__BODY_PARTITION_CHANGE:

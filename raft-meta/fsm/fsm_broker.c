@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raft-meta/fsm/recovery.h"
+
 #define DIRECTORIES_MAX 256
 #define ENDPOINTS_MAX   64
 #define FEATURES_MAX    64
@@ -383,6 +385,11 @@ static void raise_epoch(struct fsm_step *s, const MetaUnfenceBroker__Epoch *e)
         return;
     n = *p;
     n.leader_epoch = e->leader_epoch;
+    /* Another recovery had jumped further, and may have used epochs that this log lacks (Q37). The
+     * partition goes on waiting for its replicas. */
+    if (partition_awaits_recovery(p) &&
+        image_feature(s->after, "fluxmq.version") >= RESERVED_IDS_LEVEL)
+        n.leader_epoch = n.recovering_epoch = e->leader_epoch + RECOVERY_EPOCH_JUMP;
     partition_store(s, &id, e->partition, &n);
 }
 

@@ -1,6 +1,7 @@
 /* raft-meta/fsm/fsm_cluster.c -- the cluster itself: its formation, features and producer ids. */
 #include "raft-meta/fsm/fsm_internal.h"
 
+#include "raft-meta/image/schema_table.h"
 #include "raft-meta/image/txn_table.h"
 
 #define FEATURE_NAME_MAX       255
@@ -188,4 +189,20 @@ MetaOutcome *fsm_allocate_producer_ids(struct fsm_step *s, const MetaAllocatePro
     o->value = next;
     o->count = count;
     return o;
+}
+
+/* Q37 */
+MetaOutcome *fsm_reserve_ids(struct fsm_step *s, const MetaReserveIds *c)
+{
+    struct schema_table *t = image_edit_schemas(s->after);
+    struct id_blocks lost;
+
+    if (image_feature(s->after, "fluxmq.version") < RESERVED_IDS_LEVEL ||
+        !id_blocks_load(&lost, c->lost_schema_blocks.data, c->lost_schema_blocks.len))
+        return outcome_new(ERR_INVALID_REQUEST, "These ids cannot be reserved.");
+    image_set_next_producer_id(s->after,
+                               MAX(image_next_producer_id(s->after), c->producer_id_floor));
+    t->id_floor = MAX(t->id_floor, c->schema_id_floor);
+    (void)id_blocks_merge(&t->lost_blocks, &lost);
+    return outcome_new(ERR_NONE, NULL);
 }

@@ -156,6 +156,7 @@ MetaOutcome *fsm_set_configs(struct fsm_step *s, const MetaSetConfigs *c);
 /* `node`: whose software the supported ranges are of. */
 MetaOutcome *fsm_update_features(struct fsm_step *s, int32_t node, const MetaUpdateFeatures *c);
 MetaOutcome *fsm_allocate_producer_ids(struct fsm_step *s, const MetaAllocateProducerIds *c);
+MetaOutcome *fsm_reserve_ids(struct fsm_step *s, const MetaReserveIds *c);
 
 /* `node`: who proposes it. */
 MetaOutcome *fsm_group_batch(struct fsm_step *s, int32_t node, const MetaGroupBatch *c);

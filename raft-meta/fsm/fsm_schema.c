@@ -119,16 +119,21 @@ void fsm_reserve_schema_ids(struct image *i)
 /* A recovery raises the counters of the contexts that it knows. The lost voters may have had
  * others, so a context that is new since then starts at the generation, which grows with the clock
  * (SR1). */
+int32_t fsm_schema_id_floor(const struct image *i)
+{
+    uint64_t generation = raft_id_generation(image_next_raft_id(i));
+    uint64_t floor =
+        generation > 0 ? MIN(generation + RECOVERY_EPOCH_JUMP, (uint64_t)INT32_MAX) : 0;
+
+    return MAX((int32_t)floor, image_schemas(i)->id_floor);
+}
+
 static int32_t last_id_of(const struct image *i, struct str context)
 {
     const struct schema_context *c = schema_table_context(image_schemas(i), context);
-    uint64_t generation = raft_id_generation(image_next_raft_id(i));
 
-    if (c != NULL)
-        return c->last_id;
-    return above_source(i, generation > 0
-                               ? (int32_t)MIN(generation + RECOVERY_EPOCH_JUMP, (uint64_t)INT32_MAX)
-                               : 0);
+    return c != NULL ? MAX(c->last_id, image_schemas(i)->id_floor)
+                     : above_source(i, fsm_schema_id_floor(i));
 }
 
 static bool is_same_schema(const struct stored_schema *a, const struct stored_schema *b)
@@ -156,7 +161,8 @@ static MetaOutcome *choose_id(const struct image *i, struct stored_schema *s)
         twin = schema_table_next_with_guid(t, &s->guid, s->context, NULL);
     if (twin == NULL && last_id_of(i, s->context) == INT32_MAX)
         return outcome_new(ERR_POLICY_VIOLATION, "The context has used up its schema ids.");
-    s->id = twin != NULL ? twin->id : last_id_of(i, s->context) + 1;
+    s->id =
+        twin != NULL ? twin->id : id_blocks_skip(&t->lost_blocks, last_id_of(i, s->context) + 1);
     if (MUTANT(91) && twin == NULL && s->id > 1 && !schema_table_schema(t, s->context, s->id - 1))
         s->id--;
     return NULL;

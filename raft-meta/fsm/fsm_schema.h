@@ -26,6 +26,9 @@
 /* A link begins to copy schemas. It raises the counters of all contexts by the gap. */
 void fsm_reserve_schema_ids(struct image *i);
 
+/* A new context assigns ids above this one. */
+int32_t fsm_schema_id_floor(const struct image *i);
+
 MetaOutcome *fsm_change_subject(struct fsm_step *s, const MetaChangeSubject *c);
 
 /* Lets `out` borrow from the message. The caller frees what this returns after the last use of

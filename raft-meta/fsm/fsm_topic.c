@@ -128,6 +128,10 @@ static void add_partition(struct fsm_step *s, const struct uuid *id, const int32
                                 .effective_min_isr = min_isr,
                                 .durable = durable};
 
+    /* Only an adopted log begins above epoch 0. Another copy of it may hold records that it lacks.
+     */
+    if (image_feature(s->after, "fluxmq.version") >= RESERVED_IDS_LEVEL)
+        p.recovering_epoch = leader_epoch;
     for (size_t i = 0; i < count; i++) {
         copy[i] = replicas[i];
         directories[i] = replica_home(s->after, replicas[i]);

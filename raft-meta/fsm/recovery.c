@@ -1,26 +1,33 @@
 /* raft-meta/fsm/recovery.c -- see recovery.h. */
 #include "raft-meta/fsm/recovery.h"
 
+#include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_internal.h"
 #include "raft-meta/fsm/fsm_link.h"
+#include "raft-meta/fsm/fsm_schema.h"
 #include "raft-meta/fsm/fsm_txn.h"
 #include "raft-meta/fsm/unclean_hold.h"
 #include "raft-meta/groups/group_reset.h"
 #include "raft-meta/image/schema_table.h"
 #include "raft-meta/image/txn_table.h"
 
-#define CLOCK_START_MS   INT64_C(1767225600000) /* 2026-01-01 */
-#define CLOCK_S_MAX      INT64_C(1000000000)
-#define COUNTER_PER_S    UINT64_C(1000000)
-#define EPOCH_MAX        (INT32_MAX - 100 * RECOVERY_EPOCH_JUMP) /* leaves room for elections */
-#define COUNTER_MAX      UINT64_C(9000000000000000) /* libraft's file names have 16 digits */
-#define FENCE_CAUSE_WAIT "the cluster was recovered, and this node has not registered since"
+#define CLOCK_START_MS     INT64_C(1767225600000) /* 2026-01-01 */
+#define CLOCK_S_MAX        INT64_C(1000000000)
+#define COUNTER_PER_S      UINT64_C(1000000)
+#define EPOCH_MAX          (INT32_MAX - 100 * RECOVERY_EPOCH_JUMP) /* leaves room for elections */
+#define COUNTER_MAX        UINT64_C(9000000000000000) /* libraft's file names have 16 digits */
+#define SPREAD_AGE_MS_MAX  (INT64_C(100) * 86400000)
+#define SPREAD_PER_ROOT_MS 300
+#define RANDOM_SPREAD_S    (1 << 24)
+#define FENCE_CAUSE_WAIT   "the cluster was recovered, and this node has not registered since"
 
 struct recovering {
     const struct recovery_options *o;
     const struct image *base;
     struct image *image;
-    uint64_t clock_s;
+    uint64_t clock_ms;        /* since CLOCK_START_MS */
+    uint64_t base_generation; /* the clock of the base's own recovery, in seconds; 0: none */
+    uint64_t random_s;        /* 0 unless the clock is behind */
     bool overflows;
 };
 
@@ -29,7 +36,27 @@ struct recovering {
  * A counter jumps by a fixed margin, and at least to a floor that grows with the wall clock. The
  * margin covers a base that is behind, whatever the clock says. The floor covers a backup that is
  * restored a second time, after the first restored cluster has used the values behind the margin.
+ *
+ * A link, an import or an earlier recovery can put a counter ahead of the clock. Its floor keeps
+ * that lead, so that the clock still tells two restores apart. The lead is rounded to whole
+ * margins, so that backups of slightly different ages share it.
  */
+
+static uint64_t clock_ms_at(int64_t unix_ms)
+{
+    return (uint64_t)MIN(MAX(unix_ms, CLOCK_START_MS) - CLOCK_START_MS, CLOCK_S_MAX * 1000);
+}
+
+static uint64_t lead_s(const struct recovering *r, uint64_t value_s)
+{
+    if (value_s < r->base_generation || MUTANT(222))
+        return 0;
+
+    uint64_t margins = (value_s - r->base_generation) / RECOVERY_EPOCH_JUMP;
+
+    /* The base's recovery may be recent. With two more margins, the floor is above the jump. */
+    return (margins + (r->base_generation > 0 ? 2 : 0)) * RECOVERY_EPOCH_JUMP;
+}
 
 static uint64_t jump(struct recovering *r, uint64_t value, uint64_t per_second, uint64_t most)
 {
@@ -39,7 +66,10 @@ static uint64_t jump(struct recovering *r, uint64_t value, uint64_t per_second, 
         r->overflows = true;
         return value;
     }
-    return MAX(value + margin, r->clock_s * per_second);
+
+    uint64_t floor = lead_s(r, value / per_second) * per_second + r->clock_ms * per_second / 1000;
+
+    return MAX(value + margin, MIN(floor, most));
 }
 
 static int32_t jump_epoch(struct recovering *r, int32_t epoch)
@@ -52,13 +82,24 @@ static uint64_t jump_counter(struct recovering *r, uint64_t counter)
     return jump(r, counter, COUNTER_PER_S, COUNTER_MAX);
 }
 
+struct recovery_floors recovery_floors_at(int64_t unix_ms)
+{
+    /* Recoveries lead the clock by whole margins. Half a margin more stays clear of them. */
+    uint64_t ms = clock_ms_at(unix_ms) + UINT64_C(1500) * RECOVERY_EPOCH_JUMP;
+
+    return (struct recovery_floors){.producer_id = (int64_t)(ms * (COUNTER_PER_S / 1000)),
+                                    .schema_id = (int32_t)(ms / 1000),
+                                    .leader_epoch = (int32_t)(ms / 1000)};
+}
+
 /* ---- voters and brokers ---- */
 
 static uint64_t replace_voters(struct recovering *r)
 {
     const struct voter_image *old = image_voter_of_node(r->base, r->o->node_id);
-    uint64_t last = MAX(raft_id_generation(image_next_raft_id(r->base)), r->o->generation);
-    struct voter_image own = {.raft_id = MAX(last + 1, r->clock_s) * RAFT_IDS_PER_GENERATION + 1,
+    uint64_t last = MAX(r->base_generation, r->o->generation);
+    struct voter_image own = {.raft_id =
+                                  MAX(last + 1, r->clock_ms / 1000) * RAFT_IDS_PER_GENERATION + 1,
                               .node_id = r->o->node_id,
                               .directory_id = r->o->directory_id,
                               /* The voter corrects its address when it has registered. */
@@ -237,9 +278,9 @@ static void abort_transaction(struct fsm_step *s, const struct txn_image *x)
 static void replace_producers(struct recovering *r, struct fsm_step *s)
 {
     const struct txn_table *before = image_txns(r->base);
+    uint64_t next = jump_counter(r, (uint64_t)image_next_producer_id(r->base));
 
-    image_set_next_producer_id(r->image,
-                               (int64_t)jump_counter(r, (uint64_t)image_next_producer_id(r->base)));
+    image_set_next_producer_id(r->image, (int64_t)(next + r->random_s * COUNTER_PER_S));
     for (const struct txn_image *old = txn_table_next(before, STR_NULL);
          old != NULL && !r->overflows; old = txn_table_next(before, old->id)) {
         if (old->state == TXN_ONGOING)
@@ -262,23 +303,58 @@ static void replace_producers(struct recovering *r, struct fsm_step *s)
 
 /* ---- schemas ---- */
 
-/* Records may name ids that only the lost voters knew. An import can have left a counter too high
- * to jump. That must not prevent the recovery, so such a context then assigns no more ids. */
+static uint64_t square_root(uint64_t n)
+{
+    uint64_t root = 0;
+
+    for (uint64_t bit = UINT64_C(1) << 31; bit != 0; bit >>= 1) {
+        if ((root | bit) * (root | bit) <= n)
+            root |= bit;
+    }
+    return root;
+}
+
+/* Clients can register more than one schema a second, but 31 bits allow no faster floor for good.
+ * So the ids also jump by the root of the base's age, which grows fast while the base is young. */
+static uint64_t schema_spread(const struct recovering *r)
+{
+    uint64_t base_ms = clock_ms_at(r->o->base_unix_ms);
+
+    if (base_ms == 0 || base_ms > r->clock_ms || MUTANT(223))
+        return r->random_s;
+    return r->random_s + SPREAD_PER_ROOT_MS *
+                             square_root(MIN(r->clock_ms - base_ms, (uint64_t)SPREAD_AGE_MS_MAX));
+}
+
+/* An import can have left a counter too high to jump. That must not prevent the recovery, so such a
+ * context then assigns no more ids. */
+static int32_t jump_schema_id(struct recovering *r, int32_t id)
+{
+    if (id > EPOCH_MAX - RECOVERY_EPOCH_JUMP)
+        return INT32_MAX;
+    return to_int32_checked(jump_epoch(r, id) + (int64_t)schema_spread(r));
+}
+
+/* Records may name ids that only the lost voters knew, also in contexts that the base lacks. */
 static void raise_schema_ids(struct recovering *r)
 {
     const struct schema_table *before = image_schemas(r->base);
+    struct schema_table *t = image_edit_schemas(r->image);
+    int16_t level = image_feature(r->base, "fluxmq.version");
+    /* The state machine starts a new context one margin above the generation, or higher. */
+    int32_t floor = jump_schema_id(r, MAX(fsm_schema_id_floor(r->base), RECOVERY_EPOCH_JUMP));
 
-    for (const struct schema_context *c = NULL;
-         (c = schema_table_next_context(before, c)) != NULL;) {
-        int32_t last_id =
-            c->last_id > EPOCH_MAX - RECOVERY_EPOCH_JUMP ? INT32_MAX : jump_epoch(r, c->last_id);
-
-        schema_table_put_context(image_edit_schemas(r->image),
-                                 &(struct schema_context){c->name, last_id});
-    }
+    if (level < SCHEMAS_LEVEL)
+        return;
+    if (level >= RESERVED_IDS_LEVEL)
+        t->id_floor = floor;
+    else
+        schema_table_put_context(t, &(struct schema_context){SCHEMA_CONTEXT_DEFAULT, floor});
+    for (const struct schema_context *c = NULL; (c = schema_table_next_context(before, c)) != NULL;)
+        schema_table_put_context(t,
+                                 &(struct schema_context){c->name, jump_schema_id(r, c->last_id)});
     /* A broker that kept running has cached lost schemas by their serials, which are revisions. */
-    if (image_feature(r->base, "fluxmq.version") >= SCHEMAS_LEVEL)
-        image_edit_schemas(r->image)->revision = jump_counter(r, before->revision);
+    t->revision = jump_counter(r, before->revision);
 }
 
 /* ---- the whole image ---- */
@@ -299,14 +375,30 @@ static enum err check_base(const struct image *base, struct errmsg *why)
     return ERR_NONE;
 }
 
+/* The clock never counts as earlier than a time that is known to have passed. Returns false if it
+ * is. Two recoveries may then get the same floors, so the ids are spread at random. */
+static bool set_clock(struct recovering *r)
+{
+    uint64_t generation = MAX(r->base_generation, r->o->generation);
+    uint64_t known_ms =
+        MAX(clock_ms_at(r->o->base_unix_ms), MIN(generation, (uint64_t)CLOCK_S_MAX) * 1000);
+
+    r->clock_ms = clock_ms_at(r->o->unix_ms);
+    if (r->clock_ms > 0 && r->clock_ms >= known_ms)
+        return true;
+    r->clock_ms = known_ms;
+    r->random_s = r->o->random % RANDOM_SPREAD_S;
+    return false;
+}
+
 enum err recovery_make(const struct image *base, const struct recovery_options *o,
                        struct recovery *out, struct errmsg *why)
 {
-    int64_t clock_s = (MAX(o->unix_ms, CLOCK_START_MS) - CLOCK_START_MS) / 1000;
-    struct recovering r = {.o = o, .base = base, .clock_s = (uint64_t)MIN(clock_s, CLOCK_S_MAX)};
+    struct recovering r = {
+        .o = o, .base = base, .base_generation = raft_id_generation(image_next_raft_id(base))};
     enum err e = check_base(base, why);
 
-    *out = (struct recovery){.image = NULL};
+    *out = (struct recovery){.clock_is_behind = !set_clock(&r)};
     if (e != ERR_NONE)
         return e;
 

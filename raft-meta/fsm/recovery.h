@@ -1,5 +1,5 @@
 /* raft-meta/fsm/recovery.h -- the image with which a cluster continues after it has lost its
- * quorum. `fluxmq repair --sole-voter` and `fluxmq metadata restore` both use it.
+ * quorum. `fluxmq repair` and `fluxmq metadata restore` both use it.
  *
  * The base image may be older than what the lost voters had committed. Three rules follow (Q37).
  *
@@ -14,6 +14,7 @@
  *     (raft-meta/quorum/raft_generation.h).
  *
  * The result is an ordinary image at the feature level of the base, so it needs no new format.
+ * docs/internals/recovery.md lists all counters.
  *
  * Thread: any. It does no I/O and reads no clock.
  */
@@ -53,6 +54,8 @@ struct recovery_options {
     uint64_t term;       /* the highest that is known */
     uint64_t generation; /* the highest that the node has heard of */
     int64_t unix_ms;
+    int64_t base_unix_ms; /* when the base was current; 0: unknown */
+    uint64_t random;      /* spreads the ids if the clock is evidently wrong */
     /* True: the other voters are lost together with their replicas. False: only their metadata is
      * known to be lost, so partitions wait for their replicas too. */
     bool other_voters_are_lost;
@@ -63,7 +66,15 @@ struct recovery_options {
 struct recovery {
     struct image *image; /* a reference, which the caller releases */
     uint64_t term, raft_id;
+    bool clock_is_behind; /* it shows a time before the base, or before an earlier recovery */
 };
+
+/* Where the counters continue if the logs are left and their metadata is not. */
+struct recovery_floors {
+    int64_t producer_id;
+    int32_t schema_id, leader_epoch;
+};
+struct recovery_floors recovery_floors_at(int64_t unix_ms);
 
 /* ERR_CONFIG: the base has no cluster, its fluxmq.version is too low, or a counter cannot jump. */
 MUST_USE enum err recovery_make(const struct image *base, const struct recovery_options *o,

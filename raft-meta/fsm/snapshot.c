@@ -71,6 +71,7 @@ static void put_cluster(struct encoder *e, const struct image *i)
 {
     MetaSnapshotRecord r = META_SNAPSHOT_RECORD__INIT;
     MetaSnapshotCluster c = META_SNAPSHOT_CLUSTER__INIT;
+    struct id_blocks lost = image_schemas(i)->lost_blocks;
     int32_t deleted_count = deleted_topics_count(image_deleted_topics(i));
     struct uuid *deleted = xcalloc((size_t)deleted_count + 1, sizeof *deleted);
 
@@ -83,6 +84,9 @@ static void put_cluster(struct encoder *e, const struct image *i)
     c.unclean_elections = image_unclean_elections(i);
     c.next_raft_id = image_next_raft_id(i);
     c.schemas_revision = image_schemas(i)->revision;
+    c.schema_id_floor = image_schemas(i)->id_floor;
+    if (!id_blocks_is_empty(&lost))
+        c.lost_schema_blocks = (ProtobufCBinaryData){sizeof lost.bits, lost.bits};
     r.body_case = META_SNAPSHOT_RECORD__BODY_CLUSTER;
     r.cluster = &c;
     put_record(e, &r);
@@ -553,10 +557,14 @@ static bool take_deleted_topics(struct snapshot_records *d, const ProtobufCBinar
 
 static bool take_cluster(struct snapshot_records *d, const MetaSnapshotCluster *c)
 {
-    if (c->next_producer_id < 0 || c->unclean_elections < 0)
+    if (c->next_producer_id < 0 || c->unclean_elections < 0 || c->schema_id_floor < 0)
         return bad(d, "a counter is negative");
     if (c->schemas_revision < image_schemas(d->image)->revision)
         return bad(d, "the revision of the schemas goes back");
+    if (!id_blocks_load(&image_edit_schemas(d->image)->lost_blocks, c->lost_schema_blocks.data,
+                        c->lost_schema_blocks.len))
+        return bad(d, "the set of lost schema ids has a wrong size");
+    image_edit_schemas(d->image)->id_floor = c->schema_id_floor;
     image_edit_schemas(d->image)->revision = c->schemas_revision;
     image_set_next_raft_id(d->image, c->next_raft_id);
     image_set_features_epoch(d->image, c->features_epoch);

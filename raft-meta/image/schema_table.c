@@ -404,6 +404,7 @@ void schema_table_put_context(struct schema_table *t, const struct schema_contex
     n->context = (struct schema_context){text_in_key(&n->item, c->name), c->last_id};
     if (schema_table_context(t, c->name) == NULL)
         t->bytes += CONTEXT_BYTES + c->name.len;
+    id_blocks_add(&t->used_blocks, c->last_id);
     pmap_put(&t->contexts, &n->item);
 }
 
@@ -479,6 +480,7 @@ void schema_table_put_schema(struct schema_table *t, const struct stored_schema 
     int32_t count = pmap_count(&t->schemas);
     struct key k;
 
+    id_blocks_add(&t->used_blocks, s->id);
     index_put(&t->guids, guid_key(&k, s), &n->item);
     for (int32_t i = 0; i < s->reference_count; i++)
         index_put(&t->referrers, key_of_reference(&k, s, i), &n->item);

@@ -13,6 +13,7 @@
 #ifndef FLUXMQ_RAFT_META_SCHEMA_TABLE_H
 #define FLUXMQ_RAFT_META_SCHEMA_TABLE_H
 
+#include "raft-meta/image/id_blocks.h"
 #include "raft-meta/image/pmap.h"
 #include "raft-meta/image/subject_key.h"
 
@@ -82,6 +83,13 @@ struct schema_table {
     uint64_t revision;                  /* rises with every change of the table */
     int64_t text_bytes;
     int64_t bytes; /* at least what it takes in a snapshot */
+    /* Lost metadata may have assigned the ids up to the floor, and those in the lost blocks. No
+     * context assigns them again, but they can be imported (Q37). */
+    int32_t id_floor;
+    struct id_blocks lost_blocks;
+    /* The blocks of all ids and counters that were put into the table. It is not stored, and may
+     * differ between nodes, so the state machine must not read it. */
+    struct id_blocks used_blocks;
 };
 
 struct schema_table schema_table_share(const struct schema_table *t);

@@ -314,7 +314,9 @@ enum err raft_rebuild_replace(struct env *env, const char *dir, const struct rec
         e = swap_in(env, dir, finished, r->raft_id - 1, why);
     if (e != ERR_NONE || (e = write_files(env, writing, r, why)) != ERR_NONE ||
         (e = rename_durably(env, writing, finished, why)) != ERR_NONE ||
-        (e = raft_rebuild_note_generation(env, dir, generation, why)) != ERR_NONE)
+        (e = raft_rebuild_note_generation(env, dir, generation, why)) != ERR_NONE ||
+        (e = swap_in(env, dir, finished, r->raft_id, why)) != ERR_NONE)
         return e;
-    return swap_in(env, dir, finished, r->raft_id, why);
+    e = raft_note_remove(env, dir, REPAIRING_NOTE, why);
+    return e == ERR_NOT_FOUND ? ERR_NONE : e;
 }

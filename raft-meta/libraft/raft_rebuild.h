@@ -20,6 +20,9 @@
 /* The notes of raft-meta/quorum/raft_generation.h. */
 #define GENERATION_NOTE "generation"
 #define SUPERSEDED_NOTE "superseded"
+/* A repair has discarded entries, and the recovery that must follow it is not complete. */
+#define REPAIRING_NOTE "repairing"
+#define IDS_NOTE       "ids" /* broker/cluster/id_note.h */
 
 struct raft_replay {
     struct image *image; /* a reference, which the caller releases */

@@ -25,10 +25,24 @@ void generation_init(struct generation *g, const struct raft_node *n)
     *g = (struct generation){.noted = raft_rebuild_noted_generation(n->o.env, n->raft_dir)};
 }
 
+static enum err check_no_repair(const struct raft_node *n, struct errmsg *why)
+{
+    if (!raft_rebuild_has_note(n->o.env, n->raft_dir, REPAIRING_NOTE))
+        return ERR_NONE;
+    if (!raft_rebuild_has_files(n->o.env, n->raft_dir) &&
+        !raft_rebuild_is_unfinished(n->o.env, n->raft_dir))
+        return raft_note_remove(n->o.env, n->raft_dir, REPAIRING_NOTE, why);
+    errmsg_set(why, "%s: `fluxmq repair` was interrupted. Run the same command again", n->dir);
+    return ERR_CONFIG;
+}
+
 enum err generation_check_start(const struct raft_node *n, struct errmsg *why)
 {
     char *text;
+    enum err e = check_no_repair(n, why);
 
+    if (e != ERR_NONE)
+        return e;
     if (raft_rebuild_is_unfinished(n->o.env, n->raft_dir)) {
         errmsg_set(why,
                    "%s: `fluxmq repair --sole-voter` or `fluxmq metadata restore` was interrupted. "
@@ -36,9 +50,7 @@ enum err generation_check_start(const struct raft_node *n, struct errmsg *why)
                    n->dir);
         return ERR_CONFIG;
     }
-
-    enum err e = raft_note_read(n->o.env, n->raft_dir, SUPERSEDED_NOTE, &text, why);
-
+    e = raft_note_read(n->o.env, n->raft_dir, SUPERSEDED_NOTE, &text, why);
     free(text); /* only the existence of the note counts */
     if (e != ERR_NONE && e != ERR_CORRUPT)
         return e == ERR_NOT_FOUND ? ERR_NONE : e;
