@@ -12,7 +12,7 @@
 
 /* ---- notes ---- */
 
-static const char *const note_names[] = {"voters", "cutting", "retired"};
+static const char *const note_names[] = {"voters", "cutting", "retired", "ids"};
 
 static bool note_is_damaged(const struct raft_files_options *o, const char *name)
 {
