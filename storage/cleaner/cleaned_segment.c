@@ -315,7 +315,7 @@ enum err cleaned_segment_swap(struct cleaned_segment *c, int64_t last_base_offse
         e = sync_swap(c->log, why); /* K6 */
     if (e == ERR_NONE)
         e = complete(c, last_base_offset, why);
-    if (e != ERR_NONE) /* K7; `structure` is still held, so no other change can come between */
+    if (e != ERR_NONE) /* K7; `upkeep` is still held, so no truncation can come between */
         log_failed(c->log, ERR_IO, why);
     else
         log_descriptors_close(c->log, c->segment);

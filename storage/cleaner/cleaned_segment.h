@@ -40,7 +40,7 @@ MUST_USE enum err cleaned_segment_add(struct cleaned_segment *c, const struct re
 MUST_USE enum err cleaned_segment_finish(struct cleaned_segment *c, struct errmsg *why);
 
 /* Puts the finished segment in the place of the log's segments whose base offsets lie between its
- * own and `last_base_offset`. The caller holds `structure`. ERR_IO must take the log offline; after
+ * own and `last_base_offset`. The caller is upkeep (U2). ERR_IO must take the log offline; after
  * any other error the log is unchanged. */
 MUST_USE enum err cleaned_segment_swap(struct cleaned_segment *c, int64_t last_base_offset,
                                        struct errmsg *why);

@@ -8,6 +8,7 @@
 #include "storage/cleaner/due.h"
 #include "storage/cleaner/segment_scan.h"
 #include "storage/log/recovery.h"
+#include "storage/log/log_locks.h"
 
 #define BUFFER_BYTES_MAX ((size_t)64 << 20)
 /* Delete horizons make records a little longer, and a segment's positions have 31 bits. */
@@ -149,7 +150,7 @@ static void take_inputs(struct round *r, struct log *l, struct cleanable *part) 
     r->merged_entries_max = (uint64_t)l->config.segment_index_bytes / 12;
 }
 
-/* Syncs the producer snapshot at the limit (K10), and reads it. Under `structure`. */
+/* Syncs the producer snapshot at the limit (K10), and reads it. As upkeep. */
 static enum err read_producers(struct round *r)
 {
     char name[SEGMENT_NAME_SIZE], path[LOG_PATH_MAX];
@@ -178,7 +179,7 @@ static enum err plan(struct round *r, struct cleanable *part)
 {
     struct log *l = r->log;
 
-    mutex_lock(&l->structure);
+    log_lock_upkeep(l);
 
     enum err e = check_log(r);
 
@@ -191,7 +192,7 @@ static enum err plan(struct round *r, struct cleanable *part)
     }
     if (e == ERR_NONE && r->input_count > 0)
         e = read_producers(r);
-    mutex_unlock(&l->structure);
+    log_unlock_upkeep(l);
     if (e == ERR_NO_DESCRIPTORS)
         log_dir_crowded(l->dir);
     return e == ERR_AGAIN || e == ERR_NO_DESCRIPTORS ? ERR_CLOSED : e;
@@ -425,7 +426,7 @@ static enum err swap(struct round *r)
 {
     struct log *l = r->log;
 
-    mutex_lock(&l->structure);
+    log_lock_upkeep(l);
 
     struct cleaned_state state = log_cleaned_state(l);
     enum err e = check_log(r);
@@ -439,7 +440,7 @@ static enum err swap(struct round *r)
     if (e == ERR_NONE)
         e = cleaned_segment_swap(&r->output, r->inputs[r->group_end - 1].segment->base_offset,
                                  &r->progress.why);
-    mutex_unlock(&l->structure);
+    log_unlock_upkeep(l);
     if (e == ERR_NONE)
         r->space_waits_left = SPACE_WAITS_MAX;
     return e;
@@ -485,7 +486,7 @@ static enum err finish(struct round *r)
     struct log *l = r->log;
     const struct batch_filter *f = &r->filter;
 
-    mutex_lock(&l->structure);
+    log_lock_upkeep(l);
 
     struct cleaned_state state = log_cleaned_state(l);
     enum err e = check_log(r);
@@ -508,7 +509,7 @@ static enum err finish(struct round *r)
         if (observer.on_start_offset != NULL)
             observer.on_start_offset(observer.ctx, l);
     }
-    mutex_unlock(&l->structure);
+    log_unlock_upkeep(l);
     return e;
 }
 

@@ -6,6 +6,7 @@
 
 #include "protocol/base/mutant.h"
 #include "storage/dir/log_manager.h"
+#include "storage/log/log_locks.h"
 
 /* A folder that was deleted or set aside, until no checkpoint names it. */
 struct left_name {
@@ -603,10 +604,10 @@ static void set_aside(struct log_manager *m, struct log *l)
     log_warn(m->logger, "storage",
              "%s is a stray partition: the cluster metadata does not assign it to this node", name);
     take_out_of_table(m, l);
-    mutex_lock(&l->structure);
+    log_lock_files(l);
     log_wait_for_openers(l);
     log_dir_set_folder_aside(l->dir, name, "-stray", KEPT);
-    mutex_unlock(&l->structure);
+    log_unlock_files(l);
     let_go(l);
 }
 
@@ -776,10 +777,10 @@ void log_manager_delete(struct log_manager *m, struct log *l)
     mutex_unlock(&l->lock);
     give_up_witness(l);
     log_name(l, folder);
-    mutex_lock(&l->structure); /* nobody makes files in it any more */
+    log_lock_files(l); /* nobody makes files in it any more */
     log_wait_for_openers(l);
     log_dir_set_folder_aside(l->dir, folder, "-delete", l->config.file_delete_delay_ms);
-    mutex_unlock(&l->structure);
+    log_unlock_files(l);
     log_kick(l);
     log_leave_lists(l);
     log_unref(l); /* the table's */

@@ -4,6 +4,7 @@
 
 #include "storage/dir/clean_state.h"
 #include "storage/dir/log_manager.h"
+#include "storage/log/log_locks.h"
 
 #define SYNCS_EACH_MAX 32 /* unsynced logs at a stop; more are synced as one */
 
@@ -99,9 +100,9 @@ static void stop_dir(struct log_dir *d, struct log **all, size_t count)
 static void leave_owner(struct log *l)
 {
     mutex_lock(&l->sync_lock);
-    mutex_lock(&l->structure);
+    log_lock_files(l);
     log_observe(l, &(struct log_observer){.ctx = NULL});
-    mutex_unlock(&l->structure);
+    log_unlock_files(l);
     mutex_unlock(&l->sync_lock);
 }
 

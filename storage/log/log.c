@@ -31,6 +31,9 @@ struct log *log_new(struct log_dir *dir, const struct log_identity *id,
     l->written_max = INT64_MAX;     /* by the life before, for all we know */
     l->written_high_watermark = l->cut_soon = INT64_MAX;
     mutex_init(&l->sync_lock, dir->env);
+    mutex_init(&l->upkeep, dir->env);
+    mutex_init(&l->naming, dir->env);
+    mutex_init(&l->storing_cleaned, dir->env);
     mutex_init(&l->structure, dir->env);
     mutex_init(&l->opening, dir->env);
     mutex_init(&l->lock, dir->env);
@@ -59,6 +62,7 @@ void log_unref(struct log *l)
     leader_epochs_deinit(&l->epochs);
     producer_state_deinit(&l->producers);
     free(l->hints);
+    free(l->deferred_snapshot.bytes);
     log_forget_producers(l, -1);
     for (int i = 0; i < l->older_cut_count; i++)
         free(l->older_cuts[i]);
@@ -68,6 +72,9 @@ void log_unref(struct log *l)
     mutex_deinit(&l->lock);
     mutex_deinit(&l->opening);
     mutex_deinit(&l->structure);
+    mutex_deinit(&l->storing_cleaned);
+    mutex_deinit(&l->naming);
+    mutex_deinit(&l->upkeep);
     mutex_deinit(&l->sync_lock);
     l->dir->calls->unref_manager(l->dir->manager);
     free(l->folder);

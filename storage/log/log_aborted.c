@@ -6,6 +6,7 @@
 #include "protocol/base/mutant.h"
 #include "storage/log/log_cleaning.h"
 #include "storage/log/recovery.h"
+#include "storage/log/log_locks.h"
 
 struct aborted_file {
     uint8_t *bytes; /* NULL: there is no file */
@@ -69,10 +70,25 @@ static enum err sync_index(struct log *l, struct segment *s, struct errmsg *why)
 
     if (e != ERR_NONE)
         return e;
+
+    bool paused = log_pause_upkeep(l);
+
     e = file_sync(f, why);
+    log_resume_upkeep(l, paused);
     file_unref(f);
     s->aborted->unsynced = e != ERR_NONE;
     return e;
+}
+
+bool log_aborted_needs_sync(const struct log *l, int64_t offset)
+{
+    for (int i = 0; i < l->segment_count && l->segments[i]->base_offset < offset; i++) {
+        const struct txn_index *x = l->segments[i]->aborted;
+
+        if (x != NULL && (x->unsynced || x->count > x->stored_count))
+            return true;
+    }
+    return false;
 }
 
 enum err log_aborted_sync(struct log *l, int64_t offset, struct txn_index_sum **sums,

@@ -18,6 +18,8 @@ MUST_USE enum err log_aborted_store(struct log *l, struct segment *s, struct err
  * Sets *sums (malloc'ed) and *count for the snapshot at that offset, also after an error. */
 MUST_USE enum err log_aborted_sync(struct log *l, int64_t offset, struct txn_index_sum **sums,
                                    uint32_t *count, struct errmsg *why);
+/* Whether that would sync a file. `offset` is the base offset of a segment. */
+bool log_aborted_needs_sync(const struct log *l, int64_t offset);
 
 /* ---- recovery: load, replay, correct ---- */
 

@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "storage/log/log_internal.h"
+#include "storage/log/log_locks.h"
 
 /* Who reads on finds this much checked ahead of need: one visit to the pool for several reads. */
 #define CHECK_AHEAD_BYTES ((uint64_t)4 << 20)
@@ -278,7 +279,7 @@ enum err log_judge(struct log *l, struct segment *s, struct errmsg *why)
     struct errmsg what = {""};
     enum err e = ERR_AGAIN;
 
-    mutex_lock(&l->structure);
+    log_lock_files(l);
     mutex_lock(&l->lock);
     bool there = is_there(l, s) && !l->closed && !l->stopping;
 
@@ -290,7 +291,7 @@ enum err log_judge(struct log *l, struct segment *s, struct errmsg *why)
         l->room_closed = false;
         mutex_unlock(&l->lock);
     }
-    mutex_unlock(&l->structure);
+    log_unlock_files(l);
     if (e == ERR_CORRUPT)
         errmsg_set(why, "%020lld.log: %s", (long long)s->base_offset, what.text);
     else if (e != ERR_NONE)

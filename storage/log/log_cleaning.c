@@ -4,6 +4,7 @@
 
 #include "storage/format/gaps_state.h"
 #include "storage/log/log_internal.h"
+#include "storage/log/log_locks.h"
 
 int64_t log_cleaned_offset(const struct log *l)
 {
@@ -103,28 +104,40 @@ enum err log_load_cleaned(struct log *l, struct errmsg *why)
 
 enum err log_store_cleaned(struct log *l, const struct cleaned_state *s, struct errmsg *why)
 {
+    mutex_lock(&l->storing_cleaned);
+
+    bool paused = log_pause_upkeep(l);
     int slot = log_dir_io_begin(l->dir);
     enum err e = cleaned_state_write(l->env, l->folder, s, why);
 
     log_dir_io_end(l->dir, slot);
-    if (e != ERR_NONE)
-        return e;
     mutex_lock(&l->lock);
-    set_stored(l, s);
+    if (e == ERR_NONE)
+        set_stored(l, s);
     mutex_unlock(&l->lock);
-    return ERR_NONE;
+    mutex_unlock(&l->storing_cleaned);
+    log_resume_upkeep(l, paused);
+    return e;
 }
 
 enum err log_store_wanted_cleaned(struct log *l, struct errmsg *why)
 {
     mutex_lock(&l->lock);
-    struct cleaned_state s = l->cleaning.stored;
     bool wanted = log_cleaned_is_wanted(l);
+
+    mutex_unlock(&l->lock);
+    if (!wanted)
+        return ERR_NONE;
+    /* A write of the cleaner ends first. Its next one cannot begin without `structure`. */
+    mutex_lock(&l->storing_cleaned);
+    mutex_lock(&l->lock);
+    struct cleaned_state s = l->cleaning.stored;
 
     s.touched_offset = MAX(s.touched_offset, l->cleaning.touched_wanted);
     s.began_under_offset = l->cleaning.began_under_wanted;
     mutex_unlock(&l->lock);
-    return wanted ? log_store_cleaned(l, &s, why) : ERR_NONE;
+    mutex_unlock(&l->storing_cleaned);
+    return log_store_cleaned(l, &s, why);
 }
 
 enum err log_lower_cleaned(struct log *l, int64_t offset, struct errmsg *why)

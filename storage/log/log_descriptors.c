@@ -45,7 +45,7 @@ static bool is_written(const struct log *l, const struct segment *s) REQUIRES(l-
 {
     if (is_unsynced(s))
         return true;
-    return s == log_active(l) && (l->working || l->room_closed ||
+    return s == log_active(l) && (l->working || l->upkeep_working || l->room_closed ||
                                   (s->file != NULL && file_ready_end(s->file) > s->size_bytes));
 }
 

@@ -3,8 +3,11 @@
  *
  * Locks, outermost first:
  *   log.sync_lock  one sync or write-back at a time; held across disk waits, pool threads only
+ *   log.upkeep     background work that releases `structure` across its syncs; see log_locks.h
+ *   log.naming     a sync writes files by name, so the directory must keep its own
  *   log.structure  one structural change at a time (grow, roll, store indexes, trim, delete,
  *                  truncate, recover); held across disk waits, so only pool threads take it
+ *   log.storing_cleaned  one write of fluxmq-cleaned at a time
  *   log.opening, and then descriptor_share.lock
  *   log.lock       short; the log's fields
  *   log_dir.lock   short; lists of logs
@@ -63,6 +66,7 @@ enum log_work {
     LOG_WORK_REST = 16,         /* sync, give back, close: 30 s of silence */
     LOG_WORK_REPORT_OFFLINE = 32,
     LOG_WORK_DISCARD_CUT = 64, /* what recovery had cut, of a replica that is in sync */
+    LOG_WORK_SNAPSHOT = 128,   /* log.deferred_snapshot */
 };
 
 /* Why a log waits for a syncer; the greater one counts. */
@@ -73,7 +77,7 @@ enum sync_need {
 };
 
 /* What a log knows about compaction; see log_cleaning.h. The fields that are not atomic belong to
- * log.lock, and `stored` is changed only under log.structure. */
+ * log.lock, and `stored` is changed only under log.storing_cleaned. */
 struct log_cleaning {
     struct cleaned_state stored;                    /* what fluxmq-cleaned holds */
     _Atomic int64_t cleaned_offset, touched_offset; /* the same, for readers without the lock */
@@ -125,7 +129,10 @@ struct log {
     _Atomic(const char *) offline; /* NULL: whole */
 
     struct mutex sync_lock;
-    struct mutex structure;
+    struct mutex upkeep, naming, structure, storing_cleaned;
+    /* These two belong to `structure`. */
+    bool may_pause;                          /* its holder is upkeep */
+    struct producers_then deferred_snapshot; /* of a roll; upkeep writes it */
     /* One opener of segments: whoever appends has a segment that is open, and by then nobody may be
      * looking at how long its file was before. Across disk waits; after `structure`. */
     struct mutex opening;
@@ -160,7 +167,9 @@ struct log {
     unsigned no_space_epoch; /* log_dir.space_epoch in which there was no room; 0: there is */
     unsigned work;           /* enum log_work wanted */
     bool working;            /* the job is queued or runs */
-    bool room_closed;        /* a structural change is under way: appends wait */
+    unsigned upkeep_work;    /* these two are the same for upkeep_job */
+    bool upkeep_working;
+    bool room_closed; /* a structural change is under way: appends wait */
     bool roll_wanted;
     bool recovering;      /* log_recover() runs */
     bool truncating;      /* the recovery point stays where the truncation put it */
@@ -203,7 +212,7 @@ struct log {
     int64_t reached;    /* known to have been published before this start, -1: there was no log */
     bool found_offline; /* by this start */
     uint64_t dirty_since_ns; /* 0: all synced */
-    struct job job;
+    struct job job, upkeep_job;
 
     /* ---- under the manager's or the directory's lock ---- */
     struct hmap_node by_id;
@@ -359,7 +368,7 @@ MUST_USE enum err log_remove_file(struct log *l, int64_t base_offset, const char
 void log_discard_file(struct log *l, int64_t base_offset, const char *suffix);
 /* partition.metadata and the names that lead to it are on stable storage when it returns, as must
  * be before any number that is written down says that the log held records (D3); the folder itself
- * is synced by then. Under `structure`. */
+ * is synced by then. Under `upkeep` or `naming`. */
 MUST_USE enum err log_sync_identity(struct log *l, struct errmsg *why);
 /* Syncs everything below log_end_offset and moves the recovery point; reports to the observer. */
 void log_sync(struct log *l);
@@ -394,7 +403,8 @@ MUST_USE enum err log_remove_path(struct log *l, const char *path, struct errmsg
 void log_discard_stray(struct log *l, int64_t offset);
 bool log_is_synced(const struct log *l) REQUIRES(l->lock);
 void log_store_tails(struct log *l);
-void log_make_room_or_refuse(struct log *l); /* under `structure` */
+void log_write_deferred_snapshot(struct log *l); /* under `upkeep` and `structure` */
+void log_make_room_or_refuse(struct log *l);     /* under `structure` */
 /* log_cut_files.c */
 bool log_cut_is_due(const struct log *l) REQUIRES(l->lock);
 void log_discard_cut(struct log *l);
@@ -402,6 +412,7 @@ void log_discard_cut(struct log *l);
 enum order { OLDEST_FIRST, YOUNGEST_FIRST };
 MUST_USE enum err log_remove_segments(struct log *l, struct segment **gone, int count,
                                       enum order order, int64_t spared, struct errmsg *why);
+/* Under `structure`, or during recovery. */
 MUST_USE enum err log_sync_folder(struct log *l, struct errmsg *why);
 
 /* ---- log_cleaning.c: [pool], under `structure` and without `lock`, except for the first ---- */

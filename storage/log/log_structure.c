@@ -6,6 +6,7 @@
 #include "storage/format/gaps_state.h"
 #include "storage/log/log_aborted.h"
 #include "storage/log/log_internal.h"
+#include "storage/log/log_locks.h"
 
 /* ---- files ---- */
 
@@ -400,14 +401,39 @@ void log_discard_stray(struct log *l, int64_t offset)
         log_warn(l->logger, "storage", "%s", why.text);
 }
 
-/* The snapshot of the producers at the roll, and the end of one that a clean stop left. */
-static void snapshot_at_roll(struct log *l, int64_t base, const uint8_t *bytes, size_t size,
+void log_write_deferred_snapshot(struct log *l)
+{
+    struct producers_then s = l->deferred_snapshot;
+    struct errmsg why = {""};
+
+    l->deferred_snapshot.bytes = NULL;
+    if (s.bytes != NULL && !l->closed && log_offline_reason(l) == NULL)
+        log_failed(l, log_write_snapshot(l, s.offset, s.bytes, s.size, &why), &why);
+    free(s.bytes);
+}
+
+/* Writes the producer snapshot of a roll, frees `bytes`, and removes the snapshot of a clean stop.
+ * If .txnindex files must be synced first (S15), upkeep writes it, so that no append waits. Only
+ * one snapshot is deferred at a time, which bounds the memory. */
+static void snapshot_at_roll(struct log *l, int64_t base, uint8_t *bytes, size_t size,
                              int64_t stray)
 {
     struct errmsg why = {""};
 
-    if (bytes != NULL)
+    if (bytes != NULL && l->deferred_snapshot.bytes == NULL && !l->stopping &&
+        log_aborted_needs_sync(l, base)) {
+        l->deferred_snapshot = (struct producers_then){base, bytes, size};
+        mutex_lock(&l->lock);
+        log_want(l, LOG_WORK_SNAPSHOT);
+        mutex_unlock(&l->lock);
+    } else if (bytes != NULL) {
+        bool may_pause = l->may_pause;
+
+        l->may_pause = false; /* no other roll may begin inside this one */
         log_failed(l, log_write_snapshot(l, base, bytes, size, &why), &why);
+        l->may_pause = may_pause;
+        free(bytes);
+    }
     if (stray >= 0 && stray != base)
         log_discard_stray(l, stray);
 }
@@ -462,7 +488,6 @@ enum err log_roll(struct log *l, uint64_t want, struct errmsg *why)
 
     /* Appends go on; what follows is behind them. */
     snapshot_at_roll(l, base, snapshot, snapshot_size, stray);
-    free(snapshot);
     if (old != NULL) {
         trim_sealed(l, old, old_file);
         segment_unref(old);
@@ -830,7 +855,7 @@ static void report_offline(struct log *l)
     wake_waiters(l);
 }
 
-static void do_upkeep(struct log *l, unsigned work)
+static void tend_active_segment(struct log *l, unsigned work)
 {
     struct errmsg why = {""};
 
@@ -838,14 +863,61 @@ static void do_upkeep(struct log *l, unsigned work)
         return;
     if ((work & LOG_WORK_STORE_INDEXES) && log_active(l) != NULL)
         log_failed(l, log_store_indexes(l, log_active(l), &why), &why);
-    if (work & LOG_WORK_DELETE_BELOW)
-        (void)log_delete_below_start(l);
     if (work & LOG_WORK_GIVE_BACK)
         give_back(l);
+}
+
+static void do_upkeep(struct log *l, unsigned work)
+{
+    if (log_offline_reason(l) != NULL || l->closed || l->stopping)
+        return;
+    if (work & LOG_WORK_DELETE_BELOW)
+        (void)log_delete_below_start(l);
     if (work & LOG_WORK_DISCARD_CUT)
         log_discard_cut(l);
     if (work & LOG_WORK_REST)
         log_rest(l);
+}
+
+static void run_upkeep(struct job *j)
+{
+    struct log *l = CONTAINER_OF(j, struct log, upkeep_job);
+
+    for (;;) {
+        mutex_lock(&l->lock);
+        unsigned work = l->upkeep_work;
+
+        l->upkeep_work = 0;
+        l->upkeep_working = work != 0;
+        mutex_unlock(&l->lock);
+        if (work == 0)
+            break;
+        log_lock_upkeep(l); /* which does LOG_WORK_SNAPSHOT */
+        do_upkeep(l, work);
+        log_unlock_upkeep(l);
+        log_kick(l);
+    }
+    log_unref(l);
+}
+
+/* U3. Work that syncs also stays off the threads that serve the appends of other logs. */
+static void pass_to_upkeep(struct log *l, unsigned work)
+{
+    const unsigned syncing = LOG_WORK_DELETE_BELOW | LOG_WORK_SNAPSHOT;
+
+    work &= syncing | LOG_WORK_DISCARD_CUT | LOG_WORK_REST;
+    if (work == 0)
+        return;
+    mutex_lock(&l->lock);
+    bool submit = !l->upkeep_working;
+
+    l->upkeep_work |= work;
+    l->upkeep_working = true;
+    mutex_unlock(&l->lock);
+    if (!submit)
+        return;
+    log_ref(l)->upkeep_job.work = run_upkeep;
+    env_pool_submit(l->env, (work & syncing) != 0 ? JOB_LONG : JOB_SHORT, &l->upkeep_job);
 }
 
 void log_work(struct job *j)
@@ -870,8 +942,9 @@ void log_work(struct job *j)
 
         bool lacks_space = (work & LOG_WORK_ROOM) && !make_room(l, false);
 
-        do_upkeep(l, work);
+        tend_active_segment(l, work);
         mutex_unlock(&l->structure);
+        pass_to_upkeep(l, work);
         if (lacks_space) /* it takes the `structure` of other logs, so ours must be free */
             log_space_reclaim(l, give_back_if_in_use, log_make_room_or_refuse);
     }

@@ -3,6 +3,7 @@
 
 #include "protocol/base/mutant.h"
 #include "storage/log/log_internal.h"
+#include "storage/log/log_locks.h"
 
 /* ---- syncing ---- */
 
@@ -176,14 +177,17 @@ static enum err sync_set(struct log *l, struct sync_set *set, struct errmsg *why
     }
     e = MUTANT(20) ? ERR_NONE : e;
     if (e == ERR_NONE && (set->epochs.size > 0 || set->directory || set->metadata)) {
+        mutex_lock(&l->naming);
+        /* A roll or a deletion that the set covers must have changed its names first. */
         mutex_lock(&l->structure);
+        mutex_unlock(&l->structure); /* U1 */
 
         int slot = log_dir_io_begin(l->dir);
 
         if (!l->closed)
             e = sync_names(l, set, why);
         log_dir_io_end(l->dir, slot);
-        mutex_unlock(&l->structure);
+        mutex_unlock(&l->naming);
     }
     return e;
 }
@@ -289,13 +293,13 @@ void log_sync(struct log *l)
 void log_close_files(struct log *l)
 {
     atomic_store(&l->active, false);
-    mutex_lock(&l->structure);
+    log_lock_upkeep(l);
     log_rest(l); /* stores the indexes, which the sync then covers */
-    mutex_unlock(&l->structure);
+    log_unlock_upkeep(l);
     log_sync(l);
-    mutex_lock(&l->structure);
+    log_lock_upkeep(l);
     log_rest(l);
-    mutex_unlock(&l->structure);
+    log_unlock_upkeep(l);
 }
 
 /* ---- a clean stop ---- */
@@ -328,11 +332,11 @@ static void snapshot_at_stop(struct log *l)
 
 bool log_stop_writing(struct log *l)
 {
-    mutex_lock(&l->structure); /* a change that began before the stop ends first */
+    log_lock_files(l); /* a change that began before the stop ends first */
     mutex_lock(&l->lock);
     l->stopping = true;
-    bool busy =
-        l->in_active || l->dirty_since_ns != 0 || l->metadata_dirty || l->working || l->syncing;
+    bool busy = l->in_active || l->dirty_since_ns != 0 || l->metadata_dirty || l->working ||
+                l->upkeep_working || l->syncing;
     /* Clients may have seen a start whose deletions are still to be made. The clean state knows it,
      * but a log that is not part of that has the checkpoint alone. */
     bool unsettled = l->cut_kept && l->settled_start < l->start_offset;
@@ -348,7 +352,7 @@ bool log_stop_writing(struct log *l)
     bool unsynced = busy && (!log_is_synced(l) || l->metadata_dirty || l->directory_dirty);
 
     mutex_unlock(&l->lock);
-    mutex_unlock(&l->structure);
+    log_unlock_files(l);
     return unsynced && log_offline_reason(l) == NULL;
 }
 

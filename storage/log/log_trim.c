@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "storage/log/log_internal.h"
+#include "storage/log/log_locks.h"
 
 static bool move_file(struct log *l, int64_t base_offset, const char *suffix, const char *trash)
 {
@@ -85,6 +86,7 @@ enum err log_sync_folder(struct log *l, struct errmsg *why)
 
     log_path(l, "", path);
 
+    bool paused = log_pause_upkeep(l);
     int slot = log_dir_io_begin(l->dir);
     enum err e;
 
@@ -92,6 +94,7 @@ enum err log_sync_folder(struct log *l, struct errmsg *why)
         e = dir_sync(l->env, path, why);
     } while (log_descriptors_awaited(l, e));
     log_dir_io_end(l->dir, slot);
+    log_resume_upkeep(l, paused);
     return e;
 }
 
@@ -149,7 +152,14 @@ static enum err keep_identity(struct log *l, bool names_changed, struct errmsg *
 
     enum err e = names_changed || moved ? log_sync_folder(l, why) : ERR_NONE;
 
-    return e == ERR_NONE && moved ? log_sync_identity(l, why) : e;
+    if (e != ERR_NONE || !moved)
+        return e;
+
+    bool paused = log_pause_upkeep(l);
+
+    e = log_sync_identity(l, why);
+    log_resume_upkeep(l, paused);
+    return e;
 }
 
 int log_delete_below_start(struct log *l)
@@ -214,10 +224,11 @@ void log_settle_start(struct log *l)
 {
     if (is_settled(l))
         return;
-    mutex_lock(&l->structure);
+    log_lock_upkeep(l);
     if (!is_settled(l))
         (void)log_delete_below_start(l);
-    mutex_unlock(&l->structure);
+    log_unlock_upkeep(l);
+    log_kick(l);
     if (!is_settled(l))
         log_sync(l);
 }
@@ -298,7 +309,7 @@ int log_maintain(struct log *l, int64_t offset_limit, int64_t now_unix_ms)
 {
     int count = 0;
 
-    mutex_lock(&l->structure);
+    log_lock_upkeep(l);
     if (log_offline_reason(l) == NULL && !l->closed && !l->stopping) {
         mutex_lock(&l->lock);
         int64_t start = retained_start(l, offset_limit, now_unix_ms);
@@ -315,7 +326,7 @@ int log_maintain(struct log *l, int64_t offset_limit, int64_t now_unix_ms)
         if (moved)
             tell_start(l);
     }
-    mutex_unlock(&l->structure);
+    log_unlock_upkeep(l);
     log_kick(l);
     return count;
 }

@@ -4,6 +4,7 @@
 
 #include "protocol/base/mutant.h"
 #include "storage/log/log_internal.h"
+#include "storage/log/log_locks.h"
 
 /* A truncation waits for readers about as long as a slow disk would take to copy the segment. */
 #define PATIENCE_NS_PER_BYTE 8
@@ -626,7 +627,7 @@ enum err log_truncate(struct log *l, int64_t offset)
 
     if (offset < 0)
         return ERR_OFFSET_OUT_OF_RANGE;
-    mutex_lock(&l->structure);
+    log_lock_files(l);
     bool nothing = offset >= log_end_offset(l);
     bool may = begin_cut(l, nothing);
 
@@ -653,7 +654,7 @@ enum err log_truncate(struct log *l, int64_t offset)
         cut_deinit(&c);
         end_cut(l, e, &why);
     }
-    mutex_unlock(&l->structure);
+    log_unlock_files(l);
     log_kick(l);
     return !may || e != ERR_NONE ? ERR_KAFKA_STORAGE_ERROR : ERR_NONE;
 }
@@ -719,7 +720,7 @@ enum err log_restart(struct log *l, int64_t offset, const uint8_t *producers, si
 
     if (offset < 0)
         return ERR_OFFSET_OUT_OF_RANGE;
-    mutex_lock(&l->structure);
+    log_lock_files(l);
     bool may = begin_cut(l, false);
 
     if (may) {
@@ -744,7 +745,7 @@ enum err log_restart(struct log *l, int64_t offset, const uint8_t *producers, si
         end_cut(l, e, &why);
         log_dir_start_moved(l->dir);
     }
-    mutex_unlock(&l->structure);
+    log_unlock_files(l);
     log_kick(l);
     return !may || e != ERR_NONE ? ERR_KAFKA_STORAGE_ERROR : ERR_NONE;
 }

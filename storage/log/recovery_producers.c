@@ -7,6 +7,7 @@
 #include "storage/log/log_aborted.h"
 #include "storage/log/log_internal.h"
 #include "storage/log/recovery.h"
+#include "storage/log/log_locks.h"
 
 static enum err replay_segment(struct replay *p, struct segment *s, struct errmsg *why)
 {
@@ -269,7 +270,11 @@ static enum err sync_snapshot(struct log *l, int64_t offset, bool *sound, struct
     e = file_open(l->env, path, 0, &f, why);
     if (e != ERR_NONE)
         return e;
+
+    bool paused = log_pause_upkeep(l);
+
     e = file_sync(f, why);
+    log_resume_upkeep(l, paused);
     file_unref(f);
     return e;
 }
@@ -307,6 +312,9 @@ static enum err remake_snapshot(struct log *l, int64_t offset, struct errmsg *wh
 enum err log_keep_producers(struct log *l, int64_t offset, struct errmsg *why)
 {
     bool sound;
+
+    log_write_deferred_snapshot(l);
+
     enum err e = sync_snapshot(l, offset, &sound, why);
 
     if (e != ERR_NONE || sound)

@@ -34,6 +34,7 @@ MUTANTS = {
     87: ("a producer's last marker goes", "cleaner_round", "the_last_marker_of_a_producer_stays"),
     88: ("a swap ignores retention", "cleaner_fault", "a_round_goes_on_after_retention"),
     235: ("a lost segment counts as a gap", "recovery_gaps", "a_copy_of_kafkas_log_ends_at_the_loss"),
+    236: ("the cleaner blocks appends while it syncs", "log_locks", "appends_pass_the_cleaners_syncs"),
 }
 
 

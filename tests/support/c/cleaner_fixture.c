@@ -86,6 +86,7 @@ void cleaner_fixture_roll(struct cleaner_fixture *c)
     CHECK(log_roll(l, 0, &why) == ERR_NONE);
     l->room_closed = false;
     mutex_unlock(&l->structure);
+    log_kick(l);
 }
 
 struct round *cleaner_fixture_begin(struct cleaner_fixture *c)

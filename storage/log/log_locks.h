@@ -1,0 +1,31 @@
+/* storage/log/log_locks.h -- lets background work sync a log's files while appends go on.
+ *
+ * An append that needs preallocation or a roll waits for `structure`. *Upkeep* is the work that
+ * syncs although no append needs it to: compaction, retention, DeleteRecords and some snapshots.
+ *
+ * Invariants
+ *  U1  Neither upkeep nor log_sync() holds `structure` across a sync.
+ *  U2  Upkeep holds `upkeep` throughout. While it has paused, the log can only grow, roll and store
+ *      indexes. No segment is removed, replaced or closed, and the directory keeps its name.
+ *  U3  The job that makes space for appends never waits for `upkeep`.
+ *
+ * Thread: pool threads.
+ */
+#ifndef FLUXMQ_STORAGE_LOG_LOCKS_H
+#define FLUXMQ_STORAGE_LOG_LOCKS_H
+
+#include "storage/log/log_internal.h"
+
+/* Excludes every other change of the log's files, for a truncation, a deletion or a stop. */
+void log_lock_files(struct log *l) ACQUIRE(l->structure);
+void log_unlock_files(struct log *l) RELEASE(l->structure);
+
+void log_lock_upkeep(struct log *l) ACQUIRE(l->structure);
+void log_unlock_upkeep(struct log *l) RELEASE(l->structure);
+
+/* These two bracket a sync under `structure`. If the caller is upkeep, that lock is free between
+ * them. The second takes the result of the first. */
+MUST_USE bool log_pause_upkeep(struct log *l);
+void log_resume_upkeep(struct log *l, bool paused);
+
+#endif

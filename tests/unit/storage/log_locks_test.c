@@ -1,0 +1,213 @@
+/* Appends go on while background work syncs (U1 to U3).
+ *
+ * Each sync is held until two appends have completed, of which one needs a roll and one needs
+ * preallocation. They run on the thread of the sync, so a lock that they would wait for is found at
+ * once.
+ */
+#include <pthread.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include "storage/log/log_internal.h"
+#include "storage/os/disk_posix.h"
+#include "tests/support/c/cleaner_fixture.h"
+
+#define BATCH_BYTES 100000
+
+static struct cleaner_fixture *holding; /* NULL: syncs are not held */
+static int held_syncs, blocking_syncs;
+static struct file_ops file_ops;
+static const struct file_ops *real_file_ops;
+
+static void on_room(struct log_room_waiter *w)
+{
+    list_node_init(&w->node);
+}
+
+/* Only the threads that serve appends run meanwhile. */
+static void append(struct log_fixture *f)
+{
+    struct iobuf *buf = log_fixture_batch(&(struct batch_spec){.value_bytes = BATCH_BYTES});
+    struct log_room_waiter w = {.ready = on_room};
+    struct log_append_result result;
+    struct record_batch b;
+    enum err e;
+
+    assert_int_equal(record_batch_parse(buf->ptr, buf->len, &b), ERR_NONE);
+    while ((e = log_append(f->log, &b, iobuf_bytes(buf), 0, f->t.unix_ms, &result)) == ERR_AGAIN) {
+        log_wait_for_room(f->log, buf->len, &w);
+        assert_true(test_env_run_job(&f->t, JOB_SHORT));
+    }
+    assert_int_equal(e, ERR_NONE);
+    iobuf_unref(buf);
+}
+
+static void hold_sync(void)
+{
+    struct cleaner_fixture *c = holding;
+
+    if (c == NULL)
+        return;
+
+    pthread_mutex_t *structure = (pthread_mutex_t *)c->f.log->structure.storage;
+
+    if (pthread_mutex_trylock(structure) != 0) {
+        blocking_syncs++;
+        return;
+    }
+    assert_int_equal(pthread_mutex_unlock(structure), 0);
+    holding = NULL;
+    c->f.log->roll_wanted = true;
+    append(&c->f);
+    append(&c->f);
+    held_syncs++;
+    holding = c;
+}
+
+static enum err sync_file(struct file *f, struct errmsg *why)
+{
+    hold_sync();
+    return real_file_ops->sync(f, why);
+}
+
+static enum err sync_directory(struct env *env, const char *path, struct errmsg *why)
+{
+    hold_sync();
+    return disk_posix_ops.dir_sync(env, path, why);
+}
+
+static enum err open_file(struct env *env, const char *path, unsigned flags, struct file **out,
+                          struct errmsg *why)
+{
+    enum err e = disk_posix_ops.open(env, path, flags, out, why);
+
+    if (e == ERR_NONE) {
+        real_file_ops = (*out)->ops;
+        file_ops = *real_file_ops;
+        file_ops.sync = sync_file;
+        (*out)->ops = &file_ops;
+    }
+    return e;
+}
+
+/* Writes two rolled segments, and holds all syncs from then on. */
+static void begin(struct cleaner_fixture *c)
+{
+    c->f.t.disk.open = open_file;
+    c->f.t.disk.dir_sync = sync_directory;
+    cleaner_fixture_put(c, "a=1", .producer_id = 7);
+    cleaner_fixture_roll(c);
+    cleaner_fixture_put(c, "a=2", .producer_id = 7, .sequence = 1);
+    cleaner_fixture_roll(c);
+    c->f.t.pool_at_once = false;
+    held_syncs = blocking_syncs = 0;
+    holding = c;
+}
+
+/* The appended records begin at `offset`, and must survive a crash. */
+static void end(struct cleaner_fixture *c, int syncs_least, int64_t offset)
+{
+    holding = NULL;
+    c->f.t.pool_at_once = true;
+    (void)test_env_run(&c->f.t);
+    assert_int_equal(blocking_syncs, 0);
+    assert_true(held_syncs >= syncs_least);
+    log_fixture_crash(&c->f);
+    log_fixture_open(&c->f);
+    assert_int_equal(log_fixture_read(&c->f, offset, INT64_MAX, 1 << 20), 2 * held_syncs);
+}
+
+static void appends_pass_the_cleaners_syncs(void **state)
+{
+    struct cleaner_fixture *c = *state;
+
+    begin(c);
+    assert_int_equal(cleaner_fixture_finish(c, cleaner_fixture_begin(c)), ROUND_DONE);
+    end(c, 14, 2);
+    assert_int_equal(log_cleaned_offset(c->f.log), 2);
+    assert_int_equal(c->f.log->segments[0]->next_offset, 2);
+}
+
+static void appends_pass_the_syncs_of_retention(void **state)
+{
+    struct cleaner_fixture *c = *state;
+
+    begin(c);
+    c->f.config.cleanup_delete = true;
+    c->f.config.retention_bytes = 0;
+    log_configure(c->f.log, &c->f.config);
+    assert_int_equal(log_maintain(c->f.log, 2, c->f.t.unix_ms), 2);
+    end(c, 3, 2);
+}
+
+static void appends_pass_the_syncs_of_delete_records(void **state)
+{
+    struct cleaner_fixture *c = *state;
+
+    begin(c);
+    assert_int_equal(log_advance_start(c->f.log, 2), ERR_NONE);
+    (void)test_env_run(&c->f.t);
+    end(c, 3, 2);
+    assert_int_equal(log_start_offset(c->f.log), 2);
+}
+
+static void appends_pass_the_sync_of_names_and_epochs(void **state)
+{
+    struct cleaner_fixture *c = *state;
+
+    begin(c);
+    log_sync(c->f.log);
+    assert_int_equal(log_durable_end_offset(c->f.log), 2);
+    end(c, 5, 2);
+}
+
+static void roll_after_an_abort(struct cleaner_fixture *c)
+{
+    cleaner_fixture_put(c, "b=1", .producer_id = 8, .attributes = RECORD_BATCH_TRANSACTIONAL);
+    cleaner_fixture_end_transaction(c, 8, false);
+    cleaner_fixture_roll(c);
+}
+
+static void appends_pass_the_sync_of_aborted_transactions(void **state)
+{
+    struct cleaner_fixture *c = *state;
+
+    begin(c);
+    roll_after_an_abort(c);
+    (void)test_env_run(&c->f.t);
+    assert_true(log_fixture_exists(&c->f, "00000000000000000004.snapshot"));
+    end(c, 2, 4);
+}
+
+static void a_deferred_snapshot_does_not_outlive_a_truncation(void **state)
+{
+    struct cleaner_fixture *c = *state;
+
+    begin(c);
+    holding = NULL;
+    roll_after_an_abort(c);
+    assert_int_equal(log_truncate(c->f.log, 2), ERR_NONE);
+    (void)test_env_run(&c->f.t);
+    assert_false(log_fixture_exists(&c->f, "00000000000000000004.snapshot"));
+    end(c, 0, 2);
+}
+
+int main(void)
+{
+#define TEST(fn)                                                                                   \
+    cmocka_unit_test_setup_teardown(fn, cleaner_fixture_setup, cleaner_fixture_teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(appends_pass_the_cleaners_syncs),
+        TEST(appends_pass_the_syncs_of_retention),
+        TEST(appends_pass_the_syncs_of_delete_records),
+        TEST(appends_pass_the_sync_of_names_and_epochs),
+        TEST(appends_pass_the_sync_of_aborted_transactions),
+        TEST(a_deferred_snapshot_does_not_outlive_a_truncation),
+    };
+
+    cmocka_set_test_filter(getenv("FLUXMQ_TEST"));
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
