@@ -149,6 +149,13 @@ void drills_adapt_plan(struct plan *p)
     p->checkpoint_ms = 60000;
 }
 
+/* A segment costs up to six syncs: its four files, and its directory twice. If a log rolled faster
+ * than that, its unsynced segments would pile up without end, and no bound could hold. */
+const char *drills_segment_ms(const struct plan *p, const char *wanted)
+{
+    return drills_have_slow_disks(p) ? "2000" : wanted;
+}
+
 /* ---- the drills ---- */
 
 static void stay_calm(struct drills *d, uint64_t ns)

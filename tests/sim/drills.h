@@ -12,6 +12,8 @@
 /* Gives a plan with slow disks the timers and segment sizes that such disks can keep up with. */
 void drills_adapt_plan(struct plan *p);
 bool drills_have_slow_disks(const struct plan *p);
+/* The segment.ms of a compacted topic that would have `wanted` on fast disks. */
+const char *drills_segment_ms(const struct plan *p, const char *wanted);
 /* Call this before the first connection is made. */
 void drills_prepare_network(struct run *r);
 /* Runs on the driver, while clients work that do not move leaders or change the voters. */

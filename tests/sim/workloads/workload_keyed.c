@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "tests/sim/checkers/watch.h"
+#include "tests/sim/drills.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/outage.h"
 #include "tests/sim/workloads/keyed.h"
@@ -26,7 +27,8 @@ void keyed_begin(struct client *c)
     settings[1] = (struct topic_setting){"delete.retention.ms", PICK(c, "0", "100", "1000")};
     settings[2] = (struct topic_setting){"min.cleanable.dirty.ratio", PICK(c, "0", "0.1", "0.5")};
     settings[3] = (struct topic_setting){"min.compaction.lag.ms", PICK(c, "0", "0", "200")};
-    settings[4] = (struct topic_setting){"segment.ms", PICK(c, "200", "500", "2000")};
+    settings[4] = (struct topic_setting){
+        "segment.ms", drills_segment_ms(&c->run->plan, PICK(c, "200", "500", "2000"))};
     settings[5] = (struct topic_setting){"retention.bytes", has_retention ? "12000" : "-1"};
     k->partition_count = 1 + (int32_t)client_chance(c, 0.3);
     k->key_count = 4 + (int)client_below(c, KEYED_KEYS_MAX - 3);

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "tests/sim/checkers/watch.h"
+#include "tests/sim/drills.h"
 #include "tests/sim/workloads/txn_producer.h"
 #include "tests/sim/workloads/workload_txn.h"
 
@@ -234,9 +235,9 @@ static struct member *choose_member(struct client *c)
 
 void txn_begin(struct client *c)
 {
-    static const struct topic_setting compacted[] = {
+    const struct topic_setting compacted[] = {
         {"cleanup.policy", "compact"},
-        {"segment.ms", "400"},
+        {"segment.ms", drills_segment_ms(&c->run->plan, "400")},
         {"min.cleanable.dirty.ratio", "0.01"},
         {"delete.retention.ms", "500"},
     };
