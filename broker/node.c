@@ -32,6 +32,7 @@
 #include "broker/registry/registry.h"
 #include "broker/registry/schema_cache.h"
 #include "broker/replicas/partition_metrics.h"
+#include "broker/replicas/salvage_rules.h"
 #include "broker/replicas/scrubber.h"
 #include "broker/replicas/transitions.h"
 #include "broker/security/sasl_service.h"
@@ -92,6 +93,16 @@ static enum log_claim claim_folder(void *ctx, const struct log_identity *id, str
 
     image_unref(i);
     return claim;
+}
+
+static enum salvage_cause stray_cause(void *ctx, const struct salvage_manifest *m)
+{
+    struct node *n = ctx;
+    struct image *i = image_slot_acquire(&n->images);
+    enum salvage_cause cause = salvage_rules_stray_cause(i, n->config->node_id, m);
+
+    image_unref(i);
+    return cause;
 }
 
 static void start_failed(void *ctx, enum err e, const char *why)
@@ -538,6 +549,7 @@ static enum err open_logs(struct node *n, struct errmsg *why)
         .write_back_unit_bytes = n->private->options.write_back_unit_bytes,
         .incarnation = *membership_incarnation(n->private->membership),
         .open_logs_max = n->private->options.descriptors / 4,
+        .stray_cause = stray_cause,
         .high_watermark = high_watermark,
         .ctx = n,
     };

@@ -194,11 +194,17 @@ static bool may_lose_committed(const struct followed *p)
     return p->log.last_epoch < p->follow.recovering_epoch;
 }
 
+/* Whether no leader has compared our records with its own since an unclean election. */
+static bool is_unconfirmed(const struct followed *p)
+{
+    return !is_empty(p) && may_lose_committed(p) &&
+           p->log.confirmed_epoch < p->follow.recovering_epoch;
+}
+
 /* The leader decides about F12, so that it never admits to the ISR a log that is then dropped. */
 static struct follower_cleaning cleaning_of(const struct followed *p)
 {
-    bool unconfirmed = !is_empty(p) && may_lose_committed(p) &&
-                       p->log.confirmed_epoch < p->follow.recovering_epoch;
+    bool unconfirmed = is_unconfirmed(p);
 
     return (struct follower_cleaning){
         .cleaned_offset = p->log.cleaned_offset,
@@ -856,13 +862,15 @@ static bool has_missed_tombstones(const struct followed *p)
            log->removal_offset > MAX(log->log_end_offset + MUTANT(54), log->began_under_offset);
 }
 
+/* `agrees`: the leader has just found that our log is a prefix of its history. */
 static void restart_at(struct replica_fetcher *f, struct followed *p, int64_t offset,
-                       const struct fetch_part *records)
+                       const struct fetch_part *records, bool agrees)
 {
     struct fetch_effect *e = hand_out(f, p, FETCH_EFFECT_RESTART);
 
     e->offset = offset;
     e->missed_tombstones = has_missed_tombstones(p);
+    e->salvage_epoch = is_unconfirmed(p) && !agrees ? p->follow.recovering_epoch : 0;
     e->below_high_watermark =
         offset < p->log.high_watermark && !is_empty(p) && !p->begins_anew && !e->missed_tombstones;
     if (records != NULL) {
@@ -880,10 +888,10 @@ static void restart_at(struct replica_fetcher *f, struct followed *p, int64_t of
 
 /* Begins anew where the leader's log does, which drops all that we have (F4). */
 static void start_over(struct replica_fetcher *f, struct followed *p, int64_t start, enum err err,
-                       uint64_t now_ns)
+                       bool agrees, uint64_t now_ns)
 {
     if (start >= p->log.high_watermark || is_empty(p) || may_lose_committed(p))
-        restart_at(f, p, start, NULL);
+        restart_at(f, p, start, NULL, agrees);
     else
         stand_back(f, p, FETCH_TROUBLE_HIGH_WATERMARK, err, false, now_ns);
 }
@@ -894,11 +902,12 @@ static void take_out_of_range(struct replica_fetcher *f, struct followed *p,
                               const struct fetch_part *part, uint64_t now_ns)
 {
     int64_t start = part->log_start_offset;
+    bool agrees = part->diverging_epoch >= 0 && part->diverging_end_offset == p->log.log_end_offset;
 
     if (start < 0 || (is_empty(p) && start == p->log.log_end_offset)) /* there we are already */
         stand_back(f, p, FETCH_TROUBLE_LEADER, part->err, true, now_ns);
     else
-        start_over(f, p, start, part->err, now_ns);
+        start_over(f, p, start, part->err, agrees, now_ns);
 }
 
 static bool passes_with_metadata(enum err e)
@@ -971,7 +980,7 @@ static void take_records(struct replica_fetcher *f, struct followed *p,
     }
     p->leader_high_watermark = part->high_watermark;
     if (has_missed_tombstones(p)) {
-        restart_at(f, p, part->log_start_offset, NULL);
+        restart_at(f, p, part->log_start_offset, NULL, !p->begins_anew);
         return;
     }
     if (part->records_size > 0) { /* whoever got something stands behind the others */
@@ -981,7 +990,7 @@ static void take_records(struct replica_fetcher *f, struct followed *p,
     }
     if (first_offset < p->log.log_end_offset || wants_producers(p)) {
         /* A compacted log may begin with a gap, in which a consumer is not out of range. */
-        restart_at(f, p, MIN(first_offset, p->log.log_end_offset), part);
+        restart_at(f, p, MIN(first_offset, p->log.log_end_offset), part, false);
         return;
     }
 
@@ -1185,7 +1194,7 @@ void replica_fetcher_on_epoch_end(struct replica_fetcher *f, const struct fetch_
     bool below = target < p->log.high_watermark;
 
     if (target < p->diverging_start) { /* it has nothing that we have */
-        start_over(f, p, p->diverging_start, ERR_NONE, now_ns);
+        start_over(f, p, p->diverging_start, ERR_NONE, false, now_ns);
         return;
     }
     if (below && !may_lose_committed(p)) {
@@ -1193,7 +1202,7 @@ void replica_fetcher_on_epoch_end(struct replica_fetcher *f, const struct fetch_
         return;
     }
     if (target < p->log.log_start_offset) {
-        restart_at(f, p, target, NULL);
+        restart_at(f, p, target, NULL, false);
         return;
     }
 
@@ -1201,6 +1210,8 @@ void replica_fetcher_on_epoch_end(struct replica_fetcher *f, const struct fetch_
 
     e->offset = target;
     e->below_high_watermark = below;
+    /* A follower learns of the high watermark late, so records above it may be committed too. */
+    e->salvage_epoch = may_lose_committed(p) ? p->follow.recovering_epoch : 0;
     f->stats.truncations++;
     f->stats.truncations_below_high_watermark += below;
 }

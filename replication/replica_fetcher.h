@@ -267,6 +267,9 @@ struct fetch_effect {
     int32_t epoch;          /* FIND_EPOCH */
     bool missed_tombstones; /* RESTART: the reason is F11 */
     bool below_high_watermark;
+    /* TRUNCATE, RESTART: the epoch of the unclean election because of which the dropped records
+     * must be salvaged (F14), or 0. */
+    int32_t salvage_epoch;
     bool throttled; /* TAKE: its bytes count for the quota */
     enum fetch_trouble trouble;
     enum err err;

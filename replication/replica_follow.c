@@ -5,6 +5,7 @@
 #include "protocol/base/mutant.h"
 #include "replication/replica_internal.h"
 #include "storage/log/log_cleaning.h"
+#include "storage/log/log_salvage.h"
 
 bool replica_following(struct replica *r, struct replica_following *out)
 {
@@ -219,8 +220,9 @@ enum err replica_cut(struct replica *r, const struct replica_cut *c)
         e = log_save_checkpoints(r->log);
     unsaved = e != ERR_NONE;
     if (e == ERR_NONE)
-        e = c->restart ? log_restart(r->log, c->offset, c->producers, c->producers_size)
-                       : log_truncate(r->log, c->offset);
+        e = c->restart ? log_restart_salvaging(r->log, c->offset, c->producers, c->producers_size,
+                                               c->salvage)
+                       : log_truncate_salvaging(r->log, c->offset, c->salvage);
     end_cut(r, unsaved);
     return e;
 }

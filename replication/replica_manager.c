@@ -735,6 +735,9 @@ static enum err check_divergence(struct replica *r, const struct replica_read *q
         out->diverging_epoch = epoch;
         out->diverging_end_offset = end;
     } else if (may_differ_by_cleaning(r, q)) {
+        /* The follower learns that the logs agree up to its end, so it need not salvage (F14). */
+        out->diverging_epoch = epoch;
+        out->diverging_end_offset = q->log.offset;
         return ERR_OFFSET_OUT_OF_RANGE;
     }
     return ERR_NONE;

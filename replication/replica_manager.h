@@ -221,6 +221,7 @@ struct replica_cut {
     bool restart;             /* drop everything, begin at `offset` */
     const uint8_t *producers; /* with `restart`: as for log_restart() */
     size_t producers_size;
+    const struct salvage_order *salvage; /* NULL: the dropped records are not kept */
 };
 /* [pool] log_truncate() or log_restart(). Meanwhile the replica neither leads nor takes. When
  * `offset` is below the high watermark that goes back first, on the disk too: a restart would else

@@ -451,6 +451,9 @@ const struct config_key config_broker_keys[] = {
     WORKS("log.roll.jitter.ms", LONG, NULL, "", "segment.jitter.ms", DYNAMIC,
           "Default of segment.jitter.ms of topics."),
     WORKS("log.roll.ms", LONG, NULL, "", "segment.ms", DYNAMIC, "Default of segment.ms of topics."),
+    WORKS("log.salvage.retention.ms", LONG, "604800000", "[-1,]", NULL, OURS | DYNAMIC,
+          "How long a node keeps the records that `fluxmq salvage list` shows. With -1, or while "
+          "log.cleanup.paused is true, they do not expire."),
     WORKS("log.segment.bytes", INT, "1073741824", "[1048576,]", "segment.bytes", DYNAMIC,
           "Default of segment.bytes of topics."),
     WORKS("log.segment.delete.delay.ms", LONG, "60000", "[0,]", "file.delete.delay.ms", DYNAMIC,

@@ -8,6 +8,8 @@
 #include "broker/network/peer_link.h"
 #include "protocol/wire/fetch_tags.h"
 #include "protocol/wire/frame.h"
+#include "protocol/base/mutant.h"
+#include "storage/log/log_salvage.h"
 
 /* Records that wait for room in their logs; beyond it they are fetched again. */
 #define RETAINED_BYTES_MAX ((size_t)32 * 1024 * 1024)
@@ -424,6 +426,8 @@ static void work_cut(struct job *j)
 {
     struct cut *c = CONTAINER_OF(j, struct cut, job);
     struct fetch_effect *e = &c->effect;
+    struct salvage_order order = {.cause = SALVAGE_ELECTION, .cause_epoch = e->salvage_epoch};
+    bool salvages = e->salvage_epoch > 0 && !MUTANT(210);
 
     c->err = replica_cut(c->replica, &(struct replica_cut){
                                          .leader_epoch = e->leader_epoch,
@@ -431,6 +435,7 @@ static void work_cut(struct job *j)
                                          .restart = e->kind == FETCH_EFFECT_RESTART,
                                          .producers = e->producers,
                                          .producers_size = e->producers_size,
+                                         .salvage = salvages ? &order : NULL,
                                      });
     log_expect_cut(replica_log(c->replica), INT64_MAX);
     if (c->err == ERR_NONE && e->records_size > 0)
@@ -504,6 +509,9 @@ static enum job_class class_of_cut(const struct fetch_effect *e, struct replica 
 
     bool lacks = v.log_start_offset == v.log_end_offset || e->offset > v.log_end_offset;
 
+    /* A replica that salvages records is not in the ISR, and may copy half a segment. */
+    if (e->salvage_epoch > 0 && e->offset < v.log_end_offset)
+        return JOB_LONG;
     return e->kind == FETCH_EFFECT_RESTART && lacks ? JOB_LONG : JOB_SHORT;
 }
 

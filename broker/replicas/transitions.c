@@ -7,6 +7,7 @@
 #include "broker/network/worker.h"
 #include "broker/replicas/fetchers.h"
 #include "broker/replicas/follower_token.h"
+#include "broker/replicas/salvage_rules.h"
 #include "broker/replicas/truncation_order.h"
 #include "broker/config/config_keys.h"
 #include "broker/config/topic_settings_cache.h"
@@ -194,13 +195,38 @@ static void configure_replica(struct replica *r, int32_t partition, const struct
                .as_follower = rules->followers != NULL && rules->followers[partition]});
 }
 
-static void drop_partition(struct node *n, const struct uuid *topic_id, int32_t partition)
+/* Whether a replica that a reassignment removes may hold records that an unclean election dropped,
+ * because no leader has compared it since (F14). */
+static bool may_be_last_copy(struct node *n, struct log *l, const struct partition_image *old,
+                             const struct partition_image *new)
+{
+    if (new == NULL || new->recovering_epoch == 0 || log_start_offset(l) == log_end_offset(l) ||
+        log_latest_epoch(l) >= new->recovering_epoch)
+        return false;
+
+    const struct log_identity *id = log_identity(l);
+    struct replica *r = replica_manager_find(n->replicas, &id->topic_id, id->partition);
+    struct fetch_log_view view = {.confirmed_epoch = -1};
+
+    if (r != NULL)
+        (void)replica_fetch_view(r, &view);
+    replica_unref(r);
+    return old->recovering_epoch != new->recovering_epoch ||
+           view.confirmed_epoch < new->recovering_epoch;
+}
+
+static void drop_partition(struct node *n, const struct uuid *topic_id, int32_t partition,
+                           const struct partition_image *old, const struct partition_image *new)
 {
     struct log *l = log_manager_find(n->logs, topic_id, partition);
+    bool is_kept = l != NULL && may_be_last_copy(n, l, old, new);
 
     replica_manager_remove(n->replicas, topic_id, partition);
     if (l != NULL) {
-        log_manager_delete(n->logs, l);
+        if (is_kept)
+            log_manager_keep_as_stray(n->logs, l);
+        else
+            log_manager_delete(n->logs, l);
         log_unref(l);
     }
 }
@@ -350,7 +376,7 @@ static void change_topic(struct node *n, const struct transition *x, const struc
         if (new != NULL && replica_index(new, me) >= 0)
             follow_partition(n, x, after, p, x->before != NULL && !was_here, &rules);
         else if (was_here)
-            drop_partition(n, topic_id, p);
+            drop_partition(n, topic_id, p, old, new);
     }
     drop_rules(&rules);
 }
@@ -448,6 +474,10 @@ static void carry_out(struct node *n, const struct transition *x)
         set_throttles(n, x->after);
         config_cleaner(n->config, x->after, &cleaner);
         log_manager_configure_cleaner(n->logs, &cleaner);
+        log_manager_salvage_configure(
+            n->logs, cleaner.is_paused
+                         ? -1
+                         : config_number(n->config, x->after, "log.salvage.retention.ms"));
         if (cleaner.is_paused)
             log_warn(n->logger, "node",
                      "log.cleanup.paused is true, so retention and compaction free no disk space. "
@@ -564,6 +594,13 @@ static void queue_truncations(struct transitions *t) REQUIRES(t->lock)
     enqueue(t, x);
 }
 
+static enum salvage_review review_salvage(void *ctx, const struct salvage_manifest *m)
+{
+    const struct transition *x = ctx;
+
+    return salvage_rules_review(x->before, x->after, m);
+}
+
 static void work(struct job *j)
 {
     struct transitions *t = CONTAINER_OF(j, struct transitions, job);
@@ -577,6 +614,8 @@ static void work(struct job *j)
             truncate_some(t, x);
         else
             carry_out(t->owner, x);
+        if (x->everything || x->topic_count > 0)
+            log_manager_salvage_review(t->owner->logs, review_salvage, x);
         transition_free(x);
         mutex_lock(&t->lock);
         t->done++;

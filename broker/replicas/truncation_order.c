@@ -1,7 +1,9 @@
 #include "broker/replicas/truncation_order.h"
 
+#include "protocol/base/mutant.h"
 #include "raft-meta/image/link_table.h"
 #include "storage/log/log_cleaning.h"
+#include "storage/log/log_salvage.h"
 
 #define SLICE_NS UINT64_C(100000000)
 
@@ -45,13 +47,18 @@ static bool truncate_replica(struct node *n, const struct image *i, struct repli
 
     replica_look(r, &before);
 
+    struct salvage_order salvage = {.cause = SALVAGE_LINK,
+                                    .cause_epoch = order_of(i, l).truncation_epoch};
     struct replica_cut cut = {.leader_epoch = before.leader_epoch,
-                              .offset = order_of(i, l).truncation_offset};
+                              .offset = order_of(i, l).truncation_offset,
+                              .salvage = MUTANT(213) ? NULL : &salvage};
 
     if (!must_restart(l, cut.offset))
         e = replica_cut(r, &cut);
     if (e == ERR_NONE && must_restart(l, cut.offset)) { /* a cleaner may have run until now */
-        cut = (struct replica_cut){.leader_epoch = before.leader_epoch, .restart = true};
+        salvage.from_offset = cut.offset;               /* the source has the records below */
+        cut.offset = 0;
+        cut.restart = true;
         e = replica_cut(r, &cut);
     }
     log_expect_cut(l, INT64_MAX);

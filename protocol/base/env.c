@@ -397,6 +397,14 @@ enum err disk_rename(struct env *env, const char *from, const char *to, struct e
     return env->disk->rename(env, from, to, why);
 }
 
+enum err disk_link(struct env *env, const char *from, const char *to, struct errmsg *why)
+{
+    if (env->disk->link != NULL)
+        return env->disk->link(env, from, to, why);
+    errmsg_set(why, "%s: this disk has no hard links", from);
+    return ERR_IO;
+}
+
 enum err disk_unlink(struct env *env, const char *path, struct errmsg *why)
 {
     return env->disk->unlink(env, path, why);

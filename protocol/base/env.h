@@ -330,6 +330,8 @@ MUST_USE enum err disk_mkdir(struct env *env, const char *path,
                              struct errmsg *why); /* and parents */
 MUST_USE enum err disk_rename(struct env *env, const char *from, const char *to,
                               struct errmsg *why);
+/* Gives a file a second name. It fails across file systems, and on those without hard links. */
+MUST_USE enum err disk_link(struct env *env, const char *from, const char *to, struct errmsg *why);
 MUST_USE enum err disk_unlink(struct env *env, const char *path, struct errmsg *why);
 MUST_USE enum err disk_rmdir(struct env *env, const char *path, struct errmsg *why); /* if empty */
 /* A symbolic link inside the tree is removed, and its target is left alone. */
@@ -435,6 +437,8 @@ struct disk_ops {
                      struct errmsg *why);
     enum err (*mkdir)(struct env *env, const char *path, struct errmsg *why);
     enum err (*rename)(struct env *env, const char *from, const char *to, struct errmsg *why);
+    enum err (*link)(struct env *env, const char *from, const char *to,
+                     struct errmsg *why); /* may be NULL */
     enum err (*unlink)(struct env *env, const char *path, struct errmsg *why);
     enum err (*rmdir)(struct env *env, const char *path, struct errmsg *why);
     enum err (*dir_sync)(struct env *env, const char *path, struct errmsg *why);

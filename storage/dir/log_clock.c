@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "storage/dir/log_manager.h"
+#include "storage/salvage/salvage_catalog.h"
 
 #define TICK_NS          UINT64_C(1000000000)
 #define REMOVALS_AT_ONCE 64 /* folders; then other jobs of the pool have their turn */
@@ -24,9 +25,14 @@ static void tick_dir(struct log_dir *d)
 
     if (atomic_load(&d->offline) != NULL)
         return;
+    log_dir_salvage_tick(d);
     is_short = log_space_tick(d);
-    if (log_space_is_dwindling(d))
+    if (log_space_is_dwindling(d)) {
         cleaner_scan_soon(d->manager->cleaner);
+        /* Retention frees what it can before a salvage entry has to give way. */
+        if (!salvage_catalog_is_empty(d->shared->salvage))
+            atomic_store(&d->shared->needs_space, true);
+    }
 
     struct log **active = log_dir_active_logs(d, &count);
     int64_t most = d->manager->options.open_logs_max / d->manager->dir_count;
@@ -101,7 +107,8 @@ static bool is_partition_file(const char *name)
     return (strspn(name, "0123456789") == 20 && name[20] == '.') ||
            strcmp(name, "partition.metadata") == 0 ||
            strcmp(name, "leader-epoch-checkpoint") == 0 || strcmp(name, FILE_GAPS) == 0 ||
-           strcmp(name, FILE_CLEANED) == 0 || strcmp(name, FILE_LINK) == 0;
+           strcmp(name, FILE_CLEANED) == 0 || strcmp(name, FILE_LINK) == 0 ||
+           strcmp(name, FILE_SALVAGE) == 0;
 }
 
 /* What cannot be removed, disk_remove_tree() tells of. */
@@ -119,7 +126,7 @@ static void remove_file(void *ctx, const struct dir_entry *e)
 /* A folder may hold a thousand large files: a stop waits for one of them, and leaves the others to
  * the next start. If `path` is a symbolic link, only the partition's own files and the link are
  * removed, because the target directory belongs to the operator. */
-static enum err remove_folder(struct log_manager *m, const char *path, struct errmsg *why)
+enum err log_manager_remove_folder(struct log_manager *m, const char *path, struct errmsg *why)
 {
     struct emptying x = {.manager = m, .path = path};
     enum err e = dir_list(m->env, path, remove_file, &x, why);
@@ -136,11 +143,32 @@ static enum err remove_folder(struct log_manager *m, const char *path, struct er
     return e == ERR_NOT_FOUND ? ERR_NONE : e;
 }
 
+static void carry_out(struct log_manager *m, struct removal *r)
+{
+    struct errmsg why;
+
+    if (may_empty(m, r->path) && log_manager_remove_folder(m, r->path, &why) != ERR_NONE)
+        log_warn(m->logger, "storage", "%s", why.text);
+    free(r->path);
+    free(r);
+}
+
+bool log_manager_remove_one(struct log_manager *m)
+{
+    mutex_lock(&m->lock);
+    struct list_node *n = list_pop_front(&m->removals);
+
+    mutex_unlock(&m->lock);
+    if (n == NULL)
+        return false;
+    carry_out(m, list_entry(n, struct removal, node));
+    return true;
+}
+
 static void removal_job(struct job *j)
 {
     struct log_manager *m = CONTAINER_OF(j, struct log_manager, removal_job);
     struct removal *r;
-    struct errmsg why;
 
     for (int i = 0; i < REMOVALS_AT_ONCE; i++) {
         r = take_due(m);
@@ -148,10 +176,7 @@ static void removal_job(struct job *j)
             log_manager_unref(m);
             return;
         }
-        if (may_empty(m, r->path) && remove_folder(m, r->path, &why) != ERR_NONE)
-            log_warn(m->logger, "storage", "%s", why.text);
-        free(r->path);
-        free(r);
+        carry_out(m, r);
     }
     env_pool_submit(m->env, JOB_LONG, &m->removal_job);
 }
@@ -269,6 +294,7 @@ static void maintain_job(struct job *j)
             log_dir_checkpoint(&m->dirs[i], !is_due);
         log_manager_tell_starts(m);
     }
+    log_manager_salvage_upkeep(m);
     mutex_lock(&m->lock);
     m->maintaining = false;
     mutex_unlock(&m->lock);

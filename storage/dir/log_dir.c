@@ -7,6 +7,7 @@
 #include "protocol/base/mutant.h"
 #include "storage/dir/log_manager.h"
 #include "storage/log/log_locks.h"
+#include "storage/salvage/salvage_catalog.h"
 
 /* A folder that was deleted or set aside, until no checkpoint names it. */
 struct left_name {
@@ -76,6 +77,8 @@ void log_manager_unref(struct log_manager *m)
     cleaner_free(m->cleaner);
     free_dirs(m);
     descriptor_share_deinit(&m->shared.descriptors);
+    salvage_catalog_free(m->shared.salvage);
+    mutex_deinit(&m->shared.giving_way);
     hmap_deinit(&m->by_id);
     free(m->sorted);
     mutex_deinit(&m->lock);
@@ -152,6 +155,7 @@ static const struct log_dir_calls calls = {
     .unref_manager = log_manager_unref,
     .remove_later = log_manager_remove_later,
     .remove_now = log_manager_remove_now,
+    .give_way = log_dir_give_way,
     .request_sync = log_dir_request_sync,
     .lower_checkpoints = log_dir_lower_checkpoints,
     .end_life = log_dir_end_life,
@@ -271,6 +275,8 @@ enum err log_manager_new(const struct log_manager_options *o, bool adopt, struct
     m->dirs = xcalloc((size_t)o->dir_count, sizeof *m->dirs);
     m->dir_count = o->dir_count;
     descriptor_share_init(&m->shared.descriptors, m->env, o->open_logs_max, m->dirs, m->dir_count);
+    m->shared.salvage = salvage_catalog_new(m->env);
+    mutex_init(&m->shared.giving_way, m->env);
     m->started_clean = true;
     m->cleaner = new_cleaner(m);
     for (int i = 0; i < o->dir_count; i++)
@@ -484,12 +490,14 @@ void log_dir_set_folder_aside(struct log_dir *d, const char *folder, const char 
         atomic_fetch_add(&d->names_changed, 1);
         log_dir_name_left(d, folder);
     }
+    if (e == ERR_NONE && delay_ms == KEPT)
+        log_dir_find_salvage(d, name);
     if (e == ERR_NONE && delay_ms != KEPT)
         log_manager_remove_later(d->manager, to, delay_ms);
     else if (e == ERR_NONE)
         log_warn(d->logger, "storage",
-                 "%s was renamed to %s and is not served; delete that directory when you no longer "
-                 "need its records",
+                 "%s was renamed to %s and is not served; if it has records, `fluxmq salvage list` "
+                 "shows them",
                  folder, name);
     else if (e != ERR_NOT_FOUND)
         log_error(d->logger, "storage", "%s", why.text);
@@ -594,7 +602,7 @@ static struct log *claim_unnamed(struct log_manager *m, const struct log_identit
     return log_ref(l);
 }
 
-/* The image does not know the log. Its folder is kept until somebody removes it: the image may be
+/* The image does not know the log. Its folder is kept as a salvage entry (SV3): the image may be
  * the one that is wrong (a repaired quorum), and what was acknowledged is never dropped for it. */
 static void set_aside(struct log_manager *m, struct log *l)
 {
@@ -606,6 +614,7 @@ static void set_aside(struct log_manager *m, struct log *l)
     take_out_of_table(m, l);
     log_lock_files(l);
     log_wait_for_openers(l);
+    log_note_stray(l);
     log_dir_set_folder_aside(l->dir, name, "-stray", KEPT);
     log_unlock_files(l);
     let_go(l);
@@ -754,7 +763,7 @@ void log_leave_lists(struct log *l)
         log_unref(l);
 }
 
-void log_manager_delete(struct log_manager *m, struct log *l)
+static void remove_log(struct log_manager *m, struct log *l, bool keeps_records)
 {
     char folder[288];
 
@@ -779,11 +788,26 @@ void log_manager_delete(struct log_manager *m, struct log *l)
     log_name(l, folder);
     log_lock_files(l); /* nobody makes files in it any more */
     log_wait_for_openers(l);
-    log_dir_set_folder_aside(l->dir, folder, "-delete", l->config.file_delete_delay_ms);
+    if (keeps_records) {
+        log_note_stray(l);
+        log_dir_set_folder_aside(l->dir, folder, "-stray", KEPT);
+    } else {
+        log_dir_set_folder_aside(l->dir, folder, "-delete", l->config.file_delete_delay_ms);
+    }
     log_unlock_files(l);
     log_kick(l);
     log_leave_lists(l);
     log_unref(l); /* the table's */
+}
+
+void log_manager_delete(struct log_manager *m, struct log *l)
+{
+    remove_log(m, l, false);
+}
+
+void log_manager_keep_as_stray(struct log_manager *m, struct log *l)
+{
+    remove_log(m, l, true);
 }
 
 /* partition.metadata names another topic than the folder does, and the folder is right: a topic
@@ -933,4 +957,5 @@ void log_manager_register_metrics(struct log_manager *m, struct metrics *metrics
                          "Partition logs on this node", count_logs, m);
     log_manager_register_disk_metrics(m, metrics);
     cleaner_register_metrics(m->cleaner, metrics);
+    salvage_catalog_register_metrics(m->shared.salvage, metrics);
 }

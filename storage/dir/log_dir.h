@@ -29,6 +29,7 @@
 #include "storage/cleaner/cleaner.h"
 #include "storage/log/log.h"
 #include "storage/format/storage_life.h"
+#include "storage/salvage/salvage.h"
 
 struct log_manager;
 
@@ -59,6 +60,8 @@ struct log_manager_options {
     struct log_config default_config; /* until log_configure(); it never compacts a log */
     /* The high watermark, for retention and for the checkpoint; pool thread. */
     int64_t (*high_watermark)(void *ctx, struct log *l);
+    /* Why a replica is a stray; any thread. If it is NULL, the cause is SALVAGE_STRAY. */
+    enum salvage_cause (*stray_cause)(void *ctx, const struct salvage_manifest *m);
     void *ctx;
 };
 
@@ -112,6 +115,8 @@ MUST_USE enum err log_manager_create(struct log_manager *m, const struct log_ide
 /* [pool] Renames the folder to TOPIC-N.UUID-delete and removes it after file.delete.delay.ms;
  * reads in flight keep their files. */
 void log_manager_delete(struct log_manager *m, struct log *l);
+/* [pool] The same, but the directory is renamed to -stray and kept as a salvage entry. */
+void log_manager_keep_as_stray(struct log_manager *m, struct log *l);
 /* Whose a folder is, as the image says. */
 enum log_claim {
     LOG_OURS,     /* this topic id has this name, and the partition is assigned here */

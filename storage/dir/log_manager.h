@@ -71,6 +71,7 @@ struct log_manager {
     bool starts_wanted, starts_running;
 
     struct cleaner *cleaner;
+    char salvage_cursor[SALVAGE_ID_SIZE]; /* where log_manager_salvage_upkeep() goes on */
 };
 
 /* ---- log_dir_identity.c ---- */
@@ -140,10 +141,30 @@ void log_dir_checkpoint(struct log_dir *d, bool starts_only);
 /* Whoever waits for a start to be kept (log_keep_start()) hears of it. */
 void log_manager_tell_starts(struct log_manager *m);
 
+/* ---- log_dir_salvage.c: all [pool] ---- */
+
+/* Makes the directory `name` a salvage entry, if it may hold records. */
+void log_dir_find_salvage(struct log_dir *d, const char *name);
+/* Writes the manifest of a log that is about to be renamed to -stray. */
+void log_note_stray(struct log *l);
+/* If the node has salvage entries, this removes one deleted directory, or else one entry on the
+ * file system of `d`. Returns a lower bound of the freed bytes, which is 0 only if nothing was
+ * removed. The caller holds `giving_way` and no other lock. */
+uint64_t log_dir_give_way(struct log_dir *d);
+/* Deletes entries if the directory would otherwise be full. */
+void log_dir_salvage_tick(struct log_dir *d);
+/* Deletes expired entries, and forgets those whose directories are gone. */
+void log_manager_salvage_upkeep(struct log_manager *m);
+
 /* ---- log_clock.c ---- */
 
 /* Handles log_manager.stop_message on the loop that runs the timer. */
 void log_manager_on_stop(struct message *msg);
+/* Removes a partition directory or a salvage entry now. [pool] */
+MUST_USE enum err log_manager_remove_folder(struct log_manager *m, const char *path,
+                                            struct errmsg *why);
+/* Removes one of the trees that wait for removal, due or not. False: none waits. [pool] */
+bool log_manager_remove_one(struct log_manager *m);
 
 /* ---- log_dir.c ---- */
 

@@ -685,7 +685,7 @@ static void take_if_unchanged(struct dir_opening *d, struct pending *p)
 static void report_unknown(struct log_dir *d, const struct dir_entry *e)
 {
     if (!e->is_dir || strcmp(e->name, "lost+found") == 0 ||
-        strncmp(e->name, RAFT_FOLDER, strlen(RAFT_FOLDER)) == 0 || ends_with(e->name, "-stray") ||
+        strncmp(e->name, RAFT_FOLDER, strlen(RAFT_FOLDER)) == 0 || salvage_is_entry_name(e->name) ||
         stem_of_aside(e->name, "-delete") > 0)
         return;
     log_warn(d->logger, "storage",
@@ -712,6 +712,8 @@ static void survey_entry(void *ctx, const struct dir_entry *e)
 
     if (stem_of_aside(e->name, "-delete") > 0)
         atomic_store(&d->opening->has_leftovers, true);
+    if (e->is_dir && salvage_is_entry_name(e->name))
+        log_dir_find_salvage(d->dir, e->name);
     /* Whatever has a partition's name counts as that partition, even if it is no directory. */
     if (!folder_name_parse(e->name, &id)) {
         report_unknown(d->dir, e);

@@ -238,6 +238,10 @@ struct log_dir_shared {
     _Atomic bool spans_file_systems;
     _Atomic bool needs_space; /* appends were refused since retention was last checked */
     struct descriptor_share descriptors;
+    struct salvage_catalog *salvage;
+    /* One thread at a time deletes salvage entries for space, so that no more go than must. It is
+     * held across disk waits, and taken before any other lock. */
+    struct mutex giving_way;
 };
 
 /* What a log needs from the log manager, which lies above it. log_dir_init() installs the table,
@@ -247,6 +251,7 @@ struct log_dir_calls {
     void (*unref_manager)(struct log_manager *m);
     void (*remove_later)(struct log_manager *m, const char *path, int64_t delay_ms);
     void (*remove_now)(struct log_manager *m);
+    uint64_t (*give_way)(struct log_dir *d);
     void (*request_sync)(struct log_dir *d, struct log *l, enum sync_need need);
     enum err (*lower_checkpoints)(struct log *l, struct errmsg *why);
     void (*end_life)(struct log_dir *d);

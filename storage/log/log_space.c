@@ -125,6 +125,19 @@ bool log_space_is_low(const struct log_dir *d, uint64_t *usable_bytes)
     return space.usable_bytes < space.total_bytes / LOW_SPACE_PART;
 }
 
+uint64_t log_space_shortfall_bytes(const struct log_dir *d)
+{
+    struct space_reading space;
+
+    if (!read_space(d, &space))
+        return 0;
+
+    uint64_t has = space.free_bytes + atomic_load(&d->budget->preallocated_bytes);
+    uint64_t needs = space.reserve_bytes + (atomic_load(&d->below_reserve) ? RESUME_BYTES : 1);
+
+    return needs - MIN(needs, has);
+}
+
 /* ---- claims ---- */
 
 static uint64_t block_ceiling(uint64_t bytes)

@@ -76,6 +76,8 @@ void log_space_end_claim(struct log *l, const struct space_claim *c);
 uint64_t log_space_cleaner_room_bytes(const struct log *l);
 /* Whether less than a quarter of the file system is left for records, and how many bytes. */
 bool log_space_is_low(const struct log_dir *d, uint64_t *usable_bytes);
+/* How many bytes must be freed so that the directory takes appends, or does not become full. */
+uint64_t log_space_shortfall_bytes(const struct log_dir *d);
 /* The log now has at most `bytes` of preallocation. Under `structure`. */
 void log_space_lower_preallocation(struct log *l, uint64_t bytes);
 

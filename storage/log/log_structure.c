@@ -7,6 +7,7 @@
 #include "storage/log/log_aborted.h"
 #include "storage/log/log_internal.h"
 #include "storage/log/log_locks.h"
+#include "storage/salvage/salvage_catalog.h"
 
 /* ---- files ---- */
 
@@ -920,6 +921,41 @@ static void pass_to_upkeep(struct log *l, unsigned work)
     env_pool_submit(l->env, (work & syncing) != 0 ? JOB_LONG : JOB_SHORT, &l->upkeep_job);
 }
 
+static bool try_make_room(struct log *l)
+{
+    mutex_lock(&l->structure);
+    bool has_room = make_room(l, false);
+
+    mutex_unlock(&l->structure);
+    return has_room;
+}
+
+/* Salvage entries are deleted before an append is refused, but after all preallocation is released
+ * (SV3). A file system may report freed space late, so no more is deleted than the append can need.
+ * Returns false if the append still lacks space. */
+static bool make_room_from_salvage(struct log *l)
+{
+    struct log_dir *d = l->dir;
+    bool has_room;
+
+    if (salvage_catalog_is_empty(d->shared->salvage))
+        return false;
+    mutex_lock(&d->shared->giving_way);
+    log_space_reclaim(l, give_back_if_in_use, give_back_if_in_use);
+
+    uint64_t left = log_space_shortfall_bytes(d) + STEP_BYTES_MAX, freed = 1;
+
+    mutex_lock(&l->lock);
+    left += l->room_wanted;
+    mutex_unlock(&l->lock);
+    while (!(has_room = try_make_room(l)) && left > 0 && freed > 0) {
+        freed = d->calls->give_way(d);
+        left -= MIN(left, freed);
+    }
+    mutex_unlock(&d->shared->giving_way);
+    return has_room;
+}
+
 void log_work(struct job *j)
 {
     struct log *l = CONTAINER_OF(j, struct log, job);
@@ -945,6 +981,7 @@ void log_work(struct job *j)
         tend_active_segment(l, work);
         mutex_unlock(&l->structure);
         pass_to_upkeep(l, work);
+        lacks_space = lacks_space && !make_room_from_salvage(l);
         if (lacks_space) /* it takes the `structure` of other logs, so ours must be free */
             log_space_reclaim(l, give_back_if_in_use, log_make_room_or_refuse);
     }

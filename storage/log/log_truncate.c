@@ -5,6 +5,7 @@
 #include "protocol/base/mutant.h"
 #include "storage/log/log_internal.h"
 #include "storage/log/log_locks.h"
+#include "storage/log/log_salvage.h"
 
 /* A truncation waits for readers about as long as a slow disk would take to copy the segment. */
 #define PATIENCE_NS_PER_BYTE 8
@@ -37,7 +38,8 @@ static enum err take_out(struct log *l, int from, int64_t spared, struct errmsg 
     return e;
 }
 
-static enum err copy_prefix(struct file *from, struct file *to, uint64_t size, struct errmsg *why)
+static enum err copy_bytes(struct file *from, uint64_t position, struct file *to, uint64_t size,
+                           struct errmsg *why)
 {
     uint8_t *buffer = xmalloc(BATCH_READER_LARGE);
     enum err e = ERR_NONE;
@@ -45,9 +47,11 @@ static enum err copy_prefix(struct file *from, struct file *to, uint64_t size, s
     size_t n = 0;
 
     for (uint64_t at = 0; e == ERR_NONE && at < size; at += n) {
-        e = file_read(from, at, buffer, (size_t)MIN(size - at, BATCH_READER_LARGE), &n);
+        e = file_read(from, position + at, buffer, (size_t)MIN(size - at, BATCH_READER_LARGE), &n);
         if (e == ERR_NONE && n == 0)
             e = ERR_CORRUPT;
+        if (e != ERR_NONE)
+            errmsg_set(why, "a segment cannot be read for its truncation");
         if (e == ERR_NONE)
             e = file_write(to, at, buffer, n, why);
         if (e == ERR_NONE && at + n - written_back >= WRITE_BACK_PIECE_BYTES) { /* WB1 */
@@ -59,13 +63,13 @@ static enum err copy_prefix(struct file *from, struct file *to, uint64_t size, s
     return e;
 }
 
-static enum err write_prefix(struct log *l, struct file *from, uint64_t size, const char *path,
-                             struct file **out, struct errmsg *why)
+enum err log_write_copy(struct log *l, struct file *from, uint64_t position, uint64_t size,
+                        const char *path, struct file **out, struct errmsg *why)
 {
     enum err e = file_open(l->env, path, FILE_CREATE | FILE_TRUNCATE, out, why);
 
     if (e == ERR_NONE)
-        e = copy_prefix(from, *out, size, why);
+        e = copy_bytes(from, position, *out, size, why);
     return e == ERR_NONE ? file_sync(*out, why) : e;
 }
 
@@ -146,7 +150,8 @@ struct cut {
     struct segment *segment;  /* the last of them, NULL: it ends there already */
     struct segment_view view; /* of that one */
     uint64_t position;
-    int64_t end; /* a batch goes whole: at most `offset` */
+    int64_t end;       /* a batch goes whole: at most `offset` */
+    struct file *copy; /* of what stays of the segment, until it replaces the segment */
 };
 
 /* Where the batches before `position` end, which is below the next one's base offset in a gap. */
@@ -209,8 +214,18 @@ static enum err cut_find(struct log *l, int64_t offset, struct cut *c, struct er
     return e;
 }
 
-static void cut_deinit(struct cut *c)
+static void discard_copy(struct log *l, struct cut *c)
 {
+    if (c->copy != NULL)
+        file_unref(c->copy);
+    c->copy = NULL;
+    log_discard_file(l, c->view.base_offset, ".log.fluxmq-cut");
+}
+
+static void cut_deinit(struct log *l, struct cut *c)
+{
+    if (c->copy != NULL)
+        discard_copy(l, c);
     if (c->segment != NULL)
         segment_view_drop(&c->view);
 }
@@ -428,18 +443,12 @@ static enum err try_in_place(struct log *l, const struct cut *c, bool *done, str
     return *done ? e : ERR_NONE;
 }
 
-/* A new file, so that what is being sent from the old one stays as it is [H10]. */
-static enum err cut_by_copy(struct log *l, const struct cut *c, struct errmsg *why)
+static enum err copy_prefix(struct log *l, struct cut *c, struct errmsg *why)
 {
-    char path[LOG_PATH_MAX], fresh_path[LOG_PATH_MAX], name[SEGMENT_NAME_SIZE];
-    int64_t base_offset = c->segment->base_offset;
-    struct segment *fresh = NULL;
-    struct file *f = NULL;
+    char path[LOG_PATH_MAX], name[SEGMENT_NAME_SIZE];
 
-    segment_file_name(base_offset, ".log", name);
+    segment_file_name(c->segment->base_offset, ".log.fluxmq-cut", name);
     log_path(l, name, path);
-    segment_file_name(base_offset, ".log.fluxmq-cut", name);
-    log_path(l, name, fresh_path);
 
     /* The copy is made of records, so it stays out of the reserve (B1). */
     struct space_claim space;
@@ -447,14 +456,31 @@ static enum err cut_by_copy(struct log *l, const struct cut *c, struct errmsg *w
 
     if (e != ERR_NONE)
         return e;
-    e = write_prefix(l, c->view.file, c->position, fresh_path, &f, why);
+    e = log_write_copy(l, c->view.file, 0, c->position, path, &c->copy, why);
     log_space_end_claim(l, &space);
-    if (e != ERR_NONE) {
-        if (f != NULL)
-            file_unref(f);
-        log_discard_file(l, base_offset, ".log.fluxmq-cut"); /* a full disk needs the room */
+    if (e != ERR_NONE)
+        discard_copy(l, c); /* a full disk needs the room */
+    return e;
+}
+
+/* A new file, so that what is being sent from the old one stays as it is [H10]. */
+static enum err cut_by_copy(struct log *l, struct cut *c, struct errmsg *why)
+{
+    char path[LOG_PATH_MAX], fresh_path[LOG_PATH_MAX], name[SEGMENT_NAME_SIZE];
+    int64_t base_offset = c->segment->base_offset;
+    struct segment *fresh = NULL;
+
+    segment_file_name(base_offset, ".log", name);
+    log_path(l, name, path);
+    segment_file_name(base_offset, ".log.fluxmq-cut", name);
+    log_path(l, name, fresh_path);
+
+    enum err e = c->copy == NULL ? copy_prefix(l, c, why) : ERR_NONE;
+    struct file *f = c->copy;
+
+    if (e != ERR_NONE)
         return e;
-    }
+    c->copy = NULL;
     log_discard_file(l, base_offset, ".index");
     log_discard_file(l, base_offset, ".timeindex");
     e = disk_rename(l->env, fresh_path, path, why);
@@ -540,7 +566,7 @@ static enum err lower_recovery_point(struct log *l, int64_t end, struct errmsg *
 /* Whole segments go first, the youngest before the others. *renamed: names have changed. The log
  * ends where its last segment does at each step: one may fail for lack of space alone, and what is
  * appended then must not lie behind a hole. */
-static enum err truncate_files(struct log *l, int64_t offset, const struct cut *c, bool *renamed,
+static enum err truncate_files(struct log *l, int64_t offset, struct cut *c, bool *renamed,
                                struct errmsg *why)
 {
     mutex_lock(&l->lock);
@@ -554,9 +580,10 @@ static enum err truncate_files(struct log *l, int64_t offset, const struct cut *
     if (c->segment == NULL || e != ERR_NONE)
         return e;
 
-    bool in_place;
+    bool in_place = false;
 
-    e = try_in_place(l, c, &in_place, why);
+    if (c->copy == NULL)
+        e = try_in_place(l, c, &in_place, why);
     *renamed = *renamed || !in_place;
     if (!in_place)
         e = cut_by_copy(l, c, why);
@@ -620,7 +647,30 @@ static void drop_empty_epochs(struct log *l)
     mutex_unlock(&l->lock);
 }
 
+/* Only the smaller part of a split segment is copied. If that is the part that stays, the log gets
+ * the copy and the salvage entry gets the original file. */
+static enum err salvage_tail(struct log *l, struct cut *c, const struct salvage_order *order,
+                             struct errmsg *why)
+{
+    if (c->segment != NULL && c->position < c->view.size_bytes - c->position) {
+        enum err e = copy_prefix(l, c, why);
+
+        if (e != ERR_NONE && e != ERR_NO_SPACE)
+            return e;
+    }
+
+    struct dropped_tail tail = {
+        .offset = c->end, .split = c->copy == NULL ? c->segment : NULL, .position = c->position};
+
+    return log_salvage(l, order, &tail, why);
+}
+
 enum err log_truncate(struct log *l, int64_t offset)
+{
+    return log_truncate_salvaging(l, offset, NULL);
+}
+
+enum err log_truncate_salvaging(struct log *l, int64_t offset, const struct salvage_order *order)
 {
     struct errmsg why = {""};
     enum err e = ERR_NONE;
@@ -638,6 +688,8 @@ enum err log_truncate(struct log *l, int64_t offset)
         bool renamed = false;
 
         e = cut_find(l, offset, &c, &why);
+        if (e == ERR_NONE && order != NULL)
+            e = salvage_tail(l, &c, order, &why);
         if (e == ERR_NONE)
             e = log_lower_cleaned(l, c.end, &why);
         if (e == ERR_NONE)
@@ -651,7 +703,7 @@ enum err log_truncate(struct log *l, int64_t offset)
             if (e == ERR_NONE && l->segment_count == 0)
                 e = log_roll(l, 0, &why);
         }
-        cut_deinit(&c);
+        cut_deinit(l, &c);
         end_cut(l, e, &why);
     }
     log_unlock_files(l);
@@ -715,6 +767,12 @@ static enum err begin_empty(struct log *l, int64_t offset, const uint8_t *produc
 
 enum err log_restart(struct log *l, int64_t offset, const uint8_t *producers, size_t size)
 {
+    return log_restart_salvaging(l, offset, producers, size, NULL);
+}
+
+enum err log_restart_salvaging(struct log *l, int64_t offset, const uint8_t *producers, size_t size,
+                               const struct salvage_order *order)
+{
     struct errmsg why = {""};
     enum err e = ERR_NONE;
 
@@ -724,7 +782,10 @@ enum err log_restart(struct log *l, int64_t offset, const uint8_t *producers, si
     bool may = begin_cut(l, false);
 
     if (may) {
-        e = log_lower_cleaned(l, 0, &why);
+        if (order != NULL)
+            e = log_salvage(l, order, &(struct dropped_tail){.offset = 0}, &why);
+        if (e == ERR_NONE)
+            e = log_lower_cleaned(l, 0, &why);
         if (e == ERR_NONE)
             e = lower_checkpoints(l, offset, &why);
         if (e == ERR_NONE) {

@@ -1015,6 +1015,14 @@ static enum err posix_rename(struct env *env, const char *from, const char *to, 
     return rename(from, to) == 0 ? ERR_NONE : fail(why, "cannot be renamed", from);
 }
 
+static enum err posix_link(struct env *env, const char *from, const char *to, struct errmsg *why)
+{
+    (void)env;
+    if (linkat(AT_FDCWD, from, AT_FDCWD, to, AT_SYMLINK_FOLLOW) != 0)
+        return fail(why, "cannot be linked", from);
+    return ERR_NONE;
+}
+
 static enum err posix_unlink(struct env *env, const char *path, struct errmsg *why)
 {
     (void)env;
@@ -1323,6 +1331,7 @@ const struct disk_ops disk_posix_ops = {
     .open = posix_open,
     .mkdir = posix_mkdir,
     .rename = posix_rename,
+    .link = posix_link,
     .unlink = posix_unlink,
     .rmdir = posix_rmdir,
     .dir_sync = posix_dir_sync,

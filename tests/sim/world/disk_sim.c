@@ -740,6 +740,24 @@ static enum err remove_name(struct env *env, const char *path, bool is_dir, stru
     return ERR_NONE;
 }
 
+static enum err sim_link(struct env *env, const char *from, const char *to, struct errmsg *why)
+{
+    struct disk *d = disk_of(env);
+    char name[VOLUME_NAME_SIZE];
+
+    wait_for_disk(env, "link", METADATA_NS);
+
+    struct inode *i = volume_find(&d->volume, from), *dir = volume_walk(&d->volume, to, name);
+
+    if (i == NULL || dir == NULL)
+        return not_found(why, "cannot be linked", from);
+    if (name_fails(d, from) || dir_find(dir, name) != NULL)
+        return io_error(why, "cannot be linked", from);
+    sim_trace(d->sim, "link %s to %s", from, to);
+    dir_link(dir, name, i);
+    return ERR_NONE;
+}
+
 static enum err sim_unlink(struct env *env, const char *path, struct errmsg *why)
 {
     return remove_name(env, path, false, why);
@@ -879,6 +897,7 @@ const struct disk_ops disk_sim_ops = {
     .open = sim_open,
     .mkdir = sim_mkdir,
     .rename = sim_rename,
+    .link = sim_link,
     .unlink = sim_unlink,
     .rmdir = sim_rmdir,
     .dir_sync = sim_dir_sync,

@@ -520,13 +520,18 @@ static void link_now(struct inode *dir, const char *name, struct inode *i)
         inode_live(before, -1);
 }
 
+void dir_link(struct inode *dir, const char *name, struct inode *i)
+{
+    name = name_of(dir->volume, name);
+    link_now(dir, name, i);
+    journal_add(dir, CHANGE_LINK, name, NULL, i);
+}
+
 struct inode *dir_make(struct inode *dir, const char *name, bool is_dir)
 {
     struct inode *i = inode_new(dir->volume, is_dir);
 
-    name = name_of(dir->volume, name);
-    link_now(dir, name, i);
-    journal_add(dir, CHANGE_LINK, name, NULL, i);
+    dir_link(dir, name, i);
     return i;
 }
 

@@ -76,6 +76,7 @@ struct inode *volume_find(struct volume *v, const char *path);
 struct inode *dir_find(const struct inode *dir, const char *name);
 /* Each of these is durable only after dir_commit(). */
 struct inode *dir_make(struct inode *dir, const char *name, bool is_dir);
+void dir_link(struct inode *dir, const char *name, struct inode *i);
 void dir_rename(struct inode *dir, const char *name, struct inode *to_dir, const char *to);
 void dir_remove(struct inode *dir, const char *name);
 void dir_commit(struct inode *dir);

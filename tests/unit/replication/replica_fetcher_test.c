@@ -896,6 +896,7 @@ static void after_an_unclean_election_truncation_goes_below(void **state)
         expect_effect(f, FETCH_EFFECT_TRUNCATE);
         assert_int_equal(f->effect.offset, 60);
         assert_true(f->effect.below_high_watermark);
+        assert_int_equal(f->effect.salvage_epoch, 7);
     }
     assert_int_equal(stats(f)->truncations_below_high_watermark, 1);
 }
@@ -1218,6 +1219,33 @@ static void a_log_from_before_an_unclean_election_is_unconfirmed(void **state)
     done(f, ERR_NONE, log);
     expect_send(f, 1, 0);
     assert_false(f->sent.asks[0].cleaning.is_unconfirmed);
+}
+
+/* F14: the rounds are an unconfirmed log, a leader that agrees, and a log that was confirmed. */
+static void a_dropped_log_is_salvaged_unless_a_leader_has_compared_it(void **state)
+{
+    struct fixture *f = *state;
+    struct fetch_key k = key(0);
+
+    answer_nothing(f);
+    for (int32_t i = 0; i < 3; i++) {
+        const struct fetch_follow follow = {.leader_epoch = EPOCH + 1 + i,
+                                            .recovering_epoch = EPOCH + 1};
+        struct fetch_log_view log = log_to(100);
+        struct fetch_part part = out_of_range(10);
+
+        log.confirmed_epoch = EPOCH + (i == 2);
+        if (i == 1) {
+            part.diverging_epoch = log.last_epoch;
+            part.diverging_end_offset = 100;
+        }
+        replica_fetcher_follow(f->f, &k, &follow, &log, f->now_ns);
+        expect_send(f, 1, 0);
+        answer(f, part);
+        expect_effect(f, FETCH_EFFECT_RESTART);
+        assert_int_equal(f->effect.salvage_epoch, i == 0 ? EPOCH + 1 : 0);
+        done(f, ERR_NONE, log);
+    }
 }
 
 static void a_new_cleaned_offset_is_reported_at_once(void **state)
@@ -1573,6 +1601,7 @@ int main(void)
         t(producers_come_before_records),
         t(a_log_below_the_removal_offset_is_copied_again),
         t(a_log_from_before_an_unclean_election_is_unconfirmed),
+        t(a_dropped_log_is_salvaged_unless_a_leader_has_compared_it),
         t(a_new_cleaned_offset_is_reported_at_once),
         t(a_gap_at_the_leaders_start_does_not_move_the_start),
         t(logs_that_parted_at_the_leaders_start_begin_anew),

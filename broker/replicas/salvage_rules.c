@@ -1,0 +1,66 @@
+/* broker/replicas/salvage_rules.c -- see salvage_rules.h. */
+#include "broker/replicas/salvage_rules.h"
+
+#include "protocol/base/mutant.h"
+#include "raft-meta/fsm/feature_levels.h"
+#include "raft-meta/fsm/recovery.h"
+
+static const struct partition_image *partition_of(const struct image *i,
+                                                  const struct salvage_manifest *m)
+{
+    const struct topic_image *t = image_topic_by_id(i, &m->topic_id);
+
+    return t != NULL && str_eq_lit(t->name, m->topic) ? topic_partition(t, m->partition) : NULL;
+}
+
+/* If every election since the log's last epoch was clean, the leader has its committed records. */
+static bool is_continued(const struct partition_image *p, const struct salvage_manifest *m)
+{
+    return p != NULL && p->recovering_epoch <= m->last_epoch && m->last_epoch < p->leader_epoch;
+}
+
+enum salvage_cause salvage_rules_stray_cause(const struct image *i, int32_t node_id,
+                                             const struct salvage_manifest *m)
+{
+    const struct partition_image *p = partition_of(i, m);
+
+    if (is_continued(p, m) && replica_directory(p, node_id) == NULL)
+        return SALVAGE_MOVED;
+    if (image_topic_by_id(i, &m->topic_id) != NULL)
+        return SALVAGE_STRAY;
+    if (image_topic_was_deleted(i, &m->topic_id))
+        return SALVAGE_DELETED;
+
+    /* Below this level, the topic was most likely deleted while the node was down, unless the
+     * cluster was recovered. The entry then raises no alarm, and so it must not expire. */
+    bool cannot_tell = image_feature(i, "fluxmq.version") < DELETED_TOPICS_LEVEL &&
+                       raft_id_generation(image_next_raft_id(i)) == 0;
+
+    return cannot_tell ? SALVAGE_FOUND : SALVAGE_STRAY;
+}
+
+static bool goes_with_topic(const struct image *before, const struct image *after,
+                            const struct salvage_manifest *m)
+{
+    if (image_topic_by_id(after, &m->topic_id) != NULL)
+        return false;
+    if (before != NULL)
+        return image_topic_by_id(before, &m->topic_id) != NULL;
+    /* An operator may have put such a directory here to get a deleted topic back. */
+    if (m->cause == SALVAGE_DELETED || m->cause == SALVAGE_FOUND)
+        return false;
+    return image_topic_was_deleted(after, &m->topic_id) || MUTANT(212);
+}
+
+enum salvage_review salvage_rules_review(const struct image *before, const struct image *after,
+                                         const struct salvage_manifest *m)
+{
+    if (goes_with_topic(before, after, m))
+        return SALVAGE_TOPIC_DELETED;
+    if (m->cause == SALVAGE_MOVED && !is_continued(partition_of(after, m), m))
+        return SALVAGE_MAY_BE_LAST_COPY;
+    /* A restore has brought the topic back. */
+    if (m->cause == SALVAGE_DELETED && partition_of(after, m) != NULL)
+        return SALVAGE_MAY_BE_LAST_COPY;
+    return SALVAGE_UNCHANGED;
+}

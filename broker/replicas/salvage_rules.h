@@ -1,0 +1,20 @@
+/* broker/replicas/salvage_rules.h -- what the metadata says of records that this node does not
+ * serve (storage/salvage/salvage.h).
+ *
+ * Thread: any. It does no I/O.
+ */
+#ifndef FLUXMQ_BROKER_SALVAGE_RULES_H
+#define FLUXMQ_BROKER_SALVAGE_RULES_H
+
+#include "raft-meta/image/image.h"
+#include "storage/dir/log_dir_salvage.h"
+
+/* Why the replica that `m` describes is a stray on this node. */
+enum salvage_cause salvage_rules_stray_cause(const struct image *i, int32_t node_id,
+                                             const struct salvage_manifest *m);
+
+/* What a change of the metadata means for an entry. At a start, `before` is NULL. */
+enum salvage_review salvage_rules_review(const struct image *before, const struct image *after,
+                                         const struct salvage_manifest *m);
+
+#endif

@@ -1,0 +1,278 @@
+/* storage/dir/log_dir_salvage.c -- finds, reads and deletes the salvage entries of a node. */
+#include "storage/dir/log_dir_salvage.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "storage/dir/log_manager.h"
+#include "storage/log/log_salvage.h"
+#include "storage/salvage/salvage_catalog.h"
+
+/* So many entries are looked at each second. */
+#define UPKEEP_ENTRIES 256
+
+static void entry_path(const struct log_manager *m, const struct salvage_entry *e,
+                       char out[LOG_PATH_MAX])
+{
+    (void)log_dir_path(&m->dirs[e->dir_index], e->name, out);
+}
+
+/* ---- new entries ---- */
+
+void log_dir_find_salvage(struct log_dir *d, const char *name)
+{
+    char path[LOG_PATH_MAX];
+    struct salvage_entry e;
+    struct errmsg why = {""};
+
+    if (!log_dir_path(d, name, path))
+        return;
+    /* A directory that cannot be listed may hold records, so it is an entry too. */
+    if (salvage_describe(d->env, path, &e, &why) != ERR_NONE)
+        log_warn(d->logger, "storage", "%s", why.text);
+    else if (e.size_bytes == 0 || e.manifest.start_offset == e.manifest.end_offset)
+        return;
+    e.dir_index = d->index;
+    salvage_catalog_add(d->shared->salvage, &e);
+}
+
+/* The manifest is not synced, because a start may set thousands of replicas aside. Without it, the
+ * entry is only kept longer (SV4). */
+void log_note_stray(struct log *l)
+{
+    const struct log_manager_options *o = &l->dir->manager->options;
+    struct salvage_manifest m = log_salvage_manifest(l, SALVAGE_STRAY);
+    char path[LOG_PATH_MAX];
+    struct errmsg why = {""};
+
+    if (log_offline_reason(l) != NULL) {
+        m.end_offset = -1;
+        m.last_epoch = -1;
+    }
+    if (o->stray_cause != NULL)
+        m.cause = o->stray_cause(o->ctx, &m);
+    log_path(l, FILE_SALVAGE, path);
+    if (m.cause == SALVAGE_FOUND) /* the directory may have been a stray before */
+        (void)!disk_unlink(l->env, path, &why);
+    else if (salvage_manifest_write(l->env, l->folder, &m, false, &why) != ERR_NONE)
+        log_warn(l->logger, "storage", "%s", why.text);
+}
+
+/* ---- reading ---- */
+
+size_t log_manager_salvage_list(struct log_manager *m, const char *after_id,
+                                struct salvage_entry *out, size_t capacity)
+{
+    return salvage_catalog_list(m->shared.salvage, after_id, out, capacity);
+}
+
+bool log_manager_salvage_find(struct log_manager *m, const char *id, struct salvage_entry *out)
+{
+    return salvage_catalog_find(m->shared.salvage, id, out);
+}
+
+enum err log_manager_salvage_read(struct log_manager *m, const char *id, struct salvage_cursor at,
+                                  size_t max_bytes, struct salvage_page *out, struct errmsg *why)
+{
+    char path[LOG_PATH_MAX];
+    struct salvage_entry e;
+
+    *out = (struct salvage_page){.batches = NULL};
+    if (!salvage_catalog_find(m->shared.salvage, id, &e)) {
+        errmsg_set(why, "this node has no such salvage entry");
+        return ERR_NOT_FOUND;
+    }
+    entry_path(m, &e, path);
+    return salvage_read(m->env, path, &e.manifest, at, max_bytes, out, why);
+}
+
+/* ---- deleting (SV3) ---- */
+
+/* Ends the caller's claim. The directory is renamed first, so that neither a crash nor a reader
+ * finds a part of an entry. */
+static enum err delete_claimed(struct log_manager *m, const struct salvage_entry *e,
+                               const char *reason, bool at_once, struct errmsg *why)
+{
+    struct log_dir *d = &m->dirs[e->dir_index];
+    char from[LOG_PATH_MAX], to[LOG_PATH_MAX], folder[288], name[256];
+
+    (void)snprintf(folder, sizeof folder, "%s-%d", e->manifest.topic, e->manifest.partition);
+    log_dir_name_aside(d, folder, "-delete", name);
+    (void)log_dir_path(d, name, to);
+    entry_path(m, e, from);
+
+    enum err err = disk_rename(m->env, from, to, why);
+
+    atomic_fetch_add(&d->names_changed, 1);
+    if (err == ERR_NO_SPACE) /* a full disk may refuse even a rename */
+        err = log_manager_remove_folder(m, from, why);
+    else if (err == ERR_NONE && (!at_once || log_manager_remove_folder(m, to, why) != ERR_NONE))
+        log_manager_remove_later(m, to, 0);
+    if (err != ERR_NONE && err != ERR_NOT_FOUND) {
+        salvage_catalog_release(m->shared.salvage, e);
+        return err;
+    }
+    salvage_catalog_remove(m->shared.salvage, e);
+    logger_write(m->logger, salvage_needs_attention(e) ? LOG_WARN : LOG_INFO, "storage",
+                 "%s: salvage entry %s, with %" PRIu64 " bytes from offset %" PRId64
+                 " on, was deleted %s",
+                 folder, e->id, e->size_bytes, e->manifest.start_offset, reason);
+    return ERR_NONE;
+}
+
+/* After a failure the entry stays in the list, and `fluxmq salvage drop` reports the error. */
+static void try_delete(struct log_manager *m, const char *id, const char *reason)
+{
+    struct salvage_entry e;
+    struct errmsg ignored;
+
+    if (salvage_catalog_claim(m->shared.salvage, id, &e) == ERR_NONE)
+        (void)delete_claimed(m, &e, reason, false, &ignored);
+}
+
+enum err log_manager_salvage_drop(struct log_manager *m, const char *id, struct errmsg *why)
+{
+    struct salvage_entry e;
+    enum err err = salvage_catalog_claim(m->shared.salvage, id, &e);
+
+    if (err != ERR_NONE) {
+        errmsg_set(why, err == ERR_AGAIN ? "the salvage entry is being changed; try again"
+                                         : "this node has no such salvage entry");
+        return err;
+    }
+
+    struct log_dir *d = &m->dirs[e.dir_index];
+
+    err = delete_claimed(m, &e, "by `fluxmq salvage drop`", false, why);
+    return err == ERR_NONE ? log_dir_sync_names(d, atomic_load(&d->names_changed), why) : err;
+}
+
+/* Entries that need no attention go first, and the oldest go first within each group. */
+static int64_t rank_for_eviction(const void *ctx, const struct salvage_entry *e)
+{
+    const struct log_dir *full = ctx, *d = &full->manager->dirs[e->dir_index];
+
+    if (d->budget != full->budget || atomic_load(&d->offline) != NULL ||
+        e->manifest.cause == SALVAGE_FOUND)
+        return -1;
+    return MIN(e->manifest.created_unix_ms, INT64_MAX / 2) +
+           (salvage_needs_attention(e) ? INT64_MAX / 2 : 0);
+}
+
+uint64_t log_dir_give_way(struct log_dir *d)
+{
+    struct log_manager *m = d->manager;
+    struct salvage_entry e;
+    struct errmsg ignored;
+
+    if (m->closing || salvage_catalog_is_empty(m->shared.salvage))
+        return 0;
+    if (log_manager_remove_one(m))
+        return 1;
+    if (!salvage_catalog_claim_lowest(m->shared.salvage, rank_for_eviction, d, &e) ||
+        delete_claimed(m, &e, "to free disk space", true, &ignored) != ERR_NONE)
+        return 0;
+    if (salvage_needs_attention(&e))
+        salvage_catalog_count_eviction(m->shared.salvage);
+    return MAX(e.size_bytes, UINT64_C(1));
+}
+
+void log_dir_salvage_tick(struct log_dir *d)
+{
+    if (salvage_catalog_is_empty(d->shared->salvage) || log_space_shortfall_bytes(d) == 0)
+        return;
+    mutex_lock(&d->shared->giving_way);
+    /* A file system may report freed space late, so the freed bytes are counted too. */
+    for (uint64_t left = log_space_shortfall_bytes(d), freed = 1; left > 0 && freed > 0;) {
+        freed = log_dir_give_way(d);
+
+        uint64_t shortfall = log_space_shortfall_bytes(d);
+
+        left = MIN(left - MIN(left, freed), shortfall);
+    }
+    mutex_unlock(&d->shared->giving_way);
+}
+
+/* ---- the metadata and the clock ---- */
+
+/* The entry's time begins again, because only now is the operator asked to act. */
+static void mark_as_stray(struct log_manager *m, const char *id)
+{
+    char path[LOG_PATH_MAX];
+    struct salvage_entry e;
+    struct errmsg why = {""};
+
+    if (salvage_catalog_claim(m->shared.salvage, id, &e) != ERR_NONE)
+        return;
+    e.manifest.cause = SALVAGE_STRAY;
+    e.manifest.created_unix_ms = env_unix_ms(m->env);
+    entry_path(m, &e, path);
+    if (salvage_manifest_write(m->env, path, &e.manifest, false, &why) != ERR_NONE)
+        log_warn(m->logger, "storage", "%s", why.text);
+    salvage_catalog_release(m->shared.salvage, &e);
+}
+
+void log_manager_salvage_review(struct log_manager *m,
+                                enum salvage_review (*review)(void *ctx,
+                                                              const struct salvage_manifest *e),
+                                void *ctx)
+{
+    struct salvage_entry e = {.id = ""};
+
+    while (salvage_catalog_list(m->shared.salvage, e.id, &e, 1) > 0) {
+        enum salvage_review r = review(ctx, &e.manifest);
+
+        if (r == SALVAGE_TOPIC_DELETED)
+            try_delete(m, e.id, "with its topic");
+        else if (r == SALVAGE_MAY_BE_LAST_COPY)
+            mark_as_stray(m, e.id);
+    }
+}
+
+void log_manager_salvage_configure(struct log_manager *m, int64_t retention_ms)
+{
+    salvage_catalog_set_retention(m->shared.salvage, retention_ms);
+}
+
+/* Returns true if it had to read a segment. */
+static bool look_after(struct log_manager *m, struct salvage_entry *e, int64_t now_ms)
+{
+    bool measures = e->manifest.end_offset < 0 && !e->is_measured;
+    char path[LOG_PATH_MAX];
+    struct disk_space space;
+    struct errmsg ignored;
+
+    entry_path(m, e, path);
+    if (measures && salvage_find_end(m->env, path, &e->manifest, &ignored) != ERR_NO_DESCRIPTORS)
+        salvage_catalog_set_end(m->shared.salvage, e);
+    /* The entry is forgotten if it has no record, or an operator has removed its directory. */
+    if (e->manifest.start_offset == e->manifest.end_offset ||
+        disk_space(m->env, path, &space, &ignored) == ERR_NOT_FOUND) {
+        if (salvage_catalog_claim(m->shared.salvage, e->id, e) == ERR_NONE)
+            salvage_catalog_remove(m->shared.salvage, e);
+    } else if (e->expires_unix_ms >= 0 && e->expires_unix_ms <= now_ms) {
+        try_delete(m, e->id, "because it is older than log.salvage.retention.ms");
+    }
+    return measures;
+}
+
+void log_manager_salvage_upkeep(struct log_manager *m)
+{
+    if (salvage_catalog_is_empty(m->shared.salvage))
+        return;
+
+    int64_t now_ms = env_unix_ms(m->env);
+    struct salvage_entry e;
+
+    for (int i = 0; i < UPKEEP_ENTRIES && !m->closing; i++) {
+        if (salvage_catalog_list(m->shared.salvage, m->salvage_cursor, &e, 1) == 0) {
+            m->salvage_cursor[0] = '\0';
+            return;
+        }
+        memcpy(m->salvage_cursor, e.id, sizeof e.id);
+        /* Checkpoints and retention share this job, so it reads at most one segment. */
+        if (atomic_load(&m->dirs[e.dir_index].offline) == NULL && look_after(m, &e, now_ms))
+            return;
+    }
+}

@@ -1,0 +1,40 @@
+/* storage/dir/log_dir_salvage.h -- the salvage entries in a node's log directories
+ * (storage/salvage/salvage.h).
+ *
+ * Thread: any. [pool] as in env.h.
+ */
+#ifndef FLUXMQ_STORAGE_LOG_DIR_SALVAGE_H
+#define FLUXMQ_STORAGE_LOG_DIR_SALVAGE_H
+
+#include "storage/dir/log_dir.h"
+#include "storage/salvage/salvage_reader.h"
+
+/* Copies at most `capacity` entries whose ids are greater than `after_id`, in the order of their
+ * ids, and returns their number. Begin with "". */
+size_t log_manager_salvage_list(struct log_manager *m, const char *after_id,
+                                struct salvage_entry *out, size_t capacity);
+bool log_manager_salvage_find(struct log_manager *m, const char *id, struct salvage_entry *out);
+/* [pool] As salvage_read(). ERR_NOT_FOUND if there is no such entry. */
+MUST_USE enum err log_manager_salvage_read(struct log_manager *m, const char *id,
+                                           struct salvage_cursor at, size_t max_bytes,
+                                           struct salvage_page *out, struct errmsg *why);
+/* [pool] Durably deletes the entry. ERR_NOT_FOUND, ERR_AGAIN while a truncation adds to it, and the
+ * errors of the disk. */
+MUST_USE enum err log_manager_salvage_drop(struct log_manager *m, const char *id,
+                                           struct errmsg *why);
+
+/* Entries expire `retention_ms` after they were made. With -1, as at the start, they do not. */
+void log_manager_salvage_configure(struct log_manager *m, int64_t retention_ms);
+
+enum salvage_review {
+    SALVAGE_UNCHANGED,
+    SALVAGE_TOPIC_DELETED,
+    SALVAGE_MAY_BE_LAST_COPY, /* its cause becomes SALVAGE_STRAY */
+};
+/* [pool] Asks review() what the metadata now says of each entry, and acts on that. */
+void log_manager_salvage_review(struct log_manager *m,
+                                enum salvage_review (*review)(void *ctx,
+                                                              const struct salvage_manifest *e),
+                                void *ctx);
+
+#endif

@@ -1,0 +1,81 @@
+/* storage/salvage/salvage.h -- records that a node keeps although no replica serves them.
+ *
+ * An *entry* is one directory beside the partition directories. TOPIC-N.*-salvage holds what a
+ * truncation took from a log, and TOPIC-N.*-stray is a whole replica that the metadata does not
+ * assign to this node. docs/internals/salvage.md explains the design.
+ *
+ * Invariants
+ *  SV1  If a truncation drops records that may have been committed, they are in an entry on stable
+ *       storage before the log changes. The one exception is a disk without space for that.
+ *  SV2  An entry ends where its log ended, so it has every marker that the log had for its records.
+ *  SV3  An entry is deleted only if the operator drops it, it expires, its topic is known to be
+ *       deleted, or its disk would refuse a write. Each deletion is logged. A topic that the
+ *       metadata merely lacks is not known to be deleted.
+ *  SV4  An entry without a valid manifest neither expires nor gives way.
+ */
+#ifndef FLUXMQ_STORAGE_SALVAGE_H
+#define FLUXMQ_STORAGE_SALVAGE_H
+
+#include "protocol/base/env.h"
+
+#define SALVAGE_SUFFIX  "-salvage"
+#define STRAY_SUFFIX    "-stray"
+#define FILE_SALVAGE    "fluxmq-salvage" /* the manifest */
+#define SALVAGE_ID_SIZE 13               /* 12 hexadecimal digits */
+
+enum salvage_cause {
+    SALVAGE_ELECTION, /* truncated after an unclean election or a recovery of the metadata */
+    SALVAGE_LINK,     /* truncated by `link reverse --truncate` */
+    SALVAGE_STRAY,    /* a replica that the metadata lacks, or that may have more than the leader */
+    SALVAGE_MOVED,    /* a replica that a reassignment replaced while this node was down */
+    SALVAGE_DELETED,  /* a replica of a topic that was deleted while this node was down */
+    SALVAGE_FOUND,    /* a directory without a manifest, such as a stray of an earlier release */
+};
+#define SALVAGE_CAUSE_COUNT (SALVAGE_FOUND + 1)
+/* "election", "link", "stray", "moved", "deleted" or "found". */
+const char *salvage_cause_name(enum salvage_cause cause);
+
+struct salvage_manifest {
+    char topic[250];
+    struct uuid topic_id; /* zero: not known */
+    int32_t partition;    /* -1: not known */
+    enum salvage_cause cause;
+    int32_t cause_epoch; /* the leader epoch that caused the truncation, or -1 */
+    int32_t last_epoch;  /* the log's last leader epoch, or -1 */
+    /* The records lie in [start_offset, end_offset). An end of -1 is not known. */
+    int64_t start_offset, end_offset;
+    int64_t created_unix_ms;
+};
+
+struct salvage_entry {
+    char id[SALVAGE_ID_SIZE]; /* unique on its node, and the same after a restart */
+    char name[256];           /* of the directory */
+    int dir_index;            /* in log.dirs */
+    struct salvage_manifest manifest;
+    uint64_t size_bytes;     /* of its segments */
+    int64_t expires_unix_ms; /* -1: never */
+    bool is_measured;        /* salvage_find_end() has run */
+};
+
+/* Whether the entry may hold the last copy of a committed record, so that an operator must act. */
+static inline bool salvage_needs_attention(const struct salvage_entry *e)
+{
+    return e->manifest.cause <= SALVAGE_STRAY;
+}
+
+bool salvage_is_entry_name(const char *name);
+/* The id follows from the directory's name. If it is taken, the next attempt gives another. */
+void salvage_make_id(const char *name, uint64_t attempt, char out[SALVAGE_ID_SIZE]);
+
+/* Returns false unless the bytes are exactly what salvage_manifest_write() writes. */
+bool salvage_manifest_parse(const uint8_t *p, size_t size, struct salvage_manifest *out);
+/* [pool] With `is_durable`, the manifest and all names in `path` are synced when this returns. */
+MUST_USE enum err salvage_manifest_write(struct env *env, const char *path,
+                                         const struct salvage_manifest *m, bool is_durable,
+                                         struct errmsg *why);
+/* [pool] Describes the directory `path`, which may also be a partition directory of a stopped node.
+ * It reads no record, so an entry without a manifest has no known end. ERR_NOT_FOUND, ERR_IO. */
+MUST_USE enum err salvage_describe(struct env *env, const char *path, struct salvage_entry *out,
+                                   struct errmsg *why);
+
+#endif

@@ -1,0 +1,268 @@
+/* storage/salvage/salvage_catalog.c -- see salvage_catalog.h. */
+#include "storage/salvage/salvage_catalog.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "protocol/base/elapsed.h"
+
+struct slot {
+    struct salvage_entry entry;
+    /* From then on the entry ages by the monotonic clock, so a step of the wall clock deletes
+     * nothing. */
+    uint64_t added_ns;
+    int64_t age_when_added_ms;
+    bool is_claimed;
+};
+
+struct salvage_catalog {
+    struct env *env;
+    struct mutex lock;
+    struct slot **slots;  /* in the order of their ids */
+    _Atomic size_t count; /* changed under the lock */
+    _Atomic int64_t retention_ms, evictions;
+};
+
+struct salvage_catalog *salvage_catalog_new(struct env *env)
+{
+    struct salvage_catalog *c = xcalloc(1, sizeof *c);
+
+    c->env = env;
+    c->retention_ms = -1;
+    mutex_init(&c->lock, env);
+    return c;
+}
+
+void salvage_catalog_free(struct salvage_catalog *c)
+{
+    for (size_t i = 0; i < c->count; i++)
+        free(c->slots[i]);
+    free(c->slots);
+    mutex_deinit(&c->lock);
+    free(c);
+}
+
+void salvage_catalog_set_retention(struct salvage_catalog *c, int64_t retention_ms)
+{
+    c->retention_ms = retention_ms;
+}
+
+bool salvage_catalog_is_empty(const struct salvage_catalog *c)
+{
+    return c->count == 0;
+}
+
+/* Returns the index of the first slot whose id is greater. */
+static size_t index_after(const struct salvage_catalog *c, const char *id) REQUIRES(c->lock)
+{
+    size_t low = 0, high = c->count;
+
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+
+        if (strcmp(c->slots[middle]->entry.id, id) <= 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static struct slot *find(const struct salvage_catalog *c, const char *id) REQUIRES(c->lock)
+{
+    size_t i = index_after(c, id);
+
+    return i > 0 && strcmp(c->slots[i - 1]->entry.id, id) == 0 ? c->slots[i - 1] : NULL;
+}
+
+static void copy_out(const struct salvage_catalog *c, const struct slot *s,
+                     struct salvage_entry *out)
+{
+    int64_t retention_ms = c->retention_ms;
+
+    *out = s->entry;
+    out->expires_unix_ms = -1;
+    if (retention_ms < 0 || retention_ms > INT64_MAX / 2 || out->manifest.cause == SALVAGE_FOUND)
+        return; /* SV4 */
+
+    int64_t known_ms = (int64_t)(elapsed_ns(env_now_ns(c->env), s->added_ns) / 1000000);
+    int64_t stay_ms = MAX(retention_ms - s->age_when_added_ms, MIN(retention_ms, SALVAGE_GRACE_MS));
+
+    out->expires_unix_ms = env_unix_ms(c->env) + stay_ms - known_ms;
+}
+
+void salvage_catalog_add(struct salvage_catalog *c, struct salvage_entry *e)
+{
+    struct slot *s = xcalloc(1, sizeof *s);
+    int64_t now_ms = env_unix_ms(c->env);
+    uint64_t attempt = 0;
+
+    s->age_when_added_ms = now_ms - MIN(now_ms, e->manifest.created_unix_ms);
+    s->added_ns = env_now_ns(c->env);
+    mutex_lock(&c->lock);
+    do {
+        salvage_make_id(e->name, attempt++, e->id);
+    } while (find(c, e->id) != NULL);
+    s->entry = *e;
+
+    size_t i = index_after(c, e->id);
+
+    c->slots = xrealloc(c->slots, (c->count + 1) * sizeof(struct slot *));
+    memmove(c->slots + i + 1, c->slots + i, (c->count - i) * sizeof(struct slot *));
+    c->slots[i] = s;
+    c->count++;
+    mutex_unlock(&c->lock);
+}
+
+size_t salvage_catalog_list(struct salvage_catalog *c, const char *after_id,
+                            struct salvage_entry *out, size_t capacity)
+{
+    size_t count = 0;
+
+    if (salvage_catalog_is_empty(c))
+        return 0;
+    mutex_lock(&c->lock);
+    for (size_t i = index_after(c, after_id); i < c->count && count < capacity; i++)
+        copy_out(c, c->slots[i], &out[count++]);
+    mutex_unlock(&c->lock);
+    return count;
+}
+
+bool salvage_catalog_find(struct salvage_catalog *c, const char *id, struct salvage_entry *out)
+{
+    mutex_lock(&c->lock);
+    const struct slot *s = find(c, id);
+
+    if (s != NULL)
+        copy_out(c, s, out);
+    mutex_unlock(&c->lock);
+    return s != NULL;
+}
+
+void salvage_catalog_set_end(struct salvage_catalog *c, const struct salvage_entry *e)
+{
+    mutex_lock(&c->lock);
+    struct slot *s = find(c, e->id);
+
+    if (s != NULL) {
+        s->entry.manifest.end_offset = e->manifest.end_offset;
+        s->entry.manifest.last_epoch = e->manifest.last_epoch;
+        s->entry.is_measured = true;
+    }
+    mutex_unlock(&c->lock);
+}
+
+/* ---- claims ---- */
+
+enum err salvage_catalog_claim(struct salvage_catalog *c, const char *id, struct salvage_entry *out)
+{
+    mutex_lock(&c->lock);
+    struct slot *s = find(c, id);
+    enum err e = s == NULL ? ERR_NOT_FOUND : s->is_claimed ? ERR_AGAIN : ERR_NONE;
+
+    if (e == ERR_NONE) {
+        s->is_claimed = true;
+        copy_out(c, s, out);
+    }
+    mutex_unlock(&c->lock);
+    return e;
+}
+
+bool salvage_catalog_claim_lowest(struct salvage_catalog *c,
+                                  int64_t (*rank)(const void *ctx, const struct salvage_entry *e),
+                                  const void *ctx, struct salvage_entry *out)
+{
+    struct slot *best = NULL;
+    int64_t best_rank = 0;
+
+    mutex_lock(&c->lock);
+    for (size_t i = 0; i < c->count; i++) {
+        int64_t r = c->slots[i]->is_claimed ? -1 : rank(ctx, &c->slots[i]->entry);
+
+        if (r >= 0 && (best == NULL || r < best_rank)) {
+            best = c->slots[i];
+            best_rank = r;
+        }
+    }
+    if (best != NULL) {
+        best->is_claimed = true;
+        copy_out(c, best, out);
+    }
+    mutex_unlock(&c->lock);
+    return best != NULL;
+}
+
+void salvage_catalog_release(struct salvage_catalog *c, const struct salvage_entry *e)
+{
+    mutex_lock(&c->lock);
+    struct slot *s = find(c, e->id);
+
+    CHECK(s != NULL && s->is_claimed);
+    if (e->manifest.created_unix_ms != s->entry.manifest.created_unix_ms) {
+        s->age_when_added_ms = 0;
+        s->added_ns = env_now_ns(c->env);
+    }
+    s->entry = *e;
+    s->is_claimed = false;
+    mutex_unlock(&c->lock);
+}
+
+void salvage_catalog_remove(struct salvage_catalog *c, const struct salvage_entry *e)
+{
+    mutex_lock(&c->lock);
+    struct slot *s = find(c, e->id);
+    size_t i = index_after(c, e->id);
+
+    CHECK(s != NULL && s->is_claimed);
+    memmove(c->slots + i - 1, c->slots + i, (c->count - i) * sizeof(struct slot *));
+    c->count--;
+    mutex_unlock(&c->lock);
+    free(s);
+}
+
+/* ---- metrics ---- */
+
+void salvage_catalog_count_eviction(struct salvage_catalog *c)
+{
+    c->evictions++;
+}
+
+static double read_evictions(void *ctx)
+{
+    return (double)((const struct salvage_catalog *)ctx)->evictions;
+}
+
+static void write_sums(struct salvage_catalog *c, bool of_bytes, struct metric_lines *out)
+{
+    uint64_t sums[SALVAGE_CAUSE_COUNT] = {0};
+
+    mutex_lock(&c->lock);
+    for (size_t i = 0; i < c->count; i++)
+        sums[c->slots[i]->entry.manifest.cause] += of_bytes ? c->slots[i]->entry.size_bytes : 1;
+    mutex_unlock(&c->lock);
+    for (enum salvage_cause cause = SALVAGE_ELECTION; cause <= SALVAGE_FOUND; cause++)
+        metric_line(out, (double)sums[cause], "cause=\"%s\"", salvage_cause_name(cause));
+}
+
+static void write_directories(void *ctx, struct metric_lines *out)
+{
+    write_sums(ctx, false, out);
+}
+
+static void write_bytes(void *ctx, struct metric_lines *out)
+{
+    write_sums(ctx, true, out);
+}
+
+void salvage_catalog_register_metrics(struct salvage_catalog *c, struct metrics *metrics)
+{
+    metrics_add_family(metrics, METRIC_GAUGE, "fluxmq_salvage_directories",
+                       "Directories with records that this node keeps but does not serve",
+                       write_directories, c);
+    metrics_add_family(metrics, METRIC_GAUGE, "fluxmq_salvage_bytes",
+                       "Bytes of the segments that this node keeps but does not serve", write_bytes,
+                       c);
+    metrics_add_callback(metrics, METRIC_COUNTER, "fluxmq_salvage_evicted_total", "",
+                         "Times that salvaged records were given up for lack of disk space",
+                         read_evictions, c);
+}

@@ -1,0 +1,52 @@
+/* storage/salvage/salvage_catalog.h -- the salvage entries of a node, in memory.
+ *
+ * A thread that changes an entry's directory first claims the entry, so that a truncation and a
+ * deletion never work on the same directory.
+ *
+ * Thread: any. Nothing here waits for the disk.
+ */
+#ifndef FLUXMQ_STORAGE_SALVAGE_CATALOG_H
+#define FLUXMQ_STORAGE_SALVAGE_CATALOG_H
+
+#include "protocol/base/metrics.h"
+#include "storage/salvage/salvage.h"
+
+/* After a start, an entry stays at least this long, unless the retention is shorter. The clock may
+ * be wrong, or the node may have been down for all the time in which the operator could act. */
+#define SALVAGE_GRACE_MS INT64_C(3600000)
+
+struct salvage_catalog;
+
+struct salvage_catalog *salvage_catalog_new(struct env *env);
+void salvage_catalog_free(struct salvage_catalog *c);
+/* With -1, no entry expires. */
+void salvage_catalog_set_retention(struct salvage_catalog *c, int64_t retention_ms);
+/* It takes no lock. */
+bool salvage_catalog_is_empty(const struct salvage_catalog *c);
+
+/* Sets the entry's id, and stores a copy. */
+void salvage_catalog_add(struct salvage_catalog *c, struct salvage_entry *e);
+/* Copies at most `capacity` entries whose ids follow `after_id`, and returns their number. */
+size_t salvage_catalog_list(struct salvage_catalog *c, const char *after_id,
+                            struct salvage_entry *out, size_t capacity);
+bool salvage_catalog_find(struct salvage_catalog *c, const char *id, struct salvage_entry *out);
+/* Sets the end offset and the last epoch of an entry whose end was not known. */
+void salvage_catalog_set_end(struct salvage_catalog *c, const struct salvage_entry *e);
+
+/* ERR_NOT_FOUND, or ERR_AGAIN if the entry is claimed. */
+MUST_USE enum err salvage_catalog_claim(struct salvage_catalog *c, const char *id,
+                                        struct salvage_entry *out);
+/* Claims the entry of the lowest rank, leaving out claimed entries and negative ranks. Returns
+ * false if there is none. rank() runs under the catalog's lock. */
+bool salvage_catalog_claim_lowest(struct salvage_catalog *c,
+                                  int64_t (*rank)(const void *ctx, const struct salvage_entry *e),
+                                  const void *ctx, struct salvage_entry *out);
+/* Each of these ends a claim. The first stores the changed entry. */
+void salvage_catalog_release(struct salvage_catalog *c, const struct salvage_entry *e);
+void salvage_catalog_remove(struct salvage_catalog *c, const struct salvage_entry *e);
+
+/* Records that may have been the last copy were given up for lack of disk space. */
+void salvage_catalog_count_eviction(struct salvage_catalog *c);
+void salvage_catalog_register_metrics(struct salvage_catalog *c, struct metrics *metrics);
+
+#endif

@@ -1,0 +1,396 @@
+/* Salvage entries: what a truncation keeps, and when that is deleted (SV1 to SV4). */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "storage/dir/log_dir_salvage.h"
+#include "storage/log/log_salvage.h"
+#include "storage/os/disk_posix.h"
+#include "storage/salvage/salvage_catalog.h"
+#include "tests/support/c/log_fixture.h"
+
+#define RECORDS 40 /* nine fit into a segment */
+#define DAY_MS  INT64_C(86400000)
+
+static const struct salvage_order election = {.cause = SALVAGE_ELECTION, .cause_epoch = 5};
+
+static void fill(struct log_fixture *f, int32_t epoch)
+{
+    while (log_end_offset(f->log) < RECORDS)
+        assert_int_equal(log_fixture_append(f, .value_bytes = 1000, .leader_epoch = epoch),
+                         ERR_NONE);
+}
+
+static int set_up(void **state)
+{
+    struct log_fixture *f = *state = xmalloc(sizeof *f);
+
+    log_fixture_init(f);
+    f->reserve_bytes = 1 << 20;
+    log_fixture_open(f);
+    fill(f, 0);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    log_fixture_deinit(*state);
+    free(*state);
+    return 0;
+}
+
+static void pass_ms(struct log_fixture *f, int64_t ms)
+{
+    test_env_advance_ms(&f->t, ms);
+    (void)test_env_run(&f->t);
+}
+
+static void crash_and_open(struct log_fixture *f)
+{
+    log_fixture_crash(f);
+    log_fixture_open(f);
+}
+
+static size_t entry_count(struct log_fixture *f)
+{
+    struct salvage_entry all[8];
+
+    return log_manager_salvage_list(f->manager, "", all, ARRAY_COUNT(all));
+}
+
+static struct salvage_entry only_entry(struct log_fixture *f)
+{
+    struct salvage_entry e[2];
+
+    assert_int_equal(log_manager_salvage_list(f->manager, "", e, 2), 1);
+    return e[0];
+}
+
+static uint64_t offsets(int64_t from, int64_t to)
+{
+    return (UINT64_C(1) << to) - (UINT64_C(1) << from);
+}
+
+/* Returns a bit for each offset in any entry. Within an entry, the offsets must rise. */
+static uint64_t salvaged(struct log_fixture *f, int expected_damage)
+{
+    struct salvage_entry e = {.id = ""};
+    struct errmsg why;
+    uint64_t seen = 0;
+
+    while (log_manager_salvage_list(f->manager, e.id, &e, 1) > 0) {
+        int64_t last = -1;
+
+        for (struct salvage_page page = {.is_last = false}; !page.is_last; free(page.batches)) {
+            assert_int_equal(
+                log_manager_salvage_read(f->manager, e.id, page.next, 2500, &page, &why), ERR_NONE);
+            assert_true(page.size <= 2500);
+            expected_damage -= page.damage.text[0] != '\0';
+
+            struct record_batch_iterator it = {page.batches, page.size};
+
+            for (struct record_batch b; record_batch_next(&it, &b) == ERR_NONE;
+                 last = b.base_offset) {
+                assert_true(b.base_offset > last && record_batch_crc_ok(&b));
+                seen |= UINT64_C(1) << b.base_offset;
+            }
+        }
+    }
+    assert_int_equal(expected_damage, 0);
+    return seen;
+}
+
+static ino_t inode_of(struct log_fixture *f, const char *folder, int offset)
+{
+    char path[1024];
+    struct stat s = {.st_ino = 0};
+
+    (void)snprintf(path, sizeof path, "%s/%s/%020d.log", f->dir, folder, offset);
+    assert_int_equal(stat(path, &s), 0);
+    return s.st_ino;
+}
+
+static void salvage_from(struct log_fixture *f, int64_t offset)
+{
+    assert_int_equal(log_truncate_salvaging(f->log, offset, &election), ERR_NONE);
+    assert_int_equal(log_end_offset(f->log), offset);
+}
+
+static void exactly_the_dropped_records_are_kept(void **state)
+{
+    static const int ends[] = {0, 1, 8, 9, 10, 17, 37, 39};
+    struct log_fixture *f = *state;
+    struct errmsg why;
+
+    for (size_t i = 0; i < 2 * ARRAY_COUNT(ends); i++) {
+        if (i % 2 == 1)
+            f->t.disk.link = NULL;
+        salvage_from(f, ends[i / 2]);
+
+        struct salvage_entry e = only_entry(f);
+
+        fill(f, 0);
+        crash_and_open(f);
+        pass_ms(f, 1000);
+        assert_int_equal(salvaged(f, 0), offsets(ends[i / 2], RECORDS));
+        assert_int_equal(log_fixture_read(f, 0, RECORDS, 1 << 20), RECORDS);
+        assert_int_equal(only_entry(f).size_bytes, e.size_bytes);
+        assert_int_equal(log_manager_salvage_drop(f->manager, e.id, &why), ERR_NONE);
+        assert_int_equal(log_manager_salvage_drop(f->manager, e.id, &why), ERR_NOT_FOUND);
+    }
+}
+
+static void only_the_smaller_part_of_one_segment_is_copied(void **state)
+{
+    struct log_fixture *f = *state;
+    ino_t second = inode_of(f, "orders-0", 9), third = inode_of(f, "orders-0", 18);
+    ino_t fourth = inode_of(f, "orders-0", 27);
+
+    salvage_from(f, 25);
+
+    struct salvage_entry e = only_entry(f);
+
+    assert_int_equal(inode_of(f, e.name, 27), fourth);
+    assert_int_equal(inode_of(f, "orders-0", 18), third);
+    salvage_from(f, 10);
+    assert_int_equal(inode_of(f, e.name, 10), second);
+}
+
+static void the_steps_of_one_divergence_share_an_entry(void **state)
+{
+    struct log_fixture *f = *state;
+
+    assert_int_equal(log_advance_start(f->log, 3), ERR_NONE);
+    salvage_from(f, 30);
+    salvage_from(f, 28);
+    assert_int_equal(log_restart_salvaging(f->log, 50, NULL, 0, &election), ERR_NONE);
+    crash_and_open(f);
+    assert_int_equal(only_entry(f).manifest.start_offset, 3); /* deleted records stay deleted */
+    assert_int_equal(salvaged(f, 0), offsets(3, RECORDS));
+}
+
+static void an_ordinary_truncation_keeps_nothing(void **state)
+{
+    struct log_fixture *f = *state;
+
+    salvage_from(f, RECORDS);
+    assert_int_equal(log_truncate(f->log, 20), ERR_NONE);
+    assert_int_equal(log_restart(f->log, 50, NULL, 0), ERR_NONE);
+    assert_int_equal(entry_count(f), 0);
+}
+
+/* ---- faults ---- */
+
+static int calls_left;
+
+static enum err rename_until_gone(struct env *env, const char *from, const char *to,
+                                  struct errmsg *why)
+{
+    return calls_left-- > 0 ? disk_posix_ops.rename(env, from, to, why) : ERR_IO;
+}
+
+static enum err open_until_gone(struct env *env, const char *path, unsigned flags,
+                                struct file **out, struct errmsg *why)
+{
+    return calls_left-- > 0 ? disk_posix_ops.open(env, path, flags, out, why) : ERR_IO;
+}
+
+static enum err unlink_until_gone(struct env *env, const char *path, struct errmsg *why)
+{
+    return calls_left-- > 0 ? disk_posix_ops.unlink(env, path, why) : ERR_IO;
+}
+
+static void a_crash_at_any_step_loses_no_record(void **state)
+{
+    bool is_done = false;
+
+    for (int calls = 0; !is_done; calls++) {
+        struct log_fixture *f = *state;
+
+        calls_left = calls;
+        f->t.disk.rename = rename_until_gone;
+        f->t.disk.open = open_until_gone;
+        f->t.disk.unlink = unlink_until_gone;
+        is_done = log_truncate_salvaging(f->log, 34, &election) == ERR_NONE &&
+                  log_truncate_salvaging(f->log, 19, &election) == ERR_NONE;
+        crash_and_open(f);
+        assert_int_equal(salvaged(f, 0) | offsets(0, log_end_offset(f->log)), offsets(0, RECORDS));
+        assert_int_equal(log_truncate_salvaging(f->log, 34, &election), ERR_NONE);
+        salvage_from(f, 19);
+        fill(f, 5);
+        pass_ms(f, 1000);
+        assert_int_equal(entry_count(f), 1);
+        assert_int_equal(salvaged(f, 0), offsets(19, RECORDS));
+        (void)tear_down(state);
+        (void)set_up(state);
+    }
+}
+
+static void damage_costs_one_batch_and_is_reported(void **state)
+{
+    struct log_fixture *f = *state;
+    char name[320];
+
+    salvage_from(f, 18);
+
+    struct salvage_entry e = only_entry(f);
+
+    (void)snprintf(name, sizeof name, "../%s/%020d.log", e.name, 18);
+    log_fixture_flip(f, name, 1500);
+    assert_int_equal(salvaged(f, 1), offsets(18, RECORDS) - offsets(19, 20));
+}
+
+/* ---- deletion ---- */
+
+static void an_entry_expires_by_its_age_and_not_by_a_clock_step(void **state)
+{
+    struct log_fixture *f = *state;
+
+    log_manager_salvage_configure(f->manager, 7 * DAY_MS);
+    salvage_from(f, 20);
+    f->t.unix_ms += 100 * DAY_MS;
+    pass_ms(f, 7 * DAY_MS - 1000);
+    assert_int_equal(entry_count(f), 1);
+    pass_ms(f, 1000);
+    assert_int_equal(entry_count(f), 0);
+    crash_and_open(f);
+    assert_int_equal(entry_count(f), 0);
+}
+
+static void an_overdue_entry_outlives_a_start_for_a_while(void **state)
+{
+    struct log_fixture *f = *state;
+
+    salvage_from(f, 20);
+    pass_ms(f, 8 * DAY_MS);
+    crash_and_open(f);
+    log_manager_salvage_configure(f->manager, 7 * DAY_MS);
+    pass_ms(f, SALVAGE_GRACE_MS - 1000);
+    assert_int_equal(entry_count(f), 1);
+    pass_ms(f, 1000);
+    assert_int_equal(entry_count(f), 0);
+}
+
+static size_t entries_that_fit;
+
+static enum err space_by_entries(struct env *env, const char *path, struct disk_space *out,
+                                 struct errmsg *why)
+{
+    struct log_fixture *f = CONTAINER_OF(env, struct log_fixture, t.env);
+    enum err e = disk_posix_ops.space(env, path, out, why);
+
+    *out = (struct disk_space){1 << 30, entry_count(f) > entries_that_fit ? 0 : 1 << 29};
+    return e;
+}
+
+static void the_oldest_entry_gives_way_before_an_append_is_refused(void **state)
+{
+    struct log_fixture *f = *state;
+    struct log_dir_view view;
+
+    salvage_from(f, 30);
+    pass_ms(f, 1000);
+    assert_int_equal(log_truncate_salvaging(f->log, 20, &(struct salvage_order){.cause_epoch = 6}),
+                     ERR_NONE);
+    entries_that_fit = 1;
+    f->t.disk.space = space_by_entries;
+    fill(f, 6);
+    assert_int_equal(salvaged(f, 0), offsets(20, 30));
+    entries_that_fit = 0;
+    pass_ms(f, 1000);
+    log_manager_dir_view(f->manager, 0, &view);
+    assert_false(view.below_reserve);
+    assert_int_equal(entry_count(f), 0);
+    f->t.disk.space = disk_posix_ops.space;
+}
+
+static enum err no_space(struct env *env, const char *path, struct disk_space *out,
+                         struct errmsg *why)
+{
+    enum err e = disk_posix_ops.space(env, path, out, why);
+
+    out->free_bytes = 0;
+    return e;
+}
+
+static void without_space_for_a_copy_the_whole_segments_are_kept(void **state)
+{
+    struct log_fixture *f = *state;
+
+    f->t.disk.space = no_space;
+    salvage_from(f, 20);
+    assert_int_equal(only_entry(f).manifest.start_offset, 27);
+    assert_int_equal(salvaged(f, 0), offsets(27, RECORDS));
+}
+
+static void a_stray_is_an_entry_until_its_directory_is_removed(void **state)
+{
+    struct log_fixture *f = *state;
+    char path[1024];
+    struct errmsg why;
+
+    log_manager_keep_as_stray(f->manager, f->log);
+    crash_and_open(f);
+    log_manager_keep_as_stray(f->manager, f->log); /* this one is empty */
+
+    struct salvage_entry e = only_entry(f);
+
+    assert_int_equal(e.manifest.cause, SALVAGE_STRAY);
+    assert_int_equal(salvaged(f, 0), offsets(0, RECORDS));
+    (void)snprintf(path, sizeof path, "%s/%s", f->dir, e.name);
+    assert_int_equal(disk_remove_tree(&f->t.env, path, &why), ERR_NONE);
+    pass_ms(f, 1000);
+    assert_int_equal(entry_count(f), 0);
+}
+
+static void a_stray_of_an_earlier_release_neither_expires_nor_gives_way(void **state)
+{
+    struct log_fixture *f = *state;
+    char from[1024], to[1024];
+
+    log_fixture_crash(f);
+    (void)snprintf(to, sizeof to, "%s/orders-0.%032d-stray", f->dir, 7);
+    assert_int_equal(rename(log_fixture_path(f, from, ""), to), 0);
+    log_fixture_open(f);
+    log_manager_salvage_configure(f->manager, 0);
+    f->t.disk.space = no_space;
+    for (int i = 0; i < 3; i++)
+        pass_ms(f, DAY_MS);
+
+    struct salvage_manifest m = only_entry(f).manifest;
+
+    assert_int_equal(m.cause, SALVAGE_FOUND);
+    assert_string_equal(m.topic, "orders");
+    assert_true(uuid_eq(&m.topic_id, &f->id.topic_id));
+    assert_int_equal(m.end_offset, RECORDS);
+    assert_int_equal(salvaged(f, 0), offsets(0, RECORDS));
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(exactly_the_dropped_records_are_kept),
+        TEST(only_the_smaller_part_of_one_segment_is_copied),
+        TEST(the_steps_of_one_divergence_share_an_entry),
+        TEST(an_ordinary_truncation_keeps_nothing),
+        TEST(a_crash_at_any_step_loses_no_record),
+        TEST(damage_costs_one_batch_and_is_reported),
+        TEST(an_entry_expires_by_its_age_and_not_by_a_clock_step),
+        TEST(an_overdue_entry_outlives_a_start_for_a_while),
+        TEST(the_oldest_entry_gives_way_before_an_append_is_refused),
+        TEST(without_space_for_a_copy_the_whole_segments_are_kept),
+        TEST(a_stray_is_an_entry_until_its_directory_is_removed),
+        TEST(a_stray_of_an_earlier_release_neither_expires_nor_gives_way),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
