@@ -52,8 +52,9 @@ bool id_note_update(struct id_note *n, const struct image *i)
         n->used = (struct id_blocks){{0}};
         has_changed = true;
     }
-    /* A cluster that forms again under its old id is recognized by its revision of 0. */
-    if (n->revision == 0 && t->revision > 0)
+    /* Only the revision shows a loss that no recovery follows, such as that of a torn last entry.
+     */
+    if (n->revision != t->revision)
         has_changed = true;
     n->cluster = cluster;
     n->generation = generation;

@@ -27,7 +27,7 @@ struct id_note {
 };
 
 /* `i` must be at least as new as this process's registration. Returns whether the note must be
- * written. That is rare, and never happens in a cluster without schemas and recoveries. */
+ * written. That never happens in a cluster without schemas and recoveries. */
 bool id_note_update(struct id_note *n, const struct image *i);
 
 void id_note_format(const struct id_note *n, char out[ID_NOTE_TEXT_SIZE]);

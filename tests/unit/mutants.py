@@ -35,6 +35,14 @@ MUTANTS = {
     88: ("a swap ignores retention", "cleaner_fault", "a_round_goes_on_after_retention"),
     235: ("a lost segment counts as a gap", "recovery_gaps", "a_copy_of_kafkas_log_ends_at_the_loss"),
     236: ("the cleaner blocks appends while it syncs", "log_locks", "appends_pass_the_cleaners_syncs"),
+    220: ("the first replica to return leads an unclean topic", "election", "after_a_restore_the_longest_log_leads"),
+    221: ("a replica outside the ELR is not awaited", "election", "a_replica_that_stopped_cleanly_is_awaited"),
+    222: ("a high counter ignores the clock", "recovered_ids", "counters_ahead_of_the_clock_still_follow_it"),
+    223: ("schema ids ignore a backup's age", "recovered_ids",
+          "restores_in_quick_succession_leave_room_for_many_schemas"),
+    224: ("nodes forget lost schema ids", "recovered_ids", "a_node_reserves_the_blocks_of_lost_metadata"),
+    225: ("an adoption raises no counter", "recovered_ids", "an_adoption_raises_the_counters"),
+    226: ("no recovery follows a repair", "recovered_ids", "an_interrupted_repair_still_ends_in_a_recovery"),
 }
 
 

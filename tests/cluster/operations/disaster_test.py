@@ -33,6 +33,8 @@ pytestmark = pytest.mark.light
 
 PATIENCE = 60.0
 FAST = {"raft.founding.wait.ms": 0, "min.insync.replicas": 2}
+# A survivor that lacks records waits this long for the lost voters.
+SHORT_WAIT = {**FAST, "unclean.recovery.wait.ms": 10000}
 GUIDE = "docs/operate/disaster-recovery.md"
 
 
@@ -170,7 +172,7 @@ def expect_filled(c):
 
 
 def test_survivor(fluxmq, old=None):
-    with Cluster(fluxmq=old or fluxmq, properties=FAST) as c:
+    with Cluster(fluxmq=old or fluxmq, properties=SHORT_WAIT) as c:
         add_brokers(c, 4, 5)
         survivor, running, restarted = c.nodes[1], c.nodes[4], c.nodes[5]
         running.binary = fluxmq
@@ -234,7 +236,7 @@ def test_survivor(fluxmq, old=None):
 
 
 def test_returning(fluxmq, old=None):
-    with Cluster(fluxmq=old or fluxmq, properties=FAST) as c:
+    with Cluster(fluxmq=old or fluxmq, properties=SHORT_WAIT) as c:
         add_brokers(c, 4)
         c.start()
         c.create("t", replicas=[[1, 2, 3]])
