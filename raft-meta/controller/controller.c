@@ -253,19 +253,19 @@ static bool is_awaited(const struct image *i, const struct partition_image *p, i
            !MUTANT(221);
 }
 
-/* Whether the replica's broker was stopped cleanly, or is starting. */
-static bool is_restarting(const struct image *i, const struct partition_image *p, int32_t node)
+/* Whether the broker was stopped cleanly, or is starting. */
+static bool is_restarting(const struct image *i, int32_t node)
 {
     const struct broker_image *b = image_broker(i, node);
 
-    return b != NULL && !contains(p->offline, p->offline_count, node) && !MUTANT(221) &&
-           (b->in_controlled_shutdown || !b->fenced || str_is_null(b->fence_cause));
+    return b != NULL && (b->in_controlled_shutdown || !b->fenced || str_is_null(b->fence_cause));
 }
 
 /* ---- unclean elections ---- */
 
 /* Whether an automatic unclean election waits for the report of last known member k. The topic
- * prefers availability, so outside a recovery it does not wait for a broker that has failed. */
+ * prefers availability, so outside a recovery it waits for a broker that has failed only if records
+ * seem to be missing. */
 static bool delays_unclean_election(const struct image *i, const struct partition_image *p,
                                     int16_t k, bool waited, bool is_manual)
 {
@@ -275,7 +275,10 @@ static bool delays_unclean_election(const struct image *i, const struct partitio
         return true;
     if (partition_awaits_recovery(p))
         return (is_manual || (!waited && is_awaited(i, p, k))) && !MUTANT(220);
-    return !waited && is_restarting(i, p, p->last_known_elr[k]);
+    if (waited || !is_awaited(i, p, k) ||
+        contains(p->offline, p->offline_count, p->last_known_elr[k]))
+        return false;
+    return is_restarting(i, p->last_known_elr[k]) || reports_lack_records(i, p);
 }
 
 static bool may_elect_any(const struct image *i, const struct topic_image *t, int32_t partition,

@@ -132,6 +132,14 @@ static int32_t come_back(struct scene *s, int32_t node, int64_t end_offset)
     return look(s, 0);
 }
 
+static void kill_node(struct scene *s, int32_t node)
+{
+    MetaCommand *c = fence(s->m, node);
+
+    proto_set_str(&c->fence_broker->cause, STR_LIT(FENCE_CAUSE_GONE));
+    assert_done(s->m, c);
+}
+
 static void stop_cleanly(struct scene *s, int32_t node)
 {
     MetaCommand c = META_COMMAND__INIT;
@@ -142,7 +150,7 @@ static void stop_cleanly(struct scene *s, int32_t node)
     c.body_case = META_COMMAND__BODY_CONTROLLED_SHUTDOWN;
     c.controlled_shutdown = &body;
     apply(s, &c);
-    assert_done(s->m, fence(s->m, node));
+    kill_node(s, node);
 }
 
 static void elect_by_operator(struct scene *s)
@@ -308,8 +316,8 @@ static void a_log_from_a_later_recovery_does_not_end_the_wait(void **state)
 
 static void lose_power_of_1_and_2(struct scene *s)
 {
-    assert_done(s->m, fence(s->m, 1));
-    assert_done(s->m, fence(s->m, 2));
+    kill_node(s, 1);
+    kill_node(s, 2);
     start(s, 1, false);
     start(s, 2, false);
     report(s, 1, 10);
@@ -354,10 +362,26 @@ static void only_a_strict_topic_waits_for_a_replica_that_was_killed(void **state
     for (enum unclean u = NOWHERE; u < UNCLEAN_KINDS; u++) {
         struct scene s = begin(COMPARED_LOGS_LEVEL, u);
 
-        assert_done(s.m, fence(s.m, 3));
+        kill_node(&s, 3);
         lose_power_of_1_and_2(&s);
         assert_int_equal(look(&s, 0), u == NOWHERE ? -1 : 2);
         assert_int_equal(look(&s, WAIT_NS), 2);
+        end(&s);
+    }
+}
+
+static void a_replaced_disk_waits_for_replicas_that_were_killed(void **state)
+{
+    (void)state;
+    for (enum unclean u = IN_TOPIC; u < UNCLEAN_KINDS; u++) {
+        struct scene s = begin(COMPARED_LOGS_LEVEL, u);
+
+        for (int32_t node = 3; node >= 1; node--)
+            kill_node(&s, node);
+        start(&s, 1, false);
+        report(&s, 1, 0);
+        assert_int_equal(look(&s, WAIT_NS - 1), -1);
+        assert_int_equal(come_back(&s, 2, 60), 2);
         end(&s);
     }
 }
@@ -409,6 +433,7 @@ int main(void)
         cmocka_unit_test(a_replica_that_stopped_cleanly_is_awaited),
         cmocka_unit_test(all_replicas_that_stopped_cleanly_are_awaited),
         cmocka_unit_test(only_a_strict_topic_waits_for_a_replica_that_was_killed),
+        cmocka_unit_test(a_replaced_disk_waits_for_replicas_that_were_killed),
         cmocka_unit_test(a_new_controller_waits_again_and_no_longer),
         cmocka_unit_test(an_unclean_failover_to_an_intact_replica_does_not_wait),
     };
