@@ -15,8 +15,8 @@ static void explain_superseded(const struct raft_node *n, struct errmsg *why)
     errmsg_set(why,
                "the cluster was recovered without this voter, so its metadata log is obsolete. To "
                "rejoin without a vote, move the directory %s out of the data directory and start "
-               "the node again. Its replicas then follow the new leaders, and drop the records "
-               "that those lack (see docs/operate/disaster-recovery.md)",
+               "the node again. Its replicas then follow the new leaders, and keep the records "
+               "that those lack for `fluxmq salvage` (see docs/operate/disaster-recovery.md)",
                n->raft_dir);
 }
 
