@@ -44,8 +44,8 @@ static bool goes_with_topic(const struct image *before, const struct image *afte
 {
     if (image_topic_by_id(after, &m->topic_id) != NULL)
         return false;
-    if (before != NULL)
-        return image_topic_by_id(before, &m->topic_id) != NULL;
+    if (before != NULL && image_topic_by_id(before, &m->topic_id) != NULL)
+        return true;
     /* An operator may have put such a directory here to get a deleted topic back. */
     if (m->cause == SALVAGE_DELETED || m->cause == SALVAGE_FOUND)
         return false;

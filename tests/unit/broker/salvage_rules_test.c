@@ -1,0 +1,120 @@
+/* What the metadata says of a stray and of a salvage entry (SV3). */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "broker/replicas/salvage_rules.h"
+#include "raft-meta/fsm/feature_levels.h"
+#include "raft-meta/fsm/recovery.h"
+#include "raft-meta/image/image_edit.h"
+
+#define NODE 3
+
+static const struct salvage_manifest replica = {
+    .topic = "orders", .topic_id = {{7}}, .last_epoch = 4};
+
+static struct image *without_topic(int16_t level)
+{
+    struct image *i = image_new();
+
+    image_put_feature(i, STR_LIT("fluxmq.version"), level);
+    return i;
+}
+
+static struct image *with_partition(int32_t leader_epoch, int32_t recovering_epoch)
+{
+    struct image *i = without_topic(DELETED_TOPICS_LEVEL);
+    struct partition_image p = {.replicas = (int32_t[]){1},
+                                .replica_count = 1,
+                                .directories = &(struct uuid){{0}},
+                                .leader = 1,
+                                .leader_epoch = leader_epoch,
+                                .recovering_epoch = recovering_epoch};
+
+    image_put_topic(i, &replica.topic_id, STR_LIT("orders"), 1);
+    image_add_partition(i, &replica.topic_id, &p);
+    return i;
+}
+
+static struct image *with_deleted_topic(void)
+{
+    struct image *i = without_topic(DELETED_TOPICS_LEVEL);
+
+    image_add_deleted_topic(i, &replica.topic_id);
+    return i;
+}
+
+static enum salvage_cause cause_in(struct image *i)
+{
+    enum salvage_cause cause = salvage_rules_stray_cause(i, NODE, &replica);
+
+    image_unref(i);
+    return cause;
+}
+
+static enum salvage_review review(enum salvage_cause cause, struct image *before,
+                                  struct image *after)
+{
+    struct salvage_manifest m = replica;
+
+    m.cause = cause;
+
+    enum salvage_review r = salvage_rules_review(before, after, &m);
+
+    if (before != NULL)
+        image_unref(before);
+    image_unref(after);
+    return r;
+}
+
+static void a_stray_is_harmless_only_if_the_metadata_proves_it(void **state)
+{
+    struct image *recovered = without_topic(LINKS_LEVEL);
+
+    (void)state;
+    assert_int_equal(cause_in(with_partition(5, 4)), SALVAGE_MOVED);
+    assert_int_equal(cause_in(with_partition(6, 5)), SALVAGE_STRAY);
+    assert_int_equal(cause_in(with_partition(4, 0)), SALVAGE_STRAY);
+    assert_int_equal(cause_in(with_deleted_topic()), SALVAGE_DELETED);
+    assert_int_equal(cause_in(without_topic(DELETED_TOPICS_LEVEL)), SALVAGE_STRAY);
+    assert_int_equal(cause_in(without_topic(LINKS_LEVEL)), SALVAGE_FOUND);
+    image_set_next_raft_id(recovered, RAFT_IDS_PER_GENERATION + 2);
+    assert_int_equal(cause_in(recovered), SALVAGE_STRAY);
+}
+
+static void an_entry_goes_with_a_deleted_topic_but_not_with_a_forgotten_one(void **state)
+{
+    (void)state;
+    assert_int_equal(review(SALVAGE_FOUND, with_partition(5, 0), without_topic(LINKS_LEVEL)),
+                     SALVAGE_TOPIC_DELETED);
+    assert_int_equal(review(SALVAGE_ELECTION, NULL, with_deleted_topic()), SALVAGE_TOPIC_DELETED);
+    assert_int_equal(
+        review(SALVAGE_ELECTION, without_topic(DELETED_TOPICS_LEVEL), with_deleted_topic()),
+        SALVAGE_TOPIC_DELETED);
+    assert_int_equal(review(SALVAGE_ELECTION, NULL, without_topic(DELETED_TOPICS_LEVEL)),
+                     SALVAGE_UNCHANGED);
+    assert_int_equal(review(SALVAGE_DELETED, NULL, with_deleted_topic()), SALVAGE_UNCHANGED);
+    assert_int_equal(review(SALVAGE_FOUND, NULL, with_deleted_topic()), SALVAGE_UNCHANGED);
+}
+
+static void a_harmless_stray_needs_attention_after_a_recovery(void **state)
+{
+    (void)state;
+    assert_int_equal(review(SALVAGE_MOVED, NULL, with_partition(9, 0)), SALVAGE_UNCHANGED);
+    assert_int_equal(review(SALVAGE_MOVED, NULL, with_partition(9, 9)), SALVAGE_MAY_BE_LAST_COPY);
+    assert_int_equal(review(SALVAGE_DELETED, NULL, with_partition(9, 9)), SALVAGE_MAY_BE_LAST_COPY);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_stray_is_harmless_only_if_the_metadata_proves_it),
+        cmocka_unit_test(an_entry_goes_with_a_deleted_topic_but_not_with_a_forgotten_one),
+        cmocka_unit_test(a_harmless_stray_needs_attention_after_a_recovery),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
