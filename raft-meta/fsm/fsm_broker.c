@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/base/mutant.h"
 #include "raft-meta/fsm/recovery.h"
 
 #define DIRECTORIES_MAX 256
@@ -371,6 +372,23 @@ MetaOutcome *fsm_register_broker(struct fsm_step *s, const MetaRegisterBroker *c
 
 /* ---- fencing and leaving ---- */
 
+/* The log is from another recovery, which had jumped further and may have used still higher epochs
+ * (Q37). No leader of a lower epoch could tell this replica where its log diverges. */
+static void jump_over_epoch(struct fsm_step *s, const struct uuid *id,
+                            const MetaUnfenceBroker__Epoch *e, const struct partition_image *p)
+{
+    struct partition_image n = *p;
+
+    n.leader_epoch = e->leader_epoch + RECOVERY_EPOCH_JUMP;
+    if (p->leader >= 0) {
+        partition_store_as_recovering(s, id, e->partition, n);
+        return;
+    }
+    /* This neither begins nor ends the wait for the first leader. */
+    n.recovering_epoch = partition_awaits_recovery(p) ? n.leader_epoch : n.leader_epoch - 1;
+    partition_store(s, id, e->partition, &n);
+}
+
 /* Of a partition without a leader; who leads it next does so in a later one. */
 static void raise_epoch(struct fsm_step *s, const MetaUnfenceBroker__Epoch *e)
 {
@@ -380,16 +398,17 @@ static void raise_epoch(struct fsm_step *s, const MetaUnfenceBroker__Epoch *e)
     struct uuid id;
 
     if (!proto_uuid(&e->topic_id, &id) || (t = image_topic_by_id(s->after, &id)) == NULL ||
-        (p = topic_partition(t, e->partition)) == NULL || p->leader >= 0 ||
-        e->leader_epoch <= p->leader_epoch || e->leader_epoch > LEADER_EPOCH_RAISED_MAX)
+        (p = topic_partition(t, e->partition)) == NULL || e->leader_epoch <= p->leader_epoch ||
+        e->leader_epoch > LEADER_EPOCH_RAISED_MAX)
+        return;
+    if (recovery_raises_epochs_of(s->after, p) && !MUTANT(227)) {
+        jump_over_epoch(s, &id, e, p);
+        return;
+    }
+    if (p->leader >= 0)
         return;
     n = *p;
     n.leader_epoch = e->leader_epoch;
-    /* Another recovery had jumped further, and may have used epochs that this log lacks (Q37). The
-     * partition goes on waiting for its replicas. */
-    if (partition_awaits_recovery(p) &&
-        image_feature(s->after, "fluxmq.version") >= RESERVED_IDS_LEVEL)
-        n.leader_epoch = n.recovering_epoch = e->leader_epoch + RECOVERY_EPOCH_JUMP;
     partition_store(s, &id, e->partition, &n);
 }
 

@@ -87,6 +87,10 @@ bool partition_apply(struct fsm_step *s, const struct topic_image *t, int32_t pa
 /* Replaces a partition's state, with a new partition epoch. */
 void partition_store(struct fsm_step *s, const struct uuid *id, int32_t partition,
                      struct partition_image *p);
+/* The same for a partition with a leader, whose new leader epoch begins like that of an unclean
+ * election: the followers may truncate committed records, and must join the ISR again. */
+void partition_store_as_recovering(struct fsm_step *s, const struct uuid *id, int32_t partition,
+                                   struct partition_image p);
 /* What last known member k has told in its present life; NULL: nothing, or it is not there. */
 const struct last_known_end *last_known_told(const struct image *i, const struct partition_image *p,
                                              int16_t k);

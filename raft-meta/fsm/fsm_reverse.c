@@ -133,16 +133,9 @@ static bool may_finish(const struct topic_image *t, const MetaReverseMirrors__To
 static int32_t begin_recovering_epoch(struct fsm_step *s, const struct uuid *id, int32_t partition)
 {
     struct partition_image p = *topic_partition(image_topic_by_id(s->after, id), partition);
-    int32_t leader = p.leader;
 
-    p.isr = &leader;
-    p.isr_count = 1;
-    p.elr_count = p.last_known_elr_count = 0;
-    p.leader_recovery = p.replica_count > 1 ? LEADER_RECOVERING : LEADER_RECOVERED;
-    p.recovering_epoch = ++p.leader_epoch;
-    p.durable = false;
-    p.removal_offset = 0;
-    partition_store(s, id, partition, &p);
+    p.leader_epoch++;
+    partition_store_as_recovering(s, id, partition, p);
     return p.leader_epoch;
 }
 

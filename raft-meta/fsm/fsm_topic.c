@@ -10,6 +10,7 @@
 
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/fsm_link.h"
+#include "raft-meta/fsm/recovery.h"
 #include "raft-meta/image/txn_table.h"
 
 #define TOPIC_NAME_MAX        249
@@ -128,8 +129,7 @@ static void add_partition(struct fsm_step *s, const struct uuid *id, const int32
                                 .effective_min_isr = min_isr,
                                 .durable = durable};
 
-    /* Only an adopted log begins above epoch 0. Another copy of it may hold records that it lacks.
-     */
+    /* A partition begins above epoch 0 only if older logs of it may exist, with other records. */
     if (image_feature(s->after, "fluxmq.version") >= RESERVED_IDS_LEVEL)
         p.recovering_epoch = leader_epoch;
     for (size_t i = 0; i < count; i++) {
@@ -535,10 +535,16 @@ static void create_partitions(struct fsm_step *s, const MetaCreatePartitions__To
         !check_budget(s, (in->count - now) * usage_of_partition(factor), item))
         return;
     min_isr = effective_min_isr(s->after, name, factor);
+
+    /* Lost metadata may have had these partitions too, under the same topic id (Q37). */
+    const struct partition_image *first = topic_partition(t, 0);
+    int32_t epoch =
+        recovery_raises_epochs_of(s->after, first) && !MUTANT(228) ? first->leader_epoch : 0;
+
     for (int32_t p = now; p < in->count; p++) {
         const MetaAssignment *a = growth_of(in, now, p);
 
-        add_partition(s, &id, a->replicas, a->n_replicas, 0, min_isr,
+        add_partition(s, &id, a->replicas, a->n_replicas, epoch, min_isr,
                       topic_is_durable(s->after, name));
     }
     proto_set_bytes(&item->topic_id, id.b, sizeof id.b);

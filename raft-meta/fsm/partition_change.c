@@ -137,6 +137,21 @@ void partition_store(struct fsm_step *s, const struct uuid *id, int32_t partitio
     step_topic_changed(s, id);
 }
 
+void partition_store_as_recovering(struct fsm_step *s, const struct uuid *id, int32_t partition,
+                                   struct partition_image p)
+{
+    int32_t leader = p.leader;
+
+    p.isr = &leader;
+    p.isr_count = 1;
+    p.elr_count = p.last_known_elr_count = 0;
+    p.leader_recovery = p.replica_count > 1 ? LEADER_RECOVERING : LEADER_RECOVERED;
+    p.recovering_epoch = p.leader_epoch;
+    p.durable = false;
+    p.removal_offset = 0;
+    partition_store(s, id, partition, &p);
+}
+
 /* The ISR after the change, before any election. */
 static void target_isr(const struct partition_image *p, const struct replica_change *c,
                        struct partition_edit *e)

@@ -92,6 +92,12 @@ struct recovery_floors recovery_floors_at(int64_t unix_ms)
                                     .leader_epoch = (int32_t)(ms / 1000)};
 }
 
+bool recovery_raises_epochs_of(const struct image *i, const struct partition_image *p)
+{
+    return p->recovering_epoch >= RECOVERY_EPOCH_JUMP &&
+           image_feature(i, "fluxmq.version") >= RESERVED_IDS_LEVEL;
+}
+
 /* ---- voters and brokers ---- */
 
 static uint64_t replace_voters(struct recovering *r)

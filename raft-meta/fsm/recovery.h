@@ -43,6 +43,9 @@ static inline bool partition_awaits_recovery(const struct partition_image *p)
            p->recovering_epoch == p->leader_epoch;
 }
 
+/* Whether the partition's epochs have jumped, and the feature level lets the state machine keep
+ * them above those of lost metadata. */
+bool recovery_raises_epochs_of(const struct image *i, const struct partition_image *p);
 /* Whether the node was a lost voter, and has not registered since. */
 bool recovery_has_given_up(const struct image *i, int32_t node);
 /* Whether the partition cannot reach its min ISR until lost voters are replaced, and has no ELR. */

@@ -43,6 +43,8 @@ MUTANTS = {
     224: ("nodes forget lost schema ids", "recovered_ids", "a_node_reserves_the_blocks_of_lost_metadata"),
     225: ("an adoption raises no counter", "recovered_ids", "an_adoption_raises_the_counters"),
     226: ("no recovery follows a repair", "recovered_ids", "an_interrupted_repair_still_ends_in_a_recovery"),
+    227: ("a returning log's epoch stays ahead", "election", "epochs_jump_over_a_log_of_another_recovery"),
+    228: ("an added partition begins at epoch 0", "election", "a_partition_that_is_added_again_has_new_epochs"),
 }
 
 

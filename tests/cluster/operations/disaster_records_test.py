@@ -63,6 +63,35 @@ def test_backup_of_the_old_release(fluxmq, old_fluxmq):
     test_restore_on_an_empty_replica(fluxmq, old_fluxmq)
 
 
+def test_late_broker_from_another_recovery(fluxmq):
+    with Cluster(nodes=1, fluxmq=fluxmq, properties={**PATIENT, "min.insync.replicas": 1}) as c:
+        node, backup = c.nodes[1], Path(c.nodes[1].dir, "backup")
+        add_brokers(c, 2)
+        c.start()
+        c.create("t", replicas=[[1, 2]])
+        admin(node, f"metadata backup {backup}")
+        c.kill(1)
+        c.kill(2)
+        for _ in range(2):  # this puts the epochs ahead of the clock
+            check(run(fluxmq, "repair", "--sole-voter", "--yes", data(node))[0] == 0, "the repair succeeds")
+        c.start()
+        c.wait_in_sync()
+        write(c, "t", b"given up")
+        c.kill(1)
+        c.kill(2)
+        restore_on_an_empty_disk(node, backup)
+        c.start([1])
+        patiently(lambda: admin(node, "partition elect t --partition 0 --unclean --yes"), PATIENCE)
+        write(c, "t", b"new")
+        c.start([2])
+        c.wait_in_sync()
+        c.stop(2)
+        served, kept = (b"".join(log.read_bytes() for log in data(c.nodes[2]).glob(pattern))
+                        for pattern in ("t-0/*.log", "t-0.*-salvage/*.log"))
+        check(b"new" in served and b"given up" not in served, "the late broker follows the new leader")
+        check(b"given up" in kept, "it keeps its own records for salvage")
+
+
 def test_power_failure_during_a_restart(fluxmq):
     with Cluster(nodes=1, fluxmq=fluxmq, properties=PATIENT) as c:
         add_brokers(c, 2, 3, 4)

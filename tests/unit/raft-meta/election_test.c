@@ -289,27 +289,54 @@ static void a_survivor_that_lacks_records_waits_for_lost_voters(void **state)
     }
 }
 
-static void a_log_from_a_later_recovery_does_not_end_the_wait(void **state)
+static void start_with_epoch(struct scene *s, int32_t node, int32_t epoch)
+{
+    register_again(s, node, true);
+
+    MetaCommand *c = unfence(s->m, node);
+    MetaUnfenceBroker__Epoch *e = xmalloc(sizeof *e);
+
+    meta_unfence_broker__epoch__init(e);
+    e->topic_id = binary(image_topic(s->m->image, STR_LIT("t"))->id.b, sizeof(struct uuid));
+    e->leader_epoch = epoch;
+    c->unfence_broker->epochs = xcalloc(1, sizeof(void *));
+    c->unfence_broker->epochs[c->unfence_broker->n_epochs++] = e;
+    assert_done(s->m, c);
+}
+
+static void epochs_jump_over_a_log_of_another_recovery(void **state)
 {
     struct scene s = begin(RESERVED_IDS_LEVEL, IN_TOPIC);
-    MetaUnfenceBroker__Epoch *e = xmalloc(sizeof *e);
 
     (void)state;
     recover(&s, false);
-    register_again(&s, 1, true);
-
-    MetaCommand *c = unfence(s.m, 1);
-
-    meta_unfence_broker__epoch__init(e);
-    e->topic_id = binary(image_topic(s.m->image, STR_LIT("t"))->id.b, sizeof(struct uuid));
-    e->leader_epoch = 5 * RECOVERY_EPOCH_JUMP;
-    c->unfence_broker->epochs = xcalloc(1, sizeof(void *));
-    c->unfence_broker->epochs[c->unfence_broker->n_epochs++] = e;
-    assert_done(s.m, c);
+    start_with_epoch(&s, 1, 5 * RECOVERY_EPOCH_JUMP);
     report(&s, 1, 10);
     assert_int_equal(look(&s, 0), -1);
     assert_int_equal(partition_of(s.m, "t", 0)->leader_epoch, 6 * RECOVERY_EPOCH_JUMP);
+    assert_int_equal(look(&s, WAIT_NS), 1);
+    start_with_epoch(&s, 2, 8 * RECOVERY_EPOCH_JUMP);
+    assert_int_equal(leader(&s), 1);
+    assert_int_equal(partition_of(s.m, "t", 0)->recovering_epoch, 9 * RECOVERY_EPOCH_JUMP);
     end(&s);
+}
+
+static void a_partition_that_is_added_again_has_new_epochs(void **state)
+{
+    (void)state;
+    for (int level = LINKS_LEVEL; level <= RESERVED_IDS_LEVEL; level++) {
+        struct scene s = begin(level, NOWHERE);
+
+        recover(&s, false);
+        start(&s, 1, true);
+        assert_done(s.m, create_partitions("t", 2));
+
+        const struct partition_image *p = partition_of(s.m, "t", 1);
+
+        assert_int_equal(p->leader_epoch, level == LINKS_LEVEL ? 0 : RECOVERY_EPOCH_JUMP);
+        assert_int_equal(p->recovering_epoch, p->leader_epoch);
+        end(&s);
+    }
 }
 
 /* ---- after a power failure ---- */
@@ -429,7 +456,8 @@ int main(void)
         cmocka_unit_test(the_end_of_a_hold_keeps_a_newer_value),
         cmocka_unit_test(the_strategy_none_waits_for_lost_voters_too),
         cmocka_unit_test(a_survivor_that_lacks_records_waits_for_lost_voters),
-        cmocka_unit_test(a_log_from_a_later_recovery_does_not_end_the_wait),
+        cmocka_unit_test(epochs_jump_over_a_log_of_another_recovery),
+        cmocka_unit_test(a_partition_that_is_added_again_has_new_epochs),
         cmocka_unit_test(a_replica_that_stopped_cleanly_is_awaited),
         cmocka_unit_test(all_replicas_that_stopped_cleanly_are_awaited),
         cmocka_unit_test(only_a_strict_topic_waits_for_a_replica_that_was_killed),
