@@ -6,6 +6,7 @@
 
 #include "broker/context/features.h"
 #include "raft-meta/controller/controller.h"
+#include "raft-meta/image/image_edit.h"
 
 #define META_BYTES_MAX (64 << 10)
 #define NAME_BYTES_MAX 64 /* of what is appended to the directory's path */
@@ -88,6 +89,17 @@ static bool check_not_superseded(const struct voter_recovery *r, struct errmsg *
     return false;
 }
 
+/* If even the first command is lost, the cluster forms again at the level of a new one. */
+static void add_features(struct raft_replay *base)
+{
+    struct image *i = image_edit(base->image);
+
+    for (int32_t k = 0; k < SUPPORTED_FEATURE_COUNT; k++)
+        image_put_feature(i, str_from(supported_features[k].name), supported_features[k].max);
+    image_unref(base->image);
+    base->image = i;
+}
+
 static bool read_base(struct voter_recovery *r, struct errmsg *why)
 {
     struct errmsg problem = {""};
@@ -102,6 +114,8 @@ static bool read_base(struct voter_recovery *r, struct errmsg *why)
 
     enum err e = raft_rebuild_replay(r->env, r->raft_dir, &r->base, &problem);
 
+    if (e == ERR_NONE && r->is_repair && image_cluster_id(r->base.image).len == 0)
+        add_features(&r->base);
     if (e != ERR_NONE)
         errmsg_set(why, "%s%s", problem.text,
                    e == ERR_NOT_FOUND || e == ERR_CORRUPT
@@ -159,6 +173,7 @@ bool voter_recovery_plan(struct voter_recovery *r, struct errmsg *why)
                                  .base_unix_ms = base_unix_ms,
                                  .random = random,
                                  .other_voters_are_lost = r->backup == NULL && !r->is_repair,
+                                 .may_be_unformed = r->is_repair,
                                  .pauses_cleanup = r->backup != NULL};
 
     return recovery_make(r->base.image, &o, &r->result, why) == ERR_NONE;

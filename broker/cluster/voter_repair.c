@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "broker/cluster/id_note.h"
 #include "broker/cluster/voter_recovery.h"
 #include "protocol/base/mutant.h"
 #include "raft-meta/fsm/feature_levels.h"
@@ -57,21 +56,8 @@ static enum err repair_files(struct repairing *x, struct errmsg *why)
     return ERR_CORRUPT;
 }
 
-/* Too little is left for a recovery. The node then raises the counters when it joins, because its
- * note names lost ids (id_keeper.h). */
-static enum err leave_ids_to_the_node(const struct repairing *x, struct errmsg *why)
-{
-    struct env *env = x->r->env;
-    struct id_note note;
-    enum err e = id_note_read(env, x->raft_dir, &note, why);
-
-    (void)id_blocks_merge(&note.lost, &note.used);
-    id_blocks_add(&note.lost, 1);
-    if (e == ERR_NONE || e == ERR_CORRUPT)
-        e = id_note_write(env, x->raft_dir, &note, why);
-    return e == ERR_NONE ? raft_note_remove(env, x->raft_dir, REPAIRING_NOTE, why) : e;
-}
-
+/* Below LOST_LOG_LEVEL there is no recovery, and there are no schemas. The node then takes its
+ * producer ids and leader epochs from its logs. */
 static enum err recover(const struct repairing *x, struct errmsg *why)
 {
     struct voter_recovery v = {
@@ -81,7 +67,7 @@ static enum err recover(const struct repairing *x, struct errmsg *why)
     if (voter_recovery_plan(&v, why))
         e = voter_recovery_apply(&v, why) ? ERR_NONE : ERR_IO;
     else if (v.base.image != NULL && image_feature(v.base.image, "fluxmq.version") < LOST_LOG_LEVEL)
-        e = leave_ids_to_the_node(x, why);
+        e = raft_note_remove(v.env, x->raft_dir, REPAIRING_NOTE, why);
     voter_recovery_deinit(&v);
     return e;
 }

@@ -18,6 +18,7 @@
 #define COUNTER_MAX        UINT64_C(9000000000000000) /* libraft's file names have 16 digits */
 #define SPREAD_AGE_MS_MAX  (INT64_C(100) * 86400000)
 #define SPREAD_PER_ROOT_MS 300
+#define GENERATION_SLACK_S 1000 /* repeated recoveries put the generation ahead of the clock */
 #define RANDOM_SPREAD_S    (1 << 24)
 #define FENCE_CAUSE_WAIT   "the cluster was recovered, and this node has not registered since"
 
@@ -49,13 +50,17 @@ static uint64_t clock_ms_at(int64_t unix_ms)
 
 static uint64_t lead_s(const struct recovering *r, uint64_t value_s)
 {
-    if (value_s < r->base_generation || MUTANT(222))
+    if (MUTANT(222))
         return 0;
+    if (r->base_generation == 0)
+        return value_s / RECOVERY_EPOCH_JUMP * RECOVERY_EPOCH_JUMP;
 
-    uint64_t margins = (value_s - r->base_generation) / RECOVERY_EPOCH_JUMP;
+    /* The base's own recovery may be recent, and the floor must still be above the margin. */
+    uint64_t jumped_s = value_s + RECOVERY_EPOCH_JUMP + GENERATION_SLACK_S;
 
-    /* The base's recovery may be recent. With two more margins, the floor is above the jump. */
-    return (margins + (r->base_generation > 0 ? 2 : 0)) * RECOVERY_EPOCH_JUMP;
+    if (jumped_s < r->base_generation)
+        return 0;
+    return ((jumped_s - r->base_generation) / RECOVERY_EPOCH_JUMP + 1) * RECOVERY_EPOCH_JUMP;
 }
 
 static uint64_t jump(struct recovering *r, uint64_t value, uint64_t per_second, uint64_t most)
@@ -365,11 +370,12 @@ static void raise_schema_ids(struct recovering *r)
 
 /* ---- the whole image ---- */
 
-static enum err check_base(const struct image *base, struct errmsg *why)
+static enum err check_base(const struct image *base, const struct recovery_options *o,
+                           struct errmsg *why)
 {
     int16_t level = image_feature(base, "fluxmq.version");
 
-    if (image_cluster_id(base).len == 0) {
+    if (image_cluster_id(base).len == 0 && !o->may_be_unformed) {
         errmsg_set(why, "the metadata holds no cluster, so there is nothing to recover");
         return ERR_CONFIG;
     }
@@ -402,7 +408,7 @@ enum err recovery_make(const struct image *base, const struct recovery_options *
 {
     struct recovering r = {
         .o = o, .base = base, .base_generation = raft_id_generation(image_next_raft_id(base))};
-    enum err e = check_base(base, why);
+    enum err e = check_base(base, o, why);
 
     *out = (struct recovery){.clock_is_behind = !set_clock(&r)};
     if (e != ERR_NONE)

@@ -64,6 +64,8 @@ struct recovery_options {
     bool other_voters_are_lost;
     /* Sets log.cleanup.paused for the cluster, so that outdated topic configs delete no record. */
     bool pauses_cleanup;
+    /* The base may lack a cluster id. The voter then forms the cluster again when it starts. */
+    bool may_be_unformed;
 };
 
 struct recovery {

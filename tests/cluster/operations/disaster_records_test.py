@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.operations.disaster_test import (FAST, PATIENCE, add_brokers, admin, data, expect_records, run,
-                                                    wait_for_exit, write)
+                                                    strays, wait_for_exit, wait_for_log, write)
 from tests.support.harness.checks import check
 from tests.support.harness.cluster import Cluster
 from tests.support.harness.registry import Registry
@@ -81,7 +81,8 @@ def test_late_broker_from_another_recovery(fluxmq):
         c.kill(2)
         restore_on_an_empty_disk(node, backup)
         c.start([1])
-        patiently(lambda: admin(node, "partition elect t --partition 0 --unclean --yes"), PATIENCE)
+        elect = f"partition elect t --partition 0 --unclean --yes --bootstrap {node.bootstrap}"
+        patiently(lambda: run(fluxmq, *elect.split())[0] == 0, PATIENCE, pause=0.2)
         write(c, "t", b"new")
         c.start([2])
         c.wait_in_sync()
@@ -162,6 +163,27 @@ def test_ids_after_the_only_voter_is_damaged(fluxmq, loss):
             check(c.partitions(["t"])["t", 0].leader_epoch > 1000000, "the leader epoch has jumped")
         again = take_ids(c, "new") & lost
         check(not again, "no id is used twice", again)
+
+
+@pytest.mark.parametrize("text", [b"bad-sector", b"min.insync.replicas"], ids=["entry", "first_entry"])
+def test_repair_beside_a_running_broker(fluxmq, text):
+    with Cluster(nodes=1, fluxmq=fluxmq, properties=FAST) as c:
+        add_brokers(c, 2)
+        c.start()
+        c.create("bad-sector", replicas=[[1]])
+        c.create("t", replicas=[[2]])
+        write(c, "t", b"a")
+        c.kill(1)
+        damage_metadata(c.nodes[1], text)
+        repair(c.nodes[1])
+        c.launch([1])
+        wait_for_log(c.nodes[2], "restarts to load the recovered metadata")
+        c.wait_members()
+        c.create("after", replicas=[[1, 2]])
+        check(strays(c.nodes[2], "t"), "the broker keeps the topic that the repair has discarded")
+        c.kill(1)
+        c.start([1])
+        check([t.name for t in c.metadata(by=1).topics] == ["after"], "the repaired voter starts again")
 
 
 def test_interrupted_repair(fluxmq):

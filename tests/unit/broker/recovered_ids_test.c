@@ -150,6 +150,25 @@ static void counters_ahead_of_the_clock_still_follow_it(void **state)
     }
 }
 
+/* A restore that is repeated within a second takes the next generation. */
+static void a_generation_ahead_of_the_counters_does_not_stop_their_clock(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_false(restore(f, NOW_MS, 0));
+
+    uint64_t next_raft_id = image_next_raft_id(f->m->image) + RAFT_IDS_PER_GENERATION;
+
+    image_set_next_raft_id(edit_image(f->m), next_raft_id);
+    back_up(f);
+    assert_false(restore(f, NOW_MS + 5000, 0));
+
+    int64_t first = image_next_producer_id(f->m->image);
+
+    assert_false(restore(f, NOW_MS + 6000, 0));
+    assert_int_equal(image_next_producer_id(f->m->image), first + 1000000);
+}
+
 static void restores_in_quick_succession_leave_room_for_many_schemas(void **state)
 {
     struct fixture *f = *state;
@@ -341,6 +360,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(counters_ahead_of_the_clock_still_follow_it),
+        TEST(a_generation_ahead_of_the_counters_does_not_stop_their_clock),
         TEST(restores_in_quick_succession_leave_room_for_many_schemas),
         TEST(a_clock_that_is_behind_spreads_the_ids),
         TEST(a_node_reserves_the_blocks_of_lost_metadata),
