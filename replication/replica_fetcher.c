@@ -187,11 +187,25 @@ static bool is_empty(const struct followed *p)
     return p->log.log_start_offset == p->log.log_end_offset;
 }
 
+/* Whether our log has an epoch that the leader has not reached. It is then from another recovery of
+ * the metadata, whose epochs had jumped further. */
+static bool is_ahead_of_metadata(const struct followed *p)
+{
+    return p->follow.recovering_epoch > 0 && p->log.last_epoch > p->follow.leader_epoch;
+}
+
+/* All salvaged records have an epoch below this one. */
+static int32_t salvage_epoch_of(const struct followed *p)
+{
+    return is_ahead_of_metadata(p) ? MIN(p->log.last_epoch, INT32_MAX - 1) + 1
+                                   : p->follow.recovering_epoch;
+}
+
 /* Whether an unclean election stands between what our log holds and the present epoch: then what
  * we know as committed may not be [H21c]. */
 static bool may_lose_committed(const struct followed *p)
 {
-    return p->log.last_epoch < p->follow.recovering_epoch;
+    return p->log.last_epoch < p->follow.recovering_epoch || is_ahead_of_metadata(p);
 }
 
 /* Whether no leader has compared our records with its own since an unclean election. */
@@ -870,7 +884,7 @@ static void restart_at(struct replica_fetcher *f, struct followed *p, int64_t of
 
     e->offset = offset;
     e->missed_tombstones = has_missed_tombstones(p);
-    e->salvage_epoch = is_unconfirmed(p) && !agrees ? p->follow.recovering_epoch : 0;
+    e->salvage_epoch = is_unconfirmed(p) && !agrees ? salvage_epoch_of(p) : 0;
     e->below_high_watermark =
         offset < p->log.high_watermark && !is_empty(p) && !p->begins_anew && !e->missed_tombstones;
     if (records != NULL) {
@@ -1211,7 +1225,7 @@ void replica_fetcher_on_epoch_end(struct replica_fetcher *f, const struct fetch_
     e->offset = target;
     e->below_high_watermark = below;
     /* A follower learns of the high watermark late, so records above it may be committed too. */
-    e->salvage_epoch = may_lose_committed(p) ? p->follow.recovering_epoch : 0;
+    e->salvage_epoch = may_lose_committed(p) ? salvage_epoch_of(p) : 0;
     f->stats.truncations++;
     f->stats.truncations_below_high_watermark += below;
 }
