@@ -63,6 +63,11 @@ int64_t terminal_write_output(const void *bytes, size_t size, int wait_ms)
     return 0;
 }
 
+bool terminal_sync_output(void)
+{
+    return fflush(stdout) == 0 && (!terminal_is_file(stdout) || fsync(STDOUT_FILENO) == 0);
+}
+
 bool terminal_output_is_closed(void)
 {
     struct pollfd output = {.fd = STDOUT_FILENO};

@@ -18,6 +18,8 @@ bool terminal_is_file(FILE *stream);
 /* Writes to standard output, past stdio. It waits about `wait_ms` for the reader, or without limit
  * if that is negative. Returns the number of bytes, which may be 0, or -1 with errno. */
 int64_t terminal_write_output(const void *bytes, size_t size, int wait_ms);
+/* Flushes standard output, and syncs it if it is a regular file. After a failure, errno is set. */
+MUST_USE bool terminal_sync_output(void);
 /* Whether standard output is a pipe that has lost its reader. */
 bool terminal_output_is_closed(void);
 /* Reads what standard input has, and waits at most `wait_ms` for it. Returns the number of bytes,

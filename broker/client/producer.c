@@ -170,6 +170,11 @@ void producer_free(struct producer *p)
     free(p);
 }
 
+int32_t producer_partition_count(const struct producer *p)
+{
+    return p->partition_count;
+}
+
 void producer_set_partition(struct producer *p, int32_t partition)
 {
     CHECK(partition >= 0 && partition < p->partition_count);

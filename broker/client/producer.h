@@ -20,6 +20,7 @@ struct outgoing_record {
     struct record_header *headers;
     int32_t header_count;
     int64_t timestamp; /* RECORD_NO_TIMESTAMP: now */
+    int32_t partition; /* that its JSON names, or -1; the producer does not read it */
 };
 
 struct producer;
@@ -37,6 +38,7 @@ struct producer_progress {
 struct producer *producer_new(struct admin *a, struct str topic, int32_t partition, int codec,
                               const char *unit);
 void producer_free(struct producer *p);
+int32_t producer_partition_count(const struct producer *p);
 /* The next records go to this partition, which must exist. */
 void producer_set_partition(struct producer *p, int32_t partition);
 /* Calls `fn` for each acknowledged record, in the order of its partition. `offset` is -1 if the

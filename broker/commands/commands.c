@@ -4,15 +4,13 @@
 #include "broker/text/words.h"
 
 const struct cli_command *const commands_all[] = {
-    &server_command,    &format_command,       &dump_command,
-    &verify_command,    &repair_command,       &health_command,
-    &profile_command,   &status_command,       &topic_command,
-    &produce_command,   &consume_command,      &schema_command,
-    &group_command,     &config_command,       &user_command,
-    &acl_command,       &quota_command,        &txn_command,
-    &quorum_command,    &node_command,         &cluster_command,
-    &partition_command, &feature_command,      &metadata_command,
-    &link_command,      &debug_bundle_command, NULL,
+    &server_command,  &format_command,    &dump_command,         &verify_command,
+    &repair_command,  &health_command,    &profile_command,      &status_command,
+    &topic_command,   &produce_command,   &consume_command,      &schema_command,
+    &group_command,   &config_command,    &user_command,         &acl_command,
+    &quota_command,   &txn_command,       &quorum_command,       &node_command,
+    &cluster_command, &partition_command, &feature_command,      &metadata_command,
+    &salvage_command, &link_command,      &debug_bundle_command, NULL,
 };
 
 const struct cli_command *commands_find(const char *name)

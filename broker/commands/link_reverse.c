@@ -322,9 +322,11 @@ static int reverse(struct run *x)
                 STR_ARG(x->link));
         return EXIT_OK;
     }
-    if (!cli_confirm(x->cli, count_in(x, "longer") > 0
-                                 ? "truncate these topics and make them read-only mirrors"
-                                 : "make these topics read-only mirrors"))
+
+    bool truncates = count_in(x, "longer") > 0;
+
+    if (!cli_confirm(x->cli, truncates ? "truncate these topics and make them read-only mirrors"
+                                       : "make these topics read-only mirrors"))
         return x->a->failure;
     if (path != NULL && (x->file = cli_append_open(path, "{\"topic\":", &why)) == NULL) {
         (void)refuse_file(x, &why);
@@ -345,6 +347,9 @@ static int reverse(struct run *x)
     json_object_set_new(x->cli->result, "applied", json_true());
     cli_say(x->cli, "%d topic%s of link %.*s now. `fluxmq link describe` shows the lag.", done,
             done == 1 ? " is a mirror" : "s are mirrors", STR_ARG(x->link));
+    if (truncates)
+        cli_say(x->cli, "The brokers keep the truncated records too. When the file is in a safe "
+                        "place, run `fluxmq salvage drop --all --cause link`.");
     return EXIT_OK;
 }
 

@@ -4,6 +4,7 @@
 #include "broker/client/quorum.h"
 #include "broker/client/router.h"
 #include "broker/commands/node_log_level.h"
+#include "broker/commands/salvage_loss.h"
 #include "broker/config/config.h"
 #include "broker/moves/report.h"
 #include "broker/moves/runner.h"
@@ -233,6 +234,7 @@ static bool run_decommission(struct decommission *d)
         cli_say(cli, "Node %d %swill %sbe unregistered.", d->ids.v[i],
                 d->plan.moves == 0 ? "has no replicas, and " : "",
                 leaving_node(d, i)->voter ? "leave the metadata quorum and " : "");
+    salvage_loss_of_nodes(cli, d->ids);
     if (!cli_confirm(cli, d->ids.n > 1 ? "decommission these nodes" : "decommission this node"))
         return false;
     interrupt_catch();

@@ -129,8 +129,11 @@ static void print_plan(const struct election *e)
         return;
     }
     cli_print_table(e->cli, e->rows, "topic partition replicas waits_for candidates end_offsets");
-    cli_say(e->cli, "A candidate becomes the leader. Acknowledged records after its end offset are "
-                    "lost for good, because the other replicas truncate their logs to match it.");
+    cli_say(e->cli,
+            "A candidate becomes the leader. Acknowledged records after its end offset are "
+            "no longer served, because the other replicas truncate their logs to match it.");
+    cli_say(e->cli, "If such a replica returns, its broker keeps those records for a limited time, "
+                    "and `fluxmq salvage export` saves them.");
     cli_say(e->cli, "To lose nothing, start the nodes that a partition waits for instead.");
 }
 

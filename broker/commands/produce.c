@@ -38,7 +38,7 @@ struct input {
     int64_t line;        /* the number of the last line that was taken */
     int64_t skipped;     /* empty lines */
     int64_t marked_line; /* the first later line that starts with a byte order mark; 0: none */
-    bool is_json;
+    bool is_json, keeps_partitions;
     struct str separator, null_marker; /* null: none */
     struct outgoing_record common;     /* --key and --header */
     struct arena scratch;              /* of one line */
@@ -162,6 +162,7 @@ static bool read_options(struct cli *cli, struct input *in)
     const char *format = cli_flag(cli, "--input"), *parse_key = cli_property(cli, "parse.key");
 
     if (!cli_check_properties(cli, "parse.key key.separator null.marker") ||
+        !cli_at_most_one(cli, "--partition --keep-partitions") ||
         !cli_at_most_one(cli, "--file --input") ||
         !cli_at_most_one(cli, "--file --key-separator") ||
         !cli_at_most_one(cli, "--file --null-marker") ||
@@ -170,6 +171,7 @@ static bool read_options(struct cli *cli, struct input *in)
         !read_schema_choice(cli, false, &in->value_schema))
         return false;
     in->is_json = format != NULL && strcmp(format, "json") == 0;
+    in->keeps_partitions = cli_has(cli, "--keep-partitions");
     in->lines = (struct lines){.is_raw = format != NULL && strcmp(format, "raw") == 0,
                                .line_bytes_max = LINE_BYTES_MAX};
     in->common.key = as_bytes(str_from(cli_flag(cli, "--key")));
@@ -199,6 +201,8 @@ static bool read_options(struct cli *cli, struct input *in)
                              in->common.header_count > 0 || in->null_marker.len >= 0))
         admin_fail(cli->admin, EXIT_USAGE,
                    "with --input json, keys and headers come from the JSON only");
+    else if (in->keeps_partitions && !in->is_json)
+        admin_fail(cli->admin, EXIT_USAGE, "--keep-partitions needs --input json");
     else if (cli_has(cli, "--schema-context") && !in->is_json && !in->key_schema.is_given &&
              !in->value_schema.is_given)
         admin_fail(cli->admin, EXIT_USAGE,
@@ -260,6 +264,21 @@ static bool is_skipped(const struct input *in, struct str line)
     return line.len == 0 && (in->is_json || in->separator.len > 0 || in->value_schema.is_given);
 }
 
+static bool keep_partition(struct input *in, int32_t partition)
+{
+    int32_t count = producer_partition_count(in->producer);
+
+    if (partition < 0 || partition >= count)
+        return refuse_line(
+            in,
+            admin_printf(in->cli->admin,
+                         "--keep-partitions needs a \"partition\" that the topic has, from 0 to %d",
+                         count - 1)
+                .ptr);
+    producer_set_partition(in->producer, partition);
+    return true;
+}
+
 static bool take_line(struct input *in, struct str line)
 {
     struct outgoing_record record;
@@ -279,7 +298,8 @@ static bool take_line(struct input *in, struct str line)
                     : !split_line(in, line, &record, &why) ||
                           !record_encoder_encode(in->encoder, &in->scratch, &record, &why))
         return refuse_line(in, why.text);
-    if (!producer_add(in->producer, &record, in->line + 1))
+    if ((in->keeps_partitions && !keep_partition(in, record.partition)) ||
+        !producer_add(in->producer, &record, in->line + 1))
         return false;
     in->line++;
     return true;
@@ -487,6 +507,8 @@ static const struct cli_flag flags[] = {
     {"--header", "KEY=VALUE", "a header of every record; its key ends at the first = or :", "-H",
      .repeats = true},
     {"--partition", "N", "write to this partition only", "-p", .max = INT32_MAX},
+    {"--keep-partitions", NULL,
+     .help = "with --input json, write each record to the partition that its line names"},
     {"--null-marker", "TEXT", .help = "a key or value that equals this text is null"},
     {"--compression", "CODEC", "compress the batches", "-z --compression-codec",
      .choices = "none gzip snappy lz4 zstd"},

@@ -109,8 +109,11 @@ bool record_text_read_json(struct str line, struct arena *arena, struct outgoing
     json_t *object = json_loadb(line.len > 0 ? line.ptr : "", (size_t)line.len,
                                 JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, &syntax);
     const json_t *timestamp = json_object_get(object, "timestamp");
+    const json_t *partition = json_object_get(object, "partition");
+    json_int_t index = json_is_integer(partition) ? json_integer_value(partition) : -1;
 
     *out = (struct outgoing_record){
+        .partition = index >= 0 && index <= INT32_MAX ? (int32_t)index : -1,
         .timestamp = json_is_integer(timestamp) ? json_integer_value(timestamp) : -1};
     if (object == NULL) {
         errmsg_set(why, "not valid JSON at column %d: %s", syntax.column, syntax.text);

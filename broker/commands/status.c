@@ -70,7 +70,7 @@ static const struct cli_action actions[] = {
          "Reports the state of a running cluster: the quorum, the nodes and their disks. It lists "
          "each partition that is offline, under min ISR, under-replicated or being reassigned, "
          "with the reason. It also lists transactions that have been open for more than a second, "
-         "and the cluster links with their lag. "
+         "the cluster links with their lag, and the topics that have salvage entries. "
          "docs/operate/troubleshooting.md has the steps for each problem.\n\n"
          "The first node that knows the quorum's leader gives the report. An address of another "
          "cluster is reported as a problem. Here --timeout limits the wait for each response, and "

@@ -4,6 +4,7 @@
 #include "broker/commands/commands.h"
 #include "broker/commands/partition_choice.h"
 #include "broker/commands/partition_move.h"
+#include "broker/commands/salvage_loss.h"
 #include "broker/commands/topic_describe.h"
 #include "broker/commands/topic_records.h"
 #include "broker/moves/report.h"
@@ -300,6 +301,7 @@ static int run_delete(struct cli *cli)
         return EXIT_OK;
     }
     cli_print_table(cli, topics, "topic PARTITIONS=partition_count offsets SIZE=size_bytes");
+    salvage_loss_of_topics(cli, m);
     if (!cli_confirm(cli, m->topics.n == 1 ? "delete this topic and all its records"
                                            : "delete these topics and all their records"))
         return cli->admin->failure;

@@ -426,6 +426,8 @@ void status_count(const struct cluster_status *s, struct status_totals *out)
         out->nodes_away += status_is_away(&s->controllers[i]);
     for (int32_t i = 0; i < s->voter_count; i++)
         out->voters_behind += status_is_behind(s, &s->voters[i]);
+    for (size_t i = 0; i < s->salvage.count; i++)
+        out->well = out->well && !salvage_needs_attention(&s->salvage.v[i].entry);
     /* A certificate that only expires soon must not hold up a rolling restart. */
     for (int32_t i = 0; i < s->certificate_count; i++)
         out->well =

@@ -10,6 +10,7 @@
 #define FLUXMQ_BROKER_STATUS_FINDINGS_H
 
 #include "broker/client/links.h"
+#include "broker/client/salvage_list.h"
 #include "protocol/wire/api.h"
 #include "protocol/wire/codec.h"
 #include "storage/format/checkpoint.h"
@@ -121,8 +122,9 @@ struct cluster_status {
     struct status_certificate *certificates;
     int32_t certificate_count;
     struct links_view links;
-    struct str links_refusal; /* why a node did not describe them */
-    bool has_link_problem;    /* see links.h */
+    struct str links_refusal;    /* why a node did not describe them */
+    bool has_link_problem;       /* see links.h */
+    struct salvage_list salvage; /* sorted; see salvage.h */
     /* Of all partitions those of which something may have to be said. */
     struct status_partition *partitions;
     int64_t partition_count, partitions_total, topics_total;

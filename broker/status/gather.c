@@ -16,6 +16,7 @@
 #include "broker/client/quorum.h"
 #include "broker/status/links.h"
 #include "broker/status/rights.h"
+#include "broker/status/salvage.h"
 #include "broker/status/transactions.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/command.h"
@@ -598,7 +599,10 @@ static void ask_node(struct gathering *g, struct connection *witness, struct sta
     }
     for (int32_t i = 0; r != NULL && !n->wrong_address && i < r->results.n; i++)
         take_directory(g, n->id, &r->results.v[i]);
-    if (r != NULL && !n->wrong_address) {
+    if (r != NULL && !n->wrong_address &&
+        !status_salvage_ask(c, n->id, &g->a, &g->s, &g->error.why))
+        n->silence = arena_printf(&g->a, "%s", g->error.why.text);
+    if (r != NULL && str_is_null(n->silence)) {
         status_transactions_ask(c, &g->a, &g->s);
         status_links_ask(c, &g->a, &g->s);
     }
@@ -667,6 +671,7 @@ static bool gather(struct gathering *g, struct connection *c)
         return false;
     }
     ask_nodes(g, c);
+    salvage_list_sort(&g->s.salvage);
     g->s.has_link_problem = !status_links_are_well(&g->s);
     compare_given_addresses(g, c);
     return true;
@@ -706,6 +711,7 @@ void status_free(struct cluster_status *s)
     free(s->transactions);
     free(s->foreign);
     free(s->certificates);
+    salvage_list_deinit(&s->salvage);
     arena_deinit(&g->a);
     free(g);
 }

@@ -2,6 +2,7 @@
 #include "broker/client/quorum.h"
 #include "broker/status/links.h"
 #include "broker/status/print.h"
+#include "broker/status/salvage.h"
 #include "broker/text/rows.h"
 
 static void put(json_t *object, const char *key, json_t *value)
@@ -192,5 +193,6 @@ json_t *status_json(const struct cluster_status *s, int limit)
     put(report, "certificates", certificates_json(s));
     put(report, "level", json_of_count(s->members.level > 0 ? s->members.level : -1));
     put(report, "links", status_links_json(s, limit));
+    put(report, "salvage", status_salvage_json(s, limit));
     return report;
 }

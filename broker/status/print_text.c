@@ -3,6 +3,7 @@
 
 #include "broker/status/links.h"
 #include "broker/status/print.h"
+#include "broker/status/salvage.h"
 #include "protocol/base/utf8.h"
 #include "raft-meta/fsm/feature_levels.h"
 
@@ -247,6 +248,7 @@ void status_print(const struct cluster_status *s, int limit, struct text *out)
     print_transactions(s, limit, out);
     print_certificates(s, limit, out);
     status_links_print(s, limit, out);
+    status_salvage_print(s, limit, out);
     if (n.well)
         text_add(out, "all is well\n");
 }

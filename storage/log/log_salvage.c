@@ -273,6 +273,9 @@ enum err log_salvage(struct log *l, const struct salvage_order *order,
     if (x.wanted.start_offset >= x.wanted.end_offset)
         return ERR_NONE;
 
+    /* A last epoch without records would hide that the other replicas' entries are copies. */
+    x.wanted.last_epoch = log_leader_epoch_at(l, x.wanted.end_offset - 1);
+
     bool exists = salvage_catalog_claim_lowest(d->shared->salvage, rank_for_reuse, &x, &x.entry);
     enum err e = exists ? extend_entry(&x, why) : ERR_NOT_FOUND;
 

@@ -25,6 +25,7 @@ interface Status {
   controllers: StatusNode[]; other_clusters: Finding[]; disks: Finding[]; partitions: Finding[]; compaction: Finding[];
   compaction_needs_upgrade: boolean;
   cleanup_paused: boolean;
+  salvage: { needs_attention: boolean; why: string }[];
   open_transactions: { transactional_id: string; age_ms: number }[];
   certificates: { node: number; listener: string; expires_in_s: number; reload_failed: boolean }[];
   links: { name: string; findings: { topic: string | null; why: string }[] }[];

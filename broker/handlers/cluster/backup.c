@@ -47,7 +47,7 @@ static bool put_response(struct request *r, MetaBackupResponse *m)
     return ok;
 }
 
-static void refuse(struct request *r, enum err e)
+void backup_refuse(struct request *r, enum err e)
 {
     MetaBackupResponse m = META_BACKUP_RESPONSE__INIT;
 
@@ -96,7 +96,7 @@ static bool has_secrets(const struct image *i)
 }
 
 /* Kafka hands these secrets to no client. Without an authorizer, every client has ClusterAction, so
- * the node's own configuration must name the principal. With an authorizer, backup_and_send() has
+ * the node's own configuration must name the principal. With an authorizer, own_calls.c has
  * already required an explicit right. */
 static bool may_read_secrets(const struct request *r)
 {
@@ -163,11 +163,12 @@ static void on_barrier(struct barrier_wait *w)
 
     call->transfer = env_random_u64(r->home->env) | 1;
     if ((w->err != ERR_NONE && !call->allow_stale) || r->conn == NULL) {
-        refuse(r, ERR_REQUEST_TIMED_OUT);
+        backup_refuse(r, ERR_REQUEST_TIMED_OUT);
     } else if (!may_read_secrets(r) && has_secrets(request_image(r))) {
-        refuse(r, ERR_SECURITY_DISABLED); /* encode_part() checks the image that is really sent */
+        backup_refuse(
+            r, ERR_SECURITY_DISABLED); /* encode_part() checks the image that is really sent */
     } else if (!backup_slot_hold(s, 0, call->transfer)) {
-        refuse(r, ERR_THROTTLING_QUOTA_EXCEEDED);
+        backup_refuse(r, ERR_THROTTLING_QUOTA_EXCEEDED);
     } else {
         s->is_stale = w->err != ERR_NONE;
         log_info(r->home->logger, "node", "sending a backup of the metadata to %s",
@@ -202,22 +203,14 @@ static bool read_call(struct request *r, struct backup_call *call)
     return true;
 }
 
-bool backup_is_requested(const struct request *r)
-{
-    return request_tag(r) != NULL;
-}
-
 void backup_and_send(struct request *r)
 {
     struct backup_call *call = r->handler_state = arena_alloc(&r->arena, sizeof *call);
-    enum err denied = authorize_explicitly(r, ACL_CLUSTER_ACTION, ACL_CLUSTER, ACL_CLUSTER_NAME);
 
     if (call == NULL) {
         request_overflow(r);
-    } else if (denied != ERR_NONE) {
-        refuse(r, denied);
     } else if (!read_call(r, call)) {
-        refuse(r, ERR_INVALID_REQUEST);
+        backup_refuse(r, ERR_INVALID_REQUEST);
     } else if (call->transfer == 0) {
         call->barrier = (struct barrier_wait){.deadline_ns = r->started_ns + BACKUP_BARRIER_NS,
                                               .loop = r->worker->loop,
@@ -226,6 +219,6 @@ void backup_and_send(struct request *r)
     } else if (backup_slot_hold(r->home->backup_slot, call->transfer, call->transfer)) {
         request_on_pool(r, JOB_REQUEST, encode_part, request_send);
     } else {
-        refuse(r, ERR_SNAPSHOT_NOT_FOUND);
+        backup_refuse(r, ERR_SNAPSHOT_NOT_FOUND);
     }
 }

@@ -19,8 +19,8 @@
 
 #define BACKUP_BARRIER_NS UINT64_C(5000000000)
 
-bool backup_is_requested(const struct request *r);
-/* Sends the response, which is complete but for this tag. */
+/* Both send the response, which is complete but for this tag. */
 void backup_and_send(struct request *r);
+void backup_refuse(struct request *r, enum err e);
 
 #endif

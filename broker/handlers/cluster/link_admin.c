@@ -368,13 +368,6 @@ static bool read_call(struct request *r, struct link_call *call)
            refuse(r, ERR_INVALID_REQUEST, "This node does not know the action. Upgrade the node.");
 }
 
-bool link_admin_is_requested(const struct request *r)
-{
-    const struct describe_cluster_request *in = r->body;
-
-    return own_tag_find(in->unknown_tags, OWN_TAG_LINK) != NULL;
-}
-
 void link_admin_and_send(struct request *r)
 {
     struct link_call *call = r->handler_state = arena_alloc(&r->arena, sizeof *call);
@@ -384,9 +377,7 @@ void link_admin_and_send(struct request *r)
         request_overflow(r);
         return;
     }
-    /* The response outlives the image that its texts were borrowed from. */
     out->brokers.n = 0;
-    out->cluster_id = image_cluster_id(request_keep_image(r));
     codec_init(&peer_link_result_desc, &call->out);
 
     bool is_allowed = read_call(r, call);

@@ -20,7 +20,6 @@
 
 #include "broker/network/request.h"
 
-bool link_admin_is_requested(const struct request *r);
 /* Adds the tag to the response, and sends that without its list of brokers. */
 void link_admin_and_send(struct request *r);
 

@@ -10,10 +10,7 @@
 #include "broker/handlers/cluster/admin.h"
 #include "broker/handlers/handlers.h"
 #include "broker/handlers/cluster/metadata_hold.h"
-#include "broker/handlers/cluster/backup.h"
-#include "broker/handlers/cluster/link_admin.h"
-#include "broker/handlers/cluster/registry_relay.h"
-#include "broker/handlers/cluster/scrape.h"
+#include "broker/handlers/cluster/own_calls.h"
 #include "broker/handlers/cluster/traffic.h"
 #include "broker/handlers/partitions/target.h"
 #include "broker/links/link_rounds.h"
@@ -782,7 +779,7 @@ void handle_describe_cluster(struct request *r)
 {
     const struct describe_cluster_request *in = r->body;
     struct describe_cluster_response *out = request_response(r);
-    const struct image *i = request_image(r);
+    const struct image *i = request_keep_image(r);
     const char *listener = request_listener(r)->name;
     int32_t n = 0;
 
@@ -825,12 +822,6 @@ void handle_describe_cluster(struct request *r)
     }
     if (!add_members(r, i) || !traffic_add(r))
         request_overflow(r);
-    else if (registry_relay_is_requested(r))
-        registry_relay_and_send(r);
-    else if (link_admin_is_requested(r))
-        link_admin_and_send(r);
-    else if (backup_is_requested(r))
-        backup_and_send(r);
     else
-        scrape_and_send(r);
+        own_calls_serve_and_send(r);
 }

@@ -91,13 +91,6 @@ static bool read_call(struct request *r, struct registry_call *c)
     return c->status == 0;
 }
 
-bool registry_relay_is_requested(const struct request *r)
-{
-    const struct describe_cluster_request *in = r->body;
-
-    return own_tag_find(in->unknown_tags, OWN_TAG_REGISTRY) != NULL;
-}
-
 void registry_relay_and_send(struct request *r)
 {
     struct relay *relay = r->handler_state = arena_alloc(&r->arena, sizeof *relay);

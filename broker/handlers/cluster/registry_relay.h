@@ -12,7 +12,6 @@
 
 #include "broker/network/request.h"
 
-bool registry_relay_is_requested(const struct request *r);
 /* Adds the tag to the response, and sends that. */
 void registry_relay_and_send(struct request *r);
 

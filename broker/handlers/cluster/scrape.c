@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "broker/context/node_context.h"
-#include "broker/network/authorize.h"
 #include "protocol/base/metrics_claim.h"
 #include "protocol/wire/own_tags.h"
 
@@ -23,15 +22,11 @@ static void collect(struct request *r)
 
 void scrape_and_send(struct request *r)
 {
-    const struct describe_cluster_request *in = r->body;
     struct describe_cluster_response *out = r->response;
-    bool is_wanted = own_tag_find(in->unknown_tags, OWN_TAG_METRICS) != NULL &&
-                     authorize_cluster(r, ACL_DESCRIBE) == ERR_NONE &&
-                     authorize_cluster(r, ACL_DESCRIBE_CONFIGS) == ERR_NONE;
 
-    if (is_wanted && metrics_claim(r->home->metrics))
+    if (metrics_claim(r->home->metrics))
         request_on_pool(r, JOB_REQUEST, collect, request_send);
-    else if (!is_wanted || own_tag_add(&r->arena, &out->unknown_tags, OWN_TAG_METRICS, "", 0))
+    else if (own_tag_add(&r->arena, &out->unknown_tags, OWN_TAG_METRICS, "", 0))
         request_send(r);
     else
         request_overflow(r);

@@ -74,6 +74,24 @@ groups:
           summary: "{{ $labels.job }} has elected a leader from outside the ISR and ELR."
           description: Acknowledged records may be lost. The controller's log names the partitions.
 
+      - alert: FluxmqSalvagedRecords
+        expr: sum by (job) (fluxmq_salvage_directories{cause=~"election|link|stray"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Brokers of {{ $labels.job }} keep records that the cluster may no longer serve."
+          description: Export them before they expire. Run fluxmq salvage list, and see docs/operate/salvage.md.
+
+      - alert: FluxmqSalvageEvicted
+        # A node often truncates right after its start, so the first scrape may already have the count.
+        expr: >-
+          increase(fluxmq_salvage_evicted_total[1h]) > 0
+          or (fluxmq_salvage_evicted_total > 0 and on (job, instance) time() - process_start_time_seconds < 3600)
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has given up salvaged records for lack of disk space."
+          description: Its log names them. Export the copies of the other brokers now, with fluxmq salvage export.
+
       - alert: FluxmqReplicaDiffers
         expr: count by (job, instance) (fluxmq_replica_differs) > 0
         labels: {severity: critical}

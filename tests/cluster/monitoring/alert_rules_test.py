@@ -45,6 +45,11 @@ CASES = {
     "FluxmqUncleanElection": Case({"kafka_controller_controllerstats_uncleanleaderelections_total": (3, 4),
                                    'kafka_controller_controllerstats_uncleanleaderelections_total{instance="b"}':
                                        ("3x77 0 3x30", "3x77 0 3x30")}, 0, {}),
+    "FluxmqSalvagedRecords": Case({'fluxmq_salvage_directories{cause="election"}': (0, 1),
+                                   'fluxmq_salvage_directories{cause="moved"}': (1, 1),
+                                   'fluxmq_salvage_directories{cause="found"}': (1, 1)}, 1, {}),
+    "FluxmqSalvageEvicted": Case({"fluxmq_salvage_evicted_total": (7, 8),
+                                  "process_start_time_seconds": (-7200, -7200)}, 0, NODE),
     "FluxmqReplicaDiffers": Case({'fluxmq_replica_differs{topic="t"}': (None, 1)}, 0, NODE),
     "FluxmqReplicaOffline": above_zero(REPLICAS + "offlinereplicacount", 1, NODE),
     "FluxmqLogDirectoryOffline": above_zero("kafka_log_logmanager_offlinelogdirectorycount", 0, NODE),
@@ -143,3 +148,6 @@ def test_rules_have_cases_and_known_metrics():
 def test_with_promtool(tmp_path):
     for name, case in CASES.items():
         run_case(name, case, tmp_path)
+    before_first_scrape = {"fluxmq_salvage_evicted_total": (None, 1),
+                           "process_start_time_seconds": (None, 60 * FAULT_MINUTE)}
+    run_case("FluxmqSalvageEvicted", Case(before_first_scrape, 0, NODE), tmp_path)

@@ -31,6 +31,12 @@ enum err authorize(struct request *r, enum acl_operation operation, enum acl_res
     return ERR_NONE;
 }
 
+enum err authorize_explicitly(struct request *r, enum acl_operation operation,
+                              enum acl_resource resource, struct str name)
+{
+    return authorize(r, operation, resource, name);
+}
+
 enum err authorize_cluster(struct request *r, enum acl_operation operation)
 {
     return ERR_NONE;

@@ -138,12 +138,6 @@ const struct endpoint_image *node_endpoint(const struct broker_image *b, const c
     return &endpoint;
 }
 
-bool link_admin_is_requested(const struct request *r)
-{
-    (void)r;
-    return false;
-}
-
 void link_admin_and_send(struct request *r)
 {
     (void)r;

@@ -1,0 +1,55 @@
+# shellcheck shell=bash
+# page: docs/operate/salvage.md
+#
+# Node 1 is the only voter. Node 3 is elected with 400 of the 1,000 records that node 2 has.
+pids=()
+
+start_node() { # start_node ID
+    local port=$((8992 + 100 * $1))
+    cat >"$1.properties" <<TEXT
+process.roles=broker,controller
+node.id=$1
+controller.quorum.voters=1@127.0.0.1:9093
+controller.listener.names=CONTROLLER
+listeners=PLAINTEXT://127.0.0.1:$port,CONTROLLER://127.0.0.1:$((port + 1))
+log.dirs=$PWD/data-$1
+cluster.secret=the-secret-of-this-guide
+TEXT
+    fluxmq server --config "$1.properties" --metrics-port "964$1" >>"$1.log" 2>&1 &
+    pids[$1]=$!
+}
+
+stop_node() { # stop_node ID
+    kill "${pids[$1]}"
+    wait "${pids[$1]}"
+}
+
+status_says() { { fluxmq status || true; } | grep -z "$1"; }
+has_lost_records() { [ "$(jq -r .value orders.jsonl)" = "$(seq 401 1000)" ] || fail "the export is wrong"; }
+
+for id in 1 2 3; do start_node "$id"; done
+eventually status_says '3 of 3 serve'
+fluxmq topic create orders --replica-assignment 2:3 --config min.insync.replicas=1
+seq 400 | fluxmq produce orders
+stop_node 3
+seq 401 1000 | fluxmq produce orders
+stop_node 2
+start_node 3
+eventually status_says '2 of 3 serve.*orders-0: no leader'
+fluxmq partition elect orders --unclean --yes
+run read-the-disk-of-a-stopped-node.2 's|/mnt/old|data-2|'
+has_lost_records
+
+start_node 2
+eventually status_says '0 under-replicated.*orders-0: .* 1 salvage entry'
+run read-the-disk-of-a-stopped-node.1 's|/var/lib/fluxmq/data|data-2|'
+has_lost_records
+run how-long-an-entry-stays.1
+run get-the-records-back.1
+prints '^ID +TOPIC +PARTITION +CAUSE +START +END +SIZE +EXPIRES +COPY-OF$'
+prints '^2:[0-9a-f]{12} +orders +0 +election +400 +1000 '
+run get-the-records-back.3
+run get-the-records-back.4
+run get-the-records-back.5 's/$/ --yes/'
+eventually fluxmq status
+[ "$(fluxmq consume orders --until-end)" = "$(seq 1000)" ] || fail "the topic does not have its 1,000 records"
