@@ -6,7 +6,7 @@
  * - The result waits for the lookup until that is HOST_DIAL_GRACE_NS old. So if the name server is
  *   quick, no byte goes to a former address, and its refusal is not taken as evidence [H9].
  * - If no answer has confirmed the address, the connection stays under review until one arrives.
- *   Otherwise a follower could fetch for ever from a broker that took over its leader's address.
+ *   Otherwise a link could stay connected for ever to a server that took the address over.
  *
  * Thread: as the cache. Every call may queue a lookup there.
  */

@@ -50,17 +50,26 @@ def named_cluster(fluxmq, dns, voters, brokers):
     return c
 
 
+def start(c, dns):
+    """Returns when every node has had the chance to learn the others' addresses."""
+    c.start()
+    patiently(lambda: all(dns.asked.count(f"inner{i}.test") >= len(c.nodes) - 1 for i in c.nodes), PATIENCE,
+              what="the nodes look each other up")
+
+
 @pytest.mark.parametrize(("failure", "voters"), [(SILENT, 3), (SILENT, 1), (SERVFAIL, 3), (NXDOMAIN, 1)],
                          ids=["silent", "silent-observers", "servfail", "nxdomain-observers"])
 def test_failover(fluxmq, dns, failure, voters):
     """No node has connected to the next leader's inter-broker listener before."""
     with named_cluster(fluxmq, dns, voters, 4) as c:
-        c.start()
+        start(c, dns)
         c.create("t", replicas=[[3, 4, 2]] * 3)
         produce(c, "t", [b"before"])
         dns.failure = failure
         c.kill(3)
         patiently(lambda: c.leader("t") in (2, 4), PATIENCE, what="a new leader")
+        if voters == 1:
+            assert "node 3 will be fenced: its process is gone" in c.nodes[1].log_since_start()
         for partition in range(3):
             produce(c, "t", [b"after"], partition)
         assert c.stop(4) == 0
@@ -68,7 +77,7 @@ def test_failover(fluxmq, dns, failure, voters):
 
 def test_a_follower_leaves_the_broker_that_took_its_leaders_address(fluxmq, dns):
     with named_cluster(fluxmq, dns, 1, 3) as c:
-        c.start()
+        start(c, dns)
         for i in (2, 3):
             c.stop(i)
             place(c, i, f"127.0.1.{5 - i}")
@@ -81,13 +90,29 @@ def test_a_follower_leaves_the_broker_that_took_its_leaders_address(fluxmq, dns)
         produce(c, "t", [b"replicated"])
 
 
+def test_a_late_answer_ends_a_connection_to_the_former_address(fluxmq, dns):
+    with socket.create_server(("127.0.1.9", INNER_PORT)) as stranger, named_cluster(fluxmq, dns, 1, 2) as c:
+        c.properties.update({"request.timeout.ms": 600_000, "replica.socket.timeout.ms": 600_000})
+        dns.names["inner1.test"] = ["127.0.1.9"]
+        start(c, dns)
+        dns.failure = SERVFAIL
+        c.create("t", replicas=[[1, 2]])
+        stranger.settimeout(PATIENCE)
+        with stranger.accept()[0] as kept_open:
+            kept_open.settimeout(PATIENCE)
+            assert kept_open.recv(1), "the follower fetches from the address that it knows"
+            dns.names["inner1.test"] = ["127.0.1.1"]
+            dns.failure = 0
+            produce(c, "t", [b"replicated"])
+
+
 @pytest.mark.parametrize("addresses", [["127.0.1.1"], ["127.0.1.9", "127.0.1.8", "127.0.1.1"]], ids=["moved", "added"])
 def test_a_silent_address_gives_way(fluxmq, dns, addresses):
     address = ("127.0.1.9", INNER_PORT)
     with (socket.create_server(address, backlog=0), socket.create_connection(address),  # this fills the backlog
           named_cluster(fluxmq, dns, 1, 2) as c):
         dns.names["inner1.test"] = [address[0]]
-        c.start()
+        start(c, dns)
         dns.names["inner1.test"] = addresses
         c.create("t", replicas=[[1, 2]])
         produce(c, "t", [b"replicated"])
@@ -109,7 +134,7 @@ def test_silent_names_delay_no_other_name_and_no_stop(fluxmq, dns):
 
 def test_a_link_follows_a_failover_of_its_source(fluxmq, dns):
     with named_cluster(fluxmq, dns, 1, 3) as source, Cluster(1, QUICK_ROUNDS, fluxmq=fluxmq) as target:
-        source.start()
+        start(source, dns)
         target.start()
         source.create("t", replicas=[[3, 2, 1]])
         produce(source, "t", [b"before"])
