@@ -83,7 +83,7 @@ int faults_quorum_leader(const struct faults *f)
         const struct machine *m = machine_at(f, node);
         struct quorum_view v;
 
-        if (!machine_is_ready(m) || !machine_is_quiet(m))
+        if (!machine_shows_metadata(m))
             continue;
         raft_node_quorum(machine_node(m)->raft, &v);
         if (v.leader_id > 0)

@@ -10,8 +10,7 @@
 #define RETURN_NS     SIM_S(10)
 #define SLOW_DISKS_NS SIM_S(25) /* on top of both, while the disks are slow */
 
-#define POLL_NS      SIM_MS(10)
-#define FULL_LOOK_NS SIM_S(90)
+#define POLL_NS SIM_MS(10)
 
 static uint64_t allowance_ns(const struct run *r)
 {
@@ -107,19 +106,6 @@ void outage_await_writes(const struct outage *o)
     client_deinit(&c);
 }
 
-/* What follows an outage needs a look inside all nodes at once, which busy nodes may delay. */
-static void await_full_look(struct run *r)
-{
-    uint64_t deadline = sim_now(r->sim) + FULL_LOOK_NS;
-
-    while (!watch_is_whole(r->watch)) {
-        if (sim_now(r->sim) > deadline)
-            sim_violation(r->sim, "H48o", "long after the cluster had recovered: %s",
-                          watch_complaint(r->watch));
-        fiber_sleep(r->sim, POLL_NS);
-    }
-}
-
 void outage_await_recovery(struct run *r, uint64_t since_ns)
 {
     uint64_t within_ns = RETURN_NS + allowance_ns(r);
@@ -132,7 +118,6 @@ void outage_await_recovery(struct run *r, uint64_t since_ns)
         fiber_sleep(r->sim, POLL_NS);
     }
     sim_checked(r->sim, "A3");
-    await_full_look(r);
 }
 
 void outage_end(const struct outage *o)

@@ -439,7 +439,7 @@ struct image *run_newest_image(const struct run *r)
     struct image *newest = NULL;
 
     for (int node = 1; node <= r->node_count; node++) {
-        struct image *image = run_image(r, node), *older = image;
+        struct image *image = machine_image(run_machine(r, node)), *older = image;
 
         if (image != NULL && (newest == NULL || image_index(image) > image_index(newest))) {
             older = newest;

@@ -228,8 +228,9 @@ void run_seed(struct run *r, const struct plan *p, const struct sim_options *o);
 
 /* By its number, from 1 on. */
 struct machine *run_machine(const struct run *r, int node);
-/* These return a reference, or NULL if no such node is ready and free of locks. */
+/* Returns a reference, or NULL unless the node is ready and free of locks. */
 struct image *run_image(const struct run *r, int node);
+/* Returns a reference, or NULL if no node shows its metadata. */
 struct image *run_newest_image(const struct run *r);
 
 /* H48 e: was the cluster left in peace since then? */

@@ -196,7 +196,7 @@ const char *availability_missing(struct availability *a)
     const struct run *r = a->run;
     int32_t first_leader, first_term = term_of(r, 1, &first_leader);
 
-    if (!watch_images_are_whole(r->watch))
+    if (!watch_is_whole(r->watch))
         return watch_complaint(r->watch);
     for (int viewer = 1; viewer <= r->node_count; viewer++) {
         int32_t leader, term = term_of(r, viewer, &leader);

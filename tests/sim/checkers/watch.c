@@ -670,28 +670,12 @@ static bool image_is_whole(struct watch *w, int node, const struct image *image)
     return true;
 }
 
-bool watch_images_are_whole(struct watch *w)
-{
-    bool whole = true;
-
-    take_views(w); /* for the complaint */
-    for (int i = 1; i <= w->run->node_count && whole; i++) {
-        struct image *image = machine_image(run_machine(w->run, i));
-
-        whole = image_is_whole(w, i, image);
-        if (image != NULL)
-            image_unref(image);
-    }
-    drop_views(w);
-    return whole;
-}
-
 bool watch_is_whole(struct watch *w)
 {
     bool whole = true;
 
     w->complaint[0] = '\0';
-    take_views(w);
+    take_views_if(w, machine_shows_metadata);
     for (int i = 1; i <= w->run->node_count && whole; i++)
         whole = image_is_whole(w, i, w->views[i].image);
     if (whole)
@@ -719,9 +703,10 @@ static bool voters_can_spare(const struct image *image, int node)
 
 bool watch_can_spare(struct watch *w, int node)
 {
-    bool spare = watch_is_whole(w);
+    /* watch_directory_goes() looks at the logs of that node next. */
+    bool spare = watch_is_whole(w) && machine_is_quiet(run_machine(w->run, node));
 
-    take_views(w);
+    take_views_if(w, machine_shows_metadata);
     spare = spare && voters_can_spare(newest_image(w), node);
     drop_views(w);
     return spare;
@@ -733,7 +718,7 @@ bool watch_all_vote(struct watch *w)
 
     if (!all)
         return false;
-    take_views(w);
+    take_views_if(w, machine_shows_metadata);
     all = image_voter_count(newest_image(w)) == w->run->node_count &&
           voters_can_spare(newest_image(w), 1);
     drop_views(w);
@@ -774,7 +759,7 @@ bool watch_serves_without(struct watch *w, int topic, int32_t partition, int nod
     const struct image *image;
     int others = node == 0, least = 1; /* what is said when no node can be looked at */
 
-    take_views(w);
+    take_views_if(w, machine_shows_metadata);
     image = newest_image(w);
     t = image != NULL ? image_topic_by_id(image, id) : NULL;
     if (t != NULL) {

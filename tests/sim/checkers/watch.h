@@ -26,11 +26,9 @@ struct watch;
 
 /* Looks again and again, on a fiber of the driver, until the run stops. */
 struct watch *watch_begin(struct run *r);
-/* After healing: every partition is led, every replica is in its ISR, and all nodes know it. */
+/* After healing: every partition is led, every replica is in its ISR, and all nodes know it.
+ * It needs only metadata, because busy cleaners may never leave all nodes free of locks at once. */
 bool watch_is_whole(struct watch *w);
-/* The same, but it does not need a moment in which no node holds a lock. Busy nodes may not have
- * one for many seconds. */
-bool watch_images_are_whole(struct watch *w);
 /* All of that now, and the voters of the quorum are a majority without this node: whatever was
  * acknowledged is elsewhere too, but for what has one replica. */
 bool watch_can_spare(struct watch *w, int node);
