@@ -52,6 +52,7 @@ struct replica {
     struct mutex lock;
     struct partition *partition GUARDED_BY(lock);
     struct list waits GUARDED_BY(lock);            /* in the order they came */
+    int64_t woken_start_offset GUARDED_BY(lock);   /* the log start offset that they have seen */
     struct list follower_waits GUARDED_BY(lock);   /* those that wait for the log's end */
     struct list watches GUARDED_BY(lock);          /* of idle partitions in fetch sessions */
     struct unlocked_facts ticked GUARDED_BY(lock); /* as of the last tick */

@@ -154,7 +154,7 @@ static enum err advance_start(struct replica *r, int64_t offset) REQUIRES(r->loc
 
     enum err e = log_advance_start(r->log, start);
 
-    replica_count_move(r); /* the followers' idle sessions report the new start */
+    replica_wake_all(r); /* idle sessions report the new start, and consumers may be below it */
     return e;
 }
 

@@ -145,6 +145,12 @@ static void wake_followers(struct replica *r) REQUIRES(r->lock)
 
 static void wake_reached(struct replica *r) REQUIRES(r->lock)
 {
+    /* A consumer that waits at an open transaction is out of range once the start passes it (R9).
+     */
+    int64_t start_offset = log_start_offset(r->log);
+    bool start_moved = start_offset != r->woken_start_offset;
+
+    r->woken_start_offset = start_offset;
     replica_count_move(r);
     if (list_empty(&r->waits))
         return;
@@ -155,7 +161,8 @@ static void wake_reached(struct replica *r) REQUIRES(r->lock)
     list_for_each_safe (n, &r->waits) {
         struct replica_wait *w = list_entry(n, struct replica_wait, node);
 
-        if (w->offset < 0 || w->offset <= (w->durable ? durable_end : high_watermark))
+        if (start_moved || w->offset < 0 ||
+            w->offset <= (w->durable ? durable_end : high_watermark))
             wake(w, REPLICA_ADVANCED);
     }
 }

@@ -1017,10 +1017,30 @@ static void a_waiting_deletion_ends_with_the_leadership(void **state)
     assert_int_equal(start_after(f, 60000), 40);
 }
 
+/* R9: a consumer at the last stable offset waits for the high watermark to advance. DeleteRecords
+ * and retention can put it out of range without that. */
+static void a_moved_start_wakes_consumers(void **state)
+{
+    struct fixture *f = *state;
+    struct waiter w = {0};
+    int64_t requested = 0, low = 0;
+
+    wait_for(f, &w, 101);
+    assert_int_equal(replica_delete_records(f->r, 40, &requested, &low), ERR_NONE);
+    assert_int_equal(w.woken, 1);
+    wait_for(f, &w, 101);
+    made_durable(f);
+    assert_int_equal(w.woken, 1);
+    f->log.start = 50;
+    f->log.observer.on_start_offset(f->log.observer.ctx, &f->log);
+    assert_int_equal(w.woken, 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         t(one_replica_acknowledges_at_once),
+        t(a_moved_start_wakes_consumers),
         t(a_follower_reads_several_segments_at_once),
         t(a_deletion_waits_for_a_restarting_follower),
         t(a_deletion_passes_a_follower_that_fetches_slowly),
