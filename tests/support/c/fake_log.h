@@ -12,6 +12,7 @@
 #include "storage/log/log_cleaning.h"
 #include "storage/log/log_consumer.h"
 #include "storage/log/log_link.h"
+#include "storage/log/log_salvage.h"
 
 struct log {
     struct log_identity id;
@@ -128,6 +129,19 @@ enum err log_restart(struct log *l, int64_t offset, const uint8_t *producers, si
         l->on_cut(l->ctx);
     l->start = l->end = l->durable_end = offset;
     return ERR_NONE;
+}
+
+enum err log_truncate_salvaging(struct log *l, int64_t offset, const struct salvage_order *order)
+{
+    (void)order;
+    return log_truncate(l, offset);
+}
+
+enum err log_restart_salvaging(struct log *l, int64_t offset, const uint8_t *producers, size_t size,
+                               const struct salvage_order *order)
+{
+    (void)order;
+    return log_restart(l, offset, producers, size);
 }
 
 enum err log_save_checkpoints(struct log *l)
