@@ -208,8 +208,10 @@ const struct salvage_record *salvage_stream_next(struct salvage_stream *s)
 {
     while (s->is_in_batch || enter_batch(s)) {
         enum err e = record_iterator_next(&s->records, &s->current.record);
+        int64_t start_offset = s->item->entry.manifest.start_offset;
+        bool is_begun = record_batch_last_offset(&s->records.batch) < start_offset; /* SV5 */
 
-        if (e == ERR_NONE && s->current.record.offset >= s->item->entry.manifest.start_offset)
+        if (e == ERR_NONE && (is_begun || s->current.record.offset >= start_offset))
             return &s->current;
         if (e == ERR_NONE)
             continue;

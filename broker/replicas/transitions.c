@@ -200,9 +200,14 @@ static void configure_replica(struct replica *r, int32_t partition, const struct
 static bool may_be_last_copy(struct node *n, struct log *l, const struct partition_image *old,
                              const struct partition_image *new)
 {
-    if (new == NULL || new->recovering_epoch == 0 || log_start_offset(l) == log_end_offset(l) ||
-        log_latest_epoch(l) >= new->recovering_epoch)
+    if (new == NULL || new->recovering_epoch == 0 || log_start_offset(l) == log_end_offset(l))
         return false;
+
+    int32_t epoch = log_latest_epoch(l);
+
+    if (epoch >=
+        new->recovering_epoch) /* a higher epoch than the leader's is of another recovery */
+        return epoch > new->leader_epoch;
 
     const struct log_identity *id = log_identity(l);
     struct replica *r = replica_manager_find(n->replicas, &id->topic_id, id->partition);

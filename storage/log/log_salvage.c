@@ -117,8 +117,10 @@ static enum err add_segments(struct salvaging *x, struct errmsg *why)
 
     for (struct segment *s; e == ERR_NONE && (s = next_segment(x, &index)) != NULL;)
         e = add_segment(x, s, why);
-    if (e == ERR_NONE)
+    if (e == ERR_NONE) {
         x->entry.manifest.start_offset = x->wanted.start_offset;
+        e = log_salvage_begun(x->log, x->wanted.start_offset, x->path, why);
+    }
     return e == ERR_NO_SPACE ? ERR_NONE : e;
 }
 

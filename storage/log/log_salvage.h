@@ -39,6 +39,12 @@ struct dropped_tail {
 /* If this fails, the log must not be truncated. */
 MUST_USE enum err log_salvage(struct log *l, const struct salvage_order *order,
                               const struct dropped_tail *tail, struct errmsg *why);
+/* Copies the batches below `offset` of the transactions that are open there into `folder` (SV5). */
+MUST_USE enum err log_salvage_begun(struct log *l, int64_t offset, const char *folder,
+                                    struct errmsg *why);
+/* Appends `size` bytes of `from` to `to`. */
+MUST_USE enum err log_copy_bytes(struct file *from, uint64_t position, struct file *to,
+                                 uint64_t size, struct errmsg *why);
 /* Writes and syncs a new file with `size` bytes of `from`. The caller releases *out if it is set.
  */
 MUST_USE enum err log_write_copy(struct log *l, struct file *from, uint64_t position, uint64_t size,

@@ -38,12 +38,12 @@ static enum err take_out(struct log *l, int from, int64_t spared, struct errmsg 
     return e;
 }
 
-static enum err copy_bytes(struct file *from, uint64_t position, struct file *to, uint64_t size,
-                           struct errmsg *why)
+enum err log_copy_bytes(struct file *from, uint64_t position, struct file *to, uint64_t size,
+                        struct errmsg *why)
 {
     uint8_t *buffer = xmalloc(BATCH_READER_LARGE);
     enum err e = ERR_NONE;
-    uint64_t written_back = 0;
+    uint64_t begin = file_size(to), written_back = 0;
     size_t n = 0;
 
     for (uint64_t at = 0; e == ERR_NONE && at < size; at += n) {
@@ -53,9 +53,9 @@ static enum err copy_bytes(struct file *from, uint64_t position, struct file *to
         if (e != ERR_NONE)
             errmsg_set(why, "a segment cannot be read for its truncation");
         if (e == ERR_NONE)
-            e = file_write(to, at, buffer, n, why);
+            e = file_write(to, begin + at, buffer, n, why);
         if (e == ERR_NONE && at + n - written_back >= WRITE_BACK_PIECE_BYTES) { /* WB1 */
-            e = file_write_back(to, written_back, at + n - written_back, why);
+            e = file_write_back(to, begin + written_back, at + n - written_back, why);
             written_back = at + n;
         }
     }
@@ -69,7 +69,7 @@ enum err log_write_copy(struct log *l, struct file *from, uint64_t position, uin
     enum err e = file_open(l->env, path, FILE_CREATE | FILE_TRUNCATE, out, why);
 
     if (e == ERR_NONE)
-        e = copy_bytes(from, position, *out, size, why);
+        e = log_copy_bytes(from, position, *out, size, why);
     return e == ERR_NONE ? file_sync(*out, why) : e;
 }
 

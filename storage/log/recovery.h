@@ -38,6 +38,9 @@ struct replay {
 
 /* Reads the batches of a log and collects what the fields above ask for. [pool] */
 MUST_USE enum err log_replay(struct replay *p, struct errmsg *why);
+/* Fills `into` with the producers as they were when the log ended at `offset`. [pool] */
+MUST_USE enum err log_replay_producers(struct log *l, int64_t offset, struct producer_state *into,
+                                       struct errmsg *why);
 /* log_reload_producers() for a log that is being recovered. It also finds the aborted transactions
  * of each segment, and corrects the .txnindex files. [pool] */
 MUST_USE enum err log_recover_producers(struct log *l, struct errmsg *why);

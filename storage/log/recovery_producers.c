@@ -33,6 +33,8 @@ static enum err replay_segment(struct replay *p, struct segment *s, struct errms
     mutex_unlock(&p->l->lock);
     batch_reader_init(&reader, v.file, at.position, v.size_bytes, buffer, BATCH_READER_LARGE);
     while (e == ERR_NONE && (e = batch_reader_next(&reader, !known, &b, why)) == ERR_NONE) {
+        if (record_batch_last_offset(&b) >= p->until)
+            break;
         if (p->epochs && b.partition_leader_epoch > leader_epochs_latest(&p->found))
             leader_epochs_assign(&p->found, b.partition_leader_epoch, b.base_offset);
         if (p->producers == NULL || b.base_offset < p->from || MUTANT(112))
@@ -279,14 +281,12 @@ static enum err sync_snapshot(struct log *l, int64_t offset, bool *sound, struct
     return e;
 }
 
-/* The snapshot at `offset` as the log says: from the one before it, and the segments up to there.
- */
-static enum err remake_snapshot(struct log *l, int64_t offset, struct errmsg *why)
+enum err log_replay_producers(struct log *l, int64_t offset, struct producer_state *into,
+                              struct errmsg *why)
 {
-    struct producer_state state;
     char path[LOG_PATH_MAX];
     struct folder f;
-    struct replay p = {.l = l, .producers = &state, .until = offset};
+    struct replay p = {.l = l, .producers = into, .until = offset};
 
     log_path(l, "", path);
 
@@ -294,10 +294,21 @@ static enum err remake_snapshot(struct log *l, int64_t offset, struct errmsg *wh
 
     if (e != ERR_NONE)
         return e;
-    producer_state_init(&state, env_random_u64(l->env));
-    (void)load_snapshot(l, &state, &f, offset, &p.from);
+    (void)load_snapshot(l, into, &f, offset, &p.from);
     folder_deinit(&f);
-    e = log_replay(&p, why);
+    return log_replay(&p, why);
+}
+
+/* The snapshot at `offset` as the log says: from the one before it, and the segments up to there.
+ */
+static enum err remake_snapshot(struct log *l, int64_t offset, struct errmsg *why)
+{
+    struct producer_state state;
+
+    producer_state_init(&state, env_random_u64(l->env));
+
+    enum err e = log_replay_producers(l, offset, &state, why);
+
     if (e == ERR_NONE) {
         size_t size;
         uint8_t *bytes = producer_state_encode(&state, &size);

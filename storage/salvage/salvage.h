@@ -12,6 +12,7 @@
  *       deleted, or its disk would refuse a write. Each deletion is logged. A topic that the
  *       metadata merely lacks is not known to be deleted.
  *  SV4  An entry without a valid manifest neither expires nor gives way.
+ *  SV5  If a truncation splits a transaction, the entry also has the batches that stay in the log.
  */
 #ifndef FLUXMQ_STORAGE_SALVAGE_H
 #define FLUXMQ_STORAGE_SALVAGE_H
@@ -22,6 +23,9 @@
 #define STRAY_SUFFIX    "-stray"
 #define FILE_SALVAGE    "fluxmq-salvage" /* the manifest */
 #define SALVAGE_ID_SIZE 13               /* 12 hexadecimal digits */
+
+/* START.begun holds the batches of SV5, which lie below the start offset. */
+#define SALVAGE_BEGUN_SUFFIX ".begun"
 
 enum salvage_cause {
     SALVAGE_ELECTION, /* truncated after an unclean election or a recovery of the metadata */

@@ -13,17 +13,19 @@
 struct open_segment {
     char name[SEGMENT_NAME_SIZE];
     int64_t base_offset;
+    bool is_begun; /* the file of SV5 */
     struct batch_reader reader;
 };
 
 static enum err segment_open(struct env *env, const char *folder, struct salvage_cursor at,
-                             struct open_segment *out, struct errmsg *why)
+                             bool is_begun, struct open_segment *out, struct errmsg *why)
 {
     struct text path = {.ptr = NULL};
     struct file *f;
 
     out->base_offset = at.segment;
-    segment_file_name(at.segment, ".log", out->name);
+    out->is_begun = is_begun;
+    segment_file_name(at.segment, is_begun ? SALVAGE_BEGUN_SUFFIX : ".log", out->name);
     text_add(&path, "%s/%s", folder, out->name);
 
     enum err e = file_open(env, path.ptr, FILE_READ_ONLY, &f, why);
@@ -58,6 +60,8 @@ static enum err next_batch(struct batch_reader *r, bool check_crc, struct record
 static bool belongs(const struct salvage_manifest *m, const struct open_segment *s,
                     const struct record_batch *b)
 {
+    if (s->is_begun)
+        return true;
     return record_batch_last_offset(b) >= MAX(s->base_offset, m->start_offset) &&
            (m->end_offset < 0 || b->base_offset < m->end_offset) &&
            (m->cause_epoch < 0 || b->partition_leader_epoch < m->cause_epoch);
@@ -124,17 +128,45 @@ static enum err read_run(const struct salvage_manifest *m, struct open_segment *
     return ERR_IO;
 }
 
+/* An entry with that file begins above offset 0, so a cursor can call the file segment 0. */
+static enum err read_begun(struct env *env, const char *path, const struct salvage_manifest *m,
+                           int64_t position, int64_t first_segment, size_t max_bytes,
+                           struct salvage_page *out, struct errmsg *why)
+{
+    struct open_segment s;
+    enum err e =
+        segment_open(env, path, (struct salvage_cursor){m->start_offset, position}, true, &s, why);
+
+    if (e != ERR_NONE)
+        return e;
+    e = read_run(m, &s, max_bytes, out, why);
+    if (s.reader.position < s.reader.end)
+        out->next.position = (int64_t)s.reader.position;
+    else
+        out->next.segment = first_segment;
+    segment_close(&s);
+    return e;
+}
+
 static enum err read_page(struct env *env, const char *path, const struct salvage_manifest *m,
                           const struct folder *f, struct salvage_cursor at, size_t max_bytes,
                           struct salvage_page *out, struct errmsg *why)
 {
     struct open_segment s;
+    /* A truncation names no file below its start, unless it was interrupted. */
+    int64_t lowest = m->cause_epoch >= 0 ? m->start_offset : 0;
     int i = 0;
 
     while (i < f->segment_count &&
-           (f->segments[i] < at.segment ||
+           (f->segments[i] < MAX(at.segment, lowest) ||
             (i + 1 < f->segment_count && f->segments[i + 1] <= m->start_offset)))
         i++;
+    if (at.segment == 0 && lowest > 0 && i < f->segment_count) {
+        enum err e = read_begun(env, path, m, at.position, f->segments[i], max_bytes, out, why);
+
+        if (e != ERR_NOT_FOUND)
+            return e;
+    }
     if (at.segment > 0 || at.position > 0) {
         if (i == f->segment_count || f->segments[i] != at.segment) {
             errmsg_set(why, "%s has no segment %" PRId64 " any more", path, at.segment);
@@ -146,7 +178,7 @@ static enum err read_page(struct env *env, const char *path, const struct salvag
         return ERR_NONE;
     at.segment = f->segments[i];
 
-    enum err e = segment_open(env, path, at, &s, why);
+    enum err e = segment_open(env, path, at, false, &s, why);
 
     if (e != ERR_NONE)
         return e;
@@ -195,7 +227,7 @@ enum err salvage_find_end(struct env *env, const char *path, struct salvage_mani
         struct open_segment s;
         struct record_batch b;
 
-        e = segment_open(env, path, (struct salvage_cursor){f.segments[i], 0}, &s, why);
+        e = segment_open(env, path, (struct salvage_cursor){f.segments[i], 0}, false, &s, why);
         if (e != ERR_NONE)
             break;
         while ((e = next_batch(&s.reader, false, &b, why)) == ERR_NONE) {

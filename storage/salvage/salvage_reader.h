@@ -1,8 +1,9 @@
 /* storage/salvage/salvage_reader.h -- reads the batches of a salvage entry, page by page.
  *
  * The reader keeps no state but the cursor, so each page can be a request of its own. It returns
- * batches as they are stored, including markers and aborted records. The first batch may begin
- * below the entry's start offset, and the caller must leave out those records.
+ * batches as they are stored, including markers and aborted records. If the entry's start offset
+ * lies within a batch, the caller must leave out the records below it. Batches that lie wholly
+ * below it belong to the entry (SV5).
  *
  * Thread: the pool.
  */

@@ -1,4 +1,4 @@
-/* Salvage entries: what a truncation keeps, and when that is deleted (SV1 to SV4). */
+/* Salvage entries: what a truncation keeps, and when that is deleted (SV1 to SV5). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -174,6 +174,28 @@ static void the_steps_of_one_divergence_share_an_entry(void **state)
     crash_and_open(f);
     assert_int_equal(only_entry(f).manifest.start_offset, 3); /* deleted records stay deleted */
     assert_int_equal(salvaged(f, 0), offsets(3, RECORDS));
+}
+
+/* Producer 1 has offsets 40, 42, 44, 46 and 48, and commits at 51. Producer 2 commits at 50. */
+static void a_split_transaction_is_kept_whole(void **state)
+{
+    struct log_fixture *f = *state;
+
+    for (int i = 0; i < 10; i++)
+        assert_int_equal(log_fixture_append(f, .value_bytes = 1000, .producer_id = 1 + i % 2,
+                                            .sequence = i / 2,
+                                            .attributes = RECORD_BATCH_TRANSACTIONAL),
+                         ERR_NONE);
+    for (int producer = 2; producer >= 1; producer--) {
+        struct iobuf *marker = log_fixture_marker(producer, 0, true, 0);
+
+        assert_int_equal(log_fixture_append_buf(f, marker, 0, NULL), ERR_NONE);
+    }
+    salvage_from(f, 51);
+    assert_int_equal(salvaged(f, 0), UINT64_C(0x155) << 40 | offsets(51, 52));
+    salvage_from(f, 47);
+    crash_and_open(f);
+    assert_int_equal(salvaged(f, 0), offsets(40, 52));
 }
 
 static void an_ordinary_truncation_keeps_nothing(void **state)
@@ -381,6 +403,7 @@ int main(void)
         TEST(exactly_the_dropped_records_are_kept),
         TEST(only_the_smaller_part_of_one_segment_is_copied),
         TEST(the_steps_of_one_divergence_share_an_entry),
+        TEST(a_split_transaction_is_kept_whole),
         TEST(an_ordinary_truncation_keeps_nothing),
         TEST(a_crash_at_any_step_loses_no_record),
         TEST(damage_costs_one_batch_and_is_reported),
