@@ -83,6 +83,19 @@ def lose_records(c, t, topics, given=b"lost\n"):
     return await_entries(t, len(topics))
 
 
+def test_only_the_commit_marker_is_lost(site):
+    c, t = site
+    c.create("t", replicas=[[2, 4]], configs=ONE_COPY)
+    transaction = begin(c, "a", "t", b"committed")
+    t.out("produce", "t", given=b"kept\n")
+    stop(c, 4)
+    end(c, transaction, True)
+    patiently(lambda: len(t.records("t")) == 2, what="the marker")
+    elect_node_4(c, t, [2])
+    assert await_entries(t, 1)[0]["start_offset"] == 2
+    assert values(t.out("salvage", "export", "t")) == ["committed"]
+
+
 def test_unclean_election(site):
     c, t = site
     c.create("t", replicas=[[2, 3, 4]] * 2, configs=ONE_COPY)
