@@ -274,7 +274,7 @@ if(FLUXMQ_TESTS)
     set_tests_properties(sim.core PROPERTIES TIMEOUT 120 ENVIRONMENT
         "ASAN_OPTIONS=detect_leaks=0:detect_stack_use_after_return=0")
     file(GLOB SIM CONFIGURE_DEPENDS tests/sim/*.c tests/sim/workloads/*.c tests/sim/checkers/*.c
-        tests/sim/links/*.c)
+        tests/sim/links/*.c tests/sim/recovery/*.c)
     list(FILTER SIM EXCLUDE REGEX "_check\\.c$")
     if(EXISTS ${CMAKE_SOURCE_DIR}/tests/sim/main.c)
         add_executable(fluxmq_sim ${SIM})

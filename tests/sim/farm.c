@@ -16,6 +16,7 @@
 #include "protocol/base/mutant.h"
 
 #define JOBS_MAX        64
+#define DISASTERS_MAX   10
 #define EXIT_VIOLATION  3
 #define EXIT_HANG       4
 #define ALT_STACK_SIZE  (256 * 1024)
@@ -344,6 +345,10 @@ void plan_format(const struct plan *p, char out[96])
 
     for (int i = 0; i < WORKLOAD_COUNT; i++)
         clients = MAX(clients, p->clients[i]);
+    if (p->disasters > 0) {
+        snprintf(out, 96, "d=%d,n=%d,o=%x", p->disasters, p->nodes, p->rescue_kinds);
+        return;
+    }
     if (p->has_link) {
         snprintf(out, 96, "l=1,n=%d,k=%x,f=%x,s=%llu", p->nodes, p->link_kinds, p->faults,
                  (unsigned long long)(p->faults_ns / SIM_MS(1)));
@@ -374,6 +379,7 @@ bool plan_apply(struct plan *p, const char *text)
         p->faults &= (1u << FAULT_LATER) - 1;
     p->extras = 0;
     p->has_link = false;
+    p->disasters = 0;
     while (*text != '\0') {
         char *end = NULL;
         char key = *text;
@@ -381,7 +387,7 @@ bool plan_apply(struct plan *p, const char *text)
 
         if (text[1] != '=')
             return false;
-        value = strtoull(text + 2, &end, strchr("wfek", key) != NULL ? 16 : 10);
+        value = strtoull(text + 2, &end, strchr("wfeko", key) != NULL ? 16 : 10);
         if (end == text + 2 || (*end != '\0' && *end != ','))
             return false;
         if (key == 'n' && (value == 1 || value == 3 || value == 5))
@@ -402,6 +408,10 @@ bool plan_apply(struct plan *p, const char *text)
             p->has_link = value != 0;
         else if (key == 'k')
             p->link_kinds = (uint32_t)value;
+        else if (key == 'd' && value <= DISASTERS_MAX)
+            p->disasters = (int)value;
+        else if (key == 'o')
+            p->rescue_kinds = (uint32_t)value;
         else
             return false;
         text = *end == ',' ? end + 1 : end;

@@ -50,7 +50,8 @@ void farm_wait(struct farm *f, struct seed_result *out);
 void farm_run(const struct farm_options *o, const struct plan *p, struct seed_result *out);
 
 /* "n=NODES,w=HEX,f=HEX,s=MILLISECONDS,c=CLIENTS,m=0|1,e=HEX" for --plan: what a plan may differ in
- * from the drawn one; each part may be left out. "l=1,k=HEX" gives it two clusters and a link. */
+ * from the drawn one; each part may be left out. "l=1,k=HEX" gives it two clusters and a link.
+ * "d=DISASTERS,o=HEX" gives it disasters and an operator. */
 void plan_format(const struct plan *p, char out[96]);
 bool plan_apply(struct plan *p, const char *text);
 

@@ -25,6 +25,7 @@
 #include "protocol/records/crc32c.h"
 #include "tests/sim/farm.h"
 #include "tests/sim/links/sites.h"
+#include "tests/sim/recovery/rescue.h"
 
 #define CHUNK            100 /* seeds of one line in the ledger */
 #define TOTALS_MAX       512
@@ -163,6 +164,27 @@ static const char *const expected_of_links[] = {
 static const char *const checked_of_links[] = {"N1",        "N2",       "N3",     "N4", "N5",
                                                "N6",        "N7",       "N8",     "N9", "N10",
                                                "promotion", "reversal", "hanging"};
+
+/* The same for the seeds with disasters. */
+static const char *const expected_of_rescues[] = {
+    "rescue: restore",
+    "rescue: restore of an older backup",
+    "rescue: second restore of a backup",
+    "rescue: sole voter",
+    "rescue: metadata log repaired",
+    "rescue: adoption",
+    "rescue: command interrupted",
+    "rescue: lost voter returned",
+    "rescue: blackout",
+    "rescue: unclean election",
+    "rescue: partition moved",
+    "rescue: link created",
+    "rescue: records only in salvage",
+    "rescue: records only in a stray directory",
+};
+static const char *const checked_of_rescues[] = {"last-copy",  "best-log",     "producer-id",
+                                                 "schema-id",  "leader-epoch", "broker-epoch",
+                                                 "name-server"};
 
 struct total {
     char what[72];
@@ -485,6 +507,19 @@ static int check_rare_of_links(struct totals *t)
     return rare;
 }
 
+static int check_rare_of_rescues(struct totals *t)
+{
+    uint64_t all = t->seeds;
+    int rare = 0;
+
+    t->seeds = total_of(t, RESCUE_RUN, false)->seeds;
+    if (t->seeds >= CHUNK)
+        rare = check_all(t, expected_of_rescues, ARRAY_COUNT(expected_of_rescues), false) +
+               check_all(t, checked_of_rescues, ARRAY_COUNT(checked_of_rescues), true);
+    t->seeds = all;
+    return rare;
+}
+
 static int compare_totals(const void *a, const void *b)
 {
     return strcmp(((const struct total *)a)->what, ((const struct total *)b)->what);
@@ -533,9 +568,10 @@ static int run_many(const struct arguments *a)
     print_totals(t, wall_s() - begin);
     if (skipped > 0)
         printf("%" PRIu64 " seeds more had passed before, by the ledger\n", skipped);
-    if (t->seeds >= CHUNK && (a->plan == NULL || strstr(a->plan, "l=1") == NULL))
+    if (t->seeds >= CHUNK &&
+        (a->plan == NULL || (strstr(a->plan, "l=1") == NULL && strstr(a->plan, "d=") == NULL)))
         rare = check_rare(t, a->plan);
-    rare += check_rare_of_links(t);
+    rare += check_rare_of_links(t) + check_rare_of_rescues(t);
     ledger_close(&l);
     farm_free(farm);
 
@@ -554,7 +590,7 @@ static bool draw_plan(const struct arguments *a, uint64_t seed, struct plan *p)
         return true;
     fprintf(stderr,
             "--plan: expected n=NODES,w=HEX,f=HEX,s=MILLISECONDS,c=CLIENTS,m=0|1,e=HEX,"
-            "l=0|1,k=HEX, found %s\n",
+            "l=0|1,k=HEX,d=DISASTERS,o=HEX, found %s\n",
             a->plan);
     return false;
 }
@@ -564,7 +600,15 @@ static void print_plan(const struct plan *p)
     char text[96];
 
     plan_format(p, text);
-    printf("seed %" PRIu64 ": plan %s, %d workers, faults:", p->seed, text, p->workers);
+    printf("seed %" PRIu64 ": plan %s, %d workers,", p->seed, text, p->workers);
+    if (p->disasters > 0) {
+        for (int i = 0; i < RESCUE_KIND_COUNT; i++)
+            if ((p->rescue_kinds & 1u << i) != 0)
+                printf(" [%s]", rescue_kind_name((enum rescue_kind)i));
+        printf("\n");
+        return;
+    }
+    printf(" faults:");
     for (int i = 0; i < FAULT_COUNT; i++)
         if ((p->faults & (1u << i)) != 0)
             printf(" [%s]", fault_name((enum fault_kind)i));
@@ -644,6 +688,7 @@ static int run_regressions(const struct arguments *a)
         p.nodes = 1; /* unless the line says otherwise */
         p.extras = 0;
         p.has_link = false;
+        p.disasters = 0;
         if (fields == 2 && !plan_apply(&p, plan)) {
             fprintf(stderr, "%s: not a plan: %s\n", a->regressions, plan);
             fclose(f);

@@ -11,6 +11,7 @@
 #include "tests/sim/drills.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/links/sites.h"
+#include "tests/sim/recovery/rescue.h"
 #include "tests/sim/retirement.h"
 #include "tests/sim/checkers/availability.h"
 #include "tests/sim/checkers/oracle_txn.h"
@@ -63,6 +64,17 @@ const char *link_kind_name(enum link_kind k)
 #define LINK_KIND_TEXT_(name, text) text,
         LINK_KINDS(LINK_KIND_TEXT_)
 #undef LINK_KIND_TEXT_
+    };
+
+    return names[k];
+}
+
+const char *rescue_kind_name(enum rescue_kind k)
+{
+    static const char *const names[] = {
+#define RESCUE_KIND_TEXT_(name, text) text,
+        RESCUE_KINDS(RESCUE_KIND_TEXT_)
+#undef RESCUE_KIND_TEXT_
     };
 
     return names[k];
@@ -229,6 +241,18 @@ static void draw_link(struct plan *p)
             p->link_kinds |= 1u << i;
 }
 
+static void draw_disasters(struct plan *p)
+{
+    uint64_t x = p->seed * UINT64_C(0x8ebc6af09c88c6e3) + 11;
+    int count = 2 + (int)draw_below(&x, 3);
+
+    p->disasters = draw_chance(&x, 11) && p->seed > 100 && !p->has_link ? count : 0;
+    p->rescue_kinds = 1u << RESCUE_RESTORE;
+    for (int i = 0; i < RESCUE_KIND_COUNT; i++)
+        if (draw_chance(&x, i >= RESCUE_LINK ? 35 : 60))
+            p->rescue_kinds |= 1u << i;
+}
+
 void plan_draw(struct plan *p, uint64_t seed)
 {
     static const int64_t index_bytes[] = {8, 16, 24, 64, 400, 1 << 20};
@@ -261,6 +285,7 @@ void plan_draw(struct plan *p, uint64_t seed)
     draw_latest(p);
     draw_extras(p);
     draw_link(p);
+    draw_disasters(p);
 }
 
 int32_t plan_first_partitions(const struct plan *p, int topic)
@@ -785,6 +810,10 @@ void run_seed(struct run *r, const struct plan *p, const struct sim_options *o)
         .next_client = CLIENT_MACHINE_FIRST,
         .disturbed_ns = 0,
     };
+    if (p->disasters > 0) {
+        rescue_run(r);
+        return;
+    }
     if (p->has_link) {
         sites_run(r);
         return;

@@ -150,6 +150,34 @@ enum link_kind {
 };
 const char *link_kind_name(enum link_kind k);
 
+/* What a run with disasters and an operator may have (tests/sim/recovery/rescue.h). */
+#define RESCUE_KINDS(X)                                                                            \
+    X(RESTORE, "restores of a backup")                                                             \
+    X(SOLE_VOTER, "repairs with --sole-voter")                                                     \
+    X(DAMAGE, "a damaged or missing metadata log")                                                 \
+    X(BLACKOUT, "power failures of several nodes")                                                 \
+    X(ELECTION, "unclean elections")                                                               \
+    X(LOST_DISKS, "lost disks") /* the last disaster */                                            \
+    X(MOVES, "moved partitions")                                                                   \
+    X(GROWTH, "new topics and partitions")                                                         \
+    X(TRANSACTIONS, "transactional producers")                                                     \
+    X(KEYED, "a compacted topic")                                                                  \
+    X(SCHEMAS, "schemas")                                                                          \
+    X(LINK, "a link from a second cluster")                                                        \
+    X(LATE_NODES, "nodes that return late")                                                        \
+    X(INTERRUPTIONS, "interrupted recoveries")                                                     \
+    X(NAME_SERVER, "a failing name server")                                                        \
+    X(QUOTAS, "used-up disk quotas")
+
+enum rescue_kind {
+#define RESCUE_KIND_ENUM_(name, text) RESCUE_##name,
+    RESCUE_KINDS(RESCUE_KIND_ENUM_)
+#undef RESCUE_KIND_ENUM_
+        RESCUE_KIND_COUNT,
+    RESCUE_DISASTER_COUNT = RESCUE_MOVES
+};
+const char *rescue_kind_name(enum rescue_kind k);
+
 #define SCHEMA_CLIENTS 4
 
 #define NODES_MAX ORACLE_NODES_MAX
@@ -180,6 +208,10 @@ struct plan {
     /* With a link, `link_kinds` replaces the workloads and the extras. */
     bool has_link;
     uint32_t link_kinds;
+    /* With disasters, `rescue_kinds` replaces the workloads, the faults, the extras and the link.
+     */
+    int disasters;
+    uint32_t rescue_kinds;
 };
 /* The kinds from WORKLOAD_LATER and FAULT_LATER on are drawn apart, so that what older seeds and
  * plans do stays as it was: a plan that is written down has only those of them that it names. So it

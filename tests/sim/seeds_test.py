@@ -24,6 +24,10 @@ def test_seeds_with_two_clusters():
     assert subprocess.call([SIMULATOR, "--seeds", "12", "--first", "1", "--plan", "l=1"]) == 0
 
 
+def test_seeds_with_disasters():
+    assert subprocess.call([SIMULATOR, "--seeds", "40", "--first", "1", "--plan", "d=3"]) == 0
+
+
 @pytest.mark.build("asan", "fluxmq_sim")
 @pytest.mark.parametrize(
     "seeds",
@@ -31,6 +35,7 @@ def test_seeds_with_two_clusters():
         "5",
         pytest.param("20", marks=pytest.mark.slow),
         pytest.param("10 --plan l=1", marks=pytest.mark.slow, id="links"),
+        pytest.param("20 --plan d=3", marks=pytest.mark.slow, id="disasters"),
     ],
 )
 def test_gcc_and_clang_give_the_same_trace(seeds):

@@ -35,6 +35,17 @@ static void keep_if_fails(struct shrinking *s, struct plan *p, const struct plan
     printf("  without %s\n", what);
 }
 
+static void drop_rescue_kinds(struct shrinking *s, struct plan *p)
+{
+    for (int i = 0; i < RESCUE_KIND_COUNT; i++) {
+        struct plan smaller = *p;
+
+        smaller.rescue_kinds &= ~(1u << i);
+        if (smaller.rescue_kinds != p->rescue_kinds)
+            keep_if_fails(s, p, &smaller, rescue_kind_name((enum rescue_kind)i));
+    }
+}
+
 static void drop_kinds(struct shrinking *s, struct plan *p)
 {
     for (int i = 0; i < FAULT_COUNT; i++) {
@@ -81,6 +92,10 @@ void shrink(const struct farm_options *o, struct plan *p)
     seed_result_deinit(&r);
     if (s.end == SEED_OK) {
         printf("seed %llu does not fail\n", (unsigned long long)p->seed);
+        return;
+    }
+    if (p->disasters > 0) {
+        drop_rescue_kinds(&s, p);
         return;
     }
     drop_kinds(&s, p);

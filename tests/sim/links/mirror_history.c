@@ -9,7 +9,8 @@
 /* Much less than any delete.retention.ms, so that a read misses no tombstone or marker. */
 #define READ_NS_MAX SIM_S(3)
 
-uint32_t history_add_record(struct site_client *a, const struct site_batch *b, int32_t i)
+uint32_t history_add_record(struct site_client *a, const struct site_batch *b, int32_t i,
+                            uint8_t key)
 {
     struct sites *w = a->w;
 
@@ -17,6 +18,7 @@ uint32_t history_add_record(struct site_client *a, const struct site_batch *b, i
         xrealloc(w->records, (w->record_count | 1023u) * sizeof *w->records + sizeof *w->records);
     w->records[w->record_count] = (struct site_record){.topic = b->topic->number,
                                                        .partition = b->partition,
+                                                       .key = key,
                                                        .transaction = a->transaction,
                                                        .input = b->inputs[i]};
     return w->record_count++;

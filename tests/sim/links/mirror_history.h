@@ -13,7 +13,8 @@
 #define ABORT_MARKER  (UINT32_MAX - 1)
 
 /* Returns the number of the batch's i-th record. */
-uint32_t history_add_record(struct site_client *a, const struct site_batch *b, int32_t i);
+uint32_t history_add_record(struct site_client *a, const struct site_batch *b, int32_t i,
+                            uint8_t key);
 uint32_t history_add_transaction(struct site_client *a);
 
 /* How things stood when a batch was first sent. */

@@ -2,8 +2,10 @@
 #include "protocol/wire/own_tags.h"
 #include "tests/sim/links/site_client.h"
 
-#define TIMEOUT_MS  3000
-#define CONFIGS_MAX 8
+#define TIMEOUT_MS       3000
+#define CONFIGS_MAX      8
+#define OPERATION_DELETE 1
+#define ELECTION_UNCLEAN 1
 
 struct configs {
     struct create_topics_request_creatable_topic_config v[CONFIGS_MAX];
@@ -43,7 +45,7 @@ int site_create_topic(struct site_client *a, const struct site_topic *t)
     struct create_topics_request_creatable_topic topic = {
         .name = str_from(t->name),
         .num_partitions = t->number <= ORDERS ? 2 : 1,
-        .replication_factor = (int16_t)(t->number == RISKY ? MIN(nodes, 2) : nodes),
+        .replication_factor = (int16_t)MIN(nodes, t->number == RISKY ? 2 : 3),
         .configs = {c.v, c.count}};
     struct create_topics_request q = {.topics = {&topic, 1}, .timeout_ms = TIMEOUT_MS};
     const struct create_topics_response *r = site_call(a, 0, API_CREATE_TOPICS, &q);
@@ -101,6 +103,52 @@ int site_set_config(struct site_client *a, const struct site_topic *t, const cha
         site_call(a, 0, API_INCREMENTAL_ALTER_CONFIGS, &q);
 
     return r == NULL ? NO_RESPONSE : r->responses.v[0].error_code;
+}
+
+int site_delete_cluster_config(struct site_client *a, const char *key)
+{
+    struct incremental_alter_configs_request_alterable_config config = {
+        .name = str_from(key), .config_operation = OPERATION_DELETE, .value = STR_NULL};
+    struct incremental_alter_configs_request_alter_configs_resource resource = {
+        .resource_type = CONFIG_BROKER, .resource_name = STR_EMPTY, .configs = {&config, 1}};
+    struct incremental_alter_configs_request q = {.resources = {&resource, 1}};
+    const struct incremental_alter_configs_response *r =
+        site_call(a, 0, API_INCREMENTAL_ALTER_CONFIGS, &q);
+
+    return r == NULL ? NO_RESPONSE : r->responses.v[0].error_code;
+}
+
+int site_reassign(struct site_client *a, const struct site_topic *t, int32_t partition,
+                  int32_t *nodes, int32_t count)
+{
+    struct alter_partition_reassignments_request_reassignable_partition p = {.partition_index =
+                                                                                 partition};
+    struct alter_partition_reassignments_request_reassignable_topic topic = {
+        .name = str_from(t->name), .partitions = {&p, 1}};
+    struct alter_partition_reassignments_request q = {
+        .timeout_ms = TIMEOUT_MS, .allow_replication_factor_change = true, .topics = {&topic, 1}};
+    const struct alter_partition_reassignments_response *r;
+
+    p.replicas.v = nodes;
+    p.replicas.n = count;
+    r = site_call(a, 0, API_ALTER_PARTITION_REASSIGNMENTS, &q);
+    if (r == NULL || r->error_code != ERR_NONE)
+        return r == NULL ? NO_RESPONSE : r->error_code;
+    return r->responses.v[0].partitions.v[0].error_code;
+}
+
+int site_elect_uncleanly(struct site_client *a, const struct site_topic *t, int32_t partition)
+{
+    struct elect_leaders_request_topic_partitions topic = {.topic = str_from(t->name),
+                                                           .partitions = {&partition, 1}};
+    struct elect_leaders_request q = {.election_type = ELECTION_UNCLEAN,
+                                      .topic_partitions = {&topic, 1},
+                                      .timeout_ms = TIMEOUT_MS};
+    const struct elect_leaders_response *r = site_call(a, 0, API_ELECT_LEADERS, &q);
+
+    if (r == NULL || r->error_code != ERR_NONE)
+        return r == NULL ? NO_RESPONSE : r->error_code;
+    return r->replica_election_results.v[0].partition_result.v[0].error_code;
 }
 
 const char *site_link_name(int site)

@@ -91,6 +91,8 @@ int site_init_producer(struct site_client *a)
         return NO_RESPONSE;
     if (r->error_code == ERR_NONE)
         take_epoch(a, r->producer_id, r->producer_epoch);
+    if (r->error_code == ERR_NONE && a->w->observer != NULL)
+        a->w->observer->on_producer_id(a);
     return r->error_code;
 }
 
@@ -112,7 +114,7 @@ bool site_prepare_producer(struct site_client *a)
 static struct iobuf *make_batch(struct site_client *a, const struct site_batch *b)
 {
     const struct site_producer *p = &a->producers[a->site];
-    int64_t now_ms = client_unix_ms(&a->clients[0]);
+    int64_t now_ms = client_unix_ms(&a->clients[0]) + a->w->wall_skew_ms;
     struct record_batch_builder builder;
     struct iobuf *out = NULL;
     static const uint8_t value[96];
@@ -132,7 +134,7 @@ static struct iobuf *make_batch(struct site_client *a, const struct site_batch *
         int32_t size = site_client_below(a, sizeof value);
         struct record_header header = {STR_LIT("n"), {number, sizeof number}};
 
-        store_be32(number, b->is_foreign ? 0 : history_add_record(a, b, i));
+        store_be32(number, b->is_foreign ? 0 : history_add_record(a, b, i, key));
         record_batch_builder_add(&builder, now_ms, (struct bytes){&key, 1},
                                  is_tombstone ? BYTES_NULL : (struct bytes){value, size}, &header,
                                  1);
@@ -213,7 +215,9 @@ int site_produce(struct site_client *a, struct site_batch *b)
     sim_trace(a->w->sim, "site %d, %s-%d: records from %u of producer %lld/%d/%d: %d at %lld",
               a->site, b->topic->name, b->partition, attempt.first_record, (long long)p->id,
               p->epoch, *sequence, code, (long long)b->offset);
-    if (!b->is_foreign)
+    if (a->w->observer != NULL && code == ERR_NONE)
+        a->w->observer->on_acknowledged(a, b, attempt.first_record);
+    if (a->w->observer == NULL && !b->is_foreign)
         history_produced(a, b, &attempt, code);
     if (code == ERR_NONE)
         *sequence += b->count;

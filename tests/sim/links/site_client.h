@@ -71,6 +71,10 @@ int site_delete_records(struct site_client *a, const struct site_topic *t, int32
                         int64_t offset);
 int site_set_config(struct site_client *a, const struct site_topic *t, const char *key,
                     int64_t value);
+int site_delete_cluster_config(struct site_client *a, const char *key);
+int site_reassign(struct site_client *a, const struct site_topic *t, int32_t partition,
+                  int32_t *nodes, int32_t count);
+int site_elect_uncleanly(struct site_client *a, const struct site_topic *t, int32_t partition);
 
 /* The name of the link that fills the mirrors of a site. */
 const char *site_link_name(int site);

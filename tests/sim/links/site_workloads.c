@@ -42,12 +42,12 @@ static bool write_to(struct site_client *a, unsigned topics)
 
 /* ---- the clients that move with the topics ---- */
 
-static bool step_write(struct site_client *a)
+bool site_step_write(struct site_client *a)
 {
     return write_to(a, site_client_chance(a, 0.25) ? 1u << EVENTS : ~(1u << OUTPUT));
 }
 
-static bool step_transact(struct site_client *a)
+bool site_step_transact(struct site_client *a)
 {
     if (!a->w->topics[ORDERS].is_used)
         return true;
@@ -130,6 +130,16 @@ static void run_writer(void *arg)
             a->producers[a->site].needs_bump = true;
         w->busy--;
     }
+}
+
+void site_start_writer(struct site_client *a, bool (*step)(struct site_client *a), int pause_ms)
+{
+    struct worker_start *s = xmalloc(sizeof *s);
+
+    CHECK(a->w->writer_count < (int)ARRAY_COUNT(a->w->steps_ns));
+    a->writer = a->w->writer_count++;
+    *s = (struct worker_start){a, step, SIM_MS(pause_ms)};
+    (void)fiber_spawn(a->w->run->driver, "client", run_writer, s);
 }
 
 /* ---- the clients that choose their own site ---- */
@@ -278,13 +288,13 @@ void site_workloads_begin(struct sites *w)
     struct crew c = {.w = w, .starts = xcalloc(CLIENTS_MAX, sizeof *c.starts)};
 
     if (sites_have(w, WITH_WRITERS))
-        (void)add(&c, run_writer, step_write, 120);
+        (void)add(&c, run_writer, site_step_write, 120);
     if (sites_have(w, WITH_STRAY))
         (void)add(&c, run_other, step_stray, 250);
     if (sites_have(w, WITH_WRITERS))
-        (void)add(&c, run_writer, step_write, 1500);
+        (void)add(&c, run_writer, site_step_write, 1500);
     for (int i = 0; i < 2 && sites_have(w, WITH_TRANSACTIONS); i++) {
-        struct site_client *a = add(&c, run_writer, step_transact, 500);
+        struct site_client *a = add(&c, run_writer, site_step_transact, 500);
 
         a->transactional_id = i == 0 ? "older" : "newer";
         a->is_v2 = i == 1;

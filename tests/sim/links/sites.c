@@ -182,7 +182,7 @@ static void await_all(struct sites *w, bool (*is_done)(const struct machine *m),
                 sites_wait(w, since, "H48o", "node %d of site %d %s", node, site, what);
 }
 
-static void stop_all(struct sites *w)
+void sites_end(struct sites *w)
 {
     uint64_t since = sim_now(w->sim);
 
@@ -195,6 +195,8 @@ static void stop_all(struct sites *w)
                 sites_wait(w, since, "H48o", "node %d of site %d does not stop", node, site);
         }
     }
+    w->run->stopping = true;
+    sim_stop(w->sim);
 }
 
 /* ---- the phases ---- */
@@ -221,7 +223,7 @@ static void end_faults_and_clients(struct sites *w)
         fiber_sleep(w->sim, SIM_MS(50));
 }
 
-static void drive(void *arg)
+static void run_phases(void *arg)
 {
     struct sites *w = arg;
     int nodes = MIN(w->run->plan.nodes, SITE_NODES_MAX);
@@ -241,9 +243,7 @@ static void drive(void *arg)
     end_faults_and_clients(w);
     sim_trace(w->sim, "last read");
     mirror_checks_at_end(a);
-    stop_all(w);
-    w->run->stopping = true;
-    sim_stop(w->sim);
+    sites_end(w);
 }
 
 static void make_topics(struct sites *w)
@@ -259,21 +259,33 @@ static void make_topics(struct sites *w)
     }
 }
 
-void sites_run(struct run *r)
+void sites_init(struct sites *w, struct run *r)
 {
-    struct sites *w = xcalloc(1, sizeof *w);
-
     *w = (struct sites){
         .run = r, .sim = r->sim, .term = 1, .record_count = 1, .transaction_count = 1};
     w->sync_interval_ms = either(w, either(w, 200, 5000), 1000);
     w->delete_retention_ms = either(w, either(w, 86400000, 12000), 8000);
     make_topics(w);
     net_set_least_window(net_new(r->sim), 8192);
-    sim_count(r->sim, SITES_RUN);
     r->driver = process_new(r->sim, CLIENTS_MACHINE, "driver");
-    (void)fiber_spawn(r->driver, "driver", drive, w);
+}
+
+void sites_drive(struct sites *w, void (*drive)(void *arg), void *arg)
+{
+    struct run *r = w->run;
+
+    (void)fiber_spawn(r->driver, "driver", drive, arg);
     sim_run(r->sim, RUN_NS);
     if (!r->stopping)
         sim_violation(r->sim, "H48o", "the run is not over after %d virtual seconds",
                       (int)(RUN_NS / SIM_S(1)));
+}
+
+void sites_run(struct run *r)
+{
+    struct sites *w = xcalloc(1, sizeof *w);
+
+    sites_init(w, r);
+    sim_count(r->sim, SITES_RUN);
+    sites_drive(w, run_phases, w);
 }

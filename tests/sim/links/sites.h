@@ -88,6 +88,7 @@ struct site_topic {
 struct site_record {
     enum site_topic_number topic;
     int32_t partition;
+    uint8_t key;
     uint32_t transaction; /* an index of `transactions`; 0: none */
     uint32_t input;       /* of an output: the record that was processed */
     /* Of an input: its first acknowledged output in the term `output_term`. */
@@ -102,7 +103,19 @@ struct site_transaction {
     bool must_commit; /* it was acknowledged, and no failover has come since */
 };
 
+struct site_batch;
+struct site_client;
+
+/* Another kind of run sets these, and then judges the responses instead of mirror_history.c. */
+struct site_observer {
+    void (*on_acknowledged)(struct site_client *a, const struct site_batch *b,
+                            uint32_t first_record);
+    void (*on_producer_id)(struct site_client *a);
+};
+
 struct sites {
+    const struct site_observer *observer; /* may be NULL */
+    int64_t wall_skew_ms;                 /* of all nodes and clients */
     struct run *run;
     struct sim *sim;
     struct site sites[2];
@@ -135,6 +148,12 @@ struct sites {
 /* Runs the plan of `r`, which has a link, to its end. */
 void sites_run(struct run *r);
 
+/* Prepares the topics' table, the network and the clients' process. It makes no cluster. */
+void sites_init(struct sites *w, struct run *r);
+/* Runs `drive` on a fiber until it has called sites_end(), which stops all nodes. */
+void sites_drive(struct sites *w, void (*drive)(void *arg), void *arg);
+void sites_end(struct sites *w);
+
 bool sites_have(const struct sites *w, enum link_kind k);
 void sites_count(struct sites *w, const char *format, ...) PRINTF(2, 3);
 struct machine *site_machine(const struct sites *w, int site, int node);
@@ -161,7 +180,13 @@ void sites_wait(struct sites *w, uint64_t since_ns, const char *invariant, const
 void site_faults_begin(struct sites *w);
 void site_workloads_begin(struct sites *w);
 
-struct site_client;
+/* Starts a fiber that repeats `step` on the site `writing`. A step returns false if it has failed.
+ */
+void site_start_writer(struct site_client *a, bool (*step)(struct site_client *a), int pause_ms);
+/* These write one batch to any topic but OUTPUT, or one transaction. */
+bool site_step_write(struct site_client *a);
+bool site_step_transact(struct site_client *a);
+
 void site_operator_create_topics(struct site_client *a);
 /* Creates the link, and returns when the operator has nothing more to do. */
 void site_operator_run(struct site_client *a);

@@ -175,8 +175,10 @@ void registry_client_call(struct client *c, struct schema_call *call)
     x->request.body = buffer_str(&x->body);
     sim_trace(r->sim, "registry of node %d: method %d %s %.*s", call->node, (int)x->request.method,
               x->target.ptr, STR_ARG(x->request.body));
-    look_at_node(r, call);
-    schema_history_begin(r->schemas, call);
+    if (r->schemas != NULL) {
+        look_at_node(r, call);
+        schema_history_begin(r->schemas, call);
+    }
     await_end(x, process);
     if (x->is_done) {
         read_response(&x->request, call);
@@ -188,7 +190,8 @@ void registry_client_call(struct client *c, struct schema_call *call)
     call->barrier_may_fail = sim_now(r->sim) - began_ns >= BARRIER_NS;
     if (call->node_stops && x->is_done)
         sim_count(r->sim, "schema call during a stop");
-    schema_results_check(r->sim, r->schemas, call);
+    if (r->schemas != NULL)
+        schema_results_check(r->sim, r->schemas, call);
     principal_unref(principal);
     buffer_deinit(&x->body);
     buffer_deinit(&x->target);

@@ -11,7 +11,8 @@ void workload_schemas_at_stops(struct client *c);
 void schemas_finish(struct client *c);
 
 /* registry_client.c: makes the call on `call->node`, waits for it, and has its result checked. If
- * the node is not ready, the status stays 0. The caller never frees the call. */
+ * the node is not ready, the status stays 0. The caller never frees the call. In a run without
+ * a schema history, nothing is checked, and the call is not kept. */
 void registry_client_call(struct client *c, struct schema_call *call);
 
 #endif

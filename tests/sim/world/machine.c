@@ -52,6 +52,7 @@ struct machine {
     int64_t skew_ms;
     struct incarnation *now; /* NULL: it is not running */
     int exit_code;
+    bool wants_restart, adopts;
     bool stopped_cleanly; /* with that code */
     uint64_t exit_ns;
     char exit_reason[512];
@@ -108,6 +109,7 @@ static void on_ready(void *ctx)
 
 static void on_failed(void *ctx, enum err e, const char *why)
 {
+    machine_of_incarnation(ctx)->wants_restart = e == ERR_AGAIN;
     end(ctx, e == ERR_CONFIG ? EXIT_CODE_USER : 1, why);
 }
 
@@ -160,6 +162,7 @@ static enum err boot(struct incarnation *i, struct errmsg *why)
     logger_init(&i->logger, i->env, i->config->log_level, i->config->log_json, to_trace, i);
     if (i->config->queued_max_request_bytes <= 0)
         i->config->queued_max_request_bytes = QUEUED_BYTES;
+    i->config->adopt_log_dirs = m->adopts;
     config_report(i->config, &i->logger);
     o.config = i->config;
     return node_start(&o, &i->node, why);
@@ -259,7 +262,7 @@ struct machine *machine_new(struct sim *s, const struct machine_options *o)
     (void)snprintf(m->log_dirs, sizeof m->log_dirs, "log.dirs=" DATA_DIR);
     (void)snprintf(m->name, sizeof m->name, "m%d", o->number);
     (void)snprintf(m->own[n++], sizeof m->own[0], "node.id=%d", o->number - o->base);
-    if (o->voters > 1)
+    if (o->voters > 1 || o->has_observers)
         n += join_cluster(m, m->own + n);
     else
         (void)snprintf(m->own[n++], sizeof m->own[0], "listeners=PLAINTEXT://%s:%d", m->name, PORT);
@@ -346,6 +349,7 @@ void machine_start(struct machine *m)
     CHECK(m->now == NULL);
     m->now = i;
     m->exit_code = -1;
+    m->wants_restart = false;
     m->exit_reason[0] = '\0';
     net_power(m->net, m->o.number, true);
     i->machine = m;
@@ -476,6 +480,52 @@ uint64_t machine_exit_ns(const struct machine *m)
 const char *machine_exit_reason(const struct machine *m)
 {
     return m->exit_reason;
+}
+
+bool machine_wants_restart(const struct machine *m)
+{
+    return m->exit_code > 0 && m->wants_restart;
+}
+
+void machine_set_adoption(struct machine *m, bool on)
+{
+    m->adopts = on;
+}
+
+struct command_run {
+    void (*fn)(struct env *env, void *arg);
+    void *arg;
+    struct env *env;
+    struct fiber *caller;
+    bool is_done;
+};
+
+static void command_main(void *arg)
+{
+    struct command_run *c = arg;
+
+    c->fn(c->env, c->arg);
+    c->is_done = true;
+    fiber_wake(c->caller);
+}
+
+bool machine_run_command(struct machine *m, void (*fn)(struct env *env, void *arg), void *arg,
+                         uint64_t limit_ns)
+{
+    struct process *p = process_new(m->sim, m->o.number, "command");
+    struct command_run c = {.fn = fn, .arg = arg, .caller = fiber_current(m->sim)};
+    uint64_t deadline = limit_ns > 0 ? sim_now(m->sim) + limit_ns : UINT64_MAX;
+
+    CHECK(limit_ns == 0 || m->now == NULL);
+    c.env = env_sim_new(&(struct env_sim_options){
+        .process = p, .net = m->net, .disk = m->disk, .pool_threads = 1, .skew_ms = &m->skew_ms});
+    (void)fiber_spawn(p, "main", command_main, &c);
+    while (!c.is_done && sim_now(m->sim) < deadline)
+        (void)fiber_sleep_until(m->sim, deadline);
+    process_kill(p, false);
+    if (!c.is_done)
+        disk_on_crash(m->disk);
+    return c.is_done;
 }
 
 void machine_keep_log_short(struct machine *m, bool on)

@@ -22,6 +22,7 @@ struct machine_options {
     int number;           /* its node id, and "mN" in the network */
     int base;             /* in a second cluster: node N runs on machine `base` + N */
     int voters;           /* nodes 1 to N form the quorum; 0 or 1: this one alone */
+    bool has_observers;   /* other nodes join, even if there is only one voter */
     bool founder;         /* node 1 forms it alone instead, and the others join it as voters */
     int workers;          /* of its node */
     bool two_directories; /* log.dirs has two; the first holds the metadata, too */
@@ -83,6 +84,17 @@ bool machine_stopped_cleanly(const struct machine *m);
 uint64_t machine_exit_ns(const struct machine *m); /* when, in virtual time */
 /* What the node logged when it ended so. */
 const char *machine_exit_reason(const struct machine *m);
+
+/* Whether it has ended where a real process would execute itself again. */
+bool machine_wants_restart(const struct machine *m);
+/* From its next start on: --adopt-log-dirs. */
+void machine_set_adoption(struct machine *m, bool on);
+
+/* Runs `fn` in a process of its own on the machine, as an operator runs a command, and waits for
+ * it. If it takes longer than `limit_ns`, it is killed and the result is false. While the node
+ * runs, the limit must be 0, which means none. */
+bool machine_run_command(struct machine *m, void (*fn)(struct env *env, void *arg), void *arg,
+                         uint64_t limit_ns);
 
 /* All machines compute CRC-32C by this path (protocol/records/crc32c.h), -1: by the fastest. False:
  * the CPU does not have it. A trace must not depend on it [H46]. */

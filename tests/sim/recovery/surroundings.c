@@ -1,0 +1,45 @@
+#include "tests/sim/recovery/surroundings.h"
+
+#include "tests/sim/recovery/chores.h"
+#include "tests/sim/recovery/last_copy.h"
+#include "tests/sim/world/disk_sim.h"
+#include "tests/sim/world/name_server.h"
+
+/* As A2, and shorter than a lookup at a silent name server. */
+#define FAILOVER_NS SIM_S(3)
+
+/* A node dies while no name resolves. Each partition with three replicas must accept a write. */
+static void fail_name_server(struct rescue *r)
+{
+    struct sites *w = &r->w;
+    struct machine *m = rescue_machine(r, rescue_draw_node(r, rescue_dispensable_nodes(r)));
+
+    rescue_count(r, "name server down");
+    name_server_set(w->sim, (enum name_server_state)(NAME_SERVER_SILENT + rescue_below(r, 3)));
+    rescue_sleep_up_to(r, 2000);
+    machine_crash(m, CRASH_PROCESS);
+
+    uint64_t deadline = sim_now(w->sim) + FAILOVER_NS;
+
+    EACH_PARTITION (t, p, w, HOME) {
+        struct site_batch b = {.topic = t, .partition = p, .count = 1};
+
+        if (t->number == OUTPUT || site_partition_image(w, HOME, t, p)->replica_count < 3)
+            continue;
+        sim_checked(w->sim, "name-server");
+        if (site_produce(r->admin, &b) != ERR_NONE || sim_now(w->sim) > deadline)
+            sim_violation(w->sim, "name-server",
+                          "%s-%d accepts no write in time after the death of node %d", t->name, p,
+                          machine_number(m));
+    }
+    name_server_set(w->sim, NAME_SERVER_ANSWERS);
+    machine_start(m);
+    chores_settle(r);
+}
+
+void surroundings_fail(struct rescue *r)
+{
+    if (rescue_has(r, RESCUE_NAME_SERVER) && rescue_dispensable_nodes(r) != 0 &&
+        rescue_chance(r, 0.5))
+        fail_name_server(r);
+}
