@@ -90,7 +90,9 @@ if(NOT FLUXMQ_STATIC)
     find_library(static_raft NAMES libraft.a HINTS ${raft_LIBRARY_DIRS} REQUIRED)
     set_property(TARGET dep_raft PROPERTY INTERFACE_LINK_LIBRARIES ${static_raft} dep_uv dep_lz4)
 endif()
-foreach(call uv_fs_open uv_fs_scandir eventfd)
+foreach(call uv_fs_open uv_fs_scandir eventfd
+        # for raft-meta/libraft/raft_no_space.c
+        posix_fallocate write uv_fs_write uv_fs_rename uv_fs_ftruncate uv_fs_fsync uv_fs_fdatasync)
     target_link_options(dep_raft INTERFACE -Wl,--wrap=${call},--undefined=__wrap_${call})
 endforeach()
 debian_library(snappy snappy)

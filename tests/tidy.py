@@ -50,7 +50,7 @@ SYSTEM_FILES = {
     "broker/console/console_hosts.c",
     "storage/os/disk_posix.c", "storage/os/disk_posix.h", "storage/os/disk_pages.c",
     "raft-meta/libraft/raft_aio.c", "raft-meta/libraft/raft_disk_uv.c", "raft-meta/libraft/raft_disk_uv.h",
-    "raft-meta/libraft/raft_descriptors.c",
+    "raft-meta/libraft/raft_descriptors.c", "raft-meta/libraft/raft_no_space.c",
 }
 SYSTEM_FILES_GLOB = re.compile(r"broker/os/(cli|env_uv)_\w+\.[ch]$")
 SYSTEM_HEADERS = re.compile(

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "protocol/base/check.h"
+#include "raft-meta/libraft/raft_no_space.h"
 
 /* ---- io_destroy off the loop ----
  *
@@ -141,6 +142,38 @@ static long dispatch(long number, const long a[6])
     return 0;
 }
 
+/* ---- a write that lacks space ----
+ *
+ * A large entry extends its segment, and some file systems need space for every write. If the
+ * result is EAGAIN, raft_uv submits the write again on libuv's pool, where it can wait
+ * (raft_no_space.h).
+ */
+static void repeat_if_no_space(struct io_event *event)
+{
+    const struct iocb *r = (const struct iocb *)(uintptr_t)event->obj;
+    const struct iovec *v = (const struct iovec *)(uintptr_t)r->aio_buf;
+    int fd = (int)r->aio_fildes;
+    int64_t size = 0;
+
+    if (r->aio_lio_opcode != IOCB_CMD_PWRITEV)
+        return;
+    for (uint64_t i = 0; i < r->aio_nbytes; i++)
+        size += (int64_t)v[i].iov_len;
+    for (unsigned pauses = 0;
+         event->res == -ENOSPC || event->res == -EDQUOT || (event->res > 0 && event->res < size);) {
+        if ((r->aio_flags & IOCB_FLAG_RESFD) != 0) {
+            event->res = -EAGAIN;
+            return;
+        }
+        if (!raft_no_space_awaited_fd(ENOSPC, fd, &pauses))
+            return;
+
+        ssize_t written = pwritev(fd, v, (int)r->aio_nbytes, r->aio_offset);
+
+        event->res = written < 0 ? -errno : written;
+    }
+}
+
 /* Like libc's, it reads six arguments however many were passed. The sixth is on the stack. */
 __attribute__((no_sanitize("address"))) long syscall(long number, ...)
 {
@@ -152,6 +185,8 @@ __attribute__((no_sanitize("address"))) long syscall(long number, ...)
         a[i] = va_arg(ap, long);
     va_end(ap);
     result = dispatch(number, a);
+    for (long i = 0; number == SYS_io_getevents && i < result; i++)
+        repeat_if_no_space((struct io_event *)(intptr_t)a[3] + i);
     if (result < 0 && result > -4096) {
         errno = (int)-result;
         return -1;

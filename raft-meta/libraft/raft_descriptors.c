@@ -14,6 +14,8 @@
 #include <stdio.h>
 #include <uv.h>
 
+#include "raft-meta/libraft/raft_no_space.h"
+
 #define PAUSE_MS           10
 #define PAUSES_PER_WARNING 1000
 
@@ -49,7 +51,7 @@ __attribute__((used)) int __wrap_uv_fs_open(uv_loop_t *loop, uv_fs_t *request, c
     for (unsigned pauses = 0;; uv_fs_req_cleanup(request)) {
         int result = __real_uv_fs_open(loop, request, path, flags, mode, cb);
 
-        if (!awaited(-result, &pauses))
+        if (!awaited(-result, &pauses) && !raft_no_space_awaited(-result, path, &pauses))
             return result;
     }
 }

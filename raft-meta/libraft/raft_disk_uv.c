@@ -14,6 +14,7 @@
 #include "raft-meta/libraft/raft_aio.h"
 #include "raft-meta/libraft/raft_files.h"
 #include "raft-meta/libraft/raft_snapshot_file.h"
+#include "raft-meta/libraft/raft_no_space.h"
 
 /* Two of them are made ahead; small ones keep a small disk usable, and a start after a crash, which
  * reads what was made ahead, short. An entry that is larger gets a segment of its own size. */
@@ -116,6 +117,15 @@ static void snapshot_path(const struct raft_disk_uv *d, const struct raft_snapsh
                    s->index, stamp, suffix);
 }
 
+static bool rename_when_space(const char *from, const char *to)
+{
+    for (unsigned pauses = 0; rename(from, to) != 0;) {
+        if (!raft_no_space_awaited(errno, to, &pauses))
+            return false;
+    }
+    return true;
+}
+
 /* For each trace of uv_snapshot.c. Its text is in a static buffer that all instances of raft_uv
  * share, so the step is recognized by the .meta file. */
 static void adopt_file(struct raft_disk_uv *d)
@@ -133,7 +143,7 @@ static void adopt_file(struct raft_disk_uv *d)
     snapshot_path(d, &p->stored.head, p->stored.stamp, ".meta", meta);
     (void)chmod(p->file->path, S_IRUSR | S_IWUSR); /* as raft_uv's own files */
     /* raft_uv syncs the directory before it removes anything. */
-    if (rename(p->file->path, data) == 0 && rename(written_meta, meta) == 0)
+    if (rename_when_space(p->file->path, data) && rename_when_space(written_meta, meta))
         p->placeholder.n_bufs = 1;
 }
 

@@ -8,6 +8,7 @@
 
 #include "protocol/base/descriptors.h"
 #include "protocol/records/crc32c.h"
+#include "raft-meta/libraft/raft_space.h"
 
 #define NOTE_BYTES_MAX (64u << 10)
 #define NOTE_SUM_SIZE  16 /* "crc32c 01234567\n" */
@@ -28,6 +29,7 @@ enum err raft_note_write(struct env *env, const char *dir, const char *name, con
     char path[PATH_BYTES_MAX], sum[NOTE_SUM_SIZE + 1];
     size_t size = strlen(text);
     char *whole = xmalloc(size + sizeof sum);
+    unsigned pauses = 0;
     enum err e;
 
     raft_note_path(dir, name, path);
@@ -36,7 +38,7 @@ enum err raft_note_write(struct env *env, const char *dir, const char *name, con
     memcpy(whole + size, sum, sizeof sum);
     do {
         e = file_replace(env, path, whole, size + NOTE_SUM_SIZE, why);
-    } while (descriptors_awaited(env, e));
+    } while (descriptors_awaited(env, e) || raft_space_awaited(env, dir, e, &pauses));
     free(whole);
     return e;
 }

@@ -6,12 +6,24 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raft-meta/libraft/raft_no_space.h"
 #include "raft-meta/libraft/raft_snapshot_policy.h"
+#include "protocol/base/reserve_file.h"
+#include "protocol/base/elapsed.h"
 
 #define PATH_BYTES_MAX   4096
 #define ENTRY_ROOM_BYTES (8u << 20) /* the largest entry, which gets a segment of its own size */
 #define LAST_BYTES       (4u << 20) /* the three open segments of raft_uv, and small files */
 #define CONTROL_BYTES    (8u << 20) /* kept for what makes room: deletions, fencing */
+
+/* With this much free space shown, a write that fails has met a quota. */
+#define SHOWN_BYTES_MIN (64u << 20)
+/* Under a quota, an entry that does not fit waits, so less is kept for the largest one. */
+#define QUOTA_CREDIT_BYTES (10u << 20)
+#define QUOTA_SPARE_BYTES  (2u << 20) /* what a new ballast must leave */
+#define PROBE_PAUSE_NS     UINT64_C(100000000)
+#define PROBE_PAUSE_FACTOR 10 /* times the duration of the probe, which takes all that is left */
+#define PAUSES_MAX         1000
 
 struct raft_space {
     struct env *env;
@@ -22,6 +34,10 @@ struct raft_space {
     _Atomic uint64_t *reserve_bytes; /* NULL: the records have no reserve to keep for the quorum */
     size_t snapshot_bytes;           /* as of the last check */
     bool has_ballast, reserving, closing, was_low;
+    bool is_under_quota; /* changes only while no job runs */
+    /* What the last two probes found. The larger counts, because the log directory probes too. */
+    uint64_t quota_bytes[2];
+    uint64_t probed_bytes, job_began_ns, next_job_ns;
     enum err error;
     struct job job;
 };
@@ -69,7 +85,16 @@ static void work_reserve(struct job *j)
     struct errmsg why;
 
     (void)snprintf(temporary, sizeof temporary, "%s.tmp", s->path);
-    s->error = file_open(s->env, temporary, FILE_CREATE, &f, &why);
+    s->probed_bytes = s->ballast_bytes;
+    if (s->is_under_quota) {
+        uint64_t wanted = s->ballast_bytes + QUOTA_SPARE_BYTES;
+
+        s->probed_bytes = reserve_file_probe(s->env, temporary, wanted);
+        s->error = ERR_NO_SPACE;
+        if (s->probed_bytes < wanted)
+            return;
+    }
+    s->error = file_open(s->env, temporary, FILE_CREATE | FILE_RESERVING, &f, &why);
     if (s->error == ERR_NONE) {
         s->error = file_ready(f, s->ballast_bytes, &why);
         if (s->error == ERR_NONE)
@@ -78,15 +103,23 @@ static void work_reserve(struct job *j)
     }
     if (s->error == ERR_NONE)
         s->error = disk_rename(s->env, temporary, s->path, &why);
-    if (s->error != ERR_NONE && disk_unlink(s->env, temporary, &why) != ERR_NONE)
-        s->error = ERR_IO;
+    if (s->error != ERR_NONE)
+        (void)!disk_unlink(s->env, temporary, &why);
 }
 
 static void on_reserved(struct job *j)
 {
     struct raft_space *s = CONTAINER_OF(j, struct raft_space, job);
+    uint64_t now_ns = env_now_ns(s->env);
 
     s->reserving = false;
+    s->is_under_quota = s->error == ERR_NO_SPACE;
+    s->quota_bytes[1] = s->quota_bytes[0];
+    s->quota_bytes[0] = s->probed_bytes;
+    s->next_job_ns = !s->is_under_quota
+                         ? 0
+                         : now_ns + MAX(PROBE_PAUSE_NS,
+                                        PROBE_PAUSE_FACTOR * elapsed_ns(now_ns, s->job_began_ns));
     s->has_ballast = s->error == ERR_NONE;
     if (s->closing)
         free(s);
@@ -97,6 +130,7 @@ static void on_reserved(struct job *j)
 static void reserve_ballast(struct raft_space *s)
 {
     s->reserving = true;
+    s->job_began_ns = env_now_ns(s->env);
     env_pool_submit(s->env, JOB_LONG, &s->job);
 }
 
@@ -136,8 +170,20 @@ static bool look(struct raft_space *s)
 {
     struct disk_space d;
     struct errmsg why;
+    enum err e = disk_space(s->env, s->has_ballast ? s->path : s->dir, &d, &why);
 
-    if (disk_space(s->env, s->dir, &d, &why) != ERR_NONE)
+    if (e == ERR_NOT_FOUND && s->has_ballast) {
+        log_warn(s->logger, "raft",
+                 "the disk of %s refused a write, perhaps for a quota: released the reserve file "
+                 "of %" PRIu64 " bytes",
+                 s->dir, s->ballast_bytes);
+        s->has_ballast = false;
+        s->is_under_quota = true;
+        s->quota_bytes[0] = s->ballast_bytes;
+        publish_reserve(s);
+        e = disk_space(s->env, s->dir, &d, &why);
+    }
+    if (e != ERR_NONE)
         return false;
     s->free_bytes = d.free_bytes;
     return true;
@@ -160,7 +206,12 @@ static void release_ballast(struct raft_space *s)
 
 static void note_low(struct raft_space *s, bool low)
 {
-    if (low && !s->was_low)
+    if (low && !s->was_low && s->is_under_quota)
+        log_error(s->logger, "raft",
+                  "the disk of %s is full, or its quota is used up: metadata changes are refused "
+                  "until you free space or raise the quota",
+                  s->dir);
+    else if (low && !s->was_low)
         log_error(s->logger, "raft",
                   "the disk of %s is full (%" PRIu64
                   " bytes free): metadata changes are refused until you free space. Deleting "
@@ -183,13 +234,15 @@ enum raft_room raft_space_check(struct raft_space *s, size_t entry_bytes, size_t
         return ROOM_ENOUGH; /* what cannot be asked is found out by writing */
     if (s->free_bytes < need)
         release_ballast(s);
-    note_low(s, s->free_bytes < need);
-    if (s->free_bytes >= need) {
-        if (!s->has_ballast && !s->reserving && s->ballast_bytes > 0 &&
-            s->free_bytes > need + 4 * s->ballast_bytes)
+    if (!s->has_ballast && s->ballast_bytes > 0 && s->free_bytes > need + 4 * s->ballast_bytes) {
+        if (!s->reserving && env_now_ns(s->env) >= s->next_job_ns)
             reserve_ballast(s);
-        return ROOM_ENOUGH;
+        if (s->is_under_quota)
+            s->free_bytes = MAX(s->quota_bytes[0], s->quota_bytes[1]) + QUOTA_CREDIT_BYTES;
     }
+    note_low(s, s->free_bytes < need);
+    if (s->free_bytes >= need)
+        return ROOM_ENOUGH;
     /* Any entry may need the next segment, which is made whole. */
     return s->free_bytes >= ENTRY_ROOM_BYTES + LAST_BYTES + 2 * entry_bytes ? ROOM_RESERVED
                                                                             : ROOM_NONE;
@@ -210,4 +263,24 @@ void raft_space_renew(struct raft_space *s, size_t snapshot_bytes)
 bool raft_space_is_busy(const struct raft_space *s)
 {
     return s->reserving;
+}
+
+bool raft_space_is_under_quota(const struct raft_space *s)
+{
+    return s->is_under_quota;
+}
+
+bool raft_space_awaited(struct env *env, const char *raft_dir, enum err e, unsigned *pauses)
+{
+    char ballast[PATH_BYTES_MAX];
+    struct disk_space d;
+    struct errmsg ignored;
+
+    if (e != ERR_NO_SPACE || ++*pauses > PAUSES_MAX ||
+        disk_space(env, raft_dir, &d, &ignored) != ERR_NONE || d.free_bytes < SHOWN_BYTES_MIN)
+        return false;
+    (void)snprintf(ballast, sizeof ballast, "%s.ballast", raft_dir);
+    if (*pauses % RAFT_SPACE_PAUSES_PER_RELEASE != 0 || !reserve_file_remove(env, ballast))
+        disk_pause(env, ns_of_ms(RAFT_SPACE_PAUSE_MS));
+    return true;
 }

@@ -4,6 +4,9 @@
  * whether the next segments and the next snapshot still fit. A ballast file beside the raft files
  * is given up first; what then is left is for control commands and deletions, which make room.
  *
+ * A disk quota does not show in the free space. A write that meets one waits, and soon deletes the
+ * ballast (raft_no_space.h). From then on, what is left is measured with a probe.
+ *
  * Thread: the meta loop's; the ballast is reserved on the pool.
  */
 #ifndef FLUXMQ_RAFT_META_RAFT_SPACE_H
@@ -39,5 +42,11 @@ bool raft_space_fits_snapshot(struct raft_space *s, size_t snapshot_bytes);
 void raft_space_renew(struct raft_space *s, size_t snapshot_bytes);
 /* The ballast is being reserved: who can wait with its first files has it to fall back on soon. */
 bool raft_space_is_busy(const struct raft_space *s);
+/* Whether a quota was met, so that raft_space_renew() must be called on an idle node too. */
+bool raft_space_is_under_quota(const struct raft_space *s);
+
+/* For our own writes in or beside `raft_dir`. If `e` is the error of a quota, this pauses and
+ * returns true, and the caller tries again. It gives up after 10 s. *pauses begins at 0. [pool] */
+bool raft_space_awaited(struct env *env, const char *raft_dir, enum err e, unsigned *pauses);
 
 #endif

@@ -248,7 +248,8 @@ static void on_sweep(struct loop_timer *t)
             raft_space_renew(n->space, n->snapshot_bytes);
     }
     node_post_pump(n);
-    if (n->transport != NULL || proposals_waiting(n))
+    if (n->transport != NULL || proposals_waiting(n) ||
+        (n->space != NULL && raft_space_is_under_quota(n->space)))
         loop_timer_set(t, now_ns + SWEEP_NS);
 }
 

@@ -217,7 +217,7 @@ static enum err rename_file(struct cleaned_segment *c, const char *kind, const c
     enum err e = disk_rename(c->log->env, from, to, why);
 
     log_dir_io_end(c->log->dir, slot);
-    return e;
+    return log_quota_released(c->log->dir, e) ? disk_rename(c->log->env, from, to, why) : e;
 }
 
 static enum err rename_indexes(struct cleaned_segment *c, const char *from_suffix,

@@ -378,6 +378,10 @@ void log_manager_start(struct log_manager *m)
         m->loop = NULL;
         return;
     }
+    /* A disk that is full at the start is reported at once. */
+    m->ticking = true;
+    log_manager_ref(m);
+    env_pool_submit(m->env, JOB_SHORT, &m->tick_job);
     m->start_message.run = on_start;
     loop_post(m->loop, &m->start_message);
     cleaner_start(m->cleaner, m->loop);

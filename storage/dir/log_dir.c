@@ -48,6 +48,7 @@ static void deinit_dir(struct log_dir *d)
     free(d->path);
     log_dir_forget_names(d, UINT64_MAX);
     hmap_deinit(&d->names_left);
+    mutex_deinit(&d->quota.lock);
     mutex_deinit(&d->lock);
     mutex_deinit(&d->checkpoint_lock);
 }
@@ -179,6 +180,7 @@ void log_dir_init(struct log_dir *d, struct log_manager *m, int i, const char *p
     atomic_store(&d->names_changed, 1); /* by the life before, for all we know */
     mutex_init(&d->checkpoint_lock, m->env);
     mutex_init(&d->lock, m->env);
+    mutex_init(&d->quota.lock, m->env);
     list_init(&d->sync_awaited);
     list_init(&d->sync_behind);
     list_init(&d->active);
@@ -486,6 +488,8 @@ void log_dir_set_folder_aside(struct log_dir *d, const char *folder, const char 
 
     enum err e = disk_rename(d->env, from, to, &why);
 
+    if (log_quota_released(d, e))
+        e = disk_rename(d->env, from, to, &why);
     if (e == ERR_NONE) {
         atomic_fetch_add(&d->names_changed, 1);
         log_dir_name_left(d, folder);
@@ -726,6 +730,8 @@ enum err log_manager_create(struct log_manager *m, const struct log_identity *id
         if (e == ERR_IO) /* then the next one has it */
             log_dir_set_offline(d, why->text);
     } while (e == ERR_IO);
+    if (e == ERR_NO_SPACE)
+        log_dir_no_space(d);
     if (e != ERR_NONE)
         return e == ERR_NO_SPACE ? e : ERR_KAFKA_STORAGE_ERROR;
 
@@ -914,6 +920,8 @@ void log_manager_dir_view(const struct log_manager *m, int i, struct log_dir_vie
     };
     if (disk_space(m->env, d->path, &out->space, &ignored) != ERR_NONE)
         out->space = (struct disk_space){0, 0};
+    if (atomic_load(&d->quota.is_used_up)) /* so that no plan moves replicas here */
+        out->space.free_bytes = 0;
 }
 
 static double count_offline_dirs(void *ctx)

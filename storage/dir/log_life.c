@@ -416,8 +416,12 @@ static void sync_once_more(struct log_dir *d)
         return;
     log_dir_write_back_all(d);
     e = file_sync_all(d->lock_file, &why);
-    if (e != ERR_NONE && e != ERR_NOT_FOUND)
+    if (e == ERR_NO_SPACE) { /* recovery has rewritten what is unsynced, and each log syncs that */
+        log_dir_end_life(d);
+        log_dir_no_space(d);
+    } else if (e != ERR_NONE && e != ERR_NOT_FOUND) {
         log_dir_set_offline(d, why.text);
+    }
 }
 
 static void registered_job(struct job *j)

@@ -126,6 +126,8 @@ void log_manager_close(struct log_manager *m)
     if (count > 0)
         qsort(all, count, sizeof(struct log *), by_folder);
     for (int i = 0; i < m->dir_count; i++)
+        log_quota_close(&m->dirs[i]);
+    for (int i = 0; i < m->dir_count; i++)
         stop_dir(&m->dirs[i], all, count);
     for (size_t i = 0; i < count; i++) {
         if (atomic_load(&all[i]->dir->offline) != NULL) /* else the stop has waited for its sync */

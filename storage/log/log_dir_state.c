@@ -15,6 +15,7 @@ bool log_dir_path(const struct log_dir *d, const char *name, char out[LOG_PATH_M
 
 void log_dir_no_space(struct log_dir *d)
 {
+    atomic_store(&d->quota.write_failed, true);
     if (!atomic_exchange(&d->below_reserve, true))
         log_warn(d->logger, "storage",
                  "log directory %s: no space left; appends are refused until you free space, "

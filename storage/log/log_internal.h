@@ -32,6 +32,7 @@
 #include "storage/format/published.h"
 #include "storage/format/segment.h"
 #include "storage/format/storage_life.h"
+#include "storage/log/log_quota.h"
 
 #define LOG_PATH_MAX   4096
 #define STEP_BYTES_MIN ((uint64_t)64 << 10)
@@ -179,7 +180,8 @@ struct log {
     bool metadata_dirty;  /* partition.metadata is not synced */
     bool epochs_saved;    /* there is a leader-epoch-checkpoint, which must be kept true */
     bool was_cut;
-    bool cut_kept; /* LOG_CUT_SUFFIX files lie beside it; see log_set_in_sync() */
+    bool sync_lacked_space; /* the last one did; see log_sync_again_later() */
+    bool cut_kept;          /* LOG_CUT_SUFFIX files lie beside it; see log_set_in_sync() */
     bool in_sync, alone;
     bool in_sync_synced; /* a sync has succeeded since it is in sync */
     char **older_cuts;   /* names of those that an earlier recovery left, if this one has cut too */
@@ -295,6 +297,7 @@ struct log_dir {
     _Atomic uint64_t names_changed, names_synced;
     /* Directories on one file system all use the `own_budget` of the first of them. */
     struct space_budget *budget, own_budget;
+    struct log_quota quota;
     struct log_dir *next_in_budget; /* in the order of log.dirs; NULL for the last one */
 
     /* For log_health.c: when each running disk operation began, and when a sync last ended. */
@@ -410,6 +413,14 @@ bool log_is_synced(const struct log *l) REQUIRES(l->lock);
 void log_store_tails(struct log *l);
 void log_write_deferred_snapshot(struct log *l); /* under `upkeep` and `structure` */
 void log_make_room_or_refuse(struct log *l);     /* under `structure` */
+/* log_rewrite.c */
+/* Writes the bytes in [from, end) to the same place again. After a failed sync, the kernel may take
+ * their pages for clean, and a later sync would succeed without writing them. */
+MUST_USE enum err log_write_again(struct file *f, uint64_t from, uint64_t end, struct errmsg *why);
+/* A sync or a write-back has failed for lack of space. Returns true if all unsynced records are
+ * intact and were written again, so that a later sync covers them. Otherwise the log must go
+ * offline (S3). Under `sync_lock` alone, while the caller still holds the files. */
+MUST_USE bool log_sync_again_later(struct log *l);
 /* log_cut_files.c */
 bool log_cut_is_due(const struct log *l) REQUIRES(l->lock);
 void log_discard_cut(struct log *l);

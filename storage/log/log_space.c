@@ -9,10 +9,7 @@
 #define DEFAULT_RESERVE_BYTES_MAX (UINT64_C(1) << 30)
 #define DEFAULT_RESERVE_PART      20 /* 5 % */
 /* A log may write two indexes, a producer snapshot and its leader epochs after its last append. */
-#define SMALL_FILES_BYTES (4 * BLOCK_BYTES)
-/* A full directory takes appends again when this much is free above the reserve. It is more than a
- * batch of the default maximum size, so that the state does not change every second. */
-#define RESUME_BYTES               (UINT64_C(2) << 20)
+#define SMALL_FILES_BYTES          (4 * BLOCK_BYTES)
 #define WARN_INTERVAL_MS           60000
 #define LOW_SPACE_PART             4
 #define COMPACTED_SEGMENT_PART_MIN 64 /* B5 */
@@ -37,6 +34,7 @@ void log_space_open(struct log_dir *dirs, int dir_count, const struct log_dir *m
     for (int i = 0; i < dir_count; i++) {
         int first = 0;
 
+        log_quota_open(&dirs[i]);
         devices[i] = device_of(&dirs[i]);
         while (devices[first] != devices[i])
             first++;
@@ -72,6 +70,7 @@ static uint64_t own_need_bytes(const struct log_dir *d, uint64_t *ballast_bytes)
 struct space_reading {
     uint64_t total_bytes, free_bytes, reserve_bytes;
     uint64_t usable_bytes;       /* free above the reserve */
+    uint64_t own_bytes;          /* see own_need_bytes() */
     uint64_t loan_bytes;         /* the part of the reserve that the cleaner may borrow (B4) */
     uint64_t cleaner_room_bytes; /* free above the rest of the reserve */
 };
@@ -102,6 +101,10 @@ static bool read_space(const struct log_dir *d, struct space_reading *out)
 
     out->loan_bytes = out->reserve_bytes - kept;
     out->cleaner_room_bytes = space.free_bytes - MIN(space.free_bytes, kept);
+    if (atomic_load(&d->quota.is_used_up)) /* only the bytes of the reserve file are free */
+        out->cleaner_room_bytes =
+            MIN(out->cleaner_room_bytes, d->calls->quorum_ballast_bytes(d->manager));
+    out->own_bytes = need;
     out->total_bytes = space.total_bytes;
     out->free_bytes = space.free_bytes;
     out->usable_bytes = space.free_bytes - MIN(space.free_bytes, out->reserve_bytes);
@@ -121,8 +124,8 @@ bool log_space_is_low(const struct log_dir *d, uint64_t *usable_bytes)
     struct space_reading space;
 
     (void)read_space(d, &space);
-    *usable_bytes = space.usable_bytes;
-    return space.usable_bytes < space.total_bytes / LOW_SPACE_PART;
+    *usable_bytes = atomic_load(&d->quota.is_used_up) ? 0 : space.usable_bytes;
+    return *usable_bytes < space.total_bytes / LOW_SPACE_PART;
 }
 
 uint64_t log_space_shortfall_bytes(const struct log_dir *d)
@@ -133,9 +136,21 @@ uint64_t log_space_shortfall_bytes(const struct log_dir *d)
         return 0;
 
     uint64_t has = space.free_bytes + atomic_load(&d->budget->preallocated_bytes);
-    uint64_t needs = space.reserve_bytes + (atomic_load(&d->below_reserve) ? RESUME_BYTES : 1);
+    uint64_t needs =
+        space.reserve_bytes + (atomic_load(&d->below_reserve) ? LOG_SPACE_RESUME_BYTES : 1);
 
     return needs - MIN(needs, has);
+}
+
+/* The check may create or delete a file, so the space is read again. */
+static void check_quota(struct log_dir *d, struct space_reading *space, bool space_was_freed)
+{
+    bool had_file = atomic_load(&d->quota.has_file);
+
+    log_quota_check(d, &(struct quota_need){space->usable_bytes, space->own_bytes},
+                    space_was_freed);
+    if (had_file != atomic_load(&d->quota.has_file))
+        (void)read_space(d, space);
 }
 
 /* ---- claims ---- */
@@ -187,6 +202,10 @@ static uint64_t register_claim(struct log *l, uint64_t bytes)
     struct space_reading space;
 
     (void)read_space(l->dir, &space);
+    if (log_quota_needs_check(&l->dir->quota, space.usable_bytes))
+        check_quota(l->dir, &space, false);
+    if (atomic_load(&l->dir->quota.is_used_up))
+        return 0; /* B7 */
     return space.usable_bytes - MIN(space.usable_bytes, others);
 }
 
@@ -231,6 +250,8 @@ enum err log_space_claim_for_cleaner(struct log *l, uint64_t allocated_end, uint
     uint64_t others = atomic_fetch_add(&l->dir->budget->claimed_bytes, needed);
 
     *out = (struct space_claim){.end = needed_end, .claimed_bytes = needed};
+    if (atomic_load(&l->dir->quota.is_used_up))
+        others += allocated_end; /* the free space does not show what the copy has taken */
     if (needed == 0 || others + needed <= log_space_cleaner_room_bytes(l))
         return ERR_NONE;
     log_space_end_claim(l, out);
@@ -301,8 +322,11 @@ void log_space_refuse(struct log *l, uint64_t bytes)
 
     atomic_store(&b->refused, true);
     (void)read_space(l->dir, &space);
-    if (space.usable_bytes < RESUME_BYTES) {
+    if (space.usable_bytes < LOG_SPACE_RESUME_BYTES) {
         set_full(l->dir, &space);
+    } else if (space.usable_bytes >=
+               bytes + atomic_load(&b->claimed_bytes) + LOG_SPACE_RESUME_BYTES) {
+        log_quota_exceeded(l->dir, bytes); /* B1 cannot have refused it */
     } else if (now_ns >= atomic_load(&b->warn_after_ns)) {
         atomic_store(&b->warn_after_ns, after_ms(now_ns, WARN_INTERVAL_MS));
         log_name(l, name);
@@ -324,10 +348,35 @@ bool log_space_is_dwindling(struct log_dir *d)
     return dwindles;
 }
 
+static void tick_quota(struct log_dir *d, struct space_reading *space)
+{
+    if (atomic_exchange(&d->quota.write_failed, false) &&
+        space->usable_bytes >= LOG_SPACE_RESUME_BYTES)
+        log_quota_exceeded(d, 0);
+    check_quota(d, space, false);
+    /* Salvage entries give way (SV3), once all preallocation is released. Freed space may count
+     * late, so a tick deletes little. */
+    if (!atomic_load(&d->quota.is_used_up) || atomic_load(&d->budget->preallocated_bytes) > 0)
+        return;
+    mutex_lock(&d->shared->giving_way);
+    for (uint64_t left = STEP_BYTES_MAX; left > 0 && atomic_load(&d->quota.is_used_up);) {
+        uint64_t freed = d->calls->give_way(d);
+
+        if (freed == 0)
+            break;
+        left -= MIN(left, freed);
+        check_quota(d, space, true);
+    }
+    mutex_unlock(&d->shared->giving_way);
+}
+
 bool log_space_tick(struct log_dir *d)
 {
     struct space_reading space;
     bool known = read_space(d, &space);
+
+    tick_quota(d, &space);
+
     uint64_t preallocated = atomic_load(&d->budget->preallocated_bytes);
 
     /* B5. An eighth is left for the indexes, and for the small files that use the reserve. */
@@ -336,7 +385,8 @@ bool log_space_tick(struct log_dir *d)
     /* If releasing the preallocation is enough to restore the reserve, nothing is refused (B3). */
     if (known && space.free_bytes + preallocated <= space.reserve_bytes)
         set_full(d, &space);
-    else if (space.usable_bytes >= RESUME_BYTES && atomic_exchange(&d->below_reserve, false))
+    else if (space.usable_bytes >= LOG_SPACE_RESUME_BYTES && !atomic_load(&d->quota.is_used_up) &&
+             atomic_exchange(&d->below_reserve, false))
         log_info(d->logger, "storage", "log directory %s has free space again and accepts appends",
                  d->path);
 

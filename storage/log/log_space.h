@@ -17,12 +17,18 @@
  *  B5  A segment of a compacted log grows no larger than what the cleaner may borrow, so that it
  * can be cleaned on a full disk. That limit is never less than 1/64 of the file system.
  *
+ * log_quota.h adds the rules for limits that the file system does not show.
+ *
  * Thread: pool threads. The budget has no lock, so that a slow statvfs delays only its caller.
  */
 #ifndef FLUXMQ_STORAGE_LOG_SPACE_H
 #define FLUXMQ_STORAGE_LOG_SPACE_H
 
 #include "protocol/base/env.h"
+
+/* A full directory takes appends again when this much is free above the reserve. It is more than a
+ * batch of the default maximum size, so that the state does not change every second. */
+#define LOG_SPACE_RESUME_BYTES (UINT64_C(2) << 20)
 
 struct log;
 struct log_dir;

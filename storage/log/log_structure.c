@@ -834,6 +834,9 @@ bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_beh
                (dirty_ms >= sync_behind_ms / 2 || dirty_ms >= l->config.flush_ms ||
                 l->idle_ticks >= IDLE_TICKS_MAX - 1);
 
+    /* Acknowledgements may wait for this sync, but each attempt that fails costs a rewrite. */
+    if (l->sync_lacked_space)
+        due = !atomic_load(&l->dir->below_reserve) || dirty_ms >= sync_behind_ms / 2;
     mutex_unlock(&l->lock);
     log_descriptors_tick(l, crowded);
     log_kick(l);

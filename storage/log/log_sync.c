@@ -142,6 +142,7 @@ static enum err sync_names(struct log *l, struct sync_set *set, struct errmsg *w
             l->dirty_since_ns = 1;
             mutex_unlock(&l->lock);
             set->lacks_epochs = true;
+            atomic_store(&l->dir->quota.write_failed, true);
             e = ERR_NONE;
         }
     }
@@ -203,6 +204,7 @@ static void sync_once(struct log *l)
         return;
 
     enum err e = sync_set(l, &set, &why);
+    bool is_put_off = e == ERR_NO_SPACE && log_sync_again_later(l);
 
     for (int i = 0; i < set.count; i++) {
         file_unref(set.files[i].file);
@@ -213,10 +215,12 @@ static void sync_once(struct log *l)
     text_deinit(&set.epochs);
     mutex_lock(&l->lock);
     l->syncing = false;
+    l->sync_lacked_space = is_put_off || set.lacks_epochs;
     log_write_back_recount(l);
     mutex_unlock(&l->lock);
-    if (e == ERR_NO_DESCRIPTORS) {
+    if (e == ERR_NO_DESCRIPTORS)
         log_dir_crowded(l->dir);
+    if (e == ERR_NO_DESCRIPTORS || is_put_off) {
         log_kick(l);
         return;
     }

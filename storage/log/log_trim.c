@@ -94,6 +94,8 @@ enum err log_sync_folder(struct log *l, struct errmsg *why)
         e = dir_sync(l->env, path, why);
     } while (log_descriptors_awaited(l, e));
     log_dir_io_end(l->dir, slot);
+    if (log_quota_released(l->dir, e))
+        e = dir_sync(l->env, path, why);
     log_resume_upkeep(l, paused);
     return e;
 }

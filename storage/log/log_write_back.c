@@ -216,8 +216,10 @@ static uint64_t write_next_piece(struct log *l, bool with_tail)
 
     mutex_unlock(&l->lock);
     if (s != NULL) {
-        if (write_piece(l, s, f, end, &size, &why) != ERR_NONE)
-            log_failed(l, ERR_IO, &why); /* WB2; final also for a lack of space */
+        enum err e = write_piece(l, s, f, end, &size, &why);
+
+        if (e != ERR_NONE && (e != ERR_NO_SPACE || !log_sync_again_later(l)))
+            log_failed(l, ERR_IO, &why); /* WB2 */
         file_unref(f);
         segment_unref(s);
     }

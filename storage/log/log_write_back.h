@@ -9,8 +9,9 @@
  *
  * Invariants
  *  WB1 No write-back, and no sync of a segment, has more than a few pieces to write.
- *  WB2 A log is written back only under its sync_lock, and a failure takes it offline before that
- *      lock is released. The kernel reports an error once, so a parallel sync could succeed (S3).
+ *  WB2 A log is written back only under its sync_lock. After a failure, it goes offline or rewrites
+ *      its unsynced bytes before that lock is released. The kernel reports an error once, so a
+ *      parallel sync could succeed (S3).
  *  WB3 While a queue's backlog is above its limit, the logs with a backlog of at least one piece
  * are throttled. They may append one unit for each of their pieces that is written. They may also
  *      append a little at each log_write_back_pace(), unless the backlog is above twice the limit.

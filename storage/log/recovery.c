@@ -462,24 +462,6 @@ static enum err cut_tail(struct recovery *r, struct segment *s, struct file *f)
     return e == ERR_NONE && !zero ? file_sync(f, &r->why) : e;
 }
 
-/* Puts the same bytes into the file once more. After a failed sync, and a restart without a power
- * failure, they may be in the page cache alone, in pages that the kernel takes for clean: a later
- * sync would succeed and write nothing. */
-static enum err write_again(struct recovery *r, struct file *f, uint64_t from, uint64_t end)
-{
-    enum err e = ERR_NONE;
-    size_t n = 0;
-
-    for (uint64_t at = from; e == ERR_NONE && at < end; at += n) {
-        e = file_read(f, at, r->buffer, (size_t)MIN(end - at, BATCH_READER_LARGE), &n);
-        if (e == ERR_NONE && n == 0)
-            e = ERR_IO; /* it was there a moment ago */
-        if (e == ERR_NONE)
-            e = file_write(f, at, r->buffer, n, &r->why);
-    }
-    return e;
-}
-
 static enum err recover_tail(struct recovery *r, struct segment *s, struct file *f,
                              int64_t next_base)
 {
@@ -538,7 +520,7 @@ static enum err recover_tail(struct recovery *r, struct segment *s, struct file 
         return ERR_NONE;
     s->file = file_ref(f); /* stays open until it is synced */
     s->unwritten_bytes = s->size_bytes - MIN(w.unsynced, s->size_bytes);
-    return write_again(r, f, w.unsynced, s->size_bytes);
+    return log_write_again(f, w.unsynced, s->size_bytes, &r->why); /* a sync may have failed */
 }
 
 /* A segment behind the log's end. */

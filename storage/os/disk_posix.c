@@ -28,6 +28,7 @@
 
 #include "protocol/base/descriptors.h"
 #include "storage/os/disk_pages.h"
+#include "protocol/base/reserve_file.h"
 
 #define MEMCPY_BELOW_BYTES  ((size_t)32 << 10)
 #define MAP_BYTES_MAX       ((uint64_t)64 << 20) /* a larger step is written by pwrite */
@@ -37,6 +38,7 @@
 #define PROBES_MAX          64
 #define LOAD_CHUNK_BYTES    ((size_t)64 << 10)
 #define LOAD_CHUNKS_MAX     32 /* of one read */
+#define FILLER_BYTES        ((size_t)1 << 20)
 #define LIST_ENTRIES_MAX    10000000u
 #define DESCRIPTOR_PAUSE_US 10000
 
@@ -67,7 +69,7 @@ struct posix_file {
     atomic_int refs;
     int fd;
     char *path; /* as it was opened, for messages */
-    bool read_only, no_fallocate;
+    bool read_only, no_fallocate, is_reserving;
     atomic_bool kept_elsewhere; /* what was read of it is not in the page cache */
     atomic_bool counts_pages;   /* it was loaded, and cachestat() then saw its pages */
     _Atomic uint64_t size, ready_end;
@@ -332,6 +334,7 @@ static enum err posix_open(struct env *env, const char *path, unsigned flags, st
     f->fd = fd;
     f->path = xstrdup(path);
     f->read_only = (flags & FILE_READ_ONLY) != 0;
+    f->is_reserving = (flags & FILE_RESERVING) != 0;
     f->size = (uint64_t)st.st_size;
     f->ready_end = f->synced_size = (uint64_t)st.st_size;
     f->bytes_per_sync = UINT64_MAX;
@@ -425,6 +428,28 @@ static bool is_dense(struct posix_file *f, uint64_t begin)
            f->fd < DENSE_DESCRIPTORS_MAX;
 }
 
+static enum err write_at(struct posix_file *f, uint64_t offset, const uint8_t *p, size_t size,
+                         struct errmsg *why);
+
+/* Takes the space that fallocate has not. The bytes are random, so that they cannot be compressed.
+ */
+static enum err write_filler(struct posix_file *f, uint64_t begin, uint64_t end, struct errmsg *why)
+{
+    struct stat st;
+    enum err e = ERR_NONE;
+
+    if (fstat(f->fd, &st) == 0 && (uint64_t)st.st_blocks * 512 >= end)
+        return ERR_NONE;
+
+    uint8_t *filler = xmalloc(FILLER_BYTES);
+
+    env_random(f->base.env, filler, FILLER_BYTES);
+    for (uint64_t at = begin; e == ERR_NONE && at < end; at += FILLER_BYTES)
+        e = write_at(f, at, filler, (size_t)MIN(end - at, FILLER_BYTES), why);
+    free(filler);
+    return e == ERR_NONE ? file_sync(&f->base, why) : e;
+}
+
 static enum err posix_ready(struct file *file, uint64_t end, struct errmsg *why)
 {
     struct posix_file *f = posix(file);
@@ -436,7 +461,7 @@ static enum err posix_ready(struct file *file, uint64_t end, struct errmsg *why)
     /* An unmapped step leaves the file's size alone: it then ends with its last record. */
     bool dense = is_dense(f, begin) && end - begin == DISK_STEP_UNMAPPED_BYTES;
     bool map = is_written_in_small_pieces(f) && (dense || end - begin > DISK_STEP_UNMAPPED_BYTES) &&
-               fills_between_syncs(f, end - begin) && !f->no_fallocate;
+               fills_between_syncs(f, end - begin) && !f->no_fallocate && !f->is_reserving;
 
     if (!f->no_fallocate && allocate(f->fd, map ? 0 : FALLOC_FL_KEEP_SIZE, begin, end) != 0) {
         if (errno != EOPNOTSUPP && errno != ENOSYS)
@@ -445,6 +470,11 @@ static enum err posix_ready(struct file *file, uint64_t end, struct errmsg *why)
         f->no_fallocate = true;
         map = false;
     }
+
+    enum err e = f->is_reserving ? write_filler(f, begin, end, why) : ERR_NONE;
+
+    if (e != ERR_NONE)
+        return e;
     if (map) {
         struct window *w = window_new(f, begin, end);
         struct window *gone = NULL;

@@ -7,6 +7,7 @@
 
 #include "storage/dir/clean_state.h"
 #include "storage/tools/verify_internal.h"
+#include "storage/log/log_quota.h"
 
 static const char *const checkpoint_names[CHECKPOINT_FILES] = {
     "recovery-point-offset-checkpoint",
@@ -306,7 +307,8 @@ static void read_clean_state(struct log_dir_facts *f, struct env *env, struct ve
  * synced for lost, and writes it anew: no record is wrong for it. */
 static void read_lives(const struct log_dir_facts *f, struct env *env, struct verify_report *r)
 {
-    static const char *const names[] = {FILE_STORAGE_LIFE, FILE_DISK_LIFE, FILE_PUBLISHED};
+    static const char *const names[] = {FILE_STORAGE_LIFE, FILE_DISK_LIFE, FILE_PUBLISHED,
+                                        FILE_RESERVE};
 
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
         struct published_entry *entries = NULL;
@@ -359,6 +361,8 @@ static const char *stray_reason(const struct dir_entry *e)
         return "old segments or a deleted replica, which the node removes when it runs";
     if (ends_with(e->name, "-stray"))
         return "a stray partition: the cluster metadata did not assign it to this node";
+    if (ends_with(e->name, "-salvage"))
+        return "salvaged records; see `fluxmq salvage list`";
     if (ends_with(e->name, "-future"))
         return "a partition that was moving to this directory";
     if (strcmp(e->name, "lost+found") == 0)

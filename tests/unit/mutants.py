@@ -45,6 +45,8 @@ MUTANTS = {
     226: ("no recovery follows a repair", "recovered_ids", "an_interrupted_repair_still_ends_in_a_recovery"),
     227: ("a returning log's epoch stays ahead", "election", "epochs_jump_over_a_log_of_another_recovery"),
     228: ("an added partition begins at epoch 0", "election", "a_partition_that_is_added_again_has_new_epochs"),
+    237: ("a used-up quota is not a full disk", "log_rewrite", "a_refused_sync_is_a_full_disk"),
+    238: ("a sync is repeated over lost pages", "log_rewrite", "dropped_pages_take_the_log_offline"),
 }
 
 

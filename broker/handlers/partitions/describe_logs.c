@@ -220,9 +220,10 @@ static bool tell_dir_state(struct request *r, const struct image *i, struct dir_
     if (d->view.offline_reason != NULL)
         s.reason = request_text(r, "%s", d->view.offline_reason);
     else if (d->view.below_reserve)
-        s.reason = STR_LIT("the disk is nearly full (log.dir.reserve.bytes): writes are refused. "
-                           "If retention and compaction free too little, enlarge the volume, "
-                           "shorten a retention or delete a topic");
+        s.reason =
+            STR_LIT("the disk is nearly full (log.dir.reserve.bytes): writes are refused. "
+                    "If retention and compaction free too little, enlarge the volume or its quota, "
+                    "shorten a retention or delete a topic");
     s.findings.v = d->findings;
     s.findings.n = d->finding_count;
     s.more = d->more_findings;

@@ -8,6 +8,8 @@
 #include "tests/sim/world/env_sim.h"
 #include "tests/sim/world/small_disk.h"
 #include "tests/sim/world/volume.h"
+#include "storage/log/log_quota.h"
+#include "protocol/base/reserve_file.h"
 
 #define PAGE             VOLUME_PAGE
 #define PATH_BYTES_MAX   4096
@@ -53,7 +55,7 @@ struct handle {
     struct inode *inode;   /* NULL: the process that held it is dead */
     int refs;
     char *path;
-    bool read_only, holds_lock;
+    bool read_only, is_reserving, holds_lock;
     uint64_t size, ready_end;
     struct {
         uint64_t begin, end;
@@ -166,6 +168,25 @@ static void release_stalled(struct disk *d)
         fiber_wake(list_entry(n, struct stalled, node)->fiber);
 }
 
+void disk_set_quota(struct disk *d, uint64_t spare_bytes)
+{
+    sim_trace(d->sim, "m%d: a quota leaves %llu bytes", d->machine,
+              (unsigned long long)spare_bytes);
+    d->volume.quota = d->volume.used + MAX(spare_bytes, UINT64_C(1));
+}
+
+/* A node deletes this file long before a disk is full (B8). Our faults fill the disk at once, so
+ * they take the file's space too. */
+static void take_reserve_file(struct disk *d)
+{
+    struct inode *i = volume_find(&d->volume, "/data/" FILE_RESERVE);
+
+    if (i != NULL) {
+        inode_cut(i, 0);
+        inode_give_back(i, 0);
+    }
+}
+
 void disk_set_fault(struct disk *d, const struct disk_fault_options *o)
 {
     struct fault *f = &d->faults[o->kind];
@@ -175,14 +196,16 @@ void disk_set_fault(struct disk *d, const struct disk_fault_options *o)
     if (o->kind == DISK_FAULT_NONE) {
         memset(d->faults, 0, sizeof d->faults);
         small_disk_end(&d->small);
-        d->volume.hog = 0;
+        d->volume.hog = d->volume.quota = 0;
         release_stalled(d);
         return;
     }
     *f = (struct fault){.on = true, .left = o->count > 0 ? o->count : INT32_MAX, .ns = o->ns};
     (void)snprintf(f->pattern, sizeof f->pattern, "%s", o->pattern != NULL ? o->pattern : "");
-    if (o->kind == DISK_FAULT_FULL)
+    if (o->kind == DISK_FAULT_FULL) {
+        take_reserve_file(d);
         d->volume.hog = volume_free_bytes(&d->volume);
+    }
 }
 
 /* ---- a file's life ---- */
@@ -234,6 +257,7 @@ static enum err sim_open(struct env *env, const char *path, unsigned flags, stru
     h->inode = i;
     h->refs = 1;
     h->path = xstrdup(path);
+    h->is_reserving = (flags & FILE_RESERVING) != 0;
     h->read_only = (flags & FILE_READ_ONLY) != 0;
     h->size = h->ready_end = i->size;
     inode_open(i);
@@ -295,7 +319,7 @@ static enum err sim_ready(struct file *file, uint64_t end, struct errmsg *why)
     wait_for_disk(file->env, "fallocate", METADATA_NS);
     if (!allocate(h, end))
         return no_space(file->env, h->path, why);
-    if (end - begin > STEP_UNMAPPED) {
+    if (end - begin > STEP_UNMAPPED && !h->is_reserving) {
         h->inode->size = MAX(h->inode->size, end);
         if (h->window_count == WINDOWS_MAX) {
             memmove(&h->windows[0], &h->windows[1], (WINDOWS_MAX - 1) * sizeof h->windows[0]);
@@ -913,6 +937,7 @@ const struct disk_ops disk_sim_ops = {
 
 struct small_disk *disk_make_small(struct disk *d, uint64_t usable_bytes)
 {
+    take_reserve_file(d);
     return small_disk_begin(&d->small, &d->volume, usable_bytes) ? &d->small : NULL;
 }
 

@@ -33,6 +33,9 @@ void disk_on_crash(struct disk *d);
 /* After that: what was not durable is, or is not. */
 void disk_on_power_failure(struct disk *d);
 void disk_set_fault(struct disk *d, const struct disk_fault_options *o);
+/* From now on, files may take only `spare_bytes` more, and disk_space() does not show that. The
+ * quota outlasts crashes, and DISK_FAULT_NONE lifts it. */
+void disk_set_quota(struct disk *d, uint64_t spare_bytes);
 /* See small_disk_begin(); NULL if it refuses. DISK_FAULT_NONE gives the disk its size back. */
 struct small_disk *disk_make_small(struct disk *d, uint64_t usable_bytes);
 /* What the open segments have allocated beyond their records, without partly filled pages. */

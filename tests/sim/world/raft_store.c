@@ -8,6 +8,7 @@
 #include "raft-meta/libraft/raft_snapshot_file.h"
 
 #include "protocol/base/bytes.h"
+#include "raft-meta/libraft/raft_space.h"
 
 #define DISK_FORMAT    1
 #define SEGMENT_BYTES  ((uint64_t)128 << 10)
@@ -93,6 +94,19 @@ static const char *path_of(const struct raft_store *d, const char *name, char ou
     return out;
 }
 
+/* Under a quota, libraft's writes wait (raft_no_space.h). */
+static enum err write_when_space(struct raft_store *d, struct file *f, uint64_t offset,
+                                 const void *p, size_t size, struct errmsg *why)
+{
+    unsigned pauses = 0;
+    enum err e;
+
+    do {
+        e = file_write(f, offset, p, size, why);
+    } while (raft_space_awaited(d->env, d->dir, e, &pauses));
+    return e;
+}
+
 /* A whole new file, synced; not its name. */
 static enum err make_file(struct raft_store *d, const char *name, const void *p, size_t size,
                           struct errmsg *why)
@@ -103,7 +117,7 @@ static enum err make_file(struct raft_store *d, const char *name, const void *p,
 
     if (e != ERR_NONE)
         return e;
-    e = file_write(f, 0, p, size, why);
+    e = write_when_space(d, f, 0, p, size, why);
     if (e == ERR_NONE)
         e = file_sync(f, why);
     file_unref(f);
@@ -137,7 +151,7 @@ static int write_metadata(struct raft_store *d)
     if (e != ERR_NONE)
         return failed(d, e, &why);
     is_new = file_size(f) == 0;
-    e = file_write(f, 0, content, sizeof content, &why);
+    e = write_when_space(d, f, 0, content, sizeof content, &why);
     if (e == ERR_NONE)
         e = file_sync(f, &why);
     if (e == ERR_NONE && is_new)
@@ -568,7 +582,12 @@ static enum err prepare(struct raft_store *d, uint64_t counter, uint64_t bytes, 
     e = file_open(d->env, path_of(d, name, path), FILE_CREATE, out, why);
     if (e != ERR_NONE)
         return e;
-    e = file_ready(*out, bytes, why);
+
+    unsigned pauses = 0;
+
+    do {
+        e = file_ready(*out, bytes, why);
+    } while (raft_space_awaited(d->env, d->dir, e, &pauses));
     if (e == ERR_NONE)
         e = file_sync(*out, why);
     if (e == ERR_NONE)
@@ -706,7 +725,7 @@ static enum err write_batches(struct raft_store *d, const struct raft_store_appe
         encode_batch(d, v[i].entries, v[i].count, p + at);
         at += batch_bytes(v[i].entries, v[i].count);
     }
-    e = file_write(d->open, d->used, p, size, why);
+    e = write_when_space(d, d->open, d->used, p, size, why);
     if (e == ERR_NONE)
         e = file_sync(d->open, why);
     free(p);

@@ -115,6 +115,8 @@ bool inode_allocate(struct inode *i, uint64_t end)
         return true;
     if (want - i->allocated > volume_free_bytes(i->volume))
         return false;
+    if (i->volume->quota > 0 && i->volume->used + want - i->allocated > i->volume->quota)
+        return false;
     i->volume->used += want - i->allocated;
     i->allocated = want;
     return true;

@@ -57,6 +57,7 @@ struct inode {
 struct volume {
     struct sim *sim;
     uint64_t total, used, hog; /* hog: what a fault has taken */
+    uint64_t quota;            /* a limit of `used` that the free space does not show; 0: none */
     struct inode *root;
     struct list inodes; /* in the order in which they were made */
     uint64_t inode_number;
