@@ -1,0 +1,158 @@
+/* storage/log/log_jobs.c -- the two pool jobs of a log: one serves appends, the other does upkeep.
+ */
+#include "storage/log/log_locks.h"
+#include "storage/salvage/salvage_catalog.h"
+
+/* For another log's append. The files of a log that is offline, deleted or stopping stay as they
+ * are. */
+static void give_back_if_in_use(struct log *l)
+{
+    if (log_offline_reason(l) == NULL && !l->closed && !l->stopping)
+        log_give_back(l);
+}
+
+static void report_offline(struct log *l)
+{
+    struct log_observer observer;
+
+    l->dir->calls->end_life(l->dir);
+    log_space_lower_preallocation(l, 0);
+    mutex_lock(&l->lock);
+    observer = l->observer;
+    mutex_unlock(&l->lock);
+    if (observer.on_offline != NULL)
+        observer.on_offline(observer.ctx, l, log_offline_reason(l));
+    log_wake_waiters(l);
+}
+
+static void tend_active_segment(struct log *l, unsigned work)
+{
+    struct errmsg why = {""};
+
+    if (log_offline_reason(l) != NULL || l->closed || l->stopping)
+        return;
+    if ((work & LOG_WORK_STORE_INDEXES) && log_active(l) != NULL)
+        log_failed(l, log_store_indexes(l, log_active(l), &why), &why);
+    if (work & LOG_WORK_GIVE_BACK)
+        log_give_back(l);
+}
+
+static void do_upkeep(struct log *l, unsigned work)
+{
+    if (log_offline_reason(l) != NULL || l->closed || l->stopping)
+        return;
+    if (work & LOG_WORK_DELETE_BELOW)
+        (void)log_delete_below_start(l);
+    if (work & LOG_WORK_DISCARD_CUT)
+        log_discard_cut(l);
+    if (work & LOG_WORK_REST)
+        log_rest(l);
+}
+
+static void run_upkeep(struct job *j)
+{
+    struct log *l = CONTAINER_OF(j, struct log, upkeep_job);
+
+    for (;;) {
+        mutex_lock(&l->lock);
+        unsigned work = l->upkeep_work;
+
+        l->upkeep_work = 0;
+        l->upkeep_working = work != 0;
+        mutex_unlock(&l->lock);
+        if (work == 0)
+            break;
+        log_lock_upkeep(l); /* which does LOG_WORK_SNAPSHOT */
+        do_upkeep(l, work);
+        log_unlock_upkeep(l);
+        log_kick(l);
+    }
+    log_unref(l);
+}
+
+/* U3. Work that syncs also stays off the threads that serve the appends of other logs. */
+static void pass_to_upkeep(struct log *l, unsigned work)
+{
+    const unsigned syncing = LOG_WORK_DELETE_BELOW | LOG_WORK_SNAPSHOT;
+
+    work &= syncing | LOG_WORK_DISCARD_CUT | LOG_WORK_REST;
+    if (work == 0)
+        return;
+    mutex_lock(&l->lock);
+    bool submit = !l->upkeep_working;
+
+    l->upkeep_work |= work;
+    l->upkeep_working = true;
+    mutex_unlock(&l->lock);
+    if (!submit)
+        return;
+    log_ref(l)->upkeep_job.work = run_upkeep;
+    env_pool_submit(l->env, (work & syncing) != 0 ? JOB_LONG : JOB_SHORT, &l->upkeep_job);
+}
+
+static bool try_make_room(struct log *l)
+{
+    mutex_lock(&l->structure);
+    bool has_room = log_make_room(l, false);
+
+    mutex_unlock(&l->structure);
+    return has_room;
+}
+
+/* Salvage entries are deleted before an append is refused, but after all preallocation is released
+ * (SV3). A file system may report freed space late, so no more is deleted than the append can need.
+ * Returns false if the append still lacks space. */
+static bool make_room_from_salvage(struct log *l)
+{
+    struct log_dir *d = l->dir;
+    bool has_room;
+
+    if (salvage_catalog_is_empty(d->shared->salvage))
+        return false;
+    mutex_lock(&d->shared->giving_way);
+    log_space_reclaim(l, give_back_if_in_use, give_back_if_in_use);
+
+    uint64_t left = log_space_shortfall_bytes(d) + STEP_BYTES_MAX, freed = 1;
+
+    mutex_lock(&l->lock);
+    left += l->room_wanted;
+    mutex_unlock(&l->lock);
+    while (!(has_room = try_make_room(l)) && left > 0 && freed > 0) {
+        freed = d->calls->give_way(d);
+        left -= MIN(left, freed);
+    }
+    mutex_unlock(&d->shared->giving_way);
+    return has_room;
+}
+
+void log_work(struct job *j)
+{
+    struct log *l = CONTAINER_OF(j, struct log, job);
+
+    for (;;) {
+        mutex_lock(&l->lock);
+        unsigned work = l->work;
+
+        l->work = 0;
+        if (work == 0)
+            l->working = false;
+        mutex_unlock(&l->lock);
+        if (work == 0)
+            break;
+        if ((work & LOG_WORK_ROOM) && log_descriptors_need_sync(l))
+            log_sync(l);
+        mutex_lock(&l->structure);
+        if (work & LOG_WORK_REPORT_OFFLINE)
+            report_offline(l);
+
+        bool lacks_space = (work & LOG_WORK_ROOM) && !log_make_room(l, false);
+
+        tend_active_segment(l, work);
+        mutex_unlock(&l->structure);
+        pass_to_upkeep(l, work);
+        lacks_space = lacks_space && !make_room_from_salvage(l);
+        if (lacks_space) /* it takes the `structure` of other logs, so ours must be free */
+            log_space_reclaim(l, give_back_if_in_use, log_make_room_or_refuse);
+    }
+    log_unref(l);
+}
