@@ -53,7 +53,7 @@ static void jump_leader_epochs(struct adopt_join *m)
             int32_t *epoch = &m->adoption.v[t].leader_epochs[p];
 
             if (*epoch < INT32_MAX / 2)
-                *epoch = MAX(*epoch + RECOVERY_EPOCH_JUMP, floor);
+                *epoch = recovery_epoch_above(floor, *epoch);
         }
     }
 }

@@ -379,7 +379,7 @@ static void jump_over_epoch(struct fsm_step *s, const struct uuid *id,
 {
     struct partition_image n = *p;
 
-    n.leader_epoch = e->leader_epoch + RECOVERY_EPOCH_JUMP;
+    n.leader_epoch = recovery_epoch_above(p->leader_epoch, e->leader_epoch);
     if (p->leader >= 0) {
         partition_store_as_recovering(s, id, e->partition, n);
         return;

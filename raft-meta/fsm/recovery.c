@@ -103,6 +103,13 @@ bool recovery_raises_epochs_of(const struct image *i, const struct partition_ima
            image_feature(i, "fluxmq.version") >= RESERVED_IDS_LEVEL;
 }
 
+int32_t recovery_epoch_above(int32_t epoch, int32_t seen)
+{
+    int32_t lacking = MAX(seen + RECOVERY_EPOCH_JUMP - epoch, 0);
+
+    return epoch + (lacking + RECOVERY_EPOCH_JUMP - 1) / RECOVERY_EPOCH_JUMP * RECOVERY_EPOCH_JUMP;
+}
+
 /* ---- voters and brokers ---- */
 
 static uint64_t replace_voters(struct recovering *r)

@@ -46,6 +46,10 @@ static inline bool partition_awaits_recovery(const struct partition_image *p)
 /* Whether the partition's epochs have jumped, and the feature level lets the state machine keep
  * them above those of lost metadata. */
 bool recovery_raises_epochs_of(const struct image *i, const struct partition_image *p);
+/* Raises `epoch` by whole margins until it is a margin above `seen`, which is at most 2^30. It
+ * keeps its remainder, which comes from the clock, so two recoveries that see one log still differ.
+ */
+int32_t recovery_epoch_above(int32_t epoch, int32_t seen);
 /* Whether the node was a lost voter, and has not registered since. */
 bool recovery_has_given_up(const struct image *i, int32_t node);
 /* Whether the partition cannot reach its min ISR until lost voters are replaced, and has no ELR. */

@@ -310,14 +310,14 @@ static void epochs_jump_over_a_log_of_another_recovery(void **state)
 
     (void)state;
     recover(&s, false);
-    start_with_epoch(&s, 1, 5 * RECOVERY_EPOCH_JUMP);
+    start_with_epoch(&s, 1, 5 * RECOVERY_EPOCH_JUMP - 7);
     report(&s, 1, 10);
     assert_int_equal(look(&s, 0), -1);
     assert_int_equal(partition_of(s.m, "t", 0)->leader_epoch, 6 * RECOVERY_EPOCH_JUMP);
     assert_int_equal(look(&s, WAIT_NS), 1);
     start_with_epoch(&s, 2, 8 * RECOVERY_EPOCH_JUMP);
     assert_int_equal(leader(&s), 1);
-    assert_int_equal(partition_of(s.m, "t", 0)->recovering_epoch, 9 * RECOVERY_EPOCH_JUMP);
+    assert_int_equal(partition_of(s.m, "t", 0)->recovering_epoch, 9 * RECOVERY_EPOCH_JUMP + 1);
     end(&s);
 }
 
