@@ -46,8 +46,8 @@ static void add_partition(struct adopted_topic *t, int32_t latest_epoch)
     t->leader_epochs[t->partition_count++] = MIN(latest_epoch, INT32_MAX - 1) + 1;
 }
 
-enum err adoption_from(struct adopted_log *logs, size_t count, struct adoption *out,
-                       struct errmsg *why)
+static enum err gather_topics(struct adopted_log *logs, size_t count, bool fills_gaps,
+                              struct adoption *out, struct errmsg *why)
 {
     struct adopted_topic *t = NULL;
 
@@ -66,6 +66,8 @@ enum err adoption_from(struct adopted_log *logs, size_t count, struct adoption *
                        t->name, id->partition);
             goto fail;
         }
+        while (fills_gaps && t->partition_count < MIN(id->partition, COMMAND_PARTITIONS_MAX))
+            add_partition(t, -1);
         if (id->partition != t->partition_count) {
             errmsg_set(why,
                        "cannot adopt topic %s: found partition %d, expected partition %d; adoption "
@@ -84,6 +86,12 @@ fail:
     return ERR_CONFIG;
 }
 
+enum err adoption_from(struct adopted_log *logs, size_t count, struct adoption *out,
+                       struct errmsg *why)
+{
+    return gather_topics(logs, count, false, out, why);
+}
+
 struct adopted_logs {
     struct adopted_log *v;
     size_t count, capacity;
@@ -100,13 +108,14 @@ static void take_log(void *ctx, struct log *l)
     all->v[all->count++] = (struct adopted_log){*log_identity(l), log_latest_epoch(l)};
 }
 
-enum err adoption_collect(struct log_manager *m, struct adoption *out, struct errmsg *why)
+enum err adoption_collect(struct log_manager *m, bool fills_gaps, struct adoption *out,
+                          struct errmsg *why)
 {
     struct adopted_logs all = {.v = NULL};
 
     log_manager_each(m, take_log, &all);
 
-    enum err e = adoption_from(all.v, all.count, out, why);
+    enum err e = gather_topics(all.v, all.count, fills_gaps, out, why);
 
     free(all.v);
     return e;

@@ -52,8 +52,9 @@ struct adoption {
 
 /* Collects the topics of all open logs. ERR_CONFIG, with the topic and what is missing, when a
  * topic has no partition 0..n-1 without gaps, or two ids: such a directory is not a whole node's.
- */
-MUST_USE enum err adoption_collect(struct log_manager *m, struct adoption *out, struct errmsg *why);
+ * With `fills_gaps`, a missing partition begins empty instead. */
+MUST_USE enum err adoption_collect(struct log_manager *m, bool fills_gaps, struct adoption *out,
+                                   struct errmsg *why);
 /* The same without a log manager; for tests. Sorts `logs`. */
 MUST_USE enum err adoption_from(struct adopted_log *logs, size_t count, struct adoption *out,
                                 struct errmsg *why);

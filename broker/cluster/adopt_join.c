@@ -61,8 +61,13 @@ static void jump_leader_epochs(struct adopt_join *m)
 static enum err read_adoption(struct adopt_join *m, struct errmsg *why)
 {
     const struct config *c = m->node->config;
-    enum err e = adoption_collect(m->node->logs, &m->adoption, why);
+    struct image *image = image_slot_acquire(&m->node->images);
+    /* After a recovery, other brokers may have the missing partitions, and keep them for salvage.
+     */
+    bool is_recovered = raft_id_generation(image_next_raft_id(image)) > 0;
+    enum err e = adoption_collect(m->node->logs, is_recovered, &m->adoption, why);
 
+    image_unref(image);
     if (e != ERR_NONE)
         return e;
     m->adoption_read = true;

@@ -172,10 +172,13 @@ def test_repair_beside_a_running_broker(fluxmq, text):
         c.start()
         c.create("bad-sector", replicas=[[1]])
         c.create("t", replicas=[[2]])
+        c.create("spread", replicas=[[2], [1]])
+        patiently((data(c.nodes[1]) / "spread-1" / "partition.metadata").exists, PATIENCE)
         write(c, "t", b"a")
         c.kill(1)
         damage_metadata(c.nodes[1], text)
         repair(c.nodes[1])
+        c.nodes[1].properties["adopt.log.dirs"] = "true"
         c.launch([1])
         wait_for_log(c.nodes[2], "restarts to load the recovered metadata")
         c.wait_members()
@@ -183,7 +186,7 @@ def test_repair_beside_a_running_broker(fluxmq, text):
         check(strays(c.nodes[2], "t"), "the broker keeps the topic that the repair has discarded")
         c.kill(1)
         c.start([1])
-        check([t.name for t in c.metadata(by=1).topics] == ["after"], "the repaired voter starts again")
+        check({("after", 0), ("spread", 1)} <= set(c.partitions(by=1)), "the voter has adopted its part of a topic")
 
 
 def test_interrupted_repair(fluxmq):
