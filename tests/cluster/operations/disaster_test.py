@@ -282,6 +282,10 @@ def test_returning(fluxmq, old=None):
         for i in (2, 3):
             add_voter(c, i)
         wait_for_voters(c, [1, 2, 3])
+        patiently(lambda: "salvage" in run(fluxmq, "status", "-b", c.bootstrap)[1], PATIENCE, pause=0.1)
+        check(admin(c.nodes[1], "salvage export t").count('"lost"') == 1, "the old voters' record can be salvaged")
+        admin(c.nodes[1], "salvage drop --all --yes")
+        patiently(lambda: run(fluxmq, "status", "-b", c.bootstrap)[0] == 0, PATIENCE, pause=0.1)
         c.kill(1)
         write(c, "t", b"b")
         c.create("after", replicas=[[2, 3]])
