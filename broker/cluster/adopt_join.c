@@ -76,8 +76,7 @@ static enum err read_adoption(struct adopt_join *m, struct errmsg *why)
         return e;
     if (e == ERR_NOT_FOUND) /* the logs are not Kafka's, so their metadata is lost */
         jump_leader_epochs(m);
-    if (m->adoption.count > 0)
-        id_keeper_on_adoption(m->ids);
+    id_keeper_on_adoption(m->ids);
     return adoption_read_offsets(&m->adoption, m->node->env, c->log_dirs, c->log_dir_count, why);
 }
 
