@@ -93,6 +93,15 @@ static void end_adoption(struct adopt_join *m)
     adoption_deinit(&m->adoption);
 }
 
+static void warn_of_other_brokers(struct adopt_join *m, const MetaCreateTopics *c)
+{
+    for (size_t i = 0; i < c->n_topics; i++)
+        log_warn(m->node->logger, "node",
+                 "--adopt-log-dirs: topic %s gets %zu partitions, all on this node alone. If other "
+                 "brokers had partitions or replicas of it, `fluxmq salvage list` shows them",
+                 c->topics[i]->name, c->topics[i]->n_manual);
+}
+
 /* Proposes the next topics, then the next offsets; false when all have been adopted. */
 static bool adopt_some(struct adopt_join *m)
 {
@@ -102,6 +111,8 @@ static bool adopt_some(struct adopt_join *m)
     enum err e =
         adopt_topics(&m->adoption, image, m->node->config->node_id, &m->adopted, &command, &why);
 
+    if (command != NULL && image_broker_count(image) > 1)
+        warn_of_other_brokers(m, command->create_topics);
     image_unref(image);
     if (e != ERR_NONE) {
         m->on_failed(m, e, why.text);

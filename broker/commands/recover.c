@@ -128,12 +128,56 @@ static void print_newer_log(const struct voter_recovery *r, FILE *out)
     struct raft_files_report present;
     struct errmsg ignored;
 
-    if (r->backup != NULL && raft_files_check(&o, &present, &ignored) == ERR_NONE &&
-        MAX(present.last_index, present.snapshot_index) > image_index(r->base.image))
+    if (r->backup == NULL || raft_files_check(&o, &present, &ignored) != ERR_NONE || !present.any)
+        return;
+    /* A recovery has raised the index, so the two indexes do not say which metadata is newer. */
+    if (raft_rebuild_noted_generation(r->env, r->raft_dir) >
+        raft_id_generation(image_next_raft_id(r->base.image)))
+        fputs("  The metadata of an earlier recovery in this directory, with all changes since "
+              "then.\n",
+              out);
+    else if (MAX(present.last_index, present.snapshot_index) > image_index(r->base.image))
         fprintf(out,
                 "  The newer metadata in this directory, up to index %" PRIu64 ". To keep it, run "
                 "`fluxmq repair --sole-voter` instead.\n",
                 MAX(present.last_index, present.snapshot_index));
+}
+
+struct inner_directories {
+    const char *parent;
+    FILE *out;
+};
+
+static void warn_of_inner_directory(void *ctx, const struct dir_entry *e)
+{
+    const struct inner_directories *d = ctx;
+    char path[PATH_MAX];
+
+    (void)snprintf(path, sizeof path, "%s/%s/meta.properties", d->parent, e->name);
+    if (access(path, F_OK) == 0)
+        fprintf(d->out,
+                "Warning: %s/%s is a data directory. You may have named its parent by mistake.\n",
+                d->parent, e->name);
+}
+
+/* The command does not know the node's file, and the operator may have changed it on purpose. */
+static void print_directory(const struct voter_recovery *r, FILE *out)
+{
+    const struct broker_image *b = image_broker(r->base.image, r->meta.node_id);
+    struct inner_directories inner = {r->directory, out};
+    struct errmsg ignored;
+
+    fprintf(
+        out,
+        "%s must be the node's metadata.log.dir, which by default is the first of its log.dirs.\n",
+        r->directory);
+    if (b != NULL && broker_has_directory(b, &r->meta.directory_id) &&
+        !uuid_eq(&b->metadata_directory, &r->meta.directory_id))
+        fprintf(
+            out,
+            "Warning: at the time of the backup, node %d kept its metadata in another directory.\n",
+            b->id);
+    (void)!dir_list(r->env, r->directory, warn_of_inner_directory, &inner, &ignored);
 }
 
 void cli_recover_print_plan(const struct voter_recovery *r, FILE *out)
@@ -163,6 +207,8 @@ void cli_recover_print_plan(const struct voter_recovery *r, FILE *out)
     print_newer_log(r, out);
     print_partitions_at_risk(r, out);
     print_transactions(r->base.image, out);
+    if (r->backup != NULL)
+        print_directory(r, out);
     if (r->result.clock_is_behind)
         fputs("Warning: this machine's clock shows a time before the metadata was written. Correct "
               "the "

@@ -46,8 +46,8 @@ static struct str explain(struct admin *a, const struct plan *plan, enum plan_pr
                             partitions, f->partition->replicas.n);
     case PLAN_NO_LEADER:
         return admin_printf(a,
-                            "partition %s has no leader to copy from; start its replicas or "
-                            "delete the topic",
+                            "partition %s has no leader to copy from; start its replicas, run "
+                            "`fluxmq partition elect --unclean`, or delete the topic",
                             partitions);
     case PLAN_REPLICA_DOWN:
         return admin_printf(a,

@@ -182,6 +182,8 @@ def test_repair_beside_a_running_broker(fluxmq, text):
         c.launch([1])
         wait_for_log(c.nodes[2], "restarts to load the recovered metadata")
         c.wait_members()
+        if text == b"bad-sector":  # otherwise the voter has forgotten the other broker
+            wait_for_log(c.nodes[1], "topic spread gets 2 partitions, all on this node alone")
         c.create("after", replicas=[[1, 2]])
         check(strays(c.nodes[2], "t"), "the broker keeps the topic that the repair has discarded")
         c.kill(1)
@@ -224,3 +226,18 @@ def test_ids_after_repeated_restores(fluxmq):
             ids = take_ids(c, f"restore{n}_")
             check(not ids & used, f"restore {n + 1} uses no id twice", ids & used)
             used |= ids
+
+
+def test_plan_questions_the_directory(fluxmq):
+    with Cluster(nodes=1, fluxmq=fluxmq, properties=FAST) as c:
+        node, backup = c.nodes[1], Path(c.nodes[1].dir, "backup")
+        node.log_dirs.append(f"{node.dir}/second")
+        c.start()
+        admin(node, f"metadata backup {backup}")
+        c.stop(1)
+        text = run(fluxmq, "metadata", "restore", backup, data(node), "--yes")[1]
+        check("is now the only voter" in text and "Warning" not in text, "the right directory has no warning", text)
+        for directory, expected in ((node.dir, "its parent by mistake"), (node.log_dirs[1], "in another directory"),
+                                    (data(node), "an earlier recovery in this directory")):
+            text = run(fluxmq, "metadata", "restore", backup, directory, "--node-id", 1)[1]
+            check(expected in text, f"the plan says '{expected}'", text)

@@ -352,7 +352,7 @@ def take_back(c, node, stray, topic):
         if file.name != "partition.metadata":
             file.unlink()
     for file in stray.iterdir():
-        if file.name != "partition.metadata":
+        if file.name not in ("partition.metadata", "fluxmq-salvage"):
             shutil.copy(file, directory)
     c.start([node])
 
