@@ -178,6 +178,7 @@ static const char *const expected_of_rescues[] = {
     "rescue: blackout",
     "rescue: unclean election",
     "rescue: partition moved",
+    "rescue: topic deleted",
     "rescue: link created",
     "rescue: records only in salvage",
     "rescue: records only in a stray directory",

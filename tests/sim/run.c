@@ -249,7 +249,7 @@ static void draw_disasters(struct plan *p)
     p->disasters = draw_chance(&x, 11) && p->seed > 100 && !p->has_link ? count : 0;
     p->rescue_kinds = 1u << RESCUE_RESTORE;
     for (int i = 0; i < RESCUE_KIND_COUNT; i++)
-        if (draw_chance(&x, i >= RESCUE_LINK ? 35 : 60))
+        if (draw_chance(&x, i == RESCUE_LEVEL_13 ? 20 : i >= RESCUE_LINK ? 35 : 60))
             p->rescue_kinds |= 1u << i;
 }
 

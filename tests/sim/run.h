@@ -167,7 +167,9 @@ const char *link_kind_name(enum link_kind k);
     X(LATE_NODES, "nodes that return late")                                                        \
     X(INTERRUPTIONS, "interrupted recoveries")                                                     \
     X(NAME_SERVER, "a failing name server")                                                        \
-    X(QUOTAS, "used-up disk quotas")
+    X(QUOTAS, "used-up disk quotas")                                                               \
+    X(RECREATE, "a topic that is deleted and created again")                                       \
+    X(LEVEL_13, "fluxmq.version 13")
 
 enum rescue_kind {
 #define RESCUE_KIND_ENUM_(name, text) RESCUE_##name,

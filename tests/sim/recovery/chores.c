@@ -6,6 +6,8 @@
 #include "meta_snapshot.pb-c.h"
 #include "protocol/wire/own_tags.h"
 #include "raft-meta/fsm/backup_file.h"
+#include "tests/sim/recovery/last_copy.h"
+#include "tests/sim/recovery/rescue_clients.h"
 
 /* ---- backups ---- */
 
@@ -89,6 +91,25 @@ static void create_topic(struct rescue *r, int site, struct site_topic *t)
     }
     r->admin->site = HOME;
     t->is_used = true;
+}
+
+void chores_recreate_topic(struct rescue *r)
+{
+    struct site_topic *t = &r->w.topics[AGAIN];
+    uint64_t since = sim_now(r->w.sim);
+
+    if (site_topic_image(&r->w, HOME, t) != NULL) {
+        t->is_used = false;
+        rescue_clients_await_steps(r); /* no write is under way afterwards */
+        last_copy_on_deletion(r, &t->id[HOME]);
+        rescue_count(r, "topic deleted");
+    }
+    while (site_topic_image(&r->w, HOME, t) != NULL) {
+        int code = site_delete_topic(r->admin, t);
+
+        sites_wait(&r->w, since, "rescue", "%s cannot be deleted: %d", t->name, code);
+    }
+    create_topic(r, HOME, t);
 }
 
 static void grow(struct rescue *r)

@@ -8,6 +8,8 @@
 void chores_set_up(struct rescue *r);
 /* Takes backups, and changes what they hold. Any of that may fail. */
 void chores_do_some(struct rescue *r, int count);
+/* Deletes the topic AGAIN of the settled cluster, if it exists, and creates it. */
+void chores_recreate_topic(struct rescue *r);
 /* Asks the node for a backup, as `fluxmq metadata backup` does. Node 0 is any node. */
 bool chores_back_up(struct rescue *r, int node, bool allow_stale);
 /* Asks once for an unclean election in each partition that has no leader. */

@@ -174,7 +174,7 @@ static void restore(struct rescue *r)
         rescue_count(r, "new voter lost");
         last_copy_lose_disks(r, 1u << node);
         last_copy_promise(r, 0, 0);
-        repairs_restore(r, node, backup);
+        repairs_restore(r, node, rescue_chance(r, 0.6) ? backup : choose_backup(r));
         since = start_new_voter(r, node);
     }
     start_the_rest(r, since);
@@ -240,7 +240,8 @@ static void black_out(struct rescue *r)
         victims = rescue_chance(r, 0.5) ? r->nodes : rescue_dispensable_nodes(r);
     }
     last_copy_cut_power(r, victims & ~stopped);
-    last_copy_promise(r, stopped, ALL_TOPICS);
+    /* Below level 14, a topic that allows unclean elections waits only after a recovery. */
+    last_copy_promise(r, stopped, rescue_has(r, RESCUE_LEVEL_13) ? ~(1u << RISKY) : ALL_TOPICS);
     if (rescue_chance(r, 0.7))
         start_nodes(r, r->nodes & ~stopped);
     start_the_rest(r, since);

@@ -78,9 +78,12 @@ static void scan_directory(struct disk_scan *s, const struct entry *directory)
     for (size_t i = 0; i < directory->inode->now_count; i++) {
         const struct entry *e = &directory->inode->now[i];
         size_t size = (size_t)e->inode->size;
+        bool is_begun = ends_with(e->name, SALVAGE_BEGUN_SUFFIX);
 
-        if (!ends_with(e->name, ".log") && !ends_with(e->name, ".log.swap"))
+        if (!ends_with(e->name, ".log") && !ends_with(e->name, ".log.swap") && !is_begun)
             continue;
+        /* A salvage entry may share a file with its log, and owns only the end of that file. */
+        first.offset = is_begun ? 0 : strtoll(e->name, NULL, 10);
 
         uint8_t *bytes = xmalloc(size + 1);
 
@@ -113,7 +116,7 @@ static void read_entries(struct env *env, void *arg)
 
     for (size_t i = 0; i < x->count; i++) {
         const struct salvage_entry *e = &x->entries[i];
-        struct record_copy first = {.offset = e->manifest.start_offset, .place = place_of(e->name)};
+        struct record_copy first = {.place = place_of(e->name)};
         struct salvage_page page = {.is_last = false};
         char path[sizeof DATA_DIRECTORY + sizeof e->name];
         struct errmsg why;

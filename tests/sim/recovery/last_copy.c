@@ -11,6 +11,7 @@
 
 struct record_fate {
     bool is_acknowledged, is_excused;
+    struct uuid topic_id;
     uint32_t next_record;            /* the first record that was made after the acknowledgement */
     int64_t offset;                  /* where it was acknowledged, or else last seen */
     unsigned synced_on, promised_by; /* nodes */
@@ -29,7 +30,6 @@ struct last_copy {
     uint32_t count;
     struct hole *holes;
     size_t hole_count;
-    struct uuid promised_ids[SITE_TOPICS];
 };
 
 struct last_copy *last_copy_new(void)
@@ -59,9 +59,17 @@ void last_copy_on_acknowledged(struct site_client *a, const struct site_batch *b
 
     for (int32_t i = 0; i < b->count; i++) {
         f[i].is_acknowledged = true;
+        f[i].topic_id = b->topic->id[a->site];
         f[i].next_record = a->w->record_count;
         f[i].offset = b->offset + i;
     }
+}
+
+void last_copy_on_deletion(struct rescue *r, const struct uuid *topic_id)
+{
+    for (uint32_t i = 1; i < r->w.record_count; i++)
+        if (uuid_eq(&fates_of(r)[i].topic_id, topic_id))
+            fates_of(r)[i].is_acknowledged = false;
 }
 
 static struct record_fate *note_offset(struct rescue *r, uint32_t record, int64_t offset)
@@ -135,8 +143,6 @@ void last_copy_promise(struct rescue *r, unsigned nodes, unsigned topics)
     for (uint32_t i = 1; i < r->w.record_count; i++)
         fates_of(r)[i].promised_by =
             (topics & 1u << r->w.records[i].topic) != 0 ? holders[i] & nodes : 0;
-    for (int i = 0; i < SITE_TOPICS; i++)
-        r->copies->promised_ids[i] = r->w.topics[i].id[HOME];
     free(holders);
 }
 
@@ -271,7 +277,7 @@ static bool is_promised(struct rescue *r, uint32_t record)
     const struct site_topic *t = &r->w.topics[x->topic];
     const struct partition_image *p = site_partition_image(&r->w, HOME, t, x->partition);
 
-    if (p == NULL || !uuid_eq(&t->id[HOME], &r->copies->promised_ids[x->topic]))
+    if (p == NULL || !uuid_eq(&t->id[HOME], &fates_of(r)[record].topic_id))
         return false;
     EACH_NODE (node, fates_of(r)[record].promised_by)
         if (replica_directory(p, node) != NULL)

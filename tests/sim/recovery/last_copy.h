@@ -16,6 +16,8 @@ struct last_copy *last_copy_new(void);
 void last_copy_on_acknowledged(struct site_client *a, const struct site_batch *b,
                                uint32_t first_record);
 void last_copy_on_ready(struct rescue *r, const struct machine *m);
+/* The operator gives up all that the topic has acknowledged so far. */
+void last_copy_on_deletion(struct rescue *r, const struct uuid *topic_id);
 /* The node has stopped cleanly. Until the next audit, no power failure excuses what it holds now.
  */
 void last_copy_on_synced(struct rescue *r, int node);

@@ -1,5 +1,6 @@
 #include "tests/sim/recovery/rescue.h"
 
+#include "broker/context/features.h"
 #include "tests/sim/recovery/chores.h"
 #include "tests/sim/recovery/disasters.h"
 #include "tests/sim/recovery/last_copy.h"
@@ -152,6 +153,7 @@ static void watch(void *arg)
 
 static void make_site(struct rescue *r, int site, int nodes, int voters)
 {
+    static const struct supported_feature level_13[] = {{"fluxmq.version", 1, 13}};
     struct sites *w = &r->w;
     struct run *run = &w->sites[site].run;
     const char *wait = "unclean.recovery.wait.ms=" TEXT(RECOVERY_WAIT_MS);
@@ -184,6 +186,7 @@ static void make_site(struct rescue *r, int site, int nodes, int voters)
                                     .disk_bytes = INT64_C(2) << 30,
                                     .sync_ns_max = SIM_MS(5),
                                     .real_write_back = node % 2 == 1,
+                                    .features = rescue_has(r, RESCUE_LEVEL_13) ? level_13 : NULL,
                                     .overrides = overrides,
                                     .override_count = (int)ARRAY_COUNT(overrides) -
                                                       (voters == 1 || node > voters)};
@@ -191,6 +194,7 @@ static void make_site(struct rescue *r, int site, int nodes, int voters)
         run->machines[node - 1] = machine_new(w->sim, &o);
         machine_set_wall_skew_ms(run->machines[node - 1], w->wall_skew_ms);
         machine_start(run->machines[node - 1]);
+        machine_upgrade(run->machines[node - 1]); /* the cluster keeps its first level */
     }
 }
 
@@ -219,6 +223,8 @@ static void run_phases(void *arg)
     chores_set_up(r);
     rescue_clients_begin(r);
     for (int i = 0; i < r->w.run->plan.disasters; i++) {
+        if (rescue_has(r, RESCUE_RECREATE) && rescue_chance(r, 0.6))
+            chores_recreate_topic(r);
         chores_do_some(r, 2 + rescue_below(r, 5));
         disaster_strike(r);
         chores_settle(r);
@@ -243,7 +249,7 @@ void rescue_run(struct run *run)
     for (struct site_topic *t = r->w.topics; t < r->w.topics + SITE_TOPICS; t++)
         t->has_lost[HOME] = t->has_lost[PARTNER] = true;
     r->copies = last_copy_new();
-    r->ids = unique_ids_new(run->sim);
+    r->ids = unique_ids_new(run->sim, !rescue_has(r, RESCUE_LEVEL_13));
     sim_count(run->sim, RESCUE_RUN);
     sites_drive(&r->w, run_phases, r);
 }

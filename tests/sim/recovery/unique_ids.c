@@ -11,15 +11,17 @@ struct id_use {
 
 struct unique_ids {
     struct sim *sim;
+    bool has_level_14;
     struct id_use *v;
     size_t count;
 };
 
-struct unique_ids *unique_ids_new(struct sim *s)
+struct unique_ids *unique_ids_new(struct sim *s, bool has_level_14)
 {
     struct unique_ids *u = xcalloc(1, sizeof *u);
 
     u->sim = s;
+    u->has_level_14 = has_level_14;
     return u;
 }
 
@@ -67,6 +69,8 @@ void unique_ids_check_schema(struct unique_ids *u, struct str context, int32_t i
 {
     char text[TEXT_SIZE], meaning[TEXT_SIZE];
 
+    if (!u->has_level_14)
+        return;
     snprintf(text, sizeof text, "schema id %d of context %.*s", id, STR_ARG(context));
     snprintf(meaning, sizeof meaning, "shape %lld", (long long)shape);
     check_meaning(u, "schema-id", use_of(u, text), meaning);
@@ -88,7 +92,7 @@ static void check_partition(struct unique_ids *u, const struct image *i,
     const struct partition_image *p = topic_partition(t, partition);
     char id[UUID_TEXT_SIZE], text[TEXT_SIZE];
 
-    if (p->leader < 0)
+    if (p->leader < 0 || !u->has_level_14)
         return;
     uuid_format(&t->id, id);
     snprintf(text, sizeof text, "leader epoch %d of %.*s-%d (%s)", p->leader_epoch,

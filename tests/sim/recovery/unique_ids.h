@@ -14,7 +14,8 @@
 
 struct unique_ids;
 
-struct unique_ids *unique_ids_new(struct sim *s);
+/* Schema ids and leader epochs are promised only from fluxmq.version 14. */
+struct unique_ids *unique_ids_new(struct sim *s, bool has_level_14);
 /* `transactional_id` may be NULL. */
 void unique_ids_check_producer(struct unique_ids *u, const char *transactional_id, int64_t id,
                                int16_t epoch);

@@ -353,7 +353,7 @@ void machine_start(struct machine *m)
     m->exit_reason[0] = '\0';
     net_power(m->net, m->o.number, true);
     i->machine = m;
-    i->features = m->o.outdated ? older_features : NULL;
+    i->features = m->o.outdated ? older_features : m->o.features;
     i->started = sim_now(m->sim);
     i->process = process_new(m->sim, m->o.number, m->name);
     process_on_death(i->process, on_death, i);
@@ -380,11 +380,12 @@ void machine_set_founding_wait(struct machine *m, int ms)
 void machine_upgrade(struct machine *m)
 {
     m->o.outdated = false;
+    m->o.features = NULL;
 }
 
 bool machine_is_outdated(const struct machine *m)
 {
-    return m->now != NULL && m->now->features != NULL;
+    return m->now != NULL && m->now->features == older_features;
 }
 
 struct node *machine_node(const struct machine *m)

@@ -32,8 +32,9 @@ struct machine_options {
     size_t piece_bytes;           /* of the snapshots that it sends to observers; 0: the default */
     const char *const *overrides; /* "key=value" for the node's configuration, besides its own */
     int override_count;
-    struct ballots *ballots; /* of the cluster (raft_disk_sim.h); may be NULL */
-    bool outdated;           /* it runs older software until machine_upgrade() */
+    struct ballots *ballots;                  /* of the cluster (raft_disk_sim.h); may be NULL */
+    bool outdated;                            /* it runs older software until machine_upgrade() */
+    const struct supported_feature *features; /* what it offers until then; NULL: all */
 };
 
 struct machine *machine_new(struct sim *s, const struct machine_options *o);
