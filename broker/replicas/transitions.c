@@ -296,6 +296,8 @@ static void follow_partition(struct node *n, const struct transition *x,
         (void)snprintf(id.topic, sizeof id.topic, "%.*s", STR_ARG(t->name));
         if (is_on_failed_disk(n, p, is_new, &id))
             return;
+        if (partition_awaits_recovery(p))
+            log_manager_take_back(n->logs, &id);
 
         enum err e = log_manager_create(n->logs, &id, &rules->settings.log, &l, &why);
 
@@ -480,9 +482,8 @@ static void carry_out(struct node *n, const struct transition *x)
         config_cleaner(n->config, x->after, &cleaner);
         log_manager_configure_cleaner(n->logs, &cleaner);
         log_manager_salvage_configure(
-            n->logs, cleaner.is_paused
-                         ? -1
-                         : config_number(n->config, x->after, "log.salvage.retention.ms"));
+            n->logs, config_number(n->config, x->after, "log.salvage.retention.ms"),
+            cleaner.is_paused);
         if (cleaner.is_paused)
             log_warn(n->logger, "node",
                      "log.cleanup.paused is true, so retention and compaction free no disk space. "

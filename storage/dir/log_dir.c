@@ -700,7 +700,8 @@ static enum err take_name(struct log_manager *m, struct log_dir *d, const struct
 /* Without one its records are in doubt after a crash, and the next start says so. */
 static void witness(struct log *l)
 {
-    struct published_entry e = {.topic_id = l->id.topic_id, .partition = l->id.partition};
+    struct published_entry e = {
+        .topic_id = l->id.topic_id, .partition = l->id.partition, .end_offset = log_end_offset(l)};
     struct errmsg why = {""};
 
     if (l->dir->published != NULL &&
@@ -743,6 +744,39 @@ enum err log_manager_create(struct log_manager *m, const struct log_identity *id
     l->name_change = atomic_fetch_add(&d->names_changed, 1) + 1;
     *out = log_ref(l);
     log_manager_insert(m, l);
+    return ERR_NONE;
+}
+
+enum err log_dir_reopen_stray(struct log_dir *d, const struct log_identity *id,
+                              const struct salvage_entry *stray, struct errmsg *why)
+{
+    struct log *l = log_new(d, id, &d->manager->options.default_config);
+    char path[LOG_PATH_MAX];
+    enum err e = forget_elsewhere(d->manager, d, id, why);
+
+    (void)log_dir_path(d, stray->name, path);
+    if (e == ERR_NONE)
+        e = forget_deleted(d, id, why);
+    if (e == ERR_NONE)
+        e = disk_rename(d->env, path, l->folder, why);
+    if (e != ERR_NONE) {
+        log_unref(l);
+        return e;
+    }
+    log_path(l, FILE_SALVAGE, path);
+    (void)!disk_unlink(d->env, path, why);
+    l->name_change = atomic_fetch_add(&d->names_changed, 1) + 1;
+    log_recover(l, stray->manifest.synced_offset, stray->manifest.start_offset);
+    l->reached = stray->manifest.end_offset;
+    mutex_lock(&l->lock);
+    l->metadata_dirty = l->directory_dirty = true;
+    mutex_unlock(&l->lock);
+    log_failed(l, log_dir_sync_names(d, l->name_change, why), why); /* D3 */
+    witness(l);
+    log_manager_insert(d->manager, l);
+    log_dir_start_moved(d);
+    if (!log_descriptors_keep_recovered(l))
+        log_close_files(l);
     return ERR_NONE;
 }
 

@@ -31,7 +31,8 @@ void log_dir_find_salvage(struct log_dir *d, const char *name)
     /* A directory that cannot be listed may hold records, so it is an entry too. */
     if (salvage_describe(d->env, path, &e, &why) != ERR_NONE)
         log_warn(d->logger, "storage", "%s", why.text);
-    else if (e.size_bytes == 0 || e.manifest.start_offset == e.manifest.end_offset)
+    else if ((e.size_bytes == 0 && e.manifest.segment_bytes == 0) ||
+             e.manifest.start_offset == e.manifest.end_offset)
         return;
     e.dir_index = d->index;
     salvage_catalog_add(d->shared->salvage, &e);
@@ -49,6 +50,8 @@ void log_note_stray(struct log *l)
     if (log_offline_reason(l) != NULL) {
         m.end_offset = -1;
         m.last_epoch = -1;
+    } else {
+        m.segment_bytes = log_size_bytes(l);
     }
     if (o->stray_cause != NULL)
         m.cause = o->stray_cause(o->ctx, &m);
@@ -57,6 +60,42 @@ void log_note_stray(struct log *l)
         (void)!disk_unlink(l->env, path, &why);
     else if (salvage_manifest_write(l->env, l->folder, &m, false, &why) != ERR_NONE)
         log_warn(l->logger, "storage", "%s", why.text);
+}
+
+/* The stray of the highest leader epoch is the best. */
+static int64_t rank_for_taking_back(const void *ctx, const struct salvage_entry *e)
+{
+    const struct log_identity *id = ctx;
+    const struct salvage_manifest *m = &e->manifest;
+
+    if (m->cause != SALVAGE_STRAY || m->partition != id->partition || m->end_offset < 0 ||
+        !uuid_eq(&m->topic_id, &id->topic_id) || strcmp(m->topic, id->topic) != 0 ||
+        e->size_bytes < (uint64_t)m->segment_bytes)
+        return -1;
+    return (int64_t)INT32_MAX - m->last_epoch;
+}
+
+void log_manager_take_back(struct log_manager *m, const struct log_identity *id)
+{
+    struct log *l = log_manager_find(m, &id->topic_id, id->partition);
+    struct salvage_entry e;
+    struct errmsg why = {""};
+
+    if (l != NULL) {
+        log_unref(l);
+        return;
+    }
+    if (!salvage_catalog_claim_lowest(m->shared.salvage, rank_for_taking_back, id, &e))
+        return;
+    if (log_dir_reopen_stray(&m->dirs[e.dir_index], id, &e, &why) != ERR_NONE) {
+        log_warn(m->logger, "storage", "%s stays a stray: %s", e.name, why.text);
+        salvage_catalog_release(m->shared.salvage, &e);
+        return;
+    }
+    salvage_catalog_remove(m->shared.salvage, &e);
+    log_info(m->logger, "storage",
+             "%s is a replica again, because the recovered metadata assigns %s-%d to this node",
+             e.name, id->topic, id->partition);
 }
 
 /* ---- reading ---- */
@@ -196,8 +235,8 @@ void log_dir_salvage_tick(struct log_dir *d)
 
 /* ---- the metadata and the clock ---- */
 
-/* The entry's time begins again, because only now is the operator asked to act. */
-static void mark_as_stray(struct log_manager *m, const char *id)
+/* Gives the entry its whole time again. */
+static void renew(struct log_manager *m, const char *id, bool becomes_stray)
 {
     char path[LOG_PATH_MAX];
     struct salvage_entry e;
@@ -205,10 +244,12 @@ static void mark_as_stray(struct log_manager *m, const char *id)
 
     if (salvage_catalog_claim(m->shared.salvage, id, &e) != ERR_NONE)
         return;
-    e.manifest.cause = SALVAGE_STRAY;
-    e.manifest.created_unix_ms = env_unix_ms(m->env);
+    if (becomes_stray)
+        e.manifest.cause = SALVAGE_STRAY;
+    e.manifest.renewed_unix_ms = env_unix_ms(m->env);
     entry_path(m, &e, path);
-    if (salvage_manifest_write(m->env, path, &e.manifest, false, &why) != ERR_NONE)
+    /* As in log_note_stray(), thousands of entries may become strays at once. */
+    if (salvage_manifest_write(m->env, path, &e.manifest, !becomes_stray, &why) != ERR_NONE)
         log_warn(m->logger, "storage", "%s", why.text);
     salvage_catalog_release(m->shared.salvage, &e);
 }
@@ -226,16 +267,16 @@ void log_manager_salvage_review(struct log_manager *m,
         if (r == SALVAGE_TOPIC_DELETED)
             try_delete(m, e.id, "with its topic");
         else if (r == SALVAGE_MAY_BE_LAST_COPY)
-            mark_as_stray(m, e.id);
+            renew(m, e.id, true);
     }
 }
 
-void log_manager_salvage_configure(struct log_manager *m, int64_t retention_ms)
+void log_manager_salvage_configure(struct log_manager *m, int64_t retention_ms, bool is_paused)
 {
-    salvage_catalog_set_retention(m->shared.salvage, retention_ms);
+    salvage_catalog_set_retention(m->shared.salvage, retention_ms, is_paused);
 }
 
-/* Returns true if it had to read a segment. */
+/* Returns true if it had to read a segment or to sync. */
 static bool look_after(struct log_manager *m, struct salvage_entry *e, int64_t now_ms)
 {
     bool measures = e->manifest.end_offset < 0 && !e->is_measured;
@@ -253,6 +294,10 @@ static bool look_after(struct log_manager *m, struct salvage_entry *e, int64_t n
             salvage_catalog_remove(m->shared.salvage, e);
     } else if (e->expires_unix_ms >= 0 && e->expires_unix_ms <= now_ms) {
         try_delete(m, e->id, "because it is older than log.salvage.retention.ms");
+    } else if (salvage_catalog_is_paused(m->shared.salvage) && e->manifest.cause != SALVAGE_FOUND &&
+               now_ms - SALVAGE_GRACE_MS > e->manifest.renewed_unix_ms) {
+        renew(m, e->id, false); /* so that a start does not count the pause as age */
+        return true;
     }
     return measures;
 }
@@ -271,7 +316,7 @@ void log_manager_salvage_upkeep(struct log_manager *m)
             return;
         }
         memcpy(m->salvage_cursor, e.id, sizeof e.id);
-        /* Checkpoints and retention share this job, so it reads at most one segment. */
+        /* Checkpoints and retention share this job, so it does one slow step at most. */
         if (atomic_load(&m->dirs[e.dir_index].offline) == NULL && look_after(m, &e, now_ms))
             return;
     }

@@ -23,8 +23,13 @@ MUST_USE enum err log_manager_salvage_read(struct log_manager *m, const char *id
 MUST_USE enum err log_manager_salvage_drop(struct log_manager *m, const char *id,
                                            struct errmsg *why);
 
-/* Entries expire `retention_ms` after they were made. With -1, as at the start, they do not. */
-void log_manager_salvage_configure(struct log_manager *m, int64_t retention_ms);
+/* Entries expire `retention_ms` after they were made, or after the last pause. With -1, as at the
+ * start, they do not. */
+void log_manager_salvage_configure(struct log_manager *m, int64_t retention_ms, bool is_paused);
+
+/* [pool] If the node has no log of this partition but a stray of it, the stray becomes its log
+ * again. The partition must have no ISR and no ELR, because the stray may lack records. */
+void log_manager_take_back(struct log_manager *m, const struct log_identity *id);
 
 enum salvage_review {
     SALVAGE_UNCHANGED,

@@ -184,6 +184,9 @@ void log_manager_unlist(struct log_manager *m, struct log *l) REQUIRES(m->lock);
 /* Renames a folder out of the way, to be removed after file.delete.delay.ms. */
 void log_dir_set_folder_aside(struct log_dir *d, const char *folder, const char *suffix,
                               int64_t delay_ms);
+/* Gives a stray the name of its partition, and recovers it as a log. [pool] */
+MUST_USE enum err log_dir_reopen_stray(struct log_dir *d, const struct log_identity *id,
+                                       const struct salvage_entry *stray, struct errmsg *why);
 /* The tree is removed by the clock, after `delay_ms`. */
 void log_manager_remove_later(struct log_manager *m, const char *path, int64_t delay_ms);
 /* Starts to remove the trees that are due, without waiting for the clock. No lock is held. */

@@ -88,6 +88,7 @@ static enum err add_segment(struct salvaging *x, struct segment *s, struct errms
     if (e == ERR_NONE) {
         x->entry.manifest.start_offset = offset;
         x->entry.size_bytes += v.size_bytes - position;
+        x->entry.manifest.segment_bytes += (int64_t)(v.size_bytes - position);
     }
     text_deinit(&path);
     segment_view_drop(&v);
@@ -260,6 +261,8 @@ struct salvage_manifest log_salvage_manifest(struct log *l, enum salvage_cause c
     };
 
     m.last_epoch = log_latest_epoch(l);
+    m.renewed_unix_ms = m.created_unix_ms;
+    m.synced_offset = l->recovery_point;
     (void)snprintf(m.topic, sizeof m.topic, "%s", l->id.topic);
     return m;
 }

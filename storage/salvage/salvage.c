@@ -34,6 +34,8 @@ static void format(struct text *t, const struct salvage_manifest *m)
              "\ncreated_ms: %" PRId64 "\n",
              m->topic, m->partition, id, salvage_cause_name(m->cause), m->cause_epoch,
              m->last_epoch, m->start_offset, m->end_offset, m->created_unix_ms);
+    text_add(t, "renewed_ms: %" PRId64 "\nsynced_offset: %" PRId64 "\nsegment_bytes: %" PRId64 "\n",
+             m->renewed_unix_ms, m->synced_offset, m->segment_bytes);
     text_add(t, "crc: %08x\n", crc32c(0, (const uint8_t *)t->ptr, t->size));
 }
 
@@ -79,10 +81,14 @@ bool salvage_manifest_parse(const uint8_t *p, size_t size, struct salvage_manife
         !parse_int32(next_value(&rest), &m.last_epoch) ||
         !parse_int64(next_value(&rest), &m.start_offset) ||
         !parse_int64(next_value(&rest), &m.end_offset) ||
-        !parse_int64(next_value(&rest), &m.created_unix_ms))
+        !parse_int64(next_value(&rest), &m.created_unix_ms) ||
+        !parse_int64(next_value(&rest), &m.renewed_unix_ms) ||
+        !parse_int64(next_value(&rest), &m.synced_offset) ||
+        !parse_int64(next_value(&rest), &m.segment_bytes))
         return false;
     if (m.start_offset < 0 || (m.end_offset < m.start_offset && m.end_offset != -1) ||
-        m.created_unix_ms < 0)
+        m.created_unix_ms < 0 || m.renewed_unix_ms < 0 || m.synced_offset < 0 ||
+        m.segment_bytes < 0)
         return false;
     /* Formatting the values again checks the names and the CRC at once. */
     format(&expected, &m);

@@ -49,6 +49,9 @@ struct salvage_manifest {
     /* The records lie in [start_offset, end_offset). An end of -1 is not known. */
     int64_t start_offset, end_offset;
     int64_t created_unix_ms;
+    int64_t renewed_unix_ms; /* the entry ages from this time */
+    int64_t synced_offset;   /* the log's recovery point */
+    int64_t segment_bytes;   /* if the segments are smaller, records are missing */
 };
 
 struct salvage_entry {

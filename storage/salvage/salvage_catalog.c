@@ -21,6 +21,7 @@ struct salvage_catalog {
     struct slot **slots;  /* in the order of their ids */
     _Atomic size_t count; /* changed under the lock */
     _Atomic int64_t retention_ms, evictions;
+    _Atomic bool is_paused;
 };
 
 struct salvage_catalog *salvage_catalog_new(struct env *env)
@@ -42,9 +43,25 @@ void salvage_catalog_free(struct salvage_catalog *c)
     free(c);
 }
 
-void salvage_catalog_set_retention(struct salvage_catalog *c, int64_t retention_ms)
+static void restart_aging(const struct salvage_catalog *c, struct slot *s)
 {
-    c->retention_ms = retention_ms;
+    s->age_when_added_ms = 0;
+    s->added_ns = env_now_ns(c->env);
+}
+
+void salvage_catalog_set_retention(struct salvage_catalog *c, int64_t retention_ms, bool is_paused)
+{
+    mutex_lock(&c->lock);
+    for (size_t i = 0; c->is_paused && !is_paused && i < c->count; i++)
+        restart_aging(c, c->slots[i]);
+    c->retention_ms = is_paused ? -1 : retention_ms;
+    c->is_paused = is_paused;
+    mutex_unlock(&c->lock);
+}
+
+bool salvage_catalog_is_paused(const struct salvage_catalog *c)
+{
+    return c->is_paused;
 }
 
 bool salvage_catalog_is_empty(const struct salvage_catalog *c)
@@ -97,7 +114,7 @@ void salvage_catalog_add(struct salvage_catalog *c, struct salvage_entry *e)
     int64_t now_ms = env_unix_ms(c->env);
     uint64_t attempt = 0;
 
-    s->age_when_added_ms = now_ms - MIN(now_ms, e->manifest.created_unix_ms);
+    s->age_when_added_ms = now_ms - MIN(now_ms, e->manifest.renewed_unix_ms);
     s->added_ns = env_now_ns(c->env);
     mutex_lock(&c->lock);
     do {
@@ -198,10 +215,8 @@ void salvage_catalog_release(struct salvage_catalog *c, const struct salvage_ent
     struct slot *s = find(c, e->id);
 
     CHECK(s != NULL && s->is_claimed);
-    if (e->manifest.created_unix_ms != s->entry.manifest.created_unix_ms) {
-        s->age_when_added_ms = 0;
-        s->added_ns = env_now_ns(c->env);
-    }
+    if (e->manifest.renewed_unix_ms != s->entry.manifest.renewed_unix_ms)
+        restart_aging(c, s);
     s->entry = *e;
     s->is_claimed = false;
     mutex_unlock(&c->lock);

@@ -19,8 +19,9 @@ struct salvage_catalog;
 
 struct salvage_catalog *salvage_catalog_new(struct env *env);
 void salvage_catalog_free(struct salvage_catalog *c);
-/* With -1, no entry expires. */
-void salvage_catalog_set_retention(struct salvage_catalog *c, int64_t retention_ms);
+/* With -1 or during a pause, no entry expires. After a pause, each has its whole time again. */
+void salvage_catalog_set_retention(struct salvage_catalog *c, int64_t retention_ms, bool is_paused);
+bool salvage_catalog_is_paused(const struct salvage_catalog *c);
 /* It takes no lock. */
 bool salvage_catalog_is_empty(const struct salvage_catalog *c);
 

@@ -193,6 +193,18 @@ static enum err read_page(struct env *env, const char *path, const struct salvag
     return e;
 }
 
+/* A segment that is gone, or that ends early between two batches, shows only in the size. */
+static void check_size(struct env *env, const char *path, const struct salvage_manifest *m,
+                       struct errmsg *damage)
+{
+    struct salvage_entry now;
+
+    if (salvage_describe(env, path, &now, damage) == ERR_NONE &&
+        now.size_bytes < (uint64_t)m->segment_bytes)
+        errmsg_set(damage, "its segments have only %" PRIu64 " of their %" PRId64 " bytes",
+                   now.size_bytes, m->segment_bytes);
+}
+
 enum err salvage_read(struct env *env, const char *path, const struct salvage_manifest *m,
                       struct salvage_cursor at, size_t max_bytes, struct salvage_page *out,
                       struct errmsg *why)
@@ -210,6 +222,8 @@ enum err salvage_read(struct env *env, const char *path, const struct salvage_ma
     if (e != ERR_NONE)
         return e;
     e = read_page(env, path, m, &f, at, max_bytes, out, why);
+    if (e == ERR_NONE && out->is_last && m->segment_bytes > 0)
+        check_size(env, path, m, &out->damage);
     folder_deinit(&f);
     return e;
 }

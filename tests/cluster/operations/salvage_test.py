@@ -207,6 +207,27 @@ def test_ordinary_failover_and_move(site):
     assert values(t.out("salvage", "export", entry["id"])) == ["kept", "new"]
 
 
+def test_the_right_backup_after_a_wrong_one(site, tmp_path):
+    c, t = site
+    old, new = str(tmp_path / "old"), str(tmp_path / "new")
+    t.out("metadata", "backup", old)
+    c.create("later", replicas=[[2, 3]])
+    t.out("produce", "later", given=numbered(1, 3))
+    t.out("metadata", "backup", new)
+
+    def restore(backup):
+        c.kill(1)
+        subprocess.run([t.binary, "metadata", "restore", backup, c.nodes[1].log_dirs[0], "--yes"], check=True)
+        c.start([1])
+
+    restore(old)
+    await_entries(t, 2)
+    restore(new)
+    await_well(t)
+    t.out("produce", "later", given=b"4\n")
+    assert [r["value"] for r in t.records("later")] == ["1", "2", "3", "4"]
+
+
 def test_restore_and_no_quorum(site, tmp_path):
     c, t = site
     backup, voter = str(tmp_path / "backup"), c.nodes[1].log_dirs[0]

@@ -275,7 +275,7 @@ static void an_entry_expires_by_its_age_and_not_by_a_clock_step(void **state)
 {
     struct log_fixture *f = *state;
 
-    log_manager_salvage_configure(f->manager, 7 * DAY_MS);
+    log_manager_salvage_configure(f->manager, 7 * DAY_MS, false);
     salvage_from(f, 20);
     f->t.unix_ms += 100 * DAY_MS;
     pass_ms(f, 7 * DAY_MS - 1000);
@@ -293,7 +293,7 @@ static void an_overdue_entry_outlives_a_start_for_a_while(void **state)
     salvage_from(f, 20);
     pass_ms(f, 8 * DAY_MS);
     crash_and_open(f);
-    log_manager_salvage_configure(f->manager, 7 * DAY_MS);
+    log_manager_salvage_configure(f->manager, 7 * DAY_MS, false);
     pass_ms(f, SALVAGE_GRACE_MS - 1000);
     assert_int_equal(entry_count(f), 1);
     pass_ms(f, 1000);
@@ -381,7 +381,7 @@ static void a_stray_of_an_earlier_release_neither_expires_nor_gives_way(void **s
     (void)snprintf(to, sizeof to, "%s/orders-0.%032d-stray", f->dir, 7);
     assert_int_equal(rename(log_fixture_path(f, from, ""), to), 0);
     log_fixture_open(f);
-    log_manager_salvage_configure(f->manager, 0);
+    log_manager_salvage_configure(f->manager, 0, false);
     f->t.disk.space = no_space;
     for (int i = 0; i < 3; i++)
         pass_ms(f, DAY_MS);
@@ -393,6 +393,58 @@ static void a_stray_of_an_earlier_release_neither_expires_nor_gives_way(void **s
     assert_true(uuid_eq(&m.topic_id, &f->id.topic_id));
     assert_int_equal(m.end_offset, RECORDS);
     assert_int_equal(salvaged(f, 0), offsets(0, RECORDS));
+}
+
+static void a_missing_segment_is_reported(void **state)
+{
+    struct log_fixture *f = *state;
+    char path[1024];
+
+    salvage_from(f, 36);
+
+    struct salvage_entry e = only_entry(f);
+
+    (void)snprintf(path, sizeof path, "%s/%s/%020d.log", f->dir, e.name, 36);
+    assert_int_equal(remove(path), 0);
+    crash_and_open(f);
+    assert_int_equal(salvaged(f, 1), 0);
+}
+
+static void an_entry_has_its_whole_time_after_a_pause(void **state)
+{
+    struct log_fixture *f = *state;
+
+    for (int restarts = 0; restarts < 2; restarts++) {
+        int64_t retention_ms = restarts ? DAY_MS : 5000;
+
+        log_manager_salvage_configure(f->manager, retention_ms, true);
+        salvage_from(f, 20 - restarts);
+        pass_ms(f, 2 * retention_ms);
+        if (restarts)
+            crash_and_open(f);
+        log_manager_salvage_configure(f->manager, retention_ms, false);
+        pass_ms(f, retention_ms - 1000);
+        assert_int_equal(entry_count(f), 1);
+        pass_ms(f, 1000);
+        assert_int_equal(entry_count(f), 0);
+    }
+}
+
+static void a_stray_can_be_taken_back(void **state)
+{
+    struct log_fixture *f = *state;
+
+    assert_int_equal(log_advance_start(f->log, 9), ERR_NONE);
+    log_manager_keep_as_stray(f->manager, f->log);
+    log_unref(f->log);
+    log_manager_take_back(f->manager, &f->id);
+    f->log = log_manager_find(f->manager, &f->id.topic_id, 0);
+    assert_non_null(f->log);
+    assert_int_equal(entry_count(f), 0);
+    assert_int_equal(log_fixture_append(f, .leader_epoch = 5), ERR_NONE);
+    crash_and_open(f);
+    assert_int_equal(log_start_offset(f->log), 9);
+    assert_int_equal(log_fixture_read(f, 9, RECORDS + 1, 1 << 20), RECORDS + 1 - 9);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -413,6 +465,9 @@ int main(void)
         TEST(without_space_for_a_copy_the_whole_segments_are_kept),
         TEST(a_stray_is_an_entry_until_its_directory_is_removed),
         TEST(a_stray_of_an_earlier_release_neither_expires_nor_gives_way),
+        TEST(a_missing_segment_is_reported),
+        TEST(an_entry_has_its_whole_time_after_a_pause),
+        TEST(a_stray_can_be_taken_back),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
