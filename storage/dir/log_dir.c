@@ -474,9 +474,7 @@ void log_dir_name_left(struct log_dir *d, const char *folder)
     mutex_unlock(&d->lock);
 }
 
-#define KEPT INT64_C(-1) /* instead of a delay */
-
-void log_dir_set_folder_aside(struct log_dir *d, const char *folder, const char *suffix,
+bool log_dir_set_folder_aside(struct log_dir *d, const char *folder, const char *suffix,
                               int64_t delay_ms)
 {
     char from[LOG_PATH_MAX], to[LOG_PATH_MAX], name[256];
@@ -484,7 +482,7 @@ void log_dir_set_folder_aside(struct log_dir *d, const char *folder, const char 
 
     log_dir_name_aside(d, folder, suffix, name);
     if (!log_dir_path(d, folder, from) || !log_dir_path(d, name, to))
-        return;
+        return false;
 
     enum err e = disk_rename(d->env, from, to, &why);
 
@@ -494,9 +492,9 @@ void log_dir_set_folder_aside(struct log_dir *d, const char *folder, const char 
         atomic_fetch_add(&d->names_changed, 1);
         log_dir_name_left(d, folder);
     }
-    if (e == ERR_NONE && delay_ms == KEPT)
+    if (e == ERR_NONE && delay_ms == FOLDER_KEPT)
         log_dir_find_salvage(d, name);
-    if (e == ERR_NONE && delay_ms != KEPT)
+    if (e == ERR_NONE && delay_ms != FOLDER_KEPT)
         log_manager_remove_later(d->manager, to, delay_ms);
     else if (e == ERR_NONE)
         log_warn(d->logger, "storage",
@@ -505,6 +503,7 @@ void log_dir_set_folder_aside(struct log_dir *d, const char *folder, const char 
                  folder, name);
     else if (e != ERR_NOT_FOUND)
         log_error(d->logger, "storage", "%s", why.text);
+    return e == ERR_NONE;
 }
 
 /* D3: the folder is ours alone once partition.metadata could be made in it. */
@@ -619,7 +618,7 @@ static void set_aside(struct log_manager *m, struct log *l)
     log_lock_files(l);
     log_wait_for_openers(l);
     log_note_stray(l);
-    log_dir_set_folder_aside(l->dir, name, "-stray", KEPT);
+    log_dir_set_folder_aside(l->dir, name, "-stray", FOLDER_KEPT);
     log_unlock_files(l);
     let_go(l);
 }
@@ -640,7 +639,7 @@ static void clear_name(struct log_manager *m, const struct log_identity *id)
     free(all);
     for (int i = 0; i < m->dir_count; i++) {
         if (atomic_load(&m->dirs[i].offline) == NULL)
-            log_dir_set_folder_aside(&m->dirs[i], folder, "-stray", KEPT);
+            log_dir_set_folder_aside(&m->dirs[i], folder, "-stray", FOLDER_KEPT);
     }
 }
 
@@ -830,7 +829,7 @@ static void remove_log(struct log_manager *m, struct log *l, bool keeps_records)
     log_wait_for_openers(l);
     if (keeps_records) {
         log_note_stray(l);
-        log_dir_set_folder_aside(l->dir, folder, "-stray", KEPT);
+        log_dir_set_folder_aside(l->dir, folder, "-stray", FOLDER_KEPT);
     } else {
         log_dir_set_folder_aside(l->dir, folder, "-delete", l->config.file_delete_delay_ms);
     }

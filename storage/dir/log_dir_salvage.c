@@ -11,6 +11,8 @@
 
 /* So many entries are looked at each second. */
 #define UPKEEP_ENTRIES 256
+/* About what the directory, the manifest and the last block of a segment add to an entry. */
+#define ENTRY_OVERHEAD_BYTES 12288
 
 static void entry_path(const struct log_manager *m, const struct salvage_entry *e,
                        char out[LOG_PATH_MAX])
@@ -199,6 +201,19 @@ static int64_t rank_for_eviction(const void *ctx, const struct salvage_entry *e)
            (salvage_needs_attention(e) ? INT64_MAX / 2 : 0);
 }
 
+/* If appends would be refused even without the entries, deleting them gains nothing. */
+static bool would_free_enough(struct log_dir *d)
+{
+    uint64_t left = log_space_shortfall_bytes(d);
+    struct salvage_entry e = {.id = ""};
+
+    while (left > 0 && salvage_catalog_list(d->shared->salvage, e.id, &e, 1) > 0) {
+        if (rank_for_eviction(d, &e) >= 0)
+            left -= MIN(left, e.size_bytes + ENTRY_OVERHEAD_BYTES);
+    }
+    return left == 0;
+}
+
 uint64_t log_dir_give_way(struct log_dir *d)
 {
     struct log_manager *m = d->manager;
@@ -209,7 +224,8 @@ uint64_t log_dir_give_way(struct log_dir *d)
         return 0;
     if (log_manager_remove_one(m))
         return 1;
-    if (!salvage_catalog_claim_lowest(m->shared.salvage, rank_for_eviction, d, &e) ||
+    if (!would_free_enough(d) ||
+        !salvage_catalog_claim_lowest(m->shared.salvage, rank_for_eviction, d, &e) ||
         delete_claimed(m, &e, "to free disk space", true, &ignored) != ERR_NONE)
         return 0;
     if (salvage_needs_attention(&e))

@@ -181,8 +181,10 @@ struct log **log_manager_all(struct log_manager *m, size_t *count);
 void log_manager_insert(struct log_manager *m, struct log *l); /* takes over the reference */
 /* Takes the log out of `by_id`. The table's reference passes to the caller. */
 void log_manager_unlist(struct log_manager *m, struct log *l) REQUIRES(m->lock);
-/* Renames a folder out of the way, to be removed after file.delete.delay.ms. */
-void log_dir_set_folder_aside(struct log_dir *d, const char *folder, const char *suffix,
+/* Renames a folder out of the way, to be removed after file.delete.delay.ms. Returns whether it was
+ * renamed. */
+#define FOLDER_KEPT INT64_C(-1) /* instead of a delay */
+bool log_dir_set_folder_aside(struct log_dir *d, const char *folder, const char *suffix,
                               int64_t delay_ms);
 /* Gives a stray the name of its partition, and recovers it as a log. [pool] */
 MUST_USE enum err log_dir_reopen_stray(struct log_dir *d, const struct log_identity *id,

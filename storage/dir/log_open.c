@@ -387,6 +387,14 @@ static void note_unnamed(struct dir_opening *d, const char *folder, const struct
                        "topic, or remove the directory to give up this replica's records",
                        why->text);
     }
+    /* A new log of this name would overwrite these segments, or find them at its next start. */
+    if (records && !u->held_records &&
+        log_dir_set_folder_aside(d->dir, folder, STRAY_SUFFIX, FOLDER_KEPT)) {
+        log_error(d->dir->logger, "storage", "%s is not served: %s", folder, u->why.text);
+        free(u);
+        return;
+    }
+    u->held_records = u->held_records || records;
     log_error(d->dir->logger, "storage", "%s is not served, and its files are left unchanged: %s",
               folder, u->why.text);
     mutex_lock(&m->lock);

@@ -308,7 +308,8 @@ static enum err space_by_entries(struct env *env, const char *path, struct disk_
     struct log_fixture *f = CONTAINER_OF(env, struct log_fixture, t.env);
     enum err e = disk_posix_ops.space(env, path, out, why);
 
-    *out = (struct disk_space){1 << 30, entry_count(f) > entries_that_fit ? 0 : 1 << 29};
+    *out = (struct disk_space){
+        1 << 30, entry_count(f) > entries_that_fit ? (uint64_t)f->reserve_bytes : 1 << 29};
     return e;
 }
 
@@ -325,6 +326,9 @@ static void the_oldest_entry_gives_way_before_an_append_is_refused(void **state)
     f->t.disk.space = space_by_entries;
     fill(f, 6);
     assert_int_equal(salvaged(f, 0), offsets(20, 30));
+    pass_ms(f, 1000);
+    crash_and_open(f); /* which releases the preallocation */
+    f->t.disk.space = space_by_entries;
     entries_that_fit = 0;
     pass_ms(f, 1000);
     log_manager_dir_view(f->manager, 0, &view);
@@ -382,9 +386,11 @@ static void a_stray_of_an_earlier_release_neither_expires_nor_gives_way(void **s
     assert_int_equal(rename(log_fixture_path(f, from, ""), to), 0);
     log_fixture_open(f);
     log_manager_salvage_configure(f->manager, 0, false);
-    f->t.disk.space = no_space;
+    entries_that_fit = 0;
+    f->t.disk.space = space_by_entries;
     for (int i = 0; i < 3; i++)
         pass_ms(f, DAY_MS);
+    f->t.disk.space = disk_posix_ops.space;
 
     struct salvage_manifest m = only_entry(f).manifest;
 
@@ -447,6 +453,30 @@ static void a_stray_can_be_taken_back(void **state)
     assert_int_equal(log_fixture_read(f, 9, RECORDS + 1, 1 << 20), RECORDS + 1 - 9);
 }
 
+static void an_entry_stays_if_the_disk_would_be_full_without_it(void **state)
+{
+    struct log_fixture *f = *state;
+
+    salvage_from(f, 20);
+    f->t.disk.space = no_space;
+    for (int i = 0; i < 3; i++)
+        pass_ms(f, 1000);
+    assert_int_not_equal(log_fixture_append(f, .records = 1), ERR_NONE);
+    assert_int_equal(salvaged(f, 0), offsets(20, RECORDS));
+}
+
+static void a_new_log_does_not_overwrite_a_directory_without_a_topic_id(void **state)
+{
+    struct log_fixture *f = *state;
+    char path[1024];
+
+    log_fixture_crash(f);
+    assert_int_equal(remove(log_fixture_path(f, path, "partition.metadata")), 0);
+    log_fixture_open(f);
+    assert_int_equal(log_fixture_append(f, .records = 1), ERR_NONE);
+    assert_int_equal(salvaged(f, 0), offsets(0, RECORDS));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -468,6 +498,8 @@ int main(void)
         TEST(a_missing_segment_is_reported),
         TEST(an_entry_has_its_whole_time_after_a_pause),
         TEST(a_stray_can_be_taken_back),
+        TEST(an_entry_stays_if_the_disk_would_be_full_without_it),
+        TEST(a_new_log_does_not_overwrite_a_directory_without_a_topic_id),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
