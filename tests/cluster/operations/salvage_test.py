@@ -346,7 +346,8 @@ def test_many_found_directories(fluxmq):
 
 def test_rights(fluxmq, tmp_path):
     audit = tmp_path / "audit"
-    with SecuredBroker(["guest"], {"allow.everyone.if.no.acl.found": "true", "audit.log": audit}, fluxmq=fluxmq) as node:
+    properties = {"allow.everyone.if.no.acl.found": "true", "audit.log": audit}
+    with SecuredBroker(["guest"], properties, fluxmq=fluxmq) as node:
         admin = Tool(fluxmq, node.start().bootstrap)
         guest = Tool(fluxmq, f"{node.host}:{node.users_port}", *login("guest"))
 
