@@ -280,9 +280,11 @@ static enum step on_response(struct producer *p, struct partition_queue *q, bool
     if (is_too_large && q->batch_count == 1)
         admin_fail(p->a, EXIT_FINDING,
                    "%s %lld makes a batch of %s, which is more than max.message.bytes of topic "
-                   "%.*s allows",
+                   "%.*s allows%s",
                    p->unit, (long long)q->head->line,
-                   units_format_bytes((int64_t)q->batch->len, size), STR_ARG(p->topic));
+                   units_format_bytes((int64_t)q->batch->len, size), STR_ARG(p->topic),
+                   p->codec == COMPRESSION_NONE ? " (it may fit with `fluxmq produce -z zstd`)"
+                                                : "");
     return STEP_FAILED;
 }
 

@@ -27,7 +27,7 @@ static bool ask(struct admin *a, const struct peer_salvage_call *call,
         return false;
     if (!own_tag_get(a->arena, r->unknown_tags, OWN_TAG_SALVAGE, &peer_salvage_result_desc, out)) {
         admin_fail(a, EXIT_FINDING,
-                   "it runs an older release; upgrade it, or read its *-stray directories with "
+                   "it runs an older release; upgrade it, or read its log directories with "
                    "`fluxmq salvage list --dir`");
         return false;
     }

@@ -1,6 +1,7 @@
 #include "broker/commands/salvage_export.h"
 
 #include <errno.h>
+#include <stdlib.h>
 
 #include "broker/cli/terminal.h"
 #include "broker/client/salvage_calls.h"
@@ -97,23 +98,83 @@ static bool check_one_topic(struct admin *a, const struct salvage_list *l)
         has_several_ids |= !uuid_eq(&first->topic_id, &m->topic_id);
     }
     if (has_several_ids)
-        admin_warn(a, "warning: the entries belong to several topics that had this name; `fluxmq "
+        admin_warn(a, "warning: several topics had this name; the one with the oldest first record "
+                      "comes first, and a record that two of them hold is written twice; `fluxmq "
                       "salvage list --json` shows their ids, and --topic-id selects one");
     return true;
 }
 
+/* The entries that have one partition and one topic id. */
+struct log_entries {
+    const struct salvage_item *items;
+    size_t count;
+    int64_t first_timestamp, created_unix_ms; /* the earliest; set only if the order needs them */
+};
+
+static void ignore_problem(UNUSED void *ctx, UNUSED const struct salvage_item *item,
+                           UNUSED const char *text)
+{
+}
+
+/* The export reads these pages again, and then reports their problems. */
+static void find_age(struct exporter *x, struct log_entries *log)
+{
+    const struct salvage_source source = {read_page, ignore_problem, x, 1};
+
+    log->first_timestamp = log->created_unix_ms = INT64_MAX;
+    for (size_t i = 0; i < log->count; i++) {
+        struct salvage_stream *s = salvage_stream_new(&source, &log->items[i]);
+        const struct salvage_record *first = salvage_stream_next(s);
+
+        if (first != NULL)
+            log->first_timestamp = MIN(log->first_timestamp, first->record.timestamp);
+        log->created_unix_ms =
+            MIN(log->created_unix_ms, log->items[i].entry.manifest.created_unix_ms);
+        salvage_stream_free(s);
+    }
+}
+
+/* A topic id has no time, and one start may have set aside both topics, so the records decide. */
+static int by_age(const void *left, const void *right)
+{
+    const struct log_entries *a = left, *b = right;
+
+    if (a->first_timestamp != b->first_timestamp)
+        return a->first_timestamp < b->first_timestamp ? -1 : 1;
+    return (a->created_unix_ms > b->created_unix_ms) - (a->created_unix_ms < b->created_unix_ms);
+}
+
 /* Returns false if a write has failed. */
-static bool write_records(struct exporter *x, const struct salvage_list *l)
+static bool write_partition(struct exporter *x, const struct salvage_item *items, size_t count)
 {
     const struct salvage_source source = {read_page, on_problem, x, SALVAGE_STREAM_WINDOW};
+    struct log_entries *logs = admin_alloc(x->a, count, sizeof *logs);
+    size_t log_count = 0;
 
-    for (size_t from = 0, to = 0; from < l->count; from = to) {
-        while (to < l->count && salvage_list_same_log(&l->v[from], &l->v[to]))
-            to++;
-        if (to - from > SALVAGE_MERGE_ITEMS_MAX)
-            on_problem(x, &l->v[from],
+    for (size_t i = 0; i < count; i++) {
+        if (i == 0 || !salvage_list_same_log(&items[i - 1], &items[i]))
+            logs[log_count++].items = &items[i];
+        logs[log_count - 1].count++;
+    }
+    for (size_t i = 0; log_count > 1 && i < log_count; i++)
+        find_age(x, &logs[i]);
+    qsort(logs, log_count, sizeof *logs, by_age);
+    for (size_t i = 0; i < log_count; i++) {
+        if (logs[i].count > SALVAGE_MERGE_ITEMS_MAX)
+            on_problem(x, logs[i].items,
                        "its partition has too many entries; export them by their ids");
-        else if (!salvage_merge(&source, &l->v[from], to - from, on_record))
+        else if (!salvage_merge(&source, logs[i].items, logs[i].count, on_record))
+            return false;
+    }
+    return true;
+}
+
+static bool write_records(struct exporter *x, const struct salvage_list *l)
+{
+    for (size_t from = 0, to = 0; from < l->count; from = to) {
+        while (to < l->count && salvage_list_same_partition(&l->v[from], &l->v[to]))
+            to++;
+        if (!write_partition(x, &l->v[from], to - from))
             return false;
     }
 

@@ -25,6 +25,7 @@ struct status_node {
     struct str silence;  /* why it has not answered us; null: it has, or was not asked */
     bool in_maintenance; /* the cluster still counts as well, which a rolling restart waits for */
     bool wrong_address;  /* `silence` says that its address is another node's */
+    bool lacks_salvage;  /* its software cannot list salvage entries */
 };
 
 struct status_voter {

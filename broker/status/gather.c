@@ -599,8 +599,7 @@ static void ask_node(struct gathering *g, struct connection *witness, struct sta
     }
     for (int32_t i = 0; r != NULL && !n->wrong_address && i < r->results.n; i++)
         take_directory(g, n->id, &r->results.v[i]);
-    if (r != NULL && !n->wrong_address &&
-        !status_salvage_ask(c, n->id, &g->a, &g->s, &g->error.why))
+    if (r != NULL && !n->wrong_address && !status_salvage_ask(c, n, &g->a, &g->s, &g->error.why))
         n->silence = arena_printf(&g->a, "%s", g->error.why.text);
     if (r != NULL && str_is_null(n->silence)) {
         status_transactions_ask(c, &g->a, &g->s);

@@ -194,5 +194,6 @@ json_t *status_json(const struct cluster_status *s, int limit)
     put(report, "level", json_of_count(s->members.level > 0 ? s->members.level : -1));
     put(report, "links", status_links_json(s, limit));
     put(report, "salvage", status_salvage_json(s, limit));
+    put(report, "salvage_unknown_nodes", status_salvage_unknown_nodes(s));
     return report;
 }

@@ -1,5 +1,6 @@
 #include "broker/status/salvage.h"
 
+#include "broker/client/quorum.h"
 #include "broker/client/salvage_calls.h"
 #include "broker/text/rows.h"
 #include "broker/text/units.h"
@@ -8,10 +9,11 @@
 
 #define PARTITIONS_NAMED_MAX 10
 
-bool status_salvage_ask(struct connection *c, int32_t node, struct arena *a,
+bool status_salvage_ask(struct connection *c, struct status_node *node, struct arena *a,
                         struct cluster_status *s, struct errmsg *why)
 {
-    struct peer_salvage_call call = {.action = STR_LIT("list"), .node_id = node, .id = STR_EMPTY};
+    struct peer_salvage_call call = {
+        .action = STR_LIT("list"), .node_id = node->id, .id = STR_EMPTY};
     struct describe_cluster_request q;
     struct peer_salvage_result page;
 
@@ -25,8 +27,9 @@ bool status_salvage_ask(struct connection *c, int32_t node, struct arena *a,
 
         if (r == NULL)
             return false;
+        node->lacks_salvage = own_tag_find(r->unknown_tags, OWN_TAG_SALVAGE) == NULL;
         if (!own_tag_get(a, r->unknown_tags, OWN_TAG_SALVAGE, &peer_salvage_result_desc, &page))
-            return own_tag_find(r->unknown_tags, OWN_TAG_SALVAGE) == NULL;
+            return node->lacks_salvage;
         if (page.error_code != 0)
             errmsg_set(why, "it refuses to list its salvage entries: %.*s",
                        STR_ARG(page.error_message));
@@ -36,7 +39,7 @@ bool status_salvage_ask(struct connection *c, int32_t node, struct arena *a,
     return true;
 }
 
-/* Those entries of one topic that need attention, or those that were found. */
+/* Those entries of one topic that need attention, or those that get a note. */
 struct summary {
     const char *topic;
     int32_t partitions[PARTITIONS_NAMED_MAX];
@@ -55,7 +58,7 @@ static bool next_summary(const struct salvage_list *l, bool needs_attention, siz
     for (; *at < l->count; (*at)++) {
         const struct salvage_entry *e = &l->v[*at].entry;
 
-        if (salvage_is_obsolete(e) || salvage_needs_attention(e) != needs_attention)
+        if (e->manifest.cause == SALVAGE_MOVED || salvage_needs_attention(e) != needs_attention)
             continue;
         if (last != NULL && strcmp(out->topic, e->manifest.topic) != 0)
             break;
@@ -137,6 +140,32 @@ static void print_topics(const struct salvage_list *l, bool needs_attention, int
         text_add(t, "  and %d more topic%s\n", count - limit, words_plural(count - limit));
 }
 
+/* Apache Kafka has no members, and no entries either. */
+json_t *status_salvage_unknown_nodes(const struct cluster_status *s)
+{
+    json_t *ids = json_array();
+
+    for (int32_t i = 0; i < s->node_count; i++)
+        if (s->nodes[i].lacks_salvage && quorum_find_member(&s->members, s->nodes[i].id) != NULL)
+            json_array_append_new(ids, json_integer(s->nodes[i].id));
+    return ids;
+}
+
+static void print_unknown_nodes(const struct cluster_status *s, struct text *t)
+{
+    json_t *ids = status_salvage_unknown_nodes(s);
+
+    for (size_t i = 0; i < json_array_size(ids); i++)
+        text_add(t, "%s%d",
+                 i > 0
+                     ? ", "
+                     : "note: an older release does not report salvage entries, and runs on node ",
+                 (int)json_integer_value(json_array_get(ids, i)));
+    if (json_array_size(ids) > 0)
+        text_add(t, "; `fluxmq salvage list --dir` reads them from its disk\n");
+    json_decref(ids);
+}
+
 void status_salvage_print(const struct cluster_status *s, int limit, struct text *out)
 {
     print_topics(
@@ -145,7 +174,8 @@ void status_salvage_print(const struct cluster_status *s, int limit, struct text
         "`fluxmq salvage export TOPIC`, and then run `fluxmq salvage drop TOPIC`",
         out);
     print_topics(&s->salvage, false, limit,
-                 "note: brokers have found stray directories, and keep them until you drop them; "
-                 "`fluxmq salvage list` shows them",
+                 "note: brokers keep replicas of deleted topics or of unknown origin; `fluxmq "
+                 "salvage list` shows them",
                  out);
+    print_unknown_nodes(s, out);
 }

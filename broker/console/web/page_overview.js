@@ -34,7 +34,7 @@ function reasons(s) {
     ...s.partitions.map((f) => [place(f), `: ${f.why}`]),
     ...s.salvage.map((f) => f.needs_attention
       ? `${f.why}; the cluster may no longer serve these records, so export and drop them with fluxmq salvage`
-      : `${f.why}; a broker has found these stray directories, and fluxmq salvage list shows them`),
+      : `${f.why}; these are replicas of a deleted topic or of unknown origin, and fluxmq salvage list shows them`),
     ...s.compaction.map((f) => [`node ${f.node}, `, place(f), `: ${f.why}`]),
     s.compaction_needs_upgrade && "compacted topics are not cleaned until fluxmq.version is raised",
     s.cleanup_paused && "log.cleanup.paused is true, so retention and compaction free no disk space",

@@ -169,11 +169,14 @@ def test_topic_deletion_and_expiry(site):
     t.refuses(2, "one topic at a time", "salvage", "export", "down", "up")
     t.out("topic", "delete", "up", "--yes")
     await_entries(t, 0, "up")
+    t.out("produce", "down", given=b"served\n")
     stop(c, 2)
     assert b"Node 2 did not say" in t.out("topic", "delete", "down", "--yes")
     c.start([2])
     (entry,) = await_entries(t, 1, "--cause", "election")
     assert (entry["topic"], entry["expires_time_ms"]) == ("expires", about(entry["created_time_ms"] + 7 * 86_400_000))
+    assert [(s["topic"], s["needs_attention"]) for s in json.loads(t.run("status", "--json").stdout)["salvage"]] == [
+        ("expires", True), ("down", False)]
     t.refuses(1, "add --yes", "config", "set", "log.salvage.retention.ms=1")
     t.out("config", "set", "log.cleanup.paused=true", "log.salvage.retention.ms=1", "--yes")
     patiently(lambda: entries(t, "expires")[0]["expires_time_ms"] is None, what="expiry is paused")
@@ -322,6 +325,14 @@ def test_merging_and_damage(fluxmq, tmp_path):
     assert done.returncode == 1 and b"No space left" in done.stderr and b"exported" not in done.stderr
 
 
+def test_older_topic_comes_first(fluxmq, tmp_path):
+    for copy, (letter, time_ms) in enumerate([("B", 2000), ("C", 3000), ("D", 1000)]):
+        stray = plant(tmp_path, "t-0", wire.encode_batch([(None, b"%d" % time_ms, ())], time_ms), copy=copy)
+        (stray / "partition.metadata").write_text(f"version: 0\ntopic_id: {letter * 21}A")
+    done = export_directory(fluxmq, tmp_path)
+    assert values(done.stdout) == ["1000", "2000", "3000"] and b"several topics had this name" in done.stderr
+
+
 def test_many_found_directories(fluxmq):
     with Broker(fluxmq=fluxmq) as node:
         node.start()
@@ -398,6 +409,8 @@ def test_older_node(fluxmq, old_fluxmq):
         t = Tool(fluxmq, c.bootstrap)
         await_well(t)
         has_salvage = b"salvage" in subprocess.check_output([old_fluxmq, "--help"])
+        assert t.json("status")["salvage_unknown_nodes"] == ([] if has_salvage else [2, 3])
+        assert (b"runs on node 2, 3;" in t.out("status")) != has_salvage
         done = t.run("salvage", "list")
         assert (done.returncode, done.stderr.count(b"runs an older release")) == ((0, 0) if has_salvage else (1, 2))
 

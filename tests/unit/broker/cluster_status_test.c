@@ -408,7 +408,8 @@ static void json_says_the_same(void **state)
         "a \\\"quote\\\"\\n\"}],\"controllers\":[],\"other_clusters\":[],"
         "\"open_transactions\":[],\"compaction\":[],\"compaction_needs_upgrade\":false,"
         "\"cleanup_paused\":false,"
-        "\"certificates\":[],\"level\":null,\"links\":[],\"salvage\":[]}");
+        "\"certificates\":[],\"level\":null,\"links\":[],\"salvage\":[],\"salvage_unknown_nodes\":["
+        "]}");
     free(text);
     json_decref(report);
 }
