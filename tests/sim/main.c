@@ -180,6 +180,7 @@ static const char *const expected_of_rescues[] = {
     "rescue: partition moved",
     "rescue: topic deleted",
     "rescue: link created",
+    "rescue: quota used up",
     "rescue: records only in salvage",
     "rescue: records only in a stray directory",
 };

@@ -51,7 +51,7 @@ static void recover(struct env *env, void *arg)
 {
     struct command *c = arg;
     struct voter_recovery x = {.env = env, .directory = DATA_DIRECTORY, .node_id = c->node};
-    struct backup backup;
+    struct backup backup = {.image = NULL};
 
     if (c->backup != NULL) {
         if (backup_decode(c->backup->bytes, c->backup->size, &backup, &c->why) != ERR_NONE)
@@ -61,7 +61,7 @@ static void recover(struct env *env, void *arg)
     c->ok = voter_recovery_plan(&x, &c->why) && voter_recovery_prepare(&x, &c->why) &&
             voter_recovery_apply(&x, &c->why);
     voter_recovery_deinit(&x);
-    if (x.backup != NULL)
+    if (backup.image != NULL)
         image_unref(backup.image);
 }
 

@@ -37,9 +37,27 @@ static void fail_name_server(struct rescue *r)
     chores_settle(r);
 }
 
+/* The watcher reports it if the node ends. */
+static void use_up_quota(struct rescue *r)
+{
+    int node = rescue_draw_node(r, r->nodes);
+    struct machine *m = rescue_machine(r, node);
+
+    fiber_sleep(r->w.sim, SIM_S(2)); /* a new voter makes its reserve file */
+    rescue_count(r, "quota used up");
+    last_copy_excuse_salvage(r, node);
+    disk_set_quota(machine_disk(m), (uint64_t)rescue_below(r, 3) * 8192);
+    chores_do_some(r, 4);
+    machine_set_disk_fault(m, &(struct disk_fault_options){.kind = DISK_FAULT_NONE});
+    chores_settle(r);
+    last_copy_audit(r);
+}
+
 void surroundings_fail(struct rescue *r)
 {
     if (rescue_has(r, RESCUE_NAME_SERVER) && rescue_dispensable_nodes(r) != 0 &&
         rescue_chance(r, 0.5))
         fail_name_server(r);
+    if (rescue_has(r, RESCUE_QUOTAS) && rescue_chance(r, 0.4))
+        use_up_quota(r);
 }
