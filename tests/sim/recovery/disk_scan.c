@@ -52,6 +52,8 @@ static void add_batches(struct disk_scan *s, const uint8_t *bytes, size_t size,
                 s->v[s->count++] = c;
         }
         record_iterator_deinit(&it);
+        /* A torn write can zero a base offset, which the CRC does not cover. */
+        first.offset = MAX(first.offset, record_batch_last_offset(&b) + 1);
     }
 }
 

@@ -88,8 +88,11 @@ void rescue_sleep_up_to(struct rescue *r, int ms)
 
 void rescue_forget_image(struct rescue *r)
 {
-    EACH_NODE (node, r->nodes)
-        r->obsolete[node] = machine_process(rescue_machine(r, node));
+    EACH_NODE (node, r->nodes) {
+        const struct machine *m = rescue_machine(r, node);
+
+        r->obsolete[node] = machine_is_ready(m) ? machine_process(m) : NULL;
+    }
     r->needs_image = true;
 }
 

@@ -44,7 +44,8 @@ struct rescue {
     struct saved_backup backups[BACKUPS_MAX]; /* the oldest first */
     int backup_count;
 
-    /* By node: the process that ran when the metadata was last replaced. Its image is obsolete. */
+    /* By node: the process that served when the metadata was last replaced. Its image is obsolete.
+     */
     const struct process *obsolete[NODES_MAX + 1];
     bool needs_image;   /* HOME's image is from before that */
     unsigned returning; /* lost voters that still have their obsolete metadata log */
