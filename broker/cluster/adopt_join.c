@@ -62,9 +62,9 @@ static enum err read_adoption(struct adopt_join *m, struct errmsg *why)
 {
     const struct config *c = m->node->config;
     struct image *image = image_slot_acquire(&m->node->images);
-    /* After a recovery, other brokers may have the missing partitions, and keep them for salvage.
-     */
-    bool is_recovered = raft_id_generation(image_next_raft_id(image)) > 0;
+    /* After a loss of metadata, a missing partition must not keep the others from being served. A
+     * power failure may have taken it, or another broker keeps it for salvage. */
+    bool is_recovered = m->had_no_cluster_id || raft_id_generation(image_next_raft_id(image)) > 0;
     enum err e = adoption_collect(m->node->logs, is_recovered, &m->adoption, why);
 
     image_unref(image);

@@ -19,12 +19,13 @@ struct adopt_join {
     void (*on_applied)(struct adopt_join *m); /* take the next step */
     void (*on_refused)(struct adopt_join *m); /* repeat the step later */
     void (*on_failed)(struct adopt_join *m, enum err e, const char *why); /* the process must end */
-    /* The caller sets `adopting` and zeroes the rest. */
+    /* The caller sets `adopting` and `had_no_cluster_id`, and zeroes the rest. */
     struct adoption adoption; /* --adopt-log-dirs: what is to be told to the cluster */
     size_t adopted;           /* topics of it that have been */
     size_t offsets_at, offsets_adopted;
     bool adopting, adoption_read;
-    struct id_keeper *ids; /* NULL before the first step */
+    bool had_no_cluster_id; /* meta.properties was removed, so the logs are not Kafka's */
+    struct id_keeper *ids;  /* NULL before the first step */
     bool producer_ids_read;
     int64_t producer_ids_end;     /* a client has made up those from here on */
     int64_t greatest_producer_id; /* of the others that the logs knew at the start */

@@ -551,6 +551,7 @@ void membership_free(struct membership *m)
 
 void membership_attach(struct membership *m, struct loop *meta_loop)
 {
+    m->adopt.had_no_cluster_id = log_manager_cluster_id(m->node->logs)[0] == '\0';
     loop_timer_init(&m->retry, meta_loop, on_retry);
     replica_reports_attach(&m->reports, meta_loop);
     isr_proposer_attach(&m->proposer, meta_loop);

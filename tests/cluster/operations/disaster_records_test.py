@@ -145,12 +145,13 @@ def test_ids_after_the_only_voter_is_damaged(fluxmq, loss):
         node = c.nodes[1]
         c.start()
         c.create("t", replicas=[[1]])
-        c.create("bad-sector", replicas=[[1]])
+        c.create("bad-sector", replicas=[[1], [1]])
         lost = take_ids(c, "lost")
         write(c, "t", b"a")
         c.kill(1)
         (data(node) / "fluxmq-raft.ids").unlink(missing_ok=True)  # older releases have none
         if loss == "everything":
+            shutil.rmtree(data(node) / "bad-sector-0")  # a gap must not stop the adoption
             shutil.rmtree(data(node) / "fluxmq-raft")
             (data(node) / "meta.properties").unlink()
             node.properties["adopt.log.dirs"] = "true"
