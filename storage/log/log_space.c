@@ -382,8 +382,13 @@ bool log_space_tick(struct log_dir *d)
     /* B5. An eighth is left for the indexes, and for the small files that use the reserve. */
     atomic_store(&d->budget->compacted_segment_bytes,
                  MAX(space.loan_bytes / 8 * 7, space.total_bytes / COMPACTED_SEGMENT_PART_MIN));
+
+    /* The directory may have been full before the start, so it must first pass the limit at which
+     * writing resumes. */
+    uint64_t least = atomic_load(&d->space_epoch) == 1 ? LOG_SPACE_RESUME_BYTES : 1;
+
     /* If releasing the preallocation is enough to restore the reserve, nothing is refused (B3). */
-    if (known && space.free_bytes + preallocated <= space.reserve_bytes)
+    if (known && space.free_bytes + preallocated < space.reserve_bytes + least)
         set_full(d, &space);
     else if (space.usable_bytes >= LOG_SPACE_RESUME_BYTES && !atomic_load(&d->quota.is_used_up) &&
              atomic_exchange(&d->below_reserve, false))

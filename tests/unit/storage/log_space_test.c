@@ -485,10 +485,24 @@ static void full_disk_names_what_keeps_the_cleaner_away(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+/* No append has to be refused first. */
+static void a_full_disk_is_reported_after_a_restart(void **state)
+{
+    struct fixture *f = *state;
+
+    f->foreign_bytes = free_bytes(f) - RESERVE - MIB;
+    for (int i = 0; i < LOG_COUNT; i++)
+        log_unref(f->logs[i]);
+    log_fixture_close(&f->base);
+    open_logs(f);
+    assert_true(f->logs[0]->dir->below_reserve);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(burst_preallocates_less_than_it_wrote),
+        TEST(a_full_disk_is_reported_after_a_restart),
         TEST(preallocation_is_bounded_per_file_system),
         TEST(records_fill_the_disk_up_to_the_reserve),
         TEST(preallocation_of_other_logs_is_released_for_an_append),
