@@ -24,6 +24,8 @@ def write_error(path: Path) -> int:
 
 
 def fill(machine: Machine) -> bool:
+    # The node would release this space a moment later, and the disk would no longer be full.
+    (machine.data / "fluxmq.ballast").unlink(missing_ok=True)
     with machine.data.with_name("filler").open("ab") as f:
         step = 64 << 20
         while step >= 4096:

@@ -411,9 +411,9 @@ MUST_USE enum err log_remove_path(struct log *l, const char *path, struct errmsg
 void log_discard_stray(struct log *l, int64_t offset);
 bool log_is_synced(const struct log *l) REQUIRES(l->lock);
 void log_store_tails(struct log *l);
-void log_write_deferred_snapshot(struct log *l);             /* under `upkeep` and `structure` */
-void log_make_room_or_refuse(struct log *l);                 /* under `structure` */
-MUST_USE bool log_make_room(struct log *l, bool may_refuse); /* under `structure` */
+void log_write_deferred_snapshot(struct log *l);    /* under `upkeep` and `structure` */
+void log_make_room_or_refuse(struct log *l);        /* under `structure` */
+bool log_make_room(struct log *l, bool may_refuse); /* under `structure` */
 void log_give_back(struct log *l); /* releases the preallocation; under `structure` */
 void log_wake_waiters(struct log *l);
 /* log_rewrite.c */

@@ -7,9 +7,10 @@
 
 #define MIB            (UINT64_C(1) << 20)
 #define FILE_BYTES_MIN (24 * MIB) /* what a quorum with little metadata needs */
-/* B8: the file is deleted below this much usable space, and is created only if it leaves twice as
- * much. */
-#define USABLE_BYTES_MIN (64 * MIB)
+/* B8: the file is deleted below the first amount of usable space, and is created only if it leaves
+ * the second. */
+#define USABLE_BYTES_MIN       (64 * MIB)
+#define USABLE_BYTES_TO_CREATE (192 * MIB)
 /* A check that fails takes all that is left for a moment. The next one waits this many times as
  * long. */
 #define PAUSE_FACTOR 10
@@ -116,7 +117,7 @@ static uint64_t file_bytes_for(struct log_dir *d, const struct quota_need *need)
     uint64_t bytes = MAX(FILE_BYTES_MIN, need->own_bytes - MIN(need->own_bytes, ballast));
     uint64_t least = atomic_load(&d->quota.has_file)
                          ? USABLE_BYTES_MIN + bytes - MIN(bytes, d->quota.checked_bytes)
-                         : 2 * USABLE_BYTES_MIN + bytes;
+                         : USABLE_BYTES_TO_CREATE + bytes;
 
     return ballast > 0 && need->usable_bytes >= least ? bytes : 0;
 }
