@@ -952,7 +952,8 @@ const struct config_key config_broker_keys[] = {
           "waits for the last known ELR and elects the longest log. With none, the partition stays "
           "offline."),
     WORKS("unclean.recovery.wait.ms", LONG, "30000", "[0,]", NULL, OURS,
-          "How long the controller waits for the last known ELR of a partition."),
+          "How long a partition without an ISR and an ELR waits for missing replicas, counted from "
+          "the return of its first replica."),
     WORKS("workers", INT, "0", "[0,1024]", NULL, OURS,
           "The number of threads that serve clients. With 0, it is half of the cores, or the "
           "container's CPU limit rounded up if that is less, and at least 1."),

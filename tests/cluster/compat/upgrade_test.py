@@ -5,7 +5,8 @@ back, and get it again, and the feature level is raised. Two transactions span e
 and one is aborted. Two more span all of them. Meanwhile librdkafka produces to another topic.
 
 No acknowledged record may be lost, no deleted key or aborted record may appear, and kcat must read every topic.
-The schema registry refuses writes until the level is raised, and its schemas then survive the restarts.
+If the older release has no schema registry, the registry refuses writes until the level is raised. Its schemas survive
+the restarts.
 
     ./dev test compat/upgrade [--old OLD_BINARY]
 """
@@ -90,12 +91,14 @@ class Upgrade:
     def replica(self, i, name):
         return self.cluster.ask(lambda conn: keyed.read_log(conn, name), [i])
 
-    def prepare(self):
+    def prepare(self, old_keeps_last_record):
         for name in (self.quiet.name, self.busy.name, STEPS, LONG):
             self.cluster.create(name, configs=keyed.EAGER_TOPIC)
         self.cluster.create("load", PARTITIONS)
         self.write_random(self.quiet)
         self.cluster.ask(lambda conn: self.quiet.write(conn, [(b"key-0", None)]))
+        if old_keeps_last_record:  # K20
+            self.cluster.ask(lambda conn: self.quiet.write(conn, [(b"last", b"record")]))
 
         def cleaned():
             """the older binary has removed every tombstone"""
@@ -143,7 +146,7 @@ class Upgrade:
             (part,) = wire.fetch(conn, [(self.quiet.name, [(0, self.quiet.written - 1)])])
         batches = wire.split_batches(part.records)
         check([(b.last_offset, b.count) for b in batches] == [(self.quiet.written - 1, 1)],
-              f"{what}: a consumer gets a marker in the place of the removed last tombstone", batches)
+              f"{what}: a consumer gets the last record, or a marker in its place", batches)
 
     def check_registry_refuses(self):
         for i, node in self.cluster.nodes.items():
@@ -169,11 +172,13 @@ class Upgrade:
                 versions = [registry.get(f"/subjects/late/versions/{version}") for version in (1, 2, 3)]
             check({v["id"]: v["schema"] for v in versions} == schemas, f"node {i} has all schemas", versions)
 
-    def run(self):
+    def run(self, old_has_registry):
         new, old = self.options.fluxmq, self.options.old
         pair = [Transaction(self.cluster, f"long-{n}", LONG) for n in range(2)]
+        schemas = self.register_schemas() if old_has_registry else None
         self.roll(new, "upgrade")
-        self.check_registry_refuses()
+        if not old_has_registry:
+            self.check_registry_refuses()
         self.roll(old, "rollback")
         self.roll(new, "second upgrade")
 
@@ -183,25 +188,28 @@ class Upgrade:
         patiently(raised, PATIENCE, 0.1)
         self.committed[LONG] |= pair[0].end(True) | pair[1].end(False)
         self.check_topics("at the highest level")
-        schemas = self.register_schemas()
+        schemas = schemas or self.register_schemas()
         self.roll(new, "restart")
         self.check_schemas(schemas)
         self.check_topics("after another restart")
 
 
 @pytest.mark.slow
-@pytest.mark.old_release
-def test_upgrade_and_rollback(options):
+@pytest.mark.parametrize("release", [pytest.param("last", marks=pytest.mark.old_release),
+                                     pytest.param("level-10", marks=pytest.mark.old_release(10))])
+def test_upgrade_and_rollback(options, release):
     with (tempfile.TemporaryDirectory() as directory,
           Cluster(fluxmq=options.old, properties=keyed.EAGER_BROKER, registry=True) as cluster):
         upgrade = Upgrade(options, cluster, directory)
         cluster.start()
-        upgrade.prepare()
+        old_level = cluster.ask(lambda conn: wire.api_versions_full(conn)[-1]["fluxmq.version"][1])
+        print(f"the {release} release has level {old_level}")
+        upgrade.prepare(old_level > 10)
         load = NotedLoad(Tools(directory, None, clients=["librdkafka"]), "librdkafka", cluster, "load", PARTITIONS, 10,
                          upgrade.tls)
         try:
             load.wait_ready()
-            upgrade.run()
+            upgrade.run(old_level >= 12)
             load.end()
         finally:
             load.kill()

@@ -308,7 +308,7 @@ def test_three_nodes(fluxmq):
 
 
 @pytest.mark.slow
-@pytest.mark.old_release
+@pytest.mark.old_release(10)
 def test_beside_an_older_node(options):
     with Cluster(fluxmq=options.old) as c:
         c.start()

@@ -358,7 +358,7 @@ def test_in_chromium(options):
 
 
 @pytest.mark.slow
-@pytest.mark.old_release
+@pytest.mark.old_release(10)
 @pytest.mark.namespaces("net")
 @pytest.mark.packages("chromium")
 @pytest.mark.requirements("tests/cluster/console/requirements.txt")

@@ -245,7 +245,7 @@ def test_kafka_as_the_cluster_and_as_the_source(fluxmq, kafka):
 
 
 @pytest.mark.slow
-@pytest.mark.old_release
+@pytest.mark.old_release(10)
 def test_during_an_upgrade(fluxmq, old_fluxmq):
     with Broker(fluxmq=old_fluxmq) as node:
         t = Tool(fluxmq, node.start().bootstrap)

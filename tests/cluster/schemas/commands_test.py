@@ -320,7 +320,7 @@ def test_rights_on_a_topic_are_enough(fluxmq, tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.old_release
+@pytest.mark.old_release(10)
 def test_an_older_node_is_named(fluxmq, old_fluxmq):
     with Broker(fluxmq=old_fluxmq) as old:
         Tool(fluxmq, old.start().bootstrap).refuses(1, "runs an older release", "schema", "list")
