@@ -245,6 +245,27 @@ static void job_ended(struct opening *o)
     log_manager_unref(m);
 }
 
+static enum err remove_marker(struct log_dir *d, struct errmsg *why)
+{
+    char path[LOG_PATH_MAX];
+
+    (void)log_dir_path(d, FILE_CLEAN_MARKER, path);
+
+    enum err e = disk_unlink(d->env, path, why);
+
+    return e == ERR_NONE || e == ERR_NOT_FOUND ? dir_sync(d->env, d->path, why) : e;
+}
+
+/* Until each log has stored its gap limit, only Kafka's marker says that the gaps are no loss. */
+static void remove_kafkas_marker(struct log_dir *d)
+{
+    struct errmsg why = {""};
+
+    if (d->marker == MARKER_KAFKA && atomic_load(&d->offline) == NULL &&
+        remove_marker(d, &why) != ERR_NONE)
+        log_dir_set_offline(d, why.text);
+}
+
 static void dir_ended(struct dir_opening *d)
 {
     for (size_t i = 0; i < d->folder_count; i++) {
@@ -264,6 +285,7 @@ static void dir_ended(struct dir_opening *d)
     }
     checks_deinit(&d->checks);
     checks_deinit(&d->moved);
+    remove_kafkas_marker(d->dir);
     log_dir_begin_life(d->dir);
 
     struct opening *o = d->opening;
@@ -746,7 +768,7 @@ static void note_device(void *ctx, const struct dir_entry *e)
         s->device = e->device;
 }
 
-/* D2: the marker goes, durably, before anything is written. */
+/* D2: our marker goes, durably, before anything is written. */
 static enum err take_marker(struct survey *s, struct errmsg *why)
 {
     struct log_dir *d = s->d->dir;
@@ -760,13 +782,9 @@ static enum err take_marker(struct survey *s, struct errmsg *why)
         !clean_reader_init(&s->clean, s->clean_bytes, size))
         log_warn(d->logger, "storage", "%s cannot be used, so every partition is checked", path);
     e = disk_unlink(d->env, path, why);
-    if (e == ERR_NONE || e == ERR_NOT_FOUND) {
-        (void)log_dir_path(d, FILE_CLEAN_MARKER, path);
-        e = disk_unlink(d->env, path, why);
-    }
-    if (e == ERR_NOT_FOUND)
-        e = ERR_NONE;
-    return e == ERR_NONE ? dir_sync(d->env, d->path, why) : e;
+    if (e != ERR_NONE && e != ERR_NOT_FOUND)
+        return e;
+    return d->marker == MARKER_KAFKA ? ERR_NONE : remove_marker(d, why);
 }
 
 static void start_workers(struct dir_opening *d,

@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -11,6 +12,7 @@
 #include "storage/format/gaps_state.h"
 #include "storage/log/log_internal.h"
 #include "storage/log/log_link.h"
+#include "storage/os/disk_posix.h"
 #include "tests/support/c/cleaner_fixture.h"
 
 #define RECOVERY_POINTS "../recovery-point-offset-checkpoint"
@@ -215,6 +217,23 @@ static void an_earlier_releases_log_needs_no_recovery_point(void **state)
     assert_int_equal(limit, 4);
 }
 
+static enum err unlink_after_gaps(struct env *env, const char *path, struct errmsg *why)
+{
+    if (strstr(path, ".kafka_cleanshutdown") != NULL && access(path, F_OK) == 0)
+        assert_true(log_fixture_exists(CONTAINER_OF(env, struct log_fixture, t.env), FILE_GAPS));
+    return disk_posix_ops.unlink(env, path, why);
+}
+
+/* After a crash without both files, the gaps would count as lost records. */
+static void kafkas_marker_stays_until_the_gaps_are_recorded(void **state)
+{
+    struct cleaner_fixture *c = *state;
+
+    c->f.t.disk.unlink = unlink_after_gaps;
+    adopt(c);
+    assert_false(log_fixture_exists(&c->f, "../.kafka_cleanshutdown"));
+}
+
 int main(void)
 {
 #define TEST(fn)                                                                                   \
@@ -224,6 +243,7 @@ int main(void)
         cmocka_unit_test(a_copy_of_kafkas_log_ends_at_the_loss),
         cmocka_unit_test(a_cleaned_log_ends_at_the_loss),
         cmocka_unit_test(a_mirror_ends_at_the_loss),
+        TEST(kafkas_marker_stays_until_the_gaps_are_recorded),
         TEST(kafkas_gaps_need_no_recovery_point),
         TEST(an_earlier_releases_log_needs_no_recovery_point),
     };
