@@ -68,6 +68,7 @@ static enum err recover(const struct repairing *x, struct errmsg *why)
         e = voter_recovery_apply(&v, why) ? ERR_NONE : ERR_IO;
     else if (v.base.image != NULL && image_feature(v.base.image, "fluxmq.version") < LOST_LOG_LEVEL)
         e = raft_note_remove(v.env, x->raft_dir, REPAIRING_NOTE, why);
+    x->r->wait_ms = v.result.wait_ms;
     voter_recovery_deinit(&v);
     return e;
 }

@@ -21,6 +21,7 @@ struct voter_repair {
     void (*print)(void *ctx, const char *step);
     void *ctx;
     bool was_damaged; /* a result */
+    uint32_t wait_ms; /* a result, as in struct recovery */
 };
 
 /* ERR_CONFIG: the cluster has other voters, and `why` says what to do instead. */

@@ -257,9 +257,8 @@ bool cli_recover_apply(struct voter_recovery *r, struct errmsg *why)
     bool ok = voter_recovery_apply(r, why);
 
     (void)umask(mask);
-    /* The generation counts seconds, and the next recovery must get a higher one. */
     if (ok)
-        (void)usleep((useconds_t)(1000 - env_unix_ms(r->env) % 1000) * 1000);
+        (void)usleep(r->result.wait_ms * 1000);
     return ok;
 }
 
@@ -285,6 +284,8 @@ bool cli_recover_repair(struct voter_repair *r, struct errmsg *why)
 
         CHECK(is_back);
     }
+    if (ok)
+        (void)usleep(r->wait_ms * 1000);
     return ok;
 }
 

@@ -19,6 +19,7 @@
 #define SPREAD_AGE_MS_MAX  (INT64_C(100) * 86400000)
 #define SPREAD_PER_ROOT_MS 300
 #define GENERATION_SLACK_S 1000 /* repeated recoveries put the generation ahead of the clock */
+#define WAIT_MS_MAX        3000
 #define RANDOM_SPREAD_S    (1 << 24)
 #define FENCE_CAUSE_WAIT   "the cluster was recovered, and this node has not registered since"
 
@@ -410,6 +411,14 @@ static bool set_clock(struct recovering *r)
     return false;
 }
 
+/* If the clock is far behind the generation, no wait can help. */
+static uint32_t wait_ms_after(uint64_t generation, int64_t unix_ms)
+{
+    uint64_t ms = (generation + 1) * 1000 - clock_ms_at(unix_ms);
+
+    return ms <= WAIT_MS_MAX ? (uint32_t)ms : 0;
+}
+
 enum err recovery_make(const struct image *base, const struct recovery_options *o,
                        struct recovery *out, struct errmsg *why)
 {
@@ -427,6 +436,7 @@ enum err recovery_make(const struct image *base, const struct recovery_options *
     r.image = fsm_step_image(s);
     out->term = jump(&r, o->term, 1, EPOCH_MAX); /* DescribeQuorum shows it in 32 bits */
     out->raft_id = replace_voters(&r);
+    out->wait_ms = wait_ms_after(raft_id_generation(out->raft_id), o->unix_ms);
     fence_brokers(&r);
     reset_coordinators(&r);
     reset_groups(&r);

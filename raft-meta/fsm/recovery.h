@@ -76,6 +76,9 @@ struct recovery {
     struct image *image; /* a reference, which the caller releases */
     uint64_t term, raft_id;
     bool clock_is_behind; /* it shows a time before the base, or before an earlier recovery */
+    /* The generation counts seconds, and a repeated recovery is ahead of the clock. The command
+     * waits this long, so that a later recovery on an empty machine gets a higher generation. */
+    uint32_t wait_ms;
 };
 
 /* Where the counters continue if the logs are left and their metadata is not. */

@@ -16,6 +16,7 @@ struct command {
     const struct saved_backup *backup; /* NULL: --sole-voter */
     bool also_identity;
     bool ok;
+    uint32_t wait_ms; /* how long the real command waits before it ends */
     struct errmsg why;
 };
 
@@ -31,7 +32,7 @@ static void run_with_interruption(struct command *c, void (*fn)(struct env *env,
 {
     struct rescue *r = c->r;
 
-    fiber_sleep(r->w.sim, SIM_S(1)); /* the real commands keep recoveries a second apart */
+    fiber_sleep(r->w.sim, SIM_S(1));
     if (rescue_has(r, RESCUE_INTERRUPTIONS) &&
         !machine_run_command(rescue_machine(r, c->node), fn, c,
                              SIM_US(1 + rescue_below(r, 30000)))) {
@@ -41,6 +42,7 @@ static void run_with_interruption(struct command *c, void (*fn)(struct env *env,
     }
     if (!c->ok)
         run(c, fn);
+    fiber_sleep(r->w.sim, SIM_MS(c->wait_ms));
     if (rescue_has(r, RESCUE_INTERRUPTIONS) && rescue_chance(r, 0.3))
         last_copy_cut_power(r, 1u << c->node);
 }
@@ -60,6 +62,7 @@ static void recover(struct env *env, void *arg)
     }
     c->ok = voter_recovery_plan(&x, &c->why) && voter_recovery_prepare(&x, &c->why) &&
             voter_recovery_apply(&x, &c->why);
+    c->wait_ms = x.result.wait_ms;
     voter_recovery_deinit(&x);
     if (backup.image != NULL)
         image_unref(backup.image);
@@ -162,6 +165,7 @@ static void repair(struct env *env, void *arg)
         return;
     c->ok = meta_properties_parse(bytes, size, &meta, &c->why) == ERR_NONE &&
             voter_repair_run(&x, &c->why) == ERR_NONE;
+    c->wait_ms = x.wait_ms;
     free(bytes);
 }
 

@@ -150,6 +150,23 @@ static void counters_ahead_of_the_clock_still_follow_it(void **state)
     }
 }
 
+/* An empty machine knows no generation, so only its clock can put it ahead. */
+static void a_repeated_restore_waits_until_the_clock_passes_its_generation(void **state)
+{
+    struct fixture *f = *state;
+    struct recovery_options o = {.node_id = 1, .directory_id = {{7}}, .unix_ms = NOW_MS};
+    struct errmsg why = {""};
+    struct recovery r;
+
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(recovery_make(f->backup, &o, &r, &why), ERR_NONE);
+        image_unref(r.image);
+        o.generation = raft_id_generation(r.raft_id);
+    }
+    assert_false(restore(f, NOW_MS + r.wait_ms, 0));
+    assert_int_equal(raft_id_generation(image_next_raft_id(f->m->image)), o.generation + 1);
+}
+
 /* A restore that is repeated within a second takes the next generation. */
 static void a_generation_ahead_of_the_counters_does_not_stop_their_clock(void **state)
 {
@@ -360,6 +377,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(counters_ahead_of_the_clock_still_follow_it),
+        TEST(a_repeated_restore_waits_until_the_clock_passes_its_generation),
         TEST(a_generation_ahead_of_the_counters_does_not_stop_their_clock),
         TEST(restores_in_quick_succession_leave_room_for_many_schemas),
         TEST(a_clock_that_is_behind_spreads_the_ids),
