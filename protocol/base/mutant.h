@@ -100,7 +100,21 @@
     X(206, "l=1,k=283", "a promoted log remembers the source's producers")                         \
     X(207, "l=1,k=a49", "group offsets are copied before the records")                             \
     X(208, "l=1,k=4001", "a copied offset replaces a local commit")                                \
-    X(209, "l=1,k=846", "a compacted mirror goes on after a long outage")
+    X(209, "l=1,k=846", "a compacted mirror goes on after a long outage")                          \
+    X(210, "d=3,n=3,o=10", "a follower deletes what an unclean election drops")                    \
+    X(211, "d=3,n=3,o=2010", "a truncation does not sync its salvage first")                       \
+    X(212, "d=4,n=3,o=891", "salvage is deleted if the metadata lacks its topic")                  \
+    X(213, "d=1,n=1,o=808", "link reverse deletes what it truncates")                              \
+    X(220, "d=3,n=3,o=1", "the first replica to return leads an unclean topic")                    \
+    X(221, "d=3,n=3,o=8", "a replica outside the ELR is not awaited")                              \
+    X(222, "d=4,n=1,o=901", "a high counter ignores the clock")                                    \
+    X(223, "d=4,n=1,o=2401", "schema ids ignore a backup's age")                                   \
+    X(224, "d=4,n=1,o=405", "nodes forget lost schema ids")                                        \
+    X(225, "d=3,n=1,o=504", "an adoption raises no counter")                                       \
+    X(226, "d=3,n=1,o=504", "no recovery follows a repair")                                        \
+    X(227, "d=4,n=3,o=1", "a returning log's epoch stays ahead")                                   \
+    X(228, "d=3,n=1,o=81", "an added partition begins at epoch 0")                                 \
+    X(230, "d=2,n=3,o=4008", "a node forgets the addresses of a name")
 
 #ifdef FLUXMQ_MUTANTS
 /* 0: none. Set once, before the first thread; the one mutable datum that all nodes of a process
