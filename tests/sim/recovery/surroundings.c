@@ -47,7 +47,13 @@ static void use_up_quota(struct rescue *r)
     rescue_count(r, "quota used up");
     last_copy_excuse_salvage(r, node);
     disk_set_quota(machine_disk(m), (uint64_t)rescue_below(r, 3) * 8192);
-    chores_do_some(r, 4);
+    chores_do_some(r, rescue_below(r, 5));
+    if (rescue_chance(r, 0.5)) {
+        rescue_count(r, "restart under a quota");
+        machine_crash(m, CRASH_PROCESS);
+        machine_start(m);
+    }
+    chores_do_some(r, 3);
     machine_set_disk_fault(m, &(struct disk_fault_options){.kind = DISK_FAULT_NONE});
     chores_settle(r);
     last_copy_audit(r);
