@@ -199,8 +199,8 @@ static void damage_only_voter(struct rescue *r)
     bool is_alone = r->nodes == r->voters, adopts = is_alone && rescue_chance(r, 0.8);
 
     crash_all_voters(r);
-    /* Without its log, the node forms a new cluster at the highest level. */
-    if (is_alone && !rescue_has(r, RESCUE_LEVEL_13) && rescue_chance(r, 0.3)) {
+    /* Without its log, the node forms a new cluster. Only the adoption continues the old one. */
+    if (adopts && rescue_chance(r, 0.3)) {
         repairs_remove_metadata_log(r, 1, true);
         r->backup_count = 0; /* they are of another cluster id */
     } else if (!repairs_damage_and_repair(r, 1)) {

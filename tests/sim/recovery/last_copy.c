@@ -346,6 +346,8 @@ static void read_all(struct rescue *r)
 /* If a leader epoch is used twice, a follower may keep other records than its leader has. */
 static void check_replicas(struct rescue *r)
 {
+    fiber_sleep(r->w.sim, SIM_MS(200)); /* the image gets the ISRs that served the reads */
+
     unsigned *holders = find_holders(r, r->nodes);
 
     for (uint32_t i = 1; i < r->w.record_count; i++) {

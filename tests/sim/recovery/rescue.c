@@ -1,7 +1,5 @@
 #include "tests/sim/recovery/rescue.h"
 
-#include <string.h>
-
 #include "broker/context/features.h"
 #include "tests/sim/recovery/chores.h"
 #include "tests/sim/recovery/disasters.h"
@@ -128,13 +126,6 @@ static void look_at(struct rescue *r, int site, int node)
         return;
     if (machine_wants_restart(m)) {
         rescue_count(r, "broker restarted by itself");
-        machine_start(m);
-    }
-    /* If a power failure has left a gap in a topic's partitions, the guide says to do this. */
-    if (machine_exit_code(m) > 0 &&
-        strstr(machine_exit_reason(m), "adoption needs every partition") != NULL) {
-        rescue_count(r, "adoption refused");
-        machine_set_adoption(m, false);
         machine_start(m);
     }
     if (machine_exit_code(m) > 0)
