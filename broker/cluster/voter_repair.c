@@ -85,6 +85,9 @@ enum err voter_repair_run(struct voter_repair *r, struct errmsg *why)
 
     enum err e = repair_files(&x, why);
 
+    /* An interrupted repair may have removed its note without syncing that. */
+    if (e == ERR_NONE && r->acts && !r->was_damaged)
+        e = dir_sync(r->env, r->directory, why);
     if (e != ERR_NONE || !x.discards_entries)
         return e;
     r->print(

@@ -126,11 +126,15 @@ static int repair_raft_of(struct survey *s, const struct log_dir_facts *d, bool 
 
     if (!survey_look_at_raft(s, d->path, &l))
         return EXIT_FINDING;
-    if (l.report.corrupt_count == 0 && !raft_rebuild_has_note(s->env, l.directory, REPAIRING_NOTE))
-        return EXIT_OK;
-    *was_damaged = true;
-    if (cli_recover_repair(&r, &why))
-        return yes ? EXIT_OK : EXIT_FINDING;
+    if (l.report.corrupt_count == 0 &&
+        !raft_rebuild_has_note(s->env, l.directory, REPAIRING_NOTE)) {
+        if (!yes || dir_sync(s->env, d->path, &why) == ERR_NONE) /* as voter_repair_run() does */
+            return EXIT_OK;
+    } else {
+        *was_damaged = true;
+        if (cli_recover_repair(&r, &why))
+            return yes ? EXIT_OK : EXIT_FINDING;
+    }
     fprintf(stderr, "fluxmq repair: stopped: %s\n", why.text);
     return EXIT_FINDING;
 }
