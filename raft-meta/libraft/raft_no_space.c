@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -14,6 +15,7 @@
 
 #define RAFT_DIRECTORY     "/fluxmq-raft"
 #define PAUSES_PER_WARNING 1000
+#define FIRST_DESCRIPTORS  1024 /* the locks of the data directories are among these */
 #define SMALL_FILE_BYTES   4096 /* the term and the vote, or the description of a snapshot */
 
 static bool is_no_space(int code)
@@ -66,11 +68,40 @@ static const char *path_of(int fd, char out[PATH_MAX])
     return out;
 }
 
+/* If fluxmq-raft is a symbolic link, the path of a descriptor has only the link's target. This
+ * replaces such a path with the link, which lies beside a lock file that the process holds. */
+static void replace_with_link(char path[PATH_MAX])
+{
+    char link[PATH_MAX + sizeof RAFT_DIRECTORY], target[PATH_MAX];
+    int code = errno;
+
+    for (int fd = 0; fd < FIRST_DESCRIPTORS; fd++) {
+        char *name = strrchr(path_of(fd, link), '/');
+
+        if (name == NULL || strcmp(name, "/.lock") != 0)
+            continue;
+        memcpy(name, RAFT_DIRECTORY, sizeof RAFT_DIRECTORY);
+
+        size_t size = realpath(link, target) != NULL ? strlen(target) : 0;
+
+        if (size > 0 && strlen(link) < PATH_MAX && strncmp(path, target, size) == 0 &&
+            (path[size] == '/' || path[size] == '\0')) {
+            memcpy(path, link, strlen(link) + 1);
+            break;
+        }
+    }
+    errno = code;
+}
+
 bool raft_no_space_awaited_fd(int code, int fd, unsigned *pauses)
 {
     char path[PATH_MAX];
 
-    return is_no_space(code) && raft_no_space_awaited(code, path_of(fd, path), pauses);
+    if (!is_no_space(code))
+        return false;
+    (void)path_of(fd, path);
+    replace_with_link(path);
+    return raft_no_space_awaited(code, path, pauses);
 }
 
 /* Copies what a failed sync could lose, and returns its size, or -1 if that is not possible. An
@@ -82,7 +113,12 @@ static ssize_t copy_unsynced(int fd, char out[SMALL_FILE_BYTES])
 
     if (fstat(fd, &st) != 0)
         return -1;
-    if (S_ISDIR(st.st_mode) || strstr(path_of(fd, path), RAFT_DIRECTORY "/open-") != NULL)
+    if (S_ISDIR(st.st_mode))
+        return 0;
+
+    const char *name = strrchr(path_of(fd, path), '/');
+
+    if (name != NULL && strncmp(name, "/open-", strlen("/open-")) == 0)
         return 0;
 
     int reader = st.st_size <= SMALL_FILE_BYTES ? open(path, O_RDONLY | O_CLOEXEC) : -1;

@@ -92,8 +92,15 @@ def test_records_use_up_the_quota(at, nodes, fluxmq, tmp_path):
 
 
 @pytest.mark.parametrize("at", ["allocate", "sync"])
-def test_the_metadata_log_meets_the_quota_first(at, fluxmq, tmp_path):
+@pytest.mark.parametrize("place", ["plain", pytest.param("linked", marks=pytest.mark.slow)])
+def test_the_metadata_log_meets_the_quota_first(at, place, fluxmq, tmp_path):
     with under_quota(fluxmq, tmp_path, at) as s:
+        if place == "linked":
+            raft = s.volumes[0] / "data/fluxmq-raft"
+            s.cluster.stop(1)
+            raft.symlink_to(raft.rename(s.volumes[0] / "elsewhere"))
+            s.cluster.start()
+            s.resumes("a start with a linked metadata log")
         s.set_quota(patiently(s.used_bytes, PATIENCE_S) - 2 * MIB)
         s.groups_work("under a lowered quota", 100)
         patiently(s.is_reported, PATIENCE_S)
