@@ -10,6 +10,8 @@
 
 #include "protocol/base/env.h"
 
+#define FILE_RESERVE "fluxmq.ballast" /* of a log directory */
+
 /* A flag of file_open(): where fallocate reserves nothing, file_ready() writes the bytes. */
 #define FILE_RESERVING 256U
 

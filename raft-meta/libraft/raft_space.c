@@ -223,6 +223,19 @@ static void note_low(struct raft_space *s, bool low)
     s->was_low = low;
 }
 
+/* The log directory releases its own reserve file only at its next tick. Until then that space
+ * counts as free, because an entry that does not fit waits. */
+static void count_reserve_of_logs(struct raft_space *s)
+{
+    char path[PATH_BYTES_MAX + sizeof FILE_RESERVE];
+    struct disk_space d;
+    struct errmsg ignored;
+
+    (void)snprintf(path, sizeof path, "%s/" FILE_RESERVE, s->dir);
+    if (disk_space(s->env, path, &d, &ignored) == ERR_NONE)
+        s->quota_bytes[0] = MAX(s->quota_bytes[0], s->ballast_bytes);
+}
+
 enum raft_room raft_space_check(struct raft_space *s, size_t entry_bytes, size_t snapshot_bytes)
 {
     uint64_t need = needed_bytes(entry_bytes, snapshot_bytes);
@@ -237,8 +250,10 @@ enum raft_room raft_space_check(struct raft_space *s, size_t entry_bytes, size_t
     if (!s->has_ballast && s->ballast_bytes > 0 && s->free_bytes > need + 4 * s->ballast_bytes) {
         if (!s->reserving && env_now_ns(s->env) >= s->next_job_ns)
             reserve_ballast(s);
-        if (s->is_under_quota)
+        if (s->is_under_quota) {
+            count_reserve_of_logs(s);
             s->free_bytes = MAX(s->quota_bytes[0], s->quota_bytes[1]) + QUOTA_CREDIT_BYTES;
+        }
     }
     note_low(s, s->free_bytes < need);
     if (s->free_bytes >= need)

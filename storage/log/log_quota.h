@@ -16,9 +16,8 @@
 #ifndef FLUXMQ_STORAGE_LOG_QUOTA_H
 #define FLUXMQ_STORAGE_LOG_QUOTA_H
 
-#include "protocol/base/env.h"
+#include "protocol/base/reserve_file.h"
 
-#define FILE_RESERVE       "fluxmq.ballast"
 #define FILE_RESERVE_PROBE FILE_RESERVE ".tmp"
 
 struct log_dir;
