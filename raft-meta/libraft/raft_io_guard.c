@@ -229,6 +229,37 @@ static void note_vote_message(struct guard *g, const struct raft_message *m)
         election_backoff_on_heard(&g->backoff);
 }
 
+/* Of two candidates, the one with the newer log comes first, and then the one with the lower id. */
+static bool comes_before(struct guard *g, const struct raft_request_vote *rival)
+{
+    raft_index last = raft_last_index(g->raft);
+    raft_term last_term = MAX(term_of(g, last), g->raft->log.snapshot.last_term);
+
+    if (last_term != rival->last_log_term)
+        return last_term > rival->last_log_term;
+    if (last != rival->last_log_index)
+        return last > rival->last_log_index;
+    return g->raft->id < rival->candidate_id;
+}
+
+/* [H15] A candidate hears nothing while it syncs its term and vote, so on slow disks random
+ * timeouts split the vote again and again. Candidates of one term therefore take opposite ends of
+ * the range of timeouts. One that has yielded to any rival keeps the longest. */
+static void break_tie(struct guard *g, const struct raft_message *m)
+{
+    struct raft *r = g->raft;
+
+    if (m->type != RAFT_IO_REQUEST_VOTE || m->request_vote.pre_vote ||
+        m->request_vote.term != r->current_term || r->state != RAFT_CANDIDATE ||
+        r->candidate_state.in_pre_vote)
+        return;
+
+    unsigned *drawn = &r->candidate_state.randomized_election_timeout;
+    unsigned longest = 2 * r->election_timeout;
+
+    *drawn = *drawn < longest && comes_before(g, &m->request_vote) ? r->election_timeout : longest;
+}
+
 static void note_established_leader(struct guard *g)
 {
     const struct raft *r = g->raft;
@@ -732,6 +763,7 @@ static void on_recv(struct raft_io *inner, struct raft_message *m)
     }
     after_event(g, true);
     note_vote_message(g, m);
+    break_tie(g, m);
     if (m->type == RAFT_IO_APPEND_ENTRIES_RESULT) {
         if (g->holds_acks && !MUTANT(1002)) /* G2 */
             return;

@@ -153,6 +153,19 @@ static void pass_time(struct fixture *f, raft_time ms, raft_index stored)
     }
 }
 
+/* Voter 1 of three becomes a candidate in term 4. */
+static void campaign(struct fixture *f)
+{
+    assert_int_equal(raft_init(&f->raft, guard_io(f->guard), &f->fsm, 1, "own"), 0);
+    raft_set_election_timeout(&f->raft, 500);
+    assert_int_equal(raft_configuration_add(&f->raft.configuration, 1, "own", RAFT_VOTER), 0);
+    assert_int_equal(raft_configuration_add(&f->raft.configuration, 2, ADDRESS, RAFT_VOTER), 0);
+    assert_int_equal(raft_configuration_add(&f->raft.configuration, 3, "3@x", RAFT_VOTER), 0);
+    assert_int_equal(raft_start(&f->raft), 0);
+    pass_time(f, 500, 0);
+    assert_int_equal(f->raft.current_term, 4);
+}
+
 /* Voter 1 of three wins term 4, although the vote of voter 2 takes as long as its own. */
 static void win_on_slow_disks(struct fixture *f)
 {
@@ -162,14 +175,7 @@ static void win_on_slow_disks(struct fixture *f)
         .server_address = ADDRESS,
         .request_vote_result = {.term = 4, .vote_granted = true, .pre_vote = raft_tribool_false}};
 
-    assert_int_equal(raft_init(&f->raft, guard_io(f->guard), &f->fsm, 1, "own"), 0);
-    raft_set_election_timeout(&f->raft, 500);
-    assert_int_equal(raft_configuration_add(&f->raft.configuration, 1, "own", RAFT_VOTER), 0);
-    assert_int_equal(raft_configuration_add(&f->raft.configuration, 2, ADDRESS, RAFT_VOTER), 0);
-    assert_int_equal(raft_configuration_add(&f->raft.configuration, 3, "3@x", RAFT_VOTER), 0);
-    assert_int_equal(raft_start(&f->raft), 0);
-    pass_time(f, 500, 0);
-    assert_int_equal(f->raft.current_term, 4);
+    campaign(f);
     pass_time(f, 2 * (raft_time)SYNC_MS, 0);
     f->recv(&f->inner, &vote);
     assert_int_equal(f->raft.state, RAFT_LEADER);
@@ -250,10 +256,60 @@ static void stall_of_a_fast_disk_ends_early(void **state)
     f->append_cb(f->append, 0);
 }
 
+static int longest(struct raft_io *io, int min, int max)
+{
+    (void)io;
+    (void)min;
+    return max - 1;
+}
+
+static void rival_campaigns(struct fixture *f, raft_id id, raft_index last_index)
+{
+    struct raft_message m = {.type = RAFT_IO_REQUEST_VOTE,
+                             .server_id = id,
+                             .server_address = ADDRESS,
+                             .request_vote = {.term = f->raft.current_term,
+                                              .candidate_id = id,
+                                              .last_log_index = last_index,
+                                              .last_log_term = last_index > 0 ? 3 : 0}};
+
+    f->recv(&f->inner, &m);
+}
+
+/* [H15] It does so although it has drawn the shortest timeout and comes before a second rival. */
+static void candidate_yields_to_a_newer_log(void **state)
+{
+    struct fixture *f = *state;
+
+    campaign(f);
+    rival_campaigns(f, 2, 7);
+    rival_campaigns(f, 3, 0);
+    pass_time(f, 2 * (raft_time)f->raft.election_timeout - 50, 0);
+    assert_int_equal(f->raft.current_term, 4);
+    pass_time(f, 50, 0);
+    assert_int_equal(f->raft.current_term, 5);
+}
+
+/* [H15] It does so although it has drawn the longest timeout. */
+static void lowest_id_campaigns_first_after_a_tie(void **state)
+{
+    struct fixture *f = *state;
+
+    campaign(f);
+    f->inner.random = longest;
+    pass_time(f, f->raft.election_timeout, 0);
+    assert_int_equal(f->raft.current_term, 5);
+    rival_campaigns(f, 2, 0);
+    pass_time(f, f->raft.election_timeout, 0);
+    assert_int_equal(f->raft.current_term, 6);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(slow_votes_elect_a_leader, setup, teardown),
+        cmocka_unit_test_setup_teardown(candidate_yields_to_a_newer_log, setup, teardown),
+        cmocka_unit_test_setup_teardown(lowest_id_campaigns_first_after_a_tie, setup, teardown),
         cmocka_unit_test_setup_teardown(leader_outlasts_one_long_sync, setup, teardown),
         cmocka_unit_test_setup_teardown(leader_yields_to_a_fast_disk, setup, teardown),
         cmocka_unit_test_setup_teardown(stall_of_a_fast_disk_ends_early, setup, teardown),
