@@ -53,6 +53,15 @@ static void add_unnamed(struct log_dir *d, struct text *recovery, int *recovery_
     mutex_unlock(&m->lock);
 }
 
+/* A follower that has emptied its log restarts it once more when the producer state arrives, often
+ * at a lower offset (F10). Until then the checkpoints omit its offsets, or that restart would have
+ * to rewrite them twice. The synced name of the empty segment keeps the log start offset. */
+static bool restarts_again(const struct log *l) REQUIRES(l->lock)
+{
+    return l->start_is_provisional && l->wants_producers && l->segment_count == 1 &&
+           l->segments[0]->base_offset == l->end_offset && l->kept_start == l->end_offset;
+}
+
 /* `all` as they were when the file was made. */
 static enum err write_start_offsets(struct log_dir *d, struct log **all, size_t count,
                                     struct text *starts, int start_count, struct errmsg *why)
@@ -62,7 +71,7 @@ static enum err write_start_offsets(struct log_dir *d, struct log **all, size_t 
 
     for (size_t i = 0; e == ERR_NONE && i < count; i++) {
         mutex_lock(&all[i]->lock);
-        if (all[i]->dir == d && all[i]->writing_start >= 0)
+        if (all[i]->dir == d && all[i]->writing_start >= 0 && !restarts_again(all[i]))
             all[i]->kept_start = all[i]->writing_start;
         mutex_unlock(&all[i]->lock);
     }
@@ -82,15 +91,6 @@ static int64_t high_watermark_of(struct log *l)
 
     return o->high_watermark != NULL ? o->high_watermark(o->ctx, l)
                                      : l->checkpointed_high_watermark;
-}
-
-/* A follower that has emptied its log restarts it once more when the producer state arrives, often
- * at a lower offset (F10). Until then the checkpoints omit its offsets, or that restart would have
- * to rewrite them twice. The synced name of the empty segment keeps the log start offset. */
-static bool restarts_again(const struct log *l) REQUIRES(l->lock)
-{
-    return l->start_is_provisional && l->wants_producers && l->segment_count == 1 &&
-           l->segments[0]->base_offset == l->end_offset && l->kept_start == l->end_offset;
 }
 
 /* What the checkpoints are to say of a log. */

@@ -1429,11 +1429,43 @@ static void a_read_names_the_next_segment(void **state)
     }
 }
 
+static struct log *log_to_restart;
+
+static enum err restart_during_checkpoint(struct env *env, const char *from, const char *to,
+                                          struct errmsg *why)
+{
+    struct log *l = log_to_restart;
+
+    if (l != NULL && strstr(to, "log-start-offset-checkpoint") != NULL) {
+        log_to_restart = NULL;
+        assert_int_equal(log_restart(l, 500, NULL, 0), ERR_NONE);
+    }
+    return count_checkpoint(env, from, to, why);
+}
+
+/* The checkpoint has the offsets from before the first restart, and ends after it. */
+static void an_overlapping_checkpoint_does_not_slow_the_second_restart(void **state)
+{
+    struct log_fixture *f = *state;
+
+    log_to_restart = f->log;
+    f->t.disk.rename = restart_during_checkpoint;
+    for (int i = 0; i < 2; i++) {
+        test_env_advance_ms(&f->t, 61000);
+        (void)test_env_run(&f->t);
+        assert_int_equal(log_kept_start_offset(f->log), 500);
+    }
+    checkpoints = 0;
+    assert_int_equal(log_restart(f->log, 497, NULL, 0), ERR_NONE);
+    assert_int_equal(checkpoints, 0);
+}
+
 int main(void)
 {
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(locked_directory_is_refused),
+        TEST(an_overlapping_checkpoint_does_not_slow_the_second_restart),
         TEST(a_second_restart_needs_no_checkpoint),
         TEST(a_moved_start_rewrites_only_its_own_checkpoint),
         TEST(a_read_names_the_next_segment),
