@@ -666,7 +666,10 @@ void partition_on_overtaken(struct partition *p, int32_t replica, uint64_t now_n
     m->spared_until_ns = m->overtaken_ns + p->lag_max_ns;
 }
 
-/* To catch up, the follower gets as much time as another restart would take. */
+/* The follower must fetch what was written during its restart while more is written. This many
+ * times the restart's duration is enough if it is a quarter faster than the producers. */
+#define CATCH_UP_RESTARTS 4
+
 static void note_restarted(const struct partition *p, struct member *m, const struct log_view *log,
                            uint64_t now_ns)
 {
@@ -675,7 +678,7 @@ static void note_restarted(const struct partition *p, struct member *m, const st
 
     uint64_t took_ns = elapsed_ns(moment(now_ns), m->overtaken_ns);
 
-    m->spared_until_ns = moment(now_ns) + MIN(took_ns, p->lag_max_ns);
+    m->spared_until_ns = moment(now_ns) + MIN(CATCH_UP_RESTARTS * took_ns, p->lag_max_ns);
     m->overtaken_ns = NEVER;
 }
 

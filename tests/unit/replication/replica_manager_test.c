@@ -972,7 +972,7 @@ static void a_deletion_waits_for_a_restarting_follower(void **state)
     assert_int_equal(f->log.start, 80);
 }
 
-/* R21: if catching up takes longer than the restart did, another restart is faster. */
+/* R21: if catching up takes much longer than the restart did, another restart is faster. */
 static void a_deletion_passes_a_follower_that_fetches_slowly(void **state)
 {
     struct fixture *f = *state;
@@ -980,7 +980,8 @@ static void a_deletion_passes_a_follower_that_fetches_slowly(void **state)
     overtake_follower(f);
     assert_int_equal(start_after(f, 1000), 40);
     follower_has_reached(f, 41);
-    assert_int_equal(start_after(f, 1001), 80);
+    assert_int_equal(start_after(f, 3999), 40);
+    assert_int_equal(start_after(f, 2), 80);
 }
 
 /* R21: further fetches below the log start offset do not extend the wait. */
