@@ -130,6 +130,11 @@ bool drills_have_slow_disks(const struct plan *p)
     return plan_has_outages(p, EXTRA_DRILLS) && (p->extras & 1u << EXTRA_SLOW_DISKS) != 0;
 }
 
+bool drills_have_slow_syncs(const struct plan *p)
+{
+    return drills_have_slow_disks(p) && (p->extras & 1u << EXTRA_BANDWIDTH) == 0;
+}
+
 void drills_prepare_network(struct run *r)
 {
     if (plan_has_outages(&r->plan, EXTRA_DRILLS))
@@ -183,7 +188,7 @@ static uint64_t measure_writes(struct drills *d)
 /* Either the syncs are very slow, or the clients use a third of the bandwidth. */
 static void slow_disks_down(struct drills *d)
 {
-    if (below(d, 2) == 0) {
+    if (drills_have_slow_syncs(&d->run->plan)) {
         set_disks(d->run, SIM_MS(below(d, 4) == 0 ? 100 : 300), 0);
         sim_count(d->run->sim, "drills with slow syncs");
     } else {

@@ -12,6 +12,11 @@
 /* Gives a plan with slow disks the timers and segment sizes that such disks can keep up with. */
 void drills_adapt_plan(struct plan *p);
 bool drills_have_slow_disks(const struct plan *p);
+/* Slow disks have either slow syncs or little bandwidth. Slow syncs need the real unit of
+ * write-back: the small one forces a sync after each 128 KiB, which makes a follower slower than
+ * the clients. Little bandwidth needs the small unit, because a real piece would take many seconds.
+ */
+bool drills_have_slow_syncs(const struct plan *p);
 /* The segment.ms of a compacted topic that would have `wanted` on fast disks. */
 const char *drills_segment_ms(const struct plan *p, const char *wanted);
 /* Call this before the first connection is made. */

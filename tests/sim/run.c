@@ -221,12 +221,14 @@ static void draw_extras(struct plan *p)
 {
     uint64_t x = p->seed * UINT64_C(0xc2b2ae3d27d4eb4f) + 4;
 
-    for (int i = 0; i < EXTRA_COUNT; i++)
+    for (int i = 0; i < EXTRA_BANDWIDTH; i++)
         if (draw_chance(&x, extra_percent((enum extra)i)))
             p->extras |= 1u << i;
     /* Few runs would otherwise see an observer return under steady commits. */
     if ((p->extras & 1u << EXTRA_DRILLS) != 0 && draw_chance(&x, 50))
         p->extras |= 1u << EXTRA_OBSERVERS;
+    if (draw_chance(&x, 50))
+        p->extras |= 1u << EXTRA_BANDWIDTH;
 }
 
 /* The gate counts on the rare events of seeds 1 to 100, so these keep their single cluster. */
@@ -425,8 +427,8 @@ static struct machine *make_machine(struct run *r, int node, struct ballots *bal
                     /* With a segment for every batch there are thousands: a slow disk would be busy
                      * with them for minutes. */
                     .sync_ns_max = p->segment_index_bytes < 64 ? SIM_US(400) : SIM_MS(10),
-                    /* A real piece would occupy a disk of the drills for many seconds. */
-                    .real_write_back = node % 3 == 0 && !drills_have_slow_disks(p),
+                    .real_write_back =
+                        drills_have_slow_disks(p) ? drills_have_slow_syncs(p) : node % 3 == 0,
                     .piece_bytes = draw_piece_bytes(p),
                     .overrides = o->v,
                     .override_count = o->count,

@@ -112,7 +112,8 @@ const char *fault_name(enum fault_kind f);
     X(DRILLS, "one outage at a time, under steady commits")                                        \
     X(SLOW_DISKS, "slow disks during the drills")                                                  \
     X(RETIREMENT, "outages of a leader as it retires a marker")                                    \
-    X(TOMBSTONE, "outages of a replica around a tombstone's removal")
+    X(TOMBSTONE, "outages of a replica around a tombstone's removal")                              \
+    X(BANDWIDTH, "slow disks that lack bandwidth")
 
 enum extra {
 #define EXTRA_ENUM_(name, text) EXTRA_##name,
