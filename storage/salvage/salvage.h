@@ -57,11 +57,11 @@ struct salvage_manifest {
 struct salvage_entry {
     char id[SALVAGE_ID_SIZE]; /* unique on its node, and the same after a restart */
     char name[256];           /* of the directory */
+    bool is_measured;         /* salvage_find_end() has run */
     int dir_index;            /* in log.dirs */
     struct salvage_manifest manifest;
     uint64_t size_bytes;     /* of its segments */
     int64_t expires_unix_ms; /* -1: never */
-    bool is_measured;        /* salvage_find_end() has run */
 };
 
 /* Whether the entry may hold the last copy of a committed record, so that an operator must act. */

@@ -135,7 +135,7 @@ def test_reverse_there_and_back(fluxmq, tmp_path):
         assert "t-0 was truncated from offset 6 to 4" in a.nodes[3].log_since_start()
         kept = json.loads(run(a, "salvage", "list", "t", "-p", "0", "--json"))["entries"]
         assert [(e["node"], e["cause"], e["end_offset"]) for e in kept] == [(i, "link", 6) for i in (1, 2, 3)]
-        assert run(a, "salvage", "export", "t").splitlines() == lines[1:]
+        assert run(a, "salvage", "export", "t").splitlines() == lines
         run(a, "salvage", "drop", "--all", "--cause", "link", "--yes")
         a.stop(1)
         assert eventually(lambda: a.leader("t") == 3, PATIENCE, 0.1)
