@@ -2,6 +2,7 @@
 
 The client `raw` retries at once. librdkafka and Java have their default retries (tests/cluster/producers/README.md).
 The client `ordinary` is librdkafka with one partition. It has no other traffic that would refresh its metadata.
+With --baseline, the trials alternate between the two binaries.
 """
 
 import ctypes
@@ -11,10 +12,11 @@ from argparse import Namespace
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from functools import partial
+from itertools import product
 from typing import Any
 
 from bench.runner.clients import Failed
-from bench.runner.figures import FLUXMQ, KAFKA, Cases, Figures, case_name
+from bench.runner.figures import BASELINE, FLUXMQ, KAFKA, Cases, Figures, case_name
 from bench.runner.line import Line
 from bench.runner.servers import Server
 from bench.runner.session import Session
@@ -143,14 +145,19 @@ def measure(session: Session, fault: str) -> Cases:
     programs = {CLIENTS[client][1] for client in clients}
     library = newest_librdkafka(Cache()) if "librdkafka" in programs and o.librdkafka == "newest" else None
     tools = Tools(str(session.clients.work), str(o.tools), o.kafka, programs, library)
+    # A loss of links would hit both clusters, and the line spread has a much older baseline.
+    ours = [FLUXMQ] if fault == "cut" or "spread" in o.lines else session.kinds(FLUXMQ, BASELINE)
     with private_network() if fault == "cut" else nullcontext() as net:
-        for kind in session.kinds(FLUXMQ, KAFKA) if o.beside else [FLUXMQ]:
-            server = session.add(kind, 3, properties={}, place=net and net.place)
-            server.cluster.start()
-            trials, count = Trials(server, fault, net, tools, o), o.beside if kind == KAFKA else o.trials
-            cases |= {case_name(kind, CLIENTS[c][0]): [trials.run(c) for _ in range(count)] for c in clients}
-            for node in server.cluster.nodes:
-                server.cluster.kill(node)
+        for kinds, count in ((ours, o.trials), (session.kinds(KAFKA) if o.beside else [], o.beside)):
+            servers = [session.add(kind, 3, properties={}, place=net and net.place) for kind in kinds]
+            for server in servers:
+                server.cluster.start()
+            sides = [Trials(server, fault, net, tools, o) for server in servers]
+            for client, _, trials in product(clients, range(count), sides):
+                cases.setdefault(case_name(trials.server.name, CLIENTS[client][0]), []).append(trials.run(client))
+            for server in servers:
+                for node in server.cluster.nodes:
+                    server.cluster.kill(node)
     return cases
 
 
