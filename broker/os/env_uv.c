@@ -12,6 +12,7 @@
 #include <uv.h>
 
 #include "broker/os/env_uv_internal.h"
+#include "broker/os/env_uv_mutex.h"
 #include "broker/os/env_uv_pool.h"
 #include "broker/os/env_uv_resolver.h"
 #include "storage/os/disk_posix.h"
@@ -24,7 +25,7 @@ struct env_uv {
     struct resolver *resolver;
 };
 
-/* ---- clock, randomness, locks ---- */
+/* ---- clock and randomness ---- */
 
 static uint64_t env_uv_now_ns(struct env *env)
 {
@@ -64,32 +65,6 @@ static void env_uv_random(struct env *env, void *out, size_t size)
             size -= (size_t)n;
         }
     }
-}
-
-static pthread_mutex_t *native(struct mutex *m)
-{
-    _Static_assert(sizeof(pthread_mutex_t) <= sizeof m->storage, "mutex storage");
-    return (pthread_mutex_t *)(void *)m->storage;
-}
-
-static void env_uv_mutex_init(struct mutex *m)
-{
-    CHECK(pthread_mutex_init(native(m), NULL) == 0);
-}
-
-static void env_uv_mutex_deinit(struct mutex *m)
-{
-    CHECK(pthread_mutex_destroy(native(m)) == 0);
-}
-
-static void env_uv_mutex_lock(struct mutex *m)
-{
-    CHECK(pthread_mutex_lock(native(m)) == 0);
-}
-
-static void env_uv_mutex_unlock(struct mutex *m)
-{
-    CHECK(pthread_mutex_unlock(native(m)) == 0);
 }
 
 /* ---- the pool ---- */

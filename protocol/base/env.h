@@ -65,7 +65,10 @@ uint64_t env_random_u64(struct env *env);
 
 struct CAPABILITY("mutex") mutex {
     struct env *env;
-    uint64_t storage[6]; /* a pthread_mutex_t, or the simulator's */
+    union {
+        _Atomic uint32_t state; /* of broker/os/env_uv_mutex.h */
+        void *owner;            /* in the simulator */
+    };
 };
 
 void mutex_init(struct mutex *m, struct env *env);
@@ -437,6 +440,7 @@ struct file {
     struct env *env;
 };
 
+struct dir_scan;
 struct disk_ops {
     enum err (*open)(struct env *env, const char *path, unsigned flags, struct file **out,
                      struct errmsg *why);
@@ -450,6 +454,8 @@ struct disk_ops {
     enum err (*dir_list)(struct env *env, const char *path,
                          void (*fn)(void *ctx, const struct dir_entry *e), void *ctx,
                          struct errmsg *why);
+    enum err (*dir_scan)(struct env *env, const char *path, struct dir_scan *scan,
+                         struct errmsg *why); /* see dir_scan.h; may be NULL */
     enum err (*space)(struct env *env, const char *path, struct disk_space *out,
                       struct errmsg *why);
     enum err (*lock)(struct env *env, const char *path, struct file **out, struct errmsg *why);

@@ -53,6 +53,7 @@ struct env_sim {
     struct pool pools[JOB_CLASSES];
     int held;               /* locks, of all threads */
     int held_in_disk_waits; /* those of them whose threads wait for the disk */
+    struct list lock_waiters;
     bool starved;
 };
 
@@ -244,33 +245,31 @@ uint64_t env_sim_turn_began(struct env *env)
 
 /* ---- locks ---- */
 
-struct lock {
-    struct thread *owner;
-    struct list waiters;
-};
-
 struct lock_waiter {
     struct list_node node;
+    const struct mutex *mutex;
     struct fiber *fiber;
 };
 
-static struct lock *lock_of(struct mutex *m)
+static struct lock_waiter *first_waiter(const struct mutex *m)
 {
-    _Static_assert(sizeof(struct lock) <= sizeof m->storage, "mutex storage");
-    return (struct lock *)(void *)m->storage;
+    list_for_each (n, &of(m->env)->lock_waiters) {
+        struct lock_waiter *w = list_entry(n, struct lock_waiter, node);
+
+        if (w->mutex == m)
+            return w;
+    }
+    return NULL;
 }
 
 static void sim_mutex_init(struct mutex *m)
 {
-    lock_of(m)->owner = NULL;
-    list_init(&lock_of(m)->waiters);
+    m->owner = NULL;
 }
 
 static void sim_mutex_deinit(struct mutex *m)
 {
-    struct lock *l = lock_of(m);
-
-    if (l->owner != NULL || !list_empty(&l->waiters))
+    if (m->owner != NULL || first_waiter(m) != NULL)
         sim_violation(of(m->env)->sim, "V2", "a lock is destroyed while it is held or waited for");
 }
 
@@ -278,19 +277,18 @@ static void sim_mutex_lock(struct mutex *m)
 {
     struct env_sim *e = of(m->env);
     struct thread *t = thread_of(m->env);
-    struct lock *l = lock_of(m);
 
     if (t == NULL) { /* an oracle; it has asked env_sim_is_quiet() */
-        CHECK(l->owner == NULL);
+        CHECK(m->owner == NULL);
         return;
     }
     fiber_yield_point(e->sim);
-    if (l->owner == t)
+    if (m->owner == t)
         sim_violation(e->sim, "V2", "a lock is taken again by the thread that holds it");
-    while (l->owner != NULL) {
-        struct lock_waiter w = {.fiber = t->fiber};
+    while (m->owner != NULL) {
+        struct lock_waiter w = {.mutex = m, .fiber = t->fiber};
 
-        list_push_back(&l->waiters, &w.node);
+        list_push_back(&e->lock_waiters, &w.node);
         /* If the owner waits for the disk, so does this thread. If it does not, its own lock still
          * counts as a short one. */
         e->held_in_disk_waits += t->held;
@@ -298,7 +296,7 @@ static void sim_mutex_lock(struct mutex *m)
             (void)fiber_sleep_until(e->sim, UINT64_MAX);
         e->held_in_disk_waits -= t->held;
     }
-    l->owner = t;
+    m->owner = t;
     t->held++;
     e->held++;
 }
@@ -307,19 +305,21 @@ static void sim_mutex_unlock(struct mutex *m)
 {
     struct env_sim *e = of(m->env);
     struct thread *t = thread_of(m->env);
-    struct lock *l = lock_of(m);
-    struct list_node *first;
 
     if (t == NULL)
         return;
-    if (l->owner != t)
+    if (m->owner != t)
         sim_violation(e->sim, "V2", "a lock is released by a thread that does not hold it");
-    l->owner = NULL;
+    m->owner = NULL;
     t->held--;
     e->held--;
-    first = list_pop_front(&l->waiters);
-    if (first != NULL)
-        fiber_wake(list_entry(first, struct lock_waiter, node)->fiber);
+
+    struct lock_waiter *first = first_waiter(m);
+
+    if (first != NULL) {
+        list_remove(&first->node);
+        fiber_wake(first->fiber);
+    }
     fiber_yield_point(e->sim);
 }
 
@@ -1099,6 +1099,7 @@ struct env *env_sim_new(const struct env_sim_options *o)
 {
     struct env_sim *e = xcalloc(1, sizeof *e);
 
+    list_init(&e->lock_waiters);
     e->env.ops = &env_sim_ops;
     e->env.disk = &disk_sim_ops;
     e->o = *o;

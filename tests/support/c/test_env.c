@@ -1,11 +1,11 @@
 #include "tests/support/c/test_env.h"
 
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "broker/os/env_uv_mutex.h"
 #include "storage/os/disk_posix.h"
 
 struct test_loop {
@@ -21,7 +21,6 @@ struct test_timer {
     uint64_t deadline_ns;
 };
 _Static_assert(sizeof(struct test_timer) <= sizeof(((struct loop_timer *)0)->storage), "fits");
-_Static_assert(sizeof(pthread_mutex_t) <= sizeof(((struct mutex *)0)->storage), "fits");
 
 static struct test_env *of(struct env *env)
 {
@@ -61,31 +60,6 @@ static void random_bytes(struct env *env, void *out, size_t size)
         z = (z ^ (z >> 27)) * 0x94d049bb133111ebu;
         p[i] = (uint8_t)(z >> 56);
     }
-}
-
-static pthread_mutex_t *pthread_of(struct mutex *m)
-{
-    return (pthread_mutex_t *)(void *)m->storage;
-}
-
-static void lock_init(struct mutex *m)
-{
-    (void)pthread_mutex_init(pthread_of(m), NULL);
-}
-
-static void lock_deinit(struct mutex *m)
-{
-    CHECK(pthread_mutex_destroy(pthread_of(m)) == 0);
-}
-
-static void lock(struct mutex *m)
-{
-    CHECK(pthread_mutex_lock(pthread_of(m)) == 0);
-}
-
-static void unlock(struct mutex *m)
-{
-    CHECK(pthread_mutex_unlock(pthread_of(m)) == 0);
 }
 
 /* ---- loops ---- */
@@ -324,10 +298,10 @@ static const struct env_ops test_env_ops = {
     .now_ns = now_ns,
     .unix_ms = unix_ms,
     .random = random_bytes,
-    .mutex_init = lock_init,
-    .mutex_deinit = lock_deinit,
-    .mutex_lock = lock,
-    .mutex_unlock = unlock,
+    .mutex_init = env_uv_mutex_init,
+    .mutex_deinit = env_uv_mutex_deinit,
+    .mutex_lock = env_uv_mutex_lock,
+    .mutex_unlock = env_uv_mutex_unlock,
     .loop_new = loop_new,
     .pool_submit = pool_submit,
 };

@@ -4,7 +4,6 @@
  * preallocation. They run on the thread of the sync, so a lock that they would wait for is found at
  * once.
  */
-#include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -52,14 +51,10 @@ static void hold_sync(void)
 
     if (c == NULL)
         return;
-
-    pthread_mutex_t *structure = (pthread_mutex_t *)c->f.log->structure.storage;
-
-    if (pthread_mutex_trylock(structure) != 0) {
+    if (c->f.log->structure.state != 0) {
         blocking_syncs++;
         return;
     }
-    assert_int_equal(pthread_mutex_unlock(structure), 0);
     holding = NULL;
     c->f.log->roll_wanted = true;
     append(&c->f);
