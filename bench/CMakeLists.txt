@@ -12,9 +12,11 @@ endforeach()
 add_executable(floor floor/floor.c floor/floor_log.c floor/floor_requests.c)
 target_link_libraries(floor PRIVATE bench_client)
 
-# This one is built only on request, so that a plain build does not need librdkafka.
-add_executable(rdkafka_load EXCLUDE_FROM_ALL load/rdkafka_load.c)
-target_link_libraries(rdkafka_load PRIVATE bench_client rdkafka)
+# These are built only on request, so that a plain build does not need librdkafka.
+foreach(load ordinary_load rdkafka_load)
+    add_executable(${load} EXCLUDE_FROM_ALL load/${load}.c)
+    target_link_libraries(${load} PRIVATE bench_client rdkafka)
+endforeach()
 
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
     file(GLOB VECTOR_BENCH CONFIGURE_DEPENDS micro/vector/*.c)

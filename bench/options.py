@@ -29,6 +29,7 @@ from bench.runner.servers import TOPIC_PARTITIONS
 
 COUNTS = {
     "rounds": "turns of each case in a line",
+    "rate": "records per second of the ordinary load",
     "sustain": "seconds of the lines minute and minute-lz4",
     "idle": "idle partitions",
     "spread": "partitions of the line spread",
@@ -80,7 +81,8 @@ def parser() -> argparse.ArgumentParser:
     add("--resume", action="store_true", help="skip the lines that have a result in --out")
     add("--alone", action="store_true", help="start no Kafka broker")
     add("--fluxmq", metavar="BIN", type=program, help="the binary to measure (the release build)")
-    add("--baseline", "--old", metavar="BIN", type=program, help="an older binary (for spread, the release of level 6)")
+    add("--baseline", "--old", metavar="BIN", type=lambda text: text and program(text),
+        help="an older binary, or '' for none (the release that a line's targets name)")
     add("--kafka", metavar="DIR", help="Apache Kafka's jars; with '' Kafka and the Java lines are left out")
     add("--tools", metavar="DIR", type=Path, help="has floor and the load generators (the release build)")
     add("--out", metavar="FILE", type=Path, default=results.OF_LAST_RUN, help="(build/bench/results.json)")

@@ -22,7 +22,7 @@ from bench.runner.session import Session
 from bench.runner.targets import MISSED
 from tests.support.harness import provision
 
-LOADS = ("commit", "fetch", "group", "keyed", "produce", "rdkafka", "txn")
+LOADS = ("commit", "fetch", "group", "keyed", "ordinary", "produce", "rdkafka", "txn")
 
 
 def provide(o: Namespace) -> None:
@@ -33,19 +33,24 @@ def provide(o: Namespace) -> None:
     o.tools = o.tools or provision.build("release", "floor", "raw_producer", *(f"{load}_load" for load in LOADS))
     o.kafka = getattr(o, "kafka_broker", o.kafka)
     o.kafka = provision.kafka_jars() if o.kafka is None else o.kafka or None
-    if "spread" in o.lines and not o.baseline:
-        commit = provision.release_commit(6)
-        if subprocess.call(["git", "cat-file", "-e", commit], cwd=provision.ROOT, stderr=subprocess.DEVNULL) == 0:
-            o.baseline = provision.old_release(commit)
-        else:
-            print(f"This copy has no commit {commit}, so the line spread runs without it.")
+    levels = {LINES[name].release for name in o.lines}
+    o.releases = {level: release_of(level) for level in levels if level and o.baseline is None}
+
+
+def release_of(level: int) -> str | None:
+    commit = provision.release_commit(level)
+    if subprocess.call(["git", "cat-file", "-e", commit], cwd=provision.ROOT, stderr=subprocess.DEVNULL) == 0:
+        return provision.old_release(commit)
+    print(f"This copy has no commit {commit}, so the lines run without that release.")
+    return None
 
 
 def run_line(session: Session, given: Namespace, name: str) -> Result:
     line = LINES[name]
     o = session.options = options.of_line(given, name)
     print(f"{name}: {line.title.format(**vars(o))}", flush=True)
-    if not line.shares_servers:
+    o.baseline = given.baseline or given.releases.get(line.release)
+    if line.shared_nodes != max((len(server.pids) for server in session.shared), default=0):
         session.stop_shared()
     result = Result(
         version=subprocess.check_output([o.fluxmq, "--version"], text=True).strip(),

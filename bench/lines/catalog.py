@@ -1,9 +1,10 @@
 """All lines in the order in which they run, and the names that select several of them."""
 
 from bench.lines import clients, commands, commits, compaction, core, failover, groups, partitions, quotas, scale
-from bench.lines import links, schemas, security, transactions
+from bench.lines import links, ordinary, schemas, security, transactions
 
 SETS = {
+    "ordinary": ordinary.LINES,
     "core": core.LINES,
     "single": clients.SINGLE,
     "cluster": clients.CLUSTER,
@@ -25,4 +26,5 @@ SHAPES = ["flush-one", "idle", "consumer", "spread", "many"]
 NAMES = {name: [name] for name in LINES} | {name: list(lines) for name, lines in SETS.items()}
 NAMES |= {"shapes": SHAPES, "all": list(LINES)}
 NEED_JAVA = ["java", "java-lz4", "minute", "minute-lz4", "single-java", "quotas"]
+NEED_JAVA += ["ordinary-java", "ordinary-java-highest"]
 NEED_BASELINE = ["security-plaintext", "schemas-memory"]

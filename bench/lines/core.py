@@ -16,7 +16,7 @@ BACKLOG = "A backlog has batches of 62 KB."
 FLUSHED = "With `flush.messages=1`, each producer has one 1 KB record in flight."
 ON_SCHEDULE = "The producer sends on eight connections in turn."
 
-shared = partial(Line, shares_servers=True)
+shared = partial(Line, shared_nodes=1)
 
 
 def large(what: str, shape: dict[str, int], is_warm: bool) -> Line:
@@ -85,7 +85,8 @@ LINES = {
     "spread": Line(
         "Three replicas, `acks=all`: librdkafka spreads 200 B records over 500 of {spread:,} partitions",
         "librdkafka has at most 2,000 records in flight.", shapes.spread, TURNS | {"spread": 6_000}, BY_RECORDS,
-        [Target("rate", BASELINE, 5, is_minimum=True, or_client_bound=True), Target("cpu_per_record", BASELINE, 0.2)]),
+        [Target("rate", BASELINE, 5, is_minimum=True, or_client_bound=True), Target("cpu_per_record", BASELINE, 0.2)],
+        release=6),
     "many": Line(
         "{many:,} partitions", scale.START, scale.many_partitions, {"rounds": 3, "many": 100_000}, scale.OF_STARTS,
         # Ten times the partitions count as linear if they cost at most 13 times as much.

@@ -145,8 +145,8 @@ def measure(session: Session, fault: str) -> Cases:
     programs = {CLIENTS[client][1] for client in clients}
     library = newest_librdkafka(Cache()) if "librdkafka" in programs and o.librdkafka == "newest" else None
     tools = Tools(str(session.clients.work), str(o.tools), o.kafka, programs, library)
-    # A loss of links would hit both clusters, and the line spread has a much older baseline.
-    ours = [FLUXMQ] if fault == "cut" or "spread" in o.lines else session.kinds(FLUXMQ, BASELINE)
+    # A loss of links would hit both clusters.
+    ours = [FLUXMQ] if fault == "cut" else session.kinds(FLUXMQ, BASELINE)
     with private_network() if fault == "cut" else nullcontext() as net:
         for kinds, count in ((ours, o.trials), (session.kinds(KAFKA) if o.beside else [], o.beside)):
             servers = [session.add(kind, 3, properties={}, place=net and net.place) for kind in kinds]

@@ -33,8 +33,7 @@ SHAPES = {"Records of 1 KB": {"size": 1024, "batch": 60}, "Records of 100 B": {"
 
 
 def target_kinds(session: Session) -> list[str]:
-    """The baseline of the line spread is too old for links."""
-    return [FLUXMQ] if "spread" in session.options.lines else session.kinds(FLUXMQ, BASELINE)
+    return session.kinds(FLUXMQ, BASELINE)
 
 
 def start_link(session: Session, kind: str, source: Server, topics: Sequence[Topic], address: str = "") -> Server:

@@ -76,7 +76,7 @@ def replicated(session: Session) -> Cases:
     with ExitStack() as stack:
         cases = {}
         for kind in session.kinds(FLUXMQ, KAFKA, FLOOR):
-            server = session.start_warm(kind, nodes=3)
+            server = session.warmed(session.start(kind, nodes=3))
             topic = stack.enter_context(server.topic(configs={"min.insync.replicas": 2}))
             server.produce(topic, 0.05, acks=-1)
             cases[kind] = partial(paced, server, topic, 1000)

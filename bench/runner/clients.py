@@ -1,6 +1,7 @@
 """Starts the load generators of bench/load/ and reads their reports."""
 
 import json
+import os
 import re
 import select
 import subprocess
@@ -44,9 +45,10 @@ class Client:
 
 
 @contextmanager
-def started(*command: object) -> Iterator[Client]:
+def started(*command: object, preload: str | None = None) -> Iterator[Client]:
     words = [str(word) for word in command]
-    with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as process:
+    environment = os.environ | {"LD_PRELOAD": preload} if preload else None
+    with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, env=environment) as process:
         try:
             yield Client(process, Path(words[0]).name)
         finally:

@@ -11,11 +11,13 @@ Cases = dict[str, list[Figures]]  # the figures of each round, for each case of 
 
 FIGURES = {
     "rate": "records/s",
+    "highest_rate": "highest records/s",
+    "kept_up": "kept up (1 or 0)",
     "slowest_second": "records in the slowest second",
     "mb_per_s": "MB/s",
     "cpu_per_gb": "CPU s per GB",
     "cpu_per_record": "CPU µs per record",
-    "client_cpu_per_record": "producers' CPU µs per record",
+    "client_cpu_per_record": "clients' CPU µs per record",
     "p50": "p50 in ms",
     "p99": "p99 in ms",
     "rss_mb": "resident MB",

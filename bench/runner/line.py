@@ -17,7 +17,8 @@ class Line:
     options: Mapping[str, Any]  # those that the line takes, with their defaults
     shown: Sequence[str]  # its main figures, which the docs show
     targets: Sequence[Target] = ()
-    shares_servers: bool = False  # It uses Session.single_nodes().
+    shared_nodes: int = 0  # It uses Session.shared_servers() with that many nodes.
+    release: int | None = None  # Without --baseline, its baseline is the last release of this feature level.
 
     def targets_of(self, variant: str) -> list[Target]:
         return [target for target in self.targets if variant.startswith(target.variant)]

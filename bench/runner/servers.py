@@ -83,6 +83,7 @@ class Server:
         self.first: Broker = cluster.nodes[1]
         self.topics_made = self.records_checked = 0
         self.has_many_partitions = False
+        self.warmed_by: set[str] = set()  # the loads for which its JVM needs no further warm-up
 
     @property
     def is_kafka(self) -> bool:

@@ -20,7 +20,8 @@ from tests.support.harness.cluster import Cluster
 Turns = Mapping[str, Callable[[float], Figures]]  # for each case, a function that gets the length of a turn
 
 # With these, the files of a deleted topic and those past retention go at once, so logs stay bounded.
-PROMPT_DELETION = {"log.segment.delete.delay.ms": 100, "log.retention.check.interval.ms": 1000}
+NO_DELAY = {"log.segment.delete.delay.ms": 100}
+PROMPT_DELETION = NO_DELAY | {"log.retention.check.interval.ms": 1000}
 
 
 class Session:
@@ -61,10 +62,10 @@ class Session:
         """Starts fluxmq, and Kafka if this run has it."""
         return [self.start(kind, nodes, properties=properties) for kind in self.kinds(FLUXMQ, KAFKA)]
 
-    def start_warm(self, kind: str, nodes: int = 1) -> Server:
-        server = self.start(kind, nodes)
-        if kind == KAFKA:
+    def warmed(self, server: Server) -> Server:
+        if server.is_kafka and not server.warmed_by:
             self._warm_jvm(server)
+            server.warmed_by.add("many shapes")
         return server
 
     def _warm_jvm(self, server: Server) -> None:
@@ -82,12 +83,16 @@ class Session:
         missing = {KAFKA: self.options.alone or self.options.kafka is None, BASELINE: self.options.baseline is None}
         return [kind for kind in wanted if not missing.get(kind)]
 
-    def single_nodes(self, *wanted: str) -> list[Server]:
-        """Servers of one node that stay for the next line, so that Kafka's JVM stays warm."""
-        for kind in self.kinds(*wanted):
+    def shared_servers(self, nodes: int, *wanted: str) -> list[Server]:
+        """Servers that stay for the next line, so that Kafka starts once and its JVM stays warm."""
+        kinds = self.kinds(*wanted)
+        for kind in kinds:
             if not any(server.name == kind for server in self.shared):
-                self.shared.append(self.start_warm(kind))
-        return [server for kind in wanted for server in self.shared if server.name == kind]
+                self.shared.append(self.start(kind, nodes, properties=PROMPT_DELETION if nodes == 1 else NO_DELAY))
+        return [server for kind in kinds for server in self.shared if server.name == kind]
+
+    def single_nodes(self, *wanted: str) -> list[Server]:
+        return [self.warmed(server) for server in self.shared_servers(1, *wanted)]
 
     def java_producers(self) -> Client:
         """Their JVM stays for the next line too."""

@@ -1,5 +1,6 @@
 """The targets of a line, and how they are judged."""
 
+import math
 from dataclasses import dataclass
 
 from bench.runner.figures import FIGURES, FLOOR, FLUXMQ, Cases, summary, values
@@ -31,6 +32,8 @@ class Target:
         if ours is None or self.reference is None:
             return ours
         theirs = summary(cases, self.reference, self.figure)
+        if theirs == 0 and self.figure == "highest_rate":  # The other server kept the bound at no rate.
+            return math.inf if ours else 0
         return ours / theirs if theirs else None
 
     def rounds(self, cases: Cases) -> list[float]:

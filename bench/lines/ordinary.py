@@ -1,0 +1,144 @@
+"""The load that most teams run: keyed records over many partitions, three replicas and two consumer groups."""
+
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from functools import partial
+
+from bench.runner import machine, search
+from bench.runner.clients import Client, started
+from bench.runner.figures import BASELINE, FLUXMQ, KAFKA, Cases, Figures
+from bench.runner.line import Line
+from bench.runner.servers import Server, Topic
+from bench.runner.session import Session, figures_of, latency_of
+from bench.runner.targets import Target
+from tests.support.harness.toolchains import Cache, newest_librdkafka
+
+RDKAFKA, JAVA = "librdkafka", "Java"
+NODES, PARTITIONS, RATE, BOUND_MS = 3, 120, 2000, 50
+FILL_RATE = 40_000  # One second of it takes each log past its first 128 KiB, after which fluxmq maps it.
+CLIENT_WARM_S = 20  # of the Java clients
+
+
+@dataclass
+class Load:
+    """A producer and two consumer groups that stay connected to one server. bench/load/ordinary_load.c has more."""
+
+    server: Server
+    topic: Topic
+    client: Client
+    index: int
+
+    def turn(self, rate: int, seconds: float, behind_s: float = 5) -> Figures:
+        """The producer gives up if a group is `behind_s` behind. Afterwards, the server has no work left."""
+        before = machine.cpu_s(self.client.pid)
+        with self.server.cost() as cost:
+            self.client.input.write(f"{rate} {round(1000 * seconds)} {round(1000 * behind_s)} {self.index}\n".encode())
+            report = self.client.report(seconds)
+        self.topic.size += report["bytes"]
+        self.server.records_checked += report["records"]
+        return figures_of(report, cost) | latency_of(report) | {
+            "kept_up": report["kept_up"],
+            "client_cpu_per_record": (machine.cpu_s(self.client.pid) - before) * 1e6 / report["records"],
+            "rss_mb": self.server.rss_mb(),
+        }
+
+    def warm(self, rate: int, seconds: float) -> None:
+        deadline = time.monotonic() + seconds
+        with machine.compilers_first([*self.server.pids, self.client.pid]):
+            while (left := deadline - time.monotonic()) > 0:
+                self.turn(rate, left, behind_s=2)
+
+
+def warm_up(loads: list[Load], library: str, rate: int, seconds: float) -> None:
+    """Kafka gets `seconds` of this load in a run, and half as much again when the library changes."""
+    began = time.monotonic()
+    for load in loads:
+        if load.server.is_kafka and library not in load.server.warmed_by:
+            load.warm(rate, seconds / 2 if load.server.warmed_by else seconds)
+            load.server.warmed_by.add(library)
+    if library == JAVA:
+        loads[0].warm(rate, began + min(seconds, CLIENT_WARM_S) - time.monotonic())
+    for load in loads:
+        load.turn(FILL_RATE, min(seconds, 1))
+        load.warm(rate, min(seconds, 5 if load.server.is_kafka else 0.5))
+
+
+@contextmanager
+def warm_loads(session: Session, library: str, rate: int) -> Iterator[list[Load]]:
+    servers = session.shared_servers(NODES, FLUXMQ, BASELINE, KAFKA)
+    with ExitStack() as stack:
+        topics = [stack.enter_context(server.topic(PARTITIONS, balanced=True)) for server in servers]
+        arguments = [(s.cluster.bootstrap, t.name, PARTITIONS) for s, t in zip(servers, topics, strict=True)]
+        if library == JAVA:
+            java = session.clients.java("OrdinaryLoad", "-Xms1g", "-XX:+AlwaysPreTouch")
+            clients = [stack.enter_context(started(*java, *(word for a in arguments for word in a)))] * len(servers)
+        else:
+            program, newest = session.clients.tools / "ordinary_load", newest_librdkafka(Cache())
+            clients = [stack.enter_context(started(program, *a, preload=newest)) for a in arguments]
+        for client in clients:
+            client.report()
+        loads = [Load(servers[i], topics[i], clients[i], i) for i in range(len(servers))]
+        warm_up(loads, library, rate, session.options.warm)
+        yield loads
+
+
+def at_fixed_rate(session: Session, library: str) -> Cases:
+    rate = session.options.rate
+    with warm_loads(session, library, rate) as loads:
+        return session.in_turns({load.server.name: partial(load.turn, rate) for load in loads}, warm_up=False)
+
+
+def highest_of(load: Load, seconds: float) -> Figures:
+    last: Figures = {}
+
+    def holds(length_s: float, rate: int) -> bool:
+        # If one of two groups is this far behind, more than 1 % of a whole turn's latencies are over the bound.
+        last.update(load.turn(rate, length_s, behind_s=BOUND_MS / 1000 + max(0.03 * seconds, 0.3)))
+        outcome = f"p50 {last['p50']:.1f} ms, p99 {last['p99']:.1f} ms" if last["kept_up"] else "fell behind"
+        print(f"  {load.server.name}, {rate:,} records/s for {length_s:g} s: {outcome}", flush=True)
+        return bool(last["kept_up"]) and last["p99"] < BOUND_MS
+
+    def holds_briefly(rate: int) -> bool:
+        """One pause can spoil a short probe, so it is repeated if its median was within the bound."""
+        return holds(seconds / 5, rate) or (last["p50"] < BOUND_MS and holds(seconds / 5, rate))
+
+    with load.server.cost() as cost:
+        rate = search.highest_rate(holds_briefly, partial(holds, seconds))
+    if rate == 0:
+        print(f"  {load.server.name} had a p99 under {BOUND_MS} ms at no rate, down to {search.LOWEST} records/s.")
+    return (last if rate else cost.warmth()) | {"highest_rate": rate}
+
+
+def highest(session: Session, library: str) -> Cases:
+    with warm_loads(session, library, RATE) as loads:
+        return session.in_turns({load.server.name: partial(highest_of, load) for load in loads}, warm_up=False)
+
+
+def fixed_line(library: str, targets: list[Target]) -> Line:
+    return Line(
+        f"{library}, {{rate:,}} records/s", "Each round takes {seconds:g} s.",
+        partial(at_fixed_rate, library=library), {"rounds": 3, "seconds": 10, "warm": 120, "rate": RATE},
+        ["cpu_per_record", "p50", "p99"], [*targets, Target("kept_up", None, 1, is_minimum=True)],
+        shared_nodes=NODES, release=10)
+
+
+def highest_line(library: str, targets: list[Target]) -> Line:
+    return Line(
+        library,
+        f"A rate counts if its p99 is under {BOUND_MS} ms over {{seconds:g}} s. The rates that are tried are 19 % "
+        f"apart, from {search.LOWEST} to {search.rate_of(search.LAST_STEP):,} records/s.",
+        partial(highest, library=library), {"rounds": 1, "seconds": 10, "warm": 120},
+        ["highest_rate", "cpu_per_record"], targets, shared_nodes=NODES, release=10)
+
+
+NO_SLOWER = [Target("p50", BASELINE, 1), Target("p99", BASELINE, 1), Target("cpu_per_record", KAFKA, 1)]
+HALF = [Target("cpu_per_record", BASELINE, 0.5), *NO_SLOWER]
+HIGHER = [Target("highest_rate", BASELINE, 2, is_minimum=True), Target("highest_rate", KAFKA, 5, is_minimum=True)]
+LINES = {
+    "ordinary-librdkafka": fixed_line(RDKAFKA, HALF),
+    "ordinary-highest": highest_line(RDKAFKA, HIGHER),
+    "ordinary-java": fixed_line(JAVA, HALF),
+    "ordinary-java-highest": highest_line(JAVA, HIGHER),
+}
