@@ -6,8 +6,11 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "broker/os/elastic_pool.h"
 #include "broker/os/env_uv_internal.h"
 #include "protocol/base/fair_queue.h"
+
+#define FLUSH_IDLE_NS UINT64_C(10000000000)
 
 struct pool_kind {
     const char *name;
@@ -40,7 +43,8 @@ struct pool {
 };
 
 struct pools {
-    struct pool of[JOB_CLASSES];
+    struct elastic_pool *flush;
+    struct pool of[JOB_CLASSES]; /* from JOB_SYNC on */
 };
 
 static void report(struct message *m)
@@ -118,6 +122,11 @@ static bool enqueue(struct pool *p, struct job *j)
 
 void pools_submit(struct pools *p, enum job_class class, struct job *j)
 {
+    if (class == JOB_FLUSH) {
+        if (elastic_pool_run(p->flush, j))
+            return;
+        class = JOB_SYNC;
+    }
     /* If the process has reached its limit of threads, the job shares those of the long jobs. */
     if (!enqueue(&p->of[class], j))
         CHECK(enqueue(&p->of[JOB_LONG], j));
@@ -125,7 +134,7 @@ void pools_submit(struct pools *p, enum job_class class, struct job *j)
 
 int pools_threads_max(enum job_class class, int threads)
 {
-    return threads + KINDS[class].extra_threads;
+    return class == JOB_FLUSH ? JOB_FLUSH_THREADS_MAX : threads + KINDS[class].extra_threads;
 }
 
 enum err pools_new(int threads, struct pools **out, struct errmsg *why)
@@ -133,7 +142,8 @@ enum err pools_new(int threads, struct pools **out, struct errmsg *why)
     struct pools *all = xcalloc(1, sizeof *all);
     int error = 0;
 
-    for (int i = 0; i < JOB_CLASSES; i++) {
+    all->flush = elastic_pool_new("fluxmq-flush", JOB_FLUSH_THREADS_MAX, FLUSH_IDLE_NS);
+    for (int i = JOB_SYNC; i < JOB_CLASSES; i++) {
         struct pool *p = &all->of[i];
 
         p->kind = &KINDS[i];
@@ -167,9 +177,11 @@ static void stop(struct pool *p)
 
 void pools_free(struct pools *p)
 {
-    for (int i = 0; i < JOB_CLASSES; i++)
+    elastic_pool_stop(p->flush);
+    for (int i = JOB_SYNC; i < JOB_CLASSES; i++)
         stop(&p->of[i]);
-    for (int i = 0; i < JOB_CLASSES; i++) {
+    elastic_pool_free(p->flush);
+    for (int i = JOB_SYNC; i < JOB_CLASSES; i++) {
         free(p->of[i].threads);
         fair_queue_deinit(&p->of[i].jobs);
         pthread_cond_destroy(&p->of[i].wake);

@@ -139,6 +139,9 @@ struct job {
  * can ask for without bound belongs in a class that serves clients. Those classes take jobs only
  * from loops. When the pool ends, the classes do in this order. */
 enum job_class {
+    /* Syncs that acknowledgements wait for. Such a job has no `report_to`. It gets one of up to
+     * JOB_FLUSH_THREADS_MAX threads at once, or else runs as a JOB_SYNC. */
+    JOB_FLUSH,
     JOB_SYNC,
     JOB_LONG, /* recovery, retention, compaction and deletion */
     /* These six serve clients. */
@@ -152,6 +155,7 @@ enum job_class {
     JOB_SHORT,
     JOB_CLASSES
 };
+#define JOB_FLUSH_THREADS_MAX 512
 void env_pool_submit(struct env *env, enum job_class class, struct job *j);
 
 /* ---- streams ---- */

@@ -232,7 +232,7 @@ struct log {
 
 enum marker { MARKER_NONE, MARKER_OURS, MARKER_KAFKA, MARKER_DAMAGED };
 
-#define IO_SLOTS 64
+#define IO_SLOTS 256
 
 struct log_manager;
 
@@ -320,7 +320,10 @@ struct log_dir {
     bool lacks_cleaner_checkpoint; /* under it: that file is known not to exist */
     struct mutex lock;
     struct list sync_awaited, sync_behind; /* by sync_need; each log holds a reference */
-    int syncers;
+    int syncers;                           /* the jobs that serve sync_behind */
+    int awaited_count;                     /* the length of sync_awaited */
+    int flushers, flushers_queued;         /* the jobs that serve it, and those yet to run */
+    uint64_t flushing_bytes;               /* what their syncs have to write at once */
     struct dir_write_back write_back;
     struct list active;     /* logs with open files or unsynced records; each holds a reference */
     struct errmsg doubt;    /* why records may be missing since the life before; "": none are */

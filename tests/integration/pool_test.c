@@ -11,7 +11,7 @@
 #include <time.h>
 #include <cmocka.h>
 
-#define JOBS_MAX   256
+#define JOBS_MAX   1024
 #define PATIENCE_S 60
 #define MS         UINT64_C(1000000)
 
@@ -123,7 +123,7 @@ static void threads_for_clients_start_on_demand(void **state)
 static void a_job_runs_while_the_classes_before_it_are_blocked(void **state)
 {
     for (int class = 0; class < JOB_CLASSES; class ++)
-        saturate(*state, (enum job_class) class, 20);
+        saturate(*state, (enum job_class) class, class == JOB_FLUSH ? 0 : 20);
 }
 
 /* J2 */

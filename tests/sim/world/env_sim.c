@@ -54,7 +54,7 @@ struct env_sim {
     int held;               /* locks, of all threads */
     int held_in_disk_waits; /* those of them whose threads wait for the disk */
     struct list lock_waiters;
-    bool starved;
+    bool starved, draining;
 };
 
 /* Something that a loop looks at: a stream or a listener. */
@@ -390,16 +390,37 @@ static void pool_add_thread(struct env_sim *e, struct pool *p)
     t->fiber = fiber_spawn(e->o.process, p->name, pool_main, t);
 }
 
+/* As broker/os/elastic_pool.h, on a system that refuses one new thread in eight. */
+static bool has_flush_thread(struct env_sim *e)
+{
+    const struct pool *p = &e->pools[JOB_FLUSH];
+
+    if (e->draining)
+        return false;
+    if (list_empty(&p->idle) &&
+        (p->thread_count == JOB_FLUSH_THREADS_MAX || sim_below(e->sim, DICE_SCHEDULE, 8) == 0)) {
+        sim_count(e->sim, "flush thread refused");
+        return false;
+    }
+    if (p->busy >= 4)
+        sim_count(e->sim, "more than four flush threads at once");
+    return true;
+}
+
 static void sim_pool_submit(struct env *env, enum job_class class, struct job *j)
 {
+    if (class == JOB_FLUSH && !has_flush_thread(of(env)))
+        class = JOB_SYNC;
+
     struct pool *p = &of(env)->pools[class];
     struct list_node *n = list_pop_front(&p->idle);
 
     list_push_back(&p->jobs, &j->node);
     if (n != NULL)
         fiber_wake(list_entry(n, struct pool_thread, node)->fiber);
-    else if (p->thread_count <
-             of(env)->o.pool_threads + (class == JOB_SYNC ? EXTRA_SYNC_THREADS : 0))
+    else if (class == JOB_FLUSH ||
+             p->thread_count <
+                 of(env)->o.pool_threads + (class == JOB_SYNC ? EXTRA_SYNC_THREADS : 0))
         pool_add_thread(of(env), p);
     yield(env);
 }
@@ -420,6 +441,7 @@ void env_sim_drain(struct env *env)
 {
     struct env_sim *e = of(env);
 
+    e->draining = true;
     for (size_t i = 0; i < ARRAY_COUNT(e->pools); i++) {
         struct pool *p = &e->pools[i];
 
@@ -1108,6 +1130,7 @@ struct env *env_sim_new(const struct env_sim_options *o)
     pool_start(e, JOB_SYNC, "sync", o->pool_threads);
     pool_start(e, JOB_LONG, "long", o->pool_threads);
     pool_start(e, JOB_SHORT, "short", o->pool_threads);
+    pool_start(e, JOB_FLUSH, "flush", 0);
     pool_start(e, JOB_READ, "read", 0);
     pool_start(e, JOB_CATCH_UP, "catch-up", 0);
     pool_start(e, JOB_REQUEST, "request", 0);

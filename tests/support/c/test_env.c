@@ -252,11 +252,11 @@ int test_env_run(struct test_env *t)
     for (;;) {
         int messages;
 
-        if (test_env_run_job(t, JOB_SHORT) || test_env_run_job(t, JOB_SYNC) ||
-            test_env_run_job(t, JOB_LONG) || test_env_run_job(t, JOB_READ) ||
-            test_env_run_job(t, JOB_CATCH_UP) || test_env_run_job(t, JOB_REQUEST) ||
-            test_env_run_job(t, JOB_VALIDATE) || test_env_run_job(t, JOB_SCHEMA) ||
-            test_env_run_job(t, JOB_COSTLY)) {
+        if (test_env_run_job(t, JOB_SHORT) || test_env_run_job(t, JOB_FLUSH) ||
+            test_env_run_job(t, JOB_SYNC) || test_env_run_job(t, JOB_LONG) ||
+            test_env_run_job(t, JOB_READ) || test_env_run_job(t, JOB_CATCH_UP) ||
+            test_env_run_job(t, JOB_REQUEST) || test_env_run_job(t, JOB_VALIDATE) ||
+            test_env_run_job(t, JOB_SCHEMA) || test_env_run_job(t, JOB_COSTLY)) {
             ran++;
             continue;
         }
