@@ -792,6 +792,7 @@ void log_leave_lists(struct log *l)
     was_queued = l->sync_need != SYNC_NONE;
     if (was_queued) {
         list_remove(&l->sync_node);
+        l->dir->awaited_count -= l->sync_need == SYNC_AWAITED;
         l->sync_need = SYNC_NONE;
     }
     mutex_unlock(&l->dir->lock);
