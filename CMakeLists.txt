@@ -159,6 +159,14 @@ function(room name)
 endfunction()
 
 room(protocol dep_zstd dep_lz4 dep_snappy dep_zlib)
+set(STRAIGHT_SCHEMAS protocol/schema/produce.msg protocol/schema/fetch.msg)
+add_custom_command(
+    OUTPUT ${GENERATED}/straight.c
+    COMMAND ${Python3_EXECUTABLE} -B -m protocol.gen.straight --out ${GENERATED}/straight.c ${STRAIGHT_SCHEMAS}
+    WORKING_DIRECTORY ${CMAKE_SOURCE_DIR}
+    DEPENDS ${STRAIGHT_SCHEMAS} ${GENERATOR}
+    COMMENT "straight.c")
+target_sources(fluxmq_protocol PRIVATE ${GENERATED}/straight.c)
 room(storage fluxmq_protocol)
 room(replication fluxmq_storage)
 room(raft-meta fluxmq_protocol dep_raft dep_uv dep_crypto dep_re2)

@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "protocol/base/arena_raw.h"
+
 /* Blocks double from the first, which a reset keeps, up to the largest. What is larger than a
  * quarter of a block gets one of its own, so at most a quarter of each block stays unused. */
 #define BLOCK_BYTES_FIRST ((size_t)4096)
@@ -117,25 +119,53 @@ static void *alloc_shared(struct arena *a, size_t size)
     return p;
 }
 
-/* Outside the budget; NULL only when the machine has no memory. */
-static void *take(struct arena *a, size_t size)
+static size_t aligned(size_t size)
+{
+    return (size + ALIGNMENT - 1) & ~(ALIGNMENT - 1);
+}
+
+/* This is not inlined, so that the callers' usual path saves no registers. */
+static __attribute__((noinline)) void *take_slowly(struct arena *a, size_t size)
 {
     if (size > SIZE_MAX - ALIGNMENT)
         return NULL;
-    size = (MAX(size, (size_t)1) + ALIGNMENT - 1) & ~(ALIGNMENT - 1);
+    size = aligned(MAX(size, (size_t)1));
 
     void *p = size > BLOCK_BYTES_FIRST / 4 ? alloc_alone(a, size) : alloc_shared(a, size);
-    if (p == NULL)
+    if (p != NULL)
+        a->bytes_used += size;
+    return p;
+}
+
+/* Outside the budget; NULL only when the machine has no memory. */
+static inline void *take(struct arena *a, size_t size)
+{
+    struct arena_block *block = a->blocks;
+
+    if (UNLIKELY(block == NULL || size - 1 >= block->capacity - block->used))
+        return take_slowly(a, size);
+
+    void *p = block->bytes + block->used;
+
+    block->used += aligned(size);
+    a->bytes_used += aligned(size);
+    return p;
+}
+
+static inline void *take_from_budget(struct arena *a, size_t size)
+{
+    size_t total;
+
+    if (UNLIKELY(__builtin_add_overflow(a->bytes_used, size, &total) || total > a->bytes_max))
         return NULL;
-    a->bytes_used += size;
-    return memset(p, 0, size);
+    return take(a, size);
 }
 
 void *arena_alloc(struct arena *a, size_t size)
 {
-    if (a->bytes_used > a->bytes_max || size > a->bytes_max - a->bytes_used)
-        return NULL;
-    return take(a, size);
+    void *p = take_from_budget(a, size);
+
+    return p != NULL ? memset(p, 0, aligned(size)) : NULL;
 }
 
 void *arena_array(struct arena *a, size_t count, size_t size)
@@ -145,6 +175,15 @@ void *arena_array(struct arena *a, size_t count, size_t size)
     if (__builtin_mul_overflow(count, size, &bytes))
         return NULL;
     return arena_alloc(a, bytes);
+}
+
+void *arena_raw_array(struct arena *a, size_t count, size_t size)
+{
+    size_t bytes;
+
+    if (__builtin_mul_overflow(count, size, &bytes))
+        return NULL;
+    return take_from_budget(a, bytes);
 }
 
 bool arena_str(struct arena *a, struct str s, struct str *out)

@@ -18,7 +18,9 @@
 #include <stdio.h>
 
 #include "protocol/wire/client_text.h"
+#include "protocol/base/arena_raw.h"
 #include "protocol/base/base64.h"
+#include "protocol/wire/straight.h"
 
 #define TRY(call)                                                                                  \
     do {                                                                                           \
@@ -138,6 +140,8 @@ static int64_t load_number(enum codec_type type, const void *p)
     }
 }
 
+static void set_defaults(const struct codec_struct *d, void *message);
+
 static void set_default(const struct codec_field *f, void *p)
 {
     bool null = f->flags & CODEC_DEFAULT_NULL;
@@ -150,7 +154,7 @@ static void set_default(const struct codec_field *f, void *p)
         memset(p, 0, sizeof(void *));
         return;
     case CODEC_STRUCT:
-        codec_init(f->of, p);
+        set_defaults(f->of, p);
         return;
     case CODEC_STRING:
         *(struct str *)p = null ? STR_NULL : STR_EMPTY;
@@ -169,12 +173,22 @@ static void set_default(const struct codec_field *f, void *p)
     }
 }
 
-void codec_init(const struct codec_struct *d, void *message)
+static void set_defaults(const struct codec_struct *d, void *message)
 {
     for (uint16_t i = 0; i < d->field_count; i++)
         set_default(&d->fields[i], (char *)message + d->fields[i].offset);
     if (d->has_unknown_tags)
         memset((char *)message + d->unknown_tags_offset, 0, sizeof(void *));
+}
+
+void codec_init(const struct codec_struct *d, void *message)
+{
+    straight_init_fn *init = straight_find_init(d);
+
+    if (init != NULL)
+        init(message, 1);
+    else
+        set_defaults(d, message);
 }
 
 static bool struct_is_default(const struct codec_struct *d, const void *message);
@@ -563,21 +577,30 @@ enum err codec_decode_request(const struct codec_struct *d, int16_t version, con
                               size_t size, struct arena *a, struct client_text *text, void *out,
                               size_t *used)
 {
-    struct reader r = {
-        .arena = a,
-        .text = text,
-        .version = version,
-        .flexible = is_flexible(d, version),
-    };
-
     *used = 0;
     if (!has_version(d, version))
         return ERR_UNSUPPORTED_VERSION;
     const uint8_t *begin = size > 0 ? ptr : (const uint8_t *)""; /* NULL means failed, here */
-    r.end = begin + size;
-    const uint8_t *at = read_struct(&r, begin, d, out);
-    if (at == NULL)
-        return r.err;
+    const struct straight_codec *straight = straight_find(d, version);
+    const uint8_t *at;
+
+    if (straight != NULL) {
+        struct straight_reader r = {.end = begin + size, .arena = a, .text = text};
+
+        at = straight->read(&r, begin, out, 1);
+        if (at == NULL)
+            return r.is_too_large ? ERR_TOO_LARGE : ERR_MALFORMED;
+    } else {
+        struct reader r = {.end = begin + size,
+                           .arena = a,
+                           .text = text,
+                           .version = version,
+                           .flexible = is_flexible(d, version)};
+
+        at = read_struct(&r, begin, d, out);
+        if (at == NULL)
+            return r.err;
+    }
     *used = (size_t)(at - begin);
     return ERR_NONE;
 }
@@ -864,10 +887,59 @@ static enum err count_message(const struct codec_struct *d, int16_t version, con
     return w->bytes + w->moved > INT32_MAX ? ERR_TOO_LARGE : ERR_NONE;
 }
 
+/* Returns NULL if the tables must encode the message, or say why it cannot be encoded. Otherwise it
+ * adds the message's bytes in the buffer to *size. */
+static ALWAYS_INLINE const struct straight_codec *count_straight(const struct codec_struct *d,
+                                                                 int16_t version,
+                                                                 const void *message,
+                                                                 struct straight_writer *w,
+                                                                 size_t *size)
+{
+    const struct straight_codec *straight =
+        has_version(d, version) ? straight_find(d, version) : NULL;
+
+    if (straight == NULL)
+        return NULL;
+    *size += straight->count(w, message, 1);
+    return w->declined || *size + w->moved > INT32_MAX ? NULL : straight;
+}
+
+/* Returns false if it has left the message to the tables. */
+static ALWAYS_INLINE bool encode_straight(const struct codec_struct *d, int16_t version,
+                                          const void *message, const struct client_text *text,
+                                          bool is_framed, const void *header, size_t header_size,
+                                          struct ioqueue *out)
+{
+    struct straight_writer w = {.text = text, .out = out};
+    size_t start = is_framed ? 4 + header_size : 0, size = start;
+    const struct straight_codec *straight = count_straight(d, version, message, &w, &size);
+
+    if (straight == NULL)
+        return false;
+    w.buffer = iobuf_new(size);
+
+    uint8_t *bytes = iobuf_bytes(w.buffer);
+
+    if (is_framed)
+        store_be32(bytes, (uint32_t)(size - 4 + w.moved));
+    if (header_size > 0)
+        memcpy(bytes + 4, header, header_size);
+
+    const uint8_t *end = straight->write(&w, bytes + start, message, 1);
+
+    CHECK(end == bytes + size);
+    ioqueue_push(out, w.buffer, w.pushed, size - w.pushed);
+    return true;
+}
+
 size_t codec_size(const struct codec_struct *d, int16_t version, const void *message)
 {
+    struct straight_writer straight = {0};
     struct writer w;
+    size_t size = 0;
 
+    if (count_straight(d, version, message, &straight, &size) != NULL)
+        return size + straight.moved;
     return count_message(d, version, message, NULL, &w) == ERR_NONE ? w.bytes + w.moved : SIZE_MAX;
 }
 
@@ -903,6 +975,8 @@ enum err codec_encode(const struct codec_struct *d, int16_t version, const void 
 {
     struct writer counted;
 
+    if (encode_straight(d, version, message, NULL, false, NULL, 0, out))
+        return ERR_NONE;
     TRY(count_message(d, version, message, NULL, &counted));
     encode_counted(d, &counted, message, NULL, 0, NULL, 0, out);
     return ERR_NONE;
@@ -915,6 +989,8 @@ enum err codec_encode_framed(const struct codec_struct *d, int16_t version, cons
     struct writer counted;
     uint8_t length[4];
 
+    if (encode_straight(d, version, message, text, true, header, header_size, out))
+        return ERR_NONE;
     TRY(count_message(d, version, message, text, &counted));
     size_t total = header_size + counted.bytes + counted.moved;
     if (total > INT32_MAX)
@@ -949,12 +1025,22 @@ fail:
 
 bool codec_array_new(struct arena *a, int64_t count, const struct codec_struct *d, void *array)
 {
+    straight_init_fn *init = straight_find_init(d);
+
+    if (init != NULL && count > 0 && count <= INT32_MAX) {
+        void *v = arena_raw_array(a, (size_t)count, d->size);
+
+        store_array(array, v, v != NULL ? (int32_t)count : 0);
+        if (v != NULL)
+            init(v, (int32_t)count);
+        return v != NULL;
+    }
     if (!codec_array_plain_new(a, count, d->size, array))
         return false;
 
     struct any_array new = load_array(array);
     for (int32_t i = 0; i < new.n; i++)
-        codec_init(d, (char *)new.v + (size_t)i * d->size);
+        set_defaults(d, (char *)new.v + (size_t)i * d->size);
     return true;
 }
 

@@ -56,6 +56,24 @@ static struct structs structs_in(const struct codec_field *f, const char *value)
     return s;
 }
 
+/* Counts one field of each struct, as the partitions of most responses need. */
+static inline uint64_t count_column(struct structs s, size_t size, size_t offset,
+                                    struct error_counts *counts)
+{
+    uint64_t successes = (uint64_t)MAX(s.n, 0);
+
+    for (; s.n > 0; s.n--, s.v += size) {
+        int16_t code = 0;
+
+        memcpy(&code, s.v + offset, sizeof code);
+        if (UNLIKELY(code != ERR_NONE)) {
+            counts->by_index[code > 0 && code + 1 < ERROR_INDEXES ? code + 1 : 0]++;
+            successes--;
+        }
+    }
+    return successes;
+}
+
 /* Returns how many codes are NONE, so that a response without errors costs one atomic addition. */
 /* NOLINTNEXTLINE(misc-no-recursion): no struct of a schema contains itself */
 static uint64_t count_in(const struct error_field *e, const struct error_field *end,
@@ -66,22 +84,22 @@ static uint64_t count_in(const struct error_field *e, const struct error_field *
     while (e < end) {
         const struct codec_field *f = e->field;
         const struct error_field *inner = e + 1;
-        int16_t code = 0;
 
         e += e->span;
         if (version < f->version_min || version > f->version_max)
             continue;
         if (f->of == NULL) {
-            memcpy(&code, message + f->offset, sizeof code);
-            if (code == ERR_NONE)
-                successes++;
-            else
-                counts->by_index[code > 0 && code + 1 < ERROR_INDEXES ? code + 1 : 0]++;
+            successes += count_column((struct structs){message, 1}, 0, f->offset, counts);
             continue;
         }
 
         struct structs s = structs_in(f, message + f->offset);
 
+        if (inner + 1 == e) {
+            if (version >= inner->field->version_min && version <= inner->field->version_max)
+                successes += count_column(s, f->of->size, inner->field->offset, counts);
+            continue;
+        }
         if (s.n == 1 && e == end) { /* a response for one partition needs no further call */
             e = inner;
             message = s.v;

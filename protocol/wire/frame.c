@@ -16,7 +16,7 @@ enum err frame_length(const void *ptr, size_t size, size_t length_max, size_t *o
 }
 
 /* Steps over tagged fields, none of which we know in a header; 0 when they are malformed. */
-static size_t skip_tags(const uint8_t *p, size_t size)
+static size_t skip_some_tags(const uint8_t *p, size_t size)
 {
     uint32_t count = 0;
     size_t used = uvarint32_read(p, size, &count);
@@ -34,6 +34,11 @@ static size_t skip_tags(const uint8_t *p, size_t size)
         used += length;
     }
     return used;
+}
+
+static inline size_t skip_tags(const uint8_t *p, size_t size)
+{
+    return size > 0 && p[0] == 0 ? 1 : skip_some_tags(p, size);
 }
 
 enum err request_header_read(const void *ptr, size_t size, struct frame_header *out)

@@ -7,11 +7,14 @@
  *
  * What decodes must encode, the result must decode again, and that must encode to the same bytes:
  * the codec's form of a message is one. No input costs more memory than the arena's budget.
+ * If a message has straight-line code, that code must agree with the tables.
  */
 #include <stdlib.h>
 
 #include "protocol/wire/api.h"
 #include "protocol/wire/frame.h"
+#include "protocol/wire/straight.h"
+#include "tests/support/c/codec_twins.h"
 
 #define ARENA_MAX_BYTES (4u << 20)
 
@@ -98,5 +101,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     int version_count = d->version_max - d->version_min + 1;
     int16_t version = (int16_t)(d->version_min + data[2] % version_count);
     try_message(d, version, data + 3, size - 3);
+    if (straight_find(d, version) != NULL) {
+        (void)twins_decode(d, version, version, data + 3, size - 3, ARENA_MAX_BYTES);
+        (void)twins_decode(d, version, (int16_t)(data[1] & 0x1f), data + 3, size - 3, 1024);
+    }
     return 0;
 }
