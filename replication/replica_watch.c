@@ -172,6 +172,18 @@ void replica_watch_stop(struct replica_watch *w)
     w->set = NULL;
 }
 
+bool replica_watch_count_fetches(struct replica_watch *w, uint64_t count)
+{
+    mutex_lock(&w->set->lock);
+
+    struct replica *r = w->replica;
+
+    if (r != NULL)
+        atomic_fetch_add_explicit(&r->traffic[TRAFFIC_FETCHES], count, memory_order_relaxed);
+    mutex_unlock(&w->set->lock);
+    return r != NULL;
+}
+
 void replica_watch_verify(struct replica_watch *w, const struct replica_read *q,
                           const struct replica_fetch *f, const struct known_offsets *known)
 {

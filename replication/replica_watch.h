@@ -59,6 +59,8 @@ MUST_USE bool replica_watch_start(struct replica_watch *w, struct watch_set *s, 
                                   uint64_t moves, const struct replica_fetch *f);
 /* Stops the watch, whether it has fired or not. */
 void replica_watch_stop(struct replica_watch *w);
+/* Adds reads to the traffic of a started watch's replica. Returns false if the watch has fired. */
+bool replica_watch_count_fetches(struct replica_watch *w, uint64_t count);
 
 /* What a reader already knows about a partition. */
 struct known_offsets {

@@ -12,6 +12,7 @@
 #include "broker/network/request.h"
 #include "broker/security/principal.h"
 #include "protocol/wire/frame.h"
+#include "replication/fetch_memo.h"
 
 /* Answers that the peer has not read yet: beyond this nothing new starts for it. File ranges
  * count as well; they cost no memory, but a peer that reads nothing gets nothing more. */
@@ -56,6 +57,15 @@ void conn_set_principal(struct conn *c, struct str user)
 struct quota_cache *conn_quota_cache(struct conn *c)
 {
     return &c->quotas;
+}
+
+struct fetch_memo *conn_fetch_memo(struct conn *c)
+{
+    struct worker *w = c->worker;
+
+    if (c->fetch_memo == NULL)
+        c->fetch_memo = fetch_memo_new(w->node->env, w->seed, &w->fetch_memo_room);
+    return c->fetch_memo;
 }
 
 bool conn_first_commit(struct conn *c)
@@ -155,6 +165,7 @@ void conn_close(struct conn *c)
     stream_close(c->stream);
     principal_unref(c->principal);
     authenticator_free(c->authenticator);
+    fetch_memo_unref(c->fetch_memo);
     free(c);
     conn_resume_starved(w);
 }

@@ -44,6 +44,7 @@
 
 struct authenticator;
 struct conn;
+struct fetch_memo;
 struct listener_config;
 struct principal;
 struct quota_cache;
@@ -78,6 +79,9 @@ void conn_set_principal(struct conn *c, struct str user);
  * awaits responses. It starts as the index at which the connection was opened. */
 uint64_t conn_live_index(const struct conn *c);
 void conn_set_live_index(struct conn *c, uint64_t index);
+
+/* Borrowed. The first call makes it. */
+struct fetch_memo *conn_fetch_memo(struct conn *c);
 
 /* NULL if the listener does not ask for SASL. */
 struct authenticator *conn_authenticator(const struct conn *c);

@@ -12,6 +12,7 @@
 #include "protocol/wire/api.h"
 #include "protocol/records/compress.h"
 #include "raft-meta/image/commit_history.h"
+#include "replication/fetch_memo.h"
 
 #define TICK_NS       1000000000u
 #define DRAIN_TICK_NS 5000000u
@@ -237,6 +238,7 @@ enum err worker_new(struct node *n, int index, const struct worker_options *o, s
     for (int i = 0; i < service_count(w); i++)
         w->options.services[i]->create(w);
     w->inflight_bytes_max = n->config->queued_max_request_bytes / n->config->workers;
+    w->fetch_memo_room = (int32_t)(FETCH_MEMO_NODE_PARTITIONS_MAX / n->config->workers);
 
     (void)snprintf(name, sizeof name, "fluxmq-worker%d", index);
 

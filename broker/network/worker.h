@@ -112,7 +112,8 @@ struct worker {
     uint8_t *scratch; /* WORKER_SCRATCH_BYTES */
     struct frame_buffer *frames[FRAME_CLASSES];
     size_t frames_cached_bytes;
-    uint64_t seed; /* of what it hashes */
+    int32_t fetch_memo_room; /* partitions that its connections' memos may still add */
+    uint64_t seed;           /* of what it hashes */
     bool closing;
     int64_t producer_id_next, producer_id_end; /* the block in hand */
     struct list producer_id_waiters;

@@ -15,6 +15,7 @@
  * A session may have tens of thousands of partitions. Its idle ones are not in the context, and
  * join it if they change while the request waits (R18). A request reads again only what has moved
  * (replica_moves()), and goes through a large context in several turns of the worker.
+ * If a consumer has no session, its connection's memo takes the place of the context (R22).
  *
  * Records go from the log into the answer as slices, uncopied. A consumer gets none of the empty
  * batches that compaction leaves (storage/log/log_consumer.h).
@@ -39,16 +40,14 @@
 #include "broker/context/node_context.h"
 #include "broker/context/peer_listener.h"
 #include "broker/handlers/handlers.h"
-#include "broker/handlers/partitions/fetch_loads.h"
+#include "broker/handlers/partitions/fetch_internal.h"
 #include "broker/handlers/partitions/target.h"
-#include "broker/handlers/partitions/waiter.h"
 #include "broker/network/authorize.h"
+#include "broker/network/conn.h"
 #include "broker/network/worker.h"
 #include "protocol/base/hmap.h"
 #include "protocol/records/compress.h"
 #include "protocol/wire/fetch_tags.h"
-#include "replication/replica_traffic.h"
-#include "storage/log/log_consumer.h"
 
 /* Each record is committed once the followers have asked for what follows it. To tell them so at
  * once takes a second answer and a second request for each record, half of what replication costs;
@@ -58,67 +57,15 @@
 
 #define LARGE_WAIT_MS 1000
 
+/* A request with a memo can take this many changed partitions before its items must grow. */
+#define SPARE_ITEMS 4
+
 /* The Reader of kafka-go asks with this version, and hands markers to its application. */
 #define VERSION_OF_KAFKA_GO 10
 
 /* After a consumer's read of this size, the request looks at the clock. The batches of a compacted
  * log are read one by one. */
 #define LARGE_READ_BYTES ((size_t)128 << 10)
-
-/* Of one answer, before the last snapshot in it. */
-#define PRODUCERS_BYTES_MAX ((size_t)8 * 1024 * 1024)
-
-struct fetch_item {
-    const struct fetch_partition *at; /* the context's */
-    struct replica *replica;          /* one reference, or NULL */
-    enum err err;
-    enum err load_err;
-    bool must_load; /* set by a pass, cleared when loaded */
-    bool counted;   /* a follower's: once per request */
-    enum err count_err;
-    int32_t preferred;    /* KIP-392: who should be asked instead; -1: nobody */
-    bool tells_producers; /* to a follower whose log begins anew */
-    struct replica_read_result read;
-    struct log_consumer consumer;
-};
-
-struct fetch {
-    struct waiter waiter; /* first: waiter_of() */
-    struct fetch_context *context;
-    struct fetch_item *items; /* as many as the context's capacity */
-    bool items_on_heap;       /* once they have grown; before that they are in the arena */
-    int32_t count;
-    int32_t replica_id; /* -1: consumer; -2: debugging consumer */
-    int64_t broker_epoch;
-    bool follower; /* it is who it says */
-    /* Of a client that gives a replica id and is no follower. */
-    enum err denial;
-    bool hides_leaders;
-    /* Of how far the log is committed: that goes with records, or after TELL_LATER_NS. */
-    struct replica_delay tells_later;
-    size_t bytes_max, bytes_min, bytes;
-    size_t producers_bytes;
-    bool read_committed;
-    bool marker_comes_early; /* see struct log_consumer */
-    bool from_any;           /* a consumer that may be served by followers (KIP-392) */
-    struct str rack;         /* where it is, when it is to be sent to one nearby; null: not */
-    bool is_in_rack;         /* this node is in that rack */
-    bool last;               /* the pass that makes the answer */
-    int32_t next;            /* to be read in this pass */
-    bool must_load;          /* something of what this pass has read */
-    struct fetch_loads loads;
-    bool superseded; /* before it could wait */
-};
-
-static struct fetch *fetch_of(struct request *r)
-{
-    return r->handler_state;
-}
-
-static bool by_topic_id(const struct request *r)
-{
-    return r->version >= 13; /* KIP-516 */
-}
 
 /* ---- reading ---- */
 
@@ -150,25 +97,54 @@ static void drop_all(void *p)
     if (s->items_on_heap)
         free(s->items);
     fetch_session_end(s->context);
+    fetch_memo_unref(s->memo);
+}
+
+static void add_item(struct fetch *s, const struct fetch_partition *at, bool counted)
+{
+    struct fetch_item *item = &s->items[s->count++];
+
+    *item = (struct fetch_item){
+        .at = at, .counted = counted, .consumer.marker_comes_early = s->marker_comes_early};
+    drop_read(item);
 }
 
 /* Makes items for what the context has gained. */
 static void add_items(struct fetch *s, bool counted)
 {
-    for (; s->count < fetch_context_count(s->context); s->count++) {
-        struct fetch_item *item = &s->items[s->count];
+    for (int32_t count = fetch_context_count(s->context); s->count < count;)
+        add_item(s, fetch_context_at(s->context, s->count), counted);
+}
 
-        *item = (struct fetch_item){.at = fetch_context_at(s->context, s->count),
-                                    .counted = counted,
-                                    .consumer.marker_comes_early = s->marker_comes_early};
-        drop_read(item);
-    }
+static int32_t idle_count(const struct fetch *s)
+{
+    return s->memo != NULL ? fetch_memo_count(s->memo) - s->count
+                           : fetch_context_idle_count(s->context);
+}
+
+static bool take_due(struct fetch *s)
+{
+    int32_t due = idle_count(s) > 0 ? fetch_memo_find_due(s->memo) : 0;
+
+    for (; due > 0 && s->count < s->capacity; due--)
+        add_item(s, fetch_memo_take(s->memo), false);
+    return due == 0;
+}
+
+/* The capacity at least doubles, so a request grows only a few times. */
+static int32_t capacity_for_memo(struct fetch *s)
+{
+    return MIN(2 * s->capacity + fetch_memo_find_due(s->memo) + SPARE_ITEMS,
+               fetch_memo_count(s->memo));
 }
 
 /* Takes in the idle partitions that have changed. They were idle when the request began, so it has
  * already counted for them (R19). Returns false if some did not fit. */
 static bool take_changed(struct fetch *s)
 {
+    if (s->memo != NULL)
+        return take_due(s);
+
     bool all = fetch_context_take_changed(s->context);
 
     add_items(s, true);
@@ -178,18 +154,57 @@ static bool take_changed(struct fetch *s)
 /* The request must not be waiting, because the waiter has one entry for each item. */
 static void grow_items(struct fetch *s)
 {
-    fetch_context_grow(s->context);
+    if (s->memo == NULL)
+        fetch_context_grow(s->context);
+    s->capacity = s->memo != NULL ? capacity_for_memo(s) : fetch_context_capacity(s->context);
 
-    struct fetch_item *items = xmalloc((size_t)fetch_context_capacity(s->context) * sizeof *items);
+    struct fetch_item *items = xmalloc((size_t)s->capacity * sizeof *items);
 
     for (int32_t i = 0; i < s->count; i++) {
         items[i] = s->items[i];
-        items[i].at = fetch_context_at(s->context, i);
+        if (s->memo == NULL)
+            items[i].at = fetch_context_at(s->context, i);
     }
     if (s->items_on_heap)
         free(s->items);
     s->items = items;
     s->items_on_heap = true;
+}
+
+static int by_position(const void *a, const void *b)
+{
+    const struct fetch_item *x = a, *y = b;
+
+    return fetch_memo_position(x->at) - fetch_memo_position(y->at);
+}
+
+/* The partitions of a memo become due in any order, but get bytes in the request's order (R22).
+ * After a partial round of loads the items must stay where they are (FL3). */
+static void sort_items(struct fetch *s)
+{
+    for (int32_t i = 1; i < s->count && !s->loads.is_partial; i++) {
+        if (by_position(&s->items[i - 1], &s->items[i]) > 0) {
+            qsort(s->items, (size_t)s->count, sizeof *s->items, by_position);
+            return;
+        }
+    }
+}
+
+static struct fetch_reader view_reader(struct request *r, const struct fetch *s)
+{
+    uint64_t hash = s->follower ? 0 : authorize_fingerprint(r);
+
+    if (hash != 0) /* A connection may log in again. */
+        hash = hash_bytes(hash, r->principal->name.ptr, (size_t)r->principal->name.len);
+    if (!str_is_null(s->rack))
+        hash = hash_bytes(hash + s->is_in_rack, s->rack.ptr, (size_t)s->rack.len);
+    return (struct fetch_reader){
+        .replica_id = s->replica_id,
+        .broker_epoch = s->broker_epoch,
+        .read_committed = s->read_committed,
+        .from_any = s->from_any,
+        .rights_and_rack = hash,
+    };
 }
 
 static enum err authorize_reader(struct request *r, const struct fetch *s,
@@ -376,12 +391,27 @@ static bool is_idle(const struct fetch *s, int32_t i)
            replica_moves(item->replica) == item->read.moves;
 }
 
+/* Whether the item still holds the records that another read would return. */
+static bool is_current(const struct fetch *s, const struct fetch_item *item)
+{
+    const struct log_read_result *data = &item->read.data;
+
+    return data->bytes > 0 && data->data.bytes_total == data->bytes && !data->more &&
+           item->err == ERR_NONE && !item->must_load && !item->read.throttled &&
+           !item->at->wants_producers && str_is_null(s->rack) &&
+           s->bytes + data->bytes <= s->bytes_max &&
+           (int64_t)data->bytes <= item->at->partition_max_bytes &&
+           replica_moves(item->replica) == item->read.moves;
+}
+
 static void read_again(struct request *r, struct fetch *s, int32_t i)
 {
     struct fetch_item *item = &s->items[i];
 
-    if (is_idle(s, i) && authorize_reader(r, s, item->at) == ERR_NONE)
+    if ((is_current(s, item) || is_idle(s, i)) && authorize_reader(r, s, item->at) == ERR_NONE) {
+        s->bytes += item->read.data.bytes;
         return;
+    }
     drop_read(item);
     item->must_load = false;
     item->preferred = -1;
@@ -425,264 +455,19 @@ static void read_all(struct request *r)
 {
     struct fetch *s = fetch_of(r);
 
+    if (s->memo != NULL && s->last) {
+        struct fetch_reader reader = view_reader(r, s);
+
+        fetch_memo_set_reader(s->memo, &reader);
+    }
     while (!take_changed(s))
         grow_items(s);
+    if (s->memo != NULL)
+        sort_items(s);
     s->next = 0;
     s->bytes = 0;
     s->must_load = false;
     read_on(r);
-}
-
-/* ---- the answer ---- */
-
-static enum err shown_error(const struct request *r, const struct fetch_item *item)
-{
-    enum err e = item->err;
-
-    /* Clients before version 6 do not know the error and would not retry. */
-    return e == ERR_KAFKA_STORAGE_ERROR && r->version <= 5 ? ERR_NOT_LEADER_OR_FOLLOWER : e;
-}
-
-static bool fill_aborted(struct request *r, const struct fetch *s, struct fetch_item *item,
-                         struct fetch_response_partition_data *out)
-{
-    const struct log_read_result *read = &item->read.data;
-
-    out->aborted_transactions.n = -1; /* null: not asked for */
-    if (!s->read_committed || item->err != ERR_NONE)
-        return true;
-    if (!CODEC_ARRAY(&r->arena, out->aborted_transactions, (int64_t)read->aborted_count,
-                     fetch_response_aborted_transaction))
-        return false;
-    for (size_t i = 0; i < read->aborted_count; i++) {
-        out->aborted_transactions.v[i].producer_id = read->aborted[i].producer_id;
-        out->aborted_transactions.v[i].first_offset = read->aborted[i].first_offset;
-    }
-    return true;
-}
-
-/* Who is not told, because many ask at once, asks again. */
-static bool fill_producers(struct request *r, struct fetch *s, const struct fetch_item *item,
-                           struct fetch_response_partition_data *out)
-{
-    size_t size;
-
-    if (s->producers_bytes > PRODUCERS_BYTES_MAX)
-        return true;
-
-    uint8_t *p = log_producers_before(replica_log(item->replica), item->at->fetch_offset, &size);
-    bool whole = fetch_tags_set_producers(&r->arena, out, p, size);
-
-    free(p);
-    s->producers_bytes += size;
-    return whole;
-}
-
-static bool fill_partition(struct request *r, struct fetch *s, struct fetch_item *item,
-                           struct fetch_response_partition_data *out)
-{
-    bool whole = item->err == ERR_NONE;
-    /* A follower that is out of range must know where to begin anew. */
-    bool told = whole || (s->follower && item->err == ERR_OFFSET_OUT_OF_RANGE);
-
-    out->partition_index = item->at->partition;
-    out->error_code = err_to_wire(shown_error(r, item));
-    out->high_watermark = told ? item->read.high_watermark : -1;
-    out->last_stable_offset = whole ? item->read.last_stable_offset : -1;
-    out->log_start_offset = told ? item->read.log_start_offset : -1;
-    out->preferred_read_replica = whole ? item->preferred : -1;
-    out->records = item->read.data.bytes > 0 ? RECORDS_QUEUE(&item->read.data.data)
-                                             : (struct records){(const uint8_t *)"", 0, NULL};
-    if (r->version >= 12 && item->read.diverging_epoch >= 0) {
-        out->diverging_epoch.epoch = item->read.diverging_epoch;
-        out->diverging_epoch.end_offset = item->read.diverging_end_offset;
-    }
-    if (item->tells_producers && !fill_producers(r, s, item, out))
-        return false;
-    if (s->follower && whole &&
-        !fetch_tags_set_leader_cleaning(&r->arena, out, &item->read.cleaning))
-        return false;
-    return fill_aborted(r, s, item, out);
-}
-
-static bool needs_leader(const struct fetch_item *item)
-{
-    return item->err == ERR_NOT_LEADER_OR_FOLLOWER || item->err == ERR_FENCED_LEADER_EPOCH;
-}
-
-/* KIP-951, for the partitions of the answer; `ids` has room for all. */
-static void fill_leader(struct request *r, const struct fetch_item *item,
-                        struct fetch_response_partition_data *out, int32_t *ids, int32_t *id_count)
-{
-    if (ids == NULL || !needs_leader(item))
-        return;
-
-    struct leader_hint hint =
-        target_leader(r, target_topic(r, STR_NULL, &item->at->topic_id), item->at->partition);
-
-    out->current_leader.leader_id = hint.id;
-    out->current_leader.leader_epoch = hint.epoch;
-    target_add_node(ids, id_count, hint.id);
-}
-
-/* Names are the image's: copied, for the answer may be encoded after it has gone. */
-static bool fill_endpoints(struct request *r, const int32_t *ids, int32_t id_count)
-{
-    struct fetch_response *out = r->response;
-    int32_t n = 0;
-
-    if (id_count == 0)
-        return true;
-    if (!CODEC_ARRAY(&r->arena, out->node_endpoints, id_count, fetch_response_node_endpoint))
-        return false;
-    for (int32_t i = 0; i < id_count; i++) {
-        struct fetch_response_node_endpoint *e = &out->node_endpoints.v[n];
-
-        e->node_id = ids[i];
-        if (!target_endpoint(r, ids[i], &e->host, &e->port, &e->rack))
-            continue;
-        if (!arena_str(&r->arena, e->host, &e->host) || !arena_str(&r->arena, e->rack, &e->rack))
-            return false;
-        n++;
-    }
-    out->node_endpoints.n = n;
-    return true;
-}
-
-static bool same_topic(const struct fetch_partition *a, const struct fetch_partition *b)
-{
-    return uuid_eq(&a->topic_id, &b->topic_id) && str_eq(a->topic_name, b->topic_name);
-}
-
-/* `included`: the items of the answer, in order. Consecutive ones of a topic share an entry. */
-static bool fill_response(struct request *r, struct fetch *s, const int32_t *included, int32_t n)
-{
-    struct fetch_response *out = r->response;
-    struct int32_array ids = {0};
-    int32_t id_count = 0, topics = 0;
-
-    for (int32_t i = 0; i < n; i++)
-        topics += i == 0 || !same_topic(s->items[included[i]].at, s->items[included[i - 1]].at);
-    if (!CODEC_ARRAY(&r->arena, out->responses, topics, fetch_response_fetchable_topic_response) ||
-        (r->version >= 16 && !s->hides_leaders && !CODEC_ARRAY_PLAIN(&r->arena, ids, n + 1)))
-        return false;
-    for (int32_t i = 0, t = 0; i < n; t++) {
-        struct fetch_response_fetchable_topic_response *topic = &out->responses.v[t];
-        const struct fetch_partition *first = s->items[included[i]].at;
-        int32_t end = i;
-
-        while (end < n && same_topic(first, s->items[included[end]].at))
-            end++;
-        topic->topic = str_is_null(first->topic_name) ? STR_EMPTY : first->topic_name;
-        topic->topic_id = first->topic_id;
-        if (!CODEC_ARRAY(&r->arena, topic->partitions, end - i, fetch_response_partition_data))
-            return false;
-        for (int32_t p = 0; i < end; p++, i++) {
-            struct fetch_item *item = &s->items[included[i]];
-
-            if (!fill_partition(r, s, item, &topic->partitions.v[p]))
-                return false;
-            fill_leader(r, item, &topic->partitions.v[p], ids.v, &id_count);
-        }
-    }
-    return fill_endpoints(r, ids.v, id_count);
-}
-
-static void send_error(struct request *r, enum err e, int32_t session_id)
-{
-    struct fetch_response *out = r->response;
-
-    out->error_code = err_to_wire(e);
-    out->session_id = session_id;
-    request_send(r);
-}
-
-/* Two responses depend on changes that no watch sees. A debugging consumer reads a follower's log
- * to its end, and a leader outside the consumer's rack may find a replica in it at any time. */
-static bool may_become_idle(const struct request *r, const struct fetch *s,
-                            const struct fetch_item *item)
-{
-    return item->read.at_end && (s->follower || s->replica_id == -1) &&
-           (str_is_null(s->rack) || s->is_in_rack ||
-            item->read.leader_id != r->home->config->node_id);
-}
-
-static struct fetch_outcome outcome_of(const struct request *r, const struct fetch *s,
-                                       const struct fetch_item *item)
-{
-    bool whole = item->err == ERR_NONE;
-
-    return (struct fetch_outcome){
-        .err = item->err,
-        .records_bytes = item->read.data.bytes,
-        .high_watermark = whole ? item->read.high_watermark : -1,
-        .last_stable_offset = whole ? item->read.last_stable_offset : -1,
-        .log_start_offset = whole ? item->read.log_start_offset : -1,
-        .preferred_read_replica = whole ? item->preferred : -1,
-        .diverging = item->read.diverging_epoch >= 0,
-        .tells_producers = item->tells_producers,
-        .has_cleaned =
-            item->read.cleaning.cleaned_offset != item->at->cleaning.leader_cleaned_offset,
-        .at_end_of = may_become_idle(r, s, item) ? item->replica : NULL,
-        .moves = item->read.moves,
-    };
-}
-
-static void count_answer(struct request *r, const struct fetch *s)
-{
-    bool failed = false;
-    size_t throttled = 0;
-
-    for (int32_t i = 0; i < s->count; i++) {
-        const struct fetch_item *item = &s->items[i];
-
-        replica_traffic_on_fetch(item->replica, s->follower ? 0 : item->read.data.bytes,
-                                 item->err != ERR_NONE);
-        failed = failed || item->err != ERR_NONE;
-        throttled += item->read.throttled ? item->read.data.bytes : 0;
-    }
-    throttle_count(replica_manager_leader_throttle(r->home->replicas), throttled,
-                   request_now_ns(r));
-    counter_add(s->follower ? &r->worker->metrics.replication_bytes_out
-                            : &r->worker->metrics.bytes_out,
-                s->bytes);
-    if (failed)
-        counter_add(&r->worker->metrics.failed_fetch_requests, 1);
-}
-
-static void answer(struct request *r)
-{
-    struct fetch *s = fetch_of(r);
-    struct fetch_response *out = r->response;
-    struct fetch_outcome *outcomes = arena_array(&r->arena, (size_t)s->count + 1, sizeof *outcomes);
-    int32_t *included = arena_array(&r->arena, (size_t)s->count + 1, sizeof *included);
-    int32_t n = 0;
-
-    if (outcomes == NULL || included == NULL) {
-        request_overflow(r);
-        return;
-    }
-    for (int32_t i = 0; i < s->count; i++) {
-        outcomes[i] = outcome_of(r, s, &s->items[i]);
-        if (fetch_context_includes(s->context, i, &outcomes[i]))
-            included[n++] = i;
-    }
-
-    enum err e = fetch_session_commit(s->context, outcomes, request_now_ns(r), &out->session_id);
-
-    if (e != ERR_NONE) {
-        send_error(r, e, out->session_id);
-        return;
-    }
-    if (!fill_response(r, s, included, n)) {
-        request_overflow(r);
-        return;
-    }
-    count_answer(r, s);
-    if (n > WORKER_TURN_ITEMS)
-        request_send_large(r);
-    else
-        request_send(r);
 }
 
 /* ---- loading from disk ---- */
@@ -726,11 +511,19 @@ static void read_last(struct request *r)
     read_all(r);
 }
 
+static void listen_to_idle(struct fetch *s, void (*on_changed)(void *waiter))
+{
+    if (s->memo != NULL)
+        fetch_memo_listen(s->memo, on_changed, &s->waiter);
+    else
+        fetch_context_listen(s->context, on_changed, &s->waiter);
+}
+
 static void stop_waiting(struct request *r, void (*after)(struct request *r))
 {
     struct fetch *s = fetch_of(r);
 
-    fetch_context_listen(s->context, NULL, NULL);
+    listen_to_idle(s, NULL);
     waiter_stop(&s->waiter, after);
 }
 
@@ -788,12 +581,16 @@ static void look_again(struct fetch *s, struct fetch_item *item)
     s->bytes += item->read.data.bytes;
 }
 
-/* Stands in the replica's list, then looks again if it has moved before. Returns whether there is
- * news. */
+/* Stands in the replica's list, then looks again if it has moved before. Returns whether the wait
+ * is over. If the records end it, the last pass need not read them again. */
 static bool watch_and_look(struct fetch *s, int32_t i)
 {
     struct fetch_item *item = &s->items[i];
 
+    if (replica_moves(item->replica) != item->read.moves)
+        look_again(s, item);
+    if (s->bytes >= s->bytes_min || is_news(s, i) || item->must_load)
+        return true;
     if (watch(s, i) != item->read.moves)
         look_again(s, item);
     /* Only the number of bytes counts until the last pass: hold no file meanwhile. */
@@ -870,7 +667,7 @@ static void park(struct request *r, struct fetch *s)
 {
     uint64_t until_ns = wait_until_ns(r, s);
 
-    if (!waiter_init(&s->waiter, r, fetch_context_capacity(s->context), check, expire)) {
+    if (!waiter_init(&s->waiter, r, s->capacity, check, expire)) {
         request_overflow(r);
         return;
     }
@@ -881,7 +678,7 @@ static void park(struct request *r, struct fetch *s)
     if (atomic_load(&s->tells_later.on))
         until_ns = MIN(until_ns, s->waiter.began_ns + TELL_LATER_NS);
     waiter_set_deadline(&s->waiter, until_ns);
-    fetch_context_listen(s->context, on_idle_changed, &s->waiter);
+    listen_to_idle(s, on_idle_changed);
     check(r); /* nothing stands in a list yet: it looks at all */
 }
 
@@ -894,7 +691,7 @@ static void answer_or_wait(struct request *r)
 {
     struct fetch *s = fetch_of(r);
     const struct fetch_request *in = r->body;
-    int32_t known = fetch_context_idle_count(s->context);
+    int32_t known = idle_count(s);
     bool news = s->superseded || r->conn == NULL;
 
     /* What was never here is told along with the rest, as in Kafka: a client that goes on asking
@@ -907,7 +704,7 @@ static void answer_or_wait(struct request *r)
     }
     news = news || known == 0;
     if (news || in->max_wait_ms <= 0 || s->bytes >= s->bytes_min)
-        answer(r);
+        fetch_respond(r);
     else
         park(r, s);
 }
@@ -919,7 +716,7 @@ static void on_read(struct request *r)
     if (s->must_load && fetch_loads_begin(&s->loads, r, s->count))
         request_on_pool(r, fetch_loads_class(r), load_some, load_on);
     else if (s->last)
-        answer(r);
+        fetch_respond(r);
     else
         answer_or_wait(r);
 }
@@ -982,17 +779,7 @@ static bool view_request(struct request *r, const struct fetch *s, struct fetch_
         .session_epoch = r->version >= 7 ? in->session_epoch : -1,
         .by_topic_id = by_topic_id(r),
         .from_follower = s->follower,
-        .reader =
-            {
-                .replica_id = s->replica_id,
-                .broker_epoch = s->broker_epoch,
-                .read_committed = s->read_committed,
-                .from_any = s->from_any,
-                .rights_and_rack = s->follower
-                                       ? 0
-                                       : hash_bytes(authorize_fingerprint(r) + s->is_in_rack,
-                                                    s->rack.ptr, (size_t)MAX(s->rack.len, 0)),
-            },
+        .reader = view_reader(r, s),
         .owner = hash_bytes(0, r->principal->name.ptr, (size_t)r->principal->name.len),
         .partitions = named,
         .partition_count = (int32_t)count,
@@ -1006,11 +793,12 @@ static bool take_context(struct request *r, struct fetch *s)
 {
     const struct fetch_request *in = r->body;
 
-    s->items =
-        arena_array(&r->arena, (size_t)fetch_context_capacity(s->context) + 1, sizeof *s->items);
+    s->capacity = s->memo != NULL ? capacity_for_memo(s) : fetch_context_capacity(s->context);
+    s->items = arena_array(&r->arena, (size_t)MAX(s->capacity, 1), sizeof *s->items);
     if (s->items == NULL)
         return false;
-    add_items(s, false);
+    if (s->memo == NULL)
+        add_items(s, false);
     s->bytes_max = (size_t)MAX(MIN(in->max_bytes, r->home->config->fetch_max_bytes), 0);
     s->bytes_min = MIN((size_t)MAX(in->min_bytes, 0), s->bytes_max);
     return true;
@@ -1079,10 +867,50 @@ static void take_reader(struct request *r, struct fetch *s)
         authorize_pretender(r, s);
 }
 
+/* Returns whether the connection's memo serves the request. */
+static bool begin_memo(struct request *r, struct fetch *s)
+{
+    const struct fetch_request *in = r->body;
+
+    if (s->replica_id != -1 || r->conn == NULL ||
+        (r->version >= 7 && (in->session_id != 0 || in->session_epoch != -1)))
+        return false;
+
+    struct fetch_memo *memo = conn_fetch_memo(r->conn);
+    struct fetch_reader reader = view_reader(r, s);
+
+    if (fetch_memo_begin(memo, in, by_topic_id(r), &reader))
+        s->memo = fetch_memo_ref(memo);
+    return s->memo != NULL;
+}
+
+/* Returns false if it has ended the request. */
+static bool begin_context(struct request *r, struct fetch *s)
+{
+    struct fetch_request_view q;
+
+    if (!view_request(r, s, &q)) {
+        request_overflow(r);
+        return false;
+    }
+
+    enum err e = fetch_session_begin(r->home->fetch_sessions, &q, request_now_ns(r), &s->context);
+
+    if (e == ERR_TOO_LARGE) {
+        _Static_assert(FETCH_SESSION_PARTITIONS_MAX == 200000, "the message names the limit");
+        request_reject(r, "a Fetch request may name at most 200000 partitions");
+        return false;
+    }
+    if (e != ERR_NONE) {
+        fetch_respond_error(r, e, 0);
+        return false;
+    }
+    return true;
+}
+
 void handle_fetch(struct request *r)
 {
     struct fetch *s = arena_alloc(&r->arena, sizeof *s);
-    struct fetch_request_view q;
     int32_t leader = fetch_tags_leader(r->body);
 
     request_response(r);
@@ -1097,23 +925,9 @@ void handle_fetch(struct request *r)
         return;
     }
     take_reader(r, s);
-    if (!view_request(r, s, &q)) {
-        request_overflow(r);
-        return;
-    }
     r->handler_state = s;
-
-    enum err e = fetch_session_begin(r->home->fetch_sessions, &q, request_now_ns(r), &s->context);
-
-    if (e == ERR_TOO_LARGE) {
-        _Static_assert(FETCH_SESSION_PARTITIONS_MAX == 200000, "the message names the limit");
-        request_reject(r, "a Fetch request may name at most 200000 partitions");
+    if (!begin_memo(r, s) && !begin_context(r, s))
         return;
-    }
-    if (e != ERR_NONE) {
-        send_error(r, e, 0);
-        return;
-    }
     arena_hold(&r->arena, s, drop_all);
     if (!take_context(r, s)) {
         request_overflow(r);

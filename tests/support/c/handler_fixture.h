@@ -23,6 +23,7 @@
 #include "raft-meta/image/link_table.h"
 #include "raft-meta/image/schema_table.h"
 #include "raft-meta/image/txn_table.h"
+#include "replication/fetch_memo.h"
 #include "tests/support/c/test_env.h"
 #include "tests/support/c/fake_log.h"
 
@@ -55,6 +56,7 @@ struct fixture {
     struct request r;
     struct api_desc api;
     struct principal *principal;
+    struct fetch_memo *memo;
     int end; /* enum fixture_end */
     int appended, pool_jobs, posts, proposals, isr_proposals;
     enum job_class pool_class; /* of the last job */
@@ -127,6 +129,11 @@ struct image *request_keep_image(struct request *r)
 const struct listener_config *request_listener(const struct request *r)
 {
     return &fixture_of(r)->listener;
+}
+
+struct fetch_memo *conn_fetch_memo(struct conn *c)
+{
+    return ((struct fixture *)c)->memo;
 }
 
 bool worker_first_offence(struct worker *w, const char *host, const char *reason)
@@ -452,6 +459,8 @@ static int fixture_setup(void **state)
                                                               .ctx = f});
     f->node.fetch_sessions = fetch_session_cache_new(&f->t.env, 10);
     f->worker.node = &f->node;
+    f->worker.fetch_memo_room = FETCH_MEMO_NODE_PARTITIONS_MAX;
+    f->memo = fetch_memo_new(&f->t.env, 1, &f->worker.fetch_memo_room);
     list_init(&f->worker.producer_id_waiters);
     f->worker.topic_settings = topic_settings_cache_new(&f->config, 1);
     f->worker.decompressor = xmalloc(sizeof *f->worker.decompressor);
@@ -472,6 +481,8 @@ static int fixture_teardown(void **state)
     for (int i = 0; i < FIXTURE_LOGS; i++)
         assert_int_equal(f->logs[i].refs, 1);
     principal_unref(f->principal);
+    fetch_memo_unref(f->memo);
+    assert_int_equal(f->worker.fetch_memo_room, FETCH_MEMO_NODE_PARTITIONS_MAX);
     txn_table_drop(&f->image.txns);
     fetch_session_cache_free(f->node.fetch_sessions);
     topic_settings_cache_free(f->worker.topic_settings);

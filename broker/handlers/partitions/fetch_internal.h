@@ -1,0 +1,71 @@
+/* broker/handlers/partitions/fetch_internal.h -- the state of one Fetch request.
+ *
+ * fetch.c reads and waits, and fetch_response.c makes the response from what was read.
+ */
+#ifndef FLUXMQ_BROKER_FETCH_INTERNAL_H
+#define FLUXMQ_BROKER_FETCH_INTERNAL_H
+
+#include "broker/handlers/partitions/fetch_loads.h"
+#include "broker/handlers/partitions/waiter.h"
+#include "replication/fetch_memo.h"
+#include "storage/log/log_consumer.h"
+
+struct fetch_item {
+    const struct fetch_partition *at; /* the context's or the memo's */
+    struct replica *replica;          /* one reference, or NULL */
+    enum err err;
+    enum err load_err;
+    bool must_load; /* set by a pass, cleared when loaded */
+    bool counted;   /* a follower's: once per request */
+    enum err count_err;
+    int32_t preferred;    /* KIP-392: who should be asked instead; -1: nobody */
+    bool tells_producers; /* to a follower whose log begins anew */
+    struct replica_read_result read;
+    struct log_consumer consumer;
+};
+
+struct fetch {
+    struct waiter waiter; /* first: waiter_of() */
+    /* Exactly one of these two supplies the partitions that must be read. */
+    struct fetch_context *context;
+    struct fetch_memo *memo;
+    struct fetch_item *items;
+    bool items_on_heap; /* once they have grown; before that they are in the arena */
+    int32_t count, capacity;
+    int32_t replica_id; /* -1: consumer; -2: debugging consumer */
+    int64_t broker_epoch;
+    bool follower; /* it is who it says */
+    /* Of a client that gives a replica id and is no follower. */
+    enum err denial;
+    bool hides_leaders;
+    /* Of how far the log is committed: that goes with records, or after TELL_LATER_NS. */
+    struct replica_delay tells_later;
+    size_t bytes_max, bytes_min, bytes;
+    size_t producers_bytes;
+    bool read_committed;
+    bool marker_comes_early; /* see struct log_consumer */
+    bool from_any;           /* a consumer that may be served by followers (KIP-392) */
+    struct str rack;         /* where it is, when it is to be sent to one nearby; null: not */
+    bool is_in_rack;         /* this node is in that rack */
+    bool last;               /* the pass that makes the answer */
+    int32_t next;            /* to be read in this pass */
+    bool must_load;          /* something of what this pass has read */
+    struct fetch_loads loads;
+    bool superseded; /* before it could wait */
+};
+
+static inline struct fetch *fetch_of(struct request *r)
+{
+    return r->handler_state;
+}
+
+static inline bool by_topic_id(const struct request *r)
+{
+    return r->version >= 13; /* KIP-516 */
+}
+
+/* Each of these ends the request. */
+void fetch_respond(struct request *r);
+void fetch_respond_error(struct request *r, enum err e, int32_t session_id);
+
+#endif
