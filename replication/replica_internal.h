@@ -4,7 +4,7 @@
 #ifndef FLUXMQ_REPLICATION_REPLICA_INTERNAL_H
 #define FLUXMQ_REPLICATION_REPLICA_INTERNAL_H
 
-#include "protocol/base/hmap.h"
+#include "protocol/base/striped_map.h"
 #include "replication/replica_link.h"
 #include "replication/replica_manager.h"
 #include "replication/replica_traffic.h"
@@ -47,7 +47,9 @@ struct replica {
     uint64_t round;   /* in which it was ticked last */
     bool is_in_quiet; /* tick_node is in that list, and not in to_tick */
 
+    atomic_bool is_woken; /* it is on the manager's `woken` stack */
     atomic_int refs;
+    struct replica *next_woken;
     struct replica_manager *manager;
     struct log *log; /* one reference */
     struct mutex lock;
@@ -102,10 +104,15 @@ enum replica_total {
 
 struct replica_manager {
     struct replica_manager_options options;
-    struct mutex lock;
-    struct hmap replicas GUARDED_BY(lock); /* by topic id and partition */
-    struct list to_tick GUARDED_BY(lock);  /* the due ones, those that this round has had last */
-    struct list quiet GUARDED_BY(lock);    /* the others, the longest unvisited first */
+    /* By topic id and partition, with one reference each. A lookup takes only its stripe's lock,
+     * and locks nothing under it. A change takes `lock` first. */
+    struct striped_map replicas;
+    /* The quiet replicas that an event has made due. The stack holds no references: a removed
+     * replica is not pushed, and its removal empties the stack. */
+    _Atomic(struct replica *) woken;
+    struct mutex lock;                    /* no Produce or Fetch takes it */
+    struct list to_tick GUARDED_BY(lock); /* the due ones, those that this round has had last */
+    struct list quiet GUARDED_BY(lock);   /* the others, the longest unvisited first */
     bool is_round_begun GUARDED_BY(lock);
     _Atomic int64_t standing[REPLICA_TOTALS]; /* the sums over replica.counted_in */
     uint64_t round GUARDED_BY(lock);
@@ -170,8 +177,10 @@ void replica_tick_txns(struct replica *r);
 bool replica_manager_keeps_producer(void *manager, int64_t producer_id);
 /* The replica has changed: see replica_moves(). */
 void replica_count_move(struct replica *r) REQUIRES(r->lock);
-/* Of replica_tick.c: the next round visits the replica. It takes the manager's lock. */
+/* Of replica_tick.c: the next round visits the replica. */
 void replica_make_due(struct replica *r) REQUIRES(r->lock);
+/* Of replica_tick.c: moves the replicas of the `woken` stack to `to_tick`. */
+void replica_manager_take_woken(struct replica_manager *m) REQUIRES(m->lock);
 /* Moves the log start offset as DeleteRecords has asked, unless a follower holds it back (R21). */
 MUST_USE enum err replica_advance_due_start(struct replica *r, uint64_t now_ns) REQUIRES(r->lock);
 void replica_update_totals(struct replica *r) REQUIRES(r->lock);

@@ -12,20 +12,25 @@
 
 /* ---- finding ---- */
 
+/* Topic ids are random, and no client chooses them, so a little mixing is enough. */
 static uint64_t replica_hash(const struct replica_manager *m, const struct uuid *topic_id,
                              int32_t partition)
 {
-    uint64_t seed = m->seed ^ ((uint64_t)(uint32_t)partition * 0x9e3779b97f4a7c15ull);
+    uint64_t id[2];
 
-    return hash_bytes(seed, topic_id->b, sizeof topic_id->b);
+    memcpy(id, topic_id->b, sizeof id);
+
+    uint64_t topic = ((id[0] ^ m->seed) * STRIPE_SPREAD) ^ id[1];
+    uint64_t hash = ((topic ^ (topic >> 32)) + (uint32_t)partition) * STRIPE_SPREAD;
+
+    return hash ^ (hash >> 32);
 }
 
-static struct replica *find(struct replica_manager *m, const struct uuid *topic_id,
-                            int32_t partition) REQUIRES(m->lock)
+static struct replica *find(struct stripe *s, uint64_t hash, const struct uuid *topic_id,
+                            int32_t partition) REQUIRES(s->lock)
 {
-    for (struct hmap_node *n =
-             hmap_first_with_hash(&m->replicas, replica_hash(m, topic_id, partition));
-         n != NULL; n = hmap_next_with_hash(n)) {
+    for (struct hmap_node *n = hmap_first_with_hash(&s->map, hash); n != NULL;
+         n = hmap_next_with_hash(n)) {
         struct replica *r = CONTAINER_OF(n, struct replica, node);
 
         if (r->index == partition && uuid_eq(&r->topic_id, topic_id))
@@ -60,13 +65,16 @@ struct log *replica_log(struct replica *r)
 struct replica *replica_manager_find(struct replica_manager *m, const struct uuid *topic_id,
                                      int32_t partition)
 {
-    mutex_lock(&m->lock);
+    uint64_t hash = replica_hash(m, topic_id, partition);
+    struct stripe *s = striped_map_stripe(&m->replicas, hash);
 
-    struct replica *r = find(m, topic_id, partition);
+    mutex_lock(&s->lock);
+
+    struct replica *r = find(s, hash, topic_id, partition);
 
     if (r != NULL)
         replica_ref(r);
-    mutex_unlock(&m->lock);
+    mutex_unlock(&s->lock);
     return r;
 }
 
@@ -289,7 +297,7 @@ struct replica_manager *replica_manager_new(const struct replica_manager_options
     m->follower_throttle = throttle_new(o->env, o->throttle_samples, o->throttle_sample_ns);
     m->first_sequences = first_sequences_new(o->env, m->seed);
     mutex_init(&m->lock, o->env);
-    hmap_init(&m->replicas, m->seed);
+    striped_map_init(&m->replicas, o->env);
     list_init(&m->to_tick);
     list_init(&m->quiet);
     return m;
@@ -307,7 +315,7 @@ struct throttle *replica_manager_follower_throttle(struct replica_manager *m)
 
 static void forget(struct replica_manager *m, struct replica *r) REQUIRES(m->lock)
 {
-    hmap_remove(&m->replicas, &r->node);
+    striped_map_remove(&m->replicas, &r->node);
     list_remove(&r->tick_node);
 }
 
@@ -318,6 +326,9 @@ static void take_out(struct replica *r)
     replica_update_totals(r);
     replica_wake_all(r);
     mutex_unlock(&r->lock);
+    mutex_lock(&r->manager->lock);
+    replica_manager_take_woken(r->manager);
+    mutex_unlock(&r->manager->lock);
     if (r->manager->follower.on_state != NULL)
         r->manager->follower.on_state(r->manager->follower.ctx, r);
     replica_unref(r);
@@ -333,17 +344,20 @@ void replica_manager_free(struct replica_manager *m)
 {
     if (m == NULL)
         return;
-    for (struct hmap_node *n = hmap_begin(&m->replicas), *next; n != NULL; n = next) {
-        next = hmap_after(&m->replicas, n);
-        mutex_lock(&m->lock);
-        forget(m, CONTAINER_OF(n, struct replica, node));
-        mutex_unlock(&m->lock);
-        take_out(CONTAINER_OF(n, struct replica, node));
+    for (int i = 0; i < STRIPE_COUNT; i++) {
+        struct hmap *map = &m->replicas.stripes[i].map;
+
+        for (struct hmap_node *n = hmap_begin(map), *next; n != NULL; n = next) {
+            struct replica *r = CONTAINER_OF(n, struct replica, node);
+
+            next = hmap_after(map, n);
+            replica_manager_remove(m, &r->topic_id, r->index);
+        }
     }
     first_sequences_free(m->first_sequences);
     throttle_free(m->leader_throttle);
     throttle_free(m->follower_throttle);
-    hmap_deinit(&m->replicas);
+    striped_map_deinit(&m->replicas);
     mutex_deinit(&m->lock);
     free(m);
 }
@@ -377,17 +391,16 @@ struct replica *replica_manager_add(struct replica_manager *m, struct log *log,
 
     mutex_lock(&m->lock);
 
-    struct replica *r = find(m, &id->topic_id, id->partition);
+    struct replica *r = replica_manager_find(m, &id->topic_id, id->partition);
     bool added = r == NULL;
 
     if (added) {
-        r = replica_new(m, log, high_watermark_checkpoint);
-        hmap_insert(&m->replicas, &r->node, replica_hash(m, &id->topic_id, id->partition));
+        r = replica_ref(replica_new(m, log, high_watermark_checkpoint));
+        striped_map_insert(&m->replicas, &r->node, replica_hash(m, &id->topic_id, id->partition));
         list_push_back(&m->to_tick, &r->tick_node);
         r->round = m->round - 1;
         (void)atomic_fetch_add(&m->added, 1); /* whoever sees it finds the replica */
     }
-    replica_ref(r);
     mutex_unlock(&m->lock);
     if (!added)
         return r;
@@ -413,13 +426,14 @@ void replica_manager_remove(struct replica_manager *m, const struct uuid *topic_
 {
     mutex_lock(&m->lock);
 
-    struct replica *r = find(m, topic_id, partition);
+    struct replica *r = replica_manager_find(m, topic_id, partition);
 
     if (r != NULL)
         forget(m, r);
     mutex_unlock(&m->lock);
     if (r != NULL)
         take_out(r);
+    replica_unref(r);
 }
 
 /* ---- the image moved ---- */
@@ -1029,14 +1043,20 @@ void replica_manager_each_if(struct replica_manager *m,
                              bool (*wanted)(void *ctx, struct replica *r),
                              void (*fn)(void *ctx, struct replica *r), void *ctx)
 {
-    size_t count = 0, kept = 0;
+    size_t capacity = 1, count = 0, kept = 0;
 
     mutex_lock(&m->lock);
+    for (int i = 0; i < STRIPE_COUNT; i++) /* no stripe changes under the manager's lock */
+        capacity += m->replicas.stripes[i].map.count;
 
-    struct replica **all = xcalloc(m->replicas.count + 1, sizeof *all);
+    struct replica **all = xcalloc(capacity, sizeof *all);
 
-    for (struct hmap_node *n = hmap_begin(&m->replicas); n != NULL; n = hmap_after(&m->replicas, n))
-        all[count++] = replica_ref(CONTAINER_OF(n, struct replica, node));
+    for (int i = 0; i < STRIPE_COUNT; i++) {
+        const struct hmap *map = &m->replicas.stripes[i].map;
+
+        for (struct hmap_node *n = hmap_begin(map); n != NULL; n = hmap_after(map, n))
+            all[count++] = replica_ref(CONTAINER_OF(n, struct replica, node));
+    }
     mutex_unlock(&m->lock);
     for (size_t i = 0; i < count; i++) {
         if (wanted == NULL || wanted(ctx, all[i]))

@@ -33,10 +33,24 @@ void replica_make_due(struct replica *r)
     if (!r->is_quiet)
         return;
     r->is_quiet = false;
-    mutex_lock(&m->lock);
-    if (r->is_in_quiet && list_linked(&r->tick_node))
-        move_to_due(m, r);
-    mutex_unlock(&m->lock);
+    if (r->removed || atomic_exchange(&r->is_woken, true))
+        return;
+
+    struct replica *top = atomic_load(&m->woken);
+
+    do
+        r->next_woken = top;
+    while (!atomic_compare_exchange_weak(&m->woken, &top, r));
+}
+
+void replica_manager_take_woken(struct replica_manager *m)
+{
+    for (struct replica *r = atomic_exchange(&m->woken, NULL), *next; r != NULL; r = next) {
+        next = r->next_woken;
+        atomic_store(&r->is_woken, false); /* from now on it can be pushed again */
+        if (r->is_in_quiet && list_linked(&r->tick_node))
+            move_to_due(m, r);
+    }
 }
 
 static void make_quiet(struct replica_manager *m, struct replica *r) REQUIRES(r->lock)
@@ -65,6 +79,7 @@ static int take_slice(struct replica_manager *m, struct replica *slice[SLICE_MAX
     int count = 0;
 
     mutex_lock(&m->lock);
+    replica_manager_take_woken(m);
     if (!m->is_round_begun)
         begin_round(m);
     while (count < SLICE_MAX && (n = list_first(&m->to_tick)) != NULL) {
