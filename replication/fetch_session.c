@@ -6,6 +6,7 @@
 #include "protocol/base/elapsed.h"
 #include "protocol/base/hmap.h"
 #include "protocol/base/list.h"
+#include "protocol/base/striped_map.h"
 #include "replication/replica_manager.h"
 #include "replication/replica_watch.h"
 
@@ -42,39 +43,43 @@ struct cached {
     char name[];
 };
 
-/* Thousands of partitions may be copied for one request: that is under a lock of the session's own,
- * taken after the cache's and before any replica's, where others do not wait. */
+/* The lock order is cache, session, replica. Nothing is locked under a stripe of `by_id`.
+ * The cache has a reference while `cached_here` is set, and each context has one. */
 struct fetch_session {
-    struct hmap_node node;      /* in the cache by id, while `cached_here` */
-    struct list_node last_used; /* in the cache, the longest unused first */
-    int refs;                   /* the cache's and each context's, under the cache's lock */
-    bool cached_here;
-    int32_t id, epoch; /* the epoch is changed under both locks */
+    struct hmap_node node; /* in the cache's `by_id` */
+    struct list_node link; /* in the cache's `sessions` */
+    atomic_int refs;
+    bool cached_here; /* changed under the cache's lock and the session's */
+    int32_t id;
     uint64_t owner;
     bool privileged, by_topic_id;
-    /* Kafka decides both when a session is used, not when room is wanted. */
-    bool evictable_by_all, evictable_by_privileged;
-    uint64_t created_ns, used_ns;
-    struct mutex lock;
+    uint64_t created_ns;
+    /* These are written under the session's lock, and the cache reads them without it. */
+    _Atomic uint64_t used_ns;
+    _Atomic int32_t size; /* its share of the cache's partition_count */
+    struct counter visits;
+    struct mutex lock; /* for all that follows */
+    int32_t epoch;
     struct list active, idle; /* of struct cached */
     uint64_t next_rank;
     struct fetch_reader reader; /* of the last incremental request */
     struct watch_set watches;
     const struct fetch_context *listener; /* the context that listens to the watches, or NULL */
-    struct hmap partitions;               /* of struct cached; changed under both locks */
+    struct hmap partitions;               /* of struct cached */
 };
 
 struct fetch_session_cache {
     struct env *env;
     int32_t slots;
-    struct mutex lock;
-    struct hmap sessions GUARDED_BY(lock);
-    struct list last_used GUARDED_BY(lock);
-    int64_t partition_count GUARDED_BY(lock); /* in all sessions */
-    _Atomic int64_t shown_sessions, shown_partitions;
-    struct counter evictions GUARDED_BY(lock);
-    struct counter visits GUARDED_BY(lock);
     uint64_t seed;
+    struct striped_map by_id; /* changed under `lock` */
+    struct mutex lock;
+    struct list sessions GUARDED_BY(lock); /* the oldest first */
+    _Atomic int64_t session_count;         /* changed under `lock` */
+    /* In all sessions. It exceeds the limit only while a request that added some makes room. */
+    _Atomic int64_t partition_count;
+    struct counter evictions GUARDED_BY(lock);
+    uint64_t closed_visits GUARDED_BY(lock); /* of the sessions that have left the cache */
 };
 
 enum context_kind { CONTEXT_SESSIONLESS, CONTEXT_FULL, CONTEXT_INCREMENTAL };
@@ -270,7 +275,7 @@ static void session_unref(struct fetch_session *s)
 {
     struct list_node *n;
 
-    if (--s->refs > 0)
+    if (atomic_fetch_sub_explicit(&s->refs, 1, memory_order_acq_rel) > 1)
         return;
     CHECK(!s->cached_here);
     activate_all(s);
@@ -292,38 +297,55 @@ struct fetch_session_cache *fetch_session_cache_new(struct env *env, int32_t slo
     c->slots = slots;
     c->seed = env_random_u64(env);
     mutex_init(&c->lock, env);
-    hmap_init(&c->sessions, c->seed);
-    list_init(&c->last_used);
+    striped_map_init(&c->by_id, env);
+    list_init(&c->sessions);
     return c;
 }
 
-static struct fetch_session *cache_find(struct fetch_session_cache *c, int32_t id) REQUIRES(c->lock)
+/* Different ids have different hashes. The ids are random, so no seed is needed. */
+static uint64_t id_hash(int32_t id)
 {
-    uint64_t hash = hmap_hash(&c->sessions, &id, sizeof id);
-
-    for (struct hmap_node *n = hmap_first_with_hash(&c->sessions, hash); n != NULL;
-         n = hmap_next_with_hash(n)) {
-        struct fetch_session *s = CONTAINER_OF(n, struct fetch_session, node);
-
-        if (s->id == id)
-            return s;
-    }
-    return NULL;
+    return (uint32_t)id * STRIPE_SPREAD;
 }
 
-static void show(struct fetch_session_cache *c) REQUIRES(c->lock)
+/* Returns a reference, or NULL. The session can leave the cache at any time. */
+static struct fetch_session *cache_find(struct fetch_session_cache *c, int32_t id)
 {
-    atomic_store_explicit(&c->shown_sessions, (int64_t)c->sessions.count, memory_order_relaxed);
-    atomic_store_explicit(&c->shown_partitions, c->partition_count, memory_order_relaxed);
+    struct stripe *stripe = striped_map_stripe(&c->by_id, id_hash(id));
+    struct fetch_session *s = NULL;
+
+    mutex_lock(&stripe->lock);
+
+    struct hmap_node *n = hmap_first_with_hash(&stripe->map, id_hash(id));
+
+    if (n != NULL) {
+        s = CONTAINER_OF(n, struct fetch_session, node);
+        (void)atomic_fetch_add_explicit(&s->refs, 1, memory_order_relaxed);
+    }
+    mutex_unlock(&stripe->lock);
+    return s;
 }
 
 static void cache_remove(struct fetch_session_cache *c, struct fetch_session *s) REQUIRES(c->lock)
 {
-    hmap_remove(&c->sessions, &s->node);
-    list_remove(&s->last_used);
+    striped_map_remove(&c->by_id, &s->node);
+    list_remove(&s->link);
+    c->session_count--;
+    mutex_lock(&s->lock);
     s->cached_here = false;
-    c->partition_count -= (int64_t)s->partitions.count;
+    c->partition_count -= s->size;
+    c->closed_visits += counter_get(&s->visits);
+    mutex_unlock(&s->lock);
     session_unref(s);
+}
+
+/* The caller has a reference, and keeps it. */
+static void cache_close(struct fetch_session_cache *c, struct fetch_session *s)
+{
+    mutex_lock(&c->lock);
+    if (s->cached_here)
+        cache_remove(c, s);
+    mutex_unlock(&c->lock);
 }
 
 void fetch_session_cache_free(struct fetch_session_cache *c)
@@ -333,10 +355,10 @@ void fetch_session_cache_free(struct fetch_session_cache *c)
     if (c == NULL)
         return;
     mutex_lock(&c->lock);
-    while ((n = list_first(&c->last_used)) != NULL)
-        cache_remove(c, list_entry(n, struct fetch_session, last_used));
+    while ((n = list_first(&c->sessions)) != NULL)
+        cache_remove(c, list_entry(n, struct fetch_session, link));
     mutex_unlock(&c->lock);
-    hmap_deinit(&c->sessions);
+    striped_map_deinit(&c->by_id);
     mutex_deinit(&c->lock);
     free(c);
 }
@@ -345,14 +367,14 @@ static double read_sessions(void *ctx)
 {
     struct fetch_session_cache *c = ctx;
 
-    return (double)atomic_load_explicit(&c->shown_sessions, memory_order_relaxed);
+    return (double)atomic_load_explicit(&c->session_count, memory_order_relaxed);
 }
 
 static double read_partitions(void *ctx)
 {
     struct fetch_session_cache *c = ctx;
 
-    return (double)atomic_load_explicit(&c->shown_partitions, memory_order_relaxed);
+    return (double)atomic_load_explicit(&c->partition_count, memory_order_relaxed);
 }
 
 void fetch_session_cache_register_metrics(struct fetch_session_cache *c, struct metrics *m)
@@ -368,22 +390,36 @@ void fetch_session_cache_register_metrics(struct fetch_session_cache *c, struct 
                 "Incremental fetch sessions that were evicted", &c->evictions);
 }
 
-uint64_t fetch_session_cache_visits(const struct fetch_session_cache *c)
+uint64_t fetch_session_cache_visits(struct fetch_session_cache *c)
 {
-    return counter_get(&c->visits);
+    mutex_lock(&c->lock);
+
+    uint64_t visits = c->closed_visits;
+
+    list_for_each (n, &c->sessions)
+        visits += counter_get(&list_entry(n, struct fetch_session, link)->visits);
+    mutex_unlock(&c->lock);
+    return visits;
 }
 
-static void cache_touch(struct fetch_session_cache *c, struct fetch_session *s, uint64_t now_ns)
-    REQUIRES(c->lock)
+/* As in Kafka, a session's age counts as of its last use. */
+static bool is_evictable(const struct fetch_session *s, bool for_privileged)
 {
-    bool old = elapsed_ns(now_ns, s->created_ns) > EVICTION_NS;
+    return elapsed_ns(s->used_ns, s->created_ns) > EVICTION_NS ||
+           (for_privileged && !s->privileged);
+}
 
-    if (list_linked(&s->last_used))
-        list_remove(&s->last_used);
-    list_push_back(&c->last_used, &s->last_used);
-    s->used_ns = now_ns;
-    s->evictable_by_all = old;
-    s->evictable_by_privileged = old || !s->privileged;
+static struct fetch_session *longest_unused(struct fetch_session_cache *c) REQUIRES(c->lock)
+{
+    struct fetch_session *found = NULL;
+
+    list_for_each (n, &c->sessions) {
+        struct fetch_session *s = list_entry(n, struct fetch_session, link);
+
+        if (found == NULL || s->used_ns < found->used_ns)
+            found = s;
+    }
+    return found;
 }
 
 /* Less valuable: not a follower's before a follower's, fewer partitions before more, older id. */
@@ -391,8 +427,8 @@ static bool less_valuable(const struct fetch_session *a, const struct fetch_sess
 {
     if (a->privileged != b->privileged)
         return !a->privileged;
-    if (a->partitions.count != b->partitions.count)
-        return a->partitions.count < b->partitions.count;
+    if (a->size != b->size)
+        return a->size < b->size;
     return a->id < b->id;
 }
 
@@ -401,11 +437,10 @@ static struct fetch_session *least_valuable(struct fetch_session_cache *c, bool 
 {
     struct fetch_session *least = NULL;
 
-    list_for_each (n, &c->last_used) {
-        struct fetch_session *s = list_entry(n, struct fetch_session, last_used);
+    list_for_each (n, &c->sessions) {
+        struct fetch_session *s = list_entry(n, struct fetch_session, link);
 
-        if ((for_privileged ? s->evictable_by_privileged : s->evictable_by_all) &&
-            (least == NULL || less_valuable(s, least)))
+        if (is_evictable(s, for_privileged) && (least == NULL || less_valuable(s, least)))
             least = s;
     }
     return least;
@@ -413,20 +448,17 @@ static struct fetch_session *least_valuable(struct fetch_session_cache *c, bool 
 
 /* Kafka's rule: first one that was not used for two minutes, then the least valuable of those
  * that may be evicted, if a session of `size` partitions is worth more. */
-static bool evict_one(struct fetch_session_cache *c, bool privileged, size_t size, uint64_t now_ns)
+static bool evict_one(struct fetch_session_cache *c, bool privileged, int32_t size, uint64_t now_ns)
     REQUIRES(c->lock)
 {
-    struct list_node *oldest = list_first(&c->last_used);
+    struct fetch_session *s = longest_unused(c);
 
-    if (oldest == NULL)
+    if (s == NULL)
         return false;
-
-    struct fetch_session *s = list_entry(oldest, struct fetch_session, last_used);
-
     if (elapsed_ns(now_ns, s->used_ns) <= EVICTION_NS) {
         s = least_valuable(c, privileged);
         if (s == NULL || (s->privileged && !privileged) ||
-            (s->privileged == privileged && s->partitions.count >= size))
+            (s->privileged == privileged && s->size >= size))
             return false;
     }
     cache_remove(c, s);
@@ -438,22 +470,42 @@ static bool evict_one(struct fetch_session_cache *c, bool privileged, size_t siz
 static bool make_room(struct fetch_session_cache *c, bool privileged, int32_t size, uint64_t now_ns)
     REQUIRES(c->lock)
 {
-    while ((int64_t)c->sessions.count >= c->slots ||
+    while (c->session_count >= c->slots ||
            c->partition_count + size > FETCH_SESSION_PARTITIONS_MAX) {
-        if (!evict_one(c, privileged, (size_t)size, now_ns))
+        if (!evict_one(c, privileged, size, now_ns))
             return false;
     }
     return true;
 }
 
+/* For a session that has grown past the cache's limit. It is not worth more than itself, so only
+ * others are evicted for it. If that is not enough, it is closed, and the result is false. */
+static bool make_room_for_growth(struct fetch_session_cache *c, struct fetch_session *s,
+                                 uint64_t now_ns)
+{
+    mutex_lock(&c->lock);
+    while (s->cached_here && c->partition_count > FETCH_SESSION_PARTITIONS_MAX) {
+        if (!evict_one(c, s->privileged, s->size, now_ns))
+            cache_remove(c, s);
+    }
+
+    bool is_kept = s->cached_here;
+
+    mutex_unlock(&c->lock);
+    return is_kept;
+}
+
 static int32_t new_session_id(struct fetch_session_cache *c) REQUIRES(c->lock)
 {
-    int32_t id;
+    for (;;) {
+        int32_t id = (int32_t)(env_random_u64(c->env) & INT32_MAX);
+        struct fetch_session *other = cache_find(c, id);
 
-    do
-        id = (int32_t)(env_random_u64(c->env) & INT32_MAX);
-    while (id == 0 || cache_find(c, id) != NULL);
-    return id;
+        if (other != NULL)
+            session_unref(other);
+        else if (id != 0)
+            return id;
+    }
 }
 
 static int32_t next_epoch(int32_t epoch)
@@ -586,12 +638,11 @@ static size_t sort_active(struct fetch_session *s)
     return count;
 }
 
-/* Takes over a reference of the session, which the request left in `epoch`. */
+/* Takes over a reference of the session. */
 static struct fetch_context *context_of_session(struct fetch_session_cache *c,
                                                 const struct fetch_request_view *q,
-                                                struct fetch_session *s, int32_t epoch)
+                                                struct fetch_session *s) REQUIRES(s->lock)
 {
-    mutex_lock(&s->lock);
     while (activate_changed(s) != NULL)
         continue;
     verify_idle(s);
@@ -600,20 +651,17 @@ static struct fetch_context *context_of_session(struct fetch_session_cache *c,
     struct fetch_context *x = context_new(c, CONTEXT_INCREMENTAL, q, capacity);
 
     x->session = s;
-    x->session_epoch = epoch;
+    x->session_epoch = s->epoch;
     x->session_size = (int32_t)s->partitions.count;
     list_for_each (n, &s->active)
         context_add(x, list_entry(n, struct cached, link));
-    mutex_unlock(&s->lock);
     return x;
 }
 
-/* What the request adds, changes and forgets; ERR_FETCH_SESSION_ID_NOT_FOUND when the cache
- * cannot hold it: the session is to be closed, and the client comes back with a full request. It
- * has been touched, and is not worth more than itself: so others are evicted for it. */
-static enum err session_update(struct fetch_session_cache *c, struct fetch_session *s,
-                               const struct fetch_request_view *q, uint64_t now_ns)
-    REQUIRES(c->lock, s->lock)
+/* Applies what the request adds, changes and forgets. Returns whether the session has grown past
+ * the cache's limit. */
+static bool session_update(struct fetch_session_cache *c, struct fetch_session *s,
+                           const struct fetch_request_view *q) REQUIRES(s->lock)
 {
     for (int32_t i = 0; i < q->partition_count; i++) {
         struct cached *e = session_find(s, &q->partitions[i]);
@@ -624,21 +672,24 @@ static enum err session_update(struct fetch_session_cache *c, struct fetch_sessi
             e->named = true;
             continue;
         }
-        if (c->partition_count >= FETCH_SESSION_PARTITIONS_MAX &&
-            !evict_one(c, s->privileged, s->partitions.count, now_ns))
-            return ERR_FETCH_SESSION_ID_NOT_FOUND;
         session_add(s, &q->partitions[i])->named = true;
-        c->partition_count++;
     }
     for (int32_t i = 0; i < q->forgotten_count; i++) {
         struct cached *e = session_find(s, &q->forgotten[i]);
 
-        if (e == NULL)
-            continue;
-        session_remove(s, e);
-        c->partition_count--;
+        if (e != NULL)
+            session_remove(s, e);
     }
-    return ERR_NONE;
+
+    int32_t growth = (int32_t)s->partitions.count - s->size;
+
+    if (growth == 0)
+        return false;
+    s->size += growth;
+
+    int64_t total = atomic_fetch_add(&c->partition_count, growth) + growth;
+
+    return growth > 0 && total > FETCH_SESSION_PARTITIONS_MAX;
 }
 
 static bool reader_eq(const struct fetch_reader *a, const struct fetch_reader *b)
@@ -655,18 +706,15 @@ static void begin_request(struct fetch_session *s, const struct fetch_request_vi
     if (!reader_eq(&s->reader, &q->reader))
         activate_all(s);
     s->reader = q->reader;
+    s->epoch = next_epoch(s->epoch);
+    atomic_store_explicit(&s->used_ns, now_ns, memory_order_relaxed);
     atomic_store(&s->watches.fetched_ns, now_ns);
 }
 
-/* *out: the session, with a reference for the request; NULL after an error, or when it has nothing
- * left and is closed. */
-static enum err begin_incremental(struct fetch_session_cache *c, const struct fetch_request_view *q,
-                                  uint64_t now_ns, struct fetch_session **out, int32_t *epoch)
-    REQUIRES(c->lock)
+static enum err check_request(const struct fetch_session *s, const struct fetch_request_view *q)
+    REQUIRES(s->lock)
 {
-    struct fetch_session *s = cache_find(c, q->session_id);
-
-    if (s == NULL || s->owner != q->owner)
+    if (!s->cached_here || s->owner != q->owner)
         return ERR_FETCH_SESSION_ID_NOT_FOUND;
     if (s->epoch != q->session_epoch)
         return ERR_INVALID_FETCH_SESSION_EPOCH;
@@ -674,55 +722,65 @@ static enum err begin_incremental(struct fetch_session_cache *c, const struct fe
         return ERR_FETCH_SESSION_TOPIC_ID_ERROR;
     if (s->privileged != q->from_follower) /* somebody else's */
         return ERR_FETCH_SESSION_ID_NOT_FOUND;
+    return ERR_NONE;
+}
 
-    cache_touch(c, s, now_ns);
+/* If the cache cannot hold the session any more, the client comes back with a full request. */
+static enum err begin_incremental(struct fetch_session_cache *c, const struct fetch_request_view *q,
+                                  uint64_t now_ns, struct fetch_context **out)
+{
+    struct fetch_session *s = cache_find(c, q->session_id);
+
+    if (s == NULL)
+        return ERR_FETCH_SESSION_ID_NOT_FOUND;
     mutex_lock(&s->lock);
 
-    enum err e = session_update(c, s, q, now_ns);
+    enum err e = check_request(s, q);
 
-    s->epoch = next_epoch(s->epoch); /* also after an error: it overtakes an earlier request */
-    if (e == ERR_NONE)
-        begin_request(s, q, now_ns);
-    mutex_unlock(&s->lock);
-    if (e != ERR_NONE || s->partitions.count == 0) {
-        cache_remove(c, s);
+    if (e != ERR_NONE) {
+        mutex_unlock(&s->lock);
+        session_unref(s);
         return e;
     }
-    *epoch = s->epoch;
-    s->refs++;
-    *out = s;
+
+    bool needs_room = session_update(c, s, q);
+
+    begin_request(s, q, now_ns);
+
+    struct fetch_context *x = context_of_session(c, q, s);
+
+    mutex_unlock(&s->lock);
+    if (needs_room && !make_room_for_growth(c, s, now_ns)) {
+        fetch_session_end(x);
+        return ERR_FETCH_SESSION_ID_NOT_FOUND;
+    }
+    if (x->session_size == 0) {
+        cache_close(c, s);
+        fetch_session_end(x);
+        x = context_of_request(c, CONTEXT_SESSIONLESS, q);
+    }
+    *out = x;
     return ERR_NONE;
 }
 
 enum err fetch_session_begin(struct fetch_session_cache *c, const struct fetch_request_view *q,
                              uint64_t now_ns, struct fetch_context **out)
 {
-    bool full = q->session_epoch == EPOCH_INITIAL || q->session_epoch == EPOCH_FINAL;
-    struct fetch_session *s = NULL;
-    int32_t epoch = 0;
-    enum err e = ERR_NONE;
-
     *out = NULL;
     if (q->partition_count > FETCH_SESSION_PARTITIONS_MAX)
         return ERR_TOO_LARGE;
-    if (!full || q->session_id != 0) { /* else no session is touched: no lock */
-        mutex_lock(&c->lock);
-        if (!full)
-            e = begin_incremental(c, q, now_ns, &s, &epoch);
-        else if ((s = cache_find(c, q->session_id)) != NULL) {
-            if (s->owner == q->owner)
-                cache_remove(c, s); /* a full request closes the session that it names */
-            s = NULL;
-        }
-        show(c);
-        mutex_unlock(&c->lock);
+    if (q->session_epoch != EPOCH_INITIAL && q->session_epoch != EPOCH_FINAL)
+        return begin_incremental(c, q, now_ns, out);
+
+    struct fetch_session *s = q->session_id != 0 ? cache_find(c, q->session_id) : NULL;
+
+    if (s != NULL) {
+        if (s->owner == q->owner)
+            cache_close(c, s); /* a full request closes the session that it names */
+        session_unref(s);
     }
-    if (e != ERR_NONE)
-        return e;
-    *out = s != NULL
-               ? context_of_session(c, q, s, epoch)
-               : context_of_request(
-                     c, q->session_epoch == EPOCH_INITIAL ? CONTEXT_FULL : CONTEXT_SESSIONLESS, q);
+    *out = context_of_request(
+        c, q->session_epoch == EPOCH_INITIAL ? CONTEXT_FULL : CONTEXT_SESSIONLESS, q);
     return ERR_NONE;
 }
 
@@ -731,16 +789,12 @@ void fetch_session_end(struct fetch_context *x)
     if (x == NULL)
         return;
     if (x->session != NULL) {
-        struct fetch_session_cache *c = x->cache;
-
         mutex_lock(&x->session->lock);
         CHECK(x->session->listener != x);
         for (int32_t i = 0; i < x->count; i++)
             cached_unref(x->items[i].entry);
         mutex_unlock(&x->session->lock);
-        mutex_lock(&c->lock);
         session_unref(x->session);
-        mutex_unlock(&c->lock);
     }
     free(x->items);
     free(x);
@@ -852,19 +906,16 @@ static void cached_told(struct cached *e, const struct fetch_outcome *o)
     e->log_start_offset = o->log_start_offset;
 }
 
-static enum err commit_incremental(struct fetch_session_cache *c, struct fetch_context *x,
-                                   const struct fetch_outcome *outcomes)
+static enum err commit_incremental(struct fetch_context *x, const struct fetch_outcome *outcomes)
 {
     struct fetch_session *s = x->session;
 
-    mutex_lock(&c->lock);
+    mutex_lock(&s->lock);
     if (s->epoch != x->session_epoch) {
-        mutex_unlock(&c->lock);
+        mutex_unlock(&s->lock);
         return ERR_INVALID_FETCH_SESSION_EPOCH;
     }
-    counter_add(&c->visits, (uint64_t)x->count);
-    mutex_lock(&s->lock); /* before the next request of the session can begin */
-    mutex_unlock(&c->lock);
+    counter_add(&s->visits, (uint64_t)x->count);
     for (int32_t i = 0; i < x->count; i++) {
         struct cached *e = x->items[i].entry;
 
@@ -895,6 +946,8 @@ static struct fetch_session *session_new(const struct fetch_context *x,
     s->privileged = x->privileged;
     s->by_topic_id = x->by_topic_id;
     s->created_ns = now_ns;
+    s->used_ns = now_ns;
+    s->size = x->count;
     mutex_init(&s->lock, x->cache->env);
     list_init(&s->active);
     list_init(&s->idle);
@@ -918,8 +971,9 @@ static int32_t cache_add(struct fetch_session_cache *c, struct fetch_session *s,
     s->cached_here = true;
     s->id = new_session_id(c);
     c->partition_count += count;
-    hmap_insert(&c->sessions, &s->node, hmap_hash(&c->sessions, &s->id, sizeof s->id));
-    cache_touch(c, s, now_ns);
+    c->session_count++;
+    list_push_back(&c->sessions, &s->link);
+    striped_map_insert(&c->by_id, &s->node, id_hash(s->id));
     return s->id;
 }
 
@@ -931,7 +985,7 @@ enum err fetch_session_commit(struct fetch_context *x, const struct fetch_outcom
     *session_id = 0;
     if (x->kind == CONTEXT_INCREMENTAL) {
         *session_id = x->session->id;
-        return commit_incremental(c, x, outcomes);
+        return commit_incremental(x, outcomes);
     }
     if (x->kind == CONTEXT_SESSIONLESS || x->count == 0)
         return ERR_NONE;
@@ -940,7 +994,6 @@ enum err fetch_session_commit(struct fetch_context *x, const struct fetch_outcom
 
     mutex_lock(&c->lock);
     *session_id = cache_add(c, s, now_ns);
-    show(c);
     mutex_unlock(&c->lock);
     return ERR_NONE;
 }

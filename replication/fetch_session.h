@@ -18,8 +18,8 @@
  * changes. So a partition that is not visited has nothing to report (R18). Builds without NDEBUG,
  * such as the simulator's, check that for some idle partitions in each request.
  *
- * Thread: the cache has a lock inside and is shared by all workers; a context belongs to the
- * request that made it.
+ * Thread: all workers share the cache. Its lock is taken only to open, close or evict a session.
+ * A context belongs to the request that made it.
  */
 #ifndef FLUXMQ_REPLICATION_FETCH_SESSION_H
 #define FLUXMQ_REPLICATION_FETCH_SESSION_H
@@ -42,7 +42,7 @@ struct fetch_session_cache *fetch_session_cache_new(struct env *env, int32_t slo
 void fetch_session_cache_free(struct fetch_session_cache *c);
 void fetch_session_cache_register_metrics(struct fetch_session_cache *c, struct metrics *m);
 /* How many partitions all incremental requests that were answered have visited. */
-uint64_t fetch_session_cache_visits(const struct fetch_session_cache *c);
+uint64_t fetch_session_cache_visits(struct fetch_session_cache *c);
 
 /* One partition of a request or session. */
 struct fetch_partition {
