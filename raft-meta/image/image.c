@@ -1255,6 +1255,7 @@ void image_slot_init(struct image_slot *s, struct env *env)
     mutex_init(&s->lock, env);
     mutex_lock(&s->lock);
     s->current = image_new();
+    list_init(&s->caches);
     mutex_unlock(&s->lock);
     atomic_init(&s->version, 1);
     s->time = (struct cluster_time){0};
@@ -1277,6 +1278,12 @@ void image_slot_publish(struct image_slot *s, struct image *i)
     mutex_lock(&s->lock);
     old = s->current;
     s->current = i;
+    list_for_each (n, &s->caches) {
+        struct image_cache *c = list_entry(n, struct image_cache, node);
+
+        /* An offer that was not taken is `old`, so nothing is freed under the lock. */
+        image_unref(atomic_exchange(&c->offered, image_ref(i)));
+    }
     mutex_unlock(&s->lock);
     atomic_fetch_add_explicit(&s->version, 1, memory_order_release);
     image_unref(old);
@@ -1296,11 +1303,18 @@ void image_cache_init(struct image_cache *c, struct image_slot *s)
 {
     *c = (struct image_cache){.slot = s};
     c->version = atomic_load_explicit(&s->version, memory_order_acquire);
-    c->image = image_slot_acquire(s);
+    mutex_lock(&s->lock);
+    c->image = image_ref(s->current);
+    list_push_back(&s->caches, &c->node);
+    mutex_unlock(&s->lock);
 }
 
 void image_cache_deinit(struct image_cache *c)
 {
+    mutex_lock(&c->slot->lock);
+    list_remove(&c->node);
+    mutex_unlock(&c->slot->lock);
+    image_unref(atomic_exchange(&c->offered, NULL));
     image_cache_turn_over(c);
     free(c->replaced);
     image_unref(c->image);
@@ -1311,14 +1325,20 @@ struct image *image_cache_get(struct image_cache *c)
 {
     uint64_t version = atomic_load_explicit(&c->slot->version, memory_order_acquire);
 
-    if (version != c->version) {
+    if (version == c->version)
+        return c->image;
+    c->version = version;
+
+    /* An earlier call may have taken this version's image already. */
+    struct image *offered = atomic_exchange(&c->offered, NULL);
+
+    if (offered != NULL) {
         if (c->replaced_count == c->replaced_capacity) {
             c->replaced_capacity = 2 * c->replaced_capacity + 8;
             c->replaced = xrealloc(c->replaced, c->replaced_capacity * sizeof *c->replaced);
         }
         c->replaced[c->replaced_count++] = c->image;
-        c->image = image_slot_acquire(c->slot);
-        c->version = version;
+        c->image = offered;
     }
     return c->image;
 }

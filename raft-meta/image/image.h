@@ -293,6 +293,7 @@ struct image_delta {
 struct image_slot {
     struct mutex lock;
     struct image *current GUARDED_BY(lock);
+    struct list caches GUARDED_BY(lock);
     _Atomic uint64_t version;
     struct cluster_time time; /* the clock that the times in the image are compared with */
 };
@@ -303,9 +304,12 @@ struct image *image_slot_acquire(struct image_slot *s);         /* a reference *
 
 /* One thread's references: a new one only when the version has moved. What it has handed out lives
  * until image_cache_turn_over(), since whoever asks again in the same turn may still hold parts of
- * what it got before. */
+ * what it got before. The publisher offers each image to every cache before the version moves, so
+ * image_cache_get() takes no lock. */
 struct image_cache {
     struct image_slot *slot;
+    struct list_node node;           /* in the slot's caches */
+    _Atomic(struct image *) offered; /* a reference, or NULL if it has been taken */
     struct image *image;
     uint64_t version;
     struct image **replaced;
