@@ -12,6 +12,8 @@
 #define NAME_BYTES_MAX 128
 /* A throttle time must fit the protocol's 32 bits of milliseconds. */
 #define THROTTLE_NS_MAX ((double)INT32_MAX * 1e6)
+/* A bucket that keeps throttling renews its place in `shown` only this often. */
+#define SHOW_INTERVAL_NS UINT64_C(1000000000)
 
 struct quota_bucket {
     /* The seeded hash of the type and the whole names is the bucket's identity. */
@@ -21,18 +23,21 @@ struct quota_bucket {
     struct quota_buckets *all;
     enum quota_type type;
     int references;
+    struct mutex lock; /* for all that follows; it is taken before all->lock */
     bool is_new;
     double credit;
     uint64_t updated_ns;
     uint64_t entered_ns;   /* when the latest first request of a connection starts (QB4) */
     double entered_amount; /* what that request was charged */
-    uint64_t throttled_count;
+    uint64_t next_show_ns;
+    struct counter throttled_count;
     struct str user, client;
     char text[];
 };
 
 struct quota_buckets {
-    struct mutex lock; /* of the buckets' contents too */
+    struct env *env;
+    struct mutex lock; /* for the map, the lists and the buckets' references */
     struct hmap by_identity;
     struct list idle, shown;
     int idle_count, shown_count;
@@ -64,6 +69,7 @@ struct quota_buckets *quota_buckets_new(struct env *env)
 {
     struct quota_buckets *all = xcalloc(1, sizeof *all);
 
+    all->env = env;
     mutex_init(&all->lock, env);
     hmap_init(&all->by_identity, env_random_u64(env));
     list_init(&all->idle);
@@ -71,12 +77,18 @@ struct quota_buckets *quota_buckets_new(struct env *env)
     return all;
 }
 
+static void bucket_free(struct quota_bucket *b)
+{
+    mutex_deinit(&b->lock);
+    free(b);
+}
+
 void quota_buckets_free(struct quota_buckets *all)
 {
     struct hmap_node *n;
 
     while ((n = hmap_pop(&all->by_identity)) != NULL)
-        free(CONTAINER_OF(n, struct quota_bucket, node));
+        bucket_free(CONTAINER_OF(n, struct quota_bucket, node));
     hmap_deinit(&all->by_identity);
     mutex_deinit(&all->lock);
     free(all);
@@ -126,6 +138,7 @@ struct quota_bucket *quota_bucket_acquire(struct quota_buckets *all, enum quota_
 
         b->all = all;
         b->type = type;
+        mutex_init(&b->lock, all->env);
         b->is_new = true;
         b->user = put_name(&at, user, identity);
         b->client = put_name(&at, client, identity);
@@ -146,7 +159,7 @@ static void forget_oldest(struct quota_buckets *all)
         all->shown_count--;
     }
     hmap_remove(&all->by_identity, &b->node);
-    free(b);
+    bucket_free(b);
 }
 
 void quota_bucket_release(struct quota_bucket *b)
@@ -180,12 +193,16 @@ static uint64_t debt_ns(const struct quota_bucket *b, const struct quota_rate *r
     return (uint64_t)MIN(-b->credit / rate->per_second * 1e9, THROTTLE_NS_MAX) + 1;
 }
 
-static void count_throttle(struct quota_bucket *b)
+static void count_throttle(struct quota_bucket *b) REQUIRES(b->lock)
 {
     struct quota_buckets *all = b->all;
 
-    b->throttled_count++;
-    counter_add(&all->throttled[b->type], 1);
+    counter_add(&b->throttled_count, 1);
+    (void)atomic_fetch_add_explicit(&all->throttled[b->type].value, 1, memory_order_relaxed);
+    if (b->updated_ns < b->next_show_ns)
+        return;
+    b->next_show_ns = b->updated_ns + SHOW_INTERVAL_NS;
+    mutex_lock(&all->lock);
     if (list_linked(&b->shown_node))
         list_remove(&b->shown_node);
     else if (all->shown_count == QUOTA_SERIES_MAX)
@@ -193,12 +210,13 @@ static void count_throttle(struct quota_bucket *b)
     else
         all->shown_count++;
     list_push_back(&all->shown, &b->shown_node);
+    mutex_unlock(&all->lock);
 }
 
 uint64_t quota_bucket_charge(struct quota_bucket *b, const struct quota_rate *rate, double amount,
                              uint64_t now_ns)
 {
-    mutex_lock(&b->all->lock);
+    mutex_lock(&b->lock);
     refill(b, rate, now_ns);
     b->credit -= amount;
     if (rate->debt_max > 0)
@@ -208,14 +226,14 @@ uint64_t quota_bucket_charge(struct quota_bucket *b, const struct quota_rate *ra
 
     if (wait_ns > 0 && amount > 0)
         count_throttle(b);
-    mutex_unlock(&b->all->lock);
+    mutex_unlock(&b->lock);
     return wait_ns;
 }
 
 uint64_t quota_bucket_admit(struct quota_bucket *b, const struct quota_rate *rate, double amount,
                             uint64_t now_ns)
 {
-    mutex_lock(&b->all->lock);
+    mutex_lock(&b->lock);
     refill(b, rate, now_ns);
 
     uint64_t wait_ns = debt_ns(b, rate);
@@ -224,7 +242,7 @@ uint64_t quota_bucket_admit(struct quota_bucket *b, const struct quota_rate *rat
         count_throttle(b);
     else
         b->credit -= amount;
-    mutex_unlock(&b->all->lock);
+    mutex_unlock(&b->lock);
     return wait_ns;
 }
 
@@ -238,7 +256,7 @@ static uint64_t next_entry_ns(const struct quota_bucket *b, const struct quota_r
 uint64_t quota_bucket_enter(struct quota_bucket *b, const struct quota_rate *rate, double amount,
                             uint64_t wait_max_ns, uint64_t now_ns)
 {
-    mutex_lock(&b->all->lock);
+    mutex_lock(&b->lock);
     refill(b, rate, now_ns);
 
     uint64_t wait_ns = MIN(debt_ns(b, rate), elapsed_ns(next_entry_ns(b, rate), now_ns));
@@ -250,7 +268,7 @@ uint64_t quota_bucket_enter(struct quota_bucket *b, const struct quota_rate *rat
     }
     if (b->credit < 0)
         count_throttle(b);
-    mutex_unlock(&b->all->lock);
+    mutex_unlock(&b->lock);
     return wait_ns;
 }
 
@@ -264,7 +282,7 @@ static void write_clients(void *ctx, struct metric_lines *out)
         const struct quota_bucket *b = list_entry(n, struct quota_bucket, shown_node);
 
         /* "*" would be a valid name, so a label of its own says which parts count. */
-        metric_line(out, (double)b->throttled_count,
+        metric_line(out, (double)counter_get(&b->throttled_count),
                     "quota=\"%s\",by=\"%s\",user=\"%s\",client=\"%s\"", quota_keys[b->type],
                     b->type == QUOTA_CONNECTION ? "ip"
                     : str_is_null(b->client)    ? "user"
