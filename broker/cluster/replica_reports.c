@@ -119,6 +119,7 @@ void replica_reports_offline(struct replica_reports *m, const struct log_identit
     r->message.run = on_offline;
     r->reports = m;
     r->id = *id;
+    r->id.topic = ""; /* the log may be gone before the report is read */
     memcpy(r->why, why, size);
     loop_post(m->node->meta_loop, &r->message);
 }

@@ -84,7 +84,7 @@ struct topic_series {
     struct traffic traffic;
     int64_t size_bytes; /* as the last scrape found it */
     bool is_present;    /* the scrape in progress has found a replica */
-    char name[sizeof((struct log_identity *)NULL)->topic];
+    char name[LOG_TOPIC_SIZE];
 };
 
 struct partition_metrics {
@@ -98,7 +98,8 @@ struct scrape {
     struct metric_lines *const *out;
     const struct image *image;
     int64_t topics_max, partitions_max;
-    struct log_identity previous;      /* replicas come in the order of topic name and partition */
+    char previous_topic[LOG_TOPIC_SIZE];
+    int32_t previous;                  /* replicas come in the order of topic name and partition */
     struct topic_series *topic;        /* of `previous` */
     struct topic_series *other_topics; /* stands for all topics that have no series */
     int64_t topics_omitted, partitions_written, partitions_omitted;
@@ -198,16 +199,18 @@ static void visit_replica(void *ctx, struct replica *r)
 {
     struct scrape *s = ctx;
     const struct log_identity *id = log_identity(replica_log(r));
-    bool is_same_topic = s->topic != NULL && strcmp(id->topic, s->previous.topic) == 0;
+    bool is_same_topic = s->topic != NULL && strcmp(id->topic, s->previous_topic) == 0;
     /* While a topic is replaced by one of the same name, two replicas could have equal labels. */
-    bool is_repeated = is_same_topic && id->partition == s->previous.partition;
+    bool is_repeated = is_same_topic && id->partition == s->previous;
     int64_t size_bytes = log_size_bytes(replica_log(r));
     char text[LABELS_SIZE];
     const char *labels = NULL;
 
-    if (!is_same_topic)
+    if (!is_same_topic) {
         s->topic = series_of_topic(s, id->topic);
-    s->previous = *id;
+        (void)snprintf(s->previous_topic, sizeof s->previous_topic, "%s", id->topic);
+    }
+    s->previous = id->partition;
     s->topic->is_present = true;
     s->topic->size_bytes += size_bytes;
 

@@ -297,10 +297,11 @@ static void follow_partition(struct node *n, const struct transition *x,
     struct errmsg why = {""};
 
     if (r == NULL) {
-        struct log_identity id = {.topic_id = t->id, .partition = partition};
+        char topic[LOG_TOPIC_SIZE];
+        struct log_identity id = {.topic = topic, .topic_id = t->id, .partition = partition};
         struct log *l = NULL;
 
-        (void)snprintf(id.topic, sizeof id.topic, "%.*s", STR_ARG(t->name));
+        (void)snprintf(topic, sizeof topic, "%.*s", STR_ARG(t->name));
         if (is_on_failed_disk(n, p, is_new, &id))
             return;
         if (partition_awaits_recovery(p))

@@ -49,7 +49,7 @@ enum err cleaned_segment_open(struct cleaned_segment *c, struct log *l, int64_t 
     *c = (struct cleaned_segment){
         .log = l, .segment = s, .buffer = xmalloc(buffer_size), .buffer_size = buffer_size};
     mutex_lock(&l->lock);
-    c->index_interval_bytes = l->config.index_interval_bytes;
+    c->index_interval_bytes = l->config->index_interval_bytes;
     mutex_unlock(&l->lock);
 
     enum err e = create(c, ".log", &s->file, why);

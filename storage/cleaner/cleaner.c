@@ -177,11 +177,11 @@ static void note_outcome(struct cleaner_slot *s, struct log *l, enum round_state
                          int64_t backoff_ms)
 {
     const struct round_progress *p = round_progress(s->round);
-    struct log_cleaning *c = &l->cleaning;
     uint64_t now = env_now_ns(l->env);
     uint64_t room_bytes = p->lacked_space ? log_space_cleaner_room_bytes(l) : 0;
 
     mutex_lock(&l->lock);
+    struct cleaning_notes *c = log_cleaning_notes(l);
     bool is_new = c->uncleanable_reason == NULL || c->uncleanable_offset != p->failed_offset;
 
     c->due_since_ns = 0;

@@ -17,7 +17,8 @@
 
 bool cleanable_is_compacted(const struct log *l)
 {
-    return l->config.cleanup_compact && !l->closed && !l->stopping && log_offline_reason(l) == NULL;
+    return l->config->cleanup_compact && !l->closed && !l->stopping &&
+           log_offline_reason(l) == NULL;
 }
 
 /* A timestamp that is missing, or later than the segment's last append, says nothing of an age. */
@@ -35,7 +36,7 @@ static int64_t arrival_ms(const struct segment *s)
 /* By how much the segment's first batch is older than max.compaction.lag.ms, or 0. */
 static int64_t delay_of(const struct log *l, const struct segment *s, int64_t now_unix_ms)
 {
-    int64_t lag_ms = l->config.max_compaction_lag_ms;
+    int64_t lag_ms = l->config->max_compaction_lag_ms;
     int64_t age_ms = now_unix_ms - (is_plausible(s, s->first_timestamp_ms) ? s->first_timestamp_ms
                                                                            : arrival_ms(s));
 
@@ -44,7 +45,8 @@ static int64_t delay_of(const struct log *l, const struct segment *s, int64_t no
 
 static int64_t dirty_offsets_of(const struct log *l, const struct segment *s) REQUIRES(l->lock)
 {
-    return MAX(s->next_offset - MAX(s->base_offset, l->cleaning.stored.cleaned_offset), (int64_t)0);
+    return MAX(s->next_offset - MAX(s->base_offset, l->cleaning.stored->cleaned_offset),
+               (int64_t)0);
 }
 
 static bool is_too_young(const struct log *l, const struct segment *s, int64_t now_unix_ms)
@@ -52,8 +54,8 @@ static bool is_too_young(const struct log *l, const struct segment *s, int64_t n
     int64_t youngest_ms =
         is_plausible(s, s->max_timestamp_ms) ? s->max_timestamp_ms : s->modified_ms;
 
-    return l->config.min_compaction_lag_ms > 0 &&
-           now_unix_ms - youngest_ms < l->config.min_compaction_lag_ms;
+    return l->config->min_compaction_lag_ms > 0 &&
+           now_unix_ms - youngest_ms < l->config->min_compaction_lag_ms;
 }
 
 static void add_segment(const struct log *l, const struct segment *s, int64_t now_unix_ms,
@@ -68,9 +70,9 @@ static void add_segment(const struct log *l, const struct segment *s, int64_t no
 
         dirty_bytes = MAX((uint64_t)((double)s->size_bytes * part), (uint64_t)1);
         out->delay_ms = MAX(out->delay_ms, delay_ms);
-        if (delay_ms > 0 && now_unix_ms - arrival_ms(s) > l->config.max_compaction_lag_ms)
+        if (delay_ms > 0 && now_unix_ms - arrival_ms(s) > l->config->max_compaction_lag_ms)
             out->has_waited = true;
-        if (s->base_offset < l->cleaning.stored.cleaned_offset)
+        if (s->base_offset < l->cleaning.stored->cleaned_offset)
             out->is_unfinished = true;
     }
     out->dirty_offsets += (uint64_t)dirty_offsets;
@@ -138,8 +140,8 @@ static bool may_start(const struct log *l, const struct check *k, const struct c
 {
     const struct log_cleaning *c = &l->cleaning;
 
-    return c->rounds == 0 || is_large(k, part) ||
-           ms_since(k->now_ns, c->round_ended_ns) >= pause_ms(k, part);
+    return c->notes->rounds == 0 || is_large(k, part) ||
+           ms_since(k->now_ns, c->notes->round_ended_ns) >= pause_ms(k, part);
 }
 
 /* K15. In a replay, every record is overdue as soon as it is appended. */
@@ -150,22 +152,23 @@ static bool lag_asks(const struct log *l, const struct check *k, const struct cl
 
     if (part->delay_ms == 0)
         return false;
-    return part->has_waited || is_large(k, part) || c->overdue_rounds == 0 ||
-           ms_since(k->now_ns, c->overdue_round_ns) >> (c->overdue_rounds - 1) >= pause_ms(k, part);
+    return part->has_waited || is_large(k, part) || c->notes->overdue_rounds == 0 ||
+           ms_since(k->now_ns, c->notes->overdue_round_ns) >> (c->notes->overdue_rounds - 1) >=
+               pause_ms(k, part);
 }
 
 void due_note_round(struct log *l, int64_t delay_ms, uint64_t now_ns)
 {
     struct log_cleaning *c = &l->cleaning;
 
-    c->rounds++;
-    c->round_ended_ns = now_ns;
+    c->notes->rounds++;
+    c->notes->round_ended_ns = now_ns;
     if (delay_ms == 0)
         return;
-    if (ms_since(now_ns, c->overdue_round_ns) / 2 > l->config.max_compaction_lag_ms)
-        c->overdue_rounds = 0;
-    c->overdue_rounds = MIN(c->overdue_rounds + 1, OVERDUE_ROUNDS_MAX);
-    c->overdue_round_ns = now_ns;
+    if (ms_since(now_ns, c->notes->overdue_round_ns) / 2 > l->config->max_compaction_lag_ms)
+        c->notes->overdue_rounds = 0;
+    c->notes->overdue_rounds = MIN(c->notes->overdue_rounds + 1, OVERDUE_ROUNDS_MAX);
+    c->notes->overdue_round_ns = now_ns;
 }
 
 /* ---- the other reasons for a round ---- */
@@ -185,19 +188,20 @@ static bool has_trailed(struct log *l, uint64_t now_ns) REQUIRES(l->lock)
     struct log_cleaning *c = &l->cleaning;
     int64_t target = atomic_load(&c->target_offset);
 
-    c->trailed_offset = MIN(c->trailed_offset, target);
-    if (c->stored.cleaned_offset >= c->trailed_offset) {
-        c->trailed_offset = target;
-        c->trailing_since_ns = now_ns;
+    c->notes->trailed_offset = MIN(c->notes->trailed_offset, target);
+    if (c->stored->cleaned_offset >= c->notes->trailed_offset) {
+        c->notes->trailed_offset = target;
+        c->notes->trailing_since_ns = now_ns;
     }
-    return c->stored.cleaned_offset < c->trailed_offset &&
-           elapsed_ns(now_ns, c->trailing_since_ns) >= ns_of_ms(l->config.delete_retention_ms);
+    return c->stored->cleaned_offset < c->notes->trailed_offset &&
+           elapsed_ns(now_ns, c->notes->trailing_since_ns) >=
+               ns_of_ms(l->config->delete_retention_ms);
 }
 
 static bool can_remove_tombstones(const struct log_cleaning *c, int64_t now_unix_ms)
 {
-    return now_unix_ms >= c->stored.expiry_ms ||
-           (c->removal_offset > c->stored.held_offset && now_unix_ms >= c->stored.held_expiry_ms);
+    return now_unix_ms >= c->stored->expiry_ms ||
+           (c->removal_offset > c->stored->held_offset && now_unix_ms >= c->stored->held_expiry_ms);
 }
 
 static double dirty_ratio_of(const struct cleanable *part)
@@ -213,15 +217,15 @@ static bool round_is_due(struct log *l, const struct check *k, const struct clea
     const struct log_cleaning *c = &l->cleaning;
     bool trails = has_trailed(l, k->now_ns);
 
-    if (part->limit < c->stored.cleaned_offset || k->now_ns < c->retry_ns)
+    if (part->limit < c->stored->cleaned_offset || k->now_ns < c->notes->retry_ns)
         return false;
     /* A round that has failed is tried again even if nothing else asks for it any more. */
-    if (c->uncleanable_reason != NULL)
+    if (c->notes->uncleanable_reason != NULL)
         return true;
     if (!may_start(l, k, part))
         return false;
-    if (part->limit > c->stored.cleaned_offset &&
-        (dirty_ratio_of(part) > l->config.min_cleanable_dirty_ratio || lag_asks(l, k, part) ||
+    if (part->limit > c->stored->cleaned_offset &&
+        (dirty_ratio_of(part) > l->config->min_cleanable_dirty_ratio || lag_asks(l, k, part) ||
          part->is_unfinished || trails || space_asks(k, part)))
         return true;
     return can_remove_tombstones(c, k->now_unix_ms);
@@ -235,13 +239,13 @@ static bool may_roll(struct log *l, const struct check *k, const struct cleanabl
 {
     const struct log_cleaning *c = &l->cleaning;
 
-    if (part->segment_count + 1 < l->segment_count || k->now_ns < c->retry_ns)
+    if (part->segment_count + 1 < l->segment_count || k->now_ns < c->notes->retry_ns)
         return false;
     /* A round that waits for a thread, or that runs, gains nothing from a roll now. */
     if (!k->options.begins_round && round_is_due(l, k, part))
         return false;
-    return k->disk_is_full || k->options.space_is_short || c->rolled_ns == 0 ||
-           ms_since(k->now_ns, c->rolled_ns) >= k->options.backoff_ms;
+    return k->disk_is_full || k->options.space_is_short || c->notes->rolled_ns == 0 ||
+           ms_since(k->now_ns, c->notes->rolled_ns) >= k->options.backoff_ms;
 }
 
 static bool needs_roll(struct log *l, const struct check *k) REQUIRES(l->lock)
@@ -259,8 +263,8 @@ static bool needs_roll(struct log *l, const struct check *k) REQUIRES(l->lock)
     if (!may_start(l, k, &part))
         return false;
     return (delay_of(l, s, k->now_unix_ms) > 0 && lag_asks(l, k, &part)) || space_asks(k, &part) ||
-           (has_trailed(l, k->now_ns) && s->base_offset < c->trailed_offset &&
-            s->next_offset >= c->trailed_offset);
+           (has_trailed(l, k->now_ns) && s->base_offset < c->notes->trailed_offset &&
+            s->next_offset >= c->notes->trailed_offset);
 }
 
 /* Appends decide on a roll only when they come, so a quiet log is rolled from here. */
@@ -282,7 +286,7 @@ static void roll(struct log *l, const struct check *k)
         log_failed(l, e, &why);
         mutex_lock(&l->lock);
         l->room_closed = false;
-        l->cleaning.rolled_ns = k->now_ns;
+        l->cleaning.notes->rolled_ns = k->now_ns;
         mutex_unlock(&l->lock);
     }
     mutex_unlock(&l->structure);
@@ -305,17 +309,17 @@ static void assess(struct log *l, const struct check *k, struct due *out) REQUIR
     struct cleanable part;
 
     cleanable_find(l, k->stable_offset, k->now_unix_ms, &part);
-    c->obstacle = obstacle_of(l, &part);
+    c->notes->obstacle = obstacle_of(l, &part);
     out->dirty_bytes = part.dirty_bytes;
     out->delay_ms = part.delay_ms;
     out->dirty_ratio = dirty_ratio_of(&part);
-    out->is_uncleanable = c->uncleanable_reason != NULL;
+    out->is_uncleanable = c->notes->uncleanable_reason != NULL;
     out->is_due = round_is_due(l, k, &part);
-    if (!out->is_due || c->due_since_ns == 0)
-        c->due_since_ns = out->is_due ? k->now_ns : 0;
+    if (!out->is_due || c->notes->due_since_ns == 0)
+        c->notes->due_since_ns = out->is_due ? k->now_ns : 0;
     if (out->is_due)
-        out->priority =
-            out->dirty_ratio + (double)elapsed_ns(k->now_ns, c->due_since_ns) / NS_PER_MINUTE;
+        out->priority = out->dirty_ratio +
+                        (double)elapsed_ns(k->now_ns, c->notes->due_since_ns) / NS_PER_MINUTE;
 }
 
 /* A round that lacked space does not wait for its backoff once there is twice as much. */
@@ -324,7 +328,7 @@ static void retry_if_room_has_grown(struct log *l, uint64_t lacked_room_bytes)
     if (lacked_room_bytes == 0 || log_space_cleaner_room_bytes(l) / 2 < lacked_room_bytes)
         return;
     mutex_lock(&l->lock);
-    l->cleaning.retry_ns = 0;
+    l->cleaning.notes->retry_ns = 0;
     mutex_unlock(&l->lock);
 }
 
@@ -334,14 +338,18 @@ void due_check(struct log *l, const struct due_options *o, struct due *out)
 
     mutex_lock(&l->lock);
     *out = (struct due){.is_compacted = cleanable_is_compacted(l)};
+    if (!out->is_compacted && l->cleaning.notes == NULL) {
+        mutex_unlock(&l->lock);
+        return;
+    }
 
-    uint64_t lacked_room_bytes = l->cleaning.lacked_room_bytes;
+    uint64_t lacked_room_bytes = log_cleaning_notes(l)->lacked_room_bytes;
 
     if (!out->is_compacted || o->high_watermark < 0)
-        l->cleaning.obstacle = CLEANING_OBSTACLE_NONE;
+        l->cleaning.notes->obstacle = CLEANING_OBSTACLE_NONE;
     if (!out->is_compacted) {
-        free(l->cleaning.uncleanable_reason);
-        l->cleaning.uncleanable_reason = NULL;
+        free(l->cleaning.notes->uncleanable_reason);
+        l->cleaning.notes->uncleanable_reason = NULL;
     }
     mutex_unlock(&l->lock);
     if (!out->is_compacted || o->high_watermark < 0)

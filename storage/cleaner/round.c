@@ -138,16 +138,16 @@ static void take_inputs(struct round *r, struct log *l, struct cleanable *part) 
                 txn_index_append(&f->facts.aborted, &x->v[k]);
         }
     }
-    f->cleaned_offset = l->cleaning.stored.cleaned_offset;
+    f->cleaned_offset = l->cleaning.stored->cleaned_offset;
     f->map_end = part->limit;
     f->was_mirror = l->link.was_mirror;
     f->final_offset = part->limit >= r->stable_offset ? part->limit - 1 : -1;
     f->removal_offset = l->cleaning.removal_offset;
-    f->delete_retention_ms = MAX(l->config.delete_retention_ms, (int64_t)0);
-    r->merged_bytes_max = MIN((uint64_t)l->config.segment_bytes, MERGED_BYTES_MAX);
+    f->delete_retention_ms = MAX(l->config->delete_retention_ms, (int64_t)0);
+    r->merged_bytes_max = MIN((uint64_t)l->config->segment_bytes, MERGED_BYTES_MAX);
     r->merged_bytes_max =
         MIN(r->merged_bytes_max, log_space_compacted_segment_bytes(l->dir->budget)); /* B5 */
-    r->merged_entries_max = (uint64_t)l->config.segment_index_bytes / 12;
+    r->merged_entries_max = (uint64_t)l->config->segment_index_bytes / 12;
 }
 
 /* Syncs the producer snapshot at the limit (K10), and reads it. As upkeep. */
@@ -341,7 +341,7 @@ static enum err map_step(struct round *r, uint64_t bytes)
 static bool would_delay_retention(const struct log *l, const struct segment *first,
                                   const struct segment *s) REQUIRES(l->lock)
 {
-    const struct log_config *c = &l->config;
+    const struct log_config *c = l->config;
 
     return c->cleanup_delete && c->retention_ms >= 0 && first->first_timestamp_ms >= 0 &&
            MAX(s->max_timestamp_ms, (int64_t)0) - first->first_timestamp_ms >

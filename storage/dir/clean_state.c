@@ -107,9 +107,9 @@ void clean_writer_add(struct clean_writer *w, const struct log *l)
     put32(w, l->segment_count);
     for (int i = 0; i < l->segment_count; i++)
         put_segment(w, l->segments[i]);
-    if (producer_state_count(&l->producers) > 0 || l->producers.skip_end > 0) {
+    if (producer_state_count(l->producers) > 0 || l->producers->skip_end > 0) {
         size_t size;
-        uint8_t *p = producer_state_encode(&l->producers, &size);
+        uint8_t *p = producer_state_encode(l->producers, &size);
 
         put32(w, (int64_t)size);
         put(w, p, size);
@@ -169,30 +169,34 @@ static bool entry_of(const struct clean_reader *r, struct byte_reader *out)
     return true;
 }
 
-static void take_identity(struct byte_reader *p, struct log_identity *out)
+static void take_identity(struct byte_reader *p, struct log_identity *out,
+                          char topic[LOG_TOPIC_SIZE])
 {
     const uint8_t *b = take_span(p, 2);
     size_t size = b != NULL ? load_be16(b) : 0;
 
-    *out = (struct log_identity){.partition = -1};
-    if (size == 0 || size >= sizeof out->topic)
+    *out = (struct log_identity){.topic = topic, .partition = -1};
+    if (size == 0 || size >= LOG_TOPIC_SIZE)
         p->failed = true;
     b = take_span(p, size);
-    if (b != NULL)
-        memcpy(out->topic, b, size);
+    if (b != NULL) {
+        memcpy(topic, b, size);
+        topic[size] = '\0';
+    }
     b = take_span(p, sizeof out->topic_id.b);
     if (b != NULL)
         memcpy(out->topic_id.b, b, sizeof out->topic_id.b);
     out->partition = take_int32(p);
 }
 
-bool clean_reader_peek(const struct clean_reader *r, struct log_identity *out)
+bool clean_reader_peek(const struct clean_reader *r, struct log_identity *out,
+                       char topic[LOG_TOPIC_SIZE])
 {
     struct byte_reader p;
 
     if (!entry_of(r, &p))
         return false;
-    take_identity(&p, out);
+    take_identity(&p, out, topic);
     return !p.failed;
 }
 
@@ -256,19 +260,21 @@ static void take_producers(struct byte_reader *p, struct log *l)
     const uint8_t *b = take_span(p, (size_t)size);
     struct errmsg why;
 
-    if (size > 0 && b != NULL &&
-        producer_state_decode(&l->producers, b, (size_t)size, &why) != ERR_NONE)
+    if (size == 0 || b == NULL)
+        return;
+    if (producer_state_decode(log_own_producers(l), b, (size_t)size, &why) != ERR_NONE)
         p->failed = true;
 
     int64_t unix_ms = env_unix_ms(l->env);
 
-    producer_state_loaded(&l->producers, env_now_ns(l->env), unix_ms,
-                          l->config.producer_id_expiration_ms);
+    producer_state_loaded(log_own_producers(l), env_now_ns(l->env), unix_ms,
+                          l->config->producer_id_expiration_ms);
 }
 
 bool clean_reader_next(struct clean_reader *r, struct log *l)
 {
     struct log_identity ignored;
+    char topic[LOG_TOPIC_SIZE];
     struct byte_reader p;
 
     if (!entry_of(r, &p)) {
@@ -276,7 +282,7 @@ bool clean_reader_next(struct clean_reader *r, struct log *l)
         return false;
     }
     clean_reader_skip(r);
-    take_identity(&p, &ignored);
+    take_identity(&p, &ignored, topic);
     l->start_offset = take_int64(&p);
     l->end_offset = take_int64(&p);
     l->recovery_point = l->end_offset;

@@ -33,8 +33,9 @@ struct clean_reader {
 };
 /* False: not a sound file of this version. */
 bool clean_reader_init(struct clean_reader *r, const uint8_t *p, size_t size);
-/* Whose entry is next; false when there is none. */
-bool clean_reader_peek(const struct clean_reader *r, struct log_identity *out);
+/* Whose entry is next; false when there is none. out->topic points to `topic`. */
+bool clean_reader_peek(const struct clean_reader *r, struct log_identity *out,
+                       char topic[LOG_TOPIC_SIZE]);
 /* Fills a new log from the next entry. False: malformed; the reader then has no entry left. */
 bool clean_reader_next(struct clean_reader *r, struct log *l);
 void clean_reader_skip(struct clean_reader *r);

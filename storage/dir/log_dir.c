@@ -80,6 +80,7 @@ void log_manager_unref(struct log_manager *m)
     descriptor_share_deinit(&m->shared.descriptors);
     salvage_catalog_free(m->shared.salvage);
     mutex_deinit(&m->shared.giving_way);
+    log_configs_deinit(&m->shared.configs);
     hmap_deinit(&m->by_id);
     free(m->sorted);
     mutex_deinit(&m->lock);
@@ -279,6 +280,7 @@ enum err log_manager_new(const struct log_manager_options *o, bool adopt, struct
     descriptor_share_init(&m->shared.descriptors, m->env, o->open_logs_max, m->dirs, m->dir_count);
     m->shared.salvage = salvage_catalog_new(m->env);
     mutex_init(&m->shared.giving_way, m->env);
+    log_configs_init(&m->shared.configs, m->env);
     m->started_clean = true;
     m->cleaner = new_cleaner(m);
     for (int i = 0; i < o->dir_count; i++)
@@ -819,6 +821,8 @@ static void remove_log(struct log_manager *m, struct log *l, bool keeps_records)
         return;
 
     mutex_lock(&l->lock);
+    int64_t delay_ms = l->config->file_delete_delay_ms;
+
     l->closed = true;
     /* Its owner may be gone before a sync that is under way ends. */
     l->observer = (struct log_observer){.ctx = NULL};
@@ -832,7 +836,7 @@ static void remove_log(struct log_manager *m, struct log *l, bool keeps_records)
         log_note_stray(l);
         log_dir_set_folder_aside(l->dir, folder, "-stray", FOLDER_KEPT);
     } else {
-        log_dir_set_folder_aside(l->dir, folder, "-delete", l->config.file_delete_delay_ms);
+        log_dir_set_folder_aside(l->dir, folder, "-delete", delay_ms);
     }
     log_unlock_files(l);
     log_kick(l);

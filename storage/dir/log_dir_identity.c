@@ -86,13 +86,14 @@ static void survey_entry(void *ctx, const struct dir_entry *e)
 {
     struct survey *s = ctx;
     struct log_identity id;
+    char topic[LOG_TOPIC_SIZE];
 
-    if (e->is_link && !e->is_dir && folder_name_parse(e->name, &id))
+    if (e->is_link && !e->is_dir && folder_name_parse(e->name, &id, topic))
         (void)snprintf(s->dangling, sizeof s->dangling, "%s", e->name);
     s->broker_files = s->broker_files || strcmp(e->name, FILE_RECOVERY) == 0 ||
                       strcmp(e->name, FILE_REPLICATION) == 0 ||
                       strcmp(e->name, FILE_CLEAN_MARKER) == 0 ||
-                      (folder_name_parse(e->name, &id) && topic_is_internal(&id));
+                      (folder_name_parse(e->name, &id, topic) && topic_is_internal(&id));
     if (strcmp(e->name, FILE_FORMAT) == 0)
         s->dir->format_device = e->device;
     else if (strcmp(e->name, FILE_CLEAN_STATE) == 0)
@@ -103,7 +104,7 @@ static void survey_entry(void *ctx, const struct dir_entry *e)
         s->ours = true;
     else if (strcmp(e->name, FILE_CLEAN_MARKER) == 0)
         s->clean = true;
-    else if (e->is_dir && !s->kafka_data && folder_name_parse(e->name, &id) &&
+    else if (e->is_dir && !s->kafka_data && folder_name_parse(e->name, &id, topic) &&
              holds_data(s->dir, e->name)) {
         s->kafka_data = true;
         (void)snprintf(s->example, sizeof s->example, "%s", e->name);
@@ -329,9 +330,10 @@ static void look_for_transactions(void *ctx, const struct dir_entry *e)
     struct open_transactions *t = ctx;
     struct producer_state state;
     struct log_identity id;
+    char topic[LOG_TOPIC_SIZE];
     uint32_t count;
 
-    if (t->found || !e->is_dir || !folder_name_parse(e->name, &id) || topic_is_internal(&id))
+    if (t->found || !e->is_dir || !folder_name_parse(e->name, &id, topic) || topic_is_internal(&id))
         return;
     producer_state_init(&state, 0);
     read_producers(t->dir, e->name, &state);

@@ -239,8 +239,9 @@ static void forgive(void *ctx, const struct dir_entry *e)
 {
     struct witness *w = ctx;
     struct log_identity id;
+    char topic[LOG_TOPIC_SIZE];
 
-    if (!e->is_dir || !log_dir_read_aside(w->dir, e->name, &id))
+    if (!e->is_dir || !log_dir_read_aside(w->dir, e->name, &id, topic))
         return;
 
     struct published_entry *entry = published_find(w->v, w->count, &id.topic_id, id.partition);

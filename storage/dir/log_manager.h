@@ -18,6 +18,7 @@ struct unnamed {
     struct list_node node;
     struct log_dir *dir;
     struct log_identity id; /* by its name; no topic id */
+    char topic[LOG_TOPIC_SIZE];
     int64_t recovery_point, start_offset;
     bool held_records;
     struct errmsg why;
@@ -196,9 +197,10 @@ void log_manager_remove_now(struct log_manager *m);
 /* Out of the directory's lists of active and of waiting logs. */
 void log_leave_lists(struct log *l);
 /* "TOPIC-N" -> topic and partition; false for any other name. */
-bool folder_name_parse(const char *name, struct log_identity *out);
+bool folder_name_parse(const char *name, struct log_identity *out, char topic[LOG_TOPIC_SIZE]);
 /* The partition that was deleted or set aside and lies under this name now; false: none does. */
-bool log_dir_read_aside(struct log_dir *d, const char *folder, struct log_identity *out);
+bool log_dir_read_aside(struct log_dir *d, const char *folder, struct log_identity *out,
+                        char topic[LOG_TOPIC_SIZE]);
 bool topic_is_internal(const struct log_identity *id); /* one of Kafka's own coordinators */
 
 #endif

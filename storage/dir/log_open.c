@@ -12,11 +12,11 @@
 #define METADATA_BYTES_MAX    ((size_t)4 << 10)
 #define PROGRESS_NS           UINT64_C(1000000000)
 
-bool folder_name_parse(const char *name, struct log_identity *out)
+bool folder_name_parse(const char *name, struct log_identity *out, char topic[LOG_TOPIC_SIZE])
 {
-    struct log_identity id = {.partition = -1};
+    struct log_identity id = {.topic = topic, .partition = -1};
 
-    if (!partition_folder_parse(name, id.topic, &id.partition)) /* as `fluxmq verify` does */
+    if (!partition_folder_parse(name, topic, &id.partition)) /* as `fluxmq verify` does */
         return false;
     *out = id;
     return true;
@@ -366,7 +366,8 @@ static enum err read_identity(struct log_dir *d, const char *folder, struct log_
     return e;
 }
 
-bool log_dir_read_aside(struct log_dir *d, const char *folder, struct log_identity *out)
+bool log_dir_read_aside(struct log_dir *d, const char *folder, struct log_identity *out,
+                        char topic[LOG_TOPIC_SIZE])
 {
     size_t n = MAX(stem_of_aside(folder, "-delete"), stem_of_aside(folder, "-stray"));
     struct errmsg ignored;
@@ -374,7 +375,7 @@ bool log_dir_read_aside(struct log_dir *d, const char *folder, struct log_identi
     bool blank;
 
     (void)snprintf(name, sizeof name, "%.*s", (int)n, folder);
-    return folder_name_parse(name, out) &&
+    return folder_name_parse(name, out, topic) &&
            read_identity(d, folder, out, &blank, &ignored) == ERR_NONE;
 }
 
@@ -391,6 +392,8 @@ static void note_unnamed(struct dir_opening *d, const char *folder, const struct
     bool records = false;
 
     *u = (struct unnamed){.dir = d->dir, .id = *id, .why = *why};
+    (void)snprintf(u->topic, sizeof u->topic, "%s", id->topic);
+    u->id.topic = u->topic;
     u->recovery_point = MAX(checked_offset(&d->checks, folder, CHECK_RECOVERY), (int64_t)0);
     u->start_offset = MAX(checked_offset(&d->checks, folder, CHECK_START), (int64_t)0);
     (void)log_dir_path(d->dir, folder, path);
@@ -480,9 +483,10 @@ static void recover_folder(struct dir_opening *d, const struct pending *p)
     struct log_manager *m = d->dir->manager;
     struct errmsg why = {""};
     struct log_identity id;
+    char topic[LOG_TOPIC_SIZE];
     bool blank;
 
-    if (!folder_name_parse(folder, &id))
+    if (!folder_name_parse(folder, &id, topic))
         return;
     if (read_identity(d->dir, folder, &id, &blank, &why) != ERR_NONE) {
         note_unnamed(d, folder, &id, blank, &why);
@@ -636,12 +640,13 @@ static void read_moved(struct dir_opening *d)
 
 /* The clean state has its entries in the order of folder names, as the listing has. Tells of those
  * before `folder` (NULL: of all that are left) that they have none. True: the next one is its. */
-static bool find_clean(struct survey *s, const char *folder, struct log_identity *id)
+static bool find_clean(struct survey *s, const char *folder, struct log_identity *id,
+                       char topic[LOG_TOPIC_SIZE])
 {
     char name[288];
 
-    while (clean_reader_peek(&s->clean, id)) {
-        (void)snprintf(name, sizeof name, "%s-%d", id->topic, id->partition);
+    while (clean_reader_peek(&s->clean, id, topic)) {
+        log_identity_name(id, name);
 
         int order = folder != NULL ? strcmp(name, folder) : -1;
 
@@ -658,8 +663,9 @@ static struct log *read_clean(struct survey *s, const char *folder)
 {
     struct dir_opening *d = s->d;
     struct log_identity id;
+    char topic[LOG_TOPIC_SIZE];
 
-    if (!find_clean(s, folder, &id))
+    if (!find_clean(s, folder, &id, topic))
         return NULL;
 
     struct log *l = log_new(d->dir, &id, &d->dir->manager->options.default_config);
@@ -739,13 +745,14 @@ static void survey_entry(void *ctx, const struct dir_entry *e)
     struct survey *s = ctx;
     struct dir_opening *d = s->d;
     struct log_identity id;
+    char topic[LOG_TOPIC_SIZE];
 
     if (stem_of_aside(e->name, "-delete") > 0)
         atomic_store(&d->opening->has_leftovers, true);
     if (e->is_dir && salvage_is_entry_name(e->name))
         log_dir_find_salvage(d->dir, e->name);
     /* Whatever has a partition's name counts as that partition, even if it is no directory. */
-    if (!folder_name_parse(e->name, &id)) {
+    if (!folder_name_parse(e->name, &id, topic)) {
         report_unknown(d->dir, e);
         return;
     }
@@ -857,6 +864,7 @@ static void run_survey(struct job *j)
     struct dir_opening *d = CONTAINER_OF(j, struct dir_opening, job);
     struct survey s = {.d = d, .device = d->dir->format_device};
     struct log_identity ignored;
+    char topic[LOG_TOPIC_SIZE];
     struct errmsg why = {""};
     bool clean = d->dir->clean;
 
@@ -875,7 +883,7 @@ static void run_survey(struct job *j)
     if (e == ERR_NONE)
         e = dir_list(d->dir->env, d->dir->path, survey_entry, &s, &why);
     if (e == ERR_NONE)
-        (void)find_clean(&s, NULL, &ignored);
+        (void)find_clean(&s, NULL, &ignored, topic);
     if (e == ERR_NONE && d->dir->marker == MARKER_OURS)
         report_missing_checked(d);
     free(s.clean_bytes);

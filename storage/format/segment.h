@@ -37,6 +37,7 @@ struct checked_ranges {
 
 struct segment {
     atomic_int refs;
+    atomic_int views; /* that are out */
     struct env *env;
     int64_t base_offset, next_offset;               /* [base, next) */
     uint64_t size_bytes;                            /* published */
@@ -51,12 +52,11 @@ struct segment {
     bool index_checked;       /* the files hold what is said of them here; log_check_indexes() */
     int64_t limit_wanted;     /* where a read ended that must be loaded; 0: none */
     uint8_t idle_ticks;       /* seconds since it was read or written */
-    uint64_t last_used;       /* see log_descriptors_note_use() */
     bool is_gone;             /* deleted or replaced: whoever holds this one looks again */
+    uint64_t last_used;       /* see log_descriptors_note_use() */
     uint64_t handed_end;      /* readers were given bytes of it as far as that (S2) */
     struct loans *loans;      /* which of those are still in responses; NULL if handed_end is 0 */
     uint64_t unwritten_bytes; /* at its end, which no write-back or sync has taken yet */
-    atomic_int views;         /* that are out */
     struct file *file;
     struct index offsets, times;
     struct txn_index *aborted; /* NULL: none */

@@ -11,21 +11,38 @@
 
 /* ---- life ---- */
 
+const struct producer_state log_no_producers = {.made = false};
+
+void log_allocate_producers(struct log *l)
+{
+    struct producer_state *s = xmalloc(sizeof *s);
+
+    producer_state_init(s, env_random_u64(l->env));
+    l->producers = s;
+}
+
 struct log *log_new(struct log_dir *dir, const struct log_identity *id,
                     const struct log_config *config)
 {
-    struct log *l = xcalloc(1, sizeof *l);
-    char folder[LOG_PATH_MAX];
+    char name[288];
 
-    (void)snprintf(folder, sizeof folder, "%s/%s-%d", dir->path, id->topic, id->partition);
-    l->folder = xstrdup(folder);
+    log_identity_name(id, name);
+
+    struct log *l = xcalloc(1, offsetof(struct log, folder) + strlen(dir->path) + 1 + strlen(name) +
+                                   1 + strlen(id->topic) + 1);
+    char *topic = stpcpy(stpcpy(stpcpy(l->folder, dir->path), "/"), name) + 1;
+
+    (void)stpcpy(topic, id->topic);
     l->refs = 1;
     l->env = dir->env;
     l->logger = dir->logger;
     l->dir = dir;
     l->id = *id;
+    l->id.topic = topic;
+    l->segments = &l->only_segment;
+    l->segment_capacity = 1;
     l->stray_snapshot = -1;
-    l->cleaning.stored = CLEANED_STATE_NONE;
+    log_cleaning_init(&l->cleaning);
     l->checkpointed_high_watermark = l->reached = -1;
     l->synced_at_start = INT64_MAX; /* a clean stop: all of it */
     l->written_max = INT64_MAX;     /* by the life before, for all we know */
@@ -38,8 +55,7 @@ struct log *log_new(struct log_dir *dir, const struct log_identity *id,
     mutex_init(&l->opening, dir->env);
     mutex_init(&l->lock, dir->env);
     list_init(&l->waiters);
-    producer_state_init(&l->producers, env_random_u64(dir->env));
-    l->job.work = log_work;
+    l->producers = &log_no_producers;
     log_configure(l, config);
     dir->calls->ref_manager(dir->manager);
     return l;
@@ -58,16 +74,24 @@ void log_unref(struct log *l)
     CHECK(list_empty(&l->waiters));
     for (int i = 0; i < l->segment_count; i++)
         segment_unref(l->segments[i]);
-    free(l->segments);
+    if (l->segments != &l->only_segment)
+        free(l->segments);
     leader_epochs_deinit(&l->epochs);
-    producer_state_deinit(&l->producers);
+    if (log_has_own_producers(l)) {
+        producer_state_deinit(log_own_producers(l));
+        free(log_own_producers(l));
+    }
     free(l->hints);
-    free(l->deferred_snapshot.bytes);
+    if (l->deferred_snapshot != NULL)
+        free(l->deferred_snapshot->bytes);
+    free(l->deferred_snapshot);
     log_forget_producers(l, -1);
+    free(l->remembered);
     for (int i = 0; i < l->older_cut_count; i++)
         free(l->older_cuts[i]);
     free(l->older_cuts);
-    free(l->cleaning.uncleanable_reason);
+    log_cleaning_deinit(&l->cleaning);
+    (void)log_configs_exchange(&l->dir->shared->configs, l->config, NULL);
     free((char *)(uintptr_t)l->offline);
     mutex_deinit(&l->lock);
     mutex_deinit(&l->opening);
@@ -77,7 +101,6 @@ void log_unref(struct log *l)
     mutex_deinit(&l->upkeep);
     mutex_deinit(&l->sync_lock);
     l->dir->calls->unref_manager(l->dir->manager);
-    free(l->folder);
     free(l);
 }
 
@@ -100,18 +123,30 @@ void log_path(const struct log *l, const char *name, char out[LOG_PATH_MAX])
         (void)stpcpy(stpcpy(out, "/"), name);
 }
 
+/* A start needs several names for each partition, and snprintf() is slow. */
+void log_identity_name(const struct log_identity *id, char out[288])
+{
+    char digits[12] = "", *first = digits + sizeof digits - 1;
+    uint32_t left = (uint32_t)id->partition;
+
+    CHECK(strlen(id->topic) < LOG_TOPIC_SIZE);
+    do {
+        *--first = (char)('0' + left % 10);
+        left /= 10;
+    } while (left > 0);
+    *--first = '-';
+    (void)stpcpy(stpcpy(out, id->topic), first);
+}
+
 void log_name(const struct log *l, char out[288])
 {
-    (void)snprintf(out, 288, "%s-%d", l->id.topic, l->id.partition);
+    log_identity_name(&l->id, out);
 }
 
 void log_configure(struct log *l, const struct log_config *config)
 {
     mutex_lock(&l->lock);
-    l->config = *config;
-    l->config.segment_bytes =
-        MIN(MAX(config->segment_bytes, (int64_t)1), (int64_t)SEGMENT_BYTES_MAX);
-    l->config.index_interval_bytes = MAX(config->index_interval_bytes, (int64_t)0);
+    l->config = log_configs_exchange(&l->dir->shared->configs, l->config, config);
 
     /* Logs that began together do not roll together; something is left of segment.ms. */
     int64_t jitter_ms = MIN(config->segment_jitter_ms, config->segment_ms);
@@ -177,10 +212,8 @@ void log_kick(struct log *l)
     mutex_unlock(&l->lock);
     if (write_back)
         log_write_back_start(l->dir);
-    if (submit) {
-        (void)log_ref(l);
-        env_pool_submit(l->env, JOB_SHORT, &l->job);
-    }
+    if (submit)
+        log_submit_work(l);
 }
 
 void log_touch(struct log *l)
@@ -200,8 +233,13 @@ void log_touch(struct log *l)
 void log_push_segment(struct log *l, struct segment *s)
 {
     if (l->segment_count == l->segment_capacity) {
-        l->segment_capacity = l->segment_capacity == 0 ? 1 : l->segment_capacity * 2;
-        l->segments = xrealloc(l->segments, (size_t)l->segment_capacity * sizeof *l->segments);
+        bool is_embedded = l->segments == &l->only_segment;
+
+        l->segment_capacity *= 2;
+        l->segments = xrealloc(is_embedded ? NULL : l->segments,
+                               (size_t)l->segment_capacity * sizeof *l->segments);
+        if (is_embedded)
+            l->segments[0] = l->only_segment;
     }
     l->segments[l->segment_count++] = s;
 }
@@ -312,7 +350,7 @@ static int64_t age_ms(const struct segment *s, const struct record_batch *b, int
 static bool must_roll(const struct log *l, const struct segment *s, const struct record_batch *b,
                       int64_t now_unix_ms)
 {
-    const struct log_config *c = &l->config;
+    const struct log_config *c = l->config;
 
     if (s->size_bytes == 0) /* a batch behind a gap wider than int32 has one of its own */
         return false;
@@ -348,7 +386,7 @@ static bool has_room(struct log *l, const struct record_batch *b, int64_t now_un
 static bool may_leave_gap(struct log *l, const struct record_batch *b) REQUIRES(l->lock)
 {
     l->gaps_wanted = !l->gaps && b->base_offset > l->end_offset &&
-                     b->base_offset > l->cleaning.stored.touched_offset;
+                     b->base_offset > l->cleaning.stored->touched_offset;
     return !l->gaps_wanted;
 }
 
@@ -358,7 +396,7 @@ static void look_ahead(struct log *l) REQUIRES(l->lock)
     struct segment *s = log_active(l);
     uint64_t left = file_ready_end(s->file) - s->size_bytes;
 
-    if (left < l->step_bytes / 2 && (int64_t)file_ready_end(s->file) < l->config.segment_bytes)
+    if (left < l->step_bytes / 2 && (int64_t)file_ready_end(s->file) < l->config->segment_bytes)
         log_want(l, LOG_WORK_ROOM);
     if (s->offsets.tail_count >= INDEX_TAIL_ENTRIES_STORE ||
         s->times.tail_count >= INDEX_TAIL_ENTRIES_STORE)
@@ -378,20 +416,34 @@ enum err log_witness(struct log *l, int64_t end_offset, struct errmsg *why)
     return l->cell == 0 ? ERR_NONE : published_store(l->dir->published, l->cell, end_offset, why);
 }
 
+/* Returns true if the batch has ended a transaction. */
+static bool update_producers(struct log *l, const struct record_batch *b,
+                             struct completed_transaction *ended) REQUIRES(l->lock)
+{
+    if (!log_has_own_producers(l) && !record_batch_has_producer_id(b) && !record_batch_is_skip(b) &&
+        l->link.writable_epoch == 0)
+        return false;
+
+    struct producer_state *s = log_own_producers(l);
+
+    producer_state_enter_epoch(s, b->partition_leader_epoch, l->link.writable_epoch);
+    return producer_state_update(s, b, ended);
+}
+
 static bool cannot_check_sequence(struct log *l, const struct record_batch *b, int64_t now_unix_ms)
     REQUIRES(l->lock)
 {
-    int64_t cleaned = l->gaps ? INT64_MAX : l->cleaning.stored.touched_offset;
+    int64_t cleaned = l->gaps ? INT64_MAX : l->cleaning.stored->touched_offset;
 
     /* The state of the deleted records may come from a leader that had missed batches itself. */
-    if (l->config.cleanup_compact)
+    if (l->config->cleanup_compact)
         cleaned = MAX(cleaned, log_start_offset(l));
 
     const struct missed_batches missed = {.below_offset = MIN(l->rebuilt_offset, cleaned),
                                           .now_unix_ms = now_unix_ms,
-                                          .expiration_ms = l->config.producer_id_expiration_ms};
+                                          .expiration_ms = l->config->producer_id_expiration_ms};
 
-    return producer_state_cannot_check(&l->producers, b, &missed);
+    return producer_state_cannot_check(l->producers, b, &missed);
 }
 
 bool log_cannot_check_sequence(struct log *l, const struct record_batch *b, int64_t now_unix_ms)
@@ -410,7 +462,7 @@ bool log_has_batch(struct log *l, const struct record_batch *b)
 
     mutex_lock(&l->lock);
 
-    enum err e = producer_state_check(&l->producers, b, APPEND_CLIENT, &verdict);
+    enum err e = producer_state_check(l->producers, b, APPEND_CLIENT, &verdict);
 
     mutex_unlock(&l->lock);
     return e == ERR_NONE && verdict.duplicate;
@@ -427,8 +479,7 @@ static enum err publish(struct log *l, const struct record_batch *b, struct errm
         leader_epochs_assign(&l->epochs, b->partition_leader_epoch, b->base_offset);
     if (b->base_offset > atomic_load_explicit(&l->end_offset, memory_order_relaxed))
         l->rebuilt_offset = b->base_offset;
-    producer_state_enter_epoch(&l->producers, b->partition_leader_epoch, l->link.writable_epoch);
-    if (producer_state_update(&l->producers, b, &ended) && ended.aborted) {
+    if (update_producers(l, b, &ended) && ended.aborted) {
         if (s->aborted == NULL)
             s->aborted = xcalloc(1, sizeof *s->aborted);
         txn_index_append(s->aborted, &ended);
@@ -452,7 +503,7 @@ static enum err write_batch(struct log *l, const struct record_batch *b, const u
 {
     struct errmsg why = {""};
     enum err e =
-        segment_append(log_active(l), b, bytes, l->config.index_interval_bytes, now_unix_ms, &why);
+        segment_append(log_active(l), b, bytes, l->config->index_interval_bytes, now_unix_ms, &why);
 
     if (e == ERR_NONE) {
         log_write_back_appended(l, (uint64_t)b->size_bytes, origin == APPEND_REPLICA);
@@ -482,10 +533,10 @@ static enum err append_locked(struct log *l, struct record_batch *batch, uint8_t
         return ERR_KAFKA_STORAGE_ERROR;
     /* A follower takes what its leader took, perhaps when segments were larger: it gets a segment
      * of its own. */
-    if (origin == APPEND_CLIENT && batch->size_bytes > l->config.segment_bytes)
+    if (origin == APPEND_CLIENT && batch->size_bytes > l->config->segment_bytes)
         return ERR_RECORD_LIST_TOO_LARGE;
 
-    enum err e = producer_state_check(&l->producers, batch, origin, &verdict);
+    enum err e = producer_state_check(l->producers, batch, origin, &verdict);
 
     if (e == ERR_OUT_OF_ORDER_SEQUENCE_NUMBER && cannot_check_sequence(l, batch, now_unix_ms))
         e = ERR_NONE; /* S17 */
@@ -523,7 +574,7 @@ static enum err append(struct log *l, struct record_batch *batch, uint8_t *bytes
     enum err e = append_locked(l, batch, bytes, origin, leader_epoch, now_unix_ms, out);
     bool work = l->work != 0 || l->write_back.wants_job;
     bool sync = e == ERR_NONE && !out->duplicate &&
-                l->end_offset - l->recovery_point >= l->config.flush_messages;
+                l->end_offset - l->recovery_point >= l->config->flush_messages;
 
     mutex_unlock(&l->lock);
     if (work)
@@ -714,11 +765,11 @@ uint8_t *log_producers_before(const struct log *l, int64_t offset, size_t *size)
     struct log *w = writable(l);
 
     mutex_lock(&w->lock);
-    uint8_t *p = producer_state_encode_before(&w->producers, offset, PRODUCERS_TOLD_MAX, size);
+    uint8_t *p = producer_state_encode_before(w->producers, offset, PRODUCERS_TOLD_MAX, size);
 
     /* N6. If batches of the source lie ahead, the follower's epoch falls at the first of them. */
-    if (w->producers.leader_epoch > 0)
-        p = producer_snapshot_add_epoch(p, size, w->producers.leader_epoch);
+    if (w->producers->leader_epoch > 0)
+        p = producer_snapshot_add_epoch(p, size, w->producers->leader_epoch);
     mutex_unlock(&w->lock);
     return p;
 }

@@ -50,8 +50,10 @@ struct log_config {
     int64_t max_compaction_lag_ms; /* 0 and INT64_MAX: no limit */
 };
 
+#define LOG_TOPIC_SIZE 250
+
 struct log_identity {
-    char topic[250]; /* a legal topic name, terminated */
+    const char *topic; /* a legal topic name; that of log_identity() lives as long as the log */
     struct uuid topic_id;
     int32_t partition;
 };

@@ -177,7 +177,7 @@ static enum err walk_whole(struct log *l, struct segment *s, const struct segmen
     enum err e;
 
     mutex_lock(&l->lock);
-    int64_t interval = l->config.index_interval_bytes;
+    int64_t interval = l->config->index_interval_bytes;
 
     mutex_unlock(&l->lock);
     check_init(&c, l, v, 0, buffer);

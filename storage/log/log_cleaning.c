@@ -1,5 +1,8 @@
 #include "storage/log/log_cleaning.h"
 
+#include <stdlib.h>
+#include <string.h>
+
 #include <stdio.h>
 
 #include "storage/format/gaps_state.h"
@@ -55,28 +58,64 @@ void log_set_cleaning_target(struct log *l, int64_t cleaned_offset)
 
 void log_cleaning_view(struct log *l, struct log_cleaning_view *out)
 {
+    static const struct cleaning_notes none = {.obstacle = CLEANING_OBSTACLE_NONE};
     const struct log_cleaning *c = &l->cleaning;
 
     mutex_lock(&l->lock);
+
+    const struct cleaning_notes *notes = c->notes != NULL ? c->notes : &none;
+
     *out = (struct log_cleaning_view){
-        .cleaned_offset = c->stored.cleaned_offset,
-        .touched_offset = c->stored.touched_offset,
+        .cleaned_offset = c->stored->cleaned_offset,
+        .touched_offset = c->stored->touched_offset,
         .removal_offset = c->removal_offset,
-        .held_offset = c->stored.held_offset == INT64_MAX ? -1 : c->stored.held_offset,
-        .rounds = c->rounds,
-        .uncleanable_offset = c->uncleanable_reason != NULL ? c->uncleanable_offset : -1,
-        .obstacle = atomic_load(&l->dir->below_reserve) ? c->obstacle : CLEANING_OBSTACLE_NONE,
+        .held_offset = c->stored->held_offset == INT64_MAX ? -1 : c->stored->held_offset,
+        .rounds = notes->rounds,
+        .uncleanable_offset = notes->uncleanable_reason != NULL ? notes->uncleanable_offset : -1,
+        .obstacle = atomic_load(&l->dir->below_reserve) ? notes->obstacle : CLEANING_OBSTACLE_NONE,
     };
-    if (c->uncleanable_reason != NULL)
-        errmsg_set(&out->uncleanable_reason, "%s", c->uncleanable_reason);
+    if (notes->uncleanable_reason != NULL)
+        errmsg_set(&out->uncleanable_reason, "%s", notes->uncleanable_reason);
     mutex_unlock(&l->lock);
 }
 
 /* ---- inside storage/ ---- */
 
+static const struct cleaned_state never_cleaned = {
+    .expiry_ms = INT64_MAX, .held_offset = INT64_MAX, .held_expiry_ms = INT64_MAX};
+
+static void release_stored(struct log_cleaning *c)
+{
+    if (c->stored != &never_cleaned)
+        free((void *)(uintptr_t)c->stored);
+    c->stored = &never_cleaned;
+}
+
+void log_cleaning_init(struct log_cleaning *c)
+{
+    *c = (struct log_cleaning){.stored = &never_cleaned};
+}
+
+void log_cleaning_deinit(struct log_cleaning *c)
+{
+    release_stored(c);
+    if (c->notes != NULL)
+        free(c->notes->uncleanable_reason);
+    free(c->notes);
+}
+
+struct cleaning_notes *log_cleaning_notes(struct log *l)
+{
+    if (l->cleaning.notes == NULL)
+        l->cleaning.notes = xcalloc(1, sizeof *l->cleaning.notes);
+    return l->cleaning.notes;
+}
+
 static void set_stored(struct log *l, const struct cleaned_state *s) REQUIRES(l->lock)
 {
-    l->cleaning.stored = *s;
+    release_stored(&l->cleaning);
+    if (memcmp(s, &never_cleaned, sizeof *s) != 0)
+        l->cleaning.stored = memcpy(xmalloc(sizeof *s), s, sizeof *s);
     atomic_store(&l->cleaning.touched_offset, s->touched_offset);
     atomic_store(&l->cleaning.cleaned_offset, s->cleaned_offset);
 }
@@ -84,7 +123,7 @@ static void set_stored(struct log *l, const struct cleaned_state *s) REQUIRES(l-
 struct cleaned_state log_cleaned_state(struct log *l)
 {
     mutex_lock(&l->lock);
-    struct cleaned_state s = l->cleaning.stored;
+    struct cleaned_state s = *l->cleaning.stored;
 
     mutex_unlock(&l->lock);
     return s;
@@ -131,7 +170,7 @@ enum err log_store_wanted_cleaned(struct log *l, struct errmsg *why)
     /* A write of the cleaner ends first. Its next one cannot begin without `structure`. */
     mutex_lock(&l->storing_cleaned);
     mutex_lock(&l->lock);
-    struct cleaned_state s = l->cleaning.stored;
+    struct cleaned_state s = *l->cleaning.stored;
 
     s.touched_offset = MAX(s.touched_offset, l->cleaning.touched_wanted);
     s.began_under_offset = l->cleaning.began_under_wanted;
@@ -156,7 +195,7 @@ enum err log_reset_cleaned(struct log *l, struct errmsg *why)
 {
     mutex_lock(&l->lock);
     bool is_set =
-        l->cleaning.stored.touched_offset > 0 || l->cleaning.stored.began_under_offset > 0;
+        l->cleaning.stored->touched_offset > 0 || l->cleaning.stored->began_under_offset > 0;
 
     l->cleaning.touched_wanted = l->cleaning.began_under_wanted = 0;
     mutex_unlock(&l->lock);

@@ -324,8 +324,8 @@ static bool begin_search(struct log *l, const struct log_read_options *o,
 {
     mutex_lock(&l->lock);
     bool may_be_cleaned = o->offset < log_touched_offset(l) ||
-                          (l->link.was_mirror && l->config.cleanup_compact) ||
-                          ((l->gaps || l->config.cleanup_compact) && log_active(l) != NULL &&
+                          (l->link.was_mirror && l->config->cleanup_compact) ||
+                          ((l->gaps || l->config->cleanup_compact) && log_active(l) != NULL &&
                            o->offset < log_active(l)->base_offset);
     uint32_t cuts = l->cleaning.cuts;
 

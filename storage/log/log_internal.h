@@ -25,6 +25,7 @@
 #include "storage/format/partition_files.h"
 #include "storage/log/log.h"
 #include "storage/log/log_cleaning.h"
+#include "storage/log/log_configs.h"
 #include "storage/log/log_descriptors.h"
 #include "storage/log/log_space.h"
 #include "storage/log/log_write_back.h"
@@ -62,6 +63,12 @@ struct producers_then {
     size_t size;
 };
 
+/* With these, the truncation of a large segment need not read it from its front. */
+struct remembered_producers {
+    struct producers_then states[2]; /* the youngest first */
+    uint64_t segment_bytes;          /* the size of the active segment at the youngest */
+};
+
 enum log_work {
     LOG_WORK_ROOM = 1,          /* grow or roll */
     LOG_WORK_STORE_INDEXES = 2, /* of the active segment */
@@ -80,17 +87,8 @@ enum sync_need {
     SYNC_AWAITED, /* acknowledgements may */
 };
 
-/* What a log knows about compaction; see log_cleaning.h. The fields that are not atomic belong to
- * log.lock, and `stored` is changed only under log.storing_cleaned. */
-struct log_cleaning {
-    struct cleaned_state stored;                    /* what fluxmq-cleaned holds */
-    _Atomic int64_t cleaned_offset, touched_offset; /* the same, for readers without the lock */
-    int64_t touched_wanted, began_under_wanted;     /* appends wait until these are stored */
-    int64_t removal_offset;
-    _Atomic int64_t target_offset;
-    uint32_t cuts; /* counts truncations and restarts, each of which ends a round */
-
-    /* The cleaner's own notes. */
+/* The cleaner's own notes on a log. They belong to log.lock. */
+struct cleaning_notes {
     int64_t rounds;
     int64_t trailed_offset; /* the target that the log has been below since trailing_since_ns */
     uint64_t trailing_since_ns;
@@ -107,6 +105,18 @@ struct log_cleaning {
     char *uncleanable_reason; /* NULL unless the last round failed */
 };
 
+/* What a log knows about compaction; see log_cleaning.h. The fields that are not atomic belong to
+ * log.lock, and `stored` is changed only under log.storing_cleaned. */
+struct log_cleaning {
+    const struct cleaned_state *stored;             /* what fluxmq-cleaned holds */
+    _Atomic int64_t cleaned_offset, touched_offset; /* the same, for readers without the lock */
+    int64_t touched_wanted, began_under_wanted;     /* appends wait until these are stored */
+    int64_t removal_offset;
+    _Atomic int64_t target_offset;
+    uint32_t cuts;                /* counts truncations and restarts, each of which ends a round */
+    struct cleaning_notes *notes; /* NULL until the cleaner has found the log compacted */
+};
+
 /* See log_link.h. */
 struct log_link {
     bool was_mirror;
@@ -121,22 +131,23 @@ static inline bool log_link_is_stored(const struct log_link *k)
     return !k->was_mirror || (k->has_file && k->stored_epoch == k->writable_epoch);
 }
 
+/* A node may have 100,000 of these. State that most logs never use is allocated at its first use.
+ */
 struct log {
     atomic_int refs;
+    bool may_pause; /* under `structure`: its holder is upkeep */
     struct env *env;
     struct logger *logger;
     struct log_dir *dir;
     struct log_identity id;
-    char *folder; /* its path */
 
     _Atomic int64_t start_offset, end_offset, recovery_point;
     _Atomic(const char *) offline; /* NULL: whole */
 
     struct mutex sync_lock;
     struct mutex upkeep, naming, structure, storing_cleaned;
-    /* These two belong to `structure`. */
-    bool may_pause;                          /* its holder is upkeep */
-    struct producers_then deferred_snapshot; /* of a roll; upkeep writes it */
+    /* This belongs to `structure`. */
+    struct producers_then *deferred_snapshot; /* of a roll, or NULL; upkeep writes it */
     /* One opener of segments: whoever appends has a segment that is open, and by then nobody may be
      * looking at how long its file was before. Across disk waits; after `structure`. */
     struct mutex opening;
@@ -147,16 +158,15 @@ struct log {
     _Atomic uint64_t preallocated_bytes;
 
     /* ---- under `lock` ---- */
-    struct log_config config;
+    const struct log_config *config; /* shared; it may be freed once `lock` is released */
     int64_t roll_jitter_ms;
-    struct segment **segments; /* ascending; the last one is active */
+    struct segment **segments;    /* ascending; the last one is active */
+    struct segment *only_segment; /* `segments` points here until there is a second one */
     int segment_count, segment_capacity;
     struct leader_epochs epochs;
-    struct producer_state producers;
-    struct position_hints *hints; /* NULL while nobody writes or reads */
-    /* The youngest first; a cut of a large segment need not read it from its front. */
-    struct producers_then remembered[2];
-    uint64_t remembered_at; /* size of the active segment then */
+    const struct producer_state *producers;  /* see log_own_producers() */
+    struct position_hints *hints;            /* NULL while nobody writes or reads */
+    struct remembered_producers *remembered; /* or NULL */
     struct log_observer observer;
     struct log_cleaning cleaning;
     struct log_write_back write_back;
@@ -171,7 +181,7 @@ struct log {
     unsigned no_space_epoch; /* log_dir.space_epoch in which there was no room; 0: there is */
     unsigned work;           /* enum log_work wanted */
     bool working;            /* the job is queued or runs */
-    unsigned upkeep_work;    /* these two are the same for upkeep_job */
+    unsigned upkeep_work;    /* these two are the same for the job of upkeep */
     bool upkeep_working;
     bool room_closed; /* a structural change is under way: appends wait */
     bool roll_wanted;
@@ -197,7 +207,6 @@ struct log {
     uint8_t idle_ticks;
     _Atomic bool active;   /* touched since the last tick */
     uint32_t cell;         /* of log_dir.published; 0: it has no witness */
-    uint32_t truncations;  /* a sync that began before one says nothing */
     uint64_t name_change;  /* of log_dir.names_changed: the one that made its folder */
     int64_t settled_start; /* the start as far as it may be written down; log_settle_start() */
     int64_t writing_start, kept_start; /* being written down, and written down */
@@ -210,14 +219,14 @@ struct log {
     bool start_awaited;        /* log_keep_start() */
     bool start_is_provisional; /* the last truncation was log_restart() without producers */
     bool wants_producers;      /* log_wants_producers() */
+    bool found_offline;        /* by this start */
+    uint32_t truncations;      /* a sync that began before one says nothing */
     int64_t rebuilt_offset;    /* below it, `producers` was loaded, or was copied across a gap */
     int64_t stray_snapshot;    /* offset of a producer snapshot that belongs to no segment, -1 */
     int64_t checkpointed_high_watermark;
     int64_t synced_at_start; /* the recovery point that this start found */
-    int64_t reached;    /* known to have been published before this start, -1: there was no log */
-    bool found_offline; /* by this start */
+    int64_t reached; /* known to have been published before this start, -1: there was no log */
     uint64_t dirty_since_ns; /* 0: all synced */
-    struct job job, upkeep_job;
 
     /* ---- under the manager's or the directory's lock ---- */
     struct hmap_node by_id;
@@ -226,6 +235,8 @@ struct log {
     enum sync_need sync_need;
     bool sync_running;         /* a syncer is at it, */
     enum sync_need sync_again; /* and who has asked meanwhile is heard when that has ended */
+
+    char folder[]; /* its path, followed by id.topic */
 };
 
 #define SYNCERS_PER_DIR 2
@@ -243,6 +254,7 @@ struct log_dir_shared {
     _Atomic bool spans_file_systems;
     _Atomic bool needs_space; /* appends were refused since retention was last checked */
     struct descriptor_share descriptors;
+    struct log_configs configs;
     struct salvage_catalog *salvage;
     /* One thread at a time deletes salvage entries for space, so that no more go than must. It is
      * held across disk waits, and taken before any other lock. */
@@ -340,7 +352,22 @@ struct log *log_new(struct log_dir *dir, const struct log_identity *id,
 /* "DIR/TOPIC-N/name"; name may be empty: the folder itself. */
 void log_path(const struct log *l, const char *name, char out[LOG_PATH_MAX]);
 /* For the operator's eyes: "TOPIC-N". */
+void log_identity_name(const struct log_identity *id, char out[288]);
 void log_name(const struct log *l, char out[288]);
+/* Logs without producer state share this empty one. */
+extern const struct producer_state log_no_producers;
+static inline bool log_has_own_producers(const struct log *l)
+{
+    return l->producers != &log_no_producers;
+}
+void log_allocate_producers(struct log *l);
+/* The producer state, to be changed. Under `lock`. */
+static inline struct producer_state *log_own_producers(struct log *l)
+{
+    if (!log_has_own_producers(l))
+        log_allocate_producers(l);
+    return (struct producer_state *)(uintptr_t)l->producers;
+}
 void log_push_segment(struct log *l, struct segment *s);
 /* The log's end, as its witness has it: stored after it was published and before anybody hears of
  * it, and before the log is cut. Under `lock`. */
@@ -362,7 +389,7 @@ void log_touch(struct log *l);
 
 /* ---- log_structure.c, log_sync.c, log_trim.c, log_lookup.c: all [pool], without `lock` ---- */
 
-void log_work(struct job *j);
+void log_submit_work(struct log *l); /* of log_jobs.c, for any thread */
 /* A view of segment i of those that are there now, with its files open. */
 MUST_USE enum err log_view_segment(struct log *l, struct segment *s, struct segment_view *out,
                                    struct errmsg *why);
@@ -441,14 +468,17 @@ MUST_USE enum err log_remove_segments(struct log *l, struct segment **gone, int 
 /* Under `structure`, or during recovery. */
 MUST_USE enum err log_sync_folder(struct log *l, struct errmsg *why);
 
-/* ---- log_cleaning.c: [pool], under `structure` and without `lock`, except for the first ---- */
+/* ---- log_cleaning.c: those that can fail are [pool], under `structure` and without `lock` ---- */
 
 /* Whether an append must wait for log_store_wanted_cleaned(). */
 static inline bool log_cleaned_is_wanted(const struct log *l) REQUIRES(l->lock)
 {
-    return l->cleaning.touched_wanted > l->cleaning.stored.touched_offset ||
-           l->cleaning.began_under_wanted != l->cleaning.stored.began_under_offset;
+    return l->cleaning.touched_wanted > l->cleaning.stored->touched_offset ||
+           l->cleaning.began_under_wanted != l->cleaning.stored->began_under_offset;
 }
+void log_cleaning_init(struct log_cleaning *c);
+void log_cleaning_deinit(struct log_cleaning *c);
+struct cleaning_notes *log_cleaning_notes(struct log *l) REQUIRES(l->lock); /* allocates them */
 struct cleaned_state log_cleaned_state(struct log *l);
 /* Reads fluxmq-cleaned. Returns ERR_CORRUPT if the file is damaged. */
 MUST_USE enum err log_load_cleaned(struct log *l, struct errmsg *why);

@@ -1,7 +1,32 @@
 /* storage/log/log_jobs.c -- the two pool jobs of a log: one serves appends, the other does upkeep.
  */
+#include <stdlib.h>
+
 #include "storage/log/log_locks.h"
 #include "storage/salvage/salvage_catalog.h"
+
+/* It exists only while it waits for a thread, and holds a reference to its log. */
+struct log_job {
+    struct job job;
+    struct log *log;
+};
+
+static void submit_job(struct log *l, enum job_class class, void (*work)(struct job *j))
+{
+    struct log_job *j = xmalloc(sizeof *j);
+
+    *j = (struct log_job){.job.work = work, .log = log_ref(l)};
+    env_pool_submit(l->env, class, &j->job);
+}
+
+static struct log *take_log(struct job *job)
+{
+    struct log_job *j = CONTAINER_OF(job, struct log_job, job);
+    struct log *l = j->log;
+
+    free(j);
+    return l;
+}
 
 /* For another log's append. The files of a log that is offline, deleted or stopping stay as they
  * are. */
@@ -51,7 +76,7 @@ static void do_upkeep(struct log *l, unsigned work)
 
 static void run_upkeep(struct job *j)
 {
-    struct log *l = CONTAINER_OF(j, struct log, upkeep_job);
+    struct log *l = take_log(j);
 
     for (;;) {
         mutex_lock(&l->lock);
@@ -86,8 +111,7 @@ static void pass_to_upkeep(struct log *l, unsigned work)
     mutex_unlock(&l->lock);
     if (!submit)
         return;
-    log_ref(l)->upkeep_job.work = run_upkeep;
-    env_pool_submit(l->env, (work & syncing) != 0 ? JOB_LONG : JOB_SHORT, &l->upkeep_job);
+    submit_job(l, (work & syncing) != 0 ? JOB_LONG : JOB_SHORT, run_upkeep);
 }
 
 static bool try_make_room(struct log *l)
@@ -125,9 +149,9 @@ static bool make_room_from_salvage(struct log *l)
     return has_room;
 }
 
-void log_work(struct job *j)
+static void log_work(struct job *j)
 {
-    struct log *l = CONTAINER_OF(j, struct log, job);
+    struct log *l = take_log(j);
 
     for (;;) {
         mutex_lock(&l->lock);
@@ -155,4 +179,9 @@ void log_work(struct job *j)
             log_space_reclaim(l, give_back_if_in_use, log_make_room_or_refuse);
     }
     log_unref(l);
+}
+
+void log_submit_work(struct log *l)
+{
+    submit_job(l, JOB_SHORT, log_work);
 }

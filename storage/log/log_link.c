@@ -36,8 +36,8 @@ bool log_link_enter_epoch(struct log *l, int32_t leader_epoch)
     /* While appends wait, log_roll() reads the producers without the lock. */
     bool may_change = !l->room_closed;
 
-    if (may_change)
-        producer_state_enter_epoch(&l->producers, leader_epoch, l->link.writable_epoch);
+    if (may_change && (log_has_own_producers(l) || l->link.writable_epoch > 0))
+        producer_state_enter_epoch(log_own_producers(l), leader_epoch, l->link.writable_epoch);
     mutex_unlock(&l->lock);
     return may_change;
 }
@@ -87,8 +87,8 @@ bool log_link_admits(struct log *l, const struct record_batch *b)
         return true;
     mutex_lock(&l->lock);
 
-    const struct producer *p = producer_state_find(&l->producers, b->producer_id);
-    bool admits = l->producers.open_count < LOG_LINK_OPEN_TRANSACTIONS_MAX ||
+    const struct producer *p = producer_state_find(l->producers, b->producer_id);
+    bool admits = l->producers->open_count < LOG_LINK_OPEN_TRANSACTIONS_MAX ||
                   (p != NULL && p->txn_first_offset >= 0);
 
     mutex_unlock(&l->lock);
@@ -228,7 +228,7 @@ enum err log_link_append_skip(struct log *l, int64_t end_offset, int32_t leader_
 int64_t log_link_skip_end(struct log *l)
 {
     mutex_lock(&l->lock);
-    int64_t end = l->producers.skip_end;
+    int64_t end = l->producers->skip_end;
 
     mutex_unlock(&l->lock);
     return end;

@@ -402,13 +402,16 @@ void log_discard_stray(struct log *l, int64_t offset)
 
 void log_write_deferred_snapshot(struct log *l)
 {
-    struct producers_then s = l->deferred_snapshot;
+    struct producers_then *s = l->deferred_snapshot;
     struct errmsg why = {""};
 
-    l->deferred_snapshot.bytes = NULL;
-    if (s.bytes != NULL && !l->closed && log_offline_reason(l) == NULL)
-        log_failed(l, log_write_snapshot(l, s.offset, s.bytes, s.size, &why), &why);
-    free(s.bytes);
+    if (s == NULL)
+        return;
+    l->deferred_snapshot = NULL;
+    if (!l->closed && log_offline_reason(l) == NULL)
+        log_failed(l, log_write_snapshot(l, s->offset, s->bytes, s->size, &why), &why);
+    free(s->bytes);
+    free(s);
 }
 
 /* Writes the producer snapshot of a roll, frees `bytes`, and removes the snapshot of a clean stop.
@@ -419,9 +422,10 @@ static void snapshot_at_roll(struct log *l, int64_t base, uint8_t *bytes, size_t
 {
     struct errmsg why = {""};
 
-    if (bytes != NULL && l->deferred_snapshot.bytes == NULL && !l->stopping &&
+    if (bytes != NULL && l->deferred_snapshot == NULL && !l->stopping &&
         log_aborted_needs_sync(l, base)) {
-        l->deferred_snapshot = (struct producers_then){base, bytes, size};
+        l->deferred_snapshot = xmalloc(sizeof *l->deferred_snapshot);
+        *l->deferred_snapshot = (struct producers_then){base, bytes, size};
         mutex_lock(&l->lock);
         log_want(l, LOG_WORK_SNAPSHOT);
         mutex_unlock(&l->lock);
@@ -466,7 +470,7 @@ enum err log_roll(struct log *l, uint64_t want, struct errmsg *why)
     old = log_active(l);
     /* room_closed: nobody writes meanwhile. Of many producers it takes too long for the lock. */
     if (old != NULL)
-        snapshot = producer_state_encode(&l->producers, &snapshot_size);
+        snapshot = producer_state_encode(l->producers, &snapshot_size);
     mutex_lock(&l->lock);
     if (old != NULL) {
         segment_seal(old);
@@ -518,29 +522,36 @@ void log_wake_waiters(struct log *l)
 
 static void remember_producers(struct log *l, const struct segment *active) REQUIRES(l->lock)
 {
-    struct producers_then *r = l->remembered;
+    uint64_t last_bytes = l->remembered != NULL ? l->remembered->segment_bytes : 0;
 
-    if (active->size_bytes < l->remembered_at + REMEMBERED_STEP_BYTES ||
-        producer_state_count(&l->producers) > REMEMBERED_PRODUCERS_MAX)
+    if (active->size_bytes < last_bytes + REMEMBERED_STEP_BYTES ||
+        producer_state_count(l->producers) > REMEMBERED_PRODUCERS_MAX)
         return;
+    if (l->remembered == NULL)
+        l->remembered = xcalloc(1, sizeof *l->remembered);
+
+    struct producers_then *r = l->remembered->states;
+
     if (r[0].bytes != NULL) { /* a truncation may have dropped it and kept the older one */
         free(r[1].bytes);
         r[1] = r[0];
     }
     r[0].offset = l->end_offset;
-    r[0].bytes = producer_state_encode(&l->producers, &r[0].size);
-    l->remembered_at = active->size_bytes;
+    r[0].bytes = producer_state_encode(l->producers, &r[0].size);
+    l->remembered->segment_bytes = active->size_bytes;
 }
 
 void log_forget_producers(struct log *l, int64_t offset)
 {
+    if (l->remembered == NULL)
+        return;
     for (int i = 0; i < 2; i++) {
-        if (l->remembered[i].offset <= offset)
+        if (l->remembered->states[i].offset <= offset)
             continue;
-        free(l->remembered[i].bytes);
-        l->remembered[i].bytes = NULL;
+        free(l->remembered->states[i].bytes);
+        l->remembered->states[i].bytes = NULL;
     }
-    l->remembered_at = 0;
+    l->remembered->segment_bytes = 0;
 }
 
 static enum err extend(struct log *l, struct file *f, uint64_t needed, uint64_t wanted,
@@ -570,7 +581,7 @@ static enum err grow(struct log *l, struct segment *s, uint64_t want, struct err
         return e;
     mutex_lock(&l->lock);
     struct file *f = s->file != NULL ? file_ref(s->file) : NULL;
-    uint64_t size = s->size_bytes, limit = (uint64_t)l->config.segment_bytes;
+    uint64_t size = s->size_bytes, limit = (uint64_t)l->config->segment_bytes;
     uint64_t step = next_step(l);
 
     remember_producers(l, s);
@@ -626,7 +637,7 @@ bool log_make_room(struct log *l, bool may_refuse)
     bool dead = l->closed || l->stopping || log_offline_reason(l) != NULL;
     bool gaps = l->gaps_wanted;
     bool roll = s == NULL || l->roll_wanted ||
-                (s->size_bytes > 0 && s->size_bytes + want > (uint64_t)l->config.segment_bytes);
+                (s->size_bytes > 0 && s->size_bytes + want > (uint64_t)l->config->segment_bytes);
 
     l->gaps_wanted = false;
     l->room_wanted = 0;
@@ -821,7 +832,7 @@ bool log_tick(struct log *l, bool space_is_short, bool crowded, int64_t sync_beh
     int64_t dirty_ms =
         l->dirty_since_ns == 0 ? 0 : (int64_t)(elapsed_ns(now, l->dirty_since_ns) / 1000000u);
     bool due = l->dirty_since_ns != 0 &&
-               (dirty_ms >= sync_behind_ms / 2 || dirty_ms >= l->config.flush_ms ||
+               (dirty_ms >= sync_behind_ms / 2 || dirty_ms >= l->config->flush_ms ||
                 l->idle_ticks >= IDLE_TICKS_MAX - 1);
 
     /* Acknowledgements may wait for this sync, but each attempt that fails costs a rewrite. */

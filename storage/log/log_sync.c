@@ -333,11 +333,11 @@ static void snapshot_at_stop(struct log *l)
     mutex_lock(&l->lock);
     int64_t stray = l->stray_snapshot;
     const struct segment *s = log_active(l);
-    bool needed = producer_state_count(&l->producers) > 0 && s != NULL && s->base_offset != end &&
+    bool needed = producer_state_count(l->producers) > 0 && s != NULL && s->base_offset != end &&
                   stray != end;
 
     if (needed) {
-        p = producer_state_encode(&l->producers, &size);
+        p = producer_state_encode(l->producers, &size);
         l->stray_snapshot = end;
     }
     mutex_unlock(&l->lock);

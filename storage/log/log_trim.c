@@ -133,7 +133,7 @@ static enum err keep_producers(struct log *l, int64_t *end, struct errmsg *why)
     for (int i = 1; i < l->segment_count && l->segments[i]->base_offset <= l->start_offset; i++)
         *end = l->segments[i]->base_offset;
 
-    bool none = producer_state_count(&l->producers) == 0; /* those that there were have expired */
+    bool none = producer_state_count(l->producers) == 0; /* those that there were have expired */
 
     mutex_unlock(&l->lock);
     if (*end < 0 || none)
@@ -271,7 +271,7 @@ static int64_t youngest_ms(const struct segment *s)
 static int64_t retained_start(const struct log *l, int64_t limit, int64_t now_unix_ms)
     REQUIRES(l->lock)
 {
-    const struct log_config *c = &l->config;
+    const struct log_config *c = l->config;
     int64_t start = l->start_offset, size = 0;
     int i = 0;
 
@@ -302,7 +302,7 @@ int64_t log_start_soon(struct log *l, int64_t now_unix_ms)
     int64_t start;
 
     mutex_lock(&l->lock);
-    start = retained_start(l, INT64_MAX, now_unix_ms + MAX(l->config.retention_ms, 0) / 10);
+    start = retained_start(l, INT64_MAX, now_unix_ms + MAX(l->config->retention_ms, 0) / 10);
     mutex_unlock(&l->lock);
     return start;
 }
@@ -319,10 +319,12 @@ int log_maintain(struct log *l, int64_t offset_limit, int64_t now_unix_ms)
 
         if (moved)
             set_start(l, start);
-        producer_state_expire_unless(&l->producers, env_now_ns(l->env),
-                                     l->config.producer_id_expiration_ms,
-                                     l->observer.keeps_producer, l->observer.ctx);
-        producer_state_forget_markers(&l->producers, offset_limit);
+        if (log_has_own_producers(l)) {
+            producer_state_expire_unless(log_own_producers(l), env_now_ns(l->env),
+                                         l->config->producer_id_expiration_ms,
+                                         l->observer.keeps_producer, l->observer.ctx);
+            producer_state_forget_markers(log_own_producers(l), offset_limit);
+        }
         mutex_unlock(&l->lock);
         count = log_delete_below_start(l);
         if (moved)

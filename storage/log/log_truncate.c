@@ -103,7 +103,7 @@ static enum err account_all(struct log *l, struct segment *s, struct batch_reade
     enum err e;
 
     mutex_lock(&l->lock);
-    int64_t interval = l->config.index_interval_bytes;
+    int64_t interval = l->config->index_interval_bytes;
 
     mutex_unlock(&l->lock);
     while ((e = batch_reader_next(r, check_crc, &b, why)) == ERR_NONE) {

@@ -56,7 +56,7 @@ struct producer_view log_producer(struct log *l, int64_t producer_id)
 
     mutex_lock(&l->lock);
 
-    const struct producer *p = producer_state_find(&l->producers, producer_id);
+    const struct producer *p = producer_state_find(l->producers, producer_id);
 
     if (p != NULL)
         view = view_of(p);
@@ -70,10 +70,10 @@ size_t log_producers(const struct log *l, struct producer_view **out)
     size_t count = 0;
 
     mutex_lock(&w->lock);
-    *out = xmalloc(((size_t)producer_state_count(&w->producers) + 1) * sizeof **out);
-    for (const struct producer *p = w->producers.oldest; p != NULL; p = p->newer) {
+    *out = xmalloc(((size_t)producer_state_count(w->producers) + 1) * sizeof **out);
+    for (const struct producer *p = w->producers->oldest; p != NULL; p = p->newer) {
         /* N6: a follower forgets the source's producers only at the first local batch. */
-        if (w->producers.leader_epoch >= w->link.writable_epoch || p->txn_first_offset >= 0)
+        if (w->producers->leader_epoch >= w->link.writable_epoch || p->txn_first_offset >= 0)
             (*out)[count++] = view_of(p);
     }
     mutex_unlock(&w->lock);
@@ -84,7 +84,7 @@ bool log_oldest_open(struct log *l, struct producer_view *out)
 {
     mutex_lock(&l->lock);
 
-    const struct producer *p = l->producers.open_first;
+    const struct producer *p = l->producers->open_first;
 
     if (p != NULL)
         *out = view_of(p);
@@ -96,13 +96,13 @@ int64_t log_last_stable_offset(struct log *l, int64_t high_watermark)
 {
     mutex_lock(&l->lock);
 
-    int64_t first = MUTANT(11) ? producer_state_first_open(&l->producers)
-                               : producer_state_first_unstable(&l->producers, high_watermark);
+    int64_t first = MUTANT(11) ? producer_state_first_open(l->producers)
+                               : producer_state_first_unstable(l->producers, high_watermark);
 
     /* While appends wait, log_roll() reads the producers without the lock, so they must not change.
      */
-    if (!l->room_closed && !MUTANT(11))
-        producer_state_forget_markers(&l->producers, high_watermark);
+    if (!l->room_closed && !MUTANT(11) && l->producers->ended_count > 0)
+        producer_state_forget_markers(log_own_producers(l), high_watermark);
     /* Retention and DeleteRecords may pass an open transaction. A consumer that is sent below the
      * log start offset would reset its position for ever. */
     if (!MUTANT(50))

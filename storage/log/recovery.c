@@ -177,7 +177,7 @@ static enum err walk(struct recovery *r, struct segment *s, struct file *f, uint
         epoch = b.partition_leader_epoch;
         if (w->epochs && epoch > leader_epochs_latest(&r->l->epochs))
             leader_epochs_assign(&r->l->epochs, epoch, b.base_offset);
-        segment_account(s, &b, r->l->config.index_interval_bytes);
+        segment_account(s, &b, r->l->config->index_interval_bytes);
         if (w->epochs)
             r->epoch = epoch;
         if (w->check_crc)

@@ -145,8 +145,8 @@ static void load_remembered(struct log *l, struct producer_state *into, int64_t 
 {
     struct errmsg ignored;
 
-    for (int i = 0; i < 2; i++) {
-        const struct producers_then *t = &l->remembered[i];
+    for (int i = 0; l->remembered != NULL && i < 2; i++) {
+        const struct producers_then *t = &l->remembered->states[i];
 
         if (t->bytes == NULL || t->offset <= *offset)
             continue;
@@ -167,7 +167,7 @@ static enum err recover_aborted(struct log *l, const struct folder *f,
 
     if (e != ERR_NONE || files->rebuild_from >= files->rebuild_until)
         return e;
-    producer_state_init(&state, l->producers.seed);
+    producer_state_init(&state, env_random_u64(l->env));
     (void)load_snapshot(l, &state, f, files->rebuild_from, &p.from);
     p.until = files->rebuild_until;
     e = log_replay(&p, why);
@@ -201,7 +201,7 @@ static enum err load_producers(struct log *l, struct aborted_files *files, struc
         folder_deinit(&f);
         return e;
     }
-    producer_state_init(&state, l->producers.seed);
+    producer_state_init(&state, env_random_u64(l->env));
 
     bool told = load_snapshot(l, &state, &f, end, &p.from);
 
@@ -218,9 +218,15 @@ static enum err load_producers(struct log *l, struct aborted_files *files, struc
 
     int64_t unix_ms = env_unix_ms(l->env);
 
-    producer_state_loaded(&state, env_now_ns(l->env), unix_ms, l->config.producer_id_expiration_ms);
-    old = l->producers;
-    l->producers = state;
+    producer_state_loaded(&state, env_now_ns(l->env), unix_ms,
+                          l->config->producer_id_expiration_ms);
+    if (log_has_own_producers(l) || state.made || state.skip_end > 0 || state.leader_epoch > 0 ||
+        state.ended_count > 0 || state.index_sum_count > 0) {
+        old = *l->producers;
+        *log_own_producers(l) = state;
+    } else {
+        old = state; /* it is empty */
+    }
     l->rebuilt_offset = end;
     mutex_unlock(&l->lock);
     producer_state_deinit(&old);

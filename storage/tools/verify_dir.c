@@ -278,6 +278,7 @@ static void read_clean_state(struct log_dir_facts *f, struct env *env, struct ve
 {
     char path[VERIFY_PATH_MAX];
     struct log_identity id;
+    char topic[LOG_TOPIC_SIZE];
     struct clean_reader reader;
     size_t size;
 
@@ -294,7 +295,7 @@ static void read_clean_state(struct log_dir_facts *f, struct env *env, struct ve
         return;
     }
     f->has_clean_state = f->clean;
-    while (f->clean && clean_reader_peek(&reader, &id)) {
+    while (f->clean && clean_reader_peek(&reader, &id, topic)) {
         f->identities = xrealloc(f->identities, (f->identity_count + 1) * sizeof *f->identities);
         f->identities[f->identity_count++] =
             (struct clean_identity){xstrdup(id.topic), id.partition, id.topic_id};

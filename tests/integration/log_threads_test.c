@@ -103,9 +103,10 @@ static void open_world(struct world *w)
     wait_room(&w->opened);
     log_manager_start(w->manager);
     for (int i = 0; i < LOGS; i++) {
-        struct log_identity id = {.topic_id = {{(uint8_t)(i + 1)}}, .partition = i};
+        char topic[LOG_TOPIC_SIZE];
+        struct log_identity id = {.topic = topic, .topic_id = {{(uint8_t)(i + 1)}}, .partition = i};
 
-        (void)snprintf(id.topic, sizeof id.topic, "topic%d", i);
+        (void)snprintf(topic, sizeof topic, "topic%d", i);
         assert_int_equal(log_manager_create(w->manager, &id, &config, &w->logs[i], &why), ERR_NONE);
     }
 }

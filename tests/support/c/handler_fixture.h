@@ -361,7 +361,7 @@ static void fixture_add_log(struct fixture *f, int n)
     *l = (struct log){
         .refs = 1, .end = 100, .durable_end = 100, .unstable = INT64_MAX, .found = {-1, -1, -1}};
     l->id = (struct log_identity){.topic_id = {{(uint8_t)(n / 2 + 1)}}, .partition = n % 2};
-    l->id.topic[0] = n / 2 == 0 ? 'a' : 'b';
+    l->id.topic = n / 2 == 0 ? "a" : "b";
     f->states[n] = (struct partition_state){
         .leader = 1,
         .leader_epoch = 5,

@@ -15,7 +15,7 @@ static struct adopted_log folder(const char *topic, uint8_t id, int32_t partitio
 {
     struct adopted_log out = {.id.partition = partition, .latest_epoch = partition - 1};
 
-    (void)snprintf(out.id.topic, sizeof out.id.topic, "%s", topic);
+    out.id.topic = topic;
     memset(out.id.topic_id.b, id, sizeof out.id.topic_id.b);
     return out;
 }

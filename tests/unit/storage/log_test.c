@@ -425,7 +425,7 @@ static void transactions_hold_the_stable_offset(void **state)
                      ERR_NONE);
     assert_int_equal(log_last_stable_offset(f->log, 3), 1);
     (void)log_maintain(f->log, 4, f->t.unix_ms);
-    assert_int_equal(f->log->producers.ended_count, 0); /* they would be for ever */
+    assert_int_equal(f->log->producers->ended_count, 0); /* they would be for ever */
     assert_int_equal(log_last_stable_offset(f->log, 4), 4);
     for (int life = 0; life < 3; life++) {
         enum err e = log_read(f->log, &o, &r);
@@ -554,10 +554,10 @@ static void producers_expire_by_time_that_passes(void **state)
     assert_int_equal(log_fixture_append(f, .producer_id = 7, .timestamp_ms = 1), ERR_NONE);
     for (int i = 1; i < 3; i++)
         (void)log_maintain(f->log, 0, f->t.unix_ms + i * 2 * day_ms);
-    assert_int_equal(producer_state_count(&f->log->producers), 1);
+    assert_int_equal(producer_state_count(f->log->producers), 1);
     test_env_advance_ms(&f->t, day_ms);
     (void)log_maintain(f->log, 0, f->t.unix_ms);
-    assert_int_equal(producer_state_count(&f->log->producers), 0);
+    assert_int_equal(producer_state_count(f->log->producers), 0);
 }
 
 /* However it has stopped, a node goes on forgetting where it was. */
@@ -576,10 +576,10 @@ static void producers_expire_across_restarts(void **state)
             log_fixture_close(f);
         log_fixture_open(f);
         (void)log_maintain(f->log, 0, f->t.unix_ms);
-        assert_int_equal(producer_state_count(&f->log->producers), 1);
+        assert_int_equal(producer_state_count(f->log->producers), 1);
         test_env_advance_ms(&f->t, f->config.producer_id_expiration_ms / 2);
         (void)log_maintain(f->log, 0, f->t.unix_ms);
-        assert_int_equal(producer_state_count(&f->log->producers), 0);
+        assert_int_equal(producer_state_count(f->log->producers), 0);
     }
 }
 
@@ -1049,14 +1049,14 @@ static void producers_roll_back_with_a_large_segment(void **state)
                          ERR_NONE);
     }
     assert_int_equal(log_segment_count(f->log), 1);
-    assert_non_null(f->log->remembered[1].bytes);
+    assert_non_null(f->log->remembered->states[1].bytes);
     assert_int_equal(log_truncate(f->log, 71), ERR_NONE);
-    assert_non_null(f->log->remembered[0].bytes);
-    cut = producer_state_encode(&f->log->producers, &cut_size);
+    assert_non_null(f->log->remembered->states[0].bytes);
+    cut = producer_state_encode(f->log->producers, &cut_size);
     log_fixture_crash(f);
     log_fixture_open(f);
     assert_int_equal(log_end_offset(f->log), 71);
-    read = producer_state_encode(&f->log->producers, &read_size);
+    read = producer_state_encode(f->log->producers, &read_size);
     assert_int_equal(cut_size, read_size);
     assert_memory_equal(cut, read, cut_size);
     free(cut);

@@ -239,10 +239,10 @@ static void a_reader_changes_no_producer_during_a_roll(void **state)
     end(f, 9, true, 1);
     f->log->room_closed = true;
     assert_int_equal(log_last_stable_offset(f->log, 2), 2);
-    assert_int_equal(f->log->producers.ended_count, 1);
+    assert_int_equal(f->log->producers->ended_count, 1);
     f->log->room_closed = false;
     assert_int_equal(log_last_stable_offset(f->log, 2), 2);
-    assert_int_equal(f->log->producers.ended_count, 0);
+    assert_int_equal(f->log->producers->ended_count, 0);
 }
 
 /* M50 */
@@ -316,8 +316,8 @@ static void a_flood_of_producers_does_not_push_a_serial_out(void **state)
 
     end(f, 9, true, 4);
     for (int64_t id = 10; id < 10 + (int64_t)PRODUCERS_PER_LOG_MAX; id++)
-        (void)producer_state_update(&f->log->producers, &(struct record_batch){.producer_id = id},
-                                    &ended);
+        (void)producer_state_update(log_own_producers(f->log),
+                                    &(struct record_batch){.producer_id = id}, &ended);
     assert_int_equal(log_producer(f->log, 10).producer_epoch, -1);
     assert_int_equal(log_producer(f->log, 9).coordinator_epoch, 4);
 }
