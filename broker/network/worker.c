@@ -246,6 +246,7 @@ enum err worker_new(struct node *n, int index, const struct worker_options *o, s
     enum err e = env_loop_new(n->env, name, on_start, w, &loop, why);
 
     if (e != ERR_NONE) {
+        image_cache_deinit(&w->images);
         topic_settings_cache_free(w->topic_settings);
         decompressor_deinit(w->decompressor);
         for (int i = 0; i < service_count(w); i++)
