@@ -2,11 +2,12 @@
 
 A real node runs under valgrind's callgrind, beside a second node that runs normally. A client sends one request at a
 time, so the counts do not depend on the machine's speed or load. Each figure is the number of instructions in user
-space for one step, as the lower quartile of several rounds, which leaves out rare work such as timers. The slow paths
-of malloc and free are not counted, because they depend on the heap's history.
+space for one step, in the fourth lowest of 15 rounds, which leaves out rare work such as timers. On a busy machine,
+timers fire in more rounds, so a path that is above its reference gets up to 90 rounds. The slow paths of malloc and
+free are not counted, because they depend on the heap's history.
 
 The counts depend on the compiler, the libraries and valgrind. If those differ from the ones that made the baseline,
-nothing is compared: use --against, which builds another revision with your tools.
+the reference is the commit that last changed the baseline. It is built with your tools once, which takes minutes.
 
 The exit code is 1 if a count is more than 3 % above its reference, and 2 if nothing could be compared.
 """
@@ -16,15 +17,18 @@ import itertools
 import json
 import platform
 import re
-import statistics
+import shutil
 import subprocess
 import sys
 import tempfile
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from bench.profile.callgrind import THREAD, Callgrind
+from bench.profile.wide_fetch import TIMEOUT_S, WideFetch
 from tests.support.harness.wire import kafka as wire
 from tests.support.harness.broker import NotReady
 from tests.support.harness.cluster import Cluster
@@ -34,8 +38,9 @@ from tests.support.harness.wire.primitives import WireError
 
 BASELINE = ROOT / "bench/profile/check_baseline.json"
 TOLERANCE = 0.03
-ROUNDS, STEPS = 15, 20
+ROUNDS, ROUNDS_MAX, RANK, STEPS = 15, 90, 4, 20
 PLAIN, COUNTED = 1, 2  # node ids; the plain node is the only voter
+NO_TIMEOUTS = {"broker.session.timeout.ms": 1000 * TIMEOUT_S, "replica.lag.time.max.ms": 1000 * TIMEOUT_S}
 TIMESTAMP_MS = 1_700_000_000_000
 
 Step = Callable[[], object]
@@ -52,7 +57,7 @@ def producing(replicas: list[int], batch: bytes) -> Callable[[Cluster, str], Ste
 
     def prepare(cluster: Cluster, topic: str) -> Step:
         cluster.create(topic, replicas=[replicas])
-        conn = cluster.nodes[replicas[0]].connect()
+        conn = cluster.nodes[replicas[0]].connect(timeout=TIMEOUT_S)
 
         def accepts() -> bool:
             """the first Produce to a new topic"""
@@ -72,7 +77,7 @@ def fetching(batches: int, records: int) -> Callable[[Cluster, str], Step]:
         produce = producing([COUNTED], batch)(cluster, topic)
         for _ in range(batches):
             produce()
-        conn = cluster.nodes[COUNTED].connect()
+        conn = cluster.nodes[COUNTED].connect(timeout=TIMEOUT_S)
         offsets = (n * 151 % batches * records for n in itertools.count())
 
         def step() -> None:
@@ -85,11 +90,16 @@ def fetching(batches: int, records: int) -> Callable[[Cluster, str], Step]:
     return prepare
 
 
+def without_session(waits: bool, rotates: bool = False) -> Callable[[Cluster, str], Step]:
+    return lambda cluster, _topic: WideFetch(cluster, COUNTED, batch_of(1), waits=waits, rotates=rotates).step
+
+
 @dataclass(frozen=True)
 class HotPath:
     name: str
     prepare: Callable[[Cluster, str], Step]
     parts: dict[str, str]  # the name in the table -> the C function, with all that it calls
+    steps: int = STEPS  # in a round
 
 
 PRODUCE_PARTS = {"request": THREAD, "decode": "codec_decode_request", "validation": "record_batch_validate",
@@ -103,42 +113,58 @@ HOT_PATHS = [
             {"request": THREAD, "handler": "handle_fetch", "index lookup": "index_floor_key"}),
     HotPath("Leader with one follower", producing([COUNTED, PLAIN], batch_of(1)),
             {"Produce and Fetch": THREAD, "the follower's Fetch": "handle_fetch"}),
-    # This comes last, because the counted node keeps fetching afterwards.
+    # The counted node keeps fetching afterwards, so only paths with large counts come after this one.
     HotPath("Follower", producing([PLAIN, COUNTED], batch_of(1)),
             {"Fetch and append": THREAD, "append": "log_append_replicated"}),
+    HotPath("1,000 partitions, record ready", without_session(waits=False), {"Produce and Fetch": THREAD}, 3),
+    HotPath("1,000 partitions, woken", without_session(waits=True), {"Produce and Fetch": THREAD}, 3),
+    HotPath("1,000 partitions, rotating", without_session(waits=True, rotates=True), {"Produce and Fetch": THREAD}, 3),
 ]
 
 
-def count_path(cluster: Cluster, callgrind: Callgrind, path: HotPath, topic: str) -> Counts:
-    step = path.prepare(cluster, topic)
-    with cluster.nodes[COUNTED].connect() as conn:
-        rounds = []
-        for _ in range(ROUNDS + 1):  # The first round includes the preparation, and is not used.
-            for _ in range(STEPS):
-                step()
-            rounds.append(callgrind.take(conn))
-    counts = {}
-    for part, function in path.parts.items():
-        typical = statistics.quantiles((taken[function] for taken in rounds[1:]), n=4)[0]
-        counts[f"{path.name}: {part}"] = round(typical / STEPS)
-    return counts
+class NoReference(LookupError):
+    """Nothing on this machine has counts that can be compared."""
 
 
-def count(binary: str) -> Counts:
+def regressions(counts: Counts, reference: Counts) -> list[str]:
+    return [name for name, now in counts.items() if reference.get(name) and now > reference[name] * (1 + TOLERANCE)]
+
+
+def count_path(path: HotPath, one_round: Callable[[], Counter[str]], reference: Counts) -> Counts:
+    """Timers only add instructions, so further rounds can clear a false regression."""
+    one_round()  # It includes the preparation.
+    rounds = [one_round() for _ in range(ROUNDS)]
+    while True:
+        counts = {f"{path.name}: {part}": round(sorted(taken[function] for taken in rounds)[RANK - 1] / path.steps)
+                  for part, function in path.parts.items()}
+        if len(rounds) == ROUNDS_MAX or not regressions(counts, reference):
+            return counts
+        rounds.append(one_round())
+
+
+def count(binary: str, paths: list[HotPath], reference: Counts) -> Counts:
+    def one_round(conn: wire.Connection, step: Step, steps: int) -> Counter[str]:
+        for _ in range(steps):
+            step()
+        return callgrind.take(conn)
+
     counts: Counts = {}
     with tempfile.TemporaryDirectory() as folder:
         callgrind = Callgrind(Path(folder))
-        with Cluster(1, {"broker.session.timeout.ms": 60_000}, fluxmq=binary, workers=1) as cluster:
+        with Cluster(1, NO_TIMEOUTS, fluxmq=binary, workers=1) as cluster:
+            cluster.patience = TIMEOUT_S
             cluster.add(COUNTED).wrapper = callgrind.wrapper
             cluster.start()
-            for number, path in enumerate(HOT_PATHS):
-                counts |= count_path(cluster, callgrind, path, f"topic-{number}")
+            for path in paths:
+                step = path.prepare(cluster, f"topic-{HOT_PATHS.index(path)}")
+                with cluster.nodes[COUNTED].connect(timeout=TIMEOUT_S) as conn:
+                    counts |= count_path(path, partial(one_round, conn, step, path.steps), reference)
     return counts
 
 
-def count_all(binary: str) -> Counts:
+def count_all(binary: str, paths: list[HotPath], reference: Counts) -> Counts:
     """Only an older revision may lack a function. In the binary under test, that would hide a regression."""
-    counts = count(binary)
+    counts = count(binary, paths, reference)
     for name, instructions in counts.items():
         if instructions == 0:
             raise LookupError(f'Nothing was counted for "{name}". If its function was renamed, change HOT_PATHS.')
@@ -156,17 +182,37 @@ def tools_of(binary: str) -> dict[str, str]:
     }
 
 
-def read_baseline(binary: str) -> Counts:
+def binary_of(revision: str) -> str:
+    try:
+        return revision if Path(revision).is_file() else old_release(revision)
+    except SystemExit as error:
+        raise NoReference(f"{revision} is neither a file nor a revision that builds.") from error
+
+
+def baseline_commit() -> str:
+    """In a shallow clone, the oldest commit seems to have changed every file, so a commit needs a parent to count."""
+    command = ["git", "log", "-1", "--min-parents=1", "--format=%H", "--", str(BASELINE)]
+    found = shutil.which("git") and subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False).stdout
+    if not found:
+        raise NoReference("Other tools made the baseline, and this copy lacks the Git history to build its commit.")
+    return found.strip()
+
+
+def reference_for(binary: str, paths: list[HotPath]) -> Counts:
     baseline, tools = json.loads(BASELINE.read_text()), tools_of(binary)
-    for name, here in tools.items():
-        if baseline["tools"].get(name) != here:
-            raise LookupError(f"The baseline's {name} is {baseline['tools'].get(name)} and yours is {here}, so the "
-                              "counts would differ. Run `./dev bench check --against REVISION`.")
-    return dict(baseline["instructions"])
+    if baseline["tools"] == tools:
+        return dict(baseline["instructions"])
+    print(f"The baseline was made with {baseline['tools']}, and this machine has {tools}.")
+    commit = baseline_commit()
+    print(f"The reference is therefore commit {commit[:12]}, built on this machine.", flush=True)
+    rebuilt = binary_of(commit)
+    if tools_of(rebuilt) != tools:
+        raise NoReference(f"{rebuilt} is from another compiler than {binary}. If it is outdated, remove build/old.")
+    return count(rebuilt, paths, {})
 
 
 def report(counts: Counts, reference: Counts) -> int:
-    if counts.keys() != reference.keys():
+    if counts.keys() - reference.keys():
         raise LookupError("The baseline lists other paths than HOT_PATHS. Run `./dev bench check --update`.")
     print(f"{'Instructions for one step':<50} {'now':>8} {'reference':>10} {'change':>8}")
     changes = {name: now / reference[name] - 1 for name, now in counts.items() if reference[name]}
@@ -177,33 +223,32 @@ def report(counts: Counts, reference: Counts) -> int:
         change = changes[name]
         verdict = "  REGRESSION" if change > TOLERANCE else "  better" if change < -TOLERANCE else ""
         print(f"{name:<50} {counts[name]:>8} {reference[name]:>10} {change:>+8.1%}{verdict}")
-    regressed = any(change > TOLERANCE for change in changes.values())
     if any(abs(change) > TOLERANCE for change in changes.values()):
         print("If these changes are intended, run `./dev bench check --update` and commit the baseline.")
-    return int(regressed)
+    return int(bool(regressions(counts, reference)))
 
 
 def run(options: argparse.Namespace) -> int:
     install("valgrind")
     options.fluxmq = options.fluxmq or str(build("release", "fluxmq") / "fluxmq")
-    if options.against and not Path(options.against).is_file():
-        try:
-            options.against = old_release(options.against)
-        except SystemExit as error:
-            raise LookupError(f"{options.against} is neither a file nor a revision that builds.") from error
+    paths = [path for path in HOT_PATHS if options.only in path.name]
+    if not paths or (options.only and options.update):
+        raise LookupError("--only needs a part of a path's name, and cannot be used with --update.")
     if options.update:
-        baseline = {"tools": tools_of(options.fluxmq), "instructions": count_all(options.fluxmq)}
+        baseline = {"tools": tools_of(options.fluxmq), "instructions": count_all(options.fluxmq, paths, {})}
         BASELINE.write_text(json.dumps(baseline, indent=2) + "\n")
         print(f"Wrote {BASELINE.relative_to(ROOT)}.")
         return 0
-    reference = count(options.against) if options.against else read_baseline(options.fluxmq)
-    return report(count_all(options.fluxmq), reference)
+    against = options.against
+    reference = count(binary_of(against), paths, {}) if against else reference_for(options.fluxmq, paths)
+    return report(count_all(options.fluxmq, paths, reference), reference)
 
 
 def main(arguments: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="./dev bench check", description=__doc__, allow_abbrev=False,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--fluxmq", help="the binary to check")
+    parser.add_argument("--only", default="", metavar="TEXT", help="only the paths whose names contain this")
     action = parser.add_mutually_exclusive_group()
     action.add_argument("--against", metavar="REVISION", help="compare with this revision, or with this binary")
     action.add_argument("--update", action="store_true", help="write the counts to the baseline")

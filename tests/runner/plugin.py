@@ -151,7 +151,8 @@ class Runner:
             return Result(FAILED, count, f"({checks.failed} of {count} checks)" if checks.failed else "")
         if skips and os.environ.get("CI"):
             return Result(FAILED, count, f"(CI allows no skip: {skips[0]})")
-        return Result(SKIPPED, count, f"({skips[0]})") if skips else Result(PASSED, count)
+        notes = " ".join(f"({text})" for name, text in item.user_properties if name == "note")
+        return Result(SKIPPED, count, f"({skips[0]})") if skips else Result(PASSED, count, notes)
 
     def pytest_runtest_logreport(self, report):
         self.reports.append(report)

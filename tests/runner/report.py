@@ -31,7 +31,7 @@ class Report:
     def on_end(self, job):
         if not job.wall_s:  # Its build has failed, which is reported once.
             return
-        if job.result.outcome != PASSED:
+        if job.result.outcome != PASSED or job.result.reason:
             print(f"{job.result.outcome.upper()} {job.name} {job.result.reason}")
         if job.result.outcome == FAILED:
             print(*(f"    | {line}" for line in excerpt(job.log)), sep="\n")
