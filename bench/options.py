@@ -1,6 +1,6 @@
 """./dev bench: measures fluxmq beside Apache Kafka, and judges each figure by its target.
 
-A NAME is a line or a set of lines. Without one, the set `core` runs. It takes about 20 minutes, and needs an idle
+A NAME is a line or a set of lines. Without one, the set `core` runs. It takes about 45 minutes, and needs an idle
 machine, 12 GB of free memory and 15 GB of disk in $TMPDIR. `./dev bench NAME --help` shows the methods and the
 defaults of those lines. bench/README.md describes the suite.
 
@@ -29,14 +29,15 @@ from bench.runner.servers import TOPIC_PARTITIONS
 
 COUNTS = {
     "rounds": "turns of each case in a line",
+    "searches": "searches for the highest rate of each server",
     "rate": "records per second of the ordinary load",
     "sustain": "seconds of the lines minute and minute-lz4",
     "idle": "idle partitions",
     "spread": "partitions of the line spread",
     "many": "partitions of the line many, and groups of commits-many",
     "partitions": "partitions",
-    "records": "records in a turn; single and cluster send a quarter as many of 1 KB",
-    "requests": "requests of one record in a turn",
+    "records": "most records in a topic; single and cluster send a quarter as many of 1 KB",
+    "requests": "most requests of one record to a topic",
     "paced": "records in a turn at 1,000 per second",
     "megabytes": "MB in a turn; compaction-latency takes four times as many; in schemas, MB of texts",
     "trials": "trials of each fault with each client",
@@ -83,6 +84,7 @@ def parser() -> argparse.ArgumentParser:
     add("--fluxmq", metavar="BIN", type=program, help="the binary to measure (the release build)")
     add("--baseline", "--old", metavar="BIN", type=lambda text: text and program(text),
         help="an older binary, or '' for none (the release that a line's targets name)")
+    add("--against", metavar="BIN", type=program, help="run only beside this binary; no figure may be 5 %% worse")
     add("--kafka", metavar="DIR", help="Apache Kafka's jars; with '' Kafka and the Java lines are left out")
     add("--tools", metavar="DIR", type=Path, help="has floor and the load generators (the release build)")
     add("--out", metavar="FILE", type=Path, default=results.OF_LAST_RUN, help="(build/bench/results.json)")
@@ -140,6 +142,7 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     p = parser()
     o = p.parse_intermixed_args(arguments)
     given = vars(o).keys() - vars(p.parse_args([])).keys()
+    o.baseline, o.alone = o.against or o.baseline, o.alone or bool(o.against)
     try:
         o.lines = selected(o)
     except KeyError as error:

@@ -17,7 +17,8 @@ from bench.report import publish, results
 from bench.report.results import Result
 from bench.runner import machine, timeline
 from bench.runner.clients import Failed
-from bench.runner.figures import FIGURES, by_variant, number, summary
+from bench.runner.figures import BASELINE, FIGURES, FLUXMQ, Cases, by_variant, number, summary
+from bench.runner.line import Line
 from bench.runner.session import Session
 from bench.runner.targets import MISSED
 from tests.support.harness import provision
@@ -45,6 +46,17 @@ def release_of(level: int) -> str | None:
     return None
 
 
+def measure(session: Session, line: Line) -> Cases:
+    """With --against, a line that has no turns for a second binary runs once for each."""
+    o, cases = session.options, line.measure(session)
+    if o.against and not any(case.startswith(BASELINE) for case in cases):
+        session.stop_shared()
+        o.fluxmq = o.against
+        theirs = line.measure(session)
+        cases |= {case.replace(FLUXMQ, BASELINE, 1): theirs[case] for case in theirs if case.startswith(FLUXMQ)}
+    return cases
+
+
 def run_line(session: Session, given: Namespace, name: str) -> Result:
     line = LINES[name]
     o = session.options = options.of_line(given, name)
@@ -67,7 +79,7 @@ def run_line(session: Session, given: Namespace, name: str) -> Result:
     os.sync()
     try:
         with timeline.recorded(session) as result.timeline:
-            cases = line.measure(session)
+            cases = measure(session, line)
         for case, rounds in cases.items():
             result.cases[case] = [{key: float(f"{value:.5g}") for key, value in r.items()} for r in rounds]
         result.records_checked = sum(server.records_checked for server in session.servers)
@@ -83,7 +95,7 @@ def run_line(session: Session, given: Namespace, name: str) -> Result:
     return result
 
 
-def show(name: str, result: Result) -> None:
+def show(name: str, result: Result, against: bool) -> None:
     if result.error:
         print(f"  FAILED: {result.error}", flush=True)
         return
@@ -93,7 +105,7 @@ def show(name: str, result: Result) -> None:
             cells = [number(summary(cases, case, figure)).rjust(max(12, len(case))) for case in cases]
             if "".join(cells).strip() and (figure in LINES[name].shown or not figure.startswith("max_")):
                 print(f"    {text:34}", *cells, sep="  ")
-        for target in LINES[name].targets_of(variant):
+        for target in LINES[name].targets_of(variant, against):
             rounds = " ".join(map(number, target.rounds(cases)))
             measured = f": {number(target.measured(cases))} ({rounds})" if rounds else ""
             print(f"    {target.verdict(cases).upper()}: {target.text()}{measured}")
@@ -101,23 +113,25 @@ def show(name: str, result: Result) -> None:
     print(f"  {checked}The line took {result.took_s} s.", flush=True)
 
 
-def has_missed(name: str, result: Result) -> bool:
-    variants = by_variant(result.cases).items()
-    return any(t.verdict(cases) == MISSED for variant, cases in variants for t in LINES[name].targets_of(variant))
+def has_missed(name: str, result: Result, against: bool) -> bool:
+    line, variants = LINES[name], by_variant(result.cases).items()
+    return any(t.verdict(cases) == MISSED for variant, cases in variants for t in line.targets_of(variant, against))
 
 
 def run_lines(session: Session, o: Namespace) -> int:
-    """Each result is saved as soon as its line ends. Returns the exit code."""
+    """Each result is saved as soon as its line ends. Returns the exit code.
+
+    Lines that share servers run together. The line many comes last, because its files stay until the end."""
     done = {name: r for name, r in o.earlier.items() if o.resume and name in o.lines and not r.error}
     if done:
         print(f"These lines have a result and are skipped: {', '.join(done)}.", flush=True)
-    for name in o.lines:
+    for name in sorted(o.lines, key=lambda n: (-LINES[n].shared_nodes, n == "many")):
         if name not in done:
             done[name] = run_line(session, o, name)
             results.merge_into(o.out, {name: done[name]})
-            show(name, done[name])
+            show(name, done[name], bool(o.against))
     failed = [name for name, result in done.items() if result.error]
-    missed = [name for name, result in done.items() if has_missed(name, result)]
+    missed = [name for name, result in done.items() if has_missed(name, result, bool(o.against))]
     print(f"Missed: {', '.join(missed) or 'none'}. Failed: {', '.join(failed) or 'none'}. Results: {o.out}", flush=True)
     return 2 if SETS["core"].keys() & failed else 1 if failed or missed else 0
 

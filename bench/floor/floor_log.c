@@ -11,6 +11,7 @@
 
 #define LOG_MAX       ((size_t)64 << 30)
 #define ALLOCATE_STEP ((size_t)64 << 20)
+#define DROP_STEP     ((size_t)64 << 20)
 #define POPULATE_STEP ((size_t)256 << 10)
 #define PWRITE_FROM   ((size_t)32 << 10)
 #define INDEX_STEP    ((size_t)64 << 10)
@@ -63,6 +64,16 @@ static void copy_into_map(struct floor_log *log, const uint8_t *bytes, size_t si
     memcpy(log->map + log->size, bytes, size);
 }
 
+static void drop_old_bytes(struct floor_log *log)
+{
+    if (log->retention_bytes == 0 || log->size < log->dropped + DROP_STEP + log->retention_bytes)
+        return;
+    if (fallocate(log->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)log->dropped,
+                  DROP_STEP) != 0)
+        fail("cannot drop the start of a log: %s", strerror(errno));
+    log->dropped += DROP_STEP;
+}
+
 int64_t floor_log_append(struct floor_log *log, const struct record_batch *batch)
 {
     size_t size = (size_t)batch->size_bytes;
@@ -79,6 +90,7 @@ int64_t floor_log_append(struct floor_log *log, const struct record_batch *batch
     log->size += size;
     log->end_offset += batch->last_offset_delta + 1;
     log->is_dirty = true;
+    drop_old_bytes(log);
     return base_offset;
 }
 
@@ -87,6 +99,18 @@ void floor_log_sync(struct floor_log *log)
     if (log->is_synced && log->is_dirty && fdatasync(log->fd) != 0)
         fail("cannot sync a log: %s", strerror(errno));
     log->is_dirty = false;
+}
+
+/* A reader asks for a batch between two entries only after it has reached the end of the log. */
+static size_t position_of(const struct floor_log *log, struct floor_entry from, int64_t offset)
+{
+    uint8_t head[12]; /* a batch's base offset, and the length of its rest */
+
+    while (from.offset < offset &&
+           pread(log->fd, head, sizeof head, (off_t)from.position) == sizeof head &&
+           load_be32(head + 8) > 0 && (int64_t)load_be64(head) < offset)
+        from.position += sizeof head + load_be32(head + 8);
+    return from.position;
 }
 
 size_t floor_log_range(const struct floor_log *log, int64_t offset, size_t bytes_max,
@@ -105,8 +129,7 @@ size_t floor_log_range(const struct floor_log *log, int64_t offset, size_t bytes
         else
             after = middle;
     }
-    /* A range ends at an entry, so a reader that began at offset 0 always asks for an entry. */
-    *position = log->index[first].position;
+    *position = position_of(log, log->index[first], offset);
     for (end = first + 1; end + 1 < log->index_count; end++)
         if (log->index[end + 1].position - *position > bytes_max)
             break;

@@ -19,6 +19,7 @@ struct floor_log {
     bool is_synced, is_dirty;
     uint8_t *map;
     size_t size, populated, allocated;
+    size_t retention_bytes, dropped; /* If the first is not 0, older bytes become a hole. */
     int64_t end_offset;
     struct floor_entry *index; /* the first batch of every 64 KB */
     size_t index_count, index_capacity;

@@ -164,13 +164,23 @@ static bool metadata(struct floor *f, const void *request, void *response)
     return true;
 }
 
+/* Returns 0 if the topic does not have that key. */
+static size_t setting_of(const struct create_topics_request_creatable_topic *topic, struct str key)
+{
+    char text[24] = "";
+
+    for (int32_t i = 0; i < topic->configs.n; i++)
+        if (str_eq(topic->configs.v[i].name, key))
+            snprintf(text, sizeof text, "%.*s", STR_ARG(topic->configs.v[i].value));
+    return strtoull(text, NULL, 10);
+}
+
 static bool create_topic(struct floor *f, const void *request, void *response)
 {
     const struct create_topics_request *in = request;
     const struct create_topics_request_creatable_topic *wanted = in->topics.v;
     struct create_topics_response *out = response;
     struct floor_topic *t = find_topic(f, STR_EMPTY);
-    bool is_synced = false;
     int32_t count;
 
     if (in->topics.n != 1 || t == NULL || find_topic(f, wanted->name) != NULL ||
@@ -179,11 +189,13 @@ static bool create_topic(struct floor *f, const void *request, void *response)
     count = wanted->assignments.n > 0 ? wanted->assignments.n : wanted->num_partitions;
     if (count < 1 || count > FLOOR_PARTITIONS_MAX)
         return false;
-    for (int32_t i = 0; i < wanted->configs.n; i++)
-        is_synced |= str_eq(wanted->configs.v[i].name, STR_LIT("flush.messages"));
     snprintf(t->name, sizeof t->name, "%.*s", STR_ARG(wanted->name));
-    for (t->partition_count = 0; t->partition_count < count; t->partition_count++)
-        floor_log_open(&t->logs[t->partition_count], f->directory, is_synced);
+    for (t->partition_count = 0; t->partition_count < count; t->partition_count++) {
+        struct floor_log *log = &t->logs[t->partition_count];
+
+        floor_log_open(log, f->directory, setting_of(wanted, STR_LIT("flush.messages")) > 0);
+        log->retention_bytes = setting_of(wanted, STR_LIT("retention.bytes"));
+    }
     out->topics.v->name = wanted->name;
     return true;
 }

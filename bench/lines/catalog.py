@@ -1,4 +1,4 @@
-"""All lines in the order in which they run, and the names that select several of them."""
+"""All lines, and the names that select several of them."""
 
 from bench.lines import clients, commands, commits, compaction, core, failover, groups, partitions, quotas, scale
 from bench.lines import links, ordinary, schemas, security, transactions
@@ -27,4 +27,4 @@ NAMES = {name: [name] for name in LINES} | {name: list(lines) for name, lines in
 NAMES |= {"shapes": SHAPES, "all": list(LINES)}
 NEED_JAVA = ["java", "java-lz4", "minute", "minute-lz4", "single-java", "quotas"]
 NEED_JAVA += ["ordinary-java", "ordinary-java-highest"]
-NEED_BASELINE = ["security-plaintext", "schemas-memory"]
+NEED_BASELINE = ["security-plaintext", "schemas-memory", "transactions-plain"]

@@ -127,7 +127,8 @@ LINES = {
     "compaction-rate": Line(
         "Cleaning {megabytes} MB",
         "The cleaner keeps a quarter of a partition's records, and its rate counts the bytes on the disk.",
-        rates, OPTIONS, ["cleaning_rate"], [Target("cleaning_rate", KAFKA, 2, is_minimum=True)]),
+        rates, OPTIONS, ["cleaning_rate"],
+        [Target("mb_per_s", KAFKA, 1, is_minimum=True), Target("cleaning_rate", KAFKA, 2, is_minimum=True)]),
     "compaction-keys": Line(
         "Cleaning {keys:,} keys", "The row with many keys has 1.5 records of 100 B for each.",
         many_keys, {"keys": 2_000_000}, ["cleaning_rate", "added_mb"],

@@ -11,34 +11,32 @@ from bench.runner import machine
 from bench.runner.clients import Failed
 from bench.runner.figures import FLOOR, FLUXMQ, KAFKA, Cases, Figures
 from bench.runner.servers import Server, Topic
-from bench.runner.session import Session, figures_of, latency_of, mean_of
+from bench.runner.session import Parts, Session, figures_of, latency_of
 
-BACKLOG_MB_PER_S = 250  # for each of --seconds
+BACKLOG_MB_PER_S = 250  # for each of --seconds, up to four
 
 
 @contextmanager
 def backlog(session: Session, server: Server) -> Iterator[Topic]:
     """A topic with batches of 62 KB, in several segments that are on the disk."""
     with server.topic(configs={"segment.bytes": 64 << 20}) as topic:
-        mb = math.ceil(BACKLOG_MB_PER_S * min(session.options.seconds, 8))
+        mb = math.ceil(BACKLOG_MB_PER_S * min(session.options.seconds, 4))
         server.produce(topic, 60, size=1024, batch=60, depth=5, mb=mb)
         machine.evict(server.files(topic))
         yield topic
 
 
-def read_all(server: Server, topic: Topic) -> Figures:
-    with server.cost() as cost:
-        report = server.read(topic)
-    return figures_of(report, cost) | {"from_disk": 100 * cost.device_read / report["bytes"]}
-
-
 def catch_up(session: Session, is_cold: bool) -> Cases:
     def case(server: Server, topic: Topic, seconds: float) -> Figures:
-        if not is_cold:
-            return mean_of([read_all(server, topic) for _ in range(math.ceil(seconds))])
-        machine.evict(server.files(topic))
-        figures = read_all(server, topic)
-        if figures["from_disk"] < 50:
+        parts = Parts()
+        while parts.seconds < seconds:
+            if is_cold:
+                machine.evict(server.files(topic))
+            with server.cost() as cost:
+                report = server.read(topic)
+            parts.add(report, cost)
+        figures = parts.figures() | {"from_disk": 100 * parts.cost.device_read / parts.size}
+        if is_cold and figures["from_disk"] < 50:
             raise Failed(f"{server.name} read {figures['from_disk']:.0f} % from the disk; $TMPDIR must be on a disk")
         return figures
 

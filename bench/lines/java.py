@@ -1,5 +1,6 @@
 """The lines in which four Java producers send as fast as they can."""
 
+import os
 import time
 from dataclasses import dataclass
 from functools import partial
@@ -21,7 +22,7 @@ class Workload:
     warm_mb_per_s: int  # about what the log grows by
 
 
-JSON = Workload(740, "batch.size=131072 linger.ms=1", 400)
+JSON = Workload(740, "batch.size=131072 linger.ms=1", 600)
 LZ4 = Workload(100, "batch.size=1000000 linger.ms=10 compression.type=lz4", 120)
 
 
@@ -33,8 +34,10 @@ def send(jvm: Client, server: Server, topic: Topic, load: Workload, seconds: flo
 
 def warm_producers(session: Session, server: Server, load: Workload) -> Client:
     jvm = session.java_producers()
-    with server.topic(PARTITIONS) as topic, machine.compilers_first([jvm.pid]):
-        send(jvm, server, topic, load, 1.5 * session.options.warm)
+    if load.settings not in server.warmed_by:  # The JVM and the shared servers end together.
+        with server.topic(PARTITIONS) as topic, machine.compilers_first([jvm.pid]):
+            send(jvm, server, topic, load, min(1.5 * session.options.warm, 10))
+        server.warmed_by.add(load.settings)
     return jvm
 
 
@@ -44,7 +47,7 @@ def compared(session: Session, load: Workload) -> Cases:
         with server.topic(PARTITIONS) as topic, machine.warm_memory(warm_bytes):
             client_before = machine.cpu_s(jvm.pid)
             with server.cost() as cost:
-                report = send(jvm, server, topic, load, seconds)
+                report = send(jvm, server, topic, load, min(seconds, max(session.options.seconds, 10)))
             client_s = machine.cpu_s(jvm.pid) - client_before
         return figures_of(report, cost) | {"client_cpu_per_record": client_s * 1e6 / report["records"]}
 
@@ -53,10 +56,9 @@ def compared(session: Session, load: Workload) -> Cases:
     return session.in_turns({server.name: partial(case, jvm, server) for server in servers})
 
 
-def sustained(session: Session, load: Workload) -> Cases:
+def sustained_turn(session: Session, jvm: Client, server: Server, load: Workload, _seconds: float) -> Figures:
     """Retention bounds the log, so a consumer checks the records while they are written."""
-    (server,) = session.single_nodes(FLUXMQ)
-    jvm = session.java_producers() if session.jvm else warm_producers(session, server, load)
+    os.sync()
     with (
         server.topic(PARTITIONS, RETENTION) as topic,
         session.clients.follow(server.first.port, [topic.name], stamped=False) as consumer,
@@ -77,7 +79,14 @@ def sustained(session: Session, load: Workload) -> Cases:
             report = send(jvm, server, topic, load, session.options.sustain)
             used = {key: value - before[key] for key, value in clocks().items()}
         server.check(topic, consumer.finish())
-    session.per_second = report["per_second"]
+    if server.name == FLUXMQ:
+        session.per_second = report["per_second"]
     elapsed = used.pop("elapsed")
     figures = figures_of(report, cost) | {key: value / elapsed for key, value in used.items()}
-    return {FLUXMQ: [figures | {"slowest_second": min(report["per_second"])}]}
+    return figures | {"slowest_second": min(report["per_second"])}
+
+
+def sustained(session: Session, load: Workload) -> Cases:
+    servers = session.single_nodes(FLUXMQ, FLOOR)
+    jvm = warm_producers(session, servers[-1], load)
+    return session.in_turns({s.name: partial(sustained_turn, session, jvm, s, load) for s in servers}, warm_up=False)

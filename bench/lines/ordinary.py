@@ -12,13 +12,13 @@ from bench.runner.figures import BASELINE, FLUXMQ, KAFKA, Cases, Figures
 from bench.runner.line import Line
 from bench.runner.servers import Server, Topic
 from bench.runner.session import Session, figures_of, latency_of
-from bench.runner.targets import Target
+from bench.runner.targets import KAFKAS_PACE, Target
 from tests.support.harness.toolchains import Cache, newest_librdkafka
 
 RDKAFKA, JAVA = "librdkafka", "Java"
 NODES, PARTITIONS, RATE, BOUND_MS = 3, 120, 2000, 50
 FILL_RATE = 40_000  # One second of it takes each log past its first 128 KiB, after which fluxmq maps it.
-CLIENT_WARM_S = 20  # of the Java clients
+WARM_S, CLIENT_WARM_S = 120, 20  # of Kafka, and of the Java clients
 
 
 @dataclass
@@ -113,23 +113,24 @@ def highest_of(load: Load, seconds: float) -> Figures:
 
 def highest(session: Session, library: str) -> Cases:
     with warm_loads(session, library, RATE) as loads:
-        return session.in_turns({load.server.name: partial(highest_of, load) for load in loads}, warm_up=False)
+        cases = {load.server.name: partial(highest_of, load) for load in loads}
+        return session.in_turns(cases, warm_up=False, rounds=session.options.searches)
 
 
 def fixed_line(library: str, targets: list[Target]) -> Line:
     return Line(
-        f"{library}, {{rate:,}} records/s", "Each round takes {seconds:g} s.",
-        partial(at_fixed_rate, library=library), {"rounds": 3, "seconds": 10, "warm": 120, "rate": RATE},
-        ["cpu_per_record", "p50", "p99"], [*targets, Target("kept_up", None, 1, is_minimum=True)],
+        f"{library}, {{rate:,}} records/s", "If a group falls 5 s behind, the round ends early.",
+        partial(at_fixed_rate, library=library), {"rounds": 3, "seconds": 10, "warm": WARM_S, "rate": RATE},
+        ["cpu_per_record", "p50", "p99"], [*targets, KAFKAS_PACE, Target("kept_up", None, 1, is_minimum=True)],
         shared_nodes=NODES, release=10)
 
 
 def highest_line(library: str, targets: list[Target]) -> Line:
     return Line(
-        library,
+        f"{library}, at its highest rate",
         f"A rate counts if its p99 is under {BOUND_MS} ms over {{seconds:g}} s. The rates that are tried are 19 % "
         f"apart, from {search.LOWEST} to {search.rate_of(search.LAST_STEP):,} records/s.",
-        partial(highest, library=library), {"rounds": 1, "seconds": 10, "warm": 120},
+        partial(highest, library=library), {"searches": 1, "seconds": 10, "warm": WARM_S},
         ["highest_rate", "cpu_per_record"], targets, shared_nodes=NODES, release=10)
 
 

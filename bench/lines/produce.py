@@ -10,32 +10,37 @@ from bench.runner import machine
 from bench.runner.clients import Failed
 from bench.runner.figures import FLOOR, FLUXMQ, KAFKA, Cases, Figures
 from bench.runner.servers import Server, Topic
-from bench.runner.session import PROMPT_DELETION, Session, figures_of, latency_of
+from bench.runner.session import PROMPT_DELETION, Parts, Session, figures_of, latency_of
 
 WITHOUT_URING = "fluxmq without io_uring"
 REQUESTS_16K = {"size": 100, "batch": 150, "depth": 5}
 REQUESTS_1M = {"size": 1024, "batch": 900, "depth": 5}
-TURN_MB_PER_S = 200  # A turn with large requests writes this much for each of --seconds.
+TOPIC_MB = 5000  # After this much, a turn with large requests goes on in a new topic.
 REPORTING_S = 2.5  # Linux reports a free page to the host of a virtual machine within about this time.
 
 
 def large_requests(session: Session, shape: dict[str, int], is_warm: bool) -> Cases:
     def case(server: Server, seconds: float) -> Figures:
-        mb = math.ceil(TURN_MB_PER_S * min(seconds, 10))
-        with server.topic() as topic:
-            if not is_warm:
-                time.sleep(REPORTING_S)
-            with machine.warm_memory(int(1.15e6 * mb)) if is_warm else nullcontext(), server.cost() as cost:
-                report = server.produce(topic, 60, mb=mb, **shape)
-        return figures_of(report, cost)
+        parts = Parts()
+        while (left := seconds - parts.seconds) > 0:
+            mb = min(math.ceil(1.3 * mb_per_s[server.name] * left), TOPIC_MB)
+            with server.topic() as topic:
+                if not is_warm:
+                    time.sleep(REPORTING_S)
+                with machine.warm_memory(int(1.15e6 * mb)) if is_warm else nullcontext(), server.cost() as cost:
+                    report = server.produce(topic, left + 0.01, mb=mb if is_warm else TOPIC_MB, **shape)
+            parts.add(report, cost)
+            mb_per_s[server.name] = parts.figures()["mb_per_s"]
+        return parts.figures()
 
     servers = session.single_nodes(FLUXMQ, KAFKA, FLOOR)
+    mb_per_s = {server.name: 500.0 for server in servers}  # The last rate says how much memory to touch.
     # The line with warm memory comes first and has the same requests, so a JVM has seen them.
     return session.in_turns({server.name: partial(case, server) for server in servers}, warm_up=is_warm)
 
 
 def one_record_each(server: Server, seconds: float) -> Figures:
-    with server.topic(4) as topic, machine.warm_memory(64 << 20), server.cost() as cost:
+    with server.topic(4) as topic, machine.warm_memory(int(20e6 * seconds)), server.cost() as cost:
         report = server.produce(topic, seconds, connections=64, partitions=4)
     return figures_of(report, cost)
 
@@ -62,7 +67,7 @@ def flushed(session: Session, producers: int) -> Cases:
         return figures_of(report, cost) | {"device_kb": cost.device_written / 1000 / report["records"]}
 
     cases = {s.name: partial(case, s) for s in session.single_nodes(FLUXMQ, KAFKA, FLOOR)}
-    return session.in_turns(cases, warm_up=producers > 1, stretch=1 if producers > 1 else 0.5)
+    return session.in_turns(cases, warm_up=producers > 1)
 
 
 def paced(server: Server, topic: Topic, rate: int, seconds: float) -> Figures:
@@ -75,9 +80,8 @@ def paced(server: Server, topic: Topic, rate: int, seconds: float) -> Figures:
 def replicated(session: Session) -> Cases:
     with ExitStack() as stack:
         cases = {}
-        for kind in session.kinds(FLUXMQ, KAFKA, FLOOR):
-            server = session.warmed(session.start(kind, nodes=3))
+        for server in map(session.warmed, session.shared_servers(3, FLUXMQ, KAFKA, FLOOR)):
             topic = stack.enter_context(server.topic(configs={"min.insync.replicas": 2}))
             server.produce(topic, 0.05, acks=-1)
-            cases[kind] = partial(paced, server, topic, 1000)
-        return session.in_turns(cases, stretch=1.5)
+            cases[server.name] = partial(paced, server, topic, 1000)
+        return session.in_turns(cases)

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from bench.lines.shapes import start_with
 from bench.runner.clients import Failed
-from bench.runner.figures import ALONE, FLUXMQ, TENTH, Cases, Figures
+from bench.runner.figures import ALONE, BASELINE, FLUXMQ, TENTH, Cases, Figures
 from bench.runner.line import Line
 from bench.runner.servers import Server, Topic
 from bench.runner.session import Session, turns_of
@@ -139,7 +139,7 @@ def restarts(session: Session, sizes: dict[str, int], crashes: bool) -> Cases:
 
     nodes = []
     for name, count in sizes.items():
-        server, topics = start_with(session, count, 1, name=name)
+        server, topics = start_with(session, count, 1, BASELINE if name == BASELINE else FLUXMQ, name)
         for topic in topics:
             write_each(server, topic)
         nodes.append((server, server.create(), topics))
@@ -157,7 +157,8 @@ def restarts(session: Session, sizes: dict[str, int], crashes: bool) -> Cases:
 
 
 def many_partitions(session: Session) -> Cases:
-    return restarts(session, {TENTH: session.options.many // 10, FLUXMQ: session.options.many}, crashes=False)
+    sizes = dict.fromkeys(session.kinds(FLUXMQ, BASELINE), session.options.many)
+    return restarts(session, {TENTH: session.options.many // 10} | sizes, crashes=False)
 
 
 def partitions(session: Session) -> Cases:

@@ -13,7 +13,6 @@ from dataclasses import dataclass
 from functools import partial
 
 from bench.lines import commits, scale
-from bench.lines.produce import TURN_MB_PER_S
 from bench.lines.schema_samples import FORMATS, avro_schema, orders
 from bench.runner import machine
 from bench.runner.clients import Failed
@@ -31,6 +30,7 @@ A_TENTH = "fluxmq with a tenth of the versions"
 AS_LEFT, FROM_SNAPSHOT = "Start from the last snapshot and the log after it", "Start from a fresh snapshot"
 VERSIONS_PER_SUBJECT, REGISTERING_CLIENTS, LOOKUP_CONNECTIONS = 10, 16, 16
 INVALID_RECORD = 87
+TURN_MB_PER_S = 200  # A turn writes at most this much for each of --seconds.
 
 
 def start(session: Session, name: str = FLUXMQ, nodes: int = 1, properties: Settings | None = None) -> Server:
@@ -249,7 +249,7 @@ LINES = {
         [Target("lookups_per_cpu_s", None, 20_000, is_minimum=True)]),
     "schemas-id": Line(
         "By id", ORDERS, partial(validation, mode="id", loads=BY_ID), {"rounds": 11, "seconds": 1}, PRODUCED,
-        [Target("cpu_ns_per_record", UNCHECKED, 1.1)]),
+        [Target("cpu_ns_per_record", UNCHECKED, 1.1)], relative_to=UNCHECKED),
     "schemas-full": Line(
         "In full", "In full mode, a request has 150 records.",
         partial(validation, mode="full", loads={name: Load(name) for name in FORMATS}),

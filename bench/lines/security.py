@@ -9,7 +9,7 @@ from bench.runner.figures import BASELINE, FLUXMQ, KAFKA, Cases, Figures
 from bench.runner.line import Line
 from bench.runner.servers import Server, Settings
 from bench.runner.session import PROMPT_DELETION, Session, turns_of
-from bench.runner.targets import Target
+from bench.runner.targets import KAFKAS_RATE, KAFKAS_READ_RATE, Target
 from tests.support.harness.broker import free_ports
 from tests.support.harness.certificates import RSA, Authority
 from tests.support.harness.wire import acls
@@ -54,9 +54,10 @@ def idle_connections(session: Session) -> Cases:
 
 
 def tls(session: Session) -> Cases:
-    def case(server: Server, port: int, authority: Authority, _seconds: float) -> Figures:
+    def case(server: Server, port: int, authority: Authority, seconds: float) -> Figures:
         address, trust = f"bootstrap.servers={server.first.host}:{port}", f"ssl.ca.location={authority.certificate}"
-        return transfer(server, session.options.records, 1024, both=(address, trust, "security.protocol=SSL"))
+        settings = (address, trust, "security.protocol=SSL")
+        return transfer(server, seconds, session.options.records, 1024, both=settings)
 
     return session.in_turns({k: partial(case, *start_with_tls(session, k, {})) for k in session.kinds(FLUXMQ, KAFKA)})
 
@@ -75,8 +76,8 @@ def start_with_acls(session: Session, kind: str) -> Server:
     return server
 
 
-def plain_turn(server: Server, load: tuple[int, int, str], _seconds: float) -> Figures:
-    return transfer(server, *load)
+def plain_turn(server: Server, load: tuple[int, int, str], seconds: float) -> Figures:
+    return transfer(server, seconds, *load)
 
 
 def many_acls(session: Session) -> Cases:
@@ -92,20 +93,21 @@ def plaintext(session: Session) -> Cases:
     return session.in_turns(turns_of(servers, loads, plain_turn))
 
 
-TURNS, CPU = {"rounds": 5, "warm": 20}, ["cpu_per_gb", "consume_cpu_per_gb"]
+TURNS, CPU = {"rounds": 3, "seconds": 10, "warm": 20}, ["cpu_per_gb", "consume_cpu_per_gb"]
 LINES = {
     "security-tls": Line(
-        "Records of 1 KB over TLS 1.3", "librdkafka writes and reads {records:,} records.",
-        tls, TURNS | {"records": 500_000}, CPU, [Target(figure, KAFKA, 0.5) for figure in CPU]),
+        "Records of 1 KB over TLS 1.3", "librdkafka writes and reads topics of up to {records:,} records.",
+        tls, TURNS | {"records": 2_000_000}, CPU,
+        [KAFKAS_RATE, KAFKAS_READ_RATE, *(Target(figure, KAFKA, 0.5) for figure in CPU)]),
     "security-connections": Line(
         "{connections[0]:,} idle TLS connections", "An idle connection has sent one request.",
         idle_connections, {"connections": [1000]}, ["connection_kb"], [Target("connection_kb", None, 40)]),
     "security-acls": Line(
         "With {acls:,} ACLs", "librdkafka sends one record in each request, and is not a super user.",
         many_acls, TURNS | {"requests": 100_000, "acls": 100_000}, ["cpu_per_record"],
-        [Target("cpu_per_record", f"{FLUXMQ} without ACLs", 1.05)]),
+        [KAFKAS_RATE, Target("cpu_per_record", f"{FLUXMQ} without ACLs", 1.05)]),
     "security-plaintext": Line(
         "Neither TLS nor ACLs, beside --baseline", "librdkafka runs the loads of security-tls and security-acls.",
-        plaintext, {"rounds": 5, "records": 500_000, "requests": 100_000}, [],
+        plaintext, {"rounds": 5, "seconds": 2, "records": 2_000_000, "requests": 100_000}, [],
         [Target("cpu_per_gb", BASELINE, 1.05), Target("consume_cpu_per_gb", BASELINE, 1.05, variant="batches")]),
 }

@@ -62,4 +62,4 @@ def spread(session: Session) -> Cases:
             for _ in range(0 if kind == FLOOR else 4):
                 if topic.acknowledged.records < STEADY_RECORDS:
                     case(server, topic, session.options.warm)
-        return session.in_turns(cases, stretch=1.5)
+        return session.in_turns(cases)

@@ -22,8 +22,9 @@ def load(session: Session, server: Server, kind: str, threads: int, amount: floa
 
 
 def warm_clusters(session: Session) -> list[Server]:
-    servers = session.start_both(3)
-    for server in servers:
+    servers = session.shared_servers(3, FLUXMQ, KAFKA)
+    for server in [server for server in servers if "transactions" not in server.warmed_by]:
+        server.warmed_by.add("transactions")
         server.cluster.create("transactions", replicas=[[1, 2, 3], [2, 3, 1], [3, 1, 2]] * 2)
         server.cluster.wait_in_sync()
         with machine.compilers_first(server.pids):
@@ -71,10 +72,10 @@ def idle_ids(session: Session) -> Cases:
 
 
 def plain(session: Session) -> Cases:
-    def case(server: Server, _seconds: float) -> Figures:
-        return transfer(server, session.options.records, 100)
+    def case(server: Server, seconds: float) -> Figures:
+        return transfer(server, seconds, session.options.records, 100)
 
-    servers = [session.start(kind, 3) for kind in session.kinds(FLUXMQ, KAFKA, BASELINE)]
+    servers = [session.start(kind, 3) for kind in session.kinds(FLUXMQ, BASELINE)]
     return session.in_turns({server.name: partial(case, server) for server in servers})
 
 
@@ -83,18 +84,19 @@ LINES = {
     "transactions-rate": Line(
         "Transactions back to back",
         "A transaction writes ten records of 100 B to each of two partitions with three replicas.",
-        back_to_back, COMMON | {"rounds": 3, "seconds": 2, "producers": [1, 16, 64]},
+        back_to_back, COMMON | {"rounds": 3, "seconds": 10, "producers": [1, 16, 64]},
         ["transaction_rate", "cpu_per_transaction"],
-        [Target("transaction_rate", KAFKA, 1.5, is_minimum=True), Target("cpu_per_transaction", KAFKA, 0.5)]),
+        [*(Target("transaction_rate", KAFKA, times, is_minimum=True) for times in (1, 1.5)),
+         Target("cpu_per_transaction", KAFKA, 0.5)], shared_nodes=3),
     # fluxmq syncs each decision and Kafka does not, so this line has no target.
     "transactions-commit": Line(
         "{commits} single commits", "A commit lasts from EndTxn to its response, or to a `read_committed` consumer.",
-        one_commit, COMMON | {"commits": 200}, ["p50", "p99", "visible_p50", "visible_p99"]),
+        one_commit, COMMON | {"commits": 200}, ["p50", "p99", "visible_p50", "visible_p99"], shared_nodes=3),
     "transactions-idle": Line(
         "Idle producers", "The added memory is that of the largest node.",
         idle_ids, COMMON | {"ids": 100_000}, ["added_mb"], [Target("added_mb", None, 50, variant="100,000 ids")]),
     "transactions-plain": Line(
-        "No transactions, beside --baseline", "librdkafka writes and reads {records:,} records with three replicas.",
-        plain, {"rounds": 3, "warm": 60, "records": 1_000_000}, [],
+        "No transactions, beside --baseline", "librdkafka writes and reads records of 100 B with three replicas.",
+        plain, {"rounds": 3, "seconds": 2, "records": 5_000_000}, [],
         [Target("cpu_per_record", BASELINE, 1.1), Target("consume_cpu_per_record", BASELINE, 1.1)]),
 }

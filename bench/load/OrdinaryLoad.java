@@ -111,7 +111,7 @@ public final class OrdinaryLoad {
         long began = nowUs(), total = Math.max(rate * millis / 1000, 1);
         while (sent < total) {
             long elapsed = nowUs() - began, next = sent * 1_000_000 / rate;
-            if (elapsed > readByAll() * 1_000_000 / rate + behindMillis * 1000)
+            if (sent > 0 && elapsed > readByAll() * 1_000_000 / rate + behindMillis * 1000)
                 return false;
             if (next > elapsed)
                 LockSupport.parkNanos(1000 * ((next + TICK_US - 1) / TICK_US * TICK_US - elapsed));

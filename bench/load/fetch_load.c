@@ -242,7 +242,8 @@ static void follow(struct reader *r)
     puts("following");
     fflush(stdout);
     while (poll(&input, 1, 0) == 0)
-        fetch(r, WAIT_MS);
+        if (!fetch(r, WAIT_MS) && r->session_id == 0)
+            poll(NULL, 0, 1); /* The floor cannot make a Fetch wait. */
     read_to_the_end(r);
 }
 

@@ -123,7 +123,7 @@ static bool send_on_schedule(struct load *l, uint64_t rate, uint64_t ms, uint64_
         uint64_t elapsed_us = now_us() - began_us, next_us = l->sent * 1000000 / rate;
         uint64_t due = MIN(elapsed_us * rate / 1000000 + 1, total);
 
-        if (elapsed_us > read_by_all(l) * 1000000 / rate + behind_ms * 1000)
+        if (l->sent > 0 && elapsed_us > read_by_all(l) * 1000000 / rate + behind_ms * 1000)
             return false;
         if (l->sent >= due) {
             uint64_t tick_us = (MAX(next_us, elapsed_us + 1) + TICK_US - 1) / TICK_US * TICK_US;

@@ -191,8 +191,8 @@ def binary_of(revision: str) -> str:
 
 def baseline_commit() -> str:
     """In a shallow clone, the oldest commit seems to have changed every file, so a commit needs a parent to count."""
-    command = ["git", "log", "-1", "--min-parents=1", "--format=%H", "--", str(BASELINE)]
-    found = shutil.which("git") and subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False).stdout
+    words = ["git", "log", "-1", "--min-parents=1", "--format=%H", "--", str(BASELINE)]
+    found = shutil.which("git") and subprocess.run(words, cwd=ROOT, capture_output=True, text=True, check=False).stdout
     if not found:
         raise NoReference("Other tools made the baseline, and this copy lacks the Git history to build its commit.")
     return found.strip()

@@ -12,7 +12,7 @@ VERSION, WAIT_MS, TIMEOUT_S = 16, 120_000, 180
 
 
 class WideFetch:
-    """The requests have librdkafka's version and limits. All instances share a topic with a record in each partition."""
+    """The requests have librdkafka's version and limits. Instances share a topic with a record in each partition."""
 
     def __init__(self, cluster: Cluster, node: int, batch: bytes, *, waits: bool, rotates: bool) -> None:
         self.batch, self.waits, self.rotates, self.first = batch, waits, rotates, 0

@@ -2,8 +2,10 @@
 
 from dataclasses import replace
 
-from bench.report.results import Results
-from bench.runner.figures import BASELINE, FLUXMQ, KAFKA, MIRROR_MAKER, MIRROR_MAKER_ALONE, Cases, summary
+from bench.lines import ordinary
+from bench.report.results import Result, Results
+from bench.runner import search
+from bench.runner.figures import BASELINE, FLUXMQ, KAFKA, MIRROR_MAKER, MIRROR_MAKER_ALONE, Cases, summary, values
 
 COMPILER_SHARE = 0.1  # A JVM whose JIT compiler takes more of its CPU time is not warm.
 QUEUED_MS = 50  # A median latency above this means that requests piled up.
@@ -14,22 +16,45 @@ def is_warm(cases: Cases, case: str) -> bool:
     return share is not None and share <= COMPILER_SHARE
 
 
-def is_comparable(cases: Cases, kafka_case: str) -> bool:
-    """Whether Kafka is known to have been warm, kept up with the load, and ran as many rounds as fluxmq."""
-    kept_up = (summary(cases, kafka_case, "p50") or 0) <= QUEUED_MS
-    has_all_rounds = len(cases[kafka_case]) == len(cases.get(kafka_case.replace(KAFKA, FLUXMQ, 1), []))
-    return is_warm(cases, kafka_case) and kept_up and has_all_rounds
+def is_comparable(name: str, result: Result, kafka_case: str) -> bool:
+    """Whether Kafka is known to have been warm, kept up with the load, and ran as many rounds as fluxmq.
+
+    In the ordinary load, how well it keeps up is the result. It is shown after a full warm-up, with its caveats()."""
+    cases = result.cases
+    if len(cases[kafka_case]) != len(cases.get(kafka_case.replace(KAFKA, FLUXMQ, 1), [])):
+        return False
+    if name in ordinary.LINES:
+        return bool(result.options["warm"] >= ordinary.WARM_S)
+    return is_warm(cases, kafka_case) and (summary(cases, kafka_case, "p50") or 0) <= QUEUED_MS
+
+
+def caveats(shown: Results) -> list[str]:
+    """What a reader must know to judge these results of the ordinary load."""
+    runs, sentences = [result for name, result in shown.items() if name in ordinary.LINES], []
+    if beside := [result for result in runs if KAFKA in result.cases]:
+        sentences.append(f"Kafka first ran the load for at least {min(r.options['warm'] for r in beside):g} s.")
+        share = max(summary(r.cases, KAFKA, "compiler_share") or 0 for r in beside)
+        if share > COMPILER_SHARE:
+            sentences.append(f"Its JIT compiler still took up to {100 * share:.0f} % of its CPU time. That time is not "
+                             "counted, but it can raise the latency.")
+    for case in (FLUXMQ, KAFKA):
+        if any(0 in values(r.cases, case, "kept_up") for r in runs):
+            sentences.append(f"{case} fell behind in at least one round, which ended early.")
+        if any(summary(r.cases, case, "highest_rate") == 0 for r in runs):
+            sentences.append(f'"None" means that the p99 was too high even at {search.LOWEST} records/s.')
+    return sentences
 
 
 def publishable(results: Results) -> Results:
     """The results without the older release, a Kafka that is not comparable, and a MirrorMaker 2 that is not warm."""
 
-    def kept(cases: Cases) -> Cases:
+    def kept(name: str, result: Result) -> Cases:
+        cases = result.cases
         return {
             case: rounds
             for case, rounds in cases.items()
-            if not case.startswith(BASELINE) and (not case.startswith(KAFKA) or is_comparable(cases, case))
+            if not case.startswith(BASELINE) and (not case.startswith(KAFKA) or is_comparable(name, result, case))
             and (not case.startswith((MIRROR_MAKER, MIRROR_MAKER_ALONE)) or is_warm(cases, case))
         }
 
-    return {name: replace(result, cases=kept(result.cases)) for name, result in results.items()}
+    return {name: replace(result, cases=kept(name, result)) for name, result in results.items()}

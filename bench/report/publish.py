@@ -2,11 +2,12 @@
 
 It replaces those lines of bench/results.json that the run has measured. From that file it draws the plots, and
 rewrites the blocks between <!-- bench:NAME... --> and <!-- /bench --> in docs/concepts/performance.md and README.md.
-Kafka's figures appear only where Kafka was warm, kept up with the load, and ran as many rounds as fluxmq.
+bench/README.md says which of Kafka's figures appear.
 """
 
 import argparse
 import re
+import subprocess
 from dataclasses import replace
 from pathlib import Path
 
@@ -37,6 +38,12 @@ def worth_keeping(run: results.Results) -> results.Results:
     }
 
 
+def is_in_history(version: str) -> bool:
+    commit = re.search(r"\(commit ([0-9a-f]+)\)", version)
+    command = ["git", "merge-base", "--is-ancestor", commit[1] if commit else "", "HEAD"]
+    return subprocess.call(command, cwd=provision.ROOT, stderr=subprocess.DEVNULL) == 0
+
+
 def main(arguments: list[str]) -> int:
     p = argparse.ArgumentParser(
         "./dev bench publish", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
@@ -53,6 +60,10 @@ def main(arguments: list[str]) -> int:
     for name in run.keys() - new.keys():
         print(f"The line {name} has no valid figures of fluxmq in this run, so it keeps its published result.")
     published = results.merge_into(results.PUBLISHED, new)
+    for version in sorted({r.version for r in published.values()}):
+        if not is_in_history(version):
+            names = " ".join(name for name, r in published.items() if r.version == version)
+            print(f"Warning: {version} is not in this branch's history. Measure these lines again: {names}")
     draw(results.PUBLISHED, PLOTS)
     for page in PAGES:
         page.write_text(rendered(page.read_text(), published))

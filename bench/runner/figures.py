@@ -81,6 +81,10 @@ FIGURES = {
 FIGURES |= {f"max_{name}": f"{text}, worst" for name, text in FIGURES.items()}
 
 
+def higher_is_better(figure: str) -> bool:
+    return figure.endswith(("rate", "per_s", "per_cpu_s"))
+
+
 def case_name(server: str, variant: str) -> str:
     return f"{server}: {variant}" if variant else server
 

@@ -4,9 +4,11 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from bench.runner.figures import Cases
+from bench.runner.figures import BASELINE, Cases, higher_is_better
 from bench.runner.session import Session
 from bench.runner.targets import Target
+
+TOLERANCE = 0.05  # of --against
 
 
 @dataclass(frozen=True)
@@ -19,6 +21,10 @@ class Line:
     targets: Sequence[Target] = ()
     shared_nodes: int = 0  # It uses Session.shared_servers() with that many nodes.
     release: int | None = None  # Without --baseline, its baseline is the last release of this feature level.
+    relative_to: str = ""  # The docs show only the ratios of its figures to those of this case.
 
-    def targets_of(self, variant: str) -> list[Target]:
+    def targets_of(self, variant: str, against: bool = False) -> list[Target]:
+        if against:
+            return [Target(f, BASELINE, 1 - TOLERANCE, is_minimum=True) if higher_is_better(f)
+                    else Target(f, BASELINE, 1 + TOLERANCE) for f in self.shown if not f.startswith("max_")]
         return [target for target in self.targets if variant.startswith(target.variant)]

@@ -1,5 +1,6 @@
 """Finds the highest rate at which a server keeps a bound on its latency."""
 
+import math
 from collections.abc import Callable
 
 LOWEST, STEPS_PER_DOUBLING = 125, 4
@@ -7,7 +8,7 @@ FIRST_STEP, LAST_STEP, STRIDE = 16, 44, 8  # These are 2,000 and 256,000 per sec
 
 
 def rate_of(step: int) -> int:
-    return round(LOWEST * 2.0 ** (step / STEPS_PER_DOUBLING))
+    return round(LOWEST * math.pow(2, step / STEPS_PER_DOUBLING))
 
 
 def highest_rate(holds_briefly: Callable[[int], bool], holds: Callable[[int], bool]) -> int:

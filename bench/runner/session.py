@@ -1,12 +1,12 @@
 """One run of the suite: its options, the servers that are running, and the order of the rounds."""
 
 import shutil
-import statistics
 import time
 from argparse import Namespace
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -80,6 +80,8 @@ class Session:
 
     def kinds(self, *wanted: str) -> list[str]:
         """Those of the wanted kinds for which this run has a program."""
+        if self.options.against:
+            return [FLUXMQ, BASELINE] if FLUXMQ in wanted else []
         missing = {KAFKA: self.options.alone or self.options.kafka is None, BASELINE: self.options.baseline is None}
         return [kind for kind in wanted if not missing.get(kind)]
 
@@ -130,13 +132,13 @@ class Session:
                     list(pool.map(partial(shutil.rmtree, ignore_errors=True), Path(node.log_dirs[0]).iterdir()))
             server.cluster.remove()
 
-    def in_turns(self, cases: Turns, warm_up: bool = True, stretch: float = 1) -> Cases:
+    def in_turns(self, cases: Turns, warm_up: bool = True, stretch: float = 1, rounds: int = 0) -> Cases:
         """Runs each case once in each round, for `stretch` times --seconds. Each round begins with another case."""
         o, names = self.options, list(cases)
         if warm_up:
             self._warm_up(cases)
         results: Cases = {name: [] for name in names}
-        for number in range(o.rounds):
+        for number in range(rounds or o.rounds):
             first = number % len(names)
             for name in names[first:] + names[:first]:
                 for server in self.servers:
@@ -145,16 +147,21 @@ class Session:
         return results
 
     def _warm_up(self, cases: Turns) -> None:
-        """Each case runs at least once, and Kafka's cases share the time of --warm."""
+        """Each case runs at least once, and Kafka's cases share the time of --warm.
+
+        If earlier lines have warmed that Kafka, a quarter of a long warm-up is enough."""
         o, of_kafka = self.options, [name for name in cases if name.startswith(KAFKA)]
-        with machine.compilers_first([pid for server in self.servers if server.is_kafka for pid in server.pids]):
+        jvms = [server for server in self.servers if server.is_kafka]
+        total_s = max(o.warm / 4, min(o.warm, 10)) if all(server.warmed_by for server in jvms) else o.warm
+        with machine.compilers_first([pid for server in jvms for pid in server.pids]):
             for name, case in cases.items():
-                warm_s = o.warm / len(of_kafka) if name in of_kafka else 0
+                warm_s = total_s / len(of_kafka) if name in of_kafka else 0
                 deadline = time.monotonic() + warm_s
                 case(warm_s or min(o.seconds, 0.5))
                 while (left := deadline - time.monotonic()) > 0.5:
                     case(left)
         for server in self.servers:
+            server.warmed_by.add("a line")
             server.wait_until_calm(min(o.warm, 5))
 
 
@@ -176,5 +183,26 @@ def latency_of(report: Report) -> Figures:
     return {name: report[f"{name}_us"] / 1000 for name in ("p50", "p99", "p999")}
 
 
-def mean_of(parts: list[Figures]) -> Figures:
-    return {key: statistics.mean(part.get(key, 0) for part in parts) for key in parts[0]}
+@dataclass
+class Parts:
+    """The sum of the parts of a turn. If one topic cannot hold a whole turn, each part has a topic of its own."""
+
+    records: int = 0
+    untimed: int = 0
+    size: int = 0
+    seconds: float = 0
+    cost: Cost = field(default_factory=Cost)
+
+    def add(self, report: Report, cost: Cost) -> None:
+        self.records += report["records"]
+        self.untimed += report.get("untimed", 0)
+        self.size += report["bytes"]
+        self.seconds += report["seconds"]
+        self.cost.cpu_s += cost.cpu_s
+        self.cost.compiler_s += cost.compiler_s
+        self.cost.device_read += cost.device_read
+        self.cost.is_of_jvm = cost.is_of_jvm
+
+    def figures(self) -> Figures:
+        report = {"records": self.records, "untimed": self.untimed, "bytes": self.size, "seconds": self.seconds}
+        return figures_of(report, self.cost)

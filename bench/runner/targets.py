@@ -3,7 +3,7 @@
 import math
 from dataclasses import dataclass
 
-from bench.runner.figures import FIGURES, FLOOR, FLUXMQ, Cases, summary, values
+from bench.runner.figures import FIGURES, FLOOR, FLUXMQ, KAFKA, Cases, summary, values
 
 CLIENT_BOUND = 0.95  # of the floor's rate
 MET, MISSED, BOUND_BY_CLIENT, UNKNOWN = "met", "missed", "client-bound", "not measured"
@@ -54,3 +54,8 @@ class Target:
         if self.or_client_bound and Target("rate", FLOOR, CLIENT_BOUND, is_minimum=True).verdict(cases) == MET:
             return BOUND_BY_CLIENT
         return MISSED
+
+
+KAFKAS_RATE = Target("rate", KAFKA, 1, is_minimum=True)
+KAFKAS_READ_RATE = Target("consume_rate", KAFKA, 1, is_minimum=True)
+KAFKAS_PACE = Target("rate", KAFKA, 0.99, is_minimum=True)  # On a schedule, the rates of two servers differ by chance.

@@ -10,15 +10,19 @@ from pathlib import Path
 import pytest
 
 from bench import options as command_line
+from bench.lines import ordinary
 from bench.lines.catalog import LINES, NAMES
 from bench.report import publish, results, tables
+from bench.runner import search
 from bench.runner.clients import Failed
-from bench.runner.figures import FLOOR, FLUXMQ, KAFKA, MIRROR_MAKER
+from bench.runner.figures import BASELINE, FLOOR, FLUXMQ, KAFKA, MIRROR_MAKER
 from bench.runner.session import Session
 from bench.runner.targets import BOUND_BY_CLIENT, MET, MISSED, UNKNOWN, Target
 from tests.support.harness import checks
+from tests.support.harness.wire import kafka as wire
 
 FLAGS_OF_SETS = {
+    "ordinary": "--rounds 1 --searches 2 --seconds 1 --warm 1 --rate 9",
     "single": "--rounds 1 --warm 0 --records 9 --paced 9",
     "cluster": "--rounds 1 --warm 0 --records 9 --paced 9",
     "scale": "--rounds 1 --connections 9 --partitions 20",
@@ -94,6 +98,61 @@ def test_read_back(session):
         ("a damaged batch", damage_files),
     ):
         checks.check(fails_read_back(floor, fault), f"the read-back notices {what}")
+
+
+@pytest.mark.build("release", "ordinary_load")
+@pytest.mark.parametrize("library", [ordinary.RDKAFKA,
+                                     pytest.param(ordinary.JAVA, marks=[pytest.mark.kafka, pytest.mark.slow])])
+def test_the_ordinary_load_gives_up_and_notices_a_foreign_record(session, test_runner, library):
+    session.options.warm, session.clients.jars = 0.01, test_runner.kafka
+    with ordinary.warm_loads(session, library, 100) as (load,):
+        assert load.turn(100, 0.2, behind_s=600)["kept_up"]
+        assert not load.turn(100_000, 600, behind_s=0.001)["kept_up"]
+        with load.server.first.connect() as conn:
+            wire.produce(conn, load.topic.name, 0, wire.encode_batch([(b"key", bytes(500), [])]))
+        with pytest.raises(Failed):
+            load.turn(10_000, 0.2, behind_s=600)
+
+
+@pytest.mark.build("release", "floor", "fetch_load", "produce_load")
+def test_a_consumer_can_follow_the_floor(session):
+    (floor,) = session.single_nodes(FLOOR)
+    with floor.topic() as topic, session.clients.follow(floor.first.port, [topic.name]) as consumer:
+        floor.produce(topic, 0.3, rate=500, size=1000)
+        floor.check(topic, consumer.finish())
+
+
+def searched(brief_limit, limit):
+    probes, turns = [], []
+    rate = search.highest_rate(lambda r: probes.append(r) or r <= brief_limit, lambda r: turns.append(r) or r <= limit)
+    assert len(probes) <= 8 and len(turns) <= 10
+    return rate
+
+
+def test_the_search_finds_only_a_rate_that_holds():
+    for limit in (0, *map(search.rate_of, range(search.LAST_STEP + 1))):
+        assert searched(limit, limit) == limit
+        assert limit / 5 <= searched(10**9, limit) <= limit
+
+
+def test_the_headline_shows_a_warmed_kafka_however_it_fared():
+    def headline(warm):
+        line = replace(results.load(results.PUBLISHED)["tail"], options={"warm": warm, "seconds": 10, "rate": 2000})
+        run = {name: replace(line, cases=cases) for name in ordinary.LINES}
+        return " ".join(tables.block("headline", run).split())
+
+    cases = {FLUXMQ: [{"p50": 1.11, "highest_rate": 8000}],
+             KAFKA: [{"p50": 777, "highest_rate": 0, "kept_up": 0, "compiler_share": 0.3}]}
+    for expected in ("| 1.11 | 777 | 1 × 10 s |", "| 8,000 | None |", "120 s", "30 %", "Kafka fell behind"):
+        assert expected in headline(120)
+    assert "777" not in headline(60)
+    assert Target("highest_rate", KAFKA, 5, is_minimum=True).verdict(cases) == MET
+
+
+def test_against_another_binary():
+    for rate, cpu, verdict in ((96, 104, MET), (94, 106, MISSED)):
+        cases = {FLUXMQ: [{"rate": rate, "cpu_per_record": cpu}], BASELINE: [{"rate": 100, "cpu_per_record": 100}]}
+        assert [target.verdict(cases) for target in LINES["small"].targets_of("", against=True)] == [verdict] * 2
 
 
 def test_verdicts():
